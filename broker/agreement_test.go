@@ -56,7 +56,7 @@ func TestDeletionUnderWay(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				return ch.subscribe(q.here(), &amqp.BasicConsume{ConsumerTag: "c", NoWait: true})
+				return ch.subscribe(q.here(), &amqp.BasicConsume{ConsumerTag: "c", NoWait: true}, 0)
 			})
 		}, func(a *Agent) error { _, err := a.Publish(message); return err }},
 	} {

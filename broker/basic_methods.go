@@ -23,7 +23,7 @@ func (ch *channel) basicQos(m *amqp.BasicQos) error {
 	}
 	ch.limitAll(limit)
 	for rc := range ch.relayChannels() {
-		rc.tellLimits()
+		rc.tellLimits(rc.prefetch)
 	}
 	return nil
 }
@@ -64,23 +64,25 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	if ae := policy.CheckConsumerArguments(q.kind, m.Arguments); ae != nil {
 		return argumentError(id, ae, q.resource())
 	}
-	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck {
+	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.relayed { // a relay's consumer may be older than the limit
 		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
 	}
-	if here := ch.find(q); here != nil {
-		return ch.subscribe(here, m)
+	for here := ch.find(q); here != nil; here = ch.find(q) {
+		if err := ch.subscribe(here, m, ch.prefetch); err == nil || !here.deposed() {
+			return err
+		}
 	}
-	return ch.consumeRemote(q, m)
+	return ch.consumeRemote(q, m, ch.prefetch)
 }
 
 // subscribe adds the consumer to its queue. consume-ok stands in the output
 // before the first delivery, since the queue appends to the same output.
-func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume) error {
+func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
 	k.source = source{queue: q, consumer: k, counted: !m.NoAck && q.kind != policy.Quorum}
 	k.Consumer = queue.Consumer{
 		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive,
-		Prefetch: int(ch.prefetch), Gate: k, Owner: k,
+		Prefetch: int(prefetch), Gate: k, Owner: k,
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
 		k.Priority, _ = v.Int()
@@ -155,10 +157,14 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 		return ch.getRemote(r, m.NoAck)
 	}
 	t := ch.c.batch
-	if !q.get(t, m.NoAck, func(d queue.Delivery, remaining int) bool { return ch.getOk(t, q, d, m.NoAck, remaining) }) {
-		ch.countEmpty()
-		ch.send(&amqp.BasicGetEmpty{})
+	if q.get(t, m.NoAck, func(d queue.Delivery, remaining int) bool { return ch.getOk(t, q, d, m.NoAck, remaining) }) {
+		return nil
 	}
+	if q.deposed() {
+		return ch.basicGet(m)
+	}
+	ch.countEmpty()
+	ch.send(&amqp.BasicGetEmpty{})
 	return nil
 }
 

@@ -9,15 +9,21 @@ import (
 // When another node leads a queue with copies, its consumers go on there: the node that the client
 // is connected to subscribes them again, and the client notices nothing but that what it held comes
 // again, marked. So it does where only the connection between the nodes was lost. With
-// x-cancel-on-ha-failover, where the queue has to wait for its node, or where the client's own node is cut off and
-// another one may serve the client, it gets basic.cancel instead.
+// x-cancel-on-ha-failover, where the queue has to wait for its node or refuses the consumer, or where the client's own
+// node is cut off and another one may serve the client, it gets basic.cancel instead.
+
+// subscription is what a client asked for when it started a consumer.
+type subscription struct {
+	q        *queueRef
+	consume  amqp.BasicConsume
+	prefetch uint16 // the channel's at that time
+}
 
 // stranded is a consumer that has lost its queue's leader, until it has the next one.
 type stranded struct {
-	ch      *channel
-	q       *queueRef
-	consume amqp.BasicConsume
-	timer   timer
+	subscription
+	ch    *channel
+	timer timer
 }
 
 // rejoinPause is how long, in milliseconds, a consumer waits for a leader before it looks again.
@@ -30,9 +36,9 @@ func (k *consumer) moved(t *batch) {
 		k.cancelled(t)
 		return
 	}
-	p := &stranded{ch: k.ch, q: k.queue.queueRef, consume: amqp.BasicConsume{
+	p := &stranded{ch: k.ch, subscription: subscription{q: k.queue.queueRef, prefetch: uint16(k.Prefetch), consume: amqp.BasicConsume{
 		Queue: k.queue.name, ConsumerTag: k.Tag, NoAck: k.NoAck, Exclusive: k.Exclusive, Arguments: k.arguments,
-	}}
+	}}}
 	k.ch.c.tell(func() {
 		if k.ch.consumers[k.Tag] == k {
 			k.ch.unlist(k)
@@ -46,7 +52,7 @@ func (k *consumer) moved(t *batch) {
 func (ch *channel) part(tag string, rc *relayChannel, k *remoteConsumer) {
 	if ch.remote[tag] == rc {
 		delete(ch.remote, tag)
-		(&stranded{ch: ch, q: k.q, consume: k.consume}).wait()
+		(&stranded{ch: ch, subscription: k.subscription}).wait()
 	}
 }
 
@@ -55,9 +61,9 @@ func (ch *channel) partClosed() {
 	o := &ch.c.out
 	for tag, rc := range ch.remote {
 		o.mu.Lock()
-		k, open := rc.consumers[tag], rc.r.channels[ch.id] == rc
+		k, ended := rc.consumers[tag], rc.ended
 		o.mu.Unlock()
-		if !open && k != nil {
+		if ended && k != nil {
 			ch.part(tag, rc, k)
 		}
 	}
@@ -103,14 +109,15 @@ func (p *stranded) rejoin() {
 	m.NoWait = true
 	var err error
 	if here != nil {
-		err = ch.subscribe(here, &m)
+		err = ch.subscribe(here, &m, p.prefetch)
 	} else {
-		err = ch.consumeRemote(p.q, &m)
+		err = ch.consumeRemote(p.q, &m, p.prefetch)
 	}
-	if err != nil { // it has moved on meanwhile, or others keep it out
+	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeAccessRefused { // in exclusive use, or no permission
+		p.end()
+	} else if err != nil { // it has moved on meanwhile
 		ch.stranded[tag] = p
 		p.again()
-		ch.partClosed()
 	}
 	ch.show()
 }

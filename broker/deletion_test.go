@@ -35,7 +35,7 @@ func TestDeleteIf_IsOneStep(t *testing.T) {
 					return err
 				}
 				ch.c.nc, _ = net.Pipe()
-				took = ch.subscribe(q.here(), &amqp.BasicConsume{ConsumerTag: "c", NoWait: true}) == nil
+				took = ch.subscribe(q.here(), &amqp.BasicConsume{ConsumerTag: "c", NoWait: true}, 0) == nil
 				return nil
 			})
 			return took

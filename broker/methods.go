@@ -53,7 +53,7 @@ func init() {
 
 		amqp.MethodBasicQos:          on((*channel).basicQos),
 		amqp.MethodBasicConsume:      answered(on((*channel).basicConsume)),
-		amqp.MethodBasicCancel:       on((*channel).basicCancel),
+		amqp.MethodBasicCancel:       answered(on((*channel).basicCancel)),
 		amqp.MethodBasicGet:          answered(on((*channel).basicGet)),
 		amqp.MethodBasicAck:          (*channel).basicAck,
 		amqp.MethodBasicReject:       on((*channel).basicReject),

@@ -338,24 +338,11 @@ func TestMirrored_StopWhileTheLeadMoves(t *testing.T) {
 	k.durable(1, "q", nil)
 	call[amqp.TxSelectOk](tx, 1, &amqp.TxSelect{})
 	inSync(t, b, "q", 2)
-	b.cluster.(*townNode).away.Store(true)
-	q := b.queue("/", "q")
-	eventually(t, "the queue waits for its next leader", func() (closed bool) {
-		_ = b.MoveLead(Actor{}, q.def.Load(), nodes[1].NodeName())
-		q.withLeader(func(_ int64, l *mirror.Leader, _ *mirror.Effects) { closed = l.Closed() })
-		return closed
-	})
+	w.beginMove(t, b, nodes[1], "q")
 	k.publish(1, "", "q", persistent, "m")
 	tx.publish(1, "", "q", persistent, "m")
 	tx.send(1, &amqp.TxCommit{})
-	eventually(t, "both clients wait", func() bool {
-		for _, c := range b.connections() {
-			if !c.busy.Load() {
-				return false
-			}
-		}
-		return true
-	})
+	awaitBusy(t, b, 2)
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); stop(t, b) }()
 	select {

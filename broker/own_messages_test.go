@@ -144,7 +144,8 @@ func TestCluster_DeadLetterForANodeAway(t *testing.T) {
 	other.bye()
 }
 
-// A transaction is not committed as long as nobody says that another node has its part.
+// A transaction is not committed as long as nobody says that another node has its part. The message that it
+// acknowledges stays: it may be all that is left.
 func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 	nodes := new(town).settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
@@ -155,13 +156,19 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 		close(sent)
 		_, _ = io.Copy(io.Discard, conn)
 	})
+	k.durable(1, "source", nil)
+	k.publish(1, "", "source", persistent, "m")
 	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
-	k.publish(1, "", "q", persistent, "m")
-	k.send(1, &amqp.TxCommit{})
+	d, _ := k.get(1, "source", false)
+	k.publish(1, "", "q", persistent, d.body)
+	k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
 	<-sent
 	nodes[0].endWaits() // as after forwardPatience
 	if m := want[amqp.ChannelClose](k, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 		t.Errorf("%+v", m)
+	}
+	if d, _ := home.get(1, "source", true); d.body != "m" || !d.Redelivered {
+		t.Errorf("the message is in neither queue: got %+v", d)
 	}
 	home.bye()
 }

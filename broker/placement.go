@@ -193,6 +193,14 @@ func (q *localQueue) depose(t *batch) {
 	q.b.mirrors.add(&mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon})
 }
 
+// deposed tells whether another node got the lead. An operation that found the queue gone, or empty, has to
+// ask that one.
+func (q *localQueue) deposed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.moved
+}
+
 // setSync tells the leader how the policy wants copies to catch up. REQUIRES mu.
 func (q *localQueue) setSync(t *batch) {
 	s, _ := q.settings()

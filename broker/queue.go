@@ -265,18 +265,17 @@ func (q *localQueue) endWithheld(t *batch, gone, back, marked []store.Range) {
 }
 
 // purge drops the ready messages and returns how many there were, when they are gone
-// for good.
+// from this node for good.
 func (q *localQueue) purge(t *batch) int {
 	n := q.purgeNow(t)
 	if n > 0 && q.durable {
 		q.b.awaitDurable(q.b.store.End())
-		q.awaitChanges(t)
 	}
 	return n
 }
 
 func (q *localQueue) purgeNow(t *batch) int {
-	q.mu.Lock()
+	q.lockFor(toTouch)
 	defer q.mu.Unlock()
 	if q.gone {
 		return 0

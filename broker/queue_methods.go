@@ -308,6 +308,8 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 	deleted := func(ready int) { _ = ch.answer(m.NoWait, &amqp.QueueDeleteOk{MessageCount: uint32(ready)}) }
 	err := ch.c.b.deleteQueue(q, ch.c.batch, condition{ifEmpty: m.IfEmpty, ifUnused: m.IfUnused}, deleted)
 	switch {
+	case errors.Is(err, meta.ErrNotFound) && q.deposed():
+		return ch.queueDelete(m)
 	case errors.Is(err, meta.ErrNotFound):
 		deleted(0)
 		return nil

@@ -38,10 +38,10 @@ type relay struct {
 	out    output // frames for the other node
 	behind uint64 // the forwarded message that the other node waits for or has
 
-	channels map[uint16]*relayChannel // guarded by c.out.mu
-	closing  map[uint16]int           // guarded by c.out.mu: channels whose close-ok is yet to come, and how many
-	ended    bool                     // guarded by c.out.mu: the client has no more use for it
-	gone     chan struct{}            // closed when the connection is lost
+	channels map[uint16]*relayChannel   // guarded by c.out.mu
+	closing  map[uint16][]chan struct{} // guarded by c.out.mu: one for each close-ok that is yet to come, which closes it
+	ended    bool                       // guarded by c.out.mu: the client has no more use for it
+	gone     chan struct{}              // closed when the connection is lost
 }
 
 // connectRelay connects the client to another node.
@@ -79,17 +79,6 @@ func (r *relay) over() bool {
 	default:
 		return false
 	}
-}
-
-// end closes the relay when the client is done with it: all that it held goes back to
-// the queues there together.
-func (r *relay) end() {
-	r.c.out.mu.Lock()
-	r.ended = true
-	r.c.out.mu.Unlock()
-	r.out.append(methodRoom, func(b []byte) []byte { return amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}.Append(b, 0) })
-	r.out.flush()
-	_ = r.nc.SetReadDeadline(time.Now().Add(relayPatience))
 }
 
 // read brings what the other node sends to the client, until the connection ends.
@@ -161,11 +150,13 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 			n += size
 		}
 		if f.Channel == 0 {
-			return used, 0, errNodeAway // connection.close-ok, or close: the node stops
+			r.closed(id, args)
+			return used, 0, errNodeAway
 		}
-		if r.closing[f.Channel] > 0 { // what is on its way goes back to its queue
+		if closing := r.closing[f.Channel]; len(closing) > 0 { // what is on its way goes back to its queue
 			if id == amqp.MethodChannelCloseOk {
-				r.closing[f.Channel]--
+				close(closing[0])
+				r.closing[f.Channel] = closing[1:]
 			}
 			used += n
 			continue
@@ -286,21 +277,5 @@ func (s *relays) end(node string) {
 	defer s.mu.Unlock()
 	for r := range s.to[node] {
 		_ = r.nc.SetReadDeadline(time.Unix(1, 0)) // to close it could take long
-	}
-}
-
-// endRelays ends channels on other nodes. With the connection all of them go at once.
-func (c *conn) endRelays(chs []*channel) {
-	if c.ending.Load() {
-		for _, r := range c.relays {
-			r.end()
-		}
-		c.relays = nil
-		return
-	}
-	for _, r := range c.relays {
-		for _, ch := range chs {
-			r.endChannel(ch)
-		}
 	}
 }

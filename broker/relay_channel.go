@@ -6,7 +6,6 @@ import (
 	"iter"
 	"log/slog"
 	"slices"
-	"strings"
 
 	"amqpd/amqp"
 	"amqpd/queue"
@@ -29,14 +28,15 @@ type relayChannel struct {
 	asked     *relayCall                 // guarded by output.mu: what is waited for
 	settled   uint64                     // guarded by output.mu: all tags up to it are settled
 	early     []store.Range              // guarded by output.mu: those behind that are
+	// ended: the other node has closed it. The next counterpart has the same number and begins with the
+	// same tags, so nothing may be sent for this one any more. Guarded by output.mu.
+	ended bool
 }
 
 // remoteConsumer is a consumer of a queue of another node.
 type remoteConsumer struct {
 	source
-	noAck   bool
-	q       *queueRef
-	consume amqp.BasicConsume // as the client asked
+	subscription
 }
 
 // relayCall is a method that is waited for.
@@ -107,6 +107,9 @@ func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 	}
 }
 
+// over tells whether the other node has taken back all that it delivered here.
+func (rc *relayChannel) over() bool { return rc.r.over() || rc.r.channel(rc.ch) != rc }
+
 // transact makes the channel transactional on the other node, as the client's is.
 func (rc *relayChannel) transact() error {
 	if rc.transactional {
@@ -124,7 +127,11 @@ func (rc *relayChannel) call(m outgoing, echo bool) (answer, error) {
 	o := &rc.ch.c.out
 	o.mu.Lock()
 	rc.asked = asked
+	ended := rc.ended
 	o.mu.Unlock()
+	if ended {
+		return answer{}, errUnanswered
+	}
 	rc.r.followPublishes()
 	rc.send(m)
 	rc.r.out.flush()
@@ -165,15 +172,15 @@ func (rc *relayChannel) send(m outgoing) {
 	rc.r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, rc.ch.id) })
 }
 
-// tellLimits has the other node go by the limits of deliveries that hold from now on.
-func (rc *relayChannel) tellLimits() {
-	ch := rc.ch
-	if rc.prefetch != ch.prefetch {
-		rc.prefetch = ch.prefetch
-		_, _ = rc.call(&amqp.BasicQos{PrefetchCount: ch.prefetch}, false)
+// tellLimits has the other node go by the limits of deliveries that hold from now on: prefetch for the next
+// consumer, and the channel's own.
+func (rc *relayChannel) tellLimits(prefetch uint16) {
+	if rc.prefetch != prefetch {
+		rc.prefetch = prefetch
+		_, _ = rc.call(&amqp.BasicQos{PrefetchCount: prefetch}, false)
 		rc.limit = 0
 	}
-	if limit := ch.limit.Load(); rc.limit != limit {
+	if limit := rc.ch.limit.Load(); rc.limit != limit {
 		rc.limit = limit
 		_, _ = rc.call(&amqp.BasicQos{PrefetchCount: uint16(limit), Global: true}, false)
 	}
@@ -184,9 +191,12 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 	o := &rc.ch.c.out
 	for _, r := range ranges {
 		o.mu.Lock()
-		multiple := r.From == rc.settled+1
+		multiple, ended := r.From == rc.settled+1, rc.ended
 		rc.note(r)
 		o.mu.Unlock()
+		if ended {
+			return
+		}
 		if multiple {
 			r.From = r.To
 		}
@@ -224,25 +234,6 @@ func (rc *relayChannel) note(r store.Range) {
 		rc.settled = rc.early[0].To
 		rc.early = slices.Delete(rc.early, 0, 1)
 	}
-}
-
-// endChannel closes the counterpart of a channel.
-func (r *relay) endChannel(ch *channel) {
-	o := &ch.c.out
-	o.mu.Lock()
-	rc := r.channels[ch.id]
-	if rc == nil || rc.ch != ch {
-		o.mu.Unlock()
-		return
-	}
-	delete(r.channels, ch.id)
-	if r.closing == nil {
-		r.closing = make(map[uint16]int)
-	}
-	r.closing[ch.id]++
-	o.mu.Unlock()
-	rc.send(&amqp.ChannelClose{ReplyCode: amqp.CodeReplySuccess})
-	r.out.flush()
 }
 
 // take handles a method; frame is all of it, with its content. REQUIRES output.mu.
@@ -291,7 +282,7 @@ func (rc *relayChannel) deliver(args, frame []byte) error {
 	if k == nil || rc.ch.ended {
 		return nil // it is on its way out, and the message back to its queue
 	}
-	rc.pass(&k.source, frame, tagOfGetOk+1+int(args[0]), k.noAck, deliverCounters)
+	rc.pass(&k.source, frame, tagOfGetOk+1+int(args[0]), k.consume.NoAck, deliverCounters)
 	return nil
 }
 
@@ -352,30 +343,6 @@ func (rc *relayChannel) cancelled(args, frame []byte) error {
 	rc.ch.c.tell(func() {
 		delete(rc.ch.remote, m.ConsumerTag)
 		rc.ch.show()
-	})
-	return nil
-}
-
-// closed handles an error of the channel on the other node: it is the client's.
-// REQUIRES output.mu.
-func (rc *relayChannel) closed(args []byte) error {
-	var m amqp.ChannelClose
-	if err := m.Parse(args); err != nil {
-		return err
-	}
-	rc.r.out.append(methodRoom, func(b []byte) []byte { return amqp.ChannelCloseOk{}.Append(b, rc.ch.id) })
-	delete(rc.r.channels, rc.ch.id)
-	_, text, _ := strings.Cut(m.ReplyText, " - ")
-	e := &amqp.Error{Code: m.ReplyCode, Text: text, Class: m.ClassID, Method: m.MethodID}
-	if asked := rc.asked; asked != nil {
-		rc.asked = nil
-		asked.done <- answer{err: e}
-		return nil
-	}
-	rc.ch.c.tell(func() {
-		if !rc.ch.ended && !rc.ch.closing {
-			rc.ch.closeWith(e)
-		}
 	})
 	return nil
 }

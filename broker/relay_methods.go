@@ -11,15 +11,15 @@ import (
 // The methods of a client on queues that other nodes have: they go there on its relay.
 
 // consumeRemote starts a consumer.
-func (ch *channel) consumeRemote(q *queueRef, m *amqp.BasicConsume) error {
+func (ch *channel) consumeRemote(q *queueRef, m *amqp.BasicConsume, prefetch uint16) error {
 	rc, err := ch.relayTo(amqp.MethodBasicConsume, q)
 	if err != nil {
 		return err
 	}
-	rc.tellLimits()
+	rc.tellLimits(prefetch)
 	o := &ch.c.out
 	o.mu.Lock()
-	rc.consumers[m.ConsumerTag] = &remoteConsumer{source: source{remote: rc}, noAck: m.NoAck, q: q, consume: *m}
+	rc.consumers[m.ConsumerTag] = &remoteConsumer{source: source{remote: rc}, subscription: subscription{q, *m, prefetch}}
 	o.mu.Unlock()
 	if ch.remote == nil {
 		ch.remote = make(map[string]*relayChannel)
@@ -56,7 +56,7 @@ func (ch *channel) getRemote(q *queueRef, noAck bool) error {
 	if err != nil {
 		return err
 	}
-	rc.tellLimits()
+	rc.tellLimits(rc.prefetch)
 	o := &ch.c.out
 	o.mu.Lock()
 	rc.getNoAck = noAck
@@ -84,7 +84,15 @@ func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m outgoing) ([]byte,
 func (ch *channel) purge(q *queueRef) (n int, err error) {
 	if here := ch.find(q); here != nil {
 		n = here.purge(ch.c.batch)
+		everywhere := here.awaitChanges(ch.c.batch)
+		if here.deposed() {
+			left, err := ch.purge(q)
+			return max(n, left), err
+		}
 		ch.c.b.auditPurge(ch.c.batch.who, q, n)
+		if !everywhere {
+			return n, amqp.PreconditionFailed(amqp.MethodQueuePurge, "%s is purged on too few of its nodes", q.resource())
+		}
 		return n, nil
 	}
 	args, err := ch.askRemote(amqp.MethodQueuePurge, q, &amqp.QueuePurge{Queue: q.name})
@@ -119,6 +127,9 @@ func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
 func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, err error) {
 	if here := ch.find(q); here != nil {
 		ready, consumers, alive := here.declared(ch.c.batch.now)
+		if !alive && here.deposed() {
+			return ch.counters(q)
+		}
 		return uint32(ready), uint32(consumers), alive, nil
 	}
 	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true})

@@ -2,9 +2,11 @@ package broker
 
 import (
 	"math/rand/v2"
+	"net"
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/cluster"
 	"amqpd/store"
 )
 
@@ -47,5 +49,82 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 		if rc := r.channels[1]; rc.settled != 200 || len(rc.early) != 0 {
 			t.Errorf("settled up to %d, and %d ranges behind that", rc.settled, len(rc.early))
 		}
+	}
+}
+
+// A cluster without a majority refuses to delete a queue, also through another node than the queue's.
+func TestRelay_DeletionWithoutAMajority(t *testing.T) {
+	w := new(town)
+	nodes := w.settle(t, 2)
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "q", nil)
+	home.bye()
+	w.reach(nodes[0], false)
+	k.send(1, &amqp.QueueDelete{Queue: "q"})
+	if m := k.closed(); m.ReplyCode != amqp.CodeInternalError {
+		t.Errorf("%+v", m)
+	}
+}
+
+// Consumers go on when their channel declares a queue that the other node has just deleted.
+func TestRelay_DeclareMeetsADeletion(t *testing.T) {
+	w := new(town)
+	nodes := w.settle(t, 2)
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "work", nil)
+	home.durable(1, "brief", nil)
+	k.consume(1, "work", false)
+	w.leave(nodes[1])
+	call[amqp.QueueDeleteOk](home, 1, &amqp.QueueDelete{Queue: "brief"})
+	k.durable(1, "brief", nil)
+	home.publish(1, "", "work", nil, "m")
+	k.deliver(1)
+	home.bye()
+	k.bye()
+}
+
+// Methods that need nothing of a node that is lost do not fail with it.
+func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
+	defer close(thaw)
+	nodes[0].cluster.Handle(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, icy{conn, ice, thaw, stuck}) })
+	home, k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "q", nil)
+	home.bye()
+	k.consume(1, "q", false)
+	tx.get(1, "q", false)
+	close(ice)
+	k.send(1, &amqp.BasicCancel{ConsumerTag: "q"})
+	tx.send(1, &amqp.TxSelect{})
+	<-stuck
+	<-stuck
+	nodes[0].cluster.(*townNode).cut()
+	want[amqp.BasicCancelOk](k, 1)
+	want[amqp.TxSelectOk](tx, 1)
+	k.bye()
+	tx.bye()
+}
+
+// Behind close-ok, clients of all nodes find that the consumer is gone and its message back.
+func TestRelay_CloseIsDoneEverywhere(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	home := dial(t, nodes[0]).guest()
+	home.durable(1, "q", nil)
+	home.publish(1, "", "q", nil, "m")
+	home.bye()
+	for i := range 40 {
+		k := dial(t, nodes[1]).guest()
+		k.consume(1, "q", false)
+		k.deliver(1)
+		if i%2 == 0 {
+			call[amqp.ChannelCloseOk](k, 1, &amqp.ChannelClose{})
+		} else {
+			call[amqp.ConnectionCloseOk](k, 0, &amqp.ConnectionClose{})
+		}
+		if ready, consumers := nodes[0].queue("/", "q").counters(); ready != 1 || consumers != 0 {
+			t.Fatalf("round %d: %d messages are ready, %d consumers there", i, ready, consumers)
+		}
+		_ = k.nc.Close()
 	}
 }

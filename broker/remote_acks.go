@@ -139,13 +139,17 @@ func (t *batch) awaitOthers(all bool) {
 	if t.asked == nil {
 		return
 	}
+	var waited *remoteAcks // messages share it, and its patience
+	known := false
 	for i := range t.msgs {
 		m := &t.msgs[i]
 		if m.remote == nil || m.ch != nil && !all {
 			continue
 		}
 		if !m.refused {
-			known := t.b.awaitAnswers(m.remote)
+			if m.remote != waited {
+				waited, known = m.remote, t.b.awaitAnswers(m.remote)
+			}
 			m.refused = !m.remote.over() || m.remote.turned(uint64(i))
 			m.absent = m.refused && !known
 			m.again = m.again || m.absent

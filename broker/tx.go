@@ -64,7 +64,7 @@ func (ch *channel) txSelect(*amqp.TxSelect) error {
 		ch.tx = &transaction{}
 	}
 	for rc := range ch.relayChannels() {
-		if err := rc.transact(); err != nil {
+		if err := rc.transact(); err != nil && err != errUnanswered {
 			return err
 		}
 	}
@@ -91,15 +91,14 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 		t.countRouted(m.into, len(m.queues))
 		t.add(m.message, m.queues)
 	}
-	here, remote := parted(ch.releaseHeld(tx))
-	lsn, refused := t.commitEverywhere(here)
+	lsn, remote, whole := ch.commitGathered(tx)
 	if ch.limit.Load() > 0 {
 		ch.redispatch()
 	}
 	t.publishLetters()
 	t.finish()
-	if refused {
-		return amqp.PreconditionFailed(amqp.MethodTxCommit, "partial tx completion")
+	if !whole {
+		return partialTx()
 	}
 	ch.c.b.awaitDurable(max(lsn, ch.c.b.definedAt()))
 	if err := ch.commitRemote(remote); err != nil {
@@ -109,44 +108,66 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	return nil
 }
 
-// commitEverywhere publishes what was gathered, also to queues of other nodes, and settles here. Where
-// queues have copies, all nodes have what is published before anything is settled. refused: a queue did
-// not take its message.
-func (t *batch) commitEverywhere(settled []txGroup) (lsn store.LSN, refused bool) {
-	first := t.hasCopies(settled)
-	if first {
-		t.commit(nil)
+// partialTx is the error of a commit of which a part was refused, or may be missing.
+func partialTx() error { return amqp.PreconditionFailed(amqp.MethodTxCommit, "partial tx completion") }
+
+// commitGathered publishes the batch, also to queues of other nodes, and settles deliveries of this node.
+// It returns the settlements for other nodes.
+//
+// Where several nodes take part, the messages are on all their disks before anything is settled. If one is
+// refused nothing is settled, and the deliveries go back with the channel: they may be all that is left of it.
+func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGroup, whole bool) {
+	t := ch.c.batch
+	copies := ch.hasCopies(tx)
+	if copies {
+		t.b.awaitDurable(t.commit(nil))
 	}
-	t.askOthers(true)
-	t.awaitOthers(true)
-	if !first {
-		lsn = t.commit(settled)
-		t.askOthers(true) // a queue may have moved a moment ago
-		t.awaitOthers(true)
+	var here []txGroup
+	if whole = t.awaitTaken(); whole {
+		here, remote = parted(ch.releaseHeld(tx))
 	}
-	refused = slices.ContainsFunc(t.msgs, func(m message) bool { return m.refused })
+	if !copies {
+		lsn = t.commit(here)
+		whole = t.awaitTaken() // a queue may have moved a moment ago
+	}
 	t.outcomes()
 	t.reset()
-	if first {
-		lsn = t.commit(settled)
-		t.awaitSettled(settled)
+	if copies && whole {
+		lsn = t.commit(here)
+		whole = t.awaitSettled(here)
 	}
-	return lsn, refused
+	return lsn, remote, whole
 }
 
-// hasCopies tells whether a queue of a transaction has copies on other nodes.
-func (t *batch) hasCopies(settled []txGroup) bool {
-	return slices.ContainsFunc(t.touched, func(x touch) bool { return x.q.copied.Load() }) ||
-		slices.ContainsFunc(settled, func(g txGroup) bool { return g.src.queue.copied.Load() })
+// awaitTaken waits for other nodes to take a transaction's messages, and tells whether none is refused so far.
+func (t *batch) awaitTaken() bool {
+	t.askOthers(true)
+	t.awaitOthers(true)
+	return !slices.ContainsFunc(t.msgs, func(m message) bool { return m.refused })
 }
 
-// awaitSettled returns when the copies know of settlements, too.
-func (t *batch) awaitSettled(settled []txGroup) {
+// hasCopies tells whether a transaction uses a queue that is led from here and has copies on other nodes.
+func (ch *channel) hasCopies(tx *transaction) bool {
+	if ch.c.b.cluster == nil {
+		return false
+	}
+	ch.c.out.mu.Lock()
+	defer ch.c.out.mu.Unlock()
+	return slices.ContainsFunc(ch.c.batch.touched, func(x touch) bool { return x.q.copied.Load() }) ||
+		slices.ContainsFunc(tx.settled, func(s txSettlement) bool {
+			q := ch.unacked.list[ch.unacked.find(s.tag)].src.queue
+			return q != nil && q.copied.Load()
+		})
+}
+
+// awaitSettled returns when the copies know of settlements, too; false: some may never.
+func (t *batch) awaitSettled(settled []txGroup) bool {
 	for i, g := range settled {
-		if i == 0 || g.src.queue != settled[i-1].src.queue {
-			g.src.queue.awaitChanges(t)
+		if (i == 0 || g.src.queue != settled[i-1].src.queue) && !g.src.queue.awaitChanges(t) {
+			return false
 		}
 	}
+	return true
 }
 
 // parted tells settlements on this node from those on others.
@@ -172,10 +193,12 @@ func (ch *channel) commitRemote(settled []txGroup) error {
 		}
 	}
 	for _, rc := range nodes {
-		if rc.r.over() {
-			continue // what it held is its queues' again
+		if rc.over() {
+			continue // its deliveries are back in their queues
 		}
-		if _, err := rc.call(&amqp.TxCommit{}, false); err != nil {
+		if _, err := rc.call(&amqp.TxCommit{}, false); err == errUnanswered {
+			return partialTx()
+		} else if err != nil {
 			return err
 		}
 	}

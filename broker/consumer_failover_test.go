@@ -1,0 +1,90 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+)
+
+// handOver has another node lead a queue, and waits for that.
+func handOver(t testing.TB, from, to *Broker, name string) {
+	t.Helper()
+	eventually(t, "another node leads", func() bool {
+		_ = from.MoveLead(Actor{}, from.vhost("/").queue(name).def.Load(), to.NodeName())
+		return to.vhost("/").queue(name).here() != nil
+	})
+}
+
+// A consumer keeps the prefetch that it began with, whatever its channel has set for later ones.
+func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
+	for at, name := range []string{"old leader", "new leader", "third node"} {
+		t.Run(name, func(t *testing.T) {
+			nodes := new(town).settle(t, 3)
+			mirrorAll(t, nodes[0])
+			home, k := dial(t, nodes[0]).guest(), dial(t, nodes[at]).guest()
+			home.durable(1, "q", nil)
+			home.confirms(1)
+			for i := range 5 {
+				home.publish(1, "", "q", persistent, fmt.Sprint(i))
+			}
+			answers(t, home, 5)
+			call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
+			k.consume(1, "q", false)
+			k.deliver(1)
+			call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 100})
+			handOver(t, nodes[0], nodes[1], "q")
+			k.deliver(1)
+			if n := call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "q", Passive: true}).MessageCount; n != 4 {
+				t.Fatalf("%d messages are ready, want 4", n)
+			}
+			home.bye()
+			k.bye()
+		})
+	}
+}
+
+// A channel-wide limit does not concern a quorum queue's consumer that was there before it.
+func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
+	nodes := new(town).settle(t, 3)
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}})
+	k.consume(1, "q", false)
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 5, Global: true})
+	handOver(t, nodes[0], nodes[1], "q")
+	k.publish(1, "", "q", persistent, "m")
+	k.deliver(1)
+	k.bye()
+}
+
+// A consumer that the next leader refuses is cancelled. The refusal ends the channel's counterpart there,
+// and a tag from before must not settle the message that has this tag on the next one.
+func TestFailover_ConsumerIsRefused(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	k.durable(1, "moves", nil)
+	there.durable(1, "stays", amqp.Table{{Key: "x-max-priority", Value: amqp.Long(1)}})
+	there.confirms(1)
+	there.publish(1, "", "stays", persistent, "done")
+	answers(t, there, 1)
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
+	k.consume(1, "moves", false)
+	k.consume(1, "stays", false)
+	old := k.deliver(1)
+	there.publish(1, "", "stays", &amqp.PropertyList{DeliveryMode: 2, Priority: 1}, "not done")
+	answers(t, there, 2)
+	put(t, nodes[0], meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "/", Configure: ".*", Write: ".*", Read: "stays"}})
+	handOver(t, nodes[0], nodes[1], "moves")
+	if m := want[amqp.BasicCancel](k, 1); m.ConsumerTag != "moves" {
+		t.Errorf("%+v", m)
+	}
+	k.deliver(1)
+	k.send(1, &amqp.BasicAck{DeliveryTag: old.DeliveryTag})
+	k.bye()
+	if d, _ := there.get(1, "stays", true); d.body != "not done" {
+		t.Errorf("got %q: a message that nobody acknowledged is gone", d.body)
+	}
+	there.bye()
+}
