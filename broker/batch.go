@@ -46,7 +46,7 @@ type batch struct {
 	asked    *remoteAcks  // what they are to say of msgs; nil: nothing
 	asks     bool         // more may be asked of them: see answersOf
 	straight bool         // messages go to where their queues are, whoever holds these
-	foreign  bool         // another node answers for the messages: none is sent on to where its queue has moved
+	intake   *intake      // of another node, which sent the messages: none is sent on to where its queue has moved
 	astray   bool         // that would have been needed
 
 	// What the queue that is locked asks for, and who leads its copies.

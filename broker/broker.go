@@ -317,22 +317,11 @@ func (b *Broker) Stop(ctx context.Context) error {
 	forceClose(b.connections(), "broker forced connection closure with reason 'shutdown'")
 	b.alarms.end()
 	b.store.Unthrottle()
-	ended := make(chan struct{})
-	go func() { b.readers.Wait(); close(ended) }()
-	select {
-	case <-ended:
-	case <-ctx.Done():
-		b.mu.Lock()
-		for c := range b.conns {
-			c.hangUp()
-		}
-		b.mu.Unlock()
-		b.store.Interrupt() // nobody is there any more to be told what is not durable
-		b.endWaits()
-		<-ended
-	}
+	inTime := context.AfterFunc(ctx, b.abandon)
+	b.readers.Wait()
 	b.endWaits()
-	b.incoming.stop()
+	b.incoming.close()
+	b.incoming.all.Wait()
 	close(b.done)
 	b.transfers.stop()
 	b.ticker.Stop()
@@ -345,10 +334,22 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.forwarders.stop() // behind all that publishes
 	b.bringBack()
 	b.mirrors.stop()
+	inTime()
 	if b.cluster != nil {
 		if err := b.cluster.Close(); err != nil {
 			b.log.Error("leaving the cluster's connections", slog.Any("error", err))
 		}
 	}
 	return b.store.Close()
+}
+
+// abandon ends all waiting of a stop that takes too long. Waits for the disk end last, when no client and no
+// other node is left to be told what is not durable.
+func (b *Broker) abandon() {
+	for _, c := range b.connections() {
+		c.hangUp()
+	}
+	b.incoming.close()
+	b.endWaits()
+	b.store.Interrupt()
 }

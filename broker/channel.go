@@ -121,13 +121,17 @@ func (ch *channel) method(id amqp.MethodID, args []byte) error {
 		return amqp.CommandInvalid(id, "unimplemented method")
 	}
 	t := ch.c.batch
-	if len(t.msgs) > 0 {
+	// Dead letters of a cluster wait for a disk or another node. Settlements in a row share that wait.
+	shares := ch.c.b.cluster != nil && (id == amqp.MethodBasicAck || id == amqp.MethodBasicNack || id == amqp.MethodBasicReject)
+	if len(t.msgs) > 0 || len(t.dead) > 0 && !shares {
 		t.flush()
 	}
 	t.tick()
 	err := refused(id, h(ch, args))
 	ch.show()
-	t.publishLetters()
+	if !shares || len(t.dead) >= batchMessages {
+		t.publishLetters()
+	}
 	t.finish()
 	if err != nil {
 		return err

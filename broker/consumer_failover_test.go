@@ -49,7 +49,7 @@ func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
 func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
 	nodes := new(town).settle(t, 3)
 	k := dial(t, nodes[0]).guest()
-	k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}})
+	k.durable(1, "q", replicated(nil))
 	k.consume(1, "q", false)
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 5, Global: true})
 	handOver(t, nodes[0], nodes[1], "q")

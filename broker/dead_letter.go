@@ -214,7 +214,9 @@ func (t *batch) offer(letters []dead) {
 		}
 		return
 	}
+	copied := false
 	for some := range byQueue(letters) {
+		copied = copied || some[0].q.copied.Load()
 		last := slices.MaxFunc(some, func(a, b dead) int { return cmp.Compare(a.Seq, b.Seq) }).Seq
 		if !some[0].q.departs(t, last) {
 			for i := range some {
@@ -229,6 +231,9 @@ func (t *batch) offer(letters []dead) {
 		}
 	}
 	t.publishGathered()
+	if copied { // copies are about to forget the letters, and their disks may be faster than this one
+		t.b.awaitDurable(t.b.store.End())
+	}
 }
 
 // logged lists the numbers under which the log knows dead letters, in order.
@@ -264,7 +269,7 @@ func (t *batch) deadLetter(d *dead) {
 	}
 	d.fate = offered
 	if d.to != 0 {
-		if q := t.b.queueByID(d.to); q != nil {
+		if q := t.b.queueByID(d.to); q != nil && !d.unavailable(q) {
 			m.takeOwn()
 			t.addOwn(m, []*queueRef{q})
 		}
@@ -275,7 +280,7 @@ func (t *batch) deadLetter(d *dead) {
 		return // the dead-letter exchange does not exist: dropped, unless it is to go at least once (amqp-behaviour §5.8)
 	}
 	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
-		return deaths.Cycle(q.name, d.Reason.String()) || slices.Contains(d.has, q.id) || d.behind(q.id)
+		return deaths.Cycle(q.name, d.Reason.String()) || slices.Contains(d.has, q.id) || d.behind(q.id) || d.unavailable(q)
 	})
 	d.wanted = len(queues)
 	t.holdOnce(&m)
@@ -332,6 +337,16 @@ func (d *dead) behind(queue uint64) bool {
 		d.misses(queue, false)
 	}
 	return wait
+}
+
+// unavailable tells whether a queue lacks a copy without which it confirms nothing, and has the letter wait for
+// that. To publish it would hold up a client, or all timers.
+func (d *dead) unavailable(q *queueRef) bool {
+	if !q.copied.Load() || !d.q.b.state.View().Minority(q.id) {
+		return false
+	}
+	d.misses(q.id, d.again)
+	return true
 }
 
 // routeOwn routes a message of the broker's own from an exchange, reads its traits and

@@ -24,9 +24,7 @@ import (
 //	size u32 of what follows, number u64, flags u8, queues u16, their IDs u64,
 //	envelope, content header, body
 //
-// and an answer, for all up to a number,
-//
-//	number u64, refused u16, their numbers u64
+// and forward_answer.go has the answers.
 
 // serviceForward is what forwarders connect to.
 const serviceForward = "forward"
@@ -36,10 +34,13 @@ const (
 	forwardAgain     = 1 << iota // it was sent before, and may be there
 	forwardElsewhere             // its sender keeps it if it is refused
 	forwardGroup                 // with the next one it is there whole or not at all
+	forwardPatient               // its sender knows all kinds of answers, unlike the first release
 )
 
 const (
 	forwardHead = 8 + 1 + 2 // octets between a message's size and its queues
+	// forwardQueues is for how many queues a message is at most. For more it is sent several times.
+	forwardQueues = 1 << 14
 	// forwardChunk is the unit in which messages are kept.
 	forwardChunk = 256 << 10
 	// forwardHigh is how much may be kept for a node before publishers wait.
@@ -71,6 +72,7 @@ type forwarder struct {
 	answered    uint64               // guarded by mu
 	sent        uint64               // guarded by mu: the highest number that a connection may have carried
 	awaited     []awaited            // guarded by mu: who waits for answers, by number
+	postponed   map[uint64][]awaited // guarded by mu: who waits for late answers, by ticket
 	unconfirmed []unconfirmed        // guarded by mu: by number
 	conn        net.Conn             // guarded by mu; nil: not connected
 	awaySince   time.Time            // guarded by mu: zero while it is connected
@@ -152,7 +154,7 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
 		n := 0
-		for ; i < len(t.remote) && t.remote[i].msg == msg; i++ {
+		for ; i < len(t.remote) && t.remote[i].msg == msg && n < forwardQueues; i++ {
 			if t.remote[i].by == f {
 				n++
 			}
@@ -192,7 +194,7 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 // its flags are in the last chunk. REQUIRES mu.
 func (f *forwarder) add(m *message, links []remoteLink, grouped bool) (flagsAt int) {
 	f.last++
-	var flags byte
+	flags := byte(forwardPatient)
 	if m.elsewhere {
 		flags |= forwardElsewhere
 	}

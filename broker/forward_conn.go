@@ -109,7 +109,7 @@ func (f *forwarder) rest() bool {
 	if f.mayReturn() || len(f.chunks)+len(f.holds) > 0 {
 		return false
 	}
-	f.running = false // take begins anew
+	f.running, f.awaySince = false, time.Time{} // take begins anew
 	return true
 }
 
@@ -172,6 +172,7 @@ func (f *forwarder) unsent() (pieces net.Buffers) {
 // listen takes answers until the connection is lost.
 func (f *forwarder) listen(conn net.Conn) error {
 	err := f.answers(conn)
+	f.refusePostponed()
 	f.mu.Lock()
 	if f.conn == conn {
 		f.conn = nil
@@ -181,9 +182,6 @@ func (f *forwarder) listen(conn net.Conn) error {
 	return err
 }
 
-// answerHead is the octets of an answer before the refused numbers.
-const answerHead = 8 + 2
-
 func (f *forwarder) answers(conn net.Conn) error {
 	buf := make([]byte, 64<<10)
 	held := 0
@@ -192,15 +190,15 @@ func (f *forwarder) answers(conn net.Conn) error {
 		held += n
 		b := buf[:held]
 		for len(b) >= answerHead {
-			refused := int(binary.BigEndian.Uint16(b[8:]))
-			size := answerHead + 8*refused
+			head := binary.BigEndian.Uint16(b[8:])
+			size := answerHead + 8*int(head&answerCount)
 			if size > len(buf) {
 				return errAnswer
 			}
 			if len(b) < size {
 				break
 			}
-			if err := f.answer(binary.BigEndian.Uint64(b), b[answerHead:size]); err != nil {
+			if err := f.hear(head&^answerCount, binary.BigEndian.Uint64(b), b[answerHead:size]); err != nil {
 				return err
 			}
 			b = b[size:]
@@ -213,6 +211,21 @@ func (f *forwarder) answers(conn net.Conn) error {
 			return err
 		}
 	}
+}
+
+// hear takes an answer of any kind.
+func (f *forwarder) hear(kind uint16, number uint64, list []byte) error {
+	switch kind {
+	case answerUpTo:
+		return f.answer(number, list)
+	case answerPostponed:
+		f.postpone(number, list)
+	case answerTaken, answerUnknown:
+		f.answerLate(number, kind == answerTaken)
+	default:
+		return errAnswer
+	}
+	return nil
 }
 
 // answer ends the messages up to a number.

@@ -8,12 +8,10 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"sync"
 
 	"amqpd/amqp"
 	"amqpd/cluster"
 	"amqpd/policy"
-	"amqpd/store"
 )
 
 // errForwarded ends a connection on which something came that makes no sense.
@@ -30,28 +28,27 @@ func (b *Broker) takeForwarded(peer cluster.Peer, conn net.Conn) {
 		return
 	}
 	defer b.incoming.remove(conn)
-	in := &intake{b: b, from: peer, conn: conn, t: newBatch(b)}
-	in.t.use, in.t.foreign = toBring, true
-	in.due.L = &in.mu
+	in := &intake{b: b, from: peer, out: newAnswerer(b, conn), t: newBatch(b)}
+	in.t.use = toBring
 	end := b.incoming.replace(serviceForward, peer, conn)
 	answering := make(chan struct{})
-	go func() { in.answer(); close(answering) }()
-	err := in.read()
+	go func() { in.out.run(); close(answering) }()
+	err := in.read(conn)
 	in.t.reset() // what is not answered comes again, marked, and must not come later than that
 	end()
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, errStray) {
 		b.log.Warn("connection from another node ended", slog.String("node", b.nodeNamed(peer.ID)), slog.Any("error", err))
 	}
-	in.end()
+	close(in.out.ended)
 	<-answering
 	in.t.end()
 }
 
-// intake is one connection from a forwarder. Its reader owns what is not guarded.
+// intake is one connection from a forwarder. Its reader owns it.
 type intake struct {
 	b    *Broker
 	from cluster.Peer
-	conn net.Conn
+	out  *answerer
 	t    *batch
 
 	numbers []uint64    // of the batch's messages
@@ -62,28 +59,15 @@ type intake struct {
 	traits  traitCache  // of the latest message that takeTraits has parsed
 	asked   bool        // since the latest read the node has asked for all that is agreed on
 	knows   bool        // and has got it
-
-	mu      sync.Mutex
-	due     sync.Cond
-	answers []dueAnswer // guarded by mu: by number
-	ended   bool        // guarded by mu
-}
-
-// dueAnswer is an answer that waits for the log, and for other nodes if the messages
-// had to go on to one.
-type dueAnswer struct {
-	upTo    uint64
-	lsn     store.LSN
-	remote  *remoteAcks
-	numbers []uint64 // of the messages, where away is not nil
-	refused []uint64
+	patient bool        // the forwarder has said forwardPatient
+	waits   []queueWait // of the batch's messages
 }
 
 // read takes messages until the connection ends.
-func (in *intake) read() error {
+func (in *intake) read(conn net.Conn) error {
 	from := newPieces(readLarge)
 	for {
-		b, err := from.read(in.conn)
+		b, err := from.read(conn)
 		in.asked = false
 		used, terr := in.take(b)
 		if terr != nil {
@@ -150,7 +134,8 @@ func (in *intake) message(b []byte) error {
 	m := message{ttl: -1, elsewhere: flags&forwardElsewhere != 0, again: flags&forwardAgain != 0}
 	m.take(payload)
 	in.takeTraits(&m)
-	m.refused = !known
+	m.refused, m.absent = !known, !known
+	in.patient = flags&forwardPatient != 0
 	if n == 1 && len(queues) == 0 && known {
 		_, key, _ := amqp.SplitEnvelope(m.env)
 		in.t.reply(string(key), &m) // else the queue was deleted
@@ -223,6 +208,7 @@ func (in *intake) flush() {
 	}
 	t.b.store.Throttle()
 	t.tick()
+	t.intake = in // not for dead letters that come of it, which are this node's
 	if in.grouped {
 		t.commit(nil)
 		t.askOthers(true)
@@ -230,141 +216,53 @@ func (in *intake) flush() {
 	} else {
 		t.tellQueues()
 	}
+	t.intake = nil
 	t.b.arrivals.reach(in.from, in.numbers[len(in.numbers)-1])
-	a := dueAnswer{upTo: in.numbers[len(in.numbers)-1], lsn: t.b.definedAt()}
-	for i := range t.msgs {
-		m := &t.msgs[i]
-		if m.refused {
-			a.refused = append(a.refused, in.numbers[i])
-		}
-		if m.remote != nil {
-			a.remote, a.numbers = m.remote, slices.Clone(in.numbers)
-		}
-		if m.logged {
-			a.lsn = t.b.store.End()
-		}
-	}
+	a := in.answer()
 	t.outcomes()
 	t.reset()
 	t.publishLetters()
 	t.finish()
 	t.flushDirty()
-	in.numbers = in.numbers[:0]
-	if t.astray {
+	in.numbers, in.waits = in.numbers[:0], nil
+	if !t.astray {
+		in.out.add(a)
+	}
+}
+
+// awaitCopies has the answer to what was just published to q wait for its copies. REQUIRES q.mu.
+func (in *intake) awaitCopies(q *localQueue, first int32) {
+	t := in.t
+	w := queueWait{queue: q.id, copies: newRemoteAcks()}
+	if !q.leader.AwaitPublished(t.now, &copyWait{answers: w.copies}) {
 		return
 	}
-	in.mu.Lock()
-	in.answers = append(in.answers, a)
-	in.mu.Unlock()
-	in.due.Signal()
+	for i := first; i >= 0; i = t.links[i].next {
+		w.numbers = appendSeq(w.numbers, in.numbers[t.links[i].msg])
+	}
+	in.waits = append(in.waits, w)
+	q.armLeader(t.now)
 }
 
-// end lets answer return.
-func (in *intake) end() {
-	in.mu.Lock()
-	in.ended = true
-	in.mu.Unlock()
-	in.due.Signal()
-}
-
-// answer sends answers as they become certain.
-func (in *intake) answer() {
-	var out []byte
-	for {
-		list := in.taken()
-		if list == nil {
-			return
+// answer is what has to be said of the batch, whose queues were told.
+func (in *intake) answer() dueAnswer {
+	t := in.t
+	a := dueAnswer{upTo: in.numbers[len(in.numbers)-1], at: t.now, lsn: t.b.definedAt(), waits: in.waits, patient: in.patient}
+	logged := false
+	for i := range t.msgs {
+		switch m := &t.msgs[i]; {
+		case m.absent:
+			a.unknown = appendSeq(a.unknown, in.numbers[i])
+		case m.refused:
+			a.refused = append(a.refused, in.numbers[i])
 		}
-		for i := range list {
-			a := &list[i]
-			if !a.certain(in.b) {
-				if !in.send(&out) {
-					return
-				}
-				if !a.wait(in.b) {
-					return
-				}
-			}
-			if i+1 < len(list) && len(a.refused) == 0 && list[i+1].certain(in.b) {
-				continue // the next one says it too
-			}
-			out = a.append(out)
-		}
-		if !in.send(&out) {
-			return
-		}
+		logged = logged || t.msgs[i].logged
 	}
-}
-
-// taken waits for answers and takes them all; nil: there are no more.
-func (in *intake) taken() []dueAnswer {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	for len(in.answers) == 0 && !in.ended {
-		in.due.Wait()
+	if logged {
+		a.lsn = t.b.store.End()
 	}
-	list := in.answers
-	in.answers = nil
-	if in.ended {
-		return nil
+	if t.asked != nil {
+		a.remote, a.numbers = t.asked, slices.Clone(in.numbers)
 	}
-	return list
-}
-
-// send writes what there is; false: the connection is gone.
-func (in *intake) send(out *[]byte) bool {
-	if len(*out) == 0 {
-		return true
-	}
-	_, err := in.conn.Write(*out)
-	*out = (*out)[:0]
-	return err == nil
-}
-
-// certain tells whether the answer may be given.
-func (a *dueAnswer) certain(b *Broker) bool { return a.remote == nil && a.lsn <= b.store.Durable() }
-
-// wait returns when the answer may be given; false: never, because the broker stops.
-func (a *dueAnswer) wait(b *Broker) bool {
-	b.awaitDurable(a.lsn)
-	if a.remote == nil {
-		return true
-	}
-	b.awaitAnswers(a.remote)
-	over := a.remote.over()
-	select {
-	case <-b.ending.Done():
-		if !over {
-			return false
-		}
-	default:
-	}
-	for i, number := range a.numbers {
-		if !over || a.remote.turned(uint64(i)) {
-			a.refused = append(a.refused, number)
-		}
-	}
-	slices.Sort(a.refused)
-	a.refused, a.remote = slices.Compact(a.refused), nil
-	return true
-}
-
-// append adds the answer as it goes over the wire, in pieces if much was refused.
-func (a *dueAnswer) append(b []byte) []byte {
-	const most = 4096
-	for refused := slices.Clone(a.refused); ; {
-		n := min(len(refused), most)
-		upTo := a.upTo
-		if n < len(refused) {
-			upTo = refused[n-1]
-		}
-		b = binary.BigEndian.AppendUint64(b, upTo)
-		b = binary.BigEndian.AppendUint16(b, uint16(n))
-		for _, number := range refused[:n] {
-			b = binary.BigEndian.AppendUint64(b, number)
-		}
-		if refused = refused[n:]; len(refused) == 0 {
-			return b
-		}
-	}
+	return a
 }

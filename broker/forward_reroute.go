@@ -269,6 +269,9 @@ func (f *forwarder) publishAgain(left []leftover) {
 			if refused[i] || !known || answers != nil && answers.turned(uint64(i)) {
 				l.who.refuse(l.number)
 			}
+			if !known {
+				l.who.answers.absent.Store(true)
+			}
 			l.who.answers.end(1)
 		}
 	})

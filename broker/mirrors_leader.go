@@ -24,15 +24,17 @@ type copyWait struct {
 // refuse answers that nobody knows: another node leads the queue now, or too many are away.
 func (w *copyWait) refuse() {
 	for _, m := range w.msgs {
-		for n := m.from; n <= m.to; n++ {
-			m.refuse(n)
-		}
+		m.giveUp()
 	}
 	w.answers.absent.Store(true)
 }
 
 // awaitCopies has the confirms of what was just published to q wait for its copies. REQUIRES q.mu.
 func (t *batch) awaitCopies(q *localQueue, first int32) {
+	if t.intake != nil {
+		t.intake.awaitCopies(q, first)
+		return
+	}
 	w := &copyWait{answers: t.answersOf()}
 	if !q.leader.AwaitPublished(t.now, w) {
 		return
@@ -143,11 +145,16 @@ func (q *localQueue) tickLeader(*batch) {
 	q.mu.Unlock()
 	q.withLeader(func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 		l.Tick(now, fx)
-		for _, w := range l.Overdue(now - forwardPatience.Milliseconds()) {
-			w.(*copyWait).refuse()
-			fx.Done = append(fx.Done, w)
-		}
+		giveUp(l.Overdue(now-forwardPatience.Milliseconds()), fx)
 	})
+}
+
+// giveUp ends waits for copies with a refusal.
+func giveUp(waits []mirror.Waiter, fx *mirror.Effects) {
+	for _, w := range waits {
+		w.(*copyWait).refuse()
+	}
+	fx.Done = append(fx.Done, waits...)
 }
 
 // awaitMirrors has somebody wait for the copies: f is asked to note who it is. It returns when

@@ -58,13 +58,12 @@ func (s *incoming) remove(conn net.Conn) {
 	s.all.Done()
 }
 
-// stop ends them all.
-func (s *incoming) stop() {
+// close ends them all, and refuses those that come.
+func (s *incoming) close() {
 	s.mu.Lock()
 	for conn := range s.conns {
 		_ = conn.Close()
 	}
 	s.conns = nil
 	s.mu.Unlock()
-	s.all.Wait()
 }

@@ -227,7 +227,7 @@ func (q *localQueue) endLeader(t *batch) {
 // sendOn has the chain of messages that starts at link first go to the node that leads their queue
 // by now. Later ones of the batch are among those for other nodes if they came when it had moved.
 func (t *batch) sendOn(r *queueRef, first int32) {
-	if t.foreign {
+	if t.intake != nil {
 		t.astray = true
 		return
 	}

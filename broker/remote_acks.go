@@ -73,6 +73,14 @@ func (w *awaited) refuse(number uint64) {
 	w.answers.mu.Unlock()
 }
 
+// giveUp refuses all messages of the stretch, because nobody can say what became of them.
+func (w *awaited) giveUp() {
+	for n := w.from; n <= w.to; n++ {
+		w.refuse(n)
+	}
+	w.answers.absent.Store(true)
+}
+
 // newRemoteAcks waits for one stretch, which is the caller's to end.
 func newRemoteAcks() *remoteAcks {
 	a := &remoteAcks{done: make(chan struct{})}

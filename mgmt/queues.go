@@ -232,7 +232,7 @@ func (q *queueRow) messageStats() value {
 
 // stateOr says what is wrong with the queue, or well: idle_since tells whether it is idle.
 func (q *queueRow) stateOr(well string) string {
-	switch minority := q.answer.all.Minority(q.def, q.copies()); {
+	switch minority := q.answer.all.Minority(q.def); {
 	case q.now().State == "down" && !(minority && q.isQuorum()):
 		return "down"
 	case minority:

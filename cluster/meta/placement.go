@@ -454,6 +454,22 @@ func (v *View) HomeOf(queue uint64) (n *Node, led, placed bool) {
 	return n, p.Leader != 0, true
 }
 
+// Minority tells whether too few of a queue's several copies are in sync, on nodes that are there, for a
+// message to be confirmed.
+func (v *View) Minority(queue uint64) bool {
+	p, placed := v.Placement(queue)
+	if !placed || (p.InSync|p.Target).Len() < 2 {
+		return false
+	}
+	ready := 0
+	for number := range p.InSync.All() {
+		if n, there := v.NodeNumbered(number); there && n.Alive {
+			ready++
+		}
+	}
+	return ready < int(p.Min)
+}
+
 // Placements walks the placements of all queues in the order in which these were
 // declared.
 func (v *View) Placements() iter.Seq[*Placement] {

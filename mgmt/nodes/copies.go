@@ -76,10 +76,7 @@ func (c Copies) Minority() bool { return len(c) > 1 && len(c.Names(Online)) <= l
 
 // Minority tells whether too few of a queue's several copies are in sync and there for a message to be
 // confirmed.
-func (a *All) Minority(d *meta.Queue, copies Copies) bool {
-	p, placed := a.own.Definitions().Placement(d.ID)
-	return placed && len(copies) > 1 && len(copies.Names(ready)) < int(p.Min)
-}
+func (a *All) Minority(d *meta.Queue) bool { return a.own.Definitions().Minority(d.ID) }
 
 // Progress is how far a copy is; known is false where nobody can tell.
 func Progress(v *broker.QueueView, node string) (p broker.CopyProgress, known bool) {
