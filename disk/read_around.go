@@ -6,8 +6,16 @@ import (
 	"syscall"
 )
 
-// readBlock is what a disk or file system gives or refuses as a whole.
+// readBlock is a page of the system's cache, which gives or refuses it as a whole.
 const readBlock = 4 << 10
+
+// sectorReader is a file that can be read past the cache. A page may have sectors that were synced long ago
+// beside one whose write has failed.
+type sectorReader interface {
+	// readSectors fills those parts of p that the disk gives, and tells whether there were any. p lies within
+	// one readBlock of the file.
+	readSectors(p []byte, off int64) bool
+}
 
 // ReadAround is f.ReadAt for octets that have checksums. A block that the disk does not give, as a
 // bad sector, or one that btrfs finds damaged, reads as zeros, so that what is beside it is not
@@ -24,6 +32,9 @@ func ReadAround(f io.ReaderAt, p []byte, off int64) (int, error) {
 		switch {
 		case errors.Is(err1, syscall.EIO):
 			clear(p[at:to])
+			if s, can := f.(sectorReader); can && s.readSectors(p[at:to], off+int64(at)) {
+				given = true
+			}
 		case err1 != nil: // the end
 			return at + n, err1
 		default:

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -113,6 +114,36 @@ func (s SystemFS) replace(f systemFile) error {
 		return errors.Join(err, s.Remove(f.Name()+".new"))
 	}
 	return errors.Join(s.Rename(f.Name()+".new", f.Name()), s.SyncDir(filepath.Dir(f.Name())))
+}
+
+// readSectors implements sectorReader with O_DIRECT. It tries the whole block first: the cache may have
+// refused that for a neighbour, and some file systems read nothing smaller.
+func (f systemFile) readSectors(p []byte, off int64) (some bool) {
+	const sector, largestPage = 512, 2 << 20
+	direct, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", f.Fd()), os.O_RDONLY|unix.O_DIRECT, 0) // it may have another name by now
+	if err != nil {
+		return false
+	}
+	defer direct.Close()
+	aligned, err := unix.Mmap(-1, 0, readBlock, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = unix.Munmap(aligned) }()
+	// btrfs goes through the cache after all, as long as that has the page which failed.
+	_ = unix.Fadvise(int(f.Fd()), off-off%largestPage, largestPage, unix.FADV_DONTNEED)
+	for _, size := range []int64{readBlock, sector} {
+		for at := off - off%size; at < off+int64(len(p)); at += size {
+			from := max(at, off)
+			if n, err := direct.ReadAt(aligned[:size], at); int64(n) > from-at {
+				copy(p[from-off:], aligned[from-at:n])
+				if some = true; size == readBlock && err == nil {
+					return true
+				}
+			}
+		}
+	}
+	return some
 }
 
 // ReadAhead has the system read octets that are going to be read soon. It is advice, so

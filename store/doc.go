@@ -90,7 +90,8 @@
 // though a sync has succeeded. O_DIRECT is not there on every file system, and leaves the pages
 // that the next write would meet. All other files are synced under another name before they get
 // theirs. Names need no such care: a journal that cannot be written ends the file system until
-// it is mounted again.
+// it is mounted again. Newer kernels refuse to read a page of ext4 with a block whose write has failed;
+// disk.ReadAround gets the synced sectors in front of it.
 //
 // # Locks
 //

@@ -204,7 +204,7 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	}
 	c := &chunk{segment: g.id, base: off, lengths: 4, head: recordHeaderSize, mem: s.memory.get(want), disk: &diskRead{}}
 	c.word.Store(oneHold)
-	n, err := s.readInto(c.mem.b, f, off, min(want, int(g.size-off)))
+	n, err := s.readInto(c.mem.b, f.File, off, min(want, int(g.size-off)))
 	if ahead, ok := f.File.(disk.AheadReader); ok && want == readMost {
 		ahead.ReadAhead(int64(off)+int64(n), aheadOf)
 	}
@@ -213,7 +213,7 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 		if whole := recordHeaderSize + length; bad == nil && whole > n {
 			s.memory.put(c.mem)
 			c.mem = s.memory.get(whole)
-			n, err = s.readInto(c.mem.b, f, off, min(whole, int(g.size-off)))
+			n, err = s.readInto(c.mem.b, f.File, off, min(whole, int(g.size-off)))
 		}
 	}
 	if err != nil {
