@@ -183,6 +183,7 @@ func (n *Node) live() {
 	n.running.Go(n.keepMembership)
 	n.running.Go(n.keepLogShort)
 	n.running.Go(n.watch)
+	n.running.Go(n.endDeadConnections)
 }
 
 // fail ends the way into a cluster.

@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+// Two nodes stop hearing each other, with octets on their way in both directions. Both still reach the
+// leader, so neither is fenced. Clients are not left to wait for TCP, which would try for a quarter of an hour.
+func TestLineBetweenTwoNodesFallsSilent(t *testing.T) {
+	t.Parallel() // it only waits
+	network, err := node.NewNetwork(t, 3)
+	if err != nil {
+		t.Skipf("lines cannot be cut: %v", err)
+	}
+	nodes := amqpd.StartClusterOn(t, network.Hosts, "--loopback-users", "none").Nodes
+	awaitVotes(t, nodes)
+	var cluster struct{ Leader string }
+	must(t, json.Unmarshal(nodes[0].Ask(http.MethodGet, "/api/cluster", ""), &cluster))
+	var number int
+	_, err = fmt.Sscanf(cluster.Leader, "amqpd@n%d", &number)
+	must(t, err)
+	home, far := number%3, (number+1)%3
+
+	local, publisher, consumer := nodes[home].Channel(), nodes[far].Channel(), nodes[far].Channel()
+	_, err = local.QueueDeclare("q", true, false, false, false, nil)
+	must(t, err)
+	deliveries, err := consumer.Consume("q", "", false, false, false, false, nil)
+	must(t, err)
+	publish(t, nodes[far], "q", "held")
+	<-deliveries
+	must(t, publisher.Confirm(false))
+
+	network.Cut(home, far)
+	network.Cut(far, home)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*node.Patience)
+	defer cancel()
+	publish(t, nodes[home], "q", "on its way")
+	confirm, err := publisher.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{})
+	must(t, err)
+	answer := make(chan error, 1)
+	go func() { _, err := consumer.QueueDeclarePassive("q", true, false, false, false, nil); answer <- err }()
+
+	if ack, err := confirm.WaitContext(ctx); ack || err != nil {
+		t.Errorf("a publish is not refused: confirmed %t, %v", ack, err)
+	}
+	select {
+	case err = <-answer:
+	case <-ctx.Done():
+	}
+	if refusal := (*amqp.Error)(nil); !errors.As(err, &refusal) || refusal.Code != amqp.NotFound {
+		t.Errorf("a declare is answered with %v", err)
+	}
+	if q, err := local.QueueDeclarePassive("q", true, false, false, false, nil); err != nil || q.Messages != 2 {
+		t.Errorf("%d of the consumer's 2 messages are back, %v", q.Messages, err)
+	}
+	network.Mend()
+}
