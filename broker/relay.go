@@ -5,14 +5,10 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
-	"slices"
-	"sync"
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
 )
 
 // A client's requests about queues of another node, but for publishing, go there on a
@@ -46,7 +42,7 @@ type relay struct {
 
 // connectRelay connects the client to another node.
 func (c *conn) connectRelay(node string) (*relay, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), relayPatience)
+	ctx, cancel := context.WithTimeout(c.b.relays.whileThere(c.b, node), relayPatience)
 	defer cancel()
 	nc, err := c.b.cluster.Dial(ctx, node, serviceRelay)
 	if err != nil {
@@ -208,74 +204,5 @@ func (r *relay) part() {
 	}
 	if r.c.relays[r.node] == r {
 		delete(r.c.relays, r.node)
-	}
-}
-
-// relays are those of all clients of this node.
-type relays struct {
-	mu sync.Mutex
-	to map[string]map[*relay]struct{} // guarded by mu: by the ID of the other node
-}
-
-func (s *relays) add(r *relay) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.to == nil {
-		s.to = map[string]map[*relay]struct{}{}
-	}
-	if s.to[r.node] == nil {
-		s.to[r.node] = map[*relay]struct{}{}
-	}
-	s.to[r.node][r] = struct{}{}
-}
-
-func (s *relays) remove(r *relay) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if delete(s.to[r.node], r); len(s.to[r.node]) == 0 {
-		delete(s.to, r.node)
-	}
-}
-
-// nodes are the IDs of those that relays lead to.
-func (s *relays) nodes() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.to))
-}
-
-// leave ends those to nodes that are away, as the cluster knows. Their clients go on elsewhere.
-func (s *relays) leave(view *meta.View) {
-	for _, node := range s.nodes() {
-		if !isThere(view, node) {
-			s.end(node)
-		}
-	}
-}
-
-// leaveSilent ends those to nodes that do not answer. A node that is cut off does not learn who is away, and a
-// connection on which nothing comes back stays open for long.
-func (s *relays) leaveSilent(b *Broker) {
-	for _, node := range s.nodes() {
-		ctx, cancel := context.WithTimeout(b.ending, silentPatience)
-		nc, err := b.cluster.Dial(ctx, node, serviceCopies)
-		cancel()
-		if err != nil {
-			s.end(node)
-			continue
-		}
-		_ = nc.Close()
-	}
-}
-
-// silentPatience is how long a node may take to answer one that is cut off.
-const silentPatience = 3 * time.Second
-
-// end ends those to a node.
-func (s *relays) end(node string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for r := range s.to[node] {
-		_ = r.nc.SetReadDeadline(time.Unix(1, 0)) // to close it could take long
 	}
 }

@@ -43,6 +43,21 @@ func TestAway_ClientsAreTold(t *testing.T) {
 	})
 }
 
+// A client that first turns to a leader when that has fallen silent is served as soon as the next one leads.
+func TestAway_NewClientFindsTheNextLeader(t *testing.T) {
+	town.Run(t, 3, func(w *town.Town) {
+		_, err := w.Dial(1).QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum"})
+		must(t, err)
+		k := w.Dial(0)
+		w.CutOff(1)
+		began := time.Now()
+		_, err = k.Consume("q", "", false, false, false, false, nil)
+		if took := time.Since(began); err != nil || took >= 10*time.Second {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
+}
+
 // A mandatory message without a confirm comes back if no queue is there to take it, and not while one is.
 func TestAway_MandatoryComesBack(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
