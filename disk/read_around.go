@@ -47,3 +47,18 @@ func ReadAround(f io.ReaderAt, p []byte, off int64) (int, error) {
 	}
 	return len(p), nil
 }
+
+// WriteOver is f.WriteAt for a place with blocks that the disk does not give. The system reads a large page
+// of its cache before it changes a part of it, which fails there; a single block it just replaces.
+func WriteOver(f File, p []byte, off int64) error {
+	_, err := f.WriteAt(p, off)
+	if !errors.Is(err, syscall.EIO) {
+		return err
+	}
+	for err = f.Reload(); err == nil && len(p) > 0; {
+		n := min(len(p), readBlock-int(off%readBlock))
+		_, err = f.WriteAt(p[:n], off)
+		p, off = p[n:], off+int64(n)
+	}
+	return err
+}

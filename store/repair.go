@@ -189,7 +189,7 @@ func (r *repairer) rewrite(d Damage, change func([]byte)) error {
 	p, err := r.keep(f, d)
 	if err == nil {
 		change(p)
-		_, err = f.WriteAt(p, d.From)
+		err = disk.WriteOver(f, p, d.From)
 	}
 	if err == nil {
 		err = f.Sync()
