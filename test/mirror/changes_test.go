@@ -29,6 +29,7 @@ func (s *siege) changePolicies(leader, other int) {
 		s.putPolicy(p.definition)
 		s.whole(p.copies, s.queues()...)
 	}
+	s.wholePipeline()
 }
 
 // comeAndGo has a fourth node join, lead a queue, and leave for good.
@@ -42,6 +43,7 @@ func (s *siege) comeAndGo(_, _ int) {
 	s.ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"leave"}`)
 	s.whole(len(s.nodes)-1, s.queues()...)
 	s.nodes = s.nodes[:len(s.nodes)-1]
+	s.wholePipeline()
 	s.guest.Stop()
 	s.eventually("nobody forgets the node", func() bool {
 		_, err := request(s.t, s.nodes[0], http.MethodDelete, "/api/nodes/"+name, "", patience)

@@ -48,6 +48,17 @@ func TestFaults(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	s := newSiege(t)
 	s.load.start(t.Context())
+	for _, q := range s.load.queues {
+		s.load.consumer(q, false, s.load.record)
+	}
+	if !s.rabbits { // whose dead letters are not said to be safe
+		pipeline := s.startPipeline(t.Context())
+		defer func() {
+			pipeline.stop()
+			pipeline.ledger.close()
+			t.Logf("%d confirmed messages went through dead letters and transactions", pipeline.ledger.answers())
+		}()
+	}
 	var figures figures
 	defer func() {
 		s.load.stop()
@@ -92,7 +103,7 @@ func newSiege(t *testing.T) *siege {
 	} else {
 		s.start(hosts)
 	}
-	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.rabbits), queues: []string{"ha.0", "ha.1", "ha.2"}}
+	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.rabbits), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
 	s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
 	for i, q := range s.queues() {
 		s.ask(http.MethodPut, "/api/queues/%2F/"+q, `{"durable":true,"node":"`+s.nodes[i%len(s.nodes)].Name()+`"}`)
@@ -155,6 +166,7 @@ func (s *siege) suffer(number int, f *failure, queue string, other int, figures 
 	s.t.Helper()
 	if f.whole {
 		s.whole(len(s.nodes), s.queues()...)
+		s.wholePipeline()
 	}
 	ledger, leader := s.load.ledger, s.leaderOf(queue)
 	began := time.Now()

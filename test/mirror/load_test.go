@@ -15,6 +15,8 @@ type load struct {
 	nodes  []server
 	ledger *ledger
 	queues []string
+	// backlog is how many confirmed messages of a queue may wait for its consumer, before publishers wait for that.
+	backlog int
 
 	stopped context.Context // of publishers
 	ended   context.Context // of consumers
@@ -24,7 +26,7 @@ type load struct {
 	readers sync.WaitGroup // consumers
 }
 
-// start has two publishers and a consumer work on each queue.
+// start has two publishers work on each queue.
 func (l *load) start(ctx context.Context) {
 	l.stopped, l.finish = context.WithCancel(ctx)
 	l.ended, l.end = context.WithCancel(ctx)
@@ -32,7 +34,6 @@ func (l *load) start(ctx context.Context) {
 		for i := range 2 {
 			l.work.Go(func() { l.publisher(q, fmt.Sprint(q, ".", i)) })
 		}
-		l.readers.Go(func() { l.consumer(q) })
 	}
 }
 
@@ -50,12 +51,8 @@ func (l *load) stop() {
 	l.readers.Wait()
 }
 
-const (
-	// window is how many messages a publisher has published and has no answer for.
-	window = 100
-	// backlog is how many confirmed messages of a queue may wait for its consumer, before publishers wait for that.
-	backlog = 100_000
-)
+// window is how many messages a publisher has published and has no answer for.
+const window = 100
 
 // dial connects to some node that takes clients.
 func (l *load) dial(until context.Context) *amqp.Connection {
@@ -101,7 +98,7 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 		if l.stopped.Err() != nil {
 			return
 		}
-		for l.ledger.missing(queue) > backlog && l.stopped.Err() == nil {
+		for l.ledger.missing(queue) > l.backlog && l.stopped.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
 		id := fmt.Sprintf("%s/%d", name, tag)
@@ -125,35 +122,46 @@ func receive[T any](answers <-chan T) (a T, ok bool) {
 	return a, ok
 }
 
-// consumer takes what comes from a queue until the load ends.
-func (l *load) consumer(queue string) {
-	for l.ended.Err() == nil {
-		c := l.dial(l.ended)
-		if c == nil {
-			return
-		}
-		l.consume(c, queue)
-		_ = c.Close()
-	}
+// work is what a consumer does with a delivery. An error ends its connection.
+type work func(*amqp.Channel, amqp.Delivery) error
+
+// record is the work of the plain load.
+func (l *load) record(_ *amqp.Channel, d amqp.Delivery) error {
+	l.ledger.got(string(d.Body), d.Redelivered)
+	return d.Ack(false)
 }
 
-func (l *load) consume(c *amqp.Connection, queue string) {
+// consumer starts to take what comes from a queue until the load ends, with tx in transactions.
+func (l *load) consumer(queue string, tx bool, do work) {
+	l.readers.Go(func() {
+		for c := l.dial(l.ended); c != nil; c = l.dial(l.ended) {
+			l.consume(c, queue, tx, do)
+			_ = c.Close()
+		}
+	})
+}
+
+func (l *load) consume(c *amqp.Connection, queue string, tx bool, do work) {
 	ch, err := c.Channel()
-	if err != nil || ch.Qos(200, 0, false) != nil {
+	if err != nil || ch.Qos(200, 0, false) != nil || tx && ch.Tx() != nil {
 		return
 	}
 	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
 	if err != nil {
 		return
 	}
+	var commit <-chan time.Time // nil: no transaction is open
 	for {
 		select {
-		case d, ok := <-deliveries:
-			if !ok {
+		case <-commit:
+			if commit = nil; ch.TxCommit() != nil {
 				return
 			}
-			l.ledger.got(string(d.Body), d.Redelivered)
-			if d.Ack(false) != nil {
+		case d, ok := <-deliveries:
+			if tx && commit == nil {
+				commit = time.After(10 * time.Millisecond)
+			}
+			if !ok || do(ch, d) != nil {
 				return
 			}
 		case <-l.ended.Done():
