@@ -10,6 +10,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"amqpd/amqp"
 )
 
 // A forwarder's connection: what is kept goes out, answers come in, and both begin anew where the last
@@ -29,6 +31,7 @@ func (f *forwarder) run() {
 		}
 		f.mu.Lock()
 		f.conn, f.awaySince = conn, time.Time{}
+		f.passOver()
 		f.rewind()
 		f.mu.Unlock()
 		lost := make(chan error, 1)
@@ -112,6 +115,18 @@ func (f *forwarder) rest() bool {
 	f.running, f.awaySince = false, time.Time{} // take begins anew
 	return true
 }
+
+// passOver adds a message for no queue if the latest ones went to other nodes: relays wait until their node has
+// come as far as these (relay_order.go). REQUIRES mu.
+func (f *forwarder) passOver() {
+	if f.last > max(f.answered, f.latest()) {
+		f.last++
+		f.append(f.last, forwardPatient, nil, emptyPayload)
+	}
+}
+
+// emptyPayload is a message without exchange, routing key, properties and body.
+var emptyPayload = amqp.AppendHeaderPayload([]byte{0, 0}, 0, &amqp.PropertyList{})
 
 // rewind has everything sent that is not answered, and marks what may have been
 // there before. REQUIRES mu, and nobody writes.

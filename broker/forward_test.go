@@ -27,3 +27,22 @@ func TestForward_ToVeryManyQueues(t *testing.T) {
 		t.Errorf("it came %d times, want %d", ready, n)
 	}
 }
+
+// A client's methods wait on a node for the messages that it has sent there. That ends for those that went to
+// the next leader instead.
+func TestForward_NobodyWaitsForWhatWentElsewhere(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "q", nil)
+	home.bye()
+	nodes[0].cluster.Handle(serviceForward, nil)
+	k.confirms(1)
+	k.publish(1, "", "q", persistent, "m")
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
+	handOver(t, nodes[0], nodes[1], "q")
+	want[amqp.BasicAck](k, 1)
+	nodes[0].cluster.Handle(serviceForward, nodes[0].takeForwarded)
+	eventually(t, "the old leader is past the message", func() bool { return nodes[1].forwarders.to(nodes[0].id).isAnswered(1) })
+	k.bye()
+}

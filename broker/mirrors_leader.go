@@ -157,12 +157,12 @@ func giveUp(waits []mirror.Waiter, fx *mirror.Effects) {
 	fx.Done = append(fx.Done, waits...)
 }
 
-// awaitMirrors has somebody wait for the copies: f is asked to note who it is. It returns when
-// they have what there is now, or false if nobody will ever know or it takes too long.
-func (q *localQueue) awaitMirrors(t *batch, f func(l *mirror.Leader, w *copyWait) bool) bool {
+// awaitChanges returns when the copies know what is settled by now, or false if nobody will ever know or it
+// takes too long.
+func (q *localQueue) awaitChanges(t *batch) bool {
 	w := &copyWait{answers: newRemoteAcks()}
 	q.mu.Lock()
-	waits := q.leader != nil && !q.gone && f(q.leader, w)
+	waits := q.leader != nil && !q.gone && q.leader.AwaitChanges(t.now, w)
 	if waits {
 		t.b.mirrors.hurry()
 		q.armLeader(t.now)
@@ -171,8 +171,28 @@ func (q *localQueue) awaitMirrors(t *batch, f func(l *mirror.Leader, w *copyWait
 	return !waits || t.b.awaitAnswers(w.answers)
 }
 
-// departurePatience is how long messages that go to other queues wait until the copies know of it.
-const departurePatience = time.Second
+// horizonPatience is how long it is waited at a time until the copies know that messages leave the queue.
+const horizonPatience = time.Second
+
+// awaitHorizon gives mu back, and waits a little for the copies to know what the leader has announced.
+// REQUIRES mu and a leader.
+func (q *localQueue) awaitHorizon(t *batch) {
+	w := &copyWait{answers: newRemoteAcks()}
+	waits := q.leader.AwaitChanges(t.now, w)
+	q.armLeader(t.now)
+	q.mu.Unlock()
+	if !waits {
+		return
+	}
+	t.b.mirrors.hurry()
+	late := time.NewTimer(horizonPatience)
+	defer late.Stop()
+	select {
+	case <-w.answers.done:
+	case <-late.C:
+	case <-q.b.ending.Done():
+	}
+}
 
 // departs returns when the copies know that entries up to a number may be in other queues: whoever leads
 // next marks them when they go there again. false: they may not know it, and so these are to be marked now.
@@ -180,50 +200,24 @@ func (q *localQueue) departs(t *batch, last uint64) (known bool) {
 	if last == 0 || !q.copied.Load() { // 0: it was refused, and no copy has it
 		return true
 	}
-	w := &copyWait{answers: newRemoteAcks()}
 	q.mu.Lock()
-	known = q.leader == nil || q.leader.Known(last)
-	if waits := !known && q.leader.Ceiling() != queue.NoCeiling && q.leader.AwaitChanges(t.now, w); waits {
-		t.b.mirrors.hurry()
-		q.armLeader(t.now)
-		q.mu.Unlock()
-		late := time.NewTimer(departurePatience)
-		select {
-		case <-w.answers.done:
-		case <-late.C:
-		case <-q.b.ending.Done():
-		}
-		late.Stop()
+	if q.leader != nil && !q.leader.Known(last) && q.leader.Ceiling() != queue.NoCeiling {
+		q.awaitHorizon(t)
 		q.mu.Lock()
-		known = q.leader == nil || q.leader.Known(last)
 	}
+	known = !q.moved && (q.leader == nil || q.leader.Known(last))
 	q.mu.Unlock()
 	return known && !t.b.isolated()
-}
-
-// awaitChanges returns when the copies know what is settled by now. See awaitMirrors.
-func (q *localQueue) awaitChanges(t *batch) bool {
-	return q.awaitMirrors(t, func(l *mirror.Leader, w *copyWait) bool { return l.AwaitChanges(t.now, w) })
 }
 
 // getHeld takes one message for basic.get from a queue that has some, which the copies have
 // to know of first. REQUIRES q.mu, which is given back meanwhile.
 func (q *localQueue) getHeld(t *batch, noAck bool) (d queue.Delivery, ok bool) {
-	for q.leader != nil && !q.gone && q.core.Held() {
+	for q.leader != nil && q.core.Held() && q.b.ending.Err() == nil {
 		q.leader.Get(t.now, &t.told)
-		w := &copyWait{answers: newRemoteAcks()}
-		waits := q.leader.AwaitChanges(t.now, w)
 		t.perform(q)
-		if waits {
-			t.b.mirrors.hurry()
-			q.armLeader(t.now)
-			q.mu.Unlock()
-			known := t.b.awaitAnswers(w.answers)
-			q.mu.Lock()
-			if !known {
-				return d, false
-			}
-		}
+		q.awaitHorizon(t)
+		q.lockFor(toTouch) // nothing is delivered while the lead moves
 		t.tick()
 		if q.gone {
 			return d, false

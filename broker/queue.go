@@ -208,6 +208,9 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 			if !ok {
 				d, ok = q.getHeld(t, noAck)
 			}
+			if q.gone { // meanwhile; its core may be a copy's by now
+				return false
+			}
 			d.Redelivered = d.Redelivered || t.b.isolated()
 		}
 		if !ok {

@@ -124,3 +124,35 @@ func TestFailover_SettlementsThatNoCopyHas(t *testing.T) {
 	k.bye()
 	tx.bye()
 }
+
+// A basic.get waits until the copies know of its delivery. The lead may begin to move meanwhile, and a copy may
+// never answer.
+func TestMirrored_GetThatWaitsForCopies(t *testing.T) {
+	for _, then := range []string{"the lead moves", "the copy stays silent"} {
+		t.Run(then, func(t *testing.T) {
+			t.Parallel()
+			nodes := new(town).settle(t, 2)
+			mirrorAll(t, nodes[0])
+			k := dial(t, nodes[0]).guest()
+			k.durable(1, "q", bothCopies)
+			k.confirms(1)
+			k.publish(1, "", "q", persistent, "m")
+			answers(t, k, 1)
+			resume, q := stallCopies(nodes[0]), nodes[0].queue("/", "q")
+			k.send(1, &amqp.BasicGet{Queue: "q"})
+			eventually(t, "the get waits", func() (waits bool) {
+				q.withLeader(func(_ int64, l *mirror.Leader, _ *mirror.Effects) { waits = l.Horizon() > mirror.FirstNumber(1) })
+				return waits
+			})
+			if then == "the lead moves" {
+				if err := nodes[0].MoveLead(Actor{}, q.def.Load(), nodes[1].NodeName()); err != nil {
+					t.Fatal(err)
+				}
+				resume()
+			}
+			want[amqp.BasicGetOk](k, 1)
+			k.content()
+			k.bye()
+		})
+	}
+}
