@@ -91,6 +91,21 @@ func TestMirrored_DeliveredBeforeARestart(t *testing.T) {
 	}
 }
 
+// A transient message that a client held before its queue had copies comes marked from them.
+func TestMirrored_DeliveredBeforeThePolicy(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "q", nil)
+	k.publish(1, "", "q", nil, "m")
+	k.get(1, "q", false)
+	mirrorAll(t, nodes[0])
+	handOver(t, nodes[0], nodes[1], "q")
+	if d, ok := k.get(1, "q", false); !ok || !d.Redelivered {
+		t.Errorf("got %q, redelivered %t", d.body, d.Redelivered)
+	}
+	k.bye()
+}
+
 // The log had a copy under a number when the clock was ahead. It does not come again.
 func TestCluster_NumbersOfCopiesAreNew(t *testing.T) {
 	const later = 1<<63 | 1<<62

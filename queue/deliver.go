@@ -70,6 +70,8 @@ func (q *Queue) takeHead(d *Delivery, level int, noAck bool, fx *Effects) {
 		q.counts.Redelivered++
 	} else if e.logged() && !noAck {
 		q.noteDelivered(d.Seq, fx)
+	} else if !noAck {
+		q.handed = max(q.handed, d.Seq+1)
 	}
 	q.reached = max(q.reached, d.Seq+1)
 	q.ring.take(level, c, slot)

@@ -41,7 +41,7 @@ type Queue struct {
 	limitsDue    bool   // there may be more than the limits allow, for EnforceLimits
 	deadlines    bool   // since the ring was last empty an entry had a deadline
 	horizon      uint64 // what Effects.Delivered said last
-	handed       uint64 // behind the last entry that was delivered when it came; the log has it so
+	handed       uint64 // behind the last delivered entry that needs no horizon: the log has it as delivered, or not at all
 	reached      uint64 // behind the last entry that was delivered, see takeBack
 	passed       uint64 // entries before it came before a message that was delivered and never was one
 
