@@ -1,0 +1,84 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+// TestMoves: clients of all nodes use every method on their queues, and get the right answers, while policies send
+// copies and leads round the cluster.
+func TestMoves(t *testing.T) {
+	s := &siege{t: t}
+	nodes := amqpd.StartCluster(t, 3).Nodes
+	for i, n := range nodes {
+		s.nodes = append(s.nodes, ours{n, fmt.Sprint("amqpd@n", i+1)})
+	}
+	s.putPolicy(mirrorAll)
+	var rounds atomic.Int64
+	var clients sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	defer clients.Wait()
+	defer stop()
+	var queues []string
+	for i := range 2 * len(nodes) {
+		ch, queue := nodes[i%len(nodes)].Channel(), fmt.Sprint("ha.", i)
+		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
+		if err = errors.Join(err, ch.Confirm(false)); err != nil {
+			t.Fatal(err)
+		}
+		queues = append(queues, queue)
+		clients.Go(func() {
+			for ; ctx.Err() == nil; rounds.Add(1) {
+				if err := useEveryMethod(ch, queue); err != nil {
+					t.Errorf("%s: %v", queue, err)
+					return
+				}
+			}
+		})
+	}
+	for i := 0; i < int(node.Setting(t, "MIRROR_FAULTS", 2*fewFaults)) && !t.Failed(); i++ {
+		s.putPolicy(fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.nodes[i%3].Name(), s.nodes[(i+1)%3].Name()))
+		for _, queue := range queues {
+			s.moveLead(queue, s.nodes[(i+1)%3].Name())
+		}
+	}
+	t.Logf("%d rounds of all methods", rounds.Load())
+}
+
+// useEveryMethod has one message counted, got, consumed and purged.
+func useEveryMethod(ch *amqp.Channel, queue string) error {
+	confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})
+	if err != nil || !confirm.Wait() {
+		return err // a refusal promises nothing
+	}
+	if q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil || q.Messages == 0 {
+		return errors.Join(err, errors.New("a declare counts no message"))
+	}
+	d, ok, err := ch.Get(queue, false)
+	if !ok {
+		return errors.Join(err, errors.New("a get finds no message"))
+	}
+	if err = d.Reject(true); err != nil {
+		return err
+	}
+	deliveries, err := ch.Consume(queue, "c", false, false, false, false, nil)
+	if err != nil {
+		return err
+	}
+	if _, ok = <-deliveries; !ok {
+		return errors.New("the consumer is cancelled")
+	}
+	if err = errors.Join(ch.Cancel("c", false), ch.Nack(0, true, true)); err != nil {
+		return err
+	}
+	_, err = ch.QueuePurge(queue, false)
+	return err
+}
