@@ -64,7 +64,7 @@ type intake struct {
 }
 
 // read takes messages until the connection ends.
-func (in *intake) read(conn net.Conn) error {
+func (in *intake) read(conn io.Reader) error {
 	from := newPieces(readLarge)
 	for {
 		b, err := from.read(conn)
@@ -113,6 +113,9 @@ func (in *intake) message(b []byte) error {
 	b = b[forwardHead:]
 	if len(b) < 8*n || !wholePayload(b[8*n:]) {
 		return errForwarded
+	}
+	if flags&forwardGroup != 0 && !in.grouped {
+		in.flush() // messages in front of a group are borrowed, and it may outlast this read
 	}
 	known := true
 	if ids := b[:8*n]; string(ids) != string(in.ids) {

@@ -1,6 +1,10 @@
 package broker
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
 	"math"
 	"slices"
 	"testing"
@@ -44,5 +48,35 @@ func TestForward_NobodyWaitsForWhatWentElsewhere(t *testing.T) {
 	want[amqp.BasicAck](k, 1)
 	nodes[0].cluster.Handle(serviceForward, nodes[0].takeForwarded)
 	eventually(t, "the old leader is past the message", func() bool { return nodes[1].forwarders.to(nodes[0].id).isAnswered(1) })
+	k.bye()
+}
+
+// Messages in front of a transaction, in it and behind it come as they were sent, wherever one read ends.
+func TestForward_ReadsEndAnywhere(t *testing.T) {
+	b := new(town).settle(t, 1)[0]
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	k.consume(1, "q", true)
+	env, err := amqp.AppendEnvelope(nil, "", "q")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, flags := new(forwarder), []byte{0, forwardGroup, forwardGroup, 0, 0}
+	for i := range flags {
+		header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{})
+		f.append(uint64(i+1), flags[i], []uint64{b.queue("/", "q").id}, env, header, fmt.Append(nil, i))
+	}
+	sent := f.chunks[0].octets
+	for cut := range sent {
+		in := &intake{b: b, out: newAnswerer(b, nil), t: newBatch(b)}
+		if err := in.read(io.MultiReader(bytes.NewReader(sent[:cut]), bytes.NewReader(sent[cut:]))); !errors.Is(err, io.EOF) {
+			t.Fatal(err)
+		}
+		for i := range flags {
+			if d := k.deliver(1); d.body != fmt.Sprint(i) {
+				t.Fatalf("a read ends at octet %d: message %d is %q", cut, i, d.body)
+			}
+		}
+	}
 	k.bye()
 }
