@@ -182,6 +182,12 @@ func (s *siege) audit() {
 	s.t.Helper()
 	for _, n := range s.nodes {
 		awaitService(s.t, n)
+		eventually(s.t, func() string { // a node serves clients a moment before its queues are back for the others
+			if nodes := string(n.Ask(http.MethodGet, "/api/nodes?columns=name,running", "")); strings.Contains(nodes, "false") {
+				return "not all nodes count as there: " + nodes
+			}
+			return ""
+		})
 	}
 	sameDefinitions(s.t, s.nodes...)
 	for i, n := range s.nodes {
