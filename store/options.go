@@ -40,7 +40,7 @@ type Options struct {
 	Sync SyncMode
 
 	SegmentSize int // octets of a log segment; default 64 MiB, at least 4 KiB, at most 1 GiB
-	TailMemory  int // octets of the log's tail kept in memory for reading; default 64 MiB
+	TailMemory  int // octets of the log's tail kept in memory for reading; default 56 MiB
 
 	// TransientMemory is how many octets of transient messages stay in memory. The oldest
 	// beyond that are written to a file by whoever calls Throttle; 0: all stay.
@@ -78,7 +78,7 @@ const (
 	defaultSegmentSize = 64 << 20
 	minSegmentSize     = 4 << 10
 	maxSegmentSize     = 1 << 30
-	defaultTailMemory  = 64 << 20
+	defaultTailMemory  = 56 << 20
 )
 
 // withDefaults returns o with its defaults filled in, and an error in words for the user
