@@ -45,17 +45,13 @@ type outlook struct {
 func (o *outlook) position() uint64 { return o.pos + uint64(o.rest[0]) + o.gap }
 
 // saw learns from an entry. rest is its size, its expiry and the rest.
-func (o *outlook) saw(pos uint64, rest [columns - 1]int64) {
+func (o *outlook) saw(pos uint64, rest *[columns - 1]int64) {
 	if o.n > 0 { // else there is no entry before
 		o.gap = pos - o.pos - uint64(o.rest[0])
 	}
 	o.n++
-	o.pos, o.rest = pos, rest
-}
-
-// columnsOf are the columns of an entry but the position.
-func (e *entry) columnsOf() [columns - 1]int64 {
-	return [...]int64{int64(e.size), e.expiry, int64(e.deliveries)<<16 | int64(e.flags)<<8 | int64(e.level)}
+	o.pos = pos
+	o.rest[0], o.rest[1], o.rest[2] = rest[0], rest[1], rest[2] // a wider copy would wait for the stores that made them
 }
 
 // pack returns the entries of the places in live, or nil if that would save too
@@ -76,14 +72,14 @@ func pack(s *slots, live uint64) packed {
 			masks[0] |= bit
 			p = binary.AppendVarint(p, d)
 		}
-		rest := e.columnsOf()
+		rest := [...]int64{int64(e.size), e.expiry, int64(e.deliveries)<<16 | int64(e.flags)<<8 | int64(e.level)}
 		for i := range rest {
 			if d := rest[i] - o.rest[i]; d != 0 {
 				masks[i+1] |= bit
 				p = binary.AppendVarint(p, d)
 			}
 		}
-		o.saw(uint64(e.pos), rest)
+		o.saw(uint64(e.pos), &rest)
 	}
 	h := buffer[:0]
 	for _, m := range masks {
@@ -118,7 +114,7 @@ func (p packed) unpack(s *slots, live uint64) {
 				rest[i], p = rest[i]+d, p[n:]
 			}
 		}
-		o.saw(pos, rest)
+		o.saw(pos, &rest)
 		s[lowest(left)&slotMask] = entry{
 			pos: store.Pos(pos), size: uint32(rest[0]), expiry: rest[1],
 			deliveries: uint16(rest[2] >> 16), flags: entryFlags(rest[2] >> 8), level: uint8(rest[2]),

@@ -132,7 +132,9 @@ func (q *Queue) Restore(entries []store.Entry, next uint64) {
 		if r.Seq < q.ring.next {
 			panic("BUG: queue: recovered entries are not in order")
 		}
-		q.ring.jump(r.Seq)
+		if i == 0 || r.Seq != q.ring.next || r.Seq&slotMask == 0 { // else it follows a ready entry of its chunk
+			q.ring.jump(r.Seq)
+		}
 		e := q.ring.push(min(r.Priority, q.topLevel()), true)
 		e.restore(r)
 		q.readyBytes += int64(e.size)

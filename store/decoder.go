@@ -20,6 +20,11 @@ func (d *decoder) uvarint() uint64 {
 		d.p = d.p[1:]
 		return v
 	}
+	if len(d.p) > 1 && d.p[1] < 0x80 { // and so is the way from one message to the next
+		v := uint64(d.p[0]&0x7f) | uint64(d.p[1])<<7
+		d.p = d.p[2:]
+		return v
+	}
 	v, n := binary.Uvarint(d.p)
 	if n <= 0 {
 		d.fail()

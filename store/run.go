@@ -189,11 +189,13 @@ func (s *Store) eachLive(b runBlock, payload []byte, f func(*Entry)) error {
 	if live.gone {
 		return nil
 	}
-	return readEntries(decoder{p: payload}, int(b.n), func(e *Entry) {
-		if live.live(e.Seq) {
-			f(e)
+	r := entryReader{decoder: decoder{p: payload}, left: int(b.n)}
+	for r.next() {
+		if live.live(r.last.Seq) {
+			f(&r.last)
 		}
-	})
+	}
+	return r.done()
 }
 
 func orCorrupt(err error) error {
