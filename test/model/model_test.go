@@ -113,6 +113,7 @@ var leftOut = []struct {
 	{"settling", "-commits 1 -fences 1 -values 1", false},
 	{"commit-waits", "-commits 1 -values 1", false},
 	{"horizon-first", "-transfers 1 -deliveries 2 -values 1", false},
+	{"horizon-along", "-transfers 1 -deliveries 2 -values 1", false},
 	{"has-horizon", "-min 1 -copies 2 -transfers 1 -changes 1 -deliveries 2 -values 1", true},
 	{"mark-repeats", "-transfers 1 -deliveries 2 -repeats 1 -values 1 -epochs 2", true},
 	{"lease", "-strict -fences 1 -deliveries 2 -values 1 -epochs 2", false},

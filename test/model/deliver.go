@@ -1,0 +1,51 @@
+package main
+
+// deliver gives a message to a consumer, if every awaited node knows that this may have happened.
+func (s *state) deliver(l, n uint8, emit func(*state, step)) {
+	d, await := &s.nodes[l], s.awaited(l)
+	known := d.horizonDisk
+	for m := range uint8(nodes) {
+		if m != l && has(await, m) {
+			known = min(known, d.horizons[m])
+		}
+	}
+	if n >= known && !without.horizonFirst {
+		return
+	}
+	if t := *s; t.spend(deliveries) {
+		t.give(l, n)
+		emit(&t, step{deliver, l, n, 0})
+	}
+}
+
+// handOver gives the message that l has just added to a consumer in the same step. It waits for nobody:
+// no other node has the entry yet, and none gets it without the horizon.
+func (s *state) handOver(l uint8, emit func(*state, step)) {
+	if t := *s; t.spend(deliveries) {
+		d := &t.nodes[l]
+		n := start(t.view(l).epoch) + d.given - 1
+		d.horizon = max(d.horizon, n+1)
+		t.give(l, n)
+		emit(&t, step{handOver, l, t.content[n], n})
+	}
+}
+
+// give notes a delivery. It is marked as redelivered when it may be a second one: below what the leader
+// took over as delivered, when it delivers again itself, and (-strict) without a lease.
+func (s *state) give(l, n uint8) {
+	d, v := &s.nodes[l], s.content[n]
+	for m := range uint8(nodes) {
+		if n >= d.horizons[m] {
+			d.answered(^(1 << m))
+		}
+	}
+	deposed := bounds.strict && !without.lease && s.now().epoch != s.view(l).epoch
+	if marked := n < d.flagged || (s.marked|d.gave)>>n&1 != 0 || deposed; !marked {
+		if has(s.fresh, v) || bounds.strict && has(s.delivered, v) {
+			s.again = 1
+		}
+		s.fresh |= 1 << v
+	}
+	s.delivered |= 1 << v
+	d.gave |= 1 << n
+}
