@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
@@ -135,5 +136,33 @@ func TestAskedOnceForEachQueue(t *testing.T) {
 	}
 	if len(m.inSync) != 1 || m.inSync[1].Version != 2 || len(m.moves) != 1 || m.moves[2].Version != 2 {
 		t.Errorf("asked for are %v and %v", m.inSync, m.moves)
+	}
+}
+
+// A consumer that is ready gets a new message without waiting for the copies. So the message neither expires nor
+// fills the queue meanwhile, as it would not in a queue without copies.
+func TestMirrored_ReadyConsumer(t *testing.T) {
+	for name, arguments := range map[string]amqp.Table{
+		"no time to live": bothCopies.With("x-message-ttl", amqp.Long(0)),
+		"room for one":    bothCopies.With("x-max-length", amqp.Long(1)).With("x-overflow", amqp.LongStr("reject-publish")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodes := new(town).settle(t, 2)
+			mirrorAll(t, nodes[0])
+			k := dial(t, nodes[0]).guest()
+			k.durable(1, "q", arguments)
+			defer stallCopies(nodes[0])()
+			k.consume(1, "q", false)
+			bodies := []string{"a", "b", "c"}
+			for _, body := range bodies {
+				k.publish(1, "", "q", persistent, body)
+			}
+			for _, body := range bodies {
+				if d := k.deliver(1); d.body != body {
+					t.Fatalf("got %q, want %q", d.body, body)
+				}
+			}
+			k.bye()
+		})
 	}
 }

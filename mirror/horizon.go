@@ -3,7 +3,8 @@ package mirror
 import "amqpd/queue"
 
 // The horizon: entries with lower numbers may have been delivered. The mirrors know it before the consumers
-// get anything, so that the next leader marks what is delivered again.
+// get anything, so that the next leader marks what is delivered again. A message that is delivered as it is
+// published need not wait for that: the horizon rises in the same step, and goes with each part.
 
 const (
 	// horizonStep is how far beyond the head deliveries are announced, and announced again
@@ -25,7 +26,7 @@ func (l *Leader) Get(now int64, fx *Effects) { l.raise(now, fx) }
 // raise announces deliveries ahead of them, if there is somebody to announce them to.
 func (l *Leader) raise(now int64, fx *Effects) {
 	head := l.core.Head()
-	if l.awaited() == 0 { // deliveries go on ahead of any horizon
+	if l.awaited() == 0 || l.core.Delivered() > l.horizon { // deliveries go on ahead of the horizon
 		head = max(head, l.core.Delivered())
 	}
 	l.ahead(now, head, horizonStep, fx)

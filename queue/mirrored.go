@@ -11,9 +11,9 @@ import (
 // brings it entries and Drop takes them, for as long as it follows; then Lead makes a
 // leader of it as it is.
 //
-// The leader delivers only what the followers know may be delivered, which is what lies
-// below its ceiling. So after a change of the leader no message comes a second time
-// without its mark.
+// Of the entries that followers may have, the leader delivers only those that they know
+// may be delivered, which lie below its ceiling. So after a change of the leader no message
+// comes a second time without its mark.
 
 // NoCeiling is the ceiling of a queue at first: everything is delivered.
 const NoCeiling = ^uint64(0)
@@ -49,7 +49,8 @@ func (q *Queue) KeepLetters() { q.keepsLetters = true }
 func (q *Queue) Unlogged() int { return q.ring.live - q.loggedCount }
 
 // SetCeiling allows deliveries of entries before ceiling, and no others: Get finds none
-// then, and a message that is published waits. Messages that never become entries pass.
+// then. A message that finds a consumer ready when it is published passes, and the
+// followers must not get its entry before they know of Delivered.
 // If the queue is Held after an operation, the caller is to raise the ceiling soon: if
 // something else becomes the head meanwhile, it is delivered then.
 func (q *Queue) SetCeiling(now int64, ceiling uint64, fx *Effects) {

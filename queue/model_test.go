@@ -243,7 +243,7 @@ func (m *model) publish(now int64, msg Message) Outcome {
 			x.deadline = now + ttl
 		}
 	}
-	if len(m.ready) == 0 && m.next < m.ceiling {
+	if len(m.ready) == 0 {
 		if mc := m.turn(); mc != nil {
 			if mc.c.NoAck {
 				x.seq = NoCeiling // it never has a number

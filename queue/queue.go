@@ -207,7 +207,7 @@ func (q *Queue) Publish(now int64, m Message, fx *Effects) Outcome {
 		return q.refuse(m, fx)
 	}
 	q.counts.Published++
-	if q.ring.ready == 0 && q.ring.next < q.ceiling {
+	if q.ring.ready == 0 { // whatever the ceiling is: no follower has it yet
 		if c := q.line.next(); c != nil {
 			q.handOver(now, c, &m, fx)
 			return Accepted
