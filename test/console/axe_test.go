@@ -24,9 +24,9 @@ axe.run(document, { resultTypes: ['violations'] }).then(r => {
 });
 true`
 
-// TestAccessibility finds nothing that axe-core calls serious or critical, on
-// no page and in no dialog, in light and in dark.
-func TestAccessibility(t *testing.T) {
+// readAxe returns axe-core, or skips the test.
+func readAxe(t *testing.T) string {
+	t.Helper()
 	file := os.Getenv("AXE")
 	if file == "" {
 		t.Skip("AXE does not name axe-core's axe.min.js; test/suites/console.sh fetches it")
@@ -35,6 +35,43 @@ func TestAccessibility(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(axe)
+}
+
+// judged loads axe-core into the page, and returns a function that has it judge what is shown.
+func (p *page) judged(axe string) (holds func(where string)) {
+	p.run(chromedp.Evaluate[chromedp.Void](axe))
+	return func(where string) {
+		p.t.Helper()
+		p.run(chromedp.Evaluate[chromedp.Void](judge))
+		p.until("axe", "window.found")
+		var found []string
+		if p.eval("window.found", &found); len(found) > 0 {
+			p.t.Errorf("%s: %s", where, strings.Join(found, "; "))
+		}
+	}
+}
+
+// Some parts of the console are there only with several nodes, or while one is away.
+func TestAccessibility_Cluster(t *testing.T) {
+	axe := readAxe(t)
+	nodes := cluster(t, 3)
+	nodes[0].must(http.MethodPut, "/queues/%2F/orders", map[string]any{"durable": true, "arguments": map[string]any{"x-queue-type": "quorum"}})
+	p := nodes[0].asGuest()
+	holds := p.judged(axe)
+	p.visit("queues", "/", "orders")
+	nodes[2].Stop()
+	p.says("Copies away: amqpd@n3")
+	p.says("Have it lead")
+	holds("a queue with copies")
+	p.visit("cluster")
+	holds("the cluster")
+}
+
+// TestAccessibility finds nothing that axe-core calls serious or critical, on
+// no page and in no dialog, in light and in dark.
+func TestAccessibility(t *testing.T) {
+	axe := readAxe(t)
 	n := start(t)
 	n.must(http.MethodPut, "/queues/%2F/seen", map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 1000}})
 	n.must(http.MethodPut, "/policies/%2F/rule", map[string]any{"pattern": "^seen", "definition": map[string]any{"max-length": 5, "ha-mode": "all"}})
@@ -46,16 +83,7 @@ func TestAccessibility(t *testing.T) {
 	}
 	n.put("seen", 2, `{"n":%d}`)
 	p := n.open()
-	p.run(chromedp.Evaluate[chromedp.Void](string(axe)))
-	holds := func(where string) {
-		t.Helper()
-		p.run(chromedp.Evaluate[chromedp.Void](judge))
-		p.until("axe", "window.found")
-		var found []string
-		if p.eval("window.found", &found); len(found) > 0 {
-			t.Errorf("%s: %s", where, strings.Join(found, "; "))
-		}
-	}
+	holds := p.judged(axe)
 	holds("the form to log in")
 	p.login("guest", "guest")
 	p.is("Overview")

@@ -95,7 +95,7 @@ func TestMirroredQueue(t *testing.T) {
 		p.press("Publish message")
 		eventually(t, "the message", func() bool { return nodes[0].ready("orders") == i+1 })
 	}
-	p.press("Have amqpd@n2 lead")
+	p.press("Have it lead: amqpd@n2")
 	const leader = "[...document.querySelectorAll('main tr')].find(r => r.textContent.includes('leads'))?.textContent"
 	p.until("it to lead", leader+"?.includes('amqpd@n2')")
 	inSync(2)
@@ -133,7 +133,7 @@ func TestForcedLead(t *testing.T) {
 	nodes[1].AwaitReady()
 	p.says("No client can use it until amqpd@n3 is back")
 	p.says("lacks messages")
-	p.press("Force amqpd@n2 to lead")
+	p.press("Force the lead: amqpd@n2")
 	p.fill("Type “orders” to confirm", "orders")
 	p.press("Force the lead")
 	p.until("it to be in use again", "!document.querySelector('main').innerText.includes('No client can use it')")

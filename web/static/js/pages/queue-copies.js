@@ -52,9 +52,9 @@ const force = (q, node) => confirm({
 // Choice is how a copy comes to lead: without a loss where it has everything, and by force where nobody else can.
 function Choice({ queue: q, copy: c }) {
   if (c.leader && c.running || !c.running) return null;
-  if (c.in_sync) return html`<button type="button" class="btn small" onClick=${() => lead(q, c.node)} aria-label=${`Have ${c.node} lead`}>Have it lead</button>`;
+  if (c.in_sync) return html`<button type="button" class="btn small" onClick=${() => lead(q, c.node)} aria-label=${`Have it lead: ${c.node}`}>Have it lead</button>`;
   return q.copies.some((o) => o.in_sync && o.running) ? null : html`
-    <button type="button" class="btn small danger" onClick=${() => force(q, c.node)} aria-label=${`Force ${c.node} to lead`}>Force the lead</button>`;
+    <button type="button" class="btn small danger" onClick=${() => force(q, c.node)} aria-label=${`Force the lead: ${c.node}`}>Force the lead</button>`;
 }
 
 // Steer has copies that lack messages get them, or get only new ones.
