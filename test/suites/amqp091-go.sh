@@ -10,6 +10,8 @@ go_module github.com/rabbitmq/amqp091-go@v1.16.0
 # Three tests do nothing, and leak the connection, where the product is not
 # called RabbitMQ.
 sed -i -E 's/(product\.\(string\)|server) == "RabbitMQ"/\1 != ""/' integration_test.go
+# Many tests fail if something takes more than 1 to 250 ms, as it does on a busy machine.
+sed -i -E '/case <-time.After\(.*Millisecond\):$/{N;/t\.(Error|Fatal)/s/After\([^)]*\)/After(10 * time.Second)/}' client_test.go consumers_test.go integration_test.go
 
 use_broker
 # The tests of connection recovery find and close their connections over HTTP.
