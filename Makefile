@@ -12,7 +12,7 @@ ROUNDS ?= 200
 PATIENCE ?= 40m
 MESSAGES ?= 10000000
 
-.PHONY: run build test fetch lint unit tested slow suites suites-elsewhere fuzz docs enumerate powercut crash cluster-faults mirror-faults delayed backlog rates scale sim mutants model
+.PHONY: run build test fetch lint unit unit-plain unit-in-cluster tested slow suites suites-elsewhere behaviour-mirrored fuzz docs enumerate powercut crash cluster-faults mirror-faults delayed backlog rates scale sim mutants model
 
 run:
 	go run ./cmd/amqpd
@@ -44,14 +44,17 @@ lint:
 # to an amqpd of its own process, but for test/powercut. The store shows under it
 # only a few of the crashes that it goes through. Vet is a part of lint. The tests of
 # broker run once more, each on the only node of a cluster, and those of test/behaviour
-# with clients on one node and queues on another.
+# with clients on one node and queues on another. These two mostly wait, so they run beside others.
 ALONE = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test)(/|$$)
 RACING = $$(go list ./... | grep -vE '$(ALONE)') ./test/powercut
 PLAIN = $$(go list ./... | grep -E '$(ALONE)' | grep -v powercut) ./store
 unit: tested
 	go test -vet=off -race -timeout $(PATIENCE) $(RACING)
 	go test -vet=off -race -timeout $(PATIENCE) -run Beside ./cluster/meta
+	$(MAKE) --no-print-directory -j2 unit-plain unit-in-cluster
+unit-plain:
 	go test -vet=off -timeout $(PATIENCE) $(PLAIN)
+unit-in-cluster:
 	BROKER_IN_CLUSTER=1 go test -vet=off -timeout $(PATIENCE) ./broker
 	AMQPD_BINARY=$(CURDIR)/test/elsewhere go test -count=1 -vet=off -timeout $(PATIENCE) ./test/behaviour
 
@@ -77,6 +80,10 @@ suites: tested
 # The same with the clients on one node of a cluster and the queues on another.
 suites-elsewhere: tested
 	AMQPD_BINARY=$(CURDIR)/test/elsewhere test/suites/all
+
+# The facts of test/behaviour on queues that have a copy on another node.
+behaviour-mirrored: tested
+	MIRRORED=1 AMQPD_BINARY=$(CURDIR)/test/elsewhere go test -count=1 ./test/behaviour
 
 # Every fuzz target for FUZZTIME, one after the other.
 fuzz:
