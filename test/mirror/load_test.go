@@ -90,6 +90,9 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 		for len(open) >= window || l.stopped.Err() != nil && len(open) > 0 {
 			a, ok := receive(answers)
 			if !ok {
+				if !c.IsClosed() {
+					l.ledger.t.Logf("%s leaves %v, which does not answer", name, c.RemoteAddr())
+				}
 				return
 			}
 			l.ledger.answered(open[a.DeliveryTag], a.Ack)
