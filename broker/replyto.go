@@ -57,19 +57,21 @@ func (b *Broker) replyName() string {
 // The octets of the two parts of an address.
 const replyNode, replyRandom = 9, 16
 
-// replyHome is the ID of the node that an address belongs to, "" for this one and for
-// what is no address.
-func (b *Broker) replyHome(key string) string {
+// wayToRequester stands for the queue of an address that belongs to another node. It is nil for an address
+// of this node or of one that is away, and for a key that is no address.
+func (b *Broker) wayToRequester(key string) *queueRef {
 	part, _, _ := strings.Cut(strings.TrimPrefix(key, replyToPrefix), ".")
 	octets, err := base64.URLEncoding.DecodeString(part)
 	if err != nil || len(octets) != replyNode {
-		return ""
+		return nil
 	}
 	n, ok := b.state.View().NodeNumbered(octets[0])
-	if !ok || n.ID == b.id {
-		return ""
+	if !ok || n.ID == b.id || !n.Alive {
+		return nil
 	}
-	return n.ID
+	way := &queueRef{}
+	way.place.Store(&place{node: n.ID, led: true})
+	return way
 }
 
 // dropReply ends the reply consumer, if there is one.
@@ -114,9 +116,7 @@ func (t *batch) reply(key string, m *message) []*queueRef {
 		t.deliverReply(r, m)
 		return nil
 	}
-	if node := t.b.replyHome(key); node != "" {
-		way := &queueRef{}
-		way.place.Store(&place{node: node, led: true})
+	if way := t.b.wayToRequester(key); way != nil {
 		return []*queueRef{way}
 	}
 	return nil
@@ -142,8 +142,19 @@ func (ch *channel) declareReplyName(m *amqp.QueueDeclare, name string) (answered
 	if name != replyToAddress && !strings.HasPrefix(name, replyToPrefix) {
 		return false, nil
 	}
-	if name != replyToAddress && ch.c.b.requester(name) == nil && ch.c.b.replyHome(name) == "" {
+	if name != replyToAddress && ch.c.b.requester(name) == nil && !ch.requesterElsewhere(name) {
 		return true, ch.c.noQueue(amqp.MethodQueueDeclare, name)
 	}
 	return true, ch.answer(m.NoWait, &amqp.QueueDeclareOk{Queue: name, ConsumerCount: 1})
+}
+
+// requesterElsewhere asks the node of an address whether its requester is still there.
+func (ch *channel) requesterElsewhere(name string) bool {
+	way := ch.c.b.wayToRequester(name)
+	if way == nil {
+		return false
+	}
+	way.vhost, way.name = ch.c.vhost, name
+	_, err := ch.askRemote(amqp.MethodQueueDeclare, way, &amqp.QueueDeclare{Queue: name, Passive: true})
+	return err == nil
 }

@@ -21,3 +21,31 @@ func TestReplyToAChannelThatEnded(t *testing.T) {
 	b.giveBack(w)
 	k.channel(2)
 }
+
+// A server on another node finds out that its requester is gone, and its reply waits for nobody.
+func TestReplyToARequesterThatIsGone(t *testing.T) {
+	for _, gone := range []string{"client", "node"} {
+		t.Run(gone, func(t *testing.T) {
+			nodes := new(town).settle(t, 2)
+			serves, asks := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+			serves.durable(1, "work", nil)
+			asks.consume(1, replyToAddress, true)
+			asks.publish(1, "", "work", &amqp.PropertyList{ReplyTo: replyToAddress}, "question")
+			question := serves.awaitGet(1, "work")
+			address := question.properties(t).ReplyTo
+			asks.bye()
+			if gone == "node" {
+				stop(t, nodes[1])
+				eventually(t, "the node counts as away", func() bool { return !isThere(nodes[0].state.View(), nodes[1].id) })
+			}
+			serves.confirms(1)
+			serves.publish(1, "", address, nil, "answer")
+			want[amqp.BasicAck](serves, 1)
+			serves.send(1, &amqp.QueueDeclare{Queue: address, Passive: true})
+			if m := want[amqp.ChannelClose](serves, 1); m.ReplyText != "NOT_FOUND - no queue '"+address+"' in vhost '/'" {
+				t.Errorf("%+v", m)
+			}
+			serves.bye()
+		})
+	}
+}
