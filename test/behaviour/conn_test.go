@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"os"
 	"strings"
@@ -60,7 +61,8 @@ type conn struct {
 func dial(t testing.TB, addr string) *conn {
 	t.Helper()
 	born := time.Now()
-	nc, err := net.DialTimeout("tcp", addr, patience)
+	nodes := strings.Split(addr, ",")
+	nc, err := net.DialTimeout("tcp", nodes[rand.IntN(len(nodes))], patience)
 	if err != nil {
 		t.Fatalf("dial: %v", err)
 	}

@@ -20,8 +20,8 @@
 // The client shares no code with the broker, so a wrong codec cannot agree with
 // itself. By default the broker is amqpd, built and started by the tests; with
 // AMQP_ADDR=host:port the same facts run against any broker that has loaded
-// testdata/definitions.json.
+// testdata/definitions.json. With several addresses, separated by commas, each
+// connection goes to one at random, as behind a load balancer.
 //
-// The package does not test several nodes, mirrored queues, the HTTP API, TLS
-// or performance.
+// The package does not test failures of nodes, the HTTP API, TLS or performance.
 package behaviour
