@@ -70,11 +70,17 @@ type teller struct {
 	b      *broker.Broker
 	told   bool
 	want   Want
-	cursor uint64               // for Broker.VisitQueues
-	behind []broker.QueueSample // queues whose first messages are yet to be read
+	cursor uint64      // for Broker.VisitQueues
+	behind []queueName // queues whose first messages are yet to be read
 
 	vhosts, connections, channels, consumers told
 	exchanges                                told
+}
+
+// queueName is enough to find a queue again.
+type queueName struct {
+	id          uint64
+	vhost, name string
 }
 
 // tell answers the questions that come on a connection.
@@ -131,13 +137,14 @@ func (t *teller) queues(a *answer, want Want) {
 	list := t.behind
 	t.behind = nil
 	t.cursor = t.b.VisitQueues(t.cursor, func(q *broker.QueueSample) bool {
-		list = append(list, broker.QueueSample{ID: q.ID, Vhost: q.Vhost, Name: q.Name})
+		list = append(list, queueName{q.ID, q.Vhost, q.Name})
 		return true
 	})
 	reader := t.b.Heads()
+	a.Queues = make([]queueState, 0, len(list))
 	for i := range list {
-		v, ok := t.b.Queue(list[i].Vhost, list[i].Name)
-		if !ok || v.ID != list[i].ID {
+		v, ok := t.b.Queue(list[i].vhost, list[i].name)
+		if !ok || v.ID != list[i].id {
 			continue
 		}
 		s := queueState{ID: v.ID, QueueCounts: v.QueueCounts, QueueState: v.QueueState}
