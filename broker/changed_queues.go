@@ -51,17 +51,6 @@ func (l *changes) touch(q *localQueue) {
 	l.first = q
 }
 
-// showNew has other nodes hear of a new queue, which they would take for idle since the start of this node.
-// On a node alone a queue costs samplers nothing until it is used.
-func (q *localQueue) showNew() {
-	if q.b.cluster == nil {
-		return
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.b.changes.touch(q)
-}
-
 // forget takes a deleted queue out. REQUIRES q.mu.
 func (l *changes) forget(q *localQueue) {
 	l.mu.Lock()

@@ -74,7 +74,9 @@ func (b *Broker) add(added *meta.Objects, by map[declared]meta.Found, owner *con
 			f := v.policies.Load().named(by[declared{d.Vhost, d.Name, false}])
 			if q := v.addQueue(d, f, owner).here(); q != nil {
 				b.churn.queuesCreated.Add(1)
-				q.showNew()
+				q.mu.Lock()
+				b.changes.touch(q) // other nodes take it for idle since the start of this one otherwise
+				q.mu.Unlock()
 			}
 			if f.by == nil {
 				v.placementsDue.Store(true)
