@@ -64,6 +64,7 @@ func TestFaults(t *testing.T) {
 		s.load.stop()
 		s.load.ledger.close()
 		t.Logf("%v\n%v", s.load.ledger, &figures)
+		s.logMissing()
 	}()
 	for i := 1; i <= faults || s.load.ledger.answers() < messages; i++ {
 		q := s.load.queues[random.IntN(len(s.load.queues))]
@@ -81,6 +82,23 @@ func TestFaults(t *testing.T) {
 	}
 	if len(figures.moved) == 0 && faults >= len(failures) {
 		t.Error("no fault has changed a leader: the run counts for nothing")
+	}
+}
+
+// logMissing tells lost messages from undelivered ones. It asks every node, since a cluster may have split.
+func (s *siege) logMissing() {
+	for _, q := range s.load.queues {
+		missing := s.load.ledger.missing(q)
+		if missing == 0 {
+			continue
+		}
+		for i, n := range s.nodes {
+			answer, err := request(s.t, n, http.MethodGet, "/api/queues/%2F/"+q+"?columns=messages,node,state", "", 10*time.Second)
+			if err != nil {
+				answer = []byte(err.Error())
+			}
+			s.t.Logf("%d messages of %s have not come; n%d says %s", missing, q, i+1, answer)
+		}
 	}
 }
 

@@ -15,7 +15,8 @@ type load struct {
 	nodes  []server
 	ledger *ledger
 	queues []string
-	// backlog is how many confirmed messages of a queue may wait for its consumer, before publishers wait for that.
+	// backlog is how many confirmed messages of a queue may wait for its consumer, before publishers slow down.
+	// They never stop: lost messages would keep them waiting for ever.
 	backlog int
 
 	stopped context.Context // of publishers
@@ -101,8 +102,8 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 		if l.stopped.Err() != nil {
 			return
 		}
-		for l.ledger.missing(queue) > l.backlog && l.stopped.Err() == nil {
-			time.Sleep(10 * time.Millisecond)
+		if l.ledger.missing(queue) > l.backlog {
+			time.Sleep(2 * time.Millisecond)
 		}
 		id := fmt.Sprintf("%s/%d", name, tag)
 		l.ledger.sent(id)
