@@ -125,7 +125,7 @@ func confValue(text string) (string, error) {
 		return "", errors.New("has no value")
 	}
 	if file, is := strings.CutPrefix(text, "$(<"); is && strings.HasSuffix(file, ")") {
-		content, err := os.ReadFile(strings.TrimSpace(strings.TrimSuffix(file, ")")))
+		content, err := textfile.Read(strings.TrimSpace(strings.TrimSuffix(file, ")")))
 		if err != nil {
 			return "", fmt.Errorf("takes its value from a file: %w", err)
 		}

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 
 	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/textfile"
 )
 
 // clusterSettings say how the node finds others. Without listen it runs alone.
@@ -97,7 +97,7 @@ func secret(text string) (string, error) {
 	if !file {
 		return text, nil
 	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("names a file that cannot be read: %w", plainCause(err))
 	}

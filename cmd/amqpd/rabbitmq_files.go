@@ -138,7 +138,7 @@ func cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
 	if len(c.Find([]string{"distributed_cookie"})) > 0 || len(c.Find(strings.Fields(namedPeers+" "+backendKey+" "+portKey))) == 0 {
 		return nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if cookie := strings.TrimSpace(string(text)); err == nil && cookie != "" {
 		return []rabbitmq.Entry{{Key: "distributed_cookie", Value: cookie, Place: path}}
 	}
@@ -155,7 +155,7 @@ func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
 		value, place := get(n.variable), n.variable
 		if file := get(place + "_FILE"); value == "" && file != "" {
 			place += "_FILE"
-			text, err := os.ReadFile(file)
+			text, err := textfile.Read(file)
 			if err != nil {
 				return nil, fmt.Errorf("%s: cannot read %s: %w", place, file, plainCause(err))
 			}

@@ -192,6 +192,19 @@ func TestLoadConfig_CookieFile(t *testing.T) {
 	}
 }
 
+// A secret is the same one whichever editor has saved its file.
+func TestSecret_FromAFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "secret")
+	for _, saved := range []string{"abc", "abc\r\n", "\xef\xbb\xbfabc\n", "\xff\xfea\x00b\x00c\x00\r\x00\n\x00"} {
+		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := secret("@" + path); got != "abc" || err != nil {
+			t.Errorf("%q is %q, %v", saved, got, err)
+		}
+	}
+}
+
 // The variables of Bitnami's image mean what they mean there, and RabbitMQ's own decide.
 func TestLoadConfig_BitnamisVariables(t *testing.T) {
 	for name, value := range map[string]string{

@@ -5,9 +5,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"sync/atomic"
 	"time"
+
+	"amqpd/textfile"
 )
 
 // certificates is what TLS listeners show and demand. It can be read again
@@ -104,11 +105,11 @@ func (c *config) webTLS() (*shown, error) {
 
 // readPair reads a certificate and its key, which settings name whose keys begin so.
 func readPair(begin, certFile, keyFile string) (*tls.Config, error) {
-	cert, err := os.ReadFile(certFile)
+	cert, err := textfile.Read(certFile)
 	if err != nil {
 		return nil, fmt.Errorf("%stls-cert: cannot read %s: %w", begin, certFile, plainCause(err))
 	}
-	key, err := os.ReadFile(keyFile)
+	key, err := textfile.Read(keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("%stls-key: cannot read %s: %w", begin, keyFile, plainCause(err))
 	}
@@ -145,7 +146,7 @@ func (s *shown) expiry() (file string, expires time.Time) {
 
 // readAuthorities reads the certificates of a PEM file, which the setting key names.
 func readAuthorities(key, path string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+	pem, err := textfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: cannot read %s: %w", key, path, plainCause(err))
 	}

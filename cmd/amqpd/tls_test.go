@@ -231,6 +231,20 @@ func TestCertificates_Reload(t *testing.T) {
 	}
 }
 
+func TestLoadCertificates_WithByteOrderMarks(t *testing.T) {
+	_, c, _ := tlsFiles(t)
+	c.tlsCA = c.tlsCert
+	for _, path := range []string{c.tlsCert, c.tlsKey} {
+		text, err := os.ReadFile(path)
+		if err = errors.Join(err, os.WriteFile(path, append([]byte("\xef\xbb\xbf"), text...), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := loadCertificates(c); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestLoadCertificates_Refusals(t *testing.T) {
 	_, good, _ := tlsFiles(t)
 	_, other, _ := tlsFiles(t)
