@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,15 +41,34 @@ func ForceBoot(dataDir string) error {
 // onlyMember reports whether the definitions are those of a cluster that has no other member. It fails
 // where there are others.
 func (b *Broker) onlyMember() (bool, error) {
-	fs := b.o.FS
-	if fs == nil {
-		fs = disk.SystemFS{}
-	}
-	member, only, err := cluster.Belongs(fs, b.consensusDir())
+	member, only, err := cluster.Belongs(b.files(), b.consensusDir())
 	if member && !only {
 		return false, fmt.Errorf("%s: %w", b.o.DataDir, errors.Join(ErrMember, err))
 	}
 	return only, err
+}
+
+// files is where the data directory is.
+func (b *Broker) files() disk.FS {
+	if b.o.FS == nil {
+		return disk.SystemFS{}
+	}
+	return b.o.FS
+}
+
+// renewIdentity gives a node that has run alone a new identity when it first looks for a cluster: machines
+// that were cloned from one image all have the same one. No other node knows the old one.
+func (b *Broker) renewIdentity(own *meta.View) error {
+	names, err := b.files().List(b.consensusDir())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if isNew(own) || len(names) > 0 {
+		return nil
+	}
+	err = b.store.RenewNode()
+	b.id = b.store.Node()
+	return err
 }
 
 // joinNobody is Join for the only member of a cluster that is to run alone.

@@ -72,6 +72,9 @@ func (b *Broker) join() error {
 	if err := b.ownDefinitions(own); err != nil {
 		return err
 	}
+	if err := b.renewIdentity(own.View()); err != nil {
+		return err
+	}
 	if b.store.Unclean() && b.o.Sync != store.SyncAlways && !b.lacks { // the next start may not see it any more
 		b.lacks = true
 		b.awaitDurable(b.store.WriteDefinitions([]store.Change{lacksNow}))

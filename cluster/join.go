@@ -105,6 +105,9 @@ func (n *Node) enter(cluster string) error {
 	return n.gossip.tell(func(r *rumour) { r.Cluster = cluster })
 }
 
+// errCopy is why a node that has this one's ID does not count.
+var errCopy = errors.New("runs on a copy of this node's data directory: start one of the two with an empty one")
+
 // ask asks a node a question.
 func (n *Node) ask(ctx context.Context, address string, q question) (*reply, error) {
 	peer, conn, err := n.streams.dial(ctx, address, "", serviceMeet, true)
@@ -113,6 +116,9 @@ func (n *Node) ask(ctx context.Context, address string, q question) (*reply, err
 	}
 	r, err := askOver(ctx, conn, q)
 	r.id, r.address = peer.ID, address
+	if peer.ID == n.config.ID && peer.Process != n.process {
+		err = errCopy
+	}
 	return r, err
 }
 

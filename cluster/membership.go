@@ -43,7 +43,7 @@ func (l *leadership) join(peer Peer, q question) error {
 			continue
 		}
 		if other.Present {
-			return fmt.Errorf("there is a node %s already, at %s", q.Name, other.About.Address)
+			return fmt.Errorf("there is a node %s already, at %s: give each node a node-name of its own", q.Name, other.About.Address)
 		}
 		old = id
 	}

@@ -42,8 +42,7 @@ type Store struct {
 	interrupted atomic.Bool
 }
 
-// Node is the identity of the data directory: random, made with it, and the same for as long as
-// it is there.
+// Node is the identity of the data directory: random, made with it, and the same until RenewNode.
 func (s *Store) Node() string { return s.node }
 
 // PutTransient keeps a payload, a, b and c one after the other, in memory only. The octets

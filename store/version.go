@@ -116,6 +116,17 @@ func checkFormat(fsys disk.FS, dir string) (identity, error) {
 	return own, nil
 }
 
+// RenewNode gives the data directory another identity than its copies have. It is for the start: nobody may call
+// Node meanwhile.
+func (s *Store) RenewNode() error {
+	own := identity{format: formatVersion(), node: rand.Text()}
+	if err := writeFormat(s.o.FS, s.o.Dir, own); err != nil {
+		return err
+	}
+	s.node = own.node
+	return nil
+}
+
 // known refuses what is newer than this program.
 func (own identity) known(dir string) error {
 	if own.format > formatVersion() {

@@ -67,6 +67,22 @@ func TestForming_Grown(t *testing.T) {
 	}
 }
 
+// Machines that were cloned from one on which the node had run are different nodes.
+func TestForming_Clones(t *testing.T) {
+	image := amqpd.Start(t)
+	image.Stop()
+	c := amqpd.NewCluster(t, node.Loopback(3))
+	for range 3 {
+		data := t.TempDir()
+		node.CopyData(t, image.Data(), data)
+		c.Add(data, "--cluster-expect", "3").Launch()
+	}
+	for _, n := range c.Nodes {
+		n.AwaitReady()
+	}
+	awaitVotes(t, c.Nodes)
+}
+
 // The only member of a cluster goes on where it is started to run alone, and can have others later.
 func TestForming_OnlyMember(t *testing.T) {
 	c := amqpd.StartCluster(t, 1)

@@ -132,6 +132,17 @@ func (n *Node) AwaitReady() {
 	n.out.Go(func() { io.Copy(io.Discard, out) })
 }
 
+// CopyData makes one directory a copy of another, as a backup or a restore does. No node runs on either.
+func CopyData(t testing.TB, from, to string) {
+	t.Helper()
+	if err := os.RemoveAll(to); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("cp", "-a", from, to).CombinedOutput(); err != nil {
+		t.Fatalf("cp: %v: %s", err, out)
+	}
+}
+
 // Data is its data directory.
 func (n *Node) Data() string { return n.data }
 
