@@ -115,7 +115,7 @@ func (c *checker) check() error {
 	if err := r.findFiles(); err != nil {
 		return err
 	}
-	if r.fresh && (len(r.logs) > 0 || len(r.root.runs) > 0) {
+	if r.fresh && r.used(len(r.root.runs)) {
 		c.s.damage(Damage{File: inLog(checkpointNames[0]), What: "missing"})
 	}
 	if err := r.replay(); err != nil {

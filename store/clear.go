@@ -52,7 +52,7 @@ func finishClear(fsys disk.FS, dir string) error {
 			return err
 		}
 	}
-	for _, name := range []string{definitionsName, definitionsCopy, spillName, reserveName, formatName} {
+	for _, name := range []string{definitionsName, definitionsCopy, spillName, reserveName, repairedName, formatName} {
 		if err := ignoreMissing(fsys.Remove(filepath.Join(dir, name))); err != nil {
 			return err
 		}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -265,6 +267,46 @@ func TestDamage_IsKnownBehindACrash(t *testing.T) {
 	check("when it is open")
 	if late == 0 {
 		t.Error("the damage is always found again: nothing was tried")
+	}
+}
+
+// Somebody who takes log/ for a folder of text logs empties it. That is not a first start: the definitions
+// are still there.
+func TestDamage_LogIsEmptied(t *testing.T) {
+	drive := disk.NewMemoryFS()
+	s := open(t, crashOptions(t, drive, SyncAlways))
+	s.RecoveryDone()
+	s.Wait(s.WriteDefinitions([]Change{{Key: "queue", Value: []byte{1}}}))
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range drive.Names() {
+		if filepath.Base(filepath.Dir(name)) == logDirName {
+			if err := drive.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	o := crashOptions(t, drive, SyncAlways)
+	if _, err := Open(o); !errors.Is(err, ErrCorrupt) {
+		t.Fatalf("it opens with %v", err)
+	}
+	if err := repairDir(o, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	// The first start after a repair tells of the damage, and only that one.
+	for _, key := range []string{"damaged", "again"} {
+		o.OnDamage = Change{Key: key, Value: []byte{1}}
+		s = open(t, o)
+		s.RecoveryDone()
+		closeStore(t, s)
+	}
+	var keys []string
+	if err := open(t, o).Definitions(func(key string, _ []byte) error { keys = append(keys, key); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if want := []string{"damaged", "queue"}; !slices.Equal(keys, want) {
+		t.Errorf("the definitions are %q, want %q", keys, want)
 	}
 }
 

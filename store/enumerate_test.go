@@ -241,6 +241,9 @@ func (c *crashPoint) open(fsys disk.FS, image *disk.MemoryFS, how string) {
 	}
 	state := recoveredState(c.t, s, c.done.last, nil)
 	c.done.mustBePrefix(c.t, state, c.durable)
+	if s.Began() < c.durable { // a cluster would take the directory for a backup
+		c.t.Errorf("%s: the log ends at %d, and was durable up to %d", how, s.Began(), c.durable)
+	}
 	if n := s.Stats().Damaged; n > 0 {
 		c.t.Errorf("%s: %v", how, s.Damage())
 	}

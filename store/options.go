@@ -51,7 +51,7 @@ type Options struct {
 
 	Log *slog.Logger // default slog.Default()
 
-	// OnDamage is a definition that Open makes if it finds damage. It is durable before anything is that the
+	// OnDamage is a definition that Open makes if it finds damage, or Repair has. It is durable before anything is that the
 	// next start would go by instead of the damaged part, and so would not find the damage.
 	OnDamage Change
 

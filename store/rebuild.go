@@ -68,11 +68,21 @@ func (r *recovery) mustBeNewest() error {
 
 // mustBeFresh refuses a log without a checkpoint: before the first one is written nothing is.
 func (r *recovery) mustBeFresh(runs int) error {
-	if r.fresh && !r.s.o.rebuild && (len(r.logs) > 0 || runs > 0) {
+	if r.fresh && !r.s.o.rebuild && r.used(runs) {
 		return fmt.Errorf("%w: log/%s is missing: restore the directory from a backup, "+
 			"or run amqpd check --repair", ErrCorrupt, checkpointNames[0])
 	}
 	return nil
+}
+
+// used tells whether the directory has had a checkpoint. Only the definitions say so where somebody has taken
+// the files of the log for text, and deleted all.
+func (r *recovery) used(runs int) bool {
+	t := newDefinitionsTable(r.s.o.FS, r.s.o.Dir)
+	if len(r.logs) == 0 && runs == 0 {
+		_ = t.read(everything) // any whole run is proof
+	}
+	return len(r.logs) > 0 || runs > 0 || t.files[0].reach() > 0 || t.files[1].reach() > 0
 }
 
 // rootFromRuns makes a checkpoint of the index runs that are whole. Where two are about the

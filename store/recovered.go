@@ -96,6 +96,9 @@ func (c *refCounter) apply() {
 // Records of its last moments, marks of deliveries among them, may be missing.
 func (s *Store) Unclean() bool { return s.unclean }
 
+// Began is where Open found the log to end.
+func (s *Store) Began() LSN { return s.began }
+
 // Recovered hands over the live entries of a queue, in Seq order, and the lowest sequence
 // number that it has not used. The references of the entries are the caller's from then
 // on. It is for the time between Open and RecoveryDone. Who takes a queue twice has the

@@ -16,6 +16,10 @@ import (
 // DamagedDir is where Repair keeps what it takes away, below the data directory.
 const DamagedDir = "damaged"
 
+// repairedName is a file that says that Repair has found damage, which no start can see any more. The next start
+// takes it for damage that it has found itself (Options.OnDamage), and removes it.
+const repairedName = "REPAIRED"
+
 // repairRounds: mending one thing can uncover another.
 const repairRounds = 4
 
@@ -85,6 +89,9 @@ func (r *repairer) repairFiles() (damaged bool, err error) {
 			return true, err
 		}
 		damaged = true
+		if err := r.noteRepair(); err != nil {
+			return true, err
+		}
 		mended := 0
 		for _, d := range found {
 			if d.remedy == noRemedy {
@@ -100,6 +107,14 @@ func (r *repairer) repairFiles() (damaged bool, err error) {
 		}
 	}
 	return damaged, nil
+}
+
+// noteRepair makes the file repairedName.
+func (r *repairer) noteRepair() error {
+	if err := replaceFile(r.o.FS, filepath.Join(r.o.Dir, repairedName), disk.File.Sync); err != nil {
+		return err
+	}
+	return r.o.FS.SyncDir(r.o.Dir)
 }
 
 // repair does what is to be done about one damage.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"amqpd/disk"
@@ -188,7 +189,7 @@ func (r *recovery) startLog() error {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	s.log.startSegment(next)
-	s.log.takenEnd = next.base
+	s.began, s.log.takenEnd = next.base, next.base
 	s.committer.written.Store(uint64(next.base))
 	s.committer.synced.Store(uint64(next.base))
 	s.committer.durable.Store(uint64(next.base))
@@ -275,11 +276,22 @@ func (r *recovery) rebuild(i int) error {
 func (r *recovery) finish() error {
 	k := r.s.keeper
 	c := &checkpoint{replay: k.replay, base: r.s.log.seg.base}
-	if told := r.s.o.OnDamage; told.Key != "" && r.s.damageCount() > 0 {
+	names, err := r.s.o.FS.List(r.s.o.Dir)
+	if err != nil {
+		return err
+	}
+	told := r.s.o.OnDamage
+	repaired := told.Key != "" && slices.Contains(names, repairedName)
+	if repaired || told.Key != "" && r.s.damageCount() > 0 {
 		r.s.definitions.recovered(c.base, []Change{told}) // folded before the checkpoint is written
 	}
 	if err := k.withSpace(func() error { return k.writeRoot(c) }); err != nil {
 		return err
+	}
+	if repaired {
+		if err := r.s.o.FS.Remove(filepath.Join(r.s.o.Dir, repairedName)); err != nil {
+			return err
+		}
 	}
 	if err := errors.Join(k.removeRuns(), k.reclaim()); err != nil {
 		return err

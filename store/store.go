@@ -34,6 +34,7 @@ type Store struct {
 
 	node      string // the directory's identity
 	unclean   bool   // set by recovery: the last stop was not Close
+	began     LSN    // set by recovery: where the log ended
 	lock      io.Closer
 	closeOnce sync.Once
 	closeErr  error
