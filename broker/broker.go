@@ -69,7 +69,7 @@ type Broker struct {
 	// The other nodes.
 	cluster    Cluster     // nil: the node runs alone
 	joined     atomic.Bool // it serves them
-	lacks      bool        // the disk may not have all that the node has said to have; set by join
+	lacks      bool        // the disk may not have all that the node has said to have; set before it registers
 	isolation  isolation
 	paused     atomic.Bool // see pauseMinority; written under mu
 	incoming   incoming

@@ -117,6 +117,8 @@ func (b *Broker) clusterConfig() cluster.Config {
 			e := entry{command: meta.RegisterNode{ID: b.id, Name: b.o.NodeName, Process: process, Witness: b.o.Witness, Lost: b.lacks}}
 			return e.encode()
 		},
+		Found: uint64(b.store.Began()), Durable: func() uint64 { return uint64(b.store.Durable()) },
+		Restored: func() { b.lacks = true },
 		Fence: func(id string, process uint64) []byte {
 			e := entry{command: meta.FenceNode{ID: id, Process: process}}
 			return e.encode()

@@ -44,6 +44,13 @@ const (
 	itemFence
 )
 
+// markItem says how far the node's disk has got (restored.go). It is a fence of nobody, which releases
+// without marks pass over.
+func markItem(mark uint64) item { return item{kind: itemFence, targetProcess: mark} }
+
+// mark returns what markItem was given, and whether the item is such a one.
+func (i *item) mark() (uint64, bool) { return i.targetProcess, i.kind == itemFence && i.target == "" }
+
 // bundleVersion is of the layout. A node that gets a later one cannot go on.
 const bundleVersion = 1
 

@@ -68,6 +68,13 @@ type Config struct {
 	// Register returns the entry by which the machines learn that this process is there. It is
 	// asked for at the start, and again after a fence.
 	Register func(process uint64) []byte
+	// Durable, if given, says how far the caller's own data is on the node's disk, by a number that never falls.
+	// Found is how far it was before this process wrote anything.
+	Durable func() uint64
+	Found   uint64
+	// Restored, if given, is called before the first Register where Found is less than Durable has said
+	// before: the disk lacks what the node has promised, as a backup does.
+	Restored func()
 	// Fence returns the entry by which the machines learn that a process of another node is not
 	// heard any more. It is asked for on the leader.
 	Fence func(id string, process uint64) []byte
@@ -96,6 +103,12 @@ func (c *Config) complete() error {
 	}
 	if c.Changed == nil {
 		c.Changed = func() {}
+	}
+	if c.Durable == nil {
+		c.Durable = func() uint64 { return 0 }
+	}
+	if c.Restored == nil {
+		c.Restored = func() {}
 	}
 	if c.FS == nil {
 		c.FS = disk.SystemFS{}

@@ -89,6 +89,9 @@
 // what can still be read (salvage.go). A damaged snapshot is not missed: the one before is there, and
 // the log reaches back to it.
 //
+// A disk that is whole but old, because it was restored from a backup, is found out by the others
+// (restored.go). The node then registers as one that has lost data.
+//
 // # What is assumed, and what is not there
 //
 // The secret opens everything; it should be long and random. The clocks' rates are alike; their

@@ -38,6 +38,7 @@ type fsm struct {
 	mu      sync.RWMutex
 	members map[string]*memberState
 	applied uint64
+	changes uint64 // the last entry that may have changed the machine
 
 	moved bell // applied rose
 }
@@ -56,7 +57,13 @@ type memberState struct {
 	Process uint64       // its number; 0: none has registered
 	Present bool         // and it was not fenced
 	Since   time.Time
+	Mark    uint64 `json:",omitempty"` // how far its disk has got, see restored.go
 	Done    serials
+}
+
+// copy is the state without its serials.
+func (s *memberState) copy() memberState {
+	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark}
 }
 
 // errNotRegistered is what becomes of an item whose process is not registered, or not any more.
@@ -83,7 +90,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 	}
 	for i := range b.items {
 		item := &b.items[i]
-		err := f.admit(b, item, log.AppendedAt)
+		err := f.admit(b, item, log.Index, log.AppendedAt)
 		var result any
 		if err == nil {
 			result = f.machine.Apply(log.Index, item.payload)
@@ -98,7 +105,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 }
 
 // admit tells why an item must not be applied. If it may, it counts from now on.
-func (f *fsm) admit(b *bundle, i *item, at time.Time) error {
+func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	from := f.members[b.node]
@@ -106,7 +113,7 @@ func (f *fsm) admit(b *bundle, i *item, at time.Time) error {
 		return errNotRegistered
 	}
 	if i.kind == itemRegister && b.process > from.Process {
-		*from = memberState{Process: b.process}
+		*from = memberState{Process: b.process, Mark: from.Mark}
 	}
 	if b.process != from.Process || i.kind != itemRegister && !from.Present {
 		return errNotRegistered
@@ -114,6 +121,10 @@ func (f *fsm) admit(b *bundle, i *item, at time.Time) error {
 	from.Done.forget(b.floor)
 	if i.serial > 0 && !from.Done.add(i.serial) {
 		return errTwice
+	}
+	if mark, is := i.mark(); is {
+		from.Mark = mark
+		return errTwice // the machine has nothing to do
 	}
 	switch i.kind {
 	case itemRegister:
@@ -131,6 +142,7 @@ func (f *fsm) admit(b *bundle, i *item, at time.Time) error {
 		f.changed()
 	case itemEntry:
 	}
+	f.changes = index
 	return nil
 }
 
@@ -165,6 +177,13 @@ func (f *fsm) index() uint64 {
 	return f.applied
 }
 
+// lastChange returns the last entry that the machine was given.
+func (f *fsm) lastChange() uint64 {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.changes
+}
+
 // counts returns up to where everything is applied, and whether this process is registered then.
 func (f *fsm) counts() (applied uint64, registered bool) {
 	f.mu.RLock()
@@ -194,7 +213,7 @@ func (f *fsm) memberStates() map[string]memberState {
 	defer f.mu.RUnlock()
 	all := make(map[string]memberState, len(f.members))
 	for id, s := range f.members {
-		all[id] = memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since}
+		all[id] = s.copy()
 	}
 	return all
 }
@@ -204,7 +223,7 @@ func (f *fsm) memberState(id string) (memberState, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if s := f.members[id]; s != nil {
-		return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since}, true
+		return s.copy(), true
 	}
 	return memberState{}, false
 }
@@ -307,7 +326,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		return err
 	}
 	f.mu.Lock()
-	f.members = p.Members
+	f.members, f.changes = p.Members, p.Applied
 	f.mu.Unlock()
 	f.advance(p.Applied)
 	f.restored()

@@ -17,6 +17,7 @@ type Node struct {
 	config  Config
 	log     *slog.Logger
 	process uint64
+	found   uint64    // how far the disk was at this start, or at earlier ones that did not register
 	joined  time.Time // when this process came to its cluster; zero if an earlier one did
 
 	raftLog   *raftLog
@@ -61,6 +62,7 @@ type Node struct {
 const (
 	keyCluster   = "Cluster"
 	keyProcess   = "Process"
+	keyFound     = "Found"     // Config.Found of starts that are not registered yet, see restored.go
 	keyAddresses = "Addresses" // JSON
 	keyDamaged   = "Damaged"   // an earlier log was; this one must not begin a cluster
 )
@@ -153,7 +155,7 @@ func (n *Node) Propose(ctx context.Context, entry []byte) (any, error) {
 func (n *Node) Spread(ctx context.Context) {
 	ctx, cancel := n.during(ctx)
 	defer cancel()
-	n.spread(ctx, n.fsm.index())
+	n.spread(ctx, n.fsm.lastChange())
 }
 
 func (n *Node) spread(ctx context.Context, index uint64) {

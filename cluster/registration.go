@@ -8,6 +8,9 @@ import (
 
 // keepRegistered registers this process, and again after each fence.
 func (n *Node) keepRegistered() {
+	if n.checkFound() != nil {
+		return
+	}
 	opened := false
 	for n.ctx.Err() == nil && !n.closing.Load() {
 		changed := n.changes.next()
@@ -24,6 +27,8 @@ func (n *Node) keepRegistered() {
 			}
 			if !opened {
 				opened = true
+				n.raiseMark()
+				n.running.Go(n.keepMark)
 				close(n.gate)
 				n.changes.ring()
 			}

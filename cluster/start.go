@@ -82,7 +82,11 @@ func (n *Node) openFiles() error {
 	n.loadAddresses()
 	last, _ := n.raftLog.GetUint64([]byte(keyProcess))
 	n.process = max(last+1, uint64(time.Now().UnixMilli()))
-	return n.raftLog.remember(keyProcess, binary.LittleEndian.AppendUint64(nil, n.process))
+	found := n.noteFound()
+	return n.raftLog.append(true, func(b []byte) ([]byte, error) {
+		b = appendSet(b, keyProcess, binary.LittleEndian.AppendUint64(nil, n.process))
+		return appendSet(b, keyFound, found), nil
+	})
 }
 
 // openLog opens the log with its snapshots, or neither.

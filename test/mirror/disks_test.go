@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/test/node"
 )
 
 // diskSize is that of a node's own disk. It has room for what is waiting while a node is away.
@@ -47,6 +50,27 @@ func (s *siege) wipe(i int) {
 	if err := os.RemoveAll(s.data[i]); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// restore makes a backup of a node and has all go on for a while. Then all are killed, and that node
+// starts from its backup.
+func (s *siege) restore(i, _ int) {
+	s.t.Helper()
+	backup := s.t.TempDir()
+	defer os.RemoveAll(backup)
+	s.nodes[i].Stop()
+	node.CopyData(s.t, s.data[i], backup)
+	s.nodes[i].Restart()
+	s.whole(len(s.nodes), s.queues()...)
+	for _, q := range s.load.queues { // so that the others would follow what it has
+		s.ask(http.MethodPost, "/api/queues/%2F/"+q+"/actions", `{"action":"lead","node":"`+s.nodes[i].Name()+`"}`)
+		s.load.ledger.progress(q)
+	}
+	for _, n := range s.nodes {
+		n.Kill()
+	}
+	node.CopyData(s.t, backup, s.data[i])
+	node.KillAll(s.nodes)
 }
 
 // harm flips octets in the log of a node that is down: in messages that are waiting, and anywhere.

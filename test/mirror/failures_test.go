@@ -85,6 +85,7 @@ var failures = []failure{
 		heal:   func(s *siege, leader int) { harm(s.t, s.data[leader]); s.nodes[leader].Restart() },
 		whole:  true, ours: true,
 	},
+	{name: "kill -9 of all, and it is restored from a backup", strike: (*siege).restore, heal: (*siege).rest, stays: true, whole: true, ours: true},
 	{
 		name:   "its disk is full for 5 s",
 		strike: func(s *siege, leader, _ int) { s.fill(leader, 5*time.Second) },

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// ownData is what a node's caller keeps on its disk.
+type ownData struct {
+	durable  atomic.Uint64
+	restored atomic.Bool
+}
+
+// restart kills a node and starts it with data that goes as far as found.
+func (w *world) restart(n *testNode, found uint64) (*testNode, *ownData) {
+	n.kill()
+	d := &ownData{}
+	d.durable.Store(found)
+	return w.start(n.config.Name, func(c *Config) {
+		c.Found, c.Durable, c.Restored = found, d.durable.Load, func() { d.restored.Store(true) }
+	}), d
+}
+
+// grow has the data of a node get to a place, and the cluster learn of it.
+func (w *world) grow(n *testNode, to uint64) *testNode {
+	n, data := w.restart(n, 0)
+	w.ready(n)
+	data.durable.Store(to)
+	pass(2 * markInterval)
+	return n
+}
+
+// A disk that has less than it had is found out, also by others that were down, too. One that has caught up is not.
+func TestRestored(t *testing.T) {
+	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+		b, c = w.grow(b, 100), w.grow(c, 100)
+		a, _ = w.restart(a, 0)
+		b, whole := w.restart(b, 100)
+		c, old := w.restart(c, 99)
+		if w.ready(a, b, c); !old.restored.Load() || whole.restored.Load() {
+			t.Errorf("restored: the old disk %t, the whole one %t", old.restored.Load(), whole.restored.Load())
+		}
+		c, again := w.restart(c, 99)
+		if w.ready(c); again.restored.Load() {
+			t.Error("the loss counts twice")
+		}
+	})
+}
+
+// What starts that reach nobody write does not make a backup look new.
+func TestRestored_AfterStartsInVain(t *testing.T) {
+	situation(t, func(t *testing.T, w *world, _, _, c *testNode) {
+		c = w.grow(c, 100)
+		w.cut("c")
+		c, _ = w.restart(c, 99)
+		pass(5 * markInterval)
+		c, data := w.restart(c, 101)
+		w.network.Mend()
+		if w.ready(c); !data.restored.Load() {
+			t.Error("it is not found out")
+		}
+	})
+}
+
+// Marks do not reach the machine, an idle node has none, and nobody waits for a silent node to hear of one.
+func TestMarks_CostNothing(t *testing.T) {
+	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+		all := []*testNode{a, b, c}
+		leader := w.leader(all...)
+		followers := others(leader, all...)
+		busy, data := w.restart(followers[0], 1)
+		silent := followers[1]
+		w.ready(busy)
+		if err := silent.Serve(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		busy.propose(t, "last")
+		idle := leader.Status().Applied
+		if pass(5 * markInterval); leader.Status().Applied != idle {
+			t.Error("an idle cluster appends")
+		}
+		w.cut(silent.config.Name)
+		data.durable.Store(2)
+		w.until("the mark", func() bool { return busy.Status().Applied > idle })
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if busy.Spread(ctx); ctx.Err() != nil {
+			t.Error("Spread waits for the mark")
+		}
+		if lines := busy.book.lines(); lines[len(lines)-1] != "last" {
+			t.Errorf("the machine has %q", lines)
+		}
+	})
+}
+
+// A node says so when another one runs on a copy of its directory.
+func TestRestored_BesideTheOriginal(t *testing.T) {
+	situation(t, func(t *testing.T, w *world, _, _, c *testNode) {
+		clone := w.start("d", func(d *Config) { d.ID, d.Expect, d.Join = c.config.ID, -1, []string{c.config.Listen} })
+		address, _ := portAfter(c.config.Listen)
+		if _, err := clone.ask(t.Context(), address, question{Ask: "who"}); !errors.Is(err, errCopy) {
+			t.Errorf("the original is %v", err)
+		}
+	})
+}

@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"amqpd/test/node"
+)
+
+// All nodes go down, and the leader of a queue with copies comes back from last night's backup. The others have
+// what it lacks, and it does not make them forget that.
+func TestRestored_LeaderFromABackup(t *testing.T) {
+	nodes := amqpd.StartCluster(t, 3).Nodes
+	a, b := nodes[0], nodes[1]
+	awaitVotes(t, nodes)
+	a.Ask("PUT", "/api/policies/%2F/ha", `{"pattern":"","definition":{"ha-mode":"all"}}`)
+	queue(t, a, "q")
+	publish(t, a, "q", "before")
+	a.Stop()
+	backup := t.TempDir()
+	node.CopyData(t, a.Data(), backup)
+	a.Restart()
+	eventually(t, func() string {
+		b.Request("POST", "/api/queues/%2F/q/actions", `{"action":"lead","node":"amqpd@n1"}`)
+		q := string(b.Ask("GET", "/api/queues/%2F/q?columns=node,synchronised_slave_nodes", ""))
+		if !strings.Contains(q, `"node":"amqpd@n1"`) || strings.Count(q, "amqpd@") != len(nodes) {
+			return "the queue is " + q
+		}
+		return ""
+	})
+	publish(t, b, "q", "since")
+	for _, n := range nodes {
+		n.Kill()
+	}
+	node.CopyData(t, backup, a.Data())
+	node.KillAll(nodes)
+	expect(t, b, "q", "before", "since")
+	a.AwaitLog("this node's data directory is older than the cluster knows it")
+}
