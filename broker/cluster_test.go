@@ -22,6 +22,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
+	"amqpd/store"
 )
 
 // town is a cluster in the memory of a test: its nodes agree at once, on what they are
@@ -505,6 +506,21 @@ func TestCluster_AlarmsAreEverywhere(t *testing.T) {
 	nodes[0].SetAlarm(AlarmDisk, false)
 	want[amqp.ConnectionUnblocked](k, 0)
 	k.bye()
+}
+
+// No entry of Raft's log goes to marks while a disk is full.
+func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
+	b := new(town).settle(t, 2)[0]
+	mark := b.clusterConfig().Durable
+	before := mark()
+	b.SetAlarm(AlarmDisk, true)
+	b.awaitDurable(b.store.WriteDefinitions([]store.Change{{Key: lacksKey}}))
+	if mark() != before {
+		t.Error("the mark rises")
+	}
+	if b.SetAlarm(AlarmDisk, false); mark() <= before {
+		t.Error("it stands after the alarm")
+	}
 }
 
 // A queue whose node is away is unavailable: publishes wait for it, consumers hear of it,

@@ -110,14 +110,21 @@ func (b *Broker) join() error {
 
 // clusterConfig is what the node says of itself, and how it hears of others.
 func (b *Broker) clusterConfig() cluster.Config {
-	around := neighbours{b: b}
+	around, mark := neighbours{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.id, Name: b.o.NodeName, Version: Version, Dir: b.consensusDir(), Log: b.log, Fatal: b.o.Fatal,
 		Register: func(process uint64) []byte {
 			e := entry{command: meta.RegisterNode{ID: b.id, Name: b.o.NodeName, Process: process, Witness: b.o.Witness, Lost: b.lacks}}
 			return e.encode()
 		},
-		Found: uint64(b.store.Began()), Durable: func() uint64 { return uint64(b.store.Durable()) },
+		Found: uint64(mark),
+		Durable: func() uint64 {
+			// A full disk needs the rest of Raft's log for what makes room, and nothing is published meanwhile.
+			if Alarm(b.alarms.active.Load())&AlarmDisk == 0 {
+				mark = b.store.Durable()
+			}
+			return uint64(mark)
+		},
 		Restored: func() { b.lacks = true },
 		Fence: func(id string, process uint64) []byte {
 			e := entry{command: meta.FenceNode{ID: id, Process: process}}

@@ -87,9 +87,12 @@ func (l *leadership) run(ctx context.Context) {
 		if l.raft.VerifyLeader().Error() != nil || l.raft.CurrentTerm() != term {
 			return
 		}
-		index := l.raft.CommitIndex()
-		l.own.answered(answer{Seq: own.Seq, Index: index})
-		l.answer(waiting, index)
+		a := answer{Seq: own.Seq, Index: l.raft.CommitIndex()}
+		if l.fsm.index() >= a.Index {
+			a.Changed = min(l.fsm.lastChange(), a.Index)
+		}
+		l.own.answered(a)
+		l.answer(waiting, a)
 		if time.Since(asked) < time.Second { // else this process is the one that was away
 			l.fenceSilent()
 		}
@@ -126,14 +129,14 @@ func (l *leadership) waiting() map[*presence]uint64 {
 }
 
 // answer answers heartbeats that came before the node was found to lead.
-func (l *leadership) answer(waiting map[*presence]uint64, index uint64) {
-	all := l.allHave()
+func (l *leadership) answer(waiting map[*presence]uint64, a answer) {
+	a.All = l.allHave()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p, seq := range waiting {
-		p.answered = time.Now()
+		p.answered, a.Seq = time.Now(), seq
 		select {
-		case p.answers <- answer{Seq: seq, Index: index, All: all}:
+		case p.answers <- a:
 		default: // it does not read
 		}
 	}

@@ -96,6 +96,33 @@ func TestMarks_CostNothing(t *testing.T) {
 	})
 }
 
+// A node whose disk takes no marks keeps its lease, until it lacks a change.
+func TestMarks_AreNotNeededForALease(t *testing.T) {
+	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+		followers := others(w.leader(a, b, c), a, b, c)
+		busy, data := w.restart(followers[0], 1)
+		full := followers[1]
+		w.ready(busy)
+		w.same(busy, full)
+		full.fs.Limit(full.fs.Used())
+		full.raftLog.writing.Lock()
+		last := full.raftLog.files[len(full.raftLog.files)-1]
+		last.size = last.end + full.raftLog.reserve()
+		full.raftLog.writing.Unlock()
+		for range 5 {
+			data.durable.Add(1)
+			pass(markInterval)
+		}
+		if full.Status().Applied == busy.Status().Applied || !full.Leased() {
+			t.Errorf("it has applied %d of %d, and a lease: %t", full.Status().Applied, busy.Status().Applied, full.Leased())
+		}
+		busy.propose(t, "a change")
+		if pass(2 * leaseTime); full.Leased() {
+			t.Error("it has a lease without the change")
+		}
+	})
+}
+
 // A node says so when another one runs on a copy of its directory.
 func TestRestored_BesideTheOriginal(t *testing.T) {
 	situation(t, func(t *testing.T, w *world, _, _, c *testNode) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,7 +41,10 @@ type heartbeat struct {
 type answer struct {
 	Seq   uint64
 	Index uint64 // what was committed then
-	All   uint64 `json:",omitempty"` // what every process that serves clients has applied
+	// Changed is the last entry up to Index that changes a machine; 0: any may. A slow disk need not have the
+	// marks behind it for a lease.
+	Changed uint64 `json:",omitempty"`
+	All     uint64 `json:",omitempty"` // what every process that serves clients has applied
 }
 
 // session is this process's side. The process that leads answers itself.
@@ -202,7 +206,7 @@ func (s *session) answered(a answer) {
 	if sent, ok := s.sent[a.Seq]; ok {
 		s.until.Store(max(s.until.Load(), int64(sent.Add(leaseTime).Sub(s.start))))
 		s.catchUp(applied)
-		s.later = caughtUp{a.Index, s.until.Load()}
+		s.later = caughtUp{cmp.Or(a.Changed, a.Index), s.until.Load()}
 		s.catchUp(applied)
 	}
 	for seq := range s.sent {
