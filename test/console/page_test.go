@@ -47,15 +47,27 @@ func (n *console) open() *page {
 	t := n.t
 	t.Helper()
 	p := &page{t: t, node: n}
-	ctx, cancel := chromedp.NewContext(chromium, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.note))
-	p.ctx = ctx
-	t.Cleanup(func() { p.verdict(); cancel() })
-	// The first action opens the tab, which ends with its context: no timeout here.
-	if err := chromedp.Do(ctx, command(network.Enable, network.EnableParams{}), command(runtime.Enable, cdp.Empty{}), command(log.Enable, cdp.Empty{}), command(emulation.SetEmulatedMedia, still)); err != nil {
+	err := p.newTab()
+	if err != nil { // nothing of amqpd was loaded yet
+		t.Logf("the browser opens no tab, and is asked again: %v", err)
+		err = p.newTab()
+	}
+	if err != nil {
 		t.Fatalf("browser: %v", err)
 	}
+	t.Cleanup(p.verdict)
 	p.run(chromedp.Navigate("http://" + n.HTTP + "/"))
 	return p
+}
+
+// newTab opens an empty tab. It ends with the context of its first action, so a timer stands in for a timeout.
+func (p *page) newTab() error {
+	ctx, cancel := chromedp.NewContext(chromium, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.note))
+	p.ctx = ctx
+	p.t.Cleanup(cancel)
+	defer time.AfterFunc(time.Minute, cancel).Stop()
+	return chromedp.Do(ctx, command(network.Enable, network.EnableParams{}), command(runtime.Enable, cdp.Empty{}),
+		command(log.Enable, cdp.Empty{}), command(emulation.SetEmulatedMedia, still))
 }
 
 // still asks pages to move nothing, so that no colour is looked at half way.

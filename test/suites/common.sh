@@ -159,7 +159,7 @@ go_tests() {
 	if [ "$f" != 0 ]; then
 		grep -v ' level=INFO ' "$log" | grep -E -B 30 '^\s*--- FAIL: '
 	elif [ $code != 0 ]; then
-		tail -30 "$log"
+		grep -A 120 -m 1 '^panic: ' "$log" || tail -30 "$log"
 		fail "go test ended with exit code $code"
 	fi
 }
