@@ -48,7 +48,7 @@ var layers = []layer{
 	{"amqp", 0, nil},
 	{"disk", 0, []string{"golang.org/x/sys/unix"}},
 	{"schedule", 0, nil},
-	{"textfile", 0, nil},
+	{"textfile", 0, []string{"golang.org/x/text/"}},
 	{"memory", 0, nil},
 	{"web", 0, nil},
 }

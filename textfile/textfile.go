@@ -2,12 +2,14 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // PlaceError says where in a text something is wrong.
@@ -32,57 +34,48 @@ func At(text []byte, offset int, err error) error {
 
 var byteOrderMark = []byte("\xef\xbb\xbf")
 
-// Decode gives a text as UTF-8 without a byte-order mark. It takes UTF-8 and UTF-16.
+// Decode returns a text as UTF-8 without a byte-order mark. It accepts UTF-8 and UTF-16.
 // Other encodings cannot be told apart, so they are an error, a *PlaceError.
 func Decode(text []byte) ([]byte, error) {
-	if order, from := wide(text); order != nil {
-		return narrow(text[from:], order)
+	if order, is := utf16Order(text); is {
+		if len(text)%2 != 0 { // the decoder would put U+FFFD there without an error
+			return nil, errors.New("the file is UTF-16 and ends in the middle of a character")
+		}
+		return unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(text)
 	}
 	text = bytes.TrimPrefix(text, byteOrderMark)
-	if utf8.Valid(text) {
-		return text, nil
+	if _, valid, err := transform.Bytes(encoding.UTF8Validator, text); err != nil {
+		return nil, At(text, valid, fmt.Errorf("the byte 0x%02x is not UTF-8; save the file as UTF-8", text[valid]))
 	}
-	for i := 0; ; {
-		r, n := utf8.DecodeRune(text[i:])
-		if r == utf8.RuneError && n == 1 {
-			return nil, At(text, i, fmt.Errorf("the octet 0x%02x is not UTF-8; save the file as UTF-8", text[i]))
-		}
-		i += n
-	}
+	return text, nil
 }
 
-// wide tells the order of octets of a text in UTF-16, and where it begins; nil for any
-// other. Without a mark it shows in the first character, which is ASCII in every
-// format that we read.
-func wide(text []byte) (order binary.ByteOrder, from int) {
+// hasMark reports whether text begins with a byte-order mark of UTF-8 or UTF-16.
+func hasMark(text []byte) bool {
+	return bytes.HasPrefix(text, byteOrderMark) || bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff"))
+}
+
+// utf16Order reports whether text is UTF-16, and in which byte order. Without a mark
+// that shows in the first character, which is ASCII in every format that amqpd reads.
+func utf16Order(text []byte) (order unicode.Endianness, is bool) {
 	switch {
 	case len(text) < 2:
-	case text[0] == 0xff && text[1] == 0xfe:
-		return binary.LittleEndian, 2
-	case text[0] == 0xfe && text[1] == 0xff:
-		return binary.BigEndian, 2
-	case text[0] != 0 && text[1] == 0:
-		return binary.LittleEndian, 0
-	case text[0] == 0 && text[1] != 0:
-		return binary.BigEndian, 0
+	case text[0] == 0xff && text[1] == 0xfe, text[0] != 0 && text[1] == 0:
+		return unicode.LittleEndian, true
+	case text[0] == 0xfe && text[1] == 0xff, text[0] == 0 && text[1] != 0:
+		return unicode.BigEndian, true
 	}
-	return nil, 0
-}
-
-func narrow(text []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(text)%2 != 0 {
-		return nil, errors.New("the file is UTF-16 and ends in the middle of a character")
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
-	}
-	return []byte(string(utf16.Decode(units))), nil
+	return order, false
 }
 
 // JSON gives the valid JSON that a text means. It takes what Decode takes, comments
 // (// and /* */), a comma behind the last element, and strings as RabbitMQ takes them:
-// with tabs and the like, or in single quotes. Blanks stand for what it leaves out. Its error is a *PlaceError where the text begins like an object or a list.
+// with tabs and the like, or in single quotes. Blanks stand for what it leaves out.
+// Its error is a *PlaceError where the text begins like an object or a list.
+//
+// The library tailscale/hujson does not fit here. It refuses those strings, its errors
+// quote a malformed string, which may be a password, and it recurses without a limit,
+// so that a few megabytes of "[" end the process.
 func JSON(text []byte) ([]byte, error) {
 	text, err := Decode(text)
 	if err != nil {

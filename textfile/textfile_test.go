@@ -1,7 +1,9 @@
 package textfile
 
 import (
+	"bytes"
 	"encoding/json"
+	"strings"
 	"testing"
 	"unicode/utf16"
 )
@@ -77,13 +79,21 @@ func TestJSON_SaysWhereItIsWrong(t *testing.T) {
 		"{\"a\": 1":          "line 1, column 7: unexpected end of JSON input",
 		"{}\n{}":             "line 2, column 1: invalid character '{' after top-level value",
 		"{ /* }":             "line 1, column 3: invalid character '/' looking for beginning of object key string",
-		"{\n\"a\": \"\xe9\"": "line 2, column 7: the octet 0xe9 is not UTF-8; save the file as UTF-8",
+		"{\n\"a\": \"\xe9\"": "line 2, column 7: the byte 0xe9 is not UTF-8; save the file as UTF-8",
+		"[\"\xc3":            "line 1, column 3: the byte 0xc3 is not UTF-8; save the file as UTF-8",
+		`["s3\cret"]`:        "line 1, column 6: invalid character 'c' in string escape code",
 		"nonsense":           "invalid character 'o' in literal null (expecting 'u')",
 		"\xff\xfe{":          "the file is UTF-16 and ends in the middle of a character",
 	} {
 		if _, err := JSON([]byte(text)); err == nil || err.Error() != want {
 			t.Errorf("%q:\n got %v\nwant %s", text, err, want)
 		}
+	}
+}
+
+func TestJSON_RefusesDeepNesting(t *testing.T) {
+	if _, err := JSON(bytes.Repeat([]byte("["), 1<<20)); err == nil || !strings.Contains(err.Error(), "exceeded max depth") {
+		t.Errorf("got %v", err)
 	}
 }
 
