@@ -47,6 +47,7 @@ var layers = []layer{
 	{"rabbitmq", 1, nil},
 	{"amqp", 0, nil},
 	{"disk", 0, []string{"golang.org/x/sys/unix"}},
+	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},
 	{"textfile", 0, []string{"golang.org/x/text/"}},
 	{"memory", 0, nil},

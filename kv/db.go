@@ -1,0 +1,240 @@
+package kv
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"go.etcd.io/bbolt"
+)
+
+// Bounds of one transaction. bbolt splits pages only at the commit, so the cost of a
+// transaction grows with the square of its changes.
+const (
+	txChanges = 4096
+	txBytes   = 4 << 20
+)
+
+// Files beside a DB's own, by what is appended to its name.
+const (
+	damagedSuffix = ".damaged"
+	markerSuffix  = ".opening"
+)
+
+// fatalOpenings is how many processes in a row must have ended while they verified a file
+// before it counts as damaged. One may have been killed for another reason.
+const fatalOpenings = 2
+
+// Options of a DB.
+type Options struct {
+	Log *slog.Logger // is told of damage, and when failures begin and end; nil: nobody
+	// MayWrite is asked before each write, which fails with its error. It keeps state that can
+	// be lost from taking the last space of a disk. nil: always.
+	MayWrite func() error
+}
+
+// DB is one file. It is safe for many goroutines, whose calls take turns.
+//
+// The file is opened by the first call that needs it, and created with its folder by the first
+// write. No error is final: the next call tries again. After one that wraps ErrDamaged the DB is empty.
+type DB struct {
+	path string
+	o    Options
+
+	mu      sync.Mutex
+	file    *file // nil: not open
+	summary summary
+	failing bool // a failure was logged, and no write has succeeded since
+	closed  bool
+}
+
+// New returns the DB in the file at path, without touching the disk.
+func New(path string, o Options) *DB {
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	return &DB{path: path, o: o}
+}
+
+// Check verifies the file of a DB that is not open, and changes nothing.
+func Check(path string) error {
+	_, err := verify(path)
+	return err
+}
+
+// Write sets the keys to their values, and deletes those whose value is nil. Of several changes of
+// one key the last counts. It sorts changes and commits them in that order, in several transactions if
+// they are many. They are durable when it returns nil; otherwise any prefix of them may be.
+func (db *DB) Write(changes []Pair) error {
+	slices.SortStableFunc(changes, func(a, b Pair) int { return bytes.Compare(a.Key, b.Key) })
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.o.MayWrite != nil {
+		if err := db.o.MayWrite(); err != nil {
+			return db.failed(err)
+		}
+	}
+	if err := db.open(true); err != nil {
+		return db.failed(err)
+	}
+	for len(changes) > 0 {
+		n := 0
+		for size := 0; n < min(len(changes), txChanges) && size < txBytes; n++ {
+			size += len(changes[n].Value)
+		}
+		var after summary
+		err := db.file.update(func(tx *bbolt.Tx) (err error) {
+			after, err = apply(tx, changes[:n], db.summary)
+			return err
+		})
+		if err != nil {
+			db.drop() // what the file holds after a failed commit is found by verifying it
+			return db.failed(err)
+		}
+		db.summary, changes = after, changes[n:]
+	}
+	if db.failing {
+		db.failing = false
+		db.o.Log.Info("the file is written again", "file", db.path)
+	}
+	return nil
+}
+
+// Ascend calls f with the pairs whose key is from or greater, in ascending order, until f returns
+// false. Key and value are valid during the call only, and f must not use the DB.
+func (db *DB) Ascend(from []byte, f func(key, value []byte) bool) error {
+	return db.scan(func(c *bbolt.Cursor) ([]byte, []byte) { return c.Seek(from) }, (*bbolt.Cursor).Next, f)
+}
+
+// Descend is Ascend for the pairs whose key is less than before, in descending order.
+func (db *DB) Descend(before []byte, f func(key, value []byte) bool) error {
+	return db.scan(func(c *bbolt.Cursor) ([]byte, []byte) {
+		if key, _ := c.Seek(before); key == nil {
+			return c.Last()
+		}
+		return c.Prev()
+	}, (*bbolt.Cursor).Prev, f)
+}
+
+func (db *DB) scan(first, next func(*bbolt.Cursor) ([]byte, []byte), f func(key, value []byte) bool) error {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if err := db.open(false); err != nil || db.summary.size == 0 {
+		return db.failed(err)
+	}
+	return db.failed(db.file.view(func(tx *bbolt.Tx) error {
+		c := tx.Bucket(pairsBucket).Cursor()
+		for key, sealed := first(c); key != nil; key, sealed = next(c) {
+			if value, _, err := unseal(key, sealed); err != nil || !f(key, value) {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// Size returns the bytes of all keys and values, as of the last call that succeeded.
+func (db *DB) Size() int64 {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	return int64(db.summary.size)
+}
+
+// Clear deletes all pairs, by removing the file.
+func (db *DB) Clear() error {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.closed {
+		return fs.ErrClosed
+	}
+	db.drop()
+	if err := os.Remove(db.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return db.failed(err)
+	}
+	db.summary = summary{}
+	return nil
+}
+
+// Close closes the file. Later calls fail.
+func (db *DB) Close() {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	db.closed = true
+	db.drop()
+}
+
+// drop closes the file if it is open. Each commit was synced, so an error would say nothing.
+func (db *DB) drop() {
+	if db.file != nil {
+		_ = db.file.close()
+		db.file = nil
+	}
+}
+
+// open verifies and opens the file unless it is open. A missing one is made only with create.
+func (db *DB) open(create bool) (err error) {
+	if db.closed {
+		return fs.ErrClosed
+	}
+	if db.file != nil {
+		return nil
+	}
+	switch _, err = os.Stat(db.path); {
+	case err == nil:
+		if db.summary, err = db.verifyMarked(); err == nil {
+			db.file, err = openFile(db.path, false)
+		}
+		return err
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if db.summary = (summary{}); !create {
+		return nil
+	}
+	if err := os.Mkdir(filepath.Dir(db.path), 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if db.file, err = openFile(db.path, false); err != nil {
+		_ = os.Remove(db.path) // half a file would look damaged
+	}
+	return err
+}
+
+// verifyMarked verifies the file with the marker beside it, which grows by a byte for each attempt.
+// The marker needs no sync, because it only has to outlive the process, and a full disk must not
+// keep the file from being read.
+func (db *DB) verifyMarked() (summary, error) {
+	marker := db.path + markerSuffix
+	defer os.Remove(marker)
+	attempts, _ := os.ReadFile(marker)
+	if len(attempts) >= fatalOpenings {
+		return summary{}, damaged("the process ended %d times while reading it", len(attempts))
+	}
+	_ = os.WriteFile(marker, append(attempts, '.'), 0o640)
+	return verify(db.path)
+}
+
+// failed deals with the error of a call, if there is one, and returns it.
+func (db *DB) failed(err error) error {
+	if err == nil || db.closed {
+		return err
+	}
+	if errors.Is(err, ErrDamaged) {
+		db.drop()
+		db.summary = summary{}
+		if os.Rename(db.path, db.path+damagedSuffix) == nil {
+			db.o.Log.Warn("a damaged file was set aside, and its content is lost; messages and definitions are not affected",
+				"file", db.path, "kept_as", db.path+damagedSuffix, "error", err)
+			return err
+		}
+	}
+	if !db.failing {
+		db.failing = true
+		db.o.Log.Warn("a file cannot be used for now; messages and definitions are not affected", "file", db.path, "error", err)
+	}
+	return err
+}

@@ -1,0 +1,163 @@
+package kv
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"runtime/debug"
+	"syscall"
+	"time"
+
+	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
+)
+
+// ErrDamaged is wrapped by every error that says that the content of a file is wrong.
+var ErrDamaged = errors.New("damaged bbolt file")
+
+func damaged(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
+}
+
+const (
+	// lockTimeout is how long another process may hold the file. Without one bbolt waits forever.
+	lockTimeout = time.Second
+	// growBy is how many bytes a file grows at a time; bbolt's own 16 MiB would dwarf most files.
+	growBy = 256 << 10
+	// mapped is how many bytes of address space a file's mapping has at least.
+	mapped = 128 << 20
+)
+
+// file is an open file of bbolt whose calls cannot end the process.
+type file struct {
+	bolt     *bbolt.DB
+	os       *os.File // the descriptor that bolt uses
+	panicked bool     // bolt may still hold its locks, so it must not be called again
+}
+
+// openFile opens a file, and creates it unless readOnly. bbolt reads the freelist of a file that
+// it may write, so that has to be checked before.
+func openFile(path string, readOnly bool) (*file, error) {
+	f := &file{}
+	err := f.guard(func() (err error) {
+		f.bolt, err = bbolt.Open(path, 0o640, &bbolt.Options{
+			ReadOnly: readOnly, Timeout: lockTimeout, NoStatistics: true, InitialMmapSize: mapped,
+			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+				f.os, err = os.OpenFile(name, flag, mode)
+				return f.os, err
+			},
+		})
+		return err
+	})
+	var errno syscall.Errno
+	switch {
+	case err == nil:
+		f.bolt.AllocSize = growBy
+		return f, nil
+	case f.panicked:
+		return nil, errors.Join(err, f.close())
+	case errors.Is(err, bolterrors.ErrTimeout):
+		return nil, fmt.Errorf("%s is locked by another process", path)
+	case errors.As(err, &errno):
+		return nil, err
+	}
+	return nil, damaged("%v", err) // no valid meta page, or too short for them
+}
+
+// openChecked opens a file read-only and verifies its pages.
+func openChecked(path string, forWriting bool) (*file, error) {
+	if info, err := os.Stat(path); err != nil {
+		return nil, err
+	} else if info.Size() == 0 { // bbolt would take it for a new one
+		return nil, damaged("it is empty")
+	}
+	f, err := openFile(path, true)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.view(func(tx *bbolt.Tx) error { return checkPages(f.os, tx, forWriting) }); err != nil {
+		return nil, errors.Join(err, f.close())
+	}
+	return f, nil
+}
+
+// guard runs do, and turns a panic or a fault in the mapping into ErrDamaged.
+func (f *file) guard(do func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if r := recover(); r != nil {
+			f.panicked, err = true, damaged("%v", r)
+		}
+	}()
+	return do()
+}
+
+// view runs do in a read-only transaction.
+func (f *file) view(do func(*bbolt.Tx) error) error { return f.transact(false, do) }
+
+// update runs do in a transaction that is durable when the result is nil.
+func (f *file) update(do func(*bbolt.Tx) error) error { return f.transact(true, do) }
+
+// transact avoids bbolt's View and Update, whose rollback after a panic reads the damaged file again.
+func (f *file) transact(writable bool, do func(*bbolt.Tx) error) error {
+	return f.guard(func() error {
+		tx, err := f.bolt.Begin(writable)
+		if err != nil {
+			return err
+		}
+		err = do(tx)
+		unmapPages(f.bolt)
+		if err == nil && writable {
+			return tx.Commit()
+		}
+		return errors.Join(err, tx.Rollback())
+	})
+}
+
+// close closes the file. After a panic its mapping stays until the process ends.
+func (f *file) close() error {
+	if !f.panicked {
+		return f.bolt.Close()
+	}
+	if err := f.os.Close(); !errors.Is(err, fs.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// Pair is a key with its value.
+type Pair struct{ Key, Value []byte }
+
+// ReadBuckets returns the pairs of the named buckets, in the order of their keys, from a file that
+// was written with bbolt directly. It changes nothing, and leaves a damaged file where it is. Such
+// a file has no checksums, so only damage to its structure is found.
+func ReadBuckets(path string, names ...string) (map[string][]Pair, error) {
+	f, err := openChecked(path, false)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string][]Pair{}
+	err = f.view(func(tx *bbolt.Tx) error {
+		for _, name := range names {
+			bucket := tx.Bucket([]byte(name))
+			if bucket == nil {
+				return damaged("the bucket %q is missing", name)
+			}
+			c := bucket.Cursor()
+			var last []byte
+			for key, value := c.First(); key != nil; key, value = c.Next() {
+				if value == nil || bytes.Compare(key, last) <= 0 {
+					return damaged("the key %q is out of order or has no value", key)
+				}
+				all[name], last = append(all[name], Pair{bytes.Clone(key), bytes.Clone(value)}), key
+			}
+		}
+		return nil
+	})
+	if err = errors.Join(err, f.close()); err != nil {
+		return nil, err
+	}
+	return all, nil
+}
