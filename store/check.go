@@ -166,7 +166,7 @@ func (c *checker) definitions(r *recovery) {
 		name  string
 		check func() error
 	}{
-		{definitionsName, func() error { return checkBolt(t.fs, t.dir) }},
+		{definitionsName, func() error { _, _, err := readBolt(t.fs, t.dir); return err }},
 		{definitionsCopy, func() error { return t.readRuns(&t.files[1], everything) }},
 	} {
 		if err := f.check(); ignoreMissing(err) != nil {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -118,7 +119,9 @@ func TestBoltIsReadOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		upgraded := func() (map[string]string, error) {
-			if err := definitionsInBlocks(disk.SystemFS{}, dir); err != nil {
+			if err := definitionsInBlocks(disk.SystemFS{}, dir); errors.Is(err, ErrCorrupt) {
+				return nil, err
+			} else if err != nil {
 				t.Fatal(err)
 			}
 			return pairsOf(t, disk.SystemFS{}, dir, everything)
@@ -156,6 +159,39 @@ func TestBoltIsReadOnce(t *testing.T) {
 		}
 		t.Logf("%s: %d of 100 damaged files had all the same", how, whole)
 	}
+}
+
+// A damaged file of format 1 holds definitions: the start names it and leaves the directory as it
+// is, so that the file can come from a backup. Only a repair sets it aside.
+func TestDamagedBoltIsRefused(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	unpack(t, filepath.Join("testdata", "format-1-stopped.tar.gz"), o.Dir)
+	path := filepath.Join(o.Dir, definitionsName)
+	bolt, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	clear(bolt[2*4096:])
+	if err := errors.Join(os.WriteFile(path, bolt, 0o600), os.RemoveAll(filepath.Join(o.Dir, definitionsCopy))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(o); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "definitions.db is damaged and has no intact copy") {
+		t.Fatalf("open: %v", err)
+	}
+	left, _ := os.ReadFile(path)
+	if own, err := readFormat(disk.SystemFS{}, o.Dir); err != nil || own.format != 1 || !slices.Equal(left, bolt) {
+		t.Errorf("the directory was changed: format %d, %v", own.format, err)
+	}
+	if err := Check(o.Dir, t.Output()); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("check: %v", err)
+	}
+	if err := Repair(o.Dir, t.Output()); err != nil {
+		t.Fatal(err)
+	}
+	if kept, _ := filepath.Glob(filepath.Join(o.Dir, DamagedDir, "*", definitionsName)); len(kept) != 1 {
+		t.Errorf("the repair kept %v", kept)
+	}
+	open(t, o)
 }
 
 // TestRepairTakesTheLatest: where the latest of both files is damaged, and the log still has it, the log counts

@@ -66,8 +66,8 @@
 // They are read once, at the start, in the order of their keys, and changes of them are in the
 // log. So a file of sorted runs does: a change costs one append, a million of them at once cost a
 // million times as much, and each block has a checksum. bbolt, which format 1 had, moves a whole
-// page for each pair that comes in one transaction, and takes a damaged file for a whole one: it
-// panics in goroutines of its own, which ends the process, or reads beyond the end.
+// page for each pair that comes in one transaction, and a damaged file of it cannot be salvaged. It is
+// for what may be lost (package kv).
 //
 // # What is assumed of disks
 //

@@ -38,7 +38,7 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, node, err := prepareDir(o.FS, o.Dir)
+	lock, node, err := prepareDir(o.FS, o.Dir, false)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (r *repairer) say(format string, args ...any) { fmt.Fprintf(r.w, format+"\n
 // repairFiles checks and mends until nothing is found that can be mended. It reports whether
 // anything was damaged.
 func (r *repairer) repairFiles() (damaged bool, err error) {
-	lock, _, err := prepareDir(r.o.FS, r.o.Dir)
+	lock, _, err := prepareDir(r.o.FS, r.o.Dir, true)
 	if err != nil {
 		return false, err
 	}

@@ -44,8 +44,8 @@ type identity struct {
 }
 
 // prepareDir makes the data directory, locks it, and checks or writes its format. Errors
-// are whole sentences for the user.
-func prepareDir(fsys disk.FS, dir string) (lock io.Closer, node string, err error) {
+// are whole sentences for the user. Damage that an upgrade finds is one, unless repairing.
+func prepareDir(fsys disk.FS, dir string, repairing bool) (lock io.Closer, node string, err error) {
 	if err := fsys.MkdirAll(dir); err != nil {
 		return nil, "", notWritable(dir, err)
 	}
@@ -58,7 +58,7 @@ func prepareDir(fsys disk.FS, dir string) (lock io.Closer, node string, err erro
 	if err != nil {
 		return nil, "", errors.Join(notWritable(dir, err), lock.Close())
 	}
-	own, err := checkFormat(fsys, dir)
+	own, err := checkFormat(fsys, dir, repairing)
 	if err != nil {
 		return nil, "", errors.Join(err, lock.Close())
 	}
@@ -86,7 +86,7 @@ func notWritable(dir string, err error) error {
 // checkFormat refuses what is newer than this program, upgrades what is older, and marks
 // a new directory. Each step of an upgrade can be done again after a crash: FORMAT is written
 // behind it.
-func checkFormat(fsys disk.FS, dir string) (identity, error) {
+func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	own, err := readFormat(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		own = identity{format: formatVersion(), node: rand.Text()}
@@ -105,7 +105,7 @@ func checkFormat(fsys disk.FS, dir string) (identity, error) {
 		}
 	}
 	for own.format < formatVersion() {
-		if err := formats[own.format].upgrade(fsys, dir); err != nil {
+		if err := formats[own.format].upgrade(fsys, dir); err != nil && !(repairing && errors.Is(err, ErrCorrupt)) {
 			return own, fmt.Errorf("upgrading data directory %s to format %d: %w", dir, own.format+1, err)
 		}
 		own.format++
