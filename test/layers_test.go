@@ -44,6 +44,7 @@ var layers = []layer{
 	{"policy", 1, nil},
 	{"cluster", 1, []string{"github.com/hashicorp/", "golang.org/x/sys/unix"}},
 	{"store", 1, nil},
+	{"audit", 1, nil},
 	{"rabbitmq", 1, nil},
 	{"amqp", 0, nil},
 	{"disk", 0, []string{"golang.org/x/sys/unix"}},

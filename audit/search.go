@@ -1,0 +1,82 @@
+package audit
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Query selects records. A record has to meet all conditions that are not zero.
+type Query struct {
+	User, Vhost, Outcome string
+	Action               string    // "queue.delete", or "queue" for all actions on queues
+	Text                 string    // is part of any field, in any case
+	From, To             time.Time // From <= Time < To
+	Before               uint64    // ID < Before
+	Limit                int       // records of the page; at least 1
+}
+
+// Page is the result of a search.
+type Page struct {
+	Records []Record // the newest first
+	Next    uint64   // Query.Before of the next page; 0: this is the last
+	// Problem says why the file cannot be read or written. Records are then missing
+	// from the page, or would be after a restart.
+	Problem error
+}
+
+// Search returns the newest records that meet q. At worst it reads the whole trail; the writer
+// waits meanwhile, but nobody who adds a record does.
+func (t *Trail) Search(q Query) (p Page) {
+	q.Text, q.Before = strings.ToLower(q.Text), cmp.Or(q.Before, math.MaxUint64)
+	consider := func(id uint64, value []byte) (more bool) {
+		switch r := decode(id, value); {
+		case id >= q.Before || !q.matches(&r):
+		case len(p.Records) < max(q.Limit, 1):
+			p.Records = append(p.Records, r)
+		default:
+			p.Next = p.Records[len(p.Records)-1].ID
+		}
+		return p.Next == 0
+	}
+	t.fileMu.Lock()
+	defer t.fileMu.Unlock()
+	err := t.load()
+	pending, _ := t.snapshot()
+	slices.SortFunc(pending, func(a, b entry) int { return cmp.Compare(b.id, a.id) })
+	for _, e := range pending {
+		if !consider(e.id, e.value) {
+			break
+		}
+	}
+	if err == nil && p.Next == 0 {
+		err = t.db.Descend(key(q.Before), func(k, value []byte) bool {
+			_, ok := classOf(k, value)
+			return !ok || consider(binary.BigEndian.Uint64(k), value)
+		})
+	}
+	t.loaded, p.Problem = err == nil, cmp.Or(err, t.failure)
+	return p
+}
+
+// matches expects q.Text in lower case.
+func (q *Query) matches(r *Record) bool {
+	noun, _, _ := strings.Cut(r.Action, ".")
+	switch {
+	case q.User != "" && q.User != r.User, q.Vhost != "" && q.Vhost != r.Vhost, q.Outcome != "" && q.Outcome != r.Outcome,
+		q.Action != "" && q.Action != r.Action && q.Action != noun,
+		r.Time.Before(q.From), !q.To.IsZero() && !r.Time.Before(q.To):
+		return false
+	case q.Text == "":
+		return true
+	}
+	for _, text := range r.texts() {
+		if strings.Contains(strings.ToLower(*text), q.Text) {
+			return true
+		}
+	}
+	return false
+}
