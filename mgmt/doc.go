@@ -41,6 +41,12 @@
 //	                           │    route's handler, then a patch          topic.go, patch.go
 //	                           └─ what leads from the client's version to the answer
 //
+// History:
+//
+//	sampler: a sample every tick ─► series, in memory                      sampler.go, series.go
+//	                                  ├─ answers with samples              readings.go, measured.go
+//	                                  └─ archive ─► kv.DB, read at start   archive*.go
+//
 // # How to add a resource
 //
 // A file named after it with its shape and handlers, and rows in routes.go. A

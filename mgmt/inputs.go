@@ -67,6 +67,7 @@ var nodeInputs = []input{{name: "node", kind: "string", doc: "The node that is c
 
 // ownQueries are the queries of single routes.
 var ownQueries = map[string][]input{
+	"GET /api/audit":                         auditInputs,
 	"GET /api/queues/{vhost}/{queue}/browse": browseInputs,
 	"DELETE /api/queues/{vhost}/{queue}": {
 		{name: "if-empty", kind: "boolean", doc: "Only without messages"}, {name: "if-unused", kind: "boolean", doc: "Only without consumers"},

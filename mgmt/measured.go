@@ -20,6 +20,7 @@ type past struct {
 	window
 	values  []int64 // from the oldest on
 	divisor []int64 // of a figure that is divided, else nil
+	gaps    gaps
 }
 
 // measure looks up f of an object that is value now. The series may be nil.
@@ -148,7 +149,11 @@ func (p *past) write(e *encoder, _ columns) {
 		}
 		e.begin('{')
 		e.member("sample", sample, nil)
-		e.member("timestamp", whole((p.first()+int64(i)*p.step)*1000), nil)
+		at := p.first() + int64(i)*p.step
+		e.member("timestamp", whole(at*1000), nil)
+		if p.gaps.cover(at) {
+			e.member("gap", flag(true), nil)
+		}
 		e.end('}')
 	}
 	e.end(']')
@@ -212,22 +217,4 @@ func (g group) used(counts *broker.Counters) bool {
 		}
 	}
 	return false
-}
-
-// messageStats looks up the groups of message_stats that are used. None gives a
-// missing value.
-func (s *series) messageStats(keep retention, counts *broker.Counters, w *window, now int64, groups ...group) value {
-	var all stats
-	for _, g := range groups {
-		if !g.used(counts) {
-			continue
-		}
-		for _, c := range g {
-			all = append(all, s.measure(keep, figure(c), int64(counts[c]), w, now))
-		}
-	}
-	if all == nil {
-		return missing
-	}
-	return of(all)
 }

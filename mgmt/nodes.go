@@ -133,9 +133,10 @@ func (c *call) nodesNow() (list []*node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := c.s.sampler
+	s, totals := c.s.sampler, c.s.totalReadout(w)
 	for _, n := range c.all(0).Nodes() {
 		read := readoutOf(s, &s.nodes, n.Name, retainGlobal, w.on(c.s.nodes, n.Name))
+		read.gaps = totals.gaps // nodes are saved with the totals
 		list = append(list, &node{Node: n, c: c, read: read, readings: nodeReadings(&n)})
 	}
 	return list, nil

@@ -136,7 +136,9 @@ func (o *overview) sumVisible(w windows) readout {
 		}
 		return true
 	})
-	return readout{sampler: c.s.sampler, series: sum, keep: retainGlobal, windows: w}
+	c.s.sampler.mu.RLock()
+	defer c.s.sampler.mu.RUnlock()
+	return readout{sampler: c.s.sampler, series: sum, keep: retainGlobal, gaps: c.s.sampler.objectGaps, windows: w}
 }
 
 // objectTotals counts what there is. Consumers are left out for who sees only
@@ -257,5 +259,5 @@ func (c *call) disableStats() bool { return c.query("disable_stats") == "true" }
 func (s *Server) totalReadout(w windows) readout {
 	s.sampler.mu.RLock()
 	defer s.sampler.mu.RUnlock()
-	return readout{sampler: s.sampler, series: s.sampler.total, keep: retainGlobal, windows: w}
+	return readout{sampler: s.sampler, series: s.sampler.total, keep: retainGlobal, gaps: s.sampler.totalGaps, windows: w}
 }

@@ -1,6 +1,8 @@
 package mgmt
 
 import (
+	"slices"
+
 	"amqpd/broker"
 	"amqpd/mgmt/nodes"
 )
@@ -69,6 +71,7 @@ type readout struct {
 	sampler *sampler
 	series  *series // nil: nothing is known
 	keep    retention
+	gaps    gaps
 	windows
 }
 
@@ -76,14 +79,30 @@ type readout struct {
 func readoutOf[K comparable](s *sampler, b *book[K], key K, keep retention, w windows) readout {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return readout{sampler: s, series: b.find(key), keep: keep, windows: w}
+	return readout{sampler: s, series: b.find(key), keep: keep, gaps: s.objectGaps, windows: w}
 }
 
 // figure is one of the object's figures, which is value now.
 func (r *readout) figure(f figure, value int64, w *window) measured {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
-	return r.series.measure(r.keep, f, value, w, r.now)
+	return r.measure(f, value, w)
+}
+
+// measure is figure for who holds the sampler's lock.
+func (r *readout) measure(f figure, value int64, w *window) measured {
+	m := r.series.measure(r.keep, f, value, w, r.now)
+	if m.past != nil {
+		m.past.gaps = r.gaps
+	}
+	return m
+}
+
+// moved reports whether one of the figures has a past.
+func (r *readout) moved(figures ...figure) bool {
+	r.sampler.mu.RLock()
+	defer r.sampler.mu.RUnlock()
+	return r.series.moved(figures...)
 }
 
 // figures are several that share a window.
@@ -92,17 +111,30 @@ func (r *readout) figures(readings []reading, w *window) stats {
 	defer r.sampler.mu.RUnlock()
 	all := make(stats, len(readings))
 	for i, m := range readings {
-		all[i] = r.series.measure(r.keep, m.figure, m.value, w, r.now)
+		all[i] = r.measure(m.figure, m.value, w)
 	}
 	return all
 }
 
-// messageStats is the object's message_stats, missing before anything was
-// counted in one of groups.
+// messageStats is the object's message_stats: those groups in which something was counted, and for
+// a request of samples also those that moved before a restart. Without any it is missing.
 func (r *readout) messageStats(counts *broker.Counters, groups ...group) value {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
-	return r.series.messageStats(r.keep, counts, r.messages, r.now, groups...)
+	moved := func(c broker.Counter) bool { return r.messages != nil && r.series.moved(figure(c)) }
+	var all stats
+	for _, g := range groups {
+		if !g.used(counts) && !slices.ContainsFunc(g, moved) {
+			continue
+		}
+		for _, c := range g {
+			all = append(all, r.measure(figure(c), int64(counts[c]), r.messages))
+		}
+	}
+	if all == nil {
+		return missing
+	}
+	return of(all)
 }
 
 // lengths are the figures of what is in queues.

@@ -46,6 +46,9 @@ var routes = []route{
 	{"GET", "/api/settings/{name}", monitor, 0, onAskedNode(setting), "One setting"},
 	{"PUT", "/api/settings/{name}", administrator, 0, onAskedNode(putSetting), "Change a setting until the next start: {\"value\":\"2GiB\"}"},
 
+	// The audit trail (audit_search.go).
+	{"GET", "/api/audit", administrator, 0, onAskedNode(getAudit), "Search the audit trail of the node, or of node=NAME, the newest first and page by page; not in RabbitMQ"},
+
 	// Virtual hosts (vhosts.go).
 	{"GET", "/api/vhosts", anyLogin, live | pagedOut, vhosts, "All virtual hosts that you may see; paged"},
 	{"GET", "/api/vhosts/{vhost}", administrator, live, vhost, "One virtual host"},

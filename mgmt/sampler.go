@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
 	"amqpd/mgmt/nodes"
 )
 
@@ -21,7 +22,7 @@ type sampler struct {
 	clock func() int64 // unix milliseconds
 	log   *slog.Logger
 
-	// sampling is held by who takes a sample, before mu.
+	// sampling is held by who changes or saves a series, before mu. It is enough to read them.
 	sampling sync.Mutex
 	cursor   nodes.Cursor
 	readings []reading
@@ -30,6 +31,7 @@ type sampler struct {
 	// are kept now: retainBasic, halved so often.
 	basic    retention
 	halvings int
+	archive  *archive // nil: nothing is saved
 
 	mu          sync.RWMutex
 	total       *series      // of all nodes; all below is guarded by mu
@@ -40,6 +42,9 @@ type sampler struct {
 	exchanges   book[objectName]
 	connections book[string]
 	channels    book[string]
+	// Nothing is known of these times. Those of objects may begin earlier than those of total and
+	// nodes, because objects wait for their turn to be saved.
+	totalGaps, objectGaps gaps
 }
 
 // objectName is an object of a virtual host.
@@ -54,7 +59,9 @@ type reading struct {
 // sampled is a series with when it was last written.
 type sampled struct {
 	series
-	at int64 // unix second
+	at       int64          // unix second
+	record   *record        // nil: it is not saved
+	exchange *meta.Exchange // what the series of an exchange belongs to; an exchange has no ID
 }
 
 // book is the series of the objects of one kind.
@@ -68,33 +75,32 @@ func (b book[K]) find(key K) *series {
 	return nil
 }
 
-// note takes down an object. One whose counters have fallen is another one of
-// the same name.
-func (b book[K]) note(keep retention, key K, now int64, readings []reading) {
+// note takes down an object. It returns its series if that has changed, else nil.
+func (b book[K]) note(keep retention, key K, now int64, readings []reading) *sampled {
 	s := b[key]
 	if s == nil {
 		s = &sampled{}
 		b[key] = s
 	}
-	if s.at != now {
-		for _, r := range readings {
-			if l := s.line(r.figure); l != nil && r.value < l.value && !r.figure.gauge() {
-				s.lines = nil
-				break
-			}
+	if s.at = now; !s.note(keep, now, readings) {
+		return nil
+	}
+	return s
+}
+
+// drop forgets the objects that are gone.
+func (b book[K]) drop(gone func(K, *sampled) bool) {
+	for key, s := range b {
+		if gone(key, s) {
+			s.record.delete()
+			delete(b, key)
 		}
 	}
-	s.at = now
-	s.series.note(keep, now, readings)
 }
 
 // keepSince drops the objects that no sample found since now.
 func (b book[K]) keepSince(now int64) {
-	for key, s := range b {
-		if s.at < now {
-			delete(b, key)
-		}
-	}
+	b.drop(func(_ K, s *sampled) bool { return s.at < now })
 }
 
 // newSampler begins with the present as the past.
@@ -120,6 +126,9 @@ func (s *sampler) run(stop <-chan struct{}, taken func()) {
 	}
 }
 
+// nextSample is the unix second of the next sample.
+func (s *sampler) nextSample() int64 { return (s.clock()/1000/tick + 1) * tick }
+
 // untilNext is how long it is to the next moment for a sample.
 func (s *sampler) untilNext() time.Duration {
 	const every = tick * 1000
@@ -131,6 +140,7 @@ func (s *sampler) sample(now int64) {
 	s.sampling.Lock()
 	defer s.sampling.Unlock()
 	s.ticks++
+	defer s.archive.sampledAt(now)
 	s.sampleNodes(now)
 	s.sampleObjects(now)
 	if s.ticks%sweepEvery == 0 {
@@ -150,7 +160,9 @@ func (s *sampler) sampleNodes(now int64) {
 	total, list := totalReadings(s.all), s.all.Nodes()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.total.note(retainGlobal, now, total)
+	if s.total.note(retainGlobal, now, total) {
+		s.archive.totalChanged()
+	}
 	for i := range list {
 		if list[i].Known {
 			s.nodes.note(retainGlobal, list[i].Name, now, nodeReadings(&list[i]))
@@ -167,40 +179,67 @@ func (s *sampler) sampleNodes(now int64) {
 // sampleObjects writes down the figures of every connection and of queues that changed, and
 // forgets what is gone, but for queues, which sweep forgets.
 func (s *sampler) sampleObjects(now int64) {
-	for v := range s.all.Definitions().Vhosts() {
+	view := s.all.Definitions()
+	for v := range view.Vhosts() {
 		if t, ok := s.all.VhostTotals(v.Name); ok {
-			note(s, &s.vhosts, retainGlobal, v.Name, now, vhostReadings(s.readings[:0], &t))
+			s.archive.vhostChanged(v.Name, noteByName(s, &s.vhosts, retainGlobal, v.Name, now, vhostReadings(s.readings[:0], &t)))
 		}
 	}
 	keepSince(s, &s.vhosts, now)
 	s.cursor = s.all.VisitQueues(s.cursor, func(q *broker.QueueSample) bool {
-		note(s, &s.queues, s.basic, q.ID, now, queueReadings(s.readings[:0], q))
+		s.archive.queueChanged(view, q.ID, note(s, &s.queues, s.basic, q.ID, now, queueReadings(s.readings[:0], q)))
 		return true
 	})
-	s.all.VisitExchanges(func(x *broker.ExchangeSample) bool {
-		note(s, &s.exchanges, s.basic, objectName{x.Vhost, x.Name}, now, counterReadings(s.readings[:0], &x.Stats))
-		return true
-	})
-	keepSince(s, &s.exchanges, now)
+	s.sampleExchanges(view, now)
 	s.all.EachConnection(func(v *broker.ConnectionView) bool {
-		note(s, &s.connections, s.basic, v.Name, now,
+		noteByName(s, &s.connections, s.basic, v.Name, now,
 			append(s.readings[:0], reading{figReceived, int64(v.Received)}, reading{figSent, int64(v.Sent)}))
 		return true
 	})
 	keepSince(s, &s.connections, now)
 	s.all.EachChannel(func(v *broker.ChannelView) bool {
-		note(s, &s.channels, s.basic, v.Name, now, counterReadings(s.readings[:0], &v.Stats))
+		noteByName(s, &s.channels, s.basic, v.Name, now, counterReadings(s.readings[:0], &v.Stats))
 		return true
 	})
 	keepSince(s, &s.channels, now)
 }
 
-// note takes down an object of one of the books. The readings' memory is used again.
-func note[K comparable](s *sampler, b *book[K], keep retention, key K, now int64, readings []reading) {
+// sampleExchanges keeps the past of an exchange as long as its definition is the same one. It
+// may have a past and no counters, after a restart.
+func (s *sampler) sampleExchanges(view *meta.View, now int64) {
+	s.mu.Lock()
+	s.exchanges.drop(func(name objectName, x *sampled) bool {
+		defined, there := view.Exchange(name.vhost, name.name)
+		return !there || defined != x.exchange
+	})
+	s.mu.Unlock()
+	s.all.VisitExchanges(func(x *broker.ExchangeSample) bool {
+		name := objectName{x.Vhost, x.Name}
+		changed := note(s, &s.exchanges, s.basic, name, now, counterReadings(s.readings[:0], &x.Stats))
+		s.exchanges[name].exchange, _ = s.all.Definitions().Exchange(x.Vhost, x.Name) // it may be newer than view
+		s.archive.exchangeChanged(changed)
+		return true
+	})
+}
+
+// note is book.note under the lock. The readings' memory is used again.
+func note[K comparable](s *sampler, b *book[K], keep retention, key K, now int64, readings []reading) *sampled {
 	s.readings = readings
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b.note(keep, key, now, readings)
+	return b.note(keep, key, now, readings)
+}
+
+// noteByName is note for an object that is known by its name alone: one whose counters have
+// fallen is another one of the same name.
+func noteByName[K comparable](s *sampler, b *book[K], keep retention, key K, now int64, readings []reading) *sampled {
+	if old := (*b)[key]; old != nil && old.at != now && old.fell(readings) {
+		s.mu.Lock()
+		old.record.delete()
+		delete(*b, key)
+		s.mu.Unlock()
+	}
+	return note(s, b, keep, key, now, readings)
 }
 
 // keepSince drops the objects of a book that no sample found since now.
@@ -215,11 +254,10 @@ func keepSince[K comparable](s *sampler, b *book[K], now int64) {
 func (s *sampler) sweep(now int64) {
 	view := s.all.Definitions()
 	s.mu.Lock()
-	for id := range s.queues {
-		if _, there := view.QueueByID(id); !there {
-			delete(s.queues, id)
-		}
-	}
+	s.queues.drop(func(id uint64, _ *sampled) bool {
+		_, there := view.QueueByID(id)
+		return !there
+	})
 	octets := s.queues.forget(s.basic, now) + s.exchanges.forget(s.basic, now) +
 		s.connections.forget(s.basic, now) + s.channels.forget(s.basic, now)
 	s.mu.Unlock()
@@ -230,14 +268,16 @@ func (s *sampler) sweep(now int64) {
 // octets.
 func (b book[K]) forget(keep retention, now int64) (octets int) {
 	for _, s := range b {
-		s.forget(keep, now)
+		if !s.forget(keep, now) {
+			s.record.shrink()
+		}
 		octets += s.octets() + bookOctets
 	}
 	return octets
 }
 
 // bookOctets is about what an entry of a book takes besides its lines.
-const bookOctets = 100
+const bookOctets = 110
 
 // The budget of pasts: a share of the memory limit, or budgetAlone octets where
 // there is none. An object keeps six steps of each span at least, so a node
@@ -279,8 +319,10 @@ func (s *sampler) reset() {
 	s.total, s.nodes, s.links = &series{}, book[string]{}, book[linkName]{}
 	s.vhosts, s.queues, s.exchanges = book[string]{}, book[uint64]{}, book[objectName]{}
 	s.connections, s.channels = book[string]{}, book[string]{}
+	s.totalGaps, s.objectGaps = nil, nil
 	s.mu.Unlock()
 	s.cursor = nodes.Cursor{}
+	s.archive.clear()
 	s.sampleNodes(always)
 	s.sampleObjects(always)
 }

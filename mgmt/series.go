@@ -1,6 +1,9 @@
 package mgmt
 
-import "unsafe"
+import (
+	"slices"
+	"unsafe"
+)
 
 // history is the past of one figure, a track for every span of its retention.
 type history []track
@@ -20,8 +23,11 @@ func stepOf(now, step int64) int64 { return (now + step - 1) / step }
 // line is one figure of an object: what it was when it was sampled last and,
 // when it moved within the longest span, how it came there.
 type line struct {
-	value  int64
-	past   history
+	value int64
+	past  history
+	// offset is what a counter had reached before it began again at 0. past holds value+offset,
+	// so that it never falls.
+	offset int64
 	figure figure
 }
 
@@ -44,45 +50,90 @@ func (s *series) line(f figure) *line {
 // start takes f as having been value for as long as anybody remembers.
 func (s *series) start(f figure, value int64) {
 	if l := s.line(f); l != nil {
-		l.value, l.past = value, nil
+		l.value, l.past, l.offset = value, nil, 0
 	} else if value != 0 {
 		s.lines = append(s.lines, line{figure: f, value: value})
 	}
 }
 
-// note takes down figures, at unix second now or as having always been so.
-func (s *series) note(keep retention, now int64, readings []reading) {
+// note takes down figures, at unix second now or as having always been so, and reports
+// whether a past has changed.
+func (s *series) note(keep retention, now int64, readings []reading) (changed bool) {
 	for _, r := range readings {
 		if now == always {
 			s.start(r.figure, r.value)
-		} else {
-			s.put(keep, now, r.figure, r.value)
+		} else if s.put(keep, now, r.figure, r.value) {
+			changed = true
 		}
 	}
+	return changed
 }
 
-// put samples f at unix second now.
-func (s *series) put(keep retention, now int64, f figure, value int64) {
+// fell reports whether a counter is lower in readings than it was.
+func (s *series) fell(readings []reading) bool {
+	for _, r := range readings {
+		if l := s.line(r.figure); l != nil && r.value < l.value && !r.figure.gauge() {
+			return true
+		}
+	}
+	return false
+}
+
+// rebase has a counter go on from value without a step in its past.
+func (l *line) rebase(value int64) {
+	if l.past != nil {
+		l.offset += l.value - value
+	}
+	l.value = value
+}
+
+// resume continues a series of an earlier process at unix second now, with what the figures are
+// in this one, and reports whether a past has changed. current may be nil.
+func (s *series) resume(keep retention, now int64, current *series) (changed bool) {
+	for f := range numFigures {
+		var value int64
+		if current != nil && current.line(f) != nil {
+			value = current.line(f).value
+		}
+		switch l := s.line(f); {
+		case f.gauge():
+			changed = s.put(keep, now, f, value) || changed
+		case l != nil:
+			l.rebase(value)
+		default:
+			s.start(f, value)
+		}
+	}
+	return changed
+}
+
+// put samples f at unix second now, and reports whether its past has changed.
+func (s *series) put(keep retention, now int64, f figure, value int64) bool {
 	l := s.line(f)
 	if l == nil {
 		if value == 0 {
-			return
+			return false
 		}
 		s.lines = append(s.lines, line{figure: f})
 		l = &s.lines[len(s.lines)-1]
 	}
+	if value < l.value && !f.gauge() { // the node that counts has restarted
+		l.rebase(value)
+	}
+	changed := value != l.value
 	if l.past == nil {
-		if value == l.value {
-			return
+		if !changed {
+			return false
 		}
 		l.past = newHistory(keep, now, l.value)
 	}
 	l.value = value
 	for i, span := range keep {
-		at := stepOf(now, span.step)
-		l.past[i].put(at, value)
+		at := max(stepOf(now, span.step), l.past[i].last.at) // the clock may have been set back
+		l.past[i].put(at, value+l.offset)
 		l.past[i].forget(at - span.age/span.step - 1)
 	}
+	return changed
 }
 
 // forget drops what no span reaches any more and tells whether any past is left.
@@ -101,12 +152,22 @@ func (s *series) forget(keep retention, now int64) bool {
 			flat = flat && l.past[j].flat()
 		}
 		if flat {
-			l.past = nil
+			l.past, l.offset = nil, 0
 		} else {
 			moved = true
 		}
 	}
 	return moved
+}
+
+// hasPast reports whether any figure has a past.
+func (s *series) hasPast() bool {
+	return slices.ContainsFunc(s.lines, func(l line) bool { return l.past != nil })
+}
+
+// moved reports whether one of the figures has a past. The series may be nil.
+func (s *series) moved(figures ...figure) bool {
+	return s != nil && slices.ContainsFunc(s.lines, func(l line) bool { return l.past != nil && slices.Contains(figures, l.figure) })
 }
 
 // octets is about what the series takes.
@@ -137,7 +198,7 @@ func (s *series) at(f figure, base int64) (sum int64) {
 		case l.past == nil:
 			sum += l.value
 		default:
-			sum += l.past[0].value(base / (tick * 1000))
+			sum += l.past[0].value(base/(tick*1000)) - l.offset
 		}
 	}
 	return sum
@@ -150,6 +211,9 @@ func (s *series) rate(sum []figure, value, now int64) float64 {
 	var before int64
 	for _, f := range sum {
 		before += s.at(f, base)
+	}
+	if value < before && !sum[0].gauge() { // the node that counts has restarted since the last sample
+		return 0
 	}
 	return float64(value-before) * 1000 / float64(now-base)
 }

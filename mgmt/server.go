@@ -11,8 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/audit"
 	"amqpd/broker"
 	"amqpd/cluster"
+	"amqpd/kv"
 	"amqpd/mgmt/nodes"
 	"amqpd/web"
 )
@@ -39,6 +41,10 @@ type Options struct {
 
 	Settings Settings // nil: none are shown
 	Prefix   string   // below this path everything is there too, as with RabbitMQ's path_prefix; "" or as /broker
+
+	// History keeps the samples of rates and queue lengths across restarts; Stop closes it. nil: they are in memory only.
+	History *kv.DB
+	Audit   *audit.Trail // what GET /api/audit searches; nil: there is none
 }
 
 // Server is the management API of one node. It is safe for many goroutines.
@@ -60,6 +66,7 @@ type Server struct {
 	clock        func() int64 // unix milliseconds
 	sampler      *sampler
 	hub          *hub
+	trail        *audit.Trail
 
 	http     *http.Server
 	proxy    *httputil.ReverseProxy // to other nodes
@@ -80,7 +87,7 @@ func New(o Options) *Server {
 	s := &Server{
 		broker: o.Broker, nodes: nodes.New(o.Broker), log: o.Log, routes: routes, tree: newTree(routes),
 		static: web.Handler(), prefix: o.Prefix, stopping: make(chan struct{}),
-		settings: o.Settings, clock: func() int64 { return time.Now().UnixMilli() },
+		settings: o.Settings, trail: o.Audit, clock: func() int64 { return time.Now().UnixMilli() },
 	}
 	if o.Certificate != nil {
 		s.certificates = map[string]func() (string, time.Time){"amqp/ssl": o.Certificate, "https": o.Certificate}
@@ -90,6 +97,10 @@ func New(o Options) *Server {
 	}
 	s.hub = newHub(s, rand.Text()[:8])
 	s.sampler = newSampler(s.nodes, s.clock, s.log)
+	if o.History != nil {
+		go s.sampler.restore(o.History, o.Broker.ID()).run()
+		s.startSampling()
+	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
@@ -107,6 +118,11 @@ func New(o Options) *Server {
 	return s
 }
 
+// startSampling starts the sampler, unless it runs or the server has stopped.
+func (s *Server) startSampling() {
+	s.sampling.Do(func() { s.running.Go(func() { s.sampler.run(s.stopping, s.hub.sample) }) })
+}
+
 // Serve answers requests on l until Stop or until l is closed, and returns nil
 // then. It may be called for several listeners. A listener with a method
 // Protocol() string is shown under that name: "https" for one with TLS.
@@ -116,7 +132,7 @@ func (s *Server) Serve(l net.Listener) error {
 		protocol = p.Protocol()
 	}
 	s.broker.Announce(protocol, l.Addr())
-	s.sampling.Do(func() { s.running.Go(func() { s.sampler.run(s.stopping, s.hub.sample) }) })
+	s.startSampling()
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
 		return nil
@@ -129,10 +145,12 @@ func (s *Server) Serve(l net.Listener) error {
 func (s *Server) Stop(ctx context.Context) {
 	s.sampling.Do(func() {}) // a Serve that comes so late begins no sampling
 	close(s.stopping)
+	s.sampler.archive.stop()
 	_ = s.handed.Close()
 	if s.http.Shutdown(ctx) != nil {
 		_ = s.http.Close()
 	}
+	s.sampler.archive.wait(ctx)
 	s.nodes.Stop()
 	s.running.Wait()
 }

@@ -29,7 +29,7 @@ func (r *vhostRow) figure(f figure, show func(*measured) value) value {
 	case figSent:
 		w, now, counted = r.read.data, int64(t.Sent), t.Received+t.Sent > 0
 	}
-	if !counted {
+	if !counted && (w == nil || !r.read.moved(figureTable[f].sum...)) {
 		return missing
 	}
 	found := r.read.figure(f, now, w)

@@ -14,6 +14,9 @@ import (
 // besides the log go with it.
 const clearName = "clear"
 
+// HistoryDir is the folder of a data directory for files that may be lost. The store does not read it.
+const HistoryDir = "history"
+
 // Clear deletes all that a node has kept in its data directory, in the folders named too, so that
 // the next start is a first one. No process has the directory open meanwhile. After a crash in
 // the middle the next Open deletes the rest.
@@ -47,7 +50,7 @@ func finishClear(fsys disk.FS, dir string) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	for _, folder := range append(strings.Fields(string(text)), logDirName) {
+	for _, folder := range append(strings.Fields(string(text)), HistoryDir, logDirName) {
 		if err := clearFolder(fsys, filepath.Join(dir, folder)); err != nil {
 			return err
 		}

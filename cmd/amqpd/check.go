@@ -42,6 +42,9 @@ func checkCommand() *cobra.Command {
 			look = store.Repair
 		}
 		err = look(c.dataDir, cmd.OutOrStdout())
+		if err == nil {
+			checkHistory(c.dataDir, cmd.ErrOrStderr())
+		}
 		if errors.Is(err, store.ErrCorrupt) {
 			return failure{err}
 		}

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
+	"log/slog"
 	"slices"
 	"time"
 
+	"amqpd/audit"
 	"amqpd/broker"
 	"amqpd/memory"
 	"amqpd/mgmt"
@@ -21,10 +24,13 @@ func openBroker(c *config, p *process) (services, error) {
 	if p.halted { // a command waits for the answer
 		o.JoinPatience = startPatience
 	}
+	trail := audit.New(historyFile(c.dataDir, auditFile, p.log))
+	o.Audit = slog.New(slog.NewMultiHandler(cmp.Or(o.Audit, o.Log).Handler(), trail))
 	b, err := broker.Open(o)
 	if err != nil {
 		return services{}, err
 	}
+	trail.Start()
 	if err := c.cluster.rename(b); err != nil {
 		p.log.Warn("the cluster keeps its name", "name", b.ClusterName(), "wanted", c.cluster.name, "error", err)
 	}
@@ -33,8 +39,11 @@ func openBroker(c *config, p *process) (services, error) {
 		p.log.Warn("the user guest may log in from other machines, and everybody knows its first password", "because_of", c.sources["loopback-users"])
 	}
 	return services{
-		node:    b,
-		api:     mgmt.New(mgmt.Options{Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Settings: p.settings, Prefix: c.httpPrefix}),
+		node: audited{b, trail},
+		api: mgmt.New(mgmt.Options{
+			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Settings: p.settings, Prefix: c.httpPrefix,
+			History: historyFile(c.dataDir, ratesFile, p.log), Audit: trail,
+		}),
 		metrics: metrics.New(metrics.Options{Broker: b, Log: p.log, LinesDropped: p.logs.dropped}),
 	}, nil
 }

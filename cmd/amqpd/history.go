@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+
+	"amqpd/audit"
+	"amqpd/broker"
+	"amqpd/disk"
+	"amqpd/kv"
+	"amqpd/store"
+)
+
+// The files in store.HistoryDir. Each can be lost without the other.
+const (
+	ratesFile = "rates.db"
+	auditFile = "audit.db"
+)
+
+// historyHeadroom is how many bytes must be free for history to be written. The last space of a
+// disk belongs to the store, which needs it to record acknowledgements and so to free more.
+const historyHeadroom = 8 << 20
+
+// historyFile returns one of the files of history, which is not opened yet.
+func historyFile(dataDir, name string, log *slog.Logger) *kv.DB {
+	return kv.New(filepath.Join(dataDir, store.HistoryDir, name), kv.Options{Log: log, MayWrite: func() error {
+		if free, err := (disk.SystemFS{}).Free(dataDir); err == nil && free < historyHeadroom {
+			return fmt.Errorf("the disk has less than %d MiB free", historyHeadroom>>20)
+		}
+		return nil
+	}})
+}
+
+// checkHistory tells of files of history that cannot be read. They are no reason for an exit code,
+// because a node starts without them.
+func checkHistory(dataDir string, w io.Writer) {
+	for _, name := range []string{ratesFile, auditFile} {
+		name = filepath.Join(store.HistoryDir, name)
+		switch err := kv.Check(filepath.Join(dataDir, name)); {
+		case errors.Is(err, kv.ErrDamaged):
+			fmt.Fprintf(w, "warning: %s: %v; the next start sets it aside and begins a new one\n", name, err)
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			fmt.Fprintf(w, "warning: %s cannot be read: %v\n", name, err)
+		}
+	}
+}
+
+// audited is a broker with its audit trail.
+type audited struct {
+	*broker.Broker
+	trail *audit.Trail
+}
+
+// Stop stops the trail last, because a broker that stops may still add to it.
+func (a audited) Stop(ctx context.Context) error {
+	defer a.trail.Stop(ctx)
+	return a.Broker.Stop(ctx)
+}

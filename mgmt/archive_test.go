@@ -1,0 +1,285 @@
+package mgmt
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/kv"
+	"amqpd/store"
+)
+
+// restarting is a node whose clock, samples and saves are driven by the test.
+type restarting struct {
+	*fixture
+	test      *testing.T
+	dir, file string
+	now       int64 // unix seconds
+	db        *kv.DB
+	refuse    error // what writes fail with
+}
+
+func newRestarting(t *testing.T) *restarting {
+	n := &restarting{test: t, dir: t.TempDir(), file: filepath.Join(t.TempDir(), "rates.db"), now: 1_800_000_000}
+	n.start()
+	t.Cleanup(n.crash)
+	n.declare("q")
+	return n
+}
+
+func (n *restarting) start() {
+	b, err := broker.Open(broker.Options{NodeName: fmt.Sprint("amqpd@", n.now), DataDir: n.dir, Sync: store.SyncOS, PasswordHashing: meta.HashSHA256})
+	if err != nil {
+		n.test.Fatal(err)
+	}
+	n.fixture = &fixture{New(Options{Broker: b}), n.test}
+	n.clock = func() int64 { return n.now * 1000 }
+	n.sampler.clock = n.clock
+	n.db = kv.New(n.file, kv.Options{MayWrite: func() error { return n.refuse }})
+	n.sampler.restore(n.db, b.ID())
+}
+
+// crash ends the node without a last save.
+func (n *restarting) crash() {
+	n.db.Close()
+	n.sampler.archive = nil
+	n.Stop(n.test.Context())
+	if err := n.broker.Stop(n.test.Context()); err != nil {
+		n.test.Error(err)
+	}
+}
+
+// restart crashes, and starts so many ticks later.
+func (n *restarting) restart(ticks int64) {
+	n.crash()
+	n.now += ticks * tick
+	n.start()
+}
+
+func (n *restarting) declare(queue string) {
+	n.want(201, "", "PUT", "/api/queues/%2F/"+queue, `{"durable":true}`)
+}
+
+// step publishes to the queue q, and takes and saves the next sample.
+func (n *restarting) step(messages int) {
+	for range messages {
+		n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{"delivery_mode":2},"routing_key":"q","payload":"","payload_encoding":"string"}`)
+	}
+	n.now += tick
+	n.sampler.sample(n.now)
+	n.sampler.archive.save()
+}
+
+// chart checks the last samples of a figure, the oldest first; "_" follows one in a gap.
+func (n *restarting) chart(path, key, want string) {
+	n.test.Helper()
+	age := (len(strings.Fields(want)) - 1) * tick
+	var at any
+	body := n.want(200, "", "GET", fmt.Sprintf("/api%s?lengths_age=%d&lengths_incr=5&msg_rates_age=%[2]d&msg_rates_incr=5", path, age), "").Body.Bytes()
+	if err := json.Unmarshal(body, &at); err != nil {
+		n.test.Fatal(err)
+	}
+	for part := range strings.SplitSeq(key+"_details", ".") {
+		in, _ := at.(map[string]any)
+		at = in[part]
+	}
+	details, _ := at.(map[string]any)
+	samples, _ := details["samples"].([]any)
+	got := ""
+	for _, s := range samples {
+		sample := s.(map[string]any)
+		got = fmt.Sprint(sample["sample"], map[any]string{true: "_"}[sample["gap"]], " ", got)
+	}
+	if got = strings.TrimSpace(got); got != want {
+		n.test.Errorf("%s of %s is %q, want %q", key, path, got, want)
+	}
+	if rate, _ := details["rate"].(float64); rate < 0 {
+		n.test.Errorf("%s of %s has the rate %v", key, path, rate)
+	}
+}
+
+// published checks the samples of all objects that count a message for q.
+func (n *restarting) published(want string) {
+	n.test.Helper()
+	n.chart("/overview", "message_stats.publish", want)
+	n.chart("/vhosts/%2F", "message_stats.publish", want)
+	n.chart("/queues/%2F/q", "message_stats.publish", want)
+	n.chart("/exchanges/%2F/amq.default", "message_stats.publish_in", want)
+	n.chart("/overview", "queue_totals.messages", want)
+	n.chart("/queues/%2F/q", "messages", want)
+}
+
+func (n *restarting) keys() (keys string) {
+	if err := n.db.Ascend(nil, func(key, _ []byte) bool { keys += string(key[:1]); return true }); err != nil {
+		n.test.Fatal(err)
+	}
+	return keys
+}
+
+func TestArchive_ChartsSurviveACrash(t *testing.T) {
+	n := newRestarting(t)
+	n.step(0)
+	n.step(3)
+	n.step(2)
+	n.restart(2)
+	n.published("0 3 5 5_ 5_")
+	n.want(200, `{"name":"q"}`, "GET", "/api/queues/%2F/q?columns=name,message_stats", "") // nothing was counted in this process
+	n.step(0)
+	n.step(1)
+	n.published("0 3 5 5_ 5_ 5 6")
+	n.want(200, `{"message_stats":{"publish":1}}`, "GET", "/api/queues/%2F/q?columns=message_stats.publish", "")
+	n.restart(1)
+	n.restart(1) // before its first sample
+	n.step(4)
+	n.published("0 3 5 5_ 5_ 5 6 6_ 6_ 10")
+	if node := n.sampler.nodes.find(n.broker.NodeName()); node.at(figQueueCreated, (n.now-9*tick)*1000) != 0 || !node.moved(figQueueCreated) {
+		t.Error("the node has lost its past with its name")
+	}
+}
+
+func TestArchive_LengthsFollowWhatARestartLoses(t *testing.T) {
+	n := newRestarting(t)
+	n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"q","payload":"transient","payload_encoding":"string"}`)
+	n.step(1)
+	n.restart(1)
+	n.step(0)
+	n.step(0)
+	n.chart("/queues/%2F/q", "messages", "0 2 2_ 1 1")
+}
+
+func TestArchive_PastEndsWithItsObject(t *testing.T) {
+	n := newRestarting(t)
+	n.want(201, "", "PUT", "/api/queues/%2F/transient", `{"durable":false}`)
+	n.want(201, "", "POST", "/api/bindings/%2F/e/amq.fanout/q/transient", `{}`)
+	n.want(200, "", "POST", "/api/exchanges/%2F/amq.fanout/publish", `{"properties":{},"routing_key":"","payload":"","payload_encoding":"string"}`)
+	n.step(3)
+	if keys := n.keys(); keys != "nqtvxxz" {
+		t.Errorf("saved are %s", keys)
+	}
+	n.want(204, "", "DELETE", "/api/queues/%2F/q", "")
+	n.declare("q")
+	n.restart(0) // the file still has the old queue
+	n.step(0)
+	n.chart("/queues/%2F/q", "messages", "0 0 0")
+	if keys := n.keys(); keys != "ntvxxz" {
+		t.Errorf("after the deletion saved are %s", keys)
+	}
+	n.now += 2 * 3600
+	n.sampler.sweep(n.now)
+	n.step(0)
+	if keys := n.keys(); keys != "ntvz" {
+		t.Errorf("after two idle hours saved are %s", keys)
+	}
+}
+
+func TestArchive_BeginsAnew(t *testing.T) {
+	for name, between := range map[string]func(*restarting){
+		"statistics were reset": func(n *restarting) {
+			n.want(204, "", "DELETE", "/api/reset", "")
+			n.sampler.archive.save()
+		},
+		"the clock was set back": func(n *restarting) { n.now -= 3600 },
+		"the file is damaged":    func(n *restarting) { _ = os.Truncate(n.file, 5000) },
+		"it is another node's": func(n *restarting) {
+			n.sampler.archive.node = "other"
+			n.sampler.archive.save()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newRestarting(t)
+			n.step(1)
+			n.step(2)
+			between(n)
+			n.restart(0)
+			n.chart("/queues/%2F/q", "messages", "3 3 3")
+			n.step(1)
+			n.restart(1)
+			n.chart("/queues/%2F/q", "messages", "3 3 4 4_")
+		})
+	}
+}
+
+func TestArchive_CatchesUpAfterAFailure(t *testing.T) {
+	for name, fail := range map[string]func(*restarting){
+		"full disk": func(n *restarting) { n.refuse = errors.New("no space") },
+		"damage":    func(n *restarting) { _ = os.Truncate(n.file, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newRestarting(t)
+			n.step(1)
+			fail(n)
+			n.step(1)
+			n.refuse = nil
+			n.step(0)
+			n.restart(1)
+			n.published("0 1 2 2 2_")
+		})
+	}
+}
+
+// With more changed queues than one save takes, the gap of objects begins where the file is complete.
+func TestArchive_SavesInBoundedBatches(t *testing.T) {
+	n := newRestarting(t)
+	n.step(1)
+	s := n.sampler
+	for id := range uint64(2 * saveObjects) {
+		s.archive.queueChanged(s.all.Definitions(), 1000+id, s.queues.note(s.basic, 1000+id, n.now+tick, []reading{{figReady, 1}}))
+	}
+	n.step(1)
+	if saved := strings.Count(n.keys(), queuePrefix); saved != 1+saveObjects {
+		t.Errorf("%d queues are saved", saved)
+	}
+	n.restart(1)
+	n.chart("/overview", "queue_totals.messages", "0 1 2 2_")
+	n.chart("/queues/%2F/q", "messages", "0 1 1_ 1_")
+}
+
+func TestSeries_CounterOfARestartedNodeGoesOn(t *testing.T) {
+	var s series
+	for i, value := range []int64{10, 30, 2, 7} {
+		s.put(retainBasic, 100+int64(i)*tick, 1, value)
+	}
+	if got := s.values(retainBasic, []figure{1}, &window{last: 115, step: tick, n: 4}, 115_000); !reflect.DeepEqual(got, []int64{10, 30, 30, 35}) {
+		t.Errorf("samples are %v", got)
+	}
+	if rate, again := s.rate([]figure{1}, 7, 115_000), s.rate([]figure{1}, 0, 115_000); rate != 1 || again != 0 {
+		t.Errorf("the rate is %v, and %v after another restart", rate, again)
+	}
+}
+
+func TestSeries_Encoding(t *testing.T) {
+	var s series
+	rnd, now := rand.New(rand.NewPCG(1, 2)), int64(1_800_000_000)
+	for count := int64(0); count < 1e6; count += rnd.Int64N(1000) {
+		now += tick * rnd.Int64N(20)
+		s.note(retainGlobal, now, []reading{{1, count % 400_000}, {figReady, rnd.Int64N(100)}})
+	}
+	value := s.encode()
+	back, ok := decodeSeries(value, retainGlobal)
+	for _, span := range retainGlobal {
+		w := &window{last: now, step: span.step, n: int(span.age / span.step)}
+		for _, f := range [][]figure{{1}, {figReady}} {
+			if !ok || !reflect.DeepEqual(back.values(retainGlobal, f, w, now*1000), s.values(retainGlobal, f, w, now*1000)) {
+				t.Errorf("figure %d differs in %v", f, span)
+			}
+		}
+	}
+	if _, ok := decodeSeries(value[:len(value)-1], retainGlobal); ok {
+		t.Error("a series that was cut off is accepted")
+	}
+}
+
+func TestGaps(t *testing.T) {
+	g := gaps{}.with(gap{0, 20}).with(gap{100, 120}).with(gap{115, 130}).with(gap{200, 205}).with(gap{86_400, 86_450})
+	if want := (gaps{{100, 130}, {86_400, 86_450}}); !reflect.DeepEqual(g, want) {
+		t.Errorf("gaps are %v, want %v", g, want)
+	}
+}
