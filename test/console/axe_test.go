@@ -14,7 +14,7 @@ import (
 // everyPage are addresses of pages that are there on every node.
 var everyPage = [][]string{
 	{""}, {"connections"}, {"channels"}, {"exchanges"}, {"exchanges", "/", "amq.topic"}, {"queues"}, {"queues", "/", "seen"}, {"health"}, {"topology"}, {"messages"}, {"messages", "/", "seen"},
-	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"definitions"}, {"cluster"},
+	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"definitions"}, {"audit"}, {"cluster"},
 }
 
 // judge runs axe-core on what is shown.

@@ -33,7 +33,7 @@ func TestMonitoringUser(t *testing.T) {
 	p.says("127.0.0.1")
 	p.press("Admin")
 	p.is("Admin")
-	for _, link := range []string{"Users", "Virtual hosts", "Definitions"} {
+	for _, link := range []string{"Users", "Virtual hosts", "Definitions", "Audit trail"} {
 		if p.offers(link) {
 			t.Errorf("%s is offered to a user who only monitors", link)
 		}

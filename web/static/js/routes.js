@@ -34,6 +34,7 @@ const table = [
   ['operator-policies', page('policies', 'OperatorPolicies')],
   ['limits', page('limits', 'Limits')],
   ['definitions', page('definitions', 'Definitions')],
+  ['audit', page('audit', 'Audit')],
   ['cluster', page('cluster', 'Cluster')],
   ['cluster-name', page('cluster', 'Cluster')],
   ['feature-flags', page('flags', 'FeatureFlags')],

@@ -15,6 +15,7 @@ const parts = [
   ['operator-policies', 'Manage operator rules', 'Bounds that the operator sets on queues, whatever their owners choose.', () => true],
   ['limits', 'Manage limits', 'How many connections, channels and queues there may be.', () => true],
   ['definitions', 'Save and load definitions', 'Everything but messages, as one file: to keep, to move, to compare.', () => may.administer()],
+  ['audit', 'Search the audit trail', 'Who changed what, and who was refused.', () => may.administer()],
   ['cluster', 'See the cluster', 'The nodes, and how this cluster is called.', () => may.monitor()],
   ['feature-flags', 'See feature flags', 'What this version can do, and what is switched on.', () => may.administer()],
 ];

@@ -42,16 +42,17 @@ export const RangePick = ({ range }) => html`
  */
 
 /**
- * Samples (newest first) as values by their time in seconds, oldest first.
+ * Samples (newest first) as values by their time in seconds, oldest first; null where the node was down.
  * @param {{details?: object, rates?: boolean}} series rates: the change per second in place of the samples
- * @returns {Map<number, number>}
+ * @returns {Map<number, number|null>}
  */
 export function points({ details, rates }) {
   const samples = details?.samples || [];
   const out = new Map();
   for (let i = samples.length - 1; i >= 0; i--) {
     const at = Math.round(samples[i].timestamp / 1000);
-    if (!rates) out.set(at, samples[i].sample);
+    if (samples[i].gap) out.set(at, null);
+    else if (!rates) out.set(at, samples[i].sample);
     else if (i < samples.length - 1) {
       const seconds = (samples[i].timestamp - samples[i + 1].timestamp) / 1000;
       if (seconds > 0) out.set(at, Math.max(0, (samples[i].sample - samples[i + 1].sample) / seconds));
@@ -60,11 +61,11 @@ export function points({ details, rates }) {
   return out;
 }
 
-// align puts curves on one time line, as uPlot wants them.
+// align puts curves on one time line, as uPlot wants them. It breaks a curve at null, and bridges undefined.
 function align(series) {
   const all = series.map(points);
   const moments = [...new Set(all.flatMap((m) => [...m.keys()]))].sort((a, b) => a - b);
-  return [moments, ...all.map((m) => moments.map((t) => (m.has(t) ? m.get(t) : null)))];
+  return [moments, ...all.map((m) => moments.map((t) => m.get(t)))];
 }
 
 /**
@@ -104,6 +105,7 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
     });
   }, [data, hidden]);
   const flip = (label) => setHidden(hidden.includes(label) ? hidden.filter((l) => l !== label) : [...hidden, label]);
+  const broken = data.some((curve) => curve.includes(null));
   const words = present.map((s) => `${s.label} ${format(value(s))}`).join(', ');
   return html`
     <figure class=${big ? 'card chart big' : 'card chart'}>
@@ -117,7 +119,8 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
     : html`<div class="plot" ref=${holder} role="img" aria-label=${`${title}: ${words}`}></div>`}
       <div class="legend">${present.map((s, i) => html`
         <button key=${s.label} type="button" aria-pressed=${String(!hidden.includes(s.label))} onClick=${() => flip(s.label)}>
-          <i style=${{ '--swatch': `var(${paint(s, i)})` }}></i>${s.label} <b>${format(value(s))}</b></button>`)}</div>
+          <i style=${{ '--swatch': `var(${paint(s, i)})` }}></i>${s.label} <b>${format(value(s))}</b></button>`)}
+        ${broken && html`<span class="gaps">Gaps: no data around a restart</span>`}</div>
     </figure>`;
 }
 
@@ -130,7 +133,7 @@ const paint = (series, i) => `--chart-${series.colour || (i % 8) + 1}`;
 function curve(series, i, few, hidden, token) {
   const stroke = token(paint(series, i));
   return {
-    label: series.label, show: !hidden.includes(series.label), stroke, width: 1.75, spanGaps: true, points: { show: false },
+    label: series.label, show: !hidden.includes(series.label), stroke, width: 1.75, points: { show: false },
     fill: i === 0 && few ? `${stroke}14` : undefined,
   };
 }
@@ -181,7 +184,7 @@ function tip(series, format) {
         if (idx === null || idx === undefined || left < 0) { box.hidden = true; return; }
         box.hidden = false;
         const at = (i) => u.data[i + 1][idx];
-        const lines = series.map((s, i) => (u.series[i + 1].show && at(i) !== null ? `${s.label}  ${format(at(i))}` : '')).filter(Boolean);
+        const lines = series.map((s, i) => (u.series[i + 1].show && Number.isFinite(at(i)) ? `${s.label}  ${format(at(i))}` : '')).filter(Boolean);
         box.textContent = [new Date(u.data[0][idx] * 1000).toLocaleTimeString(), ...lines].join('\n');
         box.style.left = `${left > u.over.clientWidth / 2 ? left - box.offsetWidth - 12 : left + 12}px`;
       },

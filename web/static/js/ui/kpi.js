@@ -19,9 +19,14 @@ const height = 32;
 function Curve({ values }) {
   const max = Math.max(...values, 1);
   const step = 100 / Math.max(1, values.length - 1);
-  const line = values.map((v, i) => `${i ? 'L' : 'M'}${(i * step).toFixed(2)} ${(height - 2 - (v / max) * (height - 4)).toFixed(2)}`).join('');
+  const runs = [[]]; // of points; a gap begins the next
+  values.forEach((v, i) => (v === null ? runs.push([]) : runs.at(-1).push([i * step, height - 2 - (v / max) * (height - 4)].map((n) => n.toFixed(2)))));
+  const drawn = runs.filter((run) => run.length > 1);
+  const line = (run) => `M${run.map((p) => p.join(' ')).join('L')}`;
+  const area = (run) => `${line(run)}V${height}H${run[0][0]}Z`;
   return html`
     <svg viewBox=${`0 0 100 ${height}`} preserveAspectRatio="none" aria-hidden="true" focusable="false">
-      ${values.length > 1 && html`<path class="area" d=${`${line}L100 ${height}L0 ${height}Z`} /><path d=${line} vector-effect="non-scaling-stroke" />`}
+      ${drawn.length > 0 && html`
+        <path class="area" d=${drawn.map(area).join('')} /><path d=${drawn.map(line).join('')} vector-effect="non-scaling-stroke" />`}
     </svg>`;
 }

@@ -10,7 +10,7 @@ const pages = [
   ['Overview', '', 'overview'], ['Connections', 'connections', 'connections'], ['Channels', 'channels', 'channels'],
   ['Exchanges', 'exchanges', 'exchanges'], ['Queues', 'queues', 'queues'], ['Health', 'health', 'health'], ['Topology', 'topology', 'topology'],
   ['Messages', 'messages', 'messages'], ['Users', 'users', 'user'], ['Virtual hosts', 'vhosts', 'admin'], ['Policies', 'policies', 'admin'],
-  ['Limits', 'limits', 'admin'], ['Definitions', 'definitions', 'download'],
+  ['Limits', 'limits', 'admin'], ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
 ];
 const most = 6; // of a kind
 

@@ -61,7 +61,7 @@ const extra = [['health', 'Health', 'health'], ['topology', 'Topology', 'topolog
 const admin = [
   ['users', 'Users', () => may.administer()], ['vhosts', 'Virtual hosts', () => may.administer()], ['policies', 'Policies', () => true],
   ['operator-policies', 'Operator rules', () => true], ['limits', 'Limits', () => true], ['definitions', 'Definitions', () => may.administer()],
-  ['cluster', 'Cluster', () => may.monitor()], ['feature-flags', 'Feature flags', () => may.administer()],
+  ['audit', 'Audit trail', () => may.administer()], ['cluster', 'Cluster', () => may.monitor()], ['feature-flags', 'Feature flags', () => may.administer()],
 ];
 
 // skip goes to the heading; the address stays.
