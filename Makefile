@@ -119,6 +119,12 @@ model:
 powercut:
 	POWERCUT_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/powercut
 
+# A node starts on so many damaged files of history, and goes on writing.
+FILES ?= 300
+damaged-history:
+	HISTORY_FILES=$(FILES) go test -count=1 -timeout 1h -v -run DamagedHistory ./test/disk
+.PHONY: damaged-history
+
 # kill -9 under load, many times.
 crash:
 	CRASH_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/crash
