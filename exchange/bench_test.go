@@ -92,11 +92,15 @@ func BenchmarkRouteHeaders(b *testing.B) {
 }
 
 func BenchmarkRouteConsistentHash(b *testing.B) {
-	r := benchRouter(b, ConsistentHash, nil)
-	for i := range 10 {
-		mustBind(b, r, Binding{Source: "x", Destination: fmt.Sprint("q", i), Key: "10"})
+	for _, queues := range []int{10, 100, 10_000} {
+		b.Run(fmt.Sprint(queues), func(b *testing.B) {
+			r := benchRouter(b, ConsistentHash, nil)
+			for i := range queues {
+				mustBind(b, r, Binding{Source: "x", Destination: fmt.Sprint("q", i), Key: "10"})
+			}
+			benchRoutes(b, r, keysOf("order.%d.%d", 1000)...)
+		})
 	}
-	benchRoutes(b, r, keysOf("order.%d.%d", 1000)...)
 }
 
 // BenchmarkRouteChain goes through two more exchanges.

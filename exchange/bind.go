@@ -12,10 +12,6 @@ import (
 // its type refuses the binding, and wraps [ErrNoExchange] if the source or
 // the destination exchange does not exist. The destination queue is taken on
 // trust.
-//
-// The order in which bindings were made counts for the hash exchanges, so
-// whoever restores bindings must bind them in the order of
-// [Router.BindingsFrom].
 func (r *Router) Bind(b Binding) (added bool, err error) {
 	if b.Source == "" || b.To == ToExchange && b.Destination == "" {
 		return false, OnDefault(bindMethod(b))

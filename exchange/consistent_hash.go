@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -15,55 +16,108 @@ const (
 	argHashProperty = "hash-property"
 )
 
-// maxWeight bounds the buckets of one binding, so that their sum cannot
-// overflow.
+// maxWeight is the highest weight that counts; a higher binding key means the same.
 const maxWeight = math.MaxInt32
 
-// consistentHash spreads messages over buckets of which each destination owns
-// as many as its binding key says (amqp-behaviour §3.5).
+// consistentHash spreads keys over destinations in proportion to the weights in their
+// binding keys (amqp-behaviour §3.5).
 //
-// Each binding has a slot in the line, in order of creation. Of several
-// bindings to one destination only the oldest has weight there; when it goes,
-// the next oldest takes over with its own.
+// It uses rendezvous hashing: each destination scores a key by a hash of the key and of
+// its own name, and the highest score wins. The result depends on the set of bindings
+// alone, so all nodes agree, also after a restart or an import. When a destination comes
+// or goes, only the keys that it gains or loses move. Routing costs one integer
+// hash per destination and one logarithm per distinct weight.
+//
+// A destination that is bound several times counts once, with its lowest weight.
 type consistentHash struct {
-	line  weighted
-	hash  func(m *Message, keys [][]byte) uint64
-	first map[*destination][]*bound // by destination, oldest first; [0] has the weight
+	hash    func(m *Message, keys [][]byte) uint64
+	groups  []weightGroup             // by ascending weight; none is empty
+	weights map[*destination][]uint64 // of each destination's bindings, ascending
+}
+
+// weightGroup is the destinations that have the same weight.
+type weightGroup struct {
+	weight  uint64
+	members []member
+}
+
+// member is a destination with the hash of its kind and name.
+type member struct {
+	seed uint64
+	dest *destination
 }
 
 func newConsistentHash(x Exchange, _ env) matcher {
-	return &consistentHash{hash: hashOn(x.Arguments), first: map[*destination][]*bound{}}
+	return &consistentHash{hash: hashOn(x.Arguments), weights: map[*destination][]uint64{}}
 }
 
 func (c *consistentHash) add(b *bound) {
-	same := c.first[b.dest]
-	if len(same) == 0 {
-		c.line.push(b, weightOf(b.key))
-	} else {
-		c.line.push(b, 0)
-	}
-	c.first[b.dest] = append(same, b)
+	weights := append(slices.Clone(c.weights[b.dest]), weightOf(b.key))
+	slices.Sort(weights)
+	c.reweigh(b.dest, weights)
 }
 
 func (c *consistentHash) remove(b *bound) {
-	same := c.first[b.dest]
-	at := slices.Index(same, b)
-	same = slices.Delete(same, at, at+1)
-	c.line.remove(b, c.line.weightOf(b))
-	if len(same) == 0 {
-		delete(c.first, b.dest)
+	weights := slices.Clone(c.weights[b.dest])
+	at := slices.Index(weights, weightOf(b.key))
+	c.reweigh(b.dest, slices.Delete(weights, at, at+1))
+}
+
+// reweigh moves d to the group of the first of weights, or removes d if there is none.
+func (c *consistentHash) reweigh(d *destination, weights []uint64) {
+	if old := c.weights[d]; len(old) > 0 {
+		i, _ := c.group(old[0])
+		g := &c.groups[i]
+		if g.members = slices.DeleteFunc(g.members, func(m member) bool { return m.dest == d }); len(g.members) == 0 {
+			c.groups = slices.Delete(c.groups, i, i+1)
+		}
+	}
+	if len(weights) == 0 {
+		delete(c.weights, d)
 		return
 	}
-	c.first[b.dest] = same
-	if at == 0 {
-		c.line.reweigh(same[0], 0, weightOf(same[0].key))
+	c.weights[d] = weights
+	i, found := c.group(weights[0])
+	if !found {
+		c.groups = slices.Insert(c.groups, i, weightGroup{weight: weights[0]})
 	}
+	seed := hashKeys([][]byte{{byte(d.kind)}, []byte(d.name)})
+	c.groups[i].members = append(c.groups[i].members, member{seed, d})
+}
+
+// group returns the index that the group of a weight has, or would have.
+func (c *consistentHash) group(weight uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(c.groups, weight, func(g weightGroup, weight uint64) int { return cmp.Compare(g.weight, weight) })
 }
 
 func (c *consistentHash) match(m *Message, keys [][]byte, res *Result) {
-	if c.line.total > 0 {
-		res.add(c.line.find(jump(c.hash(m, keys), c.line.total)).dest)
+	if len(c.groups) == 0 {
+		return
 	}
+	key := c.hash(m, keys)
+	var winner *destination
+	best := math.Inf(-1)
+	for i := range c.groups {
+		g := &c.groups[i]
+		dest, hash := g.highest(key)
+		// ln(u)/weight with u uniform in (0, 1] is highest with a probability
+		// that is proportional to the weight.
+		if score := math.Log(float64(hash>>11+1)/(1<<53)) / float64(g.weight); score > best {
+			winner, best = dest, score
+		}
+	}
+	res.add(winner)
+}
+
+// highest returns the member whose hash of key is highest, and that hash.
+func (g *weightGroup) highest(key uint64) (*destination, uint64) {
+	at, best := 0, uint64(0)
+	for i := range g.members {
+		if hash := mix(key ^ g.members[i].seed); hash > best {
+			at, best = i, hash
+		}
+	}
+	return g.members[at].dest, best
 }
 
 // weightOf reads a binding key that checkWeight has accepted.

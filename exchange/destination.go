@@ -55,8 +55,8 @@ func (d *destinations) release(dst *destination) {
 	}
 }
 
-// bound is one binding as the router keeps it. Everything but the links and
-// the slot is fixed for its life, so it may be read without the router's lock
+// bound is one binding as the router keeps it. Everything but the links is
+// fixed for its life, so it may be read without the router's lock
 // once it has been found under it.
 type bound struct {
 	source *node
@@ -65,7 +65,6 @@ type bound struct {
 	args   *arguments // nil when there are none
 
 	beside [2]neighbours // in source.from and in dest.to, by side
-	slot   uint32        // position in a weighted line, 0 outside one
 }
 
 // binding is the binding as the world sees it.

@@ -18,7 +18,7 @@ func hashBytes(h uint64, data []byte) uint64 {
 }
 
 // mix spreads h over all 64 bits (the finalizer of MurmurHash3). FNV alone
-// leaves the high bits of short keys nearly equal, and jump reads those.
+// leaves the high bits of short keys nearly equal.
 func mix(h uint64) uint64 {
 	h ^= h >> 33
 	h *= 0xff51afd7ed558ccd
@@ -39,19 +39,4 @@ func hashKeys(keys [][]byte) uint64 {
 		h = (h ^ 0xff) * fnvPrime
 	}
 	return mix(h)
-}
-
-// jump is the jump consistent hash of Lamping and Veach: it maps key to one
-// of buckets numbered from 0, evenly, and when a bucket is appended only the
-// keys that move into it move at all. buckets must be at least 1.
-func jump(key, buckets uint64) uint64 {
-	var b uint64
-	for {
-		key = key*2862933555777941757 + 1
-		next := float64(b+1) * (float64(1<<31) / float64(key>>33+1))
-		if next >= float64(buckets) {
-			return b
-		}
-		b = uint64(next)
-	}
 }

@@ -3,6 +3,8 @@ package exchange
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -79,7 +81,7 @@ func TestConsistentHashIsConsistent(t *testing.T) {
 	}
 }
 
-func TestConsistentHashKeepsFirstWeight(t *testing.T) {
+func TestConsistentHashCountsTheLowestWeight(t *testing.T) {
 	r := hashRouter(t, ConsistentHash, nil, "a=1", "b=1", "a=1000", "a=3")
 	counts, _ := spread(t, r, 2000)
 	if counts["a"] < 850 || counts["a"] > 1150 {
@@ -93,7 +95,7 @@ func TestConsistentHashKeepsFirstWeight(t *testing.T) {
 	mustVerify(t, r)
 	counts, _ = spread(t, r, 4000)
 	if counts["a"] < 2800 || counts["a"] > 3200 {
-		t.Errorf("the next oldest weight, 3, does not take over: %v", counts)
+		t.Errorf("the next weight, 3, does not take over: %v", counts)
 	}
 	r.Unbind(Binding{Source: "x", Destination: "a", Key: "3"})
 	if counts, _ = spread(t, r, 100); counts["b"] != 100 {
@@ -237,12 +239,59 @@ func TestRandomByDefault(t *testing.T) {
 	}
 }
 
-func TestJumpBounds(t *testing.T) {
-	for _, buckets := range []uint64{1, 2, 3, 1000, 1 << 40, 1<<63 - 1} {
-		for k := range uint64(2000) {
-			if b := jump(mix(k), buckets); b >= buckets {
-				t.Fatalf("jump(%d, %d) = %d", k, buckets, b)
+// A restart, another node and an import each make the same bindings in another order.
+func TestHashesIgnoreTheOrderOfBinding(t *testing.T) {
+	var bindings []string
+	for i := range 12 {
+		bindings = append(bindings, fmt.Sprintf("q.%d=%d", i+1, i%3+1))
+	}
+	bindings = append(bindings, "q.3=1", "q.4=20")
+	for _, x := range []Exchange{
+		{Type: ConsistentHash}, {Type: ModulusHash},
+		{Type: DelayedMessage, Arguments: args("x-delayed-type", ConsistentHash)},
+		{Type: DelayedMessage, Arguments: args("x-delayed-type", ModulusHash)},
+	} {
+		_, want := spread(t, hashRouter(t, x.Type, x.Arguments, bindings...), 300)
+		for seed := range uint64(10) {
+			rand.New(rand.NewPCG(seed, 0)).Shuffle(len(bindings), func(i, j int) { bindings[i], bindings[j] = bindings[j], bindings[i] })
+			if _, got := spread(t, hashRouter(t, x.Type, x.Arguments, bindings...), 300); !slices.Equal(got, want) {
+				t.Fatalf("%s %v routes differently when bound as %v", x.Type, x.Arguments, bindings)
 			}
+		}
+	}
+}
+
+func TestConsistentHashMovesOnlyTheKeysOfARemovedQueue(t *testing.T) {
+	r := hashRouter(t, ConsistentHash, nil, "a=1", "b=2", "c=1", "d=3")
+	_, before := spread(t, r, 5000)
+	r.Unbind(Binding{Source: "x", Destination: "a", Key: "1"})
+	_, after := spread(t, r, 5000)
+	for i := range after {
+		if before[i] != "a" && after[i] != before[i] {
+			t.Fatalf("key %d moved from %q to %q when a was removed", i, before[i], after[i])
+		}
+	}
+}
+
+func TestConsistentHashIsEvenOverManyQueues(t *testing.T) {
+	var bindings []string
+	for i := range 100 {
+		bindings = append(bindings, fmt.Sprintf("partition-%d=1", i))
+	}
+	counts, _ := spread(t, hashRouter(t, ConsistentHash, nil, bindings...), 100_000)
+	for _, b := range bindings {
+		if n := counts[strings.TrimSuffix(b, "=1")]; n < 850 || n > 1150 {
+			t.Errorf("%s got %d of 100,000 keys, want about 1,000", b, n)
+		}
+	}
+}
+
+// Nodes of different releases have to agree on where a key goes.
+func TestHashesStayTheSame(t *testing.T) {
+	for kind, want := range map[string]string{ConsistentHash: "dbdbdddadcdcdcbcbbbaaadabddbcddc", ModulusHash: "babdccbabadcadbbababbabaaabadcba"} {
+		_, places := spread(t, hashRouter(t, kind, nil, "a=1", "b=2", "c=1", "d=5"), 32)
+		if got := strings.Join(places, ""); got != want {
+			t.Errorf("%s routes to %s, want %s", kind, got, want)
 		}
 	}
 }

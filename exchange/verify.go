@@ -1,6 +1,9 @@
 package exchange
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Verify checks the invariants of the router and of every matcher, and
 // describes the first that does not hold. It reads everything and holds the
@@ -166,40 +169,29 @@ func (h *headers) verify(bindings int) error {
 	return nil
 }
 
-func (r *random) verify(bindings int) error      { return r.line.verify(bindings) }
-func (h *modulusHash) verify(bindings int) error { return h.line.verify(bindings) }
-
-func (c *consistentHash) verify(bindings int) error {
-	for dest, same := range c.first {
-		for i, b := range same {
-			want := uint64(0)
-			if i == 0 {
-				want = weightOf(b.key)
-			}
-			if got := c.line.weightOf(b); b.dest != dest || got != want {
-				return fmt.Errorf("binding %+v weighs %d, want %d", b.binding(), got, want)
-			}
-		}
+func (s sorted) verify(bindings int) error {
+	if len(s) != bindings || !slices.IsSortedFunc(s, compareBound) {
+		return fmt.Errorf("the list of %d bindings has %d, or is out of order", bindings, len(s))
 	}
-	return c.line.verify(bindings)
+	return nil
 }
 
-// verify checks the line's counters against its slots.
-func (w *weighted) verify(bindings int) error {
-	alive, total := 0, uint64(0)
-	for i, b := range w.slots {
-		if b == nil {
-			continue
+func (c *consistentHash) verify(bindings int) error {
+	members, weights := 0, 0
+	for _, g := range c.groups {
+		if len(g.members) == 0 {
+			return fmt.Errorf("the group of weight %d is empty", g.weight)
 		}
-		if int(b.slot) != i+1 {
-			return fmt.Errorf("slot %d thinks it is %d", i+1, b.slot)
+		for _, m := range g.members {
+			own := c.weights[m.dest]
+			if len(own) == 0 || slices.Min(own) != g.weight {
+				return fmt.Errorf("%s %q has the weights %v and is in the group of %d", m.dest.kind, m.dest.name, own, g.weight)
+			}
+			members, weights = members+1, weights+len(own)
 		}
-		alive++
-		total += w.weightOf(b)
 	}
-	if alive != w.alive || alive != bindings || total != w.total {
-		return fmt.Errorf("%d slots of %d buckets are counted as %d of %d for %d bindings",
-			alive, total, w.alive, w.total, bindings)
+	if members != len(c.weights) || weights != bindings {
+		return fmt.Errorf("%d members with %d weights stand for %d destinations with %d bindings", members, weights, len(c.weights), bindings)
 	}
 	return nil
 }
