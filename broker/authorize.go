@@ -69,13 +69,31 @@ func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
 // authorizeTopic decides about a routing or binding key of a topic exchange;
 // other exchanges have no such permissions.
 func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.Exchange, key string) *amqp.Error {
-	if t, ok := x.RoutesAs(); !ok || t.Name != exchange.Topic || c.operates {
+	if !isTopic(x) || c.operates {
 		return nil
 	}
 	c.freshPermissions()
 	err := c.allowed.AuthorizeTopic(c.b.authorizer, c.user.Name, c.vhost.name, access, x.Name, key)
 	if err != nil {
 		return c.vhost.refusal(id, err)
+	}
+	return nil
+}
+
+// isTopic tells whether x routes as a topic exchange.
+func isTopic(x exchange.Exchange) bool {
+	t, ok := x.RoutesAs()
+	return ok && t.Name == exchange.Topic
+}
+
+// authorizeSenderKeys checks the keys in CC and BCC as it would the routing key.
+func (c *conn) authorizeSenderKeys(x exchange.Exchange, cc, bcc exchange.Keys) error {
+	for _, keys := range [...]exchange.Keys{cc, bcc} {
+		for key := range keys.All() {
+			if e := c.authorizeTopic(amqp.MethodBasicPublish, write, x, string(key)); e != nil {
+				return e
+			}
+		}
 	}
 	return nil
 }

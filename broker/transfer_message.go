@@ -13,13 +13,19 @@ import (
 // nowhere.
 func (x *transfer) address(ch *channel, p *pick) error {
 	t, v := ch.c.batch, ch.c.vhost
-	env, header, body := splitPayload(p.payload)
+	env, header, body, secret := splitWhole(p.payload)
 	m := message{env: env, header: header, body: body, ttl: -1, elsewhere: true, again: p.again}
+	m.header = xdeath.Republished(header, m.properties().Headers)
+	switch {
+	case secret && x.ask.ToQueue != nil:
+		m.hideBCC()
+	case secret:
+		m.header = withoutHeader(m.header, "BCC")
+	}
 	var queues []*queueRef
 	var err error
 	switch {
 	case x.ask.ToQueue != nil:
-		m.take(p.payload)
 		queues = t.into(&m, v.queue(*x.ask.ToQueue))
 	case x.ask.ToExchange != nil:
 		queues, err = x.publishTo(ch, &m)
@@ -71,6 +77,12 @@ func (x *transfer) publishTo(ch *channel, m *message) ([]*queueRef, error) {
 func (ch *channel) routeFrom(to exchange.Exchange, key string, m *message, senderKeys bool) ([]*queueRef, error) {
 	if e := ch.c.authorizeTopic(amqp.MethodBasicPublish, write, to, key); e != nil {
 		return nil, e
+	}
+	if senderKeys {
+		cc, bcc, _ := exchange.SenderKeys(m.properties().Headers) // routeBy ignores malformed ones
+		if err := ch.c.authorizeSenderKeys(to, cc, bcc); err != nil {
+			return nil, err
+		}
 	}
 	env, err := amqp.AppendEnvelope(nil, to.Name, key)
 	if err != nil {

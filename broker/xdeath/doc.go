@@ -3,6 +3,7 @@
 // for granted.
 //
 //	content header ─► Death.Record ─► dead letter's content header, Deaths ─► Cycle
+//	a client's content header ─► Republished ─► the same, its deaths no longer a cycle
 //	dead letter's content header ─► Revive ─► as before the first death
 //
 // It knows no queue and no exchange but by name, and publishes nothing.

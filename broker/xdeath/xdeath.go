@@ -20,13 +20,13 @@ type Deaths []amqp.Table
 const rejected = "rejected"
 
 // Cycle tells whether a message that died for reason must not enter a queue
-// again: it died there before, and no client rejected it since.
+// again: it died there before, and no client has rejected or published it since.
 func (ds Deaths) Cycle(queue, reason string) bool {
 	if reason == rejected {
 		return false
 	}
 	for _, entry := range ds {
-		if text(entry, "reason") == rejected {
+		if text(entry, "reason") == rejected || beforePublish(entry) {
 			return false
 		}
 		if text(entry, "queue") == queue {

@@ -251,14 +251,18 @@ var topicPermissionFacts = []fact{
 		s.publish("ruled.direct", key, "m")
 		s.get(q, "body", "m")
 	}},
-	{name: "§8 topic: CC keys are not checked", run: func(c *client) {
-		s, _ := c.ruled("tom")
+	{name: "§8 topic: keys in CC and BCC are checked", differs: "RabbitMQ 3.10 routes by them unchecked; 4.x checks them too", run: func(c *client) {
 		g, q := c.ruled("guest")
 		key := "x." + strings.ReplaceAll(c.name(), ".", "-")
 		g.bind(q, ruledTopic, key)
-		s.publish(ruledTopic, "w.a", "m", "headers", table{"CC", array{key}})
-		s.call("channel.flow active")
-		g.ready(q, 1)
+		for _, header := range []string{"CC", "BCC"} {
+			s, _ := c.ruled("tom")
+			s.publish(ruledTopic, "w.a", "m", "headers", table{header, array{"w.b"}})
+			s.call("channel.flow active")
+			s.publish(ruledTopic, "w.a", "m", "headers", table{header, array{"w.b", key}})
+			s.soft(403, topicDenied(key, ruledTopic, "tom"), "basic.publish")
+		}
+		g.empty(q)
 	}},
 	{name: "§8 topic: {username} and {vhost} are expanded", run: func(c *client) {
 		s, _ := c.ruled("pat")

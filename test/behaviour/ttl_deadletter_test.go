@@ -375,11 +375,12 @@ var repeatedDeathFacts = []fact{
 	}},
 	{name: "§5.8 several entries of the publisher for one queue and reason become one that counts them", run: func(c *client) {
 		q, d := c.lettered()
-		old := table{"reason", "expired", "queue", "elsewhere", "time", stamp(time.Now().Unix()), "exchange", "", "routing-keys", array{"k"}}
+		old := table{"reason", "expired", "time", stamp(time.Now().Unix()), "exchange", "", "routing-keys", array{"k"}, "queue", "elsewhere"}
 		c.publish("", q, "m", "headers", table{"x-death", array{old, old}})
 		c.reject(q)
 		c.ready(d, 1)
-		c.deaths(c.get(d), again(1, "rejected", q, "", q), first(2, "expired", "elsewhere", "", "k"))
+		c.deaths(c.get(d), again(1, "rejected", q, "", q),
+			table{"count", int64(2), "reason", "expired", "time", anyTime, "exchange", "", "routing-keys", array{"k"}, "queue", "elsewhere"})
 	}},
 	{name: "§5.8 the newest death comes first, however many there were", differs: "RabbitMQ turns the entries behind the first round at each death", run: func(c *client) {
 		last := c.queue()
@@ -413,6 +414,19 @@ var repeatedDeathFacts = []fact{
 			c.fail("%v", got)
 		}
 		c.noHeader(ev, "x-first-death-queue")
+	}},
+	{name: "§5.8 deaths before the last publish are no cycle", differs: "RabbitMQ 3.10 drops the message; 4.x delivers it", run: func(c *client) {
+		work := c.queue()
+		into := work
+		for range 2 {
+			into = c.queue(table{"x-message-ttl", 10, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", into})
+		}
+		headers := table{}
+		for range 3 {
+			c.publish("", into, "m", "headers", headers)
+			c.ready(work, 1)
+			headers = c.get(work).values["headers"].(table)
+		}
 	}},
 	{name: "§5.8 a loop of expiry alone drops the message", run: func(c *client) {
 		q := c.name()
