@@ -71,6 +71,10 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 			}
 		}
 	}
+	c, err := b.limitVhosts(c)
+	if err != nil {
+		return followUp{}, err
+	}
 	return b.agreement.propose(proposal{who: t.who, command: b.withPolicies(c), owner: owner})
 }
 

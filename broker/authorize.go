@@ -121,6 +121,9 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	if b.Paused() {
 		return nil, pausedClosure()
 	}
+	if e := b.connectionCap(); e != nil {
+		return nil, e
+	}
 	v := b.vhosts[name]
 	if v == nil {
 		return nil, amqp.NotAllowed(id, "vhost %s not found", name)
@@ -159,6 +162,9 @@ func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	if now.Channels += int64(b.channelsOf[c.user.Name]); now.Channels >= most.Channels {
 		return amqp.NotAllowed(0, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
 			c.user.Name, most.Channels)
+	}
+	if e := b.channelCap(); e != nil {
+		return e
 	}
 	b.channelsOf[c.user.Name]++
 	b.churn.channelsCreated.Add(1)

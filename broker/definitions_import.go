@@ -17,7 +17,6 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
-	"amqpd/queue"
 	"amqpd/textfile"
 )
 
@@ -88,10 +87,13 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions) ([]meta.Command, 
 	}
 	options := meta.ImportOptions{
 		PerVhost: o.PerVhost, Vhost: o.Vhost, Home: b.store.Node(),
-		ExchangeType: b.KnownExchangeType, QueueType: queue.Keeps,
+		ExchangeType: b.KnownExchangeType, QueueType: b.allowsQueueType, DefaultQueueType: b.tuned.Load().DefaultQueueType,
 		WithoutEffect: func(object, what string) { note("definitions: kept, without effect here", object, what) },
 		Passwords:     func(n int) { passwords = n },
 		HashPassword: func(algorithm, password string) (string, string, error) {
+			if err := b.checkPassword(password); err != nil {
+				return "", "", err
+			}
 			return auth.HashPasswordOf(cmp.Or(algorithm, b.tuned.Load().PasswordHashing), password, passwords)
 		},
 	}
@@ -123,12 +125,12 @@ func (e *DefinitionsError) Unwrap() error { return e.Err }
 // loadDefinitions imports the definitions files of Options at start. Its error is a
 // *DefinitionsError.
 func (b *Broker) loadDefinitions() error {
-	return b.eachDefinitionsFile(func(f *os.File) error {
+	return b.eachDefinitionsFile(func(name string, f io.Reader) error {
 		t := b.borrow()
 		defer b.giveBack(t)
 		changes, err := b.importFrom(t, f, ImportOptions{})
 		if err == nil {
-			b.log.Info("definitions loaded", slog.String("file", f.Name()), slog.Int("changes", changes))
+			b.log.Info("definitions loaded", slog.String("file", name), slog.Int("changes", changes))
 		}
 		return err
 	})
@@ -137,7 +139,7 @@ func (b *Broker) loadDefinitions() error {
 // definedInFiles tells whether the definitions files of Options have users and
 // virtual hosts. loadDefinitions reports what is wrong with a file.
 func (b *Broker) definedInFiles() (users, vhosts bool, err error) {
-	err = b.eachDefinitionsFile(func(f *os.File) error {
+	err = b.eachDefinitionsFile(func(_ string, f io.Reader) error {
 		text, err := io.ReadAll(f)
 		if err != nil {
 			return fmt.Errorf("read definitions: %w", err)
@@ -160,9 +162,15 @@ func (b *Broker) definedInFiles() (users, vhosts bool, err error) {
 // folder that it is, in the order of their names. Names that begin with a dot are
 // passed over: Kubernetes keeps a volume's own affairs under such. The error is a
 // *DefinitionsError.
-func (b *Broker) eachDefinitionsFile(read func(*os.File) error) error {
+func (b *Broker) eachDefinitionsFile(read func(name string, f io.Reader) error) error {
 	path := b.o.Definitions
 	if path == "" {
+		return nil
+	}
+	if text := b.o.DefinitionsText; text != nil {
+		if err := read(path, bytes.NewReader(text)); err != nil {
+			return &DefinitionsError{fmt.Errorf("definitions from %s: %w", path, err)}
+		}
 		return nil
 	}
 	files := []string{path}
@@ -179,7 +187,7 @@ func (b *Broker) eachDefinitionsFile(read func(*os.File) error) error {
 		if err != nil {
 			return &DefinitionsError{fmt.Errorf("definitions file: %w", err)}
 		}
-		err = read(f)
+		err = read(f.Name(), f)
 		_ = f.Close()
 		if err != nil {
 			return &DefinitionsError{fmt.Errorf("definitions file %s: %w", file, err)}

@@ -79,6 +79,9 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if err := exchange.Validate(x, c.vhost.name); err != nil {
 		return err
 	}
+	if e := c.b.exchangeCap(c.vhost.name, x.Name); e != nil {
+		return e
+	}
 	return c.b.change(ch.c.batch, meta.PutExchange{Exchange: meta.Exchange{
 		Vhost: c.vhost.name, Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete,
 		Internal: x.Internal, Arguments: x.Arguments,

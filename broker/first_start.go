@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 )
 
@@ -21,7 +22,10 @@ func (b *Broker) first() (meta.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	algorithm, hash, err := b.HashPassword("", d.Password)
+	if err := b.checkPassword(d.Password); err != nil && !users {
+		return nil, fmt.Errorf("first start: user %s: %w", d.User, err)
+	}
+	algorithm, hash, err := auth.HashPassword(b.tuned.Load().PasswordHashing, d.Password)
 	if err != nil {
 		return nil, fmt.Errorf("first start: %w", err)
 	}
@@ -36,12 +40,16 @@ func (b *Broker) first() (meta.Command, error) {
 			commands[i] = c
 		case meta.PutPermission:
 			c.Permission.User, c.Permission.Vhost = d.User, d.Vhost
+			if p := d.Permission; p != nil {
+				c.Permission.Configure, c.Permission.Write, c.Permission.Read = p.Configure, p.Write, p.Read
+			}
 			commands[i] = c
 		}
 	}
+	commands = append(commands, firstLimits(b.o.VhostLimits, d.Vhost)...)
 	return meta.Batch{Commands: slices.DeleteFunc(commands, func(c meta.Command) bool {
 		switch c.(type) {
-		case meta.PutVhost:
+		case meta.PutVhost, meta.PutVhostLimit:
 			return users && vhosts
 		case meta.PutUser, meta.PutPermission:
 			return users

@@ -51,3 +51,11 @@ func (b *Broker) Listeners() []Listener {
 	})
 	return slices.Compact(list)
 }
+
+// Withdraw takes back what Announce has shown of an address that is no longer served.
+func (b *Broker) Withdraw(a net.Addr) {
+	host, port := hostPort(a)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.announced = slices.DeleteFunc(b.announced, func(l Listener) bool { return l.Host == host && l.Port == port })
+}

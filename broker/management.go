@@ -2,6 +2,8 @@ package broker
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net"
 
 	"amqpd/broker/auth"
@@ -49,9 +51,34 @@ func (b *Broker) Login(user, password string, peer net.IP) (auth.User, error) {
 // HashPassword hashes a password in the way named or, where that is "", in the
 // node's (Options.PasswordHashing), and gives what the user's hashing_algorithm
 // and password_hash are then. Errors: auth.ErrUnknownHashing, auth.ErrImportOnly,
-// wrapped.
+// ErrWeakPassword, wrapped.
 func (b *Broker) HashPassword(hashing, password string) (algorithm, hash string, err error) {
+	if err := b.checkPassword(password); err != nil {
+		return "", "", err
+	}
 	return auth.HashPassword(cmp.Or(hashing, b.tuned.Load().PasswordHashing), password)
+}
+
+// ErrWeakPassword says that Options.CheckPassword has refused a password.
+var ErrWeakPassword = errors.New("the password is refused")
+
+// checkPassword applies Options.CheckPassword.
+func (b *Broker) checkPassword(password string) error {
+	if check := b.tuned.Load().CheckPassword; check != nil {
+		if err := check(password); err != nil {
+			return fmt.Errorf("%w: %w", ErrWeakPassword, err)
+		}
+	}
+	return nil
+}
+
+// DefaultQueueType is the type of durable queues that name none in a virtual host: its own
+// default, else the node's, else "".
+func (b *Broker) DefaultQueueType(vhost string) string {
+	if d, ok := b.state.View().Vhost(vhost); ok && d.DefaultQueueType != "" {
+		return d.DefaultQueueType
+	}
+	return b.tuned.Load().DefaultQueueType
 }
 
 // KnownExchangeType tells whether exchanges of a type can work here.

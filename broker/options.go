@@ -59,6 +59,13 @@ type Options struct {
 	JoinPatience     time.Duration        // how long the node may take to become a member; 0: for ever
 	Fatal            func(error)          // ends the process when the log of messages cannot be written any more; os.Exit(1)
 	FS               disk.FS              // where the data directory is; the system's, but for tests
+
+	DefinitionsText  []byte                      // the content of Definitions if the caller has fetched it; nil: Definitions is a path
+	DefaultQueueType string                      // of durable queues that name none, in virtual hosts without a default; classic
+	QueueTypes       []string                    // the types that clients may declare; nil: all
+	Caps             Caps                        // limits on connections, queues and so on
+	VhostLimits      []VhostLimits               // for new virtual hosts; the first rule that matches counts
+	CheckPassword    func(password string) error // refuses a new password that is too weak; nil: none is
 }
 
 // defaults fills in what is not set.
@@ -94,7 +101,8 @@ func (o *Options) timeoutTick() time.Duration {
 // everything. A definitions file that makes users makes them instead.
 type Default struct {
 	Vhost, User, Password string
-	Tags                  []string // nil: administrator
+	Tags                  []string         // nil: administrator
+	Permission            *auth.Permission // of User in Vhost; nil: everything
 }
 
 func (d *Default) defaults() {

@@ -3,11 +3,13 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
+	"amqpd/queue"
 )
 
 // queueName replaces an empty name by the queue last declared on the channel
@@ -171,7 +173,13 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 				attribute.name, q.resource(), attribute.want, attribute.have)
 		}
 	}
-	if text := policy.Inequivalent(q.kind, q.def.Load().Arguments, m.Arguments); text != nil {
+	// A declare without a type fits a queue of the default type, and also a classic queue,
+	// which may be older than the default.
+	args := m.Arguments
+	if q.kind != policy.Classic {
+		args = ch.c.vhost.withDefaultType(m)
+	}
+	if text := policy.Inequivalent(q.kind, q.def.Load().Arguments, args); text != nil {
 		return amqp.PreconditionFailed(id, "%s", text(q.resource()))
 	}
 	return nil
@@ -186,6 +194,9 @@ func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 	if limit, full := c.vhost.queueLimit(); full {
 		return queueLimit(id, c.vhost.name, name, limit)
 	}
+	if e := c.b.queueCap(name); e != nil {
+		return e
+	}
 	if err := c.mayDeadLetter(id, args, name); err != nil {
 		return err
 	}
@@ -195,6 +206,9 @@ func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 	}
 	if kind == policy.Stream {
 		return amqp.PreconditionFailed(id, "invalid arg 'x-queue-type' for %s: \"unsupported queue type 'stream'\"", res)
+	}
+	if !c.b.allowsQueueType(kind) {
+		return amqp.PreconditionFailed(id, "cannot declare %s: queues of type '%s' are disabled on this node", res, kind)
 	}
 	if ae := policy.CheckArguments(kind, args); ae != nil {
 		return argumentError(id, ae, res)
@@ -211,6 +225,12 @@ func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 	}
 	q.Owner = c.name
 	return c.b.changeFor(c.batch, meta.PutQueue{Queue: q}, c)
+}
+
+// allowsQueueType tells whether new queues may be of a kind.
+func (b *Broker) allowsQueueType(kind policy.Kind) bool {
+	allowed := b.tuned.Load().QueueTypes
+	return queue.Keeps(kind) && (allowed == nil || slices.Contains(allowed, kind.String()))
 }
 
 // mayDeadLetter checks the dead-letter exchange that arguments of a queue name,

@@ -393,6 +393,19 @@ func TestTransfer_Redrives(t *testing.T) {
 	}
 }
 
+func TestTransfer_TopicPermissionsHoldForCC(t *testing.T) {
+	m := newMoving(t, Options{}, nil, nil)
+	m.fill(3, func(i int, p *amqp.PropertyList) {
+		p.Headers = amqp.Table{{Key: []string{"CC", "CC", "none"}[i], Value: amqp.ArrayOf(amqp.LongStr([]string{"secret", "open", "secret"}[i]))}}
+	})
+	bind(t, m, "amq.topic", "to", "#")
+	put(t, m.Broker, meta.PutTopicPermission{Permission: meta.TopicPermission{User: "guest", Vhost: "/", Exchange: "amq.topic", Write: "^(from|open)$"}})
+	if v := m.run(toExchange("amq.topic")); v.Failed != 1 {
+		t.Errorf("%+v", v)
+	}
+	m.want("to", "1 2")
+}
+
 func TestTransfer_Refuses(t *testing.T) {
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(1, nil)

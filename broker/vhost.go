@@ -110,7 +110,7 @@ func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange
 	return t.targets, nil
 }
 
-// withDefaultType adds the virtual host's default queue type to the arguments
+// withDefaultType adds the default queue type to the arguments
 // of a declare that could be of any type (amqp-behaviour §4.4).
 func (v *vhost) withDefaultType(m *amqp.QueueDeclare) amqp.Table {
 	if !m.Durable || m.Exclusive || m.AutoDelete {
@@ -119,11 +119,11 @@ func (v *vhost) withDefaultType(m *amqp.QueueDeclare) amqp.Table {
 	if _, ok := m.Arguments.Get("x-queue-type"); ok {
 		return m.Arguments
 	}
-	d, ok := v.b.state.View().Vhost(v.name)
-	if !ok || d.DefaultQueueType == "" {
+	kind := v.b.DefaultQueueType(v.name)
+	if kind == "" {
 		return m.Arguments
 	}
-	return m.Arguments.With("x-queue-type", amqp.LongStr(d.DefaultQueueType))
+	return m.Arguments.With("x-queue-type", amqp.LongStr(kind))
 }
 
 // queueLimit tells whether the virtual host may not have another queue.

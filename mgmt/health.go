@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -251,5 +252,21 @@ func getInService(c *call) error {
 	return c.healthy()
 }
 
-// getBelowConnectionLimit answers GET /api/health/checks/below-node-connection-limit: a node has no such limit.
-func getBelowConnectionLimit(c *call) error { return c.healthy() }
+// getBelowConnectionLimit answers GET /api/health/checks/below-node-connection-limit.
+func getBelowConnectionLimit(c *call) error {
+	if c.s.broker.AtConnectionCap() {
+		return c.unhealthy("node connection limit is reached")
+	}
+	return c.healthy()
+}
+
+// getTargetSize answers GET /api/health/checks/reached-target-cluster-size, the startup probe
+// of the Kubernetes operator. Members that are down count too, so that a pod which restarts
+// does not wait for the others.
+func getTargetSize(c *call) error {
+	members := max(len(slices.Collect(c.view().Nodes())), 1)
+	if members < c.s.targetSize {
+		return c.unhealthy(fmt.Sprintf("the cluster has %d of %d members", members, c.s.targetSize))
+	}
+	return c.healthy()
+}

@@ -63,7 +63,7 @@ func (c *call) admit() error {
 	if c.handed() {
 		return c.admitHanded()
 	}
-	if c.row.access == open {
+	if c.public() {
 		return nil
 	}
 	if c.fromElsewhere() {
@@ -94,7 +94,7 @@ func (c *call) allowed() error {
 	if row := accessTable[c.row.access]; !row.allows(c) {
 		return unauthorised(row.text)
 	}
-	return nil
+	return c.restricted()
 }
 
 // identify finds out who calls: by password, else as the operator or by session.
@@ -115,6 +115,9 @@ func (c *call) identify() error {
 
 // login checks a name and a password and makes that user the caller.
 func (c *call) login(name, password string) error {
+	if c.s.restrictions.NoPasswords && c.operator() == nil {
+		return unauthorised("HTTP access denied: basic auth disabled")
+	}
 	user, err := c.s.broker.Login(name, password, c.peer())
 	switch {
 	case errors.Is(err, auth.ErrLoopbackOnly):

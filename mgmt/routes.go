@@ -212,5 +212,6 @@ var routes = []route{
 	{"GET", "/api/health/checks/node-is-quorum-critical", anyLogin, 0, onAskedNode(getQuorumHealth), "Fails when a quorum queue needs this node"},
 	{"GET", "/api/health/checks/is-in-service", open, 0, getInService, "Fails when the node does not serve clients"},
 	{"GET", "/api/health/checks/below-node-connection-limit", open, 0, getBelowConnectionLimit, "Fails when no more connections are taken"},
+	{"GET", "/api/health/checks/reached-target-cluster-size", open, 0, getTargetSize, "Fails until the cluster has as many members as cluster-target-size says"},
 	{"GET", "/api/health/checks/ready-to-serve-clients", open, 0, getInService, "Fails when the node does not serve clients"},
 }

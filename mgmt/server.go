@@ -45,6 +45,11 @@ type Options struct {
 	// History keeps the samples of rates and queue lengths across restarts; Stop closes it. nil: they are in memory only.
 	History *kv.DB
 	Audit   *audit.Trail // what GET /api/audit searches; nil: there is none
+
+	Restrictions Restrictions
+	// TargetClusterSize is how many members the cluster must have before the health check
+	// reached-target-cluster-size passes; 0: any number.
+	TargetClusterSize int
 }
 
 // Server is the management API of one node. It is safe for many goroutines.
@@ -56,6 +61,9 @@ type Server struct {
 	tree   *tree
 	static http.Handler // the console
 	prefix string       // of Options
+
+	restrictions Restrictions
+	targetSize   int // Options.TargetClusterSize
 
 	sessions sessions
 	attempts attempts
@@ -89,6 +97,7 @@ func New(o Options) *Server {
 		static: web.Handler(), prefix: o.Prefix, stopping: make(chan struct{}),
 		settings: o.Settings, trail: o.Audit, clock: func() int64 { return time.Now().UnixMilli() },
 	}
+	s.restrictions, s.targetSize, s.sessions.life = o.Restrictions, o.TargetClusterSize, o.Restrictions.SessionLife
 	if o.Certificate != nil {
 		s.certificates = map[string]func() (string, time.Time){"amqp/ssl": o.Certificate, "https": o.Certificate}
 		if o.WebCertificate != nil {

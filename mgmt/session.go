@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"net/http"
@@ -44,6 +45,8 @@ const (
 
 // sessions are the logins by cookie.
 type sessions struct {
+	life time.Duration // of a session; 0: sessionLife
+
 	mu   sync.Mutex
 	byID map[sessionID]*session // guarded by mu
 }
@@ -57,14 +60,14 @@ func sessionOf(token string) sessionID { return sha256.Sum256([]byte(token)) }
 type session struct {
 	user  string
 	proof [sha256.Size]byte // of the password hash that was current
-	began time.Time
-	used  time.Time // guarded by sessions.mu
+	ends  time.Time         // by the wall clock: the monotonic one stops while the machine is suspended
+	used  time.Time         // guarded by sessions.mu
 }
 
 // over tells whether the session has come to its end by time. REQUIRES
 // sessions.mu.
 func (s *session) over(now time.Time) bool {
-	return now.Sub(s.used) > sessionIdle || now.Sub(s.began) > sessionLife
+	return now.Round(0).Sub(s.used) > sessionIdle || now.After(s.ends)
 }
 
 // proofOf changes when a user gets another password.
@@ -82,7 +85,7 @@ func (s *sessions) begin(u auth.User, now time.Time) (token string) {
 	}
 	s.expire(u.Name, now)
 	s.byID[sessionOf(token)] = &session{
-		user: u.Name, proof: proofOf(u.PasswordHash, u.HashingAlgorithm), began: now, used: now,
+		user: u.Name, proof: proofOf(u.PasswordHash, u.HashingAlgorithm), ends: now.Round(0).Add(cmp.Or(s.life, sessionLife)), used: now,
 	}
 	return token
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -127,6 +128,9 @@ func (b body) password(c *call, u *meta.User) error {
 			return badRequest("password must be a string")
 		}
 		u.HashingAlgorithm, u.PasswordHash, err = c.s.broker.HashPassword("", password)
+		if errors.Is(err, broker.ErrWeakPassword) {
+			return badRequest("credential_validation_failed")
+		}
 		return err
 	}
 	hash, err := b.text("password_hash", "")

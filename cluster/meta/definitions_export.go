@@ -165,7 +165,7 @@ func (x *exporter) objects(v *View, vhosts iter.Seq[string], named bool) {
 		}
 	}))
 	section(x, sectionQueues, flat(vhosts, func(vhost string) iter.Seq[any] {
-		return each(v.Queues(vhost), func(q *Queue) any { return exportQueue(q, named) })
+		return each(v.Queues(vhost), func(q *Queue) any { return exportQueue(v, q, named) })
 	}))
 	section(x, sectionExchanges, flat(vhosts, func(vhost string) iter.Seq[any] {
 		return each(v.Exchanges(vhost), func(e *Exchange) any { return exportExchange(e, named) })
@@ -287,17 +287,26 @@ func vhostField(vhost string, named bool) *string {
 	return nil
 }
 
-func exportQueue(q *Queue, named bool) any {
+func exportQueue(v *View, q *Queue, named bool) any {
 	if q.Exclusive {
 		return nil
+	}
+	// A queue that is older than the default type of its virtual host says that it is
+	// classic, or an import would give it that default.
+	kind := ""
+	if vhost, exists := v.Vhost(q.Vhost); exists && vhost.DefaultQueueType != "" && vhost.DefaultQueueType != q.Kind {
+		if _, typed := q.Arguments.Get(queueTypeArgument); !typed {
+			kind = policy.Classic.String()
+		}
 	}
 	return struct {
 		Name       string  `json:"name"`
 		Vhost      *string `json:"vhost,omitempty"`
+		Type       string  `json:"type,omitempty"`
 		Durable    bool    `json:"durable"`
 		AutoDelete bool    `json:"auto_delete"`
 		Arguments  written `json:"arguments"`
-	}{q.Name, vhostField(q.Vhost, named), q.Durable, q.AutoDelete, written(q.Arguments)}
+	}{q.Name, vhostField(q.Vhost, named), kind, q.Durable, q.AutoDelete, written(q.Arguments)}
 }
 
 func exportExchange(e *Exchange, named bool) any {

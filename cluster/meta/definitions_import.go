@@ -28,6 +28,10 @@ type ImportOptions struct {
 	// be kept: their messages would be lost.
 	QueueType func(policy.Kind) bool
 
+	// DefaultQueueType is the type of durable queues that name none, in virtual hosts
+	// without a default of their own; "" is classic.
+	DefaultQueueType string
+
 	// WithoutEffect, unless nil, is told of what is kept and does nothing here, such
 	// as a policy key that nobody knows.
 	WithoutEffect func(object, why string)

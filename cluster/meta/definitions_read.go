@@ -256,6 +256,9 @@ func (im *importer) queue(it *item) []Command {
 			q.Arguments = q.Arguments.With(queueTypeArgument, amqp.LongStr(kind))
 		}
 	}
+	if _, typed := q.Arguments.Get(queueTypeArgument); !typed && !it.has("type") {
+		im.applyDefaultType(&q)
+	}
 	if it.err == nil {
 		it.checkKind(&q, im.options.QueueType)
 	}
@@ -263,6 +266,23 @@ func (im *importer) queue(it *item) []Command {
 }
 
 const queueTypeArgument = "x-queue-type"
+
+// applyDefaultType gives a queue without a type the default one, as a declare would. A queue
+// that cannot be of that type, such as one with priorities, stays classic.
+func (im *importer) applyDefaultType(q *Queue) {
+	name := im.options.DefaultQueueType
+	if v, exists := im.trial.next.Vhost(q.Vhost); exists && v.DefaultQueueType != "" {
+		name = v.DefaultQueueType
+	}
+	kind, known := policy.ParseKind(name)
+	if !known || kind == policy.Classic || !q.Durable || q.AutoDelete {
+		return
+	}
+	args := q.Arguments.With(queueTypeArgument, amqp.LongStr(name))
+	if kept := im.options.QueueType; (kept == nil || kept(kind)) && policy.CheckArguments(kind, args) == nil {
+		q.Arguments = args
+	}
+}
 
 // checkKind checks a queue's arguments and properties as a declaration does
 // (amqp-behaviour §4.1, §4.4), and notes its kind.

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -38,6 +39,10 @@ type Options struct {
 	// LinesDropped counts the lines that did not get into the log and the audit log;
 	// nil: none are dropped.
 	LinesDropped func() (log, audit uint64)
+
+	Path      string // below which the metrics are served; /metrics
+	PerObject bool   // Path itself has a line for each queue, connection and channel
+	Login     bool   // a request needs the password of a user with the tag monitoring
 }
 
 // Server answers Prometheus. It is safe for many goroutines.
@@ -47,6 +52,10 @@ type Server struct {
 	http    *http.Server
 	slots   chan struct{} // one for each answer in the making
 	writers sync.Pool     // of *gzip.Writer
+
+	path      string // of Options
+	main      string // the registry at path itself
+	needLogin bool
 
 	runtime  *prometheus.Registry // Go and the process
 	duration *prometheus.SummaryVec
@@ -63,6 +72,10 @@ func New(o Options) *Server {
 		o.LinesDropped = func() (log, audit uint64) { return 0, 0 }
 	}
 	s := &Server{broker: o.Broker, dropped: o.LinesDropped, slots: make(chan struct{}, maxScrapes), runtime: prometheus.NewRegistry()}
+	s.path, s.main, s.needLogin = cmp.Or(o.Path, "/metrics"), "aggregated", o.Login
+	if o.PerObject {
+		s.main = "per-object"
+	}
 	s.writers.New = func() any {
 		w, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed) // fails for an unknown level only
 		return w
@@ -84,9 +97,14 @@ func New(o Options) *Server {
 }
 
 // Serve answers requests on l until Stop or until l is closed, and returns nil
-// then. It may be called for several listeners.
+// then. It may be called for several listeners. A listener with a method
+// Protocol() string is shown under that name.
 func (s *Server) Serve(l net.Listener) error {
-	s.broker.Announce("http/prometheus", l.Addr())
+	protocol := "http/prometheus"
+	if p, ok := l.(interface{ Protocol() string }); ok {
+		protocol = p.Protocol()
+	}
+	s.broker.Announce(protocol, l.Addr())
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
 		return nil
@@ -104,14 +122,17 @@ func (s *Server) Stop(ctx context.Context) {
 
 // ServeHTTP implements http.Handler: the statuses are RabbitMQ's (reference §1).
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	rest, ok := strings.CutPrefix(r.URL.Path, "/metrics")
+	rest, ok := strings.CutPrefix(r.URL.Path, s.path)
 	if !ok || rest != "" && rest[0] != '/' {
 		answer(w, http.StatusNotFound, "application/json", `{"error":"Object Not Found","reason":"Not Found"}`)
 		return
 	}
 	name := strings.Trim(rest, "/")
 	if name == "" {
-		name = "aggregated"
+		name = s.main
+	}
+	if s.needLogin && !s.admit(w, r) {
+		return
 	}
 	switch {
 	case r.Method == http.MethodHead:
