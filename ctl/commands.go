@@ -193,11 +193,11 @@ var groups = []struct {
 		{in: diagnostics, use: "erlang_version", timed: true, least: 0, most: 0, run: erlangVersion, doc: "The Erlang release that the node stands for"},
 	}},
 	{"Plugins", []command{
-		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", least: 0, most: anyNumber, run: disablePlugins, doc: "Tells that what is built in stays", needs: nowhere},
-		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", least: 0, most: anyNumber, run: enablePlugins, doc: "Passes over what is built in and refuses the rest", needs: nowhere},
-		{in: plugins, use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", least: 1, most: anyNumber, run: isEnabled, doc: "Fails when a plugin is not built in", needs: nowhere},
+		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", least: 0, most: anyNumber, run: disablePlugins, doc: "Takes plugins off the list; rabbitmq_management and rabbitmq_prometheus close their ports", needs: nowhere},
+		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", least: 0, most: anyNumber, run: enablePlugins, doc: "Puts plugins on the list; rabbitmq_management and rabbitmq_prometheus open their ports", needs: nowhere},
+		{in: plugins, use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", least: 1, most: anyNumber, run: isEnabled, doc: "Fails when a plugin is not built in, or is off", needs: nowhere},
 		{in: plugins, use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", least: 0, most: 1, run: listPlugins, doc: "The plugins of RabbitMQ that are built in", needs: nowhere, letters: map[string]string{"verbose": "v", "minimal": "m", "enabled": "E", "implicitly-enabled": "e"}},
-		{in: plugins, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", least: 0, most: anyNumber, run: enablePlugins, doc: "The same as enable", needs: nowhere},
+		{in: plugins, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", least: 0, most: anyNumber, run: setPlugins, doc: "Replaces the list", needs: nowhere},
 	}},
 	{"Moving over", []command{
 		{in: amqpd, use: "migrate --from <amqp url> --from-http <http url>", least: 0, most: 0, run: migrateNode, doc: "Take over the definitions and then the messages of a RabbitMQ node; where it was stopped it goes on"},

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"io"
+	"net/http"
 	"strings"
 )
 
@@ -10,6 +11,9 @@ import (
 var expressions = map[string]func(*call) error{
 	"node()":              func(c *call) error { return c.say("%s", c.node.Node) },
 	"rabbit:is_running()": func(c *call) error { return c.say("%t", c.node.Running) },
+
+	// The startup probe of the Kubernetes operator from 2.19 to 2.21.
+	"rabbit_nodes:reached_target_cluster_size()": reachedTargetSize,
 
 	// The health check that Docker's library has for RabbitMQ.
 	"{true,rabbit_app_booted_and_running}={rabbit:is_booted(node()),rabbit_app_booted_and_running}," +
@@ -29,6 +33,18 @@ func healthyNode(c *call) error {
 		return unhealthy("Error:\nNode %s reported alarms:\n%s", c.node.Node, strings.Join(on, "\n"))
 	}
 	return c.say("rabbitmq_node_is_healthy")
+}
+
+// reachedTargetSize prints whether the cluster has as many members as it is meant to have.
+func reachedTargetSize(c *call) error {
+	if !c.node.Running {
+		return c.say("false")
+	}
+	err := c.get(path("health", "checks", "reached-target-cluster-size"), new(object))
+	if err != nil && !refused(err, http.StatusServiceUnavailable) {
+		return err
+	}
+	return c.say("%t", err == nil)
 }
 
 // eval is rabbitmqctl eval, which runs Erlang on a node of RabbitMQ.

@@ -35,6 +35,8 @@ type Identity struct {
 	Node    string `json:"node"`
 	Running bool   `json:"running"`
 	PID     int    `json:"pid"` // 0: elsewhere
+	// PluginsFile is where the node looks for RabbitMQ's enabled_plugins; "" nowhere.
+	PluginsFile string `json:"plugins_file,omitempty"`
 }
 
 // IdentityPath is where a node tells its Identity, OrderPath what orders are sent below.

@@ -70,9 +70,13 @@ func listPlugins(c *call) error {
 		return fail(exitData, "%s", err)
 	}
 	c.banner(`Listing plugins with pattern "%s" ...`, pattern)
-	found := slices.Clone(rabbitmq.BuiltIn)
+	on, err := c.runningPlugins()
+	if err != nil {
+		return err
+	}
+	found := slices.Clone(on)
 	if !c.flag("enabled") && !c.flag("implicitly-enabled") {
-		found = slices.AppendSeq(found, maps.Keys(elsewhere))
+		found = slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(elsewhere))
 	}
 	found = slices.DeleteFunc(found, func(name string) bool { return !matches.MatchString(name) })
 	slices.Sort(found)
@@ -80,7 +84,7 @@ func listPlugins(c *call) error {
 		list := []object{}
 		for _, name := range found {
 			p := object{"enabled": "not_enabled", "name": name, "running": false, "version": rabbitmq.Version}
-			if slices.Contains(rabbitmq.BuiltIn, name) {
+			if slices.Contains(on, name) {
 				p["enabled"], p["running"], p["running_version"] = "enabled", true, rabbitmq.Version
 			}
 			list = append(list, p)
@@ -97,7 +101,7 @@ func listPlugins(c *call) error {
 	}
 	for _, name := range found {
 		state := "  "
-		if slices.Contains(rabbitmq.BuiltIn, name) {
+		if slices.Contains(on, name) {
 			state = "E*"
 		}
 		fmt.Fprintf(c.Out, "[%s] %-*s %s\n", state, width, name, rabbitmq.Version)
@@ -118,29 +122,60 @@ func (c *call) checkPlugins() error {
 		}
 	}
 	if strange != nil {
-		return fail(exitSoftware, "{:plugins_not_found, [%s]}", strings.Join(strange, ", "))
+		return fail(exitSoftware, "{:plugins_not_found, [%s]}\namqpd loads no plugins from files; rabbitmq-plugins list shows those that are built in", strings.Join(strange, ", "))
 	}
 	return nil
 }
 
-// enablePlugins is rabbitmq-plugins enable and set.
-func enablePlugins(c *call) error { return c.configure("Enabling") }
+// enablePlugins is rabbitmq-plugins enable.
+func enablePlugins(c *call) error {
+	return c.configure("Enabling", func(enabled []string) []string {
+		if c.flag("all") {
+			return slices.Concat(enabled, rabbitmq.BuiltIn)
+		}
+		return slices.Concat(enabled, c.args)
+	})
+}
 
-// disablePlugins is rabbitmq-plugins disable.
-func disablePlugins(c *call) error { return c.configure("Disabling") }
+// setPlugins is rabbitmq-plugins set.
+func setPlugins(c *call) error {
+	return c.configure("Enabling", func([]string) []string { return slices.Clone(c.args) })
+}
 
-// configure tells that what is built in stays as it is.
-func (c *call) configure(doing string) error {
+// disablePlugins is rabbitmq-plugins disable. Plugins that need a disabled one go with it.
+func disablePlugins(c *call) error {
+	return c.configure("Disabling", func(enabled []string) []string {
+		return slices.DeleteFunc(slices.Clone(enabled), func(name string) bool {
+			return c.flag("all") || slices.ContainsFunc(c.args, func(gone string) bool { return rabbitmq.Enables([]string{name}, gone) })
+		})
+	})
+}
+
+// configure changes the list of enabled plugins.
+func (c *call) configure(doing string, change func(enabled []string) []string) error {
 	if len(c.args) == 0 && !c.flag("all") {
 		return c.misused("not enough arguments.")
 	}
-	name := c.named()
+	name, path := c.named(), c.pluginsFile()
 	c.banner("%s plugins on node %s:\n%s", doing, name, strings.Join(c.args, "\n"))
 	if err := c.checkPlugins(); err != nil {
 		return err
 	}
-	return c.say("The following plugins have been configured:\n  %s\nApplying plugin configuration to %s...\nPlugin configuration unchanged.",
-		strings.Join(rabbitmq.BuiltIn, "\n  "), name)
+	before, err := listed(path)
+	if err != nil {
+		return err
+	}
+	slices.Sort(before)
+	after := slices.Compact(slices.Sorted(slices.Values(change(before))))
+	if err := c.savePlugins(path, before, after); err != nil {
+		return err
+	}
+	outcome := "Plugin configuration unchanged."
+	if !slices.Equal(builtInOn(before), builtInOn(after)) {
+		outcome = "Plugin configuration changed."
+	}
+	return c.say("The following plugins have been configured:\n  %s\nApplying plugin configuration to %s...\n%s",
+		strings.Join(builtInOn(after), "\n  "), name, outcome)
 }
 
 // isEnabled is rabbitmq-plugins is_enabled.
@@ -152,9 +187,13 @@ func isEnabled(c *call) error {
 		words = [2]string{"plugins " + list + " are", "Plugins " + list + " are"}
 	}
 	c.banner("Asking node %s if %s enabled...", name, words[0])
+	on, err := c.runningPlugins()
+	if err != nil {
+		return err
+	}
 	for _, plugin := range c.args {
-		if !slices.Contains(rabbitmq.BuiltIn, plugin) {
-			return fail(exitUnavailable, "Plugin %s is not enabled on node %s. Enabled plugins and dependencies: %s", plugin, name, strings.Join(rabbitmq.BuiltIn, ", "))
+		if !slices.Contains(on, plugin) {
+			return fail(exitUnavailable, "Plugin %s is not enabled on node %s. Enabled plugins and dependencies: %s", plugin, name, strings.Join(on, ", "))
 		}
 	}
 	return c.say("%s enabled on node %s", words[1], name)
