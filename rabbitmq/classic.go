@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"strings"
 
 	"amqpd/textfile"
@@ -27,7 +26,17 @@ var renamed = []struct{ terms, conf string }{
 	{"rabbit.log.file.file", "log.file"},
 	{"rabbit.log.categories", "log"},
 	{"rabbit.definitions.local_path", "definitions.local.path"},
+	{"rabbit.definitions.url", "definitions.https.url"},
+	{"rabbit.definitions.ssl_options", "definitions.tls"},
+	{"rabbit.definitions.hashing_algorithm", "definitions.hashing.algorithm"},
+	{"rabbit.ssl_options.crl_cache", "ssl_options.crl_sources"},
+	{"rabbit.classic_queues_enabled", "queue_types.classic.enabled"},
+	{"rabbit.quorum_queues_enabled", "queue_types.quorum.enabled"},
 	{"rabbit", ""},
+	{"rabbitmq_trust_store", "trust_store"},
+	{"rabbitmq_web_dispatch", "http_dispatch"},
+	{"rabbitmq_management.ssl_config.ssl_opts", "management.ssl"},
+	{"rabbitmq_prometheus.ssl_config.ssl_opts", "prometheus.ssl"},
 	{"rabbitmq_management.tcp_config", "management.tcp"},
 	{"rabbitmq_management.ssl_config", "management.ssl"},
 	{"rabbitmq_management", "management"},
@@ -61,82 +70,6 @@ func confKey(name string) string {
 	return name
 }
 
-// under is a value, and what its key has behind the name of the whole.
-type under struct{ key, value string }
-
-// shapes are names whose values have a form of their own.
-var shapes = map[string]func(value any) []under{
-	"rabbit.auth_backends":            numbered,
-	"rabbit.auth_mechanisms":          numbered,
-	"rabbit.loopback_users":           switches,
-	"rabbit.default_user_tags":        switches,
-	"rabbit.vm_memory_high_watermark": limit,
-	"rabbit.disk_free_limit":          limit,
-	"rabbit.cluster_nodes":            clusterNodes,
-	"rabbit.log_levels":               logLevels,
-}
-
-// switches has a key for each item of a list, or none.
-func switches(value any) []under {
-	items, _ := value.(list)
-	if len(items) == 0 {
-		return []under{{"", "none"}}
-	}
-	var keys []under
-	for _, item := range items {
-		keys = append(keys, under{"." + plain(item), "true"})
-	}
-	return keys
-}
-
-// limit is an amount, or {absolute, amount}, or {relative, share of the memory}. A
-// fraction alone is a share.
-func limit(value any) []under {
-	kind := ".absolute"
-	if pair, is := value.(tuple); is && len(pair) == 2 {
-		value = pair[1]
-		if pair[0] != atom("absolute") {
-			kind = ".relative"
-		}
-	} else if n, is := value.(num); is && strings.Contains(string(n), ".") {
-		kind = ".relative"
-	}
-	return []under{{kind, plain(value)}}
-}
-
-// clusterNodes takes {[Node], disc}, and the nodes alone.
-func clusterNodes(value any) []under {
-	if pair, is := value.(tuple); is && len(pair) > 0 {
-		value = pair[0]
-	}
-	return numbered(value)
-}
-
-// logLevels takes [{connection, info}].
-func logLevels(value any) []under {
-	var keys []under
-	items, _ := value.(list)
-	for _, item := range items {
-		if pair, is := item.(tuple); is && len(pair) == 2 {
-			keys = append(keys, under{"." + plain(pair[0]) + ".level", plain(pair[1])})
-		}
-	}
-	return keys
-}
-
-// numbered has a key for each item of a list, .1 the first, or none.
-func numbered(value any) []under {
-	items, _ := value.(list)
-	if len(items) == 0 {
-		return []under{{"", "none"}}
-	}
-	var keys []under
-	for i, item := range items {
-		keys = append(keys, under{"." + strconv.Itoa(i+1), plain(item)})
-	}
-	return keys
-}
-
 // plain is a term as rabbitmq.conf would have it; a pair is an address.
 func plain(term any) string {
 	switch term := term.(type) {
@@ -165,28 +98,28 @@ func joined(items []any, between string) string {
 	return strings.Join(texts, between)
 }
 
-// flatten gives f every value below a name, and the name of each.
-func flatten(name string, value any, f func(key, value string)) {
-	if shape := shapes[name]; shape != nil {
-		for _, u := range shape(value) {
-			f(confKey(name)+u.key, u.value)
-		}
-		return
-	}
+// flatten gives an entry for every value below a name.
+func flatten(name string, value any, place string) (entries []Entry) {
+	shape := shapes[name]
 	items, isList := value.(list)
-	if pairs := properties(items); pairs != nil {
+	switch pairs := properties(items); {
+	case shape != nil:
+	case strings.HasSuffix(name, ".ciphers"):
+		shape = ciphers
+	case pairs != nil:
 		for _, p := range pairs {
-			flatten(name+"."+plain(p[0]), p[1], f)
+			entries = append(entries, flatten(name+"."+plain(p[0]), p[1], place)...)
 		}
-		return
+		return entries
+	case isList:
+		shape = numbered
+	default:
+		return []Entry{{Key: confKey(name), Value: plain(value), Place: place, Terms: true}}
 	}
-	if !isList {
-		f(confKey(name), plain(value))
-		return
+	for _, u := range shape(value) {
+		entries = append(entries, Entry{Key: confKey(name) + u.key, Value: u.value, Place: place, Terms: true, list: confKey(name)})
 	}
-	for _, u := range numbered(value) {
-		f(confKey(name)+u.key, u.value)
-	}
+	return entries
 }
 
 // properties are the items of a list if they are names with their values, else nil. Beside
@@ -232,9 +165,7 @@ func termEntries(content []byte, path string) ([]Entry, error) {
 		if none, is := a[1].(list); is && len(none) == 0 {
 			continue
 		}
-		flatten(plain(a[0]), a[1], func(key, value string) {
-			c = c.With([]Entry{{Key: key, Value: value, Place: fmt.Sprintf("%s, %s", path, plain(a[0])), Terms: true}})
-		})
+		c = c.With(flatten(plain(a[0]), a[1], fmt.Sprintf("%s, %s", path, plain(a[0]))))
 	}
 	return c, nil
 }
@@ -244,7 +175,7 @@ const PluginKey = "enabled_plugins."
 
 // Plugins reads a file of enabled plugins: [rabbitmq_management, rabbitmq_shovel]. Each has a key.
 func Plugins(path string) ([]Entry, error) {
-	content, err := readText(path)
+	content, err := textfile.Lines(path)
 	if err != nil || len(bytes.TrimSpace(content)) == 0 {
 		return nil, err
 	}
@@ -295,8 +226,6 @@ func Arguments(line, place string) ([]Entry, error) {
 		if err != nil {
 			return nil, fmt.Errorf("-%s %s: %w", application, plain(key), err)
 		}
-		flatten(application+"."+plain(key), value, func(key, value string) {
-			c = c.With([]Entry{{Key: key, Value: value, Place: place, Terms: true}})
-		})
+		c = c.With(flatten(application+"."+plain(key), value, place))
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,14 +16,22 @@ type Entry struct {
 	Key, Value string
 	Place      string // where it stands: a file with the line, a variable
 	Terms      bool   // it was an Erlang term, where RabbitMQ lets unknown keys pass
+
+	literal bool   // the value is the content of a file, in which nothing is substituted
+	list    string // the key of the Erlang list that it is an item of; "" if it is none
 }
 
 // Conf is a whole configuration. A key is in it once.
 type Conf []Entry
 
-// With gives c with others on top: for the same key theirs is the value.
+// With gives c with others on top: for the same key theirs is the value, and a list in Erlang
+// terms replaces the whole of an earlier one.
 func (c Conf) With(others []Entry) Conf {
-	next := slices.Clone(c)
+	next := slices.DeleteFunc(slices.Clone(c), func(old Entry) bool {
+		return slices.ContainsFunc(others, func(e Entry) bool {
+			return e.list != "" && (old.Key == e.list || strings.HasPrefix(old.Key, e.list+"."))
+		})
+	})
 	for _, e := range others {
 		next = slices.DeleteFunc(next, func(old Entry) bool { return old.Key == e.Key })
 		next = append(next, e)
@@ -68,7 +75,7 @@ func Match(pattern, key string) bool {
 // Read reads one file: Erlang terms where its name ends in .config, else the format of
 // rabbitmq.conf.
 func Read(path string) ([]Entry, error) {
-	text, err := readText(path)
+	text, err := textfile.Lines(path)
 	if err != nil {
 		return nil, err
 	}
@@ -76,15 +83,6 @@ func Read(path string) ([]Entry, error) {
 		return termEntries(text, path)
 	}
 	return parseConf(text, path)
-}
-
-// readText reads a file in any encoding that people save it in.
-func readText(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	return textfile.Decode(text)
 }
 
 // parseConf reads lines of key = value.
@@ -102,34 +100,34 @@ func parseConf(text []byte, path string) ([]Entry, error) {
 		if key = strings.TrimSpace(key); !found || key == "" || strings.ContainsAny(key, "# \t") {
 			return nil, textfile.At(text, at, errors.New("there is no key = value; a comment begins with #"))
 		}
-		value, err := confValue(strings.TrimSpace(value))
+		value, literal, err := confValue(strings.TrimSpace(value))
 		if err != nil {
 			return nil, textfile.At(text, at, fmt.Errorf("%s %w", key, err))
 		}
-		entries = append(entries, Entry{Key: key, Value: value, Place: fmt.Sprintf("%s:%d", path, i+1)})
+		entries = append(entries, Entry{Key: key, Value: value, Place: fmt.Sprintf("%s:%d", path, i+1), literal: literal})
 	}
 	return Conf(nil).With(entries), nil
 }
 
 // confValue is what stands behind the equals sign: up to a comment, or between single
 // quotes, or $(<FILE) for what a file holds.
-func confValue(text string) (string, error) {
+func confValue(text string) (value string, fromFile bool, err error) {
 	if strings.HasPrefix(text, "'") {
 		if end := strings.IndexByte(text[1:], '\''); end >= 0 {
-			return text[1 : 1+end], nil
+			return text[1 : 1+end], false, nil
 		}
 	}
 	text, _, _ = strings.Cut(text, "#")
 	text = strings.TrimSpace(text)
 	if text == "" {
-		return "", errors.New("has no value")
+		return "", false, errors.New("has no value")
 	}
 	if file, is := strings.CutPrefix(text, "$(<"); is && strings.HasSuffix(file, ")") {
 		content, err := textfile.Read(strings.TrimSpace(strings.TrimSuffix(file, ")")))
 		if err != nil {
-			return "", fmt.Errorf("takes its value from a file: %w", err)
+			return "", false, fmt.Errorf("takes its value from a file: %w", err)
 		}
-		return strings.TrimSpace(string(content)), nil
+		return strings.TrimSpace(string(content)), true, nil
 	}
-	return text, nil
+	return text, false, nil
 }

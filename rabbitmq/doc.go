@@ -8,7 +8,7 @@
 //	entry  a key with its value and where that stands
 //	term   a value in Erlang's own form: [{rabbit, [{heartbeat, 60}]}]
 //
-// Known tells keys that RabbitMQ has from those that nobody has, and says why
-// one has no meaning for amqpd. What the others mean is in the table of settings
-// of cmd/amqpd. Version and BuiltIn say which RabbitMQ a node of amqpd shows itself as.
+// The table of settings in cmd/amqpd says which keys amqpd obeys. keys.go classifies all
+// others: a key has no effect (Known says why), or it restricts access and a node must not
+// start with it (Conf.Refuses). Version and BuiltIn say which RabbitMQ a node shows itself as.
 package rabbitmq

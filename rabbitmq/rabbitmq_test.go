@@ -61,7 +61,7 @@ func TestTermEntries(t *testing.T) {
 		`[{rabbit, [`:                      "the text ends before its last term does",
 		`{rabbit}. x`:                      "the file's one term has ended before this",
 		`[Rabbit].`:                        "Rabbit is neither an atom nor a number; text stands in quotes",
-		`[{rabbit, [{tcp_listen_options, [binary, {backlog, 128}]}, {auth_backends, [{a, b}, c]}]}].`: "auth_backends.1=a:b auth_backends.2=c tcp_listen_options.backlog=128 tcp_listen_options.binary=true",
+		`[{rabbit, [{tcp_listen_options, [binary, {backlog, 128}]}, {auth_backends, [{a, b}, c]}]}].`: "auth_backends.1.authn=a auth_backends.1.authz=b auth_backends.2=c tcp_listen_options.backlog=128 tcp_listen_options.binary=true",
 		`[rabbit].`:              "this is no list of applications",
 		strings.Repeat("[", 100): "this nests too deep",
 	} {

@@ -27,7 +27,7 @@ type layer struct {
 // layers is the picture of docs/architecture.md. A package that is not here
 // fails the test: give it a floor first.
 var layers = []layer{
-	{"cmd/amqpd", 8, []string{"github.com/spf13/"}},
+	{"cmd/amqpd", 8, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8"}},
 	{"ctl", 7, []string{"github.com/spf13/pflag"}},
 	{"mgmt", 7, nil},
 	{"mgmt/metrics", 7, []string{"github.com/prometheus/"}},

@@ -65,10 +65,11 @@ func loadConfig(flags *pflag.FlagSet, table []setting) (*config, error) {
 			return nil, err
 		}
 		if err := s.set(c, text); err != nil {
-			return nil, fmt.Errorf("%s: %q %w", place, text, err)
+			return nil, fmt.Errorf("%s: %q %w", place, s.shown(text), err)
 		}
 		c.texts[s.key], c.sources[s.key] = text, place
 	}
+	c.pluginsFile = from.value(pluginsFileKey)
 	c.idle, err = from.idle()
 	return c, err
 }
@@ -118,18 +119,27 @@ func (c *config) check() error {
 	switch {
 	case len(c.amqpListen) == 0 && len(c.amqpsListen) == 0:
 		return errors.New("amqp-listen and amqps-listen are both empty, so no client could connect; give one of them an address")
-	case len(c.amqpsListen) > 0 && (c.tlsCert == "" || c.tlsKey == ""):
-		return errors.New("amqps-listen needs a certificate; set tls-cert and tls-key")
-	case (c.httpTLSCert == "") != (c.httpTLSKey == ""):
-		return errors.New("http-tls-cert and http-tls-key belong together; set both or neither")
-	case c.httpTLSCert != "" || c.tlsCert != "" && c.tlsKey != "": // what follows is about those without
-	case c.httpTLS && len(c.httpListen) > 0:
-		return errors.New("http-tls needs a certificate; set tls-cert and tls-key")
-	case len(c.httpsListen) > 0:
-		return errors.New("https-listen needs a certificate; set tls-cert and tls-key")
-	}
-	if c.tlsVerifyPeer && c.tlsCA == "" {
+	case c.tlsVerifyPeer && c.tls.ca == "":
 		return errors.New("tls-verify-peer needs the authorities to verify against; set tls-ca")
+	}
+	for _, g := range []tlsGroup{webTLS, metricsTLS, definitionsTLS} {
+		if s := g.field(c); (s.cert == "") != (s.key == "") {
+			return fmt.Errorf("%scert and %skey belong together; set both or neither", g.prefix, g.prefix)
+		}
+	}
+	for _, l := range []struct {
+		key string
+		on  bool
+		tls tlsSettings
+	}{
+		{"amqps-listen", len(c.amqpsListen) > 0, c.tls},
+		{"http-tls", c.httpTLS && len(c.httpListen) > 0, c.webTLS.or(c.tls)},
+		{"https-listen", len(c.httpsListen) > 0, c.webTLS.or(c.tls)},
+		{"metrics-tls-listen", len(c.metricsTLSListen) > 0, c.metricsTLS.or(c.tls)},
+	} {
+		if l.on && (l.tls.cert == "" || l.tls.key == "") {
+			return fmt.Errorf("%s needs a certificate; set tls-cert and tls-key", l.key)
+		}
 	}
 	return c.checkListeners()
 }
@@ -144,7 +154,7 @@ func (c *config) checkListeners() error {
 		addresses []string
 	}{
 		{"amqp-listen", c.amqpListen}, {"amqps-listen", c.amqpsListen}, {"http-listen", c.httpListen},
-		{"https-listen", c.httpsListen},
+		{"https-listen", c.httpsListen}, {"metrics-tls-listen", c.metricsTLSListen},
 		{"metrics-listen", c.metricsListen}, {"pprof-listen", list(c.pprofListen)},
 	} {
 		for _, address := range l.addresses {

@@ -69,7 +69,7 @@ func TestLoadConfig_FileForms(t *testing.T) {
 			continue
 		}
 		if !slices.Equal(c.amqpListen, []string{"127.0.0.1:1", "127.0.0.1:2"}) || !c.tlsVerifyPeer ||
-			c.memoryLimit.fraction != 0.25 || c.consumerTimeout != time.Hour || c.diskFreeLimit != 1e9 || c.tlsCert != "" {
+			c.memoryLimit.fraction != 0.25 || c.consumerTimeout != time.Hour || c.diskFreeLimit != 1e9 || c.tls.cert != "" {
 			t.Errorf("%s: %+v", name, c)
 		}
 	}

@@ -20,10 +20,11 @@ import (
 // the data directory. The management API answers there without a password; a few requests
 // besides concern the process itself.
 type control struct {
-	log    *slog.Logger
-	name   string       // the node's
-	server *http.Server // nil: there is no socket
-	orders chan *order  // from requests, for the goroutine that runs the node
+	log         *slog.Logger
+	name        string       // the node's
+	pluginsFile string       // for ctl.Identity
+	server      *http.Server // nil: there is no socket
+	orders      chan *order  // from requests, for the goroutine that runs the node
 
 	mu    sync.Mutex
 	api   http.Handler   // guarded by mu; nil: the broker is stopped
@@ -42,8 +43,8 @@ const controlPatience = 10 * time.Second
 
 // startControl opens the socket in a data directory that this process has for itself. Without
 // one the node runs all the same.
-func startControl(name, dataDir string, log *slog.Logger) *control {
-	c := &control{name: name, log: log, orders: make(chan *order)}
+func startControl(name, dataDir, pluginsFile string, log *slog.Logger) *control {
+	c := &control{name: name, pluginsFile: pluginsFile, log: log, orders: make(chan *order)}
 	l, err := ctl.Listen(dataDir)
 	if err != nil {
 		log.Warn("rabbitmqctl and the like need --url and a password: there can be no socket in the data directory", "data_dir", dataDir, "error", err)
@@ -91,7 +92,7 @@ func (c *control) identify(w http.ResponseWriter, _ *http.Request) {
 	c.mu.Lock()
 	runs := c.api != nil
 	c.mu.Unlock()
-	_ = json.NewEncoder(w).Encode(ctl.Identity{Node: c.name, Running: runs, PID: os.Getpid()})
+	_ = json.NewEncoder(w).Encode(ctl.Identity{Node: c.name, Running: runs, PID: os.Getpid(), PluginsFile: c.pluginsFile})
 }
 
 // manage passes a request on to the management API.

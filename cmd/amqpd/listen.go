@@ -6,47 +6,71 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 )
+
+// listenerKind is the listeners of one setting.
+type listenerKind struct {
+	name, key string // in the ready line, and of the setting
+	on        bool
+	addresses []string
+	serve     func(net.Listener) error
+	tls       func(*certificates) *tls.Config // nil: in the clear
+	protocol  string                          // as listeners are shown
+	proxied   bool                            // connections begin with a PROXY header
+}
+
+// listenerKinds are all kinds, as c has them.
+func (p *process) listenerKinds(c *config) []listenerKind {
+	web := "http"
+	if c.httpTLS {
+		web = "https"
+	}
+	return []listenerKind{
+		{"amqp", "amqp-listen", true, c.amqpListen, p.node.Serve, nil, "amqp", c.proxyProtocol},
+		{"amqps", "amqps-listen", true, c.amqpsListen, p.node.Serve, (*certificates).listenerConfig, "amqp/ssl", c.proxyProtocol},
+		{web, "http-listen", c.management, c.httpListen, p.api.Serve, either(c.httpTLS, (*certificates).webConfig), web, false},
+		{"https", "https-listen", c.management, c.httpsListen, p.api.Serve, (*certificates).webConfig, "https", false},
+		{"metrics", "metrics-listen", c.prometheus, c.metricsListen, p.metrics.Serve, nil, "http/prometheus", false},
+		{"metrics-tls", "metrics-tls-listen", c.prometheus, c.metricsTLSListen, p.metrics.Serve, (*certificates).metricsConfig, "https/prometheus", false},
+	}
+}
+
+// openListeners are the listeners of a process. Those of HTTP open and close while it runs.
+type openListeners struct {
+	mu    sync.Mutex
+	byKey map[string][]net.Listener // guarded by mu: by setting; nil: the broker takes no clients
+}
+
+// close closes all listeners, and lets none be opened until the broker starts again.
+func (o *openListeners) close() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, listeners := range o.byKey {
+		for _, l := range listeners {
+			l.Close()
+		}
+	}
+	o.byKey = nil
+}
 
 // listen opens every listener of the settings and serves on it. It returns the
 // addresses for the ready line, as they came out: "amqp=127.0.0.1:5672
 // amqps=127.0.0.1:5671 http=127.0.0.1:15672 metrics=127.0.0.1:15692".
 func (p *process) listen(c *config) (ready string, err error) {
-	var words []string
-	web := "http"
-	if c.httpTLS {
-		web = "https"
+	p.listeners.mu.Lock()
+	p.listeners.byKey = map[string][]net.Listener{}
+	p.listeners.mu.Unlock()
+	if ready, err = p.relisten(c); err != nil {
+		return "", err
 	}
-	for _, kind := range []struct {
-		name, key string
-		addresses []string
-		serve     func(net.Listener) error
-		tls       func(*certificates) *tls.Config // nil: in the clear
-		protocol  string                          // as listeners are shown
-	}{
-		{"amqp", "amqp-listen", c.amqpListen, p.node.Serve, nil, "amqp"},
-		{"amqps", "amqps-listen", c.amqpsListen, p.node.Serve, (*certificates).listenerConfig, "amqp/ssl"},
-		{web, "http-listen", c.httpListen, p.api.Serve, either(c.httpTLS, (*certificates).webConfig), web},
-		{"https", "https-listen", c.httpsListen, p.api.Serve, (*certificates).webConfig, "https"},
-		{"metrics", "metrics-listen", c.metricsListen, p.metrics.Serve, nil, "http/prometheus"},
-	} {
-		var bound []string
-		for _, address := range kind.addresses {
-			l, err := listenOn(kind.key, address)
-			if err != nil {
-				return "", err
-			}
-			bound = append(bound, l.Addr().String())
-			p.node.Announce(kind.protocol, l.Addr()) // who has read the ready line may ask for it at once
-			if kind.tls != nil {
-				l = secured{tls.NewListener(l, kind.tls(p.certs)), kind.protocol}
-			}
-			p.accept(l, kind.serve)
-		}
-		if len(bound) > 0 {
-			words = append(words, kind.name+"="+strings.Join(bound, ","))
-		}
+	if !c.management {
+		p.log.Info("the management API and the console are off; rabbitmq-plugins enable rabbitmq_management turns them on", "because_of", c.sources["management"])
+	}
+	if !c.prometheus {
+		p.log.Info("the metrics are off; rabbitmq-plugins enable rabbitmq_prometheus turns them on", "because_of", c.sources["prometheus"])
 	}
 	if c.pprofListen != "" {
 		l, err := listenOn("pprof-listen", c.pprofListen)
@@ -56,7 +80,68 @@ func (p *process) listen(c *config) (ready string, err error) {
 		p.log.Info("pprof is on", "address", l.Addr().String())
 		p.profiler = startProfiler(l, p.log)
 	}
+	return ready, nil
+}
+
+// relisten opens the listeners that c turns on and closes those that it turns off. It returns
+// the addresses that are open.
+func (p *process) relisten(c *config) (ready string, err error) {
+	p.listeners.mu.Lock()
+	defer p.listeners.mu.Unlock()
+	open := p.listeners.byKey
+	if open == nil {
+		return "", nil
+	}
+	var words []string
+	for _, kind := range p.listenerKinds(c) {
+		if !kind.on {
+			for _, l := range open[kind.key] {
+				l.Close()
+				p.node.Withdraw(l.Addr())
+			}
+			delete(open, kind.key)
+			continue
+		}
+		var bound []string
+		for i, address := range kind.addresses {
+			if i == len(open[kind.key]) {
+				l, err := p.openListener(kind, address, c.handshakeTimeout)
+				if err != nil {
+					return "", err
+				}
+				open[kind.key] = append(open[kind.key], l)
+			}
+			bound = append(bound, open[kind.key][i].Addr().String())
+		}
+		if len(bound) > 0 {
+			words = append(words, kind.name+"="+strings.Join(bound, ","))
+		}
+	}
 	return strings.Join(words, " "), nil
+}
+
+// openListener listens on one address and serves its clients until the listener is closed.
+func (p *process) openListener(kind listenerKind, address string, headerTimeout time.Duration) (net.Listener, error) {
+	l, err := listenOn(kind.key, address)
+	if err != nil {
+		return nil, err
+	}
+	p.node.Announce(kind.protocol, l.Addr()) // who has read the ready line may ask for it at once
+	if kind.proxied {
+		l = newProxyListener(l, headerTimeout, p.log)
+	}
+	if kind.tls != nil {
+		l = secured{tls.NewListener(l, kind.tls(p.certs)), kind.protocol}
+	}
+	p.serving.Go(func() {
+		if err := kind.serve(l); err != nil && !errors.Is(err, net.ErrClosed) {
+			select {
+			case p.broken <- fmt.Errorf("serve %s: %w", l.Addr(), err):
+			default: // one failure is enough to stop the node
+			}
+		}
+	})
+	return l, nil
 }
 
 // secured is a listener that speaks TLS, and says so to who shows listeners.
@@ -74,16 +159,6 @@ func either[F any](wanted bool, f func(*certificates) F) func(*certificates) F {
 		return nil
 	}
 	return f
-}
-
-// accept serves clients of l until it is closed.
-func (p *process) accept(l net.Listener, serve func(net.Listener) error) {
-	p.listeners = append(p.listeners, l)
-	p.serving.Go(func() {
-		if err := serve(l); err != nil && !errors.Is(err, net.ErrClosed) {
-			p.broken <- fmt.Errorf("serve %s: %w", l.Addr(), err)
-		}
-	})
 }
 
 // listenOn listens on an address of the setting key.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -24,9 +25,16 @@ func openBroker(c *config, p *process) (services, error) {
 	if p.halted { // a command waits for the answer
 		o.JoinPatience = startPatience
 	}
+	var err error
+	if o.DefinitionsText, err = fetchDefinitions(c); err != nil {
+		return services{}, err
+	}
 	trail := audit.New(historyFile(c.dataDir, auditFile, p.log))
 	o.Audit = slog.New(slog.NewMultiHandler(cmp.Or(o.Audit, o.Log).Handler(), trail))
 	b, err := broker.Open(o)
+	if errors.Is(err, broker.ErrWeakPassword) {
+		err = mistake{err}
+	}
 	if err != nil {
 		return services{}, err
 	}
@@ -43,13 +51,18 @@ func openBroker(c *config, p *process) (services, error) {
 		api: mgmt.New(mgmt.Options{
 			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Settings: p.settings, Prefix: c.httpPrefix,
 			History: historyFile(c.dataDir, ratesFile, p.log), Audit: trail,
+			Restrictions: c.restrictions, TargetClusterSize: int(c.targetSize),
 		}),
-		metrics: metrics.New(metrics.Options{Broker: b, Log: p.log, LinesDropped: p.logs.dropped}),
+		metrics: metrics.New(metrics.Options{
+			Broker: b, Log: p.log, LinesDropped: p.logs.dropped, Path: c.metricsPath, PerObject: c.metricsPerObject, Login: c.metricsLogin,
+		}),
 	}, nil
 }
 
 // brokerOptions are the settings as the broker takes them.
 func brokerOptions(c *config, l logs) broker.Options {
+	first := c.first
+	first.Permission = &c.permission
 	return broker.Options{
 		NodeName:         c.nodeName,
 		DataDir:          c.dataDir,
@@ -70,9 +83,14 @@ func brokerOptions(c *config, l logs) broker.Options {
 		CertificateName:  c.certificateName,
 		Mechanisms:       c.mechanisms,
 		PasswordHashing:  c.passwordHashing,
-		Definitions:      c.definitions,
+		Definitions:      withoutSecrets(c.definitions),
 		Lenient:          c.lenient,
-		Default:          c.first,
+		Default:          first,
+		DefaultQueueType: c.defaultQueueType,
+		QueueTypes:       c.queueTypes,
+		Caps:             c.caps,
+		VhostLimits:      c.vhostLimits,
+		CheckPassword:    c.checkPassword,
 		Join:             c.cluster.start(),
 		Witness:          c.cluster.witness,
 		PauseMinority:    c.cluster.pauses,

@@ -68,9 +68,12 @@ func address(host, port string) string {
 	return net.JoinHostPort(strings.Trim(host, "[]"), port)
 }
 
-// webAddress takes port and ip below one beginning of a key.
+// webAddress takes port and ip below one beginning of a key, or the word none.
 func webAddress(port string) func([]rabbitmq.Entry) (string, bool) {
 	return func(found []rabbitmq.Entry) (string, bool) {
+		if found[0].Value == "none" {
+			return "", true
+		}
 		return address(valueOf(found, ".ip"), firstOf(valueOf(found, ".port"), port)), true
 	}
 }
@@ -101,44 +104,6 @@ func web(secure bool) func([]rabbitmq.Entry) (string, bool) {
 		}
 		return "", len(tls) > 0
 	}
-}
-
-// authorities are those that sign clients' certificates, which are looked at only where
-// RabbitMQ verifies them.
-func authorities(found []rabbitmq.Entry) (string, bool) {
-	if valueOf(found, ".verify") != "verify_peer" {
-		return "", false
-	}
-	return valueOf(found, ".cacertfile"), true
-}
-
-// mustVerify tells whether a client without a certificate is refused.
-func mustVerify(found []rabbitmq.Entry) (string, bool) {
-	return strconv.FormatBool(valueOf(found, ".verify") == "verify_peer" && valueOf(found, ".fail_if_no_peer_cert") == "true"), true
-}
-
-// webAuthorityKeys are how RabbitMQ's management looks at clients' certificates.
-const webAuthorityKeys = "management.ssl.cacertfile management.ssl.verify management.ssl.fail_if_no_peer_cert " +
-	"management.listener.ssl_opts.cacertfile management.listener.ssl_opts.verify management.listener.ssl_opts.fail_if_no_peer_cert"
-
-// webAuthorities are those that have to have signed a client's certificate. One that need not be
-// there says nothing of who the client is.
-func webAuthorities(found []rabbitmq.Entry) (string, bool) {
-	if must, _ := mustVerify(found); must != "true" {
-		return "", false
-	}
-	return valueOf(found, ".cacertfile"), true
-}
-
-// mechanismsOf lists the mechanisms that there are here.
-func mechanismsOf(found []rabbitmq.Entry) (string, bool) {
-	var names []string
-	for _, e := range found {
-		if _, lacks := e.NotHere(); !lacks {
-			names = append(names, e.Value)
-		}
-	}
-	return strings.Join(names, ","), true
 }
 
 // chosen lists the last parts of the keys that are not switched off, and the names that
@@ -237,12 +202,16 @@ func level(text string) string {
 	return text
 }
 
-// format is the form of a line.
-func format(text string) string {
-	if text == "plaintext" {
-		return "text"
+// logFormatOf is the form of a line. In Erlang terms it is a module with its options.
+func logFormatOf(found []rabbitmq.Entry) (string, bool) {
+	switch e := found[0]; {
+	case e.Terms && strings.Contains(e.Value, "json_fmt"):
+		return "json", true
+	case e.Terms && e.Value != "json", e.Value == "plaintext":
+		return "text", true
+	default:
+		return e.Value, true
 	}
-	return text
 }
 
 // logFile is where lines go. A container's log is read from its standard error.

@@ -23,7 +23,7 @@ func TestLoadConfig_RabbitMQ(t *testing.T) {
 		{"management.tcp.port = 8080\nmanagement.tcp.ip = 127.0.0.1", "http-listen=127.0.0.1:8080 https-listen="},
 		{"management.listener.port = 15671\nmanagement.listener.ssl = true", "http-listen= https-listen=:15671"},
 		{"management.path_prefix = broker/", "http-prefix=broker/"},
-		{"management.ssl.port = 15671\nmanagement.tcp.port = 15672\nmanagement.ssl.certfile = c", "http-listen=:15672 https-listen=:15671 tls-cert=c"},
+		{"management.ssl.port = 15671\nmanagement.tcp.port = 15672\nmanagement.ssl.certfile = c", "http-listen=:15672 https-listen=:15671 http-tls-cert=c"},
 		{"ssl_options.certfile = a\nssl_options.keyfile = b\nmanagement.ssl.certfile = c\nmanagement.ssl.keyfile = d\nmanagement.ssl.cacertfile = e",
 			"tls-cert=a tls-key=b http-tls-cert=c http-tls-key=d http-tls-ca="},
 		{"management.ssl.certfile = c\nmanagement.ssl.cacertfile = e\nmanagement.ssl.verify = verify_peer\nmanagement.ssl.fail_if_no_peer_cert = true",
@@ -221,12 +221,13 @@ func TestLoadConfig_BitnamisVariables(t *testing.T) {
 	for key, want := range map[string]string{
 		"default-user": "app", "default-pass": "s3cret", "default-vhost": "store", "amqp-listen": ":5679", "http-listen": ":8080",
 		"definitions": "/app/load_definition.json", "memory-limit": "0.4", "disk-free-limit": "2GiB",
+		"amqps-listen": ":5671", "tls-cert": "/cert.pem", "tls-verify-peer": "false", "https-listen": "",
 	} {
 		if c.texts[key] != want {
 			t.Errorf("%s is %q, want %q", key, c.texts[key], want)
 		}
 	}
-	if len(c.idle) != 1 || c.idle[0].key != "RABBITMQ_SSL_CERTFILE" {
+	if len(c.idle) != 0 {
 		t.Errorf("without effect: %+v", c.idle)
 	}
 }

@@ -139,8 +139,8 @@ func (p *process) apply(c *config) error {
 	p.node.Tune(brokerOptions(c, p.logs))
 	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.diskFreeLimit})
 	p.watcher.setLimits(budget, c.diskFreeLimit)
-	if p.certs == nil {
-		return nil
+	if _, err := p.relisten(c); err != nil || p.certs == nil {
+		return err
 	}
 	return p.certs.load(c)
 }

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -32,6 +31,8 @@ type node interface {
 	Serve(l net.Listener) error
 	// Announce shows an address among those that the node listens on.
 	Announce(protocol string, a net.Addr)
+	// Withdraw takes that back.
+	Withdraw(a net.Addr)
 	// Stop tells the clients, waits for them until ctx is done, and closes the
 	// store. Nothing confirmed is lost, whatever it returns.
 	Stop(ctx context.Context) error
@@ -88,11 +89,11 @@ type process struct {
 	services
 	watcher   *watcher
 	profiler  *profiler // nil: off
-	listeners []net.Listener
+	listeners openListeners
 	reloading sync.Mutex     // held while files are read again
 	asked     bool           // SIGHUP came before there was a node
 	serving   sync.WaitGroup // one Serve for each listener
-	broken    chan error     // what a Serve returned before the stop; room for every listener
+	broken    chan error     // what a Serve returned before the stop
 }
 
 // serve runs a node from its settings to the end of its stop. The ready line
@@ -141,11 +142,9 @@ func prepare(c *config, stderr io.Writer) (*process, error) {
 		log:    l.log,
 		logs:   l,
 		certs:  certs,
-		broken: make(chan error, len(c.amqpListen)+len(c.amqpsListen)+len(c.httpListen)+len(c.httpsListen)+len(c.metricsListen)),
+		broken: make(chan error, 1),
 	}
-	for why, keys := range byReason(c.idle) {
-		p.log.Warn("keys of RabbitMQ's configuration have no effect here; amqpd config tells where they stand", "keys", strings.Join(keys, " "), "why", why)
-	}
+	logIdle(p.log, c.idle)
 	p.settings = newRunning(c, p.log, p.apply)
 	return p, nil
 }
@@ -164,7 +163,7 @@ func (p *process) start(c *config, signals <-chan os.Signal) error {
 	}
 	p.halted = false
 	if p.control == nil {
-		p.control = startControl(c.nodeName, c.dataDir, p.log)
+		p.control = startControl(c.nodeName, c.dataDir, c.pluginsFile, p.log)
 	}
 	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.diskFreeLimit})
 	p.watcher = startWatcher(p.log, p.gauges(c, budget)...)
@@ -292,10 +291,7 @@ func (p *process) stop() error {
 	p.halted = true
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
-	for _, l := range p.listeners {
-		l.Close()
-	}
-	p.listeners = nil
+	p.listeners.close()
 	p.watcher.stop()
 	p.stopSites(ctx)
 	err := p.node.Stop(ctx)

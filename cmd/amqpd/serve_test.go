@@ -19,9 +19,10 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
 	"net/url"
 	"strconv"
+
+	"amqpd/broker"
 )
 
 // fakeNode is a node that greets each client with "hello" and can be made to
@@ -58,6 +59,9 @@ func (f *fakeNode) Announce(protocol string, _ net.Addr) {
 	defer f.mu.Unlock()
 	f.announced = append(f.announced, protocol)
 }
+
+// Withdraw does nothing.
+func (f *fakeNode) Withdraw(net.Addr) {}
 
 // Stop counts.
 func (f *fakeNode) Stop(context.Context) error {
@@ -192,7 +196,7 @@ func TestServe_ReadyLineAndCleanStop(t *testing.T) {
 func TestServe_SeveralListenersAndTLS(t *testing.T) {
 	a, files, _ := tlsFiles(t)
 	s := startServe(t, &fakeNode{}, "--amqp-listen", "127.0.0.1:0,[::1]:0", "--amqps-listen", "127.0.0.1:0",
-		"--tls-cert", files.tlsCert, "--tls-key", files.tlsKey, "--pprof-listen", "127.0.0.1:0")
+		"--tls-cert", files.tls.cert, "--tls-key", files.tls.key, "--pprof-listen", "127.0.0.1:0")
 	match := regexp.MustCompile(`amqp=(\S+),(\[::1\]:\d+) amqps=(\S+) http=`).FindStringSubmatch(s.ready)
 	if match == nil {
 		t.Fatalf("the ready line is %q", s.ready)
@@ -207,7 +211,7 @@ func TestServe_SeveralListenersAndTLS(t *testing.T) {
 		if name := peerName(t, match[3], secure); name != want {
 			t.Errorf("the certificate is %q; want %q", name, want)
 		}
-		a.issue(t, "renewed", files.tlsCert, files.tlsKey)
+		a.issue(t, "renewed", files.tls.cert, files.tls.key)
 		s.signals <- syscall.SIGHUP
 		for deadline := time.Now().Add(10 * time.Second); peerName(t, match[3], secure) == "server" && time.Now().Before(deadline); {
 		}
@@ -222,7 +226,7 @@ func TestServe_SeveralListenersAndTLS(t *testing.T) {
 // when theirs ends.
 func TestServe_TLSIsShown(t *testing.T) {
 	a, files, _ := tlsFiles(t)
-	s := startServing(t, openBroker, "--amqps-listen", "127.0.0.1:0", "--http-tls", "--tls-cert", files.tlsCert, "--tls-key", files.tlsKey)
+	s := startServing(t, openBroker, "--amqps-listen", "127.0.0.1:0", "--http-tls", "--tls-cert", files.tls.cert, "--tls-key", files.tls.key)
 	match := regexp.MustCompile(`https=(\S+)`).FindStringSubmatch(s.ready)
 	if match == nil {
 		t.Fatalf("the ready line is %q", s.ready)
@@ -258,7 +262,7 @@ func TestServe_TLSIsShown(t *testing.T) {
 		t.Errorf("now: %d %s", status, text)
 	}
 	status, text := ask("/health/checks/certificate-expiration/50/years")
-	if status != 503 || strings.Count(text, strconv.Quote(files.tlsCert)) != 2 || !strings.Contains(text, `"https"`) || !strings.Contains(text, `"amqp/ssl"`) {
+	if status != 503 || strings.Count(text, strconv.Quote(files.tls.cert)) != 2 || !strings.Contains(text, `"https"`) || !strings.Contains(text, `"amqp/ssl"`) {
 		t.Errorf("in 50 years: %d %s", status, text)
 	}
 	s.signals <- syscall.SIGTERM

@@ -2,11 +2,15 @@ package main
 
 import (
 	"log/slog"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"amqpd/broker"
 	"amqpd/broker/auth"
+	"amqpd/mgmt"
+	"amqpd/policy"
 	"amqpd/store"
 )
 
@@ -15,26 +19,44 @@ import (
 type config struct {
 	dataDir     string         // directory of all that the node keeps
 	nodeName    string         // name@host
-	definitions string         // path of a definitions file or of a folder of them, "" none
+	definitions string         // path of a definitions file or of a folder of them, or a URL; "" none
 	lenient     bool           // leave out of them what cannot be
 	first       broker.Default // what a first start makes
 	sync        store.SyncMode // when a confirm may leave
 	segmentSize uint32         // bytes of a file of the log
 
-	amqpListen    []string // host:port each, empty off
-	amqpsListen   []string // host:port each, empty off
-	httpListen    []string // host:port each, empty off
-	httpTLS       bool     // httpListen speaks TLS
-	httpPrefix    string   // "" or as /broker
-	httpsListen   []string // host:port each, empty off
-	metricsListen []string // host:port each, empty off
-	tlsCert       string   // PEM path
-	tlsKey        string   // PEM path
-	tlsCA         string   // PEM path, "" none
-	tlsVerifyPeer bool     // clients must show a certificate that tlsCA signed
-	httpTLSCert   string   // PEM path, "" tlsCert and tlsKey
-	httpTLSKey    string   // PEM path
-	httpTLSCA     string   // PEM path, "" the management API asks for no certificate
+	amqpListen       []string // host:port each, empty off
+	amqpsListen      []string // host:port each, empty off
+	httpListen       []string // host:port each, empty off
+	httpTLS          bool     // httpListen speaks TLS
+	httpPrefix       string   // "" or as /broker
+	httpsListen      []string // host:port each, empty off
+	metricsListen    []string // host:port each, empty off
+	metricsTLSListen []string // host:port each, empty off
+	proxyProtocol    bool     // AMQP connections begin with a PROXY header
+
+	management, prometheus bool   // their listeners are open
+	pluginsFile            string // path of RabbitMQ's enabled_plugins, which need not exist; "" none is read
+
+	metricsPath      string // as /metrics
+	metricsPerObject bool   // metricsPath has a line for each queue
+	metricsLogin     bool   // the metrics need a password
+
+	tls, webTLS, metricsTLS, definitionsTLS tlsSettings
+	tlsVerifyPeer                           bool // AMQP clients must show a certificate that tls.ca signed
+	crlCheck                                crlCheck
+	crl                                     []string // files and folders with revocation lists
+	definitionsVerify                       bool     // the certificate of the server with the definitions is checked
+
+	permission       auth.Permission // of the default user
+	passwordLength   uint16          // characters, at least
+	passwordPattern  *policy.Pattern // nil: any password
+	restrictions     mgmt.Restrictions
+	caps             broker.Caps
+	vhostLimits      []broker.VhostLimits
+	queueTypes       []string // that can be declared
+	defaultQueueType string   // "" classic
+	targetSize       uint16   // members that the startup probe waits for
 
 	mechanisms []string // that AMQP clients may log in with
 
@@ -99,7 +121,10 @@ type setting struct {
 // settings is every setting there is, in the order of help and docs. Flags,
 // environment, file keys, --help and docs/configuration.md follow from it; a
 // new setting is a row here, a field in config and the code that acts on it.
-var settings = []setting{
+var settings = slices.Concat(listenRows, tlsRows, loginRows, definitionsTLS.rows(), firstStartRows, accessRows, nodeRows)
+
+// listenRows say where the node is and where it listens.
+var listenRows = []setting{
 	{
 		key: "data-dir", kind: "path", def: "./amqpd-data",
 		changes: atStart,
@@ -129,6 +154,20 @@ var settings = []setting{
 		set:     into(func(c *config) *[]string { return &c.amqpsListen }, addresses),
 	},
 	{
+		key: "proxy-protocol", kind: "switch", def: "false",
+		changes: atStart,
+		doc:     "each AMQP connection has to begin with a PROXY header, version 1 or 2, whose client address then counts; let only the load balancer reach the port",
+		rabbit:  rabbitKeys{keys: "proxy_protocol"},
+		set:     into(func(c *config) *bool { return &c.proxyProtocol }, yesOrNo),
+	},
+	{
+		key: "management", kind: "switch", def: "true",
+		changes: atOnce,
+		doc:     "open http-listen and https-listen; off if RabbitMQ's list of plugins leaves out rabbitmq_management, unless a flag or AMQPD_ variable names the address",
+		rabbit:  byPlugin("rabbitmq_management"),
+		set:     into(func(c *config) *bool { return &c.management }, yesOrNo),
+	},
+	{
 		key: "http-listen", kind: "addresses", def: ":15672",
 		changes: atStart,
 		doc:     "where the management API and the console are served, host:port separated by commas; empty is off",
@@ -156,66 +195,44 @@ var settings = []setting{
 		set:     into(func(c *config) *string { return &c.httpPrefix }, pathPrefix),
 	},
 	{
+		key: "prometheus", kind: "switch", def: "true",
+		changes: atOnce,
+		doc:     "open metrics-listen and metrics-tls-listen; off if RabbitMQ's list of plugins leaves out rabbitmq_prometheus, unless a flag or AMQPD_ variable names the address",
+		rabbit:  byPlugin("rabbitmq_prometheus"),
+		set:     into(func(c *config) *bool { return &c.prometheus }, yesOrNo),
+	},
+	{
 		key: "metrics-listen", kind: "addresses", def: ":15692",
 		changes: atStart,
-		doc:     "where Prometheus scrapes /metrics, host:port separated by commas; it has no password, so let only the monitoring reach it; empty is off",
-		rabbit:  rabbitKeys{keys: "prometheus.tcp.port prometheus.tcp.ip", text: webAddress("15692")},
+		doc:     "where Prometheus scrapes /metrics, host:port separated by commas; without metrics-login let only the monitoring reach it; empty is off",
+		rabbit:  rabbitKeys{keys: "prometheus.tcp.listener prometheus.tcp prometheus.tcp.port prometheus.tcp.ip", text: webAddress("15692")},
 		set:     into(func(c *config) *[]string { return &c.metricsListen }, addresses),
 	},
 	{
-		key: "tls-cert", kind: "path",
-		changes: connections,
-		doc:     "PEM file with the server's certificate, followed by its chain",
-		rabbit:  rabbitKeys{keys: "ssl_options.certfile management.ssl.certfile management.listener.ssl_opts.certfile"},
-		set:     into(func(c *config) *string { return &c.tlsCert }, anyText),
+		key: "metrics-tls-listen", kind: "addresses",
+		changes: atStart,
+		doc:     "the same with TLS, usually :15691; needs metrics-tls-cert or tls-cert; empty is off",
+		rabbit:  rabbitKeys{keys: "prometheus.ssl prometheus.ssl.port prometheus.ssl.ip prometheus.ssl.certfile", text: webAddress("15691")},
+		set:     into(func(c *config) *[]string { return &c.metricsTLSListen }, addresses),
 	},
 	{
-		key: "tls-key", kind: "path",
-		changes: connections,
-		doc:     "PEM file with the certificate's private key",
-		rabbit:  rabbitKeys{keys: "ssl_options.keyfile management.ssl.keyfile management.listener.ssl_opts.keyfile"},
-		set:     into(func(c *config) *string { return &c.tlsKey }, anyText),
+		key: "metrics-path", kind: "path", def: "/metrics",
+		changes: atStart,
+		doc:     "the path of the metrics",
+		rabbit:  rabbitKeys{keys: "prometheus.path"},
+		set:     into(func(c *config) *string { return &c.metricsPath }, pathPrefix),
 	},
-	{
-		key: "tls-ca", kind: "path",
-		changes: connections,
-		doc:     "PEM file with the authorities that may sign a client's certificate",
-		rabbit:  rabbitKeys{keys: "ssl_options.cacertfile ssl_options.verify", text: authorities},
-		set:     into(func(c *config) *string { return &c.tlsCA }, anyText),
-	},
-	{
-		key: "tls-verify-peer", kind: "switch", def: "false",
-		changes: connections,
-		doc:     "refuse a TLS client without a certificate that tls-ca signed; needs tls-ca",
-		rabbit:  rabbitKeys{keys: "ssl_options.verify ssl_options.fail_if_no_peer_cert", text: mustVerify},
-		set:     into(func(c *config) *bool { return &c.tlsVerifyPeer }, yesOrNo),
-	},
-	{
-		key: "http-tls-cert", kind: "path",
-		changes: connections,
-		doc:     "the same as tls-cert for the management API and the console alone; empty is tls-cert",
-		rabbit:  rabbitKeys{keys: "management.ssl.certfile management.listener.ssl_opts.certfile"},
-		set:     into(func(c *config) *string { return &c.httpTLSCert }, anyText),
-	},
-	{
-		key: "http-tls-key", kind: "path",
-		changes: connections,
-		doc:     "PEM file with the private key of http-tls-cert",
-		rabbit:  rabbitKeys{keys: "management.ssl.keyfile management.listener.ssl_opts.keyfile management.ssl.certfile management.listener.ssl_opts.certfile"},
-		set:     into(func(c *config) *string { return &c.httpTLSKey }, anyText),
-	},
-	{
-		key: "http-tls-ca", kind: "path",
-		changes: connections,
-		doc:     "PEM file with authorities: a client of the management API with TLS has to show a certificate that one of them signed, beside its password; empty asks for none",
-		rabbit:  rabbitKeys{keys: webAuthorityKeys, text: webAuthorities},
-		set:     into(func(c *config) *string { return &c.httpTLSCA }, anyText),
-	},
+	switchRow("metrics-per-object", "prometheus.return_per_object_metrics", func(c *config) *bool { return &c.metricsPerObject },
+		"/metrics has a line for each queue, connection and channel in the place of their sums, as /metrics/per-object has"),
+}
+
+// loginRows say how clients log in, and where users and other definitions come from.
+var loginRows = []setting{
 	{
 		key: "auth-mechanisms", kind: "list", def: strings.Join(auth.MechanismNames(true), ","),
 		changes: connections,
 		doc:     "the SASL mechanisms that AMQP clients may log in with, separated by commas; EXTERNAL alone lets nobody in with a password, but to the management API",
-		rabbit:  rabbitKeys{keys: "auth_mechanisms.$name", text: mechanismsOf},
+		rabbit:  rabbitKeys{keys: mechanismKeys, text: mechanismsOf},
 		set:     into(func(c *config) *[]string { return &c.mechanisms }, mechanisms),
 	},
 	{
@@ -242,9 +259,9 @@ var settings = []setting{
 	{
 		key: "definitions", kind: "path",
 		changes: atStart,
-		doc:     "file of RabbitMQ definitions (JSON: vhosts, users, queues, policies and so on) loaded at each start, or a folder of them",
-		rabbit:  rabbitKeys{keys: "load_definitions definitions.local.path management.load_definitions"},
-		set:     into(func(c *config) *string { return &c.definitions }, anyText),
+		doc:     "file of RabbitMQ definitions (JSON: vhosts, users, queues, policies and so on) loaded at each start, or a folder of them, or an https:// URL",
+		rabbit:  rabbitKeys{keys: definitionsKeys, text: definitionsOf},
+		set:     into(func(c *config) *string { return &c.definitions }, definitionsSource),
 	},
 	{
 		key: "definitions-lenient", kind: "switch", def: "false",
@@ -252,6 +269,17 @@ var settings = []setting{
 		doc:     "leave out definitions that amqpd cannot keep, such as streams, and log them; otherwise one of them refuses the whole file",
 		set:     into(func(c *config) *bool { return &c.lenient }, yesOrNo),
 	},
+	{
+		key: "definitions-tls-verify", kind: "switch", def: "true",
+		changes: atStart,
+		doc:     "check the certificate of the server with the definitions; without that, whoever can intercept the request chooses the users",
+		rabbit:  rabbitKeys{keys: "definitions.tls.verify", text: each(func(text string) string { return strconv.FormatBool(text != "verify_none") })},
+		set:     into(func(c *config) *bool { return &c.definitionsVerify }, yesOrNo),
+	},
+}
+
+// firstStartRows say what a new node begins with.
+var firstStartRows = []setting{
 	{
 		key: "default-user", kind: "name", def: "guest",
 		changes: atStart,
@@ -276,9 +304,20 @@ var settings = []setting{
 	{
 		key: "default-vhost", kind: "name", def: "/",
 		changes: atStart,
-		doc:     "the virtual host that a first start makes, with all permissions for default-user",
+		doc:     "the virtual host that a first start makes for default-user",
 		rabbit:  rabbitKeys{keys: "default_vhost"},
 		set:     into(func(c *config) *string { return &c.first.Vhost }, nonEmpty),
+	},
+}
+
+// nodeRows are about the cluster, queues, connections and logs.
+var nodeRows = []setting{
+	{
+		key: "cluster-target-size", kind: "number", def: "0", unit: "nodes",
+		changes: atStart,
+		doc:     "how many members the cluster must have before the health check reached-target-cluster-size passes",
+		rabbit:  rabbitKeys{keys: "cluster_formation.target_cluster_size_hint"},
+		set:     into(func(c *config) *uint16 { return &c.targetSize }, number[uint16](0, 65535)),
 	},
 	{
 		key: "cluster-name", kind: "name",
@@ -333,6 +372,13 @@ var settings = []setting{
 		doc:     "what the node does when it has not reached a majority of its cluster for 10 s: ignore goes on with the definitions that it knows, pause_minority serves no clients until it reaches one; autoheal is the same as ignore, because nodes find each other again by themselves",
 		rabbit:  rabbitKeys{keys: "cluster_partition_handling", text: partitionHandling},
 		set:     into(func(c *config) *bool { return &c.cluster.pauses }, pausesMinority),
+	},
+	{
+		key: "default-queue-type", kind: "classic|quorum", def: "classic",
+		changes: atOnce,
+		doc:     "the type of durable queues that are declared or imported without one, in virtual hosts without a default of their own",
+		rabbit:  rabbitKeys{keys: "default_queue_type", text: each(queueTypeOf)},
+		set:     into(func(c *config) *string { return &c.defaultQueueType }, oneOf([]choice[string]{{"classic", ""}, {"quorum", "quorum"}})),
 	},
 	{
 		key: "sync", kind: "always|interval|os", def: "always",
@@ -427,7 +473,7 @@ var settings = []setting{
 		key: "log-format", kind: "text|json", def: "text",
 		changes: atStart,
 		doc:     "the form of a log line",
-		rabbit:  rabbitKeys{keys: "log.console.formatter log.file.formatter", text: each(format)},
+		rabbit:  rabbitKeys{keys: "log.console.formatter log.file.formatter", text: logFormatOf},
 		set:     into(func(c *config) *string { return &c.logFormat }, oneOf(logFormats)),
 	},
 	{
@@ -456,7 +502,7 @@ func (s *setting) shown(text string) string {
 	if s.secret && text != "" {
 		return "********"
 	}
-	return text
+	return withoutSecrets(text)
 }
 
 // into joins a parser to the field that holds its result.

@@ -28,9 +28,13 @@ type sources struct {
 // of RabbitMQ's, or a folder of those.
 func openSources(flags *pflag.FlagSet) (*sources, error) {
 	s := &sources{flags: flags, own: viper.New()}
-	path, asked := flags.Lookup(fileFlag).Value.String(), flags.Changed(fileFlag)
+	flag := flags.Lookup(fileFlag)
+	path, asked, usual := flag.Value.String(), flag.Changed, ""
 	if !asked {
 		named := firstOf(os.Getenv(variable(fileFlag)), os.Getenv("RABBITMQ_CONFIG_FILE"))
+		if named != "" && os.Getenv(variable(fileFlag)) == "" {
+			usual = path // RabbitMQ's variable moves one file, and the others stay
+		}
 		path, asked = firstOf(named, path), named != ""
 	}
 	var err error
@@ -38,22 +42,23 @@ func openSources(flags *pflag.FlagSet) (*sources, error) {
 	switch ext := filepath.Ext(path); {
 	case path == "":
 	case slices.Contains([]string{".yaml", ".yml", ".toml"}, ext):
-		err = s.readOwn(path)
-	case !asked && !exists(path): // the usual folder
+		s.own, err = readSettingsFile(path)
+		s.file = path
 	default:
-		s.Conf, variables, err = rabbitFiles(path)
+		s.Conf, variables, err = rabbitFiles(path, usual, asked)
 	}
 	if err != nil {
 		return nil, err
 	}
-	set, err := rabbitVariables(variables)
-	if err != nil {
+	if s.Conf, err = withVariables(s.Conf, variables); err != nil {
 		return nil, err
 	}
-	s.Conf = s.With(set)
 	s.Conf = s.With(cookieFile(s.Conf))
 	return s, nil
 }
+
+// value is the value of one of RabbitMQ's keys, "" if it is not set.
+func (s *sources) value(key string) string { return valueOf(s.Find([]string{key}), key) }
 
 // firstOf gives the first text that is not empty.
 func firstOf(texts ...string) string {
@@ -65,27 +70,6 @@ func firstOf(texts ...string) string {
 	return ""
 }
 
-// readOwn reads a settings file. One file may serve every command, so each key of the
-// whole table is welcome. A key that is no setting is an error, because a setting that is
-// silently not in force is worse than a node that does not start.
-func (s *sources) readOwn(path string) error {
-	s.own.SetConfigFile(path)
-	if err := s.own.ReadInConfig(); err != nil {
-		if strings.Contains(err.Error(), "cannot start any token") {
-			err = fmt.Errorf("%w; a text that begins with @ or %% has to be in quotes", err)
-		}
-		return fmt.Errorf("--config: cannot read %s: %w", path, plainCause(err))
-	}
-	s.file = path
-	known := keysOf(settings)
-	for _, key := range s.own.AllKeys() {
-		if !slices.Contains(known, key) {
-			return fmt.Errorf("%s: there is no setting %s; did you mean %s?", path, key, nearest(key, known))
-		}
-	}
-	return nil
-}
-
 // find gives a setting's text and where it stands, as an error's subject. An environment
 // variable that is set but empty counts as not set.
 func (s *sources) find(row setting) (text, place string, err error) {
@@ -95,7 +79,7 @@ func (s *sources) find(row setting) (text, place string, err error) {
 	if text := os.Getenv(variable(row.key)); text != "" {
 		return text, variable(row.key), nil
 	}
-	if text, from, is := row.rabbit.find(s.Conf); is {
+	if text, from, is := row.rabbit.find(s.Conf); is && !slices.ContainsFunc(listenersOf[row.key], s.setHere) {
 		return text, placeOf(from), nil
 	}
 	if value := s.own.Get(row.key); value != nil {
@@ -106,6 +90,15 @@ func (s *sources) find(row setting) (text, place string, err error) {
 		return text, place, err
 	}
 	return s.flags.Lookup(row.key).Value.String(), byDefault, nil
+}
+
+// listenersOf are the addresses that belong to a plugin's switch. Whoever names one in amqpd's
+// own way wants it open, whatever RabbitMQ's list of plugins says.
+var listenersOf = map[string][]string{"management": {"http-listen", "https-listen"}, "prometheus": {"metrics-listen", "metrics-tls-listen"}}
+
+// setHere tells whether a flag, an AMQPD_ variable or the settings file gives a setting a value.
+func (s *sources) setHere(key string) bool {
+	return s.flags.Changed(key) && s.flags.Lookup(key).Value.String() != "" || os.Getenv(variable(key)) != "" || s.own.GetString(key) != ""
 }
 
 // byDefault is the place of what nobody has set.
@@ -133,37 +126,51 @@ func byReason(idle []idleKey) iter.Seq2[string, []string] {
 	}
 }
 
-// idle lists the keys that no setting takes. One that RabbitMQ does not have either is an
-// error.
+// idle lists the keys that no setting takes. One that restricts access is an error, and so is
+// one that RabbitMQ does not have either.
 func (s *sources) idle() ([]idleKey, error) {
 	var idle []idleKey
 	for _, e := range s.Conf {
-		if plugin, is := strings.CutPrefix(e.Key, rabbitmq.PluginKey); is {
-			if why, lacks := ctl.Lacks(plugin); lacks {
-				idle = append(idle, idleKey{e.Key, e.Place, why})
-			}
-			continue
+		why, err := s.withoutEffect(e)
+		if err != nil {
+			return nil, err
 		}
-		if why, is := e.NotHere(); is {
+		if why != "" {
 			idle = append(idle, idleKey{e.Key, e.Place, why})
-			continue
 		}
-		why, known := rabbitmq.Known(e.Key)
-		switch {
-		case e.Key == backendKey && !e.AsHere():
-			why = noSearch
-		case lacksCookie(e, s.Conf):
-			why = noCookie
-		case slices.ContainsFunc(settings, func(row setting) bool { return row.rabbit.has(e.Key) }), e.AsHere():
-			continue
-		case !known && !e.Terms:
-			return nil, fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; did you mean %s?", e.Place, e.Key, nearest(e.Key, keysLike(e.Key)))
-		case !known:
-			why = "amqpd does not know it"
-		}
-		idle = append(idle, idleKey{e.Key, e.Place, why})
 	}
 	return idle, nil
+}
+
+// withoutEffect says why an entry has no effect, "" if it is obeyed.
+func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
+	plugin, isPlugin := strings.CutPrefix(e.Key, rabbitmq.PluginKey)
+	taken := !isPlugin && slices.ContainsFunc(settings, func(row setting) bool { return row.rabbit.has(e.Key) })
+	if e.Key == validatorKey {
+		taken = slices.Contains(validators, e.Value)
+	}
+	if why, refused := s.Refuses(e); refused && !taken {
+		return "", fmt.Errorf("%s: %s restricts access and cannot be obeyed: %s", e.Place, e.Key, why)
+	}
+	if isPlugin {
+		why, _ = ctl.Lacks(plugin)
+		return why, nil
+	}
+	if why, is := e.NotHere(); is {
+		return why, nil
+	}
+	why, known := rabbitmq.Known(e.Key)
+	switch {
+	case e.Key == backendKey && !e.AsHere():
+		return noSearch, nil
+	case lacksCookie(e, s.Conf):
+		return noCookie, nil
+	case taken, e.AsHere(), e.Key == pluginsFileKey:
+		return "", nil
+	case !known && !e.Terms:
+		return "", fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; did you mean %s?", e.Place, e.Key, nearest(e.Key, keysLike(e.Key)))
+	}
+	return firstOf(why, "amqpd does not know it"), nil
 }
 
 // has tells whether the setting takes key.

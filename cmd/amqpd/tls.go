@@ -1,21 +1,20 @@
 package main
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
-
-	"amqpd/textfile"
 )
 
 // certificates is what TLS listeners show and demand. It can be read again
 // while they run: each handshake takes what is current, so that a renewed
 // certificate needs no restart and breaks no connection.
 type certificates struct {
-	amqp, web atomic.Pointer[shown] // nil where no such listener has TLS
+	amqp, web, metrics atomic.Pointer[shown] // nil where no such listener has TLS
 }
 
 // shown is what one kind of listener shows.
@@ -24,10 +23,10 @@ type shown struct {
 	config *tls.Config
 }
 
-// loadCertificates reads the files that the tls-* and http-tls-* settings name. It gives nil
+// loadCertificates reads the files that the TLS settings of the listeners name. It gives nil
 // when no TLS listener is set.
 func loadCertificates(c *config) (*certificates, error) {
-	if len(c.amqpsListen) == 0 && !c.webHasTLS() {
+	if len(c.amqpsListen) == 0 && !c.webHasTLS() && len(c.metricsTLSListen) == 0 {
 		return nil, nil
 	}
 	s := &certificates{}
@@ -40,87 +39,134 @@ func (c *config) webHasTLS() bool {
 }
 
 // load reads the files that settings name. On an error what was current stays so.
-func (s *certificates) load(c *config) error {
-	forAMQP, err := c.amqpTLS()
-	if err != nil {
-		return err
+func (s *certificates) load(c *config) (err error) {
+	var forAMQP, forWeb, forMetrics *shown
+	if len(c.amqpsListen) > 0 {
+		forAMQP, err = c.showAMQP()
 	}
-	forWeb, err := c.webTLS()
+	if c.webHasTLS() && err == nil {
+		forWeb, err = c.showHTTP(webTLS)
+	}
+	if len(c.metricsTLSListen) > 0 && err == nil {
+		forMetrics, err = c.showHTTP(metricsTLS)
+	}
 	if err != nil {
 		return err
 	}
 	s.amqp.Store(forAMQP)
 	s.web.Store(forWeb)
+	s.metrics.Store(forMetrics)
 	return nil
 }
 
-// amqpTLS is what the listeners for AMQP show, nil where none has TLS.
-func (c *config) amqpTLS() (*shown, error) {
-	if len(c.amqpsListen) == 0 {
-		return nil, nil
+// showAMQP is what the listeners for AMQP show.
+func (c *config) showAMQP() (*shown, error) {
+	var revoked func(chain []*x509.Certificate) error
+	if c.crlCheck != crlOff && c.tls.ca != "" {
+		lists, err := openRevocationLists(c.crl, c.crlCheck)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", c.sources["tls-crl-check"], err)
+		}
+		revoked = lists.check
 	}
-	o, err := readPair("", c.tlsCert, c.tlsKey)
+	o, err := c.tls.config(amqpTLS.prefix, amqpTLS.prefix, revoked)
 	if err != nil {
 		return nil, err
 	}
 	// TLS 1.3 sends session tickets behind the handshake. RabbitMQ sends none, and the
-	// non-blocking mode of its Java client loses octets when something comes before the
+	// non-blocking mode of its Java client loses bytes when something comes before the
 	// first AMQP frame.
 	o.SessionTicketsDisabled = true
-	if c.tlsCA != "" {
-		if o.ClientCAs, err = readAuthorities("tls-ca", c.tlsCA); err != nil {
-			return nil, err
-		}
+	switch {
+	case c.tlsVerifyPeer:
+		o.ClientAuth = tls.RequireAndVerifyClientCert
+	case c.tls.ca != "":
 		o.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	if c.tlsVerifyPeer {
-		o.ClientAuth = tls.RequireAndVerifyClientCert
-	}
-	return &shown{c.tlsCert, o}, nil
+	return &shown{c.tls.cert, o}, nil
 }
 
-// webTLS is what the listeners for HTTP show, nil where none has TLS. They offer HTTP/2, and ask
-// for a certificate only where http-tls-ca is set, because people log in with a password there.
-func (c *config) webTLS() (*shown, error) {
-	if !c.webHasTLS() {
-		return nil, nil
+// showHTTP is what the HTTP listeners of a group show. They offer HTTP/2, and ask for a
+// certificate only where the group has authorities, because people log in with a password there.
+func (c *config) showHTTP(g tlsGroup) (*shown, error) {
+	own, pair := *g.field(c), g.prefix
+	if own.cert == "" {
+		pair = amqpTLS.prefix
 	}
-	begin, cert, key := "http-", c.httpTLSCert, c.httpTLSKey
-	if cert == "" {
-		begin, cert, key = "", c.tlsCert, c.tlsKey
-	}
-	o, err := readPair(begin, cert, key)
+	s := own.or(c.tls)
+	o, err := s.config(g.prefix, pair, nil)
 	if err != nil {
 		return nil, err
 	}
 	o.NextProtos = []string{"h2", "http/1.1"}
-	if c.httpTLSCA != "" {
-		if o.ClientCAs, err = readAuthorities("http-tls-ca", c.httpTLSCA); err != nil {
-			return nil, err
-		}
+	if s.ca != "" {
 		o.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	return &shown{cert, o}, nil
+	return &shown{s.cert, o}, nil
 }
 
-// readPair reads a certificate and its key, which settings name whose keys begin so.
-func readPair(begin, certFile, keyFile string) (*tls.Config, error) {
-	cert, err := textfile.Read(certFile)
-	if err != nil {
-		return nil, fmt.Errorf("%stls-cert: cannot read %s: %w", begin, certFile, plainCause(err))
+// config reads the files of s, for a server or a client. Errors name the settings by prefix,
+// and those of the certificate and its key by pair. revoked, unless nil, refuses a chain.
+func (s tlsSettings) config(prefix, pair string, revoked func([]*x509.Certificate) error) (*tls.Config, error) {
+	versions := s.allowedVersions()
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("%sciphers has no suite that amqpd can use with %sversions; for TLS 1.3 it has to include TLS_AES_128_GCM_SHA256", prefix, prefix)
 	}
-	key, err := textfile.Read(keyFile)
-	if err != nil {
-		return nil, fmt.Errorf("%stls-key: cannot read %s: %w", begin, keyFile, plainCause(err))
+	o := &tls.Config{MinVersion: slices.Min(versions), MaxVersion: slices.Max(versions), CipherSuites: s.ciphers}
+	if s.cert != "" {
+		certificate, err := readPair(pair, s.cert, s.key, s.password)
+		if err != nil {
+			return nil, err
+		}
+		o.Certificates = []tls.Certificate{certificate}
 	}
-	if bytes.Contains(key, []byte("ENCRYPTED")) { // in the first line, or in the second of older ones
-		return nil, fmt.Errorf("%stls-key: %s has a password, which amqpd does not take; write the key without it: openssl pkey -in %s -out FILE", begin, keyFile, keyFile)
+	if s.ca != "" {
+		pool, err := readAuthorities(prefix+"ca", s.ca)
+		if err != nil {
+			return nil, err
+		}
+		o.ClientCAs, o.RootCAs = pool, pool
 	}
-	pair, err := tls.X509KeyPair(cert, key)
-	if err != nil {
-		return nil, fmt.Errorf("%stls-cert %s and %stls-key %s are not a certificate and its key: %w", begin, certFile, begin, keyFile, err)
+	// Unlike VerifyPeerCertificate this also runs when a session is resumed.
+	o.VerifyConnection = func(state tls.ConnectionState) error { return s.verify(state, revoked) }
+	return o, nil
+}
+
+// allowedVersions are the versions of s for which it allows a cipher suite. Go does not let the
+// suites of TLS 1.3 be chosen, and picks AES-128 for most peers, so that version needs that suite.
+func (s tlsSettings) allowedVersions() []uint16 {
+	return slices.DeleteFunc([]uint16{tls.VersionTLS12, tls.VersionTLS13}, func(version uint16) bool {
+		switch {
+		case s.versions != nil && !slices.Contains(s.versions, version):
+			return true
+		case s.ciphers == nil:
+			return false
+		case version == tls.VersionTLS13:
+			return !slices.Contains(s.ciphers, tls.TLS_AES_128_GCM_SHA256)
+		}
+		return !slices.ContainsFunc(tls.CipherSuites(), func(suite *tls.CipherSuite) bool {
+			return slices.Contains(s.ciphers, suite.ID) && slices.Contains(suite.SupportedVersions, version)
+		})
+	})
+}
+
+// verify enforces what tls.Config cannot express. One acceptable chain is enough.
+func (s tlsSettings) verify(state tls.ConnectionState, revoked func([]*x509.Certificate) error) (err error) {
+	if s.ciphers != nil && !slices.Contains(s.ciphers, state.CipherSuite) {
+		return fmt.Errorf("the cipher suite %s is not allowed", tls.CipherSuiteName(state.CipherSuite))
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}, nil
+	for _, chain := range state.VerifiedChains {
+		switch err = nil; {
+		case s.depth != nil && len(chain)-2 > *s.depth:
+			err = errors.New("the certificate has more intermediate certificates than are allowed")
+		case revoked != nil:
+			err = revoked(chain)
+		}
+		if err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // expiry gives what tells the file of the current certificate for AMQP, and when it expires;
@@ -144,25 +190,15 @@ func (s *shown) expiry() (file string, expires time.Time) {
 	return s.file, s.config.Certificates[0].Leaf.NotAfter
 }
 
-// readAuthorities reads the certificates of a PEM file, which the setting key names.
-func readAuthorities(key, path string) (*x509.CertPool, error) {
-	pem, err := textfile.Read(path)
-	if err != nil {
-		return nil, fmt.Errorf("%s: cannot read %s: %w", key, path, plainCause(err))
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s: %s holds no certificate in PEM form", key, path)
-	}
-	return pool, nil
-}
-
 // listenerConfig is what tls.NewListener wants for AMQP: a configuration that hands
 // every handshake on to the current one.
 func (s *certificates) listenerConfig() *tls.Config { return current(&s.amqp) }
 
-// webConfig is listenerConfig for HTTP.
+// webConfig is listenerConfig for the management API.
 func (s *certificates) webConfig() *tls.Config { return current(&s.web) }
+
+// metricsConfig is listenerConfig for the metrics.
+func (s *certificates) metricsConfig() *tls.Config { return current(&s.metrics) }
 
 func current(of *atomic.Pointer[shown]) *tls.Config {
 	return &tls.Config{

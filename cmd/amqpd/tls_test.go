@@ -110,7 +110,7 @@ func tlsFiles(t *testing.T) (a *authority, c *config, client tls.Certificate) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return a, &config{amqpsListen: []string{":0"}, tlsCert: file("cert.pem"), tlsKey: file("key.pem"), tlsCA: file("ca.pem")}, client
+	return a, &config{amqpsListen: []string{":0"}, tls: tlsSettings{cert: file("cert.pem"), key: file("key.pem"), ca: file("ca.pem")}}, client
 }
 
 // shake makes a TLS connection to a server with certs for AMQP.
@@ -210,7 +210,7 @@ func TestCertificates_Reload(t *testing.T) {
 		t.Fatal(err)
 	}
 	client := &tls.Config{RootCAs: a.pool(), ServerName: "127.0.0.1"}
-	a.issue(t, "renewed", c.tlsCert, c.tlsKey)
+	a.issue(t, "renewed", c.tls.cert, c.tls.key)
 	if name, err := shake(t, certs, client); name != "server" {
 		t.Errorf("before the reload: %q, %v", name, err)
 	}
@@ -220,7 +220,7 @@ func TestCertificates_Reload(t *testing.T) {
 	if name, err := shake(t, certs, client); name != "renewed" {
 		t.Errorf("after the reload: %q, %v", name, err)
 	}
-	if err := os.WriteFile(c.tlsCert, []byte("torn"), 0o600); err != nil {
+	if err := os.WriteFile(c.tls.cert, []byte("torn"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := certs.load(c); err == nil {
@@ -233,8 +233,8 @@ func TestCertificates_Reload(t *testing.T) {
 
 func TestLoadCertificates_WithByteOrderMarks(t *testing.T) {
 	_, c, _ := tlsFiles(t)
-	c.tlsCA = c.tlsCert
-	for _, path := range []string{c.tlsCert, c.tlsKey} {
+	c.tls.ca = c.tls.cert
+	for _, path := range []string{c.tls.cert, c.tls.key} {
 		text, err := os.ReadFile(path)
 		if err = errors.Join(err, os.WriteFile(path, append([]byte("\xef\xbb\xbf"), text...), 0o600)); err != nil {
 			t.Fatal(err)
@@ -250,19 +250,19 @@ func TestLoadCertificates_Refusals(t *testing.T) {
 	_, other, _ := tlsFiles(t)
 	dir := t.TempDir()
 	empty, locked := filepath.Join(dir, "empty.pem"), filepath.Join(dir, "locked.pem")
-	if err := errors.Join(os.WriteFile(empty, nil, 0o600), os.WriteFile(locked, []byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\n"), 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(empty, nil, 0o600), os.WriteFile(locked, []byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	for _, test := range []struct{ cert, key, ca, want string }{
-		{"/nowhere", good.tlsKey, "", "tls-cert: cannot read /nowhere: no such file or directory"},
-		{good.tlsCert, "/nowhere", "", "tls-key: cannot read /nowhere: no such file or directory"},
-		{good.tlsCert, good.tlsKey, "/nowhere", "tls-ca: cannot read /nowhere: no such file or directory"},
-		{good.tlsCert, other.tlsKey, "", "are not a certificate and its key: tls: private key does not match public key"},
-		{good.tlsCert, empty, "", "are not a certificate and its key"},
-		{good.tlsCert, locked, "", "locked.pem has a password"},
-		{good.tlsCert, good.tlsKey, empty, "holds no certificate in PEM form"},
+		{"/nowhere", good.tls.key, "", "tls-cert: cannot read /nowhere: no such file or directory"},
+		{good.tls.cert, "/nowhere", "", "tls-key: cannot read /nowhere: no such file or directory"},
+		{good.tls.cert, good.tls.key, "/nowhere", "tls-ca: cannot read /nowhere: no such file or directory"},
+		{good.tls.cert, other.tls.key, "", "are not a certificate and its key: tls: private key does not match public key"},
+		{good.tls.cert, empty, "", "are not a certificate and its key"},
+		{good.tls.cert, locked, "", "locked.pem has a password"},
+		{good.tls.cert, good.tls.key, empty, "holds no certificate in PEM form"},
 	} {
-		_, err := loadCertificates(&config{amqpsListen: good.amqpsListen, tlsCert: test.cert, tlsKey: test.key, tlsCA: test.ca})
+		_, err := loadCertificates(&config{amqpsListen: good.amqpsListen, tls: tlsSettings{cert: test.cert, key: test.key, ca: test.ca}})
 		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("got %v; want ... %s ...", err, test.want)
 		}
@@ -291,7 +291,7 @@ func TestServe_LoginByCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := startServing(t, openBroker, append(test.args, "--amqps-listen", "127.0.0.1:0", "--definitions", definitions,
-			"--tls-cert", files.tlsCert, "--tls-key", files.tlsKey, "--tls-ca", files.tlsCA)...)
+			"--tls-cert", files.tls.cert, "--tls-key", files.tls.key, "--tls-ca", files.tls.ca)...)
 		match := regexp.MustCompile(` amqps=(\S+) http=(\S+)`).FindStringSubmatch(s.ready)
 		if match == nil {
 			t.Fatalf("the ready line is %q: %v", s.ready, <-s.result)
@@ -327,7 +327,7 @@ func TestServe_ExternalAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := startServing(t, openBroker, "--amqps-listen", "127.0.0.1:0", "--definitions", definitions, "--auth-mechanisms", "EXTERNAL",
-		"--tls-cert", files.tlsCert, "--tls-key", files.tlsKey, "--tls-ca", files.tlsCA)
+		"--tls-cert", files.tls.cert, "--tls-key", files.tls.key, "--tls-ca", files.tls.ca)
 	match := regexp.MustCompile(` amqp=(\S+) amqps=(\S+) http=(\S+)`).FindStringSubmatch(s.ready)
 	if match == nil {
 		t.Fatalf("the ready line is %q: %v", s.ready, <-s.result)
@@ -377,10 +377,10 @@ func TestCertificates_OfTheManagement(t *testing.T) {
 	}{
 		{"", "", "", nil, "server"},
 		{cert, key, "", nil, "console"},
-		{cert, key, c.tlsCA, nil, ""},
-		{"", "", c.tlsCA, []tls.Certificate{client}, "server"},
+		{cert, key, c.tls.ca, nil, ""},
+		{"", "", c.tls.ca, []tls.Certificate{client}, "server"},
 	} {
-		c.httpTLSCert, c.httpTLSKey, c.httpTLSCA = test.cert, test.key, test.ca
+		c.webTLS.cert, c.webTLS.key, c.webTLS.ca = test.cert, test.key, test.ca
 		certs, err := loadCertificates(c)
 		if err != nil {
 			t.Fatal(err)
@@ -392,11 +392,11 @@ func TestCertificates_OfTheManagement(t *testing.T) {
 		if name, err := shake(t, certs, asked); name != "server" {
 			t.Errorf("%+v: for AMQP a certificate of %q, %v", test, name, err)
 		}
-		if file, _ := certs.webExpiry()(); file != cmp.Or(test.cert, c.tlsCert) {
+		if file, _ := certs.webExpiry()(); file != cmp.Or(test.cert, c.tls.cert) {
 			t.Errorf("%+v: the file is %s", test, file)
 		}
 	}
-	c.httpTLSCA, c.httpTLSCert = "/nowhere", "/nowhere"
+	c.webTLS.ca, c.webTLS.cert = "/nowhere", "/nowhere"
 	if _, err := loadCertificates(c); err == nil || !strings.Contains(err.Error(), "http-tls-cert: cannot read /nowhere") {
 		t.Errorf("got %v", err)
 	}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"amqpd/rabbitmq"
+)
+
+// Bounds on fetching definitions over HTTPS.
+const (
+	definitionsTimeout = 2 * time.Minute
+	maxDefinitions     = 512 << 20 // bytes, as for an upload
+	maxRedirects       = 10
+)
+
+// definitionsKeys say where RabbitMQ finds its definitions.
+const definitionsKeys = "load_definitions definitions.local.path management.load_definitions definitions.https.url definitions.import_backend"
+
+// definitionsOf is the URL where RabbitMQ's backend is https, and else the path. Any other
+// backend gives what definitionsSource refuses.
+func definitionsOf(found []rabbitmq.Entry) (string, bool) {
+	switch backend := strings.TrimPrefix(valueOf(found, ".import_backend"), "rabbit_definitions_import_"); backend {
+	case "https", "http":
+		if address := valueOf(found, ".https.url"); isURL(address) {
+			return address, true
+		}
+		return "https://", true
+	case "", "local_filesystem", "local":
+		path := found[0].Key != "definitions.https.url" && found[0].Key != "definitions.import_backend"
+		if !path && backend == "" {
+			return found[0].Value, true
+		}
+		return found[0].Value, path
+	default:
+		return backend + "://", true
+	}
+}
+
+func isURL(source string) bool { return strings.Contains(source, "://") }
+
+// definitionsSource accepts a path, an HTTPS URL, or nothing.
+func definitionsSource(text string) (string, error) {
+	if u, err := url.Parse(text); isURL(text) && (err != nil || u.Scheme != "https" || u.Host == "") {
+		return "", errors.New("is neither a path nor an https:// URL; definitions hold password hashes, so they are not fetched in clear text")
+	}
+	return text, nil
+}
+
+// withoutSecrets hides the password and the query of a URL, which may hold a token.
+func withoutSecrets(text string) string {
+	u, err := url.Parse(text)
+	if !isURL(text) || err != nil {
+		return text
+	}
+	if u.RawQuery != "" {
+		u.RawQuery = "xxxxx"
+	}
+	return u.Redacted()
+}
+
+// fetchDefinitions downloads the definitions if the setting is a URL, and else gives nil. Without
+// them a first start would make the default user, so a failure stops the start.
+func fetchDefinitions(c *config) ([]byte, error) {
+	if !isURL(c.definitions) {
+		return nil, nil
+	}
+	secured, err := c.definitionsTLS.config(definitionsTLS.prefix, definitionsTLS.prefix, nil)
+	if err != nil {
+		return nil, mistake{err}
+	}
+	secured.InsecureSkipVerify = !c.definitionsVerify
+	client := &http.Client{
+		Timeout:   definitionsTimeout,
+		Transport: &http.Transport{TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		CheckRedirect: func(r *http.Request, before []*http.Request) error {
+			if r.URL.Scheme != "https" || len(before) > maxRedirects {
+				return errors.New("the server redirects to an address without TLS, or too often")
+			}
+			return nil
+		},
+	}
+	text, err := download(client, c.definitions)
+	if err != nil {
+		return nil, fmt.Errorf("%s: cannot fetch %s: %w", c.sources["definitions"], withoutSecrets(c.definitions), err)
+	}
+	return text, nil
+}
+
+// download gives the body of a successful GET. Its errors do not repeat the URL.
+func download(client *http.Client, address string) ([]byte, error) {
+	answer, err := client.Get(address)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the server answers %s", answer.Status)
+	}
+	return io.ReadAll(http.MaxBytesReader(nil, answer.Body, maxDefinitions))
+}

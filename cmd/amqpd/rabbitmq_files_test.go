@@ -1,0 +1,145 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/spf13/pflag"
+)
+
+// folderOf writes files into a new folder.
+func folderOf(t *testing.T, files map[string]string) string {
+	t.Helper()
+	folder := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(folder, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return folder
+}
+
+func TestLoadConfig_Substitution(t *testing.T) {
+	t.Setenv("PW", "s3#c$(ret)")
+	t.Setenv("BEAT", "7")
+	secret := filepath.Join(folderOf(t, map[string]string{"secret": "$(PW)\n"}), "secret")
+	c, err := load(t, "", "", "--config", folderOf(t, map[string]string{
+		"rabbitmq.conf": "default_pass = $(PW)\nheartbeat = 1$( BEAT )\ncluster_name = '$(default_user)#$BEAT'\ndefault_vhost = $(<" + secret + ")",
+		"conf.d/a.conf": "default_user = app$(BEAT)",
+	}))
+	wantTexts(t, c, err, "default-pass=s3#c$(ret) heartbeat=17 cluster-name=app7#$BEAT default-vhost=$(PW)")
+	for text, want := range map[string]string{
+		"default_pass = $(NOT_SET_ANYWHERE)":                             "r.conf:1: default_pass has $(NOT_SET_ANYWHERE), and no key or environment variable",
+		"default_pass = $(default_user)\ndefault_user = $(default_pass)": "refers to itself",
+	} {
+		if _, err := load(t, "r.conf", text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want ... %s", text, err, want)
+		}
+	}
+}
+
+// Every kind of file means the same however an editor has saved it.
+func TestLoadConfig_LineEndsAndEncodings(t *testing.T) {
+	wide := func(text string) string {
+		saved := []byte{0xff, 0xfe}
+		for _, unit := range utf16.Encode([]rune(text)) {
+			saved = append(saved, byte(unit), byte(unit>>8))
+		}
+		return string(saved)
+	}
+	for name, text := range map[string]string{
+		"rabbitmq.conf":     "# ours\ndefault_user = app\n",
+		"advanced.config":   "% ours\n[{rabbit, [{default_user, <<\"app\">>}]}].\n",
+		"rabbitmq-env.conf": "# ours\nDEFAULT_USER=app\n",
+		"amqpd.yaml":        "# ours\ndefault-user: app\n",
+		"amqpd.toml":        "# ours\ndefault-user = 'app'\n",
+	} {
+		crlf := strings.ReplaceAll(text, "\n", "\r\n")
+		for _, saved := range []string{strings.ReplaceAll(text, "\n", "\r"), crlf, "\ufeff" + crlf, wide(crlf)} {
+			path := folderOf(t, map[string]string{name: saved})
+			if strings.HasPrefix(name, "amqpd") {
+				path = filepath.Join(path, name)
+			}
+			if c, err := load(t, "", "", "--config", path); err != nil || c.first.User != "app" {
+				t.Errorf("%s saved as %q is not read: %v", name, saved, err)
+			}
+		}
+	}
+}
+
+func TestLoadConfig_TextStaysAsTyped(t *testing.T) {
+	for _, typed := range []string{"012345", "0x1F", "1e3", "1.10", "1_000", "2024-01-02", "null", "~", "True", "+7", ".inf"} {
+		c, err := load(t, "a.yaml", "default-pass: "+typed+"\ncluster-secret: "+typed)
+		wantTexts(t, c, err, "default-pass="+typed+" cluster-secret="+typed)
+	}
+	c, err := load(t, "a.yaml", "default-user: &u 007\nloopback-users: [*u, 1.0]\nheartbeat: 060\nchannel-max: 0x10\ndefinitions:\n")
+	wantTexts(t, c, err, "default-user=007 loopback-users=007,1.0 heartbeat=060 channel-max=16 definitions=")
+	c, err = load(t, "a.toml", "default-pass = 12345")
+	wantTexts(t, c, err, "default-pass=12345")
+	for _, test := range [][2]string{{"a.yaml", "default-pass: #secret"}, {"a.toml", "default-pass = 1.10"}, {"a.toml", "default-pass = 0x1F"}} {
+		if _, err := load(t, test[0], test[1]); err == nil || !strings.Contains(err.Error(), "default-pass") {
+			t.Errorf("%s: %v", test[1], err)
+		}
+	}
+}
+
+// RABBITMQ_CONFIG_FILE moves one file; the others stay in the usual folder.
+func TestLoadConfig_MainFileElsewhere(t *testing.T) {
+	usual := folderOf(t, map[string]string{
+		"rabbitmq.conf": "channel_max = 1", "conf.d/a.conf": "default_user = app", "enabled_plugins": "[rabbitmq_prometheus].",
+		"advanced.config": "[{rabbit, [{frame_max, 5000}]}].", "rabbitmq-env.conf": "DEFAULT_VHOST=shop",
+	})
+	t.Setenv("RABBITMQ_CONFIG_FILE", filepath.Join(folderOf(t, map[string]string{"main.conf": "heartbeat = 3"}), "main"))
+	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
+	addSettings(flags, settings)
+	flags.Lookup(fileFlag).Value = &flagText{text: usual}
+	c, err := loadConfig(flags, settings)
+	wantTexts(t, c, err, "heartbeat=3 channel-max=2047 default-user=app management=false frame-max=5000 default-vhost=shop")
+}
+
+func TestLoadConfig_AListInTermsReplacesTheWholeList(t *testing.T) {
+	c, err := load(t, "", "", "--config", folderOf(t, map[string]string{
+		"rabbitmq.conf":   "listeners.tcp.default = 5672\nssl_options.versions.1 = tlsv1.3\nssl_options.versions.2 = tlsv1.2",
+		"advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5673}]}, {ssl_options, [{versions, ['tlsv1.3']}]}]}].`,
+	}))
+	wantTexts(t, c, err, "amqp-listen=127.0.0.1:5673 tls-versions=tlsv1.3")
+}
+
+func TestLoadConfig_Plugins(t *testing.T) {
+	const conf = "management.tcp.port = 1\nauth_mechanisms.1 = EXTERNAL\nauth_mechanisms.2 = PLAIN"
+	for plugins, want := range map[string]string{
+		"":                               "management=false prometheus=false auth-mechanisms=PLAIN",
+		"[rabbitmq_prometheus].":         "management=false prometheus=true",
+		"[rabbitmq_shovel_management].":  "management=true prometheus=false",
+		"[rabbitmq_management_agent].":   "management=false",
+		"[rabbitmq_auth_mechanism_ssl].": "auth-mechanisms=EXTERNAL,PLAIN",
+	} {
+		c, err := load(t, "", "", "--config", folderOf(t, map[string]string{"enabled_plugins": plugins, "rabbitmq.conf": conf}))
+		wantTexts(t, c, err, want)
+	}
+	c, err := load(t, "r.conf", conf)
+	wantTexts(t, c, err, "management=true prometheus=true auth-mechanisms=EXTERNAL,PLAIN")
+	t.Setenv("RABBITMQ_PLUGINS", "rabbitmq_stomp, rabbitmq_prometheus")
+	c, err = load(t, "", "")
+	wantTexts(t, c, err, "management=false prometheus=true")
+	c, err = load(t, "", "", "--http-listen", ":1")
+	wantTexts(t, c, err, "management=true")
+}
+
+func TestLoadConfig_TLSVariablesOfOldImages(t *testing.T) {
+	for name, value := range map[string]string{"CERTFILE": "c", "KEYFILE": "k", "CACERTFILE": "a"} {
+		t.Setenv("RABBITMQ_SSL_"+name, value)
+	}
+	c, err := load(t, "", "")
+	wantTexts(t, c, err, "amqps-listen=:5671 tls-cert=c tls-key=k tls-ca=a tls-verify-peer=true http-listen= https-listen=:15671 http-tls-cert=c http-tls-ca=")
+	t.Setenv("RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT", "false")
+	c, err = load(t, "", "")
+	wantTexts(t, c, err, "tls-ca=a tls-verify-peer=false")
+}

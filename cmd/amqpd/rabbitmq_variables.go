@@ -1,0 +1,160 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"amqpd/rabbitmq"
+	"amqpd/textfile"
+)
+
+// rabbitNames are the environment variables of RabbitMQ and its container image, with the
+// key that each stands for. With _FILE behind its name a variable names a file that has
+// the value. Later ones decide.
+var rabbitNames = []struct{ variable, key string }{
+	// Bitnami's image has names of its own.
+	{"RABBITMQ_USERNAME", "default_user"},
+	{"RABBITMQ_PASSWORD", "default_pass"},
+	{"RABBITMQ_VHOST", "default_vhost"},
+	{"RABBITMQ_NODE_NAME", "nodename"},
+	{"RABBITMQ_ERL_COOKIE", "distributed_cookie"},
+	{"RABBITMQ_NODE_PORT_NUMBER", "listeners.tcp.default"},
+	{"RABBITMQ_MANAGEMENT_PORT_NUMBER", "management.tcp.port"},
+	{"RABBITMQ_MANAGEMENT_BIND_IP", "management.tcp.ip"},
+	{"RABBITMQ_DISK_FREE_RELATIVE_LIMIT", "disk_free_limit.relative"},
+	{"RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT", "disk_free_limit.absolute"},
+
+	{"RABBITMQ_DEFAULT_USER", "default_user"},
+	{"RABBITMQ_DEFAULT_PASS", "default_pass"},
+	{"RABBITMQ_DEFAULT_VHOST", "default_vhost"},
+	{"RABBITMQ_NODENAME", "nodename"},
+	{"RABBITMQ_ERLANG_COOKIE", "distributed_cookie"},
+	{"RABBITMQ_NODE_PORT", "listeners.tcp.default"},
+	{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", "RABBITMQ_VM_MEMORY_HIGH_WATERMARK"},
+	{"RABBITMQ_DIST_PORT", portKey},
+	{"RABBITMQ_LOGS", "log.file"},
+	{"RABBITMQ_LOG_BASE", "log.dir"},
+	{"RABBITMQ_MNESIA_BASE", "RABBITMQ_MNESIA_BASE"},
+	{"RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_DIR"},
+}
+
+// cookieFile gives what RabbitMQ keeps in its home for its cluster, where a node knows of others or
+// has a port for them, and nothing else names a cookie.
+func cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
+	path := filepath.Join(os.Getenv("HOME"), ".erlang.cookie")
+	if len(c.Find([]string{"distributed_cookie"})) > 0 || len(c.Find(strings.Fields(namedPeers+" "+backendKey+" "+portKey))) == 0 {
+		return nil
+	}
+	text, err := textfile.Read(path)
+	if cookie := strings.TrimSpace(string(text)); err == nil && cookie != "" {
+		return []rabbitmq.Entry{{Key: "distributed_cookie", Value: cookie, Place: path}}
+	}
+	return nil
+}
+
+// rabbitArguments are the variables with arguments for Erlang; later ones decide.
+var rabbitArguments = []string{
+	"ERL_AFLAGS", "RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "RABBITMQ_SERVER_START_ARGS", "ERL_FLAGS", "ERL_ZFLAGS",
+}
+
+// withVariables gives c with what RabbitMQ's variables say on top.
+func withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, error) {
+	set, err := rabbitVariables(get)
+	if err != nil {
+		return nil, err
+	}
+	for _, variable := range []string{"RABBITMQ_PLUGINS", "RABBITMQ_ENABLED_PLUGINS"} { // the first is Bitnami's
+		if names := get(variable); names != "" {
+			c = withPluginList(c, variable, names)
+		}
+	}
+	return c.With(tlsVariables(get)).With(set), nil
+}
+
+// isYes tells whether a variable's value means yes to a container image.
+func isYes(value string) bool {
+	return slices.Contains([]string{"yes", "true", "1"}, strings.ToLower(value))
+}
+
+// tlsVariables gives what RABBITMQ_SSL_CERTFILE and the like mean to RabbitMQ's image up to 3.8,
+// and to Bitnami's. In the first a client needs a certificate unless a variable says otherwise,
+// and the management API takes the same files unless it has its own.
+func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
+	bitnami := firstOf(get("BITNAMI_APP_NAME"), get("RABBITMQ_USERNAME"), get("RABBITMQ_PASSWORD")) != ""
+	for _, g := range []struct{ prefix, group, listener, port, verify string }{
+		{"RABBITMQ_SSL_", "ssl_options", "listeners.ssl.default", firstOf(get("RABBITMQ_NODE_SSL_PORT_NUMBER"), "5671"), "verify_peer"},
+		{"RABBITMQ_MANAGEMENT_SSL_", "management.ssl", "management.ssl.port", firstOf(get("RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"), "15671"), "verify_none"},
+	} {
+		file := func(name string) string {
+			if bitnami {
+				return get(g.prefix + name)
+			}
+			return firstOf(get(g.prefix+name), get("RABBITMQ_SSL_"+name))
+		}
+		if file("CERTFILE") == "" {
+			continue
+		}
+		if bitnami {
+			g.verify = "verify_none"
+		}
+		demand := firstOf(get(g.prefix+"FAIL_IF_NO_PEER_CERT"), strconv.FormatBool(g.verify == "verify_peer"))
+		for _, e := range [][2]string{
+			{g.listener, g.port}, {g.group + ".certfile", file("CERTFILE")}, {g.group + ".keyfile", file("KEYFILE")},
+			{g.group + ".cacertfile", file("CACERTFILE")}, {g.group + ".depth", get(g.prefix + "DEPTH")},
+			{g.group + ".verify", firstOf(get(g.prefix+"VERIFY"), g.verify)}, {g.group + ".fail_if_no_peer_cert", strconv.FormatBool(isYes(demand))},
+		} {
+			if e[1] != "" {
+				c = append(c, rabbitmq.Entry{Key: e[0], Value: e[1], Place: g.prefix + "*"})
+			}
+		}
+	}
+	return c
+}
+
+// rabbitVariables gives what RabbitMQ's variables say.
+func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
+	var c rabbitmq.Conf
+	for _, n := range rabbitNames {
+		value, place := get(n.variable), n.variable
+		if file := get(place + "_FILE"); value == "" && file != "" {
+			place += "_FILE"
+			text, err := textfile.Read(file)
+			if err != nil {
+				return nil, fmt.Errorf("%s: cannot read %s: %w", place, file, plainCause(err))
+			}
+			value = strings.TrimRight(string(text), "\r\n")
+		}
+		if value != "" {
+			c = c.With([]rabbitmq.Entry{{Key: n.key, Value: value, Place: place}})
+		}
+	}
+	for _, name := range rabbitmq.Keys() {
+		if strings.HasPrefix(name, "RABBITMQ_") && get(name) != "" {
+			c = c.With([]rabbitmq.Entry{{Key: name, Value: get(name), Place: "the environment"}})
+		}
+	}
+	if isYes(get("RABBITMQ_ENABLE_LDAP")) { // Bitnami's
+		c = c.With([]rabbitmq.Entry{{Key: "auth_backends.1", Value: "ldap", Place: "RABBITMQ_ENABLE_LDAP"}})
+	}
+	if isYes(get("RABBITMQ_LOAD_DEFINITIONS")) { // Bitnami's
+		file := firstOf(get("RABBITMQ_DEFINITIONS_FILE"), "/app/load_definition.json")
+		c = c.With([]rabbitmq.Entry{{Key: "load_definitions", Value: file, Place: "RABBITMQ_LOAD_DEFINITIONS"}})
+	}
+	if ip := get("RABBITMQ_NODE_IP_ADDRESS"); ip != "" {
+		port := firstOf(get("RABBITMQ_NODE_PORT"), "5672")
+		c = c.With([]rabbitmq.Entry{{Key: "listeners.tcp.default", Value: net.JoinHostPort(ip, port), Place: "RABBITMQ_NODE_IP_ADDRESS"}})
+	}
+	for _, name := range rabbitArguments {
+		entries, err := rabbitmq.Arguments(get(name), name)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		c = c.With(entries)
+	}
+	return c, nil
+}

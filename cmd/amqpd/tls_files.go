@@ -1,0 +1,87 @@
+package main
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/youmark/pkcs8"
+
+	"amqpd/textfile"
+)
+
+// readPEM reads a PEM file, whichever editor has saved it.
+func readPEM(path string) ([]byte, error) {
+	text, err := textfile.Read(path)
+	if !bytes.Contains(text, []byte("\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	return text, err
+}
+
+// readPair reads a certificate and its key, whose settings begin with prefix.
+func readPair(prefix, certFile, keyFile, password string) (none tls.Certificate, err error) {
+	cert, err := readPEM(certFile)
+	if err != nil {
+		return none, fmt.Errorf("%scert: cannot read %s: %w", prefix, certFile, plainCause(err))
+	}
+	key, err := readPEM(keyFile)
+	if err != nil {
+		return none, fmt.Errorf("%skey: cannot read %s: %w", prefix, keyFile, plainCause(err))
+	}
+	key, err = decryptKey(key, password)
+	switch {
+	case errors.Is(err, errNoPassword):
+		return none, fmt.Errorf("%skey: %s has a password; set %skey-password", prefix, keyFile, prefix)
+	case err != nil:
+		return none, fmt.Errorf("%skey-password does not open %s: %w", prefix, keyFile, err)
+	}
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return none, fmt.Errorf("%scert %s and %skey %s are not a certificate and its key: %w", prefix, certFile, prefix, keyFile, err)
+	}
+	return pair, nil
+}
+
+var errNoPassword = errors.New("the key has a password")
+
+// decryptKey gives the encrypted key in a PEM text without its password, or the text itself if
+// it has none. It takes PKCS #8 and the older format with a DEK-Info header.
+func decryptKey(text []byte, password string) ([]byte, error) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		legacy := strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED")
+		switch {
+		case !legacy && block.Type != "ENCRYPTED PRIVATE KEY":
+			continue
+		case password == "":
+			return nil, errNoPassword
+		case legacy:
+			der, err := x509.DecryptPEMBlock(block, []byte(password)) //nolint:staticcheck // the format is weak, and people have such keys
+			return pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: der}), err
+		}
+		key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password))
+		if err != nil {
+			return nil, err
+		}
+		der, err := x509.MarshalPKCS8PrivateKey(key)
+		return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
+	}
+	return text, nil
+}
+
+// readAuthorities reads the certificates of a PEM file, which the setting key names.
+func readAuthorities(key, path string) (*x509.CertPool, error) {
+	text, err := readPEM(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: cannot read %s: %w", key, path, plainCause(err))
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s: %s holds no certificate in PEM form", key, path)
+	}
+	return pool, nil
+}

@@ -1,0 +1,208 @@
+package main
+
+import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"amqpd/rabbitmq"
+)
+
+// crlCheck says which certificates of a client's chain are looked up in revocation lists.
+type crlCheck uint8
+
+const (
+	crlOff        crlCheck = iota
+	crlPeer                // the client's own, whose issuer must have a current list
+	crlChain               // all but the root, likewise
+	crlBestEffort          // all but the root, in the lists that are there
+)
+
+var crlChecks = []choice[crlCheck]{{"off", crlOff}, {"peer", crlPeer}, {"chain", crlChain}, {"best-effort", crlBestEffort}}
+
+// crlCheckOf translates RabbitMQ's words for crl_check.
+func crlCheckOf(text string) string {
+	return firstOf(map[string]string{"false": "off", "true": "chain", "best_effort": "best-effort"}[text], text)
+}
+
+// crlByHTTP stands in tls-crl for RabbitMQ's source http.
+const crlByHTTP = "http"
+
+// crlSourcesOf lists RabbitMQ's sources of revocation lists, if it checks them.
+func crlSourcesOf(found []rabbitmq.Entry) (string, bool) {
+	var sources []string
+	for _, e := range found {
+		if strings.HasSuffix(e.Key, ".path") || e.Value == crlByHTTP {
+			sources = append(sources, e.Value)
+		}
+	}
+	check := valueOf(found, ".crl_check")
+	return strings.Join(sources, ","), check != "" && check != "false"
+}
+
+// crlPaths accepts a list of files and folders.
+func crlPaths(text string) ([]string, error) {
+	paths := list(text)
+	if slices.Contains(paths, crlByHTTP) {
+		return nil, errors.New("asks crl_check to fetch revocation lists over HTTP, which amqpd does not do; download them into a folder and name that as the only source")
+	}
+	return paths, nil
+}
+
+// revocationLists are the lists in some files and folders. A certificate authority publishes
+// new ones every few days and a job copies them there, so each check looks for changes first.
+type revocationLists struct {
+	paths []string
+	mode  crlCheck
+
+	mu    sync.Mutex
+	files map[string]*crlFile // guarded by mu: by path
+}
+
+// crlFile is the lists of one file, as it was when it was read.
+type crlFile struct {
+	info  os.FileInfo
+	lists []*revocationList
+}
+
+// revocationList is one list, indexed.
+type revocationList struct {
+	*pkix.CertificateList                 //nolint:staticcheck // goes with ParseDERCRL
+	serials               map[string]bool // of the revoked certificates, in decimal
+	signers               map[string]bool // whether an issuer, by its DER, has signed the list
+}
+
+// openRevocationLists reads the lists, of which there has to be one unless mode is best effort.
+func openRevocationLists(paths []string, mode crlCheck) (*revocationLists, error) {
+	if len(paths) == 0 {
+		return nil, errors.New("checking revocation needs lists; name their folder in tls-crl or ssl_options.crl_sources")
+	}
+	r := &revocationLists{paths: paths, mode: mode}
+	if err := r.refresh(); err != nil {
+		return nil, err
+	}
+	for _, file := range r.files {
+		if len(file.lists) > 0 {
+			return r, nil
+		}
+	}
+	if mode == crlBestEffort {
+		return r, nil
+	}
+	return nil, fmt.Errorf("there is no revocation list in %s, so every client would be refused", strings.Join(paths, ", "))
+}
+
+// refresh reads the files that are new or have changed. A file that is caught half written
+// keeps its earlier lists. On an error all stays as it was. REQUIRES mu, or no other user.
+func (r *revocationLists) refresh() error {
+	files := map[string]*crlFile{}
+	for _, path := range r.paths {
+		names := []string{path}
+		if entries, err := os.ReadDir(path); err == nil {
+			names = names[:0]
+			for _, e := range entries {
+				names = append(names, filepath.Join(path, e.Name()))
+			}
+		}
+		for _, name := range names {
+			info, err := os.Stat(name)
+			if err != nil && name == path {
+				return fmt.Errorf("cannot read %s: %w", name, plainCause(err))
+			}
+			if err != nil || info.IsDir() { // a link that leads nowhere, or a file that is just being replaced
+				continue
+			}
+			if files[name], err = r.files[name].update(name, info); err != nil {
+				return fmt.Errorf("cannot read %s: %w", name, plainCause(err))
+			}
+		}
+	}
+	r.files = files
+	return nil
+}
+
+// update gives the lists of a file that f, which may be nil, was read from earlier.
+func (f *crlFile) update(path string, info os.FileInfo) (*crlFile, error) {
+	if f != nil && os.SameFile(f.info, info) && f.info.ModTime().Equal(info.ModTime()) && f.info.Size() == info.Size() {
+		return f, nil
+	}
+	content, err := readPEM(path)
+	if err != nil {
+		return nil, err
+	}
+	encoded := [][]byte{content}
+	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
+		encoded = append(encoded, block.Bytes)
+	}
+	next := &crlFile{info: info}
+	for _, der := range encoded {
+		parsed, err := x509.ParseDERCRL(der) //nolint:staticcheck // ParseRevocationList refuses version 1, which openssl ca writes by default
+		if err != nil {
+			continue // such folders hold the authorities' certificates, too
+		}
+		l := &revocationList{parsed, map[string]bool{}, map[string]bool{}}
+		for _, entry := range parsed.TBSCertList.RevokedCertificates {
+			l.serials[entry.SerialNumber.String()] = true
+		}
+		next.lists = append(next.lists, l)
+	}
+	if next.lists == nil && f != nil {
+		next.lists = f.lists
+	}
+	return next, nil
+}
+
+// check refuses a verified chain, which ends with its root, if it has a revoked certificate.
+func (r *revocationLists) check(chain []*x509.Certificate) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.refresh(); err != nil && r.mode != crlBestEffort {
+		return fmt.Errorf("revocation cannot be checked: %w", err)
+	}
+	if r.mode == crlPeer {
+		chain = chain[:min(2, len(chain))]
+	}
+	for i, certificate := range chain[:len(chain)-1] {
+		revoked, current := r.status(certificate, chain[i+1], time.Now())
+		switch {
+		case revoked:
+			return fmt.Errorf("the certificate of %s is revoked", certificate.Subject)
+		case !current && r.mode != crlBestEffort:
+			return fmt.Errorf("there is no current revocation list of %s", chain[i+1].Subject)
+		}
+	}
+	return nil
+}
+
+// status tells whether a list of issuer names the certificate, and whether one of its lists has
+// not expired. REQUIRES mu.
+func (r *revocationLists) status(certificate, issuer *x509.Certificate, now time.Time) (revoked, current bool) {
+	for _, file := range r.files {
+		for _, l := range file.lists {
+			if !l.signedBy(issuer) {
+				continue
+			}
+			revoked = revoked || l.serials[certificate.SerialNumber.String()]
+			current = current || l.TBSCertList.NextUpdate.IsZero() || now.Before(l.TBSCertList.NextUpdate)
+		}
+	}
+	return revoked, current
+}
+
+// signedBy checks the signature once for each issuer, because that hashes the whole list.
+func (l *revocationList) signedBy(issuer *x509.Certificate) bool {
+	signed, known := l.signers[string(issuer.Raw)]
+	if !known {
+		signed = issuer.CheckCRLSignature(l.CertificateList) == nil //nolint:staticcheck // goes with ParseDERCRL
+		l.signers[string(issuer.Raw)] = signed
+	}
+	return signed
+}

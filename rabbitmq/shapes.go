@@ -1,0 +1,166 @@
+package rabbitmq
+
+import (
+	"strconv"
+	"strings"
+)
+
+// under is a value, and what its key has behind the name of the whole.
+type under struct{ key, value string }
+
+// shapes are names whose values have a form of their own.
+var shapes = map[string]func(value any) []under{
+	"rabbit.auth_backends":                backends,
+	"rabbitmq_web_dispatch.auth_backends": backends,
+	"rabbit.default_permissions":          permissions,
+	"rabbit.ssl_options.crl_cache":        crlSources,
+	"rabbit.auth_mechanisms":              numbered,
+	"rabbit.loopback_users":               switches,
+	"rabbit.default_user_tags":            switches,
+	"rabbit.vm_memory_high_watermark":     limit,
+	"rabbit.disk_free_limit":              limit,
+	"rabbit.cluster_nodes":                clusterNodes,
+	"rabbit.log_levels":                   logLevels,
+}
+
+// switches has a key for each item of a list, or none.
+func switches(value any) []under {
+	items, _ := value.(list)
+	if len(items) == 0 {
+		return []under{{"", "none"}}
+	}
+	var keys []under
+	for _, item := range items {
+		keys = append(keys, under{"." + plain(item), "true"})
+	}
+	return keys
+}
+
+// limit is an amount, or {absolute, amount}, or {relative, share of the memory}. A
+// fraction alone is a share.
+func limit(value any) []under {
+	kind := ".absolute"
+	if pair, is := value.(tuple); is && len(pair) == 2 {
+		value = pair[1]
+		if pair[0] != atom("absolute") {
+			kind = ".relative"
+		}
+	} else if n, is := value.(num); is && strings.Contains(string(n), ".") {
+		kind = ".relative"
+	}
+	return []under{{kind, plain(value)}}
+}
+
+// clusterNodes takes {[Node], disc}, and the nodes alone.
+func clusterNodes(value any) []under {
+	if pair, is := value.(tuple); is && len(pair) > 0 {
+		value = pair[0]
+	}
+	return numbered(value)
+}
+
+// logLevels takes [{connection, info}].
+func logLevels(value any) []under {
+	var keys []under
+	items, _ := value.(list)
+	for _, item := range items {
+		if pair, is := item.(tuple); is && len(pair) == 2 {
+			keys = append(keys, under{"." + plain(pair[0]) + ".level", plain(pair[1])})
+		}
+	}
+	return keys
+}
+
+// numbered has a key for each item of a list, .1 the first, or none.
+func numbered(value any) []under {
+	items, _ := value.(list)
+	if len(items) == 0 {
+		return []under{{"", "none"}}
+	}
+	var keys []under
+	for i, item := range items {
+		keys = append(keys, under{"." + strconv.Itoa(i+1), plain(item)})
+	}
+	return keys
+}
+
+// backends takes a chain of login backends, each a module or {Authentication, Authorization}.
+func backends(value any) []under {
+	items, _ := value.(list)
+	if len(items) == 0 {
+		return []under{{"", "none"}}
+	}
+	var keys []under
+	for i, item := range items {
+		link := "." + strconv.Itoa(i+1)
+		if pair, is := item.(tuple); is && len(pair) == 2 {
+			keys = append(keys, under{link + ".authn", plain(pair[0])}, under{link + ".authz", plain(pair[1])})
+		} else {
+			keys = append(keys, under{link, plain(item)})
+		}
+	}
+	return keys
+}
+
+// permissions takes [Configure, Write, Read]. What is missing permits nothing.
+func permissions(value any) []under {
+	items, _ := value.(list)
+	keys := []under{{".configure", ""}, {".write", ""}, {".read", ""}}
+	for i := range min(len(items), len(keys)) {
+		keys[i].value = plain(items[i])
+	}
+	return keys
+}
+
+// crlSources takes {Module, {internal, [{dir, Path}, {http, Timeout}]}}.
+func crlSources(value any) []under {
+	for range 2 {
+		if pair, is := value.(tuple); is && len(pair) == 2 {
+			value = pair[1]
+		}
+	}
+	options, _ := value.(list)
+	var keys []under
+	for i, option := range properties(options) {
+		source := "." + strconv.Itoa(i+1)
+		if keys = append(keys, under{source, plain(option[0])}); option[0] == atom("dir") {
+			keys = append(keys, under{source + ".path", plain(option[1])})
+		}
+	}
+	return keys
+}
+
+// ciphers takes cipher suites as OpenSSL's names, in one text or in a list, and as Erlang's
+// tuples or maps of key exchange, cipher, MAC and PRF, which get their standard names.
+func ciphers(value any) []under {
+	items, isList := value.(list)
+	if !isList {
+		return []under{{".1", strings.ReplaceAll(plain(value), ":", ",")}}
+	}
+	names := make(list, len(items))
+	for i, item := range items {
+		parts := map[string]string{}
+		switch item := item.(type) {
+		case tuple:
+			for j, name := range []string{"key_exchange", "cipher", "mac", "prf"}[:min(len(item), 4)] {
+				parts[name] = plain(item[j])
+			}
+		case list:
+			for _, pair := range properties(item) {
+				parts[plain(pair[0])] = plain(pair[1])
+			}
+		default:
+			names[i] = item
+			continue
+		}
+		exchange, hash := parts["key_exchange"]+"_with_", parts["mac"]
+		if parts["key_exchange"] == "any" {
+			exchange = ""
+		}
+		if hash == "aead" || hash == "null" {
+			hash = parts["prf"]
+		}
+		names[i] = text(strings.ToUpper("tls_" + exchange + parts["cipher"] + "_" + hash))
+	}
+	return numbered(names)
+}

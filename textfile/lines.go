@@ -1,0 +1,20 @@
+package textfile
+
+import (
+	"bytes"
+	"os"
+)
+
+// Lines reads a text file as UTF-8 whose lines end in LF, whether it was saved with LF, CRLF
+// or CR. It takes the encodings that Decode takes.
+func Lines(path string) ([]byte, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = Decode(text); err != nil {
+		return nil, err
+	}
+	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+	return bytes.ReplaceAll(text, []byte("\r"), []byte("\n")), nil
+}
