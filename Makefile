@@ -27,17 +27,23 @@ package:
 .PHONY: package
 
 # All of it, in the order in which a fault is cheapest to find.
-test: fetch lint unit suites
+test: fetch lint api unit suites
 
-# What lint and unit take from the network; the suites fetch for themselves.
+# What lint, api and unit take from the network; the suites fetch for themselves.
 fetch:
 	test/again go list -test -deps ./... >/dev/null
 	test/again go run $(GOLANGCI) version
+	test/again test/api/check fetch
 
 lint:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
 	go run $(GOLANGCI) run ./...
 	go mod tidy -diff
+
+# Every exported Go name of a release still works.
+api:
+	test/api/check
+.PHONY: api
 
 # The race detector makes tests six times as dear. It sees nothing where no
 # goroutines are: in the pure packages, and in the folder test, whose clients talk

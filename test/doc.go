@@ -5,6 +5,7 @@
 //	layers_test.go   the floors: what may import what
 //	tidy_test.go     sizes, comments, leftovers
 //	docs_test.go     links and cited sections
+//	api/             the exported Go names of releases
 //	behaviour/       what a client sees on its socket, fact by fact
 //	suites/          test suites that others wrote, run against amqpd
 package test
