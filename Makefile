@@ -135,6 +135,12 @@ damaged-history:
 crash:
 	CRASH_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/crash
 
+# Interrupted migrations of random queues and policies. With MIGRATE_FROM and MIGRATE_FROM_HTTP the source
+# is a RabbitMQ that serves nobody else: see test/migrate/doc.go.
+migrations:
+	MIGRATE_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/migrate
+.PHONY: migrations
+
 # Three nodes that are killed, stopped and cut off under load, as root, for so many seconds.
 SPAN ?= 600
 cluster-faults:

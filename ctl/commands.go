@@ -200,7 +200,7 @@ var groups = []struct {
 		{in: plugins, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", least: 0, most: anyNumber, run: setPlugins, doc: "Replaces the list", needs: nowhere},
 	}},
 	{"Moving over", []command{
-		{in: amqpd, use: "migrate --from <amqp url> --from-http <http url>", least: 0, most: 0, run: migrateNode, doc: "Take over the definitions and then the messages of a RabbitMQ node; where it was stopped it goes on"},
+		{in: amqpd, use: "migrate --from <amqp url> --from-http <http url> [--dry-run] [--ignore-delivery-limit]", least: 0, most: 0, run: migrateNode, doc: "Take over the definitions and then the messages of a RabbitMQ node; where it was stopped it goes on"},
 	}},
 	{"Help", []command{
 		{in: all, use: "help (<command> | [--list-commands])", least: 0, most: 1, doc: "What a command does, or all of them", needs: nowhere},

@@ -114,6 +114,10 @@ func (c *call) dirs() []string {
 	if dir := cmp.Or(c.dataDir, os.Getenv("AMQPD_DATA_DIR")); dir != "" {
 		return []string{dir}
 	}
+	// Probes and hooks of a pod get the variables from which the node has its data directory.
+	if dir := cmp.Or(os.Getenv("RABBITMQ_MNESIA_DIR"), os.Getenv("RABBITMQ_MNESIA_BASE")); dir != "" {
+		return append([]string{filepath.Join(dir, "amqpd")}, usual...)
+	}
 	return usual
 }
 
