@@ -9,8 +9,17 @@ import (
 	"amqpd/cluster"
 )
 
-// ask puts a question to another node, and gives up when patience is over or the broker stops.
+// askRoundTrips is how many round trips a question takes on a new, encrypted connection.
+const askRoundTrips = 5
+
+// ask puts a question to another node. It gives up when the broker stops, or after patience beyond the time that
+// the network needs.
 func ask[A, Q any](b *Broker, node, service string, patience time.Duration, question Q) (answer A, err error) {
+	for _, m := range b.cluster.Members() {
+		if m.ID == node {
+			patience += askRoundTrips * m.RoundTrip
+		}
+	}
 	ctx, cancel := context.WithTimeout(b.ending, patience)
 	defer cancel()
 	conn, err := b.cluster.Dial(ctx, node, service)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"time"
 
 	"amqpd/disk"
 )
@@ -91,6 +92,9 @@ type Config struct {
 	Network Network
 	// Log takes what operators should know, in plain words. The default is slog.Default().
 	Log *slog.Logger
+
+	// uptime is the clock of leases. A simulated Network has simulated time, and leaves it nil.
+	uptime func() time.Duration
 }
 
 // complete fills in defaults and refuses what cannot work.
@@ -115,6 +119,9 @@ func (c *Config) complete() error {
 	}
 	if c.Network == nil {
 		c.Network = SystemNetwork{}
+	}
+	if c.Network == (SystemNetwork{}) {
+		c.uptime = systemUptime
 	}
 	switch {
 	case c.Secret == "":

@@ -57,7 +57,7 @@ func (n *Node) Visit(ctx context.Context, service string) (net.Conn, error) {
 
 // visit connects to a service of one member.
 func visit(ctx context.Context, s *streams, address, id, service string, encrypt bool) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	_, conn, err := s.dial(ctx, address, id, service, encrypt)
 	if err != nil {

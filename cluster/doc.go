@@ -50,7 +50,8 @@
 // after a majority has confirmed that the leader leads. After 3 s of silence it proposes the
 // fence; after a little more than 2 s if nobody listens on the node's port any more. A process
 // that was answered has a lease of 2 s from when it asked, so its lease is over before its fence
-// can be applied, as long as clocks run equally fast. After a change of the leader all waiting
+// can be applied, as long as clocks run equally fast. The lease runs on a clock that counts while
+// the machine is suspended (clock.go). After a change of the leader all waiting
 // begins anew, but for the former leader, whose silence is counted on. Members close the connections that their callers have with a fenced process,
 // because a frozen one keeps them open. A fenced process that is heard again registers again.
 //

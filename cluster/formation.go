@@ -31,8 +31,11 @@ const serviceMeet = "meet"
 const (
 	// lookPause is between two rounds of questions, at first; it grows to a second.
 	lookPause = 200 * time.Millisecond
-	// lookTime is how long a node may take to answer.
+	// lookTime is how long a name server or a connected node may take to answer.
 	lookTime = 2 * time.Second
+	// dialTime is how long a node may take to accept a connection and answer one question on it. That takes five
+	// round trips.
+	dialTime = 3 * time.Second
 	// patience is how long a node that could found a cluster alone waits for addresses from which
 	// nothing comes, neither an answer nor a refusal.
 	patience = 3 * time.Second
@@ -83,6 +86,7 @@ type formation struct {
 	grown bool
 	joins bool // it may not found a cluster
 	log   *slog.Logger
+	clock *clock
 	// expect returns how many nodes found a cluster together at least, this one included.
 	expect func(ctx context.Context) int
 	// silent returns the names of other nodes if no name server answers for any of them.
@@ -254,7 +258,7 @@ func whyMissing(missing map[string]error) string {
 }
 
 func (f *formation) askOne(ctx context.Context, address string, q question) (*reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	q.Name = f.name
 	return f.ask(ctx, address, q)
@@ -279,14 +283,14 @@ func (f *formation) try(ctx context.Context, others []*reply) error {
 	if err := f.prepare(); err != nil {
 		return err
 	}
-	began := time.Now()
+	began := f.clock.now()
 	for _, other := range others {
 		r, err := f.askOne(ctx, other.address, question{Ask: "yield"})
 		if err != nil || r.Refused != "" || r.Cluster != "" {
 			return errAgain
 		}
 	}
-	if time.Since(began) > yieldTime/2 { // this process stood still, and they may have gone on
+	if f.clock.now()-began > yieldTime/2 { // this process stood still, and they may have gone on
 		return errAgain
 	}
 	return f.found()

@@ -16,7 +16,7 @@ import (
 func (n *Node) newFormation() *formation {
 	damaged := n.raftLog.has(keyDamaged)
 	return &formation{
-		id: n.config.ID, name: n.config.Name, joins: damaged, expect: n.expected, log: n.log, said: map[string]time.Time{},
+		id: n.config.ID, name: n.config.Name, joins: damaged, expect: n.expected, log: n.log, clock: n.clock, said: map[string]time.Time{},
 		silent: func(ctx context.Context) []string {
 			_, silent := n.joinAddresses(ctx)
 			return silent

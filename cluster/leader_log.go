@@ -112,7 +112,7 @@ func (n *Node) openLeaderLog(ctx context.Context) (leaderLog, error) {
 	case n.config.ID:
 		return n.newLocalLog(), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	conn, err := n.dial(ctx, leader, serviceProposals)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 type Node struct {
 	config  Config
 	log     *slog.Logger
+	clock   *clock
 	process uint64
 	found   uint64    // how far the disk was at this start, or at earlier ones that did not register
 	joined  time.Time // when this process came to its cluster; zero if an earlier one did

@@ -23,10 +23,25 @@ type raftTransport struct {
 	*raft.NetworkTransport
 	// mute is true while the log takes nothing. A leader whose disk is full cannot lead, and must
 	// not be elected again and again before one that can.
-	mute func() bool
+	mute  func() bool
+	clock *clock
 }
 
-var errMute = errors.New("this node's disk is full")
+var (
+	errMute      = errors.New("this node's disk is full")
+	errSuspended = errors.New("the machine was suspended while it waited for the answer")
+)
+
+// AppendEntries is raft.Transport.AppendEntries. Raft takes an answer as proof that this node still leads, and
+// leases rest on that. An answer from before a suspension proves nothing, and no timeout has caught it.
+func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	before := t.clock.suspended()
+	err := t.NetworkTransport.AppendEntries(id, target, args, resp)
+	if err == nil && t.clock.suspended() != before {
+		return errSuspended
+	}
+	return err
+}
 
 // RequestVote is raft.Transport.RequestVote.
 func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
@@ -45,10 +60,10 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 }
 
 // newRaftTransport returns a transport between the node id and those that dial finds.
-func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, logger hclog.Logger) *raftTransport {
+func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, clock *clock, logger hclog.Logger) *raftTransport {
 	layer := &raftLayer{Listener: NewListener(), id: id, dial: dial}
 	streams.handle(serviceRaft, layer.Serve)
-	return &raftTransport{mute: mute, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	return &raftTransport{mute: mute, clock: clock, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
 		MaxPool: 3,
 		// One request after the other. Requests that overlap can stand still for ever behind a disk
@@ -71,7 +86,7 @@ func (l *raftLayer) Addr() net.Addr { return serverAddress(l.id) }
 
 // Dial is raft.StreamLayer.Dial.
 func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, time.Second))
+	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, dialTime))
 	defer cancel()
 	return l.dial(ctx, string(address), serviceRaft)
 }

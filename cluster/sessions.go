@@ -51,14 +51,14 @@ type answer struct {
 type session struct {
 	heartbeat func() heartbeat // with what there is to tell
 
-	start time.Time    // times are kept as what passed since
+	clock *clock       // the times here are its readings
 	until atomic.Int64 // end of the lease
 	sure  atomic.Int64 // end of the latest one whose answer this process has caught up with
 	later caughtUp     // guarded by mu: a later one, for when it has
 
 	mu      sync.Mutex
 	seq     uint64
-	sent    map[uint64]time.Time // heartbeats without an answer
+	sent    map[uint64]time.Duration // when heartbeats went that have no answer
 	readers []*reader
 	wanted  uint64 // the highest index that somebody wants all to have
 	all     uint64 // what all have
@@ -73,12 +73,12 @@ type reader struct {
 	index chan uint64
 }
 
-func newSession(heartbeat func() heartbeat) *session {
-	return &session{heartbeat: heartbeat, start: time.Now(), sent: map[uint64]time.Time{}, wake: make(chan struct{}, 1)}
+func newSession(clock *clock, heartbeat func() heartbeat) *session {
+	return &session{heartbeat: heartbeat, clock: clock, sent: map[uint64]time.Duration{}, wake: make(chan struct{}, 1)}
 }
 
 // leaseUntil returns the end of the lease.
-func (s *session) leaseUntil() time.Time { return s.start.Add(time.Duration(s.until.Load())) }
+func (s *session) leaseUntil() time.Time { return s.clock.time(time.Duration(s.until.Load())) }
 
 // caughtUp is a lease that counts when the machine has index: before, it may lack the fence of
 // this very process.
@@ -90,7 +90,7 @@ type caughtUp struct {
 // leased tells whether no other process can have taken over what this one has, as far as its machine
 // knows, which has applied an index.
 func (s *session) leased(applied uint64) bool {
-	now := int64(time.Since(s.start))
+	now := int64(s.clock.now())
 	if now < s.sure.Load() {
 		return true
 	}
@@ -184,8 +184,9 @@ func (s *session) begin() (seq, wanted uint64, urgent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.seq++
-	s.sent[s.seq] = time.Now()
-	urgent = time.Now().After(s.leaseUntil())
+	now := s.clock.now()
+	s.sent[s.seq] = now
+	urgent = int64(now) > s.until.Load()
 	for _, r := range s.readers {
 		if r.seq == 0 {
 			r.seq, urgent = s.seq, true
@@ -204,7 +205,7 @@ func (s *session) answered(a answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if sent, ok := s.sent[a.Seq]; ok {
-		s.until.Store(max(s.until.Load(), int64(sent.Add(leaseTime).Sub(s.start))))
+		s.until.Store(max(s.until.Load(), int64(sent+leaseTime)))
 		s.catchUp(applied)
 		s.later = caughtUp{cmp.Or(a.Changed, a.Index), s.until.Load()}
 		s.catchUp(applied)
@@ -253,10 +254,10 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 		}
 	}()
 	out := json.NewEncoder(conn)
-	last := time.Now() // when an answer came
+	last := s.clock.now() // when an answer came
 	for {
 		conn.SetWriteDeadline(time.Now().Add(leaseTime))
-		if out.Encode(s.next()) != nil || time.Since(last) > leaseTime {
+		if out.Encode(s.next()) != nil || s.clock.now()-last > leaseTime {
 			return
 		}
 		for pause := time.After(heartbeatInterval); pause != nil; {
@@ -265,7 +266,7 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 				if !ok {
 					return
 				}
-				last = time.Now()
+				last = s.clock.now()
 				s.answered(a)
 			case <-s.wake:
 				pause = nil
@@ -290,7 +291,7 @@ func (n *Node) keepSession() {
 			continue
 		}
 		led, stop := n.whileLeads(leader)
-		ctx, cancel := context.WithTimeout(led, lookTime)
+		ctx, cancel := context.WithTimeout(led, dialTime)
 		conn, err := n.dial(ctx, leader, serviceSession)
 		cancel()
 		n.hurry(errors.Is(err, syscall.ECONNREFUSED))

@@ -11,7 +11,7 @@ func TestSession_ReaderWaitsForABeatThatKnows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s *session
 		serving := false
-		s = newSession(func() heartbeat {
+		s = newSession(newClock(nil), func() heartbeat {
 			b := heartbeat{Serving: serving}
 			if !serving {
 				serving = true

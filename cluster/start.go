@@ -16,6 +16,7 @@ func Start(config Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{config: config, log: config.Log, gate: make(chan struct{}), ended: make(chan struct{}), latest: map[string]string{}}
+	n.clock = newClock(config.uptime)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.names = &names{ctx: n.ctx, lookup: config.Network.Lookup, hosts: map[string]*hostName{}}
 	if err := n.open(); err != nil {
@@ -33,7 +34,7 @@ func (n *Node) open() error {
 	}
 	n.fsm = newFSM(n.config.Machine, n.config.ID, n.process, n.log)
 	n.proposals = newProposals(n.config.ID, n.process)
-	n.session = newSession(func() heartbeat {
+	n.session = newSession(n.clock, func() heartbeat {
 		return heartbeat{Applied: n.fsm.index(), Serving: n.serving.Load(), Draining: n.draining.Load()}
 	})
 	keys, err := newKeys(n.config.Secret)
@@ -42,7 +43,7 @@ func (n *Node) open() error {
 	}
 	n.streams = newStreams(n.config.Network, keys, n.log)
 	n.streams.self, n.streams.allow, n.streams.met = n.introduction, n.allow, n.met
-	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
+	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.clock, n.libraryLogger())
 	n.notifier = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = n.proposals.outcome
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
