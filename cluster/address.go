@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -12,57 +13,6 @@ import (
 
 // gossipInterval is how often a node looks for members that gossip does not reach.
 const gossipInterval = 5 * time.Second
-
-// source is the address at which others reach this node. It may change while the node runs.
-func (n *Node) source() net.IP {
-	n.mu.Lock()
-	own, at := n.own, n.ownAt
-	n.mu.Unlock()
-	if own == nil || time.Since(at) > gossipInterval {
-		own = n.findSource()
-		n.mu.Lock()
-		n.own, n.ownAt = own, time.Now()
-		n.mu.Unlock()
-	}
-	return own
-}
-
-// findSource returns the address that the node listens on, or else the one from which it reaches
-// others.
-func (n *Node) findSource() net.IP {
-	host, _, _ := net.SplitHostPort(n.config.Listen)
-	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
-		return ip
-	}
-	ctx, cancel := context.WithTimeout(n.ctx, lookTime)
-	defer cancel()
-	if host != "" && net.ParseIP(host) == nil {
-		if found, _ := n.names.find(ctx, host); len(found) > 0 {
-			return net.ParseIP(found[0])
-		}
-	}
-	n.mu.Lock()
-	members := slices.Sorted(maps.Values(n.addresses))
-	n.mu.Unlock()
-	if ip := n.sourceTowards(members); ip != nil { // a name server may take its time
-		return ip
-	}
-	others, _ := n.joinAddresses(ctx)
-	if ip := n.sourceTowards(append(others, "192.0.2.1:9")); ip != nil { // where the default route leads
-		return ip
-	}
-	return net.IPv4(127, 0, 0, 1)
-}
-
-// sourceTowards returns the address from which the node reaches the first of others that it can.
-func (n *Node) sourceTowards(others []string) net.IP {
-	for _, other := range others {
-		if ip := net.ParseIP(n.config.Network.Source(other)); ip != nil {
-			return ip
-		}
-	}
-	return nil
-}
 
 // joined is an entry of Config.Join, with the addresses that it stands for now.
 type joined struct {
@@ -129,61 +79,57 @@ func (n *Node) gossipAddresses(ctx context.Context) []string {
 // forgets those on the other side.
 func (n *Node) gossipAgain() {
 	for {
-		heard := n.gossip.heard()
-		missing := slices.DeleteFunc(n.gossipAddresses(n.ctx), func(address string) bool {
-			return slices.ContainsFunc(heard, func(h heardNode) bool { return h.address == address }) || address == n.gossipAddress()
-		})
-		n.gossip.join(missing)
+		regrouped := n.gossip.regrouped.next()
+		own := n.addressesNow()
+		n.gossip.join(slices.DeleteFunc(n.gossipAddresses(n.ctx), func(address string) bool {
+			return address == own.local || address == own.advertised
+		}))
 		pause := gossipInterval
-		if len(heard) == 0 {
+		if len(n.gossip.heard()) == 0 {
 			pause = time.Second
 		}
 		select {
 		case <-time.After(pause):
+		case <-regrouped:
 		case <-n.ctx.Done():
 			return
 		}
 	}
 }
 
-// gossipAddress is where others reach this node's gossip.
-func (n *Node) gossipAddress() string {
-	_, port, _ := net.SplitHostPort(n.config.Listen)
-	return net.JoinHostPort(n.source().String(), port)
-}
-
-// met notes where a node says that it can be reached, which proved the secret just now. Gossip
-// takes some time to believe that a node has moved.
-func (n *Node) met(peer introduction) {
-	if peer.ID != n.config.ID && peer.Address != "" {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.latest[peer.ID] = peer.Address
+// met notes where a node is that has proved a secret just now. Gossip takes some time to believe that a
+// node has moved.
+func (n *Node) met(peer introduction, remote net.Addr, dialled string) {
+	if peer.ID != n.config.ID && peer.Address != "" && n.contacts.met(peer, remote, dialled) {
+		n.changes.ring()
 	}
 }
+
+// route returns the address to use for a node that claims one.
+func (n *Node) route(id, claimed string) string { return cmp.Or(n.contacts.of(id).detour(), claimed) }
 
 // addressesOf returns where a node may take connections, the likeliest place first.
 func (n *Node) addressesOf(id string) []string {
+	own := n.addressesNow()
+	if id == n.config.ID {
+		return []string{own.local}
+	}
+	candidates := n.contacts.of(id).candidates()
+	for _, h := range n.gossip.heard() {
+		if h.id == id {
+			candidates = append(candidates, h.address)
+		}
+	}
+	n.mu.Lock()
+	candidates = append(candidates, n.addresses[id])
+	n.mu.Unlock()
 	var all []string
-	add := func(gossip string) {
-		if address, err := portAfter(gossip); err == nil && !slices.Contains(all, address) {
+	for _, address := range candidates {
+		// Containers on different hosts often have the same private address.
+		if address != "" && address != own.local && !slices.Contains(all, address) {
 			all = append(all, address)
 		}
 	}
-	if id == n.config.ID {
-		add(n.gossipAddress())
-		return all
-	}
-	n.mu.Lock()
-	latest, remembered := n.latest[id], n.addresses[id]
-	n.mu.Unlock()
-	add(latest)
-	for _, h := range n.gossip.heard() {
-		if h.id == id {
-			add(h.address)
-		}
-	}
-	add(remembered)
 	return all
 }
 
@@ -207,7 +153,7 @@ func (n *Node) rememberAddresses() {
 	now := map[string]string{}
 	for id, state := range n.fsm.memberStates() {
 		if state.About.Address != "" && id != n.config.ID {
-			now[id] = state.About.Address
+			now[id] = n.route(id, state.About.Address)
 		}
 	}
 	for _, h := range n.gossip.heard() {

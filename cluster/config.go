@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"time"
 
 	"amqpd/disk"
@@ -39,9 +39,12 @@ type Config struct {
 	// Dir is where the log of what was agreed and its snapshots lie. It is made if need be.
 	Dir string
 
-	// Listen is the host:port of gossip, UDP and TCP. Everything else between nodes is on the
-	// next port.
+	// Listen is the host:port where the node takes connections, and gossip's datagrams. It also takes
+	// connections on the next port, where earlier releases make them.
 	Listen string
+	// Advertise is the host:port that others are told to reach Listen at. An empty host or port, or an
+	// empty text, stands for the one that the node finds itself.
+	Advertise string
 	// Join lists the Listen addresses of other nodes. A host may be a name with many addresses;
 	// this node's own are ignored.
 	Join []string
@@ -51,10 +54,18 @@ type Config struct {
 	Expect int
 	// Secret is what all members know and nobody else does.
 	Secret string
+	// Keyring, if given, is used instead of Secret.
+	Keyring *Keyring
 	// Witness makes the node vote but tells the others that it holds nothing.
 	Witness bool
 	// Encrypt has the connections of Dial and Handle encrypted. The cluster's own always are.
+	// Connections without encryption are refused then.
 	Encrypt bool
+	// Private names the services that Dial and Visit encrypt in any case.
+	Private []string
+	// Commands, if given, takes the connections of Keyring.DialCommands, from Start on, and must not block. They
+	// are the caller's to close, and outlive the node.
+	Commands func(net.Conn)
 
 	// Grown says that First writes what this node has gathered while it was alone. It then founds
 	// a cluster, or refuses to join one, where this would be lost. Nobody looks at it once the
@@ -99,9 +110,6 @@ type Config struct {
 
 // complete fills in defaults and refuses what cannot work.
 func (c *Config) complete() error {
-	if c.Log == nil {
-		c.Log = slog.Default()
-	}
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }
 	}
@@ -117,17 +125,31 @@ func (c *Config) complete() error {
 	if c.FS == nil {
 		c.FS = disk.SystemFS{}
 	}
+	if err := c.completeNetwork(); err != nil {
+		return err
+	}
+	if c.ID == "" || len(c.ID) > 64 {
+		return fmt.Errorf("BUG: %q as a node's ID", c.ID)
+	}
+	return nil
+}
+
+// completeNetwork is the part of complete that Standby needs, too.
+func (c *Config) completeNetwork() (err error) {
+	if c.Log == nil {
+		c.Log = slog.Default()
+	}
 	if c.Network == nil {
 		c.Network = SystemNetwork{}
 	}
 	if c.Network == (SystemNetwork{}) {
 		c.uptime = systemUptime
 	}
-	switch {
-	case c.Secret == "":
-		return errors.New("a cluster needs a secret that all its nodes share")
-	case c.ID == "" || len(c.ID) > 64:
-		return fmt.Errorf("BUG: %q as a node's ID", c.ID)
+	if _, _, err := net.SplitHostPort(c.Advertise); err != nil && c.Advertise != "" {
+		return fmt.Errorf("the address to advertise: %w", err)
 	}
-	return nil
+	if c.Keyring == nil {
+		c.Keyring, err = NewKeyring(Credentials{Secrets: []string{c.Secret}})
+	}
+	return err
 }

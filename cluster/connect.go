@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"syscall"
 )
 
@@ -24,7 +25,7 @@ func (n *Node) Handle(service string, serve func(peer Peer, conn net.Conn)) {
 // Dial connects to a service of another member. The connection is closed when one of the two
 // processes is fenced.
 func (n *Node) Dial(ctx context.Context, id, service string) (net.Conn, error) {
-	conn, err := n.dialMember(ctx, id, callers+service, n.config.Encrypt)
+	conn, err := n.dialMember(ctx, n.callerRequest(id, service))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrAway, err)
 	}
@@ -34,18 +35,17 @@ func (n *Node) Dial(ctx context.Context, id, service string) (net.Conn, error) {
 // Visit connects to a service of another member after Close, for what a stopped node still has to
 // ask. Any member will do.
 func (n *Node) Visit(ctx context.Context, service string) (net.Conn, error) {
-	s := newStreams(n.config.Network, n.streams.keys, n.log)
+	s := newStreams(n.config.Network, n.config.Keyring, n.log)
 	s.self = func() introduction {
 		return introduction{Cluster: n.clusterID(), ID: n.config.ID, Process: n.process}
 	}
-	s.met = func(introduction) {}
 	var failed error
 	for id := range n.fsm.memberStates() {
 		if id == n.config.ID {
 			continue
 		}
 		for _, address := range n.addressesOf(id) {
-			conn, err := visit(ctx, s, address, id, callers+service, n.config.Encrypt)
+			conn, err := visit(ctx, s, address, n.callerRequest(id, service))
 			if err == nil {
 				return conn, nil
 			}
@@ -56,34 +56,19 @@ func (n *Node) Visit(ctx context.Context, service string) (net.Conn, error) {
 }
 
 // visit connects to a service of one member.
-func visit(ctx context.Context, s *streams, address, id, service string, encrypt bool) (net.Conn, error) {
+func visit(ctx context.Context, s *streams, address string, r request) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
-	_, conn, err := s.dial(ctx, address, id, service, encrypt)
+	_, conn, err := s.dial(ctx, address, r)
 	if err != nil {
 		return nil, err
 	}
-	return conn.(*dialled).release(), nil
+	return conn.release(), nil
 }
 
-// Greet asks the node that has its gossip port at an address which cluster it is in, "" none yet. It
-// fails where that does not know the secret.
-func Greet(ctx context.Context, address, secret string) (cluster string, err error) {
-	keys, err := newKeys(secret)
-	if err != nil {
-		return "", err
-	}
-	if address, err = portAfter(address); err != nil {
-		return "", err
-	}
-	conn, err := SystemNetwork{}.Dial(ctx, address)
-	if err != nil {
-		return "", err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	peer, _, err := keys.greet(conn, false, introduction{Service: serviceMeet})
-	return peer.Cluster, err
+// callerRequest asks a member for a service of this package's caller.
+func (n *Node) callerRequest(id, service string) request {
+	return request{service: callers + service, to: id, plain: !n.config.Encrypt && !slices.Contains(n.config.Private, service)}
 }
 
 // introduction is what the node says of itself when a connection opens.
@@ -99,7 +84,7 @@ func (n *Node) allow(peer introduction) string {
 		return "this is node " + n.config.ID
 	case peer.Cluster != "" && cluster != "" && peer.Cluster != cluster:
 		return ofAnother
-	case peer.Service == serviceMeet || peer.Service == serviceGossip:
+	case peer.Service == serviceMeet || peer.Service == serviceGossip || peer.Service == serviceCommands:
 		return ""
 	case peer.Cluster == "" || cluster == "":
 		return "one of the nodes has no cluster yet"
@@ -109,26 +94,38 @@ func (n *Node) allow(peer introduction) string {
 
 // dial connects to a service of the package's own on another member.
 func (n *Node) dial(ctx context.Context, id, service string) (net.Conn, error) {
-	return n.dialMember(ctx, id, service, true)
+	return n.dialMember(ctx, request{service: service, to: id})
+}
+
+// dialGossip connects to the node of r.to, wherever that is, or else to address.
+func (n *Node) dialGossip(ctx context.Context, address string, r request) (net.Conn, error) {
+	if r.to != "" {
+		return n.dialMember(ctx, r)
+	}
+	_, conn, err := n.streams.dial(ctx, address, r)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
 }
 
 // dialMember connects to a service of another member, wherever that is. If nobody listens
-// anywhere the error says that connections are refused.
-func (n *Node) dialMember(ctx context.Context, id, service string, encrypt bool) (net.Conn, error) {
-	addresses := n.addressesOf(id)
+// anywhere, other nodes aside, the error says that connections are refused.
+func (n *Node) dialMember(ctx context.Context, r request) (net.Conn, error) {
+	addresses := n.addressesOf(r.to)
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("%w: its address is not known", ErrAway)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
-		conn net.Conn
+		conn *dialled
 		err  error
 	}
 	results := make(chan result, len(addresses))
 	for _, address := range addresses {
 		go func() {
-			_, conn, err := n.streams.dial(ctx, address, id, service, encrypt)
+			_, conn, err := n.streams.dial(ctx, address, r)
 			results <- result{conn, err}
 		}()
 	}
@@ -145,7 +142,7 @@ func (n *Node) dialMember(ctx context.Context, id, service string, encrypt bool)
 			}()
 			return r.conn, nil
 		}
-		if failure == nil || errors.Is(failure, syscall.ECONNREFUSED) {
+		if failure == nil || errors.Is(failure, errElsewhere) || errors.Is(failure, syscall.ECONNREFUSED) && !errors.Is(r.err, errElsewhere) {
 			failure = r.err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -59,7 +58,7 @@ type reply struct {
 	Grown    bool   `json:",omitempty"`
 	Founding bool   `json:",omitempty"` // or has yielded to another
 	Expected int    `json:",omitempty"` // how many found a cluster together where it is up to this node; below 0: it founds none
-	Leader   string `json:",omitempty"` // where the leader takes connections, as far as is known
+	Leader   string `json:",omitempty"` // the leader's address, as far as is known; sent with the next port, as earlier releases dial it
 	Refused  string `json:",omitempty"` // why not
 
 	id      string
@@ -88,7 +87,7 @@ type formation struct {
 	log   *slog.Logger
 	clock *clock
 	// expect returns how many nodes found a cluster together at least, this one included.
-	expect func(ctx context.Context) int
+	expect func(ctx context.Context, answered map[string]string) int
 	// silent returns the names of other nodes if no name server answers for any of them.
 	silent func(ctx context.Context) []string
 	// addresses returns where other nodes may take connections.
@@ -169,7 +168,7 @@ func (f *formation) run(ctx context.Context) (cluster string, err error) {
 // round asks everybody once, and does what follows.
 func (f *formation) round(ctx context.Context, waited time.Duration) (cluster string, err error) {
 	unanswered := f.silent(ctx) // as of now: nobody is asked who is found later
-	others, missing := f.look(ctx)
+	others, missing, answered := f.survey(ctx)
 	for _, other := range others {
 		if other.Cluster == "" {
 			continue
@@ -184,7 +183,7 @@ func (f *formation) round(ctx context.Context, waited time.Duration) (cluster st
 		return other.Cluster, nil
 	}
 	self := &reply{id: f.id, Grown: f.grown}
-	expected := f.expect(ctx)
+	expected := f.expect(ctx, answered)
 	f.expected.Store(int64(expected))
 	switch {
 	case f.joins:
@@ -212,7 +211,14 @@ func (f *formation) round(ctx context.Context, waited time.Duration) (cluster st
 
 // look asks all who they are. missing says why others did not tell, by address.
 func (f *formation) look(ctx context.Context) (others []*reply, missing map[string]error) {
-	missing = map[string]error{}
+	others, missing, _ = f.survey(ctx)
+	return others, missing
+}
+
+// survey is look, and also returns the ID that answered at each address, this node's own included. The leader
+// comes first in others: the address that it was reached at is surer than what others say of it.
+func (f *formation) survey(ctx context.Context) (others []*reply, missing map[string]error, answered map[string]string) {
+	missing, answered = map[string]error{}, map[string]string{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, address := range f.addresses(ctx) {
@@ -220,17 +226,21 @@ func (f *formation) look(ctx context.Context) (others []*reply, missing map[stri
 			r, err := f.askOne(ctx, address, question{Ask: "who"})
 			mu.Lock()
 			defer mu.Unlock()
-			switch {
-			case err != nil:
+			if err != nil {
 				missing[address] = err
-			case r.id != f.id && !slices.ContainsFunc(others, func(o *reply) bool { return o.id == r.id }):
+				return
+			}
+			answered[address] = r.id
+			if r.id != f.id && !slices.ContainsFunc(others, func(o *reply) bool { return o.id == r.id }) {
 				others = append(others, r)
 			}
 		})
 	}
 	asking.Wait()
-	slices.SortFunc(others, func(a, b *reply) int { return cmp.Compare(a.id, b.id) })
-	return others, missing
+	slices.SortFunc(others, func(a, b *reply) int {
+		return cmp.Or(-compareBool(a.Leader == a.address, b.Leader == b.address), cmp.Compare(a.id, b.id))
+	})
+	return others, missing, answered
 }
 
 // isSilence tells whether neither an answer nor a refusal came.
@@ -249,7 +259,7 @@ func whyMissing(missing map[string]error) string {
 			why = "does not answer"
 		case errors.Is(err, syscall.ECONNREFUSED):
 			why = "refuses connections: no node runs there"
-		case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		case hungUp(err):
 			why = "hangs up: its cluster-secret is another one, or it is no amqpd"
 		}
 		all = append(all, address+" "+why)

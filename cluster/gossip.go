@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,20 +15,22 @@ import (
 
 // gossip finds nodes and carries a few octets of each to all. It decides nothing.
 type gossip struct {
-	id        string
-	list      *memberlist.Memberlist
-	log       *slog.Logger
-	strangers *strangers
-	changed   func() // called under memberlist's lock: it notes and returns
+	id       string
+	port     *gossipPort
+	contacts *contacts
+	log      *slog.Logger
+	changed  func() // called under memberlist's lock: it notes and returns
 
 	mu    sync.Mutex
+	pools []*pool // in the order of the secrets; replaced, never changed
 	self  rumour
-	trips map[string]time.Duration // of the last probe that was answered, by ID
+	trips map[string]time.Duration // of the last datagram probe that was answered, by ID
 	twins map[string]time.Time     // since when another address claims an ID
 
-	update chan struct{} // holds an element when self is to be told
-	over   chan struct{}
-	wait   sync.WaitGroup
+	regrouped bell          // pools has changed
+	update    chan struct{} // holds an element when self is to be told
+	over      chan struct{}
+	wait      sync.WaitGroup
 }
 
 // rumour is what gossip carries of a node beside its ID and address.
@@ -43,7 +45,7 @@ type rumour struct {
 type heardNode struct {
 	rumour
 	id      string
-	address string        // of its gossip port
+	address string        // at which this node reaches it
 	trip    time.Duration // see Member.RoundTrip
 }
 
@@ -55,30 +57,55 @@ func (r *rumour) encode() ([]byte, error) {
 	return b, err
 }
 
-// startGossip begins to tell of the node id. transport is closed with it.
-func startGossip(id string, self rumour, transport *gossipTransport, logger *slog.Logger, changed func()) (*gossip, error) {
-	g := &gossip{
-		id: id, log: logger, changed: changed, self: self, strangers: &transport.streams.strangers,
+// newGossip prepares to tell of the node id. The port is closed with it.
+func newGossip(id string, self rumour, port *gossipPort, contacts *contacts, logger *slog.Logger, changed func()) *gossip {
+	return &gossip{
+		id: id, port: port, contacts: contacts, log: logger, changed: changed, self: self,
 		trips: map[string]time.Duration{}, twins: map[string]time.Time{},
 		update: make(chan struct{}, 1), over: make(chan struct{}),
 	}
-	config := memberlist.DefaultLANConfig()
-	config.Name = id
-	config.Transport = transport
-	config.Label = transport.streams.keys.label
-	config.SecretKey = transport.streams.keys.gossip
-	config.AdvertisePort = transport.port
-	config.TCPTimeout = 5 * time.Second
-	config.DeadNodeReclaimTime = time.Second // a container comes back under another address
-	config.Delegate, config.Events, config.Ping = g, g, g
-	config.Alive, config.Merge, config.Conflict = g, g, g
-	config.Logger = log.New(debugLines{logger}, "", 0)
-	var err error
-	if g.list, err = memberlist.Create(config); err != nil {
-		return nil, errors.Join(err, transport.Shutdown())
+}
+
+// start begins to gossip. Even after an error close has to be called.
+func (g *gossip) start() error {
+	rekeyed := g.port.streams.keyring.changed.next()
+	if err := g.regroup(); err != nil {
+		return err
 	}
-	g.wait.Go(g.tellUpdates)
-	return g, nil
+	g.port.reading.Go(g.port.read)
+	g.wait.Go(func() { g.run(rekeyed) })
+	return nil
+}
+
+func (g *gossip) poolsNow() []*pool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pools
+}
+
+// regroup gives each secret of the keyring a pool, and leaves all others.
+func (g *gossip) regroup() (err error) {
+	before := g.poolsNow()
+	var pools []*pool
+	for _, k := range g.port.streams.keyring.all() {
+		if i := slices.IndexFunc(before, func(p *pool) bool { return p.label == k.label }); i >= 0 {
+			pools = append(pools, before[i])
+		} else if p, failed := g.newPool(k); failed == nil {
+			pools = append(pools, p)
+		} else {
+			err = errors.Join(err, failed)
+		}
+	}
+	g.mu.Lock()
+	g.pools = pools
+	g.mu.Unlock()
+	g.regrouped.ring()
+	for _, p := range before {
+		if !slices.Contains(pools, p) {
+			err = errors.Join(err, p.close())
+		}
+	}
+	return err
 }
 
 // debugLines logs what a library writes for those who look for its faults.
@@ -106,45 +133,70 @@ func (g *gossip) tell(change func(*rumour)) error {
 	return nil
 }
 
-// tellUpdates hands changes to memberlist, which may take its time.
-func (g *gossip) tellUpdates() {
+// run hands changes of this node and of its secrets to memberlist, which may take its time.
+func (g *gossip) run(rekeyed <-chan struct{}) {
 	for {
 		select {
 		case <-g.update:
-			g.list.UpdateNode(time.Second) // what does not arrive now arrives with the next exchange
+			for _, p := range g.poolsNow() {
+				p.list.UpdateNode(time.Second) // what does not arrive now arrives with the next exchange
+			}
+		case <-rekeyed:
+			rekeyed = g.port.streams.keyring.changed.next()
+			if err := g.regroup(); err != nil {
+				g.log.Error("gossip cannot follow the change of secrets", "err", err)
+			}
 		case <-g.over:
 			return
 		}
 	}
 }
 
-// join exchanges what is known with the nodes at addresses, which are IPs with ports.
-func (g *gossip) join(addresses []string) { g.list.Join(addresses) }
+// join exchanges what is known, over TCP, with the nodes at addresses, which are IPs with ports. It leaves out
+// those that answer datagrams. So news gets around, more slowly, even where only the TCP port is open.
+func (g *gossip) join(addresses []string) {
+	var joining sync.WaitGroup
+	for _, p := range g.poolsNow() {
+		heard := g.heardIn(p)
+		for _, address := range addresses {
+			if !slices.ContainsFunc(heard, func(h heardNode) bool { return h.address == address && h.trip > 0 }) {
+				joining.Go(func() { p.list.Join([]string{address}) })
+			}
+		}
+	}
+	joining.Wait()
+}
 
 // heard returns the nodes that gossip reaches, without this one.
-func (g *gossip) heard() []heardNode {
+func (g *gossip) heard() []heardNode { return g.heardIn(g.poolsNow()...) }
+
+func (g *gossip) heardIn(pools ...*pool) []heardNode {
 	var all []heardNode
-	members := g.list.Members()
+	for _, p := range pools {
+		p.mu.Lock()
+		for id, h := range p.nodes {
+			if !slices.ContainsFunc(all, func(other heardNode) bool { return other.id == id }) {
+				all = append(all, h)
+			}
+		}
+		p.mu.Unlock()
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, m := range members {
-		if m.Name == g.id {
-			continue
-		}
-		h := heardNode{id: m.Name, address: m.Address(), trip: g.trips[m.Name]}
-		if json.Unmarshal(m.Meta, &h.rumour) == nil {
-			all = append(all, h)
-		}
+	for i, h := range all {
+		all[i].address, all[i].trip = g.port.route(h.id, h.address), g.trips[h.id]
 	}
 	return all
 }
 
 // close tells the others that this node goes.
-func (g *gossip) close() error {
+func (g *gossip) close() (err error) {
 	close(g.over)
 	g.wait.Wait()
-	g.list.Leave(500 * time.Millisecond) // in vain if nobody is left
-	return g.list.Shutdown()
+	for _, p := range g.poolsNow() {
+		err = errors.Join(err, p.close())
+	}
+	return errors.Join(err, g.port.close())
 }
 
 // ours tells whether a node that memberlist hears of may be a member. A node without a cluster
@@ -159,7 +211,7 @@ func (g *gossip) ours(n *memberlist.Node) error {
 	if r.Cluster == "" || g.self.Cluster == "" || r.Cluster == g.self.Cluster {
 		return nil
 	}
-	g.strangers.met(&net.UDPAddr{IP: n.Addr, Port: int(n.Port)}, foreign)
+	g.port.streams.strangers.met(&net.UDPAddr{IP: n.Addr, Port: int(n.Port)}, foreign)
 	return errors.New("of another cluster")
 }
 
@@ -210,25 +262,22 @@ func (g *gossip) NodeMeta(int) []byte {
 	return b
 }
 
-// NotifyJoin is memberlist.EventDelegate.NotifyJoin.
-func (g *gossip) NotifyJoin(*memberlist.Node) { g.changed() }
+// LocalState is memberlist.Delegate.LocalState. It passes on the addresses that their owners do not know.
+func (g *gossip) LocalState(bool) []byte {
+	b, _ := json.Marshal(g.contacts.detours()) // a map of strings
+	return b
+}
 
-// NotifyLeave is memberlist.EventDelegate.NotifyLeave.
-func (g *gossip) NotifyLeave(*memberlist.Node) { g.changed() }
+// MergeRemoteState is memberlist.Delegate.MergeRemoteState.
+func (g *gossip) MergeRemoteState(state []byte, _ bool) {
+	var detours map[string]string
+	if json.Unmarshal(state, &detours) == nil {
+		g.contacts.hint(detours)
+	}
+}
 
-// NotifyUpdate is memberlist.EventDelegate.NotifyUpdate.
-func (g *gossip) NotifyUpdate(*memberlist.Node) { g.changed() }
-
-// Nothing but the metadata of nodes is gossiped.
-
-// NotifyMsg is memberlist.Delegate.NotifyMsg.
+// NotifyMsg is memberlist.Delegate.NotifyMsg. There are no messages.
 func (g *gossip) NotifyMsg([]byte) {}
 
 // GetBroadcasts is memberlist.Delegate.GetBroadcasts.
 func (g *gossip) GetBroadcasts(int, int) [][]byte { return nil }
-
-// LocalState is memberlist.Delegate.LocalState.
-func (g *gossip) LocalState(bool) []byte { return nil }
-
-// MergeRemoteState is memberlist.Delegate.MergeRemoteState.
-func (g *gossip) MergeRemoteState([]byte, bool) {}

@@ -5,108 +5,129 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 )
 
-// serviceGossip is memberlist's part of a connection. It is served on the gossip port only.
+// serviceGossip is memberlist's part of a connection.
 const serviceGossip = "gossip"
 
-// gossipTransport is the gossip port as memberlist uses it. It implements
-// memberlist.NodeAwareTransport. Packets that do not begin with the label, and connections that
-// do not prove the secret, end here.
-type gossipTransport struct {
+// gossipPort shares the node's port among the pools. Packets that begin with no pool's label end here.
+type gossipPort struct {
 	streams *streams
 	socket  net.PacketConn
-	port    int
-	prefix  []byte        // that memberlist puts before each packet
-	source  func() net.IP // the address that others can reach this node at
+	// advertised returns the address that others are told to reach this node at.
+	advertised func() string
+	// route returns where to send to a node that claims an address.
+	route func(id, claimed string) string
+	// dial connects to the node of r.to, or else to address.
+	dial func(ctx context.Context, address string, r request) (net.Conn, error)
 
-	packets chan *memberlist.Packet
-	conns   *Listener
-	once    sync.Once
-	reading sync.WaitGroup
+	mu         sync.Mutex
+	transports []*gossipTransport
+	reading    sync.WaitGroup
 }
 
-func newGossipTransport(streams *streams, socket net.PacketConn, source func() net.IP) (*gossipTransport, error) {
-	prefix, err := memberlist.AddLabelHeaderToPacket(nil, streams.keys.label)
-	if err != nil {
-		return nil, err
-	}
-	_, port, err := net.SplitHostPort(socket.LocalAddr().String())
-	if err != nil {
-		return nil, err
-	}
-	t := &gossipTransport{
-		streams: streams, socket: socket, prefix: prefix, source: source,
-		packets: make(chan *memberlist.Packet), conns: NewListener(),
-	}
-	if t.port, err = strconv.Atoi(port); err != nil {
-		return nil, err
-	}
-	streams.handle(serviceGossip, t.conns.Serve)
-	t.reading.Go(t.read)
-	return t, nil
-}
-
-// read hands packets to memberlist until the socket is closed.
-func (t *gossipTransport) read() {
+// read hands packets to their pools until the socket is closed.
+func (p *gossipPort) read() {
 	buf := make([]byte, 64<<10)
 	for {
-		n, from, err := t.socket.ReadFrom(buf)
+		n, from, err := p.socket.ReadFrom(buf)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
 			continue // an answer that a port is closed, say
 		}
-		if !bytes.HasPrefix(buf[:n], t.prefix) {
-			t.streams.strangers.met(from, noSecret)
+		t := p.receiver(buf[:n])
+		if t == nil {
+			p.streams.strangers.met(from, noSecret)
 			continue
 		}
 		select {
 		case t.packets <- &memberlist.Packet{Buf: slices.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
 		case <-t.conns.over:
-			return
 		}
 	}
 }
 
-// FinalAdvertiseAddr is memberlist.Transport.FinalAdvertiseAddr. memberlist asks each time it
-// tells of this node.
+// receiver returns the transport whose label begins a packet, nil if there is none.
+func (p *gossipPort) receiver(packet []byte) *gossipTransport {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.transports {
+		if bytes.HasPrefix(packet, t.prefix) {
+			return t
+		}
+	}
+	return nil
+}
+
+// transport returns the port as the pool with a label uses it.
+func (p *gossipPort) transport(label string) (*gossipTransport, error) {
+	prefix, err := memberlist.AddLabelHeaderToPacket(nil, label)
+	if err != nil {
+		return nil, err
+	}
+	t := &gossipTransport{port: p, label: label, prefix: prefix, packets: make(chan *memberlist.Packet), conns: NewListener()}
+	p.streams.handle(serviceGossip+label, t.conns.Serve)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.transports = append(p.transports, t)
+	return t, nil
+}
+
+// close closes the socket. The transports are shut down before.
+func (p *gossipPort) close() error {
+	defer p.reading.Wait()
+	return p.socket.Close()
+}
+
+// gossipTransport implements memberlist.NodeAwareTransport for one pool.
+type gossipTransport struct {
+	port    *gossipPort
+	label   string
+	prefix  []byte // that memberlist puts before each packet
+	packets chan *memberlist.Packet
+	conns   *Listener
+}
+
+// FinalAdvertiseAddr is memberlist.Transport.FinalAdvertiseAddr.
 func (t *gossipTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return t.source(), t.port, nil
+	a, err := netip.ParseAddrPort(t.port.advertised())
+	ip := a.Addr().As16() // memberlist compares the bytes with those that an earlier process announced
+	return ip[:], int(a.Port()), err
 }
 
 // WriteTo is memberlist.Transport.WriteTo.
 func (t *gossipTransport) WriteTo(b []byte, address string) (time.Time, error) {
 	to, err := net.ResolveUDPAddr("udp", address)
 	if err == nil {
-		_, err = t.socket.WriteTo(b, to)
+		_, err = t.port.socket.WriteTo(b, to)
 	}
 	return time.Now(), err
 }
 
 // WriteToAddress is memberlist.NodeAwareTransport.WriteToAddress.
 func (t *gossipTransport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
-	return t.WriteTo(b, to.Addr)
+	return t.WriteTo(b, t.port.route(to.Name, to.Addr))
 }
 
-// DialTimeout is memberlist.Transport.DialTimeout. memberlist encrypts what it sends.
+// DialTimeout is memberlist.Transport.DialTimeout.
 func (t *gossipTransport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	return t.DialAddressTimeout(memberlist.Address{Addr: address}, timeout)
+}
+
+// DialAddressTimeout is memberlist.NodeAwareTransport.DialAddressTimeout. memberlist encrypts what it sends, so
+// TLS is needed only to check certificates.
+func (t *gossipTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	_, conn, err := t.streams.dial(ctx, address, "", serviceGossip, false)
-	return conn, err
-}
-
-// DialAddressTimeout is memberlist.NodeAwareTransport.DialAddressTimeout.
-func (t *gossipTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	return t.DialTimeout(to.Addr, timeout)
+	return t.port.dial(ctx, to.Addr, request{service: serviceGossip, to: to.Name, label: t.label, plain: !t.port.streams.keyring.verifies()})
 }
 
 // PacketCh is memberlist.Transport.PacketCh.
@@ -117,10 +138,9 @@ func (t *gossipTransport) StreamCh() <-chan net.Conn { return t.conns.conns }
 
 // Shutdown is memberlist.Transport.Shutdown.
 func (t *gossipTransport) Shutdown() error {
-	var err error
-	t.once.Do(func() {
-		err = errors.Join(t.conns.Close(), t.socket.Close())
-		t.reading.Wait()
-	})
-	return err
+	t.port.streams.handle(serviceGossip+t.label, nil)
+	t.port.mu.Lock()
+	defer t.port.mu.Unlock()
+	t.port.transports = slices.DeleteFunc(t.port.transports, func(other *gossipTransport) bool { return other == t })
+	return t.conns.Close()
 }

@@ -1,21 +1,16 @@
 package cluster
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/hkdf"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"math/big"
 	"net"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,7 +26,8 @@ import (
 //
 // A proof is the HMAC-SHA256, under a key derived from the secret, of all octets that went both
 // ways so far. Under TLS they begin with keying material that only the two ends have (RFC 9266),
-// so that certificates need no meaning: who sits between has other material.
+// so that a man in the middle fails even where no authority vouches for certificates. The
+// secret itself is never sent, and a recorded handshake cannot be completed again: each side has a nonce.
 const (
 	helloMagic = "amqpd/c"
 	helloSize  = len(helloMagic) + 1 + nonceSize + sha256.Size
@@ -52,34 +48,6 @@ var (
 	errImpostor = errors.New("who answers does not know the cluster's secret")
 )
 
-// keys are derived from the secret.
-type keys struct {
-	proof       []byte
-	gossip      []byte // encrypts memberlist's messages
-	label       string // begins them, so that what strangers send is dropped unread
-	certificate tls.Certificate
-}
-
-func newKeys(secret string) (*keys, error) {
-	k := &keys{}
-	var label []byte
-	for purpose, key := range map[string]*[]byte{"connections": &k.proof, "gossip": &k.gossip, "label": &label} {
-		var err error
-		if *key, err = hkdf.Key(sha256.New, []byte(secret), nil, "amqpd cluster "+purpose, 32); err != nil {
-			return nil, err
-		}
-	}
-	k.label = fmt.Sprintf("%x", label[:8])
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().AddDate(100, 0, 0)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	k.certificate = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}
-	return k, err
-}
-
 // introduction is what a side says of itself.
 type introduction struct {
 	Cluster string `json:",omitempty"` // "" before the node has one
@@ -88,7 +56,17 @@ type introduction struct {
 	Address string `json:",omitempty"` // where its gossip can be reached
 	Service string `json:",omitempty"` // what who dials wants
 	To      string `json:",omitempty"` // the node that it wants it of, if it matters
+	// Protocol is 0 or onePort. The handshake fills it in.
+	Protocol int `json:",omitempty"`
+
+	// What the receiving side has found out:
+	label     string // of the secret that was proved
+	encrypted bool
 }
+
+// onePort is the Protocol of nodes that offer all services on the port of Config.Listen, and that connect again
+// with TLS when they are told to. Earlier releases offer only gossip there, and the rest on the next port.
+const onePort = 1
 
 // proven is a connection with its transcript.
 type proven struct {
@@ -152,6 +130,7 @@ func (p *proven) bind(conn *tls.Conn, hello []byte) error {
 // from now on.
 func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer introduction, out net.Conn, err error) {
 	conn.SetDeadline(time.Now().Add(handshakeTime))
+	self.Protocol = onePort
 	hello := append([]byte(helloMagic), 0)
 	if encrypt {
 		hello[len(helloMagic)] |= flagTLS
@@ -164,11 +143,7 @@ func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer intro
 		return peer, nil, err
 	}
 	if encrypt {
-		config := &tls.Config{
-			MinVersion:         tls.VersionTLS13,
-			InsecureSkipVerify: true, // the proofs hold the keying material
-		}
-		if err := p.bind(tls.Client(conn, config), p.seen); err != nil {
+		if err := p.bind(tls.Client(conn, k.tls), p.seen); err != nil {
 			return peer, nil, err
 		}
 	}
@@ -201,9 +176,17 @@ type refusedError struct{ reason string }
 
 func (e *refusedError) Error() string { return "refused: " + e.reason }
 
+// refusalOf returns the reason of a refusedError, "" for anything else.
+func refusalOf(err error) string {
+	if refusal := (*refusedError)(nil); errors.As(err, &refusal) {
+		return refusal.reason
+	}
+	return ""
+}
+
 // receive opens a connection that was taken. allow tells why the peer may not have the
 // service that it wants, "" if it may. A stranger gets no answer.
-func (k *keys) receive(conn net.Conn, self introduction, allow func(peer introduction) string) (peer introduction, out net.Conn, err error) {
+func (r *Keyring) receive(conn net.Conn, self introduction, allow func(peer introduction) string) (peer introduction, out net.Conn, err error) {
 	conn.SetDeadline(time.Now().Add(handshakeTime))
 	var hello [helloSize]byte
 	if n, err := io.ReadFull(conn, hello[:]); err != nil {
@@ -212,17 +195,22 @@ func (k *keys) receive(conn net.Conn, self introduction, allow func(peer introdu
 		}
 		return peer, nil, err // who says nothing may only have looked whether the port is open
 	}
-	p := &proven{Conn: conn, key: k.proof, seen: hello[:helloSize-sha256.Size]}
-	if string(hello[:len(helloMagic)]) != helloMagic || !hmac.Equal(p.proof(), hello[helloSize-sha256.Size:]) {
+	all := r.all()
+	i := slices.IndexFunc(all, func(k *keys) bool {
+		p := proven{key: k.proof, seen: hello[:helloSize-sha256.Size]}
+		return hmac.Equal(p.proof(), hello[helloSize-sha256.Size:])
+	})
+	if string(hello[:len(helloMagic)]) != helloMagic || i < 0 {
 		return peer, nil, errStranger
 	}
-	p.seen = hello[:]
-	if hello[len(helloMagic)]&flagTLS != 0 {
-		config := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{k.certificate}}
-		if err := p.bind(tls.Server(conn, config), p.seen); err != nil {
+	p := &proven{Conn: conn, key: all[i].proof, seen: hello[:]}
+	peer.label, peer.encrypted = all[i].label, hello[len(helloMagic)]&flagTLS != 0
+	if peer.encrypted {
+		if err := p.bind(tls.Server(conn, all[i].tls), p.seen); err != nil {
 			return peer, nil, err
 		}
 	}
+	self.Protocol = onePort
 	nonce := make([]byte, nonceSize)
 	rand.Read(nonce)
 	mine, err := json.Marshal(self)

@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,13 +23,7 @@ func (n *Node) newFormation() *formation {
 			_, silent := n.joinAddresses(ctx)
 			return silent
 		},
-		addresses: func(ctx context.Context) []string {
-			all := n.gossipAddresses(ctx)
-			for i, address := range all {
-				all[i], _ = portAfter(address)
-			}
-			return all
-		},
+		addresses: n.gossipAddresses,
 		// Definitions from before the node was a member count no more.
 		grown: n.config.Grown && !damaged,
 		ask:   n.ask, prepare: n.prepareFirst, found: func() error { return n.enter(newClusterID()) },
@@ -38,26 +34,50 @@ func (n *Node) newFormation() *formation {
 // others does not found one without them, though they may start later than itself: most of those
 // that are named have to be there, so that no others can do the same. A node that is to join
 // itself alone is the one that the others wait for.
-func (n *Node) expected(ctx context.Context) int {
+// answered has the IDs of the nodes that have just been found, by address.
+func (n *Node) expected(ctx context.Context, answered map[string]string) int {
 	if n.config.Expect != 0 {
 		return n.config.Expect
 	}
-	own := n.gossipAddress()
+	own := n.addressesNow()
+	answered[own.local], answered[own.advertised] = n.config.ID, n.config.ID
 	others := map[string]bool{}
 	for _, j := range n.lookUp(ctx) {
-		if len(j.addresses) == 0 {
-			others[j.entry] = true // a name that has no address before its node is there
-		}
-		for _, address := range j.addresses {
-			if address != own {
-				others[address] = true
-			}
+		for _, node := range j.nodes(answered) {
+			others[node] = true
 		}
 	}
+	delete(others, n.config.ID)
 	if len(others) == 0 {
 		return 1
 	}
 	return max(2, (len(others)+1)/2+1)
+}
+
+// nodes returns the nodes that an entry stands for: the ID of each that has answered, and the address of each
+// other one. A machine may have an address of each IP version, so the version with more nodes counts alone.
+func (j joined) nodes(answered map[string]string) []string {
+	if len(j.addresses) == 0 {
+		return []string{j.entry} // a name that has no address before its node is there
+	}
+	var best []string
+	bestKnown := 0
+	for _, v6 := range []bool{false, true} {
+		var nodes []string
+		known := 0
+		for _, address := range j.addresses {
+			host, _, _ := net.SplitHostPort(address)
+			if node := cmp.Or(answered[address], address); isIPv6(host) == v6 && !slices.Contains(nodes, node) {
+				if nodes = append(nodes, node); node != address {
+					known++
+				}
+			}
+		}
+		if cmp.Or(cmp.Compare(len(nodes), len(best)), cmp.Compare(known, bestKnown)) > 0 {
+			best, bestKnown = nodes, known
+		}
+	}
+	return best
 }
 
 func newClusterID() string { return strings.ToLower(rand.Text())[:16] }
@@ -110,12 +130,15 @@ var errCopy = errors.New("runs on a copy of this node's data directory: start on
 
 // ask asks a node a question.
 func (n *Node) ask(ctx context.Context, address string, q question) (*reply, error) {
-	peer, conn, err := n.streams.dial(ctx, address, "", serviceMeet, true)
+	peer, conn, err := n.streams.dial(ctx, address, request{service: serviceMeet})
 	if err != nil {
 		return nil, err
 	}
 	r, err := askOver(ctx, conn, q)
 	r.id, r.address = peer.ID, address
+	if r.Leader, _ = shiftPort(r.Leader, -1); r.Leader != "" && r.Leader == peer.Address {
+		r.Leader = address // it leads itself, and is known to be reached there
+	}
 	if peer.ID == n.config.ID && peer.Process != n.process {
 		err = errCopy
 	}
@@ -148,8 +171,10 @@ func (n *Node) serveMeet(peer Peer, conn net.Conn) {
 		n.mu.Lock()
 		leader, leading := n.leader, n.leading
 		n.mu.Unlock()
-		if addresses := n.addressesOf(leader); leader != "" && len(addresses) > 0 {
-			r.Leader = addresses[0]
+		if leader == n.config.ID {
+			r.Leader, _ = shiftPort(n.gossipAddress(), 1)
+		} else if addresses := n.addressesOf(leader); leader != "" && len(addresses) > 0 {
+			r.Leader, _ = shiftPort(addresses[0], 1)
 		}
 		if q.Ask == "join" || q.Ask == "remove" {
 			r.Refused = leading.change(peer, q)

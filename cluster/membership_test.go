@@ -286,8 +286,8 @@ func TestMembership_SourceWithoutDNS(t *testing.T) {
 		w.until("b's address is known", func() bool { return len(a.addressesOf("id-b")) > 0 })
 		dead.Store(true)
 		pass(2 * gossipInterval)
-		if began := time.Now(); a.source().String() != hostOf("a") || time.Since(began) > 0 {
-			t.Errorf("%v after %s", a.source(), time.Since(began))
+		if began := time.Now(); a.gossipAddress() != hostOf("a")+":7946" || time.Since(began) > 0 {
+			t.Errorf("%v after %s", a.gossipAddress(), time.Since(began))
 		}
 	})
 }

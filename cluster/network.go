@@ -78,15 +78,15 @@ func firstOutside(own []net.Addr) string {
 	return ""
 }
 
-// portAfter returns address with the next port: gossip's neighbour, where streams are taken.
-func portAfter(address string) (string, error) {
+// shiftPort returns address with another port. Earlier releases take connections one above Config.Listen.
+func shiftPort(address string, by int) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return "", err
 	}
 	n, err := strconv.Atoi(port)
-	if err != nil || n < 1 || n > 65534 {
+	if err != nil || n < 1 || n+by < 1 || n+by > 65535 {
 		return "", fmt.Errorf("%s: the port must be a number from 1 to 65534, because the next one is used too", address)
 	}
-	return net.JoinHostPort(host, strconv.Itoa(n+1)), nil
+	return net.JoinHostPort(host, strconv.Itoa(n+by)), nil
 }

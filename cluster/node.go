@@ -24,7 +24,9 @@ type Node struct {
 	raftLog   *raftLog
 	snapshots *snapshots
 	listeners []net.Listener
+	bound     string // the address of the listener for Config.Listen
 	names     *names
+	contacts  contacts
 	streams   *streams
 	gossip    *gossip
 	transport *raftTransport
@@ -49,9 +51,7 @@ type Node struct {
 	mu        sync.Mutex
 	cluster   string            // ID; "" before there is one
 	addresses map[string]string // gossip addresses of members as the log remembers them
-	latest    map[string]string // gossip addresses that nodes gave when they were last met
-	own       net.IP            // where others reach this node, as of ownAt
-	ownAt     time.Time
+	own       ownAddresses
 	raft      *raft.Raft  // nil before there is a cluster
 	leader    string      // ID; "" if none is known
 	former    string      // who led before; "" if nobody is known
@@ -115,6 +115,9 @@ func (n *Node) Registered(ctx context.Context) error {
 		return fmt.Errorf("this node %s, %w", n.formation.waits(), ErrLate)
 	}
 }
+
+// Waits says what the node is waiting for as long as Registered has not returned, as in "waits for other nodes".
+func (n *Node) Waits() string { return n.formation.waits() }
 
 // Serve says that this process is about to serve clients, and returns when its machine has all that
 // others did not wait for it with. From then on Propose does, on every node.

@@ -15,7 +15,7 @@ func Start(config Config) (*Node, error) {
 	if err := config.complete(); err != nil {
 		return nil, err
 	}
-	n := &Node{config: config, log: config.Log, gate: make(chan struct{}), ended: make(chan struct{}), latest: map[string]string{}}
+	n := &Node{config: config, log: config.Log, gate: make(chan struct{}), ended: make(chan struct{})}
 	n.clock = newClock(config.uptime)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.names = &names{ctx: n.ctx, lookup: config.Network.Lookup, hosts: map[string]*hostName{}}
@@ -37,12 +37,9 @@ func (n *Node) open() error {
 	n.session = newSession(n.clock, func() heartbeat {
 		return heartbeat{Applied: n.fsm.index(), Serving: n.serving.Load(), Draining: n.draining.Load()}
 	})
-	keys, err := newKeys(n.config.Secret)
-	if err != nil {
-		return err
-	}
-	n.streams = newStreams(n.config.Network, keys, n.log)
-	n.streams.self, n.streams.allow, n.streams.met = n.introduction, n.allow, n.met
+	n.streams = newStreams(n.config.Network, n.config.Keyring, n.log)
+	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
+	n.streams.handleCommands(n.config.Commands)
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.clock, n.libraryLogger())
 	n.notifier = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = n.proposals.outcome
@@ -105,35 +102,36 @@ func (n *Node) openLog() error {
 
 // listen opens the ports. Connections wait until gossip runs: answers are made of what it has heard.
 func (n *Node) listen() error {
-	next, err := portAfter(n.config.Listen)
+	self := rumour{Cluster: n.clusterID(), Name: n.config.Name, Version: n.config.Version, News: make([]byte, MaxNews)}
+	if _, err := self.encode(); err != nil { // with news there will be no room
+		return err
+	}
+	self.News = nil
+	n.bound = n.listenAddress()
+	next, err := shiftPort(n.bound, 1)
 	if err != nil {
 		return err
 	}
-	for _, address := range []string{next, n.config.Listen} {
+	for _, address := range []string{n.bound, next} {
 		listener, err := n.config.Network.Listen(address)
 		if err != nil {
 			return err
 		}
 		n.listeners = append(n.listeners, listener)
 	}
-	socket, err := n.config.Network.ListenPacket(n.config.Listen)
+	socket, err := n.config.Network.ListenPacket(n.bound)
 	if err != nil {
 		return err
 	}
-	transport, err := newGossipTransport(n.streams, socket, n.source)
-	if err != nil {
-		return errors.Join(err, socket.Close())
-	}
-	self := rumour{Cluster: n.clusterID(), Name: n.config.Name, Version: n.config.Version, News: make([]byte, MaxNews)}
-	if _, err := self.encode(); err != nil { // with news there will be no room
-		return errors.Join(err, transport.Shutdown())
-	}
-	self.News = nil
-	if n.gossip, err = startGossip(n.config.ID, self, transport, n.log, n.changes.ring); err != nil {
+	n.bound = n.listeners[0].Addr().String() // a name may have more addresses than the one that was taken
+	port := &gossipPort{streams: n.streams, socket: socket, advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
+	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.ring)
+	if err := n.gossip.start(); err != nil {
 		return err
 	}
-	n.streams.listen(n.listeners[0], "")
-	n.streams.listen(n.listeners[1], serviceGossip)
+	for _, listener := range n.listeners {
+		n.streams.listen(listener)
+	}
 	return nil
 }
 

@@ -22,12 +22,15 @@ const (
 	noSecret = "refused at a cluster port: no proof of this cluster's secret; further attempts from there are not logged for a while"
 	foreign  = "a node with this cluster's secret belongs to another cluster and is ignored; to have it join, start it with an empty data directory"
 
+	badCertificate = "a peer with this cluster's secret is refused because of its certificate"
+	unencrypted    = "a node of an earlier release is refused because it connects without encryption; start it with cluster-encrypt"
+
 	strangerPause = 10 * time.Minute // between two equal lines for one address
 	maxStrangers  = 1000             // that are remembered
 )
 
 // met notes that somebody came, or was found, and says what is the matter.
-func (s *strangers) met(address net.Addr, what string) {
+func (s *strangers) met(address net.Addr, what string, args ...any) {
 	host, _, err := net.SplitHostPort(address.String())
 	if err != nil {
 		host = address.String()
@@ -49,5 +52,5 @@ func (s *strangers) met(address net.Addr, what string) {
 		s.seen = map[string]time.Time{}
 	}
 	s.seen[key] = now
-	s.log.Warn(what, "address", host)
+	s.log.Warn(what, append([]any{"address", host}, args...)...)
 }

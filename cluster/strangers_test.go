@@ -47,10 +47,7 @@ func TestStrangers_GetNoAnswer(t *testing.T) {
 		stranger := w.network.Host("10.0.0.9")
 		garbage := make([]byte, 4096)
 		rand.NewChaCha8([32]byte{1}).Read(garbage)
-		hello, err := newKeys("another secret")
-		if err != nil {
-			t.Fatal(err)
-		}
+		hello := keyringOf(t, Credentials{Secrets: []string{"another secret"}}).all()[0]
 		for _, port := range []string{"10.0.0.1:7946", "10.0.0.1:7947"} {
 			for name, text := range map[string][]byte{
 				"garbage": garbage, "http": []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + strings.Repeat(" ", 100)),
@@ -88,6 +85,15 @@ func TestStrangers_GetNoAnswer(t *testing.T) {
 		}
 		a.propose(t, "the node goes on")
 	})
+}
+
+func keyringOf(t testing.TB, c Credentials) *Keyring {
+	t.Helper()
+	r, err := NewKeyring(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
 }
 
 func dialTest(t *testing.T, from Network, to string) net.Conn {
@@ -201,11 +207,8 @@ func TestDial(t *testing.T) {
 
 // FuzzReceive gives octets of a stranger to a node, behind a valid beginning or not.
 func FuzzReceive(f *testing.F) {
-	k, err := newKeys("secret")
-	if err != nil {
-		f.Fatal(err)
-	}
-	hello := helloOf(k)
+	k := keyringOf(f, Credentials{Secrets: []string{"secret"}})
+	hello := helloOf(k.all()[0])
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Add(hello)
 	f.Add(append(hello, 0, 2, '{', '}'))

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"strings"
@@ -11,17 +10,18 @@ import (
 	"time"
 )
 
-// streams takes and makes the connections between nodes, on both ports. The node at the other
-// end is a member, or about to be one, and has proved that it knows the secret.
+// streams takes and makes the connections between nodes. The node at the other
+// end is a member, or about to be one, and has proved that it knows a secret.
 type streams struct {
 	network Network
-	keys    *keys
+	keyring *Keyring
+	encrypt bool // connections without TLS are refused
 	log     *slog.Logger
 	self    func() introduction
 	// allow tells why a peer may not have the service it asks for; "" if it may.
 	allow func(peer introduction) string
-	// met is told of each peer that proved the secret.
-	met       func(peer introduction)
+	// met is told of each peer that proved a secret. dialled is "" if the peer connected.
+	met       func(peer introduction, remote net.Addr, dialled string)
 	strangers strangers
 	traffic   traffic
 
@@ -38,10 +38,12 @@ type streams struct {
 // maxHandshakes is how many connections may be in their handshake at a time.
 const maxHandshakes = 256
 
-func newStreams(network Network, keys *keys, log *slog.Logger) *streams {
+// newStreams returns streams that introduce themselves as no node, until self is set.
+func newStreams(network Network, keyring *Keyring, log *slog.Logger) *streams {
 	over, end := context.WithCancel(context.Background())
 	return &streams{
-		over: over, end: end, network: network, keys: keys, log: log, strangers: strangers{log: log},
+		over: over, end: end, network: network, keyring: keyring, log: log, strangers: strangers{log: log},
+		self: func() introduction { return introduction{} }, met: func(introduction, net.Addr, string) {},
 		services: map[string]func(Peer, net.Conn){}, open: map[net.Conn]struct{}{}, waiting: make(chan struct{}, maxHandshakes),
 	}
 }
@@ -53,9 +55,15 @@ func (s *streams) handle(service string, serve func(Peer, net.Conn)) {
 	s.services[service] = serve
 }
 
-// listen serves the connections that listener takes, until that is closed. If only is given,
-// there is no other service on this port.
-func (s *streams) listen(listener net.Listener, only string) {
+// handleCommands gives connections for commands to take, which owns them. Nil refuses them.
+func (s *streams) handleCommands(take func(net.Conn)) {
+	if take != nil {
+		s.handle(serviceCommands, func(_ Peer, conn net.Conn) { take(conn) })
+	}
+}
+
+// listen serves the connections that listener takes, until that is closed.
+func (s *streams) listen(listener net.Listener) {
 	s.serving.Go(func() {
 		for {
 			conn, err := listener.Accept()
@@ -68,7 +76,7 @@ func (s *streams) listen(listener net.Listener, only string) {
 			}
 			select {
 			case s.waiting <- struct{}{}:
-				s.serving.Go(func() { s.serve(conn, only) })
+				s.serving.Go(func() { s.serve(conn) })
 			default:
 				conn.Close()
 			}
@@ -77,31 +85,61 @@ func (s *streams) listen(listener net.Listener, only string) {
 }
 
 // serve is the life of a connection that was taken.
-func (s *streams) serve(conn net.Conn, only string) {
+func (s *streams) serve(conn net.Conn) {
 	conn = s.traffic.count(conn)
 	if !s.keep(conn) {
 		<-s.waiting
 		return
 	}
-	defer s.drop(conn)
 	var serve func(Peer, net.Conn)
-	peer, out, err := s.keys.receive(conn, s.self(), func(peer introduction) string {
-		s.mu.Lock()
-		serve = s.services[peer.Service]
-		s.mu.Unlock()
-		if serve == nil || (peer.Service == serviceGossip) != (only == serviceGossip) {
-			return "there is no service " + peer.Service
-		}
-		return s.allow(peer)
+	peer, out, err := s.keyring.receive(conn, s.self(), func(peer introduction) (refusal string) {
+		serve, refusal = s.admit(peer)
+		return refusal
 	})
 	<-s.waiting
 	if err != nil {
-		s.refused(conn, peer, err)
+		s.drop(conn)
+		s.report(conn, peer, err)
 		return
 	}
-	s.met(peer)
+	if peer.Service == serviceCommands {
+		s.forget(conn) // the answer to a command that stops the node has to get out
+	} else {
+		defer s.drop(conn)
+	}
+	s.met(peer, conn.RemoteAddr(), "")
 	s.know(conn, peer, peer.Service)
 	serve(Peer{peer.ID, peer.Process}, out)
+}
+
+// Reasons for a refusal that the other side acts on.
+const (
+	ofAnother = "this node belongs to another cluster"
+	needsTLS  = "this node accepts only encrypted connections: turn cluster-encrypt on"
+	noService = "there is no service " // and its name
+)
+
+// admit returns what serves a peer that has proved a secret, or why nothing does.
+func (s *streams) admit(peer introduction) (serve func(Peer, net.Conn), refusal string) {
+	name, demandsTLS := peer.Service, s.encrypt
+	switch name {
+	case serviceGossip:
+		name, demandsTLS = name+peer.label, false // memberlist encrypts
+	case serviceCommands:
+		demandsTLS = true
+	}
+	if !peer.encrypted && (demandsTLS || s.keyring.verifies()) {
+		return nil, needsTLS
+	}
+	if refusal := s.allow(peer); refusal != "" {
+		return nil, refusal
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if serve = s.services[name]; serve == nil {
+		return nil, noService + peer.Service
+	}
+	return serve, ""
 }
 
 // know notes with whom a connection is, and whether it is for a service of this package's caller.
@@ -112,21 +150,21 @@ func (s *streams) know(conn net.Conn, peer introduction, service string) {
 // callers begins the names of services that the caller of this package has.
 const callers = "broker/"
 
-// refused tells operators of a connection that did not come about, if they can do something.
-func (s *streams) refused(conn net.Conn, peer introduction, err error) {
-	var refusal *refusedError
-	switch {
+// report tells operators of a handshake that failed, in either direction, if they can do something.
+func (s *streams) report(conn net.Conn, peer introduction, err error) {
+	switch refusal := refusalOf(err); {
 	case errors.Is(err, errStranger):
 		s.strangers.met(conn.RemoteAddr(), noSecret)
-	case errors.As(err, &refusal) && refusal.reason == ofAnother:
+	case errors.Is(err, errCertificate):
+		s.strangers.met(conn.RemoteAddr(), badCertificate, "err", err)
+	case refusal == ofAnother:
 		s.strangers.met(conn.RemoteAddr(), foreign)
-	case errors.As(err, &refusal):
-		s.log.Debug("a node was refused", "node", peer.ID, "service", peer.Service, "why", refusal.reason)
+	case refusal == needsTLS && peer.Protocol < onePort:
+		s.strangers.met(conn.RemoteAddr(), unencrypted)
+	case refusal != "":
+		s.log.Debug("a connection between nodes was refused", "node", peer.ID, "service", peer.Service, "why", refusal)
 	}
 }
-
-// ofAnother is why a member of one cluster refuses one of another.
-const ofAnother = "this node belongs to another cluster"
 
 // keep has Close close conn. It closes it at once, and says so, if Close was called.
 func (s *streams) keep(conn net.Conn) bool {
@@ -151,60 +189,6 @@ func (s *streams) forget(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, conn)
-}
-
-// dial connects to a service at address. If id is given, only that node will do.
-func (s *streams) dial(ctx context.Context, address, id, service string, encrypt bool) (introduction, net.Conn, error) {
-	self := s.self()
-	self.Service, self.To = service, id
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.over, cancel)()
-	conn, err := s.network.Dial(ctx, address)
-	if err != nil {
-		return introduction{}, nil, err
-	}
-	conn = s.traffic.count(conn)
-	if !s.keep(conn) {
-		return introduction{}, nil, ErrClosed
-	}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	peer, out, err := s.keys.greet(conn, encrypt, self)
-	if !stop() && err == nil {
-		err = ctx.Err()
-	}
-	if err == nil && id != "" && peer.ID != id {
-		err = fmt.Errorf("%s is node %s", address, peer.ID)
-	}
-	if err != nil {
-		s.drop(conn)
-		if refusal := (*refusedError)(nil); errors.As(err, &refusal) && refusal.reason == ofAnother {
-			s.strangers.met(conn.RemoteAddr(), foreign)
-		}
-		return peer, nil, err
-	}
-	s.met(peer)
-	s.know(conn, peer, service)
-	return peer, &dialled{Conn: out, streams: s, raw: conn}, nil
-}
-
-// dialled is a connection of the package's own, which close ends.
-type dialled struct {
-	net.Conn
-	streams *streams
-	raw     net.Conn // below TLS
-}
-
-// Close is net.Conn.Close.
-func (d *dialled) Close() error {
-	d.streams.drop(d.raw)
-	return nil
-}
-
-// release returns the connection for somebody who closes it by other means.
-func (d *dialled) release() net.Conn {
-	d.streams.forget(d.raw)
-	return d.Conn
 }
 
 // close ends all connections and returns when nobody serves one any more.

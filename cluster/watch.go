@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 )
 
@@ -66,8 +67,14 @@ func (n *Node) logNoMajority() {
 	if !n.isMember() {
 		what = "this node serves clients when a majority of its cluster can be reached: start the others; where most voters are lost for good, 'rabbitmqctl force_boot' and another start have this node go on without them"
 	}
-	_, missing := n.formation.look(n.ctx) // gossip would take longer to miss them
-	if n.ctx.Err() == nil {
+	others, missing := n.formation.look(n.ctx) // gossip would take longer to miss them
+	leader, _ := n.leaderNow()
+	switch cluster := n.clusterID(); {
+	case n.ctx.Err() != nil:
+	case leader == "" && !n.isMember() && slices.ContainsFunc(others, func(r *reply) bool { return r.Cluster == cluster && r.Leader != "" }):
+		n.log.Warn("this node reaches its cluster, but the leader has not reached this node: open its port, or say in cluster-advertise where it is",
+			"advertised", n.gossipAddress())
+	default:
 		n.log.Warn(what, "missing", whyMissing(missing))
 	}
 }

@@ -39,7 +39,7 @@ func TestWatch_NoMajority(t *testing.T) {
 		for _, n := range []*testNode{a, b, c} {
 			n.kill()
 		}
-		const missing = `missing="10.0.0.2:7947 refuses connections: no node runs there; 10.0.0.3:7947 refuses connections: no node runs there"`
+		const missing = `missing="10.0.0.2:7946 refuses connections: no node runs there; 10.0.0.3:7946 refuses connections: no node runs there"`
 		a, log := w.logged("a")
 		w.until("it says that it waits", func() bool {
 			return log.has("have this node go on without them\" " + missing)

@@ -1,0 +1,205 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+// machine is a host with quirks: its own /etc/hosts, a private address behind published ports, no datagrams.
+type machine struct {
+	Network
+	hosts   map[string][]string // names that this machine resolves in its own way
+	private string              // the address that it believes to have; "" its real one
+	aliases map[string]string   // further addresses of hosts, with the real one of each
+	tcpOnly bool                // only the first port can be reached from here, and only with TCP
+}
+
+func (m machine) Lookup(ctx context.Context, host string) ([]string, error) {
+	if found := m.hosts[host]; found != nil {
+		return found, nil
+	}
+	return m.Network.Lookup(ctx, host)
+}
+
+func (m machine) Source(address string) string {
+	if host, _, _ := net.SplitHostPort(address); isLoopback(host) {
+		return "127.0.0.1"
+	}
+	if m.private != "" {
+		return m.private
+	}
+	return m.Network.Source(address)
+}
+
+func (m machine) Listen(address string) (net.Listener, error) {
+	l, err := m.Network.Listen(address)
+	if err == nil && strings.HasPrefix(address, ":") {
+		l = everywhere{l, memoryAddr("[::]" + address)}
+	}
+	return l, err
+}
+
+// everywhere is a listener on all interfaces.
+type everywhere struct {
+	net.Listener
+	address net.Addr
+}
+
+func (e everywhere) Addr() net.Addr { return e.address }
+
+func (m machine) Dial(ctx context.Context, address string) (net.Conn, error) {
+	host, port, _ := net.SplitHostPort(address)
+	switch {
+	case host == m.private || isLoopback(host):
+		host = m.Network.Source(address)
+	case m.tcpOnly && port != "7946":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case m.aliases[host] != "":
+		host = m.aliases[host]
+	}
+	return m.Network.Dial(ctx, net.JoinHostPort(host, port))
+}
+
+func (m machine) ListenPacket(address string) (net.PacketConn, error) {
+	socket, err := m.Network.ListenPacket(address)
+	if m.tcpOnly {
+		socket = deadEnd{socket}
+	}
+	return socket, err
+}
+
+// deadEnd is a socket whose datagrams get lost.
+type deadEnd struct{ net.PacketConn }
+
+func (deadEnd) WriteTo(p []byte, _ net.Addr) (int, error) { return len(p), nil }
+
+// onMachines starts a, b and c, each when the one before is ready or waits, with the names of all in Join.
+func (w *world) onMachines(change func(name string, m *machine, c *Config)) []*testNode {
+	w.t.Helper()
+	w.network.Names = map[string][]string{"a": {hostOf("a")}, "b": {hostOf("b")}, "c": {hostOf("c")}}
+	var nodes []*testNode
+	for _, name := range []string{"a", "b", "c"} {
+		nodes = append(nodes, w.start(name, func(c *Config) {
+			m := machine{Network: c.Network}
+			c.Listen, c.Join, c.Expect = ":7946", []string{"a:7946", "b:7946", "c:7946"}, 0
+			change(name, &m, c)
+			c.Network = m
+		}))
+		pass(3 * time.Second)
+	}
+	w.ready(nodes...)
+	return nodes
+}
+
+// connected checks that every node reaches every other one, hears its news, and can do without the leader.
+func (w *world) connected(nodes ...*testNode) {
+	w.t.Helper()
+	pass(2 * gossipInterval)
+	for _, n := range nodes {
+		n.Handle("nothing", func(Peer, net.Conn) {})
+		if err := n.Tell([]byte(n.config.Name)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	pass(2 * gossipInterval)
+	for _, n := range nodes {
+		for _, m := range n.Members() {
+			if m.Self {
+				continue
+			}
+			if !m.Present || !m.Heard || string(m.News) != m.Name || m.Address != hostOf(m.Name)+":7946" {
+				w.t.Errorf("%s sees %+v", n.config.Name, m)
+			}
+			conn, err := n.Dial(w.t.Context(), m.ID, "nothing")
+			if err != nil {
+				w.t.Fatalf("%s to %s: %v", n.config.Name, m.Name, err)
+			}
+			conn.Close()
+		}
+	}
+	leader := w.leader(nodes...)
+	leader.kill()
+	others(leader, nodes...)[0].propose(w.t, "without the leader")
+}
+
+func TestAddresses(t *testing.T) {
+	ownNameIsLoopback := func(name string, m *machine, _ *Config) { m.hosts = map[string][]string{name: {"127.0.1.1"}} }
+	for name, change := range map[string]func(string, *machine, *Config){
+		"own name is loopback": ownNameIsLoopback,
+		"own name is loopback, and listened on": func(name string, m *machine, c *Config) {
+			ownNameIsLoopback(name, m, c)
+			c.Listen = name + ":7946"
+		},
+		"published ports":       func(_ string, m *machine, _ *Config) { m.private = "172.17.0.2" },
+		"one published port":    func(_ string, m *machine, _ *Config) { m.private, m.tcpOnly = "172.17.0.2", true },
+		"all private addresses": func(name string, m *machine, _ *Config) { m.private = fmt.Sprint("172.17.0.", name[0]) },
+		"published ports, all join the first": func(_ string, m *machine, c *Config) {
+			m.private, c.Join = "172.17.0.2", []string{"a:7946"}
+		},
+		"advertised by name": func(name string, m *machine, c *Config) {
+			m.private, c.Advertise, c.Join = "172.17.0.2", name+":", []string{"a:7946"}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inMemory(t, func(t *testing.T, w *world) { w.connected(w.onMachines(change)...) })
+		})
+	}
+}
+
+func TestAddresses_Advertised(t *testing.T) {
+	for advertise, want := range map[string]string{
+		"": "10.0.0.1:7946", ":1234": "10.0.0.1:1234", "192.0.2.7:": "192.0.2.7:7946", "[fd00::7]:1234": "[fd00::7]:1234",
+		"both:1234": "192.0.2.7:1234", "own:": "10.0.0.1:7946", "unknown:": "10.0.0.1:7946",
+	} {
+		inMemory(t, func(t *testing.T, w *world) {
+			hosts := map[string][]string{"both": {"fd00::7", "192.0.2.7"}, "own": {"127.0.1.1"}}
+			a := w.start("a", func(c *Config) {
+				c.Listen, c.Advertise, c.Join, c.Network = ":7946", advertise, []string{"own:7946"}, machine{Network: c.Network, hosts: hosts}
+			})
+			w.ready(a)
+			if got := a.Members()[0].Address; got != want {
+				t.Errorf("%q gives %s, want %s", advertise, got, want)
+			}
+		})
+	}
+}
+
+// A machine counts once, so two of three form a cluster, and one does not.
+func TestAddresses_TwoForEachMachine(t *testing.T) {
+	for _, answers := range []bool{false, true} { // at the second address
+		inMemory(t, func(t *testing.T, w *world) {
+			m := machine{hosts: map[string][]string{}, aliases: map[string]string{}}
+			for _, name := range []string{"a", "b", "c"} {
+				m.hosts[name] = []string{"fd00::" + name, hostOf(name)}
+				if answers {
+					m.aliases["fd00::"+name] = hostOf(name)
+				}
+			}
+			with := func(c *Config) {
+				m.Network = c.Network
+				c.Join, c.Expect, c.Network = []string{"a:7946", "b:7946", "c:7946"}, 0, m
+			}
+			a := w.start("a", with)
+			if pass(20 * time.Second); a.Status().Cluster != "" {
+				t.Error("one of three forms a cluster")
+			}
+			w.ready(a, w.start("b", with))
+		})
+	}
+}
+
+// A node that is moved to another machine while the others run is found there.
+func TestAddresses_NodeMoves(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *world) {
+		a, b, c := w.three()
+		c.kill()
+		c = w.start("c", func(c *Config) { c.Listen, c.Network = "10.0.0.9:7946", w.network.Host("10.0.0.9") })
+		w.ready(c)
+		w.same(a, b, c)
+	})
+}
