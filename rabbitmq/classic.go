@@ -191,9 +191,12 @@ func Plugins(path string) ([]Entry, error) {
 	return entries, nil
 }
 
-// Arguments reads what Erlang is started with: -rabbit heartbeat 60 sets a key, and
-// -setcookie the secret of the cluster. Options of its machine, such as +P, are passed over.
-func Arguments(line, place string) ([]Entry, error) {
+// Arguments reads what Erlang is started with: -rabbit heartbeat 60 sets a key, and the flags
+// of distribution.go say how nodes connect. Options of its machine, such as +P, are passed over.
+func Arguments(line, place string) ([]Entry, error) { return arguments(line, place, 0) }
+
+// arguments is Arguments for a line that depth files of arguments have led to.
+func arguments(line, place string, depth int) ([]Entry, error) {
 	var c Conf
 	t := &terms{text: line}
 	for application := ""; ; {
@@ -204,14 +207,24 @@ func Arguments(line, place string) ([]Entry, error) {
 		}
 		if word := strings.Fields(rest)[0]; word[0] == '-' || word[0] == '+' {
 			t.at += len(word)
-			application = word[1:]
-			if value := strings.Fields(rest[len(word):]); application == "setcookie" && len(value) > 0 {
-				c = c.With([]Entry{{Key: "distributed_cookie", Value: value[0], Place: place}})
+			var entries []Entry
+			var err error
+			switch application = word[1:]; {
+			case word[0] == '+':
 				application = ""
+			case application == "setcookie" && strings.TrimSpace(t.text[t.at:]) != "":
+				cookie := strings.Fields(t.text[t.at:])[0]
+				t.at += strings.Index(t.text[t.at:], cookie) + len(cookie) // a % in it begins no comment
+				entries = []Entry{{Key: "distributed_cookie", Value: cookie, Place: place}}
+			case application == "args_file":
+				entries, err = argumentsFile(t.flagValues(), depth)
+			case distributionFlags[application] != nil:
+				entries, err = distributionFlags[application](t.flagValues(), place)
 			}
-			if word[0] == '+' {
-				application = ""
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", word, err)
 			}
+			c = c.With(entries)
 			continue
 		}
 		if !strings.HasPrefix(application, "rabbit") && application != "kernel" {
