@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/disk"
 	"amqpd/store"
 )
 
@@ -48,6 +50,12 @@ func (b *Broker) Membership() (cluster string, others int) {
 		return "", 0
 	}
 	return b.cluster.Status().Cluster, len(b.cluster.Members()) - 1
+}
+
+// IsMember reports whether the data directory of a node that does not run is that of a member of a cluster.
+func IsMember(dataDir string) (bool, error) {
+	member, _, err := cluster.Belongs(disk.SystemFS{}, filepath.Join(dataDir, consensusName))
+	return member, err
 }
 
 // Yield has other members lead the cluster and vote in place of this node, which is about to stop,

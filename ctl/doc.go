@@ -15,7 +15,8 @@
 //
 //	Run ─► parse (options.go) ─► command.run ─► node.go ─► management API of the node
 //	                                 │                      over the socket in its data
-//	                                 ▼                      directory, or --url
+//	                                 │                      directory, the cluster's port
+//	                                 ▼                      (cookie.go), or --url
 //	                             rows, text ─► format.go ─► standard output
 //
 // A command knows RabbitMQ's words and asks the management API for the rest; nothing about

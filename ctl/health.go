@@ -53,12 +53,15 @@ func isRunning(c *call) error {
 	return c.say("%s", text)
 }
 
-// isBooting is rabbitmq-diagnostics is_booting. A node that starts does not answer yet.
+// isBooting is rabbitmq-diagnostics is_booting.
 func isBooting(c *call) error {
 	c.banner("Asking node %s for its boot status ...", c.node.Node)
 	text := "RabbitMQ on node " + c.node.Node + " is fully booted (check with is_running), stopped or has not started booting yet"
+	if c.node.Booting {
+		text = "RabbitMQ on node " + c.node.Node + " is booting"
+	}
 	if c.structured() {
-		return c.object(object{"message": text, "result": false})
+		return c.object(object{"message": text, "result": c.node.Booting})
 	}
 	return c.say("%s", text)
 }
@@ -223,7 +226,7 @@ func (c *call) addressOf(e endpoint) string {
 	host := strings.Trim(e.Interface, "[]")
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
 		switch _, machine, _ := strings.Cut(c.node.Node, "@"); {
-		case c.node.away:
+		case c.node.away || c.node.elsewhere:
 			host = machine
 		case c.node.dir == "":
 			host = c.node.base.Hostname()

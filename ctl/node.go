@@ -23,10 +23,11 @@ var usual = []string{"/var/lib/rabbitmq/amqpd", "/var/lib/rabbitmq", "/var/lib/a
 
 // node is the one that a command speaks with, over the management API.
 type node struct {
-	client http.Client
-	base   *url.URL
-	dir    string // its data directory; "" with a URL
-	away   bool   // another node of its cluster is meant
+	client    http.Client
+	base      *url.URL
+	dir       string // its data directory; "" with a URL
+	away      bool   // another node of its cluster is meant
+	elsewhere bool   // it is reached on its cluster's port, with the secret
 	Identity
 }
 
@@ -34,13 +35,16 @@ type node struct {
 type Identity struct {
 	Node    string `json:"node"`
 	Running bool   `json:"running"`
-	PID     int    `json:"pid"` // 0: elsewhere
+	Booting bool   `json:"booting,omitempty"` // the broker is being started, and may wait for its cluster
+	PID     int    `json:"pid"`               // 0: elsewhere
 	// PluginsFile is where the node looks for RabbitMQ's enabled_plugins; "" nowhere.
 	PluginsFile string `json:"plugins_file,omitempty"`
 }
 
-// IdentityPath is where a node tells its Identity, OrderPath what orders are sent below.
+// IdentityPath is where a node tells its Identity, OrderPath what orders are sent below. SettingsPath
+// lists its settings, also while the broker does not run.
 const (
+	SettingsPath = "/control/settings"
 	IdentityPath = "/control/"
 	OrderPath    = "/control/order/"
 )
@@ -106,6 +110,9 @@ func (c *call) places() []func(context.Context) (*node, error) {
 	for _, dir := range dirs {
 		list = append(list, func(ctx context.Context) (*node, error) { return local(ctx, dir, len(dirs) == 1) })
 	}
+	if name := cmp.Or(c.wanted, os.Getenv("RABBITMQ_NODENAME")); strings.Contains(name, "@") {
+		list = append(list, func(ctx context.Context) (*node, error) { return c.byCookie(ctx, name) })
+	}
 	return list
 }
 
@@ -128,7 +135,7 @@ func (n *node) speakFor(ctx context.Context, wanted string) error {
 		short, _, _ := strings.Cut(name, "@")
 		return wanted == "" || wanted == name || wanted == short
 	}
-	if means(n.Node) {
+	if means(n.Node) || n.elsewhere {
 		return nil
 	}
 	var others []struct {
@@ -157,6 +164,8 @@ func (c *call) ready() error {
 		return c.needsApp("running", "Start", "start_app")
 	case c.command.needs == stopped && c.node.Running:
 		return c.needsApp("stopped", "Stop", "stop_app")
+	case c.command.needs == stopped && c.node.Booting:
+		return fail(exitSoftware, "Node %s is still starting.\nPlease stop RabbitMQ with 'rabbitmqctl stop_app' first.", c.node.Node)
 	}
 	return nil
 }
@@ -178,7 +187,8 @@ Most common reasons for this are:
 
  * The node is not running, or not ready yet: see its log
  * Its data directory is another one: name it with --data-dir or AMQPD_DATA_DIR
- * It runs on another machine or in another container: name its management API with --url http://user:password@host:15672
+ * It runs on another machine or in another container: name it with -n rabbit@host and give this command its cookie,
+   or name its management API with --url http://user:password@host:15672
  * This user may not reach it: only root and the user that runs the node may`, name, why)}
 }
 

@@ -23,6 +23,7 @@ type options struct {
 	help          bool
 	dataDir       string
 	url           string
+	cookie        string
 	own           *pflag.FlagSet // the command's flags, its own among them
 }
 
@@ -42,7 +43,7 @@ func (o *options) flags() *pflag.FlagSet {
 	fs.StringVar(&o.dataDir, "data-dir", "", "the node's data directory")
 	fs.StringVar(&o.url, "url", "", "the management API of a node elsewhere, http://user:password@host:15672")
 	fs.BoolP("longnames", "l", false, "has no effect: a node's name may have dots in any case")
-	fs.String("erlang-cookie", "", "has no effect: the node knows its own machine's commands")
+	fs.StringVar(&o.cookie, "erlang-cookie", "", "the cluster's secret, for a node on another machine")
 	return fs
 }
 

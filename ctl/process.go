@@ -18,13 +18,22 @@ import (
 // startPatience is how long a command waits for a node that starts.
 const startPatience = 5 * time.Minute
 
-// order has the node's process do something, which only commands on its own machine may.
+// order has the node's process do something, which only commands on its own machine or with the cluster's secret may.
 func (c *call) order(what string) error { return c.orderAbout(what, "") }
 
 // orderAbout is order with the node that it is about.
 func (c *call) orderAbout(what, node string) error {
-	if c.node.dir == "" || c.node.away {
-		return fail(exitUnavailable, "%s works on the machine of %s alone, without --url", c.command.name(), c.node.Node)
+	const only = "%s works on the machine of %s alone, or with its cookie; not with --url"
+	if c.node.away && c.node.dir != "" {
+		direct, err := c.byCookie(c.ctx, c.node.Node)
+		if err != nil {
+			return fail(exitUnavailable, only+"\n%v", c.command.name(), c.node.Node, err)
+		}
+		defer direct.close()
+		c.node = direct
+	}
+	if c.node.dir == "" && !c.node.elsewhere {
+		return fail(exitUnavailable, only, c.command.name(), c.node.Node)
 	}
 	return c.post(OrderPath+what+"?node="+url.QueryEscape(node), nil)
 }
@@ -68,6 +77,9 @@ func shutdown(c *call) error {
 	if err := c.order(Stop); err != nil {
 		return err
 	}
+	if c.node.elsewhere { // the answer came after the stop
+		return c.say("RabbitMQ node %s successfully shut down", c.node.Node)
+	}
 	c.banner("Waiting for PID %d to terminate", pid)
 	if err := c.wait(c.patience(startPatience), func() (bool, error) { return !alive(pid), nil }); err != nil {
 		return err
@@ -103,13 +115,15 @@ func forceReset(c *call) error {
 	return c.order(ForceReset)
 }
 
-// forceBoot is rabbitmqctl force_boot. The node's process need not run: one that waits for the others
-// to start does not answer.
+// forceBoot is rabbitmqctl force_boot. The node's process need not run.
 func forceBoot(c *call) error {
 	dirs := c.dirs()
 	if c.reach() == nil {
 		if c.node.Running {
 			return c.needsApp("stopped", "Stop", "stop_app")
+		}
+		if c.node.elsewhere {
+			return fail(exitUnavailable, "force_boot works on the machine of %s alone", c.node.Node)
 		}
 		dirs = []string{c.node.dir}
 	}

@@ -28,11 +28,21 @@ func (c *call) setting(name, value, banner string) error {
 	return err
 }
 
+// settingValues lists the node's settings, whether its broker runs or not.
+func (c *call) settingValues() (list []struct{ Name, Value string }, err error) {
+	from := SettingsPath
+	if c.node.Running {
+		from = c.settings() + "&columns=name,value"
+	}
+	err = c.get(from, &list)
+	return list, err
+}
+
 // environment is rabbitmqctl environment.
 func environment(c *call) error {
 	c.banner("Application environment of node %s ...", c.node.Node)
-	var list []struct{ Name, Value string }
-	if err := c.get(c.settings()+"&columns=name,value", &list); err != nil {
+	list, err := c.settingValues()
+	if err != nil {
 		return err
 	}
 	if c.structured() {

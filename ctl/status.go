@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"amqpd/rabbitmq"
 )
 
 // nodeStatus is what the management API tells of a node.
@@ -390,11 +392,16 @@ func erlangVersion(c *call) error {
 	return c.tellOverview(func(o *clusterOverview) string { return "Erlang/OTP " + o.Erlang })
 }
 
+// erlangRelease is what the management API says when the broker runs.
+const erlangRelease = "25.2.3"
+
 // tellOverview prints something that the whole cluster has.
 func (c *call) tellOverview(what func(*clusterOverview) string) error {
-	var o clusterOverview
-	if err := c.get("/api/overview", &o); err != nil {
-		return err
+	o := clusterOverview{Release: rabbitmq.Version, Erlang: erlangRelease}
+	if c.node.Running {
+		if err := c.get("/api/overview", &o); err != nil {
+			return err
+		}
 	}
 	if c.formatter == "json" {
 		return c.object(object{"result": "ok", "value": what(&o)})
@@ -410,7 +417,11 @@ func logLocation(c *call) error {
 
 // logFile is where the node's log lines go.
 func (c *call) logFile() string {
-	var setting struct{ Value string }
-	_ = c.get(c.settings("log-file"), &setting) // which a node elsewhere may not tell
-	return cmp.Or(setting.Value, "<stderr>")
+	list, _ := c.settingValues() // which a node elsewhere may not tell
+	for _, setting := range list {
+		if setting.Name == "log-file" && setting.Value != "" {
+			return setting.Value
+		}
+	}
+	return "<stderr>"
 }

@@ -24,6 +24,10 @@ import (
 // serviceHTTP is what requests are handed over on.
 const serviceHTTP = "http"
 
+// ProxyService belongs in cluster.Config.Private. Requests that are handed over carry passwords, and headers that
+// say in whose name they are.
+const ProxyService = serviceHTTP
+
 // The headers of a request that was handed over. From anybody else they mean nothing.
 const (
 	handedUser     = "X-Amqpd-User"

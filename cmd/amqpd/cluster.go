@@ -5,51 +5,75 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
-	"amqpd/textfile"
 )
 
 // clusterSettings say how the node finds others. Without listen it runs alone.
 type clusterSettings struct {
-	name    string   // "" as it was
-	listen  string   // host:port of gossip; everything else between nodes is on the next port
-	join    []string // host:port of others, or names with many addresses
-	told    string   // host:port of one that join_cluster named, which counts instead of join; "" none
-	expect  int      // nodes that form a new cluster together; below 0: this one forms none
-	secret  string   // what all of them know
-	witness bool     // a vote without queues
-	encrypt bool     // messages to other nodes, too
-	pauses  bool     // it serves no clients without a majority
+	name      string   // "" as it was
+	listen    string   // host:port for other nodes; earlier releases also use the next port
+	advertise string   // host:port that others are told; "" or an empty part: the node's own
+	join      []string // host:port of others, or names with many addresses
+	expect    int      // nodes that form a new cluster together; below 0: this one forms none
+	witness   bool     // a vote without queues
+	pauses    bool     // it serves no clients without a majority
+
+	secret       string      // what all of them know
+	extraSecrets []string    // accepted besides
+	encrypt      bool        // messages to other nodes, too
+	tls          tlsSettings // versions and ciphers are not used: nodes speak TLS 1.3
+
+	// membership is no setting: it is what the process that runs with these keeps of its cluster; nil if none.
+	membership *membership
 }
 
-// others are where the node looks for its cluster.
-func (s *clusterSettings) others() []string {
-	if s.told != "" {
-		return []string{s.told}
+// checkCluster holds the rules between the settings of the cluster.
+func (c *config) checkCluster() error {
+	s := &c.cluster
+	switch {
+	case (s.tls.cert == "") != (s.tls.key == ""):
+		return errors.New("cluster-tls-cert and cluster-tls-key belong together; set both or neither")
+	case s.tls.ca != "" && s.tls.cert == "":
+		return errors.New("cluster-tls-ca needs a certificate of this node; set cluster-tls-cert and cluster-tls-key")
+	case s.listen != "" && s.secret == "":
+		return errors.New("--cluster-listen needs --cluster-secret: without one anybody could join")
+	case s.listen != "" || c.sources["cluster-listen"] != byDefault: // who empties it wants the node alone
+		return nil
 	}
-	return s.join
+	for _, other := range []struct {
+		key   string
+		given bool
+	}{{"cluster-join", len(s.join) > 0}, {"cluster-advertise", s.advertise != ""}, {"cluster-expect", s.expect < 0 || s.expect > 1}, {"cluster-witness", s.witness}} {
+		if other.given {
+			return fmt.Errorf("%s needs cluster-listen, such as :%s; without it the node would run alone", other.key, clusterPort)
+		}
+	}
+	return nil
+}
+
+// others are where the node looks for its cluster. A host without a port has this node's.
+func (s *clusterSettings) others() []string {
+	_, port, _ := net.SplitHostPort(s.listen)
+	all := slices.Clone(s.join)
+	for i, other := range all {
+		if _, _, err := net.SplitHostPort(other); err != nil {
+			all[i] = net.JoinHostPort(strings.Trim(other, "[]"), port)
+		}
+	}
+	return all
 }
 
 // start makes the broker a part of a cluster, nil where it is to run alone.
 func (s *clusterSettings) start() broker.Join {
-	if s.listen == "" {
+	if s.membership == nil {
 		return nil
 	}
-	return func(c cluster.Config) (broker.Cluster, error) {
-		if s.secret == "" {
-			return nil, mistake{errors.New("--cluster-listen needs --cluster-secret: without one anybody could join")}
-		}
-		c.Listen, c.Join, c.Expect, c.Secret, c.Witness, c.Encrypt = s.listen, s.others(), s.expect, s.secret, s.witness, s.encrypt
-		n, err := cluster.Start(c)
-		if err != nil {
-			return nil, err
-		}
-		return n, nil
-	}
+	return func(c cluster.Config) (broker.Cluster, error) { return s.membership.join(s, c) }
 }
 
 // announce shows where other nodes reach this one, as clustering among its listeners.
@@ -91,18 +115,23 @@ func formingNodes(text string) (int, error) {
 	return int(n), err
 }
 
-// secret accepts the text itself, or @ and the path of a file that has it.
-func secret(text string) (string, error) {
-	path, file := strings.CutPrefix(text, "@")
-	if !file {
-		return text, nil
+// advertised accepts a host, a host with a port, or a colon and a port. It returns host:port, with an empty part
+// where the node is to use its own.
+func advertised(text string) (string, error) {
+	if text == "" {
+		return "", nil
 	}
-	b, err := textfile.Read(path)
+	host, port, err := net.SplitHostPort(text)
 	if err != nil {
-		return "", fmt.Errorf("names a file that cannot be read: %w", plainCause(err))
+		host = strings.Trim(text, "[]")
+	} else if _, err := number[uint16](1, 65534)(port); err != nil {
+		return "", fmt.Errorf("has a port that %w", err)
 	}
-	if text = strings.TrimSpace(string(b)); text == "" {
-		return "", errors.New("names an empty file")
+	switch ip := net.ParseIP(host); {
+	case ip.IsUnspecified():
+		return "", errors.New("is no address that another node could connect to")
+	case ip == nil && strings.ContainsAny(host, ":/, @"):
+		return "", errors.New("is not like host, host:port or :port")
 	}
-	return text, nil
+	return net.JoinHostPort(host, port), nil
 }

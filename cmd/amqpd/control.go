@@ -12,23 +12,27 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/cluster"
 	"amqpd/ctl"
 	"amqpd/mgmt"
 )
 
-// control is how commands on the node's own machine reach it: HTTP on a Unix socket in
-// the data directory. The management API answers there without a password; a few requests
-// besides concern the process itself.
+// control is how commands reach the node: HTTP on a Unix socket in the data directory, and on
+// connections to the cluster's port that have proved its secret. The management API answers there
+// without a password; a few requests besides concern the process itself.
 type control struct {
 	log         *slog.Logger
-	name        string       // the node's
-	pluginsFile string       // for ctl.Identity
-	server      *http.Server // nil: there is no socket
-	orders      chan *order  // from requests, for the goroutine that runs the node
+	name        string // the node's
+	pluginsFile string // for ctl.Identity
+	server      *http.Server
+	remote      *cluster.Listener // of the connections from other machines
+	listens     bool              // the socket was opened, or that has failed
+	orders      chan *order       // from requests, for the goroutine that runs the node
 
-	mu    sync.Mutex
-	api   http.Handler   // guarded by mu; nil: the broker is stopped
-	calls sync.WaitGroup // requests that are with api
+	mu      sync.Mutex
+	api     http.Handler   // guarded by mu; nil: the broker does not run
+	booting bool           // guarded by mu: it is being started
+	calls   sync.WaitGroup // requests that are with api
 }
 
 // order is what a command wants of the process. It gets one answer.
@@ -41,34 +45,66 @@ type order struct {
 // controlPatience is how long the head of a request may take.
 const controlPatience = 10 * time.Second
 
-// startControl opens the socket in a data directory that this process has for itself. Without
-// one the node runs all the same.
-func startControl(name, dataDir, pluginsFile string, log *slog.Logger) *control {
-	c := &control{name: name, pluginsFile: pluginsFile, log: log, orders: make(chan *order)}
-	l, err := ctl.Listen(dataDir)
-	if err != nil {
-		log.Warn("rabbitmqctl and the like need --url and a password: there can be no socket in the data directory", "data_dir", dataDir, "error", err)
-		return c
-	}
+// remoteOperator is the user in the audit log whose command came with the cluster's secret.
+const remoteOperator = "cluster-secret"
+
+// startControl answers commands, when connections come: see listen and takeRemote.
+func startControl(name, pluginsFile string, settings mgmt.Settings, log *slog.Logger) *control {
+	c := &control{name: name, pluginsFile: pluginsFile, log: log, remote: cluster.NewListener(), orders: make(chan *order)}
 	mux := http.NewServeMux()
 	for _, what := range ctl.Orders {
 		mux.HandleFunc("POST "+ctl.OrderPath+what, func(w http.ResponseWriter, r *http.Request) { c.order(w, r, what) })
 	}
 	mux.HandleFunc("GET "+ctl.IdentityPath+"{$}", c.identify)
+	mux.HandleFunc("GET "+ctl.SettingsPath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(settings.Settings()) })
 	mux.HandleFunc("/", c.manage)
 	c.server = &http.Server{
 		Handler: mux, ReadHeaderTimeout: controlPatience, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			p := conn.(*ctl.Conn).Peer
-			return mgmt.ForOperator(ctx, p.User, p.String())
+			if local, is := conn.(*ctl.Conn); is {
+				return mgmt.ForOperator(ctx, local.Peer.User, local.Peer.String())
+			}
+			return mgmt.ForOperator(ctx, remoteOperator, conn.RemoteAddr().String())
 		},
 	}
-	go func() {
-		if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			log.Error("rabbitmqctl and the like do not reach the node any more", "error", err)
-		}
-	}()
+	go c.serve(c.remote)
 	return c
+}
+
+func (c *control) serve(l net.Listener) {
+	if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		c.log.Error("rabbitmqctl and the like do not reach the node any more", "error", err)
+	}
+}
+
+// listen opens the socket, once, in a data directory that this process has for itself. Without
+// one the node runs all the same.
+func (c *control) listen(dataDir string) {
+	if c.listens {
+		return
+	}
+	c.listens = true
+	l, err := ctl.Listen(dataDir)
+	if err != nil {
+		c.log.Warn("rabbitmqctl and the like need --url and a password: there can be no socket in the data directory", "data_dir", dataDir, "error", err)
+		return
+	}
+	go c.serve(l)
+}
+
+// takeRemote serves a connection whose other end has proved the cluster's secret.
+func (c *control) takeRemote(conn net.Conn) {
+	go func() {
+		defer conn.Close()
+		c.remote.Serve(cluster.Peer{}, conn)
+	}()
+}
+
+// setBooting says whether the broker is being started.
+func (c *control) setBooting(booting bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.booting = booting
 }
 
 // order has the process do something, and answers when it is done.
@@ -90,9 +126,9 @@ func (c *control) order(w http.ResponseWriter, r *http.Request, what string) {
 // identify tells which node this is, and whether its broker runs.
 func (c *control) identify(w http.ResponseWriter, _ *http.Request) {
 	c.mu.Lock()
-	runs := c.api != nil
+	runs, booting := c.api != nil, c.booting && c.api == nil
 	c.mu.Unlock()
-	_ = json.NewEncoder(w).Encode(ctl.Identity{Node: c.name, Running: runs, PID: os.Getpid(), PluginsFile: c.pluginsFile})
+	_ = json.NewEncoder(w).Encode(ctl.Identity{Node: c.name, Running: runs, Booting: booting, PID: os.Getpid(), PluginsFile: c.pluginsFile})
 }
 
 // manage passes a request on to the management API.
@@ -134,9 +170,6 @@ func (c *control) release(ctx context.Context) {
 
 // close takes the socket away, when answers that are on their way have left.
 func (c *control) close() {
-	if c == nil || c.server == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if c.server.Shutdown(ctx) != nil {

@@ -36,8 +36,11 @@ func settingsTable() string {
 		for i, key := range strings.Fields(s.rabbit.keys) {
 			theirs += strings.Repeat(", ", min(i, 1)) + "`" + key + "`"
 		}
-		if s.rabbit.keys == peerKeys {
+		switch s.rabbit.keys {
+		case peerKeys:
 			theirs = "[those of clusters](#clusters)"
+		case distributionKeys:
+			theirs = "[`-proto_dist` and its options](#tls-between-nodes)"
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", s.key, kind, def, s.changes, strings.ReplaceAll(s.doc, "<", "\\<"), theirs)
 	}

@@ -57,9 +57,10 @@ func (p *process) yield() {
 func (p *process) startAgain(c *config, signals <-chan os.Signal) error {
 	err := p.start(c, signals)
 	if errors.Is(err, cluster.ErrLate) {
+		others, _, _ := c.cluster.whomToJoin(c.dataDir) // the start has just read the same
 		return fmt.Errorf("%w\nStart the other members (this node looks at %s) and run start_app again. After force_reset they may still count what this node was: "+
 			"'rabbitmqctl forget_cluster_node %s' on one of them ends that, where a majority of the voting members runs. Where most of these are lost for good, "+
-			"force_boot has this node go on without them", err, strings.Join(c.cluster.others(), ","), c.nodeName)
+			"force_boot has this node go on without them", err, strings.Join(others, ","), c.nodeName)
 	}
 	return err
 }
@@ -71,6 +72,9 @@ func (p *process) reset(c *config, forced bool) error {
 		return errRuns
 	}
 	if p.others > 0 && !forced {
+		if p.api == nil {
+			return errors.New("this node has not reached its cluster since its start, so it cannot leave it\nforce_reset resets it all the same; what it alone has is lost then")
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), departPatience)
 		defer cancel()
 		if err := p.api.Depart(ctx); err != nil {
@@ -78,15 +82,17 @@ func (p *process) reset(c *config, forced bool) error {
 		}
 	}
 	p.member, p.others = "", 0
-	p.settings.join("")
 	p.log.Warn("deleting all data: told to by a command", "data_dir", c.dataDir)
+	if err := removeJoin(c.dataDir); err != nil {
+		return err
+	}
 	return broker.Reset(c.dataDir)
 }
 
 // joinPatience is how long another node may take to answer.
 const joinPatience = 5 * time.Second
 
-// join has the next start of the broker look for a cluster at another node, which listens on the
+// join has the next start of the broker, in this process or another, look for a cluster at another node, which listens on the
 // port that this one does. As in RabbitMQ the node is reset for it, unless it is in that cluster.
 func (p *process) join(c *config, node string) error {
 	_, port, err := net.SplitHostPort(c.cluster.listen)
@@ -98,7 +104,7 @@ func (p *process) join(c *config, node string) error {
 	address := net.JoinHostPort(host, port)
 	ctx, cancel := context.WithTimeout(context.Background(), joinPatience)
 	defer cancel()
-	theirs, err := cluster.Greet(ctx, address, c.cluster.secret)
+	theirs, err := p.membership.keyring.Greet(ctx, address)
 	if err != nil {
 		return fmt.Errorf("%s does not answer at %s, or has another cluster-secret: %w", node, address, err)
 	}
@@ -108,6 +114,5 @@ func (p *process) join(c *config, node string) error {
 	if err := p.reset(c, false); err != nil {
 		return err
 	}
-	p.settings.join(address)
-	return nil
+	return writeJoin(c.dataDir, address)
 }

@@ -19,12 +19,14 @@ const namedPeers = "cluster_formation.classic_config.nodes.$node cluster_formati
 // peerKeys are how RabbitMQ finds other nodes, and what they know in common. Without
 // that its nodes cannot join each other either.
 const peerKeys = namedPeers + " cluster_formation.k8s.hostname_suffix cluster_formation.k8s.service_name cluster_formation.k8s.ordinal_start distributed_cookie " +
-	portKey + " " + backendKey + " cluster_formation.target_cluster_size_hint nodename"
+	portKey + " " + interfaceKeys + " " + backendKey + " cluster_formation.target_cluster_size_hint nodename"
 
 const (
 	backendKey = "cluster_formation.peer_discovery_backend"
 	// portKey is where a node listens for others, whether it knows of any or not.
 	portKey = "distribution.listener.port_range.min"
+	// interfaceKeys name the only IP address on which it does.
+	interfaceKeys = "distribution.listener.interface erlang.distribution.interface"
 )
 
 // Why keys that lead to other nodes have no effect.
@@ -122,7 +124,21 @@ func join(found []rabbitmq.Entry) (string, bool) {
 func listenForPeers(found []rabbitmq.Entry) (string, bool) {
 	all, _ := peers(found)
 	may := valueOf(found, portKey) != "" && valueOf(found, "distributed_cookie") != ""
-	return peerAddress("", found), may || len(all) > 0
+	return peerAddress(ipOf(valueOf(found, ".interface")), found), may || len(all) > 0
+}
+
+// ipOf writes an IPv6 address that was an Erlang tuple, 0.0.0.0.0.0.0.1, in its usual form. Others stay as they are.
+func ipOf(text string) string {
+	groups := strings.Split(text, ".")
+	if len(groups) != 8 {
+		return text
+	}
+	for i, group := range groups {
+		if n, err := strconv.ParseUint(group, 10, 16); err == nil {
+			groups[i] = strconv.FormatUint(n, 16)
+		}
+	}
+	return strings.Join(groups, ":")
 }
 
 // expected is how many nodes begin a cluster. The first begins it alone, because the others are often

@@ -38,15 +38,6 @@ func (r *running) inForce() *config {
 	return r.now
 }
 
-// join has the next start of the broker look for a cluster at an address; "": where the settings say.
-func (r *running) join(address string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	next := *r.now
-	next.cluster.told = address
-	r.now = &next
-}
-
 // reload takes over what has changed in the sources since they were last read, so
 // a value that was set over HTTP stays. A setting that needs a restart is named
 // while it differs. Certificates and the size of memory are looked at again in
@@ -97,8 +88,10 @@ func (r *running) change(changes map[string]string) error {
 	if err != nil && len(changes) > 0 {
 		return errors.Join(err, r.apply(r.now))
 	}
-	for _, key := range slices.Sorted(maps.Keys(changes)) {
-		r.log.Info("setting changed", "setting", key, "value", changes[key], "before", r.now.texts[key])
+	for _, s := range settings {
+		if text, changed := changes[s.key]; changed {
+			r.log.Info("setting changed", "setting", s.key, "value", s.shown(text), "before", s.shown(r.now.texts[s.key]))
+		}
 	}
 	r.now = &next
 	return err
@@ -124,8 +117,11 @@ func (r *running) Set(name, value string) error {
 	if i < 0 {
 		return mgmt.ErrNoSetting
 	}
-	if settings[i].changes == atStart {
+	switch settings[i].changes {
+	case atStart:
 		return fmt.Errorf("%s cannot change while the node runs; change it where the node is configured and restart", name)
+	case onSIGHUP:
+		return fmt.Errorf("%s cannot be set over HTTP; change it where the node is configured and send SIGHUP", name)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

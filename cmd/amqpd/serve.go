@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,16 +77,20 @@ type opener func(*config, *process) (services, error)
 
 // process is a started node with everything around it that has to be ended.
 type process struct {
-	opener   opener
-	control  *control // nil: the data directory was not open yet
-	halted   bool     // the broker is stopped and the process goes on
-	member   string   // the cluster that it was in when the broker was stopped, "" none
-	others   int      // members of that, without this one
-	ready    string   // where it takes clients, for the ready line
-	log      *slog.Logger
-	logs     logs
-	certs    *certificates // nil: no TLS listener
-	settings *running
+	opener     opener
+	control    *control
+	membership *membership // nil: the node runs alone
+	supervisor supervisor
+	announce   func()      // tells the world, once, that the node is ready
+	postponed  chan *order // holds one that has interrupted a start, and is yet to be obeyed
+	halted     bool        // the broker is stopped and the process goes on
+	member     string      // the cluster that it was in when the broker was stopped, "" none
+	others     int         // members of that, without this one
+	ready      string      // where it takes clients, for the ready line
+	log        *slog.Logger
+	logs       logs
+	certs      *certificates // nil: no TLS listener
+	settings   *running
 	services
 	watcher   *watcher
 	profiler  *profiler // nil: off
@@ -106,21 +111,22 @@ func serve(c *config, stdout, stderr io.Writer, signals <-chan os.Signal, open o
 		return err
 	}
 	defer p.closeLog()
-	defer func() { p.control.close() }()
+	defer p.control.close()
+	defer p.membership.endStandby()
 	p.opener = open
-	err = p.start(c, signals)
-	if err != nil || p.node == nil {
-		return err
-	}
-	p.logs.flush() // a script that has read the ready line finds what was logged before
-	took := time.Since(begin).Round(time.Millisecond)
 	out := newLineWriter(stdout)
 	out.start()
 	defer out.close()
-	fmt.Fprintf(out, "amqpd ready %s node=%s in %v\n", p.ready, c.nodeName, took)
-	tellSupervisor("READY=1", p.log)
-	if p.asked {
-		p.reload()
+	p.announce = sync.OnceFunc(func() {
+		p.logs.flush() // a script that has read the ready line finds what was logged before
+		fmt.Fprintf(out, "amqpd ready %s node=%s in %v\n", p.ready, c.nodeName, time.Since(begin).Round(time.Millisecond))
+		tellSupervisor("READY=1", p.log)
+	})
+	switch err := p.start(c, signals); {
+	case errors.Is(err, errSignalled):
+		return nil
+	case err != nil && !errors.Is(err, errInterrupted):
+		return err
 	}
 	return p.untilStopped(signals)
 }
@@ -146,25 +152,31 @@ func prepare(c *config, stderr io.Writer) (*process, error) {
 	}
 	logIdle(p.log, c.idle)
 	p.settings = newRunning(c, p.log, p.apply)
+	p.supervisor.log, p.postponed = p.log, make(chan *order, 1)
+	if p.membership, err = newMembership(c, func(conn net.Conn) { p.control.takeRemote(conn) }, p.log); err != nil {
+		p.closeLog()
+		return nil, mistake{err}
+	}
+	c.cluster.membership = p.membership
+	p.control = startControl(c.nodeName, c.pluginsFile, p.settings, p.log)
 	return p, nil
 }
 
-// start opens the broker and has it take clients. With neither a node nor an error it was told to
-// stop before.
+// start opens the broker and has it take clients.
 func (p *process) start(c *config, signals <-chan os.Signal) error {
 	begin := time.Now()
 	budget := memoryBudget(c, p.log)
-	opened, err := p.open(c, signals, p.opener)
+	defer p.control.setBooting(false)
+	defer p.supervisor.status("")
+	opened, err := p.open(c, signals)
+	if errors.Is(err, errInterrupted) {
+		p.halted = true
+	}
 	if err != nil {
 		return err
 	}
-	if p.services = opened; p.node == nil {
-		return nil
-	}
-	p.halted = false
-	if p.control == nil {
-		p.control = startControl(c.nodeName, c.dataDir, c.pluginsFile, p.log)
-	}
+	p.services, p.halted = opened, false
+	p.control.listen(c.dataDir)
 	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.diskFreeLimit})
 	p.watcher = startWatcher(p.log, p.gauges(c, budget)...)
 	if p.ready, err = p.listen(c); err != nil {
@@ -173,36 +185,12 @@ func (p *process) start(c *config, signals <-chan os.Signal) error {
 	p.control.open(p.api)
 	p.log.Info("ready", "node", c.nodeName, "data_dir", c.dataDir, "version", version, "memory_limit", budget, "took", time.Since(begin).Round(time.Millisecond))
 	p.log.Info("Server startup complete") // RabbitMQ's words, which test suites wait for
+	p.announce()
+	if p.asked {
+		p.asked = false
+		p.reload(p.readAgain)
+	}
 	return nil
-}
-
-// open opens the data directory. A signal that asks to stop meanwhile is
-// obeyed at once, with neither node nor error: opening changes nothing that
-// the next start could not do again.
-func (p *process) open(c *config, signals <-chan os.Signal, open opener) (services, error) {
-	type result struct {
-		services services
-		err      error
-	}
-	opened := make(chan result, 1)
-	go func() {
-		s, err := open(c, p)
-		opened <- result{s, err}
-	}()
-	for {
-		select {
-		case r := <-opened:
-			return r.services, r.err
-		case s := <-signals:
-			if s == syscall.SIGHUP {
-				p.logs.reopen()
-				p.asked = true
-				continue
-			}
-			p.log.Info("told to stop before the node was ready", "signal", s.String())
-			return services{}, nil
-		}
-	}
 }
 
 // memoryBudget gives the memory limit in bytes, 0 for none, and sets the
@@ -231,8 +219,12 @@ func (p *process) gauges(c *config, budget uint64) []*gauge {
 // ends it.
 func (p *process) untilStopped(signals <-chan os.Signal) error {
 	for {
+		orders := p.control.orders
+		if len(p.postponed) > 0 {
+			orders = p.postponed
+		}
 		select {
-		case o := <-p.control.orders:
+		case o := <-orders:
 			if o.what == ctl.Stop {
 				p.log.Info("stopping: told to by a command")
 				err := p.stopUnless(signals)
@@ -240,17 +232,21 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 				return err
 			}
 			err := p.obey(o, signals)
-			o.done <- err
-			if p.node == nil { // a signal came while the broker was starting
-				return err
+			if errors.Is(err, errSignalled) {
+				o.done <- err
+				return nil
 			}
+			if p.halted {
+				p.membership.standBy()
+			}
+			o.done <- err
 		case s := <-signals:
 			switch {
 			case s == syscall.SIGHUP && p.halted:
-				p.logs.reopen()
+				p.reload(p.readCredentials)
 				continue
 			case s == syscall.SIGHUP:
-				p.reload()
+				p.reload(p.readAgain)
 				continue
 			}
 			p.log.Info("stopping; a second signal stops at once", "signal", s.String())
@@ -320,13 +316,13 @@ const reloadPatience = time.Second
 
 // reload does what SIGHUP asks for. A file that cannot be read again stays in
 // use as it was. Files on a disk that hangs are waited for without the caller.
-func (p *process) reload() {
+func (p *process) reload(read func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		p.reloading.Lock()
 		defer p.reloading.Unlock()
-		p.readAgain()
+		read()
 	}()
 	select {
 	case <-done:
@@ -337,11 +333,20 @@ func (p *process) reload() {
 // readAgain reads again what can change while the node runs. REQUIRES reloading.
 func (p *process) readAgain() {
 	p.logs.reopen()
-	if err := p.settings.reload(); err != nil {
+	if err := cmp.Or(p.settings.reload(), p.membership.reload(p.settings.inForce())); err != nil {
 		p.log.Error("not everything could be read again", "error", err)
 		return
 	}
 	p.log.Info("reloaded on SIGHUP")
+}
+
+// readCredentials is the part of readAgain that needs no broker: a node may be waiting because of a wrong secret.
+// REQUIRES reloading.
+func (p *process) readCredentials() {
+	p.logs.reopen()
+	if err := p.membership.reload(p.settings.inForce()); err != nil {
+		p.log.Error("the cluster's credentials stay as they were", "error", err)
+	}
 }
 
 // closeLog closes the log files, if there are any. There is nobody left to tell

@@ -11,6 +11,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/mgmt"
 	"amqpd/policy"
+	"amqpd/rabbitmq"
 	"amqpd/store"
 )
 
@@ -98,6 +99,7 @@ const (
 	atOnce      change = "at once"
 	connections change = "for new connections"
 	channels    change = "for new channels"
+	onSIGHUP    change = "after SIGHUP" // and not over HTTP
 )
 
 // setting is one row of the table. Its flag is --key and its environment
@@ -329,14 +331,20 @@ var nodeRows = []setting{
 	{
 		key: "cluster-listen", kind: "address",
 		changes: atStart,
-		doc:     "host:port where other nodes of a cluster find this one, UDP and TCP; the next port, TCP, is for all other traffic between nodes; needs cluster-secret; empty: the node runs alone",
+		doc:     "host:port where other nodes of a cluster reach this one, TCP and UDP; the next port, TCP, is opened for nodes of earlier releases; needs cluster-secret; empty: the node runs alone",
 		rabbit:  rabbitKeys{keys: peerKeys, text: listenForPeers},
 		set:     into(func(c *config) *string { return &c.cluster.listen }, optionalAddress),
 	},
 	{
+		key: "cluster-advertise", kind: "address",
+		changes: atStart,
+		doc:     "host, host:port or :port at which other nodes reach cluster-listen, where a port is published or forwarded; empty: the node finds out",
+		set:     into(func(c *config) *string { return &c.cluster.advertise }, advertised),
+	},
+	{
 		key: "cluster-join", kind: "list",
 		changes: atStart,
-		doc:     "cluster-listen of other nodes, host:port separated by commas, or one DNS name with many addresses; the node's own is ignored",
+		doc:     "cluster-listen of other nodes, host:port separated by commas, or one DNS name with many addresses; without a port it is this node's; the node's own address is ignored; needs cluster-listen",
 		rabbit:  rabbitKeys{keys: peerKeys, text: join},
 		set:     into(func(c *config) *[]string { return &c.cluster.join }, func(text string) ([]string, error) { return list(text), nil }),
 	},
@@ -349,16 +357,58 @@ var nodeRows = []setting{
 	},
 	{
 		key: "cluster-secret", kind: "text", secret: true,
-		changes: atStart,
+		changes: onSIGHUP,
 		doc:     "the secret that all nodes of a cluster share, or @ and the path of a file with it",
 		rabbit:  rabbitKeys{keys: "distributed_cookie"},
 		set:     into(func(c *config) *string { return &c.cluster.secret }, secret),
 	},
 	{
+		key: "cluster-extra-secrets", kind: "list", secret: true,
+		changes: onSIGHUP,
+		doc:     "secrets that are accepted besides cluster-secret while it is rotated: separated by commas, or @ and the path of a file with one on each line",
+		set:     into(func(c *config) *[]string { return &c.cluster.extraSecrets }, secrets),
+	},
+	{
 		key: "cluster-encrypt", kind: "switch", def: "false",
 		changes: atStart,
-		doc:     "also encrypt messages from this node to others; definitions and secrets are always encrypted",
+		doc:     "also encrypt messages between this node and others, and refuse connections without encryption; definitions and HTTP requests are always encrypted",
+		rabbit:  rabbitKeys{keys: distributionKeys, text: encryptsDistribution},
 		set:     into(func(c *config) *bool { return &c.cluster.encrypt }, yesOrNo),
+	},
+	{
+		key: "cluster-tls-cert", kind: "path",
+		changes: atStart,
+		doc:     "PEM file with the certificate that this node shows to other nodes, followed by its chain; turns cluster-encrypt on; SIGHUP reads it again, as it does the key and the authorities",
+		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Certificate }),
+		set:     into(func(c *config) *string { return &c.cluster.tls.cert }, anyText),
+	},
+	{
+		key: "cluster-tls-key", kind: "path",
+		changes: atStart,
+		doc:     "PEM file with the private key of cluster-tls-cert",
+		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Key }),
+		set:     into(func(c *config) *string { return &c.cluster.tls.key }, anyText),
+	},
+	{
+		key: "cluster-tls-key-password", kind: "text", secret: true,
+		changes: atStart,
+		doc:     "the password of cluster-tls-key",
+		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Password }),
+		set:     into(func(c *config) *string { return &c.cluster.tls.password }, optionalPassword),
+	},
+	{
+		key: "cluster-tls-ca", kind: "path",
+		changes: atStart,
+		doc:     "PEM file with authorities: other nodes have to show a certificate that one of them signed, besides knowing the secret; empty asks for none",
+		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Authorities }),
+		set:     into(func(c *config) *string { return &c.cluster.tls.ca }, anyText),
+	},
+	{
+		key: "cluster-tls-depth", kind: "number",
+		changes: atStart,
+		doc:     "how many intermediate certificates may stand between another node's and cluster-tls-ca; empty is any number",
+		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Depth }),
+		set:     into(func(c *config) **int { return &c.cluster.tls.depth }, chainDepth),
 	},
 	{
 		key: "cluster-witness", kind: "switch", def: "false",

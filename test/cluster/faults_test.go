@@ -30,8 +30,14 @@ type siege struct {
 // newSiege starts nodes, and declares the queues of the load.
 func newSiege(t *testing.T, hosts []node.Host, seed uint64, flags ...string) *siege {
 	t.Helper()
+	return newSiegeOf(t, amqpd, hosts, seed, flags...)
+}
+
+// newSiegeOf is newSiege with another binary.
+func newSiegeOf(t *testing.T, binary *node.Binary, hosts []node.Host, seed uint64, flags ...string) *siege {
+	t.Helper()
 	s := &siege{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), book: &book{began: time.Now()}}
-	s.nodes = amqpd.StartClusterOn(t, hosts, append(flags, "--loopback-users", "none")...).Nodes
+	s.nodes = binary.StartClusterOn(t, hosts, append(flags, "--loopback-users", "none")...).Nodes
 	awaitVotes(t, s.nodes)
 	s.declare()
 	return s

@@ -280,7 +280,8 @@ func compare(t *testing.T, blocks []*block) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &session{t: t, dir: t.TempDir(), env: append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"), "AMQPD_DATA_DIR="+data)}
+	s := &session{t: t, dir: t.TempDir(), env: append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"), "AMQPD_DATA_DIR="+data,
+		"HOME="+t.TempDir(), "RABBITMQ_ERLANG_COOKIE=")} // without a cookie no command leaves the data directory
 	s.own, s.back = places(n)
 	for _, b := range blocks {
 		if b.line[0] == '@' {

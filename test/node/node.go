@@ -165,6 +165,9 @@ func (n *Node) AwaitLog(text string) {
 // SetFlags replaces the flags that the node is started with from the next Restart on.
 func (n *Node) SetFlags(flags ...string) { n.flags = flags }
 
+// SetBinary replaces the program that the node is started with from the next Restart on.
+func (n *Node) SetBinary(b *Binary) { n.binary = b }
+
 // readyAddrs waits for the ready line and returns the addresses in it.
 func readyAddrs(out io.Reader) (amqp, http, metrics string, err error) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"amqpd/cluster"
+	"amqpd/rabbitmq"
+	"amqpd/textfile"
+)
+
+// shortSecret is the length in bytes below which a secret gets a warning. Whoever records one handshake can try
+// guesses against it offline.
+const shortSecret = 16
+
+// secret accepts the text itself, or @ and the path of a file that has it.
+func secret(text string) (string, error) {
+	path, file := strings.CutPrefix(text, "@")
+	if !file {
+		return text, nil
+	}
+	text, err := secretFile(path)
+	if err == nil && text == "" {
+		err = errors.New("names an empty file")
+	}
+	return text, err
+}
+
+// secrets accepts a list, or @ and the path of a file that has one on each line and may be empty.
+func secrets(text string) (all []string, err error) {
+	path, file := strings.CutPrefix(text, "@")
+	if !file {
+		return list(text), nil
+	}
+	text, err = secretFile(path)
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" {
+			all = append(all, line)
+		}
+	}
+	return all, err
+}
+
+func secretFile(path string) (string, error) {
+	b, err := textfile.Read(path)
+	if err != nil {
+		return "", fmt.Errorf("names a file that cannot be read: %w", plainCause(err))
+	}
+	return strings.TrimSpace(string(b)), nil
+}
+
+// credentials reads the files of the cluster-tls settings, and warns of what will cause trouble.
+func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, err error) {
+	c.Secrets = append([]string{s.secret}, s.extraSecrets...)
+	for _, secret := range c.Secrets {
+		if len(secret) < shortSecret {
+			log.Warn("a secret of the cluster (cluster-secret, RabbitMQ's cookie) is short; whoever guesses it can do everything here. Make one with: openssl rand -base64 32",
+				"length", len(secret), "at_least", shortSecret)
+		}
+	}
+	if s.tls.cert == "" {
+		return c, nil
+	}
+	pair, err := readPair("cluster-tls-", s.tls.cert, s.tls.key, s.tls.password)
+	if err != nil {
+		return c, err
+	}
+	c.Certificate = &pair
+	if s.tls.depth != nil {
+		c.MaxChain = *s.tls.depth + 2
+	}
+	if s.tls.ca != "" {
+		if c.Authorities, err = readAuthorities("cluster-tls-ca", s.tls.ca); err != nil {
+			return c, err
+		}
+	}
+	var chain []*x509.Certificate
+	for _, der := range c.Certificate.Certificate {
+		certificate, err := x509.ParseCertificate(der)
+		if err != nil {
+			return c, fmt.Errorf("cluster-tls-cert: %s: %w", s.tls.cert, err)
+		}
+		chain = append(chain, certificate)
+	}
+	if err := c.Verify(chain); err != nil {
+		log.Warn("nodes with the same cluster-tls-ca will refuse this node's certificate", "file", s.tls.cert, "error", err)
+	}
+	return c, nil
+}
+
+// distributionKeys are Erlang's options for TLS between nodes.
+const distributionKeys = "proto_dist ssl_dist.$side.certfile ssl_dist.$side.keyfile ssl_dist.$side.password " +
+	"ssl_dist.$side.cacertfile ssl_dist.$side.verify ssl_dist.$side.depth"
+
+// distribution takes one of these options. Their errors are those of cluster-encrypt, see encryptsDistribution.
+func distribution(option func(rabbitmq.DistributionTLS) string) rabbitKeys {
+	return rabbitKeys{keys: distributionKeys, text: func(found []rabbitmq.Entry) (string, bool) {
+		d, _ := rabbitmq.Conf(found).DistributionTLS("server")
+		return option(d), option(d) != ""
+	}}
+}
+
+// encryptsDistribution is true with -proto_dist for TLS. Where the options of that contradict each other it is the
+// reason, which is no value of a switch and so stops the start.
+func encryptsDistribution(found []rabbitmq.Entry) (string, bool) {
+	if _, err := rabbitmq.Conf(found).DistributionTLS("server"); err != nil {
+		return err.Error(), true
+	}
+	return "true", valueOf(found, "proto_dist") != ""
+}

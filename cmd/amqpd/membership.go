@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+
+	"amqpd/broker"
+	"amqpd/cluster"
+	"amqpd/mgmt"
+)
+
+// membership is the process's part in a cluster. It outlasts the broker, which stop_app and start_app replace.
+type membership struct {
+	log      *slog.Logger
+	dataDir  string
+	listen   string
+	keyring  *cluster.Keyring
+	commands func(net.Conn) // takes connections of commands on other machines
+	joining  chan *joining  // gets each node that is started, for the goroutine that runs the process
+
+	mu      sync.Mutex
+	standby io.Closer // guarded by mu: has the cluster's port while the broker is stopped; nil otherwise
+}
+
+// newMembership returns nil for a node that runs alone.
+func newMembership(c *config, commands func(net.Conn), log *slog.Logger) (*membership, error) {
+	if err := c.checkCluster(); err != nil || c.cluster.listen == "" {
+		return nil, errors.Join(err, refuseAloneAfterJoin(c.dataDir))
+	}
+	credentials, err := c.cluster.credentials(log)
+	if err != nil {
+		return nil, err
+	}
+	m := &membership{log: log, dataDir: c.dataDir, listen: c.cluster.listen, commands: commands, joining: make(chan *joining, 1)}
+	m.keyring, err = cluster.NewKeyring(credentials)
+	return m, err
+}
+
+// join starts the cluster's node for a broker that has opened the data directory.
+func (m *membership) join(s *clusterSettings, c cluster.Config) (broker.Cluster, error) {
+	c.Listen, c.Advertise, c.Witness = s.listen, s.advertise, s.witness
+	c.Keyring, c.Encrypt, c.Private, c.Commands = m.keyring, s.encrypt || s.tls.cert != "", []string{mgmt.ProxyService}, m.commands
+	var err error
+	if c.Join, c.Expect, err = s.whomToJoin(m.dataDir); err != nil {
+		return nil, err
+	}
+	m.endStandby()
+	n, err := cluster.Start(c)
+	if err != nil {
+		return nil, err
+	}
+	j := &joining{Node: n}
+	j.interrupted, j.interrupt = context.WithCancel(context.Background())
+	m.joining <- j
+	return j, nil
+}
+
+// started returns the channel with nodes that wait for their cluster; nil, which never has one, without a cluster.
+func (m *membership) started() <-chan *joining {
+	if m == nil {
+		return nil
+	}
+	return m.joining
+}
+
+// standBy keeps the cluster's port open for commands from other machines while the broker is stopped.
+func (m *membership) standBy() {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.standby != nil {
+		return
+	}
+	var err error
+	if m.standby, err = cluster.Standby(cluster.Config{Listen: m.listen, Keyring: m.keyring, Commands: m.commands, Log: m.log}); err != nil {
+		m.log.Warn("commands on other machines do not reach this node until start_app", "error", err)
+	}
+}
+
+// endStandby frees the port.
+func (m *membership) endStandby() {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.standby != nil {
+		_ = m.standby.Close() // a listener's
+		m.standby = nil
+	}
+}
+
+// reload reads the secrets and the files of the certificates again. After an error the old ones stay in force.
+func (m *membership) reload(c *config) error {
+	if m == nil {
+		return nil
+	}
+	s := c.cluster
+	if c.again != nil {
+		next, err := c.again()
+		if err != nil {
+			return err
+		}
+		s.secret, s.extraSecrets = next.cluster.secret, next.cluster.extraSecrets
+	}
+	credentials, err := s.credentials(m.log)
+	if err == nil {
+		err = m.keyring.Set(credentials)
+	}
+	if err == nil {
+		m.log.Info("the cluster's credentials were read again", "secrets", len(credentials.Secrets))
+	}
+	return err
+}
+
+// errInterrupted ends the start of a broker that a command does not want to wait for.
+var errInterrupted = errors.New("a command has stopped the node while it waited for its cluster")
+
+// joining is a cluster's node whose wait for the others can be interrupted.
+type joining struct {
+	*cluster.Node
+	interrupted context.Context
+	interrupt   context.CancelFunc
+}
+
+// Registered implements broker.Cluster.
+func (j *joining) Registered(ctx context.Context) error { return j.wait(ctx, j.Node.Registered) }
+
+// Serve implements broker.Cluster.
+func (j *joining) Serve(ctx context.Context) error { return j.wait(ctx, j.Node.Serve) }
+
+func (j *joining) wait(ctx context.Context, until func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(j.interrupted, cancel)()
+	err := until(ctx)
+	if err != nil && j.interrupted.Err() != nil {
+		return errInterrupted
+	}
+	return err
+}

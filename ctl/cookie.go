@@ -1,0 +1,133 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"amqpd/cluster"
+	"amqpd/rabbitmq"
+	"amqpd/textfile"
+)
+
+// A node on another machine is reached as with RabbitMQ: by the host in its name, on the cluster's port, with the
+// cluster's secret. The requests are those of the socket in its data directory.
+
+// cookieDialTime is how long a node on another machine may take to accept a command.
+const cookieDialTime = 10 * time.Second
+
+// byCookie speaks with the node of a name such as rabbit@host.
+func (c *call) byCookie(ctx context.Context, name string) (*node, error) {
+	_, host, _ := strings.Cut(name, "@")
+	address := net.JoinHostPort(host, cmp.Or(os.Getenv("RABBITMQ_DIST_PORT"), "25672"))
+	keyring, err := c.keyring()
+	if err != nil {
+		return nil, errors.New(address + " cannot be asked: " + err.Error()) // not wrapped: reach passes over missing files
+	}
+	n := &node{elsewhere: true, base: &url.URL{Scheme: "http", Host: "node"}}
+	n.client.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, c.patience(cookieDialTime))
+		defer cancel()
+		return keyring.DialCommands(ctx, address)
+	}}
+	if err := n.do(ctx, http.MethodGet, IdentityPath, nil, &n.Identity); err != nil {
+		return nil, fmt.Errorf("no answer at %s: %w", address, cause(withoutURL(err)))
+	}
+	n.PID, n.PluginsFile = 0, "" // they mean nothing on this machine
+	// The host may be one of many names of the machine, but must not lead to another node than the one that is meant.
+	if !sameNode(name, n.Node) {
+		n.close()
+		return nil, fmt.Errorf("the node at %s is %s", address, n.Node)
+	}
+	return n, nil
+}
+
+// withoutURL leaves out of an error of net/http the URL, which is made up.
+func withoutURL(err error) error {
+	if request := (*url.Error)(nil); errors.As(err, &request) {
+		return request.Err
+	}
+	return err
+}
+
+// sameNode reports whether two names of nodes differ in the domains of their hosts at most.
+func sameNode(a, b string) bool {
+	return a == b || strings.HasPrefix(a, b+".") || strings.HasPrefix(b, a+".")
+}
+
+// keyring has the secret and the certificate that the flags and the environment give.
+func (c *call) keyring() (*cluster.Keyring, error) {
+	erlang, err := rabbitmq.Arguments(os.Getenv("RABBITMQ_CTL_ERL_ARGS"), "RABBITMQ_CTL_ERL_ARGS")
+	if err != nil {
+		return nil, fmt.Errorf("RABBITMQ_CTL_ERL_ARGS: %w", err)
+	}
+	secret, err := c.secret(erlang)
+	if err != nil {
+		return nil, err
+	}
+	credentials := cluster.Credentials{Secrets: []string{secret}}
+	if err := addCertificates(&credentials, erlang); err != nil {
+		return nil, err
+	}
+	return cluster.NewKeyring(credentials)
+}
+
+// secret returns the first one that is given.
+func (c *call) secret(erlang rabbitmq.Conf) (string, error) {
+	own := os.Getenv("AMQPD_CLUSTER_SECRET")
+	path, inFile := strings.CutPrefix(own, "@")
+	if c.cookie != "" || !inFile {
+		given := cmp.Or(c.cookie, own, os.Getenv("RABBITMQ_ERLANG_COOKIE"))
+		for _, e := range erlang.Find([]string{"distributed_cookie"}) {
+			given = cmp.Or(given, e.Value)
+		}
+		if given != "" {
+			return given, nil
+		}
+		path = filepath.Join(os.Getenv("HOME"), ".erlang.cookie")
+	}
+	text, err := textfile.Read(path)
+	if !inFile && errors.Is(err, fs.ErrNotExist) {
+		return "", errors.New("there is no cookie in --erlang-cookie, AMQPD_CLUSTER_SECRET, RABBITMQ_ERLANG_COOKIE or ~/.erlang.cookie")
+	}
+	return strings.TrimSpace(string(text)), err
+}
+
+// addCertificates reads the files that the variables of the cluster-tls settings name, or else Erlang's flags.
+func addCertificates(to *cluster.Credentials, erlang rabbitmq.Conf) error {
+	d, err := erlang.DistributionTLS("client")
+	if err != nil {
+		return err
+	}
+	if file := os.Getenv("AMQPD_CLUSTER_TLS_CERT"); file != "" {
+		d.Certificate, d.Key = file, os.Getenv("AMQPD_CLUSTER_TLS_KEY")
+	}
+	if d.Certificate != "" {
+		pair, err := tls.LoadX509KeyPair(d.Certificate, d.Key)
+		if err != nil {
+			return fmt.Errorf("%s and %s are not a certificate and its key without a password: %w", d.Certificate, d.Key, err)
+		}
+		to.Certificate = &pair
+	}
+	if file := cmp.Or(os.Getenv("AMQPD_CLUSTER_TLS_CA"), d.Authorities); file != "" {
+		pem, err := textfile.Read(file)
+		if err != nil {
+			return err
+		}
+		if to.Authorities = x509.NewCertPool(); !to.Authorities.AppendCertsFromPEM(pem) {
+			return fmt.Errorf("%s holds no certificate in PEM form", file)
+		}
+	}
+	return nil
+}

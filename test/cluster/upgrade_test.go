@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"amqpd/test/node"
+)
+
+// A cluster of the release that AMQPD_RELEASED names is upgraded node by node under load.
+func TestRollingUpgrade(t *testing.T) {
+	path := os.Getenv("AMQPD_RELEASED")
+	if path == "" {
+		t.Skip("needs the binary of an earlier release in AMQPD_RELEASED")
+	}
+	for _, encrypt := range []bool{false, true} {
+		t.Run("encrypt="+strconv.FormatBool(encrypt), func(t *testing.T) {
+			s := newSiegeOf(t, node.At(path), node.Loopback(3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
+			for round, n := range s.nodes {
+				s.load = startLoad(s.nodes, s.ledger, uint64(round))
+				s.run(time.Second)
+				n.Stop()
+				n.SetBinary(amqpd)
+				n.Restart()
+				s.run(2 * time.Second)
+				s.load.stop()
+				s.audit()
+				everyPair(t, s.nodes, strconv.Itoa(round))
+			}
+			t.Logf("%d messages were confirmed, %d came twice", s.ledger.total, s.ledger.twice)
+		})
+	}
+}
+
+// everyPair has each node publish to, get from, and hand an HTTP request to each other one.
+func everyPair(t *testing.T, nodes []*node.Node, prefix string) {
+	t.Helper()
+	for i, home := range nodes {
+		name := prefix + "-on-" + strconv.Itoa(i)
+		queue(t, home, name)
+		for _, n := range nodes {
+			publish(t, n, name, "1")
+			expect(t, n, name, "1")
+			n.Ask("DELETE", "/api/queues/%2F/"+name+"/contents", "")
+		}
+		home.Ask("DELETE", "/api/queues/%2F/"+name, "")
+	}
+}

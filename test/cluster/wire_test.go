@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+
+	"amqpd/test/node"
+)
+
+// tap forwards a port, as a container runtime does, and keeps what passes.
+type tap struct {
+	mu   sync.Mutex
+	seen []byte
+}
+
+func (p *tap) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seen = append(p.seen, b...)
+	return len(b), nil
+}
+
+func (p *tap) saw(text string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return bytes.Contains(p.seen, []byte(text))
+}
+
+// forward returns an address whose connections are passed on to another.
+func (p *tap) forward(t *testing.T, to string) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { l.Close() })
+	pass := func(to, from net.Conn) {
+		_, _ = io.Copy(io.MultiWriter(p, to), from)
+		to.Close()
+	}
+	go func() {
+		for {
+			near, err := l.Accept()
+			if err != nil {
+				return
+			}
+			far, err := net.Dial("tcp", to)
+			if err != nil {
+				near.Close()
+				continue
+			}
+			go pass(near, far)
+			go pass(far, near)
+		}
+	}()
+	return l.Addr().String()
+}
+
+// Two nodes reach each other through one forwarded TCP port each. HTTP requests cannot be read there, and neither
+// can messages if one of the two has cluster-encrypt.
+func TestWire(t *testing.T) {
+	for _, encrypt := range []string{"false", "true"} {
+		t.Run("encrypt="+encrypt, func(t *testing.T) {
+			c := amqpd.NewCluster(t, node.Loopback(2), "--cluster-expect", "2")
+			var wire tap
+			listen := strings.Split(c.Join(), ",")
+			outside := []string{wire.forward(t, listen[0]), wire.forward(t, listen[1])}
+			a := c.Add(t.TempDir(), "--cluster-advertise", outside[0], "--cluster-join", outside[1], "--cluster-encrypt="+encrypt)
+			b := c.Add(t.TempDir(), "--cluster-advertise", outside[1], "--cluster-join", outside[0])
+			node.KillAll(c.Nodes)
+			queue(t, a, "q")
+			publish(t, b, "q", "confidential body")
+			expect(t, b, "q", "confidential body")
+			b.Ask("DELETE", "/api/queues/%2F/q/contents", "")
+			if read := wire.saw("confidential body"); read != (encrypt == "false") {
+				t.Errorf("the message can be read: %t", read)
+			}
+			if wire.saw("X-Amqpd-User") || wire.saw(node.Secret) {
+				t.Error("an HTTP request or the secret can be read")
+			}
+		})
+	}
+}
