@@ -30,8 +30,10 @@
 //	             Raft: log, other voters, committed                              raftlog.go
 //	Propose ◄─ proposals ◄─ fsm ─► Machine.Apply                                 fsm.go
 //
-//	port        gossip: memberlist, UDP and TCP                                  gossip.go
-//	port+1      everything else, each connection for one service                 streams.go
+//	port, UDP   gossip: one memberlist for each secret                           gossip.go
+//	port, TCP   each connection for one service; port+1 for earlier releases     streams.go
+//	              gossip     memberlist's exchanges                              gossip_transport.go
+//	              commands   of an operator on another machine                   outside.go
 //	              meet       who are you, may I found, may I join                formation.go
 //	              raft       Raft's messages                                     raft_transport.go
 //	              session    I am here; who leads answers                        sessions.go, leadership.go
@@ -45,6 +47,8 @@
 // Raft decides everything: who is a member, who votes, which process of a node counts, and the
 // order of entries. memberlist finds nodes and carries a few octets about each; nothing follows
 // from what it says but where to connect. So a partition that gossip misjudges does no harm.
+// Nor does a wrong address: a node is dialled by ID at all addresses that may be its own, and the
+// handshake tells which one is (contacts.go).
 //
 // A session is how the leader knows that a process lives: a heartbeat each half second, answered
 // after a majority has confirmed that the leader leads. After 3 s of silence it proposes the
@@ -95,7 +99,8 @@
 //
 // # What is assumed, and what is not there
 //
-// The secret opens everything; it should be long and random. The clocks' rates are alike; their
+// The secret opens everything; it should be long and random. A Keyring may demand certificates
+// besides, and holds several secrets during a rotation. The clocks' rates are alike; their
 // times need not be. A majority of the disks that vote is never lost at once; where it was,
 // ForceBoot has one member go on, so far ahead in terms and entries that all others take over its
 // snapshot. With two nodes one votes, and the other cannot go on without it; a witness changes that.
