@@ -3,6 +3,8 @@ package broker
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"amqpd/broker/auth"
@@ -122,9 +125,36 @@ func (e *DefinitionsError) Error() string { return e.Err.Error() }
 // Unwrap gives the reason.
 func (e *DefinitionsError) Unwrap() error { return e.Err }
 
-// loadDefinitions imports the definitions files of Options at start. Its error is a
-// *DefinitionsError.
+// loadDefinitions imports the definitions files of Options at start. What is wrong with
+// them is a *DefinitionsError.
 func (b *Broker) loadDefinitions() error {
+	if !b.o.SkipUnchanged || b.o.Definitions == "" {
+		return b.importDefinitions()
+	}
+	sum := sha256.New()
+	err := b.eachDefinitionsFile(func(_ string, f io.Reader) error {
+		_, err := io.Copy(sum, f)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	hash := hex.EncodeToString(sum.Sum(nil))
+	if b.textParameter(importedHash, "") == hash {
+		b.log.Info("definitions are unchanged and not imported again", slog.String("file", b.o.Definitions))
+		return nil
+	}
+	if err := b.importDefinitions(); err != nil {
+		return err
+	}
+	return b.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: importedHash, Value: []byte(strconv.Quote(hash))}})
+}
+
+// importedHash is the global parameter with the SHA-256 of the definitions that a start imported last.
+const importedHash = "imported_definition_hash"
+
+// importDefinitions imports each of the definitions files.
+func (b *Broker) importDefinitions() error {
 	return b.eachDefinitionsFile(func(name string, f io.Reader) error {
 		t := b.borrow()
 		defer b.giveBack(t)

@@ -22,7 +22,8 @@ func (b *Broker) first() (meta.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := b.checkPassword(d.Password); err != nil && !users {
+	noUser := users || d.NoUser
+	if err := b.checkPassword(d.Password); err != nil && !noUser {
 		return nil, fmt.Errorf("first start: user %s: %w", d.User, err)
 	}
 	algorithm, hash, err := auth.HashPassword(b.tuned.Load().PasswordHashing, d.Password)
@@ -52,7 +53,7 @@ func (b *Broker) first() (meta.Command, error) {
 		case meta.PutVhost, meta.PutVhostLimit:
 			return users && vhosts
 		case meta.PutUser, meta.PutPermission:
-			return users
+			return noUser
 		}
 		return false
 	})}, nil

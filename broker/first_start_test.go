@@ -87,3 +87,17 @@ func TestFirst_RefusedDefinitions(t *testing.T) {
 		stop(t, b)
 	}
 }
+
+// A user who was deleted stays so over a restart, until the definitions change.
+func TestDefinitions_SkipUnchanged(t *testing.T) {
+	o := Options{DataDir: t.TempDir(), Definitions: "text", SkipUnchanged: true}
+	for _, start := range []struct{ users, want string }{{"a", "a in /"}, {"a", "in /"}, {"b", "b in /"}} {
+		o.DefinitionsText = []byte(`{"users":[{"name":"` + start.users + `","password_hash":"","tags":""}]}`)
+		b := open(t, o)
+		if got := defined(b); got != start.want {
+			t.Errorf("defined are %s, want %s", got, start.want)
+		}
+		_ = b.Apply(meta.DeleteUser{Name: start.users})
+		stop(t, b)
+	}
+}

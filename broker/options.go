@@ -61,6 +61,7 @@ type Options struct {
 	FS               disk.FS              // where the data directory is; the system's, but for tests
 
 	DefinitionsText  []byte                      // the content of Definitions if the caller has fetched it; nil: Definitions is a path
+	SkipUnchanged    bool                        // Definitions are not imported again while their content is the same
 	DefaultQueueType string                      // of durable queues that name none, in virtual hosts without a default; classic
 	QueueTypes       []string                    // the types that clients may declare; nil: all
 	Caps             Caps                        // limits on connections, queues and so on
@@ -102,6 +103,7 @@ func (o *Options) timeoutTick() time.Duration {
 type Default struct {
 	Vhost, User, Password string
 	Tags                  []string         // nil: administrator
+	NoUser                bool             // make no user, even if the definitions have none
 	Permission            *auth.Permission // of User in Vhost; nil: everything
 }
 

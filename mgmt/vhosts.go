@@ -26,6 +26,10 @@ func (c *call) vhostRows(w windows, vhosts ...*meta.Vhost) []*vhostRow {
 	rows := make([]*vhostRow, len(vhosts))
 	for i, v := range vhosts {
 		t, _ := all.VhostTotals(v.Name)
+		if kind := c.s.broker.DefaultQueueType(v.Name); kind != v.DefaultQueueType { // the node's
+			v = new(*v)
+			v.DefaultQueueType = kind
+		}
 		rows[i] = &vhostRow{v, there, t, readoutOf(s, &s.vhosts, v.Name, retainGlobal, w)}
 	}
 	return rows

@@ -65,7 +65,7 @@ var keyRules = []keyRule{
 	{noEffect, "there is one log, with log-level, log-format and log-file; logrotate may move it", "log.* management.http_log_dir http_dispatch.*"},
 	{noEffect, "the management API, the console and the metrics have no such option", "management.* management_agent.* prometheus.*"},
 	{noEffect, "amqpd connects to no other broker or cloud service", "amqp_client.* aws.*"},
-	{noEffect, "definitions are imported at each start", "definitions.skip_if_unchanged definitions.hashing.algorithm"},
+	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},
 	{refused, "amqpd imports definitions from local files and over HTTPS", "definitions.*"},
 	{noEffect, "amqpd has no such plugin", `event_exchange.* federation.* shovel.* tracing.* channel_interceptor.* message_interceptors.*
 		incoming_message_interceptors.* rabbitmq_federation.* rabbitmq_shovel.* rabbitmq_tracing.* rabbitmq_sharding.*

@@ -182,6 +182,7 @@ func TestDefaultQueueType(t *testing.T) {
 	n := startConfigured(t, "")
 	n.expect(guest, "PUT http /api/queues/%2f/old", `{"durable":true}`, 201, "")
 	n.expect(guest, "PUT http /api/settings/default-queue-type", `{"value":"quorum"}`, 204, "")
+	n.expect(guest, "GET http /api/vhosts/%2f?columns=default_queue_type", "", 200, "quorum")
 	n.expect(guest, "PUT http /api/queues/%2f/new", `{"durable":true}`, 201, "")
 	n.expect(guest, "POST http /api/definitions", `{"vhosts":[{"name":"own","default_queue_type":"classic"}],"queues":[
 		{"vhost":"/","name":"imported"}, {"vhost":"/","name":"typed","type":"classic"}, {"vhost":"own","name":"q"},
@@ -239,6 +240,15 @@ func TestDefinitions_ByHTTPS(t *testing.T) {
 			_, err = fetchDefinitions(c)
 		}
 		refusedWith(t, err, test[2])
+	}
+}
+
+func TestDefinitions_WithoutUsersMakeNoGuest(t *testing.T) {
+	file := filepath.Join(folderOf(t, map[string]string{"d.json": `{"vhosts":[{"name":"app"}]}`}), "d.json")
+	for conf, status := range map[string]int{
+		"load_definitions = ": 401, "definitions.local.path = ": 401, "management.load_definitions = ": 200, "default_user = guest\nload_definitions = ": 200,
+	} {
+		startConfigured(t, conf+file).expect(guest, "GET http /api/whoami", "", status, "")
 	}
 }
 

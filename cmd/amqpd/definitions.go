@@ -42,6 +42,15 @@ func definitionsOf(found []rabbitmq.Entry) (string, bool) {
 	}
 }
 
+// withoutGuest tells whether a first start makes no user. RabbitMQ makes none when its own keys
+// name definitions, even if those have no users, so guest must not appear in its place. A user
+// or password that is configured is wanted, and is made.
+func (c *config) withoutGuest() bool {
+	from := c.sources["definitions"]
+	return (strings.HasPrefix(from, "load_definitions in ") || strings.HasPrefix(from, "definitions.")) && c.definitions != "" &&
+		c.sources["default-user"] == byDefault && c.sources["default-pass"] == byDefault
+}
+
 func isURL(source string) bool { return strings.Contains(source, "://") }
 
 // definitionsSource accepts a path, an HTTPS URL, or nothing.

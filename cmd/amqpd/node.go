@@ -46,6 +46,9 @@ func openBroker(c *config, p *process) (services, error) {
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.loopbackUsers, "guest") {
 		p.log.Warn("the user guest may log in from other machines, and everybody knows its first password", "because_of", c.sources["loopback-users"])
 	}
+	if b.Definitions().Counts().Users == 0 {
+		p.log.Warn("there are no users, so nobody can log in; add one to the definitions, or with rabbitmqctl add_user")
+	}
 	return services{
 		node: audited{b, trail},
 		api: mgmt.New(mgmt.Options{
@@ -62,7 +65,7 @@ func openBroker(c *config, p *process) (services, error) {
 // brokerOptions are the settings as the broker takes them.
 func brokerOptions(c *config, l logs) broker.Options {
 	first := c.first
-	first.Permission = &c.permission
+	first.Permission, first.NoUser = &c.permission, c.withoutGuest()
 	return broker.Options{
 		NodeName:         c.nodeName,
 		DataDir:          c.dataDir,
@@ -84,6 +87,7 @@ func brokerOptions(c *config, l logs) broker.Options {
 		Mechanisms:       c.mechanisms,
 		PasswordHashing:  c.passwordHashing,
 		Definitions:      withoutSecrets(c.definitions),
+		SkipUnchanged:    c.skipUnchanged,
 		Lenient:          c.lenient,
 		Default:          first,
 		DefaultQueueType: c.defaultQueueType,

@@ -18,13 +18,14 @@ import (
 // config is one node's settings, read and checked. The settings table fills
 // every field; nothing else writes them.
 type config struct {
-	dataDir     string         // directory of all that the node keeps
-	nodeName    string         // name@host
-	definitions string         // path of a definitions file or of a folder of them, or a URL; "" none
-	lenient     bool           // leave out of them what cannot be
-	first       broker.Default // what a first start makes
-	sync        store.SyncMode // when a confirm may leave
-	segmentSize uint32         // bytes of a file of the log
+	dataDir       string         // directory of all that the node keeps
+	nodeName      string         // name@host
+	definitions   string         // path of a definitions file or of a folder of them, or a URL; "" none
+	skipUnchanged bool           // import them only when they have changed
+	lenient       bool           // leave out of them what cannot be
+	first         broker.Default // what a first start makes
+	sync          store.SyncMode // when a confirm may leave
+	segmentSize   uint32         // bytes of a file of the log
 
 	amqpListen       []string // host:port each, empty off
 	amqpsListen      []string // host:port each, empty off
@@ -265,6 +266,8 @@ var loginRows = []setting{
 		rabbit:  rabbitKeys{keys: definitionsKeys, text: definitionsOf},
 		set:     into(func(c *config) *string { return &c.definitions }, definitionsSource),
 	},
+	switchRow("definitions-skip-unchanged", "definitions.skip_if_unchanged", func(c *config) *bool { return &c.skipUnchanged },
+		"import the definitions only when their content has changed, so that a restart brings back no deleted user or old password"),
 	{
 		key: "definitions-lenient", kind: "switch", def: "false",
 		changes: atOnce,

@@ -26,7 +26,7 @@ export function AddQueue({ vhost, done }) {
   const classic = f.kind === 'classic';
   const send = async () => {
     const body = { durable: !classic || f.durable === 'true', auto_delete: classic && f.auto_delete === 'true', arguments: toObject(rows) };
-    if (!classic) body.arguments['x-queue-type'] = f.kind;
+    body.arguments['x-queue-type'] = f.kind; // also for classic, which need not be the default
     if (f.node) body.node = f.node;
     await put(at('queues', f.vhost, f.name), body);
     done(true);
