@@ -51,6 +51,7 @@ var commands = [...]Command{
 	24: PutUserLimit{},
 	25: DeleteUserLimit{},
 	26: Batch{},
+	27: replaceArguments{},
 	28: RegisterNode{},
 	29: FenceNode{},
 	30: ReplaceNode{},
@@ -106,6 +107,9 @@ func Decode(b []byte) (Command, error) {
 }
 
 func (c *coder) command(command *Command) {
+	if set, is := (*command).(SetQueueArguments); is && set.Arguments != nil {
+		*command = replaceArguments{set}
+	}
 	kind := commandKinds[reflect.TypeOf(*command)]
 	if kind == 0 && !c.reading {
 		panic(fmt.Sprintf("BUG: meta: %T is no command", *command))

@@ -71,7 +71,7 @@ var samples = []Command{
 	PlaceQueue{"v", "q", 300, []string{"n@h", "n@i"}},
 	Merge{[]Command{DeleteVhost{"v"}, DeleteUser{"u"}}},
 	AdoptQueues{"n@h"},
-	SetQueueArguments{"v", "q", 300, amqp.Table{{Key: "a", Value: amqp.Long(6)}}, amqp.Table{{Key: "b", Value: amqp.Long(7)}}, []string{"a"}},
+	SetQueueArguments{"v", "q", 300, amqp.Table{{Key: "a", Value: amqp.Long(6)}}, amqp.Table{{Key: "b", Value: amqp.Long(7)}}, []string{"a"}, nil},
 	DeleteQueues{[]uint64{300, 301}},
 	SpreadQueues{},
 	SyncQueue{"v", "q", 300, true, Found{1 << 63, "p", "o"}},
@@ -80,7 +80,7 @@ var samples = []Command{
 }
 
 func TestCommandsComeBack(t *testing.T) {
-	var kinds []string
+	kinds := []string{"meta.replaceArguments"} // has a test of its own
 	for _, c := range samples {
 		kinds = append(kinds, fmt.Sprintf("%T", c))
 		got, err := Decode(Encode(c))

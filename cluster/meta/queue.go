@@ -66,6 +66,11 @@ type SetQueueArguments struct {
 	ID          uint64
 	Had, Set    amqp.Table
 	Remove      []string
+
+	// Arguments, unless nil, replace all arguments, whatever they were; Had, Set and Remove are ignored then.
+	//
+	// Deprecated: Use Had, Set and Remove, which lose no concurrent change.
+	Arguments amqp.Table
 }
 
 // DeleteTransient removes the queues that live as long as a node's process
@@ -112,7 +117,7 @@ func (c SetQueueArguments) apply(t *txn) error {
 	if err != nil {
 		return err
 	}
-	if !q.Arguments.Equal(c.Had) {
+	if c.Arguments == nil && !q.Arguments.Equal(c.Had) {
 		return &Error{Err: ErrChanged, Kind: "queue", Vhost: c.Vhost, Name: c.Name}
 	}
 	changed := *q
@@ -126,6 +131,9 @@ func (c SetQueueArguments) apply(t *txn) error {
 
 // Changed is what the arguments come to.
 func (c SetQueueArguments) Changed() amqp.Table {
+	if c.Arguments != nil {
+		return c.Arguments
+	}
 	args := c.Had
 	for _, f := range c.Set {
 		args = args.With(f.Key, f.Value)
