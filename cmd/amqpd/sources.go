@@ -152,6 +152,9 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	if why, refused := s.Refuses(e); refused && !taken {
 		return "", fmt.Errorf("%s: %s restricts access and cannot be obeyed: %s", e.Place, e.Key, why)
 	}
+	if plugin == "rabbitmq_peer_discovery_k8s" || plugin == "rabbitmq_peer_discovery_common" {
+		return "", nil // pods find each other without them
+	}
 	if isPlugin {
 		why, _ = ctl.Lacks(plugin)
 		return why, nil
