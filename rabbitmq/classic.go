@@ -218,6 +218,8 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 				entries = []Entry{{Key: "distributed_cookie", Value: cookie, Place: place}}
 			case application == "args_file":
 				entries, err = argumentsFile(t.flagValues(), depth)
+			case application == "config":
+				entries, err = configFiles(t.flagValues())
 			case distributionFlags[application] != nil:
 				entries, err = distributionFlags[application](t.flagValues(), place)
 			}
@@ -227,7 +229,7 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 			c = c.With(entries)
 			continue
 		}
-		if !strings.HasPrefix(application, "rabbit") && application != "kernel" {
+		if !strings.HasPrefix(application, "rabbit") && application != "kernel" && application != "ssl" {
 			t.at += len(strings.Fields(rest)[0])
 			continue
 		}
@@ -241,4 +243,16 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 		}
 		c = c.With(flatten(application+"."+plain(key), value, place))
 	}
+}
+
+// configFiles reads the files of Erlang's flag -config, whose names may leave out .config.
+func configFiles(paths []string) (c Conf, err error) {
+	for _, path := range paths {
+		entries, err := Read(strings.TrimSuffix(path, ".config") + ".config")
+		if err != nil {
+			return nil, err
+		}
+		c = c.With(entries)
+	}
+	return c, nil
 }

@@ -143,3 +143,10 @@ func TestLoadConfig_TLSVariablesOfOldImages(t *testing.T) {
 	c, err = load(t, "", "")
 	wantTexts(t, c, err, "tls-ca=a tls-verify-peer=false")
 }
+
+func TestLoadConfig_ErlangFlagsThatRestrict(t *testing.T) {
+	folder := folderOf(t, map[string]string{"more.config": "[{rabbit, [{loopback_users, [<<\"app\">>]}]}]."})
+	t.Setenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-config "+folder+"/more -ssl protocol_version 'tlsv1.3'")
+	c, err := load(t, "", "")
+	wantTexts(t, c, err, "loopback-users=app tls-versions=tlsv1.3")
+}
