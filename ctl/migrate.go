@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -19,150 +19,283 @@ import (
 	"amqpd/migrate"
 )
 
-// movers are how many queues are moved at a time.
+// movers is how many queues are moved at a time.
 const movers = 4
 
-// mover is the user who moves messages. They are there as long as that takes.
+// mover names the user that publishes the messages on the target, and the policies that protect the checkpoints.
 const mover = "amqpd-migrate"
+
+// migration is one run of amqpd migrate. The node of its call is the target.
+type migration struct {
+	*call
+	source   *node
+	from, to *inventory
+	mover    migrate.Mover
+
+	mu      sync.Mutex
+	left    map[queueKey]error // guarded by mu: queues that keep messages on the source, and why
+	doubled map[queueKey]int   // guarded by mu: messages that may be on the target twice
+}
 
 // migrateNode is amqpd migrate: it takes over the definitions of a RabbitMQ node, and then its messages.
 func migrateNode(c *call) error {
 	from, api := c.text("from"), c.text("from-http")
-	if from == "" || api == "" {
+	if hostOf(from, "amqp") == "" || hostOf(api, "http") == "" {
 		return c.misused("--from and --from-http name the RabbitMQ node, amqp://user:password@host:5672 and http://user:password@host:15672")
 	}
 	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	source, err := remote(ctx, api)
 	if err != nil {
-		return fail(exitUnavailable, "%s does not answer: %s", hostOf(api), err)
+		return fail(exitUnavailable, "%s does not answer: %s", hostOf(api, "http"), err)
 	}
 	defer source.close()
-	c.banner("Taking over the definitions of %s ...", source.Node)
-	if err := c.takeDefinitions(ctx, source); err != nil {
-		return err
+	m := &migration{
+		call: c, source: source, left: map[queueKey]error{}, doubled: map[queueKey]int{},
+		mover: migrate.Mover{Source: from, Persist: c.flag("ignore-delivery-limit")},
 	}
-	to, done, err := c.addMover()
+	if m.from, err = settledInventory(ctx, source); err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	definitions, err := m.exportDefinitions(ctx)
 	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	if err := m.targetAlarm(ctx); err != nil {
 		return err
 	}
-	defer done()
-	return c.moveQueues(ctx, source, &migrate.Mover{Source: from, Target: to})
+	if c.flag("dry-run") {
+		return m.rehearse(ctx)
+	}
+	c.banner("Taking over the definitions of %s ...", source.Node)
+	if err := m.importDefinitions(ctx, definitions); err != nil {
+		return err
+	}
+	defer m.cleanUp(context.WithoutCancel(ctx))
+	if err := m.addMover(ctx); err != nil {
+		return err
+	}
+	return m.moveQueues(ctx)
 }
 
-// hostOf is the host of a URL, which is all of it that may be told.
-func hostOf(text string) string {
+// hostOf is the host of a URL, which is all of it that may be printed. It is "" unless the URL has that scheme, with or without TLS.
+func hostOf(text, scheme string) string {
 	u, err := url.Parse(text)
-	if err != nil {
+	if err != nil || strings.TrimSuffix(u.Scheme, "s") != scheme {
 		return ""
 	}
 	return u.Host
 }
 
-// takeDefinitions imports what the source exports, but for the queues that migrate has made there.
-func (c *call) takeDefinitions(ctx context.Context, source *node) error {
-	definitions := map[string]json.RawMessage{}
-	if err := source.do(ctx, http.MethodGet, "/api/definitions", nil, &definitions); err != nil {
+// targetAlarm is an error while an alarm keeps the target from accepting messages.
+func (m *migration) targetAlarm(ctx context.Context) error {
+	var nodes []struct {
+		Name   string
+		Memory bool `json:"mem_alarm"`
+		Disk   bool `json:"disk_free_alarm"`
+	}
+	if err := m.node.do(ctx, http.MethodGet, "/api/nodes?columns=name,mem_alarm,disk_free_alarm", nil, &nodes); err != nil {
 		return err
 	}
-	var queues []map[string]any
-	if err := json.Unmarshal(definitions["queues"], &queues); err != nil {
-		return err
+	for _, n := range nodes {
+		switch {
+		case n.Memory:
+			return fmt.Errorf("the target accepts no messages: %s has a memory alarm", n.Name)
+		case n.Disk:
+			return fmt.Errorf("the target accepts no messages: %s has a disk alarm", n.Name)
+		}
 	}
-	queues = slices.DeleteFunc(queues, func(q map[string]any) bool { return strings.HasPrefix(fmt.Sprint(q["name"]), migrate.MarkPrefix) })
-	var err error
-	if definitions["queues"], err = json.Marshal(queues); err != nil {
-		return err
-	}
-	err = c.post("/api/definitions", definitions)
-	if refused(err, http.StatusBadRequest) {
-		return fail(exitData, "this node refuses the definitions: %s\nWith the setting definitions-lenient it leaves out what cannot be.", err)
-	}
-	return err
+	return nil
 }
 
-// addMover makes a user who may publish everything as it was, and gives the URL to log in with.
-func (c *call) addMover() (address string, done func(), err error) {
-	password := rand.Text()
-	var vhosts []struct{ Name string }
-	err = errors.Join(
-		c.put(path("users", mover), object{"password": password, "tags": "impersonator"}),
-		c.get("/api/vhosts?columns=name", &vhosts),
-	)
-	for _, v := range vhosts {
-		err = errors.Join(err, c.put(path("permissions", v.Name, mover), permission{Configure: ".*", Write: ".*", Read: ".*"}))
-	}
-	done = func() { _ = c.clear(path("users", mover)) }
-	list, failed := c.endpointsHere()
-	if err = errors.Join(err, failed); err != nil {
-		done()
-		return "", nil, err
+// addMover makes the user that may publish every message as it was, and prepares the mover to log in with it.
+func (m *migration) addMover(ctx context.Context) error {
+	list, err := m.endpointsHere()
+	if err != nil {
+		return err
 	}
 	i := slices.IndexFunc(list, func(e endpoint) bool { return e.Protocol == "amqp" })
 	if i < 0 {
-		done()
-		return "", nil, fail(exitUnavailable, "this node takes clients with TLS alone; give it an amqp-listen on loopback while it takes messages over")
+		return fail(exitUnavailable, "this node takes clients with TLS alone; give it an amqp-listen on loopback while it takes messages over")
 	}
-	return "amqp://" + mover + ":" + password + "@" + c.addressOf(list[i]), done, nil
-}
-
-// sourceQueue is a queue of the RabbitMQ node.
-type sourceQueue struct {
-	Name, Vhost, Type string
-	Exclusive         any
-	Messages          int
-	Octets            int `json:"message_bytes"`
-	Arguments         map[string]any
-}
-
-// moveQueues moves the messages of all queues, the longest first.
-func (c *call) moveQueues(ctx context.Context, source *node, m *migrate.Mover) error {
-	var queues []sourceQueue
-	if err := source.do(ctx, http.MethodGet, "/api/queues", nil, &queues); err != nil {
+	password := rand.Text()
+	m.mover.Target = "amqp://" + mover + ":" + password + "@" + m.addressOf(list[i])
+	var nodes []struct{}
+	if err := errors.Join(m.put(path("users", mover), object{"password": password, "tags": "impersonator"}), m.get("/api/nodes?columns=name", &nodes)); err != nil {
 		return err
 	}
-	queues = slices.DeleteFunc(queues, func(q sourceQueue) bool {
-		return q.Exclusive == true || q.Type == "stream" || strings.HasPrefix(q.Name, migrate.MarkPrefix)
-	})
-	slices.SortStableFunc(queues, func(a, b sourceQueue) int { return cmp.Compare(b.Messages, a.Messages) })
-	info, err := os.Stderr.Stat()
-	bar := &migrate.Bar{Out: c.Err, Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
-	for _, q := range queues {
-		bar.Total += q.Messages
+	m.mover.Clustered = len(nodes) > 1
+	var here, there struct {
+		Hash string `json:"password_hash"`
 	}
-	m.Moved = bar.Add
-	c.banner("Moving the messages of %d queues ...", len(queues))
-	next := make(chan sourceQueue)
+	if m.source.do(ctx, http.MethodGet, path("users", mover), nil, &there) == nil && m.get(path("users", mover), &here) == nil && here.Hash != "" && here == there {
+		return fail(exitUsage, "the source is this node, or one of its cluster")
+	}
+	return nil
+}
+
+// admit lets the mover into a virtual host of the target, and keeps all other policies there off the checkpoints:
+// a queue has only the policy and the operator policy with the highest priority, and these two have no effect.
+func (m *migration) admit(vhost string) error {
+	shield := object{
+		"pattern": "^" + strings.ReplaceAll(migrate.MarkPrefix, ".", `\.`), "apply-to": "queues",
+		"priority": m.to.topPriority(vhost) + 1, "definition": object{"max-length": 1},
+	}
+	return errors.Join(
+		m.put(path("permissions", vhost, mover), permission{Configure: ".*", Write: ".*", Read: ".*"}),
+		m.put(path("policies", vhost, mover), shield),
+		m.put(path("operator-policies", vhost, mover), shield),
+	)
+}
+
+// cleanUp removes the mover, and its policies from the virtual hosts in which no checkpoint is left.
+// What it fails to remove the next run does.
+func (m *migration) cleanUp(ctx context.Context) {
+	_ = m.node.do(ctx, http.MethodDelete, path("users", mover), nil, nil)
+	now, err := readInventory(ctx, m.node)
+	if err != nil {
+		return
+	}
+	unfinished := map[string]bool{}
+	for key, q := range now.queues {
+		if isCheckpoint(key.name) && !q.Exclusive {
+			unfinished[key.vhost] = true
+		}
+	}
+	for i, kind := range policyKinds {
+		for _, p := range now.policies[i] {
+			if p.Name == mover && !unfinished[p.Vhost] {
+				_ = m.node.do(ctx, http.MethodDelete, path(kind, p.Vhost, mover), nil, nil)
+			}
+		}
+	}
+}
+
+// moveQueues moves the messages of all queues. It makes a second pass, because the source may dead-letter
+// messages into a queue that the first has emptied.
+func (m *migration) moveQueues(ctx context.Context) error {
+	info, err := os.Stderr.Stat()
+	bar := &migrate.Bar{Out: m.Err, Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
+	m.mover.Moved = bar.Add
+	m.mover.Doubled = func(q migrate.Queue, n int) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.doubled[queueKey{q.Vhost, q.Name}] += n
+	}
+	expiring := map[queueKey]int{} // milliseconds
+	for pass := 0; pass < 2 && ctx.Err() == nil; pass++ {
+		jobs, err := m.prepare(ctx)
+		if err != nil && ctx.Err() == nil {
+			return err
+		}
+		for _, j := range jobs {
+			bar.Total += j.ready
+			key := queueKey{j.Vhost, j.Name}
+			if after := m.to.limit(m.to.queues[key], "expires"); after != nil {
+				expiring[key] = *after
+			}
+		}
+		if pass == 0 {
+			m.banner("Moving the messages of %d queues ...", len(jobs))
+		}
+		m.moveAll(ctx, jobs)
+	}
+	moved := bar.End()
+	for _, key := range slices.SortedFunc(maps.Keys(m.doubled), queueKey.compare) {
+		fmt.Fprintf(m.Err, "Warning: %s: %d messages may have arrived twice, because an earlier run was interrupted\n", key, m.doubled[key])
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(expiring), queueKey.compare) {
+		fmt.Fprintf(m.Err, "Warning: %s expires with its messages, as on the source, unless it is used within %d ms\n", key, expiring[key])
+	}
+	switch {
+	case ctx.Err() != nil:
+		return fail(exitTimeout, "stopped after %d messages; the same command goes on from there", moved)
+	case len(m.left) > 0:
+		return fail(exitUnavailable, "%d messages were moved, but not all:\n%sThe same command goes on from there.", moved, m.reasons())
+	}
+	return m.say("Moved %d messages.", moved)
+}
+
+// prepare plans a pass, and admits the mover to the virtual hosts that it needs.
+func (m *migration) prepare(ctx context.Context) (jobs []job, err error) {
+	if m.to, err = readInventory(ctx, m.node); err != nil {
+		return nil, err
+	}
+	jobs = m.plan(ctx)
+	admitted := map[string]bool{}
+	for _, j := range jobs {
+		if !admitted[j.Vhost] {
+			if err := m.admit(j.Vhost); err != nil {
+				return nil, err
+			}
+			admitted[j.Vhost] = true
+		}
+	}
+	return jobs, nil
+}
+
+// moveAll does jobs in their order, several at a time.
+func (m *migration) moveAll(ctx context.Context, jobs []job) {
+	next := make(chan job)
 	var workers sync.WaitGroup
-	var mu sync.Mutex
-	var failed []string // guarded by mu
 	for range movers {
 		workers.Go(func() {
-			for q := range next {
-				shared := q.Arguments["x-single-active-consumer"] == true
-				err := m.Move(ctx, migrate.Queue{Vhost: q.Vhost, Name: q.Name, Octets: q.Octets / max(1, q.Messages), Shared: shared})
-				if err != nil && ctx.Err() == nil {
-					mu.Lock()
-					failed = append(failed, fmt.Sprintf("queue '%s' in vhost '%s': %s", q.Name, q.Vhost, err))
-					mu.Unlock()
+			for j := range next {
+				err := cmp.Or(ctx.Err(), m.targetAlarm(ctx))
+				if err == nil {
+					err = m.mover.Move(ctx, j.Queue)
+				}
+				if err != nil {
+					m.leave(queueKey{j.Vhost, j.Name}, err)
 				}
 			}
 		})
 	}
-	for _, q := range queues {
-		select {
-		case next <- q:
-		case <-ctx.Done():
-		}
+	for _, j := range jobs {
+		next <- j
 	}
 	close(next)
 	workers.Wait()
-	moved := bar.End()
-	switch {
-	case ctx.Err() != nil:
-		return fail(exitTimeout, "stopped after %d messages; the same command goes on from there", moved)
-	case failed != nil:
-		return fail(exitUnavailable, "%d messages were moved, but not all:\n%s\nThe same command goes on from there.", moved, strings.Join(failed, "\n"))
+}
+
+// rehearse is --dry-run: it prints the plan, and changes neither node.
+func (m *migration) rehearse(ctx context.Context) (err error) {
+	if m.to, err = readInventory(ctx, m.node); err != nil {
+		return err
 	}
-	return c.say("Moved %d messages.", moved)
+	m.to.merge(m.from)
+	m.banner("Dry run: would take over the definitions of %s, with %d queues.", m.source.Node, len(m.from.queues))
+	total := 0
+	for _, j := range m.plan(ctx) {
+		key, n := queueKey{j.Vhost, j.Name}, j.ready
+		if j.MaxLength != nil {
+			n = min(n, max(0, *j.MaxLength-m.to.queues[key].Ready))
+		}
+		if n < j.ready || j.FreeBytes != nil && m.from.queues[key].Bytes > *j.FreeBytes {
+			m.leave(key, errors.New("not all of its messages fit into the length limit of the queue on the target"))
+		}
+		m.banner("%s: %d messages", key, n)
+		total += n
+	}
+	if len(m.left) > 0 {
+		return fail(exitUnavailable, "%d messages would be moved, but not all:\n%s", total, strings.TrimSpace(m.reasons()))
+	}
+	return m.say("Would move %d messages.", total)
+}
+
+// leave notes why a queue keeps messages on the source.
+func (m *migration) leave(key queueKey, why error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.left[key] = why
+}
+
+// reasons has a line for each queue that keeps messages on the source.
+func (m *migration) reasons() string {
+	var b strings.Builder
+	for _, key := range slices.SortedFunc(maps.Keys(m.left), queueKey.compare) {
+		fmt.Fprintf(&b, "%s: %s\n", key, strings.ReplaceAll(m.left[key].Error(), "\n", "; "))
+	}
+	return b.String()
 }

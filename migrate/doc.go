@@ -1,21 +1,29 @@
-// Package migrate moves the messages of a queue from a RabbitMQ node into the queue of
-// the same name on a node of amqpd: each once, in order, with its properties, exchange and
-// routing key.
+// Package migrate moves the messages of a queue from a RabbitMQ node (the source) into the queue
+// of the same name on a node of amqpd (the target), in order and with their properties, exchange
+// and routing key.
 //
-// Words:
+// Messages move in batches. One batch takes four steps:
 //
-//	source   the RabbitMQ node; target the node of amqpd
-//	batch    messages that are moved in one step, with a number: 1, 2, 3 ...
-//	mark     a message in a queue of its own, on either node, that holds the number of
-//	         the last batch that was done there
+//	target   write a checkpoint that counts the attempt
+//	source   take the batch, and nothing beyond it
+//	target   commit the batch together with a checkpoint that lists its fingerprints
+//	source   acknowledge the batch
 //
-// A step is two transactions:
+// A message is acknowledged only after the target has committed it, so a crash loses none. A crash
+// between the last two steps leaves the batch on both nodes. The next run recognises its messages by
+// the checkpoint, and acknowledges them without publishing them again (checkpoint.go). Where the evidence
+// is not conclusive it publishes them again and says so: a duplicate is preferred to a loss.
 //
-//	target:  publish the batch, and the mark with its number, count and digest
-//	source:  acknowledge the batch, and publish the mark with its number
+// These rules keep the source from harm:
 //
-// Each is done whole or not at all, whatever ends the program or the connection. So when the two
-// marks differ, the last batch is on the target and not yet acknowledged on the source, where
-// it stands at the head of the queue again. Then it is acknowledged and not published. Its digest
-// makes sure that it is the same batch.
+//   - Nothing is published there, so its alarms block nothing and its policies have nothing to act on.
+//   - An auto-delete queue is read with basic.get, because it is deleted when a consumer leaves.
+//   - A queue that has a consumer is left alone. That is checked before every batch.
+//   - Messages go back only when the channel closes, which keeps their order. After basic.nack a quorum
+//     queue puts them at its tail.
+//   - Going back counts towards a delivery limit. Under a limit, messages that others were given before are taken one at
+//     a time, and the queue is left alone after maxAttempts attempts that moved nothing.
+//
+// An exclusive queue on each node is the lock of a move (link.go). It keeps two runs apart, and makes a run wait
+// until both nodes have noticed the end of an earlier one.
 package migrate

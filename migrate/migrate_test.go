@@ -3,6 +3,7 @@ package migrate
 import (
 	"bytes"
 	"context"
+	"maps"
 	"reflect"
 	"strings"
 	"sync"
@@ -13,103 +14,118 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// delivered is an inbox to which the source has sent messages with these bodies, of more that
-// it has said to have.
-func delivered(expected int, bodies ...string) (*inbox, chan amqp.Delivery) {
-	sent := make(chan amqp.Delivery, len(bodies)+1)
-	for i, body := range bodies {
-		sent <- amqp.Delivery{Body: []byte(body), DeliveryTag: uint64(i + 1)}
+// prints are the fingerprints of messages that have one letter each as their body.
+func prints(letters string) (list []fingerprint) {
+	for _, letter := range []byte(letters) {
+		list = append(list, fingerprintOf(&amqp.Delivery{Body: []byte{letter}}))
 	}
-	return &inbox{deliveries: sent, expected: expected}, sent
+	return list
 }
 
-func bodies(batch []amqp.Delivery) string {
-	var all []string
-	for _, d := range batch {
-		all = append(all, string(d.Body))
-	}
-	return strings.Join(all, " ")
+func setOf(letters string) multiset {
+	m := multiset{}
+	m.add(prints(letters)...)
+	return m
 }
 
-// A batch has what is there, in order, and waits for no more.
-func TestInbox_Batches(t *testing.T) {
-	in, _ := delivered(5, "a", "b", "c", "d", "e")
-	for _, want := range []string{"a b c", "d e"} {
-		if batch, err := in.take(3); err != nil || bodies(batch) != want {
-			t.Errorf("batch %q, %v; want %q", bodies(batch), err, want)
+func TestCheckpoint_Resume(t *testing.T) {
+	c := checkpoint{batch: prints("aab"), earlier: prints("e"), sourceLength: 10, targetLength: 5, held: 4, attempts: 2}
+	if got := parseCheckpoint(c.headers()); !reflect.DeepEqual(got, c) {
+		t.Fatalf("%+v was read as %+v", c, got)
+	}
+	for _, test := range []struct {
+		name             string
+		source, target   int
+		copied, doubtful string
+	}{
+		{"not acknowledged", 10, 5, "aabe", ""},
+		{"acknowledged", 7, 5, "e", ""},
+		{"acknowledged, and consumed on the target", 7, 0, "e", ""},
+		{"published to since", 11, 5, "be", "aa"},
+		{"consumed from since", 9, 5, "be", "aa"},
+		{"refused in part by the target", 10, 4, "e", "aab"},
+	} {
+		copied, doubtful := c.resume(test.source, test.target)
+		if !maps.Equal(copied, setOf(test.copied)) || !maps.Equal(doubtful, setOf(test.doubtful)) {
+			t.Errorf("%s: %d copied and %d doubtful; want %q and %q", test.name, len(copied.list()), len(doubtful.list()), test.copied, test.doubtful)
 		}
+	}
+}
+
+// Every field of a message counts, and nothing of its delivery does.
+func TestFingerprint(t *testing.T) {
+	plain := fingerprintOf(&amqp.Delivery{})
+	seen := map[fingerprint]string{plain: "nothing"}
+	fields := []string{"Exchange", "RoutingKey"}
+	for f := range reflect.TypeFor[amqp.Publishing]().Fields() {
+		fields = append(fields, f.Name)
+	}
+	for _, name := range fields {
+		var d amqp.Delivery
+		field := reflect.ValueOf(&d).Elem().FieldByName(name)
+		for _, value := range []any{"x", uint8(1), []byte("x"), time.Unix(1, 0), amqp.Table{"x": nil}} {
+			if reflect.TypeOf(value) == field.Type() {
+				field.Set(reflect.ValueOf(value))
+			}
+		}
+		f := fingerprintOf(&d)
+		if other, taken := seen[f]; taken {
+			t.Errorf("a message with %s has the fingerprint of one with %s", name, other)
+		}
+		seen[f] = name
+	}
+	if fingerprintOf(&amqp.Delivery{Redelivered: true, DeliveryTag: 9, ConsumerTag: "c", MessageCount: 3}) != plain {
+		t.Error("a message has another fingerprint when it is delivered again")
 	}
 }
 
 // Messages that expire before they are sent are not waited for.
-func TestInbox_SomeHaveExpired(t *testing.T) {
+func TestReceive_SomeHaveExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		in, sent := delivered(9, "a")
+		sent := make(chan amqp.Delivery)
 		go func() {
-			time.Sleep(idle / 2)
-			sent <- amqp.Delivery{Body: []byte("b")}
+			for range 3 {
+				time.Sleep(idleTimeout / 2)
+				sent <- amqp.Delivery{}
+			}
 		}()
 		began := time.Now()
-		if batch, err := in.take(9); err != nil || bodies(batch) != "a b" || time.Since(began) > 2*idle {
-			t.Errorf("batch %q after %v, %v", bodies(batch), time.Since(began), err)
+		if batch := receive(sent, 9); len(batch) != 3 || time.Since(began) > 3*idleTimeout {
+			t.Errorf("%d messages after %v", len(batch), time.Since(began))
 		}
 	})
 }
 
-func TestInbox_SourceEnds(t *testing.T) {
-	in, sent := delivered(9, "a")
-	close(sent)
-	if batch, err := in.take(9); err == nil {
-		t.Errorf("batch %q of a source that has ended", bodies(batch))
-	}
-}
-
-// The last batch is acknowledged without being published only if it is the same one. The
-// ends have no connection here: who acknowledged anything would panic.
-func TestSettleDoubt_OthersAreAtTheHead(t *testing.T) {
-	in, _ := delivered(2, "a", "b")
-	moved, _ := delivered(2, "b", "a")
-	batch, err := moved.take(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	target := &end{at: mark{number: 7, count: 2, digest: digest(batch)}}
-	if err := settleDoubt(context.Background(), &end{at: mark{number: 6}}, target, in); err == nil {
-		t.Error("other messages pass for those that were moved")
-	}
-}
-
-func TestDigest(t *testing.T) {
-	one := amqp.Delivery{Exchange: "x", RoutingKey: "k", MessageId: "1", Body: []byte("ab")}
-	sums := map[string]string{}
-	for name, change := range map[string]func(d *amqp.Delivery){
-		"as it is": func(*amqp.Delivery) {}, "exchange": func(d *amqp.Delivery) { d.Exchange = "y" },
-		"key": func(d *amqp.Delivery) { d.RoutingKey = "" }, "id": func(d *amqp.Delivery) { d.MessageId = "2" },
-		"body": func(d *amqp.Delivery) { d.Body = []byte("ba") }, "shorter body": func(d *amqp.Delivery) { d.Body = []byte("a") },
-	} {
-		d := one
-		change(&d)
-		sum := digest([]amqp.Delivery{d, one})
-		if other := sums[sum]; other != "" {
-			t.Errorf("%q and %q are the same", name, other)
+// A short alarm is waited out; one that lasts ends the move with its reason.
+func TestWatchAlarms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, abort := context.WithCancelCause(t.Context())
+		events := make(chan amqp.Blocking)
+		defer close(events)
+		go watchAlarms(events, abort)
+		events <- amqp.Blocking{Active: true, Reason: "low on memory"}
+		time.Sleep(blockedTimeout / 2)
+		events <- amqp.Blocking{}
+		time.Sleep(2 * blockedTimeout)
+		if ctx.Err() != nil {
+			t.Fatal("aborted after the alarm had ended")
 		}
-		sums[sum] = name
-	}
-	d := one
-	d.Redelivered, d.DeliveryTag = true, 99 // as the next connection gets it
-	if digest([]amqp.Delivery{d, one}) != digest([]amqp.Delivery{one, one}) {
-		t.Error("a message is another one when it is delivered again")
-	}
+		events <- amqp.Blocking{Active: true, Reason: "low on disk"}
+		<-ctx.Done()
+		if cause := context.Cause(ctx); !strings.Contains(cause.Error(), "low on disk") {
+			t.Errorf("aborted with %q", cause)
+		}
+	})
 }
 
 // A message arrives with all that it had, and its exchange and key beside that.
-func TestAgain(t *testing.T) {
+func TestRepublished(t *testing.T) {
 	d := amqp.Delivery{
 		Headers: amqp.Table{"a": int32(1)}, ContentType: "t", ContentEncoding: "e", DeliveryMode: 2, Priority: 3, CorrelationId: "c",
 		ReplyTo: "r", Expiration: "5", MessageId: "m", Timestamp: time.Unix(9, 0), Type: "y", UserId: "u", AppId: "p",
 		Exchange: "x", RoutingKey: "k", Body: []byte("b"),
 	}
-	p := again(&d)
+	p := republished(&d)
 	moved, _ := p.Headers[headerMoved].([]any)
 	if len(moved) != 3 || moved[0] != "x" || moved[1] != "k" || moved[2] != true || p.Headers["a"] != int32(1) || len(d.Headers) != 1 {
 		t.Errorf("headers %v of %v", p.Headers, d.Headers)
@@ -121,7 +137,7 @@ func TestAgain(t *testing.T) {
 	if !reflect.DeepEqual(p, want) {
 		t.Errorf("%+v became %+v", d, p)
 	}
-	if moved, _ := again(&amqp.Delivery{}).Headers[headerMoved].([]any); len(moved) != 3 || moved[2] != false {
+	if moved, _ := republished(&amqp.Delivery{}).Headers[headerMoved].([]any); len(moved) != 3 || moved[2] != false {
 		t.Errorf("a message without headers: %v", moved)
 	}
 }

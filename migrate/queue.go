@@ -1,228 +1,128 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Bounds of a batch. The source sends as much again while one is under way.
 const (
-	batchMessages = 500
-	batchOctets   = 16 << 20
+	// stepTimeout bounds one batch, and the setup before the first.
+	stepTimeout = 3 * time.Minute
+	// stopTimeout is how long the batch under way may take after the caller's context has ended.
+	stopTimeout = 10 * time.Second
 )
 
-const (
-	idle        = 500 * time.Millisecond // without a delivery, before the source is asked for more
-	busyAgain   = 200 * time.Millisecond // until a queue is asked for again that has another consumer
-	busyAtMost  = 15 * time.Second       // a source may take that long to notice that a program has died
-	headerMoved = "x-amqpd-moved"        // see broker/migrated.go
-)
-
-// MarkPrefix begins the names of the queues that hold marks.
+// MarkPrefix begins the names of the queues that hold checkpoints and locks. No policy may apply a
+// time limit, an overflow behaviour or dead-lettering to them on the target.
 const MarkPrefix = "amqpd.migrate."
 
 // Queue is one that is to be moved.
 type Queue struct {
 	Vhost, Name string
-	// Octets is the size of its messages on average, so that a batch of large ones is short.
+	// Octets is the average size of its messages in bytes, 0 if unknown. It sizes the first batch.
 	Octets int
-	// Shared queues let no consumer have them alone.
+	// Shared told that the queue allows no exclusive consumer.
+	//
+	// Deprecated: it has no effect, because no exclusive consumer is used.
 	Shared bool
+
+	AutoDelete, Quorum bool // on the source
+	DeliveryLimit      bool // the source drops a message that is requeued too often
+	// MaxLength is the most ready messages that the target's queue holds, FreeBytes how many more bytes of
+	// bodies it takes. They are nil where there is no limit.
+	MaxLength, FreeBytes *int
+}
+
+// Checkpoint is the name of the queue that holds the progress of q on the target. It exists while a move is unfinished.
+func (q Queue) Checkpoint() string {
+	sum := sha256.Sum256([]byte(q.Name))
+	return MarkPrefix + hex.EncodeToString(sum[:12])
 }
 
 // Mover moves queues between two nodes. It is safe for many goroutines.
 type Mover struct {
 	Source, Target string // AMQP URLs; their virtual host does not matter
-	Moved          func(n int)
+	// Moved is told of each batch of n messages that has arrived on the target.
+	Moved func(n int)
+	// Doubled, if not nil, is told of n messages that were moved although an earlier run may have moved them.
+	Doubled func(q Queue, n int)
+	// Clustered says that the target is one of several nodes, between which a transaction is not atomic.
+	Clustered bool
+	// Persist goes on with a queue that has a delivery limit, however many attempts have failed.
+	Persist bool
 }
 
-// mark is the last batch that was done on a node.
-type mark struct {
-	number, count int64
-	digest        string
+// State is what the source says of a queue.
+type State struct {
+	Ready int   // messages
+	Err   error // why the queue cannot be moved now
 }
 
-// end is one of the two nodes, with a channel in a transaction.
-type end struct {
-	*amqp.Channel
-	conn  *amqp.Connection
-	marks string // the queue with the mark
-	at    mark
-}
-
-// open connects to a node and reads its mark.
-func open(url string, q Queue) (e *end, err error) {
-	e = &end{}
-	e.conn, err = amqp.DialConfig(url, amqp.Config{
-		Vhost: q.Vhost, Heartbeat: 10 * time.Second,
-		Properties: amqp.Table{"product": "amqpd migrate", "amqpd.moved": true},
-	})
+// Survey asks the source about queues of one virtual host, over one connection. It takes no message.
+// A queue that no longer exists is empty.
+func (m *Mover) Survey(ctx context.Context, vhost string, names []string) ([]State, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(stepTimeout, func() { cancel(errStalled) })
+	defer watchdog.Stop()
+	l, err := dial(ctx, "source", m.Source, vhost)
 	if err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256([]byte(q.Name))
-	e.marks = MarkPrefix + hex.EncodeToString(sum[:12])
-	if e.Channel, err = e.conn.Channel(); err == nil {
-		err = e.readMark()
+	defer l.close()
+	states := make([]State, len(names))
+	for i, name := range names {
+		watchdog.Reset(stepTimeout)
+		q, err := l.inspect(name)
+		if err != nil && l.reopen() != nil {
+			return nil, cmp.Or(context.Cause(ctx), err)
+		}
+		switch {
+		case q.Consumers > 0:
+			states[i] = State{q.Messages, errConsumers}
+		case !hasCode(err, amqp.NotFound):
+			states[i] = State{q.Messages, err}
+		}
 	}
-	if err == nil {
-		err = e.Tx()
-	}
-	if err != nil {
-		return nil, errors.Join(err, e.conn.Close())
-	}
-	return e, nil
+	return states, nil
 }
 
-// readMark declares the queue with the mark and looks at it.
-func (e *end) readMark() error {
-	if _, err := e.QueueDeclare(e.marks, true, false, false, false, amqp.Table{"x-max-length": 1}); err != nil {
-		return err
-	}
-	d, there, err := e.Get(e.marks, false)
-	if err != nil || !there {
-		return err
-	}
-	e.at.number, _ = d.Headers["number"].(int64)
-	e.at.count, _ = d.Headers["count"].(int64)
-	e.at.digest, _ = d.Headers["digest"].(string)
-	return d.Nack(false, true)
-}
+var errStalled = fmt.Errorf("a node has not answered for %v", stepTimeout)
 
-// commit ends the transaction with a mark.
-func (e *end) commit(ctx context.Context, m mark) error {
-	err := e.PublishWithContext(ctx, "", e.marks, false, false, amqp.Publishing{
-		DeliveryMode: amqp.Persistent, Headers: amqp.Table{"number": m.number, "count": m.count, "digest": m.digest},
-	})
-	if err == nil {
-		err = e.TxCommit()
-	}
-	if err == nil {
-		e.at = m
-	}
-	return err
-}
-
-// Move moves the messages that are in a queue, and ends when it is empty. It may be called
-// again whatever came of it before.
+// Move moves the messages of a queue, and returns nil when it is empty. It may be called again
+// however it ended before. When ctx ends it finishes the batch under way, so that nothing is requeued.
 func (m *Mover) Move(ctx context.Context, q Queue) error {
-	source, err := open(m.Source, q)
-	if err != nil {
-		return fmt.Errorf("the source: %w", err)
-	}
-	defer source.conn.Close()
-	target, err := open(m.Target, q)
-	if err != nil {
-		return fmt.Errorf("the target: %w", err)
-	}
-	defer target.conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = source.conn.Close() }) // ends what waits for it
-	defer stop()
-	if _, err := target.QueueDeclarePassive(q.Name, false, false, false, false, nil); err != nil {
-		return fmt.Errorf("the target: %w", err)
-	}
-	if err := m.moveAll(ctx, q, source, target); err != nil {
-		return errors.Join(ctx.Err(), err)
-	}
-	// The target's mark goes first: without it the source's alone says that nothing is in doubt.
-	for _, e := range []*end{target, source} {
-		if _, err := e.QueueDelete(e.marks, false, false, false); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+	sockets, abort := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer abort(nil)
+	watchdog := time.AfterFunc(stepTimeout, func() { abort(errStalled) })
+	defer watchdog.Stop()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopTimeout, func() { abort(ctx.Err()) }) })()
 
-// moveAll moves batches until there are no more.
-func (m *Mover) moveAll(ctx context.Context, q Queue, source, target *end) error {
-	size := min(batchMessages, max(1, batchOctets/max(1, q.Octets)))
-	in, err := subscribe(ctx, source, q, 2*size)
+	to, err := dial(sockets, "target", m.Target, q.Vhost)
 	if err != nil {
 		return err
 	}
-	if target.at.number == source.at.number+1 {
-		if err := settleDoubt(ctx, source, target, in); err != nil {
-			return err
-		}
-	}
-	for {
-		batch, err := in.take(size)
-		if err != nil || len(batch) == 0 {
-			return err
-		}
-		next := mark{max(source.at.number, target.at.number) + 1, int64(len(batch)), digest(batch)}
-		for i := range batch {
-			if err := target.PublishWithContext(ctx, "", q.Name, false, false, again(&batch[i])); err != nil {
-				return err
-			}
-		}
-		if err := target.commit(ctx, next); err != nil {
-			return fmt.Errorf("the target: %w", err)
-		}
-		if err := acknowledge(ctx, source, batch, next); err != nil {
-			return err
-		}
-		m.Moved(len(batch))
-	}
-}
-
-// settleDoubt acknowledges the batch that is on the target already.
-func settleDoubt(ctx context.Context, source, target *end, in *inbox) error {
-	var batch []amqp.Delivery
-	for int64(len(batch)) < target.at.count {
-		more, err := in.take(int(target.at.count) - len(batch))
-		if err != nil {
-			return err
-		}
-		if len(more) == 0 {
-			break
-		}
-		batch = append(batch, more...)
-	}
-	if digest(batch) != target.at.digest {
-		return errors.New("the head of the queue is no longer what was moved last: something else has consumed from it, so nobody can tell which messages are on the target already")
-	}
-	return acknowledge(ctx, source, batch, target.at)
-}
-
-// acknowledge takes a batch from the source.
-func acknowledge(ctx context.Context, source *end, batch []amqp.Delivery, m mark) error {
-	err := source.Ack(batch[len(batch)-1].DeliveryTag, true)
-	if err == nil {
-		err = source.commit(ctx, m)
-	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer to.close()
+	blocked := to.conn.NotifyBlocked(make(chan amqp.Blocking, 1))
+	watcher.Go(func() { watchAlarms(blocked, abort) })
+	from, err := dial(sockets, "source", m.Source, q.Vhost)
 	if err != nil {
-		return fmt.Errorf("the source: %w", err)
+		return err
+	}
+	defer from.close()
+
+	v := &move{Mover: m, queue: q, source: &source{link: from, queue: q}, target: &target{link: to, queue: q}, watchdog: watchdog}
+	if err := v.run(ctx); err != nil {
+		return cmp.Or(context.Cause(sockets), err)
 	}
 	return nil
-}
-
-// digest tells batches apart.
-func digest(batch []amqp.Delivery) string {
-	h := sha256.New()
-	for i := range batch {
-		d := &batch[i]
-		fmt.Fprintf(h, "%d %q %q %q ", len(d.Body), d.Exchange, d.RoutingKey, d.MessageId)
-		_, _ = h.Write(d.Body)
-	}
-	return hex.EncodeToString(h.Sum(nil))
-}
-
-// again is a delivery as it is to be published, so that it comes into the queue as it was.
-func again(d *amqp.Delivery) amqp.Publishing {
-	headers := amqp.Table{headerMoved: []any{d.Exchange, d.RoutingKey, d.Headers != nil}}
-	for name, value := range d.Headers {
-		headers[name] = value
-	}
-	return amqp.Publishing{
-		Headers: headers, ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode,
-		Priority: d.Priority, CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo, Expiration: d.Expiration,
-		MessageId: d.MessageId, Timestamp: d.Timestamp, Type: d.Type, UserId: d.UserId, AppId: d.AppId, Body: d.Body,
-	}
 }

@@ -1,8 +1,8 @@
-// Package migrate kills amqpd migrate in the middle of its work and lets it go on, and then
-// looks at every message on the other side: none is missing, doubled, changed or out of order.
+// Package migrate tests amqpd migrate from outside: it interrupts the command in every way, lets it go on, and
+// then looks at every message on both nodes.
 //
-// The source is an amqpd of the test's own, which does what RabbitMQ does. A live RabbitMQ is
-// one with MIGRATE_FROM=amqp://guest:guest@host:5672 and
-// MIGRATE_FROM_HTTP=http://guest:guest@host:15672; MIGRATE_QUEUES and MIGRATE_MESSAGES say how
-// much is moved.
+// The source is an amqpd of the test's own. MIGRATE_FROM=amqp://guest:guest@host:5672 and
+// MIGRATE_FROM_HTTP=http://guest:guest@host:15672 name a RabbitMQ instead. It has to be one for the test
+// alone, because the command takes all its messages. MIGRATE_ROUNDS is the number of cases of the property test;
+// MIGRATE_QUEUES and MIGRATE_MESSAGES size the long run.
 package migrate

@@ -15,9 +15,9 @@ import (
 	"amqpd/test/node"
 )
 
-var binary *node.Binary
+var amqpd *node.Binary
 
-func TestMain(m *testing.M) { os.Exit(node.Main(m, &binary)) }
+func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 // world is a source and a target, and what is to be moved.
 type world struct {
@@ -83,7 +83,7 @@ func (w *world) fill() {
 // start starts amqpd migrate.
 func (w *world) start() (*exec.Cmd, *strings.Builder) {
 	w.t.Helper()
-	c := binary.Command("migrate", "--from", w.from, "--from-http", w.api, "--data-dir", w.data)
+	c := amqpd.Command("migrate", "--from", w.from, "--from-http", w.api, "--data-dir", w.data)
 	var out strings.Builder
 	c.Stdout, c.Stderr = &out, &out
 	if err := c.Start(); err != nil {
@@ -110,10 +110,10 @@ func TestMigrate_KilledAndContinued(t *testing.T) {
 	w := &world{t: t, from: os.Getenv("MIGRATE_FROM"), api: os.Getenv("MIGRATE_FROM_HTTP"), data: t.TempDir(),
 		queues: int(node.Setting(t, "MIGRATE_QUEUES", 8)), all: int(node.Setting(t, "MIGRATE_MESSAGES", 40_000))}
 	if w.from == "" {
-		source := binary.Start(t, "--sync", "os")
+		source := amqpd.Start(t, "--sync", "os")
 		w.from, w.api = "amqp://guest:guest@"+source.Addr, "http://guest:guest@"+source.HTTP
 	}
-	w.target = binary.StartAt(t, w.data, "--sync", "os")
+	w.target = amqpd.StartAt(t, w.data, "--sync", "os")
 	w.fill()
 	for _, part := range []int{5, 2} {
 		c, out := w.start()
@@ -167,7 +167,7 @@ func (w *world) check(i int) {
 
 // What is published while a queue is moved comes along, if the source has delivered it.
 func TestMigrate_MessagesThatComeMeanwhile(t *testing.T) {
-	source, target := binary.Start(t, "--sync", "os"), binary.Start(t, "--sync", "os")
+	source, target := amqpd.Start(t, "--sync", "os"), amqpd.Start(t, "--sync", "os")
 	from, to := source.Channel(), target.Channel()
 	for _, ch := range []*amqp.Channel{from, to} {
 		if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {

@@ -1,0 +1,81 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// exportDefinitions returns the definitions of the source, without what the target cannot have or must not get:
+// streams and their bindings, and migrate's own queues.
+func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
+	var definitions object
+	if err := m.source.do(ctx, http.MethodGet, "/api/definitions", nil, &definitions); err != nil {
+		return nil, err
+	}
+	// edit calls keep for the items of a section, and removes those for which it is false.
+	edit := func(section string, keep func(item map[string]any) bool) {
+		if items, ok := definitions[section].([]any); ok {
+			definitions[section] = slices.DeleteFunc(items, func(item any) bool {
+				fields, ok := item.(map[string]any)
+				return ok && !keep(fields)
+			})
+		}
+	}
+	keyOf := func(item map[string]any, field string) queueKey {
+		return queueKey{fmt.Sprint(item["vhost"]), fmt.Sprint(item[field])}
+	}
+	kept := map[queueKey]bool{}
+	edit("queues", func(item map[string]any) bool {
+		key := keyOf(item, "name")
+		if q := m.from.queues[key]; q != nil {
+			kind, known := q.kind()
+			if !known {
+				return false
+			}
+			if arguments, ok := item["arguments"].(map[string]any); ok && arguments["x-queue-type"] == nil {
+				arguments["x-queue-type"] = kind.String() // or a default type of the target would apply
+			}
+		}
+		kept[key] = !isCheckpoint(key.name)
+		return kept[key]
+	})
+	edit("bindings", func(item map[string]any) bool {
+		return item["destination_type"] != "queue" || kept[keyOf(item, "destination")]
+	})
+	edit("policies", func(item map[string]any) bool {
+		// RabbitMQ 4 takes -1 for no limit. Here a policy has no such value.
+		if definition, ok := item["definition"].(map[string]any); ok && strings.HasPrefix(fmt.Sprint(definition["delivery-limit"]), "-") {
+			definition["delivery-limit"] = math.MaxInt32
+		}
+		return true
+	})
+	hasGuest := false
+	edit("users", func(item map[string]any) bool {
+		hasGuest = hasGuest || item["name"] == "guest"
+		return true
+	})
+	if !hasGuest && m.get(path("users", "guest"), nil) == nil {
+		fmt.Fprintln(m.Err, "Warning: this node has the user 'guest', and the source has not; 'amqpd ctl delete_user guest' removes it")
+	}
+	edit("exchanges", func(item map[string]any) bool {
+		if item["type"] == "x-delayed-message" {
+			fmt.Fprintf(m.Err, "Warning: exchange '%s' in vhost '%s': messages that it delays cannot be read; "+
+				"run this command again when they are due\n", item["name"], item["vhost"])
+		}
+		return true
+	})
+	return definitions, nil
+}
+
+// importDefinitions adds definitions to those of the target.
+func (m *migration) importDefinitions(ctx context.Context, definitions object) error {
+	err := m.node.do(ctx, http.MethodPost, "/api/definitions", definitions, nil)
+	if refused(err, http.StatusBadRequest) {
+		return fail(exitData, "this node refuses the definitions: %s\nWith the setting definitions-lenient it leaves out what cannot be.", err)
+	}
+	return err
+}

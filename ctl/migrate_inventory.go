@@ -1,0 +1,181 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"amqpd/migrate"
+	"amqpd/policy"
+)
+
+// queueKey names a queue.
+type queueKey struct{ vhost, name string }
+
+func (k queueKey) String() string { return fmt.Sprintf("queue '%s' in vhost '%s'", k.name, k.vhost) }
+
+func (k queueKey) compare(other queueKey) int {
+	return cmp.Or(cmp.Compare(k.vhost, other.vhost), cmp.Compare(k.name, other.name))
+}
+
+// isCheckpoint tells whether a queue is one of migrate's own.
+func isCheckpoint(name string) bool { return strings.HasPrefix(name, migrate.MarkPrefix) }
+
+// listedQueue is a queue as the management API lists it. RabbitMQ's figures are some seconds old, and
+// missing for a new queue.
+type listedQueue struct {
+	Name, Vhost, Type, State string
+	Exclusive                bool
+	AutoDelete               bool `json:"auto_delete"`
+	Arguments                map[string]any
+	Consumers                int
+	Ready                    int `json:"messages_ready"`
+	Unacknowledged           int `json:"messages_unacknowledged"`
+	Bytes                    int `json:"message_bytes_ready"`
+}
+
+// kind is the type of the queue; ok is false unless amqpd has that type. Before 3.8 RabbitMQ lists none.
+func (q *listedQueue) kind() (kind policy.Kind, ok bool) {
+	kind, ok = policy.ParseKind(cmp.Or(q.Type, "classic"))
+	return kind, ok && kind != policy.Stream
+}
+
+// heldWithoutConsumer tells whether a client holds messages by basic.get, or has cancelled its consumer and not settled them.
+func (q *listedQueue) heldWithoutConsumer() bool { return q.Unacknowledged > 0 && q.Consumers == 0 }
+
+// policyKinds are the paths of policies and operator policies in the management API.
+var policyKinds = [...]string{"policies", "operator-policies"}
+
+// inventory is the queues of a broker, and the policies that set their limits.
+type inventory struct {
+	major    int // of RabbitMQ's version
+	queues   map[queueKey]*listedQueue
+	policies [len(policyKinds)][]policy.Policy
+	matchers map[string][]*policy.Matcher // by virtual host, built on demand
+}
+
+// readInventory asks a node for its inventory.
+func readInventory(ctx context.Context, n *node) (*inventory, error) {
+	const columns = "name,vhost,type,state,exclusive,auto_delete,arguments,consumers,messages_ready,messages_unacknowledged,message_bytes_ready"
+	var overview struct {
+		Version string `json:"rabbitmq_version"`
+	}
+	var queues []*listedQueue
+	v := &inventory{queues: map[queueKey]*listedQueue{}, matchers: map[string][]*policy.Matcher{}}
+	for path, answer := range map[string]any{
+		"overview?columns=rabbitmq_version": &overview, "queues?columns=" + columns: &queues,
+		policyKinds[0]: &v.policies[0], policyKinds[1]: &v.policies[1],
+	} {
+		if err := n.do(ctx, http.MethodGet, "/api/"+path, nil, answer); err != nil {
+			return nil, err
+		}
+	}
+	major, _, _ := strings.Cut(overview.Version, ".")
+	v.major, _ = strconv.Atoi(major)
+	for _, q := range queues {
+		v.queues[queueKey{q.Vhost, q.Name}] = q
+	}
+	return v, nil
+}
+
+// statisticsAge is the most that the figures of a queue lag behind in RabbitMQ, by default: two intervals of 5 s.
+const statisticsAge = 10 * time.Second
+
+// settledInventory is readInventory for the source. Where the figures show messages held without a consumer it waits
+// for newer ones, because an interrupted run looks the same for some seconds.
+func settledInventory(ctx context.Context, n *node) (*inventory, error) {
+	for deadline := time.Now().Add(statisticsAge); ; {
+		v, err := readInventory(ctx, n)
+		if err != nil {
+			return nil, err
+		}
+		held := false
+		for _, q := range v.queues {
+			held = held || q.heldWithoutConsumer()
+		}
+		if !held || time.Now().After(deadline) {
+			return v, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// merge makes v what it would be after importing the definitions of other.
+func (v *inventory) merge(other *inventory) {
+	for key, q := range other.queues {
+		if v.queues[key] == nil && !isCheckpoint(key.name) {
+			v.queues[key] = &listedQueue{Name: q.Name, Vhost: q.Vhost, Type: q.Type, Arguments: q.Arguments}
+		}
+	}
+	for i, imported := range other.policies {
+		v.policies[i] = append(slices.DeleteFunc(v.policies[i], func(p policy.Policy) bool {
+			return slices.ContainsFunc(imported, func(o policy.Policy) bool { return o.Vhost == p.Vhost && o.Name == p.Name })
+		}), imported...)
+	}
+	clear(v.matchers)
+}
+
+// topPriority is the highest priority among the policies of a virtual host, other than migrate's own.
+func (v *inventory) topPriority(vhost string) (top int) {
+	for _, p := range slices.Concat(v.policies[:]...) {
+		if p.Vhost == vhost && p.Name != mover {
+			top = max(top, p.Priority)
+		}
+	}
+	return top
+}
+
+// values are what the argument x-KEY, the policy and the operator policy of a queue say about a key.
+// The policies are matched here, because RabbitMQ lists those of a queue only with its figures.
+func (v *inventory) values(q *listedQueue, key string) (values []any) {
+	if v.matchers[q.Vhost] == nil {
+		for _, all := range v.policies {
+			own := slices.DeleteFunc(slices.Clone(all), func(p policy.Policy) bool { return p.Vhost != q.Vhost })
+			v.matchers[q.Vhost] = append(v.matchers[q.Vhost], policy.NewMatcher(own))
+		}
+	}
+	if value, ok := q.Arguments["x-"+key]; ok {
+		values = append(values, value)
+	}
+	kind, _ := q.kind()
+	for _, m := range v.matchers[q.Vhost] {
+		if p := m.Match(q.Name, kind.Target()); p != nil && p.Definition[key] != nil {
+			values = append(values, p.Definition[key])
+		}
+	}
+	return values
+}
+
+// limit is the lowest of the values for a key, nil if there is none. A negative value sets no limit.
+func (v *inventory) limit(q *listedQueue, key string) (lowest *int) {
+	for _, value := range v.values(q, key) {
+		if n, err := json.Number(fmt.Sprint(value)).Int64(); err == nil && n >= 0 && (lowest == nil || int(n) < *lowest) {
+			lowest = new(int(n))
+		}
+	}
+	return lowest
+}
+
+// defaultDeliveryLimit is the limit of a quorum queue that sets none, since RabbitMQ 4.0.
+const defaultDeliveryLimit = 20
+
+// deliveryLimit is how often a message may be requeued, nil if without end.
+func (v *inventory) deliveryLimit(q *listedQueue) *int {
+	switch {
+	case q.Type != "quorum":
+		return nil
+	case v.major >= 4 && len(v.values(q, "delivery-limit")) == 0:
+		return new(defaultDeliveryLimit)
+	}
+	return v.limit(q, "delivery-limit")
+}

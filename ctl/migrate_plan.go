@@ -1,0 +1,108 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"amqpd/migrate"
+)
+
+// job is a queue that has messages to move, or a checkpoint to clear.
+type job struct {
+	migrate.Queue
+	ready int // messages on the source
+}
+
+// plan returns the jobs of a pass, the longest queue first, and notes why it leaves other queues alone.
+// It does not return to a queue that has been left.
+func (m *migration) plan(ctx context.Context) (jobs []job) {
+	names := map[string][]string{} // by virtual host
+	for key, q := range m.from.queues {
+		if isCheckpoint(key.name) || m.left[key] != nil {
+			continue
+		}
+		if err := unreadable(q); err != nil {
+			m.leave(key, err)
+			continue
+		}
+		names[key.vhost] = append(names[key.vhost], key.name)
+	}
+	for vhost, list := range names {
+		states, err := m.mover.Survey(ctx, vhost, list)
+		for i, name := range list {
+			key, state := queueKey{vhost, name}, migrate.State{Err: err}
+			if err == nil {
+				state = states[i]
+			}
+			switch j, err := m.judge(key, state); {
+			case err != nil:
+				m.leave(key, err)
+			case j != nil:
+				jobs = append(jobs, *j)
+			}
+		}
+	}
+	slices.SortFunc(jobs, func(a, b job) int {
+		return cmp.Or(cmp.Compare(b.ready, a.ready), queueKey{a.Vhost, a.Name}.compare(queueKey{b.Vhost, b.Name}))
+	})
+	return jobs
+}
+
+// unreadable is why no message can be taken from a queue of the source; nil if that can be tried.
+func unreadable(q *listedQueue) error {
+	switch _, known := q.kind(); {
+	case !known:
+		return fmt.Errorf("amqpd has no queues of type %s; its messages stay on the source", q.Type)
+	case q.Exclusive:
+		return errors.New("it is exclusive to a client that is connected to the source, and ends with that connection")
+	case slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
+		return fmt.Errorf("its state on the source is '%s'", q.State)
+	}
+	return nil
+}
+
+// judge returns the job for a queue, nil if there is nothing to do, or why moving it would not be safe.
+func (m *migration) judge(key queueKey, state migrate.State) (*job, error) {
+	from, to := m.from.queues[key], m.to.queues[key]
+	limit := m.from.deliveryLimit(from)
+	j := &job{ready: state.Ready, Queue: migrate.Queue{
+		Vhost: key.vhost, Name: key.name, Octets: from.Bytes / max(1, from.Ready),
+		AutoDelete: from.AutoDelete, Quorum: from.Type == "quorum", DeliveryLimit: limit != nil,
+	}}
+	// The consumer or the held messages of an unfinished queue may be those of the run that died. Move waits for its lock, and looks again.
+	checkpoint := queueKey{key.vhost, j.Checkpoint()}
+	unfinished := m.to.queues[checkpoint] != nil
+	switch {
+	case state.Err != nil && (!unfinished || m.flag("dry-run")):
+		return nil, state.Err
+	case from.heldWithoutConsumer() && m.from.queues[queueKey{key.vhost, checkpoint.name + ".lock"}] == nil:
+		return nil, fmt.Errorf("a client holds %d of its messages on the source; stop it first", from.Unacknowledged)
+	case state.Ready == 0 && !unfinished && m.from.queues[checkpoint] == nil:
+		return nil, nil
+	case strings.HasPrefix(key.name, "amq."):
+		return nil, errors.New("the source has chosen its name, which cannot be declared on another broker")
+	case to == nil:
+		return nil, errors.New("the target has no such queue")
+	case limit != nil && *limit < defaultDeliveryLimit && !m.mover.Persist && state.Ready > 0:
+		return nil, fmt.Errorf("its delivery limit is %d: if this command failed or were killed, the source would drop a message "+
+			"that is on its last delivery; --ignore-delivery-limit accepts that risk, for one message at a time", *limit)
+	}
+	for _, key := range []string{"message-ttl", "expires"} {
+		if was, is := m.from.limit(from, key), m.to.limit(to, key); is != nil && (was == nil || *is < *was) {
+			return nil, fmt.Errorf("the target would drop its messages sooner than the source: %s is %d ms there", key, *is)
+		}
+	}
+	j.MaxLength, j.FreeBytes = m.to.limit(to, "max-length"), m.to.limit(to, "max-length-bytes")
+	overflow := m.to.values(to, "overflow")
+	if j.MaxLength != nil && to.Type == "quorum" && len(overflow) > 0 && overflow[len(overflow)-1] == "reject-publish" {
+		*j.MaxLength++ // such a queue refuses messages only when it is over its limit (amqp-behaviour §4.5)
+	}
+	if j.FreeBytes != nil {
+		*j.FreeBytes -= to.Bytes
+	}
+	return j, nil
+}

@@ -1,0 +1,120 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	headerMoved = "x-amqpd-moved" // see broker/migrated.go
+	// blockedTimeout is how long an alarm on the target may last before the move is given up.
+	blockedTimeout = 15 * time.Second
+)
+
+// target is the queue that messages are published to. Its channel is transactional.
+type target struct {
+	*link
+	queue    Queue
+	returned chan amqp.Return
+}
+
+// open declares the queue that holds the checkpoint, and returns the headers of the message in it, if any.
+func (t *target) open() (amqp.Table, error) {
+	name := t.queue.Checkpoint()
+	exists, err := t.exists(name)
+	if err != nil {
+		return nil, err
+	}
+	if !exists {
+		arguments := amqp.Table{"x-max-length": 1} // a checkpoint pushes out the one before
+		maps.Copy(arguments, classic)
+		if _, err := t.QueueDeclare(name, true, false, false, false, arguments); err != nil {
+			return nil, t.explain(err)
+		}
+	}
+	headers, err := t.peek(name)
+	if err != nil {
+		return nil, err
+	}
+	return headers, t.explain(t.begin())
+}
+
+// begin makes the channel transactional.
+func (t *target) begin() error {
+	t.returned = t.NotifyReturn(make(chan amqp.Return, batchMessages+1)) // never full: the client would stop reading
+	return t.Tx()
+}
+
+// peek returns the headers of the first message of a queue, and leaves it there.
+func (l *link) peek(name string) (amqp.Table, error) {
+	d, ok, err := l.Get(name, false)
+	if err == nil && ok {
+		err = d.Nack(false, true)
+	}
+	return d.Headers, l.explain(err)
+}
+
+// commit publishes messages and a checkpoint in one transaction.
+func (t *target) commit(messages []*amqp.Delivery, c checkpoint) error {
+	var err error
+	for i := 0; i < len(messages) && err == nil; i++ {
+		err = t.Publish("", t.queue.Name, true, false, republished(messages[i]))
+	}
+	if err == nil {
+		err = t.Publish("", t.queue.Checkpoint(), true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: c.headers()})
+	}
+	if err == nil {
+		err = t.TxCommit()
+	}
+	if err != nil {
+		return t.explain(err)
+	}
+	if len(t.returned) > 0 { // returns come before the answer to the commit
+		return t.explain(errDeleted)
+	}
+	return nil
+}
+
+var errDeleted = errors.New("the queue was deleted")
+
+// retract replaces the checkpoint of a transaction that the target has refused. The target may have kept
+// that checkpoint without some of the messages that it lists.
+func (t *target) retract(c checkpoint) error {
+	if err := t.reopen(); err != nil {
+		return t.explain(err)
+	}
+	if err := t.begin(); err != nil {
+		return t.explain(err)
+	}
+	return t.commit(nil, c)
+}
+
+// watchAlarms aborts the move when the target blocks the connection for longer than blockedTimeout. It
+// returns when events is closed, which happens with the connection.
+func watchAlarms(events <-chan amqp.Blocking, abort context.CancelCauseFunc) {
+	stop := func() bool { return false }
+	for e := range events {
+		stop()
+		if e.Active {
+			stop = time.AfterFunc(blockedTimeout, func() { abort(fmt.Errorf("the target has an alarm: %s", e.Reason)) }).Stop
+		}
+	}
+	stop()
+}
+
+// republished is a delivery as it is published to the target, so that it enters the queue unchanged.
+func republished(d *amqp.Delivery) amqp.Publishing {
+	headers := amqp.Table{}
+	maps.Copy(headers, d.Headers)
+	headers[headerMoved] = []any{d.Exchange, d.RoutingKey, d.Headers != nil}
+	return amqp.Publishing{
+		Headers: headers, ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode,
+		Priority: d.Priority, CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo, Expiration: d.Expiration,
+		MessageId: d.MessageId, Timestamp: d.Timestamp, Type: d.Type, UserId: d.UserId, AppId: d.AppId, Body: d.Body,
+	}
+}

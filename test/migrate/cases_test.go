@@ -1,0 +1,270 @@
+package migrate
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/migrate"
+)
+
+const exitLeft = 69 // some queue keeps messages on the source
+
+var quorum = amqp.Table{"x-queue-type": "quorum"}
+
+func limited(n int) amqp.Table { return amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": n} }
+
+// has fails unless the queue q has these messages on each node.
+func (p *pair) has(onSource, onTarget []string) {
+	p.t.Helper()
+	eventually(p.t, "the source has lost messages", func() bool { return p.source.length("q") >= len(onSource) })
+	if source, target := p.source.drain("q"), p.target.drain("q"); !slices.Equal(source, onSource) || !slices.Equal(target, onTarget) {
+		p.t.Fatalf("the source has %d messages, want %d; the target %d, want %d: %.20q", len(source), len(onSource), len(target), len(onTarget), target)
+	}
+}
+
+// strike is runWith for a fault that has to happen.
+func (p *pair) strike(f fault, flags ...string) string {
+	p.t.Helper()
+	out, happened := p.runWith(f, flags...)
+	if !happened {
+		p.t.Fatalf("the run has not come to %+v: %s", f, out)
+	}
+	return out
+}
+
+var cases = map[string]func(t *testing.T, p *pair){
+	"a dry run changes nothing, and tells what a run would leave": func(t *testing.T, p *pair) {
+		p.source.fill("q", true, nil, numbered(3))
+		p.source.fill("strict", false, limited(1), numbered(2))
+		p.expect(exitLeft, []string{"--dry-run"}, "'q' in vhost '"+p.source.vhost+"': 3 messages", "delivery limit is 1")
+		var queues []object
+		if p.target.ask("GET", "queues/{}", nil, &queues); len(queues)+len(p.target.leftovers()) > 0 {
+			t.Errorf("the target has %v and %v", queues, p.target.leftovers())
+		}
+		ch, done := p.source.connect()
+		defer done()
+		if d, ok, err := ch.Get("q", false); !ok || d.Redelivered || d.MessageCount != 2 {
+			t.Errorf("the first message is %+v, %v", d, err)
+		}
+	},
+	"identical messages arrive once, whether the acknowledgement was lost or not": func(_ *testing.T, p *pair) {
+		same := slices.Repeat([]string{"same"}, 1200)
+		p.source.fill("q", false, nil, same)
+		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.strike(fault{Method: basicAck, Skip: 1, Do: "kill", Delivered: true})
+		p.expect(0, nil)
+		p.has(nil, same)
+	},
+	"where identical messages cannot be told apart they arrive twice, with a warning": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, nil, []string{"same", "same", "other"})
+		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.source.fill("q", false, nil, []string{"late"})
+		p.expect(0, nil, "2 messages may have arrived twice")
+		p.has(nil, []string{"same", "same", "other", "same", "same", "late"})
+	},
+	"an auto-delete queue survives every interruption": func(_ *testing.T, p *pair) {
+		p.source.fill("q", true, nil, numbered(600))
+		for _, do := range []string{"interrupt", "kill", "cut"} {
+			p.strike(fault{Method: basicCancel, Skip: 3, Do: do})
+		}
+		p.expect(0, nil)
+		p.has(nil, numbered(600))
+	},
+	"failing runs do not use up a delivery limit": func(_ *testing.T, p *pair) {
+		bodies := slices.Insert(numbered(30), 3, strings.Repeat("large", 20_000))
+		p.source.fill("q", false, limited(20), bodies)
+		for range 5 {
+			p.expect(exitLeft, nil, "larger than")
+		}
+		for range 20 {
+			p.run()
+		}
+		p.expect(exitLeft, nil, "attempts have failed")
+		p.has(bodies[1:], bodies[:1])
+	},
+	"a quorum queue keeps its order through interruptions in a row": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, limited(20), numbered(700))
+		p.strike(fault{Method: basicCancel, Skip: 1, Do: "kill"})
+		p.strike(fault{Method: basicCancel, Do: "cut"})
+		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.expect(0, nil)
+		p.has(nil, numbered(700))
+	},
+	"a low delivery limit needs consent": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, quorum, numbered(30))
+		p.source.policy("operator-policies", "strict", 0, object{"delivery-limit": 0})
+		p.expect(exitLeft, nil, "delivery limit is 0", "--ignore-delivery-limit")
+		p.expect(0, []string{"--ignore-delivery-limit"})
+		p.has(nil, numbered(30))
+	},
+	"a policy for all queues does not reach the checkpoint": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, nil, numbered(40))
+		p.target.ask("PUT", "operator-policies/{}/others", object{"pattern": "^[^q]", "priority": 7, "definition": object{"max-length": 0}}, nil)
+		p.source.ask("PUT", "policies/{}/others", object{"pattern": "^[^q]", "priority": 99, "definition": object{"message-ttl": 0, "expires": 1}}, nil)
+		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.expect(0, nil)
+		p.has(nil, numbered(40))
+	},
+	"a full queue moves whole": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, amqp.Table{"x-queue-type": "quorum", "x-max-length": 9, "x-overflow": "reject-publish"}, numbered(10))
+		p.expect(0, nil)
+		p.has(nil, numbered(10))
+	},
+	"messages that the target has already are not pushed out": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, amqp.Table{"x-max-length": 10}, numbered(10))
+		p.target.fill("q", false, amqp.Table{"x-max-length": 10}, []string{"a", "b", "c"})
+		p.expect(exitLeft, []string{"--dry-run"}, "length limit")
+		p.expect(exitLeft, nil, "length limit")
+		p.has(numbered(10)[7:], append([]string{"a", "b", "c"}, numbered(7)...))
+	},
+	"a batch that the target refuses stays on the source": func(_ *testing.T, p *pair) {
+		arguments := amqp.Table{"x-max-length": 3, "x-overflow": "reject-publish"}
+		p.source.fill("q", false, arguments, numbered(3))
+		p.strike(fault{Method: basicCancel, call: func() { p.target.fill("q", false, arguments, []string{"a", "b", "c"}) }})
+		p.expect(exitLeft, nil, "length limit")
+		p.target.drain("q")
+		p.expect(0, nil)
+		p.has(nil, numbered(3))
+	},
+	"a queue that is deleted on the target takes no batch with it": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, nil, numbered(3))
+		p.strike(fault{Method: basicCancel, call: func() { p.target.ask("DELETE", "queues/{}/q", nil, nil) }})
+		p.expect(0, nil)
+		p.has(nil, numbered(3))
+	},
+	"a consumer that comes meanwhile ends the move": func(t *testing.T, p *pair) {
+		p.source.fill("q", false, nil, numbered(1200))
+		ch, done := p.source.connect()
+		must(t, ch.Qos(1, 0, false))
+		out := p.strike(fault{Method: basicAck, call: func() { _, _ = ch.Consume("q", "", false, false, false, false, nil) }})
+		done()
+		if n := p.target.length("q"); n > 500 || !strings.Contains(out, "it has consumers") {
+			t.Fatalf("%d messages were moved: %s", n, out)
+		}
+	},
+	"queues that cannot be moved are named, and hold up no other": func(t *testing.T, p *pair) {
+		p.source.fill("q", false, nil, numbered(3))
+		ch, done := p.source.connect()
+		defer done()
+		_, err := ch.QueueDeclare("mine", false, false, true, false, nil)
+		must(t, err)
+		unnamed, err := ch.QueueDeclare("", true, false, false, false, nil)
+		must(t, err)
+		must(t, ch.Publish("", unnamed.Name, false, false, amqp.Publishing{}))
+		eventually(t, "a message does not arrive", func() bool { return p.source.length(unnamed.Name) == 1 })
+		texts := []string{"exclusive", unnamed.Name}
+		if os.Getenv("MIGRATE_FROM") != "" { // amqpd has no streams
+			p.source.fill("history", false, amqp.Table{"x-queue-type": "stream"}, nil)
+			p.source.ask("POST", "bindings/{}/e/amq.fanout/q/history", object{}, nil)
+			texts = append(texts, "'history'")
+		}
+		p.expect(exitLeft, nil, texts...)
+		p.has(nil, numbered(3))
+	},
+	"a queue keeps its type, whatever the default is": func(t *testing.T, p *pair) {
+		p.source.fill("q", true, nil, numbered(3))
+		for _, s := range []side{p.source, p.target} {
+			s.ask("PUT", "vhosts/{}", object{"default_queue_type": "quorum"}, nil)
+		}
+		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.expect(0, nil)
+		var q struct{ Type string }
+		if p.target.ask("GET", "queues/{}/q", nil, &q); q.Type != "classic" {
+			t.Errorf("the type is %s", q.Type)
+		}
+		p.has(nil, numbered(3))
+	},
+	"an application declares its queue on the target as it did on the source": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, nil, []string{"0"})
+		p.expect(0, nil)
+		p.target.fill("q", false, nil, []string{"1"})
+		p.has(nil, numbered(2))
+	},
+	"an earlier release has left a batch on both nodes": func(t *testing.T, p *pair) { legacy(t, p, 1) },
+	"an earlier release has stopped between batches":    func(t *testing.T, p *pair) { legacy(t, p, 2) },
+	"an alarm on the target is named": func(_ *testing.T, p *pair) {
+		p.source.fill("q", false, nil, numbered(3))
+		limit := func(bytes string) {
+			must(p.t, amqpd.Command("ctl", "--data-dir", p.data, "set_disk_free_limit", bytes).Run())
+		}
+		limit("100000GB")
+		defer limit("1")
+		eventually(p.t, "no alarm", func() bool {
+			return amqpd.Command("rabbitmq-diagnostics", "--data-dir", p.data, "check_alarms").Run() != nil
+		})
+		p.expect(exitLeft, nil, "disk alarm")
+		p.has(numbered(3), nil)
+	},
+	"the target is refused as its own source": func(_ *testing.T, p *pair) {
+		p.target.fill("q", false, nil, numbered(3))
+		p.source = p.target
+		p.expect(64, nil, "the source is this node")
+	},
+}
+
+// legacy goes on with a migration of six identical messages in batches of two, as the release with numbered marks left it after
+// committing the second batch on the target and so many on the source.
+func legacy(t *testing.T, p *pair, acknowledged int) {
+	same := slices.Repeat([]string{"x"}, 6)
+	p.source.fill("q", false, nil, same[2*acknowledged:])
+	p.target.fill("q", false, nil, same[:4])
+	ch, done := p.source.connect()
+	for range 2 { // it held the next batch as well
+		_, _, err := ch.Get("q", false)
+		must(t, err)
+	}
+	done()
+	digest := sha256.Sum256([]byte(strings.Repeat(fmt.Sprintf("1 %q %q %q x", "", "q", ""), 2)))
+	for s, number := range map[side]int{p.source: acknowledged, p.target: 2} {
+		marks := migrate.Queue{Name: "q"}.Checkpoint()
+		s.fill(marks, false, amqp.Table{"x-max-length": 1}, nil)
+		ch, done := s.connect()
+		must(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(number), "count": int64(2), "digest": hex.EncodeToString(digest[:])}}))
+		eventually(t, "the mark does not arrive", func() bool { return s.length(marks) == 1 })
+		done()
+	}
+	p.expect(0, nil)
+	p.has(nil, same)
+	eventually(t, "a mark is left", func() bool { return len(p.source.leftovers())+len(p.target.leftovers()) == 0 })
+}
+
+// A cluster commits a transaction on each node apart: here the queue is on another node than the checkpoint.
+func TestMigrate_IntoCluster(t *testing.T) {
+	cluster := amqpd.StartCluster(t, 2, "--sync", "os")
+	n := startNodes(t)
+	n.target.Stop()
+	n.target = cluster.Nodes[0]
+	p := n.pair(t)
+	other := p.target
+	other.amqp = "amqp://guest:guest@" + cluster.Nodes[1].Addr
+	other.fill("q", false, nil, nil)
+	p.source.fill("q", false, nil, numbered(1200))
+	p.strike(fault{Method: basicAck, Do: "kill"})
+	if os.Getenv("MIGRATE_ROUNDS") != "" { // the commit waits half a minute for the node that is down
+		p.strike(fault{Method: basicCancel, Skip: 1, call: cluster.Nodes[1].Stop})
+		cluster.Nodes[1].Restart()
+	}
+	eventually(t, "the migration does not end", func() bool {
+		_, code := p.run()
+		return code == 0
+	})
+	p.has(nil, numbered(1200))
+}
+
+func TestMigrate_Cases(t *testing.T) {
+	for name, run := range cases {
+		t.Run(name, func(t *testing.T) {
+			if os.Getenv("MIGRATE_FROM") == "" { // a RabbitMQ would be shared
+				t.Parallel()
+			}
+			run(t, startNodes(t, "--max-message-size", "64KiB").pair(t))
+		})
+	}
+}
