@@ -44,14 +44,7 @@ func TestContainers(t *testing.T) {
 	if err != nil || len(folders) < 10 {
 		t.Fatalf("%d setups: %v", len(folders), err)
 	}
-	ours := t.TempDir()
-	path, err := filepath.Abs(binary.Command().Path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("../../packaging/install", path, ours).CombinedOutput(); err != nil { // as the image is made
-		t.Fatalf("%v: %s", err, out)
-	}
+	ours := install(t)
 	for _, file := range folders {
 		setup := filepath.Dir(file)
 		outcome := filepath.Join(setup, "outcome.txt")
@@ -70,6 +63,20 @@ func TestContainers(t *testing.T) {
 			t.Run("amqpd", func(t *testing.T) { compare(t, outcome, run(t, setup, ours)) })
 		})
 	}
+}
+
+// install puts amqpd and its links into a new folder.
+func install(t *testing.T) string {
+	t.Helper()
+	ours := t.TempDir()
+	path, err := filepath.Abs(binary.Command().Path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("../../packaging/install", path, ours).CombinedOutput(); err != nil { // as the image is made
+		t.Fatalf("%v: %s", err, out)
+	}
+	return ours
 }
 
 // compare holds what a setup printed against its outcome.
