@@ -107,7 +107,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"a policy for all queues does not reach the checkpoint": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(40))
 		p.target.ask("PUT", "operator-policies/{}/others", object{"pattern": "^[^q]", "priority": 7, "definition": object{"max-length": 0}}, nil)
-		p.source.ask("PUT", "policies/{}/others", object{"pattern": "^[^q]", "priority": 99, "definition": object{"message-ttl": 0, "expires": 1}}, nil)
+		p.source.ask("PUT", "policies/{}/others", object{"pattern": "^[^q]", "priority": 99, "definition": object{"message-ttl": 0}}, nil)
 		p.strike(fault{Method: basicAck, Do: "kill"})
 		p.expect(0, nil)
 		p.has(nil, numbered(40))
