@@ -21,8 +21,8 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// format is that of the directories of the release that is tried.
-const format = "testdata/format-1"
+// releases begin the names of the files of each release: fe6f806 wrote format 1, 063e5a5 format 2.
+var releases = []string{"testdata/format-1", "testdata/format-2"}
 
 // small are the flags with which a little data has more than one segment.
 var small = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
@@ -34,31 +34,62 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestMake makes the directories.
-func TestMake(t *testing.T) {
+// released is the binary that UPGRADE_FROM names.
+func released(t *testing.T) *node.Binary {
+	t.Helper()
 	path := os.Getenv("UPGRADE_FROM")
 	if path == "" {
 		t.Skip("UPGRADE_FROM names no older amqpd")
 	}
-	data := t.TempDir()
-	n := node.At(path).StartAt(t, data, small...)
+	return node.At(path)
+}
+
+// releaseOf is where the files belong that are made of a data directory.
+func releaseOf(t *testing.T, data string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(data, "FORMAT"))
+	must(t, err)
+	var format int
+	_, err = fmt.Sscanf(string(text), "amqpd data directory, format %d", &format)
+	must(t, err)
+	return fmt.Sprint("testdata/format-", format)
+}
+
+// TestMakeNode makes the directories of a single node.
+func TestMakeNode(t *testing.T) {
+	n := released(t).Start(t, small...)
+	release := releaseOf(t, n.Data())
+	define(t, n)
+	fill(t, n)
+	must(t, os.WriteFile(release+".json", n.Ask("GET", "/api/definitions", ""), 0o644))
+	n.Kill()
+	pack(t, n.Data(), release+"-killed.tar.gz")
+	n.Restart()
+	n.Stop()
+	pack(t, n.Data(), release+"-stopped.tar.gz")
+}
+
+func define(t *testing.T, n *node.Node) {
+	t.Helper()
 	definitions, err := os.ReadFile("testdata/definitions.json")
 	must(t, err)
 	n.Ask("POST", "/api/definitions", string(definitions))
-	fill(t, n)
-	must(t, os.WriteFile(format+".json", n.Ask("GET", "/api/definitions", ""), 0o644))
-	n.Kill()
-	pack(t, data, format+"-killed.tar.gz")
-	n.Restart()
-	n.Stop()
-	pack(t, data, format+"-stopped.tar.gz")
+}
+
+func unpack(t *testing.T, name string) (data string) {
+	t.Helper()
+	data = t.TempDir()
+	if out, err := exec.Command("tar", "-C", data, "-xzf", name).CombinedOutput(); err != nil {
+		t.Fatalf("tar: %v: %s", err, out)
+	}
+	return data
 }
 
 func pack(t *testing.T, data, name string) {
 	t.Helper()
 	file, err := filepath.Abs(name)
 	must(t, err)
-	out, err := exec.Command("tar", "-C", data, "--owner=0", "--group=0", "-czf", file, ".").CombinedOutput()
+	out, err := exec.Command("tar", "-C", data, "--owner=0", "--group=0", "--sparse", "-czf", file, ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("tar: %v: %s", err, out)
 	}
@@ -113,7 +144,7 @@ func fill(t *testing.T, n *node.Node) {
 		m = message(i)
 		m.Headers = amqp.Table{"x-delay": int32(overdue.Milliseconds())}
 		publish("late", "now", m)
-		m.Headers = amqp.Table{"x-delay": int64(300 * 24 * time.Hour / time.Millisecond)}
+		m.Headers = amqp.Table{"x-delay": int64(3600 * 24 * time.Hour / time.Millisecond)}
 		publish("late", "never", m)
 	}
 	must(t, ch.Qos(onWay, 0, false))
@@ -135,32 +166,49 @@ func message(i int) amqp.Publishing {
 
 // TestReleasedDirectoriesOpenWhole opens each directory, under another node's name.
 func TestReleasedDirectoriesOpenWhole(t *testing.T) {
-	for _, how := range []string{"killed", "stopped"} {
-		t.Run(how, func(t *testing.T) {
-			data := t.TempDir()
-			if out, err := exec.Command("tar", "-C", data, "-xzf", format+"-"+how+".tar.gz").CombinedOutput(); err != nil {
-				t.Fatalf("tar: %v: %s", err, out)
-			}
-			n := amqpd.StartAt(t, data, "--node-name", "amqpd@after")
-			sameDefinitions(t, n)
-			everyQueueIsHere(t, n, "amqpd@after")
-			sameMessages(t, n)
-			n.SetFlags("--node-name", "amqpd@again")
-			n.Stop()
-			n.Restart()
-			sameDefinitions(t, n)
-			everyQueueIsHere(t, n, "amqpd@again")
-			n.Stop()
-			if out, code := amqpd.Run(t, "check", "--data-dir", data); code != 0 {
-				t.Errorf("check: %s", out)
-			}
-		})
+	for _, release := range releases {
+		for _, how := range []string{"killed", "stopped"} {
+			t.Run(filepath.Base(release)+"-"+how, func(t *testing.T) {
+				n := amqpd.StartAt(t, unpack(t, release+"-"+how+".tar.gz"), "--node-name", "amqpd@after")
+				sameDefinitions(t, n, release)
+				everyQueueIsHere(t, n, "amqpd@after")
+				sameMessages(t, n)
+				stillDelayed(t, n)
+				n.SetFlags("--node-name", "amqpd@again")
+				n.Stop()
+				n.Restart()
+				sameDefinitions(t, n, release)
+				everyQueueIsHere(t, n, "amqpd@again")
+				n.Stop()
+				undamaged(t, amqpd, n)
+			})
+		}
 	}
 }
 
-func sameDefinitions(t *testing.T, n *node.Node) {
+// TestReleaseOpensOurDirectory goes back to UPGRADE_FROM, which has to know the current format.
+func TestReleaseOpensOurDirectory(t *testing.T) {
+	old := released(t)
+	n := amqpd.Start(t, small...)
+	define(t, n)
+	fill(t, n)
+	n.Stop()
+	undamaged(t, old, n)
+	n = old.StartAt(t, n.Data(), small...)
+	sameMessages(t, n)
+	stillDelayed(t, n)
+}
+
+func undamaged(t *testing.T, by *node.Binary, n *node.Node) {
 	t.Helper()
-	text, err := os.ReadFile(format + ".json")
+	if out, code := by.Run(t, "check", "--data-dir", n.Data()); code != 0 {
+		t.Errorf("check: %s", out)
+	}
+}
+
+func sameDefinitions(t *testing.T, n *node.Node, release string) {
+	t.Helper()
+	text, err := os.ReadFile(release + ".json")
 	must(t, err)
 	var before, now any
 	must(t, json.Unmarshal(text, &before))
@@ -210,9 +258,7 @@ func everyQueueIsHere(t *testing.T, n *node.Node, name string) {
 
 func sameMessages(t *testing.T, n *node.Node) {
 	t.Helper()
-	for end := time.Now().Add(node.Patience); depth(t, n, "due") < others && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
-	}
+	await(t, "the delayed messages have arrived", func() bool { return depth(t, n, "due") >= others })
 	var want []int
 	for i := range plain {
 		if i%3 != 0 {
@@ -229,6 +275,11 @@ func sameMessages(t *testing.T, n *node.Node) {
 			t.Errorf("x-death is %v", d.Headers["x-death"])
 		}
 	}
+}
+
+// stillDelayed checks that a node holds the messages that are not due yet.
+func stillDelayed(t *testing.T, n *node.Node) {
+	t.Helper()
 	metrics := node.Ask(t, n.Metrics, "GET", "/metrics", "")
 	if line := fmt.Appendf(nil, "\namqpd_delayed_messages %d\n", others); !bytes.Contains(metrics, line) {
 		t.Errorf("not %d messages are delayed", others)

@@ -1,0 +1,84 @@
+package upgrade
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"amqpd/test/node"
+)
+
+const members = 3
+
+// TestMakeCluster makes the directories of a cluster. The queue plain is mirrored on all nodes,
+// voted is a quorum queue, and the others are on one node each.
+func TestMakeCluster(t *testing.T) {
+	nodes := released(t).StartCluster(t, members, "--segment-size", "1MiB").Nodes
+	release := releaseOf(t, nodes[0].Data()) + "-cluster"
+	nodes[1].Ask("PUT", "/api/queues/%2F/urgent", `{"durable":true,"arguments":{"x-max-priority":5}}`)
+	nodes[2].Ask("PUT", "/api/queues/%2F/dead", `{"durable":true}`)
+	nodes[0].Ask("PUT", "/api/policies/%2F/mirrors", `{"pattern":"^plain$","definition":{"ha-mode":"all"}}`)
+	define(t, nodes[0])
+	fill(t, nodes[0])
+	await(t, "the dead letters have arrived", func() bool { return depth(t, nodes[0], "dead") == others })
+	replicasAreInSync(t, nodes[0])
+	must(t, os.WriteFile(release+".json", nodes[0].Ask("GET", "/api/definitions", ""), 0o644))
+	for _, n := range nodes {
+		n.Kill()
+	}
+	for i, n := range nodes {
+		pack(t, n.Data(), fmt.Sprint(release, "-", i+1, ".tar.gz"))
+	}
+}
+
+// TestReleasedClusterOpensWhole starts all nodes on their old directories, at other ports.
+func TestReleasedClusterOpensWhole(t *testing.T) {
+	const release = "testdata/format-2-cluster"
+	c := amqpd.NewCluster(t, node.Loopback(members), "--segment-size", "1MiB")
+	for i := range members {
+		c.Add(unpack(t, fmt.Sprint(release, "-", i+1, ".tar.gz"))).Launch()
+	}
+	for _, n := range c.Nodes {
+		n.AwaitReady()
+	}
+	for _, n := range c.Nodes {
+		sameDefinitions(t, n, release)
+	}
+	replicasAreInSync(t, c.Nodes[1])
+	sameMessages(t, c.Nodes[1])
+	stillDelayed(t, c.Nodes[0])
+	for _, n := range c.Nodes {
+		n.Stop()
+		undamaged(t, amqpd, n)
+	}
+}
+
+// replicasAreInSync waits until every queue runs, and the two replicated ones are on all nodes.
+func replicasAreInSync(t *testing.T, n *node.Node) {
+	t.Helper()
+	await(t, "all queues and replicas are up", func() bool {
+		var queues []struct {
+			Name, State string
+			Online      []string
+			Mirrors     []string `json:"synchronised_slave_nodes"`
+		}
+		must(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
+		for _, q := range queues {
+			if q.State == "down" || q.Name == "voted" && len(q.Online) != members || q.Name == "plain" && len(q.Mirrors) != members-1 {
+				return false
+			}
+		}
+		return len(queues) == 7
+	})
+}
+
+func await(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for end := time.Now().Add(node.Patience); !condition(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("not after %v: %s", node.Patience, what)
+		}
+	}
+}
