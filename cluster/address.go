@@ -99,8 +99,8 @@ func (n *Node) gossipAgain() {
 
 // met notes where a node is that has proved a secret just now. Gossip takes some time to believe that a
 // node has moved.
-func (n *Node) met(peer introduction, remote net.Addr, dialled string) {
-	if peer.ID != n.config.ID && peer.Address != "" && n.contacts.met(peer, remote, dialled) {
+func (n *Node) met(peer introduction, m meeting) {
+	if peer.ID != n.config.ID && peer.Address != "" && n.contacts.met(peer, m) {
 		n.changes.ring()
 	}
 }

@@ -203,3 +203,24 @@ func TestAddresses_NodeMoves(t *testing.T) {
 		w.same(a, b, c)
 	})
 }
+
+// The address in use for a node changes only for a better one: each change is written to the disk.
+func TestContacts_DetourIsStable(t *testing.T) {
+	var s contacts
+	peer := introduction{ID: "b", Address: "private:1"}
+	for _, step := range []struct {
+		meeting
+		detour string
+	}{
+		{meeting{dialled: "v4:1"}, "v4:1"},
+		{meeting{dialled: "v6:1"}, "v4:1"},
+		{meeting{remote: memoryAddr("gateway:50000")}, "v4:1"},
+		{meeting{dialled: "v6:1", sought: true}, "v6:1"},
+		{meeting{dialled: "private:1"}, ""},
+		{meeting{dialled: "v4:1", sought: true}, ""},
+	} {
+		if s.met(peer, step.meeting); s.of("b").detour() != step.detour {
+			t.Errorf("after %+v: %+v", step.meeting, s.of("b"))
+		}
+	}
+}

@@ -17,6 +17,7 @@ type contacts struct {
 type contact struct {
 	claimed string // by the node itself, when it was last met
 	reached string // where a connection from here succeeded
+	found   string // another such address, of Config.Join, say
 	seen    string // the host that its last connection came from, with the claimed port
 	hinted  string // where a third node reaches it
 }
@@ -37,7 +38,7 @@ func (c contact) candidates() []string {
 	if c.direct() {
 		return []string{c.claimed}
 	}
-	return []string{c.reached, c.claimed, c.seen, c.hinted}
+	return []string{c.reached, c.claimed, c.found, c.seen, c.hinted}
 }
 
 func (s *contacts) of(id string) contact {
@@ -57,21 +58,31 @@ func (s *contacts) update(id string, change func(*contact)) {
 	s.byID[id] = c
 }
 
-// met notes a completed handshake with a node at remote. dialled is the address that this node used, "" if the
-// other one connected. It reports whether the node's detour has changed.
-func (s *contacts) met(peer introduction, remote net.Addr, dialled string) (changed bool) {
+// meeting is how a connection came about.
+type meeting struct {
+	remote  net.Addr
+	dialled string // the address that this node used; "" if the other one connected
+	sought  bool   // this node tried all candidates of the other, and dialled was the quickest
+}
+
+// met notes a completed handshake, and reports whether the node's detour has changed.
+func (s *contacts) met(peer introduction, m meeting) (changed bool) {
 	s.update(peer.ID, func(c *contact) {
 		before := c.detour()
 		if c.direct() && c.claimed != peer.Address { // it has moved
 			*c = contact{}
 		}
 		c.claimed = peer.Address
-		if dialled == "" {
-			host, _, _ := net.SplitHostPort(remote.String())
+		switch {
+		case m.dialled == "":
+			host, _, _ := net.SplitHostPort(m.remote.String())
 			_, port, _ := net.SplitHostPort(peer.Address)
 			c.seen = net.JoinHostPort(host, port)
-		} else if !c.direct() {
-			c.reached = dialled
+		case c.direct():
+		case m.sought || c.reached == "" || m.dialled == c.claimed:
+			c.reached = m.dialled
+		default: // or the detour would alternate between the addresses of a name
+			c.found = m.dialled
 		}
 		changed = c.detour() != before
 	})

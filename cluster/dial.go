@@ -33,7 +33,7 @@ func (s *streams) dial(ctx context.Context, address string, r request) (peer int
 		}
 	}
 	if err == nil {
-		s.met(peer, conn.RemoteAddr(), address)
+		s.met(peer, meeting{dialled: address, sought: r.to != ""})
 	}
 	return peer, conn, err
 }

@@ -20,8 +20,8 @@ type streams struct {
 	self    func() introduction
 	// allow tells why a peer may not have the service it asks for; "" if it may.
 	allow func(peer introduction) string
-	// met is told of each peer that proved a secret. dialled is "" if the peer connected.
-	met       func(peer introduction, remote net.Addr, dialled string)
+	// met is told of each peer that proved a secret.
+	met       func(peer introduction, m meeting)
 	strangers strangers
 	traffic   traffic
 
@@ -43,7 +43,7 @@ func newStreams(network Network, keyring *Keyring, log *slog.Logger) *streams {
 	over, end := context.WithCancel(context.Background())
 	return &streams{
 		over: over, end: end, network: network, keyring: keyring, log: log, strangers: strangers{log: log},
-		self: func() introduction { return introduction{} }, met: func(introduction, net.Addr, string) {},
+		self: func() introduction { return introduction{} }, met: func(introduction, meeting) {},
 		services: map[string]func(Peer, net.Conn){}, open: map[net.Conn]struct{}{}, waiting: make(chan struct{}, maxHandshakes),
 	}
 }
@@ -107,7 +107,7 @@ func (s *streams) serve(conn net.Conn) {
 	} else {
 		defer s.drop(conn)
 	}
-	s.met(peer, conn.RemoteAddr(), "")
+	s.met(peer, meeting{remote: conn.RemoteAddr()})
 	s.know(conn, peer, peer.Service)
 	serve(Peer{peer.ID, peer.Process}, out)
 }
