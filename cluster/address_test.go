@@ -101,7 +101,7 @@ func (w *world) connected(nodes ...*testNode) {
 	w.t.Helper()
 	pass(2 * gossipInterval)
 	for _, n := range nodes {
-		n.Handle("nothing", func(Peer, net.Conn) {})
+		n.Handle("nothing", untilClosed)
 		if err := n.Tell([]byte(n.config.Name)); err != nil {
 			w.t.Fatal(err)
 		}

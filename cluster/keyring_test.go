@@ -58,7 +58,7 @@ func TestKeyring_Rotation(t *testing.T) {
 				a, b, c := w.three()
 				nodes := []*testNode{a, b, c}
 				for _, n := range nodes {
-					n.Handle("nothing", func(Peer, net.Conn) {})
+					n.Handle("nothing", untilClosed)
 				}
 				pass(gossipInterval)
 				for _, secrets := range steps {
@@ -175,7 +175,7 @@ func TestEncrypt_RefusesPlain(t *testing.T) {
 			service   string
 			encrypted bool
 		}{{a, "bulk", true}, {b, "bulk", false}, {b, "private", true}} {
-			test.to.Handle(test.service, func(Peer, net.Conn) {})
+			test.to.Handle(test.service, untilClosed)
 			conn, err := b.Dial(t.Context(), test.to.config.ID, test.service)
 			if _, encrypted := conn.(*tls.Conn); err != nil || encrypted != test.encrypted {
 				t.Fatalf("%s of %s: %T, %v", test.service, test.to.config.Name, conn, err)
@@ -240,3 +240,7 @@ func TestCommands(t *testing.T) {
 		(<-taken).Close()
 	})
 }
+
+// untilClosed serves a connection until the other end closes it. A pipe that is closed sooner refuses the deadline
+// that ends the handshake.
+func untilClosed(_ Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) }
