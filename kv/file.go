@@ -60,8 +60,8 @@ func openFile(path string, readOnly bool) (*file, error) {
 		return nil, errors.Join(err, f.close())
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, fmt.Errorf("%s is locked by another process", path)
-	case errors.As(err, &errno):
-		return nil, err
+	case errors.As(err, &errno): // bbolt does not say which call failed
+		return nil, fmt.Errorf("cannot open, lock or map %s: %w", path, errno)
 	}
 	return nil, damaged("%v", err) // no valid meta page, or too short for them
 }
