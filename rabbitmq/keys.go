@@ -45,6 +45,9 @@ var keyRules = []keyRule{
 	{refused, "amqpd reads certificates and keys from PEM files: use certfile, keyfile and cacertfile", tlsKeys("cert key key.* cacerts cacerts.*")},
 	{refused, "amqpd cannot enforce this TLS option", tlsKeys("*")},
 
+	{noEffect, "nodes speak TLS 1.3 with each other, and know each other by ID and not by host name",
+		below("ssl_dist.$side", "versions ciphers eccs dhfile server_name_indication customize_hostname_check")},
+
 	{refused, "put the address into listeners.tcp and listeners.ssl", below("tcp_listen_options", "ip ifaddr bind_to_device netns")},
 	{noEffect, "sockets have the options that suit a broker", "tcp_listen_options tcp_listen_options.* initial_frame_max reverse_dns_lookups"},
 

@@ -141,6 +141,9 @@ func (c *config) check() error {
 			return fmt.Errorf("%s needs a certificate; set tls-cert and tls-key", l.key)
 		}
 	}
+	if err := c.checkCluster(); err != nil {
+		return err
+	}
 	return c.checkListeners()
 }
 

@@ -28,8 +28,8 @@ type membership struct {
 
 // newMembership returns nil for a node that runs alone.
 func newMembership(c *config, commands func(net.Conn), log *slog.Logger) (*membership, error) {
-	if err := c.checkCluster(); err != nil || c.cluster.listen == "" {
-		return nil, errors.Join(err, refuseAloneAfterJoin(c.dataDir))
+	if c.cluster.listen == "" {
+		return nil, refuseAloneAfterJoin(c.dataDir)
 	}
 	credentials, err := c.cluster.credentials(log)
 	if err != nil {

@@ -61,7 +61,7 @@ func (a *authority) revoke(t *testing.T, path string, lasts time.Duration, certi
 	signed, _ := asn1.Marshal(list)
 	digest := sha256.Sum256(signed)
 	signature, _ := a.key.Sign(rand.Reader, digest[:], nil)
-	der, err := asn1.Marshal(pkix.CertificateList{ //nolint:staticcheck // as above
+	der, err := asn1.Marshal(pkix.CertificateList{
 		TBSCertList: list, SignatureAlgorithm: algorithm, SignatureValue: asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)},
 	})
 	if err != nil {

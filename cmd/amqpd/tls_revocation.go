@@ -75,9 +75,9 @@ type crlFile struct {
 
 // revocationList is one list, indexed.
 type revocationList struct {
-	*pkix.CertificateList                 //nolint:staticcheck // goes with ParseDERCRL
-	serials               map[string]bool // of the revoked certificates, in decimal
-	signers               map[string]bool // whether an issuer, by its DER, has signed the list
+	*pkix.CertificateList
+	serials map[string]bool // of the revoked certificates, in decimal
+	signers map[string]bool // whether an issuer, by its DER, has signed the list
 }
 
 // openRevocationLists reads the lists, of which there has to be one unless mode is best effort.
