@@ -47,7 +47,7 @@ func (s *series) measure(keep retention, f figure, value int64, w *window, now i
 // values is the sum of figures through a window.
 func (s *series) values(keep retention, sum []figure, w *window, now int64) []int64 {
 	values := make([]int64, w.n)
-	span := keep.choose(now/1000 - w.first())
+	span := keep.choose(now/1000/tick*tick - w.first()) // spans reach back from the last sample
 	for i := range s.lines {
 		switch l := &s.lines[i]; {
 		case !slices.Contains(sum, l.figure):

@@ -137,3 +137,15 @@ func TestRetention_Choose(t *testing.T) {
 		}
 	}
 }
+
+// Ten minutes in steps of a tick come from the finest span at any moment between two samples.
+func TestSeries_FinestSpanBetweenSamples(t *testing.T) {
+	var s series
+	s.put(retainBasic, 6010, 1, 7)
+	for now := int64(6010_000); now < 6015_000; now += 1000 {
+		w, _ := newWindow(600, tick, now)
+		if got := s.values(retainBasic, []figure{1}, w, now); got[w.n-1] != 7 || got[w.n-2] != 0 {
+			t.Errorf("at %d ms the last samples are %v", now, got[w.n-2:])
+		}
+	}
+}
