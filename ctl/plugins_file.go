@@ -26,14 +26,15 @@ func (c *call) pluginsFile() string {
 	return c.node.PluginsFile
 }
 
-// listed reads the list of enabled plugins. Without one a node has all its switches on.
+// listed reads the list of enabled plugins. Without one it gives the list that means the same:
+// all switches on, and logins by certificate possible.
 func listed(path string) (names []string, err error) {
 	entries, err := rabbitmq.Plugins(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		for _, s := range switches {
 			names = append(names, s.plugin)
 		}
-		return names, nil
+		return append(names, "rabbitmq_auth_mechanism_ssl"), nil
 	}
 	if err != nil {
 		return nil, fail(exitData, "cannot read %s: %v", path, err)
