@@ -86,7 +86,11 @@ func putSetting(c *call) error {
 	if err != nil {
 		return badRequest("%v", err)
 	}
-	c.audited("setting.put", "", name, "value="+text)
+	for _, s := range c.s.settings.Settings() {
+		if s.Name == name {
+			c.audited("setting.put", "", name, "value="+s.Value) // as it is shown, which hides a secret
+		}
+	}
 	return c.noContent()
 }
 

@@ -77,7 +77,7 @@ func (r *running) change(changes map[string]string) error {
 			continue
 		}
 		if err := s.set(&next, text); err != nil {
-			return fmt.Errorf("%s: %q %w", s.key, text, err)
+			return fmt.Errorf("%s: %q %w", s.key, s.shown(text), err)
 		}
 		next.texts[s.key] = text
 	}

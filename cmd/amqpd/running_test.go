@@ -193,3 +193,13 @@ func TestSettings_SayWhenTheyChange(t *testing.T) {
 		t.Error("the management API cannot show the settings")
 	}
 }
+
+func TestServe_ASecretThatIsSetIsNotLogged(t *testing.T) {
+	n := startChanging(t, "")
+	status, answer := n.ask("PUT", "/settings/tls-key-password", `{"value":"s3cret"}`)
+	n.stop()
+	log, err := os.ReadFile(n.log)
+	if status != 204 || err != nil || !strings.Contains(string(log), "action=setting.put") || strings.Contains(string(log), "s3cret") {
+		t.Errorf("%d %s, %v; the log:\n%s", status, answer, err, log)
+	}
+}
