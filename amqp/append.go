@@ -2,7 +2,7 @@ package amqp
 
 import "encoding/binary"
 
-// AppendFrameHeader adds the seven octets before a payload of that size. The
+// AppendFrameHeader adds the seven bytes before a payload of that size. The
 // caller appends the payload and FrameEnd.
 func AppendFrameHeader(dst []byte, typ byte, channel uint16, size uint32) []byte {
 	return append(dst, typ, byte(channel>>8), byte(channel),
@@ -18,7 +18,7 @@ func AppendHeaderFrame(dst []byte, channel uint16, headerPayload []byte) []byte 
 }
 
 // AppendBodyFrames adds the body in as many frames as frameMax asks for, each
-// of at most frameMax octets on the wire; 0 means no limit. An empty body takes
+// of at most frameMax bytes on the wire; 0 means no limit. An empty body takes
 // no frame at all (amqp-behaviour §0.1).
 func AppendBodyFrames(dst []byte, channel uint16, body []byte, frameMax uint32) []byte {
 	room := len(body)

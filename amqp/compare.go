@@ -3,7 +3,7 @@ package amqp
 // Same reports whether RabbitMQ takes two values for equal when it matches
 // headers (amqp-behaviour §3.5): numbers by what they count, whatever their
 // type (byte 1, long 1, double 1.0 and timestamp 1 are the same), long strings
-// and binaries by their octets. A bool is no number, and what nests must agree
+// and binaries by their bytes. A bool is no number, and what nests must agree
 // in its types.
 func (v Value) Same(w Value) bool {
 	if fieldTypes[v.kind].width == sized || fieldTypes[w.kind].width == sized {
@@ -18,7 +18,7 @@ func (v Value) Same(w Value) bool {
 }
 
 // Same is [Value.Same] without making a Value. It allocates nothing. Nested
-// values must agree octet for octet.
+// values must agree byte for byte.
 func (v RawValue) Same(w Value) bool {
 	if fieldTypes[v.Kind].width == sized {
 		return sameSized(v.Kind, w.kind) && string(v.Data) == w.str

@@ -19,13 +19,13 @@ type Content struct {
 	HeaderPayload []byte
 	// Body is the body, nil when TooLarge.
 	Body []byte
-	// TooLarge: the body had Header.BodySize octets, more than the limit, and
+	// TooLarge: the body had Header.BodySize bytes, more than the limit, and
 	// was dropped.
 	TooLarge bool
 }
 
 // keepBuffer is the largest buffer that an Assembler holds on to between
-// contents, in octets.
+// contents, in bytes.
 const keepBuffer = 32 << 10
 
 // Assembler gathers the content that follows a method on one channel:
@@ -45,7 +45,7 @@ const keepBuffer = 32 << 10
 // it usable again. The zero value is ready and takes bodies of any size. It is
 // not safe for concurrent use.
 type Assembler struct {
-	// Max is the largest body, in octets, 0 for any. Larger ones are counted
+	// Max is the largest body, in bytes, 0 for any. Larger ones are counted
 	// and dropped, so that the caller can answer 406 when the body has arrived,
 	// as RabbitMQ does (amqp-behaviour §5.1).
 	Max uint64
@@ -53,9 +53,9 @@ type Assembler struct {
 	Memory Memory
 
 	wants byte // frame type due next: FrameHeader, FrameBody, or 0 when idle
-	// received is how many octets of body came, up to the announced size.
+	// received is how many bytes of body came, up to the announced size.
 	received uint64
-	// overshot: more octets came than announced, see Body.
+	// overshot: more bytes came than announced, see Body.
 	overshot bool
 	content  Content
 	// owned says that content.Args and HeaderPayload lie in frames.
@@ -66,7 +66,7 @@ type Assembler struct {
 
 // Memory lends buffers. A buffer may not be used after Put.
 type Memory interface {
-	// Get returns an empty buffer with room for n octets, and for twice as many at
+	// Get returns an empty buffer with room for n bytes, and for twice as many at
 	// most.
 	Get(n int) []byte
 	// Spare is Get where that takes no new memory, and nil otherwise.
@@ -85,7 +85,7 @@ func (heap) Put([]byte)       {}
 // Pending reports whether a header or body is due.
 func (a *Assembler) Pending() bool { return a.wants != 0 }
 
-// Size is how many octets the assembler keeps of the content.
+// Size is how many bytes the assembler keeps of the content.
 func (a *Assembler) Size() int { return cap(a.frames) + cap(a.body) }
 
 // Method takes a method frame of the channel, any method. When the method
@@ -209,8 +209,8 @@ func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	return done, nil
 }
 
-// grow makes room for n more octets: in a buffer for all that is announced where
-// one is spare, else in one that at least doubles, so that each octet is copied
+// grow makes room for n more bytes: in a buffer for all that is announced where
+// one is spare, else in one that at least doubles, so that each byte is copied
 // about twice. New memory is four times what has arrived at most.
 func (a *Assembler) grow(n int) {
 	need := len(a.body) + n
@@ -254,7 +254,7 @@ func (a *Assembler) own() {
 	a.frames = append(a.frames[:args], c.HeaderPayload...)
 	c.Args = a.frames[:args:args]
 	if c.Method == MethodBasicPublish {
-		c.Publish.parse(c.Args) // it was parsed before, from the same octets
+		c.Publish.parse(c.Args) // it was parsed before, from the same bytes
 	}
 	if header > 0 {
 		c.HeaderPayload = a.frames[args : args+header]
@@ -262,7 +262,7 @@ func (a *Assembler) own() {
 	}
 }
 
-// Reset forgets whatever was under way and every borrowed octet.
+// Reset forgets whatever was under way and every borrowed byte.
 func (a *Assembler) Reset() {
 	a.Release()
 	*a = Assembler{Max: a.Max, Memory: a.Memory, frames: emptied(a.frames), body: a.body}

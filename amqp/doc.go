@@ -1,9 +1,9 @@
-// Package amqp is the wire codec of AMQP 0-9-1 as RabbitMQ speaks it: octets
+// Package amqp is the wire codec of AMQP 0-9-1 as RabbitMQ speaks it: bytes
 // on one side, frames, methods, contents and errors on the other.
 //
 // # Words
 //
-//   - frame: type, channel, size, payload, end octet. [ParseFrame] reads one
+//   - frame: type, channel, size, payload, end byte. [ParseFrame] reads one
 //     in place.
 //   - method: a frame of type 1, a command with arguments. One struct each, in
 //     methods_gen.go, made from protocol.txt.
@@ -26,10 +26,10 @@
 //
 //	type 1, method   | class | method | arguments                      |
 //	type 2, header   | class | weight=0 | body size | flags | properties |
-//	type 3, body     | octets                                          |
+//	type 3, body     | bytes                                          |
 //	type 8, heartbeat (channel 0, empty)
 //
-// # Who owns the octets
+// # Who owns the bytes
 //
 // Parsing borrows: a [Frame]'s payload, a [Publish], a [Header], a [Properties]
 // and a [RawValue] point into the buffer that was parsed and die with it.

@@ -7,7 +7,7 @@ import (
 
 // Edit is what a broker changes about a message's properties: dead-lettering
 // rewrites headers and drops the expiration, direct reply-to rewrites reply-to.
-// All that it does not name keeps its octets. The zero Edit changes nothing.
+// All that it does not name keeps its bytes. The zero Edit changes nothing.
 type Edit struct {
 	// Headers replaces the headers when it is not nil; an empty table is sent
 	// as an empty table.
@@ -88,7 +88,7 @@ func (e Edit) check() error {
 	return list.Check()
 }
 
-// appendProperty adds the new value of a property, or its old octets.
+// appendProperty adds the new value of a property, or its old bytes.
 func (e Edit) appendProperty(dst []byte, flag uint16, old []byte) []byte {
 	switch {
 	case flag == FlagHeaders && e.Headers != nil:

@@ -7,8 +7,8 @@ import (
 )
 
 // RabbitMQ builds some reply texts by printing Erlang terms. This file prints
-// those terms the same way: the formats ~w (one line, octets as numbers) and
-// ~p (printable octets as a string, lines broken at column 80).
+// those terms the same way: the formats ~w (one line, bytes as numbers) and
+// ~p (printable bytes as a string, lines broken at column 80).
 
 // lineLength is where ~p breaks lines.
 const lineLength = 80
@@ -45,7 +45,7 @@ func PrintBinary(b []byte, column int) string {
 	return "<<" + breakNumbers(b, room, "\n"+strings.Repeat(" ", inner-1)) + ">>"
 }
 
-// breakNumbers writes the octets of b with commas, room characters a line.
+// breakNumbers writes the bytes of b with commas, room characters a line.
 func breakNumbers(b []byte, room int, newLine string) string {
 	var out strings.Builder
 	left := room

@@ -63,7 +63,7 @@ func (e *Error) Error() string {
 func (e *Error) ID() MethodID { return MethodID(e.Class)<<16 | MethodID(e.Method) }
 
 // ReplyText returns the text as it goes over the wire: "NAME - text", or the
-// bare name when there is no text. More than 255 octets are cut to 252 at most
+// bare name when there is no text. More than 255 bytes are cut to 252 at most
 // and "...". Clients may refuse a short string that is not UTF-8, so names that are
 // not are repaired and no character is cut in two, which RabbitMQ does.
 func (e *Error) ReplyText() string {

@@ -36,7 +36,7 @@ func ExampleParseFrame() {
 }
 
 // Dead-lettering rewrites the headers and drops the expiration of a message;
-// every other property keeps its octets.
+// every other property keeps its bytes.
 func ExampleEdit() {
 	payload := amqp.AppendHeaderPayload(nil, 5, &amqp.PropertyList{ContentType: "text/plain", Expiration: "1000"})
 

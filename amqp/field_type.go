@@ -1,6 +1,6 @@
 package amqp
 
-// The type octets of table fields (amqp-behaviour §11). KindLongAlias is read
+// The type bytes of table fields (amqp-behaviour §11). KindLongAlias is read
 // like KindLong, as a signed number, and never written.
 const (
 	KindBool          byte = 't'
@@ -23,10 +23,10 @@ const (
 	KindVoid          byte = 'V'
 )
 
-// fieldType is what there is to know about a type octet.
+// fieldType is what there is to know about a type byte.
 type fieldType struct {
 	name string // as in error texts; "" marks an unknown type
-	// width is the size of the value, or sized when a four octet length stands
+	// width is the size of the value, or sized when a four byte length stands
 	// before it.
 	width  int8
 	number numberClass
@@ -35,7 +35,7 @@ type fieldType struct {
 // sized marks values that bring their own length.
 const sized = -1
 
-// numberClass says how the octets of a fixed width value are read.
+// numberClass says how the bytes of a fixed width value are read.
 type numberClass uint8
 
 const (
@@ -45,7 +45,7 @@ const (
 	floating
 )
 
-// fieldTypes is indexed by type octet.
+// fieldTypes is indexed by type byte.
 var fieldTypes = [256]fieldType{
 	KindBool:          {"bool", 1, notNumber},
 	KindByte:          {"byte", 1, signed},
@@ -67,13 +67,13 @@ var fieldTypes = [256]fieldType{
 	KindVoid:          {"void", 0, notNumber},
 }
 
-// TypeName returns the name that RabbitMQ's texts use for a type octet
+// TypeName returns the name that RabbitMQ's texts use for a type byte
 // (amqp-behaviour §4.2): "longstr", "signedint", "long" and so on, or "" for an
 // unknown one.
 func TypeName(kind byte) string { return fieldTypes[kind].name }
 
-// readNumber reads the octets of a fixed width value, sign-extended for signed
-// types, so that the low octets are always those on the wire.
+// readNumber reads the bytes of a fixed width value, sign-extended for signed
+// types, so that the low bytes are always those on the wire.
 func readNumber(kind byte, b []byte) uint64 {
 	var n uint64
 	for _, c := range b {
@@ -86,7 +86,7 @@ func readNumber(kind byte, b []byte) uint64 {
 	return n
 }
 
-// finite reports whether the octets of a float or double are neither NaN nor
+// finite reports whether the bytes of a float or double are neither NaN nor
 // infinite: an exponent of all ones is one of the two.
 func finite(kind byte, b []byte) bool {
 	if kind == KindFloat {

@@ -9,7 +9,7 @@ const (
 	FrameBody      = 3
 	FrameHeartbeat = 8
 
-	// FrameEnd is the last octet of every frame.
+	// FrameEnd is the last byte of every frame.
 	FrameEnd = 0xCE
 	// FrameOverhead is what a frame takes besides its payload.
 	FrameOverhead = 8
@@ -34,7 +34,7 @@ type Frame struct {
 }
 
 // ParseFrame reads the frame at the front of b. n is its size on the wire; n
-// of 0 without an error means that more octets are needed, see [FrameSize].
+// of 0 without an error means that more bytes are needed, see [FrameSize].
 //
 // maxPayload is the largest payload let through, 0 for any. RabbitMQ lets the
 // payload alone reach frame_max, so frame_max itself is what to pass
@@ -81,7 +81,7 @@ func wellFormed(typ byte, size uint32) bool {
 	return false
 }
 
-// FrameSize returns how many octets the frame at the front of b takes on the
+// FrameSize returns how many bytes the frame at the front of b takes on the
 // wire, or 0 while its header is incomplete. It promises nothing about the
 // frame; a reader sizes its buffer with it after ParseFrame asked for more.
 func FrameSize(b []byte) uint64 {
@@ -97,9 +97,9 @@ type FrameErrorKind uint8
 // The kinds of FrameError.
 const (
 	// FrameTooLarge: the announced size exceeds the limit. Raised as soon as
-	// the seven octets of the frame header are there.
+	// the seven bytes of the frame header are there.
 	FrameTooLarge FrameErrorKind = iota + 1
-	// BadEnd: the octet after the payload is not FrameEnd.
+	// BadEnd: the byte after the payload is not FrameEnd.
 	BadEnd
 	// UnknownType: no such frame type, or a payload that the type cannot have.
 	UnknownType
@@ -109,12 +109,12 @@ const (
 // RabbitMQ puts into its 501, and Close is that answer.
 type FrameError struct {
 	Kind FrameErrorKind
-	// Type is the frame's first octet.
+	// Type is the frame's first byte.
 	Type byte
 	// Size is the announced size of the payload, Max the limit that it passed
 	// (FrameTooLarge).
 	Size, Max uint32
-	// Payload is a copy of the first octets of the payload, 16 at most: enough
+	// Payload is a copy of the first bytes of the payload, 16 at most: enough
 	// for the text.
 	Payload []byte
 	// End is what stood where FrameEnd should be (BadEnd).

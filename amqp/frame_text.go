@@ -6,7 +6,7 @@ import "strconv"
 const snippetSize = 16
 
 // frameText begins RabbitMQ's texts about a frame: its type and all of its
-// payload, or the first 16 octets of it.
+// payload, or the first 16 bytes of it.
 func frameText(typ byte, payload []byte, size int) string {
 	which := "all"
 	if size > snippetSize {
@@ -19,9 +19,9 @@ func frameText(typ byte, payload []byte, size int) string {
 
 // Error returns RabbitMQ's text for the 501, without the name of the code:
 //
-//	type 9, all octets = <<"x">>: unknown_frame
-//	type 3, all octets = <<>>: {frame_too_large,200000,131064}
-//	type 1, first 16 octets = <<0,20,...>>: {invalid_frame_end_marker,
+//	type 9, all bytes = <<"x">>: unknown_frame
+//	type 3, all bytes = <<>>: {frame_too_large,200000,131064}
+//	type 1, first 16 bytes = <<0,20,...>>: {invalid_frame_end_marker,
 //	                                         0}
 func (e *FrameError) Error() string {
 	switch e.Kind {

@@ -27,7 +27,7 @@ type Header struct {
 	Class uint16
 	// Weight must be 0.
 	Weight uint16
-	// BodySize is how many octets of body the sender announces.
+	// BodySize is how many bytes of body the sender announces.
 	BodySize uint64
 	// Flags says which properties follow, a Flag constant each.
 	Flags uint16

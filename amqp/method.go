@@ -3,7 +3,7 @@ package amqp
 import "fmt"
 
 // MethodID names a method: class id in the upper, method id in the lower half,
-// as the four octets stand at the front of a method frame's payload.
+// as the four bytes stand at the front of a method frame's payload.
 type MethodID uint32
 
 // Class returns the class id, for instance 50 for queue.declare.

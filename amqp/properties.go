@@ -31,7 +31,7 @@ const (
 )
 
 // Properties shows the properties of one message. All slices borrow from the
-// octets that were parsed; nil for what is absent, but ask Has, for an empty
+// bytes that were parsed; nil for what is absent, but ask Has, for an empty
 // string may be present.
 type Properties struct {
 	// Flags says what is present.
@@ -60,7 +60,7 @@ func (p *Properties) Has(flag uint16) bool { return p.Flags&flag != 0 }
 // ParseProperties reads the properties that flags announce. The whole of raw is
 // validated in one scan, nested headers included, without recursion and without
 // allocation. It returns ErrProperties for whatever RabbitMQ cannot decode
-// (amqp-behaviour §5.1): a truncated property, octets left over, FlagContinued,
+// (amqp-behaviour §5.1): a truncated property, bytes left over, FlagContinued,
 // an unknown field type or a NaN among the headers. Strings are not checked for
 // UTF-8 (amqp-behaviour §1.7).
 func ParseProperties(flags uint16, raw []byte) (Properties, error) {
@@ -100,7 +100,7 @@ func (p *Properties) Parse(flags uint16, raw []byte) error {
 	return nil
 }
 
-// propertySize returns how many octets the property of that flag takes at the
+// propertySize returns how many bytes the property of that flag takes at the
 // front of raw, or -1 when raw ends before.
 func propertySize(flag uint16, raw []byte) int {
 	var size uint64
@@ -126,7 +126,7 @@ func propertySize(flag uint16, raw []byte) int {
 	return int(size)
 }
 
-// set stores a property from its octets on the wire.
+// set stores a property from its bytes on the wire.
 func (p *Properties) set(flag uint16, octets []byte) bool {
 	switch flag {
 	case FlagDeliveryMode:

@@ -7,12 +7,12 @@ import "unicode/utf8"
 type Publish struct {
 	Exchange, RoutingKey []byte
 	// Envelope is exchange and routing key as two short strings, exactly the
-	// octets of the frame. AppendDeliver, AppendGetOk and AppendReturn take it.
+	// bytes of the frame. AppendDeliver, AppendGetOk and AppendReturn take it.
 	Envelope             []byte
 	Mandatory, Immediate bool
 }
 
-// The flag octet of basic.publish.
+// The flag byte of basic.publish.
 const (
 	publishMandatory = 1 << 0
 	publishImmediate = 1 << 1

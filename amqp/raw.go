@@ -10,14 +10,14 @@ import (
 // validated, by [ParseTable] or [ParseProperties]; of any other they show what
 // stands before the damage.
 type RawValue struct {
-	// Kind is the type octet.
+	// Kind is the type byte.
 	Kind byte
 	// Data is the value without its length prefix: the string, the inside of
-	// the table or array, or the octets of the number.
+	// the table or array, or the bytes of the number.
 	Data []byte
 }
 
-// nextValue takes a value with its type octet off the front of raw.
+// nextValue takes a value with its type byte off the front of raw.
 func nextValue(raw []byte) (v RawValue, rest []byte, ok bool) {
 	if len(raw) == 0 {
 		return RawValue{}, nil, false
@@ -97,7 +97,7 @@ func (v RawValue) Int() (int64, bool) {
 	return 0, false
 }
 
-// Str returns the octets and true for a long string.
+// Str returns the bytes and true for a long string.
 func (v RawValue) Str() ([]byte, bool) {
 	if v.Kind == KindLongStr {
 		return v.Data, true
@@ -123,7 +123,7 @@ func (v RawValue) Value() Value {
 	return rawToValue(v, "")
 }
 
-// rawToValue makes the value whose octets, if it is sized, are text.
+// rawToValue makes the value whose bytes, if it is sized, are text.
 func rawToValue(v RawValue, text string) Value {
 	switch v.Kind {
 	case KindLongAlias:

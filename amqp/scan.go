@@ -62,13 +62,13 @@ func (s *scanner) run() error {
 	}
 }
 
-// skipKey passes the key and makes sure that a type octet follows.
+// skipKey passes the key and makes sure that a type byte follows.
 func (s *scanner) skipKey() bool {
 	s.pos += 1 + int(s.raw[s.pos])
 	return s.pos < s.top.end
 }
 
-// value passes one value with its type octet, or enters it.
+// value passes one value with its type byte, or enters it.
 func (s *scanner) value() error {
 	kind := s.raw[s.pos]
 	t := &fieldTypes[kind]
@@ -93,7 +93,7 @@ func (s *scanner) value() error {
 	return nil
 }
 
-// alias notes or rewrites the value whose octets begin at at.
+// alias notes or rewrites the value whose bytes begin at at.
 func (s *scanner) alias(kind byte, at int) {
 	s.aliases = true
 	if !s.rewrite {

@@ -7,7 +7,7 @@ import (
 )
 
 // Table is a field table in wire order. Duplicate keys are kept; Get finds the
-// first, as RabbitMQ does. Keys have at most 255 octets.
+// first, as RabbitMQ does. Keys have at most 255 bytes.
 type Table []Field
 
 // Field is one entry of a table.
@@ -35,7 +35,7 @@ func ParseTable(raw []byte) (Table, error) {
 }
 
 // splitTable makes the fields of the valid inside of a table. text has the same
-// octets as raw; keys and strings share it.
+// bytes as raw; keys and strings share it.
 func splitTable(raw []byte, text string) Table {
 	count := 0
 	for range Fields(raw) {
@@ -67,7 +67,7 @@ func splitArray(raw []byte, text string) []Value {
 	return values
 }
 
-// Append adds the table with its four octet length to dst.
+// Append adds the table with its four byte length to dst.
 func (t Table) Append(dst []byte) []byte {
 	at := len(dst)
 	dst = t.appendFields(append(dst, 0, 0, 0, 0))
@@ -120,7 +120,7 @@ func (t Table) Without(key string) Table {
 	return slices.DeleteFunc(slices.Clone(t), func(f Field) bool { return f.Key == key })
 }
 
-// Sort puts the fields in the order of their keys' octets; equal keys keep
+// Sort puts the fields in the order of their keys' bytes; equal keys keep
 // their order.
 func (t Table) Sort() {
 	slices.SortStableFunc(t, func(a, b Field) int { return strings.Compare(a.Key, b.Key) })

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxShortString is what a short string holds, in octets: names, routing keys,
+// MaxShortString is what a short string holds, in bytes: names, routing keys,
 // reply texts.
 const MaxShortString = 255
 
@@ -37,7 +37,7 @@ func (v Value) utf8Keys() bool {
 }
 
 // Cut makes text from outside fit for a place that takes UTF-8 of at most so many
-// octets: what is none becomes U+FFFD, and the end of what is longer becomes "...".
+// bytes: what is none becomes U+FFFD, and the end of what is longer becomes "...".
 // No character is cut in two.
 func Cut(text string, most int) string {
 	text = strings.ToValidUTF8(text, string(utf8.RuneError))

@@ -7,7 +7,7 @@ import (
 
 // Value is a typed value of a table field. It owns what it holds, never
 // changes, and can be compared with ==: two values are equal when they are of
-// the same wire type and would be written with the same octets. The zero Value
+// the same wire type and would be written with the same bytes. The zero Value
 // is no value at all and is written as void.
 //
 // A table or array inside is kept encoded, so depth costs nothing and is not
@@ -15,16 +15,16 @@ import (
 type Value struct {
 	kind byte
 	num  uint64 // fixed width types, as readNumber returns them
-	str  string // sized types: the octets without their length
+	str  string // sized types: the bytes without their length
 }
 
 // Bool returns a bool, 't'.
 func Bool(b bool) Value { return Value{kind: KindBool, num: uint64(bit(b))} }
 
-// Byte returns a signed octet, 'b'.
+// Byte returns a signed byte, 'b'.
 func Byte(n int8) Value { return Value{kind: KindByte, num: uint64(int64(n))} }
 
-// UnsignedByte returns an octet, 'B'.
+// UnsignedByte returns a byte, 'B'.
 func UnsignedByte(n uint8) Value { return Value{kind: KindUnsignedByte, num: uint64(n)} }
 
 // Short returns a signed 16-bit number, 's'.
@@ -58,7 +58,7 @@ func Decimal(scale uint8, unscaled uint32) Value {
 // LongStr returns a string, 'S'. It need not be UTF-8.
 func LongStr(s string) Value { return Value{kind: KindLongStr, str: s} }
 
-// Binary returns octets, 'x'.
+// Binary returns bytes, 'x'.
 func Binary(b []byte) Value { return Value{kind: KindBinary, str: string(b)} }
 
 // Timestamp returns seconds since 1970, 'T'.
@@ -79,7 +79,7 @@ func ArrayOf(values ...Value) Value {
 	return Value{kind: KindArray, str: string(raw)}
 }
 
-// Kind returns the type octet, one of the Kind constants, never KindLongAlias;
+// Kind returns the type byte, one of the Kind constants, never KindLongAlias;
 // 0 for the zero Value.
 func (v Value) Kind() byte { return v.kind }
 
@@ -129,7 +129,7 @@ func (v Value) Str() (string, bool) {
 	return "", false
 }
 
-// Binary returns the octets as a string and true for a binary.
+// Binary returns the bytes as a string and true for a binary.
 func (v Value) Binary() (string, bool) {
 	if v.kind == KindBinary {
 		return v.str, true
@@ -153,7 +153,7 @@ func (v Value) Array() ([]Value, bool) {
 	return splitArray([]byte(v.str), v.str), true
 }
 
-// Append adds the type octet and the value to dst.
+// Append adds the type byte and the value to dst.
 func (v Value) Append(dst []byte) []byte {
 	switch width := fieldTypes[v.kind].width; {
 	case v.kind == 0:

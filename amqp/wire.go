@@ -10,17 +10,17 @@ import (
 // Errors of Parse, besides those that carry data. RabbitMQ answers each in its
 // own way, see [DecodeError].
 var (
-	// ErrMalformed: the arguments are too short, or octets follow them.
+	// ErrMalformed: the arguments are too short, or bytes follow them.
 	ErrMalformed = errors.New("amqp: malformed method arguments")
 	// ErrUTF8: a short string is not UTF-8.
 	ErrUTF8 = errors.New("amqp: malformed UTF-8 in short string")
 	// ErrTable: a table or array is broken inside, or holds a NaN or an
 	// infinite number.
 	ErrTable = errors.New("amqp: malformed table")
-	// ErrFieldType: a table or array holds a type octet that nobody knows. It
+	// ErrFieldType: a table or array holds a type byte that nobody knows. It
 	// is an ErrTable too.
 	ErrFieldType = fmt.Errorf("%w: unknown field type", ErrTable)
-	// ErrLongString: a short string would exceed 255 octets.
+	// ErrLongString: a short string would exceed 255 bytes.
 	ErrLongString = errors.New("amqp: short string exceeds 255 octets")
 )
 
@@ -28,11 +28,11 @@ var (
 type Method interface {
 	// ID returns class and method id.
 	ID() MethodID
-	// Parse reads the arguments: the frame's payload after the four octets of
+	// Parse reads the arguments: the frame's payload after the four bytes of
 	// ids. It returns ErrMalformed, ErrUTF8, ErrTable or ErrFieldType, and then
 	// the struct's contents mean nothing. Nothing in it borrows from args.
 	Parse(args []byte) error
-	// Append adds the whole frame to dst, from its type to its end octet.
+	// Append adds the whole frame to dst, from its type to its end byte.
 	Append(dst []byte, channel uint16) []byte
 }
 
@@ -101,7 +101,7 @@ func (r *argReader) shortStr() string {
 	return string(b)
 }
 
-// block takes a four octet length and that many octets.
+// block takes a four byte length and that many bytes.
 func (r *argReader) block() []byte {
 	n := r.long()
 	if uint64(n) > uint64(len(r.rest)) {
@@ -145,7 +145,7 @@ func endFrame(dst []byte, at int) []byte {
 	return append(dst, FrameEnd)
 }
 
-// appendShortStr adds a length octet and s. Names come from short strings or
+// appendShortStr adds a length byte and s. Names come from short strings or
 // have been checked, so a longer one is a mistake in this program.
 func appendShortStr(dst []byte, s string) []byte {
 	if len(s) > MaxShortString {

@@ -9,13 +9,13 @@ import (
 	"amqpd/store"
 )
 
-// Message is a message with octets of its own.
+// Message is a message with bytes of its own.
 type Message struct {
 	Exchange    string // as it was published
 	RoutingKey  string
 	Properties  amqp.PropertyList
 	Body        []byte
-	Size        int // octets of the whole body, of which Body may be the beginning
+	Size        int // bytes of the whole body, of which Body may be the beginning
 	Redelivered bool
 	Left        int // messages that were ready behind it, "message_count"
 }
@@ -104,12 +104,12 @@ const (
 // settlements are package queue's.
 var settlements = [...]queue.Settlement{SettleAck: queue.Ack, SettleRequeue: queue.Requeue, SettleDiscard: queue.Discard}
 
-// gotOctets is about how many octets of messages GetMessages returns at most.
+// gotOctets is about how many bytes of messages GetMessages returns at most.
 const gotOctets = 64 << 20
 
 // GetMessages takes up to count messages from a queue as basic.get does, all of
 // them first, then settles them. A crash in between gives them back. Bodies are
-// cut off after maxBody octets, unless that is below 0. It takes fewer messages
+// cut off after maxBody bytes, unless that is below 0. It takes fewer messages
 // where their bodies are more than should be held at a time, but one at least.
 func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (list []Message, err error) {
 	err = a.on(func(ch *channel) error {
@@ -152,7 +152,7 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 	return list, err
 }
 
-// ownMessage copies a stored message, of its body maxBody octets if that is not
+// ownMessage copies a stored message, of its body maxBody bytes if that is not
 // below 0.
 func ownMessage(payload []byte, maxBody int) Message {
 	env, header, body := splitPayload(payload)

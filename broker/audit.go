@@ -36,7 +36,7 @@ type AuditEvent struct {
 	Refused string // why it was refused; "" it was done
 }
 
-// auditDetail bounds the detail and the reason of a line, octets: a policy may be
+// auditDetail bounds the detail and the reason of a line, bytes: a policy may be
 // large. All other fields hold names; one that is refused may be of any length.
 const auditDetail = 1024
 

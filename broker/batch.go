@@ -308,7 +308,7 @@ func (t *batch) end() {
 	t.flushDirty()
 }
 
-// place stores m's octets, once for all its queues. REQUIRES a queue's mu.
+// place stores m's bytes, once for all its queues. REQUIRES a queue's mu.
 func (t *batch) place(m *message) {
 	switch {
 	case m.pos == 0 && m.durable:

@@ -52,7 +52,7 @@ func (r *rig) finish() {
 	r.c.finish()
 }
 
-// do handles octets as if one read had brought them.
+// do handles bytes as if one read had brought them.
 func (r *rig) do(t testing.TB, octets []byte) {
 	if len(octets) > len(r.c.buf) {
 		r.c.buf = make([]byte, len(octets))
@@ -76,7 +76,7 @@ func (r *rig) drop() {
 	o.mu.Unlock()
 }
 
-// BenchmarkPublishToConsumer takes batches of 64 publishes from octets to the
+// BenchmarkPublishToConsumer takes batches of 64 publishes from bytes to the
 // consumer's output. An operation is a message.
 func BenchmarkPublishToConsumer(b *testing.B) {
 	const batch = 64
@@ -102,7 +102,7 @@ func BenchmarkPublishToConsumer(b *testing.B) {
 				setup = amqp.ConfirmSelect{}.Append(setup, 1)
 			}
 			r.do(b, setup)
-			r.c.out.writing = true // the benchmark takes the octets itself
+			r.c.out.writing = true // the benchmark takes the bytes itself
 			var octets []byte
 			for range batch {
 				octets = append(octets, publishing(1, "", "q", false, row.p, strings.Repeat("b", row.size))...)
@@ -130,7 +130,7 @@ func BenchmarkPublishToConsumer(b *testing.B) {
 	}
 }
 
-// What a message costs in allocations, from its octets to the consumer's
+// What a message costs in allocations, from its bytes to the consumer's
 // output: nothing.
 func TestNoAllocationPerMessage(t *testing.T) {
 	const batch = 256

@@ -15,7 +15,7 @@ type BrowseQuery struct {
 	Newest bool   // from the newest to the oldest
 	From   uint64 // sequence number to begin at; 0: where the order begins. BrowsePage.Next leads to the next page
 	Limit  int    // messages of the page; 1…browseMost, others count as the nearest
-	// MaxBody is how many octets of each body are returned; below 0: all.
+	// MaxBody is how many bytes of each body are returned; below 0: all.
 	MaxBody int
 	Filter  MessageFilter
 }
@@ -29,7 +29,7 @@ type Browsed struct {
 	Deliveries int       // how often it came back
 	Priority   int       // the level it is delivered from
 	Expires    time.Time // zero: never
-	// Unreadable: its octets are damaged on disk; only what the index knows is here.
+	// Unreadable: its bytes are damaged on disk; only what the index knows is here.
 	Unreadable bool
 }
 
@@ -48,7 +48,7 @@ const (
 	browseMost   = 500
 	browseOctets = 16 << 20
 	// browseExamined and browseRead bound what one query looks at, messages and
-	// octets read.
+	// bytes read.
 	browseExamined = 20_000
 	browseRead     = 64 << 20
 	// glanceMost is how many messages are looked at under the queue's lock at a
@@ -89,8 +89,8 @@ type pager struct {
 	limit   int
 	at      span
 	page    BrowsePage
-	read    int // octets of messages read
-	shown   int // octets of bodies in page
+	read    int // bytes of messages read
+	shown   int // bytes of bodies in page
 }
 
 // fill looks at the queue, some messages at a time, until the page is full or
@@ -132,7 +132,7 @@ func (p *pager) take(list []glance) bool {
 	return false
 }
 
-// show adds a message to the page, if its octets match.
+// show adds a message to the page, if its bytes match.
 func (p *pager) show(e *glance) {
 	m := Browsed{
 		Seq: e.Seq, Unacked: !e.ready, Deliveries: int(e.Deliveries), Priority: int(e.Priority),
@@ -162,7 +162,7 @@ func (p *pager) show(e *glance) {
 }
 
 // glance is what one look into the queue found; each holds a reference to its
-// octets.
+// bytes.
 type glance struct {
 	store.Entry
 	ready bool

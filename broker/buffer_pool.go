@@ -18,7 +18,7 @@ const (
 // large is the node's.
 var large bufferPool
 
-// bufferClass returns the pool for n octets, or -1 where they are too few or too
+// bufferClass returns the pool for n bytes, or -1 where they are too few or too
 // many for one.
 func bufferClass(n int) int {
 	class := bits.Len(uint(n-1)) - minBufferBits
@@ -28,7 +28,7 @@ func bufferClass(n int) int {
 	return class
 }
 
-// Get returns an empty buffer with room for n octets, twice that at most. It is
+// Get returns an empty buffer with room for n bytes, twice that at most. It is
 // the caller's, until Put.
 func (p *bufferPool) Get(n int) []byte {
 	class := bufferClass(n)

@@ -24,7 +24,7 @@ import (
 type connState uint8
 
 const (
-	awaitHeader  connState = iota // nothing but the 8 octets of the protocol header may come
+	awaitHeader  connState = iota // nothing but the 8 bytes of the protocol header may come
 	awaitStartOk                  // connection.start was sent
 	awaitTuneOk                   // connection.tune was sent
 	awaitOpen                     // tuned
@@ -93,7 +93,7 @@ type conn struct {
 	blocked   atomic.Bool   // not read from because of an alarm
 	busy      atomic.Bool   // not read from at the moment, whatever for
 
-	unfinished atomic.Int64  // octets of messages that were begun and not ended
+	unfinished atomic.Int64  // bytes of messages that were begun and not ended
 	gone       chan struct{} // closed when the socket is closed
 
 	// For views: what the connection is, nil until it is open; when it was held
@@ -109,7 +109,7 @@ type conn struct {
 	asked     []func()      // guarded by inbox: what the reader is to run
 	asking    chan struct{} // one place: asked was added to, for a reader that is held
 	asks      bool          // the next publish is the first of what was read, and may have to wait: see informPublisher
-	owed      int           // octets that answer what the client asked for, since it was last up to date
+	owed      int           // bytes that answer what the client asked for, since it was last up to date
 	owedMax   int           // over which, waiting, the client is held; owedHigh
 
 	// entered and enteredAs are the virtual host and user that limits count
@@ -283,7 +283,7 @@ func (c *conn) frames() error {
 			c.start = c.end
 			return nil
 		}
-		f, n, err := amqp.ParseFrame(c.buf[c.start:c.end], c.frameMax) // 8 octets of slack for sloppy clients (amqp-behaviour §1.7)
+		f, n, err := amqp.ParseFrame(c.buf[c.start:c.end], c.frameMax) // 8 bytes of slack for sloppy clients (amqp-behaviour §1.7)
 		if err != nil {
 			c.start = c.end
 			return c.frameError(err)

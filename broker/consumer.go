@@ -24,7 +24,7 @@ type consumer struct {
 
 	// chosen is how many deliveries the queue has chosen for it that are not in
 	// the output yet, and typical how large they are taken to be, by the ones
-	// before, octets. Both are guarded by the queue's mu.
+	// before, bytes. Both are guarded by the queue's mu.
 	chosen, typical int
 	// retired: the consumer is about to end, with others, so no queue gives it anything.
 	retired atomic.Bool

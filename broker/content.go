@@ -6,7 +6,7 @@ import "amqpd/amqp"
 // earlier ones.
 type content struct {
 	amqp.Assembler
-	// copied: the octets lie in the assembler's own memory, which the next
+	// copied: the bytes lie in the assembler's own memory, which the next
 	// content reuses, so the batch is flushed before that.
 	copied bool
 	traits traitCache

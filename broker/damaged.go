@@ -8,7 +8,7 @@ import (
 	"amqpd/store"
 )
 
-// Messages that cannot be read back. One whose octets are gone for good is
+// Messages that cannot be read back. One whose bytes are gone for good is
 // dropped: its entry is settled and its reference given back, so that the queue
 // drains. One that the disk does not give now stays with nobody until the next
 // start. Each is told of once, when it is met. Where the queue has copies, other
@@ -61,5 +61,5 @@ func (q *localQueue) readGot(t *batch, d *queue.Delivery, noAck bool) (payload [
 }
 
 // DamagedMessages is how many messages were dropped since the start because their
-// octets could not be read back.
+// bytes could not be read back.
 func (b *Broker) DamagedMessages() uint64 { return b.damaged.Load() }

@@ -143,7 +143,7 @@ func TestDamagedDelayedMessageGoes(t *testing.T) {
 	})
 }
 
-// damage changes an octet in every segment that holds text. The node may run.
+// damage changes a byte in every segment that holds text. The node may run.
 func damage(t *testing.T, dir, text string) {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dir, "log", "*.log"))

@@ -40,7 +40,7 @@ func newLetterTarget(s policy.Settings) letterTarget {
 }
 
 // dead is a message that left a queue for its dead-letter exchange. It owns a
-// reference to its octets.
+// reference to its bytes.
 type dead struct {
 	queue.Dead
 	q    *localQueue

@@ -177,7 +177,7 @@ func (d *delayedExchange) arm() {
 }
 
 // tick moves messages that are due on, in batches that are bounded in number and
-// octets. A message is gone from the log after it is in the log elsewhere: a
+// bytes. A message is gone from the log after it is in the log elsewhere: a
 // crash in between repeats it.
 func (d *delayedExchange) tick(t *batch) {
 	waits := d.b.uninformed()
@@ -357,7 +357,7 @@ func (d *delayedExchange) remove() {
 func (b *Broker) Delayed() int { return int(b.delays.pending.Load()) }
 
 // DelayedBy is the number of messages that one x-delayed-message exchange keeps
-// back, which management shows as messages_delayed, and about how many octets of
+// back, which management shows as messages_delayed, and about how many bytes of
 // memory the node needs to know when they are due; their own lie in the store.
 // ok is false for an exchange that is not there or of another type. Safe from
 // any goroutine.

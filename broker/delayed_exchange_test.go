@@ -296,7 +296,7 @@ func TestDelayedBurstIsMovedInBatches(t *testing.T) {
 	eventually(t, "none is left", func() bool { return b.Delayed() == 0 })
 }
 
-// publishLater publishes a message of 100 octets to exchange "later", the first
+// publishLater publishes a message of 100 bytes to exchange "later", the first
 // eight of which tell when it is due.
 func (t *batch) publishLater(v *vhost, ms int64) {
 	body := make([]byte, 100)
@@ -326,7 +326,7 @@ func lateness(t *testing.T, k *client, n int) []int {
 	return late
 }
 
-// heap returns the octets in use behind a collection.
+// heap returns the bytes in use behind a collection.
 func heap() int {
 	var m runtime.MemStats
 	runtime.GC()
@@ -335,7 +335,7 @@ func heap() int {
 	return int(m.HeapAlloc)
 }
 
-// Messages that are pending by the million cost few octets, do not hold up those
+// Messages that are pending by the million cost few bytes, do not hold up those
 // that are due, and are there again soon after a restart.
 //
 // make delayed runs it with 5 million.

@@ -115,6 +115,6 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	o.setTail(b)
 }
 
-// deliverOverhead bounds the octets of a delivery's three frames beyond the
+// deliverOverhead bounds the bytes of a delivery's three frames beyond the
 // tag, envelope, header and body.
 const deliverOverhead = 3*amqp.FrameOverhead + 4 + 1 + 8 + 1 + amqp.FrameOverhead

@@ -30,14 +30,14 @@ func (b *Broker) classic(t testing.TB, name string, args amqp.Table) *localQueue
 	return b.queue("/", name)
 }
 
-// plainHeader is the content header of a message of size octets without properties.
+// plainHeader is the content header of a message of size bytes without properties.
 func plainHeader(size int) []byte {
 	h := make([]byte, 14)
 	h[1], h[10], h[11] = 60, byte(size>>8), byte(size)
 	return h
 }
 
-// put publishes a message of 100 octets to q, by the default exchange.
+// put publishes a message of 100 bytes to q, by the default exchange.
 func (t *batch) put(q *localQueue, ttl int64) {
 	env, _ := amqp.AppendEnvelope(nil, "", q.name)
 	t.add(message{env: env, header: plainHeader(100), body: make([]byte, 100), ttl: ttl}, []*queueRef{q.queueRef})
@@ -47,7 +47,7 @@ func (t *batch) put(q *localQueue, ttl int64) {
 }
 
 // watch calls done until it is true and returns the highest numbers of
-// goroutines and octets in use meanwhile.
+// goroutines and bytes in use meanwhile.
 func watch(t *testing.T, done func() bool) (goroutines int, octets uint64) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)

@@ -38,7 +38,7 @@ const (
 )
 
 const (
-	forwardHead = 8 + 1 + 2 // octets between a message's size and its queues
+	forwardHead = 8 + 1 + 2 // bytes between a message's size and its queues
 	// forwardQueues is for how many queues a message is at most. For more it is sent several times.
 	forwardQueues = 1 << 14
 	// forwardChunk is the unit in which messages are kept.
@@ -76,7 +76,7 @@ type forwarder struct {
 	unconfirmed []unconfirmed        // guarded by mu: by number
 	conn        net.Conn             // guarded by mu; nil: not connected
 	awaySince   time.Time            // guarded by mu: zero while it is connected
-	room        chan struct{}        // guarded by mu: closed when octets is low again; nil: it is
+	room        chan struct{}        // guarded by mu: closed when bytes is low again; nil: it is
 	holds       map[*queueRef]uint64 // guarded by mu: queues that others lead by now, with the number of their last message here
 	moving      bool                 // guarded by mu: places are changing
 	strays      bool                 // guarded by mu: since they have, there may be messages for queues of other nodes

@@ -27,7 +27,7 @@ const (
 )
 
 const (
-	answerHead = 8 + 2 // octets of an answer before its list
+	answerHead = 8 + 2 // bytes of an answer before its list
 	answerList = 4096  // the longest list
 	// postponeAfter is how long an answer waits for copies, in milliseconds: a little longer than a leader
 	// does for a mirror that it can do without.

@@ -167,7 +167,7 @@ func (f *forwarder) write(conn net.Conn) {
 	}
 }
 
-// unsent takes what is to be written next. The octets stay as they are until they are
+// unsent takes what is to be written next. The bytes stay as they are until they are
 // answered. REQUIRES mu.
 func (f *forwarder) unsent() (pieces net.Buffers) {
 	for ; f.piece < len(f.chunks); f.piece++ {

@@ -89,7 +89,7 @@ func (in *intake) read(conn io.Reader) error {
 	}
 }
 
-// take gathers the whole messages in b and returns how many octets they are.
+// take gathers the whole messages in b and returns how many bytes they are.
 func (in *intake) take(b []byte) (used int, err error) {
 	for len(b)-used >= 4 {
 		size := int(binary.BigEndian.Uint32(b[used:]))
@@ -104,7 +104,7 @@ func (in *intake) take(b []byte) (used int, err error) {
 	return used, nil
 }
 
-// message gathers one message. Its octets are borrowed until flush, but for those of a group.
+// message gathers one message. Its bytes are borrowed until flush, but for those of a group.
 func (in *intake) message(b []byte) error {
 	if len(b) < forwardHead {
 		return errForwarded

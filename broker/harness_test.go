@@ -121,7 +121,7 @@ func tcpPair(t testing.TB) (mine, theirs net.Conn) {
 	return mine, theirs
 }
 
-// write sends raw octets.
+// write sends raw bytes.
 func (k *client) write(b []byte) {
 	k.t.Helper()
 	k.wait()

@@ -19,7 +19,7 @@ type heartbeat struct {
 	stopped  bool
 	first    bool  // the next tick is the first and sends in any case
 	odd      bool  // the next tick does not check the client
-	sent     int64 // octets for the client up to the last tick, written or waiting
+	sent     int64 // bytes for the client up to the last tick, written or waiting
 	received int64 // conn.received at the last check
 	missed   int   // silent checks in a row
 }

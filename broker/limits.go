@@ -2,7 +2,7 @@ package broker
 
 import "time"
 
-// Limits of the broker that are not settings. Sizes are octets.
+// Limits of the broker that are not settings. Sizes are bytes.
 const (
 	// readSmall is the read buffer of a quiet connection, readLarge that of a
 	// busy one; a connection moves between them by powers of two.

@@ -28,7 +28,7 @@ func (b *Broker) NodeOf(q *meta.Queue) string {
 	return b.o.NodeName
 }
 
-// MaxMessageSize is how many octets the body of a message may have.
+// MaxMessageSize is how many bytes the body of a message may have.
 func (b *Broker) MaxMessageSize() uint32 { return b.tuned.Load().MaxMessageSize }
 
 // ClusterName is the cluster's name as an operator set it, else the node's.

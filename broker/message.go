@@ -7,7 +7,7 @@ import (
 	"amqpd/store"
 )
 
-// message is one publish on its way to the queues. The octets are borrowed
+// message is one publish on its way to the queues. The bytes are borrowed
 // from the read buffer (or owned by a transaction or a dead letter) and are
 // valid until the batch is flushed.
 type message struct {
@@ -86,7 +86,7 @@ func (m *message) forQueue() []byte {
 	return m.header
 }
 
-// take fills in the octets of a stored message, which goes into a queue as it is.
+// take fills in the bytes of a stored message, which goes into a queue as it is.
 func (m *message) take(payload []byte) {
 	var secret bool
 	if m.env, m.header, m.body, secret = splitWhole(payload); secret {

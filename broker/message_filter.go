@@ -71,7 +71,7 @@ func (m *matcher) entry(e *glance) bool {
 		(m.Redelivered == nil || *m.Redelivered == e.redelivered())
 }
 
-// payload decides by the octets of a message whose entry matches.
+// payload decides by the bytes of a message whose entry matches.
 func (m *matcher) payload(p []byte) bool {
 	if m.index {
 		return true

@@ -6,7 +6,7 @@ import "io"
 // forwarded message. Its memory grows for a large one, and is given back behind that.
 type pieces struct {
 	octets []byte
-	held   int // octets that were read and not used
+	held   int // bytes that were read and not used
 }
 
 func newPieces(size int) pieces { return pieces{octets: make([]byte, size)} }
@@ -18,8 +18,8 @@ func (p *pieces) read(from io.Reader) ([]byte, error) {
 	return p.octets[:p.held], err
 }
 
-// drop forgets the octets at the front that were used, and makes room for the next piece, which
-// has need octets; 0: nobody knows yet.
+// drop forgets the bytes at the front that were used, and makes room for the next piece, which
+// has need bytes; 0: nobody knows yet.
 func (p *pieces) drop(used, need int) {
 	rest, size := p.octets[used:p.held], len(p.octets)
 	need = max(need, len(rest)+readSmall)

@@ -36,14 +36,14 @@ type Options struct {
 	Log              *slog.Logger
 	Audit            *slog.Logger         // who changed what, and who was refused; Log if nil
 	Sync             store.SyncMode       // when a confirm may leave
-	SegmentSize      int                  // octets of a segment of the log; 0: store's default
-	TransientMemory  int                  // octets of transient messages kept in memory, the oldest beyond go to disk; 0: all are
-	DiskLeft         uint64               // octets of the disk that are not taken for those
+	SegmentSize      int                  // bytes of a segment of the log; 0: store's default
+	TransientMemory  int                  // bytes of transient messages kept in memory, the oldest beyond go to disk; 0: all are
+	DiskLeft         uint64               // bytes of the disk that are not taken for those
 	ChannelMax       uint16               // channels a connection may open; 2047
-	FrameMax         uint32               // octets; 131072
+	FrameMax         uint32               // bytes; 131072
 	Heartbeat        uint16               // seconds, a suggestion to clients; 60
 	NoHeartbeat      bool                 // suggest no heartbeats: Heartbeat 0 is meant
-	MaxMessageSize   uint32               // octets of a body; 128 MiB
+	MaxMessageSize   uint32               // bytes of a body; 128 MiB
 	HandshakeTimeout time.Duration        // from accept to open-ok; 10 s
 	ConsumerTimeout  time.Duration        // how long a delivery may wait for its settlement; 30 min, negative: for ever
 	LoopbackUsers    []string             // users that may log in from this machine only

@@ -27,7 +27,7 @@ type output struct {
 	// it; 0: as long as it likes.
 	patience time.Duration
 
-	// size is how many octets wait to be written, including those being
+	// size is how many bytes wait to be written, including those being
 	// written now. It changes under mu and is read without it by gates.
 	size atomic.Int64
 	// counted is how much of that is counted in all.
@@ -40,7 +40,7 @@ type output struct {
 	resume func()
 	// failed is called once, when the socket can no longer be written.
 	failed func(error)
-	// written counts octets given to the socket; heartbeats compare it.
+	// written counts bytes given to the socket; heartbeats compare it.
 	written atomic.Int64
 	// writes counts the pieces in which they were written, for views.
 	writes atomic.Uint64
@@ -66,7 +66,7 @@ func rawOf(conn net.Conn) syscall.RawConn {
 }
 
 // tail returns the chunk that frames are appended to, with room for about n
-// octets more. REQUIRES mu. The caller appends and stores it with setTail.
+// bytes more. REQUIRES mu. The caller appends and stores it with setTail.
 func (o *output) tail(n int) []byte {
 	if k := len(o.chunks); k > 0 {
 		if c := o.chunks[k-1]; len(c)+n <= cap(c) {
@@ -92,7 +92,7 @@ func (o *output) setTail(c []byte) {
 	o.all.count(o)
 }
 
-// append adds whole frames made by f, which may add up to about n octets.
+// append adds whole frames made by f, which may add up to about n bytes.
 func (o *output) append(n int, f func(b []byte) []byte) {
 	o.mu.Lock()
 	if !o.closed {

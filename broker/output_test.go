@@ -42,7 +42,7 @@ func newSink(t testing.TB, raw bool) *sink {
 	return s
 }
 
-// put appends octets.
+// put appends bytes.
 func (s *sink) put(b []byte) { s.append(len(b), func(to []byte) []byte { return append(to, b...) }) }
 
 // ways runs a test with both ways of writing.

@@ -20,7 +20,7 @@ type processStats struct {
 
 // processFigures is one reading; 0 for what cannot be read on this system.
 type processFigures struct {
-	resident, diskFree         uint64 // octets
+	resident, diskFree         uint64 // bytes
 	files, filesTotal, sockets int
 	links                      []Link
 	setAside                   SetAside

@@ -333,7 +333,7 @@ func (q *localQueue) configure(t *batch) {
 	}
 }
 
-// park counts n more messages, and octets, that wait. REQUIRES mu.
+// park counts n more messages, and bytes, that wait. REQUIRES mu.
 func (q *localQueue) park(n int, octets int64) {
 	q.core.Park(n, octets)
 	q.b.lettersWaiting.Add(int64(n))

@@ -46,7 +46,7 @@ func (c *conn) resize(n int) {
 	}
 }
 
-// swapBuffer replaces the buffer by one of size octets with the same content.
+// swapBuffer replaces the buffer by one of size bytes with the same content.
 func (c *conn) swapBuffer(size int) {
 	grown := make([]byte, size)
 	c.end = copy(grown, c.buf[c.start:c.end])

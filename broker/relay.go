@@ -120,7 +120,7 @@ func (r *relay) serve() error {
 	}
 }
 
-// frames handles the frames in b, contents only whole. It returns how many octets it
+// frames handles the frames in b, contents only whole. It returns how many bytes it
 // used and how many it needs to go on.
 func (r *relay) frames(b []byte) (used, need int, err error) {
 	c := r.c
@@ -167,7 +167,7 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 	return used, 0, nil
 }
 
-// contentSize is how many octets the header and body frames at the front of b take,
+// contentSize is how many bytes the header and body frames at the front of b take,
 // or how many more than there are if they are not whole.
 func contentSize(b []byte) (size int, whole bool) {
 	f, n, err := amqp.ParseFrame(b, 0)

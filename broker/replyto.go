@@ -41,7 +41,7 @@ func (ch *channel) consumeReplies(m *amqp.BasicConsume) error {
 }
 
 // replyName makes an address: the number of this node in its cluster, 0 without one, and
-// random octets. Both parts are in base64, padded as RabbitMQ pads them, because clients
+// random bytes. Both parts are in base64, padded as RabbitMQ pads them, because clients
 // were seen to look for that.
 func (b *Broker) replyName() string {
 	octets := make([]byte, replyNode+replyRandom)
@@ -54,7 +54,7 @@ func (b *Broker) replyName() string {
 	return replyToPrefix + encode(octets[:replyNode]) + "." + encode(octets[replyNode:])
 }
 
-// The octets of the two parts of an address.
+// The bytes of the two parts of an address.
 const replyNode, replyRandom = 9, 16
 
 // wayToRequester stands for the queue of an address that belongs to another node. It is nil for an address

@@ -56,7 +56,7 @@ func (k *client) beats(since time.Time, n int) (at []time.Duration, end time.Dur
 }
 
 // The server sends every half interval, and a silent client is dropped two to
-// three intervals behind its last octet (amqp-behaviour §1.9).
+// three intervals behind its last byte (amqp-behaviour §1.9).
 func TestHeartbeatsToASilentClient(t *testing.T) {
 	for _, interval := range []uint16{1, 2, 60} {
 		t.Run(fmt.Sprint(interval), func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestHeartbeatsToASilentClient(t *testing.T) {
 	}
 }
 
-// Any octets keep a connection, not only heartbeats.
+// Any bytes keep a connection, not only heartbeats.
 func TestAnyOctetsCountAsHeartbeat(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.beat = 2

@@ -11,11 +11,11 @@ type Totals struct {
 
 	Ready, Unacked           int64 // messages of all queues
 	Letters                  int64 // dead letters that wait in their old queues
-	ReadyBytes, UnackedBytes int64 // octets of their bodies
+	ReadyBytes, UnackedBytes int64 // bytes of their bodies
 	Queues                   int   // on the node; of a virtual host those of all nodes
 	Consumers                int
 	Connections, Channels    int    // open ones
-	Received, Sent           uint64 // octets from and to clients, connections that are gone included
+	Received, Sent           uint64 // bytes from and to clients, connections that are gone included
 
 	ReceivedPackets, SentPackets uint64 // reads and writes that took, gone connections included
 	PublishedConfirm             uint64 // of Publish, those on channels in confirm mode

@@ -31,7 +31,7 @@ func (q *localQueue) noteLocked() {
 	q.b.ledger.add(&d)
 }
 
-// noted is what of a connection's octets and packets the ledgers have; guarded
+// noted is what of a connection's bytes and packets the ledgers have; guarded
 // by output.mu.
 type noted struct{ received, sent, reads, writes uint64 }
 

@@ -30,7 +30,7 @@ type tracing struct {
 // traceOctets is how much may wait to be published.
 const traceOctets = 64 << 20
 
-// traced is one copy. It owns its octets.
+// traced is one copy. It owns its bytes.
 type traced struct {
 	v       *vhost
 	key     string

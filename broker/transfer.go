@@ -67,7 +67,7 @@ const (
 	// keptTransfers those that are and are still shown.
 	maxTransfers  = 8
 	keptTransfers = 100
-	// transferOctets is about how many octets of messages are on their way at a
+	// transferOctets is about how many bytes of messages are on their way at a
 	// time.
 	transferOctets = 4 << 20
 	// transferFailures is how many messages in a row may fail before the transfer
@@ -99,11 +99,11 @@ type transfer struct {
 	pace pace         // guarded by mu; of view.Moved
 }
 
-// pick is a message on its way. It holds a reference to its octets.
+// pick is a message on its way. It holds a reference to its bytes.
 type pick struct {
 	glance
 	nth     int    // how many were looked at before it in this step
-	payload []byte // in transfer.octets; nil: damaged
+	payload []byte // in transfer.bytes; nil: damaged
 	at      int    // in batch.msgs, -1: it was not published
 	arrived bool   // the destination has it
 	again   bool   // some of its queues may have it from an earlier attempt

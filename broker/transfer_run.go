@@ -178,7 +178,7 @@ func (x *transfer) choose(t *batch) (examined int) {
 	return examined
 }
 
-// look decides about one message; the octets of one that is chosen are kept.
+// look decides about one message; the bytes of one that is chosen are kept.
 func (x *transfer) look(t *batch, e *glance) (p pick, chosen bool) {
 	if !e.ready || e.Expiry != 0 && e.Expiry <= t.now || !x.match.entry(e) {
 		return p, false

@@ -31,7 +31,7 @@ type txSettlement struct {
 	how queue.Settlement
 }
 
-// publish keeps a message until the commit, with octets of its own.
+// publish keeps a message until the commit, with bytes of its own.
 func (tx *transaction) publish(t *batch, m message, queues []*queueRef, into *exchangeCounter) {
 	octets := make([]byte, 0, len(m.env)+len(m.header)+len(m.body))
 	own := func(b []byte) []byte {

@@ -10,7 +10,7 @@ const (
 	// unfinishedShare is the part of the memory limit, one of so many, from which on
 	// unfinished messages are to blame for an alarm.
 	unfinishedShare = 4
-	// txMessageOctets is about what a message in a transaction takes beside its octets.
+	// txMessageOctets is about what a message in a transaction takes beside its bytes.
 	txMessageOctets = 400
 )
 

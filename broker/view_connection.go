@@ -32,13 +32,13 @@ type ConnectionView struct {
 
 	Channels    int
 	ChannelMax  int           // 0: no limit
-	FrameMax    int           // octets; 0: no limit
+	FrameMax    int           // bytes; 0: no limit
 	Heartbeat   time.Duration // "timeout"; 0: none
 	ConnectedAt time.Time
 
-	Received, Sent               uint64 // octets
+	Received, Sent               uint64 // bytes
 	ReceivedPackets, SentPackets uint64 // reads from the socket and writes to it
-	SendPending                  int64  // octets waiting to be sent
+	SendPending                  int64  // bytes waiting to be sent
 
 	// LastBlockedBy is "resource" for an alarm, "flow" for a consumer or a disk
 	// that could not follow, "none"; LastBlocked is when that began last, zero

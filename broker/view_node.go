@@ -26,9 +26,9 @@ type NodeView struct {
 	SocketsUsed, SocketsTotal int
 
 	Memory      NodeMemory
-	MemoryLimit uint64 // octets above which the alarm goes on; 0: no alarm
-	DiskFree    uint64 // octets an unprivileged process can still write beside the data; 0: not known
-	DiskLimit   uint64 // octets below which the alarm goes on; 0: no alarm
+	MemoryLimit uint64 // bytes above which the alarm goes on; 0: no alarm
+	DiskFree    uint64 // bytes an unprivileged process can still write beside the data; 0: not known
+	DiskLimit   uint64 // bytes below which the alarm goes on; 0: no alarm
 	// MemoryAlarm and DiskAlarm: publishers are blocked.
 	MemoryAlarm, DiskAlarm bool
 
@@ -38,10 +38,10 @@ type NodeView struct {
 	Links   []Link   // with the nodes that are there, by name
 
 	GCCount     uint64 // collections since the start
-	GCReclaimed uint64 // octets freed by them
+	GCReclaimed uint64 // bytes freed by them
 }
 
-// NodeMemory says where the process's memory is, in octets.
+// NodeMemory says where the process's memory is, in bytes.
 type NodeMemory struct {
 	Resident uint64 // in RAM, as the system says; 0: not known
 	Total    uint64 // taken from the system by the runtime
@@ -64,7 +64,7 @@ type StoreStats = store.Stats
 func SyncBounds() []time.Duration { return store.SyncBounds[:] }
 
 // BatchBounds are the upper bounds of the buckets of StoreStats.BatchHistogram, in
-// octets; the last bucket has none.
+// bytes; the last bucket has none.
 func BatchBounds() []uint64 { return store.BatchBounds[:] }
 
 // Started is when the process began to serve as this node.

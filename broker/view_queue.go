@@ -25,18 +25,18 @@ type QueueCounts struct {
 	DeliveryLimited uint64 // left for having come back too often
 
 	Ready, Unacked           int   // messages
-	ReadyBytes, UnackedBytes int64 // octets of their bodies
+	ReadyBytes, UnackedBytes int64 // bytes of their bodies
 	Persistent               int   // messages, ready or not, that are in the log
 	PersistentBytes          int64
 	Consumers                int
 	Letters                  int   // dead letters that no other queue has taken yet
-	LettersBytes             int64 // octets of their bodies
+	LettersBytes             int64 // bytes of their bodies
 }
 
 // Messages is what the queue holds, dead letters that wait included.
 func (c *QueueCounts) Messages() int { return c.Ready + c.Unacked + c.Letters }
 
-// Bytes is the octets of the bodies of what the queue holds.
+// Bytes is the bytes of the bodies of what the queue holds.
 func (c *QueueCounts) Bytes() int64 { return c.ReadyBytes + c.UnackedBytes + c.LettersBytes }
 
 // past is what the queue has done, without what it holds.
@@ -88,7 +88,7 @@ type QueueState struct {
 	// Copies are those on other nodes that follow, as the leader sees them.
 	Copies []CopyProgress
 
-	Memory     int64     // octets that the queue's index takes, about
+	Memory     int64     // bytes that the queue's index takes, about
 	LastActive time.Time // when something happened to it last; its declaration or the start of the node count
 }
 
@@ -219,7 +219,7 @@ func (q *localQueue) view(v *QueueView) {
 	}
 }
 
-// queueFootprint is about what a queue takes that holds nothing, octets.
+// queueFootprint is about what a queue takes that holds nothing, bytes.
 const queueFootprint = 2 << 10
 
 // sampleLocked fills s in. REQUIRES mu.

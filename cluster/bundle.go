@@ -18,7 +18,7 @@ import (
 //	  serial   uvarint
 //	  target   length uint8, ID, process uint64; of a fence only
 //	  about    length uvarint, JSON of about; of a registration only
-//	  payload  length uvarint, octets
+//	  payload  length uvarint, bytes
 type bundle struct {
 	node    string
 	process uint64
@@ -110,7 +110,7 @@ func readBundle(data []byte) (*bundle, error) {
 	return b, nil
 }
 
-// bundleReader cuts fields off; short says that there were too few octets.
+// bundleReader cuts fields off; short says that there were too few bytes.
 type bundleReader struct {
 	rest  []byte
 	short bool

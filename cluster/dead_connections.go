@@ -9,7 +9,7 @@ import (
 // an idle one.
 const deadAfter = 10 * time.Second
 
-// endDeadConnections closes connections on which octets get lost. Two nodes that do not hear each other may both
+// endDeadConnections closes connections on which bytes get lost. Two nodes that do not hear each other may both
 // reach the leader, so no fence ends them; keepAlive does not count while something is on its way, and TCP
 // tries for a quarter of an hour. TCP_USER_TIMEOUT would also end a connection whose reader only holds back.
 func (n *Node) endDeadConnections() {
@@ -35,7 +35,7 @@ func (t *traffic) closeDead() map[string]int {
 	closed := map[string]int{}
 	for conn, k := range open {
 		if c, tcp := conn.(*counted); tcp && k.with.ID != "" && unanswered(c.TCPConn) >= deadAfter {
-			_ = c.SetLinger(0) // or the system would deliver old octets when the line is back
+			_ = c.SetLinger(0) // or the system would deliver old bytes when the line is back
 			_ = c.Close()
 			closed[k.with.ID]++
 		}

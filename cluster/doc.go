@@ -45,7 +45,7 @@
 // # Who decides what
 //
 // Raft decides everything: who is a member, who votes, which process of a node counts, and the
-// order of entries. memberlist finds nodes and carries a few octets about each; nothing follows
+// order of entries. memberlist finds nodes and carries a few bytes about each; nothing follows
 // from what it says but where to connect. So a partition that gossip misjudges does no harm.
 // Nor does a wrong address: a node is dialled by ID at all addresses that may be its own, and the
 // handshake tells which one is (contacts.go).

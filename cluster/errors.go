@@ -9,7 +9,7 @@ var (
 	// ErrUnknown: the time was over after the entry had been sent. It may have been applied, may
 	// be applied within moments, or never.
 	ErrUnknown = errors.New("it is not known whether the cluster took the change")
-	// ErrTooLarge: the entry has more than MaxEntry octets.
+	// ErrTooLarge: the entry has more than MaxEntry bytes.
 	ErrTooLarge = errors.New("too large for the cluster's log")
 	// ErrNoMember: the cluster has no member with this ID.
 	ErrNoMember = errors.New("no such member")
@@ -21,5 +21,5 @@ var (
 	ErrClosed = errors.New("the node is closed")
 )
 
-// MaxEntry is how many octets an entry may have.
+// MaxEntry is how many bytes an entry may have.
 const MaxEntry = 4 << 20

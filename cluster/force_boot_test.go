@@ -77,7 +77,7 @@ func TestForceBoot_Again(t *testing.T) {
 	})
 }
 
-// damage kills a node and has the disk change an octet of its log, behind the first one that is like mark.
+// damage kills a node and has the disk change a byte of its log, behind the first one that is like mark.
 func (n *testNode) damage(t *testing.T, mark string) {
 	t.Helper()
 	n.kill()

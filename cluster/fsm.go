@@ -244,7 +244,7 @@ func (f *fsm) done(serial uint64) bool {
 	return self != nil && self.Process == f.process && self.Done.has(serial)
 }
 
-// A snapshot is a version octet, the length of picture's JSON as uint32, the JSON, and what the
+// A snapshot is a version byte, the length of picture's JSON as uint32, the JSON, and what the
 // machine writes.
 const snapshotVersion = 1
 

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gossip finds nodes and carries a few octets of each to all. It decides nothing.
+// gossip finds nodes and carries a few bytes of each to all. It decides nothing.
 type gossip struct {
 	id       string
 	port     *gossipPort

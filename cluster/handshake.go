@@ -24,7 +24,7 @@ import (
 //	who I am, what I want, proof       ──►
 //	                                   ◄──    nothing, or why not; proof
 //
-// A proof is the HMAC-SHA256, under a key derived from the secret, of all octets that went both
+// A proof is the HMAC-SHA256, under a key derived from the secret, of all bytes that went both
 // ways so far. Under TLS they begin with keying material that only the two ends have (RFC 9266),
 // so that a man in the middle fails even where no authority vouches for certificates. The
 // secret itself is never sent, and a recorded handshake cannot be completed again: each side has a nonce.
@@ -32,7 +32,7 @@ const (
 	helloMagic = "amqpd/c"
 	helloSize  = len(helloMagic) + 1 + nonceSize + sha256.Size
 	nonceSize  = 24
-	// maxIntroduction is how many octets a side says of itself.
+	// maxIntroduction is how many bytes a side says of itself.
 	maxIntroduction = 2048
 	// handshakeTime is how long a handshake may take.
 	handshakeTime = 5 * time.Second
@@ -72,7 +72,7 @@ const onePort = 1
 type proven struct {
 	net.Conn
 	key  []byte
-	seen []byte // octets that went both ways, and keying material
+	seen []byte // bytes that went both ways, and keying material
 }
 
 // proof returns the proof of what was seen so far.
@@ -82,7 +82,7 @@ func (p *proven) proof() []byte {
 	return mac.Sum(nil)
 }
 
-// say sends octets with their length and a proof.
+// say sends bytes with their length and a proof.
 func (p *proven) say(text []byte) error {
 	b := append(binary.BigEndian.AppendUint16(nil, uint16(len(text))), text...)
 	p.seen = append(p.seen, b...)

@@ -12,7 +12,7 @@ import (
 	"amqpd/disk"
 )
 
-// MaxNews is how many octets Tell takes.
+// MaxNews is how many bytes Tell takes.
 const MaxNews = 128
 
 // Member is a node of the cluster as this one sees it.
@@ -48,7 +48,7 @@ type Status struct {
 	Last      uint64 // index of the last entry in this node's log
 	Committed uint64 // what a majority is known to have
 	Applied   uint64 // what this node's machine has
-	LogSize   int64  // octets
+	LogSize   int64  // bytes
 	Snapshot  uint64 // index of the last snapshot
 	Traffic
 	With map[string]Traffic // the part that went to and from each node, by ID

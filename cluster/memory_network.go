@@ -15,7 +15,7 @@ import (
 
 // MemoryNetwork is a network in memory, for tests and for a node that is to reach nobody. Hosts are IP addresses; each has a Network of
 // its own. Lines between them have a delay and can be cut, one way or both. A datagram over a
-// cut line is lost; octets of a connection arrive when the line is mended, as TCP would send
+// cut line is lost; bytes of a connection arrive when the line is mended, as TCP would send
 // them again.
 type MemoryNetwork struct {
 	// Delay is how long something is on its way.
@@ -208,7 +208,7 @@ func (m *MemoryNetwork) connect(from, to memoryAddr, l line) (near, far net.Conn
 	return memoryConn{near, from, to}, memoryConn{far, to, from}
 }
 
-// parcel is a piece of a connection on its way; nil octets are the end.
+// parcel is a piece of a connection on its way; nil bytes are the end.
 type parcel struct {
 	data    []byte
 	arrives time.Time

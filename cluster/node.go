@@ -193,7 +193,7 @@ func (n *Node) Leased() bool {
 	return counts && n.session.leased(applied)
 }
 
-// Tell spreads a few octets about this node, MaxNews at most, to all others within a second or
+// Tell spreads a few bytes about this node, MaxNews at most, to all others within a second or
 // so: alarms, load. Nothing may be decided by them. They are Member.News there.
 func (n *Node) Tell(news []byte) error {
 	if len(news) > MaxNews {

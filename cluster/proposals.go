@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// bundleSize is about how many octets of proposals go into one entry of Raft's.
+	// bundleSize is about how many bytes of proposals go into one entry of Raft's.
 	bundleSize = 256 << 10
 	// maxFlight is how many bundles are on their way at most. Proposals that come meanwhile go
 	// into the next one, so the busier the disks are the more proposals share a sync.

@@ -34,7 +34,7 @@ func (n *Node) startRaft() error {
 	config.MaxAppendEntries = 16                  // bundles, which may be large
 	config.ShutdownOnRemove = false
 	config.NoLegacyTelemetry = true
-	config.SnapshotThreshold = math.MaxUint64 // keepLogShort goes by octets
+	config.SnapshotThreshold = math.MaxUint64 // keepLogShort goes by bytes
 	r, err := raft.NewRaft(config, n.fsm, n.raftLog, n.raftLog, n.snapshots, n.transport)
 	if err != nil {
 		return fmt.Errorf("%w; to have this node take what was agreed from the others, move %s away", err, n.config.Dir)

@@ -28,7 +28,7 @@ type raftLog struct {
 	fatal    func(error) // called when the disk cannot be trusted or takes longer than limit
 	limit    time.Duration
 
-	size atomic.Int64 // octets of all files
+	size atomic.Int64 // bytes of all files
 
 	writing sync.Mutex // held by whoever appends; taken before mu
 	buf     []byte     // the batch that is written; guarded by writing
@@ -61,11 +61,11 @@ type place struct {
 	size uint32
 }
 
-// errDamaged is wrapped by what openRaftLog fails with when octets that were on the disk have
+// errDamaged is wrapped by what openRaftLog fails with when bytes that were on the disk have
 // changed. A node that forgot what it has answered for must not vote again.
 var errDamaged = errors.New("the cluster's log is damaged")
 
-// reading is an error of reading a file when the node starts. Octets that the disk does not give, because a
+// reading is an error of reading a file when the node starts. Bytes that the disk does not give, because a
 // sector is bad, are damage too.
 func reading(err error) error {
 	if errors.Is(err, syscall.EIO) {
@@ -240,14 +240,14 @@ func (l *raftLog) GetUint64(key []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// kept is how many octets of entries the log should have at least.
+// kept is how many bytes of entries the log should have at least.
 func (l *raftLog) kept() int64 {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	return 8 * l.fileSize
 }
 
-// octets returns how many octets the records of the entries behind index take.
+// bytes returns how many bytes the records of the entries behind index take.
 func (l *raftLog) octets(index uint64) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -258,7 +258,7 @@ func (l *raftLog) octets(index uint64) int64 {
 	return sum
 }
 
-// newest returns how many of the last entries take so many octets.
+// newest returns how many of the last entries take so many bytes.
 func (l *raftLog) newest(octets int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

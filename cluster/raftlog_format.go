@@ -15,7 +15,7 @@ import (
 //	 4  file     uint32   number of the file
 //	 8  offset   uint32   of the batch in the file
 //	12  length   uint32   of the records
-//	16  checksum uint32   of the 16 octets before
+//	16  checksum uint32   of the 16 bytes before
 //	20  records
 //
 // A record:
@@ -49,7 +49,7 @@ const (
 	recordSet
 )
 
-const entryHead = 29 // octets of an entry's body before the extensions
+const entryHead = 29 // bytes of an entry's body before the extensions
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -89,7 +89,7 @@ func appendRecord(b []byte, kind recordKind, parts ...[]byte) []byte {
 	return b
 }
 
-// cutRecord returns the first record of b and the octets it takes; 0 if it is not whole.
+// cutRecord returns the first record of b and the bytes it takes; 0 if it is not whole.
 func cutRecord(b []byte) (kind recordKind, body []byte, size int) {
 	if len(b) < recordHead {
 		return 0, nil, 0

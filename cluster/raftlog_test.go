@@ -160,7 +160,7 @@ func checkImage(t *testing.T, fs *disk.MemoryFS, states []logState, told int) {
 	t.Fatalf("a vote of two halves: %q, between %q and %q", got.stable, before.stable, after.stable)
 }
 
-// An octet that changes on the disk is noticed, but for the last batch: that looks like one that
+// A byte that changes on the disk is noticed, but for the last batch: that looks like one that
 // was not written to its end.
 func TestRaftLog_Damage(t *testing.T) {
 	memory := disk.NewMemoryFS()

@@ -36,7 +36,7 @@ func (l *raftLog) occupy() (release func()) {
 }
 
 // append writes the records that fill appends, in one batch, syncs it, and then lets them
-// count. Records of few octets that must find room on a full disk are urgent.
+// count. Records of few bytes that must find room on a full disk are urgent.
 func (l *raftLog) append(urgent bool, fill func(b []byte) ([]byte, error)) error {
 	defer l.occupy()()
 	b, err := fill(beginBatch(l.buf[:0]))
@@ -56,13 +56,13 @@ func (l *raftLog) append(urgent bool, fill func(b []byte) ([]byte, error)) error
 	return l.apply(file, b)
 }
 
-// ready reports whether an entry of so many octets will find space, and sees to it.
+// ready reports whether an entry of so many bytes will find space, and sees to it.
 func (l *raftLog) ready(octets int) bool {
 	defer l.occupy()()
 	return l.fits(octets+1024, false) || l.prepare(int64(octets)+l.reserve()) == nil
 }
 
-// fits reports whether the last file takes so many octets. REQUIRES writing.
+// fits reports whether the last file takes so many bytes. REQUIRES writing.
 func (l *raftLog) fits(octets int, urgent bool) bool {
 	if len(l.files) == 0 {
 		return false
@@ -87,7 +87,7 @@ func (l *raftLog) room(b []byte, urgent bool) (*raftFile, []byte, error) {
 	return file, with, err
 }
 
-// create makes the file behind the last one, with room for need octets.
+// create makes the file behind the last one, with room for need bytes.
 func (l *raftLog) create(need int64) (*raftFile, error) {
 	if err := l.prepare(need); err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (l *raftLog) create(need int64) (*raftFile, error) {
 // nextFile is the name of a file that is made ahead.
 const nextFile = "next"
 
-// prepare makes a file ahead that takes need octets, if there is none. REQUIRES writing.
+// prepare makes a file ahead that takes need bytes, if there is none. REQUIRES writing.
 func (l *raftLog) prepare(need int64) error {
 	need += 2 * l.reserve()
 	if l.next != nil && l.next.size >= need {

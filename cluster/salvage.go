@@ -80,7 +80,7 @@ func readFile(fs disk.FS, path string) ([]byte, error) {
 	return b, err
 }
 
-// take takes the whole records that b begins with, and returns how many octets they have.
+// take takes the whole records that b begins with, and returns how many bytes they have.
 func (r *salvaged) take(b []byte) (octets int) {
 	for {
 		kind, body, size := cutRecord(b[octets:])

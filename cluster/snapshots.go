@@ -208,7 +208,7 @@ type writerFunc func(p []byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// write puts octets behind those that are in the file.
+// write puts bytes behind those that are in the file.
 func (w *snapshotWriter) write(p []byte) (int, error) {
 	n, err := w.f.WriteAt(p, w.end)
 	w.end += int64(n)

@@ -205,7 +205,7 @@ func TestDial(t *testing.T) {
 	}
 }
 
-// FuzzReceive gives octets of a stranger to a node, behind a valid beginning or not.
+// FuzzReceive gives bytes of a stranger to a node, behind a valid beginning or not.
 func FuzzReceive(f *testing.F) {
 	k := keyringOf(f, Credentials{Secrets: []string{"secret"}})
 	hello := helloOf(k.all()[0])

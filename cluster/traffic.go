@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Traffic is what went between this node and others over TCP, in octets: Raft, messages and
+// Traffic is what went between this node and others over TCP, in bytes: Raft, messages and
 // figures, and what little gossip does not send as datagrams.
 type Traffic struct{ Received, Sent uint64 }
 

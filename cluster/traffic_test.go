@@ -61,7 +61,7 @@ func TestTraffic(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := there.now(); got.Received-up > 1 || got.Sent != down { // the end counts as an octet
+	if got, _ := there.now(); got.Received-up > 1 || got.Sent != down { // the end counts as a byte
 		t.Errorf("the other end: %+v", got)
 	}
 	if len(here.open) != 0 {

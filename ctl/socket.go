@@ -13,7 +13,7 @@ import (
 // socketName is the socket's in the data directory.
 const socketName = "ctl.sock"
 
-// longestPath is what the path of a Unix socket may have, octets: 107 on Linux, 103 elsewhere.
+// longestPath is what the path of a Unix socket may have, bytes: 107 on Linux, 103 elsewhere.
 const longestPath = 103
 
 // reach gives use a path of the socket in dir that is short enough. One that is too long is

@@ -138,10 +138,10 @@ func strung[T any, P interface {
 	return lines
 }
 
-// units are what --unit may be, with their octets.
+// units are what --unit may be, with their bytes.
 var units = map[string]float64{"bytes": 1, "mb": 1e6, "gb": 1e9}
 
-// octets writes an amount of memory or disk in the unit that was asked for.
+// bytes writes an amount of memory or disk in the unit that was asked for.
 func (c *call) octets(n int64) string {
 	unit := cmp.Or(strings.ToLower(c.text("unit")), "gb")
 	if unit == "bytes" {

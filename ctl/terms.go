@@ -231,12 +231,12 @@ func joinedTerms(items []any, separator string, write func(any) string) string {
 	return strings.Join(parts, separator)
 }
 
-// escapes are the octets that Erlang and Elixir write with a backslash.
+// escapes are the bytes that Erlang and Elixir write with a backslash.
 var escapes = map[byte]string{
 	'"': `\"`, '\\': `\\`, '\n': `\n`, '\r': `\r`, '\t': `\t`, '\v': `\v`, '\b': `\b`, '\f': `\f`, 0x1b: `\e`,
 }
 
-// octetsOf is a text inside << and >>: in quotes, an octet as the letter of Latin-1 that it is, or as
+// octetsOf is a text inside << and >>: in quotes, a byte as the letter of Latin-1 that it is, or as
 // numbers where one is no letter.
 func octetsOf(text string) string {
 	if text == "" {

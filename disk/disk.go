@@ -47,21 +47,21 @@ type File interface {
 	// Size returns the length of the file.
 	Size() (int64, error)
 
-	// Allocate makes the file size octets long, with disk space behind each of them.
+	// Allocate makes the file size bytes long, with disk space behind each of them.
 	Allocate(size int64) error
 
-	// Truncate makes the file size octets long. New octets read as zeros and take no space
+	// Truncate makes the file size bytes long. New bytes read as zeros and take no space
 	// until they are written.
 	Truncate(size int64) error
 
 	// Sync returns when everything that WriteAt wrote, and the length, is durable. After an
 	// error nobody knows what is, and it takes a Reload to find out: the system takes for clean
 	// what the disk does not have. It reads well, the next Sync has nothing to do and succeeds,
-	// and on ext4 the same octets written again do not get to the disk either.
+	// and on ext4 the same bytes written again do not get to the disk either.
 	Sync() error
 
 	// Reload forgets what memory has of the file, so that from then on it is read from the disk,
-	// and writes get there. Octets that were written and not synced are synced first.
+	// and writes get there. Bytes that were written and not synced are synced first.
 	Reload() error
 }
 
@@ -75,7 +75,7 @@ func (e *LockedError) Error() string { return "locked by " + e.Content }
 // The interfaces below are of file systems and files that can do more. It is advice, or has
 // another way around it, so whoever asks does without where it is not there.
 type (
-	// FreeTeller is a file system that knows how many octets of the disk of dir may still be
+	// FreeTeller is a file system that knows how many bytes of the disk of dir may still be
 	// taken.
 	FreeTeller interface {
 		Free(dir string) (uint64, error)

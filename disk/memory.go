@@ -31,7 +31,7 @@ type MemoryFS struct {
 	durable map[string]*memoryFile // by name, as of the last SyncDir
 	changes []nameChange           // of names since then, in order
 	locks   map[string]string      // held locks and what their owners wrote
-	limit   int64                  // octets of all files together; 0: no limit
+	limit   int64                  // bytes of all files together; 0: no limit
 	steady  bool                   // the power never fails
 }
 
@@ -49,13 +49,13 @@ type memoryFile struct {
 	synced   []byte        // as of the last Sync
 	unsynced []memoryWrite // since then
 	lost     map[int]bool  // pages whose writes do not get to the disk
-	hollow   int           // octets at the end that have no space yet
+	hollow   int           // bytes at the end that have no space yet
 }
 
 // taken is how much space the file has. One that is written in its hollow part takes all before.
 func (f *memoryFile) taken() int { return len(f.data) - f.hollow }
 
-// resize gives the file other octets, of which the first have space.
+// resize gives the file other bytes, of which the first have space.
 func (f *memoryFile) resize(data []byte, taken int) {
 	f.data, f.hollow = data, max(len(data)-taken, 0)
 }
@@ -91,7 +91,7 @@ func NewMemoryFS() *MemoryFS {
 	return &MemoryFS{files: map[string]*memoryFile{}, durable: map[string]*memoryFile{}, locks: map[string]string{}}
 }
 
-// Limit sets how many octets all files together may have; 0 is no limit. A write that
+// Limit sets how many bytes all files together may have; 0 is no limit. A write that
 // would exceed it fails with ENOSPC.
 func (m *MemoryFS) Limit(octets int64) {
 	m.mu.Lock()
@@ -99,7 +99,7 @@ func (m *MemoryFS) Limit(octets int64) {
 	m.limit = octets
 }
 
-// Used returns the octets that all files have together.
+// Used returns the bytes that all files have together.
 func (m *MemoryFS) Used() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -198,7 +198,7 @@ func (m *MemoryFS) Names() []string {
 	return slices.Sorted(maps.Keys(m.files))
 }
 
-// Content returns the octets of a file, nil if it is not there. Nobody may change them.
+// Content returns the bytes of a file, nil if it is not there. Nobody may change them.
 func (m *MemoryFS) Content(name string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,7 +208,7 @@ func (m *MemoryFS) Content(name string) []byte {
 	return nil
 }
 
-// Edit gives a file that is there other octets, those that change makes of its own, as a disk
+// Edit gives a file that is there other bytes, those that change makes of its own, as a disk
 // that damages them would: nobody wrote them, and they are on the disk.
 func (m *MemoryFS) Edit(name string, change func(data []byte) []byte) {
 	m.mu.Lock()
@@ -416,7 +416,7 @@ func (h *memoryHandle) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// roomLocked reports whether the files may grow by n octets. REQUIRES mu.
+// roomLocked reports whether the files may grow by n bytes. REQUIRES mu.
 func (m *MemoryFS) roomLocked(op, name string, n int) error {
 	if n > 0 && m.limit > 0 && m.usedLocked()+int64(n) > m.limit {
 		return &fs.PathError{Op: op, Path: name, Err: syscall.ENOSPC}

@@ -17,7 +17,7 @@ type sectorReader interface {
 	readSectors(p []byte, off int64) bool
 }
 
-// ReadAround is f.ReadAt for octets that have checksums. A block that the disk does not give, as a
+// ReadAround is f.ReadAt for bytes that have checksums. A block that the disk does not give, as a
 // bad sector, or one that btrfs finds damaged, reads as zeros, so that what is beside it is not
 // lost with it. If it gives none of them the error stands: that may be the disk, and pass.
 func ReadAround(f io.ReaderAt, p []byte, off int64) (int, error) {

@@ -29,7 +29,7 @@ func (f systemFile) Allocate(size int64) error {
 	}
 }
 
-// fill writes zeros behind the end of f until it is size octets long.
+// fill writes zeros behind the end of f until it is size bytes long.
 func (f systemFile) fill(size int64) error {
 	at, err := f.Size()
 	if err != nil {
@@ -146,7 +146,7 @@ func (f systemFile) readSectors(p []byte, off int64) (some bool) {
 	return some
 }
 
-// ReadAhead has the system read octets that are going to be read soon. It is advice, so
+// ReadAhead has the system read bytes that are going to be read soon. It is advice, so
 // what comes of it does not matter.
 func (f systemFile) ReadAhead(off, n int64) {
 	_ = unix.Fadvise(int(f.Fd()), off, n, unix.FADV_WILLNEED)
@@ -157,7 +157,7 @@ func (f systemFile) ReadAhead(off, n int64) {
 // it does nothing.
 func readOnce(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_NOREUSE) }
 
-// Free returns how many octets of dir's disk we may still take.
+// Free returns how many bytes of dir's disk we may still take.
 func (SystemFS) Free(dir string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -184,7 +184,7 @@ func free(s *unix.Statfs_t) uint64 {
 	return s.Bavail * uint64(s.Bsize)
 }
 
-// Punch gives the disk space of octets back; they read as zeros then.
+// Punch gives the disk space of bytes back; they read as zeros then.
 func (f systemFile) Punch(off, n int64) error {
 	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n)
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Free returns how many octets of dir's disk we may still take.
+// Free returns how many bytes of dir's disk we may still take.
 func (SystemFS) Free(dir string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {

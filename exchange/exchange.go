@@ -24,7 +24,7 @@ const (
 
 // Exchange is an exchange as it was declared.
 type Exchange struct {
-	// Name is at most 255 octets; "" is the default exchange.
+	// Name is at most 255 bytes; "" is the default exchange.
 	Name string
 	// Type is the name of a row of types.go. An exchange of an unknown type
 	// can be kept but routes nothing.

@@ -9,11 +9,11 @@ import (
 
 // A headers exchange compares values as Erlang's == does: by what they are,
 // not by how they were sent (amqp-behaviour §3.5). appendComparable writes a
-// value such that two values are equal exactly when their octets are:
+// value such that two values are equal exactly when their bytes are:
 //
 //	n sign magnitude   integers, timestamps, and floats without a fraction
 //	d float64          other floats
-//	s octets           longstr, binary
+//	s bytes           longstr, binary
 //	b 0|1              bool
 //	D scale unscaled   decimal: 1.0 and 1.00 differ, as in RabbitMQ
 //	V                  void
@@ -66,7 +66,7 @@ func appendFloat(dst []byte, f float64) []byte {
 }
 
 // appendNested writes a table or array as RabbitMQ would encode it again, so
-// that aliases on the wire (L for l, any octet for true) compare equal.
+// that aliases on the wire (L for l, any byte for true) compare equal.
 func appendNested(dst []byte, v amqp.RawValue) []byte {
 	if len(v.Data) == 0 {
 		return append(dst, classEmpty)

@@ -6,7 +6,7 @@ import (
 	"amqpd/amqp"
 )
 
-// FuzzHeaders takes the octets of a header table. Whatever they are, reading
+// FuzzHeaders takes the bytes of a header table. Whatever they are, reading
 // them must not crash; if they are a valid table, a binding with the same
 // arguments matches it, and what is read agrees with the parsed table.
 func FuzzHeaders(f *testing.F) {

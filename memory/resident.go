@@ -28,14 +28,14 @@ type meter struct {
 	root fs.FS
 
 	mu         sync.Mutex
-	correction int64     // guarded by mu: octets that statm lacked
+	correction int64     // guarded by mu: bytes that statm lacked
 	due        time.Time // guarded by mu: of the next exact reading
 }
 
 // process is the meter that all share.
 var process = &meter{root: os.DirFS("/")}
 
-// Resident is the memory of this process that is in RAM, in octets.
+// Resident is the memory of this process that is in RAM, in bytes.
 func Resident() (uint64, error) { return process.read() }
 
 func (m *meter) read() (uint64, error) {

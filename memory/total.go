@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Total is the memory this process may use, in octets; 0: not known.
+// Total is the memory this process may use, in bytes; 0: not known.
 func Total() uint64 { return total(os.DirFS("/")) }
 
 func total(root fs.FS) uint64 {

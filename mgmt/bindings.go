@@ -85,7 +85,7 @@ func firstArgumentsHash(args amqp.Table) string {
 }
 
 // formEncode writes letters, digits, ".", "-" and "_" as they are, a blank as
-// "+" and every other octet as %XX.
+// "+" and every other byte as %XX.
 func formEncode(s string) string { return encodeOctets(s, "-_.", true) }
 
 // pathEncode writes a segment of a path; only what a URL never reserves stays.

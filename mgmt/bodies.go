@@ -17,15 +17,15 @@ const (
 	bodiesShare = 8
 	// bodyPatience is how long a request waits for others that hold it.
 	bodyPatience = 5 * time.Second
-	// smallBody is what a body may have without being counted, octets: declarations go
+	// smallBody is what a body may have without being counted, bytes: declarations go
 	// on whatever others send.
 	smallBody = 64 << 10
-	// decoded is how many octets one of JSON becomes at the most while it is read: small
+	// decoded is how many bytes one of JSON becomes at the most while it is read: small
 	// values in lists and objects.
 	decoded = 32
-	// firstRead is what is made ready for a body at first, octets.
+	// firstRead is what is made ready for a body at first, bytes.
 	firstRead = 4 << 10
-	// maxLogin bounds what somebody sends who is not logged in yet, octets.
+	// maxLogin bounds what somebody sends who is not logged in yet, bytes.
 	maxLogin = 16 << 10
 )
 
@@ -35,7 +35,7 @@ var (
 		str("the bodies of other requests take the memory that there is for them; try again later")}
 )
 
-// bodies counts what the bodies of all requests take, from the first octet that is
+// bodies counts what the bodies of all requests take, from the first byte that is
 // read to the answer. One request at a time may have any size beside the rest: so there
 // is always one that gets on, and large ones do not keep each other waiting for ever.
 type bodies struct {
@@ -51,7 +51,7 @@ type share struct {
 	large  bool // it is the one that may have any size
 }
 
-// take adds n octets to a share, or waits for others.
+// take adds n bytes to a share, or waits for others.
 func (b *bodies) take(ctx context.Context, s *share, n, most int64) error {
 	ctx, cancel := context.WithTimeout(ctx, bodyPatience)
 	defer cancel()
@@ -108,7 +108,7 @@ func (b *bodies) give(s *share) {
 	}
 }
 
-// largest is how many octets the body of the call may have.
+// largest is how many bytes the body of the call may have.
 func (c *call) largest() int64 {
 	switch {
 	case c.row.access == open:
@@ -134,7 +134,7 @@ func (c *call) readAll() ([]byte, error) {
 	return text, err
 }
 
-// read reads a body of at most limit octets. Memory follows what has arrived: where a
+// read reads a body of at most limit bytes. Memory follows what has arrived: where a
 // size is announced, all of it is there after a quarter has come.
 func (c *call) read(limit int64) ([]byte, error) {
 	announced := c.r.ContentLength
@@ -169,7 +169,7 @@ func (c *call) read(limit int64) ([]byte, error) {
 	}
 }
 
-// grows is what an octet of the body counts: that of a message, or of definitions, which an
+// grows is what a byte of the body counts: that of a message, or of definitions, which an
 // administrator sends, stays as it is for the most part.
 func (c *call) grows() int64 {
 	if c.row.media&(messageIn|largeIn) != 0 {
@@ -178,7 +178,7 @@ func (c *call) grows() int64 {
 	return decoded
 }
 
-// takeBody counts n more octets for the call's body, until the call is over.
+// takeBody counts n more bytes for the call's body, until the call is over.
 func (c *call) takeBody(n int64) error {
 	most := int64(policy.MaxLargeBody)
 	if limit := c.s.broker.Limits().Memory; limit > 0 {

@@ -16,7 +16,7 @@ import (
 const (
 	// defaultBrowse is how many messages a page has unless the query says.
 	defaultBrowse = 50
-	// defaultTruncate is how many octets of a body are shown unless the query
+	// defaultTruncate is how many bytes of a body are shown unless the query
 	// says.
 	defaultTruncate = 50_000
 )
@@ -140,7 +140,7 @@ func browsedObject(msg *broker.Browsed, encoding string) object {
 		m("properties", objectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 
-// payloadText writes octets of a body: as they are if they are UTF-8, unless
+// payloadText writes bytes of a body: as they are if they are UTF-8, unless
 // base64 is asked for.
 func payloadText(octets []byte, encoding string) (payload, as string) {
 	if encoding == "base64" || !utf8.Valid(octets) {

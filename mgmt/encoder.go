@@ -11,12 +11,12 @@ import (
 type encoder struct {
 	buf   []byte
 	comma bool // something of the innermost object or array is written
-	// full, if not nil, takes the buffer's octets and empties it. It is called
+	// full, if not nil, takes the buffer's bytes and empties it. It is called
 	// between elements once the buffer holds enough.
 	full func(e *encoder)
 }
 
-// flushAt is how many octets are gathered before they are sent.
+// flushAt is how many bytes are gathered before they are sent.
 const flushAt = 32 << 10
 
 func (e *encoder) begin(bracket byte) {
@@ -97,7 +97,7 @@ func appendFraction(dst []byte, f float64) []byte {
 
 const hexDigits = "0123456789abcdef"
 
-// appendString writes s as a JSON string. Octets that are no UTF-8 become
+// appendString writes s as a JSON string. Bytes that are no UTF-8 become
 // U+FFFD.
 func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')

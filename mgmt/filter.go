@@ -42,7 +42,7 @@ var filterInputs = func() (all []input) {
 const (
 	// maxPatternOctets is what a routing key can have.
 	maxPatternOctets = 255
-	// maxCondition bounds any condition, octets: filters of transfers are kept.
+	// maxCondition bounds any condition, bytes: filters of transfers are kept.
 	maxCondition = 4096
 	// maxHeaders bounds the headers of one filter.
 	maxHeaders = 32

@@ -33,7 +33,7 @@ func (c *call) unhealthy(reason string, more ...member) error {
 var alarmNames = []struct {
 	name string
 	on   func(*nodes.Node) bool
-	// what there is, and the limit that it is past, octets
+	// what there is, and the limit that it is past, bytes
 	now, limit func(*nodes.Node) uint64
 }{
 	{

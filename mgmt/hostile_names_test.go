@@ -126,7 +126,7 @@ func TestHostile_NamesPastTheLimit(t *testing.T) {
 	n.want(204, "", "POST", "/api/definitions", n.ask("GET", "/api/definitions", "").Body.String())
 }
 
-// quoted is a text in JSON, its octets that are no UTF-8 replaced.
+// quoted is a text in JSON, its bytes that are no UTF-8 replaced.
 func quoted(text string) string { return string(appendString(nil, text)) }
 
 // Definitions that are imported many times at once, while what they name is

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// endless is a body of so many octets that was never in memory.
+// endless is a body of so many bytes that was never in memory.
 func endless(octets int64) io.Reader {
 	return io.LimitReader(zeros{}, octets)
 }

@@ -14,7 +14,7 @@ import (
 // adminLogin is the header of a login as admin, whom addUser made.
 const adminLogin = "Authorization: Basic YWRtaW46c2VjcmV0\r\n"
 
-// statusesOf sends octets on a connection of its own and gives the statuses of the
+// statusesOf sends bytes on a connection of its own and gives the statuses of the
 // answers until the node ends the connection.
 func (n *fixture) statusesOf(octets string) (statuses []int) {
 	c := n.dialPipe()

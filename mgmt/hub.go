@@ -14,8 +14,8 @@ const (
 	maxStreams     = 2048             // of the node
 	maxUserStreams = 128              // of one user: a console has one for each open tab
 	maxTopics      = 16               // of a stream
-	maxTopicSize   = 2 << 20          // octets of an answer; a longer list has to be asked for by page
-	maxHeld        = 256 << 20        // octets of all answers that are kept to compare with
+	maxTopicSize   = 2 << 20          // bytes of an answer; a longer list has to be asked for by page
+	maxHeld        = 256 << 20        // bytes of all answers that are kept to compare with
 	topicLinger    = 30 * time.Second // how long one that nobody reads is kept, for who comes back
 	maxLingering   = 1024             // topics from which on those that nobody reads are not kept
 	wakeGap        = time.Second      // least time between two wakings because objects came or went
@@ -48,7 +48,7 @@ type hub struct {
 	newest  uint64         // the number of the last of them; the first of all is 1
 
 	version atomic.Uint64 // the last one that was given to a topic
-	held    atomic.Int64  // octets of all topics
+	held    atomic.Int64  // bytes of all topics
 	making  chan struct{} // held while an answer is made: streams may use one processor
 }
 

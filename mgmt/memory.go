@@ -6,7 +6,7 @@ import "amqpd/broker"
 // (management-api §8.2). The memory of this process is counted under the
 // category that means the same; the others are 0:
 //
-//	binary               octets of messages
+//	binary               bytes of messages
 //	other_proc           stacks of goroutines
 //	other_system         the runtime's own
 //	allocated_unused     kept for objects to come
@@ -63,7 +63,7 @@ func memoryParts(mem *broker.NodeMemory, scale func(octets uint64) uint64) (all 
 	return all
 }
 
-// binariesOf says who holds the octets of messages: the store does, for queues.
+// binariesOf says who holds the bytes of messages: the store does, for queues.
 func binariesOf(mem *broker.NodeMemory) (all object) {
 	for _, key := range []string{
 		"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "queue_slave_procs",

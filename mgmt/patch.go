@@ -7,7 +7,7 @@ import (
 
 // Patches. The difference between two answers of one route is sent as a JSON
 // Patch (RFC 6902) with the operations add, remove and replace. Both texts are
-// compared as they are: what is equal is passed over as octets, and only objects
+// compared as they are: what is equal is passed over as bytes, and only objects
 // and lists that differ are looked into.
 
 // Bounds of what is compared part by part; larger ones are replaced.
@@ -17,7 +17,7 @@ const (
 )
 
 // identities are the members by which an item of a list is known again after
-// others came before it. A wrong guess costs octets and nothing else.
+// others came before it. A wrong guess costs bytes and nothing else.
 var identities = [][]byte{
 	[]byte(`"name"`), []byte(`"vhost"`), []byte(`"timestamp"`), []byte(`"user"`), []byte(`"source"`), []byte(`"destination"`),
 	[]byte(`"properties_key"`), []byte(`"consumer_tag"`), []byte(`"channel_details"`), []byte(`"id"`), []byte(`"component"`),
@@ -27,7 +27,7 @@ var identities = [][]byte{
 // this package wrote them.
 type patcher struct {
 	out  []byte
-	max  int // octets of a patch that is worth it
+	max  int // bytes of a patch that is worth it
 	path []byte
 	any  bool // an operation stands in out
 }

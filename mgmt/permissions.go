@@ -115,7 +115,7 @@ func (b body) pattern(key string, into *string, show func(string) value) (err er
 	return nil
 }
 
-// codes is a text as RabbitMQ shows some: as the list of its octets
+// codes is a text as RabbitMQ shows some: as the list of its bytes
 // (management-api §2.3).
 func codes(text string) value {
 	items := make(array, len(text))

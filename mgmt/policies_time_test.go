@@ -54,7 +54,7 @@ var policyEffects = []policyEffect{
 }
 
 // A policy that is set over HTTP acts on queues that run. How soon is logged, from
-// the first octet of the request to the effect; POLICY_REPEATS says how often it is
+// the first byte of the request to the effect; POLICY_REPEATS says how often it is
 // tried.
 func TestPolicies_HowSoonTheyAct(t *testing.T) {
 	repeats, err := strconv.Atoi(os.Getenv("POLICY_REPEATS"))

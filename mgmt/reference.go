@@ -34,7 +34,7 @@ func (c *call) page(title, body string) error {
 	return c.file("text/html; charset=utf-8", []byte(pageBegins+title+pageStyled+body+pageEnds))
 }
 
-// file answers with octets of another type than JSON.
+// file answers with bytes of another type than JSON.
 func (c *call) file(media string, content []byte) error {
 	c.w.Header().Set("Content-Type", media)
 	return c.answer(http.StatusOK, func(e *encoder) { e.raw(content) })

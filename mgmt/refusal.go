@@ -92,7 +92,7 @@ func (c *call) refusalOf(err error) *refusal {
 	return &refusal{status: http.StatusInternalServerError}
 }
 
-// maxLogged is how much of a path a line of the log tells, octets.
+// maxLogged is how much of a path a line of the log tells, bytes.
 const maxLogged = 1024
 
 // refusalOfAMQP tells what a declaration or deletion was refused for. The text

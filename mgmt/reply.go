@@ -156,7 +156,7 @@ func (o *sender) finish(e *encoder) error {
 }
 
 // answerBy answers with JSON that write produces piece by piece. An error before
-// the first octet is the answer; a later one breaks the connection off, so that
+// the first byte is the answer; a later one breaks the connection off, so that
 // nobody takes half of it for the whole.
 func (c *call) answerBy(write func(io.Writer) error) error {
 	e := encoders.Get().(*encoder)

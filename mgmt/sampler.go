@@ -265,7 +265,7 @@ func (s *sampler) sweep(now int64) {
 }
 
 // forget drops pasts that no span reaches and returns about what is left, in
-// octets.
+// bytes.
 func (b book[K]) forget(keep retention, now int64) (octets int) {
 	for _, s := range b {
 		if !s.forget(keep, now) {
@@ -279,7 +279,7 @@ func (b book[K]) forget(keep retention, now int64) (octets int) {
 // bookOctets is about what an entry of a book takes besides its lines.
 const bookOctets = 110
 
-// The budget of pasts: a share of the memory limit, or budgetAlone octets where
+// The budget of pasts: a share of the memory limit, or budgetAlone bytes where
 // there is none. An object keeps six steps of each span at least, so a node
 // with very many of them may take more.
 const (

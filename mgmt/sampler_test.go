@@ -11,7 +11,7 @@ import (
 	"amqpd/broker"
 )
 
-// A queue's past takes this much of the heap, in octets with everything around
+// A queue's past takes this much of the heap, in bytes with everything around
 // it. docs/performance.md says these numbers.
 func TestSampler_MemoryOfAQueue(t *testing.T) {
 	const count = 200
@@ -79,7 +79,7 @@ func busyQueue(q *broker.QueueSample) {
 	q.Ready, q.Unacked = rand.IntN(1000), rand.IntN(100)
 }
 
-// heap is what lives after a collection, in octets.
+// heap is what lives after a collection, in bytes.
 func heap() int64 {
 	runtime.GC()
 	runtime.GC()

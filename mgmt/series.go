@@ -170,7 +170,7 @@ func (s *series) moved(figures ...figure) bool {
 	return s != nil && slices.ContainsFunc(s.lines, func(l line) bool { return l.past != nil && slices.Contains(figures, l.figure) })
 }
 
-// octets is about what the series takes.
+// bytes is about what the series takes.
 func (s *series) octets() int {
 	n := cap(s.lines) * int(unsafe.Sizeof(line{}))
 	for i := range s.lines {

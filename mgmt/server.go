@@ -22,7 +22,7 @@ import (
 // Bounds on what one client may cost. Times are for one step, not for a whole
 // answer: a slow but living client gets its list of 50,000 queues.
 const (
-	headerTimeout  = 10 * time.Second // from the first octet to the end of the head
+	headerTimeout  = 10 * time.Second // from the first byte to the end of the head
 	idleTimeout    = 2 * time.Minute  // between two requests of a connection
 	bodyTimeout    = time.Minute      // for the whole body of a request
 	writeTimeout   = 30 * time.Second // for one buffer of an answer

@@ -98,7 +98,7 @@ func (h *termHash) float(f float64) {
 	h.mix(ofFloat, uint32(bits>>32), uint32(bits))
 }
 
-// binary feeds octets, twelve at a time.
+// binary feeds bytes, twelve at a time.
 func (h *termHash) binary(s string) {
 	c := begin(ofBinary) + uint32(*h)
 	if s == "" {
@@ -110,7 +110,7 @@ func (h *termHash) binary(s string) {
 	for ; len(rest) >= 12; rest = rest[12:] {
 		a, b, c = jenkins(a+binary.LittleEndian.Uint32(rest), b+binary.LittleEndian.Uint32(rest[4:]), c+binary.LittleEndian.Uint32(rest[8:]))
 	}
-	var last [12]byte // the lowest octet of the third word is the length
+	var last [12]byte // the lowest byte of the third word is the length
 	copy(last[:8], rest)
 	if len(rest) > 8 {
 		copy(last[9:], rest[8:])

@@ -54,7 +54,7 @@ type step struct {
 	patch    []byte
 }
 
-// size is the octets that are kept.
+// size is the bytes that are kept.
 func (t *topic) size() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

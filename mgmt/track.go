@@ -11,7 +11,7 @@ type point struct{ at, value int64 }
 
 // track is the past of one figure: which value it had at the end of which step.
 // Only changes are kept, as differences to the one before, so an idle figure
-// costs nothing and a busy one 2 to 4 octets a step.
+// costs nothing and a busy one 2 to 4 bytes a step.
 //
 //	first ── buf: (steps, change) (steps, change) … (to tail) ── last
 //
@@ -55,7 +55,7 @@ func (t *track) makeRoom() {
 	}
 }
 
-// octets is about what the track takes.
+// bytes is about what the track takes.
 func (t *track) octets() int { return int(unsafe.Sizeof(*t)) + cap(t.buf) + cap(t.buf)/8 }
 
 // pack gives back the room of what was dropped from a track that nobody writes
@@ -66,7 +66,7 @@ func (t *track) pack(dropped int) {
 	}
 }
 
-// worthPacking is how many octets are dropped at once before buf moves for them.
+// worthPacking is how many bytes are dropped at once before buf moves for them.
 const worthPacking = 32
 
 // next reads the change behind p, which buf begins with.

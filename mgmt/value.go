@@ -59,7 +59,7 @@ func fraction(f float64) value {
 	return value{kind: kindFraction, n: int64(math.Float64bits(f))}
 }
 
-// str is a text; octets that are no UTF-8 are repaired when it is written.
+// str is a text; bytes that are no UTF-8 are repaired when it is written.
 func str(s string) value { return value{kind: kindText, s: s} }
 
 // flag is true or false.

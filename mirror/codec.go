@@ -61,7 +61,7 @@ type Refusal struct {
 	Join  uint32
 }
 
-// ErrDecode says that octets are no message of the other node.
+// ErrDecode says that bytes are no message of the other node.
 var ErrDecode = errors.New("a message between nodes cannot be read")
 
 // The kinds of messages. Each stands behind its length.
@@ -71,7 +71,7 @@ const (
 	kindSynced
 )
 
-// Bits of the octet before each entry of a part: which fields follow.
+// Bits of the byte before each entry of a part: which fields follow.
 const (
 	entryExpiry byte = 1 << iota
 	entryDeliveries
@@ -81,7 +81,7 @@ const (
 	entryNextSeq  // the number behind the one before
 )
 
-// Bits of the octet before each part.
+// Bits of the byte before each part.
 const (
 	partAnew byte = 1 << iota
 	partLevel
@@ -127,7 +127,7 @@ func (b *Batch) Append(p []byte) []byte {
 	return k.End()
 }
 
-// frameHead is a message's length, without these four octets, and its kind.
+// frameHead is a message's length, without these four bytes, and its kind.
 const frameHead = 5
 
 func frame(p []byte, kind byte, fill func([]byte) []byte) []byte {
@@ -187,7 +187,7 @@ func bit(set bool, b byte) byte {
 // Message is one of *Want, *Batch and *Synced.
 type Message interface{ Append(p []byte) []byte }
 
-// Size is how many octets the message takes that p begins with, 0 if p is too short to tell.
+// Size is how many bytes the message takes that p begins with, 0 if p is too short to tell.
 func Size(p []byte) int {
 	if len(p) < frameHead {
 		return 0
@@ -195,7 +195,7 @@ func Size(p []byte) int {
 	return 4 + int(binary.LittleEndian.Uint32(p))
 }
 
-// Parse reads the message that p begins with, and returns the octets behind it. The octets
+// Parse reads the message that p begins with, and returns the bytes behind it. The bytes
 // of a Batch lie in p. Without an error and without a message p ends too early.
 func Parse(p []byte) (m Message, rest []byte, err error) {
 	if len(p) < frameHead {
@@ -225,7 +225,7 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 	return m, p[4+n:], nil
 }
 
-// maxMessage is how many octets a message may have. A batch goes on as long as it is
+// maxMessage is how many bytes a message may have. A batch goes on as long as it is
 // smaller than its limit, so the largest message of a client comes on top.
 const maxMessage = 3 << 30
 
@@ -294,7 +294,7 @@ func (d *decoder) uint64() uint64 {
 	return 0
 }
 
-// count is the length of a list whose items take at least size octets each.
+// count is the length of a list whose items take at least size bytes each.
 func (d *decoder) count(size int) int {
 	n := d.uvarint()
 	if n > uint64(len(d.p)/size) {
@@ -341,7 +341,7 @@ func (d *decoder) batch() *Batch {
 	return b
 }
 
-// partLeast is how many octets a part has at least, and entryLeast an entry.
+// partLeast is how many bytes a part has at least, and entryLeast an entry.
 const (
 	partLeast  = 6
 	entryLeast = 2

@@ -74,7 +74,7 @@ func (m *mutant) without(t *testing.T, dir string) (overlay string) {
 	return overlay
 }
 
-// TestMutants has the simulator run without each rule. It takes ten minutes of processor time,
+// TestMutants has the simulator run without each rule. It takes ten minutes of CPU time,
 // so usually it only looks whether the rules are still where the list has them.
 func TestMutants(t *testing.T) {
 	long := os.Getenv("AMQPD_LONG") != ""

@@ -48,7 +48,7 @@ func (k *Packer) begin(n uint64) {
 	binary.LittleEndian.PutUint64(k.p[k.start+frameHead:], n)
 }
 
-// Size is how many octets the batch has so far.
+// Size is how many bytes the batch has so far.
 func (k *Packer) Size() int { return len(k.p) - k.start + len(k.parts) }
 
 // Empty says that there is no part.

@@ -6,7 +6,7 @@ import (
 )
 
 // Part fills in p with what is next for a mirror: most entries that it lacks, or fewer with
-// bodies of about octets, and behind these what was settled. It reports false if there is
+// bodies of about bytes, and behind these what was settled. It reports false if there is
 // nothing. Positions in p.Entries are the leader's, which must take a reference to each before
 // the queue is unlocked. The place is what Synced is to be called with when the mirror has the
 // part on disk.
@@ -80,7 +80,7 @@ func (l *Leader) walk(f *follower, most, octets int, p *Part) {
 	}
 }
 
-// gather adds entries of a word until there are most of them or octets are used up, and returns
+// gather adds entries of a word until there are most of them or bytes are used up, and returns
 // the number of the first that is left.
 func (l *Leader) gather(word, set uint64, most int, octets *int, p *Part) (left uint64) {
 	l.scratch = l.core.AppendEntries(l.scratch[:0], word, set)

@@ -6,14 +6,14 @@ import "amqpd/amqp"
 // import of definitions take these numbers and no others, so that each can show,
 // export and read back what another has stored.
 const (
-	MaxName      = amqp.MaxShortString // octets
+	MaxName      = amqp.MaxShortString // bytes
 	MaxDepth     = amqp.MaxDepth       // levels
-	MaxPattern   = 8 << 10             // octets, and instructions that a regular expression compiles to
+	MaxPattern   = 8 << 10             // bytes, and instructions that a regular expression compiles to
 	MaxPatterns  = 128 * MaxPattern    // the same for all policies of a virtual host
-	MaxRules     = 64 << 20            // octets of all parameters and policies of a virtual host
-	MaxMessage   = 512 << 20           // octets of a body, whatever max-message-size says
-	MaxArguments = 120 << 10           // octets of a table in AMQP, whose frames have 128 KiB by default
-	MaxBody      = 1 << 20             // octets of an HTTP request, and of a value that is kept as JSON
+	MaxRules     = 64 << 20            // bytes of all parameters and policies of a virtual host
+	MaxMessage   = 512 << 20           // bytes of a body, whatever max-message-size says
+	MaxArguments = 120 << 10           // bytes of a table in AMQP, whose frames have 128 KiB by default
+	MaxBody      = 1 << 20             // bytes of an HTTP request, and of a value that is kept as JSON
 	MaxLargeBody = 512 << 20           // the same where it holds definitions or a message
 )
 

@@ -15,7 +15,7 @@ const (
 	FormAny     Form = iota
 	FormInteger      // any integer type, between Min and Max
 	FormText         // a long string, or JSON text
-	FormName         // the same with at most MaxName octets
+	FormName         // the same with at most MaxName bytes
 	FormWord         // a text out of Words
 	FormFlag         // true or false
 	FormAge          // digits and a unit out of Y M D h m s
@@ -75,7 +75,7 @@ const (
 // Bounds of values.
 const (
 	maxMillis  = 315_360_000_000 // ten years, in ms, of a time to live or to expire
-	maxSegment = 3_000_000_000   // octets
+	maxSegment = 3_000_000_000   // bytes
 	maxCopies  = 1_000           // of one queue; more nodes than any cluster has
 )
 

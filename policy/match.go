@@ -55,7 +55,7 @@ type candidate struct {
 }
 
 // NewMatcher compiles policies. The order in which they are given does not
-// count: higher priority wins, then the later name in octet order. Policies
+// count: higher priority wins, then the later name in byte order. Policies
 // whose pattern or apply-to is invalid match nothing (amqp-behaviour §9.1), nor do the last
 // ones past MaxPatterns.
 func NewMatcher(policies []Policy) *Matcher { return (*Matcher)(nil).Renewed(policies) }

@@ -27,7 +27,7 @@ type Pattern struct {
 }
 
 // PatternError says why a text is no regular expression, in PCRE's words and
-// with the offset in octets at which it was noticed.
+// with the offset in bytes at which it was noticed.
 type PatternError struct {
 	Message string
 	Offset  int
@@ -99,7 +99,7 @@ func (p *Pattern) Size() int { return p.size }
 func (p *Pattern) String() string { return p.source }
 
 // maxSteps bounds what it may take to match a name, so that this takes milliseconds
-// even for patterns made to be slow. Names are at most 255 octets: others need some
+// even for patterns made to be slow. Names are at most 255 bytes: others need some
 // hundred steps. Nodes of a cluster must agree on what matches, so they must count alike.
 const maxSteps = 200_000
 
@@ -139,7 +139,7 @@ var pcreMessages = map[syntax.ErrorCode]string{
 }
 
 // explain turns an error of Go's parser into PCRE's words. PCRE reports the
-// offset of the last octet of what it could not take.
+// offset of the last byte of what it could not take.
 func explain(text string, err error) *PatternError {
 	var at *syntax.Error
 	if !errors.As(err, &at) {

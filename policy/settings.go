@@ -44,10 +44,10 @@ type Settings struct {
 	MessageTTL int64 // ms a message may wait in the queue; 0: deliver at once or never
 	Expires    int64 // ms without consumers after which the queue goes; never 0
 	MaxLength  int64 // ready messages
-	MaxBytes   int64 // octets of ready bodies
+	MaxBytes   int64 // bytes of ready bodies
 	Overflow   Overflow
 
-	// MaxInMemoryLength (messages) and MaxInMemoryBytes (octets) are kept for
+	// MaxInMemoryLength (messages) and MaxInMemoryBytes (bytes) are kept for
 	// display; they have no effect, as in RabbitMQ 3.10.
 	MaxInMemoryLength int64
 	MaxInMemoryBytes  int64
@@ -85,7 +85,7 @@ type Settings struct {
 	InitialGroupSize int // copies of a new quorum or stream queue; 0: not set
 
 	MaxAge          int64 // ms a stream keeps a message
-	MaxSegmentBytes int64 // octets of one stream segment
+	MaxSegmentBytes int64 // bytes of one stream segment
 
 	// AlternateExchange of an exchange counts only with HasAlternate.
 	AlternateExchange string

@@ -97,7 +97,7 @@ func pairsTerm(m map[string]any, keys []string) string {
 	return "[" + strings.Join(pairs, ",\n ") + "]"
 }
 
-// binaryTerm prints text octet by octet: as characters if all are printable
+// binaryTerm prints text byte by byte: as characters if all are printable
 // in Latin-1, as a list of numbers otherwise.
 func binaryTerm(s string) string {
 	if s == "" {

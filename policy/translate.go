@@ -71,7 +71,7 @@ const (
 	repeated                   // a quantifier: only ? may follow, for lazy ones
 )
 
-// translator rewrites one pattern. It walks octets, never splitting a UTF-8
+// translator rewrites one pattern. It walks bytes, never splitting a UTF-8
 // sequence, because all that it looks for is ASCII.
 type translator struct {
 	text    string

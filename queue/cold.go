@@ -2,7 +2,7 @@ package queue
 
 // A backlog is cold between its ends: nobody looks at an entry from the time
 // when it is some thousand behind the tail until it is about to be delivered.
-// Those chunks are packed (pack.go), to an octet or two for each entry.
+// Those chunks are packed (pack.go), to a byte or two for each entry.
 //
 //	head                                                      tail
 //	[chunk][chunk][packed][packed][packed] ... [packed][chunk][chunk]

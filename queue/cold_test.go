@@ -79,7 +79,7 @@ func TestPack(t *testing.T) {
 	})
 }
 
-// footprint is what the ring holds, in octets.
+// footprint is what the ring holds, in bytes.
 func (r *ring) footprint() int {
 	n := cap(r.dir) * int(unsafe.Sizeof(chunk{}))
 	for i := r.first; i < len(r.dir); i++ {

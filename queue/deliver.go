@@ -60,7 +60,7 @@ func (q *Queue) delivered(c *Consumer) {
 
 // takeHead takes the head of a level, out of the queue when nobody will
 // acknowledge it, else it becomes unacknowledged, and says in d what it is. In a queue
-// with copies it is always that at first: another copy may have octets that are damaged here.
+// with copies it is always that at first: another copy may have bytes that are damaged here.
 func (q *Queue) takeHead(d *Delivery, level int, noAck bool, fx *Effects) {
 	c, slot := q.ring.head(level)
 	e := &c.slots[slot&slotMask]
@@ -122,10 +122,10 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	q.delivered(c)
 }
 
-// PassThrough counts a message of size octets as published to the queue and
+// PassThrough counts a message of size bytes as published to the queue and
 // delivered to the consumer that it returns, who acknowledges nothing, and
 // whose Gate has reserved room. The message is none of the queue's business any
-// more: the broker may write its octets straight from where they were read. It
+// more: the broker may write its bytes straight from where they were read. It
 // returns nil when that cannot be; then the message goes through Publish.
 func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 	if q.ring.ready != 0 || q.rules.rejects && q.refuses(size) {

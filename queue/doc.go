@@ -6,7 +6,7 @@
 //
 // # Words
 //
-// An entry is a message in a queue: 24 octets that say where the message lies,
+// An entry is a message in a queue: 24 bytes that say where the message lies,
 // in the middle of a backlog packed to a few.
 // It is ready while it waits, unacknowledged while a consumer has it. The head
 // is the ready entry to be delivered next. A sequence number (Seq) is the place

@@ -33,8 +33,8 @@ func (r Reason) String() string { return reasons[r] }
 type Delivery struct {
 	Consumer    *Consumer // nil: a basic.get
 	Seq         uint64    // to settle it with; 0 when nothing is to be settled and it was never stored
-	Pos         store.Pos // where its octets are
-	Size        uint32    // octets of the body
+	Pos         store.Pos // where its bytes are
+	Size        uint32    // bytes of the body
 	Count       uint16    // earlier deliveries, what x-delivery-count says (amqp-behaviour §5.5)
 	Redelivered bool
 	Stays       bool // nobody will acknowledge it, and it is an entry until Queue.Remove
@@ -46,7 +46,7 @@ type Dead struct {
 	Pos        store.Pos
 	Seq        uint64 // 0: it never got a place in the queue
 	Expiry     int64  // deadline that it had, unix ms; 0: none
-	Size       uint32 // octets of the body
+	Size       uint32 // bytes of the body
 	Count      uint16 // earlier deliveries
 	Reason     Reason
 	Persistent bool // it was logged for this queue: its Seq is in Settled of the same Effects
@@ -59,7 +59,7 @@ type Dead struct {
 // operations on one queue may share one Effects before it is performed.
 //
 // Deliver comes before Release, because a message delivered to a consumer that does not
-// acknowledge has left the queue already and its octets are only held until they are
+// acknowledge has left the queue already and its bytes are only held until they are
 // written, unless it Stays. Persist comes before Settled, so that a requeued message which moves is at no
 // time in neither; so does DeadLetter, so that a crash between them repeats a message and
 // does not lose it.

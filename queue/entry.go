@@ -2,14 +2,14 @@ package queue
 
 import "amqpd/store"
 
-// entry is one message of the queue: 24 octets without a pointer, so that the
+// entry is one message of the queue: 24 bytes without a pointer, so that the
 // garbage collector never looks into a backlog. Between the ends of a long queue it
 // is packed (pack.go). Whether it waits or is with a
 // consumer is said by its chunk.
 type entry struct {
-	pos        store.Pos // where its octets are; the entry owns one reference
+	pos        store.Pos // where its bytes are; the entry owns one reference
 	expiry     int64     // deadline, unix ms; 0: none
-	size       uint32    // octets of the body
+	size       uint32    // bytes of the body
 	deliveries uint16    // times it came back from a consumer
 	flags      entryFlags
 	level      uint8 // higher ones are delivered first; 0 in a queue without levels

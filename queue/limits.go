@@ -14,7 +14,7 @@ func (q *Queue) refuses(size uint32) bool {
 	return q.beyond(count, bytes)
 }
 
-// Park counts n dead letters, of octets together, against the limits of a queue
+// Park counts n dead letters, of bytes together, against the limits of a queue
 // that refuses: they are gone from it, and wait for a place elsewhere. Negative
 // numbers say that they wait no more.
 func (q *Queue) Park(n int, octets int64) {
@@ -23,7 +23,7 @@ func (q *Queue) Park(n int, octets int64) {
 }
 
 // Parked is how many messages count against the limits without being in the queue any
-// more, and the octets of their bodies.
+// more, and the bytes of their bodies.
 func (q *Queue) Parked() (n int, octets int64) { return q.parked, q.parkedBytes }
 
 // beyond says whether a length and a size exceed a limit.

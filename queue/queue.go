@@ -31,8 +31,8 @@ type Queue struct {
 	rules rules
 	ring  ring
 
-	readyBytes   int64 // octets of bodies that wait
-	unackedBytes int64 // octets of bodies with consumers, without dead letters
+	readyBytes   int64 // bytes of bodies that wait
+	unackedBytes int64 // bytes of bodies with consumers, without dead letters
 	parked       int   // see Park
 	parkedBytes  int64
 	loggedCount  int // entries that Persist named and Settled did not yet
@@ -53,7 +53,7 @@ type Queue struct {
 	keepsLetters bool
 	departed     uint64 // see Depart
 	letters      int    // of the unacknowledged entries, those that are dead, see KeepLetters
-	letterBytes  int64  // octets of their bodies
+	letterBytes  int64  // bytes of their bodies
 
 	line      rotation    // who is served, in which order
 	consumers []*Consumer // all of them, by age
@@ -166,9 +166,9 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 // Message is a message as offered to a queue. With Publish goes one reference
 // to Pos.
 type Message struct {
-	Pos         store.Pos // where its octets are
+	Pos         store.Pos // where its bytes are
 	TTL         int64     // its expiration property, ms; -1: none
-	Size        uint32    // octets of the body
+	Size        uint32    // bytes of the body
 	Priority    uint8     // its priority property; absent: 0
 	Persistent  bool      // delivery mode 2
 	Redelivered bool      // a consumer may have seen it, though not from this queue object

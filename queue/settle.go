@@ -85,7 +85,7 @@ func (q *Queue) settleAs(rs []store.Range, how Settlement, fx *Effects) (n int) 
 }
 
 // Lose drops deliveries to c, nil for those of Get, that could not be made because
-// their octets are gone for good. They count neither as acknowledged nor as dead,
+// their bytes are gone for good. They count neither as acknowledged nor as dead,
 // and are not dead-lettered: there is nothing to publish.
 func (q *Queue) Lose(now int64, c *Consumer, rs []store.Range, fx *Effects) {
 	n := q.settle(rs, settled, fx)

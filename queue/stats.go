@@ -15,7 +15,7 @@ type Counts struct {
 	Acked          uint64
 	Requeued       uint64 // came back from consumers, however
 	Purged         uint64
-	Lost           uint64 // dropped because their octets are damaged
+	Lost           uint64 // dropped because their bytes are damaged
 	Logged         uint64 // given to the log, again when one that came back moved
 	// Dead counts messages that died by Reason, dead-lettered or not. Those that
 	// left in the ordinary way are under 0.
@@ -27,10 +27,10 @@ type Stats struct {
 	Counts
 	Ready           int   // messages that wait
 	Unacked         int   // messages with consumers
-	ReadyBytes      int64 // octets of bodies that wait
-	UnackedBytes    int64 // octets of bodies with consumers
+	ReadyBytes      int64 // bytes of bodies that wait
+	UnackedBytes    int64 // bytes of bodies with consumers
 	Persistent      int   // messages, ready or not, that are logged
-	PersistentBytes int64 // octets of their bodies
+	PersistentBytes int64 // bytes of their bodies
 	Consumers       int
 }
 
@@ -46,7 +46,7 @@ func (q *Queue) Stats() Stats {
 	}
 }
 
-// Footprint is about how many octets of memory the index of the messages takes,
+// Footprint is about how many bytes of memory the index of the messages takes,
 // the messages themselves not included.
 func (q *Queue) Footprint() int {
 	const chunkSize, slotsSize = int(unsafe.Sizeof(chunk{})), int(unsafe.Sizeof(slots{}))
@@ -81,5 +81,5 @@ func (q *Queue) Unacked() int { return q.ring.live - q.ring.ready - q.letters }
 // Letters is the number of dead letters that are entries still, see KeepLetters.
 func (q *Queue) Letters() int { return q.letters }
 
-// ReadyBytes is the number of octets of the bodies that wait.
+// ReadyBytes is the number of bytes of the bodies that wait.
 func (q *Queue) ReadyBytes() int64 { return q.readyBytes }

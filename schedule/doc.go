@@ -1,5 +1,5 @@
 // Package schedule remembers when each of very many things is due, in few
-// octets each: 5 million take some 50 MB, whether they are due within a second
+// bytes each: 5 million take some 50 MB, whether they are due within a second
 // or over years.
 //
 // # Words

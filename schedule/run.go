@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// blockSize is how many octets of a run lie together, and are given back
+	// blockSize is how many bytes of a run lie together, and are given back
 	// together when they were read.
 	blockSize = 4096
-	// packedMax bounds the octets of a packed entry: three varints.
+	// packedMax bounds the bytes of a packed entry: three varints.
 	packedMax = 3 * binary.MaxVarintLen64
 
 	entrySize = int(unsafe.Sizeof(Entry{}))
@@ -76,7 +76,7 @@ func (r *run) advance() bool {
 	return true
 }
 
-// octets is about how much memory the run takes.
+// bytes is about how much memory the run takes.
 func (r *run) octets() int {
 	n := runSize + cap(r.blocks)*sliceSize
 	for _, b := range r.blocks {

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// heapMax is how many entries lie unpacked at most; 24 octets each.
+	// heapMax is how many entries lie unpacked at most; 24 bytes each.
 	heapMax = 16 << 10
 	// heapKeep is how many of them stay, the soonest, when the others are packed.
 	heapKeep = heapMax / 4

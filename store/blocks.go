@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// blockTarget: a block is ended when its payload has so many octets. A reader needs one
+	// blockTarget: a block is ended when its payload has so many bytes. A reader needs one
 	// block at a time in memory.
 	blockTarget = 32 << 10
 	// blockBuffer is how much of a file of blocks is read or written at once.
@@ -23,7 +23,7 @@ var errNoBlocks = errors.New("file of blocks is not whole")
 // p; flush ends it.
 type blockWriter struct {
 	f      disk.File
-	p      []byte // octets not written yet: whole blocks, then the current one
+	p      []byte // bytes not written yet: whole blocks, then the current one
 	open   int    // where the current block starts in p
 	off    int64  // where p goes in the file
 	blocks uint32
@@ -85,7 +85,7 @@ type blockReader struct {
 	blockHeader
 	payload []byte // of the current block; valid until the next call
 
-	buf   []byte // octets of the file from start on
+	buf   []byte // bytes of the file from start on
 	start int64
 	mem   []byte
 }
@@ -152,7 +152,7 @@ func (r *blockReader) next() (bool, error) {
 	return true, nil
 }
 
-// fetch returns n octets of the file from off on.
+// fetch returns n bytes of the file from off on.
 func (r *blockReader) fetch(off int64, n int) ([]byte, error) {
 	if off+int64(n) > r.size {
 		return nil, r.damaged(off)

@@ -35,11 +35,11 @@ type diskCache struct {
 
 // diskRead is what is known of a chunk that was read from a file.
 type diskRead struct {
-	used   atomic.Uint32 // octets of the messages that were read from it
+	used   atomic.Uint32 // bytes of the messages that were read from it
 	recent atomic.Bool   // it was read from since the cache last looked for one to forget
 }
 
-// get returns the chunk that has the octets at off of a segment, with a hold. If there is
+// get returns the chunk that has the bytes at off of a segment, with a hold. If there is
 // none it returns nil, and how much should be read from there.
 func (d *diskCache) get(segment, off uint32) (*chunk, int) {
 	d.mu.Lock()
@@ -59,7 +59,7 @@ func (d *diskCache) get(segment, off uint32) (*chunk, int) {
 	return nil, want
 }
 
-// leadsTo reports whether who has read the n octets of c may be the one who wants off of a
+// leadsTo reports whether who has read the n bytes of c may be the one who wants off of a
 // segment now. Transient segments are too short to tell by the place.
 func (c *chunk) leadsTo(segment, off uint32, n int) bool {
 	if c.segment == segment {
@@ -80,7 +80,7 @@ func (d *diskCache) forgetSegment(segment uint32) {
 	}
 }
 
-// nextRead returns how much to read behind n octets of which used were used.
+// nextRead returns how much to read behind n bytes of which used were used.
 func nextRead(n, used int) int {
 	switch {
 	case used >= n/4:

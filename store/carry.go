@@ -10,7 +10,7 @@ import (
 
 const (
 	// sparse: a segment of which at most this part is live has its messages carried to the
-	// end of the log. Each octet of it given back costs at most a third of an octet written.
+	// end of the log. Each byte of it given back costs at most a third of a byte written.
 	sparse = 0.25
 	// carryAtOnce is how many segments are let go together; it bounds memory.
 	carryAtOnce = 8

@@ -13,7 +13,7 @@ import (
 )
 
 // Check verifies the data directory of a stopped node and prints to w what is wrong, a
-// line each, and a summary. It reads every octet from the disk and changes none. The error wraps
+// line each, and a summary. It reads every byte from the disk and changes none. The error wraps
 // ErrCorrupt if there is damage.
 func Check(dir string, w io.Writer) error { return checkDir(Options{Dir: dir}, w) }
 

@@ -14,7 +14,7 @@ import (
 // itself is never reused, so a stale pointer to one finds no holds and nothing else.
 type chunk struct {
 	segment uint32
-	base    uint32 // offset in the segment of the first octet of mem
+	base    uint32 // offset in the segment of the first byte of mem
 	lengths uint8  // how far behind a message's offset its length stands
 	head    uint8  // how far behind a message's offset its payload starts
 
@@ -23,7 +23,7 @@ type chunk struct {
 	// other chunks.
 	end atomic.Uint32
 
-	// word is holds<<32 | reserved. reserved is used by transient chunks only: the octets
+	// word is holds<<32 | reserved. reserved is used by transient chunks only: the bytes
 	// given to messages, or more than there are when the chunk is full.
 	word atomic.Uint64
 
@@ -33,7 +33,7 @@ type chunk struct {
 	// damaged and are checked each time.
 	disk *diskRead
 
-	// For transient messages. used is how many octets were given to messages, 0 until that is
+	// For transient messages. used is how many bytes were given to messages, 0 until that is
 	// known; filled how many of them are there. A chunk that is spilled has out; its mem goes,
 	// once, when pins is 0: the readers that look at it, each of which has a hold too.
 	used, filled atomic.Uint32

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// flushDelay is how long appended octets wait for somebody to need them on disk.
+	// flushDelay is how long appended bytes wait for somebody to need them on disk.
 	flushDelay = 10 * time.Millisecond
 	// syncInterval is the time between two syncs in SyncInterval mode.
 	syncInterval = 10 * time.Millisecond
@@ -37,7 +37,7 @@ type committer struct {
 	files     *segmentFiles
 	mode      SyncMode
 	unchained bool         // guardChain is left out
-	budget    atomic.Int64 // octets of the tail kept in memory; set by the keeper
+	budget    atomic.Int64 // bytes of the tail kept in memory; set by the keeper
 	logger    *slog.Logger
 
 	durableFunc func(LSN) // Options.Durable
@@ -357,7 +357,7 @@ func (c *committer) waitUntil(done func() bool) {
 }
 
 // fail ends the log. A disk that failed once is not trusted again. Waiting callers learn of it
-// only after fatal: where that ends the process, none goes on as if its octets were durable.
+// only after fatal: where that ends the process, none goes on as if its bytes were durable.
 func (c *committer) fail(err error) {
 	if !c.failing.CompareAndSwap(false, true) {
 		return

@@ -64,7 +64,7 @@ func TestDurableMeansSynced(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestUnaskedCommit: without anybody waiting, octets reach the disk all the same.
+// TestUnaskedCommit: without anybody waiting, bytes reach the disk all the same.
 func TestUnaskedCommit(t *testing.T) {
 	for mode := SyncAlways; mode <= SyncOS; mode++ {
 		t.Run(mode.String(), func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 // Damage is a place on disk that is not what was written there.
 type Damage struct {
 	File     string // path below the data directory
-	From, To int64  // octets of the file; both 0 if the whole file is meant
+	From, To int64  // bytes of the file; both 0 if the whole file is meant
 	What     string // what was found, and what is lost by it
 
 	remedy remedy
@@ -30,7 +30,7 @@ type remedy uint8
 
 const (
 	noRemedy       remedy = iota
-	blankOut              // the octets are copied aside and become one record that says nothing
+	blankOut              // the bytes are copied aside and become one record that says nothing
 	newHeader             // the same, and the header of the segment is made anew
 	setAside              // the file is moved aside
 	newDefinitions        // the table of definitions is moved aside and made of its copy
@@ -110,7 +110,7 @@ var kindLosses = [kindCount]string{
 	kindBlank:       "nothing",
 }
 
-// heldThere says what the octets from to to of a segment held before they were damaged, if
+// heldThere says what the bytes from to to of a segment held before they were damaged, if
 // enough is left of the headers of the records.
 func heldThere(f io.ReaderAt, segment, from, to uint32) string {
 	var counts [kindCount]int

@@ -123,7 +123,7 @@ func harm(m *disk.MemoryFS, name string, rnd *rand.Rand) string {
 	return fmt.Sprintf("bit flipped at %d", at)
 }
 
-// flip damages bits of one octet.
+// flip damages bits of one byte.
 func flip(m *disk.MemoryFS, name string, at int, bits byte) {
 	m.Edit(name, func(data []byte) []byte {
 		data[at] ^= bits

@@ -2,7 +2,7 @@ package store
 
 import "encoding/binary"
 
-// decoder reads numbers from octets that may be damaged. After the first one that does
+// decoder reads numbers from bytes that may be damaged. After the first one that does
 // not fit, bad is set and everything reads as zero, so callers check once at the end.
 type decoder struct {
 	p   []byte
@@ -40,7 +40,7 @@ func (d *decoder) varint() int64 {
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-// count reads how many elements follow; each takes at least least octets, so a damaged
+// count reads how many elements follow; each takes at least least bytes, so a damaged
 // count cannot ask for more memory than the input could fill.
 func (d *decoder) count(least int) int {
 	n := d.uvarint()
@@ -51,7 +51,7 @@ func (d *decoder) count(least int) int {
 	return int(n)
 }
 
-// bytes reads n octets, borrowed from the input.
+// bytes reads n bytes, borrowed from the input.
 func (d *decoder) bytes(n uint64) []byte {
 	if n > uint64(len(d.p)) {
 		d.fail()

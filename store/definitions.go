@@ -33,7 +33,7 @@ type pendingChanges struct {
 	octets  int
 }
 
-// foldAt is how many octets of changes may be pending between two checkpoints. It bounds what a
+// foldAt is how many bytes of changes may be pending between two checkpoints. It bounds what a
 // node that is given very many definitions at once has in memory, and what its stop has to write.
 const foldAt = 8 << 20
 
@@ -132,7 +132,7 @@ func latest(part []pendingChanges) []Change {
 	return cs[:n]
 }
 
-// waiting is how many records are not folded, and their octets.
+// waiting is how many records are not folded, and their bytes.
 func (d *definitions) waiting() (records, octets int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -24,7 +24,7 @@ const (
 const (
 	// runsMost is how many runs a file of definitions has before they are made one.
 	runsMost = 64
-	// runsSlack is how many octets the runs behind the first may have more than that one.
+	// runsSlack is how many bytes the runs behind the first may have more than that one.
 	runsSlack = 64 << 20
 )
 
@@ -81,7 +81,7 @@ func newDefinitionsTable(fsys disk.FS, dir string) definitionsTable {
 // everything is beyond all positions: there is no checkpoint that says what to read.
 const everything = LSN(math.MaxInt64)
 
-// read finds the runs that reach upTo, which is what the checkpoint says. The octets behind
+// read finds the runs that reach upTo, which is what the checkpoint says. The bytes behind
 // them were not finished, or a failed sync may have left them in the system's memory alone; the
 // log has their contents. A file that does not reach so far is damaged. The error is that of
 // the better file.

@@ -1,9 +1,9 @@
-// Package store keeps the node's durable octets: the payloads of messages, which queue
+// Package store keeps the node's durable bytes: the payloads of messages, which queue
 // holds which of them, and the definitions. It knows no AMQP.
 //
 // # Words
 //
-//   - The log is everything that was ever appended, one octet behind the other; an LSN is a
+//   - The log is everything that was ever appended, one byte behind the other; an LSN is a
 //     place in it. A record is what one append adds: a message, entries of a queue, ranges of
 //     entries that are gone, and so on (format.go draws them all).
 //   - A segment is a stretch of the log, a file of 64 MiB. Files are made ahead and used
@@ -56,7 +56,7 @@
 //
 // Ten million waiting messages are ten million entries, and their owner has them in memory
 // already. So the store keeps none: the entries are in the log until their segment is
-// sealed, then in a run, three octets each. In memory are the sequence numbers that are
+// sealed, then in a run, three bytes each. In memory are the sequence numbers that are
 // settled, which for a queue that is consumed in order is one number. The price: the store
 // knows which segments have live messages, but has to read runs to learn which messages those
 // are. It does so to give back segments that are almost empty (carry.go).
@@ -71,7 +71,7 @@
 //
 // # What is assumed of disks
 //
-// A sector of 512 octets is written whole or not; everything else that was not synced may be
+// A sector of 512 bytes is written whole or not; everything else that was not synced may be
 // there in any part and order after a power cut, but changes of names in the order they
 // were made. A sync that returned means what it says. A sync or write that failed means
 // that nothing is known, so it ends the process and is never tried again; want of space is
@@ -85,7 +85,7 @@
 // for clean. So a start that does not follow a clean stop believes nothing that the process
 // before wrote in place, which is the newest segment and definitions.db, until the system has
 // forgotten it and the disk has been asked (File.Reload in package disk). To write the same
-// octets again would keep more and is not enough: on ext4, where the failed write was the first
+// bytes again would keep more and is not enough: on ext4, where the failed write was the first
 // to its blocks, they stay marked as never written, and read as zeros after the next mount
 // though a sync has succeeded. O_DIRECT is not there on every file system, and leaves the pages
 // that the next write would meet. All other files are synced under another name before they get

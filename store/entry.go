@@ -7,7 +7,7 @@ type Entry struct {
 	Seq        uint64 // place in the queue; ascends within a queue over its whole life
 	Pos        Pos    // where the payload lies
 	Expiry     int64  // when it expires, Unix milliseconds; 0: never
-	Size       uint32 // octets of the message body, for the queue's accounts
+	Size       uint32 // bytes of the message body, for the queue's accounts
 	Deliveries uint16 // how often it was delivered before this entry was written
 	Priority   uint8
 	Flags      uint8 // the owner's bits, and FlagRedelivered
@@ -30,7 +30,7 @@ type Range struct{ From, To uint64 }
 //
 // A field is there if its bit is set; without it seq is the next one, size and expiry are
 // those of the entry before, and the last three are zero. An entry of a steady stream
-// takes three or four octets.
+// takes three or four bytes.
 const (
 	entryNotNext = 1 << iota // seq is given as the difference
 	entrySize                // size is given

@@ -213,7 +213,7 @@ func (s *segmentFiles) closeOneLocked() {
 	}
 }
 
-// closeLocked closes the file of g. REQUIRES mu. Its octets are synced already or
+// closeLocked closes the file of g. REQUIRES mu. Its bytes are synced already or
 // belong to nobody, so an error of closing says nothing.
 func (s *segmentFiles) closeLocked(id uint32, g *segment) {
 	if f := g.file.Swap(nil); f != nil {

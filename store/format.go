@@ -33,15 +33,15 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //	| 8      | u32     | u32  | LSN u64 | u32     | end u32  | 12          | u32 |
 //	+--------+---------+------+---------+---------+----------+-------------+-----+
 //
-// size is what the file is made for; base is the LSN of the first octet of the file, at
+// size is what the file is made for; base is the LSN of the first byte of the file, at
 // least the base of the previous plus its end; previous is 0 in the first segment. crc
-// covers the 44 octets before it.
+// covers the 44 bytes before it.
 const (
 	segmentMagic      = "amqdlog1"
 	segmentHeaderSize = 48
 )
 
-// segmentHeader is what the first octets of a segment file say.
+// segmentHeader is what the first bytes of a segment file say.
 type segmentHeader struct {
 	segment  uint32
 	size     uint32
@@ -50,7 +50,7 @@ type segmentHeader struct {
 	prevEnd  uint32
 }
 
-// put writes the header into the first octets of p.
+// put writes the header into the first bytes of p.
 func (h segmentHeader) put(p []byte) {
 	clear(p[:segmentHeaderSize])
 	copy(p, segmentMagic)
@@ -82,11 +82,11 @@ func parseSegmentHeader(p []byte) (h segmentHeader, ok bool) {
 //	 0     4        8      9         12
 //	+-----+--------+------+---------+----------------+
 //	| crc | length | kind | life    | payload        |
-//	| u32 | u32    | u8   | 3       | length octets  |
+//	| u32 | u32    | u8   | 3       | length bytes  |
 //	+-----+--------+------+---------+----------------+
 //
 // crc covers all behind it and starts from the record's offset in the file, so a record
-// is valid only where it was written. life is the low three octets of the segment number:
+// is valid only where it was written. life is the low three bytes of the segment number:
 // a record of the file's past life is not an error, it is the end. The top bit of kind is
 // set in every record of a group but the last: a group without its last record is none.
 const (
@@ -100,7 +100,7 @@ type kind uint8
 
 // The kinds of records. The numbers are on disk.
 const (
-	kindMessage     kind = 1 + iota // the octets of a message
+	kindMessage     kind = 1 + iota // the bytes of a message
 	kindEnqueue                     // entries of a queue
 	kindSettle                      // ranges of entries that are gone
 	kindDelivered                   // entries below a number may have been delivered
@@ -129,7 +129,7 @@ var (
 	errBad = errors.New("record does not check out")
 	// errSum is errBad, found by the checksum.
 	errSum = fmt.Errorf("%w: its checksum does not fit", errBad)
-	// errShort: the octets given end before the record does.
+	// errShort: the bytes given end before the record does.
 	errShort = errors.New("record cut short")
 	// errPayload: the record is whole and says nothing sensible.
 	errPayload = errors.New("malformed record")
@@ -162,7 +162,7 @@ type record struct {
 func (r record) size() int { return recordHeaderSize + len(r.payload) }
 
 // parseRecordHeader reads the header at p, which starts at off of a segment. max is how
-// many octets a payload can have here. It checks everything but the checksum.
+// many bytes a payload can have here. It checks everything but the checksum.
 func parseRecordHeader(p []byte, segment uint32, max int) (k kind, more bool, n int, err error) {
 	if len(p) < recordHeaderSize {
 		return 0, false, 0, errShort
@@ -297,7 +297,7 @@ func parseMark(p []byte) (LSN, error) {
 	return LSN(binary.LittleEndian.Uint64(p)), nil
 }
 
-// carriedHead is how many octets stand before the message in a carried payload.
+// carriedHead is how many bytes stand before the message in a carried payload.
 const carriedHead = 8
 
 func parseCarried(p []byte) (Pos, []byte, error) {
@@ -312,7 +312,7 @@ func parseCarried(p []byte) (Pos, []byte, error) {
 //	 0     4        8       12     16      24
 //	+-----+--------+-------+------+-------+----------------+
 //	| crc | length | count | type | queue | payload        |
-//	| u32 | u32    | u32   | u32  | u64   | length octets  |
+//	| u32 | u32    | u32   | u32  | u64   | length bytes  |
 //	+-----+--------+-------+------+-------+----------------+
 //
 // crc covers all behind it. The last block is an end block, whose count is the number of
@@ -330,7 +330,7 @@ func parseCarried(p []byte) (Pos, []byte, error) {
 //	root     version u32, segment where the replay starts u32, its base LSN u64, clean u8,
 //	         serial u64, LSN that the table of definitions reaches u64
 //	segments count × { segment varint, its end varint }, of those before that
-//	runs     count × { number varint, first varint, last varint, octets varint, entries varint }
+//	runs     count × { number varint, first varint, last varint, bytes varint, entries varint }
 //	queues   count × { queue varint - previous, next varint, delivered varint, settled set (settled.go) }
 //	dropped  count × { queue varint, segment varint }
 //	moved    count × { position zigzag - previous, where it is now zigzag - previous }

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// entryMax is how many octets an entry takes at most.
+// entryMax is how many bytes an entry takes at most.
 const entryMax = 1 + 10 + 10 + 5 + 10 + 3 + 1 + 1
 
 func TestEntriesRoundTrip(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"amqpd/disk"
 )
 
-// TestGroupsAreWholeOrNothing cuts the log at every octet of three transactions, each of
+// TestGroupsAreWholeOrNothing cuts the log at every byte of three transactions, each of
 // which moves a message and is spread over segments at some sizes.
 func TestGroupsAreWholeOrNothing(t *testing.T) {
 	for _, size := range []int{40, testSegmentSize / 3} {

@@ -379,7 +379,7 @@ func TestEachDamage(t *testing.T) {
 	}
 }
 
-// TestRepairDeletesNothing: what was damaged is kept to the octet.
+// TestRepairDeletesNothing: what was damaged is kept to the byte.
 func TestRepairDeletesNothing(t *testing.T) {
 	d := newWorn(t)
 	file := d.flip(t, kindMessage, false)

@@ -58,7 +58,7 @@ func (x *index) queue(id uint64) *queueState {
 }
 
 // seal adds the checksums to the records in spans and applies them. Only the committer
-// and recovery may look at those octets until it returns.
+// and recovery may look at those bytes until it returns.
 func (x *index) seal(spans []span) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

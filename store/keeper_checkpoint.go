@@ -10,7 +10,7 @@ import (
 // When the keeper writes a checkpoint, and what goes into it.
 
 // sealed returns the segments that can be indexed: sealed, synced, not indexed yet. The
-// records of synced octets have been shown to the index. REQUIRES mu.
+// records of synced bytes have been shown to the index. REQUIRES mu.
 func (k *keeper) sealed() []*segment {
 	var gs []*segment
 	synced := k.synced()

@@ -19,7 +19,7 @@ type ledger struct {
 	rnd *rand.Rand
 	s   *Store
 
-	large int // octets of the messages that do not fit into a segment
+	large int // bytes of the messages that do not fit into a segment
 
 	mu    sync.Mutex  // held while an operation is done and noted
 	base  ledgerState // before all ops

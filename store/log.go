@@ -12,7 +12,7 @@ const (
 	copyOutside = 4 << 10
 	// messageMax is the longest payload of a record. It keeps a segment's size in 32 bits.
 	messageMax = 1<<31 - 1
-	// kickSize: so many octets are worth a commit even if nobody waits for them.
+	// kickSize: so many bytes are worth a commit even if nobody waits for them.
 	kickSize = 1 << 20
 )
 
@@ -43,7 +43,7 @@ type appendLog struct {
 	takenEnd LSN      // the committer has all before this
 	kicked   LSN      // wake was called for all before this
 	armed    bool     // arm was called since the committer last took something
-	waiting  []*chunk // chunks with octets that the committer has not taken; chunk is the last
+	waiting  []*chunk // chunks with bytes that the committer has not taken; chunk is the last
 	copies   *copies  // the copies running outside the lock since the last take
 
 	resident struct { // chunks of the log in memory, oldest first
@@ -91,7 +91,7 @@ func (l *appendLog) end() LSN {
 }
 
 // record reserves a record and writes its header. It returns the record's offset in seg
-// and the n octets of its payload, which the caller fills. REQUIRES mu.
+// and the n bytes of its payload, which the caller fills. REQUIRES mu.
 func (l *appendLog) record(k kind, n int) (off uint32, payload []byte) {
 	size := recordHeaderSize + n
 	if size > len(l.free) {
@@ -196,7 +196,7 @@ func (l *appendLog) putCarried(pos Pos, message []byte) Pos {
 	return makePos(l.seg.id, off)
 }
 
-// extend makes room for size octets in one piece. REQUIRES mu.
+// extend makes room for size bytes in one piece. REQUIRES mu.
 func (l *appendLog) extend(size int) {
 	if int(l.offset())+size > int(l.seg.size) {
 		l.roll(max(l.segmentSize, segmentHeaderSize+size))
@@ -271,12 +271,12 @@ type span struct {
 	from, to uint32 // offsets in the segment
 }
 
-// octets returns the memory of the span.
+// bytes returns the memory of the span.
 func (p span) octets() []byte { return p.c.mem.b[p.from-p.c.base : p.to-p.c.base] }
 
 // take appends a mark and hands the committer everything that it does not have yet, in
 // order, with the position behind it. spans is reused. The committer must wait for the
-// copies before it looks at the octets. Without anything new it returns no spans.
+// copies before it looks at the bytes. Without anything new it returns no spans.
 func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, *copies) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -306,7 +306,7 @@ func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, 
 	return spans, l.takenEnd, running
 }
 
-// halfFull reports whether g is appended to and has less room than octets.
+// halfFull reports whether g is appended to and has less room than bytes.
 func (l *appendLog) halfFull(g *segment) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,7 +19,7 @@ const (
 // The pools are those of the process. They are emptied by the garbage collector, so memory
 // that a burst needed goes away by itself.
 type memory struct {
-	inUse atomic.Int64 // octets handed out
+	inUse atomic.Int64 // bytes handed out
 
 	// mangle, set by tests before use, overwrites buffers that come back, so that whoever
 	// reads one without holding it is found out.
@@ -38,7 +38,7 @@ type buffer struct {
 // mangled is what buffers that came back are overwritten with.
 var mangled = bytes.Repeat([]byte{0xdb}, 4096)
 
-// chunkClass returns the pool for n octets, or -1.
+// chunkClass returns the pool for n bytes, or -1.
 func chunkClass(n int) int {
 	c := max(bits.Len(uint(n-1)), bits.Len(chunkSize-1)) - bits.Len(chunkSize-1)
 	if c >= chunkClasses {
@@ -47,7 +47,7 @@ func chunkClass(n int) int {
 	return c
 }
 
-// get returns a buffer of at least n octets, whose content is whatever was there.
+// get returns a buffer of at least n bytes, whose content is whatever was there.
 func (m *memory) get(n int) *buffer {
 	class := chunkClass(n)
 	if class >= 0 {

@@ -9,7 +9,7 @@ import (
 	"amqpd/disk"
 )
 
-// SyncMode says when appended octets count as durable.
+// SyncMode says when appended bytes count as durable.
 type SyncMode uint8
 
 // The sync modes. A crash of the process alone loses nothing that was durable in any of
@@ -39,14 +39,14 @@ type Options struct {
 	Dir  string // the data directory, made if it does not exist
 	Sync SyncMode
 
-	SegmentSize int // octets of a log segment; default 64 MiB, at least 4 KiB, at most 1 GiB
-	TailMemory  int // octets of the log's tail kept in memory for reading; default 56 MiB
+	SegmentSize int // bytes of a log segment; default 64 MiB, at least 4 KiB, at most 1 GiB
+	TailMemory  int // bytes of the log's tail kept in memory for reading; default 56 MiB
 
-	// TransientMemory is how many octets of transient messages stay in memory. The oldest
+	// TransientMemory is how many bytes of transient messages stay in memory. The oldest
 	// beyond that are written to a file by whoever calls Throttle; 0: all stay.
 	TransientMemory int
 
-	// DiskLeft is how many octets of the disk are not taken for that file.
+	// DiskLeft is how many bytes of the disk are not taken for that file.
 	DiskLeft uint64
 
 	Log *slog.Logger // default slog.Default()
@@ -63,7 +63,7 @@ type Options struct {
 	Space func()
 
 	// Fatal is called once when the log cannot be written any more. The store takes nothing
-	// from then on: appended octets stay in memory and Durable() stays where it is. The
+	// from then on: appended bytes stay in memory and Durable() stays where it is. The
 	// default prints "FATAL: ..." to standard error and exits with status 1, which is what
 	// a node should do: only a restart finds out what the disk has.
 	Fatal func(error)

@@ -5,11 +5,11 @@ import "fmt"
 // Pos says where a message lies: segment<<32 | offset. Zero is no message.
 //
 // A position keeps its meaning as long as somebody holds a reference to it, over restarts
-// for durable messages, and even when the store has moved the octets somewhere else.
+// for durable messages, and even when the store has moved the bytes somewhere else.
 // Segments from 1<<31 on are chunks in memory and do not survive a restart.
 type Pos uint64
 
-// LSN says how far the log reaches, in octets ever appended. Octets that were
+// LSN says how far the log reaches, in bytes ever appended. Bytes that were
 // appended before End() returned l are durable once Durable() >= l.
 type LSN uint64
 

@@ -26,7 +26,7 @@ func (s *Store) NewReader() *Reader { return &Reader{s: s} }
 // Init makes a zero Reader read from s.
 func (r *Reader) Init(s *Store) { r.s = s }
 
-// Read returns the payload at p, to which the caller must hold a reference. The octets are
+// Read returns the payload at p, to which the caller must hold a reference. The bytes are
 // the store's: they are valid until the next Read or Done, even if the reference is given
 // back before, and must not be changed.
 //
@@ -192,7 +192,7 @@ func (c *chunk) checked(off uint32, k kind) ([]byte, bool) {
 // ahead: what is delivered while the disk reads. By itself it reads half of what we do.
 const aheadOf = 1 << 20
 
-// readChunk reads want octets from off of the file of g, and more if the record there is
+// readChunk reads want bytes from off of the file of g, and more if the record there is
 // longer. The chunk is held for the caller, and by the cache if it is of usual size.
 func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	f, err := s.files.openForRead(g)
@@ -227,7 +227,7 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	return c, nil
 }
 
-// readInto reads n octets, or as many as there are, from off of f.
+// readInto reads n bytes, or as many as there are, from off of f.
 func (s *Store) readInto(p []byte, f disk.File, off uint32, n int) (int, error) {
 	got, err := disk.ReadAround(f, p[:n], int64(off))
 	s.stats.diskReads.Add(1)

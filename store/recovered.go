@@ -55,7 +55,7 @@ type refCounter struct {
 	count refCount
 }
 
-// refCount is the references to a segment, and about how many octets they keep.
+// refCount is the references to a segment, and about how many bytes they keep.
 type refCount struct {
 	n    int
 	size uint64

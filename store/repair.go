@@ -25,9 +25,9 @@ const repairRounds = 4
 
 // Repair makes the directory of a stopped node usable again after damage. It prints what
 // Check would, and what it does about it. Nothing is deleted: damaged files, and damaged
-// octets of files that are otherwise whole, are first copied or moved to DIR/damaged/TIME.
+// bytes of files that are otherwise whole, are first copied or moved to DIR/damaged/TIME.
 //
-//   - Damaged octets of the log become a blank record, so that the log around them is whole.
+//   - Damaged bytes of the log become a blank record, so that the log around them is whole.
 //   - Damaged index runs and checkpoints are made anew of the log, see rebuild.go.
 //   - A damaged file of definitions is made anew of the other one, or if both are damaged of
 //     what is whole in either and of the log.
@@ -157,7 +157,7 @@ func (r *repairer) putAside(file string) error {
 	return errors.Join(r.o.FS.SyncDir(r.aside), r.o.FS.SyncDir(filepath.Dir(from)))
 }
 
-// keep copies octets of a file away, and returns them. Octets behind the file's end are zeros.
+// keep copies bytes of a file away, and returns them. Bytes behind the file's end are zeros.
 func (r *repairer) keep(f disk.File, d Damage) ([]byte, error) {
 	p := make([]byte, d.To-d.From)
 	n, err := disk.ReadAround(f, p, d.From)
@@ -183,7 +183,7 @@ func (r *repairer) keep(f disk.File, d Damage) ([]byte, error) {
 	return p, r.o.FS.SyncDir(r.aside)
 }
 
-// blank copies damaged octets of a segment away and makes one record of the place.
+// blank copies damaged bytes of a segment away and makes one record of the place.
 func (r *repairer) blank(d Damage) error {
 	id, ok := parseSegmentName(filepath.Base(d.File))
 	if !ok || d.To-d.From < recordHeaderSize {
@@ -195,7 +195,7 @@ func (r *repairer) blank(d Damage) error {
 	})
 }
 
-// rewrite keeps the octets of d, and writes what change makes of them.
+// rewrite keeps the bytes of d, and writes what change makes of them.
 func (r *repairer) rewrite(d Damage, change func([]byte)) error {
 	f, err := r.o.FS.Open(filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
 	if err != nil {

@@ -33,7 +33,7 @@ type run struct {
 type runBlock struct {
 	queue uint64
 	off   int64
-	size  uint32 // octets with the header
+	size  uint32 // bytes with the header
 	n     uint32 // entries
 }
 
@@ -47,7 +47,7 @@ type gathered struct {
 	cuts []blockCut // ends of the blocks before the last
 }
 
-// blockCut is where a block ends: n entries in end octets, both from the queue's start.
+// blockCut is where a block ends: n entries in end bytes, both from the queue's start.
 type blockCut struct{ end, n int }
 
 // add appends an entry.

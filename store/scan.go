@@ -25,7 +25,7 @@ type scanner struct {
 
 	trusting bool // takes records whose checksum does not fit, see guardChecksum
 
-	buf   []byte // the octets of the file from start on
+	buf   []byte // the bytes of the file from start on
 	start uint32
 	mem   []byte // what buf is part of; grown for large records
 }
@@ -41,7 +41,7 @@ func (s *Store) scan(f io.ReaderAt, segment, end uint32) *scanner {
 	return sc
 }
 
-// need makes buf start at off and hold n octets, or as many as there are before end.
+// need makes buf start at off and hold n bytes, or as many as there are before end.
 func (s *scanner) need(n int) error {
 	if s.off >= s.start && int(s.off-s.start) <= len(s.buf) {
 		s.buf = s.buf[s.off-s.start:]

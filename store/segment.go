@@ -84,7 +84,7 @@ func (g *segment) seal(end uint32) {
 	g.sealed.Store(true)
 }
 
-// live estimates how many octets of the sealed segment are messages that somebody refers
+// live estimates how many bytes of the sealed segment are messages that somebody refers
 // to, its own and those carried into it. REQUIRES keeper.mu.
 func (g *segment) live() int {
 	if g.gone.Load() {
@@ -98,7 +98,7 @@ func (g *segment) liveWith(references int) int {
 	return min((int(g.guests.Load())+references)*int(g.average.Load()), int(g.end.Load()))
 }
 
-// isSparse reports whether the messages of a segment with so many live octets are to be carried.
+// isSparse reports whether the messages of a segment with so many live bytes are to be carried.
 func (g *segment) isSparse(live int) bool { return float64(live) <= sparse*float64(g.end.Load()) }
 
 // has reports whether the message at off can be read from somewhere.

@@ -74,7 +74,7 @@ func (o *Options) fitSegments() error {
 	return nil
 }
 
-// looseSpace is how much has to be free where written files need more [octets]: what publishers
+// looseSpace is how much has to be free where written files need more [bytes]: what publishers
 // may have appended before they are held back, or a few segments if these are small.
 func looseSpace(segmentSize int) uint64 { return uint64(min(throttleSize, 4*segmentSize)) }
 

@@ -122,7 +122,7 @@ func (t *transient) spillChunk(k *chunk) error {
 	return nil
 }
 
-// readSpilled reads want octets of the chunk k from the block of off on, and more if the
+// readSpilled reads want bytes of the chunk k from the block of off on, and more if the
 // message there is longer. The caller has a reference to that. The block is held for the
 // caller, and by the cache if it is of usual size.
 func (s *Store) readSpilled(k *chunk, off uint32, want int) (*chunk, error) {

@@ -27,14 +27,14 @@ type spill struct {
 	path string
 	log  *slog.Logger
 
-	budget  atomic.Int64  // octets of memory; 0: nothing is spilled
-	written atomic.Uint64 // octets ever
+	budget  atomic.Int64  // bytes of memory; 0: nothing is spilled
+	written atomic.Uint64 // bytes ever
 	octets  atomic.Int64  // in the file now
 
 	mu      sync.Mutex // held while chunks are spilled
 	failed  time.Time  // when that last did not work
 	failing bool       // it did not work the last time
-	left    uint64     // octets of the disk that are for others
+	left    uint64     // bytes of the disk that are for others
 	room    int64      // what may be written before the disk's free space is looked at again
 
 	slots struct {
@@ -45,7 +45,7 @@ type spill struct {
 	}
 }
 
-// makeRoom returns ENOSPC if n octets more would take of the disk what is for others: the
+// makeRoom returns ENOSPC if n bytes more would take of the disk what is for others: the
 // log needs it, and an alarm that is read once a second comes too late. REQUIRES mu.
 func (sp *spill) makeRoom(n int) error {
 	teller, ok := sp.fs.(disk.FreeTeller)

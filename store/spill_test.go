@@ -82,7 +82,7 @@ func TestTransientMessagesSpill(t *testing.T) {
 func isMissing(err error) bool { return err != nil && ignoreMissing(err) == nil }
 
 // TestSpilledNumbersAreUsedAgain frees spilled chunks and uses their numbers and slots
-// again, while the old octets are still in the cache.
+// again, while the old bytes are still in the cache.
 func TestSpilledNumbersAreUsedAgain(t *testing.T) {
 	onlyOnce(t)
 	s := spilling(t, disk.NewMemoryFS(), "/data")

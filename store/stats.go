@@ -13,7 +13,7 @@ var SyncBounds = [...]time.Duration{
 	10 * time.Millisecond, 50 * time.Millisecond, 200 * time.Millisecond, time.Second,
 }
 
-// BatchBounds are the upper bounds of the buckets of Stats.BatchHistogram, in octets; the last
+// BatchBounds are the upper bounds of the buckets of Stats.BatchHistogram, in bytes; the last
 // bucket has none.
 var BatchBounds = [...]uint64{256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20}
 
@@ -29,7 +29,7 @@ type Stats struct {
 	LastSync       time.Duration // time the last one took
 	SyncHistogram  [len(SyncBounds) + 1]uint64
 	Batches        uint64 // writes of what had gathered; Written / Batches is the mean batch
-	LargestBatch   uint64 // octets
+	LargestBatch   uint64 // bytes
 	BatchHistogram [len(BatchBounds) + 1]uint64
 	Throttling     int           // publishers that Throttle holds now
 	Throttled      time.Duration // that it held publishers, all together
@@ -53,9 +53,9 @@ type Stats struct {
 	LogOctets   uint64          // size of the segments
 	LiveShares  [LiveShares]int // sealed segments by the share of them that is live, as the keeper last saw them
 	References  int             // to durable messages
-	Memory      int64           // octets of chunks and read buffers in memory
-	Spilled     int64           // octets of transient messages that are on disk for want of memory
-	SpillOctets uint64          // octets that were put there since Open
+	Memory      int64           // bytes of chunks and read buffers in memory
+	Spilled     int64           // bytes of transient messages that are on disk for want of memory
+	SpillOctets uint64          // bytes that were put there since Open
 	IndexRuns   int
 	IndexOctets uint64 // size of the runs
 	Checkpoints uint64 // written since Open
@@ -172,7 +172,7 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
-// Amplification is how many octets were written for each octet that came in, since Open: what
+// Amplification is how many bytes were written for each byte that came in, since Open: what
 // was carried, index runs and checkpoints come on top of the log. 0: nothing came in.
 func (st Stats) Amplification() float64 {
 	if st.Written <= st.Carried {

@@ -46,11 +46,11 @@ type Store struct {
 // Node is the identity of the data directory: random, made with it, and the same until RenewNode.
 func (s *Store) Node() string { return s.node }
 
-// PutTransient keeps a payload, a, b and c one after the other, in memory only. The octets
+// PutTransient keeps a payload, a, b and c one after the other, in memory only. The bytes
 // are copied before it returns. One reference belongs to the caller.
 func (s *Store) PutTransient(a, b, c []byte) Pos { return s.transient.put(a, b, c) }
 
-// PutDurable appends a payload, a, b and c one after the other, to the log. The octets are
+// PutDurable appends a payload, a, b and c one after the other, to the log. The bytes are
 // copied before it returns; they are durable once Durable() >= End(). One reference
 // belongs to the caller. A message that no queue has an entry of does not survive a restart.
 func (s *Store) PutDurable(a, b, c []byte) Pos { return s.log.put(a, b, c) }
@@ -160,7 +160,7 @@ func (s *Store) End() LSN { return s.log.end() }
 func (s *Store) Durable() LSN { return LSN(s.committer.durable.Load()) }
 
 // Kick tells the committer that somebody waits for what was appended. Call it once per
-// batch. Without it octets reach the disk some 10 ms later.
+// batch. Without it bytes reach the disk some 10 ms later.
 func (s *Store) Kick() { s.committer.kick() }
 
 // Wait blocks until l is durable. It returns early only if the log has failed, the store was
@@ -173,7 +173,7 @@ func (s *Store) Wait(l LSN) {
 	s.committer.waitUntil(func() bool { return s.Durable() >= l || s.interrupted.Load() })
 }
 
-// throttleSize is how many octets may wait to be written before Throttle blocks, or a segment if
+// throttleSize is how many bytes may wait to be written before Throttle blocks, or a segment if
 // these are smaller: what space is kept is counted in segments.
 const throttleSize = 32 << 20
 
@@ -226,7 +226,7 @@ func (s *Store) Interrupt() {
 }
 
 // WriteDefinitions appends changes of the definitions, all of which are recovered or none,
-// and returns the position behind them, for Wait. Keys are 1 to 32,768 octets long. The
+// and returns the position behind them, for Wait. Keys are 1 to 32,768 bytes long. The
 // values are copied.
 func (s *Store) WriteDefinitions(cs []Change) LSN { return s.definitions.write(&s.log, cs) }
 

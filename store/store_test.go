@@ -60,7 +60,7 @@ func verify(t testing.TB, s *Store) {
 	}
 }
 
-// body makes a payload of n octets that tells which one it is.
+// body makes a payload of n bytes that tells which one it is.
 func body(i, n int) []byte {
 	b := bytes.Repeat([]byte{byte('a' + i%26)}, n)
 	copy(b, fmt.Sprintf("<%d>", i))

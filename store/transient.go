@@ -11,7 +11,7 @@ import (
 // spilled (spill.go).
 //
 // Putting a message takes no lock. One change of the current chunk's word both reserves
-// the octets and takes the hold; the octets are then copied while others reserve behind
+// the bytes and takes the hold; the bytes are then copied while others reserve behind
 // them. A goroutine that finds the chunk full replaces it under mu.
 type transient struct {
 	memory *memory
@@ -20,7 +20,7 @@ type transient struct {
 	spill  spill
 	cache  *diskCache
 
-	resident atomic.Int64 // octets of the chunks in memory
+	resident atomic.Int64 // bytes of the chunks in memory
 
 	mu struct {
 		sync.Mutex
@@ -69,7 +69,7 @@ func fillTransient(p, a, b, c []byte) {
 	copy(p, c)
 }
 
-// reserve takes n octets of k and a hold on it, if there are so many.
+// reserve takes n bytes of k and a hold on it, if there are so many.
 //
 // k may have been replaced, emptied and given back since the caller loaded it. Then it is
 // full and stays so: no hold is ever taken on it again.
@@ -99,7 +99,7 @@ func (t *transient) replace(k *chunk) {
 	}
 }
 
-// open makes a chunk for n octets with one hold.
+// open makes a chunk for n bytes with one hold.
 func (t *transient) open(n int) *chunk {
 	k := &chunk{lengths: 0, head: transientHead, mem: t.memory.get(n)}
 	k.end.Store(uint32(len(k.mem.b)))

@@ -53,7 +53,7 @@ func TestCertificateName_SubjectsAsInRabbitMQ(t *testing.T) {
 	})
 }
 
-// An address logs in as text here. RabbitMQ takes its octets, which no user is called.
+// An address logs in as text here. RabbitMQ takes its bytes, which no user is called.
 func TestCertificateName_AlternativesAsInRabbitMQ(t *testing.T) {
 	answers(t, "alternative_names.txt", func(der []byte, want []string) {
 		kind, index, _ := strings.Cut(want[0], " ")

@@ -34,7 +34,7 @@ func DistinguishedName(name []byte) string {
 	return strings.Join(parts, ",")
 }
 
-// escapeName marks what would be taken for a part of the name's form. Octets that are
+// escapeName marks what would be taken for a part of the name's form. Bytes that are
 // not plain ASCII are written in hexadecimal, ~ among them.
 func escapeName(text string) string {
 	var b strings.Builder
@@ -84,7 +84,7 @@ func directoryText(v asn1.RawValue) (text string, ok bool) {
 	return "", false
 }
 
-// text32 decodes characters of so many octets each.
+// text32 decodes characters of so many bytes each.
 func text32(b []byte, width int) string {
 	var text strings.Builder
 	for ; len(b) >= width; b = b[width:] {
@@ -97,7 +97,7 @@ func text32(b []byte, width int) string {
 	return text.String()
 }
 
-// text16 decodes UTF-16, the larger octet first.
+// text16 decodes UTF-16, the larger byte first.
 func text16(b []byte) string {
 	units := make([]uint16, len(b)/2)
 	for i := range units {

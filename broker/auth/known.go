@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// maxKnown bounds the logins that a memory holds, 32 octets each. When it is
+// maxKnown bounds the logins that a memory holds, 32 bytes each. When it is
 // reached the memory starts afresh: a broker with more users than this works out
 // some hashes again.
 const maxKnown = 4096

@@ -16,7 +16,7 @@ import (
 )
 
 // Hashing is a way to keep passwords. A hash is text: the base64 form of the
-// octets that derive makes and verify compares with.
+// bytes that derive makes and verify compares with.
 type Hashing struct {
 	Name string // what the setting password-hashing calls it
 	// Algorithm is what a user's hashing_algorithm calls it: RabbitMQ's name of the
@@ -26,9 +26,9 @@ type Hashing struct {
 	// ImportOnly ones are too weak for new passwords.
 	ImportOnly bool
 
-	size   int                                       // octets of a hash
+	size   int                                       // bytes of a hash
 	derive func(password string, n int) []byte       // one of n at once
-	verify func(stored []byte, password string) bool // stored has size octets
+	verify func(stored []byte, password string) bool // stored has size bytes
 }
 
 // RabbitMQ's names of its digests (management-api §12).

@@ -157,7 +157,7 @@ func CheckPatterns(patterns ...string) error {
 }
 
 // maxPatterns bounds the compiled regular expressions that are kept, and
-// maxPatternSizes what they take, in instructions of some 40 octets. When one is
+// maxPatternSizes what they take, in instructions of some 40 bytes. When one is
 // reached the cache starts afresh.
 const (
 	maxPatterns     = 4096

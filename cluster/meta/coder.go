@@ -14,8 +14,8 @@ import (
 // writing them to buf or reading them from it. A type states its fields once,
 // in its code method, so its two directions cannot differ.
 //
-//	string, bytes   uvarint length, octets
-//	bool            one octet, 0 or 1
+//	string, bytes   uvarint length, bytes
+//	bool            one byte, 0 or 1
 //	uint64, uint32  uvarint
 //	int64, int      zigzag varint
 //	list            uvarint count, items
@@ -116,7 +116,7 @@ func (c *coder) int(n *int) {
 	}
 }
 
-// count is the length of a list. Each item takes at least one octet, so a count
+// count is the length of a list. Each item takes at least one byte, so a count
 // beyond what is left is refused before anything is allocated for it.
 func (c *coder) count(n int) int {
 	wide := uint64(n)
@@ -141,7 +141,7 @@ func listLength[T any](c *coder, list *[]T) {
 	}
 }
 
-// take reads a length and that many octets, which stay part of the buffer.
+// take reads a length and that many bytes, which stay part of the buffer.
 func (c *coder) take() []byte {
 	n := c.count(0)
 	taken := c.buf[:n]
@@ -213,7 +213,7 @@ func (c *coder) table(t *amqp.Table) {
 	c.bytes(&raw)
 }
 
-// tableLength is how many octets of length a table has in front on the wire.
+// tableLength is how many bytes of length a table has in front on the wire.
 const tableLength = 4
 
 // Tags of the values in a policy's definition.

@@ -20,7 +20,7 @@ type Command interface {
 	describe() Description
 }
 
-// commandVersion is the first octet of every encoded command, the row of the
+// commandVersion is the first byte of every encoded command, the row of the
 // following table the second. A row is never moved or reused.
 const commandVersion = 1
 

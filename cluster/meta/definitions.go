@@ -43,7 +43,7 @@ type ImportError struct {
 	Err error
 }
 
-// maxObject is how much of an item's name an error tells, octets.
+// maxObject is how much of an item's name an error tells, bytes.
 const maxObject = 512
 
 // Error reads like

@@ -207,7 +207,7 @@ func exportable(s *State) []string {
 }
 
 // anyOctets are names as no sensible user gives them: around the longest one, and of
-// any octets.
+// any bytes.
 var anyOctets = rapid.Custom(func(t *rapid.T) string {
 	switch rapid.IntRange(0, 3).Draw(t, "kind") {
 	case 0:
@@ -220,7 +220,7 @@ var anyOctets = rapid.Custom(func(t *rapid.T) string {
 	return rapid.StringN(1, 20, -1).Draw(t, "text")
 })
 
-// nestedTable nests a table so deep, under a name of any octets.
+// nestedTable nests a table so deep, under a name of any bytes.
 func nestedTable(t *rapid.T) amqp.Table {
 	key, _, _ := strings.Cut(anyOctets.Draw(t, "key"), "\x00")
 	table := amqp.Table{{Key: key[:min(len(key), amqp.MaxShortString)], Value: amqp.Timestamp(rapid.Uint64().Draw(t, "time"))}}

@@ -29,7 +29,7 @@ func (im *importer) user(it *item) []Command {
 	return commands
 }
 
-// saltedMD5 is how long a hash of RabbitMQ before 3.6 is, octets.
+// saltedMD5 is how long a hash of RabbitMQ before 3.6 is, bytes.
 const saltedMD5 = 4 + 16
 
 // passwordHash reads password_hash or makes one of password. Neither is a user

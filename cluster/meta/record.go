@@ -9,7 +9,7 @@ import (
 )
 
 // Keys of the durable store. Names are escaped, so that "/" stands between them
-// only: % and the octets below 0x21, 0x2f and 0x7f become %XX.
+// only: % and the bytes below 0x21, 0x2f and 0x7f become %XX.
 //
 //	counter/queue-id                                    queueIDs
 //	node/<id>                                           Node
@@ -97,7 +97,7 @@ func escape(b *strings.Builder, name string) {
 // record is an object that the store keeps.
 type record interface{ code(c *coder) }
 
-// recordVersion is the first octet of every record.
+// recordVersion is the first byte of every record.
 const recordVersion = 1
 
 func encodeRecord(r record) []byte {

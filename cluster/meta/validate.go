@@ -61,7 +61,7 @@ func policyFits(p, old *Policy) error {
 	return nil
 }
 
-// rulesFit counts what is kept of a parameter or policy, which had so many octets and has so
+// rulesFit counts what is kept of a parameter or policy, which had so many bytes and has so
 // many now, and refuses what makes all of them too large together.
 func rulesFit(total *int, kind, vhost, name string, had, has int) error {
 	if has > had && *total-had+has > policy.MaxRules {

@@ -13,22 +13,22 @@ import (
 
 // Bounds of a line writer.
 const (
-	lineBacklog  = 1 << 20          // octets of lines that may wait
-	lineKept     = 64 << 10         // octets of memory kept for lines to come
-	linePiece    = 4 << 10          // octets written at once, if a line is not longer: a pipe takes so much undivided
+	lineBacklog  = 1 << 20          // bytes of lines that may wait
+	lineKept     = 64 << 10         // bytes of memory kept for lines to come
+	linePiece    = 4 << 10          // bytes written at once, if a line is not longer: a pipe takes so much undivided
 	linePatience = time.Second      // that flush and close wait for a destination that takes nothing
 	lineRetry    = linePatience / 4 // between two tries at a destination that refuses
 )
 
 // lineWriter writes lines in a goroutine of its own, so that nobody who logs ever
-// waits for a reader or a disk. Lines that come while lineBacklog octets wait are
+// waits for a reader or a disk. Lines that come while lineBacklog bytes wait are
 // dropped and counted; where they are missing a line says how many.
 type lineWriter struct {
 	path    string                      // of the file; "" for another destination, which stays open
 	gap     func(missing uint64) []byte // makes the line that tells of missing ones; nil: nothing does
 	refused func(error)                 // is told once when the destination begins to refuse; may be nil
 	dropped atomic.Uint64               // lines, since the start
-	written atomic.Uint64               // octets, since the start
+	written atomic.Uint64               // bytes, since the start
 	wake    chan struct{}               // holds one if there is something to do
 	hurry   chan struct{}               // closed when nobody waits for the rest any more
 	ended   chan struct{}               // closed when the goroutine is over
@@ -46,7 +46,7 @@ type lineWriter struct {
 
 // mark is something that the goroutine does between two lines.
 type mark struct {
-	at int // octets of waiting that come before
+	at int // bytes of waiting that come before
 	do func()
 }
 
@@ -155,7 +155,7 @@ func (w *lineWriter) close() error {
 	return err
 }
 
-// await waits for done, but not longer than linePatience for an octet to be
+// await waits for done, but not longer than linePatience for a byte to be
 // written.
 func (w *lineWriter) await(done <-chan struct{}) error {
 	patience := time.NewTicker(linePatience)

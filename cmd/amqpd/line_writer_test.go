@@ -130,7 +130,7 @@ func TestLineWriter_TriesAgain(t *testing.T) {
 	})
 }
 
-// moody is a disk with room for so many octets.
+// moody is a disk with room for so many bytes.
 type moody struct {
 	mu   sync.Mutex
 	room int

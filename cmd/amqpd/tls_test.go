@@ -120,7 +120,7 @@ func shake(t *testing.T, certs *certificates, client *tls.Config) (name string, 
 }
 
 // shakeWith makes a TLS connection to a server and gives the name on
-// the server's certificate. Reading an octet brings out a refusal of the
+// the server's certificate. Reading a byte brings out a refusal of the
 // client's certificate, which TLS 1.3 reports after the handshake.
 func shakeWith(t *testing.T, with, client *tls.Config) (name string, err error) {
 	t.Helper()

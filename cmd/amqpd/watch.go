@@ -14,7 +14,7 @@ import (
 const (
 	watchInterval   = time.Second
 	watchShortest   = 10 * time.Millisecond
-	diskRate        = 1 << 30 // octets a second: no disk is filled faster
+	diskRate        = 1 << 30 // bytes a second: no disk is filled faster
 	memoryClearedAt = 0.95    // of the limit: off at or below
 	diskClearedAt   = 1.05    // of the limit: off at or above
 	releaseInterval = 10 * time.Second

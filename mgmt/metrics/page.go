@@ -115,7 +115,7 @@ func labelled(pairs ...string) labels {
 }
 
 // labelText is a name as a label can hold it: one value that is not UTF-8, and
-// Prometheus takes nothing of the whole answer. Octets that are no text are written as
+// Prometheus takes nothing of the whole answer. Bytes that are no text are written as
 // \xff, so that two such names stay two.
 func labelText(name string) string {
 	if utf8.ValidString(name) {

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// One name of octets that are no text would make Prometheus refuse the whole answer. Two
+// One name of bytes that are no text would make Prometheus refuse the whole answer. Two
 // of them stay two samples.
 func TestPage_NamesOfAnyOctets(t *testing.T) {
 	names := []string{"plain", "é", "a\"b\\c\n", "\x00", "\xff", "\xfe", "a\xc3", "\xed\xa0\x80"}

@@ -15,7 +15,7 @@
 // answered. An answer names only queues that something has happened to, and connections,
 // channels and consumers only while people look at them.
 //
-// The answers of other nodes are kept in memory: 450 octets for each queue that was ever used, and about
+// The answers of other nodes are kept in memory: 450 bytes for each queue that was ever used, and about
 // 2 kB for each connection with a channel and a consumer.
 //
 // # Counters

@@ -32,7 +32,7 @@ type node struct {
 	senders  [8]*Sender
 	receiver atomic.Pointer[Receiver]
 	done     chan struct{} // a token for each answered Waiter
-	sent     atomic.Int64  // octets to mirrors
+	sent     atomic.Int64  // bytes to mirrors
 }
 
 // counted is the leader's end of a connection.
@@ -316,7 +316,7 @@ func TestSettlementsWaitForMore(t *testing.T) {
 	}
 }
 
-// TestReturn: a mirror that was away gets what came meanwhile, and of the rest not an octet.
+// TestReturn: a mirror that was away gets what came meanwhile, and of the rest not a byte.
 func TestReturn(t *testing.T) {
 	p := &meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1), Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}
 	leader, follower := newNode(t, 1), newNode(t, 2)
@@ -425,7 +425,7 @@ func TestWantEndsWithItsConnection(t *testing.T) {
 	})
 }
 
-// TestLargeMessagesGoOneByOne: what a queue sends at a time is bounded in octets, and so is the
+// TestLargeMessagesGoOneByOne: what a queue sends at a time is bounded in bytes, and so is the
 // memory of both ends.
 func TestLargeMessagesGoOneByOne(t *testing.T) {
 	core := queue.New(1, true, policy.NewSettings(policy.Classic))
@@ -450,7 +450,7 @@ func TestLargeMessagesGoOneByOne(t *testing.T) {
 		t.Errorf("%d of 100 messages were sent, level: %t", sent, part.Level)
 	}
 
-	const head = 5 // octets that tell how long a message is
+	const head = 5 // bytes that tell how long a message is
 	buf, from, to := make([]byte, readLeast), 0, head
 	binary.LittleEndian.PutUint32(buf, 64<<20) // its length
 	if buf, from, to = room(buf, from, to); len(buf) < 64<<20 || from != 0 || to != head {
@@ -462,7 +462,7 @@ func TestLargeMessagesGoOneByOne(t *testing.T) {
 }
 
 // BenchmarkLink publishes to a queue with mirrors, all in this process: a hundred messages of
-// 16 octets at a time, and more while the last fifty hundreds are waited for; or one, and the
+// 16 bytes at a time, and more while the last fifty hundreds are waited for; or one, and the
 // next one when it is answered.
 func BenchmarkLink(b *testing.B) {
 	for _, c := range []struct {

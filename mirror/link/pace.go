@@ -9,7 +9,7 @@ import (
 
 // pace holds back what is sent to mirrors that are far behind, so that clients of this node
 // hardly feel it. A message that a mirror gets costs about what a published one does. So while
-// clients log something, catching up gets an octet for every clientShare of theirs, and restMost
+// clients log something, catching up gets a byte for every clientShare of theirs, and restMost
 // at most passes between two batches. Without clients there are no rests.
 type pace struct {
 	since time.Time // when the mirrors began to catch up; zero: not yet
@@ -21,24 +21,24 @@ type pace struct {
 	until time.Time // of the rest behind that
 
 	flying []flying // not on the mirror's disk yet
-	flown  int      // octets of these
+	flown  int      // bytes of these
 }
 
-// flying is a batch with octets for mirrors that are far behind.
+// flying is a batch with bytes for mirrors that are far behind.
 type flying struct {
 	batch  uint64
 	octets int
 }
 
 const (
-	// clientShare is how many octets clients log for each one that is sent, while they are busy.
+	// clientShare is how many bytes clients log for each one that is sent, while they are busy.
 	clientShare = 10
 	// restMost is how long a rest is at most, for a batch of batchOctets.
 	restMost = 250 * time.Millisecond
 	// restHalves is after how long rests are half as long: a mirror must not stay behind for
 	// ever because clients are always busy.
 	restHalves = 5 * time.Minute
-	// flyingMost is how many octets are sent before the mirror has them on disk: its node keeps
+	// flyingMost is how many bytes are sent before the mirror has them on disk: its node keeps
 	// them in memory until then.
 	flyingMost = 8 << 20
 )
@@ -46,7 +46,7 @@ const (
 // may says that a batch may be begun. If not, note or synced have said when.
 func (p *pace) may(now time.Time) bool { return !now.Before(p.until) && p.flown < flyingMost }
 
-// note takes in that a batch brought octets to mirrors that are far behind. It was begun when the
+// note takes in that a batch brought bytes to mirrors that are far behind. It was begun when the
 // log ended at log. It returns how long none may be sent from now on.
 func (p *pace) note(began, now time.Time, log, end store.LSN, batch uint64, octets int) (rest time.Duration) {
 	if p.since.IsZero() {
@@ -55,7 +55,7 @@ func (p *pace) note(began, now time.Time, log, end store.LSN, batch uint64, octe
 	p.flown += octets
 	p.flying = append(p.flying, flying{batch, octets})
 	if int(end-log) >= octets/16 { // clients are busy
-		each := float64(now.Sub(p.began)) / float64(max(end-p.log, 1)) // of their octets
+		each := float64(now.Sub(p.began)) / float64(max(end-p.log, 1)) // of their bytes
 		rest = time.Duration(min(each*clientShare, float64(restMost)/batchOctets) * float64(octets))
 		rest >>= min(now.Sub(p.since)/restHalves, 32)
 	}

@@ -51,7 +51,7 @@ type Sender struct {
 }
 
 const (
-	// batchOctets is about how many octets a batch has at most, but for a single message.
+	// batchOctets is about how many bytes a batch has at most, but for a single message.
 	batchOctets = 1 << 20
 	// partEntries is how many entries a queue may send at a time: it is locked meanwhile.
 	partEntries = 512

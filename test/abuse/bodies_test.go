@@ -12,7 +12,7 @@ import (
 	"amqpd/test/node"
 )
 
-// bodyFrame is a body frame of n octets.
+// bodyFrame is a body frame of n bytes.
 func bodyFrame(channel uint16, n int) []byte { return frame(nil, frameBody, channel, make([]byte, n)) }
 
 // A size that is declared is a claim, not a reason to find room for it.
@@ -157,7 +157,7 @@ func TestAbuse_ConsumerThatNeverReads(t *testing.T) {
 	}
 }
 
-// fill publishes total octets to a queue with confirms, others being served
+// fill publishes total bytes to a queue with confirms, others being served
 // meanwhile, and returns the most memory that the node had.
 func fill(t *testing.T, v *victim, queue string, mode uint8, total int) (most int64) {
 	t.Helper()

@@ -9,9 +9,9 @@
 //	who else noticed            nobody: a fresh client publishes and gets
 //	what is left of it          nothing: memory, goroutines and files are back
 //
-//	abuser ──octets──> amqpd <──RabbitMQ's client── alive
+//	abuser ──bytes──> amqpd <──RabbitMQ's client── alive
 //	                     └── /proc, pprof ── Returns
 //
-// The abuser writes octets (wire_test.go); no library would send them. What
+// The abuser writes bytes (wire_test.go); no library would send them. What
 // single malformed frames get is in test/behaviour.
 package abuse

@@ -121,7 +121,7 @@ func TestAbuse_UnfinishedHandshakes(t *testing.T) {
 	v.recovers(t)
 }
 
-// One octet at a time is slow, not wrong.
+// One byte at a time is slow, not wrong.
 func TestAbuse_OctetByOctet(t *testing.T) {
 	v := start(t)
 	a := dial(t, v.Node)

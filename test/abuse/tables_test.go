@@ -13,7 +13,7 @@ import (
 // withHeaders is a property list of nothing but a headers table.
 func withHeaders(table string) []byte { return long([]byte{0x20, 0}, table) }
 
-// Tables nested deep in a message's headers pass through octet for octet, on
+// Tables nested deep in a message's headers pass through byte for byte, on
 // their own and through a headers exchange and dead-lettering, which look
 // inside (amqp-behaviour: no limit of depth but the frame's).
 func TestAbuse_DeepHeaders(t *testing.T) {

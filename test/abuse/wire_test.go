@@ -71,7 +71,7 @@ func publish(b []byte, channel uint16, queue string) []byte {
 	return method(b, channel, basicPublish, append(args, 0))
 }
 
-// header appends a content header that declares a body of size octets. Its
+// header appends a content header that declares a body of size bytes. Its
 // property list is flags and what follows them.
 func header(b []byte, channel uint16, size uint64, properties []byte) []byte {
 	payload := binary.BigEndian.AppendUint64([]byte{0, 60, 0, 0}, size)
@@ -90,7 +90,7 @@ func declare(b []byte, channel uint16, queue string, bits byte, table string) []
 }
 
 // nested is a table with one field, a table with one field, and so on, depth
-// of them around an empty one: 7 octets a level.
+// of them around an empty one: 7 bytes a level.
 func nested(depth int) string {
 	inner := 0
 	b := make([]byte, 7*depth)
@@ -163,7 +163,7 @@ func (a *abuser) open(channel uint16) {
 	a.expect(channelOpenOk)
 }
 
-// send writes octets. A broker that hung up is no failure here: what it said
+// send writes bytes. A broker that hung up is no failure here: what it said
 // before is read afterwards.
 func (a *abuser) send(b []byte) error {
 	a.nc.SetWriteDeadline(time.Now().Add(node.Patience))
@@ -174,7 +174,7 @@ func (a *abuser) send(b []byte) error {
 	return err
 }
 
-// read reads one frame; the payload has the frame-end octet after it.
+// read reads one frame; the payload has the frame-end byte after it.
 func (a *abuser) read() (kind byte, channel uint16, payload []byte, err error) {
 	a.nc.SetReadDeadline(time.Now().Add(node.Patience))
 	var head [7]byte

@@ -21,7 +21,7 @@ const (
 
 	memoryMost = 300 * node.MB   // resident, at any time
 	diskMost   = 200 * node.MB   // of the data directory when all but one message is gone
-	startMost  = 5 * time.Second // of processor time: the clock tells more about the machine
+	startMost  = 5 * time.Second // of CPU time: the clock tells more about the machine
 )
 
 // count is how many messages the tests use.

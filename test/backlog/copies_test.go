@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	copySize   = 100             // octets of a body
+	copySize   = 100             // bytes of a body
 	mirrorMost = 100 * node.MB   // resident, of a node that has nothing but a copy
 	lossMost   = 0.2             // of a publisher's rate, while a copy catches up
 	turn       = 3 * time.Second // with and without that: how fast a machine is changes

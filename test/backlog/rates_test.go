@@ -19,7 +19,7 @@ import (
 type broker struct {
 	name  string
 	addrs []string // three: where is published, where the queue is, where is consumed
-	pids  []int    // whose processor time is counted
+	pids  []int    // whose CPU time is counted
 	// copies is where a management API tells of copies that have to be in sync; "": there are none.
 	copies string
 }
@@ -102,7 +102,7 @@ func (b *broker) declare(c *client, queue string) {
 	}
 }
 
-// processor is the processor time that the nodes have used.
+// processor is the CPU time that the nodes have used.
 func (b *broker) processor(t *testing.T) (sum time.Duration) {
 	t.Helper()
 	for _, pid := range b.pids {

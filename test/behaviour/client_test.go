@@ -160,7 +160,7 @@ func (c *client) check(ev event, name string, kv ...any) {
 	}
 }
 
-// equal says whether a decoded value is the wanted one. Tables and arrays must agree octet for octet.
+// equal says whether a decoded value is the wanted one. Tables and arrays must agree byte for byte.
 func equal(want, got any) bool {
 	switch want := want.(type) {
 	case like:

@@ -19,7 +19,7 @@ type (
 	oddity  struct {
 		code    byte
 		payload string
-	} // any code with any octets after it
+	} // any code with any bytes after it
 )
 
 var errShort = errors.New("octets end too early")

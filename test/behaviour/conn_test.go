@@ -88,7 +88,7 @@ func (k *conn) note(format string, args ...any) {
 	k.trace = append(k.trace, line)
 }
 
-// write sends octets as they are. A write error is only noted: what matters is what can be read afterwards.
+// write sends bytes as they are. A write error is only noted: what matters is what can be read afterwards.
 func (k *conn) write(b []byte) {
 	k.nc.SetWriteDeadline(time.Now().Add(patience))
 	if _, err := k.nc.Write(b); err != nil {

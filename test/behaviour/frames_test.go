@@ -8,7 +8,7 @@ import (
 
 var framingFacts = []fact{
 	{name: "§0.1 bits are packed from the lowest", run: func(c *client) {
-		q := c.name() // octet after the name: passive 1, durable 2, exclusive 4, auto-delete 8, nowait 16
+		q := c.name() // byte after the name: passive 1, durable 2, exclusive 4, auto-delete 8, nowait 16
 		payload := "\x00\x32\x00\x0a\x00\x00" + string(appendShort(nil, q)) + "\x0c\x00\x00\x00\x00"
 		c.sendFrame(frameMethod, payload)
 		c.expect("queue.declare-ok", "queue", q)
@@ -99,7 +99,7 @@ var framingFacts = []fact{
 	}},
 }
 
-// raw sends a method payload given as octets.
+// raw sends a method payload given as bytes.
 func (c *client) raw(payload string) { c.sendFrame(frameMethod, payload) }
 
 // publishHead is the payload of basic.publish to a queue, its content is still to come.
@@ -115,7 +115,7 @@ func (c *client) afterHead(text string, kind byte, payload string) {
 	c.hard(505, text, "basic.publish")
 }
 
-// afterHeader sends basic.publish, a header for a body of 4 octets and one frame, which must be answered with 505.
+// afterHeader sends basic.publish, a header for a body of 4 bytes and one frame, which must be answered with 505.
 func (c *client) afterHeader(kind byte, payload string) {
 	c.t.Helper()
 	c.raw(publishHead("q"))

@@ -13,7 +13,7 @@ const (
 	handshakeTime = 10 * time.Second
 )
 
-// refusedHeaders are first octets that are answered with the header of the version that is spoken here.
+// refusedHeaders are first bytes that are answered with the header of the version that is spoken here.
 var refusedHeaders = []struct{ what, header string }{
 	{"AMQP 1.0 (id 0)", "AMQP\x00\x01\x00\x00"},
 	{"AMQP 1.0 SASL", "AMQP\x03\x01\x00\x00"},

@@ -9,7 +9,7 @@ var capabilities = table{
 	"connection.blocked", true, "authentication_failure_close", true,
 }
 
-// login says how to connect; the zero value is guest in vhost "/", frames of 131072 octets and no heartbeat.
+// login says how to connect; the zero value is guest in vhost "/", frames of 131072 bytes and no heartbeat.
 type login struct {
 	user, password, vhost string
 	mechanism, response   string
@@ -95,7 +95,7 @@ func (c *client) login(l login) *client {
 	return s
 }
 
-// octets reads exactly n octets.
+// bytes reads exactly n bytes.
 func (k *conn) octets(n int) string {
 	k.t.Helper()
 	k.nc.SetReadDeadline(deadline())

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// contentWith publishes to a queue with a header payload made of flags and octets as given.
+// contentWith publishes to a queue with a header payload made of flags and bytes as given.
 func (c *client) contentWith(queue string, flags uint16, props string) {
 	c.raw(publishHead(queue))
 	c.sendFrame(frameHeader, string(rawHeader(1, flags, props)))
@@ -20,7 +20,7 @@ func (c *client) badContent(flags uint16, props string) {
 	c.hard(541, "", "")
 }
 
-// headerOctets is a headers property with one entry "k" of the given typed value octets.
+// headerOctets is a headers property with one entry "k" of the given typed value bytes.
 func headerOctets(value string) string {
 	return string(appendLong(nil, string(appendShort(nil, "k"))+value))
 }

@@ -17,7 +17,7 @@ func (c *client) res(kind, name string) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, c.use().vhost)
 }
 
-// replyText is the whole reply-text for an error: its name, a dash and the text, cut to 255 octets. A text of type
+// replyText is the whole reply-text for an error: its name, a dash and the text, cut to 255 bytes. A text of type
 // like stays a pattern, and an empty one is the bare name of a crash.
 func replyText(code int, text any) any {
 	name := codeNames[code]

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// tableValues are header values that must come back octet for octet (amqp-behaviour §11).
+// tableValues are header values that must come back byte for byte (amqp-behaviour §11).
 var tableValues = []struct {
 	what  string
 	value any

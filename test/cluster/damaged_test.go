@@ -36,7 +36,7 @@ func TestDamagedLog_OfTheOnlyNode(t *testing.T) {
 	t.Error("a message is lost")
 }
 
-// damage changes an octet of the cluster's log of a node that does not run, in the first text like mark.
+// damage changes a byte of the cluster's log of a node that does not run, in the first text like mark.
 func damage(t *testing.T, n *node.Node, mark string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(n.Data(), "consensus", "*.log"))

@@ -13,7 +13,7 @@ import (
 	"amqpd/test/node"
 )
 
-// Two nodes stop hearing each other, with octets on their way in both directions. Both still reach the
+// Two nodes stop hearing each other, with bytes on their way in both directions. Both still reach the
 // leader, so neither is fenced. Clients are not left to wait for TCP, which would try for a quarter of an hour.
 func TestLineBetweenTwoNodesFallsSilent(t *testing.T) {
 	t.Parallel() // it only waits

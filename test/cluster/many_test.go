@@ -91,7 +91,7 @@ func TestMany(t *testing.T) {
 // usage is what a process has used.
 type usage struct {
 	cpu  time.Duration
-	sent int64 // octets to other hosts
+	sent int64 // bytes to other hosts
 }
 
 var sentOctets = regexp.MustCompile(`eth0:(?:\s+\d+){8}\s+(\d+)`)

@@ -38,7 +38,7 @@ func (p *page) smoothness() string {
 	return fmt.Sprintf("longest task %.0f ms, longest gap between frames %.0f ms", longest, gap)
 }
 
-// received is how many octets the tab got so far, as they were sent.
+// received is how many bytes the tab got so far, as they were sent.
 func (p *page) received() float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

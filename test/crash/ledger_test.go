@@ -18,7 +18,7 @@ import (
 type entry struct {
 	id        string // "publisher/number", unique
 	queue     string // where it was published
-	size      int    // octets of body
+	size      int    // bytes of body
 	priority  uint8
 	ttl       int // of its own, 0 none [ms]
 	delay     int // until it is in its queue [ms]
@@ -89,7 +89,7 @@ func (l *ledger) sent(publisher, queue string, size int, tx *transaction) *entry
 	return e
 }
 
-// message is the entry's message: its id, then octets that follow from it.
+// message is the entry's message: its id, then bytes that follow from it.
 func (e *entry) message() amqp.Publishing {
 	p := amqp.Publishing{DeliveryMode: amqp.Persistent, Priority: e.priority, Body: e.body()}
 	if e.ttl > 0 {

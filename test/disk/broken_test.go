@@ -26,7 +26,7 @@ import (
 type broken struct {
 	fs.Inode
 	image   *os.File
-	failing atomic.Pointer[[]byte] // writes with these octets fail; nil: none do
+	failing atomic.Pointer[[]byte] // writes with these bytes fail; nil: none do
 	failed  atomic.Int64           // so many did
 	device  string
 	dir     string // where its file system is mounted
@@ -64,7 +64,7 @@ func (b *broken) Write(_ context.Context, _ fs.FileHandle, p []byte, off int64) 
 // Fsync has nothing to do: the disk is as durable as the test.
 func (b *broken) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno { return 0 }
 
-// fail has writes with some octets in them fail from now on.
+// fail has writes with some bytes in them fail from now on.
 func (b *broken) fail(what string) {
 	p := []byte(what)
 	b.failing.Store(&p)
@@ -291,7 +291,7 @@ func TestDamagedDisk(t *testing.T) {
 	}
 }
 
-// damage changes some octets wherever the disk has them; btrfs leaves old copies.
+// damage changes some bytes wherever the disk has them; btrfs leaves old copies.
 func (b *broken) damage(t *testing.T, octets []byte) {
 	t.Helper()
 	content, err := os.ReadFile(b.image.Name())

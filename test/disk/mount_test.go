@@ -16,7 +16,7 @@ import (
 // cannot take any beforehand.
 type kind struct {
 	name string
-	size int64    // [octets]
+	size int64    // [bytes]
 	make []string // the command that makes one in a file; none: it is mounted as it is
 }
 
@@ -88,7 +88,7 @@ func unmountLater(t *testing.T, dir string) {
 	})
 }
 
-// free is the space of a disk that is not taken [octets].
+// free is the space of a disk that is not taken [bytes].
 func free(t *testing.T, dir string) int64 {
 	t.Helper()
 	var fs syscall.Statfs_t

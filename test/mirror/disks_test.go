@@ -73,7 +73,7 @@ func (s *siege) restore(i, _ int) {
 	node.KillAll(s.nodes)
 }
 
-// harm flips octets in the log of a node that is down: in messages that are waiting, and anywhere.
+// harm flips bytes in the log of a node that is down: in messages that are waiting, and anywhere.
 func harm(t testing.TB, data string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(data, "log", "*.log"))

@@ -11,7 +11,7 @@ import (
 const (
 	keptQueue = "ha.kept"
 	kept      = 1000
-	keptSize  = 1 << 10 // [octets]
+	keptSize  = 1 << 10 // [bytes]
 	keptMark  = "kept message "
 )
 

@@ -17,12 +17,12 @@ import (
 	"time"
 )
 
-// MB is a megabyte, in octets.
+// MB is a megabyte, in bytes.
 const MB = 1 << 20
 
 // Footprint is what a process holds at one moment.
 type Footprint struct {
-	RSS        int64 // resident memory [octets]
+	RSS        int64 // resident memory [bytes]
 	Goroutines int
 	Files      int // open file descriptors
 }
@@ -31,14 +31,14 @@ func (f Footprint) String() string {
 	return fmt.Sprintf("%d MB, %d goroutines, %d files", f.RSS/MB, f.Goroutines, f.Files)
 }
 
-// RSS is the resident memory of the process in octets.
+// RSS is the resident memory of the process in bytes.
 func (n *Node) RSS() int64 {
 	n.t.Helper()
 	return n.status(rssLine)
 }
 
 // Peak is the highest resident memory of the process since its start or
-// ResetPeak, in octets.
+// ResetPeak, in bytes.
 func (n *Node) Peak() int64 {
 	n.t.Helper()
 	return n.status(peakLine)
@@ -52,7 +52,7 @@ func (n *Node) ResetPeak() {
 	}
 }
 
-// CPU is the processor time that the process has used, as the system counts it.
+// CPU is the CPU time that the process has used, as the system counts it.
 func (n *Node) CPU() time.Duration {
 	n.t.Helper()
 	return ProcessorTime(n.t, n.cmd.Process.Pid)
@@ -75,7 +75,7 @@ func ProcessorTime(t testing.TB, pid int) time.Duration {
 	return time.Duration(user+system) * time.Second / clockTicks
 }
 
-// Written is how many octets the process has written, to files and to others.
+// Written is how many bytes the process has written, to files and to others.
 func (n *Node) Written() int64 {
 	n.t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.cmd.Process.Pid))
@@ -92,7 +92,7 @@ func (n *Node) Written() int64 {
 // clockTicks is how many ticks of /proc are a second, on every Linux that Go runs on.
 const clockTicks = 100
 
-// Profile writes a profile of the process's processor time over the next span
+// Profile writes a profile of the process's CPU time over the next span
 // into a file, for `go tool pprof`, and returns the file's path.
 func (n *Node) Profile(span time.Duration) string {
 	n.t.Helper()
@@ -119,7 +119,7 @@ func (n *Node) status(line *regexp.Regexp) int64 {
 	return kib << 10
 }
 
-// DiskUsage is the disk space that the data directory takes, in octets.
+// DiskUsage is the disk space that the data directory takes, in bytes.
 func (n *Node) DiskUsage() int64 {
 	n.t.Helper()
 	total := int64(0)
@@ -227,7 +227,7 @@ func (n *Node) Footprint() Footprint {
 }
 
 // Returns waits until the process is back near what it held before: not more
-// than slack octets of memory over it, and a handful of goroutines and files,
+// than slack bytes of memory over it, and a handful of goroutines and files,
 // which timers and the runtime account for. It fails the test after within.
 func (n *Node) Returns(t testing.TB, before Footprint, slack int64, within time.Duration) {
 	t.Helper()

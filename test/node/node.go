@@ -21,7 +21,7 @@ import (
 // Patience bounds every wait for something that must come.
 const Patience = 30 * time.Second
 
-// logKept is how many octets at the end of a log are printed for a failed test.
+// logKept is how many bytes at the end of a log are printed for a failed test.
 const logKept = 16 << 10
 
 // Node is one amqpd with its data directory. Its methods are for one goroutine

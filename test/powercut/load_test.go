@@ -104,7 +104,7 @@ var jobs = []struct {
 	{"operating", operator}, {"importing", importer}, {"expiring", expirer},
 }
 
-// body is the message's id, then octets that follow from it.
+// body is the message's id, then bytes that follow from it.
 func body(id string) []byte {
 	h := fnv.New32a()
 	h.Write([]byte(id))

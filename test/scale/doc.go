@@ -4,7 +4,7 @@
 //
 //	definitions ──import──> amqpd <──publish, consume── connections
 //	                          │
-//	    lists, overview, metrics: time and processor time of each
+//	    lists, overview, metrics: time and CPU time of each
 //	    rate of messages with and without somebody who polls
 //	    the sampler's share of a core, memory for each queue
 //

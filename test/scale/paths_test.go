@@ -86,7 +86,7 @@ func (c *client) ask(url string) int64 {
 // table asks for each path some times and logs how long it took and what of the
 // processor the node used meanwhile, for whatever it did. On a machine with other
 // work an answer is late through no fault of the node, so most bounds the smaller
-// of the quickest answer and the processor time; 0 bounds nothing.
+// of the quickest answer and the CPU time; 0 bounds nothing.
 func (c *client) table(paths []string, s size, most time.Duration) {
 	c.t.Helper()
 	for _, path := range paths {
@@ -155,7 +155,7 @@ func (c *client) poll() (stop func()) {
 var consumed atomic.Int64
 
 // rate is the messages consumed in a second, over a span, and the microseconds of
-// processor time that the node used for each, for all that it did.
+// CPU time that the node used for each, for all that it did.
 func (c *client) rate(span time.Duration) (rate, cost float64) {
 	before, used, begin := consumed.Load(), c.n.CPU(), time.Now()
 	time.Sleep(span)

@@ -32,7 +32,7 @@ func newNames(amqpAddr string) names {
 
 var users = []string{"amqp", "none", "mgmt", "mon", "pol", "tmp"}
 
-// passwordHash is password as RabbitMQ stores it: a salt of four octets, and
+// passwordHash is password as RabbitMQ stores it: a salt of four bytes, and
 // SHA-256 of the salt and the password.
 func passwordHash() string {
 	salt := "salt"
