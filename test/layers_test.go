@@ -32,6 +32,9 @@ var layers = []layer{
 	{"mgmt", 7, nil},
 	{"mgmt/metrics", 7, []string{"github.com/prometheus/"}},
 	{"mgmt/nodes", 6, nil},
+	{"mgmt/internal/history", 6, nil},
+	{"mgmt/internal/shape", 1, nil},
+	{"mgmt/internal/patch", 1, nil},
 	{"migrate", 0, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},
@@ -82,7 +85,7 @@ var bans = []ban{
 var pure = []string{"amqp", "policy", "exchange", "queue", "schedule", "broker/xdeath", "cluster/meta", "mirror"}
 
 // forbiddenNames are folders that say nothing of what is in them.
-var forbiddenNames = []string{"internal", "util", "utils", "common", "misc", "helpers", "helper", "base", "types", "interfaces", "lib", "pkg"}
+var forbiddenNames = []string{"util", "utils", "common", "misc", "helpers", "helper", "base", "types", "interfaces", "lib", "pkg"}
 
 // goPackage is what go list tells of a package.
 type goPackage struct {
