@@ -55,7 +55,7 @@ func (a *Agent) on(f func(ch *channel) error) error {
 	t := a.b.borrow()
 	defer a.b.giveBack(t)
 	t.who = a.who
-	c := &conn{b: a.b, log: a.b.log, name: "management of " + a.user.Name, user: a.user, vhost: a.vhost, batch: t, state: running, operates: a.who.Operator, agent: true}
+	c := &conn{b: a.b, log: a.b.log, name: "management of " + a.user.Name, user: a.user, vhost: a.vhost, batch: t, codec: discardCodec{}, protocol: a.who.Via, state: running, operates: a.who.Operator, agent: true}
 	c.out.closed = true
 	c.gone = make(chan struct{})
 	c.routes.v = a.vhost

@@ -84,7 +84,7 @@ func (ch *channel) onlyPublish() Publishing {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.confirms.emit(nil, ch.id, ch.c.b.store.Durable())
+	ch.confirms.emit(nil, ch.c.codec, ch.id, ch.c.b.store.Durable())
 	return Publishing{Routed: ch.published.returned.Load() == 0, Refused: ch.confirms.refused > 0}
 }
 

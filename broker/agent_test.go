@@ -10,6 +10,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/protocol"
 )
 
 func TestAgent_DefinesPublishesAndGets(t *testing.T) {
@@ -143,7 +144,7 @@ func TestDeepArgumentsAreRefused(t *testing.T) {
 		deep = amqp.Table{{Key: "a", Value: amqp.TableOf(deep)}}
 	}
 	k := dial(t, b).guest()
-	for i, m := range []outgoing{
+	for i, m := range []protocol.Method{
 		&amqp.QueueDeclare{Queue: "deep", Arguments: deep},
 		&amqp.ExchangeDeclare{Exchange: "deep", Type: "fanout", Arguments: deep},
 		&amqp.QueueBind{Queue: "q", Exchange: "amq.fanout", Arguments: deep},

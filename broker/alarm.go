@@ -175,7 +175,7 @@ func (c *conn) blockOnAlarm() error {
 	c.sayBlocked(reason)
 	c.settleBatch()
 	c.heldBack(true)
-	for on && c.state <= running {
+	for on && c.state != closing {
 		if err := c.hold(cleared); err != nil {
 			return err
 		}
@@ -203,16 +203,16 @@ func (c *conn) sayFull() {
 
 // sayBlocked tells a client that wants to know that an alarm is on, once.
 func (c *conn) sayBlocked(reason string) {
-	if c.caps.blockedNotify && !c.toldBlocked && c.state <= running {
+	if c.caps.blockedNotify && !c.toldBlocked && c.state != closing {
 		c.toldBlocked = true
-		c.send(0, &amqp.ConnectionBlocked{Reason: reason})
+		c.Send(0, &amqp.ConnectionBlocked{Reason: reason})
 	}
 }
 
 // sayUnblocked tells a client that was told of alarms that none is on any more.
 func (c *conn) sayUnblocked() {
-	if _, _, on := c.b.alarms.wait(); !on && c.toldBlocked && c.state <= running {
+	if _, _, on := c.b.alarms.wait(); !on && c.toldBlocked && c.state != closing {
 		c.toldBlocked = false
-		c.send(0, &amqp.ConnectionUnblocked{})
+		c.Send(0, &amqp.ConnectionUnblocked{})
 	}
 }

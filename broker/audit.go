@@ -146,5 +146,5 @@ func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
 
 // actor is who a connection acts for.
 func (c *conn) actor() Actor {
-	return Actor{User: c.user.Name, Peer: c.nc.RemoteAddr().String(), Via: "amqp"}
+	return Actor{User: c.user.Name, Peer: c.nc.RemoteAddr().String(), Via: c.protocol}
 }

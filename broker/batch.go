@@ -5,6 +5,7 @@ import (
 
 	"amqpd/exchange"
 	"amqpd/mirror"
+	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -63,7 +64,8 @@ type batch struct {
 	dirty    []*output     // outputs to flush
 
 	// Working memory of single functions.
-	targets  []*queueRef // of routing, with the two below
+	delivery protocol.Delivery // argument of writeDelivery; cleared by finish
+	targets  []*queueRef       // of routing, with the two below
 	routing  exchange.Message
 	routed   exchange.Result
 	entries  []store.Entry // of delayedExchange.hold
@@ -88,15 +90,16 @@ func newBatch(b *Broker) *batch {
 }
 
 // add gathers m for the queues of r. The caller flushes when full says so.
-func (t *batch) add(m message, queues []*queueRef) {
+func (t *batch) add(original *message, queues []*queueRef) {
 	i := int32(len(t.msgs))
+	t.msgs = append(t.msgs, *original)
+	m := &t.msgs[i]
 	m.shared = len(queues) > 1
 	m.routed = m.routed || m.holds > 0
 	for _, q := range queues {
-		m.durable = m.durable || q.keeps(&m)
+		m.durable = m.durable || q.keeps(m)
 	}
 	t.octets += len(m.body) + len(m.header)
-	t.msgs = append(t.msgs, m)
 	for k := len(t.held) - int(m.holds); k < len(t.held); k++ {
 		t.held[k].msg = i
 	}
@@ -113,10 +116,10 @@ func (t *batch) add(m message, queues []*queueRef) {
 // where the node of one queue is away, that one alone gets it again.
 func (t *batch) addOwn(m message, queues []*queueRef) {
 	for t.b.cluster != nil && len(queues) > 1 {
-		t.add(m, queues[:1])
+		t.add(&m, queues[:1])
 		m.holds, queues = 0, queues[1:]
 	}
-	t.add(m, queues)
+	t.add(&m, queues)
 }
 
 // queueOf is the queue of a message that addOwn has gathered.
@@ -277,6 +280,7 @@ func (t *batch) finish() {
 		t.released = emptied(t.released)
 	}
 	t.reader.Done()
+	t.delivery = protocol.Delivery{}
 	for i := 0; i < len(t.answered); i++ {
 		t.answered[i].end(1)
 	}

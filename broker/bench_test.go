@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
+	"amqpd/protocol/amqp091"
 )
 
 // discard is a socket that takes everything and gives nothing.
@@ -30,15 +32,12 @@ type rig struct {
 
 func newRig(b testing.TB, o Options) *rig {
 	r := &rig{b: open(b, o)}
-	r.c = newConn(r.b, discard{})
+	r.c = newConn(r.b, discard{}, protocol.Protocol{NewCodec: func(c protocol.Conn) protocol.Codec {
+		return amqp091.NewRelay(c, 131072, nil) // has no handshake
+	}})
 	r.c.deadline = time.NewTimer(time.Hour)
 	r.c.user.Name = "guest"
-	r.c.vhost = r.b.vhost("/")
-	r.c.routes.v = r.c.vhost
-	r.c.frameMax, r.c.channelMax = 131072, 2047
-	r.c.channels = make(map[uint16]*channel)
-	r.c.batch = newBatch(r.b)
-	r.c.state = running
+	r.c.run(r.b.vhost("/"), itself)
 	r.do(b, amqp.ChannelOpen{}.Append(nil, 1))
 	b.Cleanup(r.finish)
 	return r
@@ -54,11 +53,13 @@ func (r *rig) finish() {
 
 // do handles bytes as if one read had brought them.
 func (r *rig) do(t testing.TB, octets []byte) {
-	if len(octets) > len(r.c.buf) {
-		r.c.buf = make([]byte, len(octets))
+	in := &r.c.in
+	if len(octets) > len(in.buf) {
+		in.buf = make([]byte, len(octets))
 	}
-	r.c.start, r.c.end = 0, copy(r.c.buf, octets)
-	if err := r.c.process(); err != nil || r.c.state != running {
+	in.end = copy(in.buf, octets)
+	in.lastRead = len(in.buf) / 2 // keeps the buffer's size
+	if err := r.c.process(in.buf[:in.end]); err != nil || r.c.state != running {
 		t.Fatalf("state %d, %v", r.c.state, err)
 	}
 	r.drop()

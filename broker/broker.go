@@ -14,6 +14,8 @@ import (
 
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
+	"amqpd/protocol"
+	"amqpd/protocol/amqp091"
 	"amqpd/store"
 )
 
@@ -39,12 +41,12 @@ type Broker struct {
 	authorizer      *auth.Authorizer
 
 	mu         sync.Mutex
-	vhosts     map[string]*vhost         // guarded by mu
-	conns      map[*conn]struct{}        // guarded by mu
-	listeners  map[net.Listener]struct{} // guarded by mu
-	channelsOf map[string]int            // guarded by mu: open channels by user
-	announced  []Listener                // guarded by mu: where others listen
-	stopping   bool                      // guarded by mu
+	vhosts     map[string]*vhost       // guarded by mu
+	conns      map[*conn]struct{}      // guarded by mu
+	listeners  map[net.Listener]string // guarded by mu: the protocol that each one serves
+	channelsOf map[string]int          // guarded by mu: open channels by user
+	announced  []Listener              // guarded by mu: where others listen
+	stopping   bool                    // guarded by mu
 
 	// What clients wait for.
 	alarms  alarms
@@ -109,7 +111,7 @@ func Open(o Options) (*Broker, error) {
 	b := &Broker{
 		o: o, log: o.Log, state: meta.New(), done: make(chan struct{}), space: make(chan struct{}, 1), started: time.Now(),
 		vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
-		listeners: make(map[net.Listener]struct{}), channelsOf: make(map[string]int),
+		listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
 		incoming: incoming{conns: make(map[net.Conn]struct{})},
 	}
 	b.ending, b.endWaits = context.WithCancel(context.Background())
@@ -122,6 +124,7 @@ func Open(o Options) (*Broker, error) {
 	b.mirrors.init(b)
 	b.agreement, b.deletions.b, b.emptying.b, b.policyWork.b, b.forwarders.b, b.unread.b = alone{b}, b, b, b, b, b
 	b.changes.epoch.Store(1)
+	b.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
 	b.auth = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
 	b.authorizer = auth.NewAuthorizer(directory{b.state})
 	var err error
@@ -234,21 +237,24 @@ func (b *Broker) allVhosts() []*vhost {
 	return slices.Collect(maps.Values(b.vhosts))
 }
 
-// Serve accepts connections until the listener is closed, by Stop or by its
-// owner. It returns nil after Stop.
-func (b *Broker) Serve(l net.Listener) error {
+// Serve is ServeProtocol for AMQP 0-9-1.
+func (b *Broker) Serve(l net.Listener) error { return b.ServeProtocol(l, amqp091.Protocol()) }
+
+// ServeProtocol accepts clients of protocol p until the listener is closed, by Stop or by its owner.
+// It returns nil after Stop.
+func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
 	b.mu.Lock()
 	if b.stopping {
 		b.mu.Unlock()
 		return l.Close()
 	}
-	b.listeners[l] = struct{}{}
+	b.listeners[l] = listenerProtocol(l, p)
 	b.mu.Unlock()
 	for {
 		b.awaitRoom()
 		nc, err := l.Accept()
 		if err == nil {
-			b.start(nc)
+			b.start(nc, p)
 			continue
 		}
 		b.mu.Lock()
@@ -285,14 +291,14 @@ func (b *Broker) awaitRoom() {
 const acceptPause = 100 * time.Millisecond
 
 // start begins to serve one connection.
-func (b *Broker) start(nc net.Conn) {
+func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stopping {
 		_ = nc.Close()
 		return
 	}
-	c := newConn(b, nc)
+	c := newConn(b, nc, p)
 	b.conns[c] = struct{}{}
 	b.readers.Go(c.serve)
 }

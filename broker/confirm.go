@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 	"amqpd/store"
 )
 
@@ -55,19 +56,19 @@ func (r *confirmRun) certain(durable store.LSN) bool { return r.lsn <= durable &
 
 // emit appends acks and nacks for the runs that are certain to b, on channel ch, when
 // the log is durable up to durable. REQUIRES output.mu.
-func (c *confirms) emit(b []byte, ch uint16, durable store.LSN) []byte {
+func (c *confirms) emit(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
 	n := 0
 	for ; n < len(c.pending) && c.pending[n].certain(durable); n++ {
 		run := c.pending[n]
 		for len(c.turned) > 0 && c.turned[0] <= run.upTo {
-			b = c.tell(b, ch, c.turned[0]-1, run.nack)
-			b = c.tell(b, ch, c.turned[0], true)
+			b = c.tell(b, enc, ch, c.turned[0]-1, run.nack)
+			b = c.tell(b, enc, ch, c.turned[0], true)
 			c.turned = c.turned[1:]
 		}
 		if n+1 < len(c.pending) && c.pending[n+1].nack == run.nack && c.pending[n+1].certain(durable) {
 			continue
 		}
-		b = c.tell(b, ch, run.upTo, run.nack)
+		b = c.tell(b, enc, ch, run.upTo, run.nack)
 	}
 	c.pending = append(c.pending[:0], c.pending[n:]...)
 	return b
@@ -75,17 +76,16 @@ func (c *confirms) emit(b []byte, ch uint16, durable store.LSN) []byte {
 
 // tell appends the outcome of all publishes up to tag upTo that have none yet.
 // REQUIRES output.mu.
-func (c *confirms) tell(b []byte, ch uint16, upTo uint64, nack bool) []byte {
+func (c *confirms) tell(b []byte, enc protocol.Encoder, ch uint16, upTo uint64, nack bool) []byte {
 	if upTo <= c.sent {
 		return b
 	}
 	if nack {
 		c.refused += upTo - c.sent
-		b = amqp.BasicNack{DeliveryTag: upTo, Multiple: true, Requeue: true}.Append(b, ch)
 	} else {
 		c.acked += upTo - c.sent
-		b = amqp.BasicAck{DeliveryTag: upTo, Multiple: upTo > c.sent+1}.Append(b, ch)
 	}
+	b = enc.AppendConfirm(b, ch, c.sent+1, upTo, !nack)
 	c.sent = upTo
 	return b
 }
@@ -102,7 +102,7 @@ func (c *confirms) turn(tag uint64) {
 func (c *conn) sendConfirms(chs []*channel) {
 	durable := c.b.store.Durable()
 	for _, ch := range chs {
-		c.out.setTail(ch.confirms.emit(c.out.tail(confirmRoom), ch.id, durable))
+		c.out.setTail(ch.confirms.emit(c.out.tail(confirmRoom), c.codec, ch.id, durable))
 		c.await(ch)
 	}
 }
@@ -170,7 +170,7 @@ func (c *conn) confirmDurable(durable store.LSN) {
 	}
 	still := c.awaiting[:0]
 	for _, ch := range c.awaiting {
-		o.setTail(ch.confirms.emit(o.tail(confirmRoom), ch.id, durable))
+		o.setTail(ch.confirms.emit(o.tail(confirmRoom), c.codec, ch.id, durable))
 		if ch.confirms.waits = len(ch.confirms.pending) > 0; ch.confirms.waits {
 			still = append(still, ch)
 		}
@@ -216,4 +216,17 @@ func (w *waiters) wake(durable store.LSN) {
 	w.mu.Lock()
 	w.spare = conns[:0]
 	w.mu.Unlock()
+}
+
+// confirmSelect starts publisher confirms; the first publish after the first
+// select is number 1 (amqp-behaviour §5.2).
+func (ch *channel) confirmSelect(m *amqp.ConfirmSelect) error {
+	if ch.tx != nil {
+		return amqp.PreconditionFailed(amqp.MethodConfirmSelect, "cannot switch from tx to confirm mode")
+	}
+	ch.confirms.selected = true
+	if !m.NoWait {
+		ch.send(&amqp.ConfirmSelectOk{})
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/protocol/amqp091"
 	"amqpd/store"
 )
 
@@ -99,7 +100,7 @@ func TestConfirmRuns(t *testing.T) {
 			for _, o := range row.add {
 				c.add(o.upTo, o.lsn, o.nack, nil)
 			}
-			got := methodsOf(t, c.emit(nil, 5, row.durable))
+			got := methodsOf(t, c.emit(nil, amqp091.Protocol().NewCodec(nil), 5, row.durable))
 			if !reflect.DeepEqual(got, row.sent) {
 				t.Errorf("sent %+v, want %+v", got, row.sent)
 			}
@@ -138,7 +139,7 @@ func TestConfirmsAnswerEachTagOnce(t *testing.T) {
 		var tag, answered uint64
 		lsn, durable := store.LSN(0), store.LSN(0)
 		take := func() {
-			for _, m := range methodsOf(t, c.emit(nil, 5, durable)) {
+			for _, m := range methodsOf(t, c.emit(nil, amqp091.Protocol().NewCodec(nil), 5, durable)) {
 				upTo, bad := uint64(0), false
 				switch m := m.(type) {
 				case *amqp.BasicAck:

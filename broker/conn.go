@@ -14,28 +14,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/broker/auth"
 	"amqpd/cluster"
 	"amqpd/exchange"
+	"amqpd/protocol"
 )
 
-// connState is where a connection stands in its life. It only moves forward.
+// connState is the stage that a connection has reached. It only moves forward.
 type connState uint8
 
 const (
-	awaitHeader  connState = iota // nothing but the 8 bytes of the protocol header may come
-	awaitStartOk                  // connection.start was sent
-	awaitTuneOk                   // connection.tune was sent
-	awaitOpen                     // tuned
-	running                       // open-ok was sent
-	closing                       // connection.close was sent: only close and close-ok count
-	closed                        // close-ok was sent: waits for the client to hang up
-	silent                        // refused without a word: waits closeSilence, then EOF
+	opening connState = iota // the codec is in its handshake
+	running                  // the connection is in a virtual host
+	closing                  // it holds nothing any more, and waits for the socket to close
 )
-
-// errHangUp ends a connection without a word.
-var errHangUp = errors.New("connection dropped")
 
 // conn is one client connection. Its reader goroutine owns every field but
 // those said to be shared.
@@ -46,16 +38,14 @@ type conn struct {
 	name string // "peer:port -> local:port", as management shows it
 	node string // name of the one that the client is connected to
 
-	state      connState
-	frameMax   uint32 // negotiated; FrameMinSize until tune-ok. Read by deliveries after open.
-	channelMax uint16
-	offer      amqp.ConnectionTune // what was proposed to the client
-	user       auth.User
-	mechanism  string
-	vhost      *vhost
-	caps       capabilities
-	properties amqp.Table // the client's, from start-ok
-	since      time.Time
+	protocol  string // name of the protocol, for example "amqp"
+	codec     protocol.Codec
+	state     connState
+	user      auth.User
+	mechanism string
+	vhost     *vhost
+	caps      capabilities
+	since     time.Time
 
 	operates bool              // for who runs the node and needs no permissions
 	agent    bool              // an Agent's, who does not wait for nodes that are away
@@ -66,8 +56,6 @@ type conn struct {
 	brought  map[string]uint64 // the last message forwarded to each other node: see relay_order.go
 	relays   map[string]*relay // to other nodes, by ID; nil: none
 	channels map[uint16]*channel
-	latest   *channel   // that a frame came for, most often the next one's too; nil if it has ended
-	leaving  []*channel // closed by the client in this batch
 	batch    *batch
 	routes   routeCache
 	routing  exchange.Message // working memory of routing
@@ -77,11 +65,7 @@ type conn struct {
 	toldBlocked bool      // connection.blocked was sent last, and not connection.unblocked
 	until       time.Time // when a connection that is closing is hung up; zero: never
 
-	// buf[start:end] is what was read and not parsed yet.
-	buf        []byte
-	start, end int
-	shortReads int
-
+	in        readBuffer
 	out       output      // shared
 	consumers []*consumer // of all channels; guarded by out.mu
 	open      []*channel  // channels; guarded by out.mu
@@ -108,7 +92,6 @@ type conn struct {
 	inbox     sync.Mutex
 	asked     []func()      // guarded by inbox: what the reader is to run
 	asking    chan struct{} // one place: asked was added to, for a reader that is held
-	asks      bool          // the next publish is the first of what was read, and may have to wait: see informPublisher
 	owed      int           // bytes that answer what the client asked for, since it was last up to date
 	owedMax   int           // over which, waiting, the client is held; owedHigh
 
@@ -124,17 +107,23 @@ type conn struct {
 	disowned   bool                     // it has ended, and they with it; guarded by b.definitions
 }
 
-// capabilities are what the client said it can do (amqp-behaviour §1.11).
+// capabilities lists the optional features that a client supports (amqp-behaviour §1.11).
 type capabilities struct {
-	cancelNotify, blockedNotify, authFailureClose bool
-	moved                                         bool // moves messages from another broker: see migrated.go
+	cancelNotify, blockedNotify bool
+	moved                       bool // moves messages from another broker: see migrated.go
 }
 
-func newConn(b *Broker, nc net.Conn) *conn {
+func capabilitiesOf(client protocol.Client) capabilities {
+	own, _ := client.Properties.Get(movedProperty) // RabbitMQ's Go client cannot add to the capabilities table
+	moved, _ := own.Bool()
+	return capabilities{cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify, moved: moved}
+}
+
+func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c := &conn{
 		b: b, nc: nc, name: fmt.Sprintf("%s -> %s", nc.RemoteAddr(), nc.LocalAddr()), node: b.o.NodeName,
-		frameMax: amqp.FrameMinSize, since: time.Now(),
-		buf: make([]byte, readSmall), gone: make(chan struct{}), asking: make(chan struct{}, 1),
+		protocol: p.Name, since: time.Now(),
+		in: newReadBuffer(readSmall), gone: make(chan struct{}), asking: make(chan struct{}, 1),
 		owedMax: owedHigh,
 	}
 	c.log = b.log.With(slog.String("conn", c.name))
@@ -142,7 +131,18 @@ func newConn(b *Broker, nc net.Conn) *conn {
 	c.out.resume = c.resume
 	c.out.failed = c.unwritable
 	c.out.raw = rawOf(nc)
+	c.codec = p.NewCodec(c)
 	return c
+}
+
+// run ends the handshake: from now on the connection works in v on behalf of who.
+func (c *conn) run(v *vhost, who Actor) {
+	c.vhost, c.routes.v = v, v
+	c.channels = make(map[uint16]*channel)
+	c.batch = newBatch(c.b)
+	c.batch.who = who
+	c.deadline.Stop()
+	c.state = running
 }
 
 // serve is the reader: it runs until the connection is gone.
@@ -157,17 +157,15 @@ func (c *conn) serve() {
 	}
 	for {
 		c.busy.Store(false)
-		n, err := c.nc.Read(c.buf[c.end:])
+		input, err := c.in.read(c.nc)
 		c.busy.Store(true)
-		if n > 0 {
-			c.end += n
+		if n := c.in.lastRead; n > 0 {
 			c.received.Add(int64(n))
 			c.reads.Add(1)
-			if perr := c.process(); perr != nil {
+			if perr := c.process(input); perr != nil {
 				c.drop(perr)
 				return
 			}
-			c.resize(n)
 		}
 		if err != nil {
 			if !c.interrupted(err) {
@@ -197,25 +195,26 @@ func (c *conn) restrain() error {
 	return nil
 }
 
-// process handles every whole frame in the buffer, then tells the queues and
-// flushes what came of it.
-func (c *conn) process() error {
-	c.asks = c.b.cluster != nil
-	err := c.frames()
-	for _, ch := range c.leaving {
-		c.dropChannel(ch)
-	}
-	c.leaving = c.leaving[:0]
-	c.keepPartial()
+// process decodes the contents of the read buffer as one batch, and then applies back-pressure.
+func (c *conn) process(input []byte) error {
+	p, err := c.decode(input)
+	c.noteUnfinished(p.Held)
 	c.settleBatch()
-	c.compact()
 	if err != nil {
 		return err
 	}
+	c.in.consume(p.Used, p.Need)
 	if err := c.awaitForwarder(); err != nil {
 		return err
 	}
 	return c.restrain()
+}
+
+func (c *conn) decode(input []byte) (protocol.Progress, error) {
+	if c.relayed && c.state == opening {
+		return c.decodeIntroduction(input)
+	}
+	return c.codec.Decode(input)
 }
 
 // settleBatch ends a batch: queues, confirms, outputs, back-pressure.
@@ -264,61 +263,10 @@ func (c *conn) stall(o *output) {
 	}
 }
 
-// frames parses and handles frames until the buffer has no whole one.
-func (c *conn) frames() error {
-	for c.start < c.end {
-		if c.owed >= outputHigh {
-			if err := c.restrain(); err != nil {
-				return err
-			}
-		}
-		if c.state == awaitHeader {
-			more, err := c.protocolHeader()
-			if more || err != nil {
-				return err
-			}
-			continue
-		}
-		if c.state == silent {
-			c.start = c.end
-			return nil
-		}
-		f, n, err := amqp.ParseFrame(c.buf[c.start:c.end], c.frameMax) // 8 bytes of slack for sloppy clients (amqp-behaviour §1.7)
-		if err != nil {
-			c.start = c.end
-			return c.frameError(err)
-		}
-		if n == 0 {
-			return nil
-		}
-		c.start += n
-		if err := c.frame(f); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// frame handles one frame by the connection's state.
-func (c *conn) frame(f amqp.Frame) error {
-	switch {
-	case c.state == closing || c.state == closed:
-		return c.afterClose(f)
-	case c.state != running:
-		return c.handshakeFrame(f)
-	case f.Channel == 0:
-		return c.connectionFrame(f)
-	}
-	if err := c.channelFrame(f); err != nil {
-		return c.fault(f.Channel, err)
-	}
-	return nil
-}
-
-// drop ends the reader after an error that frames returned: errHangUp, or one
+// drop ends the reader after an error that frames returned: protocol.ErrHangUp, or one
 // that was not answered.
 func (c *conn) drop(err error) {
-	if !errors.Is(err, errHangUp) && !errors.Is(err, io.EOF) {
+	if !errors.Is(err, protocol.ErrHangUp) && !errors.Is(err, io.EOF) {
 		c.log.Warn("closing AMQP connection", slog.Any("error", err))
 	}
 }
@@ -367,7 +315,6 @@ func (c *conn) release() {
 	c.endChannels(slices.Collect(maps.Values(c.channels))...)
 	c.b.dismissChannels(c, len(c.channels))
 	clear(c.channels)
-	c.latest = nil
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()
@@ -395,11 +342,4 @@ func (c *conn) unwritable(err error) {
 			slog.Int64("octets_waiting", c.out.size.Load()))
 	}
 	c.hangUp()
-}
-
-// linger sets how the socket is closed: with a reset instead of a FIN.
-func (c *conn) linger() {
-	if tc, ok := c.nc.(interface{ SetLinger(sec int) error }); ok {
-		_ = tc.SetLinger(0)
-	}
 }

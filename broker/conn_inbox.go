@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 // Other goroutines have a connection's reader do something by leaving it in the
@@ -21,7 +22,7 @@ func (c *conn) interrupted(err error) bool {
 	}
 	_ = c.nc.SetReadDeadline(c.until)
 	c.answerAsked()
-	return c.state <= running || time.Now().Before(c.until)
+	return c.state != closing || time.Now().Before(c.until)
 }
 
 // answerAsked runs what other goroutines asked for, between two batches. A
@@ -31,7 +32,7 @@ func (c *conn) answerAsked() {
 	asked := c.asked
 	c.asked = nil
 	c.inbox.Unlock()
-	if c.state > running {
+	if c.state == closing {
 		return
 	}
 	for _, f := range asked {
@@ -46,12 +47,12 @@ func (c *conn) answerAsked() {
 func (c *conn) hold(ready <-chan struct{}) error {
 	c.blocked.Store(true)
 	defer c.blocked.Store(false)
-	for c.state <= running {
+	for c.state != closing {
 		select {
 		case <-ready:
 			return nil
 		case <-c.gone:
-			return errHangUp
+			return protocol.ErrHangUp
 		case <-c.asking:
 			c.answerAsked()
 		}
@@ -90,8 +91,8 @@ func forceClose(conns []*conn, format string, args ...any) {
 	}
 	for _, c := range conns {
 		c.tell(func() {
-			if c.state <= running {
-				_ = c.closeWith(amqp.ConnectionForced(format, args...))
+			if c.state != closing {
+				c.codec.Close(amqp.ConnectionForced(format, args...))
 			}
 		})
 	}

@@ -156,9 +156,8 @@ func (k *consumer) cancelled(t *batch) {
 	c := k.ch.c
 	if c.caps.cancelNotify {
 		t.lock(&c.out) // so that it is flushed with the batch
-		if !c.out.closed && !k.ch.ended {
-			cancel := amqp.BasicCancel{ConsumerTag: k.Tag, NoWait: true}
-			c.out.setTail(cancel.Append(c.out.tail(methodRoom), k.ch.id))
+		if !k.ch.ended {
+			c.writeMethod(k.ch.id, &amqp.BasicCancel{ConsumerTag: k.Tag, NoWait: true})
 		}
 		t.unlock()
 	}

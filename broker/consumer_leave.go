@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"amqpd/amqp"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -80,7 +79,6 @@ func (c *conn) endChannels(chs ...*channel) {
 	t.tick()
 	for _, ch := range chs {
 		ch.remote, ch.stranded = nil, nil
-		ch.content.Reset()
 		ch.tx = nil
 		ch.consumers, ch.line = nil, nil
 	}
@@ -102,7 +100,7 @@ func (c *conn) takeOut(chs []*channel) (l leavers) {
 	mortal := func(q *localQueue) bool { return q.exclusive == c && c.ending.Load() }
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	unsent := unsentTags(c.out.unsent)
+	unsent := c.codec.Unsent(c.out.unsent)
 	c.out.unsent = nil
 	for _, ch := range chs {
 		ch.fallSilent()
@@ -129,43 +127,6 @@ func (c *conn) takeOut(chs []*channel) (l leavers) {
 		return k.ch.ended
 	})
 	return l
-}
-
-// unsentTags finds, in output that was not written, the first delivery of each channel.
-// Those behind it were not written either.
-func unsentTags(chunks [][]byte) map[uint16]uint64 {
-	first := make(map[uint16]uint64)
-	for _, b := range chunks {
-		for len(b) > 0 {
-			f, n, err := amqp.ParseFrame(b, 0)
-			if err != nil || n == 0 {
-				break
-			}
-			b = b[n:]
-			if f.Type != amqp.FrameMethod {
-				continue
-			}
-			if tag, ok := deliveryTag(f.Payload); ok && (first[f.Channel] == 0 || tag < first[f.Channel]) {
-				first[f.Channel] = tag
-			}
-		}
-	}
-	return first
-}
-
-// deliveryTag is the tag of a method that hands a message to a client.
-func deliveryTag(payload []byte) (tag uint64, ok bool) {
-	switch id, args := amqp.SplitMethod(payload); id {
-	case amqp.MethodBasicDeliver:
-		var m amqp.BasicDeliver
-		err := m.Parse(args)
-		return m.DeliveryTag, err == nil
-	case amqp.MethodBasicGetOk:
-		var m amqp.BasicGetOk
-		err := m.Parse(args)
-		return m.DeliveryTag, err == nil
-	}
-	return 0, false
 }
 
 // leave takes out, in one step, what ends together, and goes on delivering. It reports

@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/disk"
 	"amqpd/mirror"
+	"amqpd/protocol"
 )
 
 // lettersTo are the arguments of a queue whose dead letters go to another one.
@@ -117,7 +118,7 @@ func TestMirrored_RejectionsInOneRead(t *testing.T) {
 		k.publish(1, "", "from", persistent, fmt.Sprint(i))
 	}
 	k.consume(1, "from", false)
-	var methods []outgoing
+	var methods []protocol.Method
 	for range n {
 		methods = append(methods, &amqp.BasicReject{DeliveryTag: k.deliver(1).DeliveryTag})
 	}

@@ -307,7 +307,7 @@ func (t *batch) publishLater(v *vhost, ms int64) {
 	if err != nil {
 		panic(err)
 	}
-	t.add(m, queues)
+	t.add(&m, queues)
 	if t.full() {
 		t.flush()
 	}

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"amqpd/amqp"
 	"amqpd/queue"
 )
 
@@ -104,17 +103,8 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	if redelivered {
 		counts[Redeliver]++
 	}
-	if o.closed {
-		return
-	}
-	n := deliverOverhead + len(c.Tag) + len(env) + len(header) + len(body) + len(body)/4096*amqp.FrameOverhead
-	b := o.tail(n)
-	b = amqp.AppendDeliver(b, c.ch.id, c.Tag, tag, redelivered, env)
-	b = amqp.AppendHeaderFrame(b, c.ch.id, header)
-	b = amqp.AppendBodyFrames(b, c.ch.id, body, c.ch.c.frameMax)
-	o.setTail(b)
+	d := &t.delivery
+	d.Envelope, d.Header, d.Body = env, header, body
+	d.Consumer, d.Tag, d.Redelivered = c.Tag, tag, redelivered
+	c.ch.writeDelivery(d)
 }
-
-// deliverOverhead bounds the bytes of a delivery's three frames beyond the
-// tag, envelope, header and body.
-const deliverOverhead = 3*amqp.FrameOverhead + 4 + 1 + 8 + 1 + amqp.FrameOverhead

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"amqpd/amqp"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -81,11 +82,12 @@ func argumentError(id amqp.MethodID, ae *policy.ArgumentError, resource string) 
 	return amqp.NewError(ae.Code, id, "%s", ae.Text(resource))
 }
 
-// decodeError turns a failed parse of a method's arguments into what the peer
-// sees; errHangUp where RabbitMQ drops the connection without a close.
-func decodeError(id amqp.MethodID, args []byte, err error) error {
-	if e := amqp.DecodeError(id, args, err); e != nil {
-		return e
+// undecided is why the cluster did not decide on a change, nil if err says something else.
+func undecided(err error) error {
+	for _, why := range []error{cluster.ErrNoLeader, cluster.ErrUnknown} {
+		if errors.Is(err, why) {
+			return why
+		}
 	}
-	return fmt.Errorf("%s: %w: %w", id, err, errHangUp)
+	return nil
 }

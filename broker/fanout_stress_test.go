@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/protocol"
 )
 
 // TestFanout_UnderEverythingAtOnce publishes to a fanout of ten queues while
@@ -200,7 +201,7 @@ func consumeSome(t *testing.T, b *Broker, queue string, r *rand.Rand) {
 				return
 			}
 			if !noAck {
-				k.send(1, []outgoing{
+				k.send(1, []protocol.Method{
 					&amqp.BasicAck{DeliveryTag: d.DeliveryTag},
 					&amqp.BasicReject{DeliveryTag: d.DeliveryTag},
 					&amqp.BasicReject{DeliveryTag: d.DeliveryTag, Requeue: true},

@@ -65,7 +65,7 @@ type intake struct {
 
 // read takes messages until the connection ends.
 func (in *intake) read(conn io.Reader) error {
-	from := newPieces(readLarge)
+	from := newReadBuffer(readLarge)
 	for {
 		b, err := from.read(conn)
 		in.asked = false
@@ -82,7 +82,7 @@ func (in *intake) read(conn io.Reader) error {
 				return errForwarded
 			}
 		}
-		from.drop(used, need)
+		from.consume(used, need)
 		if err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (in *intake) message(b []byte) error {
 		in.t.reply(string(key), &m) // else the queue was deleted
 	}
 	in.numbers = append(in.numbers, number)
-	in.t.add(m, queues)
+	in.t.add(&m, queues)
 	in.group = flags&forwardGroup != 0
 	if in.grouped = in.grouped || in.group; !in.group && (in.grouped || in.t.full()) {
 		in.flush()

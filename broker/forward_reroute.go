@@ -240,7 +240,7 @@ func (f *forwarder) publishAgain(left []leftover) {
 	t := f.b.borrow()
 	t.use = toBring
 	for i := range left {
-		t.add(left[i].message, left[i].queues)
+		t.add(&left[i].message, left[i].queues)
 	}
 	t.straight = true
 	t.tellQueues()

@@ -3,8 +3,6 @@ package broker
 import (
 	"encoding/binary"
 	"slices"
-
-	"amqpd/amqp"
 )
 
 // unconfirmed is a mandatory message that is on its way to its only queue, and whose publisher hears no
@@ -54,14 +52,4 @@ func (f *forwarder) forget(left []leftover) {
 		}
 		return len(left) > 0 && left[0].number == u.number
 	})
-}
-
-// writeReturn writes that no queue could take a message. REQUIRES output.mu.
-func (ch *channel) writeReturn(m *message) {
-	o := &ch.c.out
-	b := o.tail(deliverOverhead + len(m.env) + len(m.header) + 2*len(m.body))
-	b = amqp.AppendReturn(b, ch.id, amqp.CodeNoRoute, "NO_ROUTE", m.env)
-	b = amqp.AppendHeaderFrame(b, ch.id, m.header)
-	b = amqp.AppendBodyFrames(b, ch.id, m.body, ch.c.frameMax)
-	o.setTail(b)
 }

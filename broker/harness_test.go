@@ -10,6 +10,8 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/protocol"
+	"amqpd/protocol/amqp091"
 	"amqpd/store"
 )
 
@@ -74,7 +76,7 @@ type client struct {
 func pipe(t testing.TB, b *Broker) *client {
 	t.Helper()
 	mine, theirs := net.Pipe()
-	b.start(theirs)
+	b.start(theirs, amqp091.Protocol())
 	return newClient(t, mine)
 }
 
@@ -82,7 +84,7 @@ func pipe(t testing.TB, b *Broker) *client {
 func dial(t testing.TB, b *Broker) *client {
 	t.Helper()
 	mine, theirs := tcpPair(t)
-	b.start(theirs)
+	b.start(theirs, amqp091.Protocol())
 	return newClient(t, mine)
 }
 
@@ -131,7 +133,7 @@ func (k *client) write(b []byte) {
 }
 
 // send sends methods on a channel, in one write.
-func (k *client) send(ch uint16, ms ...outgoing) {
+func (k *client) send(ch uint16, ms ...protocol.Method) {
 	k.t.Helper()
 	var b []byte
 	for _, m := range ms {
@@ -210,7 +212,7 @@ func want[M any](k *client, ch uint16) M {
 }
 
 // call sends a method and reads its answer.
-func call[M any](k *client, ch uint16, m outgoing) M {
+func call[M any](k *client, ch uint16, m protocol.Method) M {
 	k.t.Helper()
 	k.send(ch, m)
 	return want[M](k, ch)
@@ -430,3 +432,6 @@ func awaitLog(b *Broker) store.LSN {
 	b.awaitDurable(end)
 	return end
 }
+
+// offeredHeader is the protocol header of AMQP 0-9-1.
+const offeredHeader = "AMQP\x00\x00\x09\x01"

@@ -4,8 +4,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"amqpd/amqp"
 )
 
 // heartbeat keeps one connection alive in both directions. It ticks at half
@@ -56,7 +54,7 @@ func (h *heartbeat) tick(c *conn) {
 		return
 	}
 	if written := c.out.written.Load(); (written == h.sent || h.first) && c.out.size.Load() == 0 {
-		c.out.append(amqp.FrameOverhead, amqp.AppendHeartbeat)
+		c.out.append(methodRoom, c.codec.AppendHeartbeat)
 		c.out.flush()
 	}
 	h.sent, h.first = c.out.written.Load()+c.out.size.Load(), false

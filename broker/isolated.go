@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"amqpd/amqp"
 )
 
 // isolation is a time in which others may have changed the definitions without this node: it was cut
@@ -73,7 +75,6 @@ func (b *Broker) inform(ctx context.Context) error {
 // Read brought: whatever any client was told before it published was true before that, and a node that
 // has a lease later knows it.
 func (c *conn) informPublisher() error {
-	c.asks = false
 	if !c.b.uninformed() {
 		return nil
 	}
@@ -89,7 +90,7 @@ func (c *conn) informPublisher() error {
 	err := c.hold(informed)
 	cancel()
 	<-informed
-	if err == nil && paused != nil && c.state <= running {
+	if err == nil && paused != nil && c.state != closing {
 		return pausedClosure()
 	}
 	return err
@@ -109,11 +110,11 @@ func (b *Broker) spread() {
 // informed is a handler of a method that goes by definitions: it begins with what all nodes know, and a
 // refusal holds on all of them. A handler that changes nothing calls spread itself before it answers.
 func informed(h handler) handler {
-	return func(ch *channel, args []byte) error {
+	return func(ch *channel, m amqp.Method) error {
 		if ch.c.b.inform(context.Background()) != nil {
 			return pausedClosure()
 		}
-		err := h(ch, args)
+		err := h(ch, m)
 		if err != nil {
 			ch.c.b.spread()
 		}

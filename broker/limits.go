@@ -4,13 +4,6 @@ import "time"
 
 // Limits of the broker that are not settings. Sizes are bytes.
 const (
-	// readSmall is the read buffer of a quiet connection, readLarge that of a
-	// busy one; a connection moves between them by powers of two.
-	readSmall = 512
-	readLarge = 256 << 10
-	// shrinkAfter is how many short reads in a row bring the buffer down.
-	shrinkAfter = 16
-
 	// batchMessages and batchOctets bound how much is published before the
 	// queues are told, so that a batch stays in the processor's cache.
 	batchMessages = 512
@@ -39,13 +32,6 @@ const (
 
 	// routeCacheSize bounds the routes a connection remembers.
 	routeCacheSize = 4096
-
-	// closeSilence is how long the socket stays open, silent, after a handshake
-	// that failed without a close method (amqp-behaviour §1.3, §1.4, §1.6).
-	closeSilence = 3 * time.Second
-	// closeWait is how long a closed connection waits for its client to hang up
-	// when heartbeats do not say (amqp-behaviour §1.8).
-	closeWait = 30 * time.Second
 
 	// consumerTimeoutTick is how often unacknowledged deliveries are checked.
 	consumerTimeoutTick = 60 * time.Second

@@ -5,6 +5,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+
+	"amqpd/protocol"
 )
 
 // Listener is an address that the node listens on, for views.
@@ -14,13 +16,13 @@ type Listener struct {
 	Port     int
 }
 
-// protocolOf is what a listener that Serve was given speaks: a listener with a
-// method Protocol() string says so itself.
-func protocolOf(l net.Listener) string {
-	if p, ok := l.(interface{ Protocol() string }); ok {
-		return p.Protocol()
+// listenerProtocol returns the protocol name under which l is listed. A listener with a Protocol
+// method names itself, for example "amqp/ssl".
+func listenerProtocol(l net.Listener, p protocol.Protocol) string {
+	if named, ok := l.(interface{ Protocol() string }); ok {
+		return named.Protocol()
 	}
-	return "amqp"
+	return p.Name
 }
 
 // Announce shows an address among the node's listeners: one on which something else than AMQP is served,
@@ -37,8 +39,8 @@ func (b *Broker) Announce(protocol string, a net.Addr) {
 func (b *Broker) Listeners() []Listener {
 	b.mu.Lock()
 	list := slices.Clone(b.announced)
-	for l := range b.listeners {
-		v := Listener{Protocol: protocolOf(l)}
+	for l, name := range b.listeners {
+		v := Listener{Protocol: name}
 		v.Host, v.Port = hostPort(l.Addr())
 		list = append(list, v)
 	}

@@ -1,32 +1,44 @@
 package broker
 
-import "sync/atomic"
+import (
+	"slices"
+	"sync"
+)
 
-// LoginCounts is how often somebody tried to log in by a protocol.
+// LoginCounts holds the number of login attempts with one protocol.
 type LoginCounts struct {
 	Protocol          string // "amqp091", "http"
 	Succeeded, Failed uint64
 }
 
-// logins counts for LoginCounts.
-type logins struct{ amqp, http loginCounter }
-
-type loginCounter struct{ succeeded, failed atomic.Uint64 }
-
-// note counts a login that ended with err.
-func (c *loginCounter) note(err error) {
-	if err != nil {
-		c.failed.Add(1)
-		return
-	}
-	c.succeeded.Add(1)
+// logins counts login attempts by protocol.
+type logins struct {
+	mu     sync.Mutex
+	counts []LoginCounts // guarded by mu
 }
 
-// Logins are the counts of each protocol since the start.
-func (b *Broker) Logins() []LoginCounts {
-	l := &b.logins
-	return []LoginCounts{
-		{"amqp091", l.amqp.succeeded.Load(), l.amqp.failed.Load()},
-		{"http", l.http.succeeded.Load(), l.http.failed.Load()},
+// note counts a login attempt whose result was err.
+func (l *logins) note(protocol string, err error) {
+	if protocol == "amqp" {
+		protocol = "amqp091" // the label in RabbitMQ's metrics
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.counts, func(c LoginCounts) bool { return c.Protocol == protocol })
+	if i < 0 {
+		i, l.counts = len(l.counts), append(l.counts, LoginCounts{Protocol: protocol})
+	}
+	if err != nil {
+		l.counts[i].Failed++
+	} else {
+		l.counts[i].Succeeded++
+	}
+}
+
+// Logins returns the login attempts of each protocol since the node started. AMQP 0-9-1 and HTTP are
+// always listed, and come first.
+func (b *Broker) Logins() []LoginCounts {
+	b.logins.mu.Lock()
+	defer b.logins.mu.Unlock()
+	return slices.Clone(b.logins.counts)
 }

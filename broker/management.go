@@ -44,7 +44,7 @@ func (b *Broker) Definitions() *meta.View { return b.state.View() }
 // auth.ErrLoopbackOnly, auth.ErrThrottled, wrapped.
 func (b *Broker) Login(user, password string, peer net.IP) (auth.User, error) {
 	u, err := b.auth.LoginPassword(user, password, peer)
-	b.logins.http.note(err)
+	b.logins.note("http", err)
 	return u, err
 }
 

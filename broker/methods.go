@@ -4,42 +4,23 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 // handler handles one method on an open channel. It is called with the
 // connection's batch ticked and empty.
-type handler func(ch *channel, args []byte) error
+type handler func(ch *channel, m amqp.Method) error
 
-// parsed is a pointer to a method's arguments.
-type parsed[M any] interface {
-	*M
-	Parse(args []byte) error
-	ID() amqp.MethodID
+// on adapts a function that takes one method type to a handler.
+func on[M amqp.Method](f func(*channel, M) error) handler {
+	return func(ch *channel, m amqp.Method) error { return f(ch, m.(M)) }
 }
 
-// on makes a handler of a function that takes the parsed arguments.
-func on[M any, P parsed[M]](f func(*channel, P) error) handler {
-	return func(ch *channel, args []byte) error {
-		m := P(new(M))
-		if err := m.Parse(args); err != nil {
-			return decodeError(m.ID(), args, err)
-		}
-		return f(ch, m)
-	}
-}
-
-// handlers are the methods a client may send on an open channel, in the order
-// of the protocol, except basic.publish, which starts a content.
+// handlers lists the methods that protocol.Channel.Do accepts, in the order of the specification.
 var handlers map[amqp.MethodID]handler
 
 func init() {
 	handlers = map[amqp.MethodID]handler{
-		amqp.MethodChannelOpen:  on((*channel).channelOpen),
-		amqp.MethodChannelFlow:  on((*channel).channelFlow),
-		amqp.MethodChannelClose: on((*channel).channelClose),
-
-		amqp.MethodAccessRequest: on((*channel).accessRequest),
-
 		amqp.MethodExchangeDeclare: informed(on((*channel).exchangeDeclare)),
 		amqp.MethodExchangeDelete:  informed(on((*channel).exchangeDelete)),
 		amqp.MethodExchangeBind:    informed(on((*channel).exchangeBind)),
@@ -55,11 +36,8 @@ func init() {
 		amqp.MethodBasicConsume:      answered(on((*channel).basicConsume)),
 		amqp.MethodBasicCancel:       answered(on((*channel).basicCancel)),
 		amqp.MethodBasicGet:          answered(on((*channel).basicGet)),
-		amqp.MethodBasicAck:          (*channel).basicAck,
-		amqp.MethodBasicReject:       on((*channel).basicReject),
 		amqp.MethodBasicRecoverAsync: on((*channel).basicRecoverAsync),
 		amqp.MethodBasicRecover:      on((*channel).basicRecover),
-		amqp.MethodBasicNack:         on((*channel).basicNack),
 		amqp.MethodBasicCredit:       on((*channel).basicCredit),
 
 		amqp.MethodConfirmSelect: on((*channel).confirmSelect),
@@ -72,7 +50,7 @@ func init() {
 
 // answer sends the reply of a method unless the client does not want it, once the
 // definitions that it was found by are durable.
-func (ch *channel) answer(noWait bool, ok outgoing) error {
+func (ch *channel) answer(noWait bool, ok protocol.Method) error {
 	if !noWait {
 		ch.c.b.awaitDurable(ch.c.b.definedAt())
 		ch.send(ok)

@@ -11,6 +11,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
+	"amqpd/protocol"
 )
 
 // mirrorAll has all queues on all nodes.
@@ -288,7 +289,7 @@ func TestMirrored_LeaderStandsStill(t *testing.T) {
 	away.deliver(1)
 	inSync(t, nodes[0], "q", len(nodes))
 	asks := []struct {
-		method outgoing
+		method protocol.Method
 		answer func(k *client) string
 	}{
 		{&amqp.BasicGet{Queue: "q0"}, func(k *client) string { return fmt.Sprint(want[amqp.BasicGetOk](k, 1).MessageCount) }},

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/disk"
+	"amqpd/protocol"
 )
 
 // Nothing is answered that rests on what the disk does not have yet, whoever asked for it.
@@ -20,20 +21,20 @@ func TestAnswersWaitForWhatTheyRestOn(t *testing.T) {
 	message := raw(publishing(1, "", "q", false, persistent, "m"))
 	for _, c := range []struct {
 		name   string
-		before []outgoing // done before; an answer comes to each
-		first  outgoing   // of somebody else, and it waits for the disk
-		then   outgoing
+		before []protocol.Method // done before; an answer comes to each
+		first  protocol.Method   // of somebody else, and it waits for the disk
+		then   protocol.Method
 	}{
 		{"a queue that was just declared", nil, queue, queue},
 		{"a look at one", nil, queue, &amqp.QueueDeclare{Queue: "q", Passive: true}},
-		{"a queue that was just deleted", []outgoing{queue}, &amqp.QueueDelete{Queue: "q"}, &amqp.QueueDelete{Queue: "q"}},
-		{"a publish to one", []outgoing{queue, &amqp.ConfirmSelect{}}, &amqp.QueueDelete{Queue: "q"}, message},
+		{"a queue that was just deleted", []protocol.Method{queue}, &amqp.QueueDelete{Queue: "q"}, &amqp.QueueDelete{Queue: "q"}},
+		{"a publish to one", []protocol.Method{queue, &amqp.ConfirmSelect{}}, &amqp.QueueDelete{Queue: "q"}, message},
 		{"an exchange that was just declared", nil, exchange, exchange},
-		{"an exchange that was just deleted", []outgoing{exchange}, &amqp.ExchangeDelete{Exchange: "x"}, &amqp.ExchangeDelete{Exchange: "x"}},
-		{"a binding that was just made", []outgoing{queue}, bind, bind},
-		{"a binding that was just undone", []outgoing{queue, bind},
+		{"an exchange that was just deleted", []protocol.Method{exchange}, &amqp.ExchangeDelete{Exchange: "x"}, &amqp.ExchangeDelete{Exchange: "x"}},
+		{"a binding that was just made", []protocol.Method{queue}, bind, bind},
+		{"a binding that was just undone", []protocol.Method{queue, bind},
 			&amqp.QueueUnbind{Queue: "q", Exchange: "amq.fanout"}, &amqp.QueueUnbind{Queue: "q", Exchange: "amq.fanout"}},
-		{"a purge", []outgoing{queue, &amqp.ConfirmSelect{}, message}, nil, &amqp.QueuePurge{Queue: "q"}},
+		{"a purge", []protocol.Method{queue, &amqp.ConfirmSelect{}, message}, nil, &amqp.QueuePurge{Queue: "q"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var slow stalled

@@ -8,6 +8,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/cluster"
 	"amqpd/mirror"
+	"amqpd/protocol"
 )
 
 // beginMove has a queue wait for its next leader, until its node reaches a majority again.
@@ -38,7 +39,7 @@ func awaitBusy(t testing.TB, b *Broker, n int) {
 
 // A method that waits while the lead of its queue moves gets the answer of the next leader.
 func TestMoveLead_MethodsThatWait(t *testing.T) {
-	asks := []struct{ method, answer outgoing }{
+	asks := []struct{ method, answer protocol.Method }{
 		{&amqp.BasicGet{Queue: "q0"}, &amqp.BasicGetOk{}},
 		{&amqp.QueueDeclare{Queue: "q1", Passive: true}, &amqp.QueueDeclareOk{}},
 		{&amqp.QueueDelete{Queue: "q2", IfEmpty: true}, &amqp.ChannelClose{}},

@@ -253,7 +253,7 @@ func (v *vhost) replayOne(t *batch, d *meta.Binding, pos store.Pos) {
 	env, header, body := splitPayload(payload)
 	m := message{env: env, header: header, body: body, ttl: -1}
 	queues := v.boundTo(t, d, &m)
-	t.add(m, queues)
+	t.add(&m, queues)
 	if t.full() {
 		t.flush()
 	}

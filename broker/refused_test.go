@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/protocol"
 	"amqpd/store"
 )
 
@@ -114,7 +115,7 @@ func (r *racer) step() {
 	}
 	queue, exchange := fmt.Sprint("q", r.random.IntN(3)), fmt.Sprint("x", r.random.IntN(2))
 	kind := []string{"fanout", "topic"}[r.random.IntN(2)]
-	r.k.send(1, []outgoing{
+	r.k.send(1, []protocol.Method{
 		&amqp.QueueDeclare{Queue: queue},
 		&amqp.QueueDelete{Queue: queue},
 		&amqp.ExchangeDeclare{Exchange: exchange, Type: kind},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 // A client's requests about queues of another node, but for publishing, go there on a
@@ -38,6 +39,7 @@ type relay struct {
 	closing  map[uint16][]chan struct{} // guarded by c.out.mu: one for each close-ok that is yet to come, which closes it
 	ended    bool                       // guarded by c.out.mu: the client has no more use for it
 	gone     chan struct{}              // closed when the connection is lost
+	delivery protocol.Delivery          // guarded by c.out.mu: argument of writeDelivery
 }
 
 // connectRelay connects the client to another node.
@@ -96,7 +98,7 @@ func (r *relay) read() {
 }
 
 func (r *relay) serve() error {
-	from := newPieces(readSmall)
+	from := newReadBuffer(readSmall)
 	for {
 		b, err := from.read(r.nc)
 		used, need, ferr := r.frames(b)
@@ -110,7 +112,7 @@ func (r *relay) serve() error {
 			case <-r.c.gone:
 			}
 		}
-		from.drop(used, need)
+		from.consume(used, need)
 		if errors.Is(err, io.EOF) {
 			return errNodeAway
 		}
@@ -120,70 +122,77 @@ func (r *relay) serve() error {
 	}
 }
 
-// frames handles the frames in b, contents only whole. It returns how many bytes it
-// used and how many it needs to go on.
+// frames handles the complete methods in b. It returns the number of bytes used, and the size of the
+// incomplete method that follows, or 0 if that is not known.
 func (r *relay) frames(b []byte) (used, need int, err error) {
 	c := r.c
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
+	defer func() { r.delivery = protocol.Delivery{} }() // it points into b
 	for used < len(b) {
-		f, n, err := amqp.ParseFrame(b[used:], 0)
-		if err != nil {
-			return used, 0, err
+		var m relayedMethod
+		n, complete, err := m.parse(b[used:])
+		if err != nil || !complete {
+			return used, n, err
 		}
-		if n == 0 {
-			return used, int(amqp.FrameSize(b[used:])), nil
-		}
-		if f.Type != amqp.FrameMethod {
-			return used, 0, errAnswer
-		}
-		id, args := amqp.SplitMethod(f.Payload)
-		if amqp.HasContent(id) {
-			size, whole := contentSize(b[used+n:])
-			if !whole {
-				return used, n + size, nil
-			}
-			n += size
-		}
-		if f.Channel == 0 {
-			r.closed(id, args)
+		used += n
+		if m.channel == 0 {
+			r.closed(m.id, m.args)
 			return used, 0, errNodeAway
 		}
-		if closing := r.closing[f.Channel]; len(closing) > 0 { // what is on its way goes back to its queue
-			if id == amqp.MethodChannelCloseOk {
+		if closing := r.closing[m.channel]; len(closing) > 0 { // the other node requeues deliveries in flight
+			if m.id == amqp.MethodChannelCloseOk {
 				close(closing[0])
-				r.closing[f.Channel] = closing[1:]
+				r.closing[m.channel] = closing[1:]
 			}
-			used += n
-			continue
-		}
-		if rc := r.channels[f.Channel]; rc != nil && !r.ended {
-			if err := rc.take(id, args, b[used:used+n]); err != nil {
+		} else if rc := r.channels[m.channel]; rc != nil && !r.ended {
+			if err := rc.take(&m); err != nil {
 				return used, 0, err
 			}
 		}
-		used += n
 	}
 	return used, 0, nil
 }
 
-// contentSize is how many bytes the header and body frames at the front of b take,
-// or how many more than there are if they are not whole.
-func contentSize(b []byte) (size int, whole bool) {
-	f, n, err := amqp.ParseFrame(b, 0)
-	if err != nil || n == 0 || f.Type != amqp.FrameHeader {
-		return max(int(amqp.FrameSize(b)), readSmall), false
-	}
-	size = n
-	for left := bodySize(f.Payload); left > 0; {
-		f, n, err := amqp.ParseFrame(b[size:], 0)
-		if err != nil || n == 0 {
-			return size + left + left/4096*amqp.FrameOverhead + readSmall, false
+// relayedMethod is a method from the other node, with its message if it carries one. The slices
+// point into the relay's read buffer.
+type relayedMethod struct {
+	channel            uint16
+	id                 amqp.MethodID
+	args, header, body []byte
+}
+
+// parse reads the method at the front of b and returns its size with content. If the method is not
+// complete, n is its size as far as it is known. A body takes one frame: see relayFrameMax.
+func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
+	for _, want := range [...]byte{amqp.FrameMethod, amqp.FrameHeader, amqp.FrameBody} {
+		f, size, err := amqp.ParseFrame(b[n:], relayFrameMax)
+		switch {
+		case err != nil:
+			return 0, false, err
+		case size == 0:
+			return n + int(amqp.FrameSize(b[n:])), false, nil
+		case f.Type != want:
+			return 0, false, errAnswer
 		}
-		size += n
-		left -= len(f.Payload)
+		n += size
+		switch want {
+		case amqp.FrameMethod:
+			m.channel = f.Channel
+			m.id, m.args = amqp.SplitMethod(f.Payload)
+			complete = !amqp.HasContent(m.id)
+		case amqp.FrameHeader:
+			m.header = f.Payload
+			complete = bodySize(m.header) == 0
+		default:
+			m.body = f.Payload
+			complete = bodySize(m.header) == len(m.body)
+		}
+		if complete {
+			return n, true, nil
+		}
 	}
-	return size, true
+	return 0, false, errAnswer
 }
 
 // part has the client's consumers on a node that was lost go on where their queues are led, if

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -122,7 +123,7 @@ func (rc *relayChannel) transact() error {
 
 // call sends a method and waits for its answer; with echo the client gets that too, in
 // its order with deliveries.
-func (rc *relayChannel) call(m outgoing, echo bool) (answer, error) {
+func (rc *relayChannel) call(m protocol.Method, echo bool) (answer, error) {
 	asked := &relayCall{echo: echo, done: make(chan answer, 1)}
 	o := &rc.ch.c.out
 	o.mu.Lock()
@@ -147,7 +148,7 @@ func (rc *relayChannel) call(m outgoing, echo bool) (answer, error) {
 			return answer{}, errUnanswered
 		}
 	case <-rc.ch.c.gone:
-		return answer{}, errHangUp
+		return answer{}, protocol.ErrHangUp
 	}
 }
 
@@ -157,18 +158,18 @@ var errUnanswered = amqp.NotFound(0, "the node of a queue went away")
 // answered is a handler of a method about a queue, which is asked again where its node went away
 // first: another one leads the queue by now, or it is refused because none does.
 func answered(h handler) handler {
-	return func(ch *channel, args []byte) error {
-		err := h(ch, args)
+	return func(ch *channel, m amqp.Method) error {
+		err := h(ch, m)
 		for err == errUnanswered {
 			ch.c.batch.tick()
-			err = h(ch, args)
+			err = h(ch, m)
 		}
 		return err
 	}
 }
 
 // send appends a method on the channel; the end of the client's batch flushes it.
-func (rc *relayChannel) send(m outgoing) {
+func (rc *relayChannel) send(m protocol.Method) {
 	rc.r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, rc.ch.id) })
 }
 
@@ -236,38 +237,35 @@ func (rc *relayChannel) note(r store.Range) {
 	}
 }
 
-// take handles a method; frame is all of it, with its content. REQUIRES output.mu.
-func (rc *relayChannel) take(id amqp.MethodID, args, frame []byte) error {
-	switch id {
+// take handles a method from the other node. REQUIRES output.mu.
+func (rc *relayChannel) take(m *relayedMethod) (err error) {
+	asked := rc.asked
+	switch m.id {
 	case amqp.MethodBasicDeliver:
-		return rc.deliver(args, frame)
+		return rc.deliver(m)
 	case amqp.MethodBasicCancel:
-		return rc.cancelled(args, frame)
+		return rc.cancelled(m.args)
 	case amqp.MethodChannelClose:
-		return rc.closed(args)
+		return rc.closed(m.args)
 	case amqp.MethodBasicCreditDrained:
-		rc.copy(frame)
-		return nil
+		return rc.echo(m)
 	case amqp.MethodBasicGetOk:
-		if !rc.ch.ended {
-			rc.pass(&rc.source, frame, tagOfGetOk, rc.getNoAck, getCounters)
+		err = rc.getOk(m)
+	default:
+		if asked != nil && asked.echo && !rc.ch.ended {
+			err = rc.echo(m)
 		}
 	}
-	asked := rc.asked
-	if asked == nil {
-		return nil
+	if asked != nil && err == nil {
+		rc.asked = nil
+		asked.done <- answer{id: m.id, args: slices.Clone(m.args)}
 	}
-	rc.asked = nil
-	if asked.echo && id != amqp.MethodBasicGetOk && !rc.ch.ended {
-		rc.copy(frame)
-	}
-	asked.done <- answer{id: id, args: slices.Clone(args)}
-	return nil
+	return err
 }
 
-// tagOfGetOk is where in a frame of basic.get-ok the delivery tag is; in basic.deliver
-// the consumer tag comes before it.
-const tagOfGetOk = 7 + 4
+// tagAndFlag is the size in bytes of the delivery tag and the redelivered flag, which precede the
+// envelope in basic.deliver and basic.get-ok.
+const tagAndFlag = 8 + 1
 
 // The counters of a channel that a message raises, by whether it needs no
 // acknowledgement.
@@ -276,51 +274,71 @@ var (
 	getCounters     = [2]Counter{Get, GetNoAck}
 )
 
-// deliver gives a message to the client. REQUIRES output.mu.
-func (rc *relayChannel) deliver(args, frame []byte) error {
-	k := rc.consumers[string(args[1:1+int(args[0])])]
-	if k == nil || rc.ch.ended {
-		return nil // it is on its way out, and the message back to its queue
+// deliver passes a basic.deliver on to the client. It reads the arguments in place, because
+// amqp.BasicDeliver.Parse allocates. REQUIRES output.mu.
+func (rc *relayChannel) deliver(m *relayedMethod) error {
+	if len(m.args) == 0 || len(m.args) < 1+int(m.args[0])+tagAndFlag {
+		return errAnswer
 	}
-	rc.pass(&k.source, frame, tagOfGetOk+1+int(args[0]), k.consume.NoAck, deliverCounters)
+	tagEnd := 1 + int(m.args[0])
+	k := rc.consumers[string(m.args[1:tagEnd])]
+	if k == nil || rc.ch.ended {
+		return nil // the consumer is ending, and the other node requeues the message
+	}
+	rc.r.delivery.Consumer, rc.r.delivery.Left = k.consume.ConsumerTag, 0
+	rc.pass(&k.source, m, m.args[tagEnd:], k.consume.NoAck, deliverCounters)
 	return nil
 }
 
-// pass copies a message to the client under a tag of its own. REQUIRES output.mu.
-func (rc *relayChannel) pass(src *source, frame []byte, tagAt int, noAck bool, as [2]Counter) {
-	ch := rc.ch
-	var tag uint64
-	theirs := binary.BigEndian.Uint64(frame[tagAt:])
-	if noAck {
-		rc.note(store.Range{From: theirs, To: theirs})
-		tag = ch.unacked.tag()
-		ch.counts[as[1]]++
-	} else {
-		tag = ch.unacked.push(outstanding{src: src, seq: theirs})
-		ch.counts[as[0]]++
+// getOk passes a basic.get-ok on to the client. REQUIRES output.mu.
+func (rc *relayChannel) getOk(m *relayedMethod) error {
+	countAt := len(m.args) - 4
+	if countAt < tagAndFlag {
+		return errAnswer
 	}
-	if frame[tagAt+8]&1 != 0 {
-		ch.counts[Redeliver]++
+	if !rc.ch.ended {
+		rc.r.delivery.Consumer, rc.r.delivery.Left = "", binary.BigEndian.Uint32(m.args[countAt:])
+		rc.pass(&rc.source, m, m.args[:countAt], rc.getNoAck, getCounters)
 	}
-	if o := &ch.c.out; !o.closed {
-		b := o.tail(len(frame))
-		at := len(b) + tagAt
-		b = append(b, frame...)
-		binary.BigEndian.PutUint64(b[at:], tag)
-		o.setTail(b)
-	}
+	return nil
 }
 
-// copy gives a frame to the client as it is. REQUIRES output.mu.
-func (rc *relayChannel) copy(frame []byte) {
-	if o := &rc.ch.c.out; !o.closed {
-		o.setTail(append(o.tail(len(frame)), frame...))
+// pass completes relay.delivery with a delivery tag of the client's channel and writes it. args
+// holds the other node's delivery tag, the redelivered flag and the envelope. REQUIRES output.mu.
+func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck bool, as [2]Counter) {
+	ch, d := rc.ch, &rc.r.delivery
+	theirs := binary.BigEndian.Uint64(args)
+	if noAck {
+		rc.note(store.Range{From: theirs, To: theirs})
+		d.Tag = ch.unacked.tag()
+		ch.counts[as[1]]++
+	} else {
+		d.Tag = ch.unacked.push(outstanding{src: src, seq: theirs})
+		ch.counts[as[0]]++
 	}
+	if d.Redelivered = args[8]&1 != 0; d.Redelivered {
+		ch.counts[Redeliver]++
+	}
+	d.Envelope, d.Header, d.Body = args[tagAndFlag:], m.header, m.body
+	ch.writeDelivery(d)
+}
+
+// echo passes a method without content on to the client. REQUIRES output.mu.
+func (rc *relayChannel) echo(m *relayedMethod) error {
+	parsed := amqp.NewMethod(m.id)
+	if parsed == nil {
+		return errAnswer
+	}
+	if err := parsed.Parse(m.args); err != nil {
+		return err
+	}
+	rc.ch.c.writeMethod(rc.ch.id, parsed)
+	return nil
 }
 
 // cancelled handles the end of a consumer by the other node: its queue is gone.
 // REQUIRES output.mu.
-func (rc *relayChannel) cancelled(args, frame []byte) error {
+func (rc *relayChannel) cancelled(args []byte) error {
 	var m amqp.BasicCancel
 	if err := m.Parse(args); err != nil {
 		return err
@@ -338,7 +356,7 @@ func (rc *relayChannel) cancelled(args, frame []byte) error {
 		return nil
 	}
 	if rc.ch.c.caps.cancelNotify {
-		rc.copy(frame)
+		rc.ch.c.writeMethod(rc.ch.id, &m)
 	}
 	rc.ch.c.tell(func() {
 		delete(rc.ch.remote, m.ConsumerTag)

@@ -5,6 +5,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/protocol"
 	"amqpd/queue"
 )
 
@@ -70,7 +71,7 @@ func (ch *channel) getRemote(q *queueRef, noAck bool) error {
 
 // askRemote has a method about a queue done where it is, and returns the answer's
 // arguments.
-func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m outgoing) ([]byte, error) {
+func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m protocol.Method) ([]byte, error) {
 	rc, err := ch.relayTo(id, q)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster"
+	"amqpd/protocol"
 )
 
 // A client's messages for a queue of another node and its other requests go there on two
@@ -108,10 +109,10 @@ func (f *forwarder) isAnswered(number uint64) bool {
 }
 
 // follow is the other end of followPublishes.
-func (c *conn) follow(f amqp.Frame) error {
-	if len(f.Payload) != 8 {
-		return errHangUp
+func (c *conn) follow(payload []byte) error {
+	if len(payload) != 8 {
+		return protocol.ErrHangUp
 	}
-	c.b.arrivals.await(c.peer, binary.BigEndian.Uint64(f.Payload), c.gone)
+	c.b.arrivals.await(c.peer, binary.BigEndian.Uint64(payload), c.gone)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 // replyToAddress is the pseudo queue of direct reply-to; addresses of waiting
@@ -125,13 +126,13 @@ func (t *batch) reply(key string, m *message) []*queueRef {
 // deliverReply writes a reply straight to the requester's connection. Its
 // delivery tag is the channel's next, which is not used up.
 func (t *batch) deliverReply(r *replyConsumer, m *message) {
-	o := &r.ch.c.out
-	t.lock(o)
-	if !o.closed && !r.ch.ended {
-		b := o.tail(deliverOverhead + len(r.tag) + len(m.env) + len(m.header) + len(m.body)*2)
-		b = amqp.AppendDeliver(b, r.ch.id, r.tag, r.ch.unacked.next, false, m.env)
-		b = amqp.AppendHeaderFrame(b, r.ch.id, m.header)
-		o.setTail(amqp.AppendBodyFrames(b, r.ch.id, m.body, r.ch.c.frameMax))
+	t.lock(&r.ch.c.out)
+	if !r.ch.ended {
+		t.delivery = protocol.Delivery{
+			Message:  protocol.Message{Envelope: m.env, Header: m.header, Body: m.body},
+			Consumer: r.tag, Tag: r.ch.unacked.next,
+		}
+		r.ch.writeDelivery(&t.delivery)
 	}
 	t.unlock()
 }

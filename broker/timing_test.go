@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/protocol/amqp091"
 )
 
 // timed runs a test in fake time with a broker and a client over a pipe.
@@ -166,8 +167,8 @@ func TestSilenceAfterABadTune(t *testing.T) {
 		if f, ok := k.frameOrEnd(); ok {
 			t.Fatalf("got %+v", f)
 		}
-		if d := time.Since(since); d != closeSilence {
-			t.Errorf("ended after %v, want %v", d, closeSilence)
+		if d := time.Since(since); d != 3*time.Second {
+			t.Errorf("ended after %v, want %v", d, 3*time.Second)
 		}
 	})
 }
@@ -237,7 +238,7 @@ func TestStall(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newConn(&Broker{log: slog.New(slog.DiscardHandler)}, discard{})
+				c := newConn(&Broker{log: slog.New(slog.DiscardHandler)}, discard{}, amqp091.Protocol())
 				if row.meanwhile != nil {
 					time.AfterFunc(publishStall/4, func() { row.meanwhile(c, row.o) })
 				}

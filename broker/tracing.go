@@ -158,7 +158,7 @@ func (x *tracing) publish(t *batch) {
 		m := message{env: envelope, header: amqp.AppendHeaderPayload(nil, uint64(len(c.body)), &properties), body: c.body, ttl: -1}
 		queues, err := t.routeOwn(c.v, traceExchange, &m)
 		if err == nil && len(queues) > 0 {
-			t.add(m, queues)
+			t.add(&m, queues)
 		}
 		if t.full() {
 			t.publishGathered()

@@ -42,7 +42,7 @@ func (x *transfer) address(ch *channel, p *pick) error {
 		return errNoQueue
 	}
 	p.at = len(t.msgs)
-	t.add(m, queues)
+	t.add(&m, queues)
 	return nil
 }
 

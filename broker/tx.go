@@ -89,7 +89,7 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 		m := &tx.messages[i]
 		t.held = append(t.held, m.held...)
 		t.countRouted(m.into, len(m.queues))
-		t.add(m.message, m.queues)
+		t.add(&m.message, m.queues)
 	}
 	lsn, remote, whole := ch.commitGathered(tx)
 	if ch.limit.Load() > 0 {

@@ -14,14 +14,16 @@ const (
 	txMessageOctets = 400
 )
 
-// noteUnfinished adds up what the client has begun and not ended: a content that is
-// under way, and what waits for a commit.
-func (ch *channel) noteUnfinished(total *int64) {
-	if ch.content.Pending() {
-		*total += int64(ch.content.Size())
+// noteUnfinished records the memory that the client has tied up: held bytes of incomplete messages in
+// the codec, plus open transactions.
+func (c *conn) noteUnfinished(held int) {
+	for _, ch := range c.open { // only the reader changes this list, so it needs no lock here
+		if ch.tx != nil {
+			held += ch.tx.octets
+		}
 	}
-	if ch.tx != nil {
-		*total += int64(ch.tx.octets)
+	if c.unfinished.Load() != int64(held) {
+		c.unfinished.Store(int64(held))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/protocol"
 )
 
 // ConnectionView is a client connection at one moment (management-api §8.3).
@@ -73,25 +74,23 @@ type session struct {
 	port        int
 	vhost, user string
 	mechanism   string
-	properties  amqp.Table
+	client      protocol.Client
 	provided    string
-	channelMax  int
-	frameMax    int
 	heartbeat   time.Duration
 	tls         *TLSView
 }
 
 // opened notes what the connection is, which makes it visible.
-func (c *conn) opened(frameMax uint32) {
+func (c *conn) opened(client protocol.Client) {
 	s := &session{
 		in:    c.vhost,
-		vhost: c.vhost.name, user: c.user.Name, mechanism: c.mechanism, properties: c.properties,
-		channelMax: int(c.channelMax), frameMax: int(frameMax), heartbeat: c.beat.interval(), tls: tlsView(c.nc),
+		vhost: c.vhost.name, user: c.user.Name, mechanism: c.mechanism, client: client,
+		heartbeat: c.beat.interval(), tls: tlsView(c.nc),
 	}
 	s.host, s.port = hostPort(c.nc.LocalAddr())
 	s.id.Name = c.name
 	s.id.PeerHost, s.id.PeerPort = hostPort(c.nc.RemoteAddr())
-	if v, ok := c.properties.Get("connection_name"); ok {
+	if v, ok := client.Properties.Get("connection_name"); ok {
 		s.provided, _ = v.Str()
 	}
 	c.session.Store(s)
@@ -155,10 +154,10 @@ func (c *conn) view(v *ConnectionView) bool {
 		return false
 	}
 	*v = ConnectionView{
-		ConnectionID: s.id, Node: c.b.o.NodeName, Vhost: s.vhost, User: s.user, Protocol: "AMQP 0-9-1",
+		ConnectionID: s.id, Node: c.b.o.NodeName, Vhost: s.vhost, User: s.user, Protocol: s.client.Protocol,
 		Mechanism: s.mechanism, Type: "network", Host: s.host, Port: s.port, TLS: s.tls,
-		ClientProperties: s.properties, ProvidedName: s.provided,
-		ChannelMax: s.channelMax, FrameMax: s.frameMax, Heartbeat: s.heartbeat, ConnectedAt: c.since,
+		ClientProperties: s.client.Properties, ProvidedName: s.provided,
+		ChannelMax: int(s.client.ChannelMax), FrameMax: int(s.client.FrameMax), Heartbeat: s.heartbeat, ConnectedAt: c.since,
 		Received: uint64(c.received.Load()), Sent: uint64(c.out.written.Load()),
 		ReceivedPackets: c.reads.Load(), SentPackets: c.out.writes.Load(), SendPending: c.out.size.Load(),
 	}

@@ -38,12 +38,15 @@ var layers = []layer{
 	{"migrate", 0, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},
+	{"protocol/amqp091", 4, nil},
 	{"broker/auth", 3, nil},
 	{"broker/xdeath", 1, nil},
 	{"mirror", 3, nil},
 	{"queue", 2, nil},
 	{"exchange", 2, nil},
 	{"cluster/meta", 2, []string{"github.com/google/btree"}},
+	{"protocol", 1, nil},
+	{"message", 1, nil},
 	{"policy", 1, nil},
 	{"cluster", 1, []string{"github.com/hashicorp/", "golang.org/x/sys/unix"}},
 	{"store", 1, nil},
@@ -194,6 +197,28 @@ func banned(b ban, imported string) bool {
 		}
 	}
 	return false
+}
+
+// A protocol reaches the engine only through package protocol. The toy protocol is the proof that
+// this is enough, so it is held to the two packages that every protocol needs.
+func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
+	isProtocol := func(s *source) bool { return strings.HasPrefix(s.dir, "protocol/") || s.dir == "test/toy" && !s.test }
+	checked := 0
+	eachSource(t, isProtocol, func(s *source) {
+		checked++
+		allowed := []string{"amqp", "protocol"}
+		if s.dir != "test/toy" {
+			allowed = append(allowed, "message", s.dir)
+		}
+		for _, spec := range s.file.Imports {
+			if pkg, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); ours && !slices.Contains(allowed, pkg) {
+				t.Errorf("%s imports %s; a protocol may import only %v", s.path, pkg, allowed)
+			}
+		}
+	})
+	if checked == 0 {
+		t.Error("found no protocol")
+	}
 }
 
 func TestLayers_PurePackages(t *testing.T) {

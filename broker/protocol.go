@@ -1,0 +1,245 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/protocol"
+	"amqpd/queue"
+)
+
+// This file is the broker's side of package protocol: conn implements protocol.Conn, and channel
+// implements protocol.Channel. That package documents the methods.
+var (
+	_ protocol.Conn    = (*conn)(nil)
+	_ protocol.Channel = (*channel)(nil)
+)
+
+func (c *conn) Settings() protocol.Settings {
+	o := c.b.tuned.Load()
+	return protocol.Settings{
+		Tune:           amqp.ConnectionTune{ChannelMax: o.ChannelMax, FrameMax: o.FrameMax, Heartbeat: o.Heartbeat},
+		MaxMessageSize: o.MaxMessageSize, Memory: &large,
+	}
+}
+
+func (c *conn) Server() protocol.Server {
+	return protocol.Server{Mechanisms: c.mechanisms(), Properties: c.b.serverProperties()}
+}
+
+func (c *conn) Log() *slog.Logger { return c.log }
+
+func (c *conn) Login(mechanism string, response []byte) error {
+	user, err := c.authenticate(mechanism, response)
+	if err != nil {
+		return err
+	}
+	c.user, c.mechanism = user, mechanism
+	c.log = c.log.With(slog.String("user", user.Name))
+	return nil
+}
+
+func (c *conn) Heartbeat(interval time.Duration) { c.beat.start(c, interval) }
+
+func (c *conn) Open(vhost string, client protocol.Client) error {
+	if c.state != opening || c.mechanism == "" {
+		return c.clientError(errors.New("the codec opens a connection twice, or before the login"))
+	}
+	v, e := c.b.enter(c, vhost)
+	if e != nil {
+		c.b.Audit(AuditEvent{Actor: c.actor(), Action: "vhost.enter", Vhost: vhost, Refused: e.Text})
+		return e
+	}
+	c.caps = capabilitiesOf(client)
+	c.run(v, c.actor())
+	c.batch.throttle = c.throttle
+	c.opened(client)
+	c.log = c.log.With(slog.String("vhost", v.name))
+	c.log.Info("connection accepted")
+	return nil
+}
+
+func (c *conn) Channel(number uint16) (protocol.Channel, error) {
+	if c.state != running || number == 0 || c.channels[number] != nil {
+		return nil, c.clientError(fmt.Errorf("the codec opens channel %d, which is not available", number))
+	}
+	if e := c.b.admitChannel(c); e != nil {
+		return nil, e
+	}
+	ch := newChannel(c, number)
+	c.channels[number] = ch
+	c.out.mu.Lock()
+	c.open = append(c.open, ch)
+	c.out.mu.Unlock()
+	return ch, nil
+}
+
+func (c *conn) Admit() error {
+	if err := c.blockOnAlarm(); err != nil || c.state == closing {
+		return err
+	}
+	return c.informPublisher()
+}
+
+func (c *conn) Flush() { c.batch.flush() }
+
+// methodRoom is enough space, in bytes, for most methods. A longer one grows its output chunk.
+const methodRoom = 128
+
+func (c *conn) Send(channel uint16, m protocol.Method) {
+	c.out.mu.Lock()
+	c.writeMethod(channel, m)
+	c.out.mu.Unlock()
+}
+
+func (c *conn) Close(last protocol.Method, linger time.Duration) {
+	c.retire()
+	c.settleBatch()
+	c.release()
+	if last != nil {
+		c.Send(0, last)
+		c.out.flush()
+		c.deadline.Stop()
+	}
+	c.state = closing
+	c.readUntil(linger)
+}
+
+func (c *conn) Abort(last []byte) {
+	_, _ = c.nc.Write(last)
+	if tc, ok := c.nc.(interface{ SetLinger(sec int) error }); ok {
+		_ = tc.SetLinger(0)
+	}
+}
+
+func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
+	if err := ch.publish(p, header, body); err != nil {
+		return ch.c.clientError(err)
+	}
+	if ch.c.owed >= outputHigh { // returned messages are piling up
+		return ch.c.restrain()
+	}
+	return nil
+}
+
+var queueSettlements = [...]queue.Settlement{protocol.Ack: queue.Ack, protocol.Requeue: queue.Requeue, protocol.Discard: queue.Discard}
+
+func (ch *channel) Settle(id amqp.MethodID, tag uint64, multiple bool, how protocol.Settlement) error {
+	// In a cluster, dead-lettering waits for a disk or another node. Consecutive settlements share
+	// that wait.
+	deferDeadLetters := ch.c.b.cluster != nil
+	ch.beginMethod(deferDeadLetters)
+	return ch.endMethod(deferDeadLetters, ch.settle(id, tag, multiple, queueSettlements[how]))
+}
+
+func (ch *channel) Do(m amqp.Method) error {
+	id := m.ID()
+	handle, ok := handlers[id]
+	if !ok {
+		return amqp.CommandInvalid(id, "unimplemented method")
+	}
+	ch.beginMethod(false)
+	return ch.endMethod(false, refused(id, handle(ch, m)))
+}
+
+func (ch *channel) Close() {
+	ch.c.endChannels(ch)
+	ch.closing = true
+	ch.show()
+}
+
+func (ch *channel) Free() { ch.c.dropChannel(ch) }
+
+// beginMethod hands earlier publishes to their queues, so that the method sees their effects.
+func (ch *channel) beginMethod(deferDeadLetters bool) {
+	t := ch.c.batch
+	if len(t.msgs) > 0 || len(t.dead) > 0 && !deferDeadLetters {
+		t.flush()
+	}
+	t.tick()
+}
+
+// endMethod finishes the work that a method left in the batch. err is the method's result.
+func (ch *channel) endMethod(deferDeadLetters bool, err error) error {
+	t := ch.c.batch
+	ch.show()
+	if !deferDeadLetters || len(t.dead) >= batchMessages {
+		t.publishLetters()
+	}
+	t.finish()
+	if err != nil {
+		return ch.c.clientError(err)
+	}
+	return ch.c.restrain()
+}
+
+// clientError converts err to protocol.ErrHangUp or an *amqp.Error. An unexpected error is logged
+// and becomes 541.
+func (c *conn) clientError(err error) error {
+	var e *amqp.Error
+	switch {
+	case errors.Is(err, protocol.ErrHangUp):
+		return err
+	case errors.As(err, &e):
+	case undecided(err) != nil:
+		c.log.Warn("the cluster did not decide in time", slog.Any("error", err))
+		e = amqp.InternalError()
+		e.Text = undecided(err).Error()
+	default:
+		c.log.Error("internal error", slog.Any("error", err), slog.String("stack", string(debug.Stack())))
+		e = amqp.InternalError()
+	}
+	return e
+}
+
+// writeMethod encodes m into the connection's output. REQUIRES output.mu.
+func (c *conn) writeMethod(channel uint16, m protocol.Method) {
+	if o := &c.out; !o.closed {
+		o.setTail(c.codec.AppendMethod(o.tail(methodRoom), channel, m))
+	}
+}
+
+// writeDelivery encodes d into the connection's output. d escapes through the Encoder interface,
+// so callers pass a field of a long-lived struct to avoid an allocation. REQUIRES output.mu.
+func (ch *channel) writeDelivery(d *protocol.Delivery) {
+	if o := &ch.c.out; !o.closed {
+		o.setTail(ch.c.codec.AppendDelivery(o.tail(len(d.Consumer)+frameRoom(&d.Message)), ch.id, d))
+	}
+}
+
+// writeReturn encodes the return of an unroutable message. REQUIRES output.mu.
+func (ch *channel) writeReturn(m *message) {
+	if o := &ch.c.out; !o.closed {
+		returned := protocol.Message{Envelope: m.env, Header: m.header, Body: m.body}
+		o.setTail(ch.c.codec.AppendReturn(o.tail(frameRoom(&returned)), ch.id, returned))
+	}
+}
+
+// deliverOverhead is an upper bound on the bytes that AMQP 0-9-1 adds to a message with one body frame.
+const deliverOverhead = 3*amqp.FrameOverhead + 32
+
+// frameRoom returns the output space to reserve for m. It is enough for AMQP 0-9-1 at the smallest
+// frame size. An encoder that needs more grows the chunk.
+func frameRoom(m *protocol.Message) int {
+	const smallestPayload = amqp.FrameMinSize - amqp.FrameOverhead
+	return deliverOverhead + len(m.Envelope) + len(m.Header) + len(m.Body) + int(uint(len(m.Body))/smallestPayload)*amqp.FrameOverhead
+}
+
+// discardCodec is the codec of a connection without a client: see Agent.
+type discardCodec struct{}
+
+func (discardCodec) Decode([]byte) (protocol.Progress, error) {
+	return protocol.Progress{}, protocol.ErrHangUp
+}
+func (discardCodec) Close(*amqp.Error)                                              {}
+func (discardCodec) CloseChannel(uint16, *amqp.Error)                               {}
+func (discardCodec) AppendDelivery(b []byte, _ uint16, _ *protocol.Delivery) []byte { return b }
+func (discardCodec) AppendConfirm(b []byte, _ uint16, _, _ uint64, _ bool) []byte   { return b }
+func (discardCodec) AppendReturn(b []byte, _ uint16, _ protocol.Message) []byte     { return b }
+func (discardCodec) AppendMethod(b []byte, _ uint16, _ protocol.Method) []byte      { return b }
+func (discardCodec) AppendHeartbeat(b []byte) []byte                                { return b }
+func (discardCodec) Unsent([][]byte) map[uint16]uint64                              { return nil }

@@ -1,0 +1,148 @@
+package amqp091
+
+import (
+	"log/slog"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/protocol"
+)
+
+// Protocol returns AMQP 0-9-1 for Broker.ServeProtocol.
+func Protocol() protocol.Protocol {
+	return protocol.Protocol{Name: "amqp", NewCodec: func(broker protocol.Conn) protocol.Codec {
+		return &conn{broker: broker, frameMax: amqp.FrameMinSize}
+	}}
+}
+
+// NewRelay returns the codec of a connection from another node, which has no handshake. That node
+// may reopen a channel without waiting for close-ok, and sends control messages as content frames
+// on channel 0, whose payloads are passed to control.
+func NewRelay(broker protocol.Conn, frameMax uint32, control func(payload []byte) error) protocol.Codec {
+	return &conn{broker: broker, state: running, frameMax: frameMax, control: control}
+}
+
+// state is the stage that a connection has reached. It only moves forward.
+type state uint8
+
+const (
+	awaitHeader  state = iota // waiting for the protocol header
+	awaitStartOk              // connection.start was sent
+	awaitTuneOk               // connection.tune was sent
+	awaitOpen                 // tune-ok was received
+	running                   // open-ok was sent
+	closing                   // close or close-ok was sent; only close and close-ok are handled
+	silent                    // all input is ignored until the socket closes
+)
+
+// conn is the codec of one connection. The reader goroutine owns all fields. The encoder reads only
+// frameMax, which is fixed before the first channel opens.
+type conn struct {
+	broker  protocol.Conn
+	control func(payload []byte) error // nil unless this is a relay
+	state   state
+
+	// Negotiated in the handshake.
+	proposed  amqp.ConnectionTune
+	client    protocol.Client
+	frameMax  uint32 // amqp.FrameMinSize until tune-ok
+	heartbeat time.Duration
+
+	channels map[uint16]*channel
+	latest   *channel   // channel of the previous frame, to save a map lookup; may be nil
+	closed   []*channel // closed by the client during this Decode
+	partial  int        // upper bound on the number of channels with an incomplete message
+	admitted bool       // Conn.Admit was called during this Decode
+}
+
+// Decode implements [protocol.Codec].
+func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
+	c.admitted = false
+	p.Used, err = c.frames(b)
+	for _, ch := range c.closed {
+		ch.free()
+	}
+	c.closed = c.closed[:0]
+	p.Held = c.keepPartial()
+	p.Need = int(min(amqp.FrameSize(b[p.Used:]), uint64(c.frameMax)+amqp.FrameOverhead))
+	return p, err
+}
+
+// frames handles the complete frames in b and returns how many bytes they take.
+func (c *conn) frames(b []byte) (used int, err error) {
+	if c.state == awaitHeader {
+		if len(b) < len(offeredHeader) {
+			return 0, nil
+		}
+		used = len(offeredHeader)
+		if err := c.protocolHeader(b[:used]); err != nil {
+			return used, err
+		}
+	}
+	for used < len(b) {
+		if c.state == silent {
+			return len(b), nil
+		}
+		// The limit applies to the payload, which gives sloppy clients 8 bytes of slack
+		// (amqp-behaviour §1.7).
+		f, n, err := amqp.ParseFrame(b[used:], c.frameMax)
+		if err != nil {
+			return len(b), c.frameError(err)
+		}
+		if n == 0 {
+			break
+		}
+		used += n
+		switch {
+		case c.state == running && f.Channel != 0:
+			if err = c.channelFrame(&f); err != nil {
+				err = c.fail(f.Channel, err)
+			}
+		case c.state == running:
+			err = c.connectionFrame(f)
+		case c.state == closing:
+			err = c.frameAfterClose(f)
+		default:
+			err = c.handshakeFrame(f)
+		}
+		if err != nil {
+			return used, err
+		}
+	}
+	return used, nil
+}
+
+// connectionFrame handles a frame on channel 0 of a running connection.
+func (c *conn) connectionFrame(f amqp.Frame) error {
+	switch f.Type {
+	case amqp.FrameHeartbeat:
+		return nil
+	case amqp.FrameHeader, amqp.FrameBody:
+		if c.control != nil {
+			return c.control(f.Payload)
+		}
+		return c.fail(0, amqp.UnexpectedFrameType(f))
+	}
+	id, args := amqp.SplitMethod(f.Payload)
+	switch {
+	case id == amqp.MethodConnectionClose:
+		return c.connectionClose(args)
+	case id == amqp.MethodConnectionUpdateSecret:
+		return c.updateSecret(args)
+	case id == amqp.MethodConnectionCloseOk || !amqp.KnownMethod(id):
+		return protocol.ErrHangUp
+	}
+	return c.fail(0, amqp.ChannelError(id, "unexpected method in connection state running"))
+}
+
+// updateSecret accepts any new secret, because the credentials of the internal backend do not expire
+// (amqp-behaviour §1.12).
+func (c *conn) updateSecret(args []byte) error {
+	var m amqp.ConnectionUpdateSecret
+	if err := parse(&m, args); err != nil {
+		return c.fail(0, err)
+	}
+	c.broker.Log().Info("connection secret updated", slog.String("reason", m.Reason))
+	c.broker.Send(0, &amqp.ConnectionUpdateSecretOk{})
+	return nil
+}

@@ -1,0 +1,56 @@
+package amqp091
+
+import "amqpd/amqp"
+
+// contentFrame handles a header or body frame, and publishes the message once it is complete.
+func (ch *channel) contentFrame(f *amqp.Frame) (err error) {
+	c := ch.c
+	if !c.admitted && !ch.closing {
+		c.admitted = true
+		if err := c.broker.Admit(); err != nil {
+			return err
+		}
+	}
+	if ch.closing { // possibly since Admit
+		return nil
+	}
+	var done bool
+	m := ch.content.Content()
+	if f.Type == amqp.FrameHeader {
+		if done, err = ch.content.Header(f.Payload); err == nil && m.TooLarge {
+			return amqp.PreconditionFailed(amqp.MethodBasicPublish,
+				"message size %d is larger than configured max size %d", m.Header.BodySize, ch.content.Max)
+		}
+	} else {
+		done, err = ch.content.Body(f.Payload)
+		ch.copied = ch.copied || !done
+	}
+	if err != nil || !done {
+		return err
+	}
+	c.partial--
+	err = ch.broker.Publish(&m.Publish, m.HeaderPayload, m.Body)
+	if ch.copied && !ch.closing { // closing has flushed the batch and released the memory
+		ch.copied = false
+		c.broker.Flush()
+		ch.content.Release()
+	}
+	return err
+}
+
+// keepPartial copies incomplete messages out of the read buffer and returns their size in bytes.
+func (c *conn) keepPartial() (size int) {
+	if c.partial == 0 {
+		return 0
+	}
+	c.partial = 0
+	for _, ch := range c.channels {
+		if ch.content.Pending() {
+			ch.copied = true
+			ch.content.Keep()
+			size += ch.content.Size()
+			c.partial++
+		}
+	}
+	return size
+}

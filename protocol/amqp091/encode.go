@@ -1,0 +1,77 @@
+package amqp091
+
+import (
+	"amqpd/amqp"
+	"amqpd/protocol"
+)
+
+// AppendDelivery implements [protocol.Encoder].
+func (c *conn) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) []byte {
+	if d.Consumer == "" {
+		b = amqp.AppendGetOk(b, channel, d.Tag, d.Redelivered, d.Envelope, d.Left)
+	} else {
+		b = amqp.AppendDeliver(b, channel, d.Consumer, d.Tag, d.Redelivered, d.Envelope)
+	}
+	b = amqp.AppendHeaderFrame(b, channel, d.Header)
+	return amqp.AppendBodyFrames(b, channel, d.Body, c.frameMax)
+}
+
+// AppendReturn implements [protocol.Encoder].
+func (c *conn) AppendReturn(b []byte, channel uint16, m protocol.Message) []byte {
+	b = amqp.AppendReturn(b, channel, amqp.CodeNoRoute, "NO_ROUTE", m.Envelope)
+	b = amqp.AppendHeaderFrame(b, channel, m.Header)
+	return amqp.AppendBodyFrames(b, channel, m.Body, c.frameMax)
+}
+
+// AppendConfirm implements [protocol.Encoder]. The flags are RabbitMQ's (amqp-behaviour §5.2). They
+// cover all earlier publishes, which is right as long as the broker reports outcomes in order.
+func (*conn) AppendConfirm(b []byte, channel uint16, first, last uint64, ok bool) []byte {
+	if ok {
+		return amqp.BasicAck{DeliveryTag: last, Multiple: last > first}.Append(b, channel)
+	}
+	return amqp.BasicNack{DeliveryTag: last, Multiple: true, Requeue: true}.Append(b, channel)
+}
+
+// AppendMethod implements [protocol.Encoder].
+func (*conn) AppendMethod(b []byte, channel uint16, m protocol.Method) []byte {
+	return m.Append(b, channel)
+}
+
+// AppendHeartbeat implements [protocol.Encoder].
+func (*conn) AppendHeartbeat(b []byte) []byte { return amqp.AppendHeartbeat(b) }
+
+// Unsent implements [protocol.Encoder].
+func (*conn) Unsent(chunks [][]byte) map[uint16]uint64 {
+	first := make(map[uint16]uint64)
+	for _, b := range chunks {
+		for len(b) > 0 {
+			f, n, err := amqp.ParseFrame(b, 0)
+			if err != nil || n == 0 {
+				break
+			}
+			b = b[n:]
+			if f.Type != amqp.FrameMethod {
+				continue
+			}
+			if tag, ok := deliveryTag(f.Payload); ok && (first[f.Channel] == 0 || tag < first[f.Channel]) {
+				first[f.Channel] = tag
+			}
+		}
+	}
+	return first
+}
+
+// deliveryTag returns the tag of a basic.deliver or basic.get-ok. ok is false for other methods.
+func deliveryTag(payload []byte) (tag uint64, ok bool) {
+	switch id, args := amqp.SplitMethod(payload); id {
+	case amqp.MethodBasicDeliver:
+		var m amqp.BasicDeliver
+		err := m.Parse(args)
+		return m.DeliveryTag, err == nil
+	case amqp.MethodBasicGetOk:
+		var m amqp.BasicGetOk
+		err := m.Parse(args)
+		return m.DeliveryTag, err == nil
+	}
+	return 0, false
+}

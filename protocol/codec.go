@@ -1,0 +1,86 @@
+package protocol
+
+import "amqpd/amqp"
+
+// Protocol is a wire protocol that the broker can serve.
+type Protocol struct {
+	// Name identifies the protocol in the list of listeners, the audit log and the login counters,
+	// for example "amqp".
+	Name string
+	// NewCodec returns the codec of a new connection. It must not call the Conn yet.
+	NewCodec func(Conn) Codec
+}
+
+// Codec is a protocol's side of one connection.
+type Codec interface {
+	// Decode handles the complete frames at the front of b. The broker keeps the rest and passes it
+	// again with the next read, so the codec must enforce a limit on the size of a frame. b is
+	// valid only during the call. An error drops the connection.
+	Decode(b []byte) (Progress, error)
+
+	// Close asks the codec to report e to the client and to call Conn.Close. The broker calls it
+	// between two Decode calls, or while a call of the codec waits in the broker.
+	Close(e *amqp.Error)
+
+	// CloseChannel is like Close for an error of one channel. The codec calls Channel.Close, or
+	// Conn.Close if its protocol has no channels.
+	CloseChannel(channel uint16, e *amqp.Error)
+
+	Encoder
+}
+
+// Progress is the result of a Decode call. All fields are sizes in bytes.
+type Progress struct {
+	Used int // consumed from the front of the input
+	Need int // size of the incomplete frame that follows, or 0 if it is not known
+	Held int // kept by the codec for incomplete messages; counts toward the memory alarm
+}
+
+// Encoder turns the broker's output into a protocol's frames. Any goroutine may call it, one at a
+// time, with the connection's output and possibly a queue locked. So a method must not block, call
+// the broker or keep its arguments. It returns b unchanged to send nothing.
+type Encoder interface {
+	// AppendDelivery appends a message for a consumer, or the reply to basic.get.
+	AppendDelivery(b []byte, channel uint16, d *Delivery) []byte
+
+	// AppendConfirm appends the outcome of the publishes numbered first to last: confirmed if ok,
+	// otherwise nacked. Numbers start at 1 after confirm.select, and each is reported once.
+	AppendConfirm(b []byte, channel uint16, first, last uint64, ok bool) []byte
+
+	// AppendReturn appends a mandatory message that reached no queue.
+	AppendReturn(b []byte, channel uint16, m Message) []byte
+
+	// AppendMethod appends a reply to Channel.Do, a notification such as basic.cancel, or a Method
+	// that the codec passed to Conn.Send or Conn.Close. The broker's own are pointers to the
+	// method types of package amqp.
+	AppendMethod(b []byte, channel uint16, m Method) []byte
+
+	// AppendHeartbeat appends the frame that keeps an idle connection alive.
+	AppendHeartbeat(b []byte) []byte
+
+	// Unsent scans output that was never written to the socket and returns the tag of the first
+	// delivery on each channel. The broker requeues those deliveries and later ones without the
+	// redelivered flag. It may return nil, in which case all are flagged.
+	Unsent(chunks [][]byte) map[uint16]uint64
+}
+
+// Method is a frame other than a message, a confirm or a heartbeat.
+type Method interface {
+	Append(b []byte, channel uint16) []byte
+}
+
+// Message is a message in the form of AMQP 0-9-1.
+type Message struct {
+	Envelope []byte // exchange and routing key, as two short strings
+	Header   []byte // payload of the content header frame
+	Body     []byte
+}
+
+// Delivery is a message on its way to a client.
+type Delivery struct {
+	Message
+	Consumer    string // consumer tag, or "" for the reply to basic.get
+	Tag         uint64 // delivery tag, for Channel.Settle
+	Left        uint32 // for basic.get, the number of messages still in the queue
+	Redelivered bool
+}

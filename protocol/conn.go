@@ -1,0 +1,122 @@
+package protocol
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"amqpd/amqp"
+)
+
+// ErrHangUp drops a connection without a reply and without a warning in the log. Decode may return
+// it, and must pass it on when the broker returns it because the socket is already closed.
+var ErrHangUp = errors.New("connection dropped")
+
+// Conn is the broker's side of one connection. Unless a method says otherwise, its error is
+// [ErrHangUp] or an *amqp.Error for the client.
+type Conn interface {
+	// Settings returns the node's current limits.
+	Settings() Settings
+
+	// Server returns what a handshake announces to this client.
+	Server() Server
+
+	// Log returns the connection's logger. It gains attributes with Login and Open.
+	Log() *slog.Logger
+
+	// Login authenticates the client with a SASL mechanism, and counts and audits the attempt. The
+	// error is an *amqp.Error if the credentials are refused. Any other error means that the
+	// mechanism is not offered or that the response is malformed.
+	Login(mechanism string, response []byte) error
+
+	// Heartbeat starts heartbeats in both directions. The broker drops a client that is silent for
+	// two intervals. Call it at most once, before Open; 0 leaves heartbeats off.
+	Heartbeat(interval time.Duration)
+
+	// Open enters a virtual host, after checking the user's permission and the connection limits.
+	Open(vhost string, c Client) error
+
+	// Channel opens a channel. The number must be above 0 and not in use.
+	Channel(number uint16) (Channel, error)
+
+	// Admit blocks while the node takes no publishes: during an alarm, or while it catches up with
+	// its cluster. Call it before the first publish of each Decode. The connection or a channel may
+	// have been closed by the time it returns.
+	Admit() error
+
+	// Flush hands the messages published so far to their queues, so that the codec may reuse memory
+	// of its own that it passed to Channel.Publish.
+	Flush()
+
+	// Send passes m to Encoder.AppendMethod. The frame is written at the end of the batch.
+	Send(channel uint16, m Method)
+
+	// Close closes all channels, deletes exclusive queues, sends last unless it is nil, and closes
+	// the socket after linger. Until then Decode is still called, and may only use Send and Log.
+	Close(last Method, linger time.Duration)
+
+	// Abort writes last and resets the TCP connection. It is for a client that speaks another
+	// protocol, before anything was sent. Decode then returns ErrHangUp.
+	Abort(last []byte)
+}
+
+// Channel is the broker's side of one channel. An error is [ErrHangUp] or an *amqp.Error. After a
+// soft error the codec must close the channel, and after a hard error the connection.
+//
+// Publish, Settle and Do may wait for a client that does not read its replies. The connection or
+// the channel may have been closed by the time they return.
+type Channel interface {
+	// Publish routes a message. The broker borrows the bytes of p, header and body, so the codec must
+	// not change them before it calls Conn.Flush or the next Decode begins. header must be a
+	// complete content header payload whose body size is len(body).
+	Publish(p *amqp.Publish, header, body []byte) error
+
+	// Settle settles the delivery with the given tag, or with multiple all deliveries up to it.
+	// id is the method that an error names.
+	Settle(id amqp.MethodID, tag uint64, multiple bool, how Settlement) error
+
+	// Do runs any other method of the classes exchange, queue, basic, confirm and tx. The reply
+	// goes to Encoder.AppendMethod.
+	Do(m amqp.Method) error
+
+	// Close cancels the channel's consumers, requeues its unacknowledged deliveries and rolls back
+	// its transaction. Only Free may be called afterwards.
+	Close()
+
+	// Free releases the number of a closed channel for reuse.
+	Free()
+}
+
+// Settlement is a client's decision about a delivery.
+type Settlement uint8
+
+// The settlements.
+const (
+	Ack     Settlement = iota // remove the message from its queue
+	Requeue                   // deliver it again
+	Discard                   // dead-letter it, or drop it if its queue has no dead-letter exchange
+)
+
+// Settings are the node's limits for clients. The codec negotiates and enforces them.
+type Settings struct {
+	Tune           amqp.ConnectionTune // channel limit, frame size and heartbeat to propose
+	MaxMessageSize uint32              // of a body, in bytes
+	Memory         amqp.Memory         // the node's buffer pool, for assembling large bodies
+}
+
+// Server describes the node to a client.
+type Server struct {
+	Mechanisms []string   // SASL mechanisms that Login accepts on this connection
+	Properties amqp.Table // cluster name, product, version and the like, sorted by key
+}
+
+// Client describes a client to the broker. The management API shows it.
+type Client struct {
+	Protocol   string     // with its version, for example "AMQP 0-9-1"
+	Properties amqp.Table // as the client sent them
+	ChannelMax uint16     // negotiated; 0 means no limit
+	FrameMax   uint32     // negotiated, in bytes; 0 means no limit
+
+	CancelNotify  bool // wants basic.cancel when the broker ends one of its consumers
+	BlockedNotify bool // wants connection.blocked and connection.unblocked
+}
