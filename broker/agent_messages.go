@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/message"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -155,14 +156,14 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 // ownMessage copies a stored message, of its body maxBody bytes if that is not
 // below 0.
 func ownMessage(payload []byte, maxBody int) Message {
-	env, header, body := splitPayload(payload)
+	env, header, body := message.Split(payload)
 	size := len(body)
 	if maxBody >= 0 {
 		body = body[:min(len(body), maxBody)]
 	}
 	body = slices.Clone(body)
 	name, key, _ := amqp.SplitEnvelope(env)
-	m := message{header: header}
+	m := batchMessage{header: header}
 	p := m.properties()
 	list, _ := p.List()
 	return Message{Exchange: string(name), RoutingKey: string(key), Properties: list, Body: body, Size: size}

@@ -31,7 +31,7 @@ type batch struct {
 	throttle func() // waits until the store takes publishes
 
 	// What is published, until reset.
-	msgs    []message
+	msgs    []batchMessage
 	touched []touch
 	links   []pairing
 	index   map[*localQueue]int32 // queue to touched, where there are many
@@ -90,7 +90,7 @@ func newBatch(b *Broker) *batch {
 }
 
 // add gathers m for the queues of r. The caller flushes when full says so.
-func (t *batch) add(original *message, queues []*queueRef) {
+func (t *batch) add(original *batchMessage, queues []*queueRef) {
 	i := int32(len(t.msgs))
 	t.msgs = append(t.msgs, *original)
 	m := &t.msgs[i]
@@ -114,7 +114,7 @@ func (t *batch) add(original *message, queues []*queueRef) {
 
 // addOwn gathers a message of the broker's own. In a cluster each queue has one for itself:
 // where the node of one queue is away, that one alone gets it again.
-func (t *batch) addOwn(m message, queues []*queueRef) {
+func (t *batch) addOwn(m batchMessage, queues []*queueRef) {
 	for t.b.cluster != nil && len(queues) > 1 {
 		t.add(&m, queues[:1])
 		m.holds, queues = 0, queues[1:]
@@ -313,7 +313,7 @@ func (t *batch) end() {
 }
 
 // place stores m's bytes, once for all its queues. REQUIRES a queue's mu.
-func (t *batch) place(m *message) {
+func (t *batch) place(m *batchMessage) {
 	switch {
 	case m.pos == 0 && m.durable:
 		m.pos, m.spare = t.log.PutDurable(m.env, m.forQueue(), m.body), true
@@ -323,7 +323,7 @@ func (t *batch) place(m *message) {
 }
 
 // lease gives one reference of m to a queue entry.
-func (t *batch) lease(m *message) {
+func (t *batch) lease(m *batchMessage) {
 	if m.spare && !m.shared {
 		m.spare = false
 		return

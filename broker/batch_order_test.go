@@ -35,7 +35,7 @@ func TestBatch_KeepsTheOrderWhileAQueueMoves(t *testing.T) {
 		gather := func(n int) {
 			body := []byte(fmt.Sprint(n))
 			header := amqp.AppendHeaderPayload(nil, uint64(len(body)), persistent)
-			batch.add(&message{ttl: -1, persistent: true, env: env, header: header, body: body}, []*queueRef{nodes[publisher].vhost("/").queue("q")})
+			batch.add(&batchMessage{ttl: -1, persistent: true, env: env, header: header, body: body}, []*queueRef{nodes[publisher].vhost("/").queue("q")})
 		}
 		gather(0)
 		lead(to)

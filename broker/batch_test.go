@@ -14,7 +14,7 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 	w.tick()
 	const n = 3 * keptElements
 	for range n { // as a transaction gathers them
-		w.add(&message{env: []byte{0, 1, 'q'}, header: plainHeader(0), ttl: -1}, []*queueRef{q.queueRef})
+		w.add(&batchMessage{env: []byte{0, 1, 'q'}, header: plainHeader(0), ttl: -1}, []*queueRef{q.queueRef})
 	}
 	w.end()
 	if got := q.purge(w); got != n {

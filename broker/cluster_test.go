@@ -21,6 +21,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/store"
 )
@@ -798,7 +799,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 	f := nodes[2].forwarders.to(nodes[0].id)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	payload := make([]byte, 2+contentPrefix) // no exchange, no key, an empty message
+	payload := make([]byte, 2+message.PropertiesAt) // no exchange, no key, an empty message
 	for i, to := range []uint64{stays, moves, stays, moves, stays} {
 		flags := byte(forwardGroup)
 		if i >= 3 {
@@ -912,12 +913,12 @@ func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
 	w.leave(home)
 	w.reach(home, false)
 	put(t, other, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: home.id}})
-	message := binary.BigEndian.AppendUint16(make([]byte, 8+1), 1)
-	message = binary.BigEndian.AppendUint64(message, other.vhost("/").queue("q").id)
-	message = append(message, make([]byte, 2+contentPrefix)...)
+	forwarded := binary.BigEndian.AppendUint16(make([]byte, 8+1), 1)
+	forwarded = binary.BigEndian.AppendUint64(forwarded, other.vhost("/").queue("q").id)
+	forwarded = append(forwarded, make([]byte, 2+message.PropertiesAt)...)
 	in := &intake{b: home, t: newBatch(home)}
 	for i := range 2 {
-		if err := in.message(message); err != nil {
+		if err := in.message(forwarded); err != nil {
 			t.Fatal(err)
 		}
 		if refused := in.t.msgs[i].refused; refused != (i == 0) {

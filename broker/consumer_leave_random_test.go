@@ -14,6 +14,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/disk"
+	"amqpd/message"
 	"amqpd/store"
 )
 
@@ -514,7 +515,7 @@ func (w *endings) bodyOf(e store.Entry) string {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	_, _, body := splitPayload(payload)
+	_, _, body := message.Split(payload)
 	return string(body)
 }
 

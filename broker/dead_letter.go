@@ -9,6 +9,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
+	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
@@ -291,14 +292,14 @@ func (t *batch) deadLetter(d *dead) {
 
 // message makes of a stored message that died what its dead-letter exchange gets, and tells all its
 // deaths.
-func (d *dead) message(payload []byte, now int64) (m message, deaths xdeath.Deaths, err error) {
-	env, header, body, _ := splitWhole(payload)
+func (d *dead) message(payload []byte, now int64) (m batchMessage, deaths xdeath.Deaths, err error) {
+	env, header, body, _ := message.SplitWithBCC(payload)
 	name, key, err := amqp.SplitEnvelope(env)
 	if err != nil {
 		return m, nil, err
 	}
 	died := xdeath.Death{Reason: d.Reason.String(), Queue: d.q.name, Exchange: string(name), Key: string(key), At: now / 1000}
-	m = message{body: slices.Clone(body), ttl: -1, letter: d, again: d.again, elsewhere: d.from.atLeastOnce}
+	m = batchMessage{body: slices.Clone(body), ttl: -1, letter: d, again: d.again, elsewhere: d.from.atLeastOnce}
 	if m.header, deaths, err = died.Record(header, d.from.hasKey); err != nil {
 		return m, nil, err
 	}
@@ -311,7 +312,7 @@ func (d *dead) message(payload []byte, now int64) (m message, deaths xdeath.Deat
 }
 
 // holdOnce leaves a letter that is to go at least once with those exchanges that delay and do not have it yet.
-func (t *batch) holdOnce(m *message) {
+func (t *batch) holdOnce(m *batchMessage) {
 	d := m.letter
 	if m.holds == 0 || !d.from.atLeastOnce {
 		return
@@ -351,12 +352,12 @@ func (d *dead) unavailable(q *queueRef) bool {
 
 // routeOwn routes a message of the broker's own from an exchange, reads its traits and
 // hides its BCC header. The queues are good until the batch's next route.
-func (t *batch) routeOwn(v *vhost, name string, m *message) ([]*queueRef, error) {
+func (t *batch) routeOwn(v *vhost, name string, m *batchMessage) ([]*queueRef, error) {
 	return t.routeBy(v, name, m, true)
 }
 
 // routeBy is routeOwn, with senderKeys also by the headers CC and BCC.
-func (t *batch) routeBy(v *vhost, name string, m *message, senderKeys bool) ([]*queueRef, error) {
+func (t *batch) routeBy(v *vhost, name string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
 	p, cc, bcc, refusal := m.takeOwn()
 	if refusal != nil || !senderKeys {
 		cc, bcc = exchange.Keys{}, exchange.Keys{}
@@ -374,7 +375,7 @@ func (t *batch) routeBy(v *vhost, name string, m *message, senderKeys bool) ([]*
 
 // takeOwn reads the traits of a message of the broker's own and the keys that its sender has added, and
 // hides its BCC header.
-func (m *message) takeOwn() (p amqp.Properties, cc, bcc exchange.Keys, refusal *amqp.Error) {
+func (m *batchMessage) takeOwn() (p amqp.Properties, cc, bcc exchange.Keys, refusal *amqp.Error) {
 	p = m.takeTraits()
 	if cc, bcc, refusal = exchange.SenderKeys(p.Headers); bcc.Present() {
 		m.hideBCC()

@@ -2,11 +2,14 @@ package broker
 
 import (
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"amqpd/amqp"
 	"amqpd/exchange"
+	"amqpd/message"
 	"amqpd/schedule"
 	"amqpd/store"
 )
@@ -281,8 +284,8 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 		}
 		return
 	}
-	env, header, body, _ := splitWhole(slices.Clone(payload))
-	m := message{env: env, header: negateDelay(header), body: body, ttl: -1, again: again}
+	env, header, body, _ := message.SplitWithBCC(slices.Clone(payload))
+	m := batchMessage{env: env, header: negateDelay(header), body: body, ttl: -1, again: again}
 	if owed {
 		d.debts.lower(o.queue)
 		if q := d.b.queueByID(o.queue); q != nil {
@@ -377,7 +380,7 @@ func (b *Broker) DelayedBy(vhost, exchange string) (messages, octets int, ok boo
 
 // holdFor notes that the message being routed is to stay with exchanges for a
 // while. It comes before add, or before the transaction takes the message.
-func (t *batch) holdFor(v *vhost, holds []exchange.Hold, m *message) {
+func (t *batch) holdFor(v *vhost, holds []exchange.Hold, m *batchMessage) {
 	for _, h := range holds {
 		if d := v.delayedExchange(h.Exchange); d != nil {
 			t.held = append(t.held, holding{exchange: d, msg: -1, ms: h.Milliseconds, header: m.header})
@@ -387,4 +390,16 @@ func (t *batch) holdFor(v *vhost, holds []exchange.Hold, m *message) {
 }
 
 // heldFor lists what exchanges are to hold of a message that was routed last.
-func (t *batch) heldFor(m *message) []holding { return t.held[len(t.held)-int(m.holds):] }
+func (t *batch) heldFor(m *batchMessage) []holding { return t.held[len(t.held)-int(m.holds):] }
+
+// negateDelay rewrites x-delay of a message that has waited, as a signed 32-bit
+// integer (amqp-behaviour §3.5), or as a 64-bit one where that is too small.
+func negateDelay(header []byte) []byte {
+	return message.EditHeaders(header, func(t amqp.Table) amqp.Table {
+		ms, _ := exchange.Delay(t.Append(nil)[4:])
+		if ms > math.MaxInt32 {
+			return t.With("x-delay", amqp.Long(-ms))
+		}
+		return t.With("x-delay", amqp.Int32(int32(-ms)))
+	})
+}

@@ -67,7 +67,7 @@ func (s *debts) note(seq uint64, o owing) {
 }
 
 // owe has a message come again for one queue, whose node is away or which is owed older ones.
-func (d *delayedExchange) owe(t *batch, e *schedule.Entry, m *message, queue uint64) {
+func (d *delayedExchange) owe(t *batch, e *schedule.Entry, m *batchMessage, queue uint64) {
 	at := int64(0)
 	if m.absent {
 		at = t.now + delayAway

@@ -90,7 +90,7 @@ func TestDelayIsNegated(t *testing.T) {
 		{amqp.Long(200_000_000_000), amqp.Long(-200_000_000_000)},
 	} {
 		p := amqp.PropertyList{Headers: amqp.Table{{Key: "a", Value: amqp.Bool(true)}, {Key: "x-delay", Value: row.value}}}
-		m := message{header: negateDelay(amqp.AppendHeaderPayload(nil, 0, &p))}
+		m := batchMessage{header: negateDelay(amqp.AppendHeaderPayload(nil, 0, &p))}
 		headers, err := amqp.ParseTable(m.properties().Headers)
 		if err != nil {
 			t.Fatal(err)
@@ -302,7 +302,7 @@ func (t *batch) publishLater(v *vhost, ms int64) {
 	body := make([]byte, 100)
 	binary.LittleEndian.PutUint64(body, uint64(t.now+ms))
 	env, _ := amqp.AppendEnvelope(nil, "later", "")
-	m := message{env: env, header: amqp.AppendHeaderPayload(nil, uint64(len(body)), delay(ms)), body: body, ttl: -1}
+	m := batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, uint64(len(body)), delay(ms)), body: body, ttl: -1}
 	queues, err := t.routeOwn(v, "later", &m)
 	if err != nil {
 		panic(err)

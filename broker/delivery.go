@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"amqpd/message"
 	"amqpd/queue"
 )
 
@@ -66,16 +67,16 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 		t.written = appendSeq(t.written, d.Seq)
 	}
 	c.typical = max(len(payload), c.typical-c.typical/8)
-	env, header, body := splitPayload(payload)
+	env, header, body := message.Split(payload)
 	if q.counts && d.Count > 0 {
-		header = withDeliveryCount(header, d.Count)
+		header = message.WithDeliveryCount(header, d.Count)
 	}
 	t.write(q, c, d.Seq, d.Redelivered, env, header, body)
 }
 
 // passThrough writes a message from the read buffer to a consumer that
 // acknowledges automatically, without storing it. REQUIRES q.mu.
-func (t *batch) passThrough(q *localQueue, c *consumer, m *message) {
+func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 	c.chosen--
 	t.write(q, c, 0, false, m.env, m.header, m.body)
 }

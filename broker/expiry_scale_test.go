@@ -40,7 +40,7 @@ func plainHeader(size int) []byte {
 // put publishes a message of 100 bytes to q, by the default exchange.
 func (t *batch) put(q *localQueue, ttl int64) {
 	env, _ := amqp.AppendEnvelope(nil, "", q.name)
-	t.add(&message{env: env, header: plainHeader(100), body: make([]byte, 100), ttl: ttl}, []*queueRef{q.queueRef})
+	t.add(&batchMessage{env: env, header: plainHeader(100), body: make([]byte, 100), ttl: ttl}, []*queueRef{q.queueRef})
 	if t.full() {
 		t.flush()
 	}

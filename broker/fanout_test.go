@@ -20,7 +20,7 @@ func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	header := amqp.AppendHeaderPayload(nil, 4, &amqp.PropertyList{})
-	w.add(&message{env: env, header: header, body: []byte("body"), ttl: -1}, []*queueRef{first.queueRef, second.queueRef})
+	w.add(&batchMessage{env: env, header: header, body: []byte("body"), ttl: -1}, []*queueRef{first.queueRef, second.queueRef})
 	w.tick()
 	first.publish(w, w.touched[0].first)
 	other := r.b.borrow()

@@ -192,7 +192,7 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 
 // add appends a message for those of its queues that are the forwarder's, and returns where
 // its flags are in the last chunk. REQUIRES mu.
-func (f *forwarder) add(m *message, links []remoteLink, grouped bool) (flagsAt int) {
+func (f *forwarder) add(m *batchMessage, links []remoteLink, grouped bool) (flagsAt int) {
 	f.last++
 	flags := byte(forwardPatient)
 	if m.elsewhere {
@@ -243,7 +243,7 @@ func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload .
 }
 
 // await notes who waits for the answer to the latest message. REQUIRES mu.
-func (f *forwarder) await(m *message, msg uint64, a *remoteAcks, grouped bool) {
+func (f *forwarder) await(m *batchMessage, msg uint64, a *remoteAcks, grouped bool) {
 	tag, ch := m.tag, m.ch
 	if ch == nil || grouped {
 		tag, ch = msg, nil

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster"
+	"amqpd/message"
 	"amqpd/policy"
 )
 
@@ -111,7 +112,7 @@ func (in *intake) message(b []byte) error {
 	}
 	number, flags, n := binary.BigEndian.Uint64(b), b[8], int(binary.BigEndian.Uint16(b[9:]))
 	b = b[forwardHead:]
-	if len(b) < 8*n || !wholePayload(b[8*n:]) {
+	if len(b) < 8*n || !message.Valid(b[8*n:]) {
 		return errForwarded
 	}
 	if flags&forwardGroup != 0 && !in.grouped {
@@ -134,7 +135,7 @@ func (in *intake) message(b []byte) error {
 	if flags&forwardGroup != 0 { // the rest of the group may come with a later read
 		payload = slices.Clone(payload)
 	}
-	m := message{ttl: -1, elsewhere: flags&forwardElsewhere != 0, again: flags&forwardAgain != 0}
+	m := batchMessage{ttl: -1, elsewhere: flags&forwardElsewhere != 0, again: flags&forwardAgain != 0}
 	m.take(payload)
 	in.takeTraits(&m)
 	m.refused, m.absent = !known, !known
@@ -153,8 +154,8 @@ func (in *intake) message(b []byte) error {
 }
 
 // takeTraits is message.takeTraits for one that mostly has the properties of the one before.
-func (in *intake) takeTraits(m *message) {
-	last, raw := &in.traits, m.header[contentPrefix:]
+func (in *intake) takeTraits(m *batchMessage) {
+	last, raw := &in.traits, m.header[message.PropertiesAt:]
 	if last.ok && bytes.Equal(raw, last.raw) {
 		m.persistent, m.priority, m.ttl = last.t.persistent, last.t.priority, last.t.ttl
 		return

@@ -83,7 +83,7 @@ func TestForwarders_EndBehindWhatPublishes(t *testing.T) {
 			ended = b.policyWork.ended
 			b.policyWork.mu.Unlock()
 		}
-		t.addOwn(message{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})
+		t.addOwn(batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})
 		t.flush()
 	})
 	stop(t, b)

@@ -108,7 +108,7 @@ func (f *forwarder) keeps(r *queueRef) bool {
 
 // leftover is a message that goes to another node than it was meant for.
 type leftover struct {
-	message
+	batchMessage
 	queues []*queueRef
 	number uint64
 	who    *awaited // nil: nobody waits
@@ -240,7 +240,7 @@ func (f *forwarder) publishAgain(left []leftover) {
 	t := f.b.borrow()
 	t.use = toBring
 	for i := range left {
-		t.add(&left[i].message, left[i].queues)
+		t.add(&left[i].batchMessage, left[i].queues)
 	}
 	t.straight = true
 	t.tellQueues()

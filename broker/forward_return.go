@@ -27,7 +27,7 @@ func (f *forwarder) giveBack() (to []*conn) {
 			if len(left) == 0 || left[0].number != number {
 				continue
 			}
-			var m message
+			var m batchMessage
 			m.take(one[forwardHead+8*int(binary.BigEndian.Uint16(one[9:])):])
 			ch := left[0].ch
 			o := &ch.c.out

@@ -24,7 +24,7 @@ func TestForward_ToVeryManyQueues(t *testing.T) {
 	}
 	const n = math.MaxUint16 + 2
 	w := nodes[0].borrow()
-	w.add(&message{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1},
+	w.add(&batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1},
 		slices.Repeat([]*queueRef{nodes[0].vhost("/").queue("q")}, n)) // one stands for all
 	nodes[0].giveBack(w)
 	if ready, _ := nodes[1].queue("/", "q").counters(); ready != n {

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/message"
 	"amqpd/protocol"
 	"amqpd/protocol/amqp091"
 	"amqpd/store"
@@ -228,7 +229,7 @@ type delivery struct {
 // properties parses the header.
 func (d delivery) properties(t testing.TB) amqp.PropertyList {
 	t.Helper()
-	m := message{header: d.header}
+	m := batchMessage{header: d.header}
 	p := m.properties()
 	list, err := p.List()
 	if err != nil {
@@ -245,7 +246,7 @@ func (k *client) content() (header []byte, body string) {
 		k.t.Fatalf("frame type %d, want a content header", f.Type)
 	}
 	header = f.Payload
-	for size := bodySize(header); len(body) < size; {
+	for size := message.BodySize(header); len(body) < size; {
 		f := k.next()
 		if f.Type != amqp.FrameBody {
 			k.t.Fatalf("frame type %d, want a body", f.Type)

@@ -35,7 +35,4 @@ const (
 
 	// consumerTimeoutTick is how often unacknowledged deliveries are checked.
 	consumerTimeoutTick = 60 * time.Second
-
-	// maxTTL bounds every time to live, in milliseconds: ten years.
-	maxTTL = 315_360_000_000
 )

@@ -1,16 +1,15 @@
 package broker
 
 import (
-	"slices"
-
 	"amqpd/amqp"
+	"amqpd/message"
 	"amqpd/store"
 )
 
-// message is one publish on its way to the queues. The bytes are borrowed
+// batchMessage is one publish on its way to the queues. The bytes are borrowed
 // from the read buffer (or owned by a transaction or a dead letter) and are
 // valid until the batch is flushed.
-type message struct {
+type batchMessage struct {
 	ch         *channel // the publisher; nil for a message of the broker's own
 	tag        uint64   // publisher's confirm tag; 0: none
 	env        []byte   // exchange and routing key, two short strings as on the wire
@@ -39,47 +38,28 @@ type message struct {
 
 // takeTraits reads persistence, priority and expiration from the properties,
 // which were checked when the message was published.
-func (m *message) takeTraits() amqp.Properties {
+func (m *batchMessage) takeTraits() amqp.Properties {
 	p := m.properties()
 	m.persistent, m.priority = p.DeliveryMode == 2, p.Priority
 	if p.Has(amqp.FlagExpiration) {
-		if ttl, why := parseExpiration(string(p.Expiration)); why == "" {
+		if ttl, why := message.ParseExpiration(string(p.Expiration)); why == "" {
 			m.ttl = ttl
 		}
 	}
 	return p
 }
 
-// properties parses a header payload that was parsed before.
-func (m *message) properties() amqp.Properties {
-	h, err := amqp.ParseHeader(m.header)
-	if err != nil {
-		return amqp.Properties{}
-	}
-	p, err := amqp.ParseProperties(h.Flags, h.Props)
-	if err != nil {
-		return amqp.Properties{}
-	}
-	return p
-}
-
-// A message keeps its BCC header in the queues, because its dead letters go by those
-// keys too (amqp-behaviour §5.8), and no client may see it. So the content header of such
-// a message has hasBCC in its weight, which is 0 for all others.
-const (
-	weightAt = 3 // in a content header payload
-	hasBCC   = 1
-)
+// properties returns the message's properties, which were checked when it was published.
+func (m *batchMessage) properties() amqp.Properties { return message.Properties(m.header) }
 
 // hideBCC takes the BCC header out of what clients see of a message that has one.
-func (m *message) hideBCC() {
-	m.stored = slices.Clone(m.header)
-	m.stored[weightAt] = hasBCC
-	m.header = withoutHeader(m.header, "BCC")
+func (m *batchMessage) hideBCC() {
+	m.stored = message.MarkBCC(m.header)
+	m.header = message.WithoutHeader(m.header, "BCC")
 }
 
 // forQueue is the content header that queues keep.
-func (m *message) forQueue() []byte {
+func (m *batchMessage) forQueue() []byte {
 	if m.stored != nil {
 		return m.stored
 	}
@@ -87,57 +67,9 @@ func (m *message) forQueue() []byte {
 }
 
 // take fills in the bytes of a stored message, which goes into a queue as it is.
-func (m *message) take(payload []byte) {
+func (m *batchMessage) take(payload []byte) {
 	var secret bool
-	if m.env, m.header, m.body, secret = splitWhole(payload); secret {
+	if m.env, m.header, m.body, secret = message.SplitWithBCC(payload); secret {
 		m.hideBCC()
 	}
-}
-
-// splitPayload takes a stored message apart, as clients may see it: envelope, content
-// header, body.
-func splitPayload(p []byte) (env, header, body []byte) {
-	env, header, body, secret := splitWhole(p)
-	if secret {
-		header = withoutHeader(header, "BCC")
-	}
-	return env, header, body
-}
-
-// splitWhole takes a stored message apart; secret: its content header has a BCC header.
-func splitWhole(p []byte) (env, header, body []byte, secret bool) {
-	env, header, body = split(p)
-	if header[weightAt] != hasBCC {
-		return env, header, body, false
-	}
-	header = slices.Clone(header)
-	header[weightAt] = 0
-	return env, header, body, true
-}
-
-// split finds the parts of a stored message by the envelope's short strings and the
-// header's body size.
-func split(p []byte) (env, header, body []byte) {
-	x := 1 + int(p[0])
-	n := x + 1 + int(p[x])
-	rest := p[n:]
-	size := bodySize(rest)
-	return p[:n], rest[:len(rest)-size], rest[len(rest)-size:]
-}
-
-// wholePayload tells whether p has the parts that splitPayload takes out.
-func wholePayload(p []byte) bool {
-	for range 2 {
-		if len(p) == 0 || len(p) < 1+int(p[0]) {
-			return false
-		}
-		p = p[1+int(p[0]):]
-	}
-	return len(p) >= contentPrefix && bodySize(p) >= 0 && bodySize(p) <= len(p)-contentPrefix
-}
-
-// bodySize reads the body size of a content header payload.
-func bodySize(header []byte) int {
-	b := header[4:12]
-	return int(uint64(b[7]) | uint64(b[6])<<8 | uint64(b[5])<<16 | uint64(b[4])<<24 | uint64(b[3])<<32)
 }

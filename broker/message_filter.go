@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
+	"amqpd/message"
 )
 
 // MessageFilter chooses messages of a queue: those for which everything holds
@@ -76,7 +77,7 @@ func (m *matcher) payload(p []byte) bool {
 	if m.index {
 		return true
 	}
-	env, header, body := splitPayload(p)
+	env, header, body := message.Split(p)
 	name, key, err := amqp.SplitEnvelope(env)
 	return err == nil &&
 		(m.Exchange == nil || *m.Exchange == string(name)) &&
@@ -91,7 +92,7 @@ func (m *matcher) properties(header []byte) bool {
 	if len(m.Headers) == 0 && !m.aged() {
 		return true
 	}
-	msg := message{header: header}
+	msg := batchMessage{header: header}
 	p := msg.properties()
 	headers, err := amqp.ParseTable(p.Headers)
 	if err != nil {

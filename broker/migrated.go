@@ -14,7 +14,7 @@ const (
 )
 
 // moved makes m what it was on the other broker. is is false for what was not moved.
-func (ch *channel) moved(m *message, t *traits) (is bool, err error) {
+func (ch *channel) moved(m *batchMessage, t *traits) (is bool, err error) {
 	if !ch.c.impersonator() {
 		return false, nil
 	}

@@ -61,7 +61,7 @@ func (t *batch) awaitCopies(q *localQueue, first int32) {
 
 // publishLate publishes a message that was taken for one that need not go to the log: the queue got
 // copies a moment ago. REQUIRES q.mu.
-func (q *localQueue) publishLate(t *batch, m *message) {
+func (q *localQueue) publishLate(t *batch, m *batchMessage) {
 	own := *m
 	own.durable, own.pos, own.spare, own.shared = true, 0, false, false
 	q.publishOne(t, &own)

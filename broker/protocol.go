@@ -212,7 +212,7 @@ func (ch *channel) writeDelivery(d *protocol.Delivery) {
 }
 
 // writeReturn encodes the return of an unroutable message. REQUIRES output.mu.
-func (ch *channel) writeReturn(m *message) {
+func (ch *channel) writeReturn(m *batchMessage) {
 	if o := &ch.c.out; !o.closed {
 		returned := protocol.Message{Envelope: m.env, Header: m.header, Body: m.body}
 		o.setTail(ch.c.codec.AppendReturn(o.tail(frameRoom(&returned)), ch.id, returned))

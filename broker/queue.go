@@ -108,7 +108,7 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 }
 
 // publishOne enqueues m or hands it straight to a consumer. REQUIRES mu.
-func (q *localQueue) publishOne(t *batch, m *message) {
+func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 	m.routed = true
 	if q.leader != nil && !m.durable {
 		q.publishLate(t, m)

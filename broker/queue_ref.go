@@ -73,7 +73,7 @@ func (r *queueRef) resource() string { return resource("queue", r.vhost.name, r.
 
 // keeps tells whether a message outlives the node in the queue. A quorum queue keeps
 // all of them, whatever their delivery mode, and so does one with copies.
-func (r *queueRef) keeps(m *message) bool {
+func (r *queueRef) keeps(m *batchMessage) bool {
 	return r.durable && (m.persistent || r.kind == policy.Quorum) || r.copied.Load()
 }
 

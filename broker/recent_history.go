@@ -70,7 +70,7 @@ func (v *vhost) removeBinding(d *meta.Binding) {
 // remember adds a message to the histories of the named exchanges, unless bindings have changed since the
 // router was in the given generation: false, and it is to be routed again. So a message goes by a new
 // binding or is in the history that is replayed to it, and never both.
-func (v *vhost) remember(names []string, m *message, generation uint64) bool {
+func (v *vhost) remember(names []string, m *batchMessage, generation uint64) bool {
 	v.historyMu.Lock()
 	defer v.historyMu.Unlock()
 	if v.router.Generation() != generation {
@@ -98,7 +98,7 @@ func (v *vhost) remember(names []string, m *message, generation uint64) bool {
 }
 
 // boundTo finds the queues behind one binding, for a message of the broker's own.
-func (v *vhost) boundTo(t *batch, d *meta.Binding, m *message) []*queueRef {
+func (v *vhost) boundTo(t *batch, d *meta.Binding, m *batchMessage) []*queueRef {
 	if d.DestinationType == "exchange" {
 		queues, err := t.routeOwn(v, d.Destination, m)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/message"
 	"amqpd/store"
 )
 
@@ -171,7 +172,7 @@ func (b *Broker) recallFrom(n *meta.Node, w wantedHistory) (r recalled, err erro
 			w.Bindings, w.To = nil, slices.Max(r.past)
 		}
 		for _, m := range part.Messages {
-			if wholePayload(m.Octets) {
+			if message.Valid(m.Octets) {
 				r.messages = append(r.messages, numbered{past{b.store.PutTransient(m.Octets, nil, nil), m.At}, m.Number})
 			}
 		}
@@ -250,8 +251,8 @@ func (v *vhost) replayOne(t *batch, d *meta.Binding, pos store.Pos) {
 	if !ok {
 		return
 	}
-	env, header, body := splitPayload(payload)
-	m := message{env: env, header: header, body: body, ttl: -1}
+	env, header, body := message.Split(payload)
+	m := batchMessage{env: env, header: header, body: body, ttl: -1}
 	queues := v.boundTo(t, d, &m)
 	t.add(&m, queues)
 	if t.full() {

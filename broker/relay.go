@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/message"
 	"amqpd/protocol"
 )
 
@@ -183,10 +184,10 @@ func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
 			complete = !amqp.HasContent(m.id)
 		case amqp.FrameHeader:
 			m.header = f.Payload
-			complete = bodySize(m.header) == 0
+			complete = message.BodySize(m.header) == 0
 		default:
 			m.body = f.Payload
-			complete = bodySize(m.header) == len(m.body)
+			complete = message.BodySize(m.header) == len(m.body)
 		}
 		if complete {
 			return n, true, nil

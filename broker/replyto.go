@@ -109,7 +109,7 @@ func (b *Broker) requester(key string) *replyConsumer {
 
 // reply delivers a message to the requester behind a routing key of the default exchange.
 // If that is a client of another node, it returns the way there.
-func (t *batch) reply(key string, m *message) []*queueRef {
+func (t *batch) reply(key string, m *batchMessage) []*queueRef {
 	if !strings.HasPrefix(key, replyToPrefix) {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (t *batch) reply(key string, m *message) []*queueRef {
 
 // deliverReply writes a reply straight to the requester's connection. Its
 // delivery tag is the channel's next, which is not used up.
-func (t *batch) deliverReply(r *replyConsumer, m *message) {
+func (t *batch) deliverReply(r *replyConsumer, m *batchMessage) {
 	t.lock(&r.ch.c.out)
 	if !r.ch.ended {
 		t.delivery = protocol.Delivery{

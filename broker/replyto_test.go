@@ -17,7 +17,7 @@ func TestReplyToAChannelThatEnded(t *testing.T) {
 	b.replies.Range(func(_, v any) bool { r = v.(*replyConsumer); return true })
 	call[amqp.ChannelCloseOk](k, 2, &amqp.ChannelClose{})
 	w := b.borrow()
-	w.deliverReply(r, &message{header: plainHeader(0)})
+	w.deliverReply(r, &batchMessage{header: plainHeader(0)})
 	b.giveBack(w)
 	k.channel(2)
 }

@@ -44,7 +44,7 @@ func (x *tracing) init(b *Broker) {
 }
 
 // published takes a copy of what a channel publishes to queues.
-func (x *tracing) published(ch *channel, m *message, queues []*queueRef) {
+func (x *tracing) published(ch *channel, m *batchMessage, queues []*queueRef) {
 	names := make([]amqp.Value, len(queues))
 	for i, q := range queues {
 		names[i] = amqp.LongStr(q.name)
@@ -55,11 +55,11 @@ func (x *tracing) published(ch *channel, m *message, queues []*queueRef) {
 // delivered takes a copy of what a channel gets from a queue.
 func (x *tracing) delivered(ch *channel, q *localQueue, redelivered bool, env, header, body []byte) {
 	again := amqp.Field{Key: "redelivered", Value: amqp.Int32(int32(oneIf(redelivered)))}
-	x.take("deliver.", q.name, ch, &message{env: env, header: header, body: body}, again, amqp.Field{})
+	x.take("deliver.", q.name, ch, &batchMessage{env: env, header: header, body: body}, again, amqp.Field{})
 }
 
 // take notes a copy; the key ends in of, or in the exchange's name where that is "".
-func (x *tracing) take(event, of string, ch *channel, m *message, before, behind amqp.Field) {
+func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, behind amqp.Field) {
 	name, key, err := amqp.SplitEnvelope(m.env)
 	if err != nil || string(name) == traceExchange {
 		return // a copy itself
@@ -155,7 +155,7 @@ func (x *tracing) publish(t *batch) {
 			continue
 		}
 		properties := amqp.PropertyList{Headers: c.headers}
-		m := message{env: envelope, header: amqp.AppendHeaderPayload(nil, uint64(len(c.body)), &properties), body: c.body, ttl: -1}
+		m := batchMessage{env: envelope, header: amqp.AppendHeaderPayload(nil, uint64(len(c.body)), &properties), body: c.body, ttl: -1}
 		queues, err := t.routeOwn(c.v, traceExchange, &m)
 		if err == nil && len(queues) > 0 {
 			t.add(&m, queues)

@@ -22,7 +22,7 @@ func TestTracing_CopiesPublishesAndDeliveries(t *testing.T) {
 	copied := func(key, body, headers string) {
 		t.Helper()
 		d := listener.deliver(1)
-		m := message{header: d.header}
+		m := batchMessage{header: d.header}
 		p := m.properties()
 		table, err := amqp.ParseTable(p.Headers)
 		if err != nil {

@@ -7,20 +7,21 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
+	"amqpd/message"
 )
 
 // address gathers a message for where it goes. The error says why it goes
 // nowhere.
 func (x *transfer) address(ch *channel, p *pick) error {
 	t, v := ch.c.batch, ch.c.vhost
-	env, header, body, secret := splitWhole(p.payload)
-	m := message{env: env, header: header, body: body, ttl: -1, elsewhere: true, again: p.again}
+	env, header, body, secret := message.SplitWithBCC(p.payload)
+	m := batchMessage{env: env, header: header, body: body, ttl: -1, elsewhere: true, again: p.again}
 	m.header = xdeath.Republished(header, m.properties().Headers)
 	switch {
 	case secret && x.ask.ToQueue != nil:
 		m.hideBCC()
 	case secret:
-		m.header = withoutHeader(m.header, "BCC")
+		m.header = message.WithoutHeader(m.header, "BCC")
 	}
 	var queues []*queueRef
 	var err error
@@ -47,7 +48,7 @@ func (x *transfer) address(ch *channel, p *pick) error {
 }
 
 // into is the way of a message into one queue, which may be nil.
-func (t *batch) into(m *message, q *queueRef) []*queueRef {
+func (t *batch) into(m *batchMessage, q *queueRef) []*queueRef {
 	m.takeTraits()
 	if t.targets = t.targets[:0]; q != nil {
 		t.targets = append(t.targets, q)
@@ -57,7 +58,7 @@ func (t *batch) into(m *message, q *queueRef) []*queueRef {
 
 // publishTo routes a message from the transfer's exchange, with its own keys or
 // another one.
-func (x *transfer) publishTo(ch *channel, m *message) ([]*queueRef, error) {
+func (x *transfer) publishTo(ch *channel, m *batchMessage) ([]*queueRef, error) {
 	_, own, err := amqp.SplitEnvelope(m.env)
 	if err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func (x *transfer) publishTo(ch *channel, m *message) ([]*queueRef, error) {
 }
 
 // routeFrom publishes a message anew to an exchange that may be written to.
-func (ch *channel) routeFrom(to exchange.Exchange, key string, m *message, senderKeys bool) ([]*queueRef, error) {
+func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
 	if e := ch.c.authorizeTopic(amqp.MethodBasicPublish, write, to, key); e != nil {
 		return nil, e
 	}
@@ -100,7 +101,7 @@ func (ch *channel) routeFrom(to exchange.Exchange, key string, m *message, sende
 // redrive brings a message back to where it first died, as if it had never been
 // dead: to the exchange that it had been published to or, where that is gone,
 // into the queue.
-func (x *transfer) redrive(ch *channel, m *message) ([]*queueRef, error) {
+func (x *transfer) redrive(ch *channel, m *batchMessage) ([]*queueRef, error) {
 	first, revived, err := xdeath.Revive(m.header)
 	if err != nil {
 		return nil, err

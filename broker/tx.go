@@ -19,7 +19,7 @@ type transaction struct {
 
 // txMessage is a publish that was routed and waits for the commit.
 type txMessage struct {
-	message
+	batchMessage
 	queues []*queueRef
 	held   []holding // what delayed exchanges are to keep
 	into   *exchangeCounter
@@ -32,7 +32,7 @@ type txSettlement struct {
 }
 
 // publish keeps a message until the commit, with bytes of its own.
-func (tx *transaction) publish(t *batch, m message, queues []*queueRef, into *exchangeCounter) {
+func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, into *exchangeCounter) {
 	octets := make([]byte, 0, len(m.env)+len(m.header)+len(m.body))
 	own := func(b []byte) []byte {
 		n := len(octets)
@@ -46,7 +46,7 @@ func (tx *transaction) publish(t *batch, m message, queues []*queueRef, into *ex
 		held[i].header = slices.Clone(held[i].header)
 	}
 	tx.octets += len(octets) + txMessageOctets
-	tx.messages = append(tx.messages, txMessage{message: m, queues: slices.Clone(queues), into: into, held: held})
+	tx.messages = append(tx.messages, txMessage{batchMessage: m, queues: slices.Clone(queues), into: into, held: held})
 }
 
 // hold takes a delivery out of the client's sight until the commit or a
@@ -89,7 +89,7 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 		m := &tx.messages[i]
 		t.held = append(t.held, m.held...)
 		t.countRouted(m.into, len(m.queues))
-		t.add(&m.message, m.queues)
+		t.add(&m.batchMessage, m.queues)
 	}
 	lsn, remote, whole := ch.commitGathered(tx)
 	if ch.limit.Load() > 0 {
@@ -143,7 +143,7 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGr
 func (t *batch) awaitTaken() bool {
 	t.askOthers(true)
 	t.awaitOthers(true)
-	return !slices.ContainsFunc(t.msgs, func(m message) bool { return m.refused })
+	return !slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.refused })
 }
 
 // hasCopies tells whether a transaction uses a queue that is led from here and has copies on other nodes.

@@ -97,7 +97,7 @@ func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 // route finds the queues of a message that needs more than exchange and key,
 // adds it to the histories on its way and notes the exchanges that are to hold
 // it back. The queues are good until the batch's next route.
-func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange.Result, m *message) ([]*queueRef, error) {
+func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange.Result, m *batchMessage) ([]*queueRef, error) {
 	for again := true; again; {
 		generation := v.router.Generation()
 		if err := v.router.Route(name, rm, res); err != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/message"
 	"amqpd/store"
 )
 
@@ -83,8 +84,8 @@ func (q *localQueue) readHead(seq uint64, pos store.Pos) head {
 	if err != nil {
 		return head{}
 	}
-	_, header, _ := splitPayload(payload)
-	m := message{header: header}
+	_, header, _ := message.Split(payload)
+	m := batchMessage{header: header}
 	p := m.properties()
 	h := head{seq: seq, seconds: p.Timestamp, has: p.Has(amqp.FlagTimestamp)}
 	q.mu.Lock()
