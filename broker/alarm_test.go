@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"strings"
 	"testing"
 
+	"amqpd/amqp"
 	"amqpd/cluster"
+	"amqpd/cluster/meta"
 )
 
 // slowNews is a node of a town that takes its time to tell the first news.
@@ -38,5 +41,152 @@ func TestAlarms_OthersKnowTheLatest(t *testing.T) {
 	<-done
 	if on := other.Alarms(); on != 0 {
 		t.Errorf("the other node is held by alarms %d that are off", on)
+	}
+}
+
+// TestBlockedConnectionCanBeClosed holds a publisher by an alarm and deletes
+// its virtual host: it is told, though it is not read from.
+func TestBlockedConnectionCanBeClosed(t *testing.T) {
+	b := open(t, Options{})
+	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
+	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "v", Configure: ".*", Write: ".*", Read: ".*"}})
+	k := dial(t, b).login("guest", "guest", "v")
+	k.channel(1)
+	b.SetAlarm(AlarmMemory, true)
+	k.publish(1, "", "q", nil, "held")
+	want[amqp.ConnectionBlocked](k, 0)
+	eventually(t, "it is held", func() bool { return b.theOnly(t).blocked.Load() })
+	put(t, b, meta.DeleteVhost{Name: "v"})
+	if m := k.closed(); m.ReplyText != "CONNECTION_FORCED - vhost 'v' is deleted" {
+		t.Errorf("got %+v", m)
+	}
+	eventually(t, "it is forgotten", func() bool {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return len(b.conns) == 0
+	})
+}
+
+// TestUnreadAnswersAreBounded asks for a message again and again without reading the
+// answers: the broker stops to read, and goes on when they are read.
+func TestUnreadAnswersAreBounded(t *testing.T) {
+	const messages, size, most = 24, 1 << 20, 4 << 20
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	for range messages {
+		k.publish(1, "", "q", nil, strings.Repeat("x", size))
+	}
+	c := b.theOnly(t)
+	c.tell(func() { c.owedMax = most })
+	eventually(t, "the limit is set", func() bool {
+		c.inbox.Lock()
+		defer c.inbox.Unlock()
+		return c.asked == nil
+	})
+	for range messages {
+		k.send(1, &amqp.BasicGet{Queue: "q", NoAck: true})
+	}
+	eventually(t, "the reader is held", func() bool { return c.blocked.Load() })
+	if waits := c.out.size.Load(); waits > most+2*size {
+		t.Errorf("%d octets wait for a client that reads nothing", waits)
+	}
+	for i := range messages {
+		want[amqp.BasicGetOk](k, 1)
+		if _, body := k.content(); len(body) != size {
+			t.Fatalf("message %d has %d octets", i, len(body))
+		}
+	}
+	k.bye()
+}
+
+// TestUnread_IsSharedByAll has clients that publish what cannot be routed and never read
+// what comes back. Together they get little more than their budget, and others go on.
+func TestUnread_IsSharedByAll(t *testing.T) {
+	const clients, size, budget = 16, 32 << 10, 8 << 20
+	b := open(t, Options{})
+	b.SetLimits(Limits{Memory: budget * unreadShare})
+	body := strings.Repeat("x", size)
+	for range clients {
+		k := pipe(t, b).guest()
+		go func() { // until the end of the test
+			for {
+				if _, err := k.nc.Write(publishing(1, "", "nowhere", true, nil, body)); err != nil {
+					return
+				}
+			}
+		}()
+	}
+	held := func() (n int) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		for c := range b.conns {
+			if c.blocked.Load() {
+				n++
+			}
+		}
+		return n
+	}
+	eventually(t, "all are held", func() bool { return held() == clients })
+	if waits := b.unread.octets.Load(); waits < budget || waits > 4*budget {
+		t.Errorf("%d octets wait for all, with a budget of %d", waits, budget)
+	}
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	k.publish(1, "", "q", nil, body)
+	k.send(1, &amqp.BasicGet{Queue: "q", NoAck: true})
+	want[amqp.BasicGetOk](k, 1)
+	k.content()
+	k.bye()
+	stop(t, b)
+	if waits, outputs := b.unread.octets.Load(), b.unread.outputs.Load(); waits != 0 || outputs != 0 {
+		t.Errorf("%d octets of %d connections are still counted", waits, outputs)
+	}
+}
+
+// Memory that unfinished messages take would never come back: who is to finish them is not
+// read from while the alarm is on. So these connections end, and others stay.
+func TestAlarm_EndsWhatCannotBeFinished(t *testing.T) {
+	const part = 1 << 20
+	body := strings.Repeat("x", part)
+	for name, begin := range map[string]func(k *client){
+		"a transaction": func(k *client) {
+			k.send(1, &amqp.TxSelect{})
+			want[amqp.TxSelectOk](k, 1)
+			for range 8 {
+				k.publish(1, "", "q", nil, body)
+			}
+		},
+		"a content": func(k *client) {
+			b := amqp.BasicPublish{RoutingKey: "q"}.Append(nil, 1)
+			b = amqp.AppendHeaderFrame(b, 1, amqp.AppendHeaderPayload(nil, 2*part, &amqp.PropertyList{}))
+			k.write(amqp.AppendBodyFrames(b, 1, []byte(body), 131072))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := open(t, Options{})
+			b.SetLimits(Limits{Memory: 2 * part})
+			k, other := dial(t, b).guest(), dial(t, b).guest()
+			other.send(1, &amqp.TxSelect{})
+			want[amqp.TxSelectOk](other, 1)
+			other.publish(1, "", "q", nil, "small")
+			call[amqp.BasicQosOk](other, 1, &amqp.BasicQos{}) // who publishes while the alarm is on is blocked
+			begin(k)
+			eventually(t, "it is counted", func() bool {
+				sum := int64(0)
+				for _, c := range b.connections() {
+					sum += c.unfinished.Load()
+				}
+				return sum > part/2
+			})
+			b.SetAlarm(AlarmMemory, true)
+			if m := k.closed(); m.ReplyCode != 320 || !strings.Contains(m.ReplyText, "unfinished") {
+				t.Errorf("%d %s", m.ReplyCode, m.ReplyText)
+			}
+			b.SetAlarm(AlarmMemory, false)
+			other.send(1, &amqp.TxCommit{})
+			want[amqp.TxCommitOk](other, 1)
+			other.bye()
+		})
 	}
 }

@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 
+	"amqpd/amqp"
 	"amqpd/store"
 )
 
@@ -28,5 +30,86 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 	}
 	if emptied(make([]store.Range, 5)) == nil {
 		t.Error("what is usual is not used again")
+	}
+}
+
+// Messages that were gathered while their queue moved come in their order, wherever it was when each
+// of them came.
+func TestBatch_KeepsTheOrderWhileAQueueMoves(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "q", nil)
+	inSync(t, nodes[0], "q", len(nodes))
+	env, err := amqp.AppendEnvelope(nil, "", "q")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lead := func(b *Broker) {
+		t.Helper()
+		r := b.vhost("/").queue("q")
+		eventually(t, "the node leads", func() bool {
+			for _, now := range nodes {
+				_ = now.MoveLead(Actor{}, r.def.Load(), b.NodeName())
+			}
+			return r.here() != nil
+		})
+	}
+	const publisher = 0
+	for i, to := range []*Broker{nodes[1], nodes[0]} { // away from the publisher's node, and back
+		batch := newBatch(nodes[publisher])
+		gather := func(n int) {
+			body := []byte(fmt.Sprint(n))
+			header := amqp.AppendHeaderPayload(nil, uint64(len(body)), persistent)
+			batch.add(&batchMessage{ttl: -1, persistent: true, env: env, header: header, body: body}, []*queueRef{nodes[publisher].vhost("/").queue("q")})
+		}
+		gather(0)
+		lead(to)
+		gather(1)
+		gather(2)
+		batch.end()
+		for n := range 3 {
+			if d := k.awaitGet(1, "q"); d.body != fmt.Sprint(n) {
+				t.Errorf("move %d: message %s comes, want %d", i+1, d.body, n)
+			}
+		}
+	}
+	k.bye()
+}
+
+// A message for two queues must survive that the first queue is done with it
+// before the second has seen it: here a purge by somebody else comes between.
+func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
+	r := newRig(t, Options{})
+	setup := amqp.QueueDeclare{Queue: "first"}.Append(nil, 1)
+	r.do(t, amqp.QueueDeclare{Queue: "second"}.Append(setup, 1))
+	first, second := r.b.queue("/", "first"), r.b.queue("/", "second")
+
+	w := newBatch(r.b)
+	env, err := amqp.AppendEnvelope(nil, "", "first")
+	if err != nil {
+		t.Fatal(err)
+	}
+	header := amqp.AppendHeaderPayload(nil, 4, &amqp.PropertyList{})
+	w.add(&batchMessage{env: env, header: header, body: []byte("body"), ttl: -1}, []*queueRef{first.queueRef, second.queueRef})
+	w.tick()
+	first.publish(w, w.touched[0].first)
+	other := r.b.borrow()
+	if n := first.purge(other); n != 1 {
+		t.Fatalf("purged %d", n)
+	}
+	r.b.giveBack(other)
+	if !w.msgs[0].spare {
+		t.Error("the batch holds no reference while the second queue has none")
+	}
+	second.publish(w, w.touched[1].first)
+	w.outcomes()
+	if w.msgs[0].pos == 0 {
+		t.Error("the message was not stored")
+	}
+	w.reset()
+	w.end()
+	if n, _ := second.counters(); n != 1 {
+		t.Errorf("%d messages in the second queue", n)
 	}
 }

@@ -14,8 +14,6 @@ import (
 
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
-	"amqpd/protocol"
-	"amqpd/protocol/amqp091"
 	"amqpd/store"
 )
 
@@ -237,79 +235,6 @@ func (b *Broker) allVhosts() []*vhost {
 	return slices.Collect(maps.Values(b.vhosts))
 }
 
-// Serve is ServeProtocol for AMQP 0-9-1.
-func (b *Broker) Serve(l net.Listener) error { return b.ServeProtocol(l, amqp091.Protocol()) }
-
-// ServeProtocol accepts clients of protocol p until the listener is closed, by Stop or by its owner.
-// It returns nil after Stop.
-func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
-	b.mu.Lock()
-	if b.stopping {
-		b.mu.Unlock()
-		return l.Close()
-	}
-	b.listeners[l] = listenerProtocol(l, p)
-	b.mu.Unlock()
-	for {
-		b.awaitRoom()
-		nc, err := l.Accept()
-		if err == nil {
-			b.start(nc, p)
-			continue
-		}
-		b.mu.Lock()
-		stopping := b.stopping
-		b.mu.Unlock()
-		if stopping || errors.Is(err, net.ErrClosed) {
-			return nil
-		}
-		b.log.Error("accept failed", slog.Any("error", err))
-		time.Sleep(acceptPause)
-	}
-}
-
-// awaitRoom blocks while there are as many connections as fit beside the node's files:
-// the log must not find that they have taken all the descriptors there are. New
-// connections then wait in the system's queue.
-func (b *Broker) awaitRoom() {
-	for told := false; ; told = true {
-		most := socketsMost(descriptorLimit())
-		b.mu.Lock()
-		full := !b.stopping && most > 0 && len(b.conns) >= most
-		b.mu.Unlock()
-		if !full {
-			return
-		}
-		if !told {
-			b.log.Warn("connections wait until others end", slog.Int("connections", most))
-		}
-		time.Sleep(acceptPause)
-	}
-}
-
-// acceptPause lets file descriptors come free after a failed accept.
-const acceptPause = 100 * time.Millisecond
-
-// start begins to serve one connection.
-func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.stopping {
-		_ = nc.Close()
-		return
-	}
-	c := newConn(b, nc, p)
-	b.conns[c] = struct{}{}
-	b.readers.Go(c.serve)
-}
-
-// forget takes an ended connection off the list.
-func (b *Broker) forget(c *conn) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.conns, c)
-}
-
 // Stop closes the listeners, tells every client (320), waits for them until ctx
 // is done, then closes the store. It is called once.
 func (b *Broker) Stop(ctx context.Context) error {
@@ -358,4 +283,61 @@ func (b *Broker) abandon() {
 	b.incoming.close()
 	b.endWaits()
 	b.store.Interrupt()
+}
+
+// worker does pieces of work that nobody waits for, one after the other, in a
+// goroutine that lives while there are some. They are left to it by goroutines that
+// must not wait, such as that of the timers.
+type worker struct {
+	b *Broker
+
+	mu      sync.Mutex
+	list    []func(t *batch) // guarded by mu
+	running bool             // guarded by mu
+	ended   bool             // guarded by mu
+	work    sync.WaitGroup
+}
+
+// add has f done soon, with a batch that is ended for it.
+func (s *worker) add(f func(t *batch)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended {
+		return
+	}
+	s.list = append(s.list, f)
+	if !s.running {
+		s.running = true
+		s.work.Go(s.run)
+	}
+}
+
+// run does what there is.
+func (s *worker) run() {
+	t := s.b.borrow()
+	defer s.b.giveBack(t)
+	for {
+		s.mu.Lock()
+		list := s.list
+		s.list = nil
+		if len(list) == 0 || s.ended {
+			s.running = false
+			s.mu.Unlock()
+			return
+		}
+		s.mu.Unlock()
+		for _, f := range list {
+			t.tick()
+			f(t)
+		}
+		t.end()
+	}
+}
+
+// stop waits for the piece that is under way and leaves the rest.
+func (s *worker) stop() {
+	s.mu.Lock()
+	s.ended = true
+	s.mu.Unlock()
+	s.work.Wait()
 }

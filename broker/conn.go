@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/broker/auth"
 	"amqpd/cluster"
 	"amqpd/exchange"
@@ -53,7 +54,7 @@ type conn struct {
 	sentTo   []*queueRef       // queues of other nodes that the agent published to
 	relayed  bool              // another node's, on behalf of its client: see relay.go
 	peer     cluster.Peer      // that node's process
-	brought  map[string]uint64 // the last message forwarded to each other node: see relay_order.go
+	brought  map[string]uint64 // the last message forwarded to each other node: see relay_serve.go
 	relays   map[string]*relay // to other nodes, by ID; nil: none
 	channels map[uint16]*channel
 	batch    *batch
@@ -110,7 +111,7 @@ type conn struct {
 // capabilities lists the optional features that a client supports (amqp-behaviour §1.11).
 type capabilities struct {
 	cancelNotify, blockedNotify bool
-	moved                       bool // moves messages from another broker: see migrated.go
+	moved                       bool // moves messages from another broker: see channel_publish.go
 }
 
 func capabilitiesOf(client protocol.Client) capabilities {
@@ -342,4 +343,165 @@ func (c *conn) unwritable(err error) {
 			slog.Int64("octets_waiting", c.out.size.Load()))
 	}
 	c.hangUp()
+}
+
+// Other goroutines have a connection's reader do something by leaving it in the
+// inbox: a read deadline in the past wakes the reader.
+
+// interrupted handles a read deadline: it is how other goroutines ask the
+// reader to do something. It reports whether reading goes on. A deadline may
+// come without anything to do, since what it was set for may have been done with
+// what was asked before.
+func (c *conn) interrupted(err error) bool {
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
+	}
+	_ = c.nc.SetReadDeadline(c.until)
+	c.answerAsked()
+	return c.state != closing || time.Now().Before(c.until)
+}
+
+// answerAsked runs what other goroutines asked for, between two batches. A
+// connection that is closing forgets it.
+func (c *conn) answerAsked() {
+	c.inbox.Lock()
+	asked := c.asked
+	c.asked = nil
+	c.inbox.Unlock()
+	if c.state == closing {
+		return
+	}
+	for _, f := range asked {
+		f()
+	}
+	c.settleBatch()
+}
+
+// hold keeps the reader from reading until ready is closed, or until the
+// connection is being closed because somebody asked for that. An error says that the
+// connection is gone.
+func (c *conn) hold(ready <-chan struct{}) error {
+	c.blocked.Store(true)
+	defer c.blocked.Store(false)
+	for c.state != closing {
+		select {
+		case <-ready:
+			return nil
+		case <-c.gone:
+			return protocol.ErrHangUp
+		case <-c.asking:
+			c.answerAsked()
+		}
+	}
+	return nil
+}
+
+// readUntil ends the connection's reading after d.
+func (c *conn) readUntil(d time.Duration) {
+	c.until = time.Now().Add(d)
+	_ = c.nc.SetReadDeadline(c.until)
+}
+
+// tell makes the reader run f between two batches, soon. Safe from any
+// goroutine; a connection that is closing does not care any more, nor does an agent's,
+// which has no reader.
+func (c *conn) tell(f func()) {
+	if c.agent {
+		return
+	}
+	c.inbox.Lock()
+	c.asked = append(c.asked, f)
+	c.inbox.Unlock()
+	select {
+	case c.asking <- struct{}{}:
+	default:
+	}
+	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
+}
+
+// forceClose makes the readers of connections close them for one reason (320). None of
+// them is served any more before the first one goes. Safe from any goroutine.
+func forceClose(conns []*conn, format string, args ...any) {
+	for _, c := range conns {
+		c.retire()
+	}
+	for _, c := range conns {
+		c.tell(func() {
+			if c.state != closing {
+				c.codec.Close(amqp.ConnectionForced(format, args...))
+			}
+		})
+	}
+}
+
+// heartbeat keeps one connection alive in both directions. It ticks at half
+// the interval: every tick sends a heartbeat if nothing else was sent since the
+// last, every second tick checks that something came in; two silent checks in a
+// row end the connection (amqp-behaviour §1.9).
+type heartbeat struct {
+	mu       sync.Mutex
+	timer    *time.Timer // nil: no heartbeats
+	half     time.Duration
+	stopped  bool
+	first    bool  // the next tick is the first and sends in any case
+	odd      bool  // the next tick does not check the client
+	sent     int64 // bytes for the client up to the last tick, written or waiting
+	received int64 // conn.received at the last check
+	missed   int   // silent checks in a row
+}
+
+// start begins to tick; interval 0 disables both directions.
+func (h *heartbeat) start(c *conn, interval time.Duration) {
+	if interval == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.half, h.first, h.odd = interval/2, true, true
+	h.received = c.received.Load()
+	h.timer = time.AfterFunc(h.half, func() { h.tick(c) })
+}
+
+// stop ends the ticks.
+func (h *heartbeat) stop() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.stopped = true
+	if h.timer != nil {
+		h.timer.Stop()
+	}
+}
+
+// interval is the negotiated interval, 0 for none.
+func (h *heartbeat) interval() time.Duration { return 2 * h.half }
+
+func (h *heartbeat) tick(c *conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopped {
+		return
+	}
+	if written := c.out.written.Load(); (written == h.sent || h.first) && c.out.size.Load() == 0 {
+		c.out.append(methodRoom, c.codec.AppendHeartbeat)
+		c.out.flush()
+	}
+	h.sent, h.first = c.out.written.Load()+c.out.size.Load(), false
+	if h.odd = !h.odd; h.odd && h.silent(c) {
+		c.log.Warn("missed heartbeats from client", slog.Duration("interval", h.interval()))
+		c.hangUp()
+		return
+	}
+	h.timer.Reset(h.half)
+}
+
+// silent tells whether the client has been quiet for too long. What it says while nobody reads
+// is not known. REQUIRES mu.
+func (h *heartbeat) silent(c *conn) bool {
+	received := c.received.Load()
+	if received != h.received || c.busy.Load() {
+		h.received, h.missed = received, 0
+		return false
+	}
+	h.missed++
+	return h.missed >= 2
 }

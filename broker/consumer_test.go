@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"amqpd/amqp"
 )
@@ -91,4 +93,127 @@ func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 	old.cancelled(w)
 	b.giveBack(w)
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
+}
+
+// A queue lives on for its x-expires after its consumer's connection ended, however long
+// that one had been quiet before.
+func TestLeave_AfterALongSilence(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest()
+		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Arguments: amqp.Table{{Key: "x-expires", Value: amqp.Int32(60_000)}}})
+		k.consume(1, "q", false)
+		time.Sleep(time.Hour)
+		_ = k.nc.Close()
+		time.Sleep(59 * time.Second)
+		if b.queue("/", "q") == nil {
+			t.Fatal("it is gone before its time")
+		}
+		time.Sleep(2 * time.Second)
+		if b.queue("/", "q") != nil {
+			t.Error("it is still there")
+		}
+	})
+}
+
+// Of what a consumer was given, only what was written to its socket can have been seen.
+func TestLeave_WhatWasNotSentIsNotMarked(t *testing.T) {
+	for _, kind := range []string{"classic", "quorum"} {
+		t.Run(kind, func(t *testing.T) {
+			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+				const n, size = 100, outputChunk
+				k.guest()
+				k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr(kind)}})
+				for i := range n {
+					k.publish(1, "", "q", nil, fmt.Sprintf("%04d", i)+strings.Repeat("b", size))
+				}
+				slow := pipe(t, b)
+				slow.patience = 0
+				slow.guest()
+				slow.send(1, &amqp.BasicConsume{Queue: "q", NoWait: true})
+				slow.deliver(1)
+				synctest.Wait()
+				ready, _ := b.queue("/", "q").counters()
+				_ = slow.nc.Close()
+				synctest.Wait()
+				given, marked := n-ready, 0
+				for i := range n {
+					d, ok := k.get(1, "q", true)
+					if !ok || d.body[:4] != fmt.Sprintf("%04d", i) {
+						t.Fatalf("message %d: %t, %.4s", i, ok, d.body)
+					}
+					if d.Redelivered {
+						marked++
+					}
+				}
+				if given < 10 || marked < 1 || marked > 3 {
+					t.Errorf("%d were given to a consumer that read one, and %d are marked", given, marked)
+				}
+			})
+		})
+	}
+}
+
+// The order holds for messages without the mark: one that was not sent has it all the same when another
+// consumer has got later ones.
+func TestLeave_WhatWasOvertakenIsMarked(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest()
+		k.durable(1, "q", nil)
+		gone := pipe(t, b)
+		gone.patience = 0
+		gone.guest()
+		call[amqp.BasicQosOk](gone, 1, &amqp.BasicQos{PrefetchCount: 1})
+		gone.consume(1, "q", false)
+		k.publish(1, "", "q", persistent, "0")
+		synctest.Wait() // it is on its way to who does not read
+		k.consume(1, "q", false)
+		k.publish(1, "", "q", persistent, "1")
+		if d := k.deliver(1); d.body != "1" || d.Redelivered {
+			t.Errorf("got %q, redelivered %t", d.body, d.Redelivered)
+		}
+		_ = gone.nc.Close()
+		if d := k.deliver(1); d.body != "0" || !d.Redelivered {
+			t.Errorf("got %q behind that, redelivered %t", d.body, d.Redelivered)
+		}
+	})
+}
+
+// BenchmarkLeave ends a connection whose consumers are on one queue, or on a queue each.
+func BenchmarkLeave(b *testing.B) {
+	for _, row := range []struct {
+		name string
+		args amqp.QueueDeclare
+		one  bool
+	}{
+		{name: "one queue", one: true},
+		{name: "queues"},
+		{name: "auto-delete", args: amqp.QueueDeclare{AutoDelete: true}},
+		{name: "exclusive", args: amqp.QueueDeclare{Exclusive: true}},
+	} {
+		for _, n := range []int{1000, 10_000} {
+			b.Run(fmt.Sprint(row.name, "/", n), func(b *testing.B) {
+				r := newRig(b, Options{})
+				for b.Loop() {
+					b.StopTimer()
+					ch := r.c.channels[1].id
+					for i := range n {
+						row.args.Queue = fmt.Sprint("q", i)
+						if row.one {
+							row.args.Queue = "q"
+						}
+						r.do(b, row.args.Append(nil, ch))
+						r.do(b, amqp.BasicConsume{Queue: row.args.Queue, ConsumerTag: fmt.Sprint("c", i)}.Append(nil, ch))
+						r.do(b, publishing(ch, "", row.args.Queue, false, nil, "m"))
+					}
+					b.StartTimer()
+					r.c.release()
+					b.StopTimer()
+					r.c.ending.Store(false)
+					r.do(b, amqp.ChannelOpen{}.Append(nil, 1))
+					b.StartTimer()
+				}
+				b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/consumer")
+			})
+		}
+	}
 }

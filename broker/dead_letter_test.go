@@ -5,6 +5,9 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/disk"
+	"amqpd/mirror"
+	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -98,4 +101,129 @@ func TestDeadLettersGoByBlindCopies(t *testing.T) {
 	for _, name := range []string{"a.dead", "b.dead"} {
 		unseen(name, k.awaitGet(1, name))
 	}
+}
+
+// lettersTo are the arguments of a queue whose dead letters go to another one.
+func lettersTo(queue string) amqp.Table {
+	return amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr(queue)}}
+}
+
+// replicated adds to arguments that the queue has copies.
+func replicated(arguments amqp.Table) amqp.Table {
+	return arguments.With("x-queue-type", amqp.LongStr("quorum"))
+}
+
+// A message goes from a queue with copies to one that the leader's node alone has. The copies keep it until
+// that node's disk has it in the new queue: the order of one log does not bind the disks of others.
+func TestMirrored_CopiesForgetBehindTheLeadersDisk(t *testing.T) {
+	for _, way := range []string{"dead letter", "transaction"} {
+		t.Run(way, func(t *testing.T) {
+			var slow stalled
+			w := new(town)
+			leader := open(t, Options{Join: w.join, SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}})
+			other := w.open(t, "amqpd@2", t.TempDir())
+			k, later := dial(t, leader).guest(), dial(t, leader).guest()
+			k.durable(1, "from", replicated(lettersTo("to")))
+			k.durable(1, "to", nil)
+			k.publish(1, "", "from", persistent, "m")
+			k.consume(1, "from", false)
+			d := k.deliver(1)
+			call[amqp.BasicCancelOk](k, 1, &amqp.BasicCancel{ConsumerTag: "from"})
+			defer slow.stall()()
+			if way == "dead letter" {
+				k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+			} else {
+				call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+				k.publish(1, "", "to", persistent, d.body)
+				k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
+			}
+			eventually(t, "the new queue has it", func() bool { n, _ := leader.queue("/", "to").counters(); return n == 1 })
+			from := leader.queue("/", "from")
+			next, _ := from.extent()
+			later.publish(1, "", "from", persistent, "takes settlements along")
+			has := 0
+			eventually(t, "the copy is level", func() (level bool) {
+				other.mirrors.Copy(from.id, func(c *mirror.Copy) { level, has = c.Core.NextSeq() > next, c.Core.Ready() })
+				return level
+			})
+			if has != 2 {
+				t.Errorf("the copy has %d messages, want 2", has)
+			}
+			_, _ = k.nc.Close(), later.nc.Close()
+		})
+	}
+}
+
+// Dead letters wait in their old queue while the new one lacks a copy, and nobody waits with them.
+func TestMirrored_LettersForAQueueInMinority(t *testing.T) {
+	w, dir := new(town), t.TempDir()
+	b := w.settle(t, 1)[0]
+	other := w.open(t, "amqpd@2", dir)
+	k := dial(t, b).guest()
+	k.durable(1, "to", replicated(nil))
+	k.durable(1, "from", lettersTo("to"))
+	inSync(t, b, "to", 2)
+	stop(t, other)
+	k.publish(1, "", "from", persistent, "m")
+	d, _ := k.get(1, "from", false)
+	k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
+	eventually(t, "the letter is tried again", b.queue("/", "from").failing)
+	w.open(t, "amqpd@2", dir)
+	eventually(t, "no letter waits", b.queue("/", "from").done)
+	if n, _ := b.queue("/", "to").counters(); n != 1 {
+		t.Errorf("the letter came %d times", n)
+	}
+	k.bye()
+}
+
+// A leader that loses its place refuses a letter of another node. That is no full queue: the next leader gets it.
+func TestMirrored_LetterThatALeaderTakesAlong(t *testing.T) {
+	nodes := new(town).settle(t, 3)
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "to", replicated(nil))
+	home.bye()
+	k.durable(1, "from", lettersTo("to"))
+	inSync(t, nodes[0], "to", 3)
+	stallCopies(nodes[0])
+	k.publish(1, "", "from", persistent, "m")
+	d, _ := k.get(1, "from", false)
+	k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+	to := nodes[0].queue("/", "to")
+	eventually(t, "the leader has it", func() bool { n, _ := to.counters(); return n == 1 })
+	to.withLeader(func(now int64, l *mirror.Leader, fx *mirror.Effects) { giveUp(l.Overdue(now+1), fx) })
+	eventually(t, "the letter waits", func() bool { return nodes[1].DeadLettersWaiting() == 1 })
+	stop(t, nodes[0])
+	if d := k.awaitGet(1, "to"); d.body != "m" {
+		t.Errorf("got %q", d.body)
+	}
+	k.bye()
+}
+
+// Rejections that come together are dead-lettered in their order, before the client's next method.
+func TestMirrored_RejectionsInOneRead(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "from", replicated(lettersTo("to")))
+	k.durable(1, "to", nil)
+	const n = batchMessages + 10
+	for i := range n {
+		k.publish(1, "", "from", persistent, fmt.Sprint(i))
+	}
+	k.consume(1, "from", false)
+	var methods []protocol.Method
+	for range n {
+		methods = append(methods, &amqp.BasicReject{DeliveryTag: k.deliver(1).DeliveryTag})
+	}
+	k.send(1, append(methods, &amqp.QueueDeclare{Queue: "to", Passive: true})...)
+	if got := want[amqp.QueueDeclareOk](k, 1).MessageCount; got != n {
+		t.Fatalf("%d dead letters, want %d", got, n)
+	}
+	k.consume(1, "to", true)
+	for i := range n {
+		if d := k.deliver(1); d.body != fmt.Sprint(i) {
+			t.Fatalf("letter %d is %q", i, d.body)
+		}
+	}
+	k.bye()
 }

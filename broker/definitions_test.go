@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"errors"
 	"testing"
 
+	"amqpd/amqp"
 	"amqpd/cluster/meta"
 )
 
@@ -21,5 +23,91 @@ func TestBatch_CountsAsItsCommands(t *testing.T) {
 	stream := meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "s", Durable: true, Kind: "stream"}}
 	if err := b.Apply(meta.Batch{Commands: []meta.Command{stream}}); err == nil {
 		t.Error("a stream was made by a batch")
+	}
+}
+
+// held is an agreement that decides when the test lets it, and refuses if told so.
+type held struct {
+	agreement
+	asked   chan struct{} // a deletion of queues waits for verdict
+	verdict chan error
+}
+
+var errRefused = errors.New("no majority")
+
+func (h *held) propose(p proposal) (followUp, error) {
+	switch p.command.(type) {
+	case meta.DeleteQueue, meta.DeleteQueues:
+		h.asked <- struct{}{}
+		if err := <-h.verdict; err != nil {
+			return followUp{}, err
+		}
+	}
+	return h.agreement.propose(p)
+}
+
+func hold(b *Broker) *held {
+	h := &held{agreement: b.agreement, asked: make(chan struct{}), verdict: make(chan error)}
+	b.agreement = h
+	return h
+}
+
+// While a deletion on condition is being decided, whatever would spoil the condition
+// waits; nothing else does. If the deletion is refused all of it goes on.
+func TestDeletionUnderWay(t *testing.T) {
+	message := Message{RoutingKey: "q", Body: []byte("m")}
+	for _, row := range []struct {
+		name              string
+		ifUnused, ifEmpty bool
+		waits, goesOn     func(a *Agent) error
+	}{
+		{"if-empty", false, true, func(a *Agent) error {
+			p, err := a.Publish(message)
+			if !p.Routed {
+				return errQueueGone
+			}
+			return err
+		}, func(a *Agent) error { _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: "q"}); return err }},
+		{"if-unused", true, false, func(a *Agent) error {
+			return a.on(func(ch *channel) error {
+				q, err := ch.queue(amqp.MethodBasicConsume, "q")
+				if err != nil {
+					return err
+				}
+				return ch.subscribe(q.here(), &amqp.BasicConsume{ConsumerTag: "c", NoWait: true}, 0)
+			})
+		}, func(a *Agent) error { _, err := a.Publish(message); return err }},
+	} {
+		for _, refusal := range []error{nil, errRefused} {
+			b := open(t, Options{})
+			agent, err := b.As(Actor{User: "guest", Via: "http"}, "/")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := agent.DeclareQueue(amqp.QueueDeclare{Queue: "q"}); err != nil {
+				t.Fatal(err)
+			}
+			h := hold(b)
+			deleted, spoiled := make(chan error, 1), make(chan error, 1)
+			go func() { deleted <- agent.DeleteQueue("q", row.ifUnused, row.ifEmpty) }()
+			<-h.asked
+			go func() { spoiled <- row.waits(agent) }()
+			if err := row.goesOn(agent); err != nil {
+				t.Errorf("%s: while the deletion is decided: %v", row.name, err)
+			}
+			select {
+			case err := <-spoiled:
+				t.Errorf("%s: it did not wait, and got %v", row.name, err)
+			default:
+			}
+			h.verdict <- refusal
+			if err := <-deleted; (err == nil) != (refusal == nil) {
+				t.Errorf("%s: deletion got %v, the decision was %v", row.name, err, refusal)
+			}
+			if err := <-spoiled; (err == nil) != (refusal != nil) {
+				t.Errorf("%s: with the decision %v it got %v", row.name, refusal, err)
+			}
+			b.agreement = h.agreement
+		}
 	}
 }

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
+	"sort"
 	"time"
 
 	"amqpd/amqp"
@@ -343,4 +345,102 @@ func (f *forwarder) leave() {
 	if f.giveUp != nil {
 		f.giveUp()
 	}
+}
+
+// A forwarder does not keep messages whose answer the other node has postponed, lest they use up the room of
+// all other queues. It keeps who waits for them.
+
+// postpone has those who wait for some messages wait for a ticket, too. ranges are pairs of first and last number.
+func (f *forwarder) postpone(ticket uint64, ranges []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.postponed == nil {
+		f.postponed = map[uint64][]awaited{}
+	}
+	for ; len(ranges) >= 16; ranges = ranges[16:] {
+		from, to := binary.BigEndian.Uint64(ranges), binary.BigEndian.Uint64(ranges[8:])
+		first := sort.Search(len(f.awaited), func(i int) bool { return f.awaited[i].to >= from })
+		for _, w := range f.awaited[first:] {
+			if w.from > to {
+				break
+			}
+			skipped := max(from, w.from) - w.from
+			w.from, w.to, w.tag = w.from+skipped, min(w.to, to), w.tag+skipped
+			w.answers.left.Add(1)
+			f.postponed[ticket] = append(f.postponed[ticket], w)
+		}
+	}
+}
+
+// answerLate ends the wait for a ticket. Unless its messages are taken, nobody knows whether their queue has them.
+func (f *forwarder) answerLate(ticket uint64, taken bool) {
+	f.mu.Lock()
+	waiting := f.postponed[ticket]
+	delete(f.postponed, ticket)
+	f.mu.Unlock()
+	for _, w := range waiting {
+		if !taken {
+			w.giveUp()
+		}
+		w.answers.end(1)
+	}
+}
+
+// refusePostponed ends all tickets: they count on one connection only.
+func (f *forwarder) refusePostponed() {
+	f.mu.Lock()
+	tickets := slices.Sorted(maps.Keys(f.postponed))
+	f.mu.Unlock()
+	for _, ticket := range tickets {
+		f.answerLate(ticket, false)
+	}
+}
+
+// unconfirmed is a mandatory message that is on its way to its only queue, and whose publisher hears no
+// confirm of it. It is returned if the queue's node stays away.
+type unconfirmed struct {
+	number uint64
+	ch     *channel
+}
+
+// giveBack returns the unconfirmed messages that the node has not answered, and the connections that
+// are to be flushed. REQUIRES mu.
+func (f *forwarder) giveBack() (to []*conn) {
+	left := f.unconfirmed
+	f.unconfirmed = nil
+	for _, c := range f.chunks {
+		for b := c.octets; len(b) > 0 && len(left) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
+			one := b[4 : 4+binary.BigEndian.Uint32(b)]
+			number := binary.BigEndian.Uint64(one)
+			for len(left) > 0 && left[0].number < number { // it went to another node
+				left = left[1:]
+			}
+			if len(left) == 0 || left[0].number != number {
+				continue
+			}
+			var m batchMessage
+			m.take(one[forwardHead+8*int(binary.BigEndian.Uint16(one[9:])):])
+			ch := left[0].ch
+			o := &ch.c.out
+			o.mu.Lock()
+			if !o.closed && !ch.ended {
+				ch.writeReturn(&m)
+				if !slices.Contains(to, ch.c) {
+					to = append(to, ch.c)
+				}
+			}
+			o.mu.Unlock()
+		}
+	}
+	return to
+}
+
+// forget leaves those to others that go to another node, which are in ascending order. REQUIRES mu.
+func (f *forwarder) forget(left []leftover) {
+	f.unconfirmed = slices.DeleteFunc(f.unconfirmed, func(u unconfirmed) bool {
+		for len(left) > 0 && left[0].number < u.number {
+			left = left[1:]
+		}
+		return len(left) > 0 && left[0].number == u.number
+	})
 }

@@ -5,11 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"net"
 	"slices"
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/cluster"
+	"amqpd/schedule"
+	"amqpd/store"
 )
 
 // A message may be for more queues of one node than the wire counts at once.
@@ -79,4 +84,275 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 		}
 	}
 	k.bye()
+}
+
+// A queue that waits for a copy does not hold up confirms of its node's other queues, although all of them
+// come over one connection. Its own come when the copy has the messages, and never before.
+func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
+	for _, end := range []string{"the copy returns", "the connection is lost"} {
+		t.Run(end, func(t *testing.T) {
+			t.Parallel()
+			nodes := new(town).settle(t, 2)
+			home, waits, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
+			home.durable(1, "short", replicated(nil))
+			home.durable(1, "plain", nil)
+			home.bye()
+			inSync(t, nodes[0], "short", 2)
+			resume := stallCopies(nodes[0])
+			waits.confirms(1)
+			other.confirms(1)
+			const n = 20
+			for i := range int64(n) {
+				waits.publish(1, "", "short", persistent, "m")
+				eventually(t, "the leader has it", func() bool { _, has := nodes[0].queue("/", "short").extent(); return has > i })
+				other.publish(1, "", "plain", persistent, "m")
+				want[amqp.BasicAck](other, 1)
+			}
+			call[amqp.BasicQosOk](waits, 1, &amqp.BasicQos{}) // no confirm is in front of it
+			if end == "the copy returns" {
+				resume()
+				for want[amqp.BasicAck](waits, 1).DeliveryTag < n {
+				}
+			} else {
+				nodes[0].cluster.(*townNode).cut()
+				for want[amqp.BasicNack](waits, 1).DeliveryTag < n {
+				}
+			}
+			waits.bye()
+			other.bye()
+		})
+	}
+}
+
+// A ticket concerns the messages that it names, and not their neighbours of the same batch.
+func TestForward_TicketForAPartOfABatch(t *testing.T) {
+	f, a := &forwarder{last: 19}, newRemoteAcks()
+	f.awaited = []awaited{{from: 10, to: 19, tag: 100, answers: a}}
+	s := new(answerer)
+	ticket := s.postpone([]store.Range{{From: 8, To: 10}, {From: 14, To: 15}, {From: 19, To: 19}})
+	f.postpone(ticket, s.out[answerHead:])
+	if err := f.answer(19, nil); err != nil || a.over() {
+		t.Fatalf("error %v, over before its ticket: %t", err, a.over())
+	}
+	f.answerLate(ticket, false)
+	if got := slices.Sorted(maps.Keys(a.refused)); !a.over() || !slices.Equal(got, []uint64{100, 104, 105, 109}) {
+		t.Errorf("refused %v, over: %t", got, a.over())
+	}
+}
+
+// What a transfer moves to another node stays where it was if that refuses it.
+func TestCluster_TransferThatIsRefused(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	k.durable(1, "from", nil)
+	other.durable(1, "to", amqp.Table{{Key: "x-max-length", Value: amqp.Long(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
+	k.confirms(1)
+	m := &moving{Broker: nodes[0], t: t, k: k, a: agentOf(t, nodes[0], "guest")}
+	m.fill(3, nil)
+	v := m.await(m.begin(TransferRequest{Action: TransferMove, ToQueue: ptr("to")}), TransferPaused)
+	if v.Moved != 1 {
+		t.Errorf("%d messages were moved, want 1", v.Moved)
+	}
+	m.want("from", "1 2")
+	if d, ok := other.get(1, "to", true); !ok || d.body != "0" {
+		t.Errorf("got %+v from the other node", d)
+	}
+	k.bye()
+	other.bye()
+}
+
+// A delayed message that is due while the node of a queue is away waits for that, and comes to the
+// others once.
+func TestCluster_DelayedMessageForANodeAway(t *testing.T) {
+	for _, others := range []bool{false, true} {
+		w, dir := new(town), t.TempDir()
+		nodes := w.settle(t, 2)
+		third := w.open(t, "amqpd@3", dir)
+		k, c := dial(t, nodes[0]).guest(), dial(t, third).guest()
+		declareDelayed(k)
+		if others {
+			k.durable(1, "here", nil)
+			call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "here", Exchange: "later"})
+		}
+		c.durable(1, "q", nil)
+		call[amqp.QueueBindOk](c, 1, &amqp.QueueBind{Queue: "q", Exchange: "later"})
+		stop(t, third)
+		k.confirms(1)
+		k.publish(1, "later", "", delay(1), "m")
+		answers(t, k, 1)
+		d := nodes[0].vhost("/").delayedExchange("later")
+		for range 3 {
+			eventually(t, "it was due", d.owes(1))
+			d.now()
+		}
+		w.open(t, "amqpd@3", dir)
+		eventually(t, "the message is on its way", func() bool { d.now(); return nodes[0].Delayed() == 0 })
+		if d := k.awaitGet(1, "q"); d.body != "m" {
+			t.Errorf("got %q", d.body)
+		}
+		if q := nodes[0].queue("/", "here"); others {
+			if n, _ := q.counters(); n != 1 {
+				t.Errorf("the other queue has %d messages, want 1", n)
+			}
+		}
+		k.bye()
+	}
+}
+
+// owes tells whether an exchange keeps n entries, and all for queues whose nodes are away.
+func (d *delayedExchange) owes(n int) func() bool {
+	return func() bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		due, ok := d.pending.Next()
+		return ok && d.pending.Len() == n && due > d.b.clock()+delayAway/2
+	}
+}
+
+// now makes all that an exchange keeps back due.
+func (d *delayedExchange) now() {
+	d.b.delays.timers.set(&timer{run: func(*batch) {
+		for _, q := range d.debts.queues {
+			q.at = 0
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		for _, e := range d.pending.Due(nil, math.MaxInt64, d.pending.Len()) {
+			d.pending.Add(schedule.Entry{Due: 1, Seq: e.Seq, Pos: e.Pos})
+		}
+		d.arm()
+	}}, 0)
+}
+
+// hurry has dead letters that wait tried soon, and returns the longest pause between attempts, 0 if none waits.
+func (q *localQueue) hurry() (pause int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, x := range q.waiting {
+		q.b.timers.set(&x.timer, 0)
+		pause = max(pause, x.pause)
+	}
+	return pause
+}
+
+// failing tries dead letters that wait, and tells whether that was in vain several times.
+func (q *localQueue) failing() bool { return q.hurry() >= 4*letterPause }
+
+// done is failing, but tells whether none waits any more.
+func (q *localQueue) done() bool { return q.hurry() == 0 }
+
+// A dead letter for a queue whose node is away is not published again to those that have it.
+func TestCluster_DeadLetterForANodeAway(t *testing.T) {
+	w, dir := new(town), t.TempDir()
+	nodes := w.settle(t, 2)
+	third := w.open(t, "amqpd@3", dir)
+	k, other, c := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, third).guest()
+	for _, q := range []struct {
+		k    *client
+		name string
+	}{{k, "here"}, {other, "there"}, {c, "away"}} {
+		q.k.durable(1, q.name, nil)
+		call[amqp.QueueBindOk](q.k, 1, &amqp.QueueBind{Queue: q.name, Exchange: "amq.fanout"})
+	}
+	stop(t, third)
+	k.durable(1, "in", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.fanout")}, {Key: "x-message-ttl", Value: amqp.Long(1)}})
+	k.publish(1, "", "in", persistent, "m")
+	in := nodes[0].queue("/", "in")
+	eventually(t, "the letter is tried again", in.failing)
+	w.open(t, "amqpd@3", dir)
+	eventually(t, "no letter waits", in.done)
+	if d := k.awaitGet(1, "away"); d.body != "m" {
+		t.Errorf("got %q", d.body)
+	}
+	for name, b := range map[string]*Broker{"here": nodes[0], "there": nodes[1]} {
+		if n, _ := b.queue("/", name).counters(); n != 1 {
+			t.Errorf("%s has %d messages, want 1", name, n)
+		}
+	}
+	k.bye()
+	other.bye()
+}
+
+// A transaction is not committed as long as nobody says that another node has its part. The message that it
+// acknowledges stays: it may be all that is left.
+func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
+	home.durable(1, "q", nil)
+	sent := make(chan struct{})
+	nodes[1].cluster.(*townNode).Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) {
+		_, _ = conn.Read(make([]byte, 1))
+		close(sent)
+		_, _ = io.Copy(io.Discard, conn)
+	})
+	k.durable(1, "source", nil)
+	k.publish(1, "", "source", persistent, "m")
+	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+	d, _ := k.get(1, "source", false)
+	k.publish(1, "", "q", persistent, d.body)
+	k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
+	<-sent
+	nodes[0].endWaits() // as after forwardPatience
+	if m := want[amqp.ChannelClose](k, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
+		t.Errorf("%+v", m)
+	}
+	if d, _ := home.get(1, "source", true); d.body != "m" || !d.Redelivered {
+		t.Errorf("the message is in neither queue: got %+v", d)
+	}
+	home.bye()
+}
+
+// A queue of another node that is full does not dead-letter what will be offered to it again.
+func TestCluster_SureLetterForAFullQueue(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	other.durable(1, "full", amqp.Table{
+		{Key: "x-max-length", Value: amqp.Long(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish-dlx")},
+		{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("refused")},
+	})
+	other.durable(1, "refused", nil)
+	call[amqp.QueueBindOk](other, 1, &amqp.QueueBind{Queue: "full", Exchange: "amq.fanout"})
+	sureQueue(k, "amq.fanout", 10)
+	die(k, 0, 2)
+	source := nodes[0].queue("/", "source")
+	eventually(t, "the second letter is offered again", source.failing)
+	if d, ok := other.get(1, "refused", true); ok {
+		t.Errorf("%q was dead-lettered by a queue that was to get it again", d.body)
+	}
+	for _, want := range []string{"0", "1"} {
+		if d := other.awaitGet(1, "full"); d.body != want {
+			t.Errorf("got %q, want %s", d.body, want)
+		}
+		eventually(t, "no letter waits", source.done)
+	}
+	k.bye()
+	other.bye()
+}
+
+// Nobody waits for the answer of a node that stands still once the cluster has given it up, though
+// it has no queue.
+func TestCluster_ReplyToANodeThatStandsStill(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	asks, serves := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
+	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
+	var address string
+	nodes[1].replies.Range(func(name, _ any) bool { address = name.(string); return false })
+	still := nodes[1].cluster.(*townNode)
+	still.Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+	serves.confirms(1)
+	serves.publish(1, "", address, nil, "answer")
+	f := nodes[0].forwarders.to(nodes[1].id)
+	connected := func(yes bool) func() bool {
+		return func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return (f.conn != nil) == yes && len(f.chunks) > 0
+		}
+	}
+	eventually(t, "the reply is on its way", connected(true))
+	still.Handle(serviceForward, nil)
+	if _, err := nodes[0].cluster.Propose(t.Context(), still.config.Fence(nodes[1].id, still.process)); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "it is kept until it is refused", connected(false))
 }

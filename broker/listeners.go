@@ -2,11 +2,15 @@ package broker
 
 import (
 	"cmp"
+	"errors"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"amqpd/protocol"
+	"amqpd/protocol/amqp091"
 )
 
 // Listener is an address that the node listens on, for views.
@@ -60,4 +64,77 @@ func (b *Broker) Withdraw(a net.Addr) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.announced = slices.DeleteFunc(b.announced, func(l Listener) bool { return l.Host == host && l.Port == port })
+}
+
+// Serve is ServeProtocol for AMQP 0-9-1.
+func (b *Broker) Serve(l net.Listener) error { return b.ServeProtocol(l, amqp091.Protocol()) }
+
+// ServeProtocol accepts clients of protocol p until the listener is closed, by Stop or by its owner.
+// It returns nil after Stop.
+func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
+	b.mu.Lock()
+	if b.stopping {
+		b.mu.Unlock()
+		return l.Close()
+	}
+	b.listeners[l] = listenerProtocol(l, p)
+	b.mu.Unlock()
+	for {
+		b.awaitRoom()
+		nc, err := l.Accept()
+		if err == nil {
+			b.start(nc, p)
+			continue
+		}
+		b.mu.Lock()
+		stopping := b.stopping
+		b.mu.Unlock()
+		if stopping || errors.Is(err, net.ErrClosed) {
+			return nil
+		}
+		b.log.Error("accept failed", slog.Any("error", err))
+		time.Sleep(acceptPause)
+	}
+}
+
+// awaitRoom blocks while there are as many connections as fit beside the node's files:
+// the log must not find that they have taken all the descriptors there are. New
+// connections then wait in the system's queue.
+func (b *Broker) awaitRoom() {
+	for told := false; ; told = true {
+		most := socketsMost(descriptorLimit())
+		b.mu.Lock()
+		full := !b.stopping && most > 0 && len(b.conns) >= most
+		b.mu.Unlock()
+		if !full {
+			return
+		}
+		if !told {
+			b.log.Warn("connections wait until others end", slog.Int("connections", most))
+		}
+		time.Sleep(acceptPause)
+	}
+}
+
+// acceptPause lets file descriptors come free after a failed accept.
+const acceptPause = 100 * time.Millisecond
+
+// start begins to serve one connection.
+func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stopping {
+		_ = nc.Close()
+		return
+	}
+	c := newConn(b, nc, p)
+	b.conns[c] = struct{}{}
+	b.readers.Go(c.serve)
+}
+
+// forget takes an ended connection off the list.
+func (b *Broker) forget(c *conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.conns, c)
 }

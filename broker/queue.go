@@ -2,12 +2,87 @@ package broker
 
 import (
 	"sync"
+	"sync/atomic"
 
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )
+
+// queueRef is a queue as every node knows it: its definition, and the way to it.
+// Routes and bindings lead to it; it stays the same while the queue is there.
+type queueRef struct {
+	vhost *vhost
+	id    uint64
+	name  string
+	kind  policy.Kind
+	// durable: the definition outlives the node, and so do the messages that keeps
+	// tells of.
+	durable    bool
+	autoDelete bool
+	// singleActive: one consumer at a time is served.
+	singleActive bool
+	exclusive    *conn                      // the owner of an exclusive queue, nil otherwise
+	def          atomic.Pointer[meta.Queue] // replaced when arguments change
+	found        atomic.Pointer[found]      // its policies, as they were found last; never nil
+
+	local  atomic.Pointer[localQueue] // see here
+	copied atomic.Bool                // several nodes have it, or are to: all messages go to the log
+	place  atomic.Pointer[place]      // nil on a node that runs alone
+	via    atomic.Pointer[forwarder]  // who holds what is published to it, see forward_reroute.go; nil: nobody
+}
+
+// place is where a queue is.
+type place struct {
+	node string // ID of the node that leads it, or will when it is back
+	led  bool   // the node is there
+}
+
+// newQueueRef is the way to a queue. owner is the connection of an exclusive one.
+func newQueueRef(v *vhost, d *meta.Queue, f *found, owner *conn) *queueRef {
+	s, _ := policy.Resolve(kindOf(d.Arguments), d.Arguments, nil, nil) // no policy says any of this
+	r := &queueRef{
+		vhost: v, id: d.ID, name: d.Name, kind: s.Kind, durable: d.Durable, autoDelete: d.AutoDelete,
+		singleActive: s.SingleActiveConsumer, exclusive: owner,
+	}
+	r.def.Store(d)
+	r.found.Store(f)
+	return r
+}
+
+// here is the queue itself, nil where another node has it.
+func (r *queueRef) here() *localQueue { return r.local.Load() }
+
+// only is the queue for what can be done on its own node alone.
+func (r *queueRef) only(id amqp.MethodID) (*localQueue, error) {
+	if q := r.here(); q != nil {
+		return q, nil
+	}
+	return nil, amqp.PreconditionFailed(id, "%s is on node '%s'", r.resource(), r.vhost.b.nodeNamed(r.home().node))
+}
+
+// home is where the queue is if another node has it.
+func (r *queueRef) home() place {
+	if p := r.place.Load(); p != nil {
+		return *p
+	}
+	return place{}
+}
+
+// resource names the queue as error texts do.
+func (r *queueRef) resource() string { return resource("queue", r.vhost.name, r.name) }
+
+// keeps tells whether a message outlives the node in the queue. A quorum queue keeps
+// all of them, whatever their delivery mode, and so does one with copies.
+func (r *queueRef) keeps(m *batchMessage) bool {
+	return r.durable && (m.persistent || r.kind == policy.Quorum) || r.copied.Load()
+}
+
+// lockedFor tells whether it is another connection's exclusive queue.
+func (r *queueRef) lockedFor(c *conn) bool { return r.def.Load().Exclusive && r.exclusive != c }
 
 // localQueue is a queue whose messages are on this node: the state machine of
 // package queue under a mutex, and what its effects need. Channels, the
@@ -395,4 +470,53 @@ func (q *localQueue) tick(t *batch) {
 		q.b.store.Throttle()
 	}
 	t.publishLetters()
+}
+
+// usage says when a queue did something and how much of the time messages had to
+// wait for consumers. It is noted once per operation.
+type usage struct {
+	active  int64 // unix ms of the last operation, its start for none
+	waited  int64 // ms in which there were both messages and consumers, up to since
+	since   int64 // unix ms
+	waiting bool  // there have been both since then
+
+	// The window that capacity is about began at from, when waited was before.
+	from, before int64
+	last         float64 // capacity of the window that ended last
+}
+
+// usageWindow is the least time that a capacity is about, ms.
+const usageWindow = 5000
+
+// note says that an operation ended at now, and whether it leaves messages that
+// wait although there are consumers.
+func (u *usage) note(now int64, waiting bool) {
+	u.settle(now)
+	u.active, u.waiting = now, waiting
+}
+
+// settle brings waited up to now.
+func (u *usage) settle(now int64) {
+	if u.waiting {
+		u.waited += max(now-u.since, 0)
+	}
+	u.since = now
+}
+
+// capacity is the share of the time in which a message could have been delivered
+// at once, over the last window, which ends now if it was long enough.
+func (u *usage) capacity(now int64) float64 {
+	u.settle(now)
+	if u.from == 0 {
+		u.from, u.before, u.last = now, u.waited, 1
+		if u.waiting {
+			u.last = 0
+		}
+		return u.last
+	}
+	if span := now - u.from; span >= usageWindow {
+		u.last = 1 - min(float64(u.waited-u.before)/float64(span), 1)
+		u.from, u.before = now, u.waited
+	}
+	return u.last
 }

@@ -2,10 +2,12 @@ package broker
 
 import (
 	"crypto/tls"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"amqpd/amqp"
@@ -242,4 +244,258 @@ func tlsView(nc net.Conn) *TLSView {
 		v.PeerValidity = peer.NotBefore.UTC().Format(time.RFC3339) + " - " + peer.NotAfter.UTC().Format(time.RFC3339)
 	}
 	return v
+}
+
+// tlsVersions are RabbitMQ's names of the protocol versions.
+var tlsVersions = map[uint16]string{
+	tls.VersionTLS10: "tlsv1", tls.VersionTLS11: "tlsv1.1", tls.VersionTLS12: "tlsv1.2", tls.VersionTLS13: "tlsv1.3",
+}
+
+// describeSuite takes the name of a cipher suite apart, as in
+// TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 and TLS_AES_128_GCM_SHA256.
+func describeSuite(version, suite uint16) *TLSView {
+	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(suite), "TLS_"))
+	exchange, cipher, with := strings.Cut(name, "_with_")
+	if !with {
+		exchange, cipher = "any", name
+	}
+	v := &TLSView{Protocol: tlsVersions[version], KeyExchange: exchange, Cipher: cipher, Hash: "aead"}
+	if i := strings.LastIndexByte(cipher, '_'); i > 0 && strings.HasPrefix(cipher[i+1:], "sha") {
+		v.Cipher = cipher[:i]
+		if !strings.Contains(cipher, "_gcm") && !strings.Contains(cipher, "poly1305") {
+			v.Hash = cipher[i+1:]
+		}
+	}
+	return v
+}
+
+// ChannelView is a channel at one moment (management-api §8.4). It is a plain
+// value.
+type ChannelView struct {
+	Name   string // "1.2.3.4:5 -> 6.7.8.9:5672 (1)"
+	Number int
+	Node   string
+	Vhost  string
+	User   string
+	Conn   ConnectionID
+	State  string // "running", "flow", "closing"
+
+	Confirm       bool // confirm.select was done
+	Transactional bool // tx.select was done
+
+	Consumers           int
+	Unacknowledged      int // deliveries that wait for their acknowledgement
+	Unconfirmed         int // publishes that wait for their confirm
+	UncommittedMessages int // published in the open transaction
+	UncommittedAcks     int // settled in the open transaction
+	Prefetch            int // for consumers that start from now on; 0: no limit
+	GlobalPrefetch      int // shared by all consumers of the channel; 0: no limit
+
+	IdleSince time.Time // when it last did something; zero: in use within the last seconds
+
+	// Stats has Publish, Confirm, ReturnUnroutable, DropUnroutable, Deliver,
+	// DeliverNoAck, Get, GetNoAck, GetEmpty, DeliverGet, Redeliver and Ack.
+	Stats Counters
+}
+
+// channelName is a channel's name in the management API.
+func channelName(connection string, number uint16) string {
+	return fmt.Sprintf("%s (%d)", connection, number)
+}
+
+// EachChannel calls f with every channel of every open connection, those of a
+// connection together and in the order in which they were opened, until f
+// returns false. The view is filled anew for each call and valid during it. No
+// lock is held while f runs.
+func (b *Broker) EachChannel(f func(*ChannelView) bool) {
+	var v ChannelView
+	for _, c := range b.connections() {
+		if !c.eachChannel(&v, f) {
+			return
+		}
+	}
+}
+
+// ChannelsOf is EachChannel for the connection of that name; false: there is
+// none.
+func (b *Broker) ChannelsOf(connection string, f func(*ChannelView) bool) bool {
+	c := b.connection(connection)
+	if c == nil {
+		return false
+	}
+	c.eachChannel(new(ChannelView), f)
+	return true
+}
+
+// Channel is the channel of that name.
+func (b *Broker) Channel(name string) (v ChannelView, ok bool) {
+	connection, _, found := cutLast(name, " (")
+	if !found {
+		return v, false
+	}
+	b.ChannelsOf(connection, func(w *ChannelView) bool {
+		if w.Name == name {
+			v, ok = *w, true
+		}
+		return !ok
+	})
+	return v, ok
+}
+
+// eachChannel fills v in for each channel and calls f; false: f did not want
+// more.
+func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
+	s := c.session.Load()
+	if s == nil || c.relayed {
+		return true
+	}
+	state, _ := c.flowState()
+	c.out.mu.Lock()
+	open := append([]*channel(nil), c.open...)
+	c.out.mu.Unlock()
+	for _, ch := range open {
+		ch.view(v, s)
+		if state == "flow" && v.State == "running" {
+			v.State = "flow"
+		}
+		if !f(v) {
+			return false
+		}
+	}
+	return true
+}
+
+// view fills v in.
+func (ch *channel) view(v *ChannelView, s *session) {
+	*v = ChannelView{
+		Name: channelName(s.id.Name, ch.id), Number: int(ch.id), Node: ch.c.b.o.NodeName,
+		Vhost: s.vhost, User: s.user, Conn: s.id, State: "running", GlobalPrefetch: int(ch.limit.Load()),
+	}
+	ch.shown.fill(v)
+	o := &ch.c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	ch.noteLocked(s.in)
+	if ch.c.b.clock()-ch.activeAt >= idleAfter.Milliseconds() {
+		v.IdleSince = time.UnixMilli(ch.activeAt)
+	}
+	v.Unacknowledged, v.Stats = ch.unacked.live, ch.countsLocked()
+	if k := len(ch.confirms.pending); k > 0 {
+		v.Unconfirmed = int(ch.confirms.pending[k-1].upTo - ch.confirms.sent)
+	}
+}
+
+// cutLast cuts s around the last sep.
+func cutLast(s, sep string) (before, after string, found bool) {
+	i := strings.LastIndex(s, sep)
+	if i < 0 {
+		return s, "", false
+	}
+	return s[:i], s[i+len(sep):], true
+}
+
+// ConsumerView is a subscription at one moment (management-api §8.5). It is a
+// plain value; Arguments is shared and read only.
+type ConsumerView struct {
+	Tag         string
+	Vhost       string
+	Queue       string
+	Channel     string // name of the channel, "" for none
+	Number      int    // of the channel
+	Node        string // that the client is connected to; the queue may be on another one
+	User        string
+	Conn        ConnectionID
+	AckRequired bool
+	Exclusive   bool
+	Active      bool   // it is served: no other one is the single active consumer
+	Status      string // "up", "single_active", "waiting"
+	Prefetch    int    // 0: no limit
+	Priority    int64  // x-priority
+	Unacked     int    // deliveries that it has not settled
+	Arguments   amqp.Table
+}
+
+// EachConsumer calls f with every consumer of every open connection, until f
+// returns false. The view is filled anew for each call and valid during it. No
+// lock is held while f runs.
+func (b *Broker) EachConsumer(f func(*ConsumerView) bool) {
+	var v ConsumerView
+	for _, c := range b.connections() {
+		if !c.eachConsumer(&v, nil, f) {
+			return
+		}
+	}
+}
+
+// ConsumersOf is EachConsumer for the channel of that name.
+func (b *Broker) ConsumersOf(channel string, f func(*ConsumerView) bool) {
+	connection, _, found := cutLast(channel, " (")
+	if !found {
+		return
+	}
+	if c := b.connection(connection); c != nil {
+		c.eachConsumer(new(ConsumerView), &channel, f)
+	}
+}
+
+// QueueConsumers lists the consumers of a queue, the oldest first.
+func (b *Broker) QueueConsumers(vhost, queue string) (list []ConsumerView) {
+	if q := b.queue(vhost, queue); q != nil {
+		return q.viewConsumers()
+	}
+	return nil
+}
+
+func (q *localQueue) viewConsumers() (list []ConsumerView) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for k := range q.core.EachConsumer {
+		var v ConsumerView
+		k.Owner.(*consumer).viewLocked(&v)
+		list = append(list, v)
+	}
+	return list
+}
+
+// eachConsumer fills v in for each consumer, of one channel if that is not nil,
+// and calls f; false: f did not want more.
+func (c *conn) eachConsumer(v *ConsumerView, channel *string, f func(*ConsumerView) bool) bool {
+	s := c.session.Load()
+	if s == nil {
+		return true
+	}
+	c.out.mu.Lock()
+	consumers := append([]*consumer(nil), c.consumers...)
+	c.out.mu.Unlock()
+	for _, k := range consumers {
+		if channel != nil && channelName(s.id.Name, k.ch.id) != *channel {
+			continue
+		}
+		k.queue.mu.Lock()
+		k.viewLocked(v)
+		k.queue.mu.Unlock()
+		if !f(v) {
+			return false
+		}
+	}
+	return true
+}
+
+// viewLocked fills v in. REQUIRES the queue's mu.
+func (k *consumer) viewLocked(v *ConsumerView) {
+	q := k.queue
+	*v = ConsumerView{
+		Tag: k.Tag, Vhost: q.vhost.name, Queue: q.name, Number: int(k.ch.id), Node: k.ch.c.node,
+		AckRequired: !k.NoAck, Exclusive: k.Exclusive, Active: k.Active(), Status: "up",
+		Prefetch: k.Prefetch, Priority: k.Priority, Unacked: k.Unacked(), Arguments: k.arguments,
+	}
+	if q.singleActive {
+		v.Status = "waiting"
+		if v.Active {
+			v.Status = "single_active"
+		}
+	}
+	if s := k.ch.c.session.Load(); s != nil {
+		v.Channel, v.User, v.Conn = channelName(s.id.Name, k.ch.id), s.user, s.id
+	}
 }

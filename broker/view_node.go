@@ -4,8 +4,14 @@ import (
 	"os"
 	"runtime"
 	"runtime/metrics"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
+	"amqpd/disk"
+	"amqpd/memory"
 	"amqpd/store"
 )
 
@@ -139,4 +145,103 @@ func (v *NodeView) readRuntime() {
 	m.Total, m.Heap, m.HeapFree, m.Stacks = at(0)-at(5), at(1), at(2)+at(3), at(4)
 	m.Runtime = m.Total - min(m.Total, m.Heap+m.HeapFree+m.Stacks)
 	v.GCCount, v.GCReclaimed = at(6), at(7)
+}
+
+// processStats is what the system says of the process, asked for views.
+type processStats struct {
+	mu   sync.Mutex
+	at   time.Time // guarded by mu: when last was read
+	last processFigures
+}
+
+// processFigures is one reading; 0 for what cannot be read on this system.
+type processFigures struct {
+	resident, diskFree         uint64 // bytes
+	files, filesTotal, sockets int
+	links                      []Link
+	setAside                   SetAside
+}
+
+// figuresInterval is how old a reading may be: listing 10,000 descriptors is not
+// for every request.
+const figuresInterval = time.Second
+
+// read returns a reading that is not older than figuresInterval.
+func (m *processStats) read(dataDir string, links func() []Link) processFigures {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now := time.Now(); m.at.IsZero() || now.Sub(m.at) > figuresInterval {
+		m.at, m.last = now, readFigures(dataDir)
+		m.last.links = links()
+	}
+	return m.last
+}
+
+func readFigures(dataDir string) (f processFigures) {
+	f.resident, _ = memory.Resident()             // 0 if it cannot be read
+	f.diskFree, _ = disk.SystemFS{}.Free(dataDir) // likewise
+	f.filesTotal = descriptorLimit()
+	f.files, f.sockets = descriptors("/proc/self/fd")
+	f.setAside = setAside(dataDir)
+	return f
+}
+
+// descriptorLimit is how many file descriptors the process may have, 0 if that is not known.
+func descriptorLimit() int {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return 0
+	}
+	return int(min(limit.Cur, 1<<31-1))
+}
+
+// socketsMost is how many of the descriptors connections may take.
+func socketsMost(files int) int { return files * 9 / 10 }
+
+// descriptors counts the process's open files, and the sockets among them.
+func descriptors(dir string) (files, sockets int) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return 0, 0
+	}
+	for _, e := range entries {
+		if to, err := os.Readlink(dir + "/" + e.Name()); err == nil && strings.HasPrefix(to, "socket:") {
+			sockets++
+		}
+	}
+	return len(entries) - 1, sockets // without the one that lists them
+}
+
+// Churn is how often objects came and went on this node since it started
+// (management-api §8.1). QueuesDeclared counts each queue.declare that is not
+// passive, whether or not it made a queue.
+type Churn struct {
+	ConnectionsCreated, ConnectionsClosed        uint64
+	ChannelsCreated, ChannelsClosed              uint64
+	QueuesDeclared, QueuesCreated, QueuesDeleted uint64
+}
+
+// Add adds d to c.
+func (c *Churn) Add(d *Churn) {
+	c.ConnectionsCreated, c.ConnectionsClosed = c.ConnectionsCreated+d.ConnectionsCreated, c.ConnectionsClosed+d.ConnectionsClosed
+	c.ChannelsCreated, c.ChannelsClosed = c.ChannelsCreated+d.ChannelsCreated, c.ChannelsClosed+d.ChannelsClosed
+	c.QueuesDeclared += d.QueuesDeclared
+	c.QueuesCreated, c.QueuesDeleted = c.QueuesCreated+d.QueuesCreated, c.QueuesDeleted+d.QueuesDeleted
+}
+
+// churn counts for Churn.
+type churn struct {
+	connectionsCreated, connectionsClosed        atomic.Uint64
+	channelsCreated, channelsClosed              atomic.Uint64
+	queuesDeclared, queuesCreated, queuesDeleted atomic.Uint64
+}
+
+// Churn returns the counts now.
+func (b *Broker) Churn() Churn {
+	c := &b.churn
+	return Churn{
+		ConnectionsCreated: c.connectionsCreated.Load(), ConnectionsClosed: c.connectionsClosed.Load(),
+		ChannelsCreated: c.channelsCreated.Load(), ChannelsClosed: c.channelsClosed.Load(),
+		QueuesDeclared: c.queuesDeclared.Load(), QueuesCreated: c.queuesCreated.Load(), QueuesDeleted: c.queuesDeleted.Load(),
+	}
 }

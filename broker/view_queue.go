@@ -1,11 +1,16 @@
 package broker
 
 import (
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/message"
 	"amqpd/policy"
+	"amqpd/queue"
+	"amqpd/store"
 )
 
 // QueueCounts is how much a queue has done and holds (management-api §8.7). It
@@ -226,4 +231,262 @@ const queueFootprint = 2 << 10
 func (q *localQueue) sampleLocked(s *QueueSample) {
 	s.ID, s.Vhost, s.Name = q.id, q.vhost.name, q.name
 	q.countsLocked(&s.QueueCounts)
+}
+
+// countsLocked fills c in from the state machine. REQUIRES mu.
+func (q *localQueue) countsLocked(c *QueueCounts) {
+	s := q.core.Stats()
+	*c = QueueCounts{
+		Refused: s.Refused, Requeued: s.Requeued, Purged: s.Purged,
+		Expired: s.Dead[queue.Expired], Dropped: s.Dead[queue.MaxLen],
+		Rejected: s.Dead[queue.Rejected], DeliveryLimited: s.Dead[queue.DeliveryLimit],
+		Ready: s.Ready, Unacked: s.Unacked, ReadyBytes: s.ReadyBytes, UnackedBytes: s.UnackedBytes,
+		Persistent: s.Persistent, PersistentBytes: s.PersistentBytes, Consumers: s.Consumers,
+	}
+	c.Letters, c.LettersBytes = q.core.Parked()
+	c.Stats[Publish], c.Stats[Ack] = s.Published, s.Acked
+	c.Stats[Deliver], c.Stats[DeliverNoAck] = s.Delivered, s.DeliveredNoAck
+	c.Stats[Get], c.Stats[GetNoAck], c.Stats[GetEmpty] = s.Got, s.GotNoAck, s.GotNothing
+	c.Stats[Redeliver], c.Stats[DiskWrites] = s.Redelivered, s.Logged
+	c.Stats.sum()
+}
+
+// head is what is known of the first message of a queue: its number, 0 for nothing, and
+// its timestamp property.
+type head struct {
+	seq     uint64
+	seconds uint64
+	has     bool
+}
+
+// Heads reads the timestamps of the first messages of queues for one answer. A message is
+// read once, as long as it is the first; and where very many are to be read, those that
+// take longer than headTime together are left to the next answers. So a list of 50,000
+// queues that stand still reads nothing. It belongs to one goroutine.
+type Heads struct {
+	b    *Broker
+	left time.Duration
+}
+
+// headTime is how long one answer may read first messages.
+const headTime = 250 * time.Millisecond
+
+// Heads returns a reader for one answer.
+func (b *Broker) Heads() *Heads { return &Heads{b, headTime} }
+
+// Timestamp is the timestamp property, in seconds since 1970, of the first message of a
+// queue, be it ready or with a consumer; false where there is no such message or property,
+// or where it is not known yet.
+func (h *Heads) Timestamp(vhost, name string) (seconds uint64, ok bool) {
+	q := h.b.queue(vhost, name)
+	if q == nil {
+		return 0, false
+	}
+	first, pos := q.first(h.left > 0)
+	if pos != 0 {
+		began := time.Now()
+		first = q.readHead(first.seq, pos)
+		h.left -= time.Since(began)
+	}
+	return first.seconds, first.has
+}
+
+// Late tells whether the time is over, so that what is not known is left to the next answers.
+func (h *Heads) Late() bool { return h.left <= 0 }
+
+// HeadTimestamp is [Heads.Timestamp] of one queue.
+func (b *Broker) HeadTimestamp(vhost, name string) (seconds uint64, ok bool) {
+	return b.Heads().Timestamp(vhost, name)
+}
+
+// first is what is known of the first message, and where it has to be read, with a
+// reference, its position.
+func (q *localQueue) first(mayRead bool) (head, store.Pos) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for e := range q.core.Entries() {
+		switch {
+		case e.Seq == q.head.seq:
+			return q.head, 0
+		case !mayRead:
+			return head{}, 0
+		}
+		q.b.store.Retain(e.Pos, 1)
+		return head{seq: e.Seq}, e.Pos
+	}
+	return head{}, 0
+}
+
+// readHead reads the message with that number, gives its reference back and remembers
+// what it found.
+func (q *localQueue) readHead(seq uint64, pos store.Pos) head {
+	t := q.b.borrow()
+	defer q.b.giveBack(t)
+	defer q.b.store.Release(pos)
+	payload, err := t.reader.Read(pos)
+	if err != nil {
+		return head{}
+	}
+	_, header, _ := message.Split(payload)
+	m := batchMessage{header: header}
+	p := m.properties()
+	h := head{seq: seq, seconds: p.Timestamp, has: p.Has(amqp.FlagTimestamp)}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.head = h
+	return h
+}
+
+// ExchangeSample is an exchange's identity and its message_stats: PublishIn
+// counts what channels published to it by name, PublishOut once for each queue
+// that got it (management-api §8.6).
+type ExchangeSample struct {
+	Vhost, Name string
+	Stats       Counters
+}
+
+// VisitQueues calls f with each queue that changed since the visit that returned
+// cursor, in no order, until f returns false, and returns the cursor for the
+// next visit. Cursor 0 visits every queue that ever changed; one that is not
+// among them has counted nothing and holds nothing. A queue that was deleted is
+// not told of: its ID is gone from the definitions.
+//
+// Any number of visitors may each have a cursor. The sample is filled anew for
+// each call and valid during it. One queue is locked at a time, and none while f
+// runs. After f returned false the queues that were left out come with the next
+// visit only if they change again.
+func (b *Broker) VisitQueues(cursor uint64, f func(*QueueSample) bool) (next uint64) {
+	list, next := b.changes.since(cursor, nil)
+	var s QueueSample
+	for _, q := range list {
+		q.mu.Lock()
+		gone := q.gone
+		if !gone {
+			q.sampleLocked(&s)
+		}
+		q.mu.Unlock()
+		if !gone && !f(&s) {
+			break
+		}
+	}
+	return next
+}
+
+// VisitExchanges calls f with each exchange that something was published to
+// since it was declared, in no order, until f returns false. The sample is
+// filled anew for each call and valid during it. No lock is held while f runs.
+func (b *Broker) VisitExchanges(f func(*ExchangeSample) bool) {
+	var s ExchangeSample
+	for _, v := range b.allVhosts() {
+		for _, x := range v.counted() {
+			s = ExchangeSample{Vhost: v.name, Name: x.name, Stats: x.stats()}
+			if !f(&s) {
+				return
+			}
+		}
+	}
+}
+
+// ExchangeStats are the message_stats of one exchange; all 0 for one that is not
+// there.
+func (b *Broker) ExchangeStats(vhost, name string) Counters {
+	if v := b.vhost(vhost); v != nil {
+		if x := v.exchangeCounter(name, false); x != nil {
+			return x.stats()
+		}
+	}
+	return Counters{}
+}
+
+// ExchangePolicy is the name of the policy that applies to an exchange, "" for
+// none.
+func (b *Broker) ExchangePolicy(vhost, name string) string {
+	v := b.vhost(vhost)
+	if v == nil {
+		return ""
+	}
+	return v.exchangePolicy(name)
+}
+
+// changes lists the queues of a node by when they last changed, the latest
+// first, so that a sampler visits what changed since its last visit and not
+// 50,000 idle queues.
+//
+//	first ─► q9 (stamp 7) ─► q2 (7) ─► q4 (6) ─► q1 (3) ─► …
+//	         a visitor that was told 7 last time stops here ▲
+//
+// Each visit begins a new epoch. A queue moves to the front at its first change
+// in an epoch; later ones cost a comparison. So any number of visitors share the
+// list, and each has only a number to remember.
+//
+// Invariant: stamps fall along the list, and a queue that changed, under its mu,
+// after a visitor looked at it has a stamp not below that visitor's cursor.
+type changes struct {
+	epoch atomic.Uint64 // from 1 on; written under mu
+
+	mu          sync.Mutex
+	first, last *localQueue // guarded by mu
+}
+
+// changeLink is a queue's place in the list.
+type changeLink struct {
+	// stamp is the epoch of the last change, 0 while the queue is not in the
+	// list. Written under changes.mu and the queue's mu, read under either.
+	stamp      uint64
+	prev, next *localQueue // guarded by changes.mu
+}
+
+// touch moves q to the front. REQUIRES q.mu; the caller has changed q before.
+func (l *changes) touch(q *localQueue) {
+	if q.change.stamp == l.epoch.Load() {
+		return // a visitor that comes now finds it, and waits for mu
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unlink(q)
+	q.change.stamp = l.epoch.Load()
+	q.change.next = l.first
+	if l.first != nil {
+		l.first.change.prev = q
+	} else {
+		l.last = q
+	}
+	l.first = q
+}
+
+// forget takes a deleted queue out. REQUIRES q.mu.
+func (l *changes) forget(q *localQueue) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unlink(q)
+}
+
+// unlink takes q out. REQUIRES mu and q.mu.
+func (l *changes) unlink(q *localQueue) {
+	c := &q.change
+	if c.stamp == 0 {
+		return
+	}
+	if c.prev != nil {
+		c.prev.change.next = c.next
+	} else {
+		l.first = c.next
+	}
+	if c.next != nil {
+		c.next.change.prev = c.prev
+	} else {
+		l.last = c.prev
+	}
+	*c = changeLink{}
+}
+
+// since returns the queues that changed from cursor on, appended to list, and
+// the cursor for the next time. Cursor 0 returns all that ever changed.
+func (l *changes) since(cursor uint64, list []*localQueue) ([]*localQueue, uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for q := l.first; q != nil && q.change.stamp >= cursor; q = q.change.next {
+		list = append(list, q)
+	}
+	return list, l.epoch.Add(1)
 }

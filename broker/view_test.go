@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"crypto/tls"
 	"fmt"
 	"reflect"
+	"sync"
 	"testing"
 	"time"
 
@@ -429,4 +431,127 @@ func TestNode_SaysWhatItIs(t *testing.T) {
 	if got, _ := b.Connection(c.name); got.State != "blocking" {
 		t.Errorf("state under an alarm: %s", got.State)
 	}
+}
+
+func TestDescribeSuite(t *testing.T) {
+	for suite, want := range map[uint16]TLSView{
+		tls.TLS_AES_128_GCM_SHA256:                        {KeyExchange: "any", Cipher: "aes_128_gcm", Hash: "aead"},
+		tls.TLS_CHACHA20_POLY1305_SHA256:                  {KeyExchange: "any", Cipher: "chacha20_poly1305", Hash: "aead"},
+		tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384:         {KeyExchange: "ecdhe_rsa", Cipher: "aes_256_gcm", Hash: "aead"},
+		tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256:       {KeyExchange: "ecdhe_ecdsa", Cipher: "aes_128_cbc", Hash: "sha256"},
+		tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA:            {KeyExchange: "ecdhe_rsa", Cipher: "aes_128_cbc", Hash: "sha"},
+		tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256:   {KeyExchange: "ecdhe_rsa", Cipher: "chacha20_poly1305", Hash: "aead"},
+		tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256: {KeyExchange: "ecdhe_ecdsa", Cipher: "chacha20_poly1305", Hash: "aead"},
+	} {
+		want.Protocol = "tlsv1.3"
+		if got := describeSuite(tls.VersionTLS13, suite); *got != want {
+			t.Errorf("%s: %+v, want %+v", tls.CipherSuiteName(suite), *got, want)
+		}
+	}
+}
+
+// names lists what a visit saw.
+func names(list []*localQueue) (s string) {
+	for _, q := range list {
+		s += q.name
+	}
+	return s
+}
+
+func TestChanges_EachVisitorSeesWhatChangedSinceItsOwn(t *testing.T) {
+	var l changes
+	l.epoch.Store(1)
+	a, b, c := &localQueue{queueRef: &queueRef{name: "a"}}, &localQueue{queueRef: &queueRef{name: "b"}}, &localQueue{queueRef: &queueRef{name: "c"}}
+	var one, two uint64
+	visit := func(cursor *uint64, want string) {
+		t.Helper()
+		list, next := l.since(*cursor, nil)
+		if got := names(list); got != want {
+			t.Errorf("visited %q, want %q", got, want)
+		}
+		*cursor = next
+	}
+	visit(&one, "")
+	l.touch(a)
+	l.touch(b)
+	l.touch(a)
+	visit(&one, "ba")
+	visit(&one, "")
+	l.touch(c)
+	visit(&two, "cba")
+	l.touch(a)
+	visit(&one, "ac")
+	visit(&two, "a")
+	l.touch(b)
+	l.forget(a)
+	l.forget(b)
+	l.forget(b)
+	visit(&one, "")
+	l.touch(c)
+	if l.first != c || l.last != c || c.change.prev != nil || c.change.next != nil {
+		t.Error("the list is not just c")
+	}
+	visit(&two, "c")
+}
+
+// A change is never missed: a visitor that comes after it, or that it waits for,
+// has it, and the figure it reads is not older than the visit.
+func TestChanges_NothingIsMissed(t *testing.T) {
+	var l changes
+	l.epoch.Store(1)
+	const queues, rounds = 4, 3000
+	type counted struct {
+		localQueue
+		n int
+	}
+	all := make([]*counted, queues)
+	byQueue := map[*localQueue]*counted{}
+	for i := range all {
+		all[i] = &counted{}
+		byQueue[&all[i].localQueue] = all[i]
+	}
+	var writers, visitors sync.WaitGroup
+	done := make(chan struct{})
+	for i := range all {
+		writers.Go(func() {
+			q := all[i]
+			for range rounds {
+				q.mu.Lock()
+				q.n++
+				l.touch(&q.localQueue)
+				q.mu.Unlock()
+			}
+		})
+	}
+	for range 2 {
+		visitors.Go(func() {
+			var cursor uint64
+			seen := map[*counted]int{}
+			visit := func() {
+				var list []*localQueue
+				list, cursor = l.since(cursor, nil)
+				for _, q := range list {
+					q.mu.Lock()
+					seen[byQueue[q]] = byQueue[q].n
+					q.mu.Unlock()
+				}
+			}
+			for open := true; open; {
+				select {
+				case <-done:
+					open = false
+				default:
+				}
+				visit()
+			}
+			for _, q := range all {
+				if seen[q] != rounds {
+					t.Errorf("saw %d changes of a queue, want %d", seen[q], rounds)
+				}
+			}
+		})
+	}
+	writers.Wait()
+	close(done)
+	visitors.Wait()
 }

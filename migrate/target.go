@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	headerMoved = "x-amqpd-moved" // see broker/migrated.go
+	headerMoved = "x-amqpd-moved" // see broker/channel_publish.go
 	// blockedTimeout is how long an alarm on the target may last before the move is given up.
 	blockedTimeout = 15 * time.Second
 )

@@ -1,0 +1,351 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/message"
+	"amqpd/policy"
+	"amqpd/protocol"
+	"amqpd/queue"
+)
+
+// basicQos sets the limits of outstanding deliveries (amqp-behaviour §2.1).
+func (ch *channel) basicQos(m *amqp.BasicQos) error {
+	if m.PrefetchSize != 0 {
+		return amqp.NotImplemented(amqp.MethodBasicQos, "prefetch_size!=0 (%d)", m.PrefetchSize)
+	}
+	ch.send(&amqp.BasicQosOk{})
+	limit := int64(0)
+	if m.Global {
+		limit = int64(m.PrefetchCount)
+	} else {
+		ch.prefetch = m.PrefetchCount
+	}
+	ch.limitAll(limit)
+	for rc := range ch.relayChannels() {
+		rc.tellLimits(rc.prefetch)
+	}
+	return nil
+}
+
+// limitAll sets the limit shared by all consumers of the channel; 0 removes it.
+// Outstanding deliveries count at once, those of basic.get included.
+func (ch *channel) limitAll(limit int64) {
+	old := ch.limit.Swap(limit)
+	if old > 0 && (limit == 0 || limit > old) {
+		ch.redispatch()
+	}
+}
+
+// basicConsume starts a consumer.
+func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
+	const id = amqp.MethodBasicConsume
+	if m.Queue == replyToAddress {
+		return ch.consumeReplies(m)
+	}
+	name, err := ch.queueName(id, m.Queue)
+	if err != nil {
+		return err
+	}
+	if e := ch.c.authorize(id, read, "queue", name); e != nil {
+		return e
+	}
+	if e := ch.consumerCap(); e != nil {
+		return e
+	}
+	if m.ConsumerTag == "" {
+		m.ConsumerTag = randomName("amq.ctag-")
+	}
+	if ch.consumers[m.ConsumerTag] != nil || ch.remote[m.ConsumerTag] != nil || ch.stranded[m.ConsumerTag] != nil ||
+		ch.reply != nil && ch.reply.tag == m.ConsumerTag {
+		return amqp.NotAllowed(id, "attempt to reuse consumer tag '%s'", m.ConsumerTag)
+	}
+	q, err := ch.queue(id, name)
+	if err != nil {
+		return err
+	}
+	if ae := policy.CheckConsumerArguments(q.kind, m.Arguments); ae != nil {
+		return argumentError(id, ae, q.resource())
+	}
+	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.relayed { // a relay's consumer may be older than the limit
+		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
+	}
+	for here := ch.find(q); here != nil; here = ch.find(q) {
+		if err := ch.subscribe(here, m, ch.prefetch); err == nil || !here.deposed() {
+			return err
+		}
+	}
+	return ch.consumeRemote(q, m, ch.prefetch)
+}
+
+// subscribe adds the consumer to its queue. consume-ok stands in the output
+// before the first delivery, since the queue appends to the same output.
+func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
+	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
+	k.source = source{queue: q, consumer: k, counted: !m.NoAck && q.kind != policy.Quorum}
+	k.Consumer = queue.Consumer{
+		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive,
+		Prefetch: int(prefetch), Gate: k, Owner: k,
+	}
+	if v, ok := m.Arguments.Get("x-priority"); ok {
+		k.Priority, _ = v.Int()
+	}
+	k.takeCredit(m.Arguments)
+	if q.kind == policy.Quorum && k.Prefetch == 0 {
+		k.Prefetch = quorumPrefetch
+	}
+	if ch.consumers == nil {
+		ch.consumers = make(map[string]*consumer)
+	}
+	ch.consumers[k.Tag] = k
+	ch.line = append(ch.line, k)
+	o := &ch.c.out
+	o.mu.Lock()
+	ch.c.consumers = append(ch.c.consumers, k)
+	o.mu.Unlock()
+	if ch.c.ending.Load() {
+		k.retired.Store(true)
+	}
+	ready := func() {
+		if !m.NoWait {
+			ch.send(&amqp.BasicConsumeOk{ConsumerTag: k.Tag})
+		}
+	}
+	err := q.subscribe(ch.c.batch, k, ready)
+	if err == nil {
+		return nil
+	}
+	ch.unlist(k)
+	if errors.Is(err, queue.ErrExclusive) {
+		return amqp.AccessRefused(amqp.MethodBasicConsume, "%s in exclusive use", q.resource())
+	}
+	return ch.c.noQueue(amqp.MethodBasicConsume, q.name)
+}
+
+// quorumPrefetch is what no limit means on a quorum queue (amqp-behaviour §2.1).
+const quorumPrefetch = 2000
+
+// basicCancel ends a consumer; an unknown tag is fine.
+func (ch *channel) basicCancel(m *amqp.BasicCancel) error {
+	if ch.remote[m.ConsumerTag] != nil {
+		return ch.cancelRemote(m)
+	}
+	delete(ch.stranded, m.ConsumerTag)
+	k := ch.consumers[m.ConsumerTag]
+	last := k != nil && ch.remove(k)
+	if k == nil && ch.reply != nil && ch.reply.tag == m.ConsumerTag {
+		ch.dropReply()
+	}
+	if !m.NoWait {
+		ch.send(&amqp.BasicCancelOk{ConsumerTag: m.ConsumerTag})
+	}
+	if last {
+		ch.c.b.deleteUnused(ch.c.batch, k.queue)
+	}
+	return nil
+}
+
+// basicGet takes one message.
+func (ch *channel) basicGet(m *amqp.BasicGet) error {
+	name, err := ch.queueName(amqp.MethodBasicGet, m.Queue)
+	if err != nil {
+		return err
+	}
+	r, err := ch.gettable(name)
+	if err != nil {
+		return err
+	}
+	q := ch.find(r)
+	if q == nil {
+		return ch.getRemote(r, m.NoAck)
+	}
+	t := ch.c.batch
+	if q.get(t, m.NoAck, func(d queue.Delivery, remaining int) bool { return ch.getOk(t, q, d, m.NoAck, remaining) }) {
+		return nil
+	}
+	if q.deposed() {
+		return ch.basicGet(m)
+	}
+	ch.countEmpty()
+	ch.send(&amqp.BasicGetEmpty{})
+	return nil
+}
+
+// gettable finds a queue that the channel's user may get messages from
+// (amqp-behaviour §5.3).
+func (ch *channel) gettable(name string) (*queueRef, error) {
+	const id = amqp.MethodBasicGet
+	q, err := ch.readable(id, name)
+	if err != nil {
+		return nil, err
+	}
+	if q.kind == policy.Quorum && q.singleActive {
+		return nil, amqp.ResourceLocked(id, "cannot obtain access to locked %s. basic.get operations are not supported "+
+			"by quorum queues with single active consumer", q.resource())
+	}
+	return q, nil
+}
+
+// getOk writes the answer to basic.get. The queue's lock is held. It is false
+// where the message cannot be read.
+func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, remaining int) bool {
+	payload, ok := q.readGot(t, &d, noAck)
+	if !ok {
+		return false
+	}
+	env, header, body := message.Split(payload)
+	if q.counts {
+		header = message.WithDeliveryCount(header, d.Count)
+	}
+	if q.vhost.traced.Load() {
+		t.b.tracing.delivered(ch, q, d.Redelivered, env, header, body)
+	}
+	t.lock(&ch.c.out)
+	var tag uint64
+	if noAck {
+		ch.counts[GetNoAck]++
+		tag = ch.unacked.tag()
+	} else {
+		ch.counts[Get]++
+		src := ch.getSource(q)
+		if src.counted {
+			ch.counted.Add(1)
+		}
+		tag = ch.unacked.push(outstanding{src: src, seq: d.Seq})
+	}
+	if d.Redelivered {
+		ch.counts[Redeliver]++
+	}
+	t.delivery = protocol.Delivery{
+		Message: protocol.Message{Envelope: env, Header: header, Body: body},
+		Tag:     tag, Left: uint32(remaining), Redelivered: d.Redelivered,
+	}
+	ch.writeDelivery(&t.delivery)
+	ch.c.owed += len(payload) + deliverOverhead
+	return true
+}
+
+// getSource is the source of deliveries that basic.get takes from q. Only the last one
+// is kept to be used again. Messages that basic.get takes under a channel-wide limit do
+// not count against it; those that it took before do (amqp-behaviour §2.1).
+func (ch *channel) getSource(q *localQueue) *source {
+	counted := ch.limit.Load() == 0
+	if ch.got == nil || ch.got.queue != q || ch.got.counted != counted {
+		ch.got = &source{queue: q, counted: counted}
+	}
+	return ch.got
+}
+
+func (ch *channel) basicRecoverAsync(m *amqp.BasicRecoverAsync) error {
+	return ch.recover(amqp.MethodBasicRecoverAsync, m.Requeue)
+}
+
+func (ch *channel) basicRecover(m *amqp.BasicRecover) error {
+	if err := ch.recover(amqp.MethodBasicRecover, m.Requeue); err != nil {
+		return err
+	}
+	ch.send(&amqp.BasicRecoverOk{})
+	return nil
+}
+
+// recover requeues everything outstanding on the channel, in order. Deliveries
+// that an open transaction has settled are not outstanding.
+func (ch *channel) recover(id amqp.MethodID, requeue bool) error {
+	if !requeue {
+		return amqp.NotImplemented(id, "requeue=false")
+	}
+	ch.requeueAll()
+	return nil
+}
+
+// basicCredit lets a consumer that was started with x-credit have more
+// deliveries (amqp-behaviour §12). With drain, credit that the queue cannot use
+// now is taken away and reported.
+func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
+	if rc := ch.remote[m.ConsumerTag]; rc != nil {
+		_, err := rc.call(m, true)
+		return err
+	}
+	k := ch.consumers[m.ConsumerTag]
+	if k == nil {
+		return amqp.PreconditionFailed(amqp.MethodBasicCredit, "unknown consumer tag '%s'", m.ConsumerTag)
+	}
+	ready, _ := k.queue.counters()
+	ch.send(&amqp.BasicCreditOk{Available: uint32(ready)})
+	if k.credit == nil {
+		return nil
+	}
+	k.credit.Store(int64(m.Credit))
+	k.queue.wake(ch.c.batch, k)
+	if left := k.credit.Load(); m.Drain && left > 0 {
+		k.credit.Store(0)
+		ch.send(&amqp.BasicCreditDrained{ConsumerTag: k.Tag, CreditDrained: uint32(left)})
+	}
+	return nil
+}
+
+// watchConsumers looks for deliveries that wait too long for their settlement.
+func (b *Broker) watchConsumers() {
+	for {
+		select {
+		case <-b.done:
+			return
+		case now := <-b.ticker.C:
+			if b.tuned.Load().ConsumerTimeout > 0 {
+				b.checkConsumers(now)
+			}
+		}
+	}
+}
+
+// checkConsumers asks the reader of each connection with overdue deliveries to
+// close their channels.
+func (b *Broker) checkConsumers(now time.Time) {
+	late := make(map[*conn][]*channel)
+	for _, c := range b.connections() {
+		if chs := c.overdue(now); len(chs) > 0 {
+			late[c] = chs
+		}
+	}
+	for c, chs := range late { // they end together: none is served any more
+		c.tell(func() { c.timeOut(chs) })
+	}
+}
+
+// overdue returns the channels whose oldest outstanding delivery has been the
+// oldest for longer than the timeout, sampled at each tick (amqp-behaviour §5.6).
+// Their consumers get nothing more.
+func (c *conn) overdue(now time.Time) (late []*channel) {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	for _, ch := range c.open {
+		switch {
+		case ch.unacked.live == 0:
+			ch.mark = ackMark{}
+		case ch.mark.at.IsZero() || ch.mark.tag != ch.unacked.oldest():
+			ch.mark = ackMark{tag: ch.unacked.oldest(), at: now}
+		case now.Sub(ch.mark.at) >= c.b.tuned.Load().ConsumerTimeout:
+			late = append(late, ch)
+		}
+	}
+	for _, k := range c.consumers {
+		if slices.Contains(late, k.ch) {
+			k.retired.Store(true)
+		}
+	}
+	return late
+}
+
+// timeOut closes channels that do not acknowledge. The reader runs it.
+func (c *conn) timeOut(late []*channel) {
+	late = slices.DeleteFunc(late, func(ch *channel) bool { return ch.closing || c.channels[ch.id] != ch })
+	c.endChannels(late...)
+	for _, ch := range late {
+		ch.closeWith(amqp.PreconditionFailed(0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
+			"This timeout value can be configured, see consumers doc guide to learn more",
+			ch.id, c.b.tuned.Load().ConsumerTimeout.Milliseconds()))
+	}
+}

@@ -1,0 +1,447 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/exchange"
+	"amqpd/policy"
+	"amqpd/queue"
+)
+
+// queueName replaces an empty name by the queue last declared on the channel
+// (amqp-behaviour §4.3).
+func (ch *channel) queueName(id amqp.MethodID, name string) (string, error) {
+	if name != "" {
+		return stripLines(name), nil
+	}
+	if ch.lastQueue == "" {
+		return "", amqp.NotFound(id, "no previously declared queue")
+	}
+	return ch.lastQueue, nil
+}
+
+// known finds a queue, nil if there is none. Another node asks here about queues that it
+// knows, of which this one may be yet to hear.
+func (c *conn) known(name string) *queueRef {
+	q := c.vhost.queue(name)
+	switch {
+	case q != nil:
+		return q
+	case c.relayed:
+		_ = c.b.catchUp()
+	default:
+		_ = c.b.inform(context.Background()) // if the node pauses the client hears of it soon
+	}
+	return c.vhost.queue(name)
+}
+
+// queue finds a queue that this connection may use.
+func (ch *channel) queue(id amqp.MethodID, name string) (*queueRef, error) {
+	q := ch.c.known(name)
+	if q == nil {
+		return nil, ch.c.noQueue(id, name)
+	}
+	if q.lockedFor(ch.c) {
+		return nil, locked(id, q)
+	}
+	return q, nil
+}
+
+// readable finds a queue that the channel's user may read.
+func (ch *channel) readable(id amqp.MethodID, name string) (*queueRef, error) {
+	if e := ch.c.authorize(id, read, "queue", name); e != nil {
+		return nil, e
+	}
+	return ch.queue(id, name)
+}
+
+// queueDeclare makes a queue or checks one; the order of checks is that of
+// amqp-behaviour §4.1.
+func (ch *channel) queueDeclare(m *amqp.QueueDeclare) error {
+	const id = amqp.MethodQueueDeclare
+	c := ch.c
+	name := stripLines(m.Queue)
+	if answered, err := ch.declareReplyName(m, name); answered || err != nil {
+		return err
+	}
+	if m.Passive {
+		return ch.declarePassive(m, name)
+	}
+	generated := name == ""
+	switch {
+	case generated:
+		if e := generatedNameRefusal(id, m.Arguments); e != nil {
+			return e
+		}
+		name = randomName("amq.gen-")
+	case exchange.Reserved(name):
+		return amqp.AccessRefused(id, "queue name '%s' contains reserved prefix 'amq.*'", name)
+	}
+	if e := c.authorize(id, configure, "queue", name); e != nil {
+		return e
+	}
+	c.b.churn.queuesDeclared.Add(1)
+	return ch.declareNamed(m, name)
+}
+
+// declareNamed makes a queue unless there is an equivalent one. Other clients may make or delete it
+// meanwhile.
+func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
+	c := ch.c
+	for {
+		if q := c.vhost.queue(name); q != nil {
+			if err := ch.equivalent(q, m); err != nil {
+				return err
+			}
+			c.b.spread()
+			if alive, err := ch.declared(q, m.NoWait); alive {
+				return err
+			}
+			continue
+		}
+		err := ch.newQueue(m, name)
+		if errors.Is(err, meta.ErrExists) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if q := c.vhost.queue(name); q != nil {
+			if alive, err := ch.declared(q, m.NoWait); alive {
+				return err
+			}
+		}
+		// Another client has deleted it by now: it was there, and empty.
+		ch.lastQueue = name
+		return ch.answer(m.NoWait, &amqp.QueueDeclareOk{Queue: name})
+	}
+}
+
+// declarePassive looks a queue up; its properties do not matter.
+func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
+	const id = amqp.MethodQueueDeclare
+	q, err := ch.queue(id, name)
+	if err != nil {
+		return err
+	}
+	ch.c.b.spread()
+	if alive, err := ch.declared(q, m.NoWait); alive {
+		return err
+	}
+	return ch.c.noQueue(id, name)
+}
+
+// declared answers a declare and remembers the name for the channel, unless the
+// queue is being deleted.
+func (ch *channel) declared(q *queueRef, noWait bool) (alive bool, err error) {
+	ready, consumers, alive, err := ch.counters(q)
+	if !alive || err != nil {
+		return alive, err
+	}
+	ch.lastQueue = q.name
+	return true, ch.answer(noWait, &amqp.QueueDeclareOk{
+		Queue: q.name, MessageCount: ready, ConsumerCount: consumers,
+	})
+}
+
+// generatedNameRefusal refuses server-named queues of types that cannot be.
+func generatedNameRefusal(id amqp.MethodID, args amqp.Table) *amqp.Error {
+	kind, err := policy.KindOf(args)
+	if err == nil && kind != policy.Classic {
+		return amqp.PreconditionFailed(id, "Cannot declare a server-named queue for type %s", kind.ModuleName())
+	}
+	return nil
+}
+
+// equivalent compares a declare with the queue there is (amqp-behaviour §4.2).
+func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
+	const id = amqp.MethodQueueDeclare
+	if q.lockedFor(ch.c) || q.def.Load().Exclusive != m.Exclusive {
+		return locked(id, q)
+	}
+	durable := m.Durable && !m.Exclusive
+	for _, attribute := range []struct {
+		name       string
+		have, want bool
+	}{{"durable", q.durable, durable}, {"auto_delete", q.autoDelete, m.AutoDelete}} {
+		if attribute.have != attribute.want {
+			return amqp.PreconditionFailed(id, "inequivalent arg '%s' for %s: received '%t' but current is '%t'",
+				attribute.name, q.resource(), attribute.want, attribute.have)
+		}
+	}
+	// A declare without a type fits a queue of the default type, and also a classic queue,
+	// which may be older than the default.
+	args := m.Arguments
+	if q.kind != policy.Classic {
+		args = ch.c.vhost.withDefaultType(m)
+	}
+	if text := policy.Inequivalent(q.kind, q.def.Load().Arguments, args); text != nil {
+		return amqp.PreconditionFailed(id, "%s", text(q.resource()))
+	}
+	return nil
+}
+
+// newQueue checks and makes a queue that was not there a moment ago.
+func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
+	const id = amqp.MethodQueueDeclare
+	c := ch.c
+	res := resource("queue", c.vhost.name, name)
+	args := c.vhost.withDefaultType(m)
+	if limit, full := c.vhost.queueLimit(); full {
+		return queueLimit(id, c.vhost.name, name, limit)
+	}
+	if e := c.b.queueCap(name); e != nil {
+		return e
+	}
+	if err := c.mayDeadLetter(id, args, name); err != nil {
+		return err
+	}
+	kind, err := policy.KindOf(args)
+	if err != nil {
+		return kindError(id, err, res)
+	}
+	if kind == policy.Stream {
+		return amqp.PreconditionFailed(id, "invalid arg 'x-queue-type' for %s: \"unsupported queue type 'stream'\"", res)
+	}
+	if !c.b.allowsQueueType(kind) {
+		return amqp.PreconditionFailed(id, "cannot declare %s: queues of type '%s' are disabled on this node", res, kind)
+	}
+	if ae := policy.CheckArguments(kind, args); ae != nil {
+		return argumentError(id, ae, res)
+	}
+	if e := kindProperties(id, kind, m, res); e != nil {
+		return e
+	}
+	q := meta.Queue{
+		Vhost: c.vhost.name, Name: name, Durable: m.Durable && !m.Exclusive, AutoDelete: m.AutoDelete,
+		Exclusive: m.Exclusive, Kind: kind.String(), Home: c.b.store.Node(), Arguments: args,
+	}
+	if !m.Exclusive {
+		return c.b.change(c.batch, meta.PutQueue{Queue: q})
+	}
+	q.Owner = c.name
+	return c.b.changeFor(c.batch, meta.PutQueue{Queue: q}, c)
+}
+
+// allowsQueueType tells whether new queues may be of a kind.
+func (b *Broker) allowsQueueType(kind policy.Kind) bool {
+	allowed := b.tuned.Load().QueueTypes
+	return queue.Keeps(kind) && (allowed == nil || slices.Contains(allowed, kind.String()))
+}
+
+// mayDeadLetter checks the dead-letter exchange that arguments of a queue name,
+// and the permissions to use it.
+func (c *conn) mayDeadLetter(id amqp.MethodID, args amqp.Table, queue string) error {
+	if ae := policy.CheckDeadLetterExchange(args); ae != nil {
+		return argumentError(id, ae, resource("queue", c.vhost.name, queue))
+	}
+	v, ok := args.Get("x-dead-letter-exchange")
+	if !ok {
+		return nil
+	}
+	dlx, _ := v.Str()
+	if e := c.authorize(id, read, "queue", queue); e != nil {
+		return e
+	}
+	if e := c.authorize(id, write, "exchange", dlx); e != nil {
+		return e
+	}
+	return nil
+}
+
+// kindError is what the client sees of an unknown queue type.
+func kindError(id amqp.MethodID, err error, resource string) *amqp.Error {
+	var ae *policy.ArgumentError
+	if errors.As(err, &ae) {
+		return argumentError(id, ae, resource)
+	}
+	return amqp.InternalError()
+}
+
+// kindProperties refuses properties that replicated queue types cannot have.
+func kindProperties(id amqp.MethodID, kind policy.Kind, m *amqp.QueueDeclare, resource string) *amqp.Error {
+	if kind == policy.Classic {
+		return nil
+	}
+	for _, p := range []struct {
+		name string
+		bad  bool
+	}{{"auto-delete", m.AutoDelete}, {"exclusive-owner", m.Exclusive}, {"non-durable", !m.Durable}} {
+		if p.bad {
+			return amqp.PreconditionFailed(id, "invalid property '%s' for %s", p.name, resource)
+		}
+	}
+	return nil
+}
+
+func (ch *channel) queuePurge(m *amqp.QueuePurge) error {
+	const id = amqp.MethodQueuePurge
+	name, err := ch.queueName(id, m.Queue)
+	if err != nil {
+		return err
+	}
+	q, err := ch.readable(id, name)
+	if err != nil {
+		return err
+	}
+	n, err := ch.purge(q)
+	if err != nil {
+		return err
+	}
+	return ch.answer(m.NoWait, &amqp.QueuePurgeOk{MessageCount: uint32(n)})
+}
+
+// queueDelete deletes; a missing queue is fine (amqp-behaviour §4.7).
+func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
+	const id = amqp.MethodQueueDelete
+	c := ch.c
+	name, err := ch.queueName(id, m.Queue)
+	if err != nil {
+		return err
+	}
+	if e := c.authorize(id, configure, "queue", name); e != nil {
+		return e
+	}
+	q := c.known(name)
+	if q == nil {
+		c.b.spread()
+		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
+	}
+	if q.lockedFor(c) {
+		return locked(id, q)
+	}
+	if e := q.unconditional(id, m); e != nil {
+		return e
+	}
+	if here := ch.find(q); here != nil {
+		return ch.deleteHere(here, m)
+	}
+	return ch.deleteRemote(q, m)
+}
+
+// deleteHere deletes a queue of this node.
+func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
+	deleted := func(ready int) { _ = ch.answer(m.NoWait, &amqp.QueueDeleteOk{MessageCount: uint32(ready)}) }
+	err := ch.c.b.deleteQueue(q, ch.c.batch, condition{ifEmpty: m.IfEmpty, ifUnused: m.IfUnused}, deleted)
+	switch {
+	case errors.Is(err, meta.ErrNotFound) && q.deposed():
+		return ch.queueDelete(m)
+	case errors.Is(err, meta.ErrNotFound):
+		deleted(0)
+		return nil
+	case errors.Is(err, errNotEmpty):
+		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s not empty", q.resource())
+	case errors.Is(err, errInUse):
+		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s in use", q.resource())
+	}
+	return err
+}
+
+// unconditional refuses if-empty and if-unused for quorum queues, which know
+// neither.
+func (q *queueRef) unconditional(id amqp.MethodID, m *amqp.QueueDelete) *amqp.Error {
+	if q.kind != policy.Quorum {
+		return nil
+	}
+	const text = "cannot delete %s. queue.delete operations with %s flag set are not supported by quorum queues"
+	switch {
+	case m.IfUnused:
+		return amqp.NotImplemented(id, text, q.resource(), "if-unused")
+	case m.IfEmpty:
+		return amqp.NotImplemented(id, text, q.resource(), "if-empty")
+	}
+	return nil
+}
+
+// Arguments of a queue that is there can be changed: those of which the table in
+// package policy says so. The new arguments are checked as those of a declare,
+// and in force at once.
+
+// SetQueueArguments changes arguments of a queue: those in set, all of remove go,
+// all others stay. An argument that has its value already may be among them
+// whatever it is. The change is durable, as far as the queue is, when it returns.
+// Errors: 404, 403, 405 as for a declare, 406 for an argument that cannot be
+// changed, or not to that.
+func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) error {
+	return a.on(func(ch *channel) error {
+		const id = amqp.MethodQueueDeclare
+		if e := ch.c.authorize(id, configure, "queue", name); e != nil {
+			return e
+		}
+		q, err := ch.queue(id, name)
+		if err != nil {
+			return err
+		}
+		return ch.setArguments(q, set, remove)
+	})
+}
+
+// setArguments judges the change by the arguments that the queue has and proposes it.
+// If somebody else was faster it does so again. The nodes that apply it do not judge: their
+// releases, and so their tables of arguments, may differ.
+func (ch *channel) setArguments(q *queueRef, set amqp.Table, remove []string) error {
+	for {
+		c, err := ch.changedArguments(q, set, remove)
+		if err != nil || len(c.Set)+len(c.Remove) == 0 {
+			return err
+		}
+		if err = ch.c.b.change(ch.c.batch, c); !errors.Is(err, meta.ErrChanged) {
+			return err
+		}
+	}
+}
+
+// changedArguments is the command for those arguments that differ from what q has.
+func (ch *channel) changedArguments(q *queueRef, set amqp.Table, remove []string) (meta.SetQueueArguments, error) {
+	const id = amqp.MethodQueueDeclare
+	c := meta.SetQueueArguments{Vhost: q.vhost.name, Name: q.name, ID: q.id, Had: q.def.Load().Arguments}
+	for _, f := range set {
+		if v, had := c.Had.Get(f.Key); had && v.Equivalent(f.Value) {
+			continue
+		}
+		if !policy.Changeable(q.kind, f.Key) {
+			return c, unchangeable(q, f.Key)
+		}
+		c.Set = append(c.Set, f)
+	}
+	for _, name := range remove {
+		if _, had := c.Had.Get(name); !had {
+			continue
+		}
+		if !policy.Changeable(q.kind, name) {
+			return c, unchangeable(q, name)
+		}
+		c.Remove = append(c.Remove, name)
+	}
+	args := c.Changed()
+	if err := ch.c.mayDeadLetter(id, args, q.name); err != nil {
+		return c, err
+	}
+	if ae := policy.CheckArguments(q.kind, args); ae != nil {
+		return c, argumentError(id, ae, q.resource())
+	}
+	return c, nil
+}
+
+// unchangeable refuses an argument that is settled when a queue is made.
+func unchangeable(q *queueRef, argument string) error {
+	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it cannot be changed", argument, q.resource())
+}
+
+// redefine puts another definition of a queue into force. REQUIRES definitions.
+func (b *Broker) redefine(t *batch, d *meta.Queue) {
+	v := b.vhost(d.Vhost)
+	if v == nil {
+		return
+	}
+	if r := v.queue(d.Name); r != nil && r.id == d.ID {
+		r.def.Store(d)
+		if q := r.here(); q != nil {
+			q.configure(t)
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+
+	"amqpd/amqp"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+	"amqpd/disk"
+	"amqpd/mirror"
+	"amqpd/protocol"
+	"amqpd/store"
+)
+
+// beginMove has a queue wait for its next leader, until its node reaches a majority again.
+func (w *town) beginMove(t testing.TB, from, to *Broker, name string) {
+	t.Helper()
+	w.reach(from, false)
+	q := from.queue("/", name)
+	eventually(t, "the queue waits for its next leader", func() (closed bool) {
+		_ = from.MoveLead(Actor{}, q.def.Load(), to.NodeName())
+		q.withLeader(func(_ int64, l *mirror.Leader, _ *mirror.Effects) { closed = l.Closed() })
+		return closed
+	})
+}
+
+// awaitBusy waits until all connections of a node are in the middle of a method.
+func awaitBusy(t testing.TB, b *Broker, n int) {
+	t.Helper()
+	eventually(t, "the clients wait", func() bool {
+		busy := 0
+		for _, c := range b.connections() {
+			if c.busy.Load() {
+				busy++
+			}
+		}
+		return busy == n
+	})
+}
+
+// A method that waits while the lead of its queue moves gets the answer of the next leader.
+func TestMoveLead_MethodsThatWait(t *testing.T) {
+	asks := []struct{ method, answer protocol.Method }{
+		{&amqp.BasicGet{Queue: "q0"}, &amqp.BasicGetOk{}},
+		{&amqp.QueueDeclare{Queue: "q1", Passive: true}, &amqp.QueueDeclareOk{}},
+		{&amqp.QueueDelete{Queue: "q2", IfEmpty: true}, &amqp.ChannelClose{}},
+		{&amqp.BasicConsume{Queue: "q3"}, &amqp.BasicConsumeOk{}},
+		{&amqp.QueuePurge{Queue: "q4"}, &amqp.QueuePurgeOk{}},
+	}
+	for at, name := range []string{"old leader", "new leader", "third node"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := new(town)
+			nodes := w.settle(t, 3)
+			mirrorAll(t, nodes[0])
+			home := dial(t, nodes[0]).guest()
+			home.confirms(1)
+			var clients []*client
+			for i := range asks {
+				name := fmt.Sprint("q", i)
+				home.durable(1, name, nil)
+				home.publish(1, "", name, persistent, "m")
+				answers(t, home, uint64(i+1))
+				inSync(t, nodes[0], name, len(nodes))
+				clients = append(clients, dial(t, nodes[at]).guest())
+			}
+			for i, k := range clients {
+				w.beginMove(t, nodes[0], nodes[1], fmt.Sprint("q", i))
+				k.send(1, asks[i].method)
+			}
+			awaitBusy(t, nodes[0], len(asks))
+			w.reach(nodes[0], true)
+			for i, k := range clients {
+				_, m := k.method()
+				if purged, is := m.(*amqp.QueuePurgeOk); is && purged.MessageCount != 1 || fmt.Sprintf("%T", m) != fmt.Sprintf("%T", asks[i].answer) {
+					t.Errorf("%T is answered with %T %+v", asks[i].method, m, m)
+				}
+				_ = k.nc.Close()
+			}
+			home.bye()
+		})
+	}
+}
+
+// stallCopies has the mirrors of a node's queues hear nothing, until resume is called.
+func stallCopies(leader *Broker) (resume func()) {
+	n := leader.cluster.(*townNode)
+	n.Handle(serviceMirror, func(cluster.Peer, net.Conn) {})
+	n.cut()
+	return func() { n.Handle(serviceMirror, leader.mirrors.serve) }
+}
+
+// bothCopies are the arguments of a queue that confirms nothing without its only mirror.
+var bothCopies = amqp.Table{{Key: "x-ha-min-in-sync", Value: amqp.Long(2)}}
+
+// A leader that loses its place does not answer for a purge or a commit that its copies never heard of.
+func TestFailover_SettlementsThatNoCopyHas(t *testing.T) {
+	nodes := new(town).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[0]).guest()
+	k.confirms(1)
+	for i, name := range []string{"purged", "acked"} {
+		k.durable(1, name, bothCopies)
+		k.publish(1, "", name, persistent, "m")
+		answers(t, k, uint64(i+1))
+	}
+	call[amqp.TxSelectOk](tx, 1, &amqp.TxSelect{})
+	d, _ := tx.get(1, "acked", false)
+	stallCopies(nodes[0])
+	k.send(1, &amqp.QueuePurge{Queue: "purged"})
+	tx.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
+	for _, name := range []string{"purged", "acked"} {
+		eventually(t, "the leader has done its part", func() bool { _, n := nodes[0].queue("/", name).extent(); return n == 0 })
+	}
+	old := nodes[0].cluster.(*townNode)
+	if _, err := nodes[1].cluster.Propose(t.Context(), old.config.Fence(nodes[0].id, old.process)); err != nil {
+		t.Fatal(err)
+	}
+	want[amqp.QueuePurgeOk](k, 1)
+	if _, n := nodes[1].queue("/", "purged").extent(); n != 0 {
+		t.Errorf("%d messages are there behind purge-ok", n)
+	}
+	if m := want[amqp.ChannelClose](tx, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
+		t.Errorf("%+v", m)
+	}
+	k.bye()
+	tx.bye()
+}
+
+// A basic.get waits until the copies know of its delivery. The lead may begin to move meanwhile, and a copy may
+// never answer.
+func TestMirrored_GetThatWaitsForCopies(t *testing.T) {
+	for _, then := range []string{"the lead moves", "the copy stays silent"} {
+		t.Run(then, func(t *testing.T) {
+			t.Parallel()
+			nodes := new(town).settle(t, 2)
+			mirrorAll(t, nodes[0])
+			k := dial(t, nodes[0]).guest()
+			k.durable(1, "q", bothCopies)
+			k.confirms(1)
+			k.publish(1, "", "q", persistent, "m")
+			answers(t, k, 1)
+			resume, q := stallCopies(nodes[0]), nodes[0].queue("/", "q")
+			k.send(1, &amqp.BasicGet{Queue: "q"})
+			eventually(t, "the get waits", func() (waits bool) {
+				q.withLeader(func(_ int64, l *mirror.Leader, _ *mirror.Effects) { waits = l.Horizon() > mirror.FirstNumber(1) })
+				return waits
+			})
+			if then == "the lead moves" {
+				if err := nodes[0].MoveLead(Actor{}, q.def.Load(), nodes[1].NodeName()); err != nil {
+					t.Fatal(err)
+				}
+				resume()
+			}
+			want[amqp.BasicGetOk](k, 1)
+			k.content()
+			k.bye()
+		})
+	}
+}
+
+// The machine of a node went down, and its next start does not find the cluster. The one after that still
+// says that messages may be missing.
+func TestLossIsToldByALaterStart(t *testing.T) {
+	fs := disk.NewMemoryFS()
+	s, err := store.Open(store.Options{Dir: "data", FS: fs})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.RecoveryDone()
+	s.Wait(s.End())
+	t.Cleanup(func() { _ = s.Close() })
+	var told []bool
+	alone := errors.New("nobody is there")
+	o := Options{DataDir: "data", FS: fs.Crash(func(n int) int { return n - 1 }), Sync: store.SyncInterval, Join: func(c cluster.Config) (Cluster, error) {
+		e, err := decodeEntry(c.Register(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		told = append(told, e.command.(meta.RegisterNode).Lost)
+		return nil, alone
+	}}
+	for _, sync := range []store.SyncMode{store.SyncInterval, store.SyncAlways} {
+		o.Sync = sync
+		if _, err := Open(o); !errors.Is(err, alone) {
+			t.Fatal(err)
+		}
+	}
+	if !slices.Equal(told, []bool{true, true}) {
+		t.Errorf("the starts say that messages may be missing: %t", told)
+	}
+}

@@ -1,0 +1,254 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+)
+
+// A queue that one node knows can be used there, though its own node is yet to hear of it.
+func TestCluster_QueueThatIsNewToItsNode(t *testing.T) {
+	w := new(town)
+	nodes := w.settle(t, 2)
+	k := dial(t, nodes[0]).guest()
+	for _, use := range []struct {
+		name string
+		do   func(queue string)
+	}{
+		{"declare", func(q string) { k.durable(1, q, nil) }},
+		{"get", func(q string) {
+			if _, some := k.get(1, q, true); some {
+				t.Error("there is a message")
+			}
+		}},
+		{"purge", func(q string) { call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: q}) }},
+		{"consume", func(q string) { k.consume(1, q, true) }},
+		{"delete", func(q string) {
+			call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: q})
+			if nodes[0].vhost("/").queue(q) != nil {
+				t.Error("it is still there")
+			}
+		}},
+	} {
+		t.Run(use.name, func(t *testing.T) {
+			w.leave(nodes[1])
+			put(t, nodes[0], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: use.name, Durable: true, Kind: "classic", Home: nodes[1].id}})
+			use.do(use.name)
+		})
+	}
+}
+
+// A node that was cut off asks the others before it answers what may have changed.
+func TestCluster_CutOffNodeAsksFirst(t *testing.T) {
+	w := new(town)
+	nodes := w.settle(t, 2)
+	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	b.durable(1, "old", nil)
+	w.cutOff(nodes[1])
+	a.durable(1, "new", nil)
+	put(t, nodes[0], meta.DeleteQueue{Vhost: "/", Name: "old", ID: nodes[0].vhost("/").queue("old").id})
+	look := func(queue string) bool {
+		b.send(1, &amqp.QueueDeclare{Queue: queue, Passive: true})
+		_, m := b.method()
+		if _, there := m.(*amqp.QueueDeclareOk); there {
+			return true
+		}
+		b.send(1, &amqp.ChannelCloseOk{})
+		b.channel(1)
+		return false
+	}
+	if !look("old") || look("new") {
+		t.Error("without the others it does not say what it knows")
+	}
+	w.reach(nodes[1], true)
+	if look("old") || !look("new") {
+		t.Error("it says what was")
+	}
+}
+
+// A node that was cut off routes nothing before it knows what others have bound meanwhile.
+func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
+	const hour = 3_600_000 // ms
+	for _, c := range []struct {
+		name string
+		// prepare is done while the node hears the others, and route when it does not: that has it route a
+		// message from amq.fanout or "later", and returns when this has to wait. again, if there is one, is
+		// done when it hears them again.
+		prepare func(t *testing.T, b *Broker, k *client) (route func(waits func() bool), again func())
+	}{
+		{"publish", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
+			return func(waits func() bool) {
+				k.publish(1, "amq.fanout", "", persistent, "m")
+				eventually(t, "the publish waits", waits)
+			}, nil
+		}},
+		{"transaction", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
+			call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+			return func(waits func() bool) {
+				k.publish(1, "amq.fanout", "", persistent, "m")
+				k.send(1, &amqp.TxCommit{})
+				eventually(t, "the transaction waits", waits)
+			}, nil
+		}},
+		{"HTTP", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
+			return func(waits func() bool) {
+				a, published := agentOf(t, b, "guest"), make(chan error, 1)
+				t.Cleanup(func() {
+					if err := <-published; err != nil {
+						t.Error(err)
+					}
+				})
+				go func() {
+					_, err := a.Publish(Message{Exchange: "amq.fanout"})
+					published <- err
+				}()
+				eventually(t, "the publish waits", waits)
+			}, nil
+		}},
+		{"dead letter", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
+			k.durable(1, "mortal", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.fanout")}})
+			k.publish(1, "", "mortal", persistent, "m")
+			d := k.awaitUnsettled(1, "mortal")
+			return func(func() bool) {
+				k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+				eventually(t, "the letter waits", func() bool { return b.DeadLettersWaiting() == 1 })
+			}, nil
+		}},
+		{"delayed message", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
+			k.publish(1, "later", "", delay(hour), "m")
+			eventually(t, "the message is kept", func() bool { return b.Delayed() == 1 })
+			due := func() {
+				s := b.borrow()
+				s.now += 2 * hour
+				b.vhost("/").delayedExchange("later").tick(s)
+				b.giveBack(s)
+			}
+			return func(func() bool) {
+				due()
+				if b.Delayed() != 1 {
+					t.Error("it is gone")
+				}
+			}, due
+		}},
+		{"transfer", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
+			k.durable(1, "from", nil)
+			k.publish(1, "", "from", persistent, "m")
+			eventually(t, "the message is there", func() bool {
+				q := b.queue("/", "from")
+				q.mu.Lock()
+				defer q.mu.Unlock()
+				return q.core.Ready() == 1
+			})
+			return func(func() bool) {
+				if _, err := agentOf(t, b, "guest").Transfer(TransferRequest{Queue: "from", Action: TransferMove, ToExchange: ptr("amq.fanout")}); err != nil {
+					t.Error(err)
+				}
+				looks := &b.cluster.(*townNode).looks
+				before := looks.Load()
+				eventually(t, "the transfer waits", func() bool { return looks.Load() > before+1 })
+			}, nil
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := new(town)
+			nodes := w.settle(t, 2)
+			other, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+			declareDelayed(other)
+			bind := func(queue string) {
+				other.durable(1, queue, nil)
+				for _, x := range []string{"amq.fanout", "later"} {
+					call[amqp.QueueBindOk](other, 1, &amqp.QueueBind{Queue: queue, Exchange: x})
+				}
+			}
+			bind("old")
+			route, again := c.prepare(t, nodes[1], k)
+			w.silence(nodes[1])
+			bind("new")
+			route(func() bool { return nodes[1].cluster.(*townNode).asking.Load() > 0 })
+			w.reach(nodes[1], true)
+			if again != nil {
+				again()
+			}
+			other.awaitGet(1, "old")
+			other.awaitGet(1, "new")
+		})
+	}
+}
+
+// A client of a node that was cut off for long hears that its consumer gets nothing there any more: another node
+// may serve it. A consumer whose queue can still be reached goes on.
+func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
+	w := new(town)
+	nodes := w.settle(t, 3)
+	home, remote := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "alone", nil)
+	mirrorAll(t, nodes[0])
+	home.durable(1, "copied", nil)
+	inSync(t, nodes[0], "copied", len(nodes))
+	remote.consume(1, "alone", true)
+	remote.consume(1, "copied", true)
+	w.cutOff(nodes[1])
+	nodes[1].patient() // begins to count
+	i := &nodes[1].isolation
+	i.mu.Lock()
+	i.end = time.Now()
+	i.mu.Unlock()
+	nodes[1].relays.leaveSilent(nodes[1])
+	home.publish(1, "", "alone", persistent, "m")
+	if d := remote.deliver(1); d.body != "m" {
+		t.Errorf("got %q", d.body)
+	}
+	nodes[1].cluster.(*townNode).unheard.Store(true)
+	ended := []string{want[amqp.BasicCancel](remote, 1).ConsumerTag, want[amqp.BasicCancel](remote, 1).ConsumerTag}
+	if slices.Sort(ended); !slices.Equal(ended, []string{"alone", "copied"}) {
+		t.Errorf("the ends of %v are told", ended)
+	}
+}
+
+// A node that is to pause without a majority closes its connections, confirms nothing and refuses new ones,
+// until it reaches the others again.
+func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
+	w := new(town)
+	timed(t, Options{PauseMinority: true, Join: w.join}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", nil)
+		k.confirms(1)
+		idle := pipe(t, b)
+		idle.patience = 0
+		idle.guest()
+		w.silence(b)
+		k.publish(1, "", "q", persistent, "m")
+		began := time.Now()
+		for _, c := range []*client{k, idle} {
+			if m := c.closed(); m.ReplyCode != amqp.CodeConnectionForced || m.ReplyText != "CONNECTION_FORCED - "+pausedText {
+				t.Errorf("the client is told %+v", m)
+			}
+		}
+		if d := time.Since(began); d < decisionPatience || d > decisionPatience+2*pauseTick {
+			t.Errorf("it pauses after %s", d)
+		}
+		if _, err := b.As(Actor{User: "guest"}, "/"); !errors.Is(err, cluster.ErrNoLeader) || !b.Paused() {
+			t.Errorf("an agent is told %v", err)
+		}
+		late := pipe(t, b)
+		late.patience = 0
+		late.tune("guest", "guest")
+		late.send(0, &amqp.ConnectionOpen{VirtualHost: "/"})
+		if m := late.closed(); m.ReplyCode != amqp.CodeConnectionForced {
+			t.Errorf("a new client is told %+v", m)
+		}
+		w.reach(b, true)
+		time.Sleep(pauseTick)
+		synctest.Wait()
+		again := pipe(t, b)
+		again.patience = 0
+		if _, some := again.guest().get(1, "q", true); some || b.Paused() {
+			t.Error("what was not confirmed is there, or the node still pauses")
+		}
+	})
+}

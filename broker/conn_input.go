@@ -1,0 +1,66 @@
+package broker
+
+import (
+	"io"
+)
+
+const (
+	// readSmall is the size in bytes of a quiet connection's read buffer, and readLarge that of a
+	// busy one. The buffer exceeds readLarge only while a single frame needs it.
+	readSmall = 512
+	readLarge = 256 << 10
+	// shrinkAfter is the number of consecutive short reads after which the buffer shrinks.
+	shrinkAfter = 16
+)
+
+// readBuffer collects input from a client or another node until a frame is complete.
+type readBuffer struct {
+	buf        []byte
+	end        int // buf[:end] was read and not consumed
+	lastRead   int // bytes
+	shortReads int // in a row
+}
+
+func newReadBuffer(size int) readBuffer { return readBuffer{buf: make([]byte, size)} }
+
+// read reads once and returns all unconsumed input, which is valid until consume.
+func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
+	r.lastRead, err = from.Read(r.buf[r.end:])
+	r.end += r.lastRead
+	return r.buf[:r.end], err
+}
+
+// consume drops the first used bytes and makes room for the next frame, whose size is need bytes,
+// or unknown if need is 0.
+func (r *readBuffer) consume(used, need int) {
+	rest := r.buf[used:r.end]
+	if size := r.nextSize(len(rest), need); size != len(r.buf) {
+		r.buf = make([]byte, size)
+	} else if used == 0 {
+		return
+	}
+	r.end = copy(r.buf, rest)
+}
+
+// nextSize grows the buffer for a large frame or after a read that nearly filled it, and shrinks it
+// after a large frame or many short reads. rest is the size of the unconsumed input.
+func (r *readBuffer) nextSize(rest, need int) int {
+	size, least := len(r.buf), max(need, rest+1)
+	if r.shortReads++; r.lastRead >= size/8 {
+		r.shortReads = 0
+	}
+	switch {
+	case need > size:
+		return need + readSmall // the start of the following frame shows whether to keep the memory
+	case size > readLarge && least <= readLarge:
+		return readLarge
+	case size < readLarge && (least > size || r.lastRead >= size*3/4):
+		return min(size*8, readLarge)
+	case least > size:
+		return size * 2
+	case r.shortReads >= shrinkAfter && size > readSmall && least <= size/8:
+		r.shortReads = 0
+		return max(size/8, readSmall)
+	}
+	return size
+}

@@ -1,0 +1,399 @@
+package broker
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/broker/auth"
+	"amqpd/cluster/meta"
+	"amqpd/exchange"
+)
+
+// authenticate checks a login, counts it, and audits a refusal. Refused credentials give a 403.
+func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, err error) {
+	attempt := auth.Attempt{Mechanism: mechanism, Response: response, Peer: peerIP(c.nc)}
+	if certificate := c.certificate(); certificate != nil {
+		attempt.Certified, attempt.External = true, c.b.tuned.Load().CertificateName.Of(certificate)
+	}
+	if c.b.Offers(mechanism) {
+		user, err = c.b.auth.Login(attempt)
+	} else {
+		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
+	}
+	c.b.logins.note(c.protocol, err)
+	if err == nil || errors.Is(err, auth.ErrMalformed) || errors.Is(err, auth.ErrMechanism) {
+		return user, err
+	}
+	c.log.Warn("login refused", slog.Any("error", err))
+	c.b.AuditRefusedLogin(Actor{Peer: c.nc.RemoteAddr().String(), Via: c.protocol}, "mechanism="+mechanism, err)
+	return user, amqp.AccessRefused(0, "%s", auth.RefusalText(mechanism))
+}
+
+// mechanisms are the SASL mechanisms offered on this connection.
+func (c *conn) mechanisms() []string {
+	return slices.DeleteFunc(auth.MechanismNames(c.certificate() != nil), func(name string) bool { return !c.b.Offers(name) })
+}
+
+// Offers tells whether clients may log in with a SASL mechanism.
+func (b *Broker) Offers(mechanism string) bool {
+	allowed := b.tuned.Load().Mechanisms
+	return allowed == nil || slices.Contains(allowed, mechanism)
+}
+
+// certificate is the client's TLS certificate, nil unless it was verified.
+func (c *conn) certificate() *x509.Certificate {
+	tc, ok := c.nc.(*tls.Conn)
+	if !ok {
+		return nil
+	}
+	chains := tc.ConnectionState().VerifiedChains
+	if len(chains) == 0 {
+		return nil
+	}
+	return chains[0][0]
+}
+
+// serverProperties announces the broker in connection.start, in key order
+// (amqp-behaviour §1.2).
+func (b *Broker) serverProperties() amqp.Table {
+	return amqp.Table{
+		{Key: "cluster_name", Value: amqp.LongStr(b.ClusterName())},
+		{Key: "copyright", Value: amqp.LongStr("Copyright (c) the amqpd authors")},
+		{Key: "information", Value: amqp.LongStr("amqpd " + Version + ", licensed under the Apache License 2.0")},
+		{Key: "platform", Value: amqp.LongStr(platform)},
+		{Key: "product", Value: amqp.LongStr(product)},
+		{Key: "version", Value: amqp.LongStr(version)},
+	}
+}
+
+// peerIP is the client's address without the port, nil where there is none. A proxy on
+// another machine that reports a loopback address means its own machine, not this one, so
+// the proxy's address counts then.
+func peerIP(nc net.Conn) net.IP {
+	if secured, is := nc.(*tls.Conn); is {
+		nc = secured.NetConn()
+	}
+	a, _ := nc.RemoteAddr().(*net.TCPAddr)
+	if proxied, is := nc.(interface{ ProxyAddr() *net.TCPAddr }); is && (a == nil || a.IP.IsLoopback()) {
+		a = proxied.ProxyAddr()
+	}
+	if a == nil {
+		return nil
+	}
+	return a.IP
+}
+
+// LoginCounts holds the number of login attempts with one protocol.
+type LoginCounts struct {
+	Protocol          string // "amqp091", "http"
+	Succeeded, Failed uint64
+}
+
+// logins counts login attempts by protocol.
+type logins struct {
+	mu     sync.Mutex
+	counts []LoginCounts // guarded by mu
+}
+
+// note counts a login attempt whose result was err.
+func (l *logins) note(protocol string, err error) {
+	if protocol == "amqp" {
+		protocol = "amqp091" // the label in RabbitMQ's metrics
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.counts, func(c LoginCounts) bool { return c.Protocol == protocol })
+	if i < 0 {
+		i, l.counts = len(l.counts), append(l.counts, LoginCounts{Protocol: protocol})
+	}
+	if err != nil {
+		l.counts[i].Failed++
+	} else {
+		l.counts[i].Succeeded++
+	}
+}
+
+// Logins returns the login attempts of each protocol since the node started. AMQP 0-9-1 and HTTP are
+// always listed, and come first.
+func (b *Broker) Logins() []LoginCounts {
+	b.logins.mu.Lock()
+	defer b.logins.mu.Unlock()
+	return slices.Clone(b.logins.counts)
+}
+
+// The kinds of access, short.
+const (
+	configure = auth.Configure
+	write     = auth.Write
+	read      = auth.Read
+)
+
+// directory shows the definitions' users and permissions to package auth.
+type directory struct{ state *meta.State }
+
+func (d directory) User(name string) (auth.User, bool) {
+	u, ok := d.state.View().User(name)
+	if !ok {
+		return auth.User{}, false
+	}
+	return auth.User{Name: u.Name, PasswordHash: u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: u.Tags}, true
+}
+
+func (d directory) Permission(user, vhost string) (auth.Permission, bool) {
+	p, ok := d.state.View().Permission(user, vhost)
+	if !ok {
+		return auth.Permission{}, false
+	}
+	return auth.Permission{Configure: p.Configure, Write: p.Write, Read: p.Read}, true
+}
+
+func (d directory) TopicPermissions(user, vhost string) []auth.TopicPermission {
+	var out []auth.TopicPermission
+	for p := range d.state.View().TopicPermissions(user, vhost) {
+		out = append(out, auth.TopicPermission{Exchange: p.Exchange, Write: p.Write, Read: p.Read})
+	}
+	return out
+}
+
+// authorize decides whether the connection's user may access a resource.
+// Permission changes are seen at once: the cache lives as long as an epoch.
+func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
+	if c.operates {
+		return nil
+	}
+	c.freshPermissions()
+	if err := c.allowed.Authorize(c.b.authorizer, c.user.Name, c.vhost.name, access, auth.Kind(kind), name); err != nil {
+		return c.vhost.refusal(id, err)
+	}
+	return nil
+}
+
+// refusal is the answer to somebody who may not do something in a virtual host. All
+// permissions go with a virtual host, so it may be that which is missing.
+func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
+	_, there := v.b.state.View().Vhost(v.name)
+	if !there || v.b.vhost(v.name) != v {
+		return vhostDeleted(v.name)
+	}
+	return amqp.AccessRefused(id, "%s", err.Error())
+}
+
+// authorizeTopic decides about a routing or binding key of a topic exchange;
+// other exchanges have no such permissions.
+func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.Exchange, key string) *amqp.Error {
+	if !isTopic(x) || c.operates {
+		return nil
+	}
+	c.freshPermissions()
+	err := c.allowed.AuthorizeTopic(c.b.authorizer, c.user.Name, c.vhost.name, access, x.Name, key)
+	if err != nil {
+		return c.vhost.refusal(id, err)
+	}
+	return nil
+}
+
+// isTopic tells whether x routes as a topic exchange.
+func isTopic(x exchange.Exchange) bool {
+	t, ok := x.RoutesAs()
+	return ok && t.Name == exchange.Topic
+}
+
+// authorizeSenderKeys checks the keys in CC and BCC as it would the routing key.
+func (c *conn) authorizeSenderKeys(x exchange.Exchange, cc, bcc exchange.Keys) error {
+	for _, keys := range [...]exchange.Keys{cc, bcc} {
+		for key := range keys.All() {
+			if e := c.authorizeTopic(amqp.MethodBasicPublish, write, x, string(key)); e != nil {
+				return e
+			}
+		}
+	}
+	return nil
+}
+
+// freshPermissions forgets decisions from before the last change.
+func (c *conn) freshPermissions() {
+	if epoch := c.b.permissionEpoch.Load(); epoch != c.allowedEpoch {
+		c.allowed.Clear()
+		c.allowedEpoch = epoch
+	}
+}
+
+// enter admits a connection to a virtual host, in the order of amqp-behaviour
+// §1.5, and counts it.
+func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
+	const id = amqp.MethodConnectionOpen
+	who := clientOf{name, c.user.Name}
+	most, now := b.limitsOf(who), openCounts{}
+	limited := min(most.ToVhost, most.OfUser) < unlimited
+	if limited {
+		now = b.openElsewhere(who)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.Paused() {
+		return nil, pausedClosure()
+	}
+	if e := b.connectionCap(); e != nil {
+		return nil, e
+	}
+	v := b.vhosts[name]
+	if v == nil {
+		return nil, amqp.NotAllowed(id, "vhost %s not found", name)
+	}
+	if limited {
+		now.add(b.countOpen(who))
+	}
+	if now.ToVhost >= most.ToVhost {
+		return nil, amqp.NotAllowed(id, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
+			name, c.user.Name, most.ToVhost)
+	}
+	if now.OfUser >= most.OfUser {
+		return nil, amqp.NotAllowed(id, "connection refused for user '%s': user connection limit (%d) is reached",
+			c.user.Name, most.OfUser)
+	}
+	if err := b.authorizer.AuthorizeVhost(c.user.Name, name); err != nil {
+		return nil, amqp.NotAllowed(id, "%s", err.Error())
+	}
+	c.entered, c.enteredAs = v, c.user.Name
+	return v, nil
+}
+
+// admitChannel holds the per-user limit of channels (amqp-behaviour §1.10) and counts
+// the channel. Those of a relay are counted by the client's own node.
+func (b *Broker) admitChannel(c *conn) *amqp.Error {
+	if c.relayed {
+		return nil
+	}
+	who := clientOf{c.vhost.name, c.user.Name}
+	most, now := b.limitsOf(who), openCounts{}
+	if most.Channels < unlimited {
+		now = b.openElsewhere(who)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Channels += int64(b.channelsOf[c.user.Name]); now.Channels >= most.Channels {
+		return amqp.NotAllowed(0, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
+			c.user.Name, most.Channels)
+	}
+	if e := b.channelCap(); e != nil {
+		return e
+	}
+	b.channelsOf[c.user.Name]++
+	b.churn.channelsCreated.Add(1)
+	return nil
+}
+
+// dismissChannels uncounts closed channels of a connection's user.
+func (b *Broker) dismissChannels(c *conn, n int) {
+	if c.relayed {
+		return
+	}
+	b.churn.channelsClosed.Add(uint64(n))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.channelsOf[c.user.Name] -= n; b.channelsOf[c.user.Name] == 0 {
+		delete(b.channelsOf, c.user.Name)
+	}
+}
+
+// impersonator tells whether messages may claim another user.
+func (c *conn) impersonator() bool {
+	return slices.Contains(c.user.Tags, "impersonator")
+}
+
+// Limits of connections and channels hold for all nodes together. Where there is one, the node that a
+// client connects to has the others say how much is open there.
+
+// serviceOpenings is what nodes ask each other on that.
+const serviceOpenings = "openings"
+
+// openingsPatience is how long a node may take to answer. One that takes longer counts as empty.
+const openingsPatience = time.Second
+
+// clientOf is a user in a virtual host.
+type clientOf struct{ Vhost, User string }
+
+// openCounts are how much is open, or may be at most: connections to the virtual host, and connections
+// and channels of the user.
+type openCounts struct{ ToVhost, OfUser, Channels int64 }
+
+// unlimited is more than anybody opens.
+const unlimited = 1 << 62
+
+// limitsOf tells how much may be open.
+func (b *Broker) limitsOf(who clientOf) openCounts {
+	most := openCounts{unlimited, unlimited, unlimited}
+	view := b.state.View()
+	if v, there := view.Vhost(who.Vhost); there {
+		if n, limited := v.Limit(meta.MaxConnections); limited {
+			most.ToVhost = n
+		}
+	}
+	if u, there := view.User(who.User); there {
+		if n, limited := u.Limit(meta.MaxConnections); limited {
+			most.OfUser = n
+		}
+		if n, limited := u.Limit(meta.MaxChannels); limited {
+			most.Channels = n
+		}
+	}
+	return most
+}
+
+// openHere counts on this node.
+func (b *Broker) openHere(who clientOf) (n openCounts) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.countOpen(who)
+}
+
+// countOpen counts on this node. REQUIRES mu.
+func (b *Broker) countOpen(who clientOf) (n openCounts) {
+	for c := range b.conns {
+		if c.entered != nil && c.entered == b.vhosts[who.Vhost] {
+			n.ToVhost++
+		}
+		if c.enteredAs == who.User {
+			n.OfUser++
+		}
+	}
+	n.Channels = int64(b.channelsOf[who.User])
+	return n
+}
+
+// openElsewhere counts on all other nodes.
+func (b *Broker) openElsewhere(who clientOf) (sum openCounts) {
+	if b.cluster == nil {
+		return sum
+	}
+	var asking sync.WaitGroup
+	var mu sync.Mutex
+	for _, m := range b.cluster.Members() {
+		if m.Self || !m.Present || m.Witness {
+			continue
+		}
+		asking.Go(func() {
+			if n, err := ask[openCounts](b, m.ID, serviceOpenings, openingsPatience, who); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				sum.add(n)
+			}
+		})
+	}
+	asking.Wait()
+	return sum
+}
+
+func (n *openCounts) add(other openCounts) {
+	n.ToVhost += other.ToVhost
+	n.OfUser += other.OfUser
+	n.Channels += other.Channels
+}

@@ -1,0 +1,468 @@
+package broker
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/mirror"
+)
+
+// TestDamagedMessagesGo damages a stored body and lets the message leave its
+// queue in each way that has to read it: the others come, the damaged one is
+// counted, and nothing is left of it, neither in the queue nor in the store.
+func TestDamagedMessagesGo(t *testing.T) {
+	dead := amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}}
+	for _, row := range []struct {
+		name string
+		args amqp.Table
+		take func(t *testing.T, b *Broker, k *client)
+	}{
+		{"deliver", nil, func(t *testing.T, _ *Broker, k *client) {
+			call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
+			k.consume(1, "q", false)
+			for _, body := range []string{"one", "three"} {
+				d := k.deliver(1)
+				if !strings.HasPrefix(d.body, body) {
+					t.Errorf("delivered %.10q, not %q", d.body, body)
+				}
+				k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag})
+			}
+		}},
+		{"deliver, automatic", nil, func(t *testing.T, _ *Broker, k *client) {
+			k.consume(1, "q", true)
+			for _, body := range []string{"one", "three"} {
+				if d := k.deliver(1); !strings.HasPrefix(d.body, body) {
+					t.Errorf("delivered %.10q, not %q", d.body, body)
+				}
+			}
+		}},
+		{"get", nil, func(t *testing.T, _ *Broker, k *client) {
+			for _, body := range []string{"one", "three"} {
+				d, ok := k.get(1, "q", false)
+				if !ok || !strings.HasPrefix(d.body, body) {
+					t.Errorf("got %.10q, %v", d.body, ok)
+				}
+				k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag})
+			}
+		}},
+		{"get by an agent", nil, func(t *testing.T, b *Broker, _ *client) {
+			a, err := b.As(Actor{User: "guest", Via: "http"}, "/")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if list, err := a.GetMessages("q", 3, -1, SettleAck); err != nil || len(list) != 2 {
+				t.Errorf("got %d messages, %v", len(list), err)
+			}
+		}},
+		{"dead letters", append(amqp.Table{{Key: "x-expires", Value: amqp.Long(3_600_000)}}, dead...), func(t *testing.T, b *Broker, k *client) {
+			k.durable(1, "dead", nil)
+			q := b.queue("/", "q")
+			w := b.borrow()
+			q.mu.Lock()
+			s, _ := q.settings()
+			s.MaxLength = 0
+			q.core.Configure(w.now, s, &w.fx)
+			w.perform(q)
+			q.mu.Unlock()
+			b.giveBack(w)
+			for _, body := range []string{"one", "three"} {
+				if d, ok := k.get(1, "dead", true); !ok || !strings.HasPrefix(d.body, body) {
+					t.Errorf("got %.10q, %v", d.body, ok)
+				}
+			}
+		}},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			dir := t.TempDir()
+			b := open(t, Options{DataDir: dir})
+			k := dial(t, b).guest()
+			k.durable(1, "q", row.args)
+			k.confirms(1)
+			for _, body := range []string{"one", "damaged", "three"} {
+				k.publish(1, "", "q", persistent, strings.Repeat(body+" ", 20))
+				want[amqp.BasicAck](k, 1)
+			}
+			k.bye()
+			stop(t, b)
+			damage(t, dir, "damaged damaged")
+
+			b = open(t, Options{DataDir: dir})
+			k = dial(t, b).guest()
+			row.take(t, b, k)
+			k.bye()
+			nothingLeft(t, b, "q")
+			if got := b.DamagedMessages(); got != 1 {
+				t.Errorf("%d messages counted as damaged, want one", got)
+			}
+			stop(t, b)
+			b = open(t, Options{DataDir: dir})
+			nothingLeft(t, b, "q")
+		})
+	}
+}
+
+// nothingLeft waits until a queue is empty and the store holds nothing.
+func nothingLeft(t *testing.T, b *Broker, queue string) {
+	t.Helper()
+	eventually(t, "the queue is empty and nothing is held", func() bool {
+		v, ok := b.Queue("/", queue)
+		return ok && v.Messages() == 0 && v.Persistent == 0 && b.store.Stats().References == 0
+	})
+	if err := b.store.Verify(); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestDamagedDelayedMessageGoes damages a message that an exchange keeps back.
+func TestDamagedDelayedMessageGoes(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest()
+		later(k)
+		k.confirms(1)
+		for _, body := range []string{"damaged", "good"} {
+			k.publish(1, "later", "", delay(60_000), strings.Repeat(body+" ", 20))
+			want[amqp.BasicAck](k, 1)
+		}
+		k.bye()
+		stop(t, b)
+		damage(t, b.o.DataDir, "damaged damaged")
+		b, k = reopen(t, b)
+		k.consume(1, "q", true)
+		if d := k.deliver(1); !strings.HasPrefix(d.body, "good") {
+			t.Errorf("got %.10q", d.body)
+		}
+		k.bye()
+		nothingLeft(t, b, "q")
+		if n := b.Delayed(); n != 0 {
+			t.Errorf("%d messages are still delayed", n)
+		}
+	})
+}
+
+// damage changes a byte in every segment that holds text. The node may run.
+func damage(t *testing.T, dir, text string) {
+	t.Helper()
+	segments, err := filepath.Glob(filepath.Join(dir, "log", "*.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := false
+	for _, path := range segments {
+		octets, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := bytes.Index(octets, []byte(text)); i >= 0 {
+			found = true
+			f, err := os.OpenFile(path, os.O_WRONLY, 0)
+			if err == nil {
+				_, err = f.WriteAt([]byte{octets[i] ^ 0x20}, int64(i))
+				err = errors.Join(err, f.Close())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if !found {
+		t.Fatalf("%q is in no segment", text)
+	}
+}
+
+// Files that were set aside are told at a start, and shown until somebody removes them.
+func TestSetAside(t *testing.T) {
+	dir := t.TempDir()
+	for name, octets := range map[string]int{"damaged/20260101T000000Z/log-1.idx": 100, "consensus/00000001.log.damaged": 20, "consensus/00000003.log": 3} {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, make([]byte, octets), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if found := setAside(dir); found != (SetAside{Files: 2, Octets: 120}) {
+		t.Errorf("found %+v", found)
+	}
+	if err := os.RemoveAll(filepath.Join(dir, "consensus")); err != nil {
+		t.Fatal(err)
+	}
+	var log bytes.Buffer
+	b := open(t, Options{DataDir: dir, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	if v := b.Node(); v.SetAside != (SetAside{Files: 1, Octets: 100}) {
+		t.Errorf("shown %+v", v.SetAside)
+	}
+	stop(t, b)
+	if !strings.Contains(log.String(), "files=1 octets=100") {
+		t.Errorf("not told at the start: %s", log.String())
+	}
+}
+
+// ailing is a queue q with copies on two nodes and three messages, the second of which is damaged on the
+// disk of the node that leads it. The other node is asked for that, and answers when it may.
+type ailing struct {
+	*testing.T
+	town          *town
+	leader, other *Broker
+	k             *client // of the leader
+	asked, answer chan struct{}
+	mayAnswer     func()
+	lost          atomic.Bool // the other node does not have it, either
+}
+
+func newAiling(t *testing.T) *ailing {
+	w := new(town)
+	nodes := w.settle(t, 2)
+	mirrorAll(t, nodes[0])
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "dead", nil)
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
+	k.confirms(1)
+	mortal := &amqp.PropertyList{DeliveryMode: 2, Expiration: "60000"}
+	for i, p := range []*amqp.PropertyList{persistent, mortal, persistent} {
+		k.publish(1, "", "q", p, strings.Repeat([]string{"one ", "damaged ", "three "}[i], 20))
+	}
+	answers(t, k, 3)
+	k.bye()
+	inSync(t, nodes[0], "q", len(nodes)) // else nobody else can lead it
+	stop(t, nodes[0])
+	damage(t, nodes[0].o.DataDir, "damaged damaged")
+
+	a := &ailing{T: t, town: w, other: nodes[1], asked: make(chan struct{}), answer: make(chan struct{})}
+	a.mayAnswer = sync.OnceFunc(func() { close(a.answer) })
+	a.Cleanup(a.mayAnswer)
+	looked := make(chan struct{})
+	var questions atomic.Int32
+	a.other.cluster.Handle(serviceMessage, answering(a.other, patience, func(m wantedMessage) []byte {
+		switch questions.Add(1) {
+		case 1: // the node looks through its copies when it starts
+			close(looked)
+			return nil
+		case 2:
+			close(a.asked)
+		}
+		if <-a.answer; a.lost.Load() {
+			return nil
+		}
+		return a.other.mirrors.message(m)
+	}))
+	a.leader = w.open(t, "amqpd@1", nodes[0].o.DataDir)
+	<-looked
+	a.lead(a.leader)
+	inSync(a, a.leader, "q", len(nodes))
+	announced(a, a.leader, "q")
+	a.k = dial(t, a.leader).guest()
+	a.k.confirms(1)
+	return a
+}
+
+// lead has a node lead the queue.
+func (a *ailing) lead(b *Broker) {
+	a.Helper()
+	eventually(a, "the node leads", func() bool {
+		for _, now := range []*Broker{a.leader, a.other} {
+			_ = now.MoveLead(Actor{}, now.vhost("/").queue("q").def.Load(), b.NodeName())
+		}
+		return b.queue("/", "q") != nil
+	})
+}
+
+// gets reads deliveries, which come in this order, and acknowledges them if they have to be.
+func (a *ailing) gets(noAck bool, bodies ...string) {
+	a.Helper()
+	for _, body := range bodies {
+		d := a.k.deliver(1)
+		if marked := body == "damaged"; !strings.HasPrefix(d.body, body) || d.Redelivered != marked {
+			a.Errorf("delivered %.10q, redelivered %t, and not %q", d.body, d.Redelivered, body)
+		}
+		if !noAck {
+			a.k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag})
+		}
+	}
+}
+
+// ends checks that nothing is left anywhere.
+func (a *ailing) ends() {
+	a.Helper()
+	a.k.bye()
+	for _, b := range []*Broker{a.leader, a.other} {
+		eventually(a, "nothing is held", func() bool { return b.store.Stats().References == 0 })
+		if err := b.store.Verify(); err != nil {
+			a.Error(err)
+		}
+		if lost := b.DamagedMessages() > 0; lost != (a.lost.Load() && b == a.leader) {
+			a.Errorf("%s has lost something: %t", b.NodeName(), lost)
+		}
+	}
+}
+
+// publish has another client publish a message, and waits for its confirm.
+func (a *ailing) publish(body string) {
+	a.Helper()
+	k := dial(a, a.leader).guest()
+	k.confirms(1)
+	announced(a, a.leader, "q")
+	k.publish(1, "", "q", persistent, body)
+	want[amqp.BasicAck](k, 1)
+	k.bye()
+}
+
+// A queue goes on while another node is asked for a message, which comes when it is there.
+func TestMending_QueueGoesOn(t *testing.T) {
+	for name, noAck := range map[string]bool{"acknowledged": false, "automatic": true} {
+		t.Run(name, func(t *testing.T) {
+			a := newAiling(t)
+			a.k.consume(1, "q", noAck)
+			a.gets(noAck, "one", "three")
+			<-a.asked
+			a.publish("four")
+			a.gets(noAck, "four")
+			eventually(t, "the queue is shown with one message", func() bool { v, _ := a.leader.Queue("/", "q"); return v.Messages() == 1 })
+			a.mayAnswer()
+			a.gets(noAck, "damaged")
+			a.ends()
+		})
+	}
+	t.Run("get", func(t *testing.T) {
+		a := newAiling(t)
+		for _, body := range []string{"one", "three", ""} {
+			if d, ok := a.k.get(1, "q", true); ok != (body != "") || !strings.HasPrefix(d.body, body) {
+				t.Errorf("got %.10q, %t; want %q", d.body, ok, body)
+			}
+		}
+		a.mayAnswer()
+		if d := a.k.awaitGet(1, "q"); !strings.HasPrefix(d.body, "damaged") || !d.Redelivered {
+			t.Errorf("got %.10q in the end, redelivered %t", d.body, d.Redelivered)
+		}
+		a.ends()
+	})
+}
+
+// What happens to the queue while another node is asked ends as if the message were whole.
+func TestMending_Meanwhile(t *testing.T) {
+	for _, row := range []struct {
+		name string
+		do   func(a *ailing)
+	}{
+		{"purge", func(a *ailing) {
+			if n := call[amqp.QueuePurgeOk](a.k, 1, &amqp.QueuePurge{Queue: "q"}).MessageCount; n != 1 {
+				a.Errorf("%d messages were purged", n)
+			}
+			a.mayAnswer()
+			a.publish("four")
+			a.gets(false, "four")
+		}},
+		{"deletion", func(a *ailing) {
+			call[amqp.QueueDeleteOk](a.k, 1, &amqp.QueueDelete{Queue: "q"})
+			want[amqp.BasicCancel](a.k, 1)
+			a.mayAnswer()
+		}},
+		{"new leader", func(a *ailing) {
+			a.lead(a.other)
+			a.gets(false, "damaged")
+			a.mayAnswer()
+		}},
+		{"stop", func(a *ailing) {
+			a.k.bye()
+			stop(a, a.leader)
+			a.leader = a.other
+			a.k = dial(a, a.other).guest()
+			a.k.consume(1, "q", false)
+			a.gets(false, "damaged")
+		}},
+		{"expiry", func(a *ailing) {
+			q, t := a.leader.queue("/", "q"), a.leader.borrow()
+			d, _ := q.mending.next()
+			a.leader.store.Mend(d.pos, a.other.mirrors.message(wantedMessage{q.id, d.seq}))
+			t.now += 2 * time.Minute.Milliseconds()
+			q.mended(t, q.mending, &d, nil, nil)
+			a.leader.store.Release(d.pos)
+			a.leader.giveBack(t)
+			if d := a.k.awaitGet(1, "dead"); !strings.HasPrefix(d.body, "damaged") {
+				a.Errorf("the dead letter is %.10q", d.body)
+			}
+			a.mayAnswer()
+		}},
+		{"the file is gone", func(a *ailing) {
+			q, t := a.leader.queue("/", "q"), a.leader.borrow()
+			d, _ := q.mending.next()
+			q.mended(t, q.mending, &d, a.other.mirrors.message(wantedMessage{q.id, d.seq}), nil)
+			a.leader.store.Release(d.pos)
+			a.leader.giveBack(t)
+			a.gets(false, "damaged")
+			a.mayAnswer()
+		}},
+		{"it is lost", func(a *ailing) {
+			a.lost.Store(true)
+			a.mayAnswer()
+			eventually(a, "the queue is empty", func() bool { v, _ := a.leader.Queue("/", "q"); return v.Messages() == 0 })
+		}},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			a := newAiling(t)
+			a.k.consume(1, "q", false)
+			a.gets(false, "one", "three")
+			<-a.asked
+			eventually(a, "the other node knows what is settled", func() (knows bool) {
+				a.other.mirrors.Copy(a.other.vhost("/").queue("q").id, func(c *mirror.Copy) { knows = c.Core.Ready() == 1 })
+				return knows
+			})
+			row.do(a)
+			a.ends()
+		})
+	}
+}
+
+// A message that only a node may have that is away waits for that.
+func TestMending_NodeComesBack(t *testing.T) {
+	a := newAiling(t)
+	a.mayAnswer()
+	stop(t, a.other)
+	a.k.consume(1, "q", false)
+	a.gets(false, "one", "three")
+	a.publish("four")
+	a.gets(false, "four")
+	a.other = a.town.open(t, "amqpd@2", a.other.o.DataDir)
+	a.gets(false, "damaged")
+	a.ends()
+}
+
+// A new copy is not in sync without a message that only a node may have that is away.
+func TestMending_NewCopy(t *testing.T) {
+	a := newAiling(t)
+	a.mayAnswer()
+	stop(t, a.other)
+	third := a.town.open(t, "amqpd@3", t.TempDir())
+	id := third.vhost("/").queue("q").id
+	eventually(t, "the new copy has what can be read", func() (has bool) {
+		third.mirrors.Copy(id, func(c *mirror.Copy) { has = c.Core.Ready() == 2 })
+		return has
+	})
+	inSync := func() int { p, _ := third.state.View().Placement(id); return p.InSync.Len() }
+	if n := inSync(); n != 1 {
+		t.Errorf("%d nodes are in sync", n)
+	}
+	a.other = a.town.open(t, "amqpd@2", a.other.o.DataDir)
+	eventually(t, "all are in sync", func() bool { return inSync() == 3 })
+	eventually(t, "the new copy leads", func() bool {
+		_ = a.leader.MoveLead(Actor{}, third.vhost("/").queue("q").def.Load(), third.NodeName())
+		return third.queue("/", "q") != nil
+	})
+	k := dial(t, third).guest()
+	for _, body := range []string{"one", "damaged", "three"} {
+		if d := k.awaitGet(1, "q"); !strings.HasPrefix(d.body, body) {
+			t.Errorf("got %.10q, not %q", d.body, body)
+		}
+	}
+	k.bye()
+	a.k.bye()
+}
