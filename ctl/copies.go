@@ -17,7 +17,7 @@ func copyFailure(err error, classic string) error {
 	switch {
 	case refused(err, http.StatusNotFound):
 		return errNoQueue
-	case refused(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "is no quorum queue"):
+	case refused(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "is not a quorum queue"):
 		return errors.New(classic)
 	}
 	return err

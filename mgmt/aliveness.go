@@ -8,11 +8,11 @@ import (
 	"amqpd/broker"
 )
 
-// alivenessQueue is declared by the test and stays.
+// alivenessQueue is the queue that the aliveness test declares. It is never deleted.
 const alivenessQueue = "aliveness-test"
 
-// getAliveness answers GET /api/aliveness-test/{vhost}: it declares a queue,
-// publishes a message to it and takes it out. The node that has the queue does that.
+// getAliveness handles GET /api/aliveness-test/{vhost}: it declares a queue, publishes a message to it
+// and gets the message back. The round trip runs on the node that hosts the queue.
 func getAliveness(c *call) error {
 	if _, err := c.vhost(); err != nil {
 		return err
@@ -22,30 +22,31 @@ func getAliveness(c *call) error {
 		return err
 	}
 	if _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: alivenessQueue}); err != nil {
-		return refusedRead(err)
+		return readError(err)
 	}
-	c.definitions = nil // they have the queue now
-	if q, there := c.view().Queue(c.path("vhost"), alivenessQueue); there {
-		return c.onNamed(c.s.nodes.NodeOf(q), func(c *call) error { return c.passMessage(a) })
+	c.definitions = nil // reload them: the queue exists now
+	if q, exists := c.view().Queue(c.path("vhost"), alivenessQueue); exists {
+		return c.onNamed(c.s.nodes.NodeOf(q), func(c *call) error { return c.roundTripMessage(a) })
 	}
-	return c.passMessage(a)
+	return c.roundTripMessage(a)
 }
 
-// passMessage answers whether a message comes through the queue of the test, which is here.
-func (c *call) passMessage(a *broker.Agent) error {
+// roundTripMessage publishes one message to the aliveness queue, which must be local, and gets it
+// back.
+func (c *call) roundTripMessage(a *broker.Agent) error {
 	msg := broker.Message{RoutingKey: alivenessQueue, Body: []byte("test_message")}
 	if _, err := a.Publish(msg); err != nil {
-		return refusedMessage(err)
+		return messageError(err)
 	}
 	got, err := a.GetMessages(alivenessQueue, 1, -1, broker.SettleAck)
 	var e *amqp.Error
 	switch {
 	case errors.As(err, &e):
-		return refusedMessage(e)
+		return messageError(e)
 	case err != nil:
 		return err
 	case len(got) == 0:
-		return c.answer(http.StatusServiceUnavailable, func(e *encoder) {
+		return c.respond(http.StatusServiceUnavailable, func(e *encoder) {
 			obj(m("status", str("failed")), m("reason", str("the message did not arrive"))).write(e, nil)
 		})
 	}

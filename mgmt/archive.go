@@ -10,76 +10,78 @@ import (
 	"amqpd/kv"
 )
 
-// Bounds on what saving costs, however many objects there are.
+// Limits on the cost of saving, however many objects there are.
 const (
-	saveObjects = 2000    // of one save
-	saveBytes   = 1 << 20 // of their series
-	// archiveBytes bounds all saved series. Beyond it an object that changes is deleted and not saved.
+	saveObjects = 2000    // objects per save
+	saveBytes   = 1 << 20 // encoded bytes per save
+	// archiveBytes limits the size of the file. Above it, the series of a changed object is deleted
+	// instead of saved.
 	archiveBytes = 64 << 20
-	// idleSave is the seconds between two saves while nothing moves but the figures of the machine.
+	// idleSave is the number of seconds between saves while only machine metrics change.
 	idleSave = 60
-	// lastSaves is how long a stop goes on saving objects.
+	// lastSaves is how long Stop keeps saving objects.
 	lastSaves = time.Second
 )
 
-// archive saves the sampler's series, so that charts survive a restart. After each sample its
-// goroutine writes the totals, the nodes, and those virtual hosts, durable queues and durable
-// exchanges whose changes have waited longest. Connections and channels end with the process.
+// Archive saves the sampler's series so that charts survive a restart. After each sample, its
+// goroutine writes the totals, the nodes, and the virtual hosts, durable queues and durable exchanges
+// whose changes have waited longest. Connections and channels end with the process and are not saved.
 //
-// The series are encoded under sampler.sampling, which guards the fields here too, and written
-// without any lock. The methods that the sampler calls accept a nil archive.
+// Series are encoded under Sampler.sampling, which also guards the fields here, and are written
+// without any lock. The methods that the sampler calls accept a nil Archive.
 type archive struct {
 	s    *sampler
 	db   *kv.DB
-	node string // the ID of this node: queue IDs mean nothing on another
+	node string // this node's ID; queue IDs mean nothing on another node
 
-	unsaved  []*record // in the order of their first change since they were saved
-	moved    bool      // the totals have changed since the last save
-	outdated bool      // nothing in the file is of use
-	sampled  int64     // unix second of the last sample
-	saved    int64     // of the last sample that was saved
+	unsaved       []*record // ordered by their first change since the last save
+	totalsChanged bool      // since the last save
+	outdated      bool      // the file's contents are useless and must be cleared
+	sampled       int64     // Unix time of the last sample
+	saved         int64     // Unix time of the last saved sample
 
-	wake     chan struct{} // has a token when a save is due
+	wake     chan struct{} // holds a token when a save is due
 	stopping chan struct{}
 	ended    chan struct{}
 }
 
-// record is the place of an object's series in the archive.
+// record tracks the save state of one object's series.
 type record struct {
-	archive *archive
-	key     string
-	series  *series // nil: the object is gone
-	waits   bool    // it is in archive.unsaved
-	since   int64   // while it waits: the file has its past up to this unix second
-	stored  bool    // the file may have it
-	hasPast bool    // with a past, not only with values
+	archive    *archive
+	key        string
+	series     *series // nil if the object was deleted
+	dirty      bool    // the record is in Archive.unsaved
+	since      int64   // while dirty: the file is complete up to this Unix time
+	stored     bool    // the file may contain the key
+	hasHistory bool    // the saved series includes history, not only values
 }
 
-// touch notes that the series has changed.
-func (r *record) touch() {
-	if !r.waits {
-		r.waits, r.since = true, r.archive.sampled
+// markDirty queues the series for saving.
+func (r *record) markDirty() {
+	if !r.dirty {
+		r.dirty, r.since = true, r.archive.sampled
 		r.archive.unsaved = append(r.archive.unsaved, r)
 	}
 }
 
-// delete notes that the object is gone. r may be nil.
+// delete queues the series for deletion. r may be nil.
 func (r *record) delete() {
 	if r != nil {
 		r.series = nil
-		r.touch()
+		r.markDirty()
 	}
 }
 
-// shrink notes that the series has no past any more. r may be nil.
+// shrink notes that the series no longer has any history. r may be nil.
 func (r *record) shrink() {
-	if r != nil && r.hasPast {
-		r.touch()
+	if r != nil && r.hasHistory {
+		r.markDirty()
 	}
 }
 
-// changed notes a change of o, which gets a record under key() if that is not "". o may be nil.
-func (a *archive) changed(o *sampled, key func() string) {
+// changed marks o as dirty. If o has no record yet, it gets one under key(), unless that returns "". o
+// may be nil.
+func (a *archive) changed(o *objectSeries, key func() string) {
 	if a == nil || o == nil {
 		return
 	}
@@ -90,23 +92,23 @@ func (a *archive) changed(o *sampled, key func() string) {
 		}
 		o.record = &record{archive: a, key: k, series: &o.series}
 	}
-	o.record.touch()
+	o.record.markDirty()
 }
 
-func (a *archive) vhostChanged(name string, o *sampled) {
+func (a *archive) vhostChanged(name string, o *objectSeries) {
 	a.changed(o, func() string { return vhostPrefix + name })
 }
 
-func (a *archive) queueChanged(view *meta.View, id uint64, o *sampled) {
+func (a *archive) queueChanged(view *meta.View, id uint64, o *objectSeries) {
 	a.changed(o, func() string {
-		if q, there := view.QueueByID(id); there && !q.Durable {
+		if q, exists := view.QueueByID(id); exists && !q.Durable {
 			return ""
 		}
 		return queueKey(id)
 	})
 }
 
-func (a *archive) exchangeChanged(o *sampled) {
+func (a *archive) exchangeChanged(o *objectSeries) {
 	a.changed(o, func() string {
 		if o.exchange == nil || !o.exchange.Durable {
 			return ""
@@ -117,21 +119,21 @@ func (a *archive) exchangeChanged(o *sampled) {
 
 func (a *archive) totalChanged() {
 	if a != nil {
-		a.moved = true
+		a.totalsChanged = true
 	}
 }
 
-// sampledAt notes that the sample of unix second now is complete.
+// sampledAt notes that the sample for Unix time now is complete.
 func (a *archive) sampledAt(now int64) {
 	if a == nil {
 		return
 	}
-	if a.sampled = now; a.moved || len(a.unsaved) > 0 || now-a.saved >= idleSave {
+	if a.sampled = now; a.totalsChanged || len(a.unsaved) > 0 || now-a.saved >= idleSave {
 		a.saveSoon()
 	}
 }
 
-// clear notes that the sampler has forgotten everything.
+// clear notes that the sampler was reset.
 func (a *archive) clear() {
 	if a != nil {
 		a.unsaved, a.outdated = nil, true
@@ -146,7 +148,8 @@ func (a *archive) saveSoon() {
 	}
 }
 
-// run saves until stop is called, and then once more with a last sample.
+// Run saves until Stop is called, then takes a final sample and saves once more. It closes the
+// database.
 func (a *archive) run() {
 	defer close(a.ended)
 	defer a.db.Close()
@@ -163,14 +166,14 @@ func (a *archive) run() {
 	}
 }
 
-// stop tells the goroutine to end.
+// Stop tells Run to finish.
 func (a *archive) stop() {
 	if a != nil {
 		close(a.stopping)
 	}
 }
 
-// wait waits for the end of the goroutine until ctx is done: a disk that hangs must not hold up a stop.
+// Wait waits until Run has returned or ctx is done, so that a hung disk cannot block shutdown.
 func (a *archive) wait(ctx context.Context) {
 	if a == nil {
 		return
@@ -181,14 +184,14 @@ func (a *archive) wait(ctx context.Context) {
 	}
 }
 
-// save writes one batch, and reports whether another is worth trying. What fails is tried again
-// after the next sample; the DB logs why.
+// Save writes one batch and reports whether another is worth trying. A failed batch is retried after
+// the next sample; the database logs the cause.
 func (a *archive) save() (more bool) {
 	full := a.db.Size() > archiveBytes
 	a.s.sampling.Lock()
 	outdated := a.outdated
 	taken, changes := a.take(full)
-	a.outdated, a.moved, a.saved, more = false, false, a.sampled, len(a.unsaved) > 0
+	a.outdated, a.totalsChanged, a.saved, more = false, false, a.sampled, len(a.unsaved) > 0
 	a.s.sampling.Unlock()
 
 	if outdated && a.db.Clear() != nil {
@@ -203,13 +206,13 @@ func (a *archive) save() (more bool) {
 	return more
 }
 
-// unsavedSince is a record that was taken for a save, with its field since of that time.
+// unsavedSince is a record taken for a save, with the value that its since field had then.
 type unsavedSince struct {
 	*record
 	from int64
 }
 
-// take encodes the next batch. REQUIRES sampling.
+// take encodes the next batch. The caller holds Sampler.sampling.
 func (a *archive) take(full bool) (taken []unsavedSince, changes []kv.Pair) {
 	a.unsaved = slices.DeleteFunc(a.unsaved, func(r *record) bool { return r.series == nil && !r.stored })
 	size := 0
@@ -221,8 +224,8 @@ func (a *archive) take(full bool) (taken []unsavedSince, changes []kv.Pair) {
 		if r.series != nil && !full {
 			value = r.series.encode()
 		}
-		r.waits, r.stored = false, true
-		r.hasPast = value != nil && r.series.hasPast()
+		r.dirty, r.stored = false, true
+		r.hasHistory = value != nil && r.series.hasHistory()
 		taken, changes = append(taken, unsavedSince{r, r.since}), append(changes, kv.Pair{Key: []byte(r.key), Value: value})
 		size += len(value)
 	}
@@ -240,33 +243,34 @@ func (a *archive) take(full bool) (taken []unsavedSince, changes []kv.Pair) {
 	return taken, append(changes, kv.Pair{Key: []byte(totalKey), Value: a.s.total.encode()}, kv.Pair{Key: []byte(headerKey), Value: h.encode()})
 }
 
-// retry puts a batch that was not written back in front. With all, the file is to be begun anew.
+// retry puts an unwritten batch back at the front of the list. If all is set, the whole file is
+// rewritten.
 func (a *archive) retry(taken []unsavedSince, all bool) {
 	a.s.sampling.Lock()
 	defer a.s.sampling.Unlock()
-	if a.outdated { // the sampler was reset meanwhile
+	if a.outdated { // the sampler was reset in the meantime
 		return
 	}
 	front := make([]*record, len(taken))
 	for i, t := range taken {
-		front[i], t.waits = t.record, false // some have changed again, and wait further behind
+		front[i], t.dirty = t.record, false // some changed again and are also further down the list
 	}
-	a.unsaved = append(front, slices.DeleteFunc(a.unsaved, func(r *record) bool { return !r.waits })...)
+	a.unsaved = append(front, slices.DeleteFunc(a.unsaved, func(r *record) bool { return !r.dirty })...)
 	for _, t := range taken {
-		t.waits, t.since = true, t.from
+		t.dirty, t.since = true, t.from
 	}
-	if a.outdated, a.moved = all, true; all {
-		a.s.vhosts.touchAll()
-		a.s.queues.touchAll()
-		a.s.exchanges.touchAll()
+	if a.outdated, a.totalsChanged = all, true; all {
+		a.s.vhosts.markAllDirty()
+		a.s.queues.markAllDirty()
+		a.s.exchanges.markAllDirty()
 	}
 }
 
-// touchAll has every series saved again that has a record.
-func (b book[K]) touchAll() {
+// markAllDirty queues every series that has a record for saving.
+func (b seriesMap[K]) markAllDirty() {
 	for _, s := range b {
 		if s.record != nil {
-			s.record.touch()
+			s.record.markDirty()
 		}
 	}
 }

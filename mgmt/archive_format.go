@@ -9,13 +9,13 @@ import (
 	"sync"
 )
 
-// The keys of the archive. The header's sorts last, so it is never ahead of the series.
+// Keys in the archive. The header's key sorts last, so the header is never newer than the series.
 const (
 	nodePrefix     = "n" // + ID
 	queuePrefix    = "q" // + ID, big-endian
 	totalKey       = "t"
 	vhostPrefix    = "v" // + name
-	exchangePrefix = "x" // + length of the virtual host's name, that name, the exchange's
+	exchangePrefix = "x" // + length of the virtual host name, that name, the exchange name
 	headerKey      = "z"
 )
 
@@ -27,7 +27,7 @@ func exchangeKey(x objectName) string {
 	return exchangePrefix + string([]byte{byte(len(x.vhost))}) + x.vhost + x.name
 }
 
-// parseExchangeKey is the inverse of exchangeKey, for what follows the prefix.
+// parseExchangeKey is the inverse of exchangeKey. It takes the key without its prefix.
 func parseExchangeKey(rest string) (x objectName, ok bool) {
 	if rest == "" || len(rest) <= int(rest[0]) {
 		return x, false
@@ -36,39 +36,40 @@ func parseExchangeKey(rest string) (x objectName, ok bool) {
 	return objectName{rest[1:end], rest[end:]}, true
 }
 
-// archiveHeader says whose series the file has, and up to when.
+// archiveHeader records which node wrote the file and up to when its series are complete.
 type archiveHeader struct {
 	Layout                uint32
 	Node                  string
-	Totals, Objects       int64 // unix seconds up to which total and nodes, and all other series, are complete
+	Totals, Objects       int64 // Unix times: Totals covers the totals and nodes, Objects the rest
 	TotalGaps, ObjectGaps gaps
 }
 
 func (h *archiveHeader) encode() []byte {
-	text, _ := json.Marshal(h) // of numbers and a string
+	text, _ := json.Marshal(h) // cannot fail for numbers and a string
 	return text
 }
 
-// archiveLayout changes with the numbers of the figures and the spans, which saved series refer
-// to. A file of another layout is begun anew. Raise the version when series.encode changes.
+// archiveLayout is a checksum of the metric numbers and retention spans that saved series refer to. A
+// file with a different layout is discarded. Increment the version when series.encode changes.
 var archiveLayout = sync.OnceValue(func() uint32 {
 	const version = 1
-	return crc32.ChecksumIEEE(fmt.Append(nil, version, figureTable, retainGlobal, retainBasic))
+	return crc32.ChecksumIEEE(fmt.Append(nil, version, metricTable, retainGlobal, retainBasic))
 })
 
-// encode lays out what a restart would lose of a series, nil if that is nothing. All numbers are varints:
+// encode serialises the parts of a series that a restart would lose, and returns nil if there are
+// none. All numbers are varints:
 //
-//	line   figure, value with its offset, number of tracks, the tracks
-//	track  first, then tail and last as differences to the point before; length of buf, buf
+//	entry  metric, value plus offset, number of tracks, the tracks
+//	track  first; tail and last as deltas from the previous point; length of buf; buf
 func (s *series) encode() (b []byte) {
-	for i := range s.lines {
-		l := &s.lines[i]
-		if l.past == nil && (l.value == 0 || !l.figure.gauge()) {
+	for i := range s.entries {
+		l := &s.entries[i]
+		if l.tracks == nil && (l.value == 0 || !l.metric.gauge()) {
 			continue
 		}
-		b = appendVarints(b, int64(l.figure), l.value+l.offset, int64(len(l.past)))
-		for j := range l.past {
-			t := &l.past[j]
+		b = appendVarints(b, int64(l.metric), l.value+l.offset, int64(len(l.tracks)))
+		for j := range l.tracks {
+			t := &l.tracks[j]
 			b = appendVarints(b, t.first.at, t.first.value, t.tail.at-t.first.at, t.tail.value-t.first.value,
 				t.last.at-t.tail.at, t.last.value-t.tail.value, int64(len(t.buf)))
 			b = append(b, t.buf...)
@@ -94,10 +95,10 @@ func decodeSeries(b []byte, keep retention) (s series, ok bool) {
 	}
 	for ok && len(b) > 0 {
 		f, value, tracks := number(), number(), number()
-		if f < 0 || f >= int64(numFigures) || tracks != 0 && tracks != int64(len(keep)) {
+		if f < 0 || f >= int64(numMetrics) || tracks != 0 && tracks != int64(len(keep)) {
 			return s, false
 		}
-		l := line{figure: figure(f), value: value}
+		l := entry{metric: figure(f), value: value}
 		for range tracks {
 			var t track
 			t.first = point{number(), number()}
@@ -108,9 +109,9 @@ func decodeSeries(b []byte, keep retention) (s series, ok bool) {
 				return s, false
 			}
 			t.buf, b = slices.Clone(b[:size]), b[size:]
-			l.past = append(l.past, t)
+			l.tracks = append(l.tracks, t)
 		}
-		s.lines = append(s.lines, l)
+		s.entries = append(s.entries, l)
 	}
 	return s, ok
 }

@@ -8,12 +8,12 @@ import (
 	"amqpd/kv"
 )
 
-// clockSlack is how many seconds the saved samples may lie ahead of the clock. Beyond that one of
-// the two is wrong, and charts would stand still until the clock has caught up.
+// clockSlack is how many seconds the saved samples may be ahead of the clock. Beyond that either the
+// file or the clock is wrong, and charts would freeze until the clock caught up.
 const clockSlack = 60
 
-// restore continues the series that db has, and returns the archive, which is not running yet. node is
-// this node's ID. The sampler has taken no sample yet.
+// Restore loads the series saved in db and returns the archive, which is not running yet. node is this
+// node's ID. It must be called before the first sample.
 func (s *sampler) restore(db *kv.DB, node string) *archive {
 	s.sampling.Lock()
 	defer s.sampling.Unlock()
@@ -23,7 +23,7 @@ func (s *sampler) restore(db *kv.DB, node string) *archive {
 
 	var h archiveHeader
 	err := db.Ascend([]byte(headerKey), func(_, value []byte) bool {
-		_ = json.Unmarshal(value, &h) // then h.Layout is wrong
+		_ = json.Unmarshal(value, &h) // on failure h.Layout does not match
 		return false
 	})
 	switch {
@@ -31,7 +31,7 @@ func (s *sampler) restore(db *kv.DB, node string) *archive {
 		a.outdated = true
 		return a
 	case h.Totals > now+clockSlack:
-		s.log.Warn("the saved history of rates is from the future and is dropped; is the clock right?", "seconds_ahead", h.Totals-now)
+		s.log.Warn("discarding saved rate history that is dated in the future; check the clock", "seconds_ahead", h.Totals-now)
 		a.outdated = true
 		return a
 	}
@@ -52,15 +52,15 @@ func (s *sampler) restore(db *kv.DB, node string) *archive {
 	return a
 }
 
-// restorer hands saved series to the objects that still exist.
+// restorer attaches saved series to the objects that still exist.
 type restorer struct {
 	*archive
 	view      *meta.View
-	nodeNames map[string]string // by ID; a node may have another name after a restart
-	now       int64             // unix second of the first sample
+	nodeNames map[string]string // by ID; a node may be renamed across a restart
+	now       int64             // Unix time of the first sample
 }
 
-// resume continues one series, and reports whether its object exists.
+// resume restores one series and reports whether its object exists.
 func (r *restorer) resume(key string, value []byte) bool {
 	s, rest := r.s, key[1:]
 	switch key[:1] {
@@ -72,22 +72,22 @@ func (r *restorer) resume(key string, value []byte) bool {
 		}
 		return ok
 	case nodePrefix:
-		name, there := r.nodeNames[rest]
-		return there && resumeIn(r, s.nodes, name, retainGlobal, "", value)
+		name, exists := r.nodeNames[rest]
+		return exists && resumeIn(r, s.nodes, name, retainGlobal, "", value)
 	case vhostPrefix:
-		_, there := r.view.Vhost(rest)
-		return there && resumeIn(r, s.vhosts, rest, retainGlobal, key, value)
+		_, exists := r.view.Vhost(rest)
+		return exists && resumeIn(r, s.vhosts, rest, retainGlobal, key, value)
 	case queuePrefix:
 		if len(rest) != 8 {
 			return false
 		}
 		id := binary.BigEndian.Uint64([]byte(rest))
-		_, there := r.view.QueueByID(id) // an ID is never given again
-		return there && resumeIn(r, s.queues, id, retainBasic, key, value)
+		_, exists := r.view.QueueByID(id) // IDs are never reused
+		return exists && resumeIn(r, s.queues, id, retainBasic, key, value)
 	case exchangePrefix:
 		name, ok := parseExchangeKey(rest)
-		x, there := r.view.Exchange(name.vhost, name.name)
-		if ok = ok && there && resumeIn(r, s.exchanges, name, retainBasic, key, value); ok {
+		x, exists := r.view.Exchange(name.vhost, name.name)
+		if ok = ok && exists && resumeIn(r, s.exchanges, name, retainBasic, key, value); ok {
 			s.exchanges[name].exchange = x
 		}
 		return ok
@@ -95,18 +95,19 @@ func (r *restorer) resume(key string, value []byte) bool {
 	return false
 }
 
-// resumeIn puts a saved series in the place of what a book has under name. It gets a record unless key is "".
-func resumeIn[K comparable](r *restorer, b book[K], name K, keep retention, key string, value []byte) bool {
+// resumeIn replaces the series under name in b with a saved one. The series gets a record unless key
+// is "".
+func resumeIn[K comparable](r *restorer, b seriesMap[K], name K, keep retention, key string, value []byte) bool {
 	old, ok := decodeSeries(value, keep)
 	if !ok {
 		return false
 	}
-	o := &sampled{series: old}
+	o := &objectSeries{series: old}
 	changed := o.resume(keep, r.now, b.find(name))
 	if b[name] = o; key != "" {
-		o.record = &record{archive: r.archive, key: key, series: &o.series, stored: true, hasPast: o.hasPast()}
+		o.record = &record{archive: r.archive, key: key, series: &o.series, stored: true, hasHistory: o.hasHistory()}
 		if changed {
-			o.record.touch()
+			o.record.markDirty()
 		}
 	}
 	return true

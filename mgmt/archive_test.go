@@ -22,9 +22,9 @@ type restarting struct {
 	*fixture
 	test      *testing.T
 	dir, file string
-	now       int64 // unix seconds
+	now       int64 // Unix time
 	db        *kv.DB
-	refuse    error // what writes fail with
+	refuse    error // if set, writes fail with this error
 }
 
 func newRestarting(t *testing.T) *restarting {
@@ -47,7 +47,7 @@ func (n *restarting) start() {
 	n.sampler.restore(n.db, b.ID())
 }
 
-// crash ends the node without a last save.
+// crash stops the node without a final save.
 func (n *restarting) crash() {
 	n.db.Close()
 	n.sampler.archive = nil
@@ -57,7 +57,7 @@ func (n *restarting) crash() {
 	}
 }
 
-// restart crashes, and starts so many ticks later.
+// restart crashes the node and starts it again the given number of sample intervals later.
 func (n *restarting) restart(ticks int64) {
 	n.crash()
 	n.now += ticks * tick
@@ -68,7 +68,7 @@ func (n *restarting) declare(queue string) {
 	n.want(201, "", "PUT", "/api/queues/%2F/"+queue, `{"durable":true}`)
 }
 
-// step publishes to the queue q, and takes and saves the next sample.
+// step publishes messages to queue q, then takes and saves the next sample.
 func (n *restarting) step(messages int) {
 	for range messages {
 		n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{"delivery_mode":2},"routing_key":"q","payload":"","payload_encoding":"string"}`)
@@ -78,7 +78,7 @@ func (n *restarting) step(messages int) {
 	n.sampler.archive.save()
 }
 
-// chart checks the last samples of a figure, the oldest first; "_" follows one in a gap.
+// chart checks a metric's latest samples, oldest first. A sample inside a gap is followed by "_".
 func (n *restarting) chart(path, key, want string) {
 	n.test.Helper()
 	age := (len(strings.Fields(want)) - 1) * tick
@@ -106,7 +106,7 @@ func (n *restarting) chart(path, key, want string) {
 	}
 }
 
-// published checks the samples of all objects that count a message for q.
+// published checks the samples of every object that counts a message published to q.
 func (n *restarting) published(want string) {
 	n.test.Helper()
 	n.chart("/overview", "message_stats.publish", want)
@@ -140,7 +140,7 @@ func TestArchive_ChartsSurviveACrash(t *testing.T) {
 	n.restart(1) // before its first sample
 	n.step(4)
 	n.published("0 3 5 5_ 5_ 5 6 6_ 6_ 10")
-	if node := n.sampler.nodes.find(n.broker.NodeName()); node.at(figQueueCreated, (n.now-9*tick)*1000) != 0 || !node.moved(figQueueCreated) {
+	if node := n.sampler.nodes.find(n.broker.NodeName()); node.at(figQueueCreated, (n.now-9*tick)*1000) != 0 || !node.hasHistoryOf(figQueueCreated) {
 		t.Error("the node has lost its past with its name")
 	}
 }
@@ -225,13 +225,14 @@ func TestArchive_CatchesUpAfterAFailure(t *testing.T) {
 	}
 }
 
-// With more changed queues than one save takes, the gap of objects begins where the file is complete.
+// If more queues changed than one save takes, the objects' gap starts at the time up to which the file
+// is complete.
 func TestArchive_SavesInBoundedBatches(t *testing.T) {
 	n := newRestarting(t)
 	n.step(1)
 	s := n.sampler
 	for id := range uint64(2 * saveObjects) {
-		s.archive.queueChanged(s.all.Definitions(), 1000+id, s.queues.note(s.basic, 1000+id, n.now+tick, []reading{{figReady, 1}}))
+		s.archive.queueChanged(s.all.Definitions(), 1000+id, s.queues.update(s.basic, 1000+id, n.now+tick, []reading{{figReady, 1}}))
 	}
 	n.step(1)
 	if saved := strings.Count(n.keys(), queuePrefix); saved != 1+saveObjects {
@@ -260,7 +261,7 @@ func TestSeries_Encoding(t *testing.T) {
 	rnd, now := rand.New(rand.NewPCG(1, 2)), int64(1_800_000_000)
 	for count := int64(0); count < 1e6; count += rnd.Int64N(1000) {
 		now += tick * rnd.Int64N(20)
-		s.note(retainGlobal, now, []reading{{1, count % 400_000}, {figReady, rnd.Int64N(100)}})
+		s.update(retainGlobal, now, []reading{{1, count % 400_000}, {figReady, rnd.Int64N(100)}})
 	}
 	value := s.encode()
 	back, ok := decodeSeries(value, retainGlobal)

@@ -7,26 +7,26 @@ import (
 	"amqpd/broker"
 )
 
-// attempts is what DELETE of the counts of logins left behind: the counts of the
-// broker only rise, and metrics go on from them.
+// attempts holds the login counts as of the last reset through the API. The broker's own counters
+// never decrease, because metrics depend on them.
 type attempts struct {
 	mu    sync.Mutex
-	since map[string]broker.LoginCounts // by protocol, at the latest reset; guarded by mu
+	since map[string]broker.LoginCounts // by protocol; guarded by mu
 }
 
 var attemptShape = shape[broker.LoginCounts]{
 	{"protocol", func(l broker.LoginCounts) value { return str(l.Protocol) }},
-	{"auth_attempts", func(l broker.LoginCounts) value { return whole(l.Succeeded + l.Failed) }},
-	{"auth_attempts_failed", func(l broker.LoginCounts) value { return whole(l.Failed) }},
-	{"auth_attempts_succeeded", func(l broker.LoginCounts) value { return whole(l.Succeeded) }},
+	{"auth_attempts", func(l broker.LoginCounts) value { return integer(l.Succeeded + l.Failed) }},
+	{"auth_attempts_failed", func(l broker.LoginCounts) value { return integer(l.Failed) }},
+	{"auth_attempts_succeeded", func(l broker.LoginCounts) value { return integer(l.Succeeded) }},
 }
 
-// loginAttempts answers GET /api/auth/attempts/{node}.
+// loginAttempts handles GET /api/auth/attempts/{node}.
 func loginAttempts(c *call) error {
 	return items(c, attemptShape, c.s.attempts.count(c.s.broker.Logins()))
 }
 
-// count takes from rows what was counted before the latest reset.
+// count subtracts the counts at the last reset from rows.
 func (a *attempts) count(rows []broker.LoginCounts) []broker.LoginCounts {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -38,7 +38,7 @@ func (a *attempts) count(rows []broker.LoginCounts) []broker.LoginCounts {
 	return rows
 }
 
-// resetLoginAttempts answers DELETE of the same.
+// resetLoginAttempts handles DELETE /api/auth/attempts/{node}.
 func resetLoginAttempts(c *call) error {
 	a := &c.s.attempts
 	a.mu.Lock()
@@ -50,10 +50,10 @@ func resetLoginAttempts(c *call) error {
 	return c.noContent()
 }
 
-// attemptSources answers GET and DELETE of .../source: where logins come from is
-// in the audit log, and is not counted.
+// attemptSources handles GET and DELETE /api/auth/attempts/{node}/source. Logins are not counted by
+// source; the audit log has the addresses.
 func attemptSources(c *call) error {
-	if c.row.method == http.MethodDelete {
+	if c.route.method == http.MethodDelete {
 		return c.noContent()
 	}
 	return items(c, attemptShape, []broker.LoginCounts{})

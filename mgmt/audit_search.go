@@ -8,27 +8,27 @@ import (
 	"amqpd/audit"
 )
 
-// Records of a page.
+// Page sizes, in records.
 const (
 	defaultAuditPage = 100
 	maxAuditPage     = 1000
 )
 
-// auditInputs are what a query may have.
+// auditInputs describes the query parameters of GET /api/audit.
 var auditInputs = []input{
-	{name: "node", kind: "string", doc: "The node whose trail is searched; the one that answers unless given"},
-	{name: "user", kind: "string", doc: "Who acted, or the name that a refused login claimed"},
+	{name: "node", kind: "string", doc: "The node whose trail is searched; default: the responding node"},
+	{name: "user", kind: "string", doc: "The acting user, or the name given in a failed login"},
 	{name: "action", kind: "string", doc: "An action such as queue.delete, or queue for all actions on queues"},
 	{name: "vhost", kind: "string", doc: "The virtual host"},
-	{name: "outcome", kind: "string", doc: "How it ended", choices: []string{"done", "refused"}},
-	{name: "text", kind: "string", doc: "What any field has to contain, without regard to case"},
-	{name: "from", kind: "string", doc: "The earliest time, as in RFC 3339 or in milliseconds since 1970"},
-	{name: "to", kind: "string", doc: "The first time that is too late, in the same form"},
-	{name: "limit", kind: "integer", doc: "Records of a page, up to 1000; 100 unless given"},
-	{name: "cursor", kind: "string", doc: "The cursor of the page before"},
+	{name: "outcome", kind: "string", doc: "The outcome", choices: []string{"done", "refused"}},
+	{name: "text", kind: "string", doc: "Text that any field must contain, ignoring case"},
+	{name: "from", kind: "string", doc: "Start of the period, in RFC 3339 or Unix milliseconds"},
+	{name: "to", kind: "string", doc: "End of the period (exclusive), in the same format"},
+	{name: "limit", kind: "integer", doc: "Records per page, up to 1000; default 100"},
+	{name: "cursor", kind: "string", doc: "The cursor returned with the previous page"},
 }
 
-// getAudit answers GET /api/audit, which RabbitMQ does not have: a page of this node's audit trail.
+// getAudit handles GET /api/audit, an amqpd extension. It returns one page of this node's audit trail.
 func getAudit(c *call) error {
 	query, err := c.auditQuery()
 	if err != nil {
@@ -45,7 +45,7 @@ func getAudit(c *call) error {
 	if page.Problem != nil {
 		problem = str(page.Problem.Error())
 	}
-	return c.answer(http.StatusOK, func(e *encoder) {
+	return c.respond(http.StatusOK, func(e *encoder) {
 		e.begin('{')
 		e.member("node", str(c.s.broker.NodeName()), nil)
 		e.member("problem", problem, nil)
@@ -61,12 +61,12 @@ func getAudit(c *call) error {
 }
 
 func auditObject(r *audit.Record) object {
-	return obj(m("id", whole(r.ID)), m("timestamp", whole(r.Time.UnixMilli())), m("action", str(r.Action)), m("outcome", str(r.Outcome)),
+	return obj(m("id", integer(r.ID)), m("timestamp", integer(r.Time.UnixMilli())), m("action", str(r.Action)), m("outcome", str(r.Outcome)),
 		m("user", str(r.User)), m("peer", str(r.Peer)), m("via", str(r.Via)), m("vhost", str(r.Vhost)), m("object", str(r.Object)),
 		m("detail", str(r.Detail)), m("reason", str(r.Reason)))
 }
 
-// auditQuery reads the parameters.
+// auditQuery parses the query parameters.
 func (c *call) auditQuery() (q audit.Query, err error) {
 	q = audit.Query{User: c.query("user"), Action: c.query("action"), Vhost: c.query("vhost"), Outcome: c.query("outcome"), Text: c.query("text")}
 	if q.Outcome != "" && q.Outcome != "done" && q.Outcome != "refused" {
@@ -90,7 +90,7 @@ func (c *call) auditQuery() (q audit.Query, err error) {
 	return q, err
 }
 
-// queryTime reads a parameter that is a time, the zero time when it is not there.
+// queryTime parses a query parameter as a time. It returns the zero time if the parameter is absent.
 func (c *call) queryTime(name string) (time.Time, error) {
 	text := c.query(name)
 	if text == "" {

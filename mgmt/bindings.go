@@ -14,7 +14,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// bindingShape is management-api §10.
+// bindingShape is the JSON form of a binding (management-api §10).
 var bindingShape = shape[*meta.Binding]{
 	{"source", func(b *meta.Binding) value { return str(b.Source) }},
 	{"vhost", func(b *meta.Binding) value { return str(b.Vhost) }},
@@ -30,14 +30,14 @@ var bindingShape = shape[*meta.Binding]{
 	{"properties_key", func(b *meta.Binding) value { return str(propertiesKey(b)) }},
 }
 
-// implicit is the binding by which the default exchange reaches a queue. It is
-// listed, but is no object of the definitions.
-func implicit(vhost, queue string) *meta.Binding {
+// implicitBinding returns the binding from the default exchange to a queue. The API lists it, although
+// it is not stored in the definitions.
+func implicitBinding(vhost, queue string) *meta.Binding {
 	return &meta.Binding{Vhost: vhost, Destination: queue, DestinationType: "queue", Key: queue}
 }
 
-// propertiesKey tells the bindings between two ends apart (management-api §10):
-// the encoded routing key, and a hash of the arguments where there are any.
+// propertiesKey identifies a binding among those with the same source and destination (management-api
+// §10). It is the encoded routing key, followed by a hash of the arguments if there are any.
 func propertiesKey(b *meta.Binding) string {
 	key := formEncode(b.Key)
 	if b.Key == meta.NullKey {
@@ -52,9 +52,10 @@ func propertiesKey(b *meta.Binding) string {
 	return key
 }
 
-// named tells whether a segment of a path names b. The routing key in it may be
-// encoded once more than the path is, as it should, or not (management-api §10).
-func named(b *meta.Binding, segment string) bool {
+// matchesSegment reports whether a path segment is the properties key of b. The routing key in the
+// segment should be encoded once more than the path, but is also accepted if it is not (management-api
+// §10).
+func matchesSegment(b *meta.Binding, segment string) bool {
 	key, hash, _ := strings.Cut(segment, "~")
 	decoded, err := url.QueryUnescape(key)
 	if err != nil || decoded != b.Key {
@@ -63,16 +64,16 @@ func named(b *meta.Binding, segment string) bool {
 	if len(b.Arguments) == 0 {
 		return hash == ""
 	}
-	return hash == argumentsHash(b.Arguments) || hash == firstArgumentsHash(b.Arguments)
+	return hash == argumentsHash(b.Arguments) || hash == legacyArgumentsHash(b.Arguments)
 }
 
-// argumentsHash is the part of a properties_key that tells arguments apart.
+// argumentsHash returns the part of a properties_key that identifies the arguments.
 func argumentsHash(args amqp.Table) string {
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, hashOf(args)))
 }
 
-// firstArgumentsHash is what version 0.1 gave in its place. Tools may have kept it.
-func firstArgumentsHash(args amqp.Table) string {
+// legacyArgumentsHash returns the hash that version 0.1 used instead. Tools may have stored it.
+func legacyArgumentsHash(args amqp.Table) string {
 	fields := slices.Clone(args)
 	slices.SortFunc(fields, func(a, b amqp.Field) int { return strings.Compare(a.Key, b.Key) })
 	h := fnv.New32a()
@@ -80,18 +81,18 @@ func firstArgumentsHash(args amqp.Table) string {
 	if err != nil {
 		text = []byte(err.Error())
 	}
-	_, _ = h.Write(text) // a hash takes everything
+	_, _ = h.Write(text) // writing to a hash never fails
 	return base64.RawURLEncoding.EncodeToString(h.Sum(nil))
 }
 
-// formEncode writes letters, digits, ".", "-" and "_" as they are, a blank as
-// "+" and every other byte as %XX.
-func formEncode(s string) string { return encodeOctets(s, "-_.", true) }
+// formEncode keeps letters, digits, ".", "-" and "_", writes a space as "+" and escapes every other
+// byte as %XX.
+func formEncode(s string) string { return percentEncode(s, "-_.", true) }
 
-// pathEncode writes a segment of a path; only what a URL never reserves stays.
-func pathEncode(s string) string { return encodeOctets(s, "-_.~", false) }
+// pathEncode escapes a path segment, keeping only the unreserved characters of URLs.
+func pathEncode(s string) string { return percentEncode(s, "-_.~", false) }
 
-func encodeOctets(s, kept string, blankIsPlus bool) string {
+func percentEncode(s, kept string, blankIsPlus bool) string {
 	const upper = "0123456789ABCDEF"
 	var b strings.Builder
 	for i := range len(s) {
@@ -109,8 +110,7 @@ func encodeOctets(s, kept string, blankIsPlus bool) string {
 	return b.String()
 }
 
-// bindings answers GET /api/bindings, and of one virtual host with its name
-// behind it: the implicit ones first.
+// bindings handles GET /api/bindings and /api/bindings/{vhost}. Implicit bindings come first.
 func bindings(c *call) error {
 	vhosts, err := c.visibleVhosts()
 	if err != nil {
@@ -119,65 +119,65 @@ func bindings(c *call) error {
 	rows := []*meta.Binding{}
 	for _, v := range vhosts {
 		for q := range c.view().Queues(v.Name) {
-			rows = append(rows, implicit(v.Name, q.Name))
+			rows = append(rows, implicitBinding(v.Name, q.Name))
 		}
 		explicit := slices.Collect(c.view().Bindings(v.Name))
-		slices.SortStableFunc(explicit, byEnds)
+		slices.SortStableFunc(explicit, compareBindings)
 		rows = append(rows, explicit...)
 	}
 	return items(c, bindingShape, rows)
 }
 
-// byEnds is the order in which bindings are listed: a queue and an exchange of
-// one name are neighbours.
-func byEnds(a, b *meta.Binding) int {
+// compareBindings orders bindings for listing. A queue and an exchange with the same name sort next to
+// each other.
+func compareBindings(a, b *meta.Binding) int {
 	return cmp.Or(strings.Compare(a.Source, b.Source), strings.Compare(a.Destination, b.Destination), strings.Compare(a.Key, b.Key))
 }
 
-// queueBindings answers GET /api/queues/{vhost}/{name}/bindings; the implicit
-// one is there even where the queue is not.
+// queueBindings handles GET /api/queues/{vhost}/{name}/bindings. The implicit binding is listed even
+// if the queue does not exist.
 func queueBindings(c *call) error {
 	vhost, queue := c.path("vhost"), c.path("name")
 	if _, exists := c.view().Vhost(vhost); !exists {
 		return items(c, bindingShape, []*meta.Binding{})
 	}
-	rows := []*meta.Binding{implicit(vhost, queue)}
+	rows := []*meta.Binding{implicitBinding(vhost, queue)}
 	return items(c, bindingShape, slices.AppendSeq(rows, c.view().BindingsTo(vhost, "queue", queue)))
 }
 
-// exchangeIsSource answers GET /api/exchanges/{vhost}/{name}/bindings/source.
+// exchangeIsSource handles GET /api/exchanges/{vhost}/{name}/bindings/source.
 func exchangeIsSource(c *call) error {
 	return items(c, bindingShape, c.bindingsFrom(c.path("vhost"), c.exchange("name")))
 }
 
-// exchangeIsDestination answers the same for .../bindings/destination.
+// exchangeIsDestination handles GET /api/exchanges/{vhost}/{name}/bindings/destination.
 func exchangeIsDestination(c *call) error {
 	rows := []*meta.Binding{}
 	return items(c, bindingShape, slices.AppendSeq(rows, c.view().BindingsTo(c.path("vhost"), "exchange", c.exchange("name"))))
 }
 
-// bindingsFrom lists the bindings from an exchange, the default one too.
+// bindingsFrom lists the bindings whose source is an exchange, which may be the default exchange.
 func (c *call) bindingsFrom(vhost, exchange string) []*meta.Binding {
 	rows := []*meta.Binding{}
 	if exchange != "" {
 		rows = slices.AppendSeq(rows, c.view().BindingsFrom(vhost, exchange))
-		slices.SortStableFunc(rows, byEnds)
+		slices.SortStableFunc(rows, compareBindings)
 		return rows
 	}
 	for q := range c.view().Queues(vhost) {
-		rows = append(rows, implicit(vhost, q.Name))
+		rows = append(rows, implicitBinding(vhost, q.Name))
 	}
 	return rows
 }
 
-// destinationTypes are the letters of a path for what a binding leads to.
+// destinationTypes maps the {type} letter of a path to a destination type.
 var destinationTypes = map[string]string{"q": "queue", "e": "exchange"}
 
-// ends gives the two ends of the path.
-func (c *call) ends() (b meta.Binding, err error) {
+// bindingEnds returns a binding with the source and destination named in the path.
+func (c *call) bindingEnds() (b meta.Binding, err error) {
 	kind, known := destinationTypes[c.path("type")]
 	if !known {
-		return b, badRequest("a binding leads to a queue (q) or an exchange (e), not to %s", c.path("type"))
+		return b, badRequest("the destination type must be q (queue) or e (exchange), not %s", c.path("type"))
 	}
 	b = meta.Binding{Vhost: c.path("vhost"), Source: c.exchange("source"), Destination: c.path("destination"), DestinationType: kind}
 	if kind == "exchange" {
@@ -186,16 +186,16 @@ func (c *call) ends() (b meta.Binding, err error) {
 	return b, nil
 }
 
-// between lists the bindings between the two ends of the path.
-func (c *call) between() ([]*meta.Binding, error) {
-	ends, err := c.ends()
+// bindingsOfPath lists the bindings between the source and destination named in the path.
+func (c *call) bindingsOfPath() ([]*meta.Binding, error) {
+	ends, err := c.bindingEnds()
 	if err != nil {
 		return nil, err
 	}
 	rows := []*meta.Binding{}
 	if ends.Source == "" {
 		if _, exists := c.view().Queue(ends.Vhost, ends.Destination); exists && ends.DestinationType == "queue" {
-			rows = append(rows, implicit(ends.Vhost, ends.Destination))
+			rows = append(rows, implicitBinding(ends.Vhost, ends.Destination))
 		}
 		return rows, nil
 	}
@@ -207,9 +207,9 @@ func (c *call) between() ([]*meta.Binding, error) {
 	return rows, nil
 }
 
-// bindingsBetween answers GET /api/bindings/{vhost}/e/{source}/{type}/{destination}.
+// bindingsBetween handles GET /api/bindings/{vhost}/e/{source}/{type}/{destination}.
 func bindingsBetween(c *call) error {
-	rows, err := c.between()
+	rows, err := c.bindingsOfPath()
 	if err != nil {
 		return err
 	}
@@ -218,19 +218,19 @@ func bindingsBetween(c *call) error {
 
 // bindingOfPath finds the one binding that the path names.
 func (c *call) bindingOfPath() (*meta.Binding, error) {
-	rows, err := c.between()
+	rows, err := c.bindingsOfPath()
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range rows {
-		if named(b, c.path("properties")) {
+		if matchesSegment(b, c.path("properties")) {
 			return b, nil
 		}
 	}
 	return nil, notFound()
 }
 
-// binding answers GET of one binding.
+// binding handles GET of a single binding.
 func binding(c *call) error {
 	b, err := c.bindingOfPath()
 	if err != nil {
@@ -239,10 +239,10 @@ func binding(c *call) error {
 	return single(c, bindingShape, b)
 }
 
-// postBinding answers POST between two ends, always with 201 and the place of
-// the binding, relative to the request.
+// postBinding creates a binding. It always responds with 201 and the binding's location, relative to
+// the request.
 func postBinding(c *call) error {
-	b, err := c.ends()
+	b, err := c.bindingEnds()
 	if err != nil {
 		return err
 	}
@@ -273,7 +273,7 @@ func postBinding(c *call) error {
 	return nil
 }
 
-// deleteBinding answers DELETE of one binding.
+// deleteBinding handles DELETE of a single binding.
 func deleteBinding(c *call) error {
 	b, err := c.bindingOfPath()
 	if err != nil {

@@ -12,48 +12,47 @@ import (
 )
 
 const (
-	// bodiesShare is the part of the memory limit that the bodies of all requests
-	// may take: one of so many.
+	// bodiesShare limits all request bodies together to 1/bodiesShare of the memory limit.
 	bodiesShare = 8
-	// bodyPatience is how long a request waits for others that hold it.
-	bodyPatience = 5 * time.Second
-	// smallBody is what a body may have without being counted, bytes: declarations go
-	// on whatever others send.
+	// bodyBudgetTimeout is how long a request waits for other requests to release memory.
+	bodyBudgetTimeout = 5 * time.Second
+	// smallBody is the size in bytes up to which a body is not counted, so that declarations succeed
+	// whatever other clients send.
 	smallBody = 64 << 10
-	// decoded is how many bytes one of JSON becomes at the most while it is read: small
-	// values in lists and objects.
-	decoded = 32
-	// firstRead is what is made ready for a body at first, bytes.
+	// decodeFactor is the most memory, in bytes, that one byte of JSON takes once decoded. The worst
+	// case is small values in arrays and objects.
+	decodeFactor = 32
+	// firstRead is the initial size of a body's buffer, in bytes.
 	firstRead = 4 << 10
-	// maxLogin bounds what somebody sends who is not logged in yet, bytes.
+	// maxLogin limits the body of an unauthenticated request, in bytes.
 	maxLogin = 16 << 10
 )
 
 var (
 	errBodyTooLarge = badRequest("Exceeded HTTP request body size limit")
-	errBodiesFull   = &refusal{http.StatusServiceUnavailable, "service_unavailable",
-		str("the bodies of other requests take the memory that there is for them; try again later")}
+	errBodiesFull   = &apiError{http.StatusServiceUnavailable, "service_unavailable",
+		str("the memory for request bodies is used up by other requests; try again later")}
 )
 
-// bodies counts what the bodies of all requests take, from the first byte that is
-// read to the answer. One request at a time may have any size beside the rest: so there
-// is always one that gets on, and large ones do not keep each other waiting for ever.
-type bodies struct {
+// bodyBudget accounts for the memory of all request bodies, from the first byte read until the
+// response. One request at a time may exceed the budget. That request always makes progress, so large
+// requests cannot deadlock each other.
+type bodyBudget struct {
 	mu    sync.Mutex
-	taken int64         // by all but that one
-	large bool          // there is that one
-	freed chan struct{} // closed when something was given back; nil: nobody waits
+	taken int64         // bytes reserved, without the oversized request
+	large bool          // a request is exceeding the budget
+	freed chan struct{} // closed when memory is released; nil if nobody waits
 }
 
-// share is what one request takes.
-type share struct {
-	octets int64
-	large  bool // it is the one that may have any size
+// reservation is one request's part of the budget.
+type reservation struct {
+	size  int64
+	large bool // this is the request that may exceed the budget
 }
 
-// take adds n bytes to a share, or waits for others.
-func (b *bodies) take(ctx context.Context, s *share, n, most int64) error {
-	ctx, cancel := context.WithTimeout(ctx, bodyPatience)
+// take adds n bytes to a reservation, waiting for other requests if necessary.
+func (b *bodyBudget) take(ctx context.Context, s *reservation, n, most int64) error {
+	ctx, cancel := context.WithTimeout(ctx, bodyBudgetTimeout)
 	defer cancel()
 	for {
 		freed := b.try(s, n, most)
@@ -68,8 +67,8 @@ func (b *bodies) take(ctx context.Context, s *share, n, most int64) error {
 	}
 }
 
-// try is take without waiting: it returns what to wait for.
-func (b *bodies) try(s *share, n, most int64) (freed <-chan struct{}) {
+// try is the non-blocking form of take. It returns nil on success, or a channel to wait on.
+func (b *bodyBudget) try(s *reservation, n, most int64) (freed <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -77,7 +76,7 @@ func (b *bodies) try(s *share, n, most int64) (freed <-chan struct{}) {
 	case b.taken+n <= most:
 		b.taken += n
 	case !b.large:
-		b.taken -= s.octets
+		b.taken -= s.size
 		s.large, b.large = true, true
 	default:
 		if b.freed == nil {
@@ -85,13 +84,13 @@ func (b *bodies) try(s *share, n, most int64) (freed <-chan struct{}) {
 		}
 		return b.freed
 	}
-	s.octets += n
+	s.size += n
 	return nil
 }
 
-// give ends a share.
-func (b *bodies) give(s *share) {
-	if s.octets == 0 {
+// release returns a reservation to the budget.
+func (b *bodyBudget) release(s *reservation) {
+	if s.size == 0 {
 		return
 	}
 	b.mu.Lock()
@@ -99,43 +98,42 @@ func (b *bodies) give(s *share) {
 	if s.large {
 		b.large = false
 	} else {
-		b.taken -= s.octets
+		b.taken -= s.size
 	}
-	*s = share{}
+	*s = reservation{}
 	if b.freed != nil {
 		close(b.freed)
 		b.freed = nil
 	}
 }
 
-// largest is how many bytes the body of the call may have.
-func (c *call) largest() int64 {
+// maxBodySize returns the largest body, in bytes, that the call's route accepts.
+func (c *call) maxBodySize() int64 {
 	switch {
-	case c.row.access == open:
+	case c.route.access == open:
 		return maxLogin
-	case c.row.media&messageIn != 0:
-		// In JSON a message takes a third more in base64, and as text up to twice its
-		// size as a rule.
+	case c.route.media&messageIn != 0:
+		// In JSON a message grows by a third as base64, and usually to at most twice its size as text.
 		return min(2*int64(c.s.broker.MaxMessageSize())+policy.MaxBody, policy.MaxLargeBody)
-	case c.row.media&largeIn != 0:
+	case c.route.media&largeIn != 0:
 		return policy.MaxLargeBody
 	}
 	return policy.MaxBody
 }
 
-// readAll reads the request's body, up to the limit of its route. RabbitMQ 3.10 has
-// none; later releases have one and these words (management-api §1).
+// readAll reads the request body, up to the route's limit. RabbitMQ 3.10 has no limit; the error text
+// is that of later releases (management-api §1).
 func (c *call) readAll() ([]byte, error) {
-	text, err := c.read(c.largest())
+	text, err := c.read(c.maxBodySize())
 	if err != nil {
-		// Most clients send everything before they look for an answer.
+		// Most clients send the whole body before they read the response.
 		_, _ = io.CopyN(io.Discard, c.r.Body, policy.MaxLargeBody)
 	}
 	return text, err
 }
 
-// read reads a body of at most limit bytes. Memory follows what has arrived: where a
-// size is announced, all of it is there after a quarter has come.
+// read reads a body of at most limit bytes. The buffer grows fourfold as data arrives, so an announced
+// size is only allocated in full once a quarter of it has been received.
 func (c *call) read(limit int64) ([]byte, error) {
 	announced := c.r.ContentLength
 	if announced > limit {
@@ -147,12 +145,12 @@ func (c *call) read(limit int64) ([]byte, error) {
 	var text []byte
 	for {
 		if len(text) == cap(text) {
-			size := min(max(firstRead, 4*int64(cap(text))), announced+1) // and one to see the end
+			size := min(max(firstRead, 4*int64(cap(text))), announced+1) // one extra byte detects the end
 			if size == int64(cap(text)) {
 				return nil, errBodyTooLarge
 			}
 			if size > smallBody {
-				if err := c.takeBody((size - int64(cap(text))) * c.grows()); err != nil {
+				if err := c.takeBody((size - int64(cap(text))) * c.bodyCost()); err != nil {
 					return nil, err
 				}
 			}
@@ -169,16 +167,16 @@ func (c *call) read(limit int64) ([]byte, error) {
 	}
 }
 
-// grows is what a byte of the body counts: that of a message, or of definitions, which an
-// administrator sends, stays as it is for the most part.
-func (c *call) grows() int64 {
-	if c.row.media&(messageIn|largeIn) != 0 {
+// bodyCost returns how many bytes of budget one byte of the body costs. Messages and definitions
+// (which only administrators send) hardly grow when decoded.
+func (c *call) bodyCost() int64 {
+	if c.route.media&(messageIn|largeIn) != 0 {
 		return 1
 	}
-	return decoded
+	return decodeFactor
 }
 
-// takeBody counts n more bytes for the call's body, until the call is over.
+// takeBody reserves n more bytes for the call's body until the call ends.
 func (c *call) takeBody(n int64) error {
 	most := int64(policy.MaxLargeBody)
 	if limit := c.s.broker.Limits().Memory; limit > 0 {

@@ -13,35 +13,35 @@ import (
 	"amqpd/broker"
 )
 
-// One body always passes, others wait for it a little.
+// One oversized body is always admitted; the others wait for it briefly.
 func TestBodies_ShareABudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &bodies{}
-		take := func(s *share, n int64) error { return b.take(t.Context(), s, n, 100) }
-		large, small, late := &share{}, &share{}, &share{}
+		b := &bodyBudget{}
+		take := func(s *reservation, n int64) error { return b.take(t.Context(), s, n, 100) }
+		large, small, late := &reservation{}, &reservation{}, &reservation{}
 		if err := errors.Join(take(large, 90), take(large, 900), take(small, 60)); err != nil {
 			t.Fatalf("a large one and a small one: %v", err)
 		}
 		begin := time.Now()
-		if err := take(late, 50); err == nil || time.Since(begin) != bodyPatience {
-			t.Errorf("%v after %v, want a refusal after %v", err, time.Since(begin), bodyPatience)
+		if err := take(late, 50); err == nil || time.Since(begin) != bodyBudgetTimeout {
+			t.Errorf("%v after %v, want a refusal after %v", err, time.Since(begin), bodyBudgetTimeout)
 		}
 		done := make(chan error)
 		go func() { done <- take(late, 50) }()
 		synctest.Wait()
-		b.give(large)
+		b.release(large)
 		if err := <-done; err != nil || !late.large {
 			t.Errorf("after the large one: %v", err)
 		}
-		b.give(small)
-		b.give(late)
+		b.release(small)
+		b.release(late)
 		if b.taken != 0 || b.large {
-			t.Errorf("%d octets are left", b.taken)
+			t.Errorf("%d bytes are left", b.taken)
 		}
 	})
 }
 
-// A message that is too large is refused while it is read; one at the limit arrives.
+// An oversized message is rejected while it is being read, and one exactly at the limit is accepted.
 func TestBodies_OfMessages(t *testing.T) {
 	n := newNode(t)
 	const most = 4 << 20
@@ -49,7 +49,7 @@ func TestBodies_OfMessages(t *testing.T) {
 	n.broker.Tune(broker.Options{MaxMessageSize: most})
 	n.apply(queueNamed("q"))
 	const head, tail = `{"properties":{},"routing_key":"q","payload_encoding":"string","payload":"`, `"}`
-	publish := func(status, size int, text string) (octets uint64) {
+	publish := func(status, size int, text string) (allocated uint64) {
 		t.Helper()
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -68,30 +68,30 @@ func TestBodies_OfMessages(t *testing.T) {
 		t.Errorf("a message of 4 MiB took %d KiB", took>>10)
 	}
 	if n.bodies.taken != 0 {
-		t.Errorf("%d octets are still counted", n.bodies.taken)
+		t.Errorf("%d bytes are still counted", n.bodies.taken)
 	}
 }
 
-// Small values in a large object take many times their text while they are read, so many such
-// requests at a time wait for each other.
+// A large object of small values takes many times its size once decoded, so concurrent requests of
+// that kind wait for each other.
 func TestBodies_CountWhatTheyBecome(t *testing.T) {
 	n := newNode(t)
 	n.broker.SetLimits(broker.Limits{Memory: 1 << 30})
 	text := `{"arguments":{"x":[1` + strings.Repeat(",1", 100_000) + `]}}`
 	counted := int64(0)
-	n.want(400, `{"error":"bad_request","reason":"arguments: larger than 122880 octets"}`, "PUT", "/api/queues/%2F/q", "x", func(r *http.Request) {
+	n.want(400, `{"error":"bad_request","reason":"arguments: larger than 122880 bytes"}`, "PUT", "/api/queues/%2F/q", "x", func(r *http.Request) {
 		r.ContentLength = int64(len(text))
 		r.Body = io.NopCloser(io.MultiReader(strings.NewReader(text), at(func() { counted = n.bodies.taken })))
 	})
-	if counted < int64(decoded*(len(text)-smallBody)) {
-		t.Errorf("a body of %d octets counts %d", len(text), counted)
+	if counted < int64(decodeFactor*(len(text)-smallBody)) {
+		t.Errorf("a body of %d bytes counts %d", len(text), counted)
 	}
 	if n.bodies.taken != 0 {
-		t.Errorf("%d octets are still counted", n.bodies.taken)
+		t.Errorf("%d bytes are still counted", n.bodies.taken)
 	}
 }
 
-// at is an empty text that calls itself when it is reached.
+// at is an empty reader that calls the function when it is read.
 type at func()
 
 // Read implements io.Reader.

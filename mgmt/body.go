@@ -14,7 +14,7 @@ import (
 // body is the decoded JSON object of a request.
 type body map[string]json.RawMessage
 
-// body reads the request's object. Nothing and null count as {}.
+// body reads and decodes the request's JSON object. An empty body and null count as {}.
 func (c *call) body() (body, error) {
 	text, err := c.readAll()
 	if err != nil {
@@ -23,7 +23,7 @@ func (c *call) body() (body, error) {
 	return decodeBody(text)
 }
 
-// bodyWith is body, which must have keys.
+// bodyWith is like body, but also requires the given keys.
 func (c *call) bodyWith(keys ...string) (body, error) {
 	b, err := c.body()
 	if err != nil {
@@ -32,8 +32,8 @@ func (c *call) bodyWith(keys ...string) (body, error) {
 	return b, b.require(keys...)
 }
 
-// action reads a body that asks for an action by its name. A value that is no text is
-// returned as it stands there, and names no action.
+// action reads a body with an "action" key. A value that is not a string is returned as its JSON text,
+// which matches no action.
 func (c *call) action() (b body, name string, err error) {
 	if b, err = c.bodyWith("action"); err != nil {
 		return nil, "", err
@@ -47,7 +47,7 @@ func (c *call) action() (b body, name string, err error) {
 	return b, name, nil
 }
 
-// decodeBody decodes an object as RabbitMQ takes it (management-api §2.2).
+// decodeBody decodes an object by RabbitMQ's rules (management-api §2.2).
 func decodeBody(text []byte) (body, error) {
 	text = bytes.TrimSpace(text)
 	if len(text) == 0 || string(text) == "null" {
@@ -67,8 +67,8 @@ func decodeBody(text []byte) (body, error) {
 	return b, nil
 }
 
-// raw is a value as it is written, and plain what a string says. Both stay where they are
-// in the request's body, because a message may be large.
+// raw is the JSON text of a value, and plain is the content of a string. Both point into the request
+// body instead of copying it, because a message may be large.
 type (
 	raw   []byte
 	plain []byte
@@ -80,7 +80,7 @@ func (r *raw) UnmarshalJSON(text []byte) error { *r = text; return nil }
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *plain) UnmarshalText(text []byte) error { *p = text; return nil }
 
-// require refuses a body without some of keys, and names all that it lacks.
+// require returns an error that names all keys missing from the body, if any.
 func (b body) require(keys ...string) error {
 	var lacking []string
 	for _, key := range keys {
@@ -94,8 +94,8 @@ func (b body) require(keys ...string) error {
 	return badRequest("%s", keysMissing(lacking))
 }
 
-// keysMissing writes missing keys as Erlang prints such a list: broken into
-// lines when it is 79 columns or wider.
+// keysMissing formats missing keys the way Erlang prints a list: it is split into lines once it is 79
+// columns or wider.
 func keysMissing(keys []string) string {
 	terms := make([]string, len(keys))
 	for i, key := range keys {
@@ -107,14 +107,14 @@ func keysMissing(keys []string) string {
 	return "[" + strings.Join(terms, ",\n ") + "]"
 }
 
-// has tells whether there is a key with a value other than null.
+// has reports whether key is present and not null.
 func (b body) has(key string) bool {
 	text, is := b[key]
 	return is && string(text) != "null"
 }
 
-// text gives a string, def when the key is missing or null. Tools in Erlang write it as a
-// list of character codes.
+// text returns a string, or def if the key is missing or null. It also accepts a list of character
+// codes, which is how Erlang tools write strings.
 func (b body) text(key, def string) (string, error) {
 	if !b.has(key) {
 		return def, nil
@@ -130,7 +130,7 @@ func (b body) text(key, def string) (string, error) {
 	return "", badValue("not_string", string(b[key]))
 }
 
-// routingKey gives the routing key, which may be written as a number, as for RabbitMQ.
+// routingKey returns the routing key. As in RabbitMQ, it may be written as a number.
 func (b body) routingKey() (string, error) {
 	const key = "routing_key"
 	if b.has(key) && json.Unmarshal(b[key], new(float64)) == nil {
@@ -139,7 +139,7 @@ func (b body) routingKey() (string, error) {
 	return b.text(key, "")
 }
 
-// flag gives a boolean, also written as text; def when the key is missing.
+// flag returns a boolean, which may be quoted, or def if the key is missing.
 func (b body) flag(key string, def bool) (bool, error) {
 	if !b.has(key) {
 		return def, nil
@@ -154,8 +154,7 @@ func (b body) flag(key string, def bool) (bool, error) {
 	}
 }
 
-// integer gives a whole number, also written as text; def when the key is
-// missing.
+// integer returns an integer, which may be quoted, or def if the key is missing.
 func (b body) integer(key string, def int64) (int64, error) {
 	if !b.has(key) {
 		return def, nil
@@ -168,7 +167,7 @@ func (b body) integer(key string, def int64) (int64, error) {
 	return n, nil
 }
 
-// mandatoryText gives a string that must be one.
+// mandatoryText returns a string, and fails for a missing key or any other type.
 func (b body) mandatoryText(key string) (string, error) {
 	var s *string
 	if json.Unmarshal(b[key], &s) != nil || s == nil {
@@ -177,7 +176,7 @@ func (b body) mandatoryText(key string) (string, error) {
 	return *s, nil
 }
 
-// decoded is the whole body with its numbers as they were written.
+// decoded decodes the whole body, keeping numbers as json.Number.
 func (b body) decoded() (map[string]any, error) {
 	raw := make(map[string]any, len(b))
 	for key, text := range b {
@@ -190,7 +189,7 @@ func (b body) decoded() (map[string]any, error) {
 	return raw, nil
 }
 
-// decodeAny decodes JSON with its numbers as they were written.
+// decodeAny decodes JSON, keeping numbers as json.Number.
 func decodeAny(text json.RawMessage) (v any, err error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -200,8 +199,8 @@ func decodeAny(text json.RawMessage) (v any, err error) {
 	return v, nil
 }
 
-// table gives an AMQP table; nothing, null and an empty list count as an empty
-// one (management-api §2.2).
+// table returns an AMQP table. A missing key, null and [] count as an empty table (management-api
+// §2.2).
 func (b body) table(key string) (amqp.Table, error) {
 	if !b.has(key) {
 		return nil, nil
@@ -213,7 +212,7 @@ func (b body) table(key string) (amqp.Table, error) {
 	case err != nil:
 		return nil, badRequest("%s: %v", key, err)
 	case len(t.Append(nil)) > policy.MaxArguments:
-		return nil, badRequest("%s: larger than %d octets", key, policy.MaxArguments)
+		return nil, badRequest("%s: larger than %d bytes", key, policy.MaxArguments)
 	}
 	return t, nil
 }

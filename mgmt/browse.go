@@ -14,30 +14,29 @@ import (
 )
 
 const (
-	// defaultBrowse is how many messages a page has unless the query says.
+	// defaultBrowse is the default page size, in messages.
 	defaultBrowse = 50
-	// defaultTruncate is how many bytes of a body are shown unless the query
-	// says.
+	// defaultTruncate is the default number of bytes shown of each message body.
 	defaultTruncate = 50_000
 )
 
-// browseStates are the values of state.
+// browseStates maps the values of the state parameter.
 var browseStates = map[string]broker.MessageState{
 	"": broker.AnyState, "all": broker.AnyState, "ready": broker.ReadyState, "unacknowledged": broker.UnackedState,
 }
 
-// browseInputs are what a query may have.
+// browseInputs describes the query parameters of the browse endpoint.
 var browseInputs = slices.Concat([]input{
-	{name: "limit", kind: "integer", doc: "Messages of a page, up to 500; 50 unless given"},
-	{name: "cursor", kind: "string", doc: "The cursor of the page before"},
-	{name: "order", kind: "string", doc: "Which come first", choices: []string{"oldest", "newest"}},
-	{name: "state", kind: "string", doc: "Which are shown", choices: []string{"all", "ready", "unacknowledged"}},
-	{name: "truncate", kind: "integer", doc: "Octets of each body, at most; 50000 unless given"},
-	{name: "encoding", kind: "string", doc: "How bodies are written", choices: []string{"auto", "base64"}},
+	{name: "limit", kind: "integer", doc: "Messages per page, up to 500; default 50"},
+	{name: "cursor", kind: "string", doc: "The cursor returned with the previous page"},
+	{name: "order", kind: "string", doc: "Which messages come first", choices: []string{"oldest", "newest"}},
+	{name: "state", kind: "string", doc: "Which messages are listed", choices: []string{"all", "ready", "unacknowledged"}},
+	{name: "truncate", kind: "integer", doc: "Maximum bytes of each body; default 50000"},
+	{name: "encoding", kind: "string", doc: "The encoding of bodies", choices: []string{"auto", "base64"}},
 }, filterInputs)
 
-// getBrowse answers GET /api/queues/{vhost}/{queue}/browse, which RabbitMQ does
-// not have: a page of a queue's messages, which stay as they are.
+// getBrowse handles GET /api/queues/{vhost}/{queue}/browse, an amqpd extension. It returns one page of
+// a queue's messages without changing them.
 func getBrowse(c *call) error {
 	query, err := c.browseQuery()
 	if err != nil {
@@ -53,16 +52,16 @@ func getBrowse(c *call) error {
 	}
 	page, err := a.Browse(query)
 	if err != nil {
-		return refusedRead(err)
+		return readError(err)
 	}
 	cursor := null
 	if page.Next != 0 {
 		cursor = str(strconv.FormatUint(page.Next, 10))
 	}
-	return c.answer(http.StatusOK, func(e *encoder) {
+	return c.respond(http.StatusOK, func(e *encoder) {
 		e.begin('{')
-		e.member("total", whole(page.Total), nil)
-		e.member("examined", whole(page.Examined), nil)
+		e.member("total", integer(page.Total), nil)
+		e.member("examined", integer(page.Examined), nil)
 		e.member("cursor", cursor, nil)
 		e.key("messages")
 		e.begin('[')
@@ -74,7 +73,7 @@ func getBrowse(c *call) error {
 	})
 }
 
-// browseQuery reads the parameters.
+// browseQuery parses the query parameters.
 func (c *call) browseQuery() (query broker.BrowseQuery, err error) {
 	query = broker.BrowseQuery{Queue: c.path("queue")}
 	limit, err := c.queryNumber("limit", defaultBrowse)
@@ -106,7 +105,7 @@ func (c *call) browseQuery() (query broker.BrowseQuery, err error) {
 	return query, nil
 }
 
-// queryNumber reads a parameter that is a number, def when it is not there.
+// queryNumber parses a numeric query parameter. It returns def if the parameter is absent.
 func (c *call) queryNumber(name string, def uint64) (uint64, error) {
 	text := c.query(name)
 	if text == "" {
@@ -119,7 +118,7 @@ func (c *call) queryNumber(name string, def uint64) (uint64, error) {
 	return n, nil
 }
 
-// browsedObject shows a message that lies in its queue.
+// browsedObject returns the JSON form of a message that is still in its queue.
 func browsedObject(msg *broker.Browsed, encoding string) object {
 	state := "ready"
 	if msg.Unacked {
@@ -127,30 +126,30 @@ func browsedObject(msg *broker.Browsed, encoding string) object {
 	}
 	expires := null
 	if !msg.Expires.IsZero() {
-		expires = whole(msg.Expires.UnixMilli())
+		expires = integer(msg.Expires.UnixMilli())
 	}
-	o := obj(m("position", whole(msg.Seq)), m("state", str(state)), m("redelivered", flag(msg.Redelivered)),
-		m("delivery_count", whole(msg.Deliveries)), m("priority", whole(msg.Priority)), m("expires_at", expires),
-		m("payload_bytes", whole(msg.Size)))
+	o := obj(m("position", integer(msg.Seq)), m("state", str(state)), m("redelivered", boolean(msg.Redelivered)),
+		m("delivery_count", integer(msg.Deliveries)), m("priority", integer(msg.Priority)), m("expires_at", expires),
+		m("payload_bytes", integer(msg.Size)))
 	if msg.Unreadable {
-		return append(o, m("unreadable", flag(true)))
+		return append(o, m("unreadable", boolean(true)))
 	}
 	payload, as := payloadText(msg.Body, encoding)
 	return append(o, m("exchange", str(msg.Exchange)), m("routing_key", str(msg.RoutingKey)),
 		m("properties", objectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 
-// payloadText writes bytes of a body: as they are if they are UTF-8, unless
-// base64 is asked for.
-func payloadText(octets []byte, encoding string) (payload, as string) {
-	if encoding == "base64" || !utf8.Valid(octets) {
-		return base64.StdEncoding.EncodeToString(octets), "base64"
+// payloadText returns a message body as a string if it is valid UTF-8 and base64 was not requested,
+// and as base64 otherwise.
+func payloadText(data []byte, encoding string) (payload, as string) {
+	if encoding == "base64" || !utf8.Valid(data) {
+		return base64.StdEncoding.EncodeToString(data), "base64"
 	}
-	return string(octets), "string"
+	return string(data), "string"
 }
 
-// refusedRead is what reading from a queue was refused with.
-func refusedRead(err error) error {
+// readError converts an error from reading a queue to an API error.
+func readError(err error) error {
 	var e *amqp.Error
 	switch {
 	case errors.As(err, &e) && e.Code == amqp.CodeNotFound:
@@ -158,5 +157,5 @@ func refusedRead(err error) error {
 	case errors.As(err, &e) && e.Code == amqp.CodeAccessRefused:
 		return unauthorised(e.ReplyText())
 	}
-	return refusedMessage(err)
+	return messageError(err)
 }

@@ -9,7 +9,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// browsed is an answer of browse.
+// browsed is a response of the browse endpoint.
 type browsed struct {
 	Total, Examined int
 	Cursor          *string
@@ -34,7 +34,7 @@ func (n *fixture) browse(path string) (b browsed) {
 	return b
 }
 
-// fill declares a queue and publishes to it, with a header that counts.
+// fill declares a queue and publishes messages with a sequence number in a header.
 func (n *fixture) fill(queue string, count int) {
 	n.t.Helper()
 	n.ask("PUT", "/api/queues/%2F/"+queue, `{"durable":true}`)
@@ -102,8 +102,8 @@ func TestBrowse_Refuses(t *testing.T) {
 	n.want(200, "", "GET", "/api/queues/%2F/q/browse?limit=99999999999&truncate=99999999999999&cursor=18446744073709551615", "")
 }
 
-// Messages that are looked at and given back leave a queue in its order, whatever its kind.
-// Only a reject puts a quorum queue's behind the others.
+// Getting and requeueing messages keeps their order in every queue type. Only a reject moves a quorum
+// queue's message to the back.
 func TestGet_KeepsTheOrder(t *testing.T) {
 	n := newNode(t)
 	for kind, rejected := range map[string]string{"classic": "0 1", "quorum": "2 0"} {

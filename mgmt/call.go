@@ -13,39 +13,38 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// call is one request on its way through its handler. It belongs to one
-// goroutine and ends with the answer.
+// call is the state of one request. It belongs to one goroutine and ends with the response.
 type call struct {
 	s       *Server
 	w       http.ResponseWriter
 	r       *http.Request
 	control *http.ResponseController
-	row     route
+	route   route
 
-	names, values []string // the variables of the path
-	asked         url.Values
+	names, values []string // the path variables
+	parsedQuery   url.Values
 	user          auth.User // the caller; empty on an open route
 	tags          auth.Tags
-	operates      bool       // the caller is the operator, and no user
-	session       *sessionID // by which the caller is known; nil: by password
-	definitions   *meta.View // as they were when first asked for
-	taken         share      // of the memory for bodies
+	isOperator    bool        // the caller is the local operator, not a user
+	session       *sessionID  // the caller's session; nil for password logins
+	definitions   *meta.View  // snapshot taken on first use
+	taken         reservation // memory reserved for the body
 }
 
-// path gives the decoded variable of the path. The row must have it.
+// path returns a decoded path variable, which the route must declare.
 func (c *call) path(name string) string {
 	i := slices.Index(c.names, name)
 	if i < 0 {
-		panic("BUG: " + c.row.path + " has no variable " + name)
+		panic("BUG: " + c.route.path + " has no variable " + name)
 	}
 	return c.values[i]
 }
 
-// has tells whether the path has a variable of that name.
+// has reports whether the path has a variable of that name.
 func (c *call) has(name string) bool { return slices.Contains(c.names, name) }
 
-// exchange is the path's variable of that name with "amq.default" as what it
-// stands for (management-api §1.1).
+// exchange returns a path variable as an exchange name: "amq.default" becomes "" (management-api
+// §1.1).
 func (c *call) exchange(name string) string {
 	if x := c.path(name); x != "amq.default" {
 		return x
@@ -53,20 +52,20 @@ func (c *call) exchange(name string) string {
 	return ""
 }
 
-// query gives the first value of a query parameter, "" when there is none.
+// query returns the first value of a query parameter, or "" if it is absent.
 func (c *call) query(name string) string {
 	return c.queries().Get(name)
 }
 
-// queries gives the query, parsed once. Parts that do not parse are left out.
+// queries returns the query, which is parsed once. Malformed parts are skipped.
 func (c *call) queries() url.Values {
-	if c.asked == nil {
-		c.asked = c.r.URL.Query()
+	if c.parsedQuery == nil {
+		c.parsedQuery = c.r.URL.Query()
 	}
-	return c.asked
+	return c.parsedQuery
 }
 
-// view is the definitions, the same ones during the whole call.
+// view returns the definitions. The snapshot stays the same until the call changes them.
 func (c *call) view() *meta.View {
 	if c.definitions == nil {
 		c.definitions = c.s.broker.Definitions()
@@ -74,13 +73,13 @@ func (c *call) view() *meta.View {
 	return c.definitions
 }
 
-// all is all nodes of the cluster, as they are now, with what is wanted of them.
+// all refreshes the wanted data from the other nodes and returns the cluster-wide view.
 func (c *call) all(want nodes.Want) *nodes.All {
 	c.s.nodes.Look(want)
 	return c.s.nodes
 }
 
-// vhost gives the virtual host of the path, or the refusal that it is missing.
+// vhost returns the virtual host named in the path, or a 404 error.
 func (c *call) vhost() (*meta.Vhost, error) {
 	v, exists := c.view().Vhost(c.path("vhost"))
 	if !exists {
@@ -89,17 +88,16 @@ func (c *call) vhost() (*meta.Vhost, error) {
 	return v, nil
 }
 
-// apply changes definitions for the caller. The change is in force and durable
-// when it returns, and view shows it.
+// apply changes the definitions on behalf of the caller. When it returns, the change is durable and in
+// effect, and view reflects it.
 func (c *call) apply(command meta.Command) error {
 	err := c.s.broker.ApplyFor(c.actor(), command)
 	c.definitions = nil
 	return err
 }
 
-// applyIf is apply of a command that check let pass a moment ago. Where something
-// is missing by now, check is asked again, so that the answer does not depend on
-// who was faster.
+// applyIf applies a command that check has just accepted. If an object has been deleted in the
+// meantime, it runs check again, so that the response does not depend on who won the race.
 func (c *call) applyIf(check func() error, command meta.Command) error {
 	err := c.apply(command)
 	if errors.Is(err, meta.ErrNotFound) {
@@ -110,10 +108,9 @@ func (c *call) applyIf(check func() error, command meta.Command) error {
 	return err
 }
 
-// agent gives who acts on queues and exchanges of the path's virtual host for
-// the caller, with the caller's AMQP permissions.
+// agent returns a broker.Agent for the path's virtual host, with the caller's AMQP permissions.
 func (c *call) agent() (*broker.Agent, error) {
-	if err := c.intoVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return nil, err
 	}
 	a, err := c.s.broker.As(c.actor(), c.path("vhost"))

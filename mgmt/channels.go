@@ -9,16 +9,16 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// channel is a row of the channels (management-api §8.4).
+// channel is one row of the channel list (management-api §8.4).
 type channel struct {
 	broker.ChannelView
 	read      readout
-	consumers []broker.ConsumerView // only of a single one
+	consumers []broker.ConsumerView // set only when a single channel is requested
 }
 
 var channelShape = shape[*channel]{
 	{"name", func(x *channel) value { return str(x.Name) }},
-	{"number", func(x *channel) value { return whole(x.Number) }},
+	{"number", func(x *channel) value { return integer(x.Number) }},
 	{"node", func(x *channel) value { return str(x.Node) }},
 	{"vhost", func(x *channel) value { return str(x.Vhost) }},
 	{"user", func(x *channel) value { return str(x.User) }},
@@ -26,33 +26,33 @@ var channelShape = shape[*channel]{
 	{"connection_details", func(x *channel) value { return connectionDetails(&x.Conn) }},
 	{"state", func(x *channel) value { return str(x.State) }},
 	{"idle_since", func(x *channel) value { return idleSince(x.IdleSince) }},
-	{"confirm", func(x *channel) value { return flag(x.Confirm) }},
-	{"transactional", func(x *channel) value { return flag(x.Transactional) }},
-	{"consumer_count", func(x *channel) value { return whole(x.Consumers) }},
-	{"messages_unacknowledged", func(x *channel) value { return whole(x.Unacknowledged) }},
-	{"messages_unconfirmed", func(x *channel) value { return whole(x.Unconfirmed) }},
-	{"messages_uncommitted", func(x *channel) value { return whole(x.UncommittedMessages) }},
-	{"acks_uncommitted", func(x *channel) value { return whole(x.UncommittedAcks) }},
-	{"prefetch_count", func(x *channel) value { return whole(x.Prefetch) }},
-	{"global_prefetch_count", func(x *channel) value { return whole(x.GlobalPrefetch) }},
-	{"pending_raft_commands", func(*channel) value { return whole(0) }},
+	{"confirm", func(x *channel) value { return boolean(x.Confirm) }},
+	{"transactional", func(x *channel) value { return boolean(x.Transactional) }},
+	{"consumer_count", func(x *channel) value { return integer(x.Consumers) }},
+	{"messages_unacknowledged", func(x *channel) value { return integer(x.Unacknowledged) }},
+	{"messages_unconfirmed", func(x *channel) value { return integer(x.Unconfirmed) }},
+	{"messages_uncommitted", func(x *channel) value { return integer(x.UncommittedMessages) }},
+	{"acks_uncommitted", func(x *channel) value { return integer(x.UncommittedAcks) }},
+	{"prefetch_count", func(x *channel) value { return integer(x.Prefetch) }},
+	{"global_prefetch_count", func(x *channel) value { return integer(x.GlobalPrefetch) }},
+	{"pending_raft_commands", func(*channel) value { return integer(0) }},
 	{"message_stats", func(x *channel) value { return x.read.messageStats(&x.Stats, groupConfirm, groupDeliver) }},
-	{"reductions", func(*channel) value { return whole(0) }},
+	{"reductions", func(*channel) value { return integer(0) }},
 	{"reductions_details", func(x *channel) value {
 		m := x.read.figure(figNothing, 0, x.read.data)
 		return m.details()
 	}},
-	{"garbage_collection", func(*channel) value { return collector }},
+	{"garbage_collection", func(*channel) value { return noGCStats }},
 }
 
-// singleChannelShape adds what only a single channel has.
+// singleChannelShape adds the fields that appear only when a single channel is requested.
 var singleChannelShape = append(channelShape[:len(channelShape):len(channelShape)], shape[*channel]{
 	{"consumer_details", func(x *channel) value { return consumerDetails(x.consumers) }},
 	{"deliveries", func(*channel) value { return list() }},
 	{"publishes", func(*channel) value { return list() }},
 }...)
 
-// idleSince is when something was last used, left out while it is in use.
+// idleSince formats the time of last use. It is missing for an object that is in use.
 func idleSince(t time.Time) value {
 	if t.IsZero() {
 		return missing
@@ -60,21 +60,22 @@ func idleSince(t time.Time) value {
 	return str(t.UTC().Format("2006-01-02T15:04:05.000-07:00"))
 }
 
-// connectionDetails refers to a connection.
+// connectionDetails returns a short reference to a connection.
 func connectionDetails(id *broker.ConnectionID) value {
-	return of(obj(m("name", str(id.Name)), m("peer_host", str(id.PeerHost)), m("peer_port", whole(id.PeerPort))))
+	return of(obj(m("name", str(id.Name)), m("peer_host", str(id.PeerHost)), m("peer_port", integer(id.PeerPort))))
 }
 
-// errNoStats refuses what is nothing but statistics (management-api §5.3).
+// errNoStats rejects disable_stats for resources that consist only of statistics (management-api
+// §5.3).
 var errNoStats = badRequest("Stats in management UI are disabled on this node")
 
-// channel makes a row.
+// channel builds a row from a view.
 func (c *call) channel(v *broker.ChannelView, w windows) *channel {
 	s := c.s.sampler
-	return &channel{ChannelView: *v, read: readoutOf(s, &s.channels, v.Name, retainBasic, w.on(c.s.nodes, v.Node))}
+	return &channel{ChannelView: *v, read: readerOf(s, &s.channels, v.Name, retainBasic, w.on(c.s.nodes, v.Node))}
 }
 
-// channels collects those that the caller may see and want takes.
+// channels collects the channels that the caller may see and that want accepts.
 func (c *call) channels(want func(*broker.ChannelView) bool) ([]*channel, error) {
 	if c.disableStats() {
 		return nil, errNoStats
@@ -96,7 +97,7 @@ func (c *call) channels(want func(*broker.ChannelView) bool) ([]*channel, error)
 	return rows, nil
 }
 
-// getChannels answers GET /api/channels and /api/vhosts/{vhost}/channels.
+// getChannels handles GET /api/channels and /api/vhosts/{vhost}/channels.
 func getChannels(c *call) error {
 	only, err := c.onlyVhost()
 	if err != nil {
@@ -109,7 +110,7 @@ func getChannels(c *call) error {
 	return paged(c, channelShape, rows, func(x *channel) string { return x.Name })
 }
 
-// getConnectionChannels answers GET /api/connections/{connection}/channels.
+// getConnectionChannels handles GET /api/connections/{connection}/channels.
 func getConnectionChannels(c *call) error {
 	of, err := c.visibleConnection()
 	if err != nil {
@@ -122,7 +123,7 @@ func getConnectionChannels(c *call) error {
 	return items(c, channelShape, rows)
 }
 
-// getChannel answers GET /api/channels/{channel}.
+// getChannel handles GET /api/channels/{channel}.
 func getChannel(c *call) error {
 	if c.disableStats() {
 		return errNoStats
@@ -140,5 +141,5 @@ func getChannel(c *call) error {
 	}
 	x := c.channel(&v, w)
 	x.consumers = c.s.nodes.ConsumersOf(v.Name)
-	return c.whole(shaped[*channel]{singleChannelShape, x})
+	return c.allColumns(bound[*channel]{singleChannelShape, x})
 }

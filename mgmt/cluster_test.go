@@ -12,8 +12,8 @@ import (
 	wire "github.com/rabbitmq/amqp091-go"
 )
 
-// inTown runs a test on the APIs of several nodes.
-func inTown(t *testing.T, size int, test func(w *town.Town, apis []*fixture)) {
+// inCluster runs a test against the APIs of several nodes.
+func inCluster(t *testing.T, size int, test func(w *town.Town, apis []*fixture)) {
 	t.Helper()
 	town.Run(t, size, func(w *town.Town) {
 		var apis []*fixture
@@ -24,7 +24,7 @@ func inTown(t *testing.T, size int, test func(w *town.Town, apis []*fixture)) {
 	})
 }
 
-// apiOf is the API of a node that has just started.
+// apiOf returns the API of a node that has just started.
 func apiOf(w *town.Town, i int) *fixture {
 	s := New(Options{Broker: w.Brokers[i]})
 	w.AtEnd(func() { s.Stop(w.T.Context()) })
@@ -33,9 +33,9 @@ func apiOf(w *town.Town, i int) *fixture {
 
 const publishToQ = `{"properties":{"delivery_mode":2},"routing_key":"q","payload":"m","payload_encoding":"string"}`
 
-// Whatever can be done with a queue's messages can be done through any node.
+// Every operation on a queue's messages works through any node.
 func TestCluster_MessagesOfOtherNodes(t *testing.T) {
-	inTown(t, 3, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(_ *town.Town, apis []*fixture) {
 		a, b, c := apis[0], apis[1], apis[2]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@2"}`)
 		b.want(201, "", "PUT", "/api/queues/%2F/other", `{"durable":true,"node":"amqpd@1"}`)
@@ -61,23 +61,23 @@ func TestCluster_MessagesOfOtherNodes(t *testing.T) {
 				t.Errorf("node %d got %s", i, got)
 			}
 			n.want(200, `{"routed":true}`, "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
-			n.want(200, "", "GET", "/api/queues/%2F/q/browse", "", header("Connection", "close, "+handedUser+", "+handedPeer))
+			n.want(200, "", "GET", "/api/queues/%2F/q/browse", "", header("Connection", "close, "+proxiedUser+", "+proxiedPeer))
 		}
 	})
 }
 
-// The test of aliveness has one queue, which is on the first node that was asked.
+// The aliveness test uses one queue, which lives on the first node that was asked.
 func TestCluster_AlivenessOfEachNode(t *testing.T) {
-	inTown(t, 3, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(_ *town.Town, apis []*fixture) {
 		for _, n := range append(apis, apis...) {
 			n.want(200, `{"status":"ok"}`, "GET", "/api/aliveness-test/%2F", "")
 		}
 	})
 }
 
-// A transfer runs where its queue is, and obeys on all nodes.
+// A transfer runs on its queue's node and can be controlled through any node.
 func TestCluster_TransfersOfOtherNodes(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, b, c := apis[0], apis[1], apis[2]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@2"}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/to", `{"durable":true}`)
@@ -103,9 +103,9 @@ func TestCluster_TransfersOfOtherNodes(t *testing.T) {
 	})
 }
 
-// A user who may not do something on a node may not do it through another one.
+// Proxying a request to another node does not widen the user's permissions.
 func TestCluster_PermissionsAreTheUsersOwn(t *testing.T) {
-	inTown(t, 2, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(_ *town.Town, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@2"}`)
 		a.addUser("m", []string{"management"})
@@ -113,14 +113,14 @@ func TestCluster_PermissionsAreTheUsersOwn(t *testing.T) {
 		get := `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`
 		for _, n := range apis {
 			n.want(401, "", "POST", "/api/queues/%2F/q/get", get, as("m"))
-			n.want(401, "", "POST", "/api/queues/%2F/q/get", get, as(""), header(handedUser, "guest"), header(handedPeer, "127.0.0.1:1"))
+			n.want(401, "", "POST", "/api/queues/%2F/q/get", get, as(""), header(proxiedUser, "guest"), header(proxiedPeer, "127.0.0.1:1"))
 		}
-		b.want(401, "", "GET", "/api/queues", "", as(""), header(handedUser, "guest"))
+		b.want(401, "", "GET", "/api/queues", "", as(""), header(proxiedUser, "guest"))
 	})
 }
 
 func TestCluster_ConnectionsOfOtherNodes(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		closed := []<-chan *wire.Error{}
 		for range 3 {
 			closed = append(closed, w.Dial(1).NotifyClose(make(chan *wire.Error, 1)))
@@ -142,10 +142,11 @@ func TestCluster_ConnectionsOfOtherNodes(t *testing.T) {
 	})
 }
 
-// A node is silent for too long: messages that its clients hold go back to their queues, although its
-// connections stay open. When it is heard again its consumers go on, and their clients notice nothing.
+// When a node is unreachable for too long, its clients' unacknowledged messages are requeued, although
+// their connections stay open. Once it is reachable again, its consumers resume and the clients notice
+// nothing.
 func TestCluster_ConsumersOfASilentNode(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@1"}`)
 		a.want(200, `{"routed":true}`, "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
@@ -169,7 +170,7 @@ func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 		shows("the consumer goes on", 1, 0)
 		w.Eventually("it is acknowledged", func() bool {
 			select {
-			case d := <-deliveries: // more than once if the node hears late that it was given up
+			case d := <-deliveries: // repeats if the node learns late that it was declared down
 				if !d.Redelivered || d.Ack(false) != nil {
 					t.Errorf("got %+v", d)
 				}
@@ -184,9 +185,9 @@ func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 	})
 }
 
-// Everything but the queues of a node that is away goes on as before.
+// When a node is down, everything except its queues keeps working.
 func TestCluster_NodeAway(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)
 		a.want(200, `{"cluster_links":[{"name":"amqpd@1","sock_addr":"10.0.0.2"},{"name":"amqpd@3","sock_addr":"10.0.0.2"}]}`,

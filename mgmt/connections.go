@@ -11,14 +11,14 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// connection is a row of the connections (management-api §8.3).
+// connection is one row of the connection list (management-api §8.3).
 type connection struct {
 	broker.ConnectionView
 	read   readout
-	single bool // RabbitMQ shows "" in place of null there
+	single bool // for a single connection RabbitMQ shows "" instead of null
 }
 
-// tls is one of the fields that only a TLS connection has.
+// tls returns a field that only TLS connections have.
 func (x *connection) tls(get func(*broker.TLSView) string) value {
 	switch {
 	case x.TLS != nil:
@@ -36,19 +36,19 @@ var connectionShape = slices.Concat(shape[*connection]{
 	{"user_who_performed_action", func(x *connection) value { return str(x.User) }},
 	{"node", func(x *connection) value { return str(x.Node) }},
 	{"host", func(x *connection) value { return str(x.Host) }},
-	{"port", func(x *connection) value { return whole(x.Port) }},
+	{"port", func(x *connection) value { return integer(x.Port) }},
 	{"peer_host", func(x *connection) value { return str(x.PeerHost) }},
-	{"peer_port", func(x *connection) value { return whole(x.PeerPort) }},
+	{"peer_port", func(x *connection) value { return integer(x.PeerPort) }},
 	{"state", func(x *connection) value { return str(x.State) }},
 	{"type", func(x *connection) value { return str(x.Type) }},
 	{"protocol", func(x *connection) value { return str(x.Protocol) }},
 	{"auth_mechanism", func(x *connection) value { return str(x.Mechanism) }},
-	{"channels", func(x *connection) value { return whole(x.Channels) }},
-	{"channel_max", func(x *connection) value { return whole(x.ChannelMax) }},
-	{"frame_max", func(x *connection) value { return whole(x.FrameMax) }},
-	{"timeout", func(x *connection) value { return whole(int64(x.Heartbeat / time.Second)) }},
-	{"connected_at", func(x *connection) value { return whole(x.ConnectedAt.UnixMilli()) }},
-	{"ssl", func(x *connection) value { return flag(x.TLS != nil) }},
+	{"channels", func(x *connection) value { return integer(x.Channels) }},
+	{"channel_max", func(x *connection) value { return integer(x.ChannelMax) }},
+	{"frame_max", func(x *connection) value { return integer(x.FrameMax) }},
+	{"timeout", func(x *connection) value { return integer(int64(x.Heartbeat / time.Second)) }},
+	{"connected_at", func(x *connection) value { return integer(x.ConnectedAt.UnixMilli()) }},
+	{"ssl", func(x *connection) value { return boolean(x.TLS != nil) }},
 	{"ssl_protocol", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.Protocol }) }},
 	{"ssl_key_exchange", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.KeyExchange }) }},
 	{"ssl_cipher", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.Cipher }) }},
@@ -58,33 +58,33 @@ var connectionShape = slices.Concat(shape[*connection]{
 	{"peer_cert_validity", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerValidity }) }},
 	{"client_properties", func(x *connection) value { return table(x.ClientProperties) }},
 	{"user_provided_name", func(x *connection) value { return strOrMissing(x.ProvidedName) }},
-	{"recv_cnt", func(x *connection) value { return whole(x.ReceivedPackets) }},
-	{"send_cnt", func(x *connection) value { return whole(x.SentPackets) }},
-	{"send_pend", func(x *connection) value { return whole(x.SendPending) }},
+	{"recv_cnt", func(x *connection) value { return integer(x.ReceivedPackets) }},
+	{"send_cnt", func(x *connection) value { return integer(x.SentPackets) }},
+	{"send_pend", func(x *connection) value { return integer(x.SendPending) }},
 	{"last_blocked_by", func(x *connection) value { return str(x.LastBlockedBy) }},
 	{"last_blocked_age", func(x *connection) value {
 		if x.LastBlocked.IsZero() {
 			return missing
 		}
-		return whole(int64(time.Since(x.LastBlocked) / time.Second))
+		return integer(int64(time.Since(x.LastBlocked) / time.Second))
 	}},
-	{"reductions", func(*connection) value { return whole(0) }},
+	{"reductions", func(*connection) value { return integer(0) }},
 	{"reductions_details", func(x *connection) value {
 		m := x.read.figure(figNothing, 0, x.read.data)
 		return m.details()
 	}},
-	{"garbage_collection", func(*connection) value { return collector }},
+	{"garbage_collection", func(*connection) value { return noGCStats }},
 },
-	figureFields(figReceived, func(x *connection) measured { return x.read.figure(figReceived, int64(x.Received), x.read.data) }),
-	figureFields(figSent, func(x *connection) measured { return x.read.figure(figSent, int64(x.Sent), x.read.data) }),
+	metricFields(figReceived, func(x *connection) measured { return x.read.figure(figReceived, int64(x.Received), x.read.data) }),
+	metricFields(figSent, func(x *connection) measured { return x.read.figure(figSent, int64(x.Sent), x.read.data) }),
 )
 
-// collector stands where RabbitMQ shows the memory of one Erlang process; nothing
-// here has a collector of its own.
-var collector = of(obj(m("fullsweep_after", whole(0)), m("max_heap_size", whole(0)), m("min_bin_vheap_size", whole(0)),
-	m("min_heap_size", whole(0)), m("minor_gcs", whole(0))))
+// noGCStats fills the field in which RabbitMQ shows the garbage collector of one Erlang process.
+// Goroutines have no collector of their own.
+var noGCStats = of(obj(m("fullsweep_after", integer(0)), m("max_heap_size", integer(0)), m("min_bin_vheap_size", integer(0)),
+	m("min_heap_size", integer(0)), m("minor_gcs", integer(0))))
 
-// connectionNoStats is the list with disable_stats.
+// connectionNoStats is the shape used with disable_stats.
 var connectionNoStats = shape[*connection]{
 	{"name", func(x *connection) value { return str(x.Name) }},
 	{"vhost", func(x *connection) value { return str(x.Vhost) }},
@@ -92,16 +92,16 @@ var connectionNoStats = shape[*connection]{
 	{"node", func(x *connection) value { return str(x.Node) }},
 }
 
-// sees tells whether the caller may see what belongs to a user.
+// sees reports whether the caller may see a user's connections, channels and consumers.
 func (c *call) sees(user string) bool { return user == c.user.Name || c.isMonitor() }
 
-// connection makes a row.
+// connection builds a row from a view.
 func (c *call) connection(v *broker.ConnectionView, w windows) *connection {
 	s := c.s.sampler
-	return &connection{ConnectionView: *v, read: readoutOf(s, &s.connections, v.Name, retainBasic, w.on(c.s.nodes, v.Node))}
+	return &connection{ConnectionView: *v, read: readerOf(s, &s.connections, v.Name, retainBasic, w.on(c.s.nodes, v.Node))}
 }
 
-// connections lists those that the caller may see and want takes.
+// connections responds with the connections that the caller may see and that want accepts.
 func (c *call) connections(want func(*broker.ConnectionView) bool) error {
 	w, err := c.windows(rangeFault)
 	if err != nil {
@@ -124,7 +124,7 @@ func (c *call) connections(want func(*broker.ConnectionView) bool) error {
 	return paged(c, s, rows, func(x *connection) string { return x.Name })
 }
 
-// getConnections answers GET /api/connections and /api/vhosts/{vhost}/connections.
+// getConnections handles GET /api/connections and /api/vhosts/{vhost}/connections.
 func getConnections(c *call) error {
 	only, err := c.onlyVhost()
 	if err != nil {
@@ -133,13 +133,13 @@ func getConnections(c *call) error {
 	return c.connections(func(v *broker.ConnectionView) bool { return only == "" || v.Vhost == only })
 }
 
-// getUserConnections answers GET /api/connections/username/{user}.
+// getUserConnections handles GET /api/connections/username/{user}.
 func getUserConnections(c *call) error {
 	return c.connections(func(v *broker.ConnectionView) bool { return v.User == c.path("user") })
 }
 
-// visibleConnection gives the connection of the path. One that the caller may
-// not see is refused as one that needs monitoring.
+// visibleConnection returns the connection named in the path. It fails with 401 if the caller may not
+// see it.
 func (c *call) visibleConnection() (broker.ConnectionView, error) {
 	v, ok := c.all(nodes.Clients).Connection(c.path("connection"))
 	switch {
@@ -151,7 +151,7 @@ func (c *call) visibleConnection() (broker.ConnectionView, error) {
 	return v, nil
 }
 
-// getConnection answers GET /api/connections/{connection}.
+// getConnection handles GET /api/connections/{connection}.
 func getConnection(c *call) error {
 	w, err := c.windows(rangeFault)
 	if err != nil {
@@ -166,16 +166,16 @@ func getConnection(c *call) error {
 	}
 	x := c.connection(&v, w)
 	x.single = true
-	return c.whole(shaped[*connection]{connectionShape, x})
+	return c.allColumns(bound[*connection]{connectionShape, x})
 }
 
-// whole answers with one object, whatever columns= says (management-api §4).
-func (c *call) whole(m made) error {
-	return c.answer(http.StatusOK, func(e *encoder) { m.write(e, nil) })
+// allColumns responds with one object and ignores columns= (management-api §4).
+func (c *call) allColumns(m composite) error {
+	return c.respond(http.StatusOK, func(e *encoder) { m.write(e, nil) })
 }
 
-// closeReason is what a closed client is told: header X-Reason, or RabbitMQ's
-// words.
+// closeReason returns the reason sent to a closed client: the X-Reason header, or RabbitMQ's default
+// text.
 func (c *call) closeReason() string {
 	if reason := c.r.Header.Get("X-Reason"); reason != "" {
 		return reason
@@ -183,14 +183,14 @@ func (c *call) closeReason() string {
 	return "Closed via management plugin"
 }
 
-// deleteConnection answers DELETE /api/connections/{connection}. Closing one's
-// own connection needs nothing, another's needs administrator.
+// deleteConnection handles DELETE /api/connections/{connection}. Users may close their own
+// connections; closing another user's needs the administrator tag.
 func deleteConnection(c *call) error {
 	v, ok := c.all(nodes.Clients).Connection(c.path("connection"))
 	silent := c.s.nodes.Silent()
 	switch {
 	case !ok && len(silent) > 0:
-		return errNodeDown(silent[0]) // it may have the connection
+		return errNodeDown(silent[0]) // the connection may be on that node
 	case !ok:
 		return notFound()
 	case v.User != c.user.Name && !c.isAdministrator():
@@ -204,8 +204,8 @@ func deleteConnection(c *call) error {
 	})
 }
 
-// deleteUserConnections answers DELETE /api/connections/username/{user}, also
-// when there are none.
+// deleteUserConnections handles DELETE /api/connections/username/{user}. It succeeds even if the user
+// has no connections.
 func deleteUserConnections(c *call) error {
 	user := c.path("user")
 	if user != c.user.Name && !c.isAdministrator() {

@@ -8,23 +8,23 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// consumerShape is a row of the consumers (management-api §8.5).
+// consumerShape is one row of the consumer list (management-api §8.5).
 var consumerShape = shape[*broker.ConsumerView]{
 	{"arguments", func(x *broker.ConsumerView) value { return table(x.Arguments) }},
-	{"ack_required", func(x *broker.ConsumerView) value { return flag(x.AckRequired) }},
-	{"active", func(x *broker.ConsumerView) value { return flag(x.Active) }},
+	{"ack_required", func(x *broker.ConsumerView) value { return boolean(x.AckRequired) }},
+	{"active", func(x *broker.ConsumerView) value { return boolean(x.Active) }},
 	{"activity_status", func(x *broker.ConsumerView) value { return str(x.Status) }},
 	{"channel_details", func(x *broker.ConsumerView) value {
 		if x.Channel == "" {
 			return list()
 		}
 		return of(obj(m("connection_name", str(x.Conn.Name)), m("name", str(x.Channel)), m("node", str(x.Node)),
-			m("number", whole(x.Number)), m("peer_host", str(x.Conn.PeerHost)), m("peer_port", whole(x.Conn.PeerPort)),
+			m("number", integer(x.Number)), m("peer_host", str(x.Conn.PeerHost)), m("peer_port", integer(x.Conn.PeerPort)),
 			m("user", str(x.User))))
 	}},
 	{"consumer_tag", func(x *broker.ConsumerView) value { return str(x.Tag) }},
-	{"exclusive", func(x *broker.ConsumerView) value { return flag(x.Exclusive) }},
-	{"prefetch_count", func(x *broker.ConsumerView) value { return whole(x.Prefetch) }},
+	{"exclusive", func(x *broker.ConsumerView) value { return boolean(x.Exclusive) }},
+	{"prefetch_count", func(x *broker.ConsumerView) value { return integer(x.Prefetch) }},
 	{"queue", func(x *broker.ConsumerView) value { return of(obj(m("name", str(x.Queue)), m("vhost", str(x.Vhost)))) }},
 }
 
@@ -37,8 +37,7 @@ func consumerDetails(views []broker.ConsumerView) value {
 	return list(all...)
 }
 
-// getConsumers answers GET /api/consumers, and of one virtual host with its name
-// behind it.
+// getConsumers handles GET /api/consumers and /api/consumers/{vhost}.
 func getConsumers(c *call) error {
 	only, err := c.onlyVhost()
 	switch {

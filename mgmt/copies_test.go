@@ -11,7 +11,7 @@ import (
 	"amqpd/test/town"
 )
 
-// shownQueue is a queue with its copies.
+// shownQueue is a queue with its replicas, as the API returns it.
 type shownQueue struct {
 	Name, Node, State, Leader string
 	Messages                  int
@@ -40,10 +40,10 @@ func (n *fixture) queue(name string) (q shownQueue) {
 
 const haAll = `{"pattern":"^m","definition":{"ha-mode":"all"}}`
 
-// Any node shows who has copies and who lacks what, and lets the lead be moved; RabbitMQ's
-// fields say what they say there.
+// Any node reports a queue's replicas and their lag, and can move its leader. RabbitMQ's fields keep
+// their meaning.
 func TestCopies_LeadMoves(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, b, c := apis[0], apis[1], apis[2]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", haAll)
 		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
@@ -91,9 +91,9 @@ func TestCopies_LeadMoves(t *testing.T) {
 	})
 }
 
-// A node that is the only one of its cluster has nobody to leave its queues to.
+// The only node of a cluster has nowhere to move its queues.
 func TestCopies_OnlyNode(t *testing.T) {
-	inTown(t, 1, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 1, func(_ *town.Town, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", haAll)
 		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
@@ -104,10 +104,10 @@ func TestCopies_OnlyNode(t *testing.T) {
 	})
 }
 
-// With ha-sync-mode manual new copies get only new messages, and are in sync when what was there
-// before is gone, or when an operator has them synchronised.
+// With ha-sync-mode manual, a new replica gets only new messages. It is in sync once the older
+// messages are gone or an operator syncs it.
 func TestCopies_Sync(t *testing.T) {
-	inTown(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		publish := func(name string, n int) {
 			for range n {
@@ -141,14 +141,14 @@ func TestCopies_Sync(t *testing.T) {
 	})
 }
 
-// That copies are not to catch up holds when another node leads, until they are to or the policy is
-// another one.
+// A cancelled sync stays cancelled after a leader change, until sync is requested again or the policy
+// changes.
 func TestCopies_CancelSync(t *testing.T) {
 	for _, ends := range []struct{ method, path, body string }{
 		{"POST", "/api/queues/%2F/m/actions", `{"action":"sync"}`},
 		{"PUT", "/api/policies/%2F/ha", `{"pattern":"^m","definition":{"ha-mode":"all","max-length":9}}`},
 	} {
-		inTown(t, 3, func(w *town.Town, apis []*fixture) {
+		inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 			a, b := apis[0], apis[1]
 			a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
 			for range 3 {
@@ -177,9 +177,9 @@ func TestCopies_CancelSync(t *testing.T) {
 	}
 }
 
-// An operator drains a node before it is stopped, and has it forgotten when it is gone for good.
+// An operator drains a node before stopping it, and removes it once it is gone for good.
 func TestNodeActions(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", haAll)
 		for i := range 6 {
@@ -191,7 +191,7 @@ func TestNodeActions(t *testing.T) {
 
 		a.want(201, "", "PUT", "/api/queues/%2F/alone", `{"durable":true,"node":"amqpd@3"}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/lost", `{"durable":true,"node":"amqpd@3"}`)
-		a.want(400, `{"error":"bad_request","reason":"another node that is running has all messages of queue 'lost' in vhost '/': have that one lead"}`,
+		a.want(400, `{"error":"bad_request","reason":"another running node has all messages of queue 'lost' in vhost '/': make that node the leader"}`,
 			"POST", "/api/queues/%2F/lost/actions", `{"action":"force_lead","node":"amqpd@1"}`)
 
 		const drained = "/api/nodes/amqpd@1/actions"
@@ -226,9 +226,9 @@ func TestNodeActions(t *testing.T) {
 	})
 }
 
-// A queue that lacks a copy without which nothing is confirmed says so, whatever its kind.
+// A queue of any type reports "minority" if it has too few replicas to confirm messages.
 func TestCopies_Minority(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a := apis[0]
 		for name, least := range map[string]string{"all": "3", "two": "2"} {
 			a.want(201, "", "PUT", "/api/policies/%2F/"+name, `{"pattern":"^`+name+`","definition":{"ha-mode":"all","ha-min-in-sync":`+least+`}}`)
@@ -243,9 +243,9 @@ func TestCopies_Minority(t *testing.T) {
 	})
 }
 
-// Members of a quorum queue come and go one by one, for one queue or for many.
+// Quorum queue members can be added and removed one at a time, for one queue or for many.
 func TestReplicas_Cluster(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		const queue = "/api/queues/quorum/%2F/k"
 		a.want(201, "", "PUT", "/api/queues/%2F/k", `{"durable":true,"arguments":{"x-queue-type":"quorum","x-quorum-initial-group-size":1}}`)
@@ -294,9 +294,9 @@ func TestReplicas_Cluster(t *testing.T) {
 	})
 }
 
-// A node that stays away is replaced, and the queue moves no copy before that.
+// A node that stays down is replaced, and the queue moves no replica until then.
 func TestUpkeep_NodeIsReplaced(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", `{"pattern":"^m","definition":{"ha-mode":"exactly","ha-params":2}}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
@@ -314,9 +314,9 @@ func TestUpkeep_NodeIsReplaced(t *testing.T) {
 	})
 }
 
-// Where the policy wants that a queue goes on in any case, a copy leads that lacks messages.
+// If the policy always promotes, a replica that lacks messages becomes leader.
 func TestUpkeep_PromotesAlways(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, c := apis[0], apis[2]
 		for name, promote := range map[string]string{"m": "always", "s": "when-synced"} {
 			a.want(201, "", "PUT", "/api/policies/%2F/"+name, `{"pattern":"^`+name+

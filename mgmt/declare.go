@@ -10,8 +10,7 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// agentAndBody gives who declares for the caller in the path's virtual host, and
-// what is asked for.
+// agentAndBody returns the caller's agent for the path's virtual host, and the request body.
 func (c *call) agentAndBody() (*broker.Agent, body, error) {
 	a, err := c.agent()
 	if err != nil {
@@ -21,8 +20,7 @@ func (c *call) agentAndBody() (*broker.Agent, body, error) {
 	return a, b, err
 }
 
-// nodeFor is the node that a declaration is to be made on: this one, or the one that the
-// body names.
+// nodeFor returns the node on which to declare: the one named in the body, or else the local node.
 func (c *call) nodeFor(b body) (*nodes.Node, error) {
 	name, err := b.text("node", "")
 	if err != nil {
@@ -35,20 +33,20 @@ func (c *call) nodeFor(b body) (*nodes.Node, error) {
 	return &n, nil
 }
 
-// restore lets a body be read again.
-func (c *call) restore(b body) error {
+// resetBody makes the request body readable again, so that the request can be proxied.
+func (c *call) resetBody(b body) error {
 	text, err := json.Marshal(b)
 	c.r.Body, c.r.ContentLength = io.NopCloser(bytes.NewReader(text)), int64(len(text))
 	return err
 }
 
-// flagTo is a key of a body that is a boolean, and where it goes.
+// flagTo pairs a boolean key of a body with its destination.
 type flagTo struct {
 	key string
 	to  *bool
 }
 
-// flags reads booleans that are false when they are missing.
+// flags reads several booleans, which default to false.
 func (b body) flags(flags ...flagTo) (err error) {
 	for _, f := range flags {
 		if *f.to, err = b.flag(f.key, false); err != nil {

@@ -16,9 +16,8 @@ import (
 	"amqpd/textfile"
 )
 
-// exportDefinitions answers GET /api/definitions, and of one virtual host with
-// its name behind it. Definitions are written as they are read, and never held
-// as a whole (management-api §13.1).
+// exportDefinitions handles GET /api/definitions and /api/definitions/{vhost}. The export is streamed
+// and never held in memory as a whole (management-api §13.1).
 func exportDefinitions(c *call) error {
 	o := meta.ExportOptions{}
 	if c.has("vhost") {
@@ -31,11 +30,11 @@ func exportDefinitions(c *call) error {
 		c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}
 	c.audited("definitions.export", o.Vhost, "", "")
-	return c.answerBy(func(w io.Writer) error { return meta.ExportWith(c.view(), w, o) })
+	return c.respondStream(func(w io.Writer) error { return meta.ExportWith(c.view(), w, o) })
 }
 
-// importDefinitions answers POST to the same paths: 204, or for a form with a
-// field redirect 303.
+// importDefinitions handles POST to the same paths. It responds with 204, or with 303 for a form that
+// has a redirect field.
 func importDefinitions(c *call) error {
 	file, redirect, err := c.definitionsFile()
 	if err != nil {
@@ -49,7 +48,7 @@ func importDefinitions(c *call) error {
 		}
 	}
 	if err := c.s.broker.Import(c.actor(), bytes.NewReader(file), o); err != nil {
-		return refusalOfImport(err)
+		return importError(err)
 	}
 	c.audited("definitions.import", o.Vhost, "", fmt.Sprintf("octets=%d", len(file)))
 	if redirect != "" {
@@ -61,8 +60,7 @@ func importDefinitions(c *call) error {
 	return c.noContent()
 }
 
-// definitionsFile reads the definitions in a body: the body itself, or the field
-// file of a form.
+// definitionsFile returns the definitions of a request: the body itself, or the file field of a form.
 func (c *call) definitionsFile() (file []byte, redirect string, err error) {
 	text, err := c.readAll()
 	if err != nil {
@@ -98,8 +96,8 @@ func (c *call) definitionsFile() (file []byte, redirect string, err error) {
 	return file, redirect, nil
 }
 
-// localPath is a path of this server, "" for any other address: nobody is sent
-// elsewhere. Browsers read a backslash as a slash, and pass over control characters.
+// localPath returns to if it is a path on this server, and "" otherwise, which prevents open
+// redirects. Browsers treat a backslash as a slash and skip control characters.
 func localPath(to string) string {
 	odd := func(r rune) bool { return r == '\\' || r < ' ' }
 	if strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "//") && !strings.ContainsFunc(to, odd) {
@@ -108,9 +106,9 @@ func localPath(to string) string {
 	return ""
 }
 
-// refusalOfImport puts what is wrong with definitions into RabbitMQ's words, so
-// far as it has any (management-api §13.2); ours name the item.
-func refusalOfImport(err error) error {
+// importError converts an import failure to an API error. It uses RabbitMQ's text where there is one
+// (management-api §13.2); amqpd's own texts name the failing item.
+func importError(err error) error {
 	if at := (*textfile.PlaceError)(nil); errors.As(err, &at) {
 		return badRequest("failed_to_parse_json: %v", at)
 	}

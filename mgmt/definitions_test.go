@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestDefinitions_AsRecorded replays requests whose answers were recorded.
+// TestDefinitions_AsRecorded replays requests and compares the responses with recorded ones.
 func TestDefinitions_AsRecorded(t *testing.T) {
 	text, err := os.ReadFile("testdata/definitions.txt")
 	if err != nil {
@@ -32,7 +32,7 @@ func TestDefinitions_AsRecorded(t *testing.T) {
 	}
 }
 
-// sameJSON compares two JSON texts; "*" in the second is anything.
+// sameJSON compares two JSON texts. "*" in want matches any value.
 func sameJSON(got, want string) bool {
 	if want == "" || got == "" {
 		return got == want
@@ -75,7 +75,7 @@ func fits(got, want any) bool {
 	return reflect.DeepEqual(got, want)
 }
 
-// Definitions that one node exports can be imported on another, which exports the same.
+// Definitions exported by one node can be imported on another, which then exports the same.
 func TestDefinitions_ThereAndBack(t *testing.T) {
 	a := newNode(t)
 	a.addUser("u", []string{"monitoring"}, "/")
@@ -103,7 +103,7 @@ func TestDefinitions_ThereAndBack(t *testing.T) {
 	b.want(200, `[{"vhost":"v","value":{"max-queues":9}}]`, "GET", "/api/vhost-limits", "")
 }
 
-// Nothing of a file is done when something in it is wrong.
+// A file with an error is not applied at all.
 func TestDefinitions_Refused(t *testing.T) {
 	n := newNode(t)
 	for _, c := range [][2]string{
@@ -140,7 +140,7 @@ func TestDefinitions_Form(t *testing.T) {
 	n.want(415, "", "POST", "/api/definitions", "{}", header("Content-Type", "text/plain"))
 }
 
-// Definitions that have no effect in amqpd are kept, and say so.
+// Definitions that have no effect in amqpd are stored and marked as such.
 func TestDefinitions_WithoutEffect(t *testing.T) {
 	n := newNode(t)
 	if w := n.ask("POST", "/api/definitions", `{
@@ -150,7 +150,7 @@ func TestDefinitions_WithoutEffect(t *testing.T) {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
 	for path, want := range map[string]string{
-		"exchanges/%2F/near":      `"without_effect":"amqpd does not have exchanges of type x-local-random, so it leads nowhere"`,
+		"exchanges/%2F/near":      `"without_effect":"amqpd does not have exchanges of type x-local-random, so it routes nothing"`,
 		"policies/%2F/up":         `"without_effect":"amqpd does not have federation-upstream-set"`,
 		"parameters/shovel/%2F/s": `"without_effect":"amqpd does not have shovel"`,
 		"shovels":                 `[]`,

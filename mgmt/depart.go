@@ -13,29 +13,29 @@ import (
 	"amqpd/cluster"
 )
 
-// errNobodyThere is why a node cannot leave its cluster, in RabbitMQ's words.
-var errNobodyThere = errors.New("you cannot leave a cluster if no online nodes are present")
+// errNoPeerOnline is RabbitMQ's error for a node that cannot leave its cluster.
+var errNoPeerOnline = errors.New("you cannot leave a cluster if no online nodes are present")
 
-// stopFirst ends the refusal to forget a node that runs.
+// stopFirst is the end of the error text for removing a running node.
 const stopFirst = "is running: stop it first"
 
-// departPause is between two questions whether the others have noticed that this node has stopped.
+// departPause is the polling interval while the peers have not yet noticed that this node stopped.
 const departPause = 250 * time.Millisecond
 
-// Depart has the other members of the cluster forget this node, after its broker has stopped. They
-// refuse where it alone has all messages of a queue.
+// Depart asks the other cluster members to remove this node. It is called after the broker has
+// stopped. The members refuse if this node is the only one with all messages of some queue.
 func (s *Server) Depart(ctx context.Context) error {
 	for {
 		status, reason, err := s.askToForget(ctx)
 		switch {
 		case errors.Is(err, cluster.ErrAway):
-			return fmt.Errorf("%w (%w)", errNobodyThere, err)
+			return fmt.Errorf("%w (%w)", errNoPeerOnline, err)
 		case err != nil:
 			return err
-		case status < 300, status == http.StatusNotFound: // it was forgotten before
+		case status < 300, status == http.StatusNotFound: // already removed
 			return nil
 		case !strings.HasSuffix(reason, stopFirst):
-			reason, _, _ = strings.Cut(reason, ";") // what the request could ask for besides
+			reason, _, _ = strings.Cut(reason, ";") // drop the hint about query parameters
 			return errors.New(reason)
 		}
 		select {
@@ -46,7 +46,7 @@ func (s *Server) Depart(ctx context.Context) error {
 	}
 }
 
-// askToForget has one of the other members answer DELETE /api/nodes/{node} about this one.
+// askToForget sends DELETE /api/nodes/{node} for this node to one of the other members.
 func (s *Server) askToForget(ctx context.Context) (status int, reason string, err error) {
 	name := s.broker.NodeName()
 	r, err := http.NewRequestWithContext(ctx, http.MethodDelete, "http://member/", http.NoBody)
@@ -54,9 +54,9 @@ func (s *Server) askToForget(ctx context.Context) (status int, reason string, er
 		return 0, "", err
 	}
 	r.URL = r.URL.JoinPath("api", "nodes", name)
-	r.Header.Set(handedUser, name)
-	r.Header.Set(handedPeer, name)
-	r.Header.Set(handedOperator, "true")
+	r.Header.Set(proxiedUser, name)
+	r.Header.Set(proxiedPeer, name)
+	r.Header.Set(proxiedOperator, "true")
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return s.broker.Cluster().Visit(ctx, serviceHTTP)

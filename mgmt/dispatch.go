@@ -10,9 +10,8 @@ import (
 	"amqpd/amqp"
 )
 
-// headers are on every answer (management-api §1); the console's files have some
-// of their own instead. Scripts of other pages get nothing: no answer allows
-// another origin, nor to be put into a page of one.
+// headers are set on every response (management-api §1); the console's files override some. No
+// response allows another origin to read or embed it.
 var headers = [][2]string{
 	{"Vary", "accept, accept-encoding, origin"},
 	{"Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'"},
@@ -23,7 +22,7 @@ var headers = [][2]string{
 	{"Cache-Control", "no-cache"},
 }
 
-// redirects are old and short names (management-api §1).
+// redirects maps legacy and short paths to their targets (management-api §1).
 var redirects = map[string]string{
 	"/api": "/api/index.html", "/api/": "/api/index.html",
 	"/cli": "/cli/index.html", "/cli/": "/cli/index.html",
@@ -32,8 +31,8 @@ var redirects = map[string]string{
 	"/mgmt": "/", "/mgmt/": "/",
 }
 
-// ServeHTTP implements http.Handler. A path is served below the prefix, which a proxy may put
-// before it, and without it for everybody else.
+// ServeHTTP implements http.Handler. Every path is served both under the configured prefix, for
+// reverse proxies, and without it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.prefix != "" && strings.HasPrefix(r.URL.Path+"/", s.prefix+"/") {
 		http.StripPrefix(s.prefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -44,14 +43,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.serve(w, r, "")
 }
 
-// serve answers a request for what is below a prefix.
+// serve handles a request whose prefix has been stripped.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 	path := r.URL.EscapedPath()
 	for _, h := range headers {
 		w.Header().Set(h[0], h[1])
 	}
-	// A connection keeps the times of its last request: each sets its own. A recorder
-	// in a test has none, which is no harm.
+	// A connection keeps the deadlines of its previous request, so each request sets its own. Test
+	// recorders do not support deadlines, which is harmless.
 	control, now := http.NewResponseController(w), time.Now()
 	_ = control.SetReadDeadline(now.Add(bodyTimeout))
 	_ = control.SetWriteDeadline(now.Add(bodyTimeout + writeTimeout))
@@ -64,13 +63,13 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	}
-	if !ours(path) {
+	if !isAPIPath(path) {
 		s.static.ServeHTTP(w, r)
 		return
 	}
 	c := &call{s: s, w: w, r: r, control: control}
 	defer func() {
-		s.bodies.give(&c.taken)
+		s.bodies.release(&c.taken)
 		fault := recover()
 		if fault == nil {
 			return
@@ -78,21 +77,21 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 		if fault != http.ErrAbortHandler {
 			s.log.Error("an HTTP handler failed", "method", r.Method, "path", amqp.Cut(path, maxLogged), "fault", fault, "stack", string(debug.Stack()))
 		}
-		panic(http.ErrAbortHandler) // closes the connection: half an answer may be out
+		panic(http.ErrAbortHandler) // closes the connection: part of the response may have been sent
 	}()
 	if err := s.dispatch(c, path); err != nil {
-		r := c.refusalOf(err)
-		c.auditRefusal(r)
-		c.refuse(r)
+		r := c.toAPIError(err)
+		c.auditDenial(r)
+		c.writeError(r)
 	}
 }
 
-// ours tells whether a path belongs to the route table.
-func ours(path string) bool {
+// isAPIPath reports whether a path belongs to the route table rather than to the console.
+func isAPIPath(path string) bool {
 	return strings.HasPrefix(path, "/api/") || strings.HasPrefix(path, "/cli/")
 }
 
-// dispatch brings a call to its handler.
+// dispatch finds the call's route, checks access and runs the handler.
 func (s *Server) dispatch(c *call, path string) error {
 	segments, ok := splitPath(path)
 	var found *leaf
@@ -112,9 +111,9 @@ func (s *Server) dispatch(c *call, path string) error {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
-	if c.row, ok = found.routes[method]; !ok {
+	if c.route, ok = found.routes[method]; !ok {
 		c.w.Header().Set("Allow", found.allow)
-		return empty(http.StatusMethodNotAllowed)
+		return statusError(http.StatusMethodNotAllowed)
 	}
 	if err := c.admit(); err != nil {
 		return err
@@ -122,21 +121,21 @@ func (s *Server) dispatch(c *call, path string) error {
 	if err := c.negotiate(); err != nil {
 		return err
 	}
-	if c.changes() {
+	if c.isWrite() {
 		c.catchUp()
 		defer s.nodes.Stale()
-		return c.row.handle(c)
+		return c.route.handle(c)
 	}
-	err := c.row.handle(c)
-	if missing := (*refusal)(nil); errors.As(err, &missing) && missing.status == http.StatusNotFound && s.broker.Cluster() != nil {
-		c.catchUp() // it may have been made on another node just now
-		return c.row.handle(c)
+	err := c.route.handle(c)
+	if missing := (*apiError)(nil); errors.As(err, &missing) && missing.status == http.StatusNotFound && s.broker.Cluster() != nil {
+		c.catchUp() // the object may have just been created on another node
+		return c.route.handle(c)
 	}
 	return err
 }
 
-// noSuchPath answers for a path without a route: it takes GET and OPTIONS, and
-// there is nothing (management-api §1).
+// noSuchPath handles a path without a route. Such a path allows GET, which returns 404, and OPTIONS
+// (management-api §1).
 func (s *Server) noSuchPath(c *call) error {
 	switch c.r.Method {
 	case http.MethodGet, http.MethodHead:
@@ -147,6 +146,6 @@ func (s *Server) noSuchPath(c *call) error {
 		return nil
 	default:
 		c.w.Header().Set("Allow", "HEAD, GET, OPTIONS")
-		return empty(http.StatusMethodNotAllowed)
+		return statusError(http.StatusMethodNotAllowed)
 	}
 }

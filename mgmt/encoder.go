@@ -6,17 +6,16 @@ import (
 	"unicode/utf8"
 )
 
-// encoder appends JSON to a buffer. Keys come from this package and need no
-// escapes.
+// Encoder appends JSON to a buffer.
 type encoder struct {
 	buf   []byte
-	comma bool // something of the innermost object or array is written
-	// full, if not nil, takes the buffer's bytes and empties it. It is called
-	// between elements once the buffer holds enough.
+	comma bool // the innermost object or array already has an element
+	// Flush, if not nil, consumes and empties the buffer. It is called between array elements once the
+	// buffer holds FlushAt bytes.
 	full func(e *encoder)
 }
 
-// flushAt is how many bytes are gathered before they are sent.
+// FlushAt is how many bytes are buffered before they are sent.
 const flushAt = 32 << 10
 
 func (e *encoder) begin(bracket byte) {
@@ -36,7 +35,7 @@ func (e *encoder) separate() {
 	e.comma = true
 }
 
-// member writes a key and its value, nothing for a missing one.
+// Member writes a key and its value, or nothing if the value is missing.
 func (e *encoder) member(key string, v value, cols columns) {
 	if v.kind == kindMissing {
 		return
@@ -46,13 +45,13 @@ func (e *encoder) member(key string, v value, cols columns) {
 	e.comma = true
 }
 
-// key writes a key; its value follows.
+// Key writes a key. The caller writes the value next.
 func (e *encoder) key(key string) {
 	e.separate()
 	e.buf = append(appendString(e.buf, key), ':')
 }
 
-// element writes an item of an array.
+// Element writes an array element.
 func (e *encoder) element(v value, cols columns) {
 	e.separate()
 	e.value(v, cols)
@@ -62,29 +61,29 @@ func (e *encoder) element(v value, cols columns) {
 	}
 }
 
-// raw writes what is JSON already.
+// Raw writes text that is already JSON.
 func (e *encoder) raw(text []byte) { e.buf = append(e.buf, text...) }
 
-// value writes v; a missing one counts as null here.
+// Value writes v. A missing value is written as null.
 func (e *encoder) value(v value, cols columns) {
 	switch v.kind {
-	case kindWhole:
+	case kindInt:
 		e.buf = strconv.AppendInt(e.buf, v.n, 10)
-	case kindFraction:
-		e.buf = appendFraction(e.buf, math.Float64frombits(uint64(v.n)))
-	case kindFlag:
+	case kindFloat:
+		e.buf = appendFloat(e.buf, math.Float64frombits(uint64(v.n)))
+	case kindBool:
 		e.buf = strconv.AppendBool(e.buf, v.n == 1)
-	case kindText:
+	case kindString:
 		e.buf = appendString(e.buf, v.s)
-	case kindMade:
-		v.made.write(e, cols)
+	case kindComposite:
+		v.composite.write(e, cols)
 	case kindMissing, kindNull:
 		e.buf = append(e.buf, "null"...)
 	}
 }
 
-// appendFraction writes f so that it stays a fraction for typed readers: 0.0.
-func appendFraction(dst []byte, f float64) []byte {
+// appendFloat always writes a fraction or an exponent, as in 0.0, for clients with static types.
+func appendFloat(dst []byte, f float64) []byte {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		f = 0
 	}
@@ -97,8 +96,7 @@ func appendFraction(dst []byte, f float64) []byte {
 
 const hexDigits = "0123456789abcdef"
 
-// appendString writes s as a JSON string. Bytes that are no UTF-8 become
-// U+FFFD.
+// AppendString appends s as a JSON string. Invalid UTF-8 becomes U+FFFD.
 func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	start := 0

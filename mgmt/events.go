@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// getEvents answers GET /api/events: a stream of server-sent events that ends
-// when the client goes, the login ends or the node stops.
+// getEvents handles GET /api/events. It sends server-sent events until the client disconnects, its
+// login ends or the node stops.
 func getEvents(c *call) error {
 	st, err := c.newStream()
 	if err != nil {
@@ -32,8 +32,7 @@ func getEvents(c *call) error {
 	return nil
 }
 
-// streamHead sends the head. It asks reverse proxies on the way to pass
-// everything on at once.
+// streamHead sends the response headers, and asks reverse proxies not to buffer.
 func (c *call) streamHead() {
 	h := c.w.Header()
 	h.Set("Content-Type", "text/event-stream")
@@ -43,9 +42,9 @@ func (c *call) streamHead() {
 	c.w.WriteHeader(http.StatusOK)
 }
 
-// newStream reads what the query asks for.
-func (c *call) newStream() (*stream, error) {
-	st := &stream{c: c, began: c.user}
+// newStream builds a stream from the query parameters.
+func (c *call) newStream() (*liveStream, error) {
+	st := &liveStream{c: c, began: c.user}
 	paths := c.queries()["topic"]
 	if len(paths) > maxTopics {
 		return nil, badRequest("more than %d topics", maxTopics)
@@ -60,17 +59,17 @@ func (c *call) newStream() (*stream, error) {
 	if text := c.query("objects"); text != "" {
 		st.kinds = map[string]bool{}
 		for kind := range strings.SplitSeq(text, ",") {
-			if touches[kind] == nil && kind != "all" {
+			if affectedPaths[kind] == nil && kind != "all" {
 				return nil, badValue("unknown_kind", kind)
 			}
 			st.kinds[kind] = true
 		}
 	}
 	if st.targets == nil && st.kinds == nil {
-		return nil, badRequest("nothing to follow: give topic=PATH or objects=KINDS")
+		return nil, badRequest("nothing to subscribe to: give topic=PATH or objects=KINDS")
 	}
 	st.versions = make([]uint64, len(st.targets))
-	_, st.told, _ = c.s.hub.since(0)
+	_, st.lastEvent, _ = c.s.hub.since(0)
 	st.resume(c.r.Header.Get("Last-Event-ID"))
 	return st, nil
 }

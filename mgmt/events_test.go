@@ -16,7 +16,7 @@ import (
 	"amqpd/policy"
 )
 
-// serve lets a node answer on a real socket, and gives its address.
+// serve serves the API on a real socket and returns its address.
 func (n *fixture) serve() string {
 	n.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -27,18 +27,18 @@ func (n *fixture) serve() string {
 	return "http://" + l.Addr().String()
 }
 
-// client is one reader of a stream.
+// client reads one event stream.
 type client struct {
 	t    testing.TB
 	body *bufio.Reader
 	stop func()
 	id   string
-	docs map[string]any // by topic, patched as the events say
+	docs map[string]any // by topic, with the events' patches applied
 
-	objects []any // that came and went
+	objects []any // the objects created and deleted
 }
 
-// event is one that came.
+// event is a received event.
 type event struct {
 	name string
 	data map[string]any
@@ -71,7 +71,7 @@ func follow(t testing.TB, base string, topics []string, objects string, edits ..
 	return &client{t: t, body: bufio.NewReader(answer.Body), stop: stop, docs: map[string]any{}}
 }
 
-// next reads the next event; false at the end of the stream.
+// next reads the next event. It returns false at the end of the stream.
 func (c *client) next() (e event, ok bool) {
 	c.t.Helper()
 	var data string
@@ -101,7 +101,7 @@ func (c *client) next() (e event, ok bool) {
 	}
 }
 
-// keep holds the topic's document as the event leaves it.
+// keep applies an event to its topic's document.
 func (c *client) keep(e *event, data string) {
 	topic, _ := e.data["topic"].(string)
 	switch e.name {
@@ -125,7 +125,7 @@ func (c *client) keep(e *event, data string) {
 	}
 }
 
-// until reads events up to one of that name.
+// until reads events until it finds one with the given name.
 func (c *client) until(name string) event {
 	c.t.Helper()
 	for {
@@ -139,7 +139,7 @@ func (c *client) until(name string) event {
 	}
 }
 
-// changed reads events until what is followed shows something.
+// changed reads events until shows returns true.
 func (c *client) changed(shows func() bool) {
 	c.t.Helper()
 	for !shows() {
@@ -162,8 +162,8 @@ func queueNamed(name string) meta.Command {
 	return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Kind: "classic", Durable: true, Home: "amqpd@test"}}
 }
 
-// An object that somebody else makes is told of, and is in the lists that show it,
-// within about a second. A client that comes back gets what it missed.
+// An object created by someone else is reported, and appears in the subscribed lists, within about a
+// second. A reconnecting client gets what it missed.
 func TestEvents(t *testing.T) {
 	n := newNode(t)
 	base := n.serve()
@@ -193,7 +193,7 @@ func TestEvents(t *testing.T) {
 	})
 }
 
-// A stream ends, with a reason, when what let it begin is no longer so.
+// A stream ends with a reason when its login is no longer valid.
 func TestEvents_End(t *testing.T) {
 	n := newNode(t)
 	base := n.serve()
@@ -262,7 +262,7 @@ func TestEvents_Stop(t *testing.T) {
 	}
 }
 
-// Nobody hears of what the lists would not show.
+// Users get no events about objects that the lists would hide from them.
 func TestEvents_Permissions(t *testing.T) {
 	n := newNode(t)
 	base := n.serve()
@@ -304,7 +304,7 @@ func TestEvents_Refused(t *testing.T) {
 		status      int
 		query, text string
 	}{
-		{400, "", "nothing to follow: give topic=PATH or objects=KINDS"},
+		{400, "", "nothing to subscribe to: give topic=PATH or objects=KINDS"},
 		{400, "topic=", "not a path: "},
 		{400, "topic=//evil/api/overview", "not a path: //evil/api/overview"},
 		{400, "topic=overview", "not a path: overview"},
@@ -335,8 +335,7 @@ func TestEvents_Refused(t *testing.T) {
 	n.want(503, "", "GET", "/api/events?objects=all", "", as("u"))
 }
 
-// A reader that does not read holds its socket and nothing else, and a long
-// answer is refused.
+// A client that does not read holds only its socket, and an oversized response is rejected.
 func TestEvents_TooLong(t *testing.T) {
 	n := newNode(t)
 	base := n.serve()
@@ -361,8 +360,8 @@ func mustJSON(v any) string {
 	return string(text)
 }
 
-// A transfer is told of when it begins, waits and ends, and its list can be
-// followed; who may not enter its virtual host hears nothing.
+// A transfer is reported when it starts, pauses and ends, and the transfer list supports live updates.
+// Users without access to its virtual host get no events.
 func TestEvents_Transfers(t *testing.T) {
 	n := newNode(t)
 	base := n.serve()

@@ -5,7 +5,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// exchangeRow is a row of the exchanges (management-api §8.6).
+// exchangeRow is one row of the exchange list (management-api §8.6).
 type exchangeRow struct {
 	*meta.Exchange
 	c       *call
@@ -15,7 +15,7 @@ type exchangeRow struct {
 func (x *exchangeRow) messageStats() value {
 	counts := x.c.s.nodes.ExchangeStats(x.Vhost, x.Name)
 	s := x.c.s.sampler
-	read := readoutOf(s, &s.exchanges, objectName{x.Vhost, x.Name}, retainBasic, x.windows)
+	read := readerOf(s, &s.exchanges, objectName{x.Vhost, x.Name}, retainBasic, x.windows)
 	return read.messageStats(&counts, groupExchange)
 }
 
@@ -23,9 +23,9 @@ var exchangeNoStats = shape[*exchangeRow]{
 	{"name", func(x *exchangeRow) value { return str(x.Name) }},
 	{"vhost", func(x *exchangeRow) value { return str(x.Vhost) }},
 	{"type", func(x *exchangeRow) value { return str(x.Type) }},
-	{"durable", func(x *exchangeRow) value { return flag(x.Durable) }},
-	{"auto_delete", func(x *exchangeRow) value { return flag(x.AutoDelete) }},
-	{"internal", func(x *exchangeRow) value { return flag(x.Internal) }},
+	{"durable", func(x *exchangeRow) value { return boolean(x.Durable) }},
+	{"auto_delete", func(x *exchangeRow) value { return boolean(x.AutoDelete) }},
+	{"internal", func(x *exchangeRow) value { return boolean(x.Internal) }},
 	{"arguments", func(x *exchangeRow) value { return table(x.Arguments) }},
 	{"policy", func(x *exchangeRow) value { return strOrMissing(x.c.s.broker.ExchangePolicy(x.Vhost, x.Name)) }},
 	{"user_who_performed_action", func(*exchangeRow) value { return str("rmq-internal") }},
@@ -33,21 +33,20 @@ var exchangeNoStats = shape[*exchangeRow]{
 		if x.c.s.broker.KnownExchangeType(x.Type) {
 			return missing
 		}
-		return str("amqpd does not have exchanges of type " + x.Type + ", so it leads nowhere")
+		return str("amqpd does not have exchanges of type " + x.Type + ", so it routes nothing")
 	}},
 }
 
 var exchangeShape = append(exchangeNoStats[:len(exchangeNoStats):len(exchangeNoStats)],
 	field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
 
-// singleExchangeShape adds what is only filled with rates_mode detailed.
+// singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed.
 var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], shape[*exchangeRow]{
 	{"incoming", func(*exchangeRow) value { return list() }},
 	{"outgoing", func(*exchangeRow) value { return list() }},
 }...)
 
-// getExchanges answers GET /api/exchanges, and of one virtual host with its name
-// behind it.
+// getExchanges handles GET /api/exchanges and /api/exchanges/{vhost}.
 func getExchanges(c *call) error {
 	vhosts, err := c.visibleVhosts()
 	if err != nil {
@@ -71,7 +70,7 @@ func getExchanges(c *call) error {
 	return paged(c, s, rows, func(x *exchangeRow) string { return x.Name })
 }
 
-// getExchange answers GET /api/exchanges/{vhost}/{exchange}.
+// getExchange handles GET /api/exchanges/{vhost}/{exchange}.
 func getExchange(c *call) error {
 	w, err := c.windows(rangeFault)
 	if err != nil {
@@ -85,7 +84,7 @@ func getExchange(c *call) error {
 	return single(c, singleExchangeShape, &exchangeRow{x, c, w})
 }
 
-// putExchange answers PUT /api/exchanges/{vhost}/{exchange}.
+// putExchange handles PUT /api/exchanges/{vhost}/{exchange}.
 func putExchange(c *call) error {
 	a, b, err := c.agentAndBody()
 	if err != nil {
@@ -101,7 +100,7 @@ func putExchange(c *call) error {
 	if m.Arguments, err = b.table("arguments"); err != nil {
 		return err
 	}
-	if _, err := c.nodeFor(b); err != nil { // it will be on all of them
+	if _, err := c.nodeFor(b); err != nil { // only validated: exchanges exist on all nodes
 		return err
 	}
 	if m.Exchange == "" {
@@ -114,7 +113,7 @@ func putExchange(c *call) error {
 	return c.created(isNew)
 }
 
-// deleteExchange answers DELETE /api/exchanges/{vhost}/{exchange}.
+// deleteExchange handles DELETE /api/exchanges/{vhost}/{exchange}.
 func deleteExchange(c *call) error {
 	name := c.exchange("exchange")
 	if _, ok := c.view().Exchange(c.path("vhost"), name); !ok {

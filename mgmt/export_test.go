@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// recorded reads a file that RabbitMQ 3.10.8 exported. The one difference that
-// is meant is made good: a policy's priority is a whole number here.
+// recorded reads a file exported by RabbitMQ 3.10.8. It adjusts for the one intended difference:
+// policy priorities are integers in amqpd.
 func recorded(t *testing.T, name string) (text string, want map[string]any) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/" + name)
@@ -25,7 +25,7 @@ func recorded(t *testing.T, name string) (text string, want map[string]any) {
 	return string(b), want
 }
 
-// exported is what the node exports, without what every node has.
+// exported returns the node's export without the default definitions.
 func (n *fixture) exported(path string) (got map[string]any) {
 	n.t.Helper()
 	if err := json.Unmarshal(n.want(200, "", "GET", path, "").Body.Bytes(), &got); err != nil {
@@ -42,11 +42,11 @@ func (n *fixture) exported(path string) (got map[string]any) {
 	return got
 }
 
-// alike compares two exports, whatever the order of their lists.
+// alike compares two exports, ignoring the order of their lists.
 func alike(t *testing.T, got, want map[string]any) {
 	t.Helper()
 	for key := range want {
-		if _, there := got[key]; !there {
+		if _, exists := got[key]; !exists {
 			t.Errorf("%s is missing", key)
 		}
 	}
@@ -63,10 +63,9 @@ func alike(t *testing.T, got, want map[string]any) {
 	}
 }
 
-// What RabbitMQ exported comes out as it went in: users with every hash, virtual
-// hosts, limits, policies, exchanges and queues with all arguments, bindings with
-// headers. A second import of the same, and an import of our own export into an
-// empty node, change nothing.
+// A RabbitMQ export survives an import and export unchanged: users with every hash, virtual hosts,
+// limits, policies, exchanges and queues with all arguments, and bindings with headers. Importing it
+// twice, or importing our own export into an empty node, gives the same result.
 func TestExport_OfRabbitMQ(t *testing.T) {
 	n := newNode(t)
 	text, want := recorded(t, "rabbitmq-3.10.8.json")
@@ -85,7 +84,7 @@ func TestExport_OfRabbitMQ(t *testing.T) {
 	}
 }
 
-// A virtual host's export goes into a virtual host of any name.
+// A virtual host's export can be imported into a virtual host of any name.
 func TestExport_OfVhost(t *testing.T) {
 	n := newNode(t)
 	n.apply(putVhostNamed("d/one"))

@@ -2,11 +2,11 @@ package mgmt
 
 import "slices"
 
-// featureFlag is a flag of RabbitMQ whose behaviour amqpd has. None can be off.
+// featureFlag is a RabbitMQ feature flag whose behaviour amqpd implements. Flags cannot be disabled.
 type featureFlag struct{ name, doc, by string }
 
-// featureFlags are the flags of RabbitMQ 3.10, by name. Tools ask for some of
-// them before they use what the flag stands for.
+// featureFlags lists the flags of RabbitMQ 3.10, sorted by name. Tools check some of them before they
+// use the feature.
 var featureFlags = []featureFlag{
 	{"classic_mirrored_queue_version", "Support setting version for classic mirrored queues", "rabbit"},
 	{"drop_unroutable_metric", "Count unroutable publishes to be dropped in stats", "rabbitmq_management_agent"},
@@ -27,11 +27,10 @@ var featureFlagShape = shape[featureFlag]{
 	{"provided_by", func(f featureFlag) value { return str(f.by) }},
 }
 
-// listFeatureFlags answers GET /api/feature-flags.
+// listFeatureFlags handles GET /api/feature-flags.
 func listFeatureFlags(c *call) error { return items(c, featureFlagShape, slices.Clone(featureFlags)) }
 
-// enableFeatureFlag answers PUT /api/feature-flags/{name}/enable: there is
-// nothing to do.
+// enableFeatureFlag handles PUT /api/feature-flags/{name}/enable. All flags are already enabled.
 func enableFeatureFlag(c *call) error {
 	if !slices.ContainsFunc(featureFlags, func(f featureFlag) bool { return f.name == c.path("name") }) {
 		return badRequest("unsupported")
@@ -39,8 +38,8 @@ func enableFeatureFlag(c *call) error {
 	return c.noContent()
 }
 
-// extensions answers GET /api/extensions: the scripts of RabbitMQ's console, of
-// which the first is always there.
+// extensions handles GET /api/extensions, which lists the scripts of RabbitMQ's console. RabbitMQ
+// always includes dispatcher.js.
 func extensions(c *call) error {
-	return c.whole(array{of(obj(m("javascript", str("dispatcher.js"))))})
+	return c.allColumns(array{of(obj(m("javascript", str("dispatcher.js"))))})
 }

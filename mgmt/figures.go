@@ -2,11 +2,11 @@ package mgmt
 
 import "amqpd/broker"
 
-// figure names a number that is sampled, or one computed of such. The first are
-// those of message_stats, with the numbers of broker.Counter.
+// Metric identifies a sampled number, or one derived from sampled numbers. The lowest values are the
+// counters of message_stats, numbered as in broker.Counter.
 type figure uint8
 
-// Figures beyond message_stats.
+// Metrics other than those of message_stats.
 const (
 	figReady figure = figure(broker.NumCounters) + iota
 	figUnacked
@@ -44,23 +44,22 @@ const (
 	figSyncs
 	figSyncMicros
 	figSyncAverage
-	figSeekAverage // of seeks, which there are none of
+	figSeekAverage // always 0: there are no seeks
 
-	figNothing // what RabbitMQ's runtime has and this one has not: always 0
-	numFigures
+	figNothing // always 0; stands in for metrics of the Erlang runtime
+	numMetrics
 )
 
-// figureTable says what each figure is called and what those are made of that
-// are not sampled themselves.
-var figureTable = func() (t [numFigures]struct {
-	key, details string   // the keys of its value and of its rate
-	sum          []figure // it is the sum of these
-	per          figure   // then divided by this one, in thousandths; 0: not divided
+// metricTable holds the JSON keys of each metric, and the formula of each derived metric.
+var metricTable = func() (t [numMetrics]struct {
+	key, details string   // the keys of the value and of the rate
+	sum          []figure // the metric is the sum of these
+	per          figure   // divided by this one and by 1000; 0 means no division
 }) {
 	for c := range figure(broker.NumCounters) {
 		t[c].key = broker.Counter(c).String()
 	}
-	for f, key := range figureKeys {
+	for f, key := range metricKeys {
 		t[f].key = key
 	}
 	t[broker.DeliverGet].sum = []figure{figure(broker.Deliver), figure(broker.DeliverNoAck), figure(broker.Get), figure(broker.GetNoAck)}
@@ -78,9 +77,9 @@ var figureTable = func() (t [numFigures]struct {
 	return t
 }()
 
-// figureKeys are the keys of the figures beyond message_stats. Those without a
-// key are only parts of others.
-var figureKeys = map[figure]string{
+// metricKeys holds the JSON keys of the metrics outside message_stats. A metric without a key only
+// contributes to others.
+var metricKeys = map[figure]string{
 	figReady: "messages_ready", figUnacked: "messages_unacknowledged", figMessages: "messages",
 	figReceived: "recv_oct", figSent: "send_oct",
 	figLinkReceived: "recv_bytes", figLinkSent: "send_bytes",

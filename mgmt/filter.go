@@ -11,27 +11,27 @@ import (
 	"amqpd/broker"
 )
 
-// filterField is a condition on messages of a queue. It is a parameter of a
-// query, and a key of the object "filter", with the same texts.
+// filterField is one condition on a queue's messages. It has the same name and syntax as a query
+// parameter and as a key of the "filter" object.
 type filterField struct {
 	input
 	set  func(f *broker.MessageFilter, texts []string) error
-	show func(f *broker.MessageFilter) value // missing where it is not given
+	show func(f *broker.MessageFilter) value // missing if the condition is not set
 }
 
-// filterFields are all conditions; what is not given lets everything through.
+// filterFields lists all conditions. A condition that is not given matches every message.
 var filterFields = []filterField{
-	{input{name: "header", kind: "array", doc: "Headers that it must have, as name or name=value"}, setHeaders, showHeaders},
-	{input{name: "exchange", kind: "string", doc: "The exchange that it was published to; amq.default is the default exchange"}, oneText(setExchange), showExchange},
-	{input{name: "routing_key", kind: "string", doc: "Its routing key"}, oneText(setRoutingKey), showRoutingKey},
-	{input{name: "routing_key_pattern", kind: "string", doc: "A pattern of its routing key, as topic exchanges have them"}, oneText(setPattern), showPattern},
-	{input{name: "body", kind: "string", doc: "A text that is in its body"}, oneText(setBody), showBody},
-	{input{name: "redelivered", kind: "boolean", doc: "Whether a consumer may have seen it"}, oneText(setRedelivered), showRedelivered},
-	age("older_than", "Its age, in seconds, at least", func(f *broker.MessageFilter) *time.Duration { return &f.OlderThan }),
-	age("younger_than", "Its age, in seconds, is below", func(f *broker.MessageFilter) *time.Duration { return &f.YoungerThan }),
+	{input{name: "header", kind: "array", doc: "Required headers, as name or name=value"}, setHeaders, showHeaders},
+	{input{name: "exchange", kind: "string", doc: "The exchange that the message was published to; amq.default is the default exchange"}, oneText(setExchange), showExchange},
+	{input{name: "routing_key", kind: "string", doc: "The routing key"}, oneText(setRoutingKey), showRoutingKey},
+	{input{name: "routing_key_pattern", kind: "string", doc: "A routing key pattern, as in topic exchanges"}, oneText(setPattern), showPattern},
+	{input{name: "body", kind: "string", doc: "Text that the body must contain"}, oneText(setBody), showBody},
+	{input{name: "redelivered", kind: "boolean", doc: "The redelivered flag"}, oneText(setRedelivered), showRedelivered},
+	age("older_than", "Minimum age, in seconds", func(f *broker.MessageFilter) *time.Duration { return &f.OlderThan }),
+	age("younger_than", "Maximum age (exclusive), in seconds", func(f *broker.MessageFilter) *time.Duration { return &f.YoungerThan }),
 }
 
-// filterInputs are filterFields for the OpenAPI document.
+// filterInputs describes filterFields for the OpenAPI document.
 var filterInputs = func() (all []input) {
 	for _, field := range filterFields {
 		all = append(all, field.input)
@@ -40,22 +40,23 @@ var filterInputs = func() (all []input) {
 }()
 
 const (
-	// maxPatternOctets is what a routing key can have.
-	maxPatternOctets = 255
-	// maxCondition bounds any condition, bytes: filters of transfers are kept.
+	// maxPatternBytes is the maximum length of a routing key.
+	maxPatternBytes = 255
+	// maxCondition limits the length of any condition, in bytes, because transfers keep their filters
+	// in memory.
 	maxCondition = 4096
-	// maxHeaders bounds the headers of one filter.
+	// maxHeaders limits the number of headers in one filter.
 	maxHeaders = 32
 )
 
-// oneText is a condition that is given once.
+// oneText adapts the setter of a condition that may be given only once.
 func oneText(set func(f *broker.MessageFilter, text string) error) func(*broker.MessageFilter, []string) error {
 	return func(f *broker.MessageFilter, texts []string) error {
 		if len(texts) != 1 {
 			return badRequest("a condition that can be given only once was given %d times", len(texts))
 		}
 		if len(texts[0]) > maxCondition {
-			return badRequest("a condition is longer than %d octets", maxCondition)
+			return badRequest("a condition is longer than %d bytes", maxCondition)
 		}
 		return set(f, texts[0])
 	}
@@ -83,7 +84,7 @@ func setRoutingKey(f *broker.MessageFilter, text string) error {
 
 func showRoutingKey(f *broker.MessageFilter) value { return textOrMissing(f.RoutingKey) }
 
-// textOrMissing is a text, left out where there is none.
+// textOrMissing returns *text, or missing if text is nil.
 func textOrMissing(text *string) value {
 	if text == nil {
 		return missing
@@ -92,8 +93,8 @@ func textOrMissing(text *string) value {
 }
 
 func setPattern(f *broker.MessageFilter, text string) error {
-	if text == "" || len(text) > maxPatternOctets {
-		return badRequest("routing_key_pattern is empty or longer than 255 octets")
+	if text == "" || len(text) > maxPatternBytes {
+		return badRequest("routing_key_pattern is empty or longer than 255 bytes")
 	}
 	f.RoutingPattern = text
 	return nil
@@ -103,7 +104,7 @@ func showPattern(f *broker.MessageFilter) value { return strOrMissing(f.RoutingP
 
 func setBody(f *broker.MessageFilter, text string) error {
 	if text == "" {
-		return badRequest("body is empty, and would let everything through")
+		return badRequest("body is empty and would match every message")
 	}
 	f.Body = text
 	return nil
@@ -124,10 +125,10 @@ func showRedelivered(f *broker.MessageFilter) value {
 	if f.Redelivered == nil {
 		return missing
 	}
-	return flag(*f.Redelivered)
+	return boolean(*f.Redelivered)
 }
 
-// age is a condition on the age, in seconds.
+// age returns a condition on a message's age in seconds.
 func age(key, doc string, of func(f *broker.MessageFilter) *time.Duration) filterField {
 	set := oneText(func(f *broker.MessageFilter, text string) error {
 		n, err := strconv.ParseInt(text, 10, 32)
@@ -141,11 +142,11 @@ func age(key, doc string, of func(f *broker.MessageFilter) *time.Duration) filte
 		if *of(f) == 0 {
 			return missing
 		}
-		return whole(*of(f) / time.Second)
+		return integer(*of(f) / time.Second)
 	}}
 }
 
-// showHeaders writes what setHeaders reads.
+// showHeaders is the inverse of setHeaders.
 func showHeaders(f *broker.MessageFilter) value {
 	if len(f.Headers) == 0 {
 		return missing
@@ -159,7 +160,7 @@ func showHeaders(f *broker.MessageFilter) value {
 	return strs(texts)
 }
 
-// filterObject shows a filter as body.filter reads it.
+// filterObject returns a filter in the form that body.filter reads.
 func filterObject(f *broker.MessageFilter) object {
 	o := make(object, 0, len(filterFields))
 	for _, field := range filterFields {
@@ -168,27 +169,26 @@ func filterObject(f *broker.MessageFilter) object {
 	return o
 }
 
-// setHeaders reads "name" and "name=value".
+// setHeaders parses "name" and "name=value".
 func setHeaders(f *broker.MessageFilter, texts []string) error {
 	if len(texts) > maxHeaders {
 		return badRequest("a filter has at most %d headers", maxHeaders)
 	}
 	for _, text := range texts {
 		if len(text) > maxCondition {
-			return badRequest("a condition is longer than %d octets", maxCondition)
+			return badRequest("a condition is longer than %d bytes", maxCondition)
 		}
 		h := broker.HeaderFilter{}
 		if h.Name, h.Value, h.HasValue = strings.Cut(text, "="); h.Name == "" {
-			return badRequest("a header of the filter has no name: give it as name or name=value")
+			return badRequest("a header in the filter has no name: write name or name=value")
 		}
 		f.Headers = append(f.Headers, h)
 	}
 	return nil
 }
 
-// filter reads the conditions of the query. An empty one counts as not given,
-// which forms leave, except that an empty exchange is none either: the default
-// exchange is amq.default.
+// filter parses the conditions in the query. Empty values, which HTML forms send, are ignored. That
+// includes an empty exchange: the default exchange is written amq.default.
 func (c *call) filter() (f broker.MessageFilter, err error) {
 	for _, field := range filterFields {
 		texts := slices.DeleteFunc(slices.Clone(c.queries()[field.name]), func(text string) bool { return text == "" })
@@ -202,8 +202,8 @@ func (c *call) filter() (f broker.MessageFilter, err error) {
 	return f, nil
 }
 
-// filter reads the object filter. A key that is not known is refused: without
-// it the filter would choose more than was meant.
+// filter parses the body's "filter" object. Unknown keys are rejected, because ignoring one would
+// select more messages than intended.
 func (b body) filter() (f broker.MessageFilter, err error) {
 	if !b.has("filter") {
 		return f, nil
@@ -230,7 +230,7 @@ func (b body) filter() (f broker.MessageFilter, err error) {
 	return f, nil
 }
 
-// onlyKnows refuses keys that are not among those of inputs.
+// onlyKnows rejects any key that is not in inputs.
 func (b body) onlyKnows(inputs []input) error {
 	for key := range b {
 		if !slices.ContainsFunc(inputs, func(in input) bool { return in.name == key }) {
@@ -240,8 +240,8 @@ func (b body) onlyKnows(inputs []input) error {
 	return nil
 }
 
-// texts gives a value as texts: a list of them, or one. Numbers and booleans
-// are texts here.
+// texts returns a scalar or an array of scalars as strings. Numbers and booleans become their JSON
+// text.
 func (b body) texts(key string) (texts []string, err error) {
 	if !b.has(key) {
 		return nil, nil

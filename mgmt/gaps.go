@@ -5,20 +5,20 @@ import (
 	"sort"
 )
 
-// gap is the time between the last saved sample of one process and the first of the next, in unix
-// seconds. Both ends have samples.
+// gap is the time between the last saved sample of one process and the first sample of the next, in
+// Unix seconds. There are samples at both ends.
 type gap struct{ From, To int64 }
 
-// gaps are in ascending order and do not overlap. Readers share them, so they are never changed in place.
+// gaps is sorted and has no overlaps. Readers share the slice, so it is never modified in place.
 type gaps []gap
 
-// cover reports whether nothing is known of unix second at.
+// cover reports whether Unix time at falls inside a gap.
 func (g gaps) cover(at int64) bool {
 	i := sort.Search(len(g), func(i int) bool { return g[i].To > at })
 	return i < len(g) && g[i].From < at
 }
 
-// with returns g with the newest gap, and without those that no span reaches any more.
+// with returns g plus the newest gap, minus the gaps that are older than the longest retention.
 func (g gaps) with(newest gap) gaps {
 	oldest := newest.To - retainGlobal[len(retainGlobal)-1].age
 	g = slices.DeleteFunc(slices.Clone(g), func(old gap) bool { return old.To < oldest })

@@ -59,7 +59,7 @@ func TestGround_Statuses(t *testing.T) {
 	}
 }
 
-// A proxy may put a prefix before all paths; commands and probes on the machine do not.
+// A reverse proxy may prefix all paths, while local commands and probes use none.
 func TestGround_Prefix(t *testing.T) {
 	n := newNode(t)
 	n.prefix = "/a/broker"
@@ -96,7 +96,7 @@ func TestGround_Headers(t *testing.T) {
 	}
 	head := n.ask("HEAD", "/api/whoami", "")
 	if head.Code != 200 || head.Body.Len() != 0 || head.Header().Get("Content-Length") != "41" {
-		t.Errorf("HEAD: %d, %d octets, length %s", head.Code, head.Body.Len(), head.Header().Get("Content-Length"))
+		t.Errorf("HEAD: %d, %d bytes, length %s", head.Code, head.Body.Len(), head.Header().Get("Content-Length"))
 	}
 	if got := n.ask("GET", "/api/whoami", "", as("")).Header().Get("Www-Authenticate"); got != realm {
 		t.Errorf("challenge: %q", got)
@@ -119,14 +119,14 @@ func TestGround_Gzip(t *testing.T) {
 	}
 	got, err := io.ReadAll(z)
 	if err != nil || string(got) != plain.Body.String() {
-		t.Errorf("unpacked: %v, %d octets of %d", err, len(got), plain.Body.Len())
+		t.Errorf("unpacked: %v, %d bytes of %d", err, len(got), plain.Body.Len())
 	}
 	if !json.Valid(got) {
 		t.Error("the OpenAPI document is no JSON")
 	}
 }
 
-// Every row of the table is on the reference page, with a sentence.
+// Every route appears on the reference page with a description.
 func TestGround_EveryRouteIsDescribed(t *testing.T) {
 	n := newNode(t)
 	page := n.ask("GET", "/api/index.html", "", as("")).Body.String()
@@ -177,6 +177,6 @@ func TestSession(t *testing.T) {
 	}
 	cookie = login()
 	n.want(200, "", "GET", "/api/whoami", "", with)
-	n.addUser("u", nil, "/") // the same password under another salt: another hash
+	n.addUser("u", nil, "/") // the same password with a new salt gives a different hash
 	n.want(401, "", "GET", "/api/whoami", "", with)
 }

@@ -20,10 +20,10 @@ type fixture struct {
 	t testing.TB
 }
 
-// newNode opens a broker on an empty directory and closes it with the test.
+// newNode opens a broker in an empty directory and stops it when the test ends.
 func newNode(t testing.TB) *fixture {
 	t.Helper()
-	b, err := broker.Open(broker.Options{NodeName: "amqpd@test", DataDir: t.TempDir(), Sync: store.SyncOS, PasswordHashing: meta.HashSHA256, HandshakeTimeout: patience})
+	b, err := broker.Open(broker.Options{NodeName: "amqpd@test", DataDir: t.TempDir(), Sync: store.SyncOS, PasswordHashing: meta.HashSHA256, HandshakeTimeout: testTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,10 +37,10 @@ func newNode(t testing.TB) *fixture {
 	return &fixture{s, t}
 }
 
-// password is that of every user of a test.
+// password is the password of every test user.
 const password = "secret"
 
-// addUser makes a user with tags, who may do everything in the virtual hosts.
+// addUser creates a user with the given tags and full permissions in the given virtual hosts.
 func (n *fixture) addUser(name string, tags []string, vhosts ...string) {
 	n.t.Helper()
 	algorithm, hash, err := auth.HashPassword(meta.HashSHA256, password)
@@ -53,7 +53,7 @@ func (n *fixture) addUser(name string, tags []string, vhosts ...string) {
 	}
 }
 
-// apply changes definitions.
+// apply changes the definitions.
 func (n *fixture) apply(c meta.Command) {
 	n.t.Helper()
 	if err := n.broker.Apply(c); err != nil {
@@ -64,7 +64,7 @@ func (n *fixture) apply(c meta.Command) {
 // edit changes a request before it is sent.
 type edit func(*http.Request)
 
-// as sends the request as a user made by addUser; "" is nobody.
+// as sends the request as a user created by addUser, or without credentials for "".
 func as(user string) edit {
 	return func(r *http.Request) {
 		r.Header.Del("Authorization")
@@ -77,7 +77,7 @@ func as(user string) edit {
 // header sets a header.
 func header(name, value string) edit { return func(r *http.Request) { r.Header.Set(name, value) } }
 
-// ask sends a request as guest, from this machine.
+// ask sends a request as guest from localhost.
 func (n *fixture) ask(method, path, body string, edits ...edit) *httptest.ResponseRecorder {
 	n.t.Helper()
 	var in io.Reader
@@ -96,8 +96,8 @@ func (n *fixture) ask(method, path, body string, edits ...edit) *httptest.Respon
 	return w
 }
 
-// want asks, and fails the test unless the answer has that status and body. ""
-// is any body.
+// want sends a request and fails the test unless the response has the given status and body. An empty
+// text matches any body.
 func (n *fixture) want(status int, text, method, path, body string, edits ...edit) *httptest.ResponseRecorder {
 	n.t.Helper()
 	w := n.ask(method, path, body, edits...)
@@ -107,5 +107,5 @@ func (n *fixture) want(status int, text, method, path, body string, edits ...edi
 	return w
 }
 
-// patience bounds a wait for what must come.
-const patience = 20 * time.Second
+// testTimeout limits the wait for something that must happen.
+const testTimeout = 20 * time.Second

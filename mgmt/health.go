@@ -13,8 +13,8 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// healthy is what a check that found nothing answers (management-api §16). No check succeeds on a
-// node that serves no clients: whoever balances them goes by one of these.
+// healthy sends the response of a passed check (management-api §16). Every check fails on a paused
+// node, because load balancers may use any of them.
 func (c *call) healthy(more ...member) error {
 	if c.s.broker.Paused() {
 		return c.unhealthy(broker.ErrPaused.Error())
@@ -22,18 +22,18 @@ func (c *call) healthy(more ...member) error {
 	return c.item(append(obj(m("status", str("ok"))), more...))
 }
 
-// unhealthy is the 503 of a check.
+// unhealthy sends the 503 response of a failed check.
 func (c *call) unhealthy(reason string, more ...member) error {
-	return c.answer(http.StatusServiceUnavailable, func(e *encoder) {
+	return c.respond(http.StatusServiceUnavailable, func(e *encoder) {
 		append(obj(m("status", str("failed")), m("reason", str(reason))), more...).write(e, nil)
 	})
 }
 
-// alarmNames are the resources of alarms.
+// alarmNames describes the resources that can raise an alarm.
 var alarmNames = []struct {
 	name string
 	on   func(*nodes.Node) bool
-	// what there is, and the limit that it is past, bytes
+	// the current value and its limit, in bytes
 	now, limit func(*nodes.Node) uint64
 }{
 	{
@@ -46,31 +46,30 @@ var alarmNames = []struct {
 	},
 }
 
-// alarms lists those that are on, for whoever is logged in: they hold everybody's
-// publishers back.
+// alarms lists the active alarms. Every user may see them, because an alarm blocks all publishers.
 func alarms(on []nodes.Node) value {
 	all := []value{}
 	for i := range on {
 		for _, a := range alarmNames {
 			if n := &on[i]; a.on(n) {
-				all = append(all, of(obj(m("node", str(n.Name)), m("resource", str(a.name)), m("now", whole(a.now(n))), m("limit", whole(a.limit(n))))))
+				all = append(all, of(obj(m("node", str(n.Name)), m("resource", str(a.name)), m("now", integer(a.now(n))), m("limit", integer(a.limit(n))))))
 			}
 		}
 	}
 	return list(all...)
 }
 
-// getAlarms answers GET /api/health/checks/alarms.
+// getAlarms handles GET /api/health/checks/alarms.
 func getAlarms(c *call) error {
 	return c.checkAlarms("There are alarms in effect in the cluster", c.all(0).Nodes()...)
 }
 
-// getLocalAlarms answers GET /api/health/checks/local-alarms.
+// getLocalAlarms handles GET /api/health/checks/local-alarms.
 func getLocalAlarms(c *call) error {
 	return c.checkAlarms("There are alarms in effect on the node", c.s.nodes.Own())
 }
 
-// checkAlarms fails with reason while an alarm is on on one of some nodes.
+// checkAlarms fails with reason if any of the given nodes has an active alarm.
 func (c *call) checkAlarms(reason string, on ...nodes.Node) error {
 	var all []value
 	for i := range on {
@@ -86,12 +85,12 @@ func (c *call) checkAlarms(reason string, on ...nodes.Node) error {
 	return c.unhealthy(reason, m("alarms", list(all...)))
 }
 
-// getNodeHealth answers GET /api/healthchecks/node and that of one node.
+// getNodeHealth handles GET /api/healthchecks/node and /api/healthchecks/node/{node}.
 func getNodeHealth(c *call) error {
 	n := c.s.nodes.Own()
 	if c.has("node") {
-		there := false
-		if n, there = c.all(0).Named(c.path("node")); !there {
+		exists := false
+		if n, exists = c.all(0).Named(c.path("node")); !exists {
 			return notFound()
 		}
 	}
@@ -110,7 +109,7 @@ func getNodeHealth(c *call) error {
 	return c.unhealthy("resource alarm(s) in effect:[" + strings.Join(limits, ",") + "]")
 }
 
-// getPortHealth answers GET /api/health/checks/port-listener/{port}.
+// getPortHealth handles GET /api/health/checks/port-listener/{port}.
 func getPortHealth(c *call) error {
 	port, err := strconv.Atoi(c.path("port"))
 	if err != nil || port < 0 {
@@ -119,15 +118,15 @@ func getPortHealth(c *call) error {
 	var ports []value
 	for _, l := range c.s.broker.Listeners() {
 		if l.Port == port {
-			return c.healthy(m("port", whole(port)))
+			return c.healthy(m("port", integer(port)))
 		}
-		ports = append(ports, whole(l.Port))
+		ports = append(ports, integer(l.Port))
 	}
-	return c.unhealthy("No active listener", m("missing", whole(port)), m("ports", list(ports...)))
+	return c.unhealthy("No active listener", m("missing", integer(port)), m("ports", list(ports...)))
 }
 
-// protocolAliases are the names that the check of a protocol takes, and the
-// listeners' own (management-api §16).
+// protocolAliases maps the names that the protocol check accepts to the listeners' protocol names
+// (management-api §16).
 var protocolAliases = map[string]string{
 	"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp0-9-1": "amqp", "amqp0_9_1": "amqp",
 	"amqp10": "amqp", "amqp1.0": "amqp", "amqp1-0": "amqp", "amqp1_0": "amqp",
@@ -147,7 +146,7 @@ var protocolAliases = map[string]string{
 	"webstomp+tls": "https/web-stomp", "web-stomp+tls": "https/web-stomp", "webstomp+ssl": "https/web-stomp", "web-stomp+ssl": "https/web-stomp",
 }
 
-// getProtocolHealth answers GET /api/health/checks/protocol-listener/{protocol}.
+// getProtocolHealth handles GET /api/health/checks/protocol-listener/{protocol}.
 func getProtocolHealth(c *call) error {
 	protocol := strings.ToLower(c.path("protocol"))
 	if own, known := protocolAliases[protocol]; known {
@@ -163,10 +162,10 @@ func getProtocolHealth(c *call) error {
 	return c.unhealthy("No active listener", m("missing", str(protocol)), m("protocols", list(protocols...)))
 }
 
-// certificateUnits are the units of time of the check of certificates, in days.
+// certificateUnits maps the time units of the certificate check to days.
 var certificateUnits = map[string]int{"day": 1, "week": 7, "month": 30, "year": 365}
 
-// getCertificateHealth answers GET
+// getCertificateHealth handles GET
 // /api/health/checks/certificate-expiration/{within}/{unit}.
 func getCertificateHealth(c *call) error {
 	unit, ok := certificateUnits[strings.TrimSuffix(strings.ToLower(c.path("unit")), "s")]
@@ -189,7 +188,7 @@ func getCertificateHealth(c *call) error {
 			continue
 		}
 		expired = append(expired, of(obj(m("node", str(c.s.broker.NodeName())), m("protocol", str(l.Protocol)),
-			m("interface", str(l.Host)), m("port", whole(l.Port)), m("certfile", str(file)), m("cacertfile", str("")),
+			m("interface", str(l.Host)), m("port", integer(l.Port)), m("certfile", str(file)), m("cacertfile", str("")),
 			m("certfile_expires_on", list(str(expires.UTC().Format(time.DateTime)))), m("cacertfile_expires_on", list()))))
 	}
 	if expired == nil {
@@ -198,12 +197,11 @@ func getCertificateHealth(c *call) error {
 	return c.unhealthy("Certificates expiring", m("expired", list(expired...)))
 }
 
-// getVhostHealth answers GET /api/health/checks/virtual-hosts. A virtual host
-// that did not start would have kept the node from starting.
+// getVhostHealth handles GET /api/health/checks/virtual-hosts. It needs no check of its own, because a
+// node does not start unless all virtual hosts do.
 func getVhostHealth(c *call) error { return c.healthy() }
 
-// getSyncHealth answers whether mirrored queues would lose their last copy that is in sync
-// with this node.
+// getSyncHealth fails if this node holds the last in-sync replica of a mirrored queue.
 func getSyncHealth(c *call) error {
 	return c.checkQueues("There are classic mirrored queues without online synchronised mirrors",
 		func(q *meta.Queue, copies nodes.Copies) bool {
@@ -215,7 +213,7 @@ func getSyncHealth(c *call) error {
 		})
 }
 
-// getQuorumHealth answers whether quorum queues would lose their majority with this node.
+// getQuorumHealth fails if a quorum queue would lose its majority without this node.
 func getQuorumHealth(c *call) error {
 	return c.checkQueues("There are quorum queues that would lose their quorum if the target node is shut down",
 		func(q *meta.Queue, copies nodes.Copies) bool {
@@ -224,8 +222,8 @@ func getQuorumHealth(c *call) error {
 		})
 }
 
-// checkQueues fails with reason where some queues are critical. A node that is alone has nobody
-// to leave them to.
+// checkQueues fails with reason if any queue is critical. A single node always passes, because its
+// queues could not move anywhere.
 func (c *call) checkQueues(reason string, critical func(*meta.Queue, nodes.Copies) bool) error {
 	if len(slices.Collect(c.view().Nodes())) < 2 {
 		return c.healthy(m("reason", str("single node cluster")))
@@ -243,8 +241,8 @@ func (c *call) checkQueues(reason string, critical func(*meta.Queue, nodes.Copie
 	return c.unhealthy(reason, m("queues", list(found...)))
 }
 
-// getInService answers GET /api/health/checks/is-in-service and ready-to-serve-clients, which a
-// load balancer asks: a node that is drained gets no new clients.
+// getInService handles GET /api/health/checks/is-in-service and ready-to-serve-clients. Load balancers
+// use them to keep new clients away from a draining node.
 func getInService(c *call) error {
 	if n, known := c.view().Node(c.s.broker.ID()); known && n.Draining {
 		return c.unhealthy("this rabbit node is not currently available to serve")
@@ -252,7 +250,7 @@ func getInService(c *call) error {
 	return c.healthy()
 }
 
-// getBelowConnectionLimit answers GET /api/health/checks/below-node-connection-limit.
+// getBelowConnectionLimit handles GET /api/health/checks/below-node-connection-limit.
 func getBelowConnectionLimit(c *call) error {
 	if c.s.broker.AtConnectionCap() {
 		return c.unhealthy("node connection limit is reached")
@@ -260,9 +258,9 @@ func getBelowConnectionLimit(c *call) error {
 	return c.healthy()
 }
 
-// getTargetSize answers GET /api/health/checks/reached-target-cluster-size, the startup probe
-// of the Kubernetes operator. Members that are down count too, so that a pod which restarts
-// does not wait for the others.
+// getTargetSize handles GET /api/health/checks/reached-target-cluster-size, the startup probe of the
+// Kubernetes operator. Members that are down count too, so that a restarting pod does not wait for the
+// others.
 func getTargetSize(c *call) error {
 	members := max(len(slices.Collect(c.view().Nodes())), 1)
 	if members < c.s.targetSize {

@@ -14,9 +14,8 @@ import (
 	"amqpd/policy"
 )
 
-// oddNames are names that a broker may meet: every character but CR and LF, which a
-// declaration drops, what stands for something in a path, in JSON, in HTML or in a
-// shell, and words of paths.
+// oddNames are awkward but legal names: every character except CR and LF, which a declaration strips;
+// text with a special meaning in paths, JSON, HTML or shells; and the API's own path segments.
 var oddNames = func() []string {
 	var low []byte
 	for b := 1; b < 128; b++ {
@@ -31,15 +30,15 @@ var oddNames = func() []string {
 	}
 }()
 
-// An object that was made under a name can be asked for, changed and deleted under it, and
-// stands in the lists as it is.
+// An object with an odd name can be read, changed and deleted under that name, and is listed with it
+// unchanged.
 func TestHostile_OddNames(t *testing.T) {
 	n := newNode(t)
 	for _, name := range oddNames {
 		at, text := pathEncode(name), quoted(strings.ToValidUTF8(name, ""))
 		vhost := "/api/vhosts/" + at
 		if name == "/" {
-			vhost = "" // it is there
+			vhost = "" // it already exists
 		}
 		for _, o := range []struct{ path, body string }{
 			{vhost, `{}`},
@@ -89,12 +88,11 @@ func TestHostile_OddNames(t *testing.T) {
 	}
 }
 
-// unfitNames are those that no AMQP client could send, and so could not use either.
+// unfitNames are names that no AMQP client could send, and so could not use.
 var unfitNames = []string{"\xff\xfe", "a\xc3", strings.Repeat("n", policy.MaxName+1), strings.Repeat("ü", 128), strings.Repeat("n", 9000)}
 
-// Names that AMQP could not carry, and values nested deeper than can be read back, are
-// refused wherever they come from; those just within the limits are stored. The node
-// takes back what it exports.
+// Names that AMQP cannot carry, and values nested too deeply to read back, are rejected on every
+// route. Those just within the limits are stored, and the node can import its own export.
 func TestHostile_NamesPastTheLimit(t *testing.T) {
 	n := newNode(t)
 	n.want(201, "", "PUT", "/api/queues/%2F/q", "")
@@ -115,7 +113,7 @@ func TestHostile_NamesPastTheLimit(t *testing.T) {
 			{"POST", "/api/definitions", `{"queues":[{"vhost":"/","durable":true,"auto_delete":false,"name":` + text + `}]}`},
 		} {
 			if !utf8.ValidString(name) && strings.Contains(o.body, text) {
-				continue // JSON has repaired it
+				continue // JSON encoding has replaced the invalid bytes
 			}
 			w := n.ask(o.method, o.path, o.body)
 			if fits && w.Code/100 != 2 || !fits && (w.Code != 400 || w.Body.Len() > 4096 || !utf8.Valid(w.Body.Bytes())) {
@@ -126,11 +124,11 @@ func TestHostile_NamesPastTheLimit(t *testing.T) {
 	n.want(204, "", "POST", "/api/definitions", n.ask("GET", "/api/definitions", "").Body.String())
 }
 
-// quoted is a text in JSON, its bytes that are no UTF-8 replaced.
+// quoted returns text as a JSON string, with invalid UTF-8 replaced.
 func quoted(text string) string { return string(appendString(nil, text)) }
 
-// Definitions that are imported many times at once, while what they name is
-// deleted, leave what could be exported and imported anew.
+// Concurrent imports that race with deletions leave definitions that can be exported and imported
+// again.
 func TestHostile_ImportsAtOnce(t *testing.T) {
 	n := newNode(t)
 	file := func(i int) string {
@@ -187,7 +185,7 @@ func TestHostile_ImportsAtOnce(t *testing.T) {
 	}
 }
 
-// JSON that nests as deep as a body allows is refused or kept, and can be shown.
+// JSON nested as deeply as the body size allows is either rejected, or stored and readable.
 func TestHostile_DeepJSON(t *testing.T) {
 	n := newNode(t)
 	n.want(201, "", "PUT", "/api/queues/%2F/q", "")

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// endless is a body of so many bytes that was never in memory.
-func endless(octets int64) io.Reader {
-	return io.LimitReader(zeros{}, octets)
+// endless returns a body of the given size without holding it in memory.
+func endless(size int64) io.Reader {
+	return io.LimitReader(zeros{}, size)
 }
 
 type zeros struct{}
@@ -38,7 +38,7 @@ func TestHostile_LargeBodies(t *testing.T) {
 	}
 }
 
-// Every route answers bad input with a refusal and not with a failure.
+// Every route answers bad input with a client error, not a server error.
 func TestHostile_EveryRoute(t *testing.T) {
 	n := newNode(t)
 	bodies := []string{"", "null", "{", "[]", `"x"`, "5", `{"value":null}`, `{"tags":5,"password":[],"users":{},"pattern":5,"definition":5,"value":{"a":[[[[]]]]}}`,
@@ -47,7 +47,7 @@ func TestHostile_EveryRoute(t *testing.T) {
 	vhosts := []string{"%2F", "missing", "%00%ff", strings.Repeat("v", 300)}
 	for _, r := range n.routes {
 		if r.path == "/api/events" {
-			continue // has no end
+			continue // never ends
 		}
 		for i, b := range bodies {
 			path := strings.ReplaceAll(r.path, "{vhost}", vhosts[i%len(vhosts)])

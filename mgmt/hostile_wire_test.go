@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// adminLogin is the header of a login as admin, whom addUser made.
+// adminLogin is the Authorization header of the user "admin" created by addUser.
 const adminLogin = "Authorization: Basic YWRtaW46c2VjcmV0\r\n"
 
-// statusesOf sends bytes on a connection of its own and gives the statuses of the
-// answers until the node ends the connection.
-func (n *fixture) statusesOf(octets string) (statuses []int) {
+// statusesOf sends raw bytes on a new connection and returns the statuses of all responses until the
+// node closes it.
+func (n *fixture) statusesOf(request string) (statuses []int) {
 	c := n.dialPipe()
 	defer c.Close()
-	go io.WriteString(c, octets) // the node may end the connection before it has read all
+	go io.WriteString(c, request) // the node may close the connection before reading everything
 	in := bufio.NewReader(c)
 	for {
 		answer, err := http.ReadResponse(in, nil)
@@ -32,15 +32,14 @@ func (n *fixture) statusesOf(octets string) (statuses []int) {
 	}
 }
 
-// An improper request, or two that look like one, is refused, and its connection is
-// closed.
+// A malformed or smuggled request is rejected and its connection closed.
 func TestHostile_RequestShapes(t *testing.T) {
 	const (
 		get  = "GET /api/whoami HTTP/1.1\r\nHost: h\r\n" + adminLogin
 		put  = "PUT /api/vhosts/smuggled HTTP/1.1\r\nHost: h\r\n" + adminLogin
 		last = "Connection: close\r\n\r\n"
 	)
-	shapes := []struct{ name, octets, want string }{
+	shapes := []struct{ name, request, want string }{
 		{"one", get + last, "[200]"},
 		{"two at once", get + "\r\n" + get + last, "[200 200]"},
 		{"of 1.0", "GET /api/whoami HTTP/1.0\r\n" + adminLogin + "\r\n", "[200]"},
@@ -72,17 +71,17 @@ func TestHostile_RequestShapes(t *testing.T) {
 		n := newNode(t)
 		n.addUser("admin", []string{"administrator"}, "/")
 		for _, row := range shapes {
-			if got := fmt.Sprint(n.statusesOf(row.octets)); got != row.want {
+			if got := fmt.Sprint(n.statusesOf(row.request)); got != row.want {
 				t.Errorf("%s: %s, want %s", row.name, got, row.want)
 			}
 		}
-		if _, there := n.broker.Definitions().Vhost("smuggled"); there {
+		if _, exists := n.broker.Definitions().Vhost("smuggled"); exists {
 			t.Error("a request that was refused was carried out")
 		}
 	})
 }
 
-// HEAD of everything is GET without its body.
+// On every route, HEAD is GET without the body.
 func TestHostile_HeadOfEverything(t *testing.T) {
 	n := newNode(t)
 	for _, r := range n.routes {
@@ -96,14 +95,14 @@ func TestHostile_HeadOfEverything(t *testing.T) {
 		path = strings.ReplaceAll(path, "//", "/x/")
 		get, head := n.ask("GET", path, ""), n.ask("HEAD", path, "")
 		if head.Code != get.Code || head.Body.Len() != 0 || head.Header().Get("Content-Type") != get.Header().Get("Content-Type") {
-			t.Errorf("%s: %d with %d octets of %s, want %d and %s", path, head.Code, head.Body.Len(), head.Header().Get("Content-Type"),
+			t.Errorf("%s: %d with %d bytes of %s, want %d and %s", path, head.Code, head.Body.Len(), head.Header().Get("Content-Type"),
 				get.Code, get.Header().Get("Content-Type"))
 		}
 	}
 }
 
-// A connection that was idle between an answer of the API and a file of the
-// console gets the file whole, and whoever reads nothing of one is let go of.
+// A connection that idles between an API response and a console file gets the complete file. A client
+// that reads none of it is disconnected.
 func TestHostile_ConsoleFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -136,8 +135,7 @@ func TestHostile_ConsoleFiles(t *testing.T) {
 	})
 }
 
-// A stream whose reader went away without a word ends when it next has something
-// to say, and leaves nothing behind.
+// A stream whose client vanished without closing ends at its next write, and leaks nothing.
 func TestHostile_HalfOpenStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

@@ -9,79 +9,79 @@ import (
 	"amqpd/broker"
 )
 
-// Bounds of what is live.
+// Limits on live updates.
 const (
-	maxStreams     = 2048             // of the node
-	maxUserStreams = 128              // of one user: a console has one for each open tab
-	maxTopics      = 16               // of a stream
-	maxTopicSize   = 2 << 20          // bytes of an answer; a longer list has to be asked for by page
-	maxHeld        = 256 << 20        // bytes of all answers that are kept to compare with
-	topicLinger    = 30 * time.Second // how long one that nobody reads is kept, for who comes back
-	maxLingering   = 1024             // topics from which on those that nobody reads are not kept
-	wakeGap        = time.Second      // least time between two wakings because objects came or went
-	maxNews        = 1024             // objects that came or went, kept for streams that have not told of them
+	maxStreams     = 2048             // per node
+	maxUserStreams = 128              // per user; a console opens one per tab
+	maxTopics      = 16               // per stream
+	maxTopicSize   = 2 << 20          // bytes per response; longer lists must be paged
+	maxHeld        = 256 << 20        // bytes of all responses kept for diffing
+	topicLinger    = 30 * time.Second // how long an unread topic is kept for reconnecting clients
+	maxLingering   = 1024             // above this many topics, unread ones are dropped immediately
+	wakeGap        = time.Second      // minimum time between wake-ups caused by broker events
+	maxEvents      = 1024             // broker events kept for streams that are behind
 )
 
-// hub is what the streams of GET /api/events have in common: the beat by which
-// they look for changes, the topics they share, and the latest events of the
-// broker. It has no goroutine: each stream's own one looks, so what nobody takes
-// is not made, and a slow reader finds one change where others found ten.
+// hub holds what the streams of GET /api/events share: the generation counter that wakes them, their
+// topics, and the broker's recent events. It has no goroutine. Each stream refreshes its topics on its
+// own goroutine, so unread responses are never computed, and a slow reader gets one combined change
+// where others got ten.
 type hub struct {
 	s    *Server
-	boot string // tells ids of this process from those of an earlier one
+	boot string // distinguishes this process's event IDs from an earlier one's
 
-	// watching begins with the first stream and does not end with the last one:
-	// who comes back wants to know what happened meanwhile.
+	// watching subscribes to the broker when the first stream opens. The subscription outlives the
+	// last stream, so that a reconnecting client learns what it missed.
 	watching sync.Once
 
-	mu      sync.Mutex
-	beat    uint64        // counts wakings; all below is guarded by mu
-	next    chan struct{} // closed at the next one
-	sampled uint64        // the beat of the latest sample
-	touched map[string]uint64
-	woken   time.Time
-	timer   *time.Timer // a waking to come; nil: none
-	users   map[string]int
-	streams int
-	topics  map[topicKey]*topic
-	news    []broker.Event // the latest events
-	newest  uint64         // the number of the last of them; the first of all is 1
+	mu         sync.Mutex
+	generation uint64        // counts wake-ups; this and all below are guarded by mu
+	next       chan struct{} // closed at the next wake-up
+	sampled    uint64        // the generation of the latest sample
+	touched    map[string]uint64
+	woken      time.Time
+	timer      *time.Timer // the pending wake-up, or nil
+	users      map[string]int
+	streams    int
+	topics     map[topicKey]*liveTopic
+	events     []broker.Event // the most recent broker events
+	newest     uint64         // sequence number of the last event, starting at 1
 
-	version atomic.Uint64 // the last one that was given to a topic
-	held    atomic.Int64  // bytes of all topics
-	making  chan struct{} // held while an answer is made: streams may use one processor
+	version   atomic.Uint64 // the last version assigned to a topic
+	held      atomic.Int64  // bytes held by all topics
+	computing chan struct{} // held while a response is computed, limiting streams to one CPU
 }
 
-// topicKey is whose topic it is, and what it shows.
+// topicKey identifies a topic by user and path.
 type topicKey struct{ user, path string }
 
 func newHub(s *Server, boot string) *hub {
 	return &hub{
 		s: s, boot: boot, next: make(chan struct{}), touched: map[string]uint64{},
-		users: map[string]int{}, topics: map[topicKey]*topic{}, making: make(chan struct{}, 1),
+		users: map[string]int{}, topics: map[topicKey]*liveTopic{}, computing: make(chan struct{}, 1),
 	}
 }
 
-// enter counts a stream of a user, or refuses it.
+// enter registers a user's stream, or fails if a limit is reached.
 func (h *hub) enter(user string) error {
-	h.watching.Do(func() { h.s.broker.Watch(h.happened) })
+	h.watching.Do(func() { h.s.broker.Watch(h.onEvent) })
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
 	case h.streams >= maxStreams:
-		return &refusal{http.StatusServiceUnavailable, "too_many_streams", str("this node has as many streams as it takes")}
+		return &apiError{http.StatusServiceUnavailable, "too_many_streams", str("this node has reached its limit of event streams")}
 	case h.users[user] >= maxUserStreams:
-		return &refusal{http.StatusTooManyRequests, "too_many_streams", str("this user has as many streams as one may have")}
+		return &apiError{http.StatusTooManyRequests, "too_many_streams", str("this user has reached the limit of event streams")}
 	}
 	if h.streams == 0 {
-		h.wakeLocked() // nobody did, whatever happened since the last one left
+		h.wakeLocked() // there were no wake-ups for events while no stream was open
 	}
 	h.users[user]++
 	h.streams++
 	return nil
 }
 
-// leave counts a stream off.
+// leave unregisters a stream.
 func (h *hub) leave(user string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -94,39 +94,39 @@ func (h *hub) leave(user string) {
 	}
 }
 
-// now gives the beat and what is closed at the next one.
+// now returns the current generation and a channel that is closed at the next one.
 func (h *hub) now() (beat uint64, next <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.beat, h.next
+	return h.generation, h.next
 }
 
-// wakeLocked begins the next beat. REQUIRES mu.
+// wakeLocked starts the next generation. The caller holds mu.
 func (h *hub) wakeLocked() {
-	h.beat++
+	h.generation++
 	close(h.next)
 	h.next = make(chan struct{})
 }
 
-// wake has every stream look at once, because a session ended.
+// wake wakes all streams immediately. It is called when a session ends.
 func (h *hub) wake() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.wakeLocked()
 }
 
-// sample has every stream look: the sampler has new figures.
+// sample wakes all streams because the sampler has new data.
 func (h *hub) sample() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forgetTopics(time.Now())
 	h.wakeLocked()
-	h.sampled = h.beat
+	h.sampled = h.generation
 }
 
-// touches are the first words of the paths that show what an event is about,
-// besides "overview", which counts everything.
-var touches = map[string][]string{
+// affectedPaths maps an event's kind to the first segments of the paths whose responses the event may
+// change.
+var affectedPaths = map[string][]string{
 	"queue":       {"queues", "bindings", "consumers", "overview"},
 	"exchange":    {"exchanges", "bindings", "overview"},
 	"binding":     {"bindings", "queues", "exchanges"},
@@ -143,25 +143,25 @@ var touches = map[string][]string{
 	"node":             {"nodes", "cluster", "queues"},
 }
 
-// happened takes an event of the broker, which holds locks meanwhile.
-func (h *hub) happened(e broker.Event) {
+// onEvent receives a broker event. The broker holds locks during the call.
+func (h *hub) onEvent(e broker.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.news) == 2*maxNews {
-		h.news = append(h.news[:0], h.news[maxNews:]...)
+	if len(h.events) == 2*maxEvents {
+		h.events = append(h.events[:0], h.events[maxEvents:]...)
 	}
-	h.news = append(h.news, e)
+	h.events = append(h.events, e)
 	h.newest++
-	for _, word := range touches[e.Kind] {
-		h.touched[word] = h.beat + 1
+	for _, word := range affectedPaths[e.Kind] {
+		h.touched[word] = h.generation + 1
 	}
 	if h.timer == nil && h.streams > 0 {
-		h.timer = time.AfterFunc(max(wakeGap-time.Since(h.woken), wakeGap/10), h.wakeForNews)
+		h.timer = time.AfterFunc(max(wakeGap-time.Since(h.woken), wakeGap/10), h.wakeForEvents)
 	}
 }
 
-// wakeForNews tells the streams of what happened.
-func (h *hub) wakeForNews() {
+// wakeForEvents wakes the streams after broker events.
+func (h *hub) wakeForEvents() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.timer = nil
@@ -169,44 +169,44 @@ func (h *hub) wakeForNews() {
 	h.wakeLocked()
 }
 
-// since gives the events behind number from, the number of the last of them, and
-// whether some are not kept any more.
+// since returns the events after sequence number from, the number of the last event, and whether some
+// events have already been discarded.
 func (h *hub) since(from uint64) (list []broker.Event, newest uint64, missed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	behind := h.newest - from
-	if kept := uint64(len(h.news)); behind > kept {
+	if kept := uint64(len(h.events)); behind > kept {
 		behind, missed = kept, true
 	}
-	return append(list, h.news[len(h.news)-int(behind):]...), h.newest, missed
+	return append(list, h.events[len(h.events)-int(behind):]...), h.newest, missed
 }
 
-// due is the beat whose changes an answer below a path's first word has to show.
+// due returns the generation that a response must reflect, given the first segment of its path.
 func (h *hub) due(word string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if at := h.touched[word]; at <= h.beat {
+	if at := h.touched[word]; at <= h.generation {
 		return max(h.sampled, at)
 	}
 	return h.sampled
 }
 
-// subscribe gives a user's topic, which others may read, too.
-func (h *hub) subscribe(user string, t target) *topic {
+// subscribe returns a user's topic, which that user's other streams may share.
+func (h *hub) subscribe(user string, t target) *liveTopic {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	key := topicKey{user, t.path}
 	one := h.topics[key]
 	if one == nil {
-		one = &topic{hub: h, user: user, target: t}
+		one = &liveTopic{hub: h, user: user, target: t}
 		h.topics[key] = one
 	}
 	one.readers++
 	return one
 }
 
-// unsubscribe is what a stream does that ends.
-func (h *hub) unsubscribe(t *topic) {
+// unsubscribe releases a topic when a stream ends.
+func (h *hub) unsubscribe(t *liveTopic) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t.readers--
@@ -216,13 +216,13 @@ func (h *hub) unsubscribe(t *topic) {
 	}
 }
 
-// forget drops a topic that nobody reads. REQUIRES mu.
-func (h *hub) forget(t *topic) {
+// forget drops a topic without readers. The caller holds mu.
+func (h *hub) forget(t *liveTopic) {
 	delete(h.topics, topicKey{t.user, t.path})
 	h.held.Add(-t.size())
 }
 
-// forgetTopics drops those that nobody read for a while. REQUIRES mu.
+// forgetTopics drops the topics that have had no readers for topicLinger. The caller holds mu.
 func (h *hub) forgetTopics(now time.Time) {
 	for _, t := range h.topics {
 		if t.readers == 0 && now.Sub(t.left) > topicLinger {

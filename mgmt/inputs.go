@@ -2,24 +2,23 @@ package mgmt
 
 import "slices"
 
-// input is a parameter of a query or a member of a body, for programs that read
-// the OpenAPI document.
+// input describes a query parameter or a body field for the OpenAPI document.
 type input struct {
-	name    string
-	kind    string // JSON Schema's: "string", "integer", "boolean", "object"; "array" is one of strings
-	doc     string // no full stop
-	choices []string
-	members []input // of an object; nil: any
-	needed  bool
+	name     string
+	kind     string // a JSON Schema type; "array" means an array of strings
+	doc      string // without a full stop
+	choices  []string
+	members  []input // the fields of an object; nil allows any
+	required bool
 }
 
-// parameter describes an input of a query.
+// parameter returns the OpenAPI description of a query parameter.
 func (in *input) parameter() object {
-	return obj(m("name", str(in.name)), m("in", str("query")), m("required", flag(in.needed)), m("description", str(in.doc)),
+	return obj(m("name", str(in.name)), m("in", str("query")), m("required", boolean(in.required)), m("description", str(in.doc)),
 		m("schema", of(in.schema())))
 }
 
-// schema is what the values of an input are like.
+// schema returns the JSON Schema of the input's values.
 func (in *input) schema() object {
 	if in.members != nil {
 		return objectSchema(in.members)
@@ -34,64 +33,64 @@ func (in *input) schema() object {
 	return o
 }
 
-// objectSchema is an object that takes members and no others.
+// objectSchema returns the schema of an object that allows only the given members.
 func objectSchema(members []input) object {
 	properties, needed := object{}, []string{}
 	for i := range members {
 		in := &members[i]
 		properties = append(properties, m(in.name, of(append(in.schema(), m("description", str(in.doc))))))
-		if in.needed {
+		if in.required {
 			needed = append(needed, in.name)
 		}
 	}
-	return obj(m("type", str("object")), m("properties", of(properties)), m("required", strs(needed)), m("additionalProperties", flag(false)))
+	return obj(m("type", str("object")), m("properties", of(properties)), m("required", strs(needed)), m("additionalProperties", boolean(false)))
 }
 
-// Queries that lists and objects have in common (management-api §4, §5).
+// Query parameters common to many routes (management-api §4, §5).
 var (
-	columnInputs = []input{{name: "columns", kind: "string", doc: "The keys that are wanted, with commas between them; a key of a value within as name.key. Single connections and channels come whole"}}
+	columnInputs = []input{{name: "columns", kind: "string", doc: "Comma-separated keys to return; write nested keys as name.key. Ignored for single connections and channels"}}
 	sortInputs   = []input{
-		{name: "sort", kind: "string", doc: "The key to sort by; a key of a value within as name.key"},
-		{name: "sort_reverse", kind: "boolean", doc: "From the largest to the smallest"},
+		{name: "sort", kind: "string", doc: "The key to sort by; write a nested key as name.key"},
+		{name: "sort_reverse", kind: "boolean", doc: "Sort in descending order"},
 	}
 	pageInputs = []input{
-		{name: "page", kind: "integer", doc: "The page that is wanted, from 1 on; without it the whole list"},
-		{name: "page_size", kind: "integer", doc: "Items of a page, up to 500; 100 unless given"},
-		{name: "name", kind: "string", doc: "What the name has to contain, without regard to case"},
+		{name: "page", kind: "integer", doc: "The page number, from 1; without it the whole list is returned"},
+		{name: "page_size", kind: "integer", doc: "Items per page, up to 500; default 100"},
+		{name: "name", kind: "string", doc: "Text that the name must contain, ignoring case"},
 		{name: "use_regex", kind: "boolean", doc: "name is a regular expression"},
 	}
 )
 
-// nodeInputs are the query of a check that any node can be asked for.
-var nodeInputs = []input{{name: "node", kind: "string", doc: "The node that is checked; the one that answers unless given. Not in RabbitMQ"}}
+// nodeInputs describes the query of a health check that can target any node.
+var nodeInputs = []input{{name: "node", kind: "string", doc: "The node to check; default: the responding node. Not in RabbitMQ"}}
 
-// ownQueries are the queries of single routes.
-var ownQueries = map[string][]input{
+// routeQueries holds the query parameters specific to one route.
+var routeQueries = map[string][]input{
 	"GET /api/audit":                         auditInputs,
 	"GET /api/queues/{vhost}/{queue}/browse": browseInputs,
 	"DELETE /api/queues/{vhost}/{queue}": {
-		{name: "if-empty", kind: "boolean", doc: "Only without messages"}, {name: "if-unused", kind: "boolean", doc: "Only without consumers"},
+		{name: "if-empty", kind: "boolean", doc: "Delete only if it has no messages"}, {name: "if-unused", kind: "boolean", doc: "Delete only if it has no consumers"},
 	},
-	"DELETE /api/exchanges/{vhost}/{exchange}": {{name: "if-unused", kind: "boolean", doc: "Only without bindings from it"}},
+	"DELETE /api/exchanges/{vhost}/{exchange}": {{name: "if-unused", kind: "boolean", doc: "Delete only if it is the source of no binding"}},
 	"GET /api/events": {
-		{name: "topic", kind: "array", doc: "Paths of GET routes below /api that are to be followed, with their queries; 16 at most"},
-		{name: "objects", kind: "string", doc: "Kinds of objects that come and go, with commas between them, or all"},
+		{name: "topic", kind: "array", doc: "Up to 16 paths of GET routes below /api to subscribe to, with their queries"},
+		{name: "objects", kind: "string", doc: "Comma-separated kinds of objects whose creation and deletion is reported, or all"},
 	},
-	"GET /api/definitions":                                          {{name: "download", kind: "string", doc: "The name of the file that a browser saves"}},
-	"GET /api/definitions/{vhost}":                                  {{name: "download", kind: "string", doc: "The name of the file that a browser saves"}},
+	"GET /api/definitions":                                          {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
+	"GET /api/definitions/{vhost}":                                  {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
 	"GET /api/health/checks/certificate-expiration/{within}/{unit}": nodeInputs,
 	"GET /api/health/checks/protocol-listener/{protocol}":           nodeInputs,
 	"GET /api/health/checks/node-is-mirror-sync-critical":           nodeInputs,
 	"GET /api/health/checks/node-is-quorum-critical":                nodeInputs,
 	"GET /api/nodes/{node}": {
-		{name: "memory", kind: "boolean", doc: "With where its memory is"}, {name: "binary", kind: "boolean", doc: "With who holds the octets of messages"},
+		{name: "memory", kind: "boolean", doc: "Include the memory breakdown"}, {name: "binary", kind: "boolean", doc: "Include the breakdown of message bytes"},
 	},
 }
 
-// queryInputs are all that the query of a route may have, but for the ranges of
-// figures, which management-api §5.1 has.
+// queryInputs returns all query parameters of a route, except the sample ranges of management-api
+// §5.1.
 func queryInputs(r route) []input {
-	all := ownQueries[r.method+" "+r.path]
+	all := routeQueries[r.method+" "+r.path]
 	if r.media&(live|listOut|pagedOut) != 0 {
 		all = slices.Concat(all, columnInputs)
 	}
@@ -104,10 +103,10 @@ func queryInputs(r route) []input {
 	return all
 }
 
-// bodyInputs are the bodies of routes that refuse what they do not know.
+// bodyInputs describes the bodies of the routes that reject unknown keys.
 var bodyInputs = map[string][]input{
 	"POST /api/queues/{vhost}/{queue}/transfers": transferInputs,
 	"PATCH /api/queues/{vhost}/{queue}/arguments": {
-		{name: "arguments", kind: "object", doc: "Arguments and their new values; null removes one", needed: true},
+		{name: "arguments", kind: "object", doc: "Arguments and their new values; null removes one", required: true},
 	},
 }

@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-// Lists take the queries that the document says they do.
+// Lists accept the query parameters that the OpenAPI document declares.
 func TestOpenAPI_QueriesAreTrue(t *testing.T) {
 	n := newNode(t)
 	n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
 	n.want(201, "", "PUT", "/api/topic-permissions/%2F/guest", `{"exchange":"amq.topic","write":"","read":""}`)
-	there := strings.NewReplacer("{vhost}", "%2F", "{user}", "guest", "{queue}", "q", "{name}", "amq.topic", "{exchange}", "amq.topic",
+	exists := strings.NewReplacer("{vhost}", "%2F", "{user}", "guest", "{queue}", "q", "{name}", "amq.topic", "{exchange}", "amq.topic",
 		"{node}", n.broker.NodeName(), "{component}", "shovel", "{source}", "amq.topic", "{type}", "q", "{destination}", "q")
 	tried := 0
 	for _, r := range n.routes {
-		path := there.Replace(r.path)
+		path := exists.Replace(r.path)
 		if r.method != http.MethodGet || r.path == "/api/events" || n.ask("GET", path, "").Code != http.StatusOK {
 			continue
 		}
@@ -32,7 +32,7 @@ func TestOpenAPI_QueriesAreTrue(t *testing.T) {
 	}
 }
 
-// The document describes what its readers would otherwise have to guess.
+// The OpenAPI document has schemas for the request bodies that readers could not guess.
 func TestOpenAPI_Schemas(t *testing.T) {
 	type schema struct {
 		Type                 string
@@ -76,7 +76,7 @@ func TestOpenAPI_Schemas(t *testing.T) {
 	for _, r := range n.routes {
 		routes[r.method+" "+r.path] = true
 	}
-	for route := range ownQueries {
+	for route := range routeQueries {
 		if !routes[route] {
 			t.Errorf("no route %s", route)
 		}
@@ -88,7 +88,7 @@ func TestOpenAPI_Schemas(t *testing.T) {
 	}
 }
 
-// The reference of the API names for each route who may call it.
+// The API reference says who may call each route.
 func TestOpenAPI_SaysWhoMayCall(t *testing.T) {
 	for _, r := range routes {
 		if accessTable[r.access].who == "" {
@@ -112,7 +112,7 @@ func TestInputs_NumbersAsRoutingKeys(t *testing.T) {
 	n.want(400, `{"error":"bad_request","reason":["not_string","true"]}`, "POST", "/api/bindings/%2F/e/amq.direct/q/q", `{"routing_key":true}`)
 }
 
-// A cluster has a name at all times.
+// A cluster always has a name.
 func TestInputs_ClusterNameIsText(t *testing.T) {
 	n := newNode(t)
 	for _, bad := range []string{"null", "5"} {
@@ -120,7 +120,7 @@ func TestInputs_ClusterNameIsText(t *testing.T) {
 	}
 }
 
-// Tools in Erlang write text as a list of character codes, in any field.
+// Erlang tools may write any string field as a list of character codes.
 func TestInputs_CharacterCodes(t *testing.T) {
 	n := newNode(t)
 	n.want(201, "", "PUT", "/api/vhosts/codes", `{"description":[100,233],"tags":[97,44,98]}`)

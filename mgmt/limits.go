@@ -8,17 +8,16 @@ import (
 	"amqpd/policy"
 )
 
-// limitsObject shows limits, {} when there are none.
+// limitsObject returns limits as an object, which is {} if there are none.
 func limitsObject(limits []meta.Limit) object {
 	o := object{}
 	for _, l := range limits {
-		o = append(o, m(l.Name, whole(l.Value)))
+		o = append(o, m(l.Name, integer(l.Value)))
 	}
 	return o
 }
 
-// vhostLimits answers GET /api/vhost-limits and, for one virtual host, with its
-// name behind it.
+// vhostLimits handles GET /api/vhost-limits and /api/vhost-limits/{vhost}.
 func vhostLimits(c *call) error {
 	vhosts, err := c.visibleVhosts()
 	if err != nil {
@@ -36,39 +35,39 @@ func vhostLimits(c *call) error {
 	}, rows)
 }
 
-// putVhostLimit answers PUT /api/vhost-limits/{vhost}/{name}.
+// putVhostLimit handles PUT /api/vhost-limits/{vhost}/{name}.
 func putVhostLimit(c *call) error {
 	raw, err := c.limitBody()
 	if err != nil {
 		return err
 	}
-	if err := c.intoVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	if err := policy.ValidateLimits(policy.VhostLimits, raw); err != nil {
 		return unescaped(err)
 	}
 	n, _ := policy.Normalise(raw[c.path("name")]).(int64)
-	return c.done(c.applyIf(c.intoVhost, meta.PutVhostLimit{Vhost: c.path("vhost"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
+	return c.done(c.applyIf(c.requireVhost, meta.PutVhostLimit{Vhost: c.path("vhost"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
 }
 
-// intoVhost refuses a change in a virtual host that is not there.
-func (c *call) intoVhost() error {
+// requireVhost fails if the path's virtual host does not exist.
+func (c *call) requireVhost() error {
 	if _, exists := c.view().Vhost(c.path("vhost")); !exists {
 		return noVhost()
 	}
 	return nil
 }
 
-// forUser refuses a limit for somebody who is not there.
-func (c *call) forUser() error {
+// requireUser fails if the path's user does not exist.
+func (c *call) requireUser() error {
 	if _, exists := c.view().User(c.path("user")); !exists {
 		return badValue("no_such_user", c.path("user"))
 	}
 	return nil
 }
 
-// limitBody reads {"value":...} as a set of the one limit that the path names.
+// limitBody reads {"value":...} and returns a map that holds the one limit named in the path.
 func (c *call) limitBody() (map[string]any, error) {
 	b, err := c.bodyWith("value")
 	if err != nil {
@@ -81,14 +80,13 @@ func (c *call) limitBody() (map[string]any, error) {
 	return map[string]any{c.path("name"): v}, nil
 }
 
-// deleteVhostLimit answers DELETE /api/vhost-limits/{vhost}/{name}, with 204
-// also for a limit that was never set.
+// deleteVhostLimit handles DELETE /api/vhost-limits/{vhost}/{name}. It responds with 204 even if the
+// limit was not set.
 func deleteVhostLimit(c *call) error {
 	return c.done(c.apply(meta.DeleteVhostLimit{Vhost: c.path("vhost"), Name: c.path("name")}))
 }
 
-// userLimits answers GET /api/user-limits and, for one user, with the name
-// behind it.
+// userLimits handles GET /api/user-limits and /api/user-limits/{user}.
 func userLimits(c *call) error {
 	rows := []*meta.User{}
 	for u := range c.view().Users() {
@@ -107,8 +105,8 @@ func userLimits(c *call) error {
 	}, rows)
 }
 
-// checkUserLimits refuses limits that are no good, without the words that go
-// before such a text elsewhere (management-api §15).
+// checkUserLimits rejects invalid limits. Unlike other validation errors, its text has no "Validation
+// failed" prefix (management-api §15).
 func checkUserLimits(limits map[string]any) error {
 	var bad *policy.InvalidError
 	if errors.As(policy.ValidateLimits(policy.UserLimits, limits), &bad) {
@@ -117,24 +115,23 @@ func checkUserLimits(limits map[string]any) error {
 	return nil
 }
 
-// putUserLimit answers PUT /api/user-limits/{user}/{name}.
+// putUserLimit handles PUT /api/user-limits/{user}/{name}.
 func putUserLimit(c *call) error {
 	raw, err := c.limitBody()
 	if err != nil {
 		return err
 	}
-	if err := c.forUser(); err != nil {
+	if err := c.requireUser(); err != nil {
 		return err
 	}
 	if err := checkUserLimits(raw); err != nil {
 		return err
 	}
 	n, _ := policy.Normalise(raw[c.path("name")]).(int64)
-	return c.done(c.applyIf(c.forUser, meta.PutUserLimit{User: c.path("user"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
+	return c.done(c.applyIf(c.requireUser, meta.PutUserLimit{User: c.path("user"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
 }
 
-// deleteUserLimit answers DELETE /api/user-limits/{user}/{name}; the name all
-// stands for every limit.
+// deleteUserLimit handles DELETE /api/user-limits/{user}/{name}. The name "all" clears every limit.
 func deleteUserLimit(c *call) error {
 	name := c.path("name")
 	if name == "all" {

@@ -11,27 +11,27 @@ import (
 	"amqpd/policy"
 )
 
-// Bounds of paging (management-api §4).
+// Page sizes (management-api §4).
 const (
 	defaultPageSize = 100
 	maxPageSize     = 500
 )
 
-// single answers with one row of which columns= may choose.
-func single[T any](c *call, s shape[T], row T) error { return c.item(shaped[T]{s, row}) }
+// single responds with one row, filtered by columns=.
+func single[T any](c *call, s shape[T], row T) error { return c.item(bound[T]{s, row}) }
 
-// items answers with a list of all rows, in their order or that of sort=. Paging
-// parameters have no effect (management-api §4).
+// items responds with all rows, in the given order or as sort= requests. Paging parameters are ignored
+// (management-api §4).
 func items[T any](c *call, s shape[T], rows []T) error {
 	if err := sortRows(c, s, rows); err != nil {
 		return err
 	}
 	cols := parseColumns(c.query("columns"))
-	return c.answer(http.StatusOK, func(e *encoder) { writeRows(e, s, rows, cols) })
+	return c.respond(http.StatusOK, func(e *encoder) { writeRows(e, s, rows, cols) })
 }
 
-// paged is items, but page= cuts a page out of what name= leaves (management-api
-// §4). name is what the filter looks at. The rows are rearranged.
+// paged is like items, but supports filtering with name= and paging with page= (management-api §4).
+// name returns the string that the filter matches. The rows are reordered in place.
 func paged[T any](c *call, s shape[T], rows []T, name func(T) string) error {
 	if !c.queries().Has("page") {
 		return items(c, s, rows)
@@ -51,30 +51,30 @@ func paged[T any](c *call, s shape[T], rows []T, name func(T) string) error {
 	}
 	from := (p.number - 1) * p.size
 	if from >= len(rows) && p.number > 1 {
-		return &refusal{http.StatusBadRequest, "page_out_of_range", str("Page out of range, page: " + strconv.Itoa(p.number) +
+		return &apiError{http.StatusBadRequest, "page_out_of_range", str("Page out of range, page: " + strconv.Itoa(p.number) +
 			" page size: " + strconv.Itoa(p.size) + ", len: " + strconv.Itoa(len(rows)))}
 	}
 	shown := rows[from:min(from+p.size, len(rows))]
 	cols := parseColumns(c.query("columns"))
-	return c.answer(http.StatusOK, func(e *encoder) {
+	return c.respond(http.StatusOK, func(e *encoder) {
 		e.begin('{')
-		e.member("total_count", whole(total), nil)
-		e.member("filtered_count", whole(len(rows)), nil)
-		e.member("item_count", whole(len(shown)), nil)
-		e.member("page", whole(p.number), nil)
-		e.member("page_size", whole(p.size), nil)
-		e.member("page_count", whole((len(rows)+p.size-1)/p.size), nil)
+		e.member("total_count", integer(total), nil)
+		e.member("filtered_count", integer(len(rows)), nil)
+		e.member("item_count", integer(len(shown)), nil)
+		e.member("page", integer(p.number), nil)
+		e.member("page_size", integer(p.size), nil)
+		e.member("page_count", integer((len(rows)+p.size-1)/p.size), nil)
 		e.key("items")
 		writeRows(e, s, shown, cols)
 		e.end('}')
 	})
 }
 
-// filterTime bounds the time that a pattern may take for all names of a list: one
-// can be made that takes long for each.
+// filterTime limits the time spent matching a pattern against all names of a list, because a crafted
+// pattern can be slow on each.
 const filterTime = 800 * time.Millisecond
 
-// filtered keeps the rows that fit, or refuses a pattern that takes too long.
+// filtered returns the rows that match, or an error if matching takes longer than filterTime.
 func filtered[T any](rows []T, fits func(T) bool) ([]T, error) {
 	end, late := time.Now().Add(filterTime), false
 	rows = slices.DeleteFunc(rows, func(t T) bool {
@@ -87,13 +87,13 @@ func filtered[T any](rows []T, fits func(T) bool) ([]T, error) {
 	return rows, nil
 }
 
-// writeRows writes a list; an item of which nothing is asked for is [].
+// writeRows writes a list. A row that has none of the requested columns is written as [].
 func writeRows[T any](e *encoder, s shape[T], rows []T, cols columns) {
 	e.begin('[')
 	for _, row := range rows {
 		e.separate()
 		from := len(e.buf)
-		shaped[T]{s, row}.write(e, cols)
+		bound[T]{s, row}.write(e, cols)
 		e.emptyAsList(from, cols)
 		e.comma = true
 		if len(e.buf) >= flushAt {
@@ -103,8 +103,7 @@ func writeRows[T any](e *encoder, s shape[T], rows []T, cols columns) {
 	e.end(']')
 }
 
-// sortRows puts rows in the order of sort= and sort_reverse=. They come in the
-// default order, which breaks ties.
+// sortRows sorts rows as sort= and sort_reverse= request. Ties keep the incoming, default order.
 func sortRows[T any](c *call, s shape[T], rows []T) error {
 	reverse, err := c.queryFlag("sort_reverse")
 	if err != nil {
@@ -119,7 +118,7 @@ func sortRows[T any](c *call, s shape[T], rows []T) error {
 	return nil
 }
 
-// sortBy sorts by the value under a path, computed once for each row.
+// sortBy sorts rows by the value at path, which is computed once per row.
 func sortBy[T any](s shape[T], rows []T, path []string) {
 	type keyed struct {
 		key value
@@ -135,7 +134,7 @@ func sortBy[T any](s shape[T], rows []T, path []string) {
 	}
 }
 
-// queryFlag reads a parameter that is true, false or not there.
+// queryFlag parses a boolean query parameter, which defaults to false.
 func (c *call) queryFlag(name string) (bool, error) {
 	switch text := c.query(name); text {
 	case "true":
@@ -147,17 +146,17 @@ func (c *call) queryFlag(name string) (bool, error) {
 	}
 }
 
-// pageWanted is the page that a query asks for.
-type pageWanted struct {
-	number, size int                    // number from 1
-	match        func(name string) bool // nil: everything
+// pageRequest is the page that a query asks for.
+type pageRequest struct {
+	number, size int                    // number starts at 1
+	match        func(name string) bool // nil matches everything
 }
 
 var errPaging = badRequest("Pagination parameters are invalid")
 
 // pageParameters reads page, page_size, name and use_regex.
-func (c *call) pageParameters() (pageWanted, error) {
-	p := pageWanted{size: defaultPageSize}
+func (c *call) pageParameters() (pageRequest, error) {
+	p := pageRequest{size: defaultPageSize}
 	number, err := strconv.Atoi(c.query("page"))
 	if err != nil {
 		return p, errPaging
@@ -170,7 +169,7 @@ func (c *call) pageParameters() (pageWanted, error) {
 		sizeText = strconv.Itoa(size)
 	}
 	if number < 1 || size < 1 || size > maxPageSize || number > math.MaxInt32 {
-		return p, &refusal{http.StatusBadRequest, "invalid_pagination_parameters",
+		return p, &apiError{http.StatusBadRequest, "invalid_pagination_parameters",
 			str("Invalid pagination parameters: page number " + strconv.Itoa(number) + ", page size " + sizeText)}
 	}
 	p.number, p.size = number, size
@@ -178,7 +177,7 @@ func (c *call) pageParameters() (pageWanted, error) {
 	return p, err
 }
 
-// nameFilter is a filter on names, without regard to case; nil takes all.
+// nameFilter returns a case-insensitive filter on names, or nil if text is empty.
 func nameFilter(text string, isPattern bool) (func(string) bool, error) {
 	if text == "" {
 		return nil, nil

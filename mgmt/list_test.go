@@ -24,23 +24,23 @@ var thingShape = shape[thing]{
 	}},
 }
 
-// ask lists things with a query and gives status and body.
+// askThings lists things with a query and returns the status and body.
 func askThings(query string, things ...thing) (int, string) {
 	w := httptest.NewRecorder()
 	c := &call{s: &Server{}, w: w, r: httptest.NewRequest("GET", "/?"+query, nil)}
 	c.control = newControl(w)
 	if err := paged(c, thingShape, slices.Clone(things), func(t thing) string { return t.name }); err != nil {
-		c.refuse(err)
+		c.writeError(err)
 	}
 	return w.Code, w.Body.String()
 }
 
 func TestList_SortAndColumns(t *testing.T) {
-	things := []thing{{"a", whole(2)}, {"b", missing}, {"c", str("x")}, {"d", null}, {"e", whole(-1)}, {"f", fraction(2.5)}, {"g", flag(true)}}
+	things := []thing{{"a", integer(2)}, {"b", missing}, {"c", str("x")}, {"d", null}, {"e", integer(-1)}, {"f", fraction(2.5)}, {"g", boolean(true)}}
 	for _, c := range []struct{ query, want string }{
 		{"columns=name", "abcdefg"},
 		{"columns=name&sort=name&sort_reverse=true", "gfedcba"},
-		{"columns=name&sort=count", "ebafdgc"}, // numbers, words by letter, text
+		{"columns=name&sort=count", "ebafdgc"}, // numbers, then false, null and true, then strings
 		{"columns=name&sort=count&sort_reverse=true", "cgdfabe"},
 		{"columns=name&sort=stats.count", "ebafdgc"},
 		{"columns=name&sort=nothing.at.all", "abcdefg"},
@@ -69,7 +69,7 @@ func TestList_SortAndColumns(t *testing.T) {
 func TestList_Pages(t *testing.T) {
 	var things []thing
 	for i := range 10 {
-		things = append(things, thing{fmt.Sprintf("Name-%d", i), whole(i)})
+		things = append(things, thing{fmt.Sprintf("Name-%d", i), integer(i)})
 	}
 	invalid := func(page, size string) string {
 		return `{"error":"invalid_pagination_parameters","reason":"Invalid pagination parameters: page number ` + page + `, page size ` + size + `"}`
@@ -103,7 +103,7 @@ func TestList_Pages(t *testing.T) {
 	}
 }
 
-// However long a pattern takes for one name, the list as a whole does not.
+// Filtering a list has a time limit, however slow the pattern is per name.
 func TestList_FilterIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		looked := 0

@@ -11,25 +11,25 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// access is what a route needs of who calls it (management-api §3, §6).
+// access is the authorisation that a route requires (management-api §3, §6).
 type access uint8
 
-// The kinds of access, with the letters of management-api §6.
+// The access levels, with their letters from management-api §6.
 const (
-	open           access = iota // 0: everybody, even without credentials
+	open           access = iota // 0: no credentials needed
 	anyLogin                     // M: any management login
-	vhostLogin                   // V: M, and the virtual host of the path
-	vhostOrMonitor               // V, and monitoring without a permission there
-	ownOrMonitor                 // O: M; the handler shows own things, and all to monitoring
+	vhostLogin                   // V: M, plus access to the path's virtual host
+	vhostOrMonitor               // V, or monitoring without a permission there
+	ownOrMonitor                 // O: M; users see their own objects, monitoring sees all
 	monitor                      // N: monitoring or administrator
-	policies                     // P: policymaker with the virtual host of the path, or administrator
+	policies                     // P: policymaker in the path's virtual host, or administrator
 	administrator                // A
 )
 
-// accessTable says whom each kind lets in and how it refuses.
+// accessTable holds the check and the error text of each access level.
 var accessTable = [...]struct {
 	letter string
-	who    string // for the reference of the API
+	who    string // shown in the API reference
 	allows func(c *call) bool
 	text   string
 }{
@@ -39,7 +39,7 @@ var accessTable = [...]struct {
 	vhostOrMonitor: {"V", "a management login with access to the virtual host, or monitoring", func(c *call) bool {
 		return c.isMonitor() || c.mayEnterPath()
 	}, "User not authorised to access virtual host"},
-	ownOrMonitor: {"O", "any management login for what is its own, monitoring for all", func(*call) bool { return true }, ""},
+	ownOrMonitor: {"O", "any management login for its own objects, monitoring for all", func(*call) bool { return true }, ""},
 	monitor:      {"N", "monitoring", func(c *call) bool { return c.tags.Has(auth.Monitoring) }, "Not monitor user"},
 	policies: {"P", "policymaker with access to the virtual host", func(c *call) bool {
 		return c.isAdministrator() || c.tags.Has(auth.Policymaker) && c.mayEnterPath()
@@ -47,27 +47,26 @@ var accessTable = [...]struct {
 	administrator: {"A", "administrator", (*call).isAdministrator, "Not administrator user"},
 }
 
-// String is the letter of management-api §6.
+// String returns the letter used in management-api §6.
 func (a access) String() string { return accessTable[a].letter }
 
-// realm is what a browser asks for a password with.
+// realm is the challenge that makes a browser ask for a password.
 const realm = `Basic realm="RabbitMQ Management"`
 
-// challengeless is a header with which a script says that it is one: then a
-// refused login carries no challenge, which a browser would answer with a
-// dialog of its own. The value does not matter.
-const challengeless = "X-Requested-With"
+// scriptHeader marks a request as sent by a script. A failed login then carries no challenge, so the
+// browser does not open its own password dialog. The header's value is ignored.
+const scriptHeader = "X-Requested-With"
 
-// admit decides whether the call may go on, and remembers who made it.
+// admit authenticates and authorises the call, and records the caller.
 func (c *call) admit() error {
-	if c.handed() {
-		return c.admitHanded()
+	if c.proxied() {
+		return c.admitProxied()
 	}
 	if c.public() {
 		return nil
 	}
-	if c.fromElsewhere() {
-		return unauthorised("A page of another origin may change nothing")
+	if c.isCrossOrigin() {
+		return unauthorised("Cross-origin requests may not change anything")
 	}
 	if err := c.identify(); err != nil {
 		return err
@@ -75,45 +74,44 @@ func (c *call) admit() error {
 	return c.allowed()
 }
 
-// elsewhere finds requests that a browser makes for pages of other origins.
-var elsewhere = http.NewCrossOriginProtection()
+// crossOrigin detects requests that a browser sends for a page of another origin.
+var crossOrigin = http.NewCrossOriginProtection()
 
-// fromElsewhere tells whether a browser asks for a change on behalf of another
-// site's page: with a password that it remembers for this one, a form there could
-// send one. A request with the header of scripts has passed a preflight or comes
-// from here, and programs that are no browsers say nothing of origins.
-func (c *call) fromElsewhere() bool {
-	return c.r.Header.Get(challengeless) == "" && elsewhere.Check(c.r) != nil
+// isCrossOrigin reports whether a browser is requesting a change for another site's page. A form on
+// that site could otherwise use a password that the browser remembers for this one. A request with
+// scriptHeader is same-origin or has passed a preflight, and other programs send no origin headers.
+func (c *call) isCrossOrigin() bool {
+	return c.r.Header.Get(scriptHeader) == "" && crossOrigin.Check(c.r) != nil
 }
 
-// allowed decides whether the caller, who is known, may use the route.
+// allowed checks that the authenticated caller may use the route.
 func (c *call) allowed() error {
 	if !c.tags.Has(auth.Management) {
 		return unauthorised("Not management user")
 	}
-	if row := accessTable[c.row.access]; !row.allows(c) {
+	if row := accessTable[c.route.access]; !row.allows(c) {
 		return unauthorised(row.text)
 	}
 	return c.restricted()
 }
 
-// identify finds out who calls: by password, else as the operator or by session.
+// identify authenticates the caller by password, or else as the operator, or else by session cookie.
 func (c *call) identify() error {
 	if name, password, given := c.credentials(); given {
 		return c.login(name, password)
 	}
 	if o := c.operator(); o != nil {
-		c.operate(o)
+		c.becomeOperator(o)
 		return nil
 	}
 	if c.resume() {
 		return nil
 	}
 	c.challenge()
-	return empty(http.StatusUnauthorized)
+	return statusError(http.StatusUnauthorized)
 }
 
-// login checks a name and a password and makes that user the caller.
+// login checks a user name and password and makes that user the caller.
 func (c *call) login(name, password string) error {
 	if c.s.restrictions.NoPasswords && c.operator() == nil {
 		return unauthorised("HTTP access denied: basic auth disabled")
@@ -126,7 +124,7 @@ func (c *call) login(name, password string) error {
 	case err != nil:
 		c.s.broker.AuditRefusedLogin(c.actor(), "", err)
 		c.challenge()
-		return &refusal{http.StatusUnauthorized, "not_authorized", str("Login failed")}
+		return &apiError{http.StatusUnauthorized, "not_authorized", str("Login failed")}
 	}
 	c.user, c.tags = user, auth.ParseTags(user.Tags)
 	return nil
@@ -134,18 +132,18 @@ func (c *call) login(name, password string) error {
 
 // challenge asks a browser for a password.
 func (c *call) challenge() {
-	if c.r.Header.Get(challengeless) == "" {
+	if c.r.Header.Get(scriptHeader) == "" {
 		c.w.Header().Set("Www-Authenticate", realm)
 	}
 }
 
-// credentials reads name and password: from the header, or where the route
-// allows it from the query (management-api §3).
+// credentials returns the user name and password from the Authorization header or, if the route allows
+// it, from the query (management-api §3).
 func (c *call) credentials() (name, password string, given bool) {
 	if name, password, given = c.r.BasicAuth(); given {
 		return name, password, true
 	}
-	if c.row.media&queryLogin == 0 {
+	if c.route.media&queryLogin == 0 {
 		return "", "", false
 	}
 	pair, err := base64.StdEncoding.DecodeString(c.query("auth"))
@@ -155,8 +153,8 @@ func (c *call) credentials() (name, password string, given bool) {
 	return strings.Cut(string(pair), ":")
 }
 
-// peer is the address that the call comes from, nil when it is not known, which
-// is so for no connection that Serve accepted.
+// peer returns the client's IP address, or 0.0.0.0 if it is unknown, which never happens on a
+// connection that Serve accepted.
 func (c *call) peer() net.IP {
 	if c.operator() != nil {
 		return loopback
@@ -172,22 +170,20 @@ func (c *call) peer() net.IP {
 	return net.IPv4zero
 }
 
-// isAdministrator tells whether the caller has that tag.
+// isAdministrator reports whether the caller has the administrator tag.
 func (c *call) isAdministrator() bool { return c.tags.Has(auth.Administrator) }
 
-// isMonitor tells whether the caller sees what others do.
+// isMonitor reports whether the caller may see other users' activity.
 func (c *call) isMonitor() bool { return c.tags.Has(auth.Monitoring) }
 
-// mayEnter tells whether the caller has a permission, even an empty one, in a
-// virtual host.
+// mayEnter reports whether the caller has a permission, even an empty one, in a virtual host.
 func (c *call) mayEnter(vhost string) bool {
 	_, has := c.view().Permission(c.user.Name, vhost)
-	return has || c.operates
+	return has || c.isOperator
 }
 
-// mayEnterPath is mayEnter for the virtual host of the path. An administrator
-// may look into all; where there is no such virtual host, or none in the path,
-// the handler will say so.
+// mayEnterPath is mayEnter for the path's virtual host. Administrators always pass. So does everybody
+// if the path has no virtual host or names one that does not exist, which the handler then reports.
 func (c *call) mayEnterPath() bool {
 	if c.isAdministrator() || !c.has("vhost") {
 		return true
@@ -198,13 +194,13 @@ func (c *call) mayEnterPath() bool {
 	return c.mayEnter(c.path("vhost"))
 }
 
-// seesVhost tells whether the caller may see what a virtual host contains.
+// seesVhost reports whether the caller may see the contents of a virtual host.
 func (c *call) seesVhost(name string) bool {
-	return c.isAdministrator() || c.mayEnter(name) || c.row.access == vhostOrMonitor && c.isMonitor()
+	return c.isAdministrator() || c.mayEnter(name) || c.route.access == vhostOrMonitor && c.isMonitor()
 }
 
-// onlyVhost is the virtual host that a list is narrowed to, "" for all: that of
-// the path, which has to be there, or of a header x-vhost (management-api §1.2).
+// onlyVhost returns the virtual host that a list is restricted to, or "" for all. It is taken from the
+// path, where it must exist, or from the X-Vhost header (management-api §1.2).
 func (c *call) onlyVhost() (string, error) {
 	if !c.has("vhost") {
 		return c.r.Header.Get("X-Vhost"), nil
@@ -213,8 +209,7 @@ func (c *call) onlyVhost() (string, error) {
 	return c.path("vhost"), err
 }
 
-// visibleVhosts lists the virtual hosts of which a list shows something, by
-// name.
+// visibleVhosts returns the virtual hosts that a list covers, sorted by name.
 func (c *call) visibleVhosts() ([]*meta.Vhost, error) {
 	only, err := c.onlyVhost()
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 
 func putVhostNamed(name string) meta.Command { return meta.PutVhost{Vhost: meta.Vhost{Name: name}} }
 
-// callers are one user for each tag, and two more.
+// callers has one user for each tag, and two more.
 var callers = []struct {
 	name string
 	tags []string
-	may  map[access]bool // in the virtual host "in", which all may enter
+	may  map[access]bool // in the virtual host "in", which all may access
 }{
 	{"plain", nil, map[access]bool{open: true}},
 	{"impersonator", []string{"impersonator"}, map[access]bool{open: true}},
@@ -26,8 +26,8 @@ var callers = []struct {
 	{"administrator", []string{"administrator"}, map[access]bool{open: true, anyLogin: true, vhostLogin: true, vhostOrMonitor: true, ownOrMonitor: true, monitor: true, policies: true, administrator: true}},
 }
 
-// gate makes n answer 204 to every call that gets past its route's access,
-// instead of running handlers.
+// gate replaces all handlers of n with one that responds with 204, so that only the access check is
+// tested.
 func gate(n *fixture) {
 	rows := slices.Clone(n.routes)
 	for i := range rows {
@@ -37,7 +37,7 @@ func gate(n *fixture) {
 	n.tree = newTree(rows)
 }
 
-// admitted asks a route as a user and tells whether the gate opened.
+// admitted calls a route as a user and reports whether access was granted.
 func admitted(n *fixture, r route, user, vhost string) bool {
 	path := strings.ReplaceAll(r.path, "{vhost}", vhost)
 	for _, name := range variablesOf(r.path) {
@@ -59,9 +59,8 @@ func variablesOf(path string) (names []string) {
 	return names
 }
 
-// TestMatrix holds every route to what management-api §3 says of its letter, for
-// users of every tag, in a virtual host that they may enter and in one that
-// they may not.
+// TestMatrix checks every route against its access letter in management-api §3, for users with every
+// tag, in a virtual host that they may access and in one that they may not.
 func TestMatrix(t *testing.T) {
 	n := newNode(t)
 	n.apply(putVhostNamed("in"))
@@ -89,7 +88,7 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
-// No route that changes something is open to everybody, but for the login itself.
+// Except for the login itself, every route that changes state needs credentials.
 func TestMatrix_NothingToChangeIsOpen(t *testing.T) {
 	for _, r := range routes {
 		if r.access == open && r.method != http.MethodGet && r.path != "/api/login" {
@@ -98,8 +97,8 @@ func TestMatrix_NothingToChangeIsOpen(t *testing.T) {
 	}
 }
 
-// TestMatrix_OfVirtualHosts has answers of RabbitMQ 3.10.8 to users without a permission
-// in a virtual host, of every tag, about what is there and what is not.
+// TestMatrix_OfVirtualHosts compares with RabbitMQ 3.10.8's responses to users of every tag who have
+// no permission in a virtual host, for existing and missing objects.
 func TestMatrix_OfVirtualHosts(t *testing.T) {
 	n := newNode(t)
 	n.apply(putVhostNamed("out"))

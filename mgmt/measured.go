@@ -6,53 +6,53 @@ import (
 	"amqpd/broker"
 )
 
-// measured is a figure with its rate and, when a window was asked for, its past:
-// what stands under its key and under key_details (management-api §5.1).
+// Measurement is a metric's value, its rate and, if a window was requested, its samples. It supplies
+// the JSON fields KEY and KEY_details (management-api §5.1).
 type measured struct {
-	figure figure
-	value  int64
-	rate   float64
-	past   *past
+	metric  figure
+	value   int64
+	rate    float64
+	samples *samples
 }
 
-// past is what a figure was through a window.
-type past struct {
+// samples holds a metric's values over a window.
+type samples struct {
 	window
-	values  []int64 // from the oldest on
-	divisor []int64 // of a figure that is divided, else nil
+	values  []int64 // oldest first
+	divisor []int64 // nil unless the metric is a quotient
 	gaps    gaps
 }
 
-// measure looks up f of an object that is value now. The series may be nil.
-// The caller keeps the sampler from writing to it.
+// measure returns the measurement of metric f, whose current value is value. s may be nil. The caller
+// keeps the sampler from writing to s.
 func (s *series) measure(keep retention, f figure, value int64, w *window, now int64) measured {
-	m := measured{figure: f, value: value}
+	m := measured{metric: f, value: value}
 	if s == nil {
 		s = &series{}
 	}
-	row := &figureTable[f]
+	row := &metricTable[f]
 	if row.per == 0 {
 		m.rate = s.rate(row.sum, value, now)
 	}
 	if w == nil {
 		return m
 	}
-	m.past = &past{window: *w, values: s.values(keep, row.sum, w, now)}
+	m.samples = &samples{window: *w, values: s.values(keep, row.sum, w, now)}
 	if row.per != 0 {
-		m.past.divisor = s.values(keep, []figure{row.per}, w, now)
+		m.samples.divisor = s.values(keep, []figure{row.per}, w, now)
 	}
 	return m
 }
 
-// values is the sum of figures through a window.
+// values returns the sum of the given metrics at each step of a window.
 func (s *series) values(keep retention, sum []figure, w *window, now int64) []int64 {
 	values := make([]int64, w.n)
 	span := keep.choose(now/1000/tick*tick - w.first()) // spans reach back from the last sample
-	for i := range s.lines {
-		switch l := &s.lines[i]; {
-		case !slices.Contains(sum, l.figure):
-		case l.past != nil:
-			l.past[span].add(values, w.first(), w.step, keep[span].step)
+	for i := range s.entries {
+		switch l := &s.entries[i]; {
+		case !slices.Contains(sum, l.metric):
+		case l.tracks != nil:
+			l.tracks[span].add(values, w.first(), w.step, keep[span].step)
 		default:
 			for i := range values {
 				values[i] += l.value
@@ -62,23 +62,23 @@ func (s *series) values(keep retention, sum []figure, w *window, now int64) []in
 	return values
 }
 
-// number is the figure itself.
+// Number returns the metric's current value.
 func (m *measured) number() value {
-	if figureTable[m.figure].per != 0 {
+	if metricTable[m.metric].per != 0 {
 		return fraction(float64(m.value) / 1000)
 	}
-	return whole(m.value)
+	return integer(m.value)
 }
 
-// details is what stands beside it.
+// Details returns the KEY_details object.
 func (m *measured) details() value {
-	if m.past == nil {
+	if m.samples == nil {
 		return of(rate(m.rate))
 	}
 	return of(m)
 }
 
-// rate is details without a past.
+// rate is a KEY_details object without samples.
 type rate float64
 
 func (r rate) write(e *encoder, cols columns) {
@@ -107,7 +107,7 @@ func (m *measured) write(e *encoder, cols columns) {
 }
 
 func (m *measured) member(key string) value {
-	p := m.past
+	p := m.samples
 	switch {
 	case key == "rate":
 		return fraction(m.rate)
@@ -126,8 +126,8 @@ func (m *measured) member(key string) value {
 	return missing
 }
 
-// at is the i-th value, the oldest being 0.
-func (p *past) at(i int) float64 {
+// at returns the i-th value, where 0 is the oldest.
+func (p *samples) at(i int) float64 {
 	v := float64(p.values[i])
 	switch {
 	case p.divisor == nil:
@@ -138,31 +138,31 @@ func (p *past) at(i int) float64 {
 	return v / float64(p.divisor[i]) / 1000
 }
 
-// write writes the samples, the newest first.
-func (p *past) write(e *encoder, _ columns) {
+// Write writes the samples, newest first.
+func (p *samples) write(e *encoder, _ columns) {
 	e.begin('[')
 	for i := p.n - 1; i >= 0; i-- {
 		e.separate()
-		sample := whole(p.values[i])
+		sample := integer(p.values[i])
 		if p.divisor != nil {
 			sample = fraction(p.at(i))
 		}
 		e.begin('{')
 		e.member("sample", sample, nil)
 		at := p.first() + int64(i)*p.step
-		e.member("timestamp", whole(at*1000), nil)
+		e.member("timestamp", integer(at*1000), nil)
 		if p.gaps.cover(at) {
-			e.member("gap", flag(true), nil)
+			e.member("gap", boolean(true), nil)
 		}
 		e.end('}')
 	}
 	e.end(']')
 }
 
-func (p *past) member(string) value { return missing }
+func (p *samples) member(string) value { return missing }
 
-// stats are figures as the members of one object, each with its details:
-// message_stats, queue_totals, churn_rates.
+// Stats is a JSON object of several metrics, each with its details, such as message_stats,
+// queue_totals and churn_rates.
 type stats []measured
 
 func (s stats) write(e *encoder, cols columns) {
@@ -171,10 +171,10 @@ func (s stats) write(e *encoder, cols columns) {
 	e.end('}')
 }
 
-// members writes them into an object that is open already.
+// members writes the metrics into an object that is already open.
 func (s stats) members(e *encoder, cols columns) {
 	for i := range s {
-		row := &figureTable[s[i].figure]
+		row := &metricTable[s[i].metric]
 		if sub, want := cols.descend(row.key); want {
 			e.member(row.key, s[i].number(), sub)
 		}
@@ -186,7 +186,7 @@ func (s stats) members(e *encoder, cols columns) {
 
 func (s stats) member(key string) value {
 	for i := range s {
-		switch row := &figureTable[s[i].figure]; key {
+		switch row := &metricTable[s[i].metric]; key {
 		case row.key:
 			return s[i].number()
 		case row.details:
@@ -196,8 +196,8 @@ func (s stats) member(key string) value {
 	return missing
 }
 
-// group is counters of message_stats that appear together, once one of them was
-// counted (management-api §8.9).
+// Group is a set of message_stats counters that all appear as soon as one of them is non-zero
+// (management-api §8.9).
 type group []broker.Counter
 
 // The groups of message_stats.
@@ -209,7 +209,7 @@ var (
 	groupAll      = slices.Concat(groupConfirm, groupDeliver, group{broker.DiskReads, broker.DiskWrites})
 )
 
-// used tells whether one of the group was counted.
+// used reports whether any counter of the group is non-zero.
 func (g group) used(counts *broker.Counters) bool {
 	for _, c := range g {
 		if counts[c] != 0 {

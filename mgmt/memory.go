@@ -2,19 +2,18 @@ package mgmt
 
 import "amqpd/broker"
 
-// Memory goes by RabbitMQ's categories, because its console draws them
-// (management-api §8.2). The memory of this process is counted under the
-// category that means the same; the others are 0:
+// memoryCategories lists RabbitMQ's memory categories, which its console draws (management-api §8.2).
+// This process's memory is reported under the closest category, and the others are 0:
 //
-//	binary               bytes of messages
-//	other_proc           stacks of goroutines
-//	other_system         the runtime's own
-//	allocated_unused     kept for objects to come
-//	reserved_unallocated resident, but not the runtime's
-//	connection_other     everything else on the heap
+//	binary               message bytes
+//	other_proc           goroutine stacks
+//	other_system         the Go runtime
+//	allocated_unused     free heap
+//	reserved_unallocated resident, but not managed by the runtime
+//	connection_other     the rest of the heap
 var memoryCategories = []struct {
 	key string
-	get func(*broker.NodeMemory) uint64 // nil: nothing
+	get func(*broker.NodeMemory) uint64 // nil means 0
 }{
 	{"connection_readers", nil},
 	{"connection_writers", nil},
@@ -43,43 +42,43 @@ var memoryCategories = []struct {
 	{"reserved_unallocated", func(m *broker.NodeMemory) uint64 { return m.Resident - min(m.Resident, m.Total) }},
 }
 
-// memoryOf is the object memory.
+// memoryOf returns the "memory" object.
 func memoryOf(mem *broker.NodeMemory) object {
-	all := memoryParts(mem, func(octets uint64) uint64 { return octets })
+	all := memoryParts(mem, func(size uint64) uint64 { return size })
 	used := mem.Total - min(mem.Total, mem.HeapFree)
-	return append(all, m("strategy", str("rss")), m("total", of(obj(m("erlang", whole(used)),
-		m("rss", whole(mem.Resident)), m("allocated", whole(mem.Total))))))
+	return append(all, m("strategy", str("rss")), m("total", of(obj(m("erlang", integer(used)),
+		m("rss", integer(mem.Resident)), m("allocated", integer(mem.Total))))))
 }
 
-// memoryParts are the categories, each as scale makes it.
-func memoryParts(mem *broker.NodeMemory, scale func(octets uint64) uint64) (all object) {
+// memoryParts returns all categories, each converted by scale.
+func memoryParts(mem *broker.NodeMemory, scale func(size uint64) uint64) (all object) {
 	for _, c := range memoryCategories {
-		var octets uint64
+		var size uint64
 		if c.get != nil {
-			octets = scale(c.get(mem))
+			size = scale(c.get(mem))
 		}
-		all = append(all, m(c.key, whole(octets)))
+		all = append(all, m(c.key, integer(size)))
 	}
 	return all
 }
 
-// binariesOf says who holds the bytes of messages: the store does, for queues.
+// binariesOf returns the "binary" object. All message bytes are attributed to queues.
 func binariesOf(mem *broker.NodeMemory) (all object) {
 	for _, key := range []string{
 		"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "queue_slave_procs",
 		"quorum_queue_procs", "quorum_queue_dlx_procs", "stream_queue_procs", "stream_queue_replica_reader_procs",
 		"stream_queue_coordinator_procs", "plugins", "mgmt_db", "msg_index", "other",
 	} {
-		octets := uint64(0)
+		size := uint64(0)
 		if key == "queue_procs" {
-			octets = min(mem.Heap, mem.Messages)
+			size = min(mem.Heap, mem.Messages)
 		}
-		all = append(all, m(key, whole(octets)))
+		all = append(all, m(key, integer(size)))
 	}
 	return all
 }
 
-// getMemory answers GET /api/nodes/{node}/memory.
+// getMemory handles GET /api/nodes/{node}/memory.
 func getMemory(c *call) error {
 	n, err := c.node()
 	if err != nil {
@@ -88,8 +87,7 @@ func getMemory(c *call) error {
 	return c.item(obj(m("memory", n.memory(memoryOf))))
 }
 
-// getMemoryShares answers GET /api/nodes/{node}/memory/relative: percents, the
-// total being 100.
+// getMemoryShares handles GET /api/nodes/{node}/memory/relative, which reports percentages.
 func getMemoryShares(c *call) error {
 	n, err := c.node()
 	if err != nil {
@@ -98,18 +96,18 @@ func getMemoryShares(c *call) error {
 	return c.item(obj(m("memory", n.memory(sharesOf))))
 }
 
-// sharesOf are the categories in percent.
+// sharesOf returns the categories as percentages of the total.
 func sharesOf(mem *broker.NodeMemory) object {
 	total := max(mem.Resident, mem.Total, 1)
-	shares := memoryParts(mem, func(octets uint64) uint64 { return (octets*100 + total/2) / total })
-	return append(object{m("total", whole(100))}, shares...)
+	shares := memoryParts(mem, func(size uint64) uint64 { return (size*100 + total/2) / total })
+	return append(object{m("total", integer(100))}, shares...)
 }
 
-// getTables answers GET /api/nodes/{node}/memory/ets and its variants: no tables
-// of Erlang's.
+// getTables handles GET /api/nodes/{node}/memory/ets and its variants. There are no Erlang tables, so
+// the total is 0.
 func getTables(c *call) error {
 	if _, err := c.node(); err != nil {
 		return err
 	}
-	return c.item(obj(m("ets_tables_memory", of(obj(m("total", whole(0)))))))
+	return c.item(obj(m("ets_tables_memory", of(obj(m("total", integer(0)))))))
 }

@@ -12,12 +12,12 @@ import (
 	"amqpd/policy"
 )
 
-// postPublish answers POST /api/exchanges/{vhost}/{exchange}/publish
+// postPublish handles POST /api/exchanges/{vhost}/{exchange}/publish
 // (management-api §11.1).
 func postPublish(c *call) error {
 	a, err := c.agent()
 	if err != nil {
-		return refusedAgent(err)
+		return agentError(err)
 	}
 	b, err := c.bodyWith("properties", "routing_key", "payload", "payload_encoding")
 	if err != nil {
@@ -33,7 +33,7 @@ func postPublish(c *call) error {
 	if size := len(b["properties"]); size > policy.MaxBody {
 		return errBodyTooLarge
 	} else if size > smallBody {
-		if err := c.takeBody(int64(size) * decoded); err != nil {
+		if err := c.takeBody(int64(size) * decodeFactor); err != nil {
 			return err
 		}
 	}
@@ -43,24 +43,24 @@ func postPublish(c *call) error {
 	p, err := a.Publish(msg)
 	switch {
 	case err != nil:
-		return refusedMessage(err)
+		return messageError(err)
 	case p.Away:
 		return badRequest("rejected Unable to publish message. The node of a queue is down or inaccessible.")
 	case p.Refused:
 		return badRequest("rejected Unable to publish message. Check queue limits.")
 	}
-	return c.item(obj(m("routed", flag(p.Routed))))
+	return c.item(obj(m("routed", boolean(p.Routed))))
 }
 
-// refusedAgent is what publishing and getting are refused with before they begin.
-func refusedAgent(err error) error {
+// agentError converts a failure to obtain an agent to the API error of publish and get.
+func agentError(err error) error {
 	if errors.Is(err, broker.ErrPaused) {
 		return err
 	}
 	return unauthorised("Access refused.")
 }
 
-// payload reads the body of a message.
+// payload returns the decoded message body.
 func (b body) payload() ([]byte, error) {
 	var text plain
 	if b.has("payload") && json.Unmarshal(b["payload"], &text) != nil {
@@ -70,32 +70,31 @@ func (b body) payload() ([]byte, error) {
 	case "string":
 		return text, nil
 	case "base64":
-		octets := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
-		n, err := base64.StdEncoding.Decode(octets, text)
+		data := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
+		n, err := base64.StdEncoding.Decode(data, text)
 		if err != nil {
 			return nil, badValue("not_base64", string(text[:min(len(text), maxLogged)]))
 		}
-		return octets[:n], nil
+		return data[:n], nil
 	default:
 		return nil, badValue("unsupported_encoding", encoding)
 	}
 }
 
-// refusedMessage is what a publish or get was refused with: the code and name
-// of AMQP stand in the text, and 400 goes for a missing exchange.
-func refusedMessage(err error) error {
+// messageError converts the error of a publish or get to an API error. The text includes the AMQP code
+// and its name, and the status is 400 even for a missing exchange.
+func messageError(err error) error {
 	var e *amqp.Error
 	if errors.As(err, &e) {
 		return badRequest("%d %s", int(e.Code), e.ReplyText())
 	}
 	if errors.Is(err, amqp.ErrLongString) {
-		return badRequest("a text is longer than %d octets", policy.MaxName)
+		return badRequest("a string is longer than %d bytes", policy.MaxName)
 	}
 	return err
 }
 
-// messageProperties reads the properties of a message; names it does not know
-// are ignored.
+// messageProperties parses a message's properties. Unknown names are ignored.
 func messageProperties(text json.RawMessage) (p amqp.PropertyList, err error) {
 	var given map[string]json.RawMessage
 	if json.Unmarshal(text, &given) != nil {
@@ -117,7 +116,7 @@ func messageProperties(text json.RawMessage) (p amqp.PropertyList, err error) {
 	return p, nil
 }
 
-// postGet answers POST /api/queues/{vhost}/{queue}/get (management-api §11.2).
+// postGet handles POST /api/queues/{vhost}/{queue}/get (management-api §11.2).
 func postGet(c *call) error {
 	b, err := c.bodyWith("ackmode", "count", "encoding")
 	if err != nil {
@@ -141,13 +140,13 @@ func postGet(c *call) error {
 	}
 	a, err := c.agent()
 	if err != nil {
-		return refusedAgent(err)
+		return agentError(err)
 	}
 	messages, err := a.GetMessages(c.path("queue"), int(max(min(count, maxGet), 0)), int(max(truncate, -1)), how)
 	if err != nil {
-		return refusedRead(err)
+		return readError(err)
 	}
-	return c.answer(http.StatusOK, func(out *encoder) {
+	return c.respond(http.StatusOK, func(out *encoder) {
 		out.begin('[')
 		for i := range messages {
 			out.element(of(messageObject(&messages[i], encoding)), nil)
@@ -156,11 +155,11 @@ func postGet(c *call) error {
 	})
 }
 
-// maxGet bounds how many messages one request takes: the answer is held in
-// memory, because all are taken before any is settled.
+// maxGet limits the number of messages per request. The response is held in memory, because all
+// messages are fetched before any is settled.
 const maxGet = 100_000
 
-// settlement reads ackmode.
+// settlement parses ackmode.
 func (b body) settlement() (broker.Settlement, error) {
 	switch mode, _ := b.text("ackmode", ""); mode {
 	case "ack_requeue_true":
@@ -176,15 +175,15 @@ func (b body) settlement() (broker.Settlement, error) {
 	}
 }
 
-// messageObject shows a message that was got.
+// messageObject returns the JSON form of a fetched message.
 func messageObject(msg *broker.Message, encoding string) object {
 	payload, as := payloadText(msg.Body, encoding)
-	return obj(m("payload_bytes", whole(msg.Size)), m("redelivered", flag(msg.Redelivered)), m("exchange", str(msg.Exchange)),
-		m("routing_key", str(msg.RoutingKey)), m("message_count", whole(msg.Left)),
+	return obj(m("payload_bytes", integer(msg.Size)), m("redelivered", boolean(msg.Redelivered)), m("exchange", str(msg.Exchange)),
+		m("routing_key", str(msg.RoutingKey)), m("message_count", integer(msg.Left)),
 		m("properties", objectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 
-// propertiesObject shows the properties that are set.
+// propertiesObject returns the properties that are set.
 func propertiesObject(p *amqp.PropertyList) (all object) {
 	flags := p.Flags()
 	for _, f := range propertyFields {
@@ -195,11 +194,11 @@ func propertiesObject(p *amqp.PropertyList) (all object) {
 	return all
 }
 
-// badProperty refuses a property of the wrong type.
+// badProperty returns the error for a property of the wrong type.
 func badProperty(what, key string) error { return badValue("not_"+what, key) }
 
-// wholeProperty reads a number of a property.
-func wholeProperty(key string, text json.RawMessage, most uint64) (uint64, error) {
+// integerProperty parses a numeric property.
+func integerProperty(key string, text json.RawMessage, most uint64) (uint64, error) {
 	n, err := strconv.ParseUint(string(text), 10, 64)
 	if err != nil || n > most {
 		return 0, badProperty("int", key)

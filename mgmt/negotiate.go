@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// media says what a route takes and gives besides JSON for JSON.
+// media is a set of flags that describe a route's request and response.
 type media uint16
 
-// The media of a route. The zero value: any request type, an answer in JSON.
+// Route flags. The zero value accepts any request type and responds with JSON.
 const (
 	jsonIn     media = 1 << iota // a body must be application/json
 	uploadIn                     // a body must be application/json or multipart/form-data
 	formIn                       // a body must be application/x-www-form-urlencoded
-	anyOut                       // whatever Accept says: there is no body, or it is no JSON
-	largeIn                      // a body with definitions, which may be large
-	messageIn                    // a body with a message, whose size has a limit of its own
-	queryLogin                   // credentials may stand in the query
-	live                         // GET /api/events may follow it
-	listOut                      // the answer is a list, which can be sorted
-	pagedOut                     // and which comes in pages if the query asks for one
+	anyOut                       // Accept is ignored: the response is empty or not JSON
+	largeIn                      // the body holds definitions and may be large
+	messageIn                    // the body holds a message, which has its own size limit
+	queryLogin                   // credentials may be given in the query
+	live                         // GET /api/events may subscribe to the route
+	listOut                      // the response is a sortable list
+	pagedOut                     // the response is a sortable list that supports paging
 )
 
-// bodyTypes are the types that each sort of body may have.
+// bodyTypes lists the content types allowed for each kind of body.
 var bodyTypes = []struct {
 	sort  media
 	types []string
@@ -34,25 +34,24 @@ var bodyTypes = []struct {
 	{formIn, []string{"application/x-www-form-urlencoded"}},
 }
 
-// negotiate refuses what the client will not take (406) and what the route does
-// not (415), both without a body (management-api §1).
+// negotiate fails with 406 if the client does not accept the response type, and with 415 if the route
+// does not accept the request type. Neither response has a body (management-api §1).
 func (c *call) negotiate() error {
-	if c.row.media&anyOut == 0 && !accepts(c.r.Header.Values("Accept"), "application/json") {
-		return empty(http.StatusNotAcceptable)
+	if c.route.media&anyOut == 0 && !accepts(c.r.Header.Values("Accept"), "application/json") {
+		return statusError(http.StatusNotAcceptable)
 	}
 	if c.r.Method != http.MethodPut && c.r.Method != http.MethodPost && c.r.Method != http.MethodPatch {
 		return nil
 	}
 	for _, b := range bodyTypes {
-		if c.row.media&b.sort != 0 && !oneOfTypes(c.r.Header.Get("Content-Type"), b.types) {
-			return empty(http.StatusUnsupportedMediaType)
+		if c.route.media&b.sort != 0 && !oneOfTypes(c.r.Header.Get("Content-Type"), b.types) {
+			return statusError(http.StatusUnsupportedMediaType)
 		}
 	}
 	return nil
 }
 
-// oneOfTypes tells whether a Content-Type is one of types, whatever its
-// parameters.
+// oneOfTypes reports whether a Content-Type, ignoring its parameters, is one of types.
 func oneOfTypes(contentType string, types []string) bool {
 	got, _, err := mime.ParseMediaType(contentType)
 	for _, t := range types {
@@ -63,9 +62,8 @@ func oneOfTypes(contentType string, types []string) bool {
 	return false
 }
 
-// accepts tells whether the values of an Accept header, or of Accept-Encoding,
-// take want. None takes everything; of the ranges that fit the most precise one
-// decides.
+// accepts reports whether the values of an Accept or Accept-Encoding header allow want. An absent
+// header allows everything. Among matching ranges, the most specific one decides.
 func accepts(headers []string, want string) bool {
 	all := strings.TrimSpace(strings.Join(headers, ","))
 	if all == "" {
@@ -92,7 +90,7 @@ func accepts(headers []string, want string) bool {
 	return taken
 }
 
-// quality is the q of an Accept item, 1 where there is none.
+// quality returns the q value of an Accept item, which defaults to 1.
 func quality(params string) float64 {
 	for p := range strings.SplitSeq(params, ";") {
 		if text, ok := strings.CutPrefix(strings.TrimSpace(p), "q="); ok {

@@ -6,26 +6,26 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// nodeActions are what POST /api/nodes/{node}/actions can do: how a node is to stand.
+// nodeActions maps the actions of POST /api/nodes/{node}/actions to the node state that they set.
 var nodeActions = map[string]meta.DrainNode{
 	"drain":  {Draining: true},
 	"revive": {},
 	"leave":  {Draining: true, Leaving: true},
 }
 
-// namedNode gives the node of the path as the cluster has agreed on it.
+// namedNode returns the path's node from the cluster's definitions.
 func (c *call) namedNode() (*meta.Node, error) {
 	if c.s.broker.Cluster() == nil && c.path("node") == c.s.broker.NodeName() {
 		return nil, badRequest("node '%s' is not in a cluster", c.path("node"))
 	}
-	n, there := c.view().NodeNamed(c.path("node"))
-	if !there {
+	n, exists := c.view().NodeNamed(c.path("node"))
+	if !exists {
 		return nil, notFound()
 	}
 	return n, nil
 }
 
-// postNodeAction answers POST /api/nodes/{node}/actions.
+// postNodeAction handles POST /api/nodes/{node}/actions.
 func postNodeAction(c *call) error {
 	n, err := c.namedNode()
 	if err != nil {
@@ -43,7 +43,7 @@ func postNodeAction(c *call) error {
 	return c.done(c.apply(command))
 }
 
-// deleteNode answers DELETE /api/nodes/{node}: it is no member of the cluster any more.
+// deleteNode handles DELETE /api/nodes/{node}, which removes the node from the cluster.
 func deleteNode(c *call) error {
 	err := c.s.broker.Forget(c.r.Context(), c.actor(), c.path("node"), c.query("queues") == "true")
 	if refused := (*meta.Error)(nil); errors.As(err, &refused) && errors.Is(refused, meta.ErrInUse) {
@@ -56,10 +56,10 @@ func deleteNode(c *call) error {
 	return c.done(err)
 }
 
-// rebalance answers POST /api/rebalance/queues. Copies move in the background, and each node
-// gives away what others should lead.
+// rebalance handles POST /api/rebalance/queues. Replicas move in the background, and each node hands
+// over the leadership of its excess queues.
 func rebalance(c *call) error {
-	if !c.handed() {
+	if !c.proxied() {
 		if err := c.apply(meta.SpreadQueues{}); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// node is what GET /api/nodes shows of a node (management-api §8.2).
+// node is one row of GET /api/nodes (management-api §8.2).
 type node struct {
 	nodes.Node
 	c        *call
@@ -18,10 +18,10 @@ type node struct {
 	readings []reading
 }
 
-// figure is one of the node's figures.
-func (n *node) figure(f figure) measured {
+// measure returns one of the node's metrics.
+func (n *node) measure(f figure) measured {
 	var value int64
-	switch row := &figureTable[f]; {
+	switch row := &metricTable[f]; {
 	case row.per != 0:
 		if count := n.reading(row.per); count != 0 {
 			value = n.reading(row.sum[0]) / count
@@ -34,58 +34,58 @@ func (n *node) figure(f figure) measured {
 
 func (n *node) reading(f figure) int64 {
 	for _, r := range n.readings {
-		if r.figure == f {
+		if r.metric == f {
 			return r.value
 		}
 	}
 	return 0
 }
 
-// nodeFigures are the figures with a rate.
-var nodeFigures = []figure{
+// nodeMetrics lists the node metrics that have a rate.
+var nodeMetrics = []figure{
 	figMemory, figFiles, figSockets, figProcesses, figDiskFree, figCollections, figCollected,
 	figReads, figReadBytes, figReadAverage, figWrites, figWriteBytes, figWriteAverage, figSyncs, figSyncAverage, figSeekAverage,
 	figConnectionCreated, figConnectionClosed, figChannelCreated, figChannelClosed,
 	figQueueDeclared, figQueueCreated, figQueueDeleted,
 }
 
-// nodeNothings are figures of parts that only RabbitMQ has.
-var nodeNothings = []string{
+// nodeZeroMetrics lists metrics of components that only RabbitMQ has.
+var nodeZeroMetrics = []string{
 	"context_switches", "io_seek_count", "io_reopen_count", "mnesia_ram_tx_count", "mnesia_disk_tx_count",
 	"msg_store_read_count", "msg_store_write_count", "queue_index_read_count", "queue_index_write_count",
 }
 
-// nodeIdentity is all that is shown with disable_stats.
+// nodeIdentity is the shape used with disable_stats.
 var nodeIdentity = shape[*node]{
 	{"name", func(n *node) value { return str(n.Name) }},
 	{"type", func(*node) value { return str("disc") }},
-	{"running", func(n *node) value { return flag(n.Running) }},
+	{"running", func(n *node) value { return boolean(n.Running) }},
 }
 
-// nodeShape has its identity and no links for a node that does not run.
-var nodeShape = slices.Concat(nodeIdentity, shape[*node]{{"cluster_links", (*node).links}}, ofKnown(slices.Concat(shape[*node]{
+// nodeShape is the full shape. A node that is down has only its identity and an empty list of links.
+var nodeShape = slices.Concat(nodeIdentity, shape[*node]{{"cluster_links", (*node).links}}, omitIfNodeUnknown(slices.Concat(shape[*node]{
 	{"partitions", func(n *node) value { return strs(n.Unheard) }},
 	{"os_pid", func(n *node) value { return str(strconv.Itoa(n.OSPid)) }},
-	{"uptime", func(n *node) value { return whole(n.Uptime.Milliseconds()) }},
-	{"run_queue", func(*node) value { return whole(0) }},
-	{"processors", func(n *node) value { return whole(n.Processors) }},
-	{"fd_total", func(n *node) value { return whole(n.FilesTotal) }},
-	{"sockets_total", func(n *node) value { return whole(n.SocketsTotal) }},
-	{"proc_total", func(*node) value { return whole(procTotal) }},
-	{"mem_limit", func(n *node) value { return whole(n.MemoryLimit) }},
-	{"mem_alarm", func(n *node) value { return flag(n.MemoryAlarm) }},
+	{"uptime", func(n *node) value { return integer(n.Uptime.Milliseconds()) }},
+	{"run_queue", func(*node) value { return integer(0) }},
+	{"processors", func(n *node) value { return integer(n.Processors) }},
+	{"fd_total", func(n *node) value { return integer(n.FilesTotal) }},
+	{"sockets_total", func(n *node) value { return integer(n.SocketsTotal) }},
+	{"proc_total", func(*node) value { return integer(procTotal) }},
+	{"mem_limit", func(n *node) value { return integer(n.MemoryLimit) }},
+	{"mem_alarm", func(n *node) value { return boolean(n.MemoryAlarm) }},
 	{"mem_calculation_strategy", func(*node) value { return str("rss") }},
-	{"disk_free_limit", func(n *node) value { return whole(n.DiskLimit) }},
-	{"disk_free_alarm", func(n *node) value { return flag(n.DiskAlarm) }},
+	{"disk_free_limit", func(n *node) value { return integer(n.DiskLimit) }},
+	{"disk_free_alarm", func(n *node) value { return boolean(n.DiskAlarm) }},
 	{"rates_mode", func(*node) value { return str("basic") }},
-	{"net_ticktime", func(*node) value { return whole(60) }},
+	{"net_ticktime", func(*node) value { return integer(60) }},
 	{"being_drained", func(n *node) value {
 		agreed, known := n.c.view().Node(n.ID)
-		return flag(known && agreed.Draining)
+		return boolean(known && agreed.Draining)
 	}},
 	{"db_dir", func(n *node) value { return str(n.DataDir) }},
-	{"damaged_files", func(n *node) value { return whole(n.SetAside.Files) }},
-	{"damaged_files_size", func(n *node) value { return whole(n.SetAside.Octets) }},
+	{"damaged_files", func(n *node) value { return integer(n.SetAside.Files) }},
+	{"damaged_files_size", func(n *node) value { return integer(n.SetAside.Octets) }},
 	{"config_files", func(*node) value { return list() }},
 	{"log_files", func(*node) value { return list() }},
 	{"enabled_plugins", func(*node) value { return strs(rabbitmq.BuiltIn) }},
@@ -95,10 +95,10 @@ var nodeShape = slices.Concat(nodeIdentity, shape[*node]{{"cluster_links", (*nod
 	{"contexts", func(n *node) value { return webContexts(n.Node) }},
 	{"ra_open_file_metrics", func(*node) value { return of(obj()) }},
 	{"metrics_gc_queue_length", func(*node) value { return of(obj()) }},
-}, nodeFigureFields())))
+}, nodeMetricFields())))
 
-// ofKnown leaves fields out where the node has not said how it is.
-func ofKnown(s shape[*node]) shape[*node] {
+// omitIfNodeUnknown wraps fields so that they are omitted for a node that has not reported its state.
+func omitIfNodeUnknown(s shape[*node]) shape[*node] {
 	for i, f := range s {
 		s[i].get = func(n *node) value {
 			if !n.Known {
@@ -110,41 +110,41 @@ func ofKnown(s shape[*node]) shape[*node] {
 	return s
 }
 
-func nodeFigureFields() (fields shape[*node]) {
-	for _, f := range nodeFigures {
-		fields = append(fields, figureFields(f, func(n *node) measured { return n.figure(f) })...)
+func nodeMetricFields() (fields shape[*node]) {
+	for _, f := range nodeMetrics {
+		fields = append(fields, metricFields(f, func(n *node) measured { return n.measure(f) })...)
 	}
-	for _, key := range nodeNothings {
-		fields = append(fields, nothing(key, func(n *node) measured { return n.figure(figNothing) })...)
+	for _, key := range nodeZeroMetrics {
+		fields = append(fields, zeroFields(key, func(n *node) measured { return n.measure(figNothing) })...)
 	}
 	return fields
 }
 
-// procTotal stands for the limit of Erlang processes: goroutines have none.
+// procTotal stands in for Erlang's process limit. Goroutines have no limit.
 const procTotal = 1 << 20
 
-// applications are the programs that run in the node.
+// applications stands in for the node's Erlang applications.
 var applications = list(of(obj(m("name", str("rabbit")), m("description", str("RabbitMQ")), m("version", str(broker.RabbitMQVersion)))),
 	of(obj(m("name", str("amqpd")), m("description", str("amqpd, "+runtime.Version())), m("version", str(broker.Version)))))
 
-// nodesNow are all nodes as they are now.
-func (c *call) nodesNow() (list []*node, err error) {
+// nodeRows returns a row for each node.
+func (c *call) nodeRows() (list []*node, err error) {
 	w, err := c.windows(rangeFault)
 	if err != nil {
 		return nil, err
 	}
 	s, totals := c.s.sampler, c.s.totalReadout(w)
 	for _, n := range c.all(0).Nodes() {
-		read := readoutOf(s, &s.nodes, n.Name, retainGlobal, w.on(c.s.nodes, n.Name))
+		read := readerOf(s, &s.nodes, n.Name, retainGlobal, w.on(c.s.nodes, n.Name))
 		read.gaps = totals.gaps // nodes are saved with the totals
 		list = append(list, &node{Node: n, c: c, read: read, readings: nodeReadings(&n)})
 	}
 	return list, nil
 }
 
-// getNodes answers GET /api/nodes.
+// getNodes handles GET /api/nodes.
 func getNodes(c *call) error {
-	list, err := c.nodesNow()
+	list, err := c.nodeRows()
 	if err != nil {
 		return err
 	}
@@ -154,10 +154,10 @@ func getNodes(c *call) error {
 	return items(c, nodeShape, list)
 }
 
-// getNode answers GET /api/nodes/{node}, with memory=true and binary=true adding
-// a part each. RabbitMQ 3.10 answers 500 for a name that no node has, later ones 404.
+// getNode handles GET /api/nodes/{node}. The parameters memory=true and binary=true each add an
+// object. An unknown name gets 404, as in later RabbitMQ releases; 3.10 responds with 500.
 func getNode(c *call) error {
-	list, err := c.nodesNow()
+	list, err := c.nodeRows()
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func getNode(c *call) error {
 	return single(c, all, list[i])
 }
 
-// memory is what show makes of the node's memory.
+// memory formats the node's memory with show.
 func (n *node) memory(show func(*broker.NodeMemory) object) value {
 	if !n.Known {
 		return str(notAvailable)
@@ -183,17 +183,17 @@ func (n *node) memory(show func(*broker.NodeMemory) object) value {
 	return of(show(&n.Memory))
 }
 
-// node gives the node of the path.
+// node returns the node named in the path.
 func (c *call) node() (*node, error) {
-	n, there := c.all(0).Named(c.path("node"))
-	if !there {
+	n, exists := c.all(0).Named(c.path("node"))
+	if !exists {
 		return nil, notFound()
 	}
 	return &node{Node: n, c: c}, nil
 }
 
-// deleteStatistics answers DELETE /api/reset and that of one node: the past is
-// forgotten. Counters go on.
+// deleteStatistics handles DELETE /api/reset and /api/reset/{node}. It discards the samples; counters
+// keep their values.
 func deleteStatistics(c *call) error {
 	c.s.sampler.reset()
 	return c.noContent()

@@ -10,7 +10,7 @@ import (
 	"amqpd/broker"
 )
 
-// openAPI answers GET /api/openapi.json: the route table for programs.
+// openAPI handles GET /api/openapi.json, which is generated from the route table.
 func openAPI(c *call) error {
 	byPath := map[string]object{}
 	for _, r := range c.s.routes {
@@ -32,19 +32,19 @@ func openAPI(c *call) error {
 	))
 }
 
-// variables describes the names in a path.
+// variables describes the variables of a path.
 func variables(path string) []value {
 	var names []value
 	for segment := range strings.SplitSeq(path, "/") {
 		if name, isVariable := variableName(segment); isVariable {
-			names = append(names, of(obj(m("name", str(name)), m("in", str("path")), m("required", flag(true)),
+			names = append(names, of(obj(m("name", str(name)), m("in", str("path")), m("required", boolean(true)),
 				m("schema", of(obj(m("type", str("string"))))))))
 		}
 	}
 	return names
 }
 
-// operation describes a route. Every one can be refused in the same ways.
+// operation describes a route. All routes share one error response.
 func operation(r route) object {
 	security, parameters, body := missing, missing, missing
 	if r.access == open {
@@ -58,7 +58,7 @@ func operation(r route) object {
 		parameters = list(all...)
 	}
 	if members := bodyInputs[r.method+" "+r.path]; members != nil {
-		body = of(obj(m("required", flag(true)), m("content", of(obj(m("application/json", of(obj(m("schema", of(objectSchema(members)))))))))))
+		body = of(obj(m("required", boolean(true)), m("content", of(obj(m("application/json", of(obj(m("schema", of(objectSchema(members)))))))))))
 	}
 	responses := object{m("default", of(obj(m("description", str("An object with error and reason")))))}
 	for _, status := range successes[r.method] {
@@ -68,7 +68,7 @@ func operation(r route) object {
 		m("parameters", parameters), m("requestBody", body), m("responses", of(responses)))
 }
 
-// successes are the statuses that a method may have when all is well.
+// successes lists the success statuses of each method.
 var successes = map[string][]int{
 	http.MethodGet: {http.StatusOK}, http.MethodPut: {http.StatusCreated, http.StatusNoContent},
 	http.MethodPost:   {http.StatusOK, http.StatusCreated, http.StatusNoContent},

@@ -8,42 +8,43 @@ import (
 	"amqpd/broker/auth"
 )
 
-// operator is who asks on the machine of the node itself, and has shown to be the owner of its
-// data or root. They need no password and may do everything. A request of theirs that has a
-// password is that user's like any other's.
+// operator is a caller on the node's own machine who has proved to be root or the owner of the data
+// directory. The operator needs no password and may do everything. A request from the operator that
+// carries a password is treated as that user's.
 type operator struct {
-	name string // as the system names them
-	peer string // what the audit log tells of the program that asks
+	name string // the system user name
+	peer string // describes the calling program in the audit log
 }
 
-// operatorKey is where a request's context has its operator.
+// operatorKey is the context key of a request's operator.
 type operatorKey struct{}
 
-// ForOperator marks requests as an operator's. The caller has made sure of that.
+// ForOperator marks requests with the returned context as coming from the operator. The caller must
+// have verified that.
 func ForOperator(ctx context.Context, name, peer string) context.Context {
 	return context.WithValue(ctx, operatorKey{}, &operator{name, peer})
 }
 
-// operator is who asks without a password, nil for everybody else.
+// operator returns the request's operator, or nil if there is none.
 func (c *call) operator() *operator {
 	o, _ := c.r.Context().Value(operatorKey{}).(*operator)
 	return o
 }
 
-// operate makes the operator the caller.
-func (c *call) operate(o *operator) {
-	c.operates = true
+// becomeOperator makes the operator the caller.
+func (c *call) becomeOperator(o *operator) {
+	c.isOperator = true
 	c.user = auth.User{Name: o.name, Tags: []string{"administrator"}}
 	c.tags = auth.ParseTags(c.user.Tags)
 }
 
-// actor is the caller as the audit log names it.
+// actor returns the caller as it appears in the audit log.
 func (c *call) actor() broker.Actor {
 	if o := c.operator(); o != nil {
-		return broker.Actor{User: c.user.Name, Peer: o.peer, Via: "socket", Operator: c.operates}
+		return broker.Actor{User: c.user.Name, Peer: o.peer, Via: "socket", Operator: c.isOperator}
 	}
-	return broker.Actor{User: c.user.Name, Peer: c.r.RemoteAddr, Via: "http", Operator: c.operates}
+	return broker.Actor{User: c.user.Name, Peer: c.r.RemoteAddr, Via: "http", Operator: c.isOperator}
 }
 
-// loopback is the address of who asks on the node's own machine.
+// loopback is the address used for the operator.
 var loopback = net.IPv4(127, 0, 0, 1)

@@ -13,15 +13,15 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// overview is what GET /api/overview shows (management-api §8.1).
+// overview is the data behind GET /api/overview (management-api §8.1).
 type overview struct {
 	c      *call
 	read   readout
-	totals broker.Totals // what the caller may see
+	totals broker.Totals // restricted to what the caller may see
 	all    bool          // the caller sees everything
 }
 
-// overviewAlways is shown with disable_stats, too.
+// overviewAlways holds the fields that are also shown with disable_stats.
 var overviewAlways = shape[*overview]{
 	{"management_version", func(*overview) value { return str(broker.RabbitMQVersion) }},
 	{"rates_mode", func(*overview) value { return str("basic") }},
@@ -34,8 +34,8 @@ var overviewAlways = shape[*overview]{
 	{"erlang_version", func(*overview) value { return str(erlangVersion) }},
 	{"erlang_full_version", func(*overview) value { return str("amqpd " + broker.Version + " (" + runtime.Version() + ")") }},
 	{"release_series_support_status", func(*overview) value { return str("supported") }},
-	{"disable_stats", func(o *overview) value { return flag(o.c.disableStats()) }},
-	{"enable_queue_totals", func(o *overview) value { return flag(o.c.query("enable_queue_totals") == "true") }},
+	{"disable_stats", func(o *overview) value { return boolean(o.c.disableStats()) }},
+	{"enable_queue_totals", func(o *overview) value { return boolean(o.c.query("enable_queue_totals") == "true") }},
 	{"node", func(o *overview) value {
 		if !o.all {
 			return missing
@@ -44,8 +44,8 @@ var overviewAlways = shape[*overview]{
 	}},
 }
 
-// erlangVersion is the Erlang release that the recorded RabbitMQ ran on. Tools
-// parse it; nothing here is Erlang.
+// erlangVersion is the Erlang release of the RabbitMQ whose responses were recorded. amqpd has no
+// Erlang, but tools parse the field.
 const erlangVersion = "25.2.3"
 
 var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlways)], shape[*overview]{
@@ -62,10 +62,10 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 		return of(total.figures(churnReadings(&churn), o.read.data))
 	}},
 	{"queue_totals", func(o *overview) value {
-		return of(atOnce{o.read.figures(lengths(&o.totals), o.read.lengths)})
+		return of(indivisible{o.read.figures(lengths(&o.totals), o.read.lengths)})
 	}},
 	{"object_totals", (*overview).objectTotals},
-	{"statistics_db_event_queue", func(*overview) value { return whole(0) }},
+	{"statistics_db_event_queue", func(*overview) value { return integer(0) }},
 	{"listeners", func(o *overview) value {
 		if !o.all {
 			return missing
@@ -81,11 +81,11 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 	}},
 }...)
 
-// overviewNoStats is the answer with disable_stats.
+// overviewNoStats is the shape used with disable_stats.
 var overviewNoStats = append(overviewAlways[:len(overviewAlways):len(overviewAlways)],
 	field[*overview]{"object_totals", (*overview).objectTotals})
 
-// getOverview answers GET /api/overview.
+// getOverview handles GET /api/overview.
 func getOverview(c *call) error {
 	w, err := c.windows(rangeFault)
 	if err != nil {
@@ -102,8 +102,8 @@ func getOverview(c *call) error {
 	return single(c, overviewShape, o)
 }
 
-// sumVisible makes the totals those of the virtual hosts and connections that
-// the caller may see, and gives their past.
+// sumVisible restricts the totals to the virtual hosts and connections that the caller may see, and
+// returns their combined history.
 func (o *overview) sumVisible(w windows) readout {
 	c := o.c
 	o.totals = broker.Totals{}
@@ -124,7 +124,7 @@ func (o *overview) sumVisible(w windows) readout {
 		o.totals.Queues, o.totals.Consumers = o.totals.Queues+t.Queues, o.totals.Consumers+t.Consumers
 		c.s.sampler.mu.RLock()
 		if s := c.s.sampler.vhosts.find(v.Name); s != nil {
-			sum.lines = append(sum.lines, s.lines...)
+			sum.entries = append(sum.entries, s.entries...)
 		}
 		c.s.sampler.mu.RUnlock()
 	}
@@ -141,8 +141,8 @@ func (o *overview) sumVisible(w windows) readout {
 	return readout{sampler: c.s.sampler, series: sum, keep: retainGlobal, gaps: c.s.sampler.objectGaps, windows: w}
 }
 
-// objectTotals counts what there is. Consumers are left out for who sees only
-// some.
+// objectTotals counts the objects of each kind. Consumers are omitted unless the caller sees
+// everything.
 func (o *overview) objectTotals() value {
 	view := o.c.view()
 	exchanges, queues := 0, 0
@@ -153,55 +153,55 @@ func (o *overview) objectTotals() value {
 		}
 	}
 	if o.c.disableStats() {
-		return of(atOnce{obj(m("connections", whole(o.totals.Connections)), m("exchanges", whole(exchanges)), m("queues", whole(queues)))})
+		return of(indivisible{obj(m("connections", integer(o.totals.Connections)), m("exchanges", integer(exchanges)), m("queues", integer(queues)))})
 	}
 	consumers := missing
 	if o.all {
-		consumers = whole(o.totals.Consumers)
+		consumers = integer(o.totals.Consumers)
 	}
-	return of(atOnce{obj(m("channels", whole(o.totals.Channels)), m("connections", whole(o.totals.Connections)),
-		m("consumers", consumers), m("exchanges", whole(exchanges)), m("queues", whole(queues)))})
+	return of(indivisible{obj(m("channels", integer(o.totals.Channels)), m("connections", integer(o.totals.Connections)),
+		m("consumers", consumers), m("exchanges", integer(exchanges)), m("queues", integer(queues)))})
 }
 
-// atOnce is a group that comes whole when one of its keys is asked for
-// (management-api §4).
-type atOnce struct{ made }
+// indivisible is an object that is written in full if any of its keys is requested (management-api
+// §4).
+type indivisible struct{ composite }
 
-func (g atOnce) write(e *encoder, _ columns) { g.made.write(e, nil) }
+func (g indivisible) write(e *encoder, _ columns) { g.composite.write(e, nil) }
 
-// retentionPolicies tells for how many seconds the past is kept.
+// retentionPolicies reports for how many seconds samples are kept.
 var retentionPolicies = func() value {
 	ages := func(r retention) value {
 		var all []value
 		for _, s := range r {
-			all = append(all, whole(s.age))
+			all = append(all, integer(s.age))
 		}
 		return list(all...)
 	}
-	return of(obj(m("global", ages(retainGlobal)), m("basic", ages(retainBasic)), m("detailed", list(whole(600)))))
+	return of(obj(m("global", ages(retainGlobal)), m("basic", ages(retainBasic)), m("detailed", list(integer(600)))))
 }()
 
-// exchangeTypes lists the types that exchanges can have.
+// exchangeTypes lists the available exchange types.
 func exchangeTypes(b *broker.Broker) value {
 	var all []value
 	for _, t := range exchange.Types() {
 		if b.KnownExchangeType(string(t.Name)) {
-			all = append(all, of(obj(m("name", str(string(t.Name))), m("description", str(t.Description)), m("enabled", flag(true)))))
+			all = append(all, of(obj(m("name", str(string(t.Name))), m("description", str(t.Description)), m("enabled", boolean(true)))))
 		}
 	}
 	return list(all...)
 }
 
-// mechanisms lists the ways to log in over AMQP.
+// mechanisms lists the SASL mechanisms for AMQP logins.
 func mechanisms(b *broker.Broker) value {
 	var all []value
 	for _, x := range auth.Mechanisms {
-		all = append(all, of(obj(m("name", str(x.Name)), m("description", str(x.Doc)), m("enabled", flag(b.Offers(x.Name))))))
+		all = append(all, of(obj(m("name", str(x.Name)), m("description", str(x.Doc)), m("enabled", boolean(b.Offers(x.Name))))))
 	}
 	return list(all...)
 }
 
-// listeners lists where the nodes listen (management-api §8.1), by protocol.
+// listeners lists the listeners of all nodes, sorted by protocol (management-api §8.1).
 func listeners(of *nodes.All) value {
 	var rows []listener
 	for _, n := range of.Nodes() {
@@ -217,7 +217,7 @@ func listeners(of *nodes.All) value {
 	return list(all...)
 }
 
-// listener is where a node listens.
+// listener is one listener of a node.
 type listener struct {
 	node string
 	broker.Listener
@@ -227,12 +227,12 @@ var listenerShape = shape[listener]{
 	{"node", func(l listener) value { return str(l.node) }},
 	{"protocol", func(l listener) value { return str(l.Protocol) }},
 	{"ip_address", func(l listener) value { return str(l.Host) }},
-	{"port", func(l listener) value { return whole(l.Port) }},
+	{"port", func(l listener) value { return integer(l.Port) }},
 	{"socket_opts", func(listener) value { return list() }},
 }
 
-// webContexts lists the listeners of HTTP as RabbitMQ's web server does, with
-// ports as text.
+// webContexts lists the HTTP listeners in the format of RabbitMQ's web server, in which ports are
+// strings.
 func webContexts(on ...nodes.Node) value {
 	var all []value
 	for _, n := range on {
@@ -251,11 +251,11 @@ func webContexts(on ...nodes.Node) value {
 	return list(all...)
 }
 
-// disableStats tells whether the query asks for definitions only
+// disableStats reports whether the query asks for definitions only
 // (management-api §5.3).
 func (c *call) disableStats() bool { return c.query("disable_stats") == "true" }
 
-// totalReadout is the place in the sampler of all nodes together.
+// Total returns a reader for the cluster-wide totals.
 func (s *Server) totalReadout(w windows) readout {
 	s.sampler.mu.RLock()
 	defer s.sampler.mu.RUnlock()

@@ -15,18 +15,18 @@ var parameterShape = shape[*meta.Parameter]{
 	{"component", func(p *meta.Parameter) value { return str(p.Component) }},
 	{"name", func(p *meta.Parameter) value { return str(p.Name) }},
 	{"without_effect", func(p *meta.Parameter) value {
-		if !slices.Contains(actingComponents, p.Component) {
+		if !slices.Contains(effectiveComponents, p.Component) {
 			return str("amqpd does not have " + p.Component)
 		}
 		return missing
 	}},
 }
 
-// actingComponents are those whose parameters do something here.
-var actingComponents = []string{meta.ComponentPolicy, meta.ComponentOperatorPolicy, meta.ComponentVhostLimits}
+// effectiveComponents lists the components whose parameters have an effect in amqpd.
+var effectiveComponents = []string{meta.ComponentPolicy, meta.ComponentOperatorPolicy, meta.ComponentVhostLimits}
 
-// parameters answers GET /api/parameters, and with a component and a virtual
-// host behind it. Policies stand only in the list of their component.
+// parameters handles GET /api/parameters, optionally followed by a component and a virtual host.
+// Policies appear only when their component is requested.
 func parameters(c *call) error {
 	vhosts, err := c.visibleVhosts()
 	if err != nil {
@@ -47,20 +47,20 @@ func parameters(c *call) error {
 	return items(c, parameterShape, rows)
 }
 
-// policiesAsParameters shows the policies of a virtual host as the parameters
-// that they are in RabbitMQ.
+// policiesAsParameters returns a virtual host's policies as parameters, which is how RabbitMQ stores
+// them.
 func policiesAsParameters(view *meta.View, vhost string) []*meta.Parameter {
 	var rows []*meta.Parameter
 	for _, p := range view.Policies(vhost) {
-		value := obj(m("pattern", str(p.Pattern)), m("definition", of(anyValue(map[string]any(p.Definition)))),
-			m("priority", whole(p.Priority)), m("apply-to", str(applyTo(p))))
+		value := obj(m("pattern", str(p.Pattern)), m("definition", of(anyComposite(map[string]any(p.Definition)))),
+			m("priority", integer(p.Priority)), m("apply-to", str(applyTo(p))))
 		rows = append(rows, &meta.Parameter{Vhost: vhost, Component: meta.ComponentPolicy, Name: p.Name, Value: json.RawMessage(of(value).json())})
 	}
 	slices.SortFunc(rows, func(a, b *meta.Parameter) int { return strings.Compare(a.Name, b.Name) })
 	return rows
 }
 
-// findParameter gives the parameter of the path.
+// findParameter returns the parameter named in the path.
 func (c *call) findParameter() (*meta.Parameter, bool) {
 	for p := range c.view().RuntimeParameters(c.path("vhost")) {
 		if p.Component == c.path("component") && p.Name == c.path("name") {
@@ -70,7 +70,7 @@ func (c *call) findParameter() (*meta.Parameter, bool) {
 	return nil, false
 }
 
-// parameter answers GET /api/parameters/{component}/{vhost}/{name}.
+// parameter handles GET /api/parameters/{component}/{vhost}/{name}.
 func parameter(c *call) error {
 	p, exists := c.findParameter()
 	if !exists {
@@ -79,11 +79,11 @@ func parameter(c *call) error {
 	return single(c, parameterShape, p)
 }
 
-// component is one whose parameters may be set.
+// component describes how a component's parameters are set and cleared.
 type component struct {
-	check func(c *call, value map[string]any) ([]meta.Command, error) // of a value that is an object
-	list  func(c *call, value any) ([]meta.Command, error)            // of any value; nil: it must be an object
-	clear func(c *call) meta.Command                                  // nil: as every parameter is cleared
+	check func(c *call, value map[string]any) ([]meta.Command, error) // validates an object value
+	list  func(c *call, value any) ([]meta.Command, error)            // validates any value; if nil, the value must be an object
+	clear func(c *call) meta.Command                                  // nil means meta.DeleteParameter
 }
 
 var components = map[string]component{
@@ -98,10 +98,10 @@ var components = map[string]component{
 	"shovel":                  {check: pluginParameter},
 }
 
-// invalid is the refusal of one fault.
+// invalid returns a validation error with a single message.
 func invalid(fault string) error { return &policy.InvalidError{Faults: []string{fault}} }
 
-// putParameter answers PUT /api/parameters/{component}/{vhost}/{name}.
+// putParameter handles PUT /api/parameters/{component}/{vhost}/{name}.
 func putParameter(c *call) error {
 	b, err := c.bodyWith("value")
 	if err != nil {
@@ -135,7 +135,7 @@ func putParameter(c *call) error {
 	return c.created(!exists)
 }
 
-// commands checks a value and gives what sets it.
+// commands validates a value and returns the commands that set it.
 func (k component) commands(c *call, v any) ([]meta.Command, error) {
 	if k.list != nil {
 		return k.list(c, v)
@@ -147,12 +147,11 @@ func (k component) commands(c *call, v any) ([]meta.Command, error) {
 	return k.check(c, object)
 }
 
-// operatorPolicyParameter reads an operator policy, whose members are all
-// mandatory here.
+// operatorPolicyParameter parses an operator policy. On this route all its keys are required.
 func operatorPolicyParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	var faults []string
 	for _, key := range []string{"pattern", "definition", "priority"} {
-		if _, there := value[key]; !there {
+		if _, exists := value[key]; !exists {
 			faults = append(faults, `Key "`+key+`" not found in `+c.path("name"))
 		}
 	}
@@ -163,11 +162,10 @@ func operatorPolicyParameter(c *call, value map[string]any) ([]meta.Command, err
 	if err != nil {
 		return nil, err
 	}
-	return []meta.Command{meta.PutPolicy{Policy: p, Operator: true}}, c.bearable(p.Vhost, p.Pattern)
+	return []meta.Command{meta.PutPolicy{Policy: p, Operator: true}}, c.checkPatternCost(p.Vhost, p.Pattern)
 }
 
-// limitsParameter reads the limits of a virtual host, which replace those that
-// were set.
+// limitsParameter parses the limits of a virtual host, which replace the existing ones.
 func limitsParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	if c.path("name") != meta.LimitsParameterName {
 		return nil, badRequest("the limits of a virtual host are the parameter named %s", meta.LimitsParameterName)
@@ -185,7 +183,7 @@ func limitsParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	return commands, nil
 }
 
-// deleteParameter answers DELETE /api/parameters/{component}/{vhost}/{name}. It
+// deleteParameter handles DELETE /api/parameters/{component}/{vhost}/{name}. It
 // can also delete parameters of plugins that came with a definitions file.
 func deleteParameter(c *call) error {
 	p, exists := c.findParameter()
@@ -203,12 +201,12 @@ var globalParameterShape = shape[*meta.GlobalParameter]{
 	{"value", func(p *meta.GlobalParameter) value { return rawJSON(p.Value) }},
 }
 
-// globalParameters answers GET /api/global-parameters.
+// globalParameters handles GET /api/global-parameters.
 func globalParameters(c *call) error {
 	return items(c, globalParameterShape, slices.Collect(c.view().GlobalParameters()))
 }
 
-// globalParameter answers GET /api/global-parameters/{name}.
+// globalParameter handles GET /api/global-parameters/{name}.
 func globalParameter(c *call) error {
 	p, exists := c.view().GlobalParameter(c.path("name"))
 	if !exists {
@@ -217,8 +215,8 @@ func globalParameter(c *call) error {
 	return single(c, globalParameterShape, p)
 }
 
-// putGlobalParameter answers PUT /api/global-parameters/{name}: any JSON value,
-// but for the cluster's name, which is a text.
+// putGlobalParameter handles PUT /api/global-parameters/{name}. The value may be any JSON, except that
+// the cluster name must be a string.
 func putGlobalParameter(c *call) error {
 	b, err := c.bodyWith("value")
 	if err != nil {
@@ -237,7 +235,7 @@ func putGlobalParameter(c *call) error {
 	return c.created(!exists)
 }
 
-// deleteGlobalParameter answers DELETE /api/global-parameters/{name}.
+// deleteGlobalParameter handles DELETE /api/global-parameters/{name}.
 func deleteGlobalParameter(c *call) error {
 	if c.path("name") == meta.InternalClusterID {
 		return badRequest("the cluster's own identity cannot be deleted")

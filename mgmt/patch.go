@@ -5,35 +5,29 @@ import (
 	"strconv"
 )
 
-// Patches. The difference between two answers of one route is sent as a JSON
-// Patch (RFC 6902) with the operations add, remove and replace. Both texts are
-// compared as they are: what is equal is passed over as bytes, and only objects
-// and lists that differ are looked into.
-
-// Bounds of what is compared part by part; larger ones are replaced.
+// Objects with more members, and values nested deeper, are replaced instead of compared.
 const (
 	maxPatchMembers = 256
 	maxPatchDepth   = 32
 )
 
-// identities are the members by which an item of a list is known again after
-// others came before it. A wrong guess costs bytes and nothing else.
+// identities lists the keys that identify an array element after other elements were inserted before
+// it. A wrong match only makes the patch longer.
 var identities = [][]byte{
 	[]byte(`"name"`), []byte(`"vhost"`), []byte(`"timestamp"`), []byte(`"user"`), []byte(`"source"`), []byte(`"destination"`),
 	[]byte(`"properties_key"`), []byte(`"consumer_tag"`), []byte(`"channel_details"`), []byte(`"id"`), []byte(`"component"`),
 }
 
-// patcher makes one patch. The texts are JSON without faults, as an encoder of
-// this package wrote them.
+// patcher builds one patch. Both inputs must be valid JSON.
 type patcher struct {
 	out  []byte
-	max  int // bytes of a patch that is worth it
+	max  int // size in bytes above which the patch is not worth sending
 	path []byte
-	any  bool // an operation stands in out
+	any  bool // out contains an operation
 }
 
-// makePatch returns the patch that turns old into new, and false when it would
-// be no shorter than new.
+// Make returns the patch that turns old into new, and false if the patch is longer than new. Both must
+// be valid JSON.
 func makePatch(old, new []byte) ([]byte, bool) {
 	p := &patcher{out: make([]byte, 0, 512), max: len(new)}
 	p.out = append(p.out, '[')
@@ -42,7 +36,7 @@ func makePatch(old, new []byte) ([]byte, bool) {
 	return p.out, len(p.out) <= p.max
 }
 
-// compare writes what turns old into new, both at p.path.
+// compare writes the operations that turn old into new, both located at p.path.
 func (p *patcher) compare(old, new []byte, depth int) {
 	if bytes.Equal(old, new) || len(p.out) > p.max {
 		return
@@ -57,7 +51,7 @@ func (p *patcher) compare(old, new []byte, depth int) {
 	}
 }
 
-// operation writes one operation on p.path; value nil is none.
+// operation writes one operation on p.path. A nil value is omitted.
 func (p *patcher) operation(op string, value []byte) {
 	if p.any {
 		p.out = append(p.out, ',')
@@ -71,7 +65,7 @@ func (p *patcher) operation(op string, value []byte) {
 	p.out = append(p.out, '}')
 }
 
-// below runs f with a key, as it stands in JSON, added to the path.
+// below runs f with a JSON key appended to the path.
 func (p *patcher) below(key []byte, f func()) {
 	n := len(p.path)
 	p.path = append(p.path, '/')
@@ -89,7 +83,7 @@ func (p *patcher) below(key []byte, f func()) {
 	p.path = p.path[:n]
 }
 
-// at runs f with an index added to the path.
+// at runs f with an index appended to the path.
 func (p *patcher) at(i int, f func()) {
 	n := len(p.path)
 	p.path = strconv.AppendInt(append(p.path, '/'), int64(i), 10)
@@ -97,12 +91,12 @@ func (p *patcher) at(i int, f func()) {
 	p.path = p.path[:n]
 }
 
-// pair is a member of an object, or an item of a list, which has no key. Texts
-// are as they stand, keys with their quotation marks.
+// pair is an object member, or an array element, which has no key. Both fields are raw JSON, so keys
+// include their quotation marks.
 type pair struct{ key, value []byte }
 
-// objects compares two objects. Keys that stand there twice or with escapes are
-// none of this package's, and such objects are replaced.
+// objects compares two objects. An object with duplicate or escaped keys, which the API's own keys
+// never are, is replaced as a whole.
 func (p *patcher) objects(old, new []byte, depth int) {
 	was, is := parts(old), parts(new)
 	if !plainKeys(was) || !plainKeys(is) {
@@ -111,12 +105,12 @@ func (p *patcher) objects(old, new []byte, depth int) {
 	}
 	for i, m := range was {
 		if findKey(is, m.key, i) < 0 {
-			p.below(bare(m.key), func() { p.operation("remove", nil) })
+			p.below(unquote(m.key), func() { p.operation("remove", nil) })
 		}
 	}
 	for i, m := range is {
 		j := findKey(was, m.key, i)
-		p.below(bare(m.key), func() {
+		p.below(unquote(m.key), func() {
 			if j < 0 {
 				p.operation("add", m.value)
 			} else {
@@ -126,10 +120,10 @@ func (p *patcher) objects(old, new []byte, depth int) {
 	}
 }
 
-// bare is a key without its quotation marks.
-func bare(key []byte) []byte { return key[1 : len(key)-1] }
+// unquote strips the quotation marks from a key.
+func unquote(key []byte) []byte { return key[1 : len(key)-1] }
 
-// findKey finds a key, first where it stood in the other object; -1 without it.
+// findKey returns the index of key, or -1. It first tries guess, the key's index in the other object.
 func findKey(members []pair, key []byte, guess int) int {
 	if guess < len(members) && bytes.Equal(members[guess].key, key) {
 		return guess
@@ -142,7 +136,7 @@ func findKey(members []pair, key []byte, guess int) int {
 	return -1
 }
 
-// plainKeys tells whether keys are few, without escapes and each there once.
+// plainKeys reports whether the keys are unique, free of escapes and at most maxPatchMembers.
 func plainKeys(members []pair) bool {
 	if len(members) > maxPatchMembers {
 		return false
@@ -161,9 +155,8 @@ func plainKeys(members []pair) bool {
 	return true
 }
 
-// lists compares two lists: items that are known again stay, in their order, and
-// are compared; the others are removed, from the back, and added, from the
-// front.
+// lists compares two arrays. Matched elements keep their order and are compared. The others are
+// removed back to front, or added front to back.
 func (p *patcher) lists(old, new []byte, depth int) {
 	was, is := parts(old), parts(new)
 	stays := matchItems(was, is)
@@ -188,8 +181,7 @@ func (p *patcher) lists(old, new []byte, depth int) {
 	}
 }
 
-// matchItems gives for each item of was its place in is, -1 for none. The places
-// rise.
+// matchItems returns, for each element of was, its index in is, or -1. The indexes increase.
 func matchItems(was, is []pair) []int {
 	stays := make([]int, len(was))
 	place := make(map[string]int, len(is))
@@ -206,8 +198,8 @@ func matchItems(was, is []pair) []int {
 	return stays
 }
 
-// identity is what an item is known by: some of its members; its text if it has
-// none of them and is no object or list; else its place.
+// identity returns the string by which an element is matched: the identifying members of an object,
+// the text of a scalar, or else the element's index.
 func identity(item []byte, at int) string {
 	switch item[0] {
 	case '{':
@@ -229,7 +221,7 @@ func identity(item []byte, at int) string {
 	return string(item)
 }
 
-// parts takes an object or a list apart.
+// parts splits an object or array into its members or elements.
 func parts(text []byte) (list []pair) {
 	isObject := text[0] == '{'
 	for i := skipSpace(text, 1); text[i] != '}' && text[i] != ']'; {
@@ -249,7 +241,7 @@ func parts(text []byte) (list []pair) {
 	return list
 }
 
-// skipSpace is the next place from i on without white space.
+// skipSpace returns the index of the first non-space byte at or after i.
 func skipSpace(text []byte, i int) int {
 	for text[i] == ' ' || text[i] == '\n' || text[i] == '\t' || text[i] == '\r' {
 		i++
@@ -257,7 +249,7 @@ func skipSpace(text []byte, i int) int {
 	return i
 }
 
-// skipString is the place behind the string at i.
+// skipString returns the index after the string that starts at i.
 func skipString(text []byte, i int) int {
 	for i++; text[i] != '"'; i++ {
 		if text[i] == '\\' {
@@ -267,7 +259,7 @@ func skipString(text []byte, i int) int {
 	return i + 1
 }
 
-// skipValue is the place behind the value at i.
+// skipValue returns the index after the value that starts at i.
 func skipValue(text []byte, i int) int {
 	depth := 0
 	for i < len(text) {

@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// decode reads JSON as it stands: numbers keep their digits, however many.
+// decode parses JSON and keeps all digits of numbers.
 func decode(text []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	return d.Decode(v)
 }
 
-// applyPatch carries out a patch as a client does.
+// applyPatch applies a patch the way a client does.
 func applyPatch(t testing.TB, text, patch []byte) any {
 	t.Helper()
 	var doc any
@@ -42,18 +42,18 @@ func applyPatch(t testing.TB, text, patch []byte) any {
 	return doc
 }
 
-// applyAt carries out one operation below doc and returns doc.
+// applyAt applies one operation below doc and returns doc.
 func applyAt(t testing.TB, doc any, keys []string, op string, v any) any {
 	t.Helper()
 	key := strings.NewReplacer("~1", "/", "~0", "~").Replace(keys[0])
 	switch doc := doc.(type) {
 	case map[string]any:
-		_, there := doc[key]
+		_, exists := doc[key]
 		switch {
 		case len(keys) > 1:
 			doc[key] = applyAt(t, doc[key], keys[1:], op, v)
-		case there == (op == "add"):
-			t.Fatalf("%s of %s, which is there: %v", op, key, there)
+		case exists == (op == "add"):
+			t.Fatalf("%s of %s, which is there: %v", op, key, exists)
 		case op == "remove":
 			delete(doc, key)
 		default:
@@ -81,7 +81,7 @@ func applyAt(t testing.TB, doc any, keys []string, op string, v any) any {
 	return nil
 }
 
-// checkPatch makes the patch from old to new and carries it out.
+// checkPatch computes the patch from old to new, applies it and checks the result.
 func checkPatch(t testing.TB, old, new string) {
 	t.Helper()
 	p := &patcher{max: 1 << 30}
@@ -121,7 +121,8 @@ func TestPatch(t *testing.T) {
 	}
 }
 
-// Keys that no table of this package has: twice, escaped, very many.
+// Duplicate, escaped and very many keys, which the API's own objects never have, are patched
+// correctly.
 func TestPatch_StrangeKeys(t *testing.T) {
 	many := func(last string) string {
 		var b strings.Builder

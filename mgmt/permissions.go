@@ -19,7 +19,7 @@ var permissionShape = shape[*meta.Permission]{
 	{"without_effect", func(p *meta.Permission) value { return withoutEffect(p.Configure, p.Write, p.Read) }},
 }
 
-// permissions answers GET /api/permissions.
+// permissions handles GET /api/permissions.
 func permissions(c *call) error {
 	rows := []*meta.Permission{}
 	for v := range c.view().Vhosts() {
@@ -28,7 +28,7 @@ func permissions(c *call) error {
 	return items(c, permissionShape, rows)
 }
 
-// vhostPermissions answers GET /api/vhosts/{vhost}/permissions.
+// vhostPermissions handles GET /api/vhosts/{vhost}/permissions.
 func vhostPermissions(c *call) error {
 	v, err := c.vhost()
 	if err != nil {
@@ -37,7 +37,7 @@ func vhostPermissions(c *call) error {
 	return items(c, permissionShape, slices.Collect(c.view().Permissions(v.Name)))
 }
 
-// userPermissions answers GET /api/users/{user}/permissions.
+// userPermissions handles GET /api/users/{user}/permissions.
 func userPermissions(c *call) error {
 	u, err := c.userOfPath()
 	if err != nil {
@@ -46,7 +46,7 @@ func userPermissions(c *call) error {
 	return items(c, permissionShape, slices.Collect(c.view().UserPermissions(u.Name)))
 }
 
-// permission answers GET /api/permissions/{vhost}/{user}.
+// permission handles GET /api/permissions/{vhost}/{user}.
 func permission(c *call) error {
 	p, exists := c.view().Permission(c.path("user"), c.path("vhost"))
 	if !exists {
@@ -55,7 +55,7 @@ func permission(c *call) error {
 	return single(c, permissionShape, p)
 }
 
-// putPermission answers PUT /api/permissions/{vhost}/{user}.
+// putPermission handles PUT /api/permissions/{vhost}/{user}.
 func putPermission(c *call) error {
 	b, err := c.bodyWith("configure", "write", "read")
 	if err != nil {
@@ -75,8 +75,7 @@ func putPermission(c *call) error {
 	return c.created(!exists)
 }
 
-// vhostAndUser refuses a permission for somebody or some place that is not
-// there.
+// vhostAndUser fails unless both the virtual host and the user in the path exist.
 func (c *call) vhostAndUser() error {
 	_, vhost := c.view().Vhost(c.path("vhost"))
 	_, user := c.view().User(c.path("user"))
@@ -102,30 +101,30 @@ func (b body) permission(p *meta.Permission) error {
 	return nil
 }
 
-// pattern reads a regular expression. show is how the refusal shows it.
+// pattern reads and validates a regular expression. show formats it for the error response.
 func (b body) pattern(key string, into *string, show func(string) value) (err error) {
 	if *into, err = b.mandatoryText(key); err != nil {
 		return err
 	}
 	bad := (*policy.PatternError)(nil)
 	if errors.As(auth.CheckPatterns(*into), &bad) {
-		return &refusal{http.StatusBadRequest, "bad_request",
-			list(str("invalid_regexp"), show(*into), list(codes(bad.Message), whole(bad.Offset)))}
+		return &apiError{http.StatusBadRequest, "bad_request",
+			list(str("invalid_regexp"), show(*into), list(codes(bad.Message), integer(bad.Offset)))}
 	}
 	return nil
 }
 
-// codes is a text as RabbitMQ shows some: as the list of its bytes
-// (management-api §2.3).
+// codes returns a string as a list of its bytes, as RabbitMQ does in some errors (management-api
+// §2.3).
 func codes(text string) value {
 	items := make(array, len(text))
 	for i := range len(text) {
-		items[i] = whole(text[i])
+		items[i] = integer(text[i])
 	}
 	return of(items)
 }
 
-// deletePermission answers DELETE /api/permissions/{vhost}/{user}.
+// deletePermission handles DELETE /api/permissions/{vhost}/{user}.
 func deletePermission(c *call) error {
 	return c.done(c.apply(meta.DeletePermission{User: c.path("user"), Vhost: c.path("vhost")}))
 }

@@ -11,22 +11,22 @@ import (
 	"amqpd/policy"
 )
 
-// Parameters of federation and shovel. amqpd runs neither, but keeps what is
-// configured for them, so that a definitions file that travels through it loses
-// nothing, and a tool that sets one hears of its mistakes (management-api
-// §14.3). docs/compatibility.md says that they have no effect.
+// This file validates the parameters of federation and shovel. amqpd runs neither plugin, but stores
+// their configuration, so that definitions survive an import and export and tools get validation
+// errors (management-api §14.3). docs/compatibility.md says that these parameters have no effect.
 
-// noLinks answers what asks for shovels and links that run. Monitoring and consoles do.
+// noLinks returns an empty list of running shovels or federation links, which monitoring tools and
+// consoles ask for.
 func noLinks(c *call) error { return items(c, parameterShape, []*meta.Parameter{}) }
 
-// parameterKey is one key that a value of a component may have.
+// parameterKey describes one key of a component's value.
 type parameterKey struct {
 	component string
 	key       string
-	takes     string // "text", "number", "switch", "object", "uri", "after", or the words it may be, separated by |
+	takes     string // "text", "number", "switch", "object", "uri", "after", or choices separated by |
 }
 
-// parameterKeys are all keys, in the order in which RabbitMQ checks them.
+// parameterKeys lists all keys, in the order in which RabbitMQ checks them.
 var parameterKeys = []parameterKey{
 	{"federation-upstream", "uri", "uri"},
 	{"federation-upstream", "prefetch-count", "number"},
@@ -74,16 +74,16 @@ var parameterKeys = []parameterKey{
 	{"shovel", "dest-message-annotations", "object"},
 }
 
-// mandatoryKeys are those that a value must have.
+// mandatoryKeys lists the required keys of each component.
 var mandatoryKeys = map[string][]string{
 	"federation-upstream": {"uri"},
 	"shovel":              {"src-uri", "dest-uri"},
 }
 
-// oneOfKeys are pairs of which a shovel of AMQP 0-9-1 has exactly one.
+// oneOfKeys lists pairs of keys that are mutually exclusive in an AMQP 0-9-1 shovel.
 var oneOfKeys = [][2]string{{"src-exchange", "src-queue"}, {"dest-exchange", "dest-queue"}}
 
-// pluginParameter checks a value and gives the command that keeps it.
+// pluginParameter validates a value and returns the command that stores it.
 func pluginParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	component, name := c.path("component"), c.path("name")
 	var faults []string
@@ -109,18 +109,18 @@ func pluginParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	if len(faults) > 0 {
 		return nil, &policy.InvalidError{Faults: faults}
 	}
-	return []meta.Command{c.keep(value)}, nil
+	return []meta.Command{c.storeCommand(value)}, nil
 }
 
-// keep is the command that stores a parameter's value.
-func (c *call) keep(value any) meta.Command {
+// storeCommand returns the command that stores a parameter's value.
+func (c *call) storeCommand(value any) meta.Command {
 	return meta.PutParameter{Parameter: meta.Parameter{
 		Vhost: c.path("vhost"), Component: c.path("component"), Name: c.path("name"),
 		Value: []byte(scalar(policy.Normalise(value)).json()),
 	}}
 }
 
-// faults tells what is wrong with a value of the key.
+// faults returns the validation errors of a value for this key.
 func (k parameterKey) faults(v any) []string {
 	text, isText := v.(string)
 	bad := func(should string) []string {
@@ -162,7 +162,7 @@ func (k parameterKey) faults(v any) []string {
 	return nil
 }
 
-// isNumber tells whether a decoded value is a finite number.
+// isNumber reports whether a decoded value is a finite number.
 func isNumber(v any) bool {
 	switch n := v.(type) {
 	case int64:
@@ -173,7 +173,7 @@ func isNumber(v any) bool {
 	return false
 }
 
-// uriFaults checks one address or a list of them.
+// uriFaults validates a URI or a list of URIs.
 func uriFaults(v any) (faults []string) {
 	addresses := []any{v}
 	if list, is := v.([]any); is {
@@ -194,7 +194,8 @@ func uriFaults(v any) (faults []string) {
 	return faults
 }
 
-// endsFaults checks that each end of a shovel is either queue or exchange.
+// endsFaults checks that neither end of a shovel names both a queue and an exchange, and that the
+// source names one.
 func endsFaults(value map[string]any) (faults []string) {
 	for _, pair := range oneOfKeys {
 		side, _, _ := strings.Cut(pair[0], "-")
@@ -213,7 +214,7 @@ func endsFaults(value map[string]any) (faults []string) {
 	return faults
 }
 
-// unknownKeys tells which keys the component does not have.
+// unknownKeys returns a validation error that names the keys unknown to the component.
 func unknownKeys(value map[string]any, known map[string]bool, name string) []string {
 	unknown := map[string]any{}
 	for key, v := range value {
@@ -238,5 +239,5 @@ func upstreamSetParameter(c *call, value any) ([]meta.Command, error) {
 			return nil, invalid(`Key "upstream" not found in ` + c.path("name"))
 		}
 	}
-	return []meta.Command{c.keep(value)}, nil
+	return []meta.Command{c.storeCommand(value)}, nil
 }

@@ -10,18 +10,18 @@ import (
 	"amqpd/policy"
 )
 
-// policyShape is a policy or operator policy (management-api §6.3).
+// policyShape is the JSON form of a policy or operator policy (management-api §6.3).
 var policyShape = shape[policy.Policy]{
 	{"vhost", func(p policy.Policy) value { return str(p.Vhost) }},
 	{"name", func(p policy.Policy) value { return str(p.Name) }},
 	{"pattern", func(p policy.Policy) value { return str(p.Pattern) }},
 	{"apply-to", func(p policy.Policy) value { return str(applyTo(p)) }},
-	{"definition", func(p policy.Policy) value { return of(anyValue(map[string]any(p.Definition))) }},
-	{"priority", func(p policy.Policy) value { return whole(p.Priority) }},
-	{"without_effect", func(p policy.Policy) value { return idlePolicy(p) }},
+	{"definition", func(p policy.Policy) value { return of(anyComposite(map[string]any(p.Definition))) }},
+	{"priority", func(p policy.Policy) value { return integer(p.Priority) }},
+	{"without_effect", func(p policy.Policy) value { return policyWithoutEffect(p) }},
 	{"passed_over_by", func(p policy.Policy) value {
 		by := object{}
-		for _, k := range keptKinds {
+		for _, k := range supportedKinds {
 			if keys := p.PassedOver(k); keys != nil {
 				by = append(by, m(k.String(), strs(keys)))
 			}
@@ -33,11 +33,12 @@ var policyShape = shape[policy.Policy]{
 	}},
 }
 
-// keptKinds are the kinds of queues that there can be.
-var keptKinds = []policy.Kind{policy.Classic, policy.Quorum}
+// supportedKinds lists the queue types that amqpd supports.
+var supportedKinds = []policy.Kind{policy.Classic, policy.Quorum}
 
-// idlePolicy says what of a policy does nothing here; it is missing where all of it acts.
-func idlePolicy(p policy.Policy) value {
+// policyWithoutEffect explains which parts of a policy have no effect in amqpd. It returns missing if
+// all of it applies.
+func policyWithoutEffect(p policy.Policy) value {
 	if keys := p.Definition.Unknown(); len(keys) > 0 {
 		return str("amqpd does not have " + strings.Join(keys, ", "))
 	}
@@ -51,21 +52,20 @@ func applyTo(p policy.Policy) string {
 	return p.ApplyTo
 }
 
-// policySort is what tells the two sorts of policies apart.
-type policySort struct {
+// policyKind holds the differences between user policies and operator policies.
+type policyKind struct {
 	operator bool
 	all      func(v *meta.View, vhost string) []policy.Policy
 	one      func(v *meta.View, vhost, name string) (*policy.Policy, bool)
 }
 
 var (
-	userPolicies     = policySort{false, (*meta.View).Policies, (*meta.View).Policy}
-	operatorPolicies = policySort{true, (*meta.View).OperatorPolicies, (*meta.View).OperatorPolicy}
+	userPolicies     = policyKind{false, (*meta.View).Policies, (*meta.View).Policy}
+	operatorPolicies = policyKind{true, (*meta.View).OperatorPolicies, (*meta.View).OperatorPolicy}
 )
 
-// list answers GET of all policies, or of those of one virtual host, by rising
-// priority.
-func (s policySort) list(c *call) error {
+// list responds with all policies, or those of one virtual host, in order of increasing priority.
+func (s policyKind) list(c *call) error {
 	vhosts, err := c.visibleVhosts()
 	if err != nil {
 		return err
@@ -80,8 +80,8 @@ func (s policySort) list(c *call) error {
 	return items(c, policyShape, rows)
 }
 
-// get answers GET of one.
-func (s policySort) get(c *call) error {
+// get responds with a single policy.
+func (s policyKind) get(c *call) error {
 	p, exists := s.one(c.view(), c.path("vhost"), c.path("name"))
 	if !exists {
 		return notFound()
@@ -89,8 +89,8 @@ func (s policySort) get(c *call) error {
 	return single(c, policyShape, *p)
 }
 
-// put answers PUT of one: the policy is in force when the answer comes.
-func (s policySort) put(c *call) error {
+// put creates or replaces a policy. The policy is in effect when the response is sent.
+func (s policyKind) put(c *call) error {
 	b, err := c.body()
 	if err != nil {
 		return err
@@ -108,12 +108,12 @@ func (s policySort) put(c *call) error {
 	}
 	p, err := policy.DecodePolicy(vhost, name, raw, s.operator)
 	if err != nil {
-		if s.operator { // its faults are not escaped (management-api §14.2)
+		if s.operator { // these errors are not HTML-escaped (management-api §14.2)
 			err = unescaped(err)
 		}
 		return err
 	}
-	if err := c.bearable(vhost, p.Pattern); err != nil {
+	if err := c.checkPatternCost(vhost, p.Pattern); err != nil {
 		return err
 	}
 	_, exists := s.one(c.view(), vhost, name)
@@ -123,8 +123,7 @@ func (s policySort) put(c *call) error {
 	return c.created(!exists)
 }
 
-// withoutEffect says why patterns that are kept match nothing; it is missing where
-// they do.
+// withoutEffect explains why stored patterns match nothing. It returns missing if they are valid.
 func withoutEffect(patterns ...string) value {
 	if err := auth.CheckPatterns(patterns...); err != nil {
 		return str(err.Error())
@@ -132,15 +131,15 @@ func withoutEffect(patterns ...string) value {
 	return missing
 }
 
-// bearable refuses a pattern that costs too much: it will be matched with the
-// name of each queue and exchange, and kept compiled.
-func (c *call) bearable(vhost, pattern string) error {
+// checkPatternCost rejects a pattern that is too expensive. A policy's pattern is kept compiled and is
+// matched against the name of every queue and exchange.
+func (c *call) checkPatternCost(vhost, pattern string) error {
 	p, err := policy.CompilePattern(pattern)
 	if err != nil {
 		return err
 	}
 	if c.s.broker.PolicyPatterns(vhost)+p.Size() > policy.MaxPatterns {
-		return badRequest("the patterns of all policies in vhost '%s' are too large together", vhost)
+		return badRequest("the combined size of the policy patterns in vhost '%s' is too large", vhost)
 	}
 	var names []string
 	for q := range c.view().Queues(vhost) {
@@ -153,7 +152,7 @@ func (c *call) bearable(vhost, pattern string) error {
 	return err
 }
 
-// delete answers DELETE of one.
-func (s policySort) delete(c *call) error {
+// delete deletes a policy.
+func (s policyKind) delete(c *call) error {
 	return c.done(c.apply(meta.DeletePolicy{Vhost: c.path("vhost"), Name: c.path("name"), Operator: s.operator}))
 }

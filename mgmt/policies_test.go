@@ -14,8 +14,8 @@ import (
 	"amqpd/policy"
 )
 
-// TestPolicies_AsRecorded holds the answers to 162 policies, most of them bad, to
-// what RabbitMQ 3.10.8 said to the same. Where it failed with 500 this refuses.
+// TestPolicies_AsRecorded compares the responses to 162 policies, most of them invalid, with those of
+// RabbitMQ 3.10.8. Where RabbitMQ failed with 500, amqpd rejects the request.
 func TestPolicies_AsRecorded(t *testing.T) {
 	file, err := os.Open("testdata/policies.txt")
 	if err != nil {
@@ -54,8 +54,8 @@ func TestPolicies_AsRecorded(t *testing.T) {
 	}
 }
 
-// policed is a node with a queue that has ten messages, and one for dead ones.
-func policed(t *testing.T) *fixture {
+// policyFixture returns a node with a queue of ten messages and a dead-letter queue.
+func policyFixture(t *testing.T) *fixture {
 	n := newNode(t)
 	for _, q := range []string{"q", "dead"} {
 		n.want(201, "", "PUT", "/api/queues/%2F/"+q, `{"durable":true}`)
@@ -66,23 +66,23 @@ func policed(t *testing.T) *fixture {
 	return n
 }
 
-// publish publishes to a queue, and holds the answer to routed.
+// publish publishes to a queue and checks the response's "routed" field.
 func (n *fixture) publish(queue, payload, routed string) {
 	n.t.Helper()
 	n.want(200, `{"routed":`+routed+`}`, "POST", "/api/exchanges/%2F/amq.default/publish",
 		`{"properties":{"delivery_mode":2},"routing_key":"`+queue+`","payload":"`+payload+`","payload_encoding":"string"}`)
 }
 
-// shows waits until a column of a queue is that.
+// shows waits until a column of a queue has the wanted value.
 func (n *fixture) shows(queue, column, want string) {
 	n.t.Helper()
 	n.eventually(`{"`+column+`":`+want+`}`, "/api/queues/%2F/"+queue+"?columns="+column)
 }
 
-// eventually waits until a path answers with that text.
+// eventually waits until a GET of path returns the wanted text.
 func (n *fixture) eventually(want, path string) {
 	n.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(time.Millisecond) {
 		w := n.ask("GET", path, "")
 		if strings.TrimSpace(w.Body.String()) == want {
 			return
@@ -94,8 +94,8 @@ func (n *fixture) eventually(want, path string) {
 	}
 }
 
-// A policy is in force on queues that run when its PUT is answered: nothing is
-// waited for but the clock, where a key is a time.
+// A policy applies to running queues by the time its PUT returns. The test waits only where a key is a
+// duration.
 func TestPolicies_ActAtOnce(t *testing.T) {
 	put := func(n *fixture, kind, definition string) {
 		t.Helper()
@@ -120,7 +120,7 @@ func TestPolicies_ActAtOnce(t *testing.T) {
 			at(n, "q", "messages", "10")
 		},
 		"message-ttl": func(n *fixture) {
-			n.want(204, "", "DELETE", "/api/queues/%2F/q/contents", "") // what came before has no end
+			n.want(204, "", "DELETE", "/api/queues/%2F/q/contents", "") // earlier messages have no TTL
 			put(n, "policies", `{"message-ttl":1}`)
 			n.publish("q", "x", "true")
 			n.shows("q", "messages", "0")
@@ -157,11 +157,11 @@ func TestPolicies_ActAtOnce(t *testing.T) {
 			at(n, "q", "messages", "11")
 		},
 	} {
-		t.Run(name, func(t *testing.T) { f(policed(t)) })
+		t.Run(name, func(t *testing.T) { f(policyFixture(t)) })
 	}
 }
 
-// A pattern is matched with every name, so one that is made to take long is refused.
+// A pattern is matched against every name, so a deliberately slow one is rejected.
 func TestPolicies_PatternsAreBearable(t *testing.T) {
 	n := newNode(t)
 	put := func(status int, pattern string) {
@@ -175,7 +175,8 @@ func TestPolicies_PatternsAreBearable(t *testing.T) {
 	put(400, "(")
 }
 
-// An earlier release took larger patterns. They are kept, match nothing, and say so.
+// Oversized patterns stored by an earlier release are kept, match nothing, and are marked as without
+// effect.
 func TestPolicies_LargePatternsOfBefore(t *testing.T) {
 	n := newNode(t)
 	large := strings.Repeat("(a?){500}", 400)
@@ -197,7 +198,7 @@ func TestPolicies_LargePatternsOfBefore(t *testing.T) {
 	n.want(204, "", "POST", "/api/definitions", n.want(200, "", "GET", "/api/definitions", "").Body.String())
 }
 
-// A kind of queue that does not know a key passes over the whole policy, which says so.
+// A queue type that does not support one key ignores the whole policy, and the policy reports that.
 func TestPolicies_PassedOver(t *testing.T) {
 	n := newNode(t)
 	for definition, want := range map[string]string{

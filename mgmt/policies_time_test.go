@@ -15,18 +15,18 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// policyEffect is a policy with what it does to a queue of ten messages.
+// policyEffect is a policy and its expected effect on a queue of ten messages.
 type policyEffect struct {
 	name, kind, definition string
-	prepare                func(a *broker.Agent, queue string) error // after the PUT; nil: nothing
+	prepare                func(a *broker.Agent, queue string) error // runs after the PUT; may be nil
 	done                   func(b *broker.Broker, a *broker.Agent, queue string) bool
 }
 
-// holds is the effect that a queue comes to hold so many messages.
+// holds returns a check that the queue has n messages.
 func holds(n int) func(*broker.Broker, *broker.Agent, string) bool {
 	return func(b *broker.Broker, _ *broker.Agent, queue string) bool {
-		v, there := b.Queue("/", queue)
-		return there && v.Ready == n
+		v, exists := b.Queue("/", queue)
+		return exists && v.Ready == n
 	}
 }
 
@@ -41,21 +41,20 @@ var policyEffects = []policyEffect{
 		return holds(4)(b, a, queue) && holds(6)(b, a, "dead")
 	}},
 	{"message-ttl", "policies", `{"message-ttl":1}`, func(a *broker.Agent, queue string) error {
-		_, err := a.PurgeQueue(queue) // what came before has no end
+		_, err := a.PurgeQueue(queue) // earlier messages have no TTL
 		if err == nil {
 			_, err = a.Publish(broker.Message{RoutingKey: queue})
 		}
 		return err
 	}, holds(0)},
 	{"expires", "policies", `{"expires":1}`, nil, func(b *broker.Broker, _ *broker.Agent, queue string) bool {
-		_, there := b.Queue("/", queue)
-		return !there
+		_, exists := b.Queue("/", queue)
+		return !exists
 	}},
 }
 
-// A policy that is set over HTTP acts on queues that run. How soon is logged, from
-// the first byte of the request to the effect; POLICY_REPEATS says how often it is
-// tried.
+// A policy set over HTTP applies to running queues. The test logs the delay from the first byte of the
+// request to the effect. POLICY_REPEATS sets the number of repetitions.
 func TestPolicies_HowSoonTheyAct(t *testing.T) {
 	repeats, err := strconv.Atoi(os.Getenv("POLICY_REPEATS"))
 	if err != nil {
@@ -77,7 +76,7 @@ func TestPolicies_HowSoonTheyAct(t *testing.T) {
 	}
 }
 
-// run sets the policy for a new queue and waits until it acts.
+// run sets the policy for a new queue and waits until it takes effect.
 func (e *policyEffect) run(n *fixture, base string, a *broker.Agent, queue string) time.Duration {
 	for _, name := range []string{queue, "dead"} {
 		n.apply(queueNamed(name))
@@ -119,7 +118,7 @@ func (e *policyEffect) run(n *fixture, base string, a *broker.Agent, queue strin
 		}
 	}
 	for !e.done(n.broker, a, queue) {
-		if time.Since(begin) > patience {
+		if time.Since(begin) > testTimeout {
 			n.t.Fatalf("%s does not act", e.name)
 		}
 		time.Sleep(100 * time.Microsecond)

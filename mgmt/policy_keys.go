@@ -6,8 +6,8 @@ import (
 	"amqpd/policy"
 )
 
-// policyKeyShape is a row of the table of arguments and policy keys, as a form
-// needs it. It is ours; RabbitMQ's console has the same knowledge in its pages.
+// policyKeyShape describes a queue argument or policy key for the console's forms. It is an amqpd
+// extension; RabbitMQ's console hard-codes this information.
 var policyKeyShape = shape[*policy.Row]{
 	{"key", func(r *policy.Row) value { return strOrMissing(r.Key) }},
 	{"argument", func(r *policy.Row) value { return strOrMissing(r.Argument) }},
@@ -20,13 +20,13 @@ var policyKeyShape = shape[*policy.Row]{
 	}},
 	{"minimum", func(r *policy.Row) value {
 		if c := keyCheck(r); bounded(c) && c.Min != math.MinInt64 {
-			return whole(c.Min)
+			return integer(c.Min)
 		}
 		return missing
 	}},
 	{"maximum", func(r *policy.Row) value {
 		if c := keyCheck(r); bounded(c) && c.Max != math.MaxInt64 {
-			return whole(c.Max)
+			return integer(c.Max)
 		}
 		return missing
 	}},
@@ -36,11 +36,11 @@ var policyKeyShape = shape[*policy.Row]{
 	{"policy_kinds", func(r *policy.Row) value {
 		return keyKinds(r, r.Key != "", func(u policy.Use) bool { return u.Policy > policy.Ignored })
 	}},
-	{"operator", func(r *policy.Row) value { return flag(r.Operator != policy.Refused) }},
+	{"operator", func(r *policy.Row) value { return boolean(r.Operator != policy.Refused) }},
 	{"description", func(r *policy.Row) value { return str(r.Doc) }},
-	{"passed_over_by", func(r *policy.Row) value { // kinds of queues that pass over a policy with the key
+	{"passed_over_by", func(r *policy.Row) value { // queue types that ignore a policy with this key
 		kinds := []string{}
-		for _, k := range keptKinds {
+		for _, k := range supportedKinds {
 			if r.Key != "" && r.Kinds[k].Policy == policy.Refused {
 				kinds = append(kinds, k.String())
 			}
@@ -49,14 +49,14 @@ var policyKeyShape = shape[*policy.Row]{
 	}},
 }
 
-// formNames are what a form asks for.
+// formNames maps each value form to the input type that the console shows.
 var formNames = [...]string{
 	policy.FormAny: "any", policy.FormInteger: "integer", policy.FormText: "text", policy.FormName: "text", policy.FormWord: "choice",
 	policy.FormFlag: "boolean", policy.FormAge: "age", policy.FormNodes: "nodes", policy.FormCount: "integer or choice",
 	policy.FormOffset: "offset", policy.FormCredit: "table",
 }
 
-// keyCheck is what the policy key has to be, else the argument.
+// keyCheck returns the validation rule of the policy key or, if the row has none, of the argument.
 func keyCheck(r *policy.Row) *policy.Check {
 	if r.Key != "" {
 		return &r.Policy
@@ -68,7 +68,7 @@ func bounded(c *policy.Check) bool {
 	return c.Form == policy.FormInteger || c.Form == policy.FormCount
 }
 
-// keyKinds lists what a row is for: kinds of queues, or exchanges.
+// keyKinds lists what a row applies to: queue types, or exchanges.
 func keyKinds(r *policy.Row, has bool, uses func(policy.Use) bool) value {
 	var all []value
 	switch {
@@ -85,7 +85,7 @@ func keyKinds(r *policy.Row, has bool, uses func(policy.Use) bool) value {
 	return list(all...)
 }
 
-// getPolicyKeys answers GET /api/policy-keys.
+// getPolicyKeys handles GET /api/policy-keys.
 func getPolicyKeys(c *call) error {
 	var rows []*policy.Row
 	for i := range policy.Table {

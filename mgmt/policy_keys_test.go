@@ -24,8 +24,8 @@ func TestPolicyKeys(t *testing.T) {
 	}
 }
 
-// The console has words for every key and argument, but for those of quorum
-// queues' memory, which nobody should choose any more.
+// The console has a label for every key and argument, except the obsolete memory limits of quorum
+// queues.
 func TestPolicyKeys_ConsoleKnowsAll(t *testing.T) {
 	script, err := os.ReadFile("../web/static/js/know/keys.js")
 	if err != nil {

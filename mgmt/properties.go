@@ -7,15 +7,15 @@ import (
 	"amqpd/amqp"
 )
 
-// propertyField is a property of a message as JSON.
+// propertyField converts one message property to and from JSON.
 type propertyField struct {
 	key  string
 	flag uint16
 	read func(p *amqp.PropertyList, text json.RawMessage) error
-	show func(p *amqp.PropertyList) value // when the property is there
+	show func(p *amqp.PropertyList) value // called only if the property is set
 }
 
-// propertyFields are the properties, in the order in which RabbitMQ shows them.
+// propertyFields lists the properties in the order in which RabbitMQ shows them.
 var propertyFields = []propertyField{
 	textProperty("content_type", amqp.FlagContentType, func(p *amqp.PropertyList) *string { return &p.ContentType }),
 	textProperty("content_encoding", amqp.FlagContentEncoding, func(p *amqp.PropertyList) *string { return &p.ContentEncoding }),
@@ -27,8 +27,8 @@ var propertyFields = []propertyField{
 		},
 		func(p *amqp.PropertyList) value { return table(p.Headers) },
 	},
-	octetProperty("delivery_mode", amqp.FlagDeliveryMode, func(p *amqp.PropertyList) *byte { return &p.DeliveryMode }),
-	octetProperty("priority", amqp.FlagPriority, func(p *amqp.PropertyList) *byte { return &p.Priority }),
+	byteProperty("delivery_mode", amqp.FlagDeliveryMode, func(p *amqp.PropertyList) *byte { return &p.DeliveryMode }),
+	byteProperty("priority", amqp.FlagPriority, func(p *amqp.PropertyList) *byte { return &p.Priority }),
 	textProperty("correlation_id", amqp.FlagCorrelationID, func(p *amqp.PropertyList) *string { return &p.CorrelationID }),
 	textProperty("reply_to", amqp.FlagReplyTo, func(p *amqp.PropertyList) *string { return &p.ReplyTo }),
 	textProperty("expiration", amqp.FlagExpiration, func(p *amqp.PropertyList) *string { return &p.Expiration }),
@@ -36,10 +36,10 @@ var propertyFields = []propertyField{
 	{
 		"timestamp", amqp.FlagTimestamp,
 		func(p *amqp.PropertyList, text json.RawMessage) (err error) {
-			p.Timestamp, err = wholeProperty("timestamp", text, math.MaxInt64)
+			p.Timestamp, err = integerProperty("timestamp", text, math.MaxInt64)
 			return err
 		},
-		func(p *amqp.PropertyList) value { return whole(p.Timestamp) },
+		func(p *amqp.PropertyList) value { return integer(p.Timestamp) },
 	},
 	textProperty("type", amqp.FlagType, func(p *amqp.PropertyList) *string { return &p.Type }),
 	textProperty("user_id", amqp.FlagUserID, func(p *amqp.PropertyList) *string { return &p.UserID }),
@@ -60,14 +60,14 @@ func textProperty(key string, flag uint16, at func(*amqp.PropertyList) *string) 
 	}
 }
 
-func octetProperty(key string, flag uint16, at func(*amqp.PropertyList) *byte) propertyField {
+func byteProperty(key string, flag uint16, at func(*amqp.PropertyList) *byte) propertyField {
 	return propertyField{
 		key, flag,
 		func(p *amqp.PropertyList, text json.RawMessage) error {
-			n, err := wholeProperty(key, text, math.MaxUint8)
+			n, err := integerProperty(key, text, math.MaxUint8)
 			*at(p) = byte(n)
 			return err
 		},
-		func(p *amqp.PropertyList) value { return whole(*at(p)) },
+		func(p *amqp.PropertyList) value { return integer(*at(p)) },
 	}
 }

@@ -14,59 +14,60 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// A request about what another node has, such as the messages of a queue, is handed whole to
-// that node, on a connection of the cluster. There it is a request like any other, by the same
-// user from the same address, and the audit log is that node's. It is not handed on.
+// A request for something that another node holds, such as a queue's messages, is proxied to that node
+// over a cluster connection. That node handles it like any other request, with the same user and
+// client address, and writes it to its own audit log. A request is proxied at most once.
 //
-//	client ─► ServeHTTP ─► login ─► onQueueNode ─► handOver ══► ServeHTTP ─► handler
-//	       ◄──────────────────────── as it comes ◄═══════════════════════════┘
+//	client ─► ServeHTTP ─► login ─► onQueueNode ─► proxyTo ══► ServeHTTP ─► handler
+//	       ◄───────────────────────── streamed ◄════════════════════════════┘
 
-// serviceHTTP is what requests are handed over on.
+// serviceHTTP is the cluster service that carries proxied requests.
 const serviceHTTP = "http"
 
-// ProxyService belongs in cluster.Config.Private. Requests that are handed over carry passwords, and headers that
-// say in whose name they are.
+// ProxyService must be listed in cluster.Config.Private, because proxied requests carry passwords and
+// headers that identify the user.
 const ProxyService = serviceHTTP
 
-// The headers of a request that was handed over. From anybody else they mean nothing.
+// Headers of a proxied request. They are ignored unless the request comes from another node.
 const (
-	handedUser     = "X-Amqpd-User"
-	handedPeer     = "X-Amqpd-Peer"
-	handedOperator = "X-Amqpd-Operator" // there is one where the user is the operator of another node
+	proxiedUser     = "X-Amqpd-User"
+	proxiedPeer     = "X-Amqpd-Peer"
+	proxiedOperator = "X-Amqpd-Operator" // present if the caller is the other node's operator
 )
 
-// dialPatience is how long a node may take to take a request.
-const dialPatience = 3 * time.Second
+// dialTimeout limits how long it may take to connect to another node.
+const dialTimeout = 3 * time.Second
 
-// catchUpPatience is how long a request waits for what was agreed on before it came.
-const catchUpPatience = time.Second
+// catchUpTimeout limits how long a request waits for changes that were committed before it arrived.
+const catchUpTimeout = time.Second
 
-// handedKey marks the context of connections from other nodes.
-type handedKey struct{}
+// proxiedKey is the context key that marks connections from other nodes.
+type proxiedKey struct{}
 
-// markHanded is a http.Server's ConnContext.
-func markHanded(ctx context.Context, conn net.Conn) context.Context {
+// markProxied is the http.Server's ConnContext.
+func markProxied(ctx context.Context, conn net.Conn) context.Context {
 	if _, handed := conn.(*cluster.Accepted); handed {
-		return context.WithValue(ctx, handedKey{}, true)
+		return context.WithValue(ctx, proxiedKey{}, true)
 	}
 	return ctx
 }
 
-// handed tells whether another node has handed the request over.
-func (c *call) handed() bool { return c.r.Context().Value(handedKey{}) != nil }
+// proxied reports whether the request was proxied by another node.
+func (c *call) proxied() bool { return c.r.Context().Value(proxiedKey{}) != nil }
 
-// newProxy hands requests to nodes; the host of their address is a node's ID.
+// newProxy returns the reverse proxy to other nodes. The host of a request's URL is the target node's
+// ID.
 func (s *Server) newProxy() *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
-		Rewrite: func(*httputil.ProxyRequest) {}, // handOver has made the request as it is to be
+		Rewrite: func(*httputil.ProxyRequest) {}, // proxyTo has already prepared the request
 		Transport: &http.Transport{
 			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-				ctx, cancel := context.WithTimeout(ctx, dialPatience)
+				ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 				defer cancel()
 				id, _, _ := net.SplitHostPort(address)
 				return s.broker.Cluster().Dial(ctx, id, serviceHTTP)
 			},
-			DisableKeepAlives:  true, // a request that changes something must not meet a connection that ends
+			DisableKeepAlives:  true, // a write must not race with the close of an idle connection
 			DisableCompression: true,
 		},
 		FlushInterval: -1,
@@ -76,84 +77,85 @@ func (s *Server) newProxy() *httputil.ReverseProxy {
 	}
 }
 
-// failedKey is where in its context a request that is handed over finds what went wrong.
+// failedKey is the context key under which a proxied request stores its error.
 type failedKey struct{}
 
-// errNodeDown is refused with where a node is to answer that is not there.
+// errNodeDown returns the error for a request that needs a node that is down.
 func errNodeDown(name string) error {
-	return &refusal{http.StatusServiceUnavailable, "service_unavailable", str("node '" + name + "' is down or inaccessible")}
+	return &apiError{http.StatusServiceUnavailable, "service_unavailable", str("node '" + name + "' is down or inaccessible")}
 }
 
-// onNamed runs a handler on the node of that name.
+// onNamed runs a handler on the node with the given name.
 func (c *call) onNamed(name string, handle handler) error {
 	n, _ := c.s.nodes.Named(name)
 	return c.on(&n, handle)
 }
 
-// on runs a handler on a node.
+// on runs a handler on node n, proxying the request if n is not the local node.
 func (c *call) on(n *nodes.Node, handle handler) error {
-	if n.ID == c.s.broker.ID() || c.handed() {
+	if n.ID == c.s.broker.ID() || c.proxied() {
 		return handle(c)
 	}
 	if !n.Running {
 		return errNodeDown(n.Name)
 	}
-	return c.handOver(n, c.w)
+	return c.proxyTo(n, c.w)
 }
 
-// handOver has another node answer.
-func (c *call) handOver(n *nodes.Node, w http.ResponseWriter) error {
+// proxyTo sends the request to node n and copies the response to w.
+func (c *call) proxyTo(n *nodes.Node, w http.ResponseWriter) error {
 	var failed error
 	r := c.r.Clone(context.WithValue(c.r.Context(), failedKey{}, &failed))
 	r.URL = &url.URL{Scheme: "http", Host: n.ID, Path: c.r.URL.Path, RawPath: c.r.URL.RawPath, RawQuery: c.r.URL.RawQuery}
 	r.Host = n.ID
-	for _, own := range []string{"Authorization", "Cookie", "Connection"} { // the last names headers that go no further
+	for _, own := range []string{"Authorization", "Cookie", "Connection"} { // Connection names hop-by-hop headers
 		r.Header.Del(own)
 	}
-	r.Header.Set(handedUser, c.user.Name)
-	r.Header.Set(handedPeer, c.actor().Peer)
-	r.Header.Del(handedOperator)
-	if c.operates {
-		r.Header.Set(handedOperator, "true")
+	r.Header.Set(proxiedUser, c.user.Name)
+	r.Header.Set(proxiedPeer, c.actor().Peer)
+	r.Header.Del(proxiedOperator)
+	if c.isOperator {
+		r.Header.Set(proxiedOperator, "true")
 	}
 	for _, h := range headers {
 		w.Header().Del(h[0]) // the other node sets them
 	}
-	c.s.proxy.ServeHTTP(&patientWriter{w, c}, r)
+	c.s.proxy.ServeHTTP(&deadlineWriter{w, c}, r)
 	if failed == nil || c.r.Context().Err() != nil {
 		return nil
 	}
-	c.s.log.Warn("a request could not be handed to another node", "node", n.Name, "error", failed)
+	c.s.log.Warn("could not proxy a request to another node", "node", n.Name, "error", failed)
 	return errNodeDown(n.Name)
 }
 
-// patientWriter gives the client time for each piece of an answer, not for the whole.
-type patientWriter struct {
+// deadlineWriter renews the write deadline on each write, so that the timeout applies per chunk and
+// not to the whole response.
+type deadlineWriter struct {
 	http.ResponseWriter
 	c *call
 }
 
-func (w *patientWriter) Write(p []byte) (int, error) {
+func (w *deadlineWriter) Write(p []byte) (int, error) {
 	_ = w.c.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	return w.ResponseWriter.Write(p)
 }
 
-// Unwrap is for http.ResponseController.
-func (w *patientWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+// Unwrap supports http.ResponseController.
+func (w *deadlineWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// admitHanded lets a request in whose user another node knows.
-func (c *call) admitHanded() error {
-	c.r.RemoteAddr = c.r.Header.Get(handedPeer)
+// admitProxied authorises a request whose caller another node has authenticated.
+func (c *call) admitProxied() error {
+	c.r.RemoteAddr = c.r.Header.Get(proxiedPeer)
 	c.catchUp()
-	if c.r.Header.Get(handedOperator) != "" {
-		c.operate(&operator{name: c.r.Header.Get(handedUser)})
+	if c.r.Header.Get(proxiedOperator) != "" {
+		c.becomeOperator(&operator{name: c.r.Header.Get(proxiedUser)})
 		return c.allowed()
 	}
-	return c.be(c.r.Header.Get(handedUser))
+	return c.becomeUser(c.r.Header.Get(proxiedUser))
 }
 
-// be makes a user the caller who has shown before who that is.
-func (c *call) be(user string) error {
+// becomeUser makes an already authenticated user the caller, and checks access to the route.
+func (c *call) becomeUser(user string) error {
 	u, exists := c.view().User(user)
 	if !exists {
 		return unauthorised("Not management user")
@@ -162,26 +164,26 @@ func (c *call) be(user string) error {
 	return c.allowed()
 }
 
-// catchUp waits until this node knows what others had agreed on when the request came: the
-// client may have heard of it from them.
+// catchUp waits until this node has applied all changes that were committed when the request arrived.
+// The client may already have seen them on another node.
 func (c *call) catchUp() {
 	if cluster := c.s.broker.Cluster(); cluster != nil {
-		ctx, cancel := context.WithTimeout(c.r.Context(), catchUpPatience)
+		ctx, cancel := context.WithTimeout(c.r.Context(), catchUpTimeout)
 		defer cancel()
-		_ = cluster.Barrier(ctx) // where nobody leads, what this node knows has to do
+		_ = cluster.Barrier(ctx) // without a Raft leader, the local state has to do
 		c.definitions = nil
 	}
 }
 
-// handler answers a call.
+// handler handles a call.
 type handler = func(*call) error
 
-// onQueueNode runs a handler on the node that has the queue of the path.
+// onQueueNode wraps a handler to run on the node that leads the path's queue.
 func onQueueNode(handle handler) handler {
 	return func(c *call) error {
 		q, err := c.queue()
 		if err != nil {
-			return handle(c) // says so in its own way
+			return handle(c) // the handler reports the missing queue its own way
 		}
 		n, _ := c.s.nodes.Named(c.s.nodes.NodeOf(q))
 		if err = c.on(&n, handle); err != nil && !n.Running {
@@ -191,49 +193,50 @@ func onQueueNode(handle handler) handler {
 	}
 }
 
-// onNode runs a handler on the node of the path.
+// onNode wraps a handler to run on the node named in the path.
 func onNode(handle handler) handler {
 	return func(c *call) error {
-		n, there := c.s.nodes.Named(c.path("node"))
+		n, exists := c.s.nodes.Named(c.path("node"))
 		switch {
-		case there && n.Running:
+		case exists && n.Running:
 			return c.on(&n, handle)
-		case there && !c.changes():
-			return c.answer(http.StatusOK, func(e *encoder) { e.value(str(notAvailable), nil) })
+		case exists && !c.isWrite():
+			return c.respond(http.StatusOK, func(e *encoder) { e.value(str(notAvailable), nil) })
 		}
 		return notFound()
 	}
 }
 
-// onAskedNode runs a handler on the node that the query names, or here.
-func onAskedNode(handle handler) handler {
+// onQueriedNode wraps a handler to run on the node named by the node parameter, or locally if there is
+// none.
+func onQueriedNode(handle handler) handler {
 	return func(c *call) error {
 		name := c.query("node")
 		if name == "" {
 			return handle(c)
 		}
-		n, there := c.s.nodes.Named(name)
-		if !there {
+		n, exists := c.s.nodes.Named(name)
+		if !exists {
 			return notFound()
 		}
 		return c.on(&n, handle)
 	}
 }
 
-// notAvailable stands for what a node that does not run cannot say.
+// notAvailable replaces the data of a node that is down.
 const notAvailable = "not_available"
 
-// onEachNode runs a handler here and on all other nodes that are there. The answer is this
-// one's, unless another one cannot be reached.
+// onEachNode wraps a handler to run on every running node. The client gets the local node's response,
+// unless another node is unreachable.
 func onEachNode(handle handler) handler {
 	return func(c *call) error {
 		var failed error
-		if !c.handed() {
-			c.r.Body, c.r.ContentLength = http.NoBody, 0 // there is no use for one
+		if !c.proxied() {
+			c.r.Body, c.r.ContentLength = http.NoBody, 0 // these handlers read no body
 			for _, n := range c.s.nodes.Nodes() {
 				if n.Running && n.ID != c.s.broker.ID() {
 					w := &capture{header: http.Header{}}
-					failed = errors.Join(failed, c.handOver(&n, w))
+					failed = errors.Join(failed, c.proxyTo(&n, w))
 				}
 			}
 		}

@@ -6,12 +6,12 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// queueAction is what POST /api/queues/{vhost}/{queue}/actions can do. The first two are
-// RabbitMQ's.
+// queueAction is an action of POST /api/queues/{vhost}/{queue}/actions. RabbitMQ has only sync and
+// cancel_sync.
 type queueAction struct {
-	name string
-	here bool // any node can do it; otherwise the one that leads the queue does
-	do   func(c *call, q *meta.Queue, node string) error
+	name    string
+	anyNode bool // if false, the action runs on the queue's leader
+	do      func(c *call, q *meta.Queue, node string) error
 }
 
 var queueActions = []queueAction{
@@ -25,18 +25,18 @@ var queueActions = []queueAction{
 		return c.s.broker.MoveLead(c.actor(), q, node)
 	}},
 	{"force_lead", true, func(c *call, q *meta.Queue, node string) error {
-		if n, there := c.view().NodeNamed(node); !there || !n.Alive {
+		if n, exists := c.view().NodeNamed(node); !exists || !n.Alive {
 			return badRequest("node '%s' is not running", node)
 		}
 		err := c.apply(meta.ForceLead{Vhost: q.Vhost, Name: q.Name, ID: q.ID, To: node})
 		if errors.Is(err, meta.ErrInUse) {
-			return badRequest("another node that is running has all messages of queue '%s' in vhost '%s': have that one lead", q.Name, q.Vhost)
+			return badRequest("another running node has all messages of queue '%s' in vhost '%s': make that node the leader", q.Name, q.Vhost)
 		}
 		return err
 	}},
 }
 
-// postQueueAction answers POST /api/queues/{vhost}/{queue}/actions.
+// postQueueAction handles POST /api/queues/{vhost}/{queue}/actions.
 func postQueueAction(c *call) error {
 	q, err := c.queue()
 	if err != nil {
@@ -57,10 +57,10 @@ func postQueueAction(c *call) error {
 			}
 		}
 		do := func(c *call) error { return c.done(a.do(c, q, node)) }
-		if a.here {
+		if a.anyNode {
 			return do(c)
 		}
-		if err := c.restore(b); err != nil {
+		if err := c.resetBody(b); err != nil {
 			return err
 		}
 		return onQueueNode(do)(c)

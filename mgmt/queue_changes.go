@@ -9,7 +9,7 @@ import (
 	"amqpd/policy"
 )
 
-// putQueue answers PUT /api/queues/{vhost}/{queue} (management-api §7.4).
+// putQueue handles PUT /api/queues/{vhost}/{queue} (management-api §7.4).
 func putQueue(c *call) error {
 	a, b, err := c.agentAndBody()
 	if err != nil {
@@ -26,10 +26,10 @@ func putQueue(c *call) error {
 	if err != nil {
 		return err
 	}
-	if len(m.Queue) > policy.MaxName { // with RabbitMQ's line end
+	if len(m.Queue) > policy.MaxName { // RabbitMQ's text ends with a newline
 		return badRequest("queue should be less than %d bytes, actually was %d\n", policy.MaxName, len(m.Queue))
 	}
-	if err := c.restore(b); err != nil {
+	if err := c.resetBody(b); err != nil {
 		return err
 	}
 	return c.on(n, func(c *call) error {
@@ -41,8 +41,8 @@ func putQueue(c *call) error {
 	})
 }
 
-// patchArguments answers PATCH /api/queues/{vhost}/{queue}/arguments: those that are named
-// are changed, those that are null removed, all others stay.
+// patchArguments handles PATCH /api/queues/{vhost}/{queue}/arguments. It sets the given arguments,
+// removes those that are null, and leaves the others unchanged.
 func patchArguments(c *call) error {
 	q, a, err := c.queueAndAgent()
 	if err != nil {
@@ -77,7 +77,7 @@ func patchArguments(c *call) error {
 	return c.noContent()
 }
 
-// queue gives the queue of the path, or the refusal that it is missing.
+// queue returns the queue named in the path, or a 404 error.
 func (c *call) queue() (*meta.Queue, error) {
 	q, ok := c.view().Queue(c.path("vhost"), c.path("queue"))
 	if !ok {
@@ -86,7 +86,7 @@ func (c *call) queue() (*meta.Queue, error) {
 	return q, nil
 }
 
-// queueAndAgent gives the queue of the path, and who acts on it for the caller.
+// queueAndAgent returns the path's queue and the caller's agent.
 func (c *call) queueAndAgent() (*meta.Queue, *broker.Agent, error) {
 	q, err := c.queue()
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *call) queueAndAgent() (*meta.Queue, *broker.Agent, error) {
 	return q, a, err
 }
 
-// deleteQueue answers DELETE /api/queues/{vhost}/{queue}.
+// deleteQueue handles DELETE /api/queues/{vhost}/{queue}.
 func deleteQueue(c *call) error {
 	q, a, err := c.queueAndAgent()
 	if err != nil {
@@ -108,7 +108,7 @@ func deleteQueue(c *call) error {
 	return c.noContent()
 }
 
-// deleteQueueContents answers DELETE /api/queues/{vhost}/{queue}/contents.
+// deleteQueueContents handles DELETE /api/queues/{vhost}/{queue}/contents.
 func deleteQueueContents(c *call) error {
 	q, a, err := c.queueAndAgent()
 	if err != nil {

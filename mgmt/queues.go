@@ -11,45 +11,45 @@ import (
 	"amqpd/policy"
 )
 
-// queueRow is a row of the queues (management-api §8.7). The queue itself is
-// looked at when the first of its figures is asked for, so of 50,000 queues only
-// those of the page are, unless the list is sorted by a figure.
+// queueRow is one row of the queue list (management-api §8.7). The queue's state is read when the
+// first statistic is needed. Of 50,000 queues only those on the page are read, unless the list is
+// sorted by a statistic.
 type queueRow struct {
-	def    *meta.Queue
-	answer *queueAnswer
-	seen   *queueNow    // nil: not looked at yet
-	placed nodes.Copies // likewise
+	def       *meta.Queue
+	shared    *queueContext
+	state     *queueState  // nil until first needed
+	placement nodes.Copies // nil until first needed
 }
 
-// queueAnswer is what the rows of one answer have in common.
-type queueAnswer struct {
+// queueContext holds what all rows of one response share.
+type queueContext struct {
 	all     *nodes.All
 	sampler *sampler
 	windows windows
 	heads   *nodes.Heads
 }
 
-func (c *call) queueAnswer(w windows, want nodes.Want) *queueAnswer {
+func (c *call) queueContext(w windows, want nodes.Want) *queueContext {
 	all := c.all(want)
-	return &queueAnswer{all: all, sampler: c.s.sampler, windows: w, heads: all.Heads()}
+	return &queueContext{all: all, sampler: c.s.sampler, windows: w, heads: all.Heads()}
 }
 
-// queueNow is a queue at one moment, with its place in the sampler.
-type queueNow struct {
+// queueState is a snapshot of a queue, with a reader for its history.
+type queueState struct {
 	broker.QueueView
-	known bool // there are figures: its node is there
+	known bool // the queue's node is up, so there are statistics
 	read  readout
 }
 
-// now is the queue as it is.
-func (q *queueRow) now() *queueNow {
-	if q.seen != nil {
-		return q.seen
+// now returns the queue's state, reading it on first use.
+func (q *queueRow) now() *queueState {
+	if q.state != nil {
+		return q.state
 	}
-	a := q.answer
+	a := q.shared
 	v, known := a.all.Queue(q.def)
-	q.seen = &queueNow{v, known, readoutOf(a.sampler, &a.sampler.queues, q.def.ID, retainBasic, a.windows.on(a.all, v.Node))}
-	return q.seen
+	q.state = &queueState{v, known, readerOf(a.sampler, &a.sampler.queues, q.def.ID, retainBasic, a.windows.on(a.all, v.Node))}
+	return q.state
 }
 
 func (q *queueRow) length(f figure) measured {
@@ -64,12 +64,12 @@ func (q *queueRow) length(f figure) measured {
 	return v.read.figure(f, int64(n), v.read.lengths)
 }
 
-// node is the name of the node that has the queue.
-func (q *queueRow) node() string { return q.answer.all.NodeOf(q.def) }
+// node returns the name of the node that leads the queue.
+func (q *queueRow) node() string { return q.shared.all.NodeOf(q.def) }
 
 func (q *queueRow) isQuorum() bool { return q.def.Kind == "quorum" }
 
-// classic is v for a classic queue, which alone has it.
+// classic wraps a field that only classic queues have.
 func classic(get func(*queueRow) value) func(*queueRow) value {
 	return func(q *queueRow) value {
 		if q.isQuorum() {
@@ -79,7 +79,7 @@ func classic(get func(*queueRow) value) func(*queueRow) value {
 	}
 }
 
-// quorum is v for a quorum queue, which alone has it.
+// quorum wraps a field that only quorum queues have.
 func quorum(get func(*queueRow) value) func(*queueRow) value {
 	return func(q *queueRow) value {
 		if !q.isQuorum() {
@@ -89,8 +89,8 @@ func quorum(get func(*queueRow) value) func(*queueRow) value {
 	}
 }
 
-// knownQueue leaves fields out for a queue whose node is not there to say them.
-func knownQueue(s shape[*queueRow]) shape[*queueRow] {
+// omitIfQueueUnknown wraps fields so that they are omitted for a queue whose node is down.
+func omitIfQueueUnknown(s shape[*queueRow]) shape[*queueRow] {
 	for i, f := range s {
 		s[i].get = func(q *queueRow) value {
 			if !q.now().known {
@@ -106,29 +106,29 @@ var queueDefinition = shape[*queueRow]{
 	{"name", func(q *queueRow) value { return str(q.def.Name) }},
 	{"vhost", func(q *queueRow) value { return str(q.def.Vhost) }},
 	{"type", func(q *queueRow) value { return str(q.def.Kind) }},
-	{"durable", func(q *queueRow) value { return flag(q.def.Durable) }},
-	{"auto_delete", func(q *queueRow) value { return flag(q.def.AutoDelete) }},
-	{"exclusive", func(q *queueRow) value { return flag(q.def.Exclusive) }},
+	{"durable", func(q *queueRow) value { return boolean(q.def.Durable) }},
+	{"auto_delete", func(q *queueRow) value { return boolean(q.def.AutoDelete) }},
+	{"exclusive", func(q *queueRow) value { return boolean(q.def.Exclusive) }},
 	{"arguments", func(q *queueRow) value { return table(q.def.Arguments) }},
 	{"leader", quorum(func(q *queueRow) value { return str(q.node()) })},
-	{"members", quorum(func(q *queueRow) value { return strs(q.copies().Names(nodes.AnyCopy)) })},
-	{"online", quorum(func(q *queueRow) value { return strs(q.copies().Names(nodes.Online)) })},
+	{"members", quorum(func(q *queueRow) value { return strs(q.replicas().Names(nodes.AnyCopy)) })},
+	{"online", quorum(func(q *queueRow) value { return strs(q.replicas().Names(nodes.Online)) })},
 }
 
-var queueLengths = knownQueue(shape[*queueRow]{
-	{"messages", func(q *queueRow) value { return whole(q.now().Messages()) }},
-	{"messages_ready", func(q *queueRow) value { return whole(q.now().Ready) }},
-	{"messages_unacknowledged", func(q *queueRow) value { return whole(q.now().Unacked) }},
+var queueLengths = omitIfQueueUnknown(shape[*queueRow]{
+	{"messages", func(q *queueRow) value { return integer(q.now().Messages()) }},
+	{"messages_ready", func(q *queueRow) value { return integer(q.now().Ready) }},
+	{"messages_unacknowledged", func(q *queueRow) value { return integer(q.now().Unacked) }},
 })
 
-// queueMirrors are the nodes with copies of a mirrored queue, which every list has.
+// queueMirrors lists a mirrored queue's replica nodes. Every queue shape includes it.
 var queueMirrors = shape[*queueRow]{
 	{"slave_nodes", classic(func(q *queueRow) value { return q.mirrors(nodes.Running) })},
 	{"synchronised_slave_nodes", classic(func(q *queueRow) value { return q.mirrors(nodes.Synced) })},
 }
 
-// queueNoStats is the list with disable_stats, queueTotals with
-// enable_queue_totals besides (management-api §5.3).
+// queueNoStats is the shape used with disable_stats, and queueTotals the one used if
+// enable_queue_totals is also set (management-api §5.3).
 var (
 	queueNoStats = slices.Concat(queueDefinition, queueMirrors, shape[*queueRow]{
 		{"node", classic(func(q *queueRow) value { return str(q.node()) })},
@@ -140,7 +140,7 @@ var (
 			if q.isQuorum() {
 				return null
 			}
-			return flag(q.def.Exclusive)
+			return boolean(q.def.Exclusive)
 		}},
 		{"node", classic(func(q *queueRow) value { return str(q.node()) })},
 		{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
@@ -148,22 +148,22 @@ var (
 	})
 )
 
-var queueShape = slices.Concat(queueDefinition, knownQueue(queueLengthFields()), queueMirrors, shape[*queueRow]{
+var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, shape[*queueRow]{
 	{"node", func(q *queueRow) value { return str(q.node()) }},
-	{"copies", (*queueRow).copyDetails},
+	{"copies", (*queueRow).replicaDetails},
 	{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
 	{"sync_messages", classic(func(q *queueRow) value {
 		if n, does := nodes.Syncing(&q.now().QueueView); does {
-			return whole(n)
+			return integer(n)
 		}
 		return missing
 	})},
 	{"policy", func(q *queueRow) value { return strOrNull(q.now().Policy) }},
 	{"operator_policy", func(q *queueRow) value { return strOrNull(q.now().OperatorPolicy) }},
 	{"effective_policy_definition", func(q *queueRow) value { return policyDefinition(q.now().EffectivePolicy) }},
-}, knownQueue(shape[*queueRow]{
+}, omitIfQueueUnknown(shape[*queueRow]{
 	{"message_stats", func(q *queueRow) value { return q.messageStats() }},
-	{"consumers", func(q *queueRow) value { return whole(q.now().Consumers) }},
+	{"consumers", func(q *queueRow) value { return integer(q.now().Consumers) }},
 	{"consumer_capacity", (*queueRow).capacity},
 	{"consumer_utilisation", (*queueRow).capacity},
 	{"exclusive_consumer_tag", classic(func(q *queueRow) value { return strOrNull(q.now().ExclusiveTag) })},
@@ -171,29 +171,32 @@ var queueShape = slices.Concat(queueDefinition, knownQueue(queueLengthFields()),
 	{"single_active_consumer_ctag", quorum(func(q *queueRow) value { return strOrNull(q.now().SingleActiveTag) })},
 	{"single_active_consumer_pid", quorum(func(*queueRow) value { return null })},
 	{"head_message_timestamp", classic(func(q *queueRow) value {
-		if at, has := q.answer.heads.Timestamp(q.def); has {
-			return whole(at)
+		if at, has := q.shared.heads.Timestamp(q.def); has {
+			return integer(at)
 		}
 		return null
 	})},
 	{"idle_since", classic(func(q *queueRow) value { return q.idleSince() })},
-	{"memory", func(q *queueRow) value { return whole(q.now().Memory) }},
-	{"message_bytes", func(q *queueRow) value { return whole(q.now().Bytes()) }},
-	{"message_bytes_ready", func(q *queueRow) value { return whole(q.now().ReadyBytes) }},
-	{"message_bytes_unacknowledged", func(q *queueRow) value { return whole(q.now().UnackedBytes) }},
-	{"message_bytes_ram", func(q *queueRow) value { v := q.now(); return whole(v.ReadyBytes + v.UnackedBytes - v.PersistentBytes) }},
-	{"message_bytes_persistent", func(q *queueRow) value { return whole(q.now().PersistentBytes) }},
-	{"message_bytes_paged_out", classic(func(*queueRow) value { return whole(0) })},
-	{"message_bytes_dlx", quorum(func(q *queueRow) value { return whole(q.now().LettersBytes) })},
-	{"messages_ram", func(q *queueRow) value { v := q.now(); return whole(v.Ready + v.Unacked - v.Persistent) }},
-	{"messages_persistent", func(q *queueRow) value { return whole(q.now().Persistent) }},
-	{"messages_ready_ram", classic(func(q *queueRow) value { v := q.now(); return whole(max(v.Ready-v.Persistent, 0)) })},
+	{"memory", func(q *queueRow) value { return integer(q.now().Memory) }},
+	{"message_bytes", func(q *queueRow) value { return integer(q.now().Bytes()) }},
+	{"message_bytes_ready", func(q *queueRow) value { return integer(q.now().ReadyBytes) }},
+	{"message_bytes_unacknowledged", func(q *queueRow) value { return integer(q.now().UnackedBytes) }},
+	{"message_bytes_ram", func(q *queueRow) value {
+		v := q.now()
+		return integer(v.ReadyBytes + v.UnackedBytes - v.PersistentBytes)
+	}},
+	{"message_bytes_persistent", func(q *queueRow) value { return integer(q.now().PersistentBytes) }},
+	{"message_bytes_paged_out", classic(func(*queueRow) value { return integer(0) })},
+	{"message_bytes_dlx", quorum(func(q *queueRow) value { return integer(q.now().LettersBytes) })},
+	{"messages_ram", func(q *queueRow) value { v := q.now(); return integer(v.Ready + v.Unacked - v.Persistent) }},
+	{"messages_persistent", func(q *queueRow) value { return integer(q.now().Persistent) }},
+	{"messages_ready_ram", classic(func(q *queueRow) value { v := q.now(); return integer(max(v.Ready-v.Persistent, 0)) })},
 	{"messages_unacknowledged_ram", classic(func(q *queueRow) value {
 		v := q.now()
-		return whole(v.Ready + v.Unacked - v.Persistent - max(v.Ready-v.Persistent, 0))
+		return integer(v.Ready + v.Unacked - v.Persistent - max(v.Ready-v.Persistent, 0))
 	})},
-	{"messages_paged_out", classic(func(*queueRow) value { return whole(0) })},
-	{"messages_dlx", quorum(func(q *queueRow) value { return whole(q.now().Letters) })},
+	{"messages_paged_out", classic(func(*queueRow) value { return integer(0) })},
+	{"messages_dlx", quorum(func(q *queueRow) value { return integer(q.now().Letters) })},
 	{"recoverable_slaves", classic(func(q *queueRow) value {
 		if v := q.mirrors(nodes.Mirror); v.kind != kindMissing {
 			return v
@@ -203,23 +206,23 @@ var queueShape = slices.Concat(queueDefinition, knownQueue(queueLengthFields()),
 	{"open_files", quorum(func(*queueRow) value { return of(obj()) })},
 	{"owner_pid_details", func(q *queueRow) value { return q.owner() }},
 	{"backing_queue_status", func(q *queueRow) value { return q.backing() }},
-	{"reductions", func(*queueRow) value { return whole(0) }},
+	{"reductions", func(*queueRow) value { return integer(0) }},
 	{"reductions_details", func(q *queueRow) value { m := q.length(figNothing); return m.details() }},
-	{"garbage_collection", func(*queueRow) value { return collector }},
+	{"garbage_collection", func(*queueRow) value { return noGCStats }},
 }))
 
 func queueLengthFields() shape[*queueRow] {
 	var fields shape[*queueRow]
 	for _, f := range []figure{figMessages, figReady, figUnacked} {
-		fields = append(fields, figureFields(f, func(q *queueRow) measured { return q.length(f) })...)
+		fields = append(fields, metricFields(f, func(q *queueRow) measured { return q.length(f) })...)
 	}
 	return fields
 }
 
-// singleQueueShape adds what only a single queue has.
+// singleQueueShape adds the fields that appear only when a single queue is requested.
 var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shape[*queueRow]{
 	{"consumer_details", func(q *queueRow) value {
-		return consumerDetails(q.answer.all.QueueConsumers(q.def.Vhost, q.def.Name))
+		return consumerDetails(q.shared.all.QueueConsumers(q.def.Vhost, q.def.Name))
 	}},
 	{"deliveries", func(*queueRow) value { return list() }},
 	{"incoming", func(*queueRow) value { return list() }},
@@ -230,45 +233,48 @@ func (q *queueRow) messageStats() value {
 	return v.read.messageStats(&v.Stats, groupPublish, groupDeliver)
 }
 
-// stateOr says what is wrong with the queue, or well: idle_since tells whether it is idle.
-func (q *queueRow) stateOr(well string) string {
-	switch minority := q.answer.all.Minority(q.def); {
+// stateOr returns the queue's state if it is abnormal, and healthy otherwise. Idleness is reported
+// through idle_since instead.
+func (q *queueRow) stateOr(healthy string) string {
+	switch minority := q.shared.all.Minority(q.def); {
 	case q.now().State == "down" && !(minority && q.isQuorum()):
 		return "down"
 	case minority:
-		return "minority" // it confirms nothing
+		return "minority" // the queue sends no confirms
 	}
 	if _, does := nodes.Syncing(&q.now().QueueView); does && !q.isQuorum() {
 		return "syncing"
 	}
-	return well
+	return healthy
 }
 
-// copies says where the queue has copies.
-func (q *queueRow) copies() nodes.Copies {
-	if q.placed == nil {
-		q.placed = q.answer.all.Copies(q.def)
+// replicas returns the queue's replicas.
+func (q *queueRow) replicas() nodes.Copies {
+	if q.placement == nil {
+		q.placement = q.shared.all.Copies(q.def)
 	}
-	return q.placed
+	return q.placement
 }
 
-// mirrors are names of nodes, missing for a queue that is not mirrored. One that is may have none.
+// mirrors returns the names of the replica nodes that which selects, possibly none. It returns missing
+// if the queue is not mirrored.
 func (q *queueRow) mirrors(which func(*nodes.Copy) bool) value {
-	if c := q.copies(); len(c) > 1 || mirrored(&q.now().QueueView) {
+	if c := q.replicas(); len(c) > 1 || mirrored(&q.now().QueueView) {
 		return strs(c.Names(which))
 	}
 	return missing
 }
 
-// mirrored tells whether a policy asks for copies of a classic queue, be it for one alone.
+// mirrored reports whether a policy requests mirroring of a classic queue, even with a single replica.
 func mirrored(v *broker.QueueView) bool {
 	_, asked := v.EffectivePolicy["ha-mode"]
 	return asked && !v.Exclusive
 }
 
-// copyDetails are amqpd's own: each copy with what it lacks, for a queue that has several.
-func (q *queueRow) copyDetails() value {
-	copies := q.copies()
+// replicaDetails lists each replica and its lag, for a queue with more than one. It is an amqpd
+// extension.
+func (q *queueRow) replicaDetails() value {
+	copies := q.replicas()
 	if len(copies) < 2 {
 		return missing
 	}
@@ -276,15 +282,15 @@ func (q *queueRow) copyDetails() value {
 	for i, c := range copies {
 		behind, syncing := missing, missing
 		if p, known := nodes.Progress(&q.now().QueueView, c.Node); known {
-			behind, syncing = whole(p.Behind), flag(p.Syncing)
+			behind, syncing = integer(p.Behind), boolean(p.Syncing)
 		}
-		shown[i] = of(obj(m("node", str(c.Node)), m("leader", flag(c.Leads)), m("running", flag(c.Alive)),
-			m("in_sync", flag(c.InSync)), m("wanted", flag(c.Wanted)), m("messages_behind", behind), m("syncing", syncing)))
+		shown[i] = of(obj(m("node", str(c.Node)), m("leader", boolean(c.Leads)), m("running", boolean(c.Alive)),
+			m("in_sync", boolean(c.InSync)), m("wanted", boolean(c.Wanted)), m("messages_behind", behind), m("syncing", syncing)))
 	}
 	return list(shown...)
 }
 
-// idleSince is left out while something happens to the queue.
+// idleSince returns missing while the queue is active.
 func (q *queueRow) idleSince() value {
 	v := q.now()
 	if v.LastActive.IsZero() || time.Since(v.LastActive) < idleAfter {
@@ -293,10 +299,10 @@ func (q *queueRow) idleSince() value {
 	return idleSince(v.LastActive)
 }
 
-// idleAfter is how long nothing happens to what is called idle.
+// idleAfter is how long a queue must be inactive to count as idle.
 const idleAfter = 10 * time.Second
 
-// owner is the connection of an exclusive queue.
+// owner returns the connection that owns an exclusive queue.
 func (q *queueRow) owner() value {
 	switch v := q.now(); {
 	case !q.def.Exclusive:
@@ -308,17 +314,18 @@ func (q *queueRow) owner() value {
 	}
 }
 
-// capacity is 0, and no fraction, without consumers: strict readers take it so.
+// capacity returns the consumer capacity. Without consumers it is the integer 0, which strict clients
+// expect.
 func (q *queueRow) capacity() value {
 	if q.now().Consumers == 0 {
-		return whole(0)
+		return integer(0)
 	}
 	return fraction(q.now().Capacity)
 }
 
-// backing shows what RabbitMQ tells of a classic queue's inside. RabbitMQ keeps
-// messages in five queues; here they lie in one, which stands for its last. Rates are
-// those of message_stats.
+// backing returns backing_queue_status, RabbitMQ's view of a classic queue's internals. RabbitMQ keeps
+// messages in five sub-queues; amqpd has one and reports it as the last, q4. The rates are those of
+// message_stats.
 func (q *queueRow) backing() value {
 	if q.isQuorum() {
 		return missing
@@ -338,29 +345,28 @@ func (q *queueRow) backing() value {
 			mode = s
 		}
 	}
-	nothing := list(str("delta"), str("undefined"), whole(0), whole(0), str("undefined"))
-	return of(obj(m("mode", str(mode)), m("version", whole(1)), m("len", whole(v.Ready)),
-		m("q1", whole(0)), m("q2", whole(0)), m("delta", nothing), m("q3", whole(0)), m("q4", whole(v.Ready)),
-		m("target_ram_count", str("infinity")), m("next_seq_id", whole(v.NextSeq)), m("next_deliver_seq_id", whole(v.HeadSeq)),
+	nothing := list(str("delta"), str("undefined"), integer(0), integer(0), str("undefined"))
+	return of(obj(m("mode", str(mode)), m("version", integer(1)), m("len", integer(v.Ready)),
+		m("q1", integer(0)), m("q2", integer(0)), m("delta", nothing), m("q3", integer(0)), m("q4", integer(v.Ready)),
+		m("target_ram_count", str("infinity")), m("next_seq_id", integer(v.NextSeq)), m("next_deliver_seq_id", integer(v.HeadSeq)),
 		m("avg_ingress_rate", rate(broker.Publish)),
 		m("avg_egress_rate", rate(broker.Deliver, broker.DeliverNoAck, broker.Get, broker.GetNoAck)),
 		m("avg_ack_ingress_rate", rate(broker.Deliver, broker.Get)), m("avg_ack_egress_rate", rate(broker.Ack))))
 }
 
-// policyDefinition is the object of a policy's keys, {} without any.
+// policyDefinition returns a policy's keys as an object, which is {} if there are none.
 func policyDefinition(d policy.Definition) value {
 	if len(d) == 0 {
 		return of(obj())
 	}
 	text, err := json.Marshal(d)
-	if err != nil { // decoded from JSON once
+	if err != nil { // cannot happen: it was decoded from JSON
 		return of(obj())
 	}
 	return of(jsonText(text))
 }
 
-// queueShapeOf is full or, where the query asks for definitions only, what is
-// left of it.
+// queueShapeOf returns full, or a reduced shape if the query disables statistics.
 func (c *call) queueShapeOf(full shape[*queueRow]) shape[*queueRow] {
 	switch {
 	case !c.disableStats():
@@ -371,8 +377,7 @@ func (c *call) queueShapeOf(full shape[*queueRow]) shape[*queueRow] {
 	return queueNoStats
 }
 
-// getQueues answers GET /api/queues, and of one virtual host with its name
-// behind it.
+// getQueues handles GET /api/queues and /api/queues/{vhost}.
 func getQueues(c *call) error {
 	vhosts, err := c.visibleVhosts()
 	if err != nil {
@@ -386,18 +391,18 @@ func getQueues(c *call) error {
 	for _, v := range vhosts {
 		n += c.view().QueueCount(v.Name)
 	}
-	answer := c.queueAnswer(w, 0)
+	answer := c.queueContext(w, 0)
 	rows, all := make([]*queueRow, 0, n), make([]queueRow, 0, n)
 	for _, v := range vhosts {
 		for def := range c.view().Queues(v.Name) {
-			all = append(all, queueRow{def: def, answer: answer})
+			all = append(all, queueRow{def: def, shared: answer})
 			rows = append(rows, &all[len(all)-1])
 		}
 	}
 	return paged(c, c.queueShapeOf(queueShape), rows, func(q *queueRow) string { return q.def.Name })
 }
 
-// getQueue answers GET /api/queues/{vhost}/{queue}.
+// getQueue handles GET /api/queues/{vhost}/{queue}.
 func getQueue(c *call) error {
 	w, err := c.windows(rangeFault)
 	if err != nil {
@@ -407,6 +412,6 @@ func getQueue(c *call) error {
 	if err != nil {
 		return err
 	}
-	answer := c.queueAnswer(w, nodes.Clients)
-	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, answer: answer})
+	answer := c.queueContext(w, nodes.Clients)
+	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer})
 }

@@ -7,7 +7,7 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// counterReadings appends the counters that are not 0, but for the sum.
+// counterReadings appends the non-zero counters, except DeliverGet, which is derived.
 func counterReadings(list []reading, counts *broker.Counters) []reading {
 	for c, n := range counts {
 		if n != 0 && broker.Counter(c) != broker.DeliverGet {
@@ -28,18 +28,18 @@ func vhostReadings(list []reading, t *broker.Totals) []reading {
 		reading{figReceived, int64(t.Received)}, reading{figSent, int64(t.Sent)})
 }
 
-// totalReadings is what is sampled of all nodes together.
+// totalReadings returns the cluster-wide readings.
 func totalReadings(all *nodes.All) []reading {
 	t, churn := all.Totals(), all.Churn()
 	return append(vhostReadings(nil, &t), churnReadings(&churn)...)
 }
 
-// nodeReadings is what is sampled of one node.
+// NodeReadings returns the readings of one node.
 func nodeReadings(n *nodes.Node) []reading {
 	return append(churnReadings(&n.Churn), machineReadings(&n.NodeView, &n.Store)...)
 }
 
-// churnReadings are the figures of churn_rates in their order.
+// ChurnReadings returns the readings of churn_rates, in order.
 func churnReadings(c *broker.Churn) []reading {
 	return []reading{
 		{figConnectionCreated, int64(c.ConnectionsCreated)}, {figConnectionClosed, int64(c.ConnectionsClosed)},
@@ -48,12 +48,12 @@ func churnReadings(c *broker.Churn) []reading {
 	}
 }
 
-// gauge tells whether a figure may fall.
+// gauge reports whether the metric may decrease.
 func (f figure) gauge() bool {
 	return f >= figReady && f <= figMessages || f >= figFiles && f <= figDiskFree
 }
 
-// machineReadings are the process's own figures.
+// machineReadings returns the readings of the process and its disk.
 func machineReadings(n *broker.NodeView, d *broker.StoreStats) []reading {
 	return []reading{
 		{figFiles, int64(n.FilesUsed)}, {figSockets, int64(n.SocketsUsed)}, {figProcesses, int64(n.Goroutines)},
@@ -65,63 +65,62 @@ func machineReadings(n *broker.NodeView, d *broker.StoreStats) []reading {
 	}
 }
 
-// readout is an object's place in the sampler, with what a request wants to know
-// of its past.
+// Reader reads one object's history over the windows that a request asks for.
 type readout struct {
 	sampler *sampler
-	series  *series // nil: nothing is known
+	series  *series // nil if the object has no samples
 	keep    retention
 	gaps    gaps
 	windows
 }
 
-// readoutOf is the place of an object in one of the sampler's books.
-func readoutOf[K comparable](s *sampler, b *book[K], key K, keep retention, w windows) readout {
+// readerOf returns a reader for an object in one of the sampler's maps.
+func readerOf[K comparable](s *sampler, b *seriesMap[K], key K, keep retention, w windows) readout {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return readout{sampler: s, series: b.find(key), keep: keep, gaps: s.objectGaps, windows: w}
 }
 
-// figure is one of the object's figures, which is value now.
+// Measure returns the measurement of metric f, whose current value is value.
 func (r *readout) figure(f figure, value int64, w *window) measured {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
 	return r.measure(f, value, w)
 }
 
-// measure is figure for who holds the sampler's lock.
+// measure is Measure for a caller that holds the sampler's lock.
 func (r *readout) measure(f figure, value int64, w *window) measured {
 	m := r.series.measure(r.keep, f, value, w, r.now)
-	if m.past != nil {
-		m.past.gaps = r.gaps
+	if m.samples != nil {
+		m.samples.gaps = r.gaps
 	}
 	return m
 }
 
-// moved reports whether one of the figures has a past.
+// HasHistory reports whether any of the metrics has changed within the retention period.
 func (r *readout) moved(figures ...figure) bool {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
-	return r.series.moved(figures...)
+	return r.series.hasHistoryOf(figures...)
 }
 
-// figures are several that share a window.
+// MeasureAll measures several readings over one window.
 func (r *readout) figures(readings []reading, w *window) stats {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
 	all := make(stats, len(readings))
 	for i, m := range readings {
-		all[i] = r.measure(m.figure, m.value, w)
+		all[i] = r.measure(m.metric, m.value, w)
 	}
 	return all
 }
 
-// messageStats is the object's message_stats: those groups in which something was counted, and for
-// a request of samples also those that moved before a restart. Without any it is missing.
+// MessageStats returns the object's message_stats. It includes the groups with a non-zero counter and,
+// if samples were requested, those that changed before a restart. It is missing if no group qualifies.
 func (r *readout) messageStats(counts *broker.Counters, groups ...group) value {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
-	moved := func(c broker.Counter) bool { return r.messages != nil && r.series.moved(figure(c)) }
+	moved := func(c broker.Counter) bool { return r.messages != nil && r.series.hasHistoryOf(figure(c)) }
 	var all stats
 	for _, g := range groups {
 		if !g.used(counts) && !slices.ContainsFunc(g, moved) {
@@ -137,22 +136,22 @@ func (r *readout) messageStats(counts *broker.Counters, groups ...group) value {
 	return of(all)
 }
 
-// lengths are the figures of what is in queues.
+// LengthReadings returns the readings of queue lengths.
 func lengths(t *broker.Totals) []reading {
 	return []reading{{figMessages, t.Messages()}, {figReady, t.Ready}, {figUnacked, t.Unacked}}
 }
 
-// figureFields are the two keys of a figure at the top of an object.
-func figureFields[T any](f figure, get func(T) measured) []field[T] {
+// metricFields returns a metric's two top-level fields, KEY and KEY_details.
+func metricFields[T any](f figure, get func(T) measured) []field[T] {
 	return []field[T]{
-		{figureTable[f].key, func(t T) value { m := get(t); return m.number() }},
-		{figureTable[f].details, func(t T) value { m := get(t); return m.details() }},
+		{metricTable[f].key, func(t T) value { m := get(t); return m.number() }},
+		{metricTable[f].details, func(t T) value { m := get(t); return m.details() }},
 	}
 }
 
-// nothing are the two keys of a figure that only RabbitMQ's runtime has.
-func nothing[T any](key string, get func(T) measured) []field[T] {
-	fields := figureFields(figNothing, get)
+// zeroFields returns the two fields of a metric that only RabbitMQ's runtime has.
+func zeroFields[T any](key string, get func(T) measured) []field[T] {
+	fields := metricFields(figNothing, get)
 	fields[0].key, fields[1].key = key, key+"_details"
 	return fields
 }

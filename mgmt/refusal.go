@@ -12,111 +12,110 @@ import (
 	"amqpd/policy"
 )
 
-// refusal is an answer that is no success (management-api §9).
-type refusal struct {
+// apiError is an error response (management-api §9).
+type apiError struct {
 	status int
-	kind   string // "error" of the body; "": no body
+	kind   string // the body's "error" field; "" means no body
 	reason value
 }
 
-// Error is for logs.
-func (r *refusal) Error() string {
+// Error formats the error for logs.
+func (r *apiError) Error() string {
 	return fmt.Sprintf("%d %s: %s", r.status, r.kind, r.reason.json())
 }
 
-// empty refuses without a body. A 404 gets one all the same.
-func empty(status int) *refusal { return &refusal{status: status} }
+// statusError returns an error response without a body, except that a 404 always gets one.
+func statusError(status int) *apiError { return &apiError{status: status} }
 
-// badRequest is the 400 for input that makes no sense.
-func badRequest(format string, args ...any) *refusal {
-	return &refusal{http.StatusBadRequest, "bad_request", str(fmt.Sprintf(format, args...))}
+// badRequest returns a 400 error for invalid input.
+func badRequest(format string, args ...any) *apiError {
+	return &apiError{http.StatusBadRequest, "bad_request", str(fmt.Sprintf(format, args...))}
 }
 
-// badValue is the 400 whose reason is a pair, such as ["not_boolean","yes"].
-func badValue(what, got string) *refusal {
-	return &refusal{http.StatusBadRequest, "bad_request", list(str(what), str(got))}
+// badValue returns a 400 error whose reason is a pair, such as ["not_boolean","yes"].
+func badValue(what, got string) *apiError {
+	return &apiError{http.StatusBadRequest, "bad_request", list(str(what), str(got))}
 }
 
-// unauthorised is the 401 for who is known but may not.
-func unauthorised(text string) *refusal {
-	return &refusal{http.StatusUnauthorized, "not_authorised", str(text)}
+// unauthorised returns a 401 error for a caller who lacks permission.
+func unauthorised(text string) *apiError {
+	return &apiError{http.StatusUnauthorized, "not_authorised", str(text)}
 }
 
-// notFound is the 404 for a thing of the path that is not there.
-func notFound() *refusal { return &refusal{status: http.StatusNotFound} }
+// notFound returns the 404 error for a missing object named in the path.
+func notFound() *apiError { return &apiError{status: http.StatusNotFound} }
 
-// notFoundWhy is the 404 that came up while something was done.
-func notFoundWhy(reason string) *refusal {
-	return &refusal{http.StatusNotFound, "not_found", str(reason)}
+// notFoundWhy returns a 404 error with a reason, for a failure during an operation.
+func notFoundWhy(reason string) *apiError {
+	return &apiError{http.StatusNotFound, "not_found", str(reason)}
 }
 
-// noVhost refuses a change in a virtual host that is not there.
-func noVhost() *refusal { return notFoundWhy("vhost_not_found") }
+// noVhost returns the error for a change in a virtual host that does not exist.
+func noVhost() *apiError { return notFoundWhy("vhost_not_found") }
 
-// refuse writes the answer for an error of a handler. Errors that are no
-// refusal of the caller's input are logged and answered with 500.
-func (c *call) refuse(err error) {
-	r := c.refusalOf(err)
+// writeError sends the response for a handler's error. Unexpected errors are logged and reported as
+// 500.
+func (c *call) writeError(err error) {
+	r := c.toAPIError(err)
 	switch {
 	case r.status == http.StatusNotFound && r.kind == "":
-		r = &refusal{r.status, "Object Not Found", str("Not Found")}
+		r = &apiError{r.status, "Object Not Found", str("Not Found")}
 	case r.kind == "":
 		c.w.Header().Set("Content-Length", "0")
 		c.w.WriteHeader(r.status)
 		return
 	}
-	_ = c.answer(r.status, func(e *encoder) {
+	_ = c.respond(r.status, func(e *encoder) {
 		obj(m("error", str(r.kind)), m("reason", r.reason)).write(e, nil)
 	})
 }
 
-// refusalOf turns any error into what the client is told.
-func (c *call) refusalOf(err error) *refusal {
-	var r *refusal
+// toAPIError converts any error to an API error.
+func (c *call) toAPIError(err error) *apiError {
+	var r *apiError
 	if errors.As(err, &r) {
 		return r
 	}
 	if wire := (*amqp.Error)(nil); errors.As(err, &wire) {
-		return refusalOfAMQP(wire)
+		return fromAMQPError(wire)
 	}
 	if bad := (*policy.InvalidError)(nil); errors.As(err, &bad) {
-		return refusalOfFaults(bad.Faults)
+		return validationError(bad.Faults)
 	}
 	if m := (*meta.Error)(nil); errors.As(err, &m) && !errors.Is(m, meta.ErrDecode) {
-		return refusalOfMeta(m)
+		return fromMetaError(m)
 	}
 	if errors.Is(err, cluster.ErrNoLeader) || errors.Is(err, cluster.ErrUnknown) {
-		return &refusal{http.StatusServiceUnavailable, "service_unavailable", str(err.Error())}
+		return &apiError{http.StatusServiceUnavailable, "service_unavailable", str(err.Error())}
 	}
 	c.s.log.Error("an HTTP request failed", "method", c.r.Method, "path", amqp.Cut(c.r.URL.EscapedPath(), maxLogged), "error", err)
-	return &refusal{status: http.StatusInternalServerError}
+	return &apiError{status: http.StatusInternalServerError}
 }
 
-// maxLogged is how much of a path a line of the log tells, bytes.
+// maxLogged is how many bytes of a path are logged.
 const maxLogged = 1024
 
-// refusalOfAMQP tells what a declaration or deletion was refused for. The text
-// goes without the name of the code; those of publish and get are the
-// handlers' (management-api §9.2, §11).
-func refusalOfAMQP(e *amqp.Error) *refusal {
+// fromAMQPError converts the error of a declaration or deletion. The text omits the name of the AMQP
+// code. The publish and get handlers convert their own errors (management-api §9.2, §11).
+func fromAMQPError(e *amqp.Error) *apiError {
 	switch e.Code {
 	case amqp.CodeAccessRefused:
 		return unauthorised("Access refused.")
 	case amqp.CodeNotFound:
 		return notFoundWhy(e.Text)
-	case amqp.CodeConnectionForced: // for a client: its virtual host is deleted
+	case amqp.CodeConnectionForced: // sent to a client whose virtual host was deleted
 		return noVhost()
 	}
 	return badRequest("%s", e.Text)
 }
 
-// refusalOfFaults is the answer to a policy or parameter that is no good. Texts
-// from outside stand in it HTML-escaped (management-api §14.2).
-func refusalOfFaults(faults []string) *refusal {
+// validationError returns the error for an invalid policy or parameter. The text is HTML-escaped
+// (management-api §14.2).
+func validationError(faults []string) *apiError {
 	return badRequest("%s", escapeHTML(validationFailed(faults)))
 }
 
-// unescaped is the refusal of faults as they stand, which some endpoints have.
+// unescaped converts a validation error without HTML escaping, as some endpoints do.
 func unescaped(err error) error {
 	var bad *policy.InvalidError
 	if errors.As(err, &bad) {
@@ -125,18 +124,18 @@ func unescaped(err error) error {
 	return err
 }
 
-// validationFailed puts faults into RabbitMQ's frame.
+// validationFailed formats validation errors as RabbitMQ does.
 func validationFailed(faults []string) string {
 	return "Validation failed\n\n" + strings.Join(faults, "\n") + "\n"
 }
 
-// escapeHTML escapes as RabbitMQ does, quotation marks not included.
+// escapeHTML escapes like RabbitMQ, which leaves quotation marks alone.
 func escapeHTML(text string) string {
 	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text)
 }
 
-// refusalOfMeta tells which object of a change was missing or in the way.
-func refusalOfMeta(e *meta.Error) *refusal {
+// fromMetaError converts an error about a missing or conflicting object.
+func fromMetaError(e *meta.Error) *apiError {
 	switch {
 	case errors.Is(e, meta.ErrNotFound) && e.Kind == "vhost":
 		return noVhost()

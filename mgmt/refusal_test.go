@@ -9,7 +9,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Every refusal of the definitions has an answer for the client that asked.
+// Every error of package meta maps to an API response.
 func TestRefusal_EveryReason(t *testing.T) {
 	c := &call{s: newNode(t).Server, r: &http.Request{Method: "PUT", URL: &url.URL{Path: "/"}}}
 	for _, why := range meta.Reasons() {
@@ -21,17 +21,17 @@ func TestRefusal_EveryReason(t *testing.T) {
 			meta.ErrLimit:    `400 bad_request: "queue 'q' in vhost 'v': limit reached"`,
 			meta.ErrChanged:  `400 bad_request: "queue 'q' in vhost 'v': changed meanwhile"`,
 			meta.ErrInvalid:  `400 bad_request: "queue 'q' in vhost 'v': invalid command"`,
-			meta.ErrDecode:   `500 : null`, // of octets, which no client sends
+			meta.ErrDecode:   `500 : null`, // undecodable bytes, which no client can send
 		}[why]
 		err := &meta.BatchError{Err: &meta.Error{Err: why, Kind: "queue", Vhost: "v", Name: "q"}}
-		if got := c.refusalOf(err); got.Error() != want {
+		if got := c.toAPIError(err); got.Error() != want {
 			t.Errorf("%v: %v, want %s", why, got, want)
 		}
 	}
 }
 
-// A user or virtual host that goes while a change in it is checked is missing all
-// the same: the answer does not depend on who was faster.
+// A user or virtual host deleted while a change is being validated is still reported as missing: the
+// response does not depend on who wins the race.
 func TestRefusal_DoesNotDependOnWhoIsFaster(t *testing.T) {
 	n := newNode(t)
 	for _, ask := range []struct{ path, body string }{

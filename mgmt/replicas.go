@@ -10,22 +10,23 @@ import (
 	"amqpd/policy"
 )
 
-// Copies of quorum queues, as later releases of RabbitMQ manage them (management-api §18).
+// This file manages quorum queue replicas through the endpoints of later RabbitMQ releases
+// (management-api §18).
 
-// quorumQueue gives the quorum queue of the path.
+// quorumQueue returns the path's queue, which must be a quorum queue.
 func (c *call) quorumQueue() (*meta.Queue, error) {
 	q, err := c.queue()
 	switch {
 	case err != nil:
 		return nil, err
 	case q.Kind != policy.Quorum.String():
-		return nil, badRequest("queue '%s' in vhost '%s' is no quorum queue", q.Name, q.Vhost)
+		return nil, badRequest("queue '%s' in vhost '%s' is not a quorum queue", q.Name, q.Vhost)
 	}
 	return q, nil
 }
 
-// copyAsked gives the quorum queue of the path, and the node that the body names.
-func (c *call) copyAsked() (q *meta.Queue, node string, err error) {
+// replicaRequest returns the path's quorum queue and the node named in the body.
+func (c *call) replicaRequest() (q *meta.Queue, node string, err error) {
 	if q, err = c.quorumQueue(); err != nil {
 		return nil, "", err
 	}
@@ -37,52 +38,52 @@ func (c *call) copyAsked() (q *meta.Queue, node string, err error) {
 	return q, node, err
 }
 
-// place has copies of a queue on these nodes and no others.
+// place sets the exact list of nodes that should hold a queue's replicas.
 func (c *call) place(q *meta.Queue, nodes []string) error {
 	return c.apply(meta.PlaceQueue{Vhost: q.Vhost, Name: q.Name, ID: q.ID, Target: nodes})
 }
 
-// wantedOn are the nodes that are to have a copy of a queue.
-func (c *call) wantedOn(q *meta.Queue) []string { return c.s.nodes.Copies(q).Names(nodes.Wanted) }
+// targetNodes returns the nodes that should hold a replica of the queue.
+func (c *call) targetNodes(q *meta.Queue) []string { return c.s.nodes.Copies(q).Names(nodes.Wanted) }
 
-// unavailable is the refusal of a change of copies.
+// unavailable returns the 503 error for a replica change that is not possible.
 func unavailable(reason string) error {
-	return &refusal{http.StatusServiceUnavailable, "service_unavailable", str(reason)}
+	return &apiError{http.StatusServiceUnavailable, "service_unavailable", str(reason)}
 }
 
-// postReplica answers POST /api/queues/quorum/{vhost}/{queue}/replicas/add.
+// postReplica handles POST /api/queues/quorum/{vhost}/{queue}/replicas/add.
 func postReplica(c *call) error {
-	q, node, err := c.copyAsked()
+	q, node, err := c.replicaRequest()
 	if err != nil {
 		return err
 	}
-	has := c.wantedOn(q)
+	has := c.targetNodes(q)
 	if slices.Contains(has, node) {
 		return c.noContent()
 	}
-	if n, there := c.s.nodes.Named(node); !there || !n.Running {
+	if n, exists := c.s.nodes.Named(node); !exists || !n.Running {
 		return unavailable("node_not_running")
 	}
 	return c.done(c.place(q, append(has, node)))
 }
 
-// deleteReplica answers DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete.
-// A node without a copy is no fault.
+// deleteReplica handles DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete. It succeeds if the
+// node has no replica.
 func deleteReplica(c *call) error {
-	q, node, err := c.copyAsked()
+	q, node, err := c.replicaRequest()
 	if err != nil {
 		return err
 	}
-	if err := c.withdraw(q, node); err != nil {
+	if err := c.removeReplica(q, node); err != nil {
 		return err
 	}
 	c.w.WriteHeader(http.StatusAccepted)
 	return nil
 }
 
-// withdraw takes the copy of a queue from a node, unless it is the last one.
-func (c *call) withdraw(q *meta.Queue, node string) error {
-	has := c.wantedOn(q)
+// removeReplica removes a queue's replica from a node, unless it is the last one.
+func (c *call) removeReplica(q *meta.Queue, node string) error {
+	has := c.targetNodes(q)
 	rest := slices.DeleteFunc(slices.Clone(has), func(n string) bool { return n == node })
 	switch {
 	case len(rest) == len(has):
@@ -93,10 +94,10 @@ func (c *call) withdraw(q *meta.Queue, node string) error {
 	return c.place(q, rest)
 }
 
-// strategies are the ways to choose the queues that get one more copy.
+// strategies lists the ways to select the queues that get another replica.
 var strategies = map[string]bool{"all": true, "even": true}
 
-// postGrow answers POST /api/queues/quorum/replicas/on/{node}/grow.
+// postGrow handles POST /api/queues/quorum/replicas/on/{node}/grow.
 func postGrow(c *call) error {
 	n, err := c.node()
 	if err != nil {
@@ -114,7 +115,7 @@ func postGrow(c *call) error {
 		}
 		p, err := policy.CompilePattern(text)
 		if err != nil {
-			return badRequest("%s is no regular expression", key)
+			return badRequest("%s is not a valid regular expression", key)
 		}
 		patterns = append(patterns, p)
 	}
@@ -129,7 +130,7 @@ func postGrow(c *call) error {
 		return err
 	}
 	for _, q := range queues {
-		has := c.wantedOn(q)
+		has := c.targetNodes(q)
 		if slices.Contains(has, n.Name) || strategy == "even" && len(has)%2 != 0 {
 			continue
 		}
@@ -140,8 +141,8 @@ func postGrow(c *call) error {
 	return c.noContent()
 }
 
-// deleteShrink answers DELETE /api/queues/quorum/replicas/on/{node}/shrink. A
-// queue keeps its last copy, and that is said for each in RabbitMQ's log only.
+// deleteShrink handles DELETE /api/queues/quorum/replicas/on/{node}/shrink. A queue silently keeps its
+// last replica; RabbitMQ reports that only in its log.
 func deleteShrink(c *call) error {
 	n, err := c.node()
 	if err != nil {
@@ -151,7 +152,7 @@ func deleteShrink(c *call) error {
 		if q.Kind != policy.Quorum.String() {
 			continue
 		}
-		if err := c.withdraw(q, n.Name); err != nil && !isRefusal(err) {
+		if err := c.removeReplica(q, n.Name); err != nil && !isAPIError(err) {
 			return err
 		}
 	}
@@ -159,14 +160,14 @@ func deleteShrink(c *call) error {
 	return nil
 }
 
-// isRefusal tells whether an error is one of this package, for the caller.
-func isRefusal(err error) bool {
-	var r *refusal
+// isAPIError reports whether err is an apiError.
+func isAPIError(err error) bool {
+	var r *apiError
 	return errors.As(err, &r)
 }
 
-// replicaShape is the copy on a node as GET .../status shows it. Its log is not a queue's
-// own, so positions in it are 0.
+// replicaShape is a replica as GET .../status shows it. A queue has no Raft log of its own, so all log
+// positions are 0.
 var replicaShape = shape[*nodes.Copy]{
 	{"Node Name", func(r *nodes.Copy) value { return str(r.Node) }},
 	{"Raft State", func(r *nodes.Copy) value { return str(raftState(r)) }},
@@ -176,16 +177,16 @@ var replicaShape = shape[*nodes.Copy]{
 		}
 		return str("promotable")
 	}},
-	{"Last Log Index", func(*nodes.Copy) value { return whole(0) }},
-	{"Last Written", func(*nodes.Copy) value { return whole(0) }},
-	{"Last Applied", func(*nodes.Copy) value { return whole(0) }},
-	{"Commit Index", func(*nodes.Copy) value { return whole(0) }},
-	{"Snapshot Index", func(*nodes.Copy) value { return whole(0) }},
-	{"Term", func(*nodes.Copy) value { return whole(1) }},
-	{"Machine Version", func(*nodes.Copy) value { return whole(0) }},
+	{"Last Log Index", func(*nodes.Copy) value { return integer(0) }},
+	{"Last Written", func(*nodes.Copy) value { return integer(0) }},
+	{"Last Applied", func(*nodes.Copy) value { return integer(0) }},
+	{"Commit Index", func(*nodes.Copy) value { return integer(0) }},
+	{"Snapshot Index", func(*nodes.Copy) value { return integer(0) }},
+	{"Term", func(*nodes.Copy) value { return integer(1) }},
+	{"Machine Version", func(*nodes.Copy) value { return integer(0) }},
 }
 
-// raftState is RabbitMQ's word for what a copy does.
+// raftState returns RabbitMQ's name for a replica's role.
 func raftState(r *nodes.Copy) string {
 	switch {
 	case !r.Alive:
@@ -196,7 +197,7 @@ func raftState(r *nodes.Copy) string {
 	return "follower"
 }
 
-// getReplicas answers GET /api/queues/quorum/{vhost}/{queue}/status.
+// getReplicas handles GET /api/queues/quorum/{vhost}/{queue}/status.
 func getReplicas(c *call) error {
 	q, err := c.quorumQueue()
 	if err != nil {

@@ -12,34 +12,33 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// gzipFrom is the size from which an answer is packed (management-api §1).
+// gzipFrom is the size in bytes above which a response is compressed (management-api §1).
 const gzipFrom = 300
 
 var encoders = sync.Pool{New: func() any { return &encoder{buf: make([]byte, 0, flushAt+4<<10)} }}
 
-var packers = sync.Pool{New: func() any {
+var gzipWriters = sync.Pool{New: func() any {
 	z, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed)
 	return z
 }}
 
-// item answers with one object, of which columns= may choose (management-api §4).
-// Nothing of what it asks for being there is answered with [].
-func (c *call) item(m made) error {
+// item responds with one object, filtered by columns= (management-api §4). If no requested column
+// exists, the response is [].
+func (c *call) item(m composite) error {
 	cols := parseColumns(c.query("columns"))
-	return c.answer(http.StatusOK, func(e *encoder) {
+	return c.respond(http.StatusOK, func(e *encoder) {
 		m.write(e, cols)
 		e.emptyAsList(0, cols)
 	})
 }
 
-// noContent answers that it is done.
+// noContent responds with 204.
 func (c *call) noContent() error {
 	c.w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// done answers 204 for a change that was carried out; its error otherwise, of
-// which a missing object is a plain 404.
+// done responds with 204 if err is nil. Otherwise it returns err, or a plain 404 for a missing object.
 func (c *call) done(err error) error {
 	switch {
 	case err == nil:
@@ -50,7 +49,7 @@ func (c *call) done(err error) error {
 	return err
 }
 
-// created answers a PUT: 201 for something new, else 204.
+// created responds to a PUT with 201 for a new object, and with 204 otherwise.
 func (c *call) created(isNew bool) error {
 	if !isNew {
 		return c.noContent()
@@ -60,9 +59,9 @@ func (c *call) created(isNew bool) error {
 	return nil
 }
 
-// answer sends what fill writes. A short answer carries its length; a long one
-// goes out buffer by buffer, as the client takes it.
-func (c *call) answer(status int, fill func(e *encoder)) error {
+// respond sends the JSON that fill writes. A short response has a Content-Length. A long one is
+// streamed buffer by buffer, at the client's pace.
+func (c *call) respond(status int, fill func(e *encoder)) error {
 	e := encoders.Get().(*encoder)
 	out := &sender{c: c, status: status}
 	e.buf, e.comma, e.full = e.buf[:0], false, out.more
@@ -75,49 +74,49 @@ func (c *call) answer(status int, fill func(e *encoder)) error {
 	return err
 }
 
-// emptyAsList turns an object without members that begins at from into [], as
-// RabbitMQ shows it when no column fits.
+// EmptyAsList rewrites an empty object that starts at offset from as [], which is what RabbitMQ
+// returns when no column matches.
 func (e *encoder) emptyAsList(from int, cols columns) {
 	if cols != nil && len(e.buf) == from+2 && e.buf[from] == '{' {
 		e.buf = append(e.buf[:from], "[]"...)
 	}
 }
 
-// sender carries an answer to the client.
+// sender writes a response to the client.
 type sender struct {
-	c      *call
-	status int
-	began  bool
-	packer *gzip.Writer // nil: sent as it is
-	failed error        // the client is gone; the rest is thrown away
+	c          *call
+	status     int
+	began      bool
+	gzipWriter *gzip.Writer // nil if the response is not compressed
+	failed     error        // the client is gone; the rest is discarded
 }
 
-// more sends a full buffer of an answer that goes on.
+// more sends a full buffer of an unfinished response.
 func (o *sender) more(e *encoder) {
 	if !o.began {
-		o.begin(o.packs())
+		o.begin(o.acceptsGzip())
 	}
 	o.write(e.buf)
 	e.buf = e.buf[:0]
 }
 
-// packs tells whether the client takes gzip.
-func (o *sender) packs() bool {
+// acceptsGzip reports whether the client accepts gzip.
+func (o *sender) acceptsGzip() bool {
 	offers := o.c.r.Header
 	return offers.Get("Accept-Encoding") != "" && accepts(offers.Values("Accept-Encoding"), "gzip")
 }
 
-// begin sends the head.
-func (o *sender) begin(pack bool) {
+// begin sends the status and headers.
+func (o *sender) begin(compress bool) {
 	o.began = true
 	h := o.c.w.Header()
 	if h.Get("Content-Type") == "" {
 		h.Set("Content-Type", "application/json")
 	}
-	if pack {
+	if compress {
 		h.Set("Content-Encoding", "gzip")
-		o.packer = packers.Get().(*gzip.Writer)
-		o.packer.Reset(o.c.w)
+		o.gzipWriter = gzipWriters.Get().(*gzip.Writer)
+		o.gzipWriter.Reset(o.c.w)
 	}
 	o.c.w.WriteHeader(o.status)
 }
@@ -127,43 +126,42 @@ func (o *sender) write(text []byte) {
 		return
 	}
 	_ = o.c.control.SetWriteDeadline(time.Now().Add(writeTimeout))
-	if o.packer != nil {
-		_, o.failed = o.packer.Write(text)
+	if o.gzipWriter != nil {
+		_, o.failed = o.gzipWriter.Write(text)
 	} else {
 		_, o.failed = o.c.w.Write(text)
 	}
 }
 
-// finish sends the rest. A client that went away is no error: nobody is left to
-// be told.
+// finish sends the rest. A disconnected client is not an error, since there is nobody to report it to.
 func (o *sender) finish(e *encoder) error {
 	if !o.began {
-		pack := o.packs() && len(e.buf) > gzipFrom
-		if !pack {
+		compress := o.acceptsGzip() && len(e.buf) > gzipFrom
+		if !compress {
 			o.c.w.Header().Set("Content-Length", strconv.Itoa(len(e.buf)))
 		}
-		o.begin(pack)
+		o.begin(compress)
 	}
 	o.write(e.buf)
-	if o.packer != nil {
+	if o.gzipWriter != nil {
 		if o.c.r.Method != http.MethodHead && o.failed == nil {
-			_ = o.packer.Close()
+			_ = o.gzipWriter.Close()
 		}
-		o.packer.Reset(io.Discard)
-		packers.Put(o.packer)
+		o.gzipWriter.Reset(io.Discard)
+		gzipWriters.Put(o.gzipWriter)
 	}
 	return nil
 }
 
-// answerBy answers with JSON that write produces piece by piece. An error before
-// the first byte is the answer; a later one breaks the connection off, so that
-// nobody takes half of it for the whole.
-func (c *call) answerBy(write func(io.Writer) error) error {
+// respondStream responds with the JSON that write produces. An error before the first byte is sent
+// becomes the response. A later error aborts the connection, so that a truncated response is not
+// mistaken for a complete one.
+func (c *call) respondStream(write func(io.Writer) error) error {
 	e := encoders.Get().(*encoder)
 	defer encoders.Put(e)
 	out := &sender{c: c, status: http.StatusOK}
 	e.buf = e.buf[:0]
-	w := &answerWriter{e, out}
+	w := &streamWriter{e, out}
 	if err := write(w); err != nil {
 		if !out.began {
 			return err
@@ -173,14 +171,14 @@ func (c *call) answerBy(write func(io.Writer) error) error {
 	return out.finish(e)
 }
 
-// answerWriter gathers what is written into buffers of a sender.
-type answerWriter struct {
+// streamWriter collects writes into buffers for a sender.
+type streamWriter struct {
 	e   *encoder
 	out *sender
 }
 
 // Write implements io.Writer. It fails once the client is gone.
-func (w *answerWriter) Write(p []byte) (int, error) {
+func (w *streamWriter) Write(p []byte) (int, error) {
 	w.e.buf = append(w.e.buf, p...)
 	if len(w.e.buf) >= flushAt {
 		w.out.more(w.e)

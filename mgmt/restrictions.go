@@ -6,34 +6,34 @@ import (
 	"time"
 )
 
-// Restrictions turn parts of the API off for everybody but the operator, who uses the
-// commands. The zero value restricts nothing.
+// Restrictions disable parts of the API for everybody except the local operator, who uses the command
+// line. The zero value restricts nothing.
 type Restrictions struct {
-	NoPasswords             bool          // no login by password, neither as a header nor in the console
+	NoPasswords             bool          // disables password logins, both by header and in the console
 	NoOperatorPolicyChanges bool          // operator policies cannot be set or deleted
 	NoReplicaChanges        bool          // replicas of quorum queues cannot be added or removed
-	ReferenceNeedsLogin     bool          // the reference of the API is not public
-	SessionLife             time.Duration // after which a console session ends; 0: 24 hours
+	ReferenceNeedsLogin     bool          // the API reference requires a login
+	SessionLife             time.Duration // maximum age of a console session; 0 means 24 hours
 }
 
-// public tells whether the call's route needs no login.
+// public reports whether the call's route needs no login.
 func (c *call) public() bool {
-	reference := c.row.path == "/api/index.html" || c.row.path == "/api/openapi.json"
-	return c.row.access == open && !(reference && c.s.restrictions.ReferenceNeedsLogin)
+	reference := c.route.path == "/api/index.html" || c.route.path == "/api/openapi.json"
+	return c.route.access == open && !(reference && c.s.restrictions.ReferenceNeedsLogin)
 }
 
-// restricted refuses a change that the node's settings have turned off.
+// restricted rejects a change that the node's settings have disabled.
 func (c *call) restricted() error {
 	r, why := &c.s.restrictions, ""
 	switch {
-	case c.operates || c.row.method == http.MethodGet:
+	case c.isOperator || c.route.method == http.MethodGet:
 		return nil
-	case r.NoOperatorPolicyChanges && strings.HasPrefix(c.row.path, "/api/operator-policies/"):
+	case r.NoOperatorPolicyChanges && strings.HasPrefix(c.route.path, "/api/operator-policies/"):
 		why = "Broker settings disallow editing of operator policies."
-	case r.NoReplicaChanges && strings.Contains(c.row.path, "/replicas/"):
+	case r.NoReplicaChanges && strings.Contains(c.route.path, "/replicas/"):
 		why = "Broker settings disallow quorum queue replica operations."
 	default:
 		return nil
 	}
-	return &refusal{http.StatusMethodNotAllowed, "method_not_allowed", str(why)}
+	return &apiError{http.StatusMethodNotAllowed, "method_not_allowed", str(why)}
 }

@@ -5,54 +5,54 @@ import "amqpd/broker"
 // route is one method of one path.
 type route struct {
 	method string
-	path   string // "{name}" is a variable; "{vhost}" is one that access looks at
+	path   string // "{name}" is a variable; access checks look at "{vhost}"
 	access access
 	media  media
-	handle func(*call) error // answers, or returns an error for refusal.go
-	doc    string            // what it does, for people; no full stop
+	handle func(*call) error // responds, or returns an error for writeError
+	doc    string            // one line for the reference, without a full stop
 }
 
-// routes is every method of every path there is. Access, the header allow, 405,
-// the reference page and the OpenAPI document follow from it. HEAD comes with
-// GET, and OPTIONS with everything.
+// routes lists every method of every path. Access checks, the Allow header, 405 responses, the
+// reference page and the OpenAPI document are derived from it. GET implies HEAD, and every path
+// supports OPTIONS.
 var routes = []route{
-	// The user and the sessions (whoami.go).
-	{"GET", "/api/whoami", anyLogin, 0, whoami, "The name and tags of the user who asks"},
-	{"GET", "/api/auth", open, 0, authSettings, "How to log in: whether OAuth 2 is used, which it is not"},
-	{"POST", "/api/login", open, formIn, postLogin, "Begin a session for a browser: username and password as a form; sets a cookie"},
+	// Logins and sessions (auth.go, http_session.go).
+	{"GET", "/api/whoami", anyLogin, 0, whoami, "The name and tags of the current user"},
+	{"GET", "/api/auth", open, 0, authSettings, "Login options; OAuth 2 is always off"},
+	{"POST", "/api/login", open, formIn, postLogin, "Start a browser session from the form fields username and password; sets a cookie"},
 	{"DELETE", "/api/login", open, 0, deleteLogin, "End the session"},
-	{"GET", "/api/auth/attempts/{node}", monitor, live | listOut, onNode(loginAttempts), "How often somebody logged in, or failed to, by protocol"},
-	{"DELETE", "/api/auth/attempts/{node}", monitor, 0, onNode(resetLoginAttempts), "Count logins from zero"},
-	{"GET", "/api/auth/attempts/{node}/source", monitor, listOut, onNode(attemptSources), "The same by address and user, which is not counted: an empty list"},
-	{"DELETE", "/api/auth/attempts/{node}/source", monitor, 0, onNode(attemptSources), "Nothing is counted, so there is nothing to reset"},
+	{"GET", "/api/auth/attempts/{node}", monitor, live | listOut, onNode(loginAttempts), "Successful and failed logins, by protocol"},
+	{"DELETE", "/api/auth/attempts/{node}", monitor, 0, onNode(resetLoginAttempts), "Reset the login counts"},
+	{"GET", "/api/auth/attempts/{node}/source", monitor, listOut, onNode(attemptSources), "Logins by address and user; not counted, so always empty"},
+	{"DELETE", "/api/auth/attempts/{node}/source", monitor, 0, onNode(attemptSources), "Accepted, but has no effect"},
 
-	// For people and programs (reference.go).
+	// Documentation and tools (reference.go).
 	{"GET", "/api/index.html", open, anyOut, referencePage, "This page"},
 	{"GET", "/api/openapi.json", open, 0, openAPI, "This page as an OpenAPI document"},
 	{"GET", "/cli/index.html", open, anyOut, toolPage, "Where to get the command line tool"},
 	{"GET", "/cli/rabbitmqadmin", open, anyOut, tool, "The command line tool, a Python program"},
 
 	// The cluster (cluster.go, features.go).
-	{"GET", "/api/extensions", anyLogin, 0, extensions, "The parts of the console that plugins bring"},
-	{"GET", "/api/feature-flags", administrator, live | listOut, listFeatureFlags, "The feature flags of RabbitMQ; all are on"},
-	{"PUT", "/api/feature-flags/{name}/enable", administrator, jsonIn | anyOut, enableFeatureFlag, "Turn a feature flag on, which it is"},
-	{"POST", "/api/rebalance/queues", administrator, anyOut, rebalance, "Spread the queues over the nodes"},
-	{"GET", "/api/cluster", monitor, live, getCluster, "How the nodes stand to each other: who leads, who is away, and what would stop without each; not in RabbitMQ"},
+	{"GET", "/api/extensions", anyLogin, 0, extensions, "Console extensions provided by plugins"},
+	{"GET", "/api/feature-flags", administrator, live | listOut, listFeatureFlags, "RabbitMQ's feature flags; all are enabled"},
+	{"PUT", "/api/feature-flags/{name}/enable", administrator, jsonIn | anyOut, enableFeatureFlag, "Enable a feature flag; all are already enabled"},
+	{"POST", "/api/rebalance/queues", administrator, anyOut, rebalance, "Rebalance queues across the nodes"},
+	{"GET", "/api/cluster", monitor, live, getCluster, "Each node's role and state, and the queues that depend on it; not in RabbitMQ"},
 	{"GET", "/api/cluster-name", anyLogin, live, clusterName, "The cluster's name"},
-	{"PUT", "/api/cluster-name", administrator, 0, putClusterName, "Give the cluster another name: {\"name\":\"...\"}"},
+	{"PUT", "/api/cluster-name", administrator, 0, putClusterName, "Rename the cluster: {\"name\":\"...\"}"},
 
 	// The node's settings (settings.go).
-	{"GET", "/api/settings", monitor, listOut, onAskedNode(listSettings), "All settings of the node, or of node=NAME, and which of them can change while it runs"},
-	{"GET", "/api/settings/{name}", monitor, 0, onAskedNode(setting), "One setting"},
-	{"PUT", "/api/settings/{name}", administrator, 0, onAskedNode(putSetting), "Change a setting until the next start: {\"value\":\"2GiB\"}"},
+	{"GET", "/api/settings", monitor, listOut, onQueriedNode(listSettings), "The settings of this node, or of node=NAME, and which can change at runtime"},
+	{"GET", "/api/settings/{name}", monitor, 0, onQueriedNode(setting), "One setting"},
+	{"PUT", "/api/settings/{name}", administrator, 0, onQueriedNode(putSetting), "Change a setting until the next start: {\"value\":\"2GiB\"}"},
 
-	// The audit trail (audit_search.go).
-	{"GET", "/api/audit", administrator, 0, onAskedNode(getAudit), "Search the audit trail of the node, or of node=NAME, the newest first and page by page; not in RabbitMQ"},
+	// The audit trail (audit.go).
+	{"GET", "/api/audit", administrator, 0, onQueriedNode(getAudit), "Search the audit trail of this node, or of node=NAME; paged, newest first; not in RabbitMQ"},
 
 	// Virtual hosts (vhosts.go).
 	{"GET", "/api/vhosts", anyLogin, live | pagedOut, vhosts, "All virtual hosts that you may see; paged"},
 	{"GET", "/api/vhosts/{vhost}", administrator, live, vhost, "One virtual host"},
-	{"PUT", "/api/vhosts/{vhost}", administrator, 0, putVhost, "Make or change a virtual host: description, tags, tracing, default_queue_type"},
+	{"PUT", "/api/vhosts/{vhost}", administrator, 0, putVhost, "Create or update a virtual host: description, tags, tracing, default_queue_type"},
 	{"DELETE", "/api/vhosts/{vhost}", administrator, 0, deleteVhost, "Delete a virtual host with everything in it"},
 	{"POST", "/api/vhosts/{vhost}/start/{node}", administrator, anyOut, startVhost, "Start a virtual host on a node"},
 	{"GET", "/api/vhosts/{vhost}/permissions", administrator, live | listOut, vhostPermissions, "All permissions in a virtual host"},
@@ -62,12 +62,12 @@ var routes = []route{
 	{"PUT", "/api/vhost-limits/{vhost}/{name}", administrator, jsonIn | anyOut, putVhostLimit, "Set max-connections or max-queues: {\"value\":100}"},
 	{"DELETE", "/api/vhost-limits/{vhost}/{name}", administrator, anyOut, deleteVhostLimit, "Clear a limit of a virtual host"},
 
-	// Users and what they may do (users.go, permissions.go, topic_permissions.go).
+	// Users and permissions (users.go, permissions.go).
 	{"GET", "/api/users", administrator, live | listOut, users, "All users"},
-	{"GET", "/api/users/without-permissions", administrator, live | listOut, usersWithoutPermissions, "Users who may enter no virtual host"},
+	{"GET", "/api/users/without-permissions", administrator, live | listOut, usersWithoutPermissions, "Users without access to any virtual host"},
 	{"POST", "/api/users/bulk-delete", administrator, 0, bulkDeleteUsers, "Delete several users: {\"users\":[\"a\",\"b\"]}"},
 	{"GET", "/api/users/{user}", administrator, live, user, "One user"},
-	{"PUT", "/api/users/{user}", administrator, 0, putUser, "Make or change a user: tags, and password or password_hash"},
+	{"PUT", "/api/users/{user}", administrator, 0, putUser, "Create or update a user: tags, and password or password_hash"},
 	{"DELETE", "/api/users/{user}", administrator, 0, deleteUser, "Delete a user"},
 	{"GET", "/api/users/{user}/permissions", administrator, live | listOut, userPermissions, "All permissions of a user"},
 	{"GET", "/api/users/{user}/topic-permissions", administrator, live | listOut, userTopicPermissions, "All topic permissions of a user"},
@@ -76,42 +76,42 @@ var routes = []route{
 	{"PUT", "/api/user-limits/{user}/{name}", administrator, jsonIn | anyOut, putUserLimit, "Set max-connections or max-channels: {\"value\":100}"},
 	{"DELETE", "/api/user-limits/{user}/{name}", administrator, anyOut, deleteUserLimit, "Clear a limit of a user; the name all clears every one"},
 	{"GET", "/api/permissions", administrator, live | listOut, permissions, "All permissions"},
-	{"GET", "/api/permissions/{vhost}/{user}", administrator, live, permission, "What a user may do in a virtual host"},
+	{"GET", "/api/permissions/{vhost}/{user}", administrator, live, permission, "A user's permissions in a virtual host"},
 	{"PUT", "/api/permissions/{vhost}/{user}", administrator, 0, putPermission, "Grant: {\"configure\":\".*\",\"write\":\".*\",\"read\":\".*\"}"},
 	{"DELETE", "/api/permissions/{vhost}/{user}", administrator, 0, deletePermission, "Revoke"},
 	{"GET", "/api/topic-permissions", administrator, live | listOut, topicPermissions, "All topic permissions"},
 	{"GET", "/api/topic-permissions/{vhost}/{user}", administrator, live | listOut, topicPermission, "The topic permissions of a user in a virtual host"},
 	{"PUT", "/api/topic-permissions/{vhost}/{user}", administrator, 0, putTopicPermission, "Narrow: {\"exchange\":\"amq.topic\",\"write\":\"^a\",\"read\":\".*\"}"},
 	{"DELETE", "/api/topic-permissions/{vhost}/{user}", administrator, 0, deleteTopicPermissions, "Clear all topic permissions of a user in a virtual host"},
-	{"GET", "/api/topic-permissions/{vhost}/{user}/{exchange}", administrator, live | listOut, topicPermission, "The topic permissions of a user in a virtual host, of all exchanges"},
+	{"GET", "/api/topic-permissions/{vhost}/{user}/{exchange}", administrator, live | listOut, topicPermission, "The topic permissions of a user in a virtual host; the exchange is ignored"},
 	{"DELETE", "/api/topic-permissions/{vhost}/{user}/{exchange}", administrator, 0, deleteTopicPermission, "Clear the topic permission for one exchange"},
 
 	// Policies and parameters (policies.go, parameters.go).
 	{"GET", "/api/policies", vhostLogin, live | listOut, userPolicies.list, "All policies"},
 	{"GET", "/api/policies/{vhost}", vhostLogin, live | listOut, userPolicies.list, "The policies of a virtual host"},
 	{"GET", "/api/policies/{vhost}/{name}", policies, live, userPolicies.get, "One policy"},
-	{"PUT", "/api/policies/{vhost}/{name}", policies, 0, userPolicies.put, "Make or change a policy: pattern, definition, priority, apply-to"},
+	{"PUT", "/api/policies/{vhost}/{name}", policies, 0, userPolicies.put, "Create or update a policy: pattern, definition, priority, apply-to"},
 	{"DELETE", "/api/policies/{vhost}/{name}", policies, 0, userPolicies.delete, "Delete a policy"},
 	{"GET", "/api/operator-policies", vhostLogin, live | listOut, operatorPolicies.list, "All operator policies"},
 	{"GET", "/api/operator-policies/{vhost}", vhostLogin, live | listOut, operatorPolicies.list, "The operator policies of a virtual host"},
 	{"GET", "/api/operator-policies/{vhost}/{name}", administrator, live, operatorPolicies.get, "One operator policy"},
-	{"PUT", "/api/operator-policies/{vhost}/{name}", administrator, jsonIn, operatorPolicies.put, "Make or change an operator policy: pattern, definition, priority, apply-to"},
+	{"PUT", "/api/operator-policies/{vhost}/{name}", administrator, jsonIn, operatorPolicies.put, "Create or update an operator policy: pattern, definition, priority, apply-to"},
 	{"DELETE", "/api/operator-policies/{vhost}/{name}", administrator, 0, operatorPolicies.delete, "Delete an operator policy"},
-	{"GET", "/api/policy-keys", anyLogin, listOut, getPolicyKeys, "The keys that policies and the arguments that queues and exchanges may have, with what they take; not in RabbitMQ"},
+	{"GET", "/api/policy-keys", anyLogin, listOut, getPolicyKeys, "The supported policy keys and queue and exchange arguments, with their types; not in RabbitMQ"},
 	{"GET", "/api/parameters", policies, live | listOut, parameters, "All runtime parameters"},
 	{"GET", "/api/parameters/{component}", policies, live | listOut, parameters, "The runtime parameters of a component"},
 	{"GET", "/api/parameters/{component}/{vhost}", policies, live | listOut, parameters, "The same in one virtual host"},
 	{"GET", "/api/parameters/{component}/{vhost}/{name}", policies, live, parameter, "One runtime parameter"},
 	{"PUT", "/api/parameters/{component}/{vhost}/{name}", policies, 0, putParameter, "Set a runtime parameter: {\"value\":...}"},
 	{"DELETE", "/api/parameters/{component}/{vhost}/{name}", policies, 0, deleteParameter, "Clear a runtime parameter"},
-	{"GET", "/api/shovels", monitor, listOut, noLinks, "The shovels that run: none, as amqpd has no shovel"},
+	{"GET", "/api/shovels", monitor, listOut, noLinks, "Running shovels; always empty, as amqpd has no shovel"},
 	{"GET", "/api/shovels/{vhost}", monitor, listOut, noLinks, "The same in one virtual host"},
-	{"GET", "/api/federation-links", monitor, listOut, noLinks, "The links to upstreams: none, as amqpd has no federation"},
+	{"GET", "/api/federation-links", monitor, listOut, noLinks, "Federation links; always empty, as amqpd has no federation"},
 	{"GET", "/api/federation-links/{vhost}", monitor, listOut, noLinks, "The same in one virtual host"},
-	{"GET", "/api/global-parameters", policies, live | listOut, globalParameters, "All parameters of the whole cluster"},
-	{"GET", "/api/global-parameters/{name}", policies, live, globalParameter, "One parameter of the whole cluster"},
-	{"PUT", "/api/global-parameters/{name}", policies, 0, putGlobalParameter, "Set a parameter of the whole cluster: {\"value\":...}"},
-	{"DELETE", "/api/global-parameters/{name}", policies, 0, deleteGlobalParameter, "Clear a parameter of the whole cluster"},
+	{"GET", "/api/global-parameters", policies, live | listOut, globalParameters, "All global parameters"},
+	{"GET", "/api/global-parameters/{name}", policies, live, globalParameter, "One global parameter"},
+	{"PUT", "/api/global-parameters/{name}", policies, 0, putGlobalParameter, "Set a global parameter: {\"value\":...}"},
+	{"DELETE", "/api/global-parameters/{name}", policies, 0, deleteGlobalParameter, "Clear a global parameter"},
 
 	// Bindings (bindings.go).
 	{"GET", "/api/bindings", vhostLogin, live | listOut, bindings, "All bindings"},
@@ -120,35 +120,35 @@ var routes = []route{
 	{"POST", "/api/bindings/{vhost}/e/{source}/{type}/{destination}", vhostLogin, 0, postBinding, "Bind: {\"routing_key\":\"\",\"arguments\":{}}"},
 	{"GET", "/api/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}", vhostLogin, live, binding, "One binding, by its properties_key"},
 	{"DELETE", "/api/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}", vhostLogin, 0, deleteBinding, "Unbind"},
-	{"GET", "/api/queues/{vhost}/{name}/bindings", vhostLogin, live | listOut, queueBindings, "The bindings that lead to a queue"},
-	{"GET", "/api/exchanges/{vhost}/{name}/bindings/source", vhostLogin, live | listOut, exchangeIsSource, "The bindings that lead from an exchange"},
-	{"GET", "/api/exchanges/{vhost}/{name}/bindings/destination", vhostLogin, live | listOut, exchangeIsDestination, "The bindings that lead to an exchange"},
+	{"GET", "/api/queues/{vhost}/{name}/bindings", vhostLogin, live | listOut, queueBindings, "The bindings to a queue"},
+	{"GET", "/api/exchanges/{vhost}/{name}/bindings/source", vhostLogin, live | listOut, exchangeIsSource, "The bindings from an exchange"},
+	{"GET", "/api/exchanges/{vhost}/{name}/bindings/destination", vhostLogin, live | listOut, exchangeIsDestination, "The bindings to an exchange"},
 
 	// Definitions (definitions.go).
-	{"GET", "/api/definitions", administrator, queryLogin, exportDefinitions, "Everything that is defined, as one file; ?download=NAME saves it"},
-	{"POST", "/api/definitions", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "Add what a definitions file says; nothing is removed"},
-	{"GET", "/api/definitions/{vhost}", administrator, queryLogin, exportDefinitions, "What is defined in a virtual host"},
-	{"POST", "/api/definitions/{vhost}", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "Add what a definitions file says to a virtual host"},
+	{"GET", "/api/definitions", administrator, queryLogin, exportDefinitions, "Export all definitions; ?download=NAME saves them as a file"},
+	{"POST", "/api/definitions", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "Import a definitions file; nothing is removed"},
+	{"GET", "/api/definitions/{vhost}", administrator, queryLogin, exportDefinitions, "Export the definitions of a virtual host"},
+	{"POST", "/api/definitions/{vhost}", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "Import a definitions file into a virtual host"},
 	{"GET", "/api/all-configuration", administrator, queryLogin, exportDefinitions, "The old name of /api/definitions"},
 	{"POST", "/api/all-configuration", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "The old name of /api/definitions"},
 
-	// The node and its figures (overview.go, nodes.go, memory.go).
+	// Nodes and their statistics (overview.go, nodes.go, nodes_memory.go).
 	{"GET", "/api/overview", anyLogin, live, getOverview, "Totals, rates, listeners and versions"},
 	{"GET", "/api/nodes", monitor, live | listOut, getNodes, "The nodes of the cluster"},
-	{"GET", "/api/nodes/{node}", monitor, live, getNode, "One node; memory=true and binary=true add where its memory is"},
-	{"DELETE", "/api/nodes/{node}", administrator, anyOut, deleteNode, "Take a node that is away out of the cluster for good; queues=true deletes queues that it alone has"},
-	{"POST", "/api/nodes/{node}/actions", administrator, jsonIn, postNodeAction, "Prepare a node for a stop: {\"action\":\"drain\"}, revive takes that back, leave moves its copies away, too; not in RabbitMQ"},
-	{"GET", "/api/nodes/{node}/memory", monitor, live, getMemory, "Where a node's memory is, in octets"},
-	{"GET", "/api/nodes/{node}/memory/relative", monitor, live, getMemoryShares, "Where a node's memory is, in percent"},
+	{"GET", "/api/nodes/{node}", monitor, live, getNode, "One node; memory=true and binary=true add memory breakdowns"},
+	{"DELETE", "/api/nodes/{node}", administrator, anyOut, deleteNode, "Permanently remove a node that is down; queues=true deletes the queues that only it has"},
+	{"POST", "/api/nodes/{node}/actions", administrator, jsonIn, postNodeAction, "Prepare a node for shutdown: {\"action\":\"drain\"}; revive undoes that; leave also moves its replicas away; not in RabbitMQ"},
+	{"GET", "/api/nodes/{node}/memory", monitor, live, getMemory, "A node's memory breakdown, in bytes"},
+	{"GET", "/api/nodes/{node}/memory/relative", monitor, live, getMemoryShares, "A node's memory breakdown, in percent"},
 	{"GET", "/api/nodes/{node}/memory/ets", monitor, 0, getTables, "Memory of Erlang's tables: none"},
 	{"GET", "/api/nodes/{node}/memory/ets/relative", monitor, 0, getTables, "Memory of Erlang's tables: none"},
 	{"GET", "/api/nodes/{node}/memory/ets/{filter}", monitor, 0, getTables, "Memory of Erlang's tables: none"},
 	{"GET", "/api/nodes/{node}/memory/ets/{filter}/relative", monitor, 0, getTables, "Memory of Erlang's tables: none"},
-	{"DELETE", "/api/reset", administrator, 0, onEachNode(deleteStatistics), "Forget the past of all statistics"},
-	{"DELETE", "/api/reset/{node}", administrator, 0, onNode(deleteStatistics), "Forget the past of a node's statistics"},
+	{"DELETE", "/api/reset", administrator, 0, onEachNode(deleteStatistics), "Discard the history of all statistics"},
+	{"DELETE", "/api/reset/{node}", administrator, 0, onNode(deleteStatistics), "Discard the history of one node's statistics"},
 
-	// Events (events.go).
-	{"GET", "/api/events", anyLogin, anyOut, getEvents, "Server-sent events: what changes in the answers of topic=PATH, repeated, and objects=KINDS that come and go"},
+	// Live updates (live_events.go).
+	{"GET", "/api/events", anyLogin, anyOut, getEvents, "Server-sent events: changes to the responses of topic=PATH (repeatable), and creation and deletion of objects=KINDS"},
 
 	// Clients (connections.go, channels.go, consumers.go).
 	{"GET", "/api/connections", ownOrMonitor, live | pagedOut, getConnections, "Open connections"},
@@ -164,54 +164,54 @@ var routes = []route{
 	{"GET", "/api/consumers", ownOrMonitor, live | listOut, getConsumers, "Consumers"},
 	{"GET", "/api/consumers/{vhost}", ownOrMonitor, live | listOut, getConsumers, "The consumers of a virtual host"},
 
-	// Exchanges and queues (exchanges.go, queues.go, queue_changes.go, messages.go).
+	// Exchanges and queues (exchanges.go, queues.go, queues_write.go, messages.go).
 	{"GET", "/api/exchanges", anyLogin, live | pagedOut, getExchanges, "Exchanges"},
 	{"GET", "/api/exchanges/{vhost}", vhostLogin, live | pagedOut, getExchanges, "The exchanges of a virtual host"},
 	{"GET", "/api/exchanges/{vhost}/{exchange}", vhostLogin, live, getExchange, "One exchange"},
 	{"PUT", "/api/exchanges/{vhost}/{exchange}", vhostLogin, 0, putExchange, "Declare an exchange"},
-	{"DELETE", "/api/exchanges/{vhost}/{exchange}", vhostLogin, 0, deleteExchange, "Delete an exchange; if-unused=true only without bindings from it"},
+	{"DELETE", "/api/exchanges/{vhost}/{exchange}", vhostLogin, 0, deleteExchange, "Delete an exchange; if-unused=true only if it is the source of no binding"},
 	{"POST", "/api/exchanges/{vhost}/{exchange}/publish", vhostLogin, messageIn, postPublish, "Publish a message"},
 	{"GET", "/api/queues", anyLogin, live | pagedOut, getQueues, "Queues"},
 	{"GET", "/api/queues/{vhost}", vhostLogin, live | pagedOut, getQueues, "The queues of a virtual host"},
 	{"GET", "/api/queues/{vhost}/{queue}", vhostLogin, live, getQueue, "One queue, with its consumers"},
 	{"PUT", "/api/queues/{vhost}/{queue}", vhostLogin, 0, putQueue, "Declare a queue"},
 	{"DELETE", "/api/queues/{vhost}/{queue}", vhostLogin, 0, deleteQueue, "Delete a queue; if-empty=true, if-unused=true"},
-	{"PATCH", "/api/queues/{vhost}/{queue}/arguments", vhostLogin, 0, patchArguments, "Change arguments of a queue that is there, null removes one: {\"arguments\":{\"x-max-length\":100}}; not in RabbitMQ"},
-	{"DELETE", "/api/queues/{vhost}/{queue}/contents", vhostLogin, 0, onQueueNode(deleteQueueContents), "Drop the messages that wait in a queue"},
-	{"POST", "/api/queues/{vhost}/{queue}/get", vhostLogin, 0, onQueueNode(postGet), "Take messages from a queue"},
-	{"GET", "/api/queues/{vhost}/{queue}/browse", vhostLogin, 0, onQueueNode(getBrowse), "Look at messages without taking them, page by page: limit, cursor, order, state, and conditions; not in RabbitMQ"},
+	{"PATCH", "/api/queues/{vhost}/{queue}/arguments", vhostLogin, 0, patchArguments, "Change the arguments of an existing queue; null removes one: {\"arguments\":{\"x-max-length\":100}}; not in RabbitMQ"},
+	{"DELETE", "/api/queues/{vhost}/{queue}/contents", vhostLogin, 0, onQueueNode(deleteQueueContents), "Purge a queue's ready messages"},
+	{"POST", "/api/queues/{vhost}/{queue}/get", vhostLogin, 0, onQueueNode(postGet), "Get messages from a queue"},
+	{"GET", "/api/queues/{vhost}/{queue}/browse", vhostLogin, 0, onQueueNode(getBrowse), "Browse messages without consuming them: limit, cursor, order, state and filter conditions; not in RabbitMQ"},
 	{"POST", "/api/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onQueueNode(postTransfer), "Move, copy or redrive messages: {\"action\":\"move\",\"destination\":{\"queue\":\"q\"}}; not in RabbitMQ"},
-	{"POST", "/api/queues/{vhost}/{queue}/actions", administrator, 0, postQueueAction, "Have another node lead a queue: {\"action\":\"lead\",\"node\":\"...\"}; force_lead takes one that lacks messages, which are lost; sync and cancel_sync are RabbitMQ's"},
+	{"POST", "/api/queues/{vhost}/{queue}/actions", administrator, 0, postQueueAction, "Move a queue's leader: {\"action\":\"lead\",\"node\":\"...\"}; force_lead promotes an unsynced replica and loses the messages it lacks; sync and cancel_sync are as in RabbitMQ"},
 
-	// Copies of quorum queues (replicas.go).
-	{"GET", "/api/queues/quorum/{vhost}/{queue}/status", vhostLogin, listOut, getReplicas, "The copies of a quorum queue"},
-	{"POST", "/api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, anyOut, postReplica, "Put a copy of a quorum queue on a node: {\"node\":\"...\"}"},
-	{"DELETE", "/api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, anyOut, deleteReplica, "Take the copy of a quorum queue from a node: {\"node\":\"...\"}"},
-	{"POST", "/api/queues/quorum/replicas/on/{node}/grow", administrator, anyOut, postGrow, "Put copies of quorum queues on a node: vhost_pattern, queue_pattern, strategy"},
-	{"DELETE", "/api/queues/quorum/replicas/on/{node}/shrink", administrator, anyOut, deleteShrink, "Take the copies of quorum queues from a node"},
+	// Replicas of quorum queues (replicas.go).
+	{"GET", "/api/queues/quorum/{vhost}/{queue}/status", vhostLogin, listOut, getReplicas, "The replicas of a quorum queue"},
+	{"POST", "/api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, anyOut, postReplica, "Add a replica of a quorum queue on a node: {\"node\":\"...\"}"},
+	{"DELETE", "/api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, anyOut, deleteReplica, "Remove the replica of a quorum queue from a node: {\"node\":\"...\"}"},
+	{"POST", "/api/queues/quorum/replicas/on/{node}/grow", administrator, anyOut, postGrow, "Add replicas of quorum queues on a node: vhost_pattern, queue_pattern, strategy"},
+	{"DELETE", "/api/queues/quorum/replicas/on/{node}/shrink", administrator, anyOut, deleteShrink, "Remove all quorum queue replicas from a node"},
 
-	// Messages on their way between queues (transfers.go).
+	// Transfers of messages between queues (transfers.go).
 	{"GET", "/api/transfers", anyLogin, live | listOut, getTransfers, "Transfers in the virtual hosts that you may see; not in RabbitMQ"},
 	{"GET", "/api/transfers/{id}", anyLogin, live, getTransfer, "One transfer; not in RabbitMQ"},
-	{"DELETE", "/api/transfers/{id}", anyLogin, 0, deleteTransfer, "Stop a transfer, if it runs, and forget it; its user or an administrator"},
-	{"POST", "/api/transfers/{id}/pause", anyLogin, anyOut, transferOrder((*broker.Broker).PauseTransfer), "Let a transfer wait; its user or an administrator"},
-	{"POST", "/api/transfers/{id}/resume", anyLogin, anyOut, transferOrder((*broker.Broker).ResumeTransfer), "Let a transfer go on; its user or an administrator"},
-	{"POST", "/api/transfers/{id}/stop", anyLogin, anyOut, transferOrder((*broker.Broker).StopTransfer), "End a transfer; its user or an administrator"},
+	{"DELETE", "/api/transfers/{id}", anyLogin, 0, deleteTransfer, "Stop and delete a transfer; for its owner or an administrator"},
+	{"POST", "/api/transfers/{id}/pause", anyLogin, anyOut, transferControl((*broker.Broker).PauseTransfer), "Pause a transfer; for its owner or an administrator"},
+	{"POST", "/api/transfers/{id}/resume", anyLogin, anyOut, transferControl((*broker.Broker).ResumeTransfer), "Resume a transfer; for its owner or an administrator"},
+	{"POST", "/api/transfers/{id}/stop", anyLogin, anyOut, transferControl((*broker.Broker).StopTransfer), "Stop a transfer; for its owner or an administrator"},
 
-	// Health (health.go, aliveness.go).
+	// Health checks (health.go).
 	{"GET", "/api/aliveness-test/{vhost}", vhostLogin, 0, getAliveness, "Declare a queue, publish to it, get the message"},
-	{"GET", "/api/healthchecks/node", anyLogin, 0, getNodeHealth, "Whether an alarm is on"},
-	{"GET", "/api/healthchecks/node/{node}", anyLogin, 0, getNodeHealth, "Whether an alarm is on"},
-	{"GET", "/api/health/checks/alarms", anyLogin, 0, getAlarms, "Fails while an alarm is on in the cluster"},
-	{"GET", "/api/health/checks/local-alarms", anyLogin, 0, getLocalAlarms, "Fails while an alarm is on on this node"},
-	{"GET", "/api/health/checks/certificate-expiration/{within}/{unit}", anyLogin, 0, onAskedNode(getCertificateHealth), "Fails when a certificate expires within that time"},
+	{"GET", "/api/healthchecks/node", anyLogin, 0, getNodeHealth, "Fails while the node has an alarm"},
+	{"GET", "/api/healthchecks/node/{node}", anyLogin, 0, getNodeHealth, "Fails while the node has an alarm"},
+	{"GET", "/api/health/checks/alarms", anyLogin, 0, getAlarms, "Fails while any node has an alarm"},
+	{"GET", "/api/health/checks/local-alarms", anyLogin, 0, getLocalAlarms, "Fails while this node has an alarm"},
+	{"GET", "/api/health/checks/certificate-expiration/{within}/{unit}", anyLogin, 0, onQueriedNode(getCertificateHealth), "Fails when a certificate expires within that time"},
 	{"GET", "/api/health/checks/port-listener/{port}", anyLogin, 0, getPortHealth, "Fails when nothing listens on a port"},
-	{"GET", "/api/health/checks/protocol-listener/{protocol}", anyLogin, 0, onAskedNode(getProtocolHealth), "Fails when nothing listens for a protocol"},
+	{"GET", "/api/health/checks/protocol-listener/{protocol}", anyLogin, 0, onQueriedNode(getProtocolHealth), "Fails when nothing listens for a protocol"},
 	{"GET", "/api/health/checks/virtual-hosts", anyLogin, 0, getVhostHealth, "Fails when a virtual host is down"},
-	{"GET", "/api/health/checks/node-is-mirror-sync-critical", anyLogin, 0, onAskedNode(getSyncHealth), "Fails when a queue's only copy in sync is on this node"},
-	{"GET", "/api/health/checks/node-is-quorum-critical", anyLogin, 0, onAskedNode(getQuorumHealth), "Fails when a quorum queue needs this node"},
+	{"GET", "/api/health/checks/node-is-mirror-sync-critical", anyLogin, 0, onQueriedNode(getSyncHealth), "Fails when this node has a queue's only in-sync replica"},
+	{"GET", "/api/health/checks/node-is-quorum-critical", anyLogin, 0, onQueriedNode(getQuorumHealth), "Fails when a quorum queue would lose its majority without this node"},
 	{"GET", "/api/health/checks/is-in-service", open, 0, getInService, "Fails when the node does not serve clients"},
-	{"GET", "/api/health/checks/below-node-connection-limit", open, 0, getBelowConnectionLimit, "Fails when no more connections are taken"},
-	{"GET", "/api/health/checks/reached-target-cluster-size", open, 0, getTargetSize, "Fails until the cluster has as many members as cluster-target-size says"},
+	{"GET", "/api/health/checks/below-node-connection-limit", open, 0, getBelowConnectionLimit, "Fails when the node's connection limit is reached"},
+	{"GET", "/api/health/checks/reached-target-cluster-size", open, 0, getTargetSize, "Fails until the cluster has cluster-target-size members"},
 	{"GET", "/api/health/checks/ready-to-serve-clients", open, 0, getInService, "Fails when the node does not serve clients"},
 }

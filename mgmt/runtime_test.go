@@ -15,8 +15,7 @@ import (
 	"amqpd/amqp"
 )
 
-// busy is a node with clients: guest and u each with a connection that published,
-// consumes and got something.
+// busy is a node with two clients, guest and u. Each has published, got and is consuming messages.
 type busy struct {
 	*fixture
 	guest, u *amqp091.Connection
@@ -37,7 +36,7 @@ func newBusy(t *testing.T) *busy {
 	return n
 }
 
-// client connects and uses a queue of that name in every way that is counted.
+// client connects and uses the named queue in every way that has a counter.
 func (n *busy) client(address, user, password, queue string) *amqp091.Connection {
 	t := n.t
 	t.Helper()
@@ -81,7 +80,7 @@ func (n *busy) client(address, user, password, queue string) *amqp091.Connection
 	return c
 }
 
-// answers decodes what a user gets for a GET.
+// answers decodes the response to a GET.
 func (n *busy) answers(path string, edits ...edit) (v any) {
 	n.t.Helper()
 	w := n.want(200, "", "GET", "/api"+path, "", edits...)
@@ -91,7 +90,7 @@ func (n *busy) answers(path string, edits ...edit) (v any) {
 	return v
 }
 
-// has checks that keys, dotted, of an answer have these values; "*" is any.
+// has checks the values at dotted keys of a response. "*" matches any value.
 func has(t *testing.T, path string, doc any, want map[string]any) {
 	t.Helper()
 	for key, value := range want {
@@ -114,7 +113,7 @@ func has(t *testing.T, path string, doc any, want map[string]any) {
 	}
 }
 
-// Connections, channels and consumers are shown as they are, in each of their places.
+// Connections, channels and consumers are reported correctly by every route that shows them.
 func TestRuntime(t *testing.T) {
 	n := newBusy(t)
 	n.shows("q", "messages_unacknowledged", "2")
@@ -163,7 +162,7 @@ func TestRuntime(t *testing.T) {
 	}
 }
 
-// A user without the tag monitoring sees its own connections and channels.
+// A user without the monitoring tag sees only their own connections and channels.
 func TestRuntime_Visibility(t *testing.T) {
 	n := newBusy(t)
 	own := as("u")
@@ -189,7 +188,7 @@ func TestRuntime_Visibility(t *testing.T) {
 			t.Errorf("u sees at %s what is of %q", path, got)
 		}
 		if path == "/vhosts/%2F/connections" {
-			n.want(401, "", "GET", "/api"+path, "", as("m")) // who has no permission there
+			n.want(401, "", "GET", "/api"+path, "", as("m")) // m has no permission there
 			continue
 		}
 		if got := users(n.answers(path, as("m"))); path != "/consumers" && !slices.Equal(got, []string{"guest", "u"}) {
@@ -221,7 +220,7 @@ func TestRuntime_Visibility(t *testing.T) {
 	}
 }
 
-// A client that is closed over HTTP is told why.
+// A client whose connection is closed over HTTP receives the reason.
 func TestRuntime_Close(t *testing.T) {
 	n := newBusy(t)
 	closed := n.u.NotifyClose(make(chan *amqp091.Error, 1))
@@ -231,7 +230,7 @@ func TestRuntime_Close(t *testing.T) {
 		if err == nil || err.Code != int(amqp.CodeConnectionForced) || err.Reason != "CONNECTION_FORCED - enough" {
 			t.Errorf("the client is told %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("the client is not closed")
 	}
 	n.eventually("[]", "/api/connections/username/u")

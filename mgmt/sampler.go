@@ -10,86 +10,85 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// sampler remembers how the figures of all nodes and of what is on them moved. One
-// goroutine takes samples at every multiple of tick; it visits the queues that
-// changed and every connection, so 50,000 idle queues cost nothing. Readers
-// compare what an object has now with what was sampled, so rates are there at
-// once and not at the next sample.
+// Sampler records the metrics of all nodes and their objects over time. One goroutine takes a sample
+// at every multiple of Interval. It visits every connection but only the queues that changed, so
+// 50,000 idle queues cost nothing. Readers compare an object's current value with the samples, so
+// rates respond immediately instead of at the next sample.
 //
-// No lock of the broker is taken while mu is held.
+// No broker lock is taken while mu is held.
 type sampler struct {
 	all   *nodes.All
-	clock func() int64 // unix milliseconds
+	clock func() int64 // Unix milliseconds
 	log   *slog.Logger
 
-	// sampling is held by who changes or saves a series, before mu. It is enough to read them.
+	// sampling is held, before mu, to change or save a series. Holding it is enough to read them.
 	sampling sync.Mutex
 	cursor   nodes.Cursor
 	readings []reading
 	ticks    int64 // samples taken
-	// basic is how long the pasts of queues, exchanges, connections and channels
-	// are kept now: retainBasic, halved so often.
+	// basic is the current retention for queues, exchanges, connections and channels: retainBasic,
+	// halved halvings times.
 	basic    retention
 	halvings int
-	archive  *archive // nil: nothing is saved
+	archive  *archive // nil if nothing is saved
 
 	mu          sync.RWMutex
-	total       *series      // of all nodes; all below is guarded by mu
-	nodes       book[string] // by name
-	links       book[linkName]
-	vhosts      book[string]
-	queues      book[uint64]
-	exchanges   book[objectName]
-	connections book[string]
-	channels    book[string]
-	// Nothing is known of these times. Those of objects may begin earlier than those of total and
-	// nodes, because objects wait for their turn to be saved.
+	total       *series           // cluster-wide; this and all below are guarded by mu
+	nodes       seriesMap[string] // by name
+	links       seriesMap[linkName]
+	vhosts      seriesMap[string]
+	queues      seriesMap[uint64]
+	exchanges   seriesMap[objectName]
+	connections seriesMap[string]
+	channels    seriesMap[string]
+	// Periods without samples. The gaps of objects may start earlier than those of the totals and
+	// nodes, because objects take turns being saved.
 	totalGaps, objectGaps gaps
 }
 
-// objectName is an object of a virtual host.
+// objectName identifies an object in a virtual host.
 type objectName struct{ vhost, name string }
 
-// reading is what a figure is now.
+// Reading is the current value of a metric.
 type reading struct {
-	figure figure
+	metric figure
 	value  int64
 }
 
-// sampled is a series with when it was last written.
-type sampled struct {
+// objectSeries is an object's series with its bookkeeping.
+type objectSeries struct {
 	series
-	at       int64          // unix second
-	record   *record        // nil: it is not saved
-	exchange *meta.Exchange // what the series of an exchange belongs to; an exchange has no ID
+	at       int64          // Unix time of the last update
+	record   *record        // nil if the series is not saved
+	exchange *meta.Exchange // identifies an exchange, which has no ID
 }
 
-// book is the series of the objects of one kind.
-type book[K comparable] map[K]*sampled
+// seriesMap holds the series of all objects of one kind.
+type seriesMap[K comparable] map[K]*objectSeries
 
-// find gives an object's series, nil where nothing is known of it.
-func (b book[K]) find(key K) *series {
+// find returns an object's series, or nil if it has none.
+func (b seriesMap[K]) find(key K) *series {
 	if s := b[key]; s != nil {
 		return &s.series
 	}
 	return nil
 }
 
-// note takes down an object. It returns its series if that has changed, else nil.
-func (b book[K]) note(keep retention, key K, now int64, readings []reading) *sampled {
+// update records an object's readings. It returns the series if it changed, and nil otherwise.
+func (b seriesMap[K]) update(keep retention, key K, now int64, readings []reading) *objectSeries {
 	s := b[key]
 	if s == nil {
-		s = &sampled{}
+		s = &objectSeries{}
 		b[key] = s
 	}
-	if s.at = now; !s.note(keep, now, readings) {
+	if s.at = now; !s.update(keep, now, readings) {
 		return nil
 	}
 	return s
 }
 
-// drop forgets the objects that are gone.
-func (b book[K]) drop(gone func(K, *sampled) bool) {
+// drop removes the objects for which gone returns true.
+func (b seriesMap[K]) drop(gone func(K, *objectSeries) bool) {
 	for key, s := range b {
 		if gone(key, s) {
 			s.record.delete()
@@ -98,19 +97,19 @@ func (b book[K]) drop(gone func(K, *sampled) bool) {
 	}
 }
 
-// keepSince drops the objects that no sample found since now.
-func (b book[K]) keepSince(now int64) {
-	b.drop(func(_ K, s *sampled) bool { return s.at < now })
+// dropUnseen removes the objects that were last sampled before now.
+func (b seriesMap[K]) dropUnseen(now int64) {
+	b.drop(func(_ K, s *objectSeries) bool { return s.at < now })
 }
 
-// newSampler begins with the present as the past.
+// NewSampler returns a sampler whose baseline is the current values. clock returns Unix milliseconds.
 func newSampler(all *nodes.All, clock func() int64, log *slog.Logger) *sampler {
 	s := &sampler{all: all, clock: clock, log: log, basic: retainBasic}
 	s.reset()
 	return s
 }
 
-// run takes samples until stop is closed, and tells of each when it is taken.
+// Run takes samples until stop is closed, and calls taken after each.
 func (s *sampler) run(stop <-chan struct{}, taken func()) {
 	timer := time.NewTimer(s.untilNext())
 	defer timer.Stop()
@@ -126,16 +125,16 @@ func (s *sampler) run(stop <-chan struct{}, taken func()) {
 	}
 }
 
-// nextSample is the unix second of the next sample.
+// nextSample returns the Unix time of the next sample.
 func (s *sampler) nextSample() int64 { return (s.clock()/1000/tick + 1) * tick }
 
-// untilNext is how long it is to the next moment for a sample.
+// untilNext returns the time until the next sample.
 func (s *sampler) untilNext() time.Duration {
 	const every = tick * 1000
 	return time.Duration(every-s.clock()%every) * time.Millisecond
 }
 
-// sample writes down everything that moved, as of unix second now.
+// Sample records everything that changed, as of Unix time now.
 func (s *sampler) sample(now int64) {
 	s.sampling.Lock()
 	defer s.sampling.Unlock()
@@ -148,181 +147,179 @@ func (s *sampler) sample(now int64) {
 	}
 }
 
-// sweepEvery is the ticks between two looks for pasts that nobody can ask for
-// any more.
+// sweepEvery is the number of samples between sweeps for expired history.
 const sweepEvery = 24
 
-// always in place of a second says that what is now has been so all along.
-const always = 0
+// baseline, passed as a time, means that the current values have always applied.
+const baseline = 0
 
 func (s *sampler) sampleNodes(now int64) {
 	s.all.Look(0)
 	total, list := totalReadings(s.all), s.all.Nodes()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.total.note(retainGlobal, now, total) {
+	if s.total.update(retainGlobal, now, total) {
 		s.archive.totalChanged()
 	}
 	for i := range list {
 		if list[i].Known {
-			s.nodes.note(retainGlobal, list[i].Name, now, nodeReadings(&list[i]))
+			s.nodes.update(retainGlobal, list[i].Name, now, nodeReadings(&list[i]))
 		}
 		for j := range list[i].Links {
 			l := &list[i].Links[j]
-			s.links.note(retainGlobal, linkName{list[i].Name, l.Node}, now, linkReadings(l))
+			s.links.update(retainGlobal, linkName{list[i].Name, l.Node}, now, linkReadings(l))
 		}
 	}
-	s.nodes.keepSince(now)
-	s.links.keepSince(now)
+	s.nodes.dropUnseen(now)
+	s.links.dropUnseen(now)
 }
 
-// sampleObjects writes down the figures of every connection and of queues that changed, and
-// forgets what is gone, but for queues, which sweep forgets.
+// sampleObjects records every connection and the queues that changed. It drops deleted objects, except
+// queues, which Sweep drops.
 func (s *sampler) sampleObjects(now int64) {
 	view := s.all.Definitions()
 	for v := range view.Vhosts() {
 		if t, ok := s.all.VhostTotals(v.Name); ok {
-			s.archive.vhostChanged(v.Name, noteByName(s, &s.vhosts, retainGlobal, v.Name, now, vhostReadings(s.readings[:0], &t)))
+			s.archive.vhostChanged(v.Name, updateByName(s, &s.vhosts, retainGlobal, v.Name, now, vhostReadings(s.readings[:0], &t)))
 		}
 	}
-	keepSince(s, &s.vhosts, now)
+	dropUnseen(s, &s.vhosts, now)
 	s.cursor = s.all.VisitQueues(s.cursor, func(q *broker.QueueSample) bool {
-		s.archive.queueChanged(view, q.ID, note(s, &s.queues, s.basic, q.ID, now, queueReadings(s.readings[:0], q)))
+		s.archive.queueChanged(view, q.ID, update(s, &s.queues, s.basic, q.ID, now, queueReadings(s.readings[:0], q)))
 		return true
 	})
 	s.sampleExchanges(view, now)
 	s.all.EachConnection(func(v *broker.ConnectionView) bool {
-		noteByName(s, &s.connections, s.basic, v.Name, now,
+		updateByName(s, &s.connections, s.basic, v.Name, now,
 			append(s.readings[:0], reading{figReceived, int64(v.Received)}, reading{figSent, int64(v.Sent)}))
 		return true
 	})
-	keepSince(s, &s.connections, now)
+	dropUnseen(s, &s.connections, now)
 	s.all.EachChannel(func(v *broker.ChannelView) bool {
-		noteByName(s, &s.channels, s.basic, v.Name, now, counterReadings(s.readings[:0], &v.Stats))
+		updateByName(s, &s.channels, s.basic, v.Name, now, counterReadings(s.readings[:0], &v.Stats))
 		return true
 	})
-	keepSince(s, &s.channels, now)
+	dropUnseen(s, &s.channels, now)
 }
 
-// sampleExchanges keeps the past of an exchange as long as its definition is the same one. It
-// may have a past and no counters, after a restart.
+// sampleExchanges keeps an exchange's history for as long as its definition stays the same object.
+// After a restart an exchange may have history but no counters.
 func (s *sampler) sampleExchanges(view *meta.View, now int64) {
 	s.mu.Lock()
-	s.exchanges.drop(func(name objectName, x *sampled) bool {
-		defined, there := view.Exchange(name.vhost, name.name)
-		return !there || defined != x.exchange
+	s.exchanges.drop(func(name objectName, x *objectSeries) bool {
+		defined, exists := view.Exchange(name.vhost, name.name)
+		return !exists || defined != x.exchange
 	})
 	s.mu.Unlock()
 	s.all.VisitExchanges(func(x *broker.ExchangeSample) bool {
 		name := objectName{x.Vhost, x.Name}
-		changed := note(s, &s.exchanges, s.basic, name, now, counterReadings(s.readings[:0], &x.Stats))
-		s.exchanges[name].exchange, _ = s.all.Definitions().Exchange(x.Vhost, x.Name) // it may be newer than view
+		changed := update(s, &s.exchanges, s.basic, name, now, counterReadings(s.readings[:0], &x.Stats))
+		s.exchanges[name].exchange, _ = s.all.Definitions().Exchange(x.Vhost, x.Name) // may be newer than view
 		s.archive.exchangeChanged(changed)
 		return true
 	})
 }
 
-// note is book.note under the lock. The readings' memory is used again.
-func note[K comparable](s *sampler, b *book[K], keep retention, key K, now int64, readings []reading) *sampled {
+// update calls seriesMap.update under the lock, and keeps the readings slice for reuse.
+func update[K comparable](s *sampler, b *seriesMap[K], keep retention, key K, now int64, readings []reading) *objectSeries {
 	s.readings = readings
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return b.note(keep, key, now, readings)
+	return b.update(keep, key, now, readings)
 }
 
-// noteByName is note for an object that is known by its name alone: one whose counters have
-// fallen is another one of the same name.
-func noteByName[K comparable](s *sampler, b *book[K], keep retention, key K, now int64, readings []reading) *sampled {
-	if old := (*b)[key]; old != nil && old.at != now && old.fell(readings) {
+// updateByName is update for an object identified only by name. If its counters have decreased, it is
+// a new object with the same name.
+func updateByName[K comparable](s *sampler, b *seriesMap[K], keep retention, key K, now int64, readings []reading) *objectSeries {
+	if old := (*b)[key]; old != nil && old.at != now && old.counterDecreased(readings) {
 		s.mu.Lock()
 		old.record.delete()
 		delete(*b, key)
 		s.mu.Unlock()
 	}
-	return note(s, b, keep, key, now, readings)
+	return update(s, b, keep, key, now, readings)
 }
 
-// keepSince drops the objects of a book that no sample found since now.
-func keepSince[K comparable](s *sampler, b *book[K], now int64) {
+// dropUnseen calls seriesMap.dropUnseen under the lock.
+func dropUnseen[K comparable](s *sampler, b *seriesMap[K], now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b.keepSince(now)
+	b.dropUnseen(now)
 }
 
-// sweep forgets queues that are gone and pasts that no span reaches, and sees to
-// it that the rest keeps to its budget.
+// Sweep drops deleted queues and expired history, and adjusts the retention to the memory budget. It
+// must not run concurrently with Sample, which calls it periodically.
 func (s *sampler) sweep(now int64) {
 	view := s.all.Definitions()
 	s.mu.Lock()
-	s.queues.drop(func(id uint64, _ *sampled) bool {
-		_, there := view.QueueByID(id)
-		return !there
+	s.queues.drop(func(id uint64, _ *objectSeries) bool {
+		_, exists := view.QueueByID(id)
+		return !exists
 	})
-	octets := s.queues.forget(s.basic, now) + s.exchanges.forget(s.basic, now) +
-		s.connections.forget(s.basic, now) + s.channels.forget(s.basic, now)
+	size := s.queues.expire(s.basic, now) + s.exchanges.expire(s.basic, now) +
+		s.connections.expire(s.basic, now) + s.channels.expire(s.basic, now)
 	s.mu.Unlock()
-	s.keepTo(s.budget(), octets)
+	s.adjustRetention(s.budget(), size)
 }
 
-// forget drops pasts that no span reaches and returns about what is left, in
-// bytes.
-func (b book[K]) forget(keep retention, now int64) (octets int) {
+// expire drops expired history and returns the approximate size of the rest, in bytes.
+func (b seriesMap[K]) expire(keep retention, now int64) (size int) {
 	for _, s := range b {
-		if !s.forget(keep, now) {
+		if !s.expire(keep, now) {
 			s.record.shrink()
 		}
-		octets += s.octets() + bookOctets
+		size += s.size() + entryOverhead
 	}
-	return octets
+	return size
 }
 
-// bookOctets is about what an entry of a book takes besides its lines.
-const bookOctets = 110
+// entryOverhead is the approximate size of a seriesMap entry without its metrics, in bytes.
+const entryOverhead = 110
 
-// The budget of pasts: a share of the memory limit, or budgetAlone bytes where
-// there is none. An object keeps six steps of each span at least, so a node
-// with very many of them may take more.
+// The memory budget for history is a fraction of the memory limit, or defaultBudget bytes if there is
+// no limit. Every object keeps at least six steps of each span, so a node with very many objects may
+// exceed the budget.
 const (
-	budgetShare  = 16
-	budgetAlone  = 256 << 20
-	mostHalvings = 6
+	budgetShare   = 16
+	defaultBudget = 256 << 20
+	maxHalvings   = 6
 )
 
 func (s *sampler) budget() int {
 	if limit := s.all.Own().MemoryLimit; limit > 0 {
 		return int(min(limit/budgetShare, 1<<40))
 	}
-	return budgetAlone
+	return defaultBudget
 }
 
-// keepTo halves how long pasts are kept when they take more than the budget, and
-// doubles it when they take far less.
-func (s *sampler) keepTo(budget, octets int) {
+// adjustRetention halves the retention when history exceeds the budget, and doubles it when history is
+// far below it.
+func (s *sampler) adjustRetention(budget, size int) {
 	switch {
-	case octets > budget && s.halvings < mostHalvings:
+	case size > budget && s.halvings < maxHalvings:
 		s.halvings++
-	case octets < budget/4 && s.halvings > 0:
+	case size < budget/4 && s.halvings > 0:
 		s.halvings--
 	default:
 		return
 	}
 	s.basic = retainBasic.shortened(s.halvings)
-	s.log.Info("how long the figures of queues, connections and channels are kept has changed",
-		"octets", octets, "budget", budget, "fine_seconds", s.basic[0].age, "coarse_seconds", s.basic[1].age)
+	s.log.Info("changed the retention of queue, connection and channel statistics",
+		"octets", size, "budget", budget, "fine_seconds", s.basic[0].age, "coarse_seconds", s.basic[1].age)
 }
 
-// reset forgets every past: what is now counts as having always been so.
+// Reset discards all history and makes the current values the baseline.
 func (s *sampler) reset() {
 	s.sampling.Lock()
 	defer s.sampling.Unlock()
 	s.mu.Lock()
-	s.total, s.nodes, s.links = &series{}, book[string]{}, book[linkName]{}
-	s.vhosts, s.queues, s.exchanges = book[string]{}, book[uint64]{}, book[objectName]{}
-	s.connections, s.channels = book[string]{}, book[string]{}
+	s.total, s.nodes, s.links = &series{}, seriesMap[string]{}, seriesMap[linkName]{}
+	s.vhosts, s.queues, s.exchanges = seriesMap[string]{}, seriesMap[uint64]{}, seriesMap[objectName]{}
+	s.connections, s.channels = seriesMap[string]{}, seriesMap[string]{}
 	s.totalGaps, s.objectGaps = nil, nil
 	s.mu.Unlock()
 	s.cursor = nodes.Cursor{}
 	s.archive.clear()
-	s.sampleNodes(always)
-	s.sampleObjects(always)
+	s.sampleNodes(baseline)
+	s.sampleObjects(baseline)
 }

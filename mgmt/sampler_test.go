@@ -11,8 +11,8 @@ import (
 	"amqpd/broker"
 )
 
-// A queue's past takes this much of the heap, in bytes with everything around
-// it. docs/performance.md says these numbers.
+// This test limits the heap used by one queue's history, overhead included. docs/performance.md quotes
+// these numbers.
 func TestSampler_MemoryOfAQueue(t *testing.T) {
 	const count = 200
 	for _, c := range []struct {
@@ -35,7 +35,7 @@ func TestSampler_MemoryOfAQueue(t *testing.T) {
 		{"used all the time", func(q *broker.QueueSample, _ int) { busyQueue(q) }, 10_000},
 	} {
 		samples := make([]broker.QueueSample, count)
-		queues := book[uint64]{}
+		queues := seriesMap[uint64]{}
 		var readings []reading
 		estimate := 0
 		before := heap()
@@ -48,19 +48,19 @@ func TestSampler_MemoryOfAQueue(t *testing.T) {
 					continue
 				}
 				readings = queueReadings(readings[:0], q)
-				queues.note(retainBasic, uint64(i), now, readings)
+				queues.update(retainBasic, uint64(i), now, readings)
 			}
 			if k%sweepEvery == 0 {
-				estimate = queues.forget(retainBasic, now)
+				estimate = queues.expire(retainBasic, now)
 			}
 		}
-		octets, guess := float64(heap()-before)/count, float64(estimate)/count
-		t.Logf("%s: %.0f octets a queue, estimated %.0f", c.name, octets, guess)
-		if octets > c.most {
-			t.Errorf("%s: %.0f octets a queue, want at most %.0f", c.name, octets, c.most)
+		size, guess := float64(heap()-before)/count, float64(estimate)/count
+		t.Logf("%s: %.0f bytes a queue, estimated %.0f", c.name, size, guess)
+		if size > c.most {
+			t.Errorf("%s: %.0f bytes a queue, want at most %.0f", c.name, size, c.most)
 		}
-		if octets > 500 && math.Abs(octets-guess)/octets > 0.25 {
-			t.Errorf("%s: %.0f octets a queue were estimated to be %.0f", c.name, octets, guess)
+		if size > 500 && math.Abs(size-guess)/size > 0.25 {
+			t.Errorf("%s: %.0f bytes a queue were estimated to be %.0f", c.name, size, guess)
 		}
 		runtime.KeepAlive(queues)
 		runtime.KeepAlive(samples)
@@ -68,8 +68,8 @@ func TestSampler_MemoryOfAQueue(t *testing.T) {
 	}
 }
 
-// busyQueue is five seconds of a queue with traffic: all figures that a
-// publisher with confirms and a consumer with acknowledgements move.
+// busyQueue simulates five seconds of traffic. It changes every metric that a publisher with confirms
+// and a consumer with acknowledgements would.
 func busyQueue(q *broker.QueueSample) {
 	n := uint64(rand.Int64N(20_000))
 	q.Stats[broker.Publish] += n
@@ -79,7 +79,7 @@ func busyQueue(q *broker.QueueSample) {
 	q.Ready, q.Unacked = rand.IntN(1000), rand.IntN(100)
 }
 
-// heap is what lives after a collection, in bytes.
+// heap returns the live heap after a garbage collection, in bytes.
 func heap() int64 {
 	runtime.GC()
 	runtime.GC()
@@ -88,17 +88,17 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// Under its budget the sampler keeps what it promises; above it gives up the
-// older half, again and again, and takes it back when there is room.
+// Within its budget the sampler keeps the full retention. Above it, the sampler repeatedly halves the
+// retention, and restores it when there is room.
 func TestSampler_KeepsToItsBudget(t *testing.T) {
 	s := sampler{log: slog.New(slog.DiscardHandler), basic: retainBasic}
-	for _, c := range []struct{ octets, fine, coarse int64 }{
+	for _, c := range []struct{ size, fine, coarse int64 }{
 		{1000, 600, 3600}, {1001, 300, 1800}, {1001, 150, 900}, {250, 150, 900}, {249, 300, 1800}, {0, 600, 3600}, {0, 600, 3600},
 		{2000, 300, 1800}, {2000, 150, 900}, {2000, 75, 450}, {2000, 37, 360}, {2000, 30, 360}, {2000, 30, 360}, {2000, 30, 360},
 	} {
-		s.keepTo(1000, int(c.octets))
+		s.adjustRetention(1000, int(c.size))
 		if want := (retention{{5, c.fine}, {60, c.coarse}}); !slices.Equal(s.basic, want) {
-			t.Errorf("%d octets of 1000: %v is kept, want %v", c.octets, s.basic, want)
+			t.Errorf("%d bytes of 1000: %v is kept, want %v", c.size, s.basic, want)
 		}
 	}
 	if rateBase(0) < -1000*s.basic[0].age {

@@ -11,10 +11,10 @@ import (
 	"amqpd/store"
 )
 
-// newLoggedNode is newNode with both logs, at debug.
-func newLoggedNode(t *testing.T) (*fixture, *heard) {
+// newLoggedNode is like newNode, but captures the log and the audit log at debug level.
+func newLoggedNode(t *testing.T) (*fixture, *syncBuffer) {
 	t.Helper()
-	book := &heard{}
+	book := &syncBuffer{}
 	log := slog.New(slog.NewTextHandler(book, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	b, err := broker.Open(broker.Options{NodeName: "amqpd@test", DataDir: t.TempDir(), Sync: store.SyncOS, Log: log, Audit: log})
 	if err != nil {
@@ -30,8 +30,8 @@ func newLoggedNode(t *testing.T) (*fixture, *heard) {
 	return &fixture{s, t}, book
 }
 
-// TestSecrets walks every route with a secret in every place that may hold one,
-// and looks for it in the logs.
+// TestSecrets calls every route with a secret in every place that may hold one, and checks that it
+// appears in no log.
 func TestSecrets(t *testing.T) {
 	const secret = "PSST-4711"
 	packed := base64.StdEncoding.EncodeToString([]byte(secret))
@@ -64,7 +64,7 @@ func TestSecrets(t *testing.T) {
 	}
 	for _, r := range n.routes {
 		if r.path == "/api/events" {
-			continue // has no end
+			continue // never ends
 		}
 		path := strings.ReplaceAll(r.path, "{vhost}", "%2F")
 		path = strings.NewReplacer("{user}", "s", "{component}", "shovel", "{node}", "amqpd@test").Replace(path)
@@ -86,7 +86,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// TestAudit holds what the audit log says of what is done over HTTP.
+// TestAudit checks the audit records of actions over HTTP.
 func TestAudit(t *testing.T) {
 	n, book := newLoggedNode(t)
 	n.addUser("m", []string{"management"}, "/")

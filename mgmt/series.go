@@ -5,97 +5,96 @@ import (
 	"unsafe"
 )
 
-// history is the past of one figure, a track for every span of its retention.
-type history []track
+// tracks is the history of one metric: one track per retention span.
+type tracks []track
 
-// newHistory begins before second now with the value that the figure has had.
-func newHistory(keep retention, now, value int64) history {
-	h := make(history, len(keep))
+// newTracks starts a history in which the metric had value until just before Unix time now.
+func newTracks(keep retention, now, value int64) tracks {
+	h := make(tracks, len(keep))
 	for i, s := range keep {
 		h[i] = newTrack(stepOf(now, s.step)-1, value)
 	}
 	return h
 }
 
-// stepOf is the number of the step that ends at second now or contains it.
+// stepOf returns the number of the step that contains Unix time now or ends at it.
 func stepOf(now, step int64) int64 { return (now + step - 1) / step }
 
-// line is one figure of an object: what it was when it was sampled last and,
-// when it moved within the longest span, how it came there.
-type line struct {
-	value int64
-	past  history
-	// offset is what a counter had reached before it began again at 0. past holds value+offset,
-	// so that it never falls.
+// entry is one metric of an object: its last sampled value and, if it changed within the longest span,
+// its history.
+type entry struct {
+	value  int64
+	tracks tracks
+	// offset is the value that a counter had reached before it restarted at 0. The tracks hold
+	// value+offset, which never decreases.
 	offset int64
-	figure figure
+	metric figure
 }
 
-// series is what is remembered of one object's figures. A figure that has
-// always been 0 takes no room. Several lines of one figure count as their sum,
-// which only readers make use of. The zero series is ready for use; whoever owns
-// it sees to it that nobody reads while put or forget runs.
-type series struct{ lines []line }
+// series holds the metrics of one object. A metric that has always been 0 takes no space. Several
+// entries for one metric are summed, which only readers make use of. The zero series is ready for use.
+// Its owner must exclude readers while put or expire runs.
+type series struct{ entries []entry }
 
-// line finds a figure, nil where it has always been 0.
-func (s *series) line(f figure) *line {
-	for i := range s.lines {
-		if s.lines[i].figure == f {
-			return &s.lines[i]
+// entry returns a metric's entry, or nil if the metric has always been 0.
+func (s *series) entry(f figure) *entry {
+	for i := range s.entries {
+		if s.entries[i].metric == f {
+			return &s.entries[i]
 		}
 	}
 	return nil
 }
 
-// start takes f as having been value for as long as anybody remembers.
+// start sets f to value, as if it had always had that value.
 func (s *series) start(f figure, value int64) {
-	if l := s.line(f); l != nil {
-		l.value, l.past, l.offset = value, nil, 0
+	if l := s.entry(f); l != nil {
+		l.value, l.tracks, l.offset = value, nil, 0
 	} else if value != 0 {
-		s.lines = append(s.lines, line{figure: f, value: value})
+		s.entries = append(s.entries, entry{metric: f, value: value})
 	}
 }
 
-// note takes down figures, at unix second now or as having always been so, and reports
-// whether a past has changed.
-func (s *series) note(keep retention, now int64, readings []reading) (changed bool) {
+// update records readings at Unix time now, or as the baseline, and reports whether the history
+// changed.
+func (s *series) update(keep retention, now int64, readings []reading) (changed bool) {
 	for _, r := range readings {
-		if now == always {
-			s.start(r.figure, r.value)
-		} else if s.put(keep, now, r.figure, r.value) {
+		if now == baseline {
+			s.start(r.metric, r.value)
+		} else if s.put(keep, now, r.metric, r.value) {
 			changed = true
 		}
 	}
 	return changed
 }
 
-// fell reports whether a counter is lower in readings than it was.
-func (s *series) fell(readings []reading) bool {
+// counterDecreased reports whether any counter in readings is below its last sample.
+func (s *series) counterDecreased(readings []reading) bool {
 	for _, r := range readings {
-		if l := s.line(r.figure); l != nil && r.value < l.value && !r.figure.gauge() {
+		if l := s.entry(r.metric); l != nil && r.value < l.value && !r.metric.gauge() {
 			return true
 		}
 	}
 	return false
 }
 
-// rebase has a counter go on from value without a step in its past.
-func (l *line) rebase(value int64) {
-	if l.past != nil {
+// rebase sets a counter to value without causing a jump in its history.
+func (l *entry) rebase(value int64) {
+	if l.tracks != nil {
 		l.offset += l.value - value
 	}
 	l.value = value
 }
 
-// resume continues a series of an earlier process at unix second now, with what the figures are
-// in this one, and reports whether a past has changed. current may be nil.
+// resume continues a series from an earlier process at Unix time now, using this process's current
+// values, and reports whether the history changed. current may be nil.
 func (s *series) resume(keep retention, now int64, current *series) (changed bool) {
-	for f := range numFigures {
+	for f := range numMetrics {
 		var value int64
-		if current != nil && current.line(f) != nil {
-			value = current.line(f).value
+		if current != nil && current.entry(f) != nil {
+			value = current.entry(f).value
 		}
-		switch l := s.line(f); {
+		switch l := s.entry(f); {
 		case f.gauge():
 			changed = s.put(keep, now, f, value) || changed
 		case l != nil:
@@ -107,52 +106,52 @@ func (s *series) resume(keep retention, now int64, current *series) (changed boo
 	return changed
 }
 
-// put samples f at unix second now, and reports whether its past has changed.
+// put samples f at Unix time now and reports whether its history changed.
 func (s *series) put(keep retention, now int64, f figure, value int64) bool {
-	l := s.line(f)
+	l := s.entry(f)
 	if l == nil {
 		if value == 0 {
 			return false
 		}
-		s.lines = append(s.lines, line{figure: f})
-		l = &s.lines[len(s.lines)-1]
+		s.entries = append(s.entries, entry{metric: f})
+		l = &s.entries[len(s.entries)-1]
 	}
-	if value < l.value && !f.gauge() { // the node that counts has restarted
+	if value < l.value && !f.gauge() { // the counting node has restarted
 		l.rebase(value)
 	}
 	changed := value != l.value
-	if l.past == nil {
+	if l.tracks == nil {
 		if !changed {
 			return false
 		}
-		l.past = newHistory(keep, now, l.value)
+		l.tracks = newTracks(keep, now, l.value)
 	}
 	l.value = value
 	for i, span := range keep {
-		at := max(stepOf(now, span.step), l.past[i].last.at) // the clock may have been set back
-		l.past[i].put(at, value+l.offset)
-		l.past[i].forget(at - span.age/span.step - 1)
+		at := max(stepOf(now, span.step), l.tracks[i].last.at) // the clock may have been set back
+		l.tracks[i].put(at, value+l.offset)
+		l.tracks[i].expire(at - span.age/span.step - 1)
 	}
 	return changed
 }
 
-// forget drops what no span reaches any more and tells whether any past is left.
-func (s *series) forget(keep retention, now int64) bool {
+// expire drops samples older than their span and reports whether any history remains.
+func (s *series) expire(keep retention, now int64) bool {
 	moved := false
-	for i := range s.lines {
-		l := &s.lines[i]
-		if l.past == nil {
+	for i := range s.entries {
+		l := &s.entries[i]
+		if l.tracks == nil {
 			continue
 		}
 		flat := true
 		for j, span := range keep {
-			before := len(l.past[j].buf)
-			l.past[j].forget(stepOf(now, span.step) - span.age/span.step - 1)
-			l.past[j].pack(before - len(l.past[j].buf))
-			flat = flat && l.past[j].flat()
+			before := len(l.tracks[j].buf)
+			l.tracks[j].expire(stepOf(now, span.step) - span.age/span.step - 1)
+			l.tracks[j].compact(before - len(l.tracks[j].buf))
+			flat = flat && l.tracks[j].flat()
 		}
 		if flat {
-			l.past, l.offset = nil, 0
+			l.tracks, l.offset = nil, 0
 		} else {
 			moved = true
 		}
@@ -160,59 +159,58 @@ func (s *series) forget(keep retention, now int64) bool {
 	return moved
 }
 
-// hasPast reports whether any figure has a past.
-func (s *series) hasPast() bool {
-	return slices.ContainsFunc(s.lines, func(l line) bool { return l.past != nil })
+// hasHistory reports whether any metric has history.
+func (s *series) hasHistory() bool {
+	return slices.ContainsFunc(s.entries, func(l entry) bool { return l.tracks != nil })
 }
 
-// moved reports whether one of the figures has a past. The series may be nil.
-func (s *series) moved(figures ...figure) bool {
-	return s != nil && slices.ContainsFunc(s.lines, func(l line) bool { return l.past != nil && slices.Contains(figures, l.figure) })
+// hasHistoryOf reports whether any of the given metrics has history. s may be nil.
+func (s *series) hasHistoryOf(figures ...figure) bool {
+	return s != nil && slices.ContainsFunc(s.entries, func(l entry) bool { return l.tracks != nil && slices.Contains(figures, l.metric) })
 }
 
-// bytes is about what the series takes.
-func (s *series) octets() int {
-	n := cap(s.lines) * int(unsafe.Sizeof(line{}))
-	for i := range s.lines {
-		for j := range s.lines[i].past {
-			n += s.lines[i].past[j].octets()
+// size returns the approximate memory use of the series, in bytes.
+func (s *series) size() int {
+	n := cap(s.entries) * int(unsafe.Sizeof(entry{}))
+	for i := range s.entries {
+		for j := range s.entries[i].tracks {
+			n += s.entries[i].tracks[j].size()
 		}
 	}
 	return n
 }
 
-// rateSpan is the least time a rate is taken over, in milliseconds: shorter ones
-// jump with every batch of a client.
+// rateSpan is the shortest period, in milliseconds, over which a rate is computed. Shorter periods
+// would jump with every client batch.
 const rateSpan = 3000
 
-// rateBase is the sampled moment, in unix milliseconds, that a rate at now is
-// taken from: between rateSpan and a tick more ago.
+// rateBase returns the sample time, in Unix milliseconds, from which a rate at now is computed. It is
+// between rateSpan and rateSpan plus one Interval ago.
 func rateBase(now int64) int64 { return (now - rateSpan) / (tick * 1000) * (tick * 1000) }
 
-// at returns what f was at unix millisecond base, a moment when samples are taken
-// and not long ago.
+// at returns the value of f at base, a recent sample time in Unix milliseconds.
 func (s *series) at(f figure, base int64) (sum int64) {
-	for i := range s.lines {
-		switch l := &s.lines[i]; {
-		case l.figure != f:
-		case l.past == nil:
+	for i := range s.entries {
+		switch l := &s.entries[i]; {
+		case l.metric != f:
+		case l.tracks == nil:
 			sum += l.value
 		default:
-			sum += l.past[0].value(base/(tick*1000)) - l.offset
+			sum += l.tracks[0].value(base/(tick*1000)) - l.offset
 		}
 	}
 	return sum
 }
 
-// rate is the change per second of figures that together are value at unix
-// millisecond now.
+// rate returns the change per second of the sum of the given metrics. That sum is value at now, in
+// Unix milliseconds.
 func (s *series) rate(sum []figure, value, now int64) float64 {
 	base := rateBase(now)
 	var before int64
 	for _, f := range sum {
 		before += s.at(f, base)
 	}
-	if value < before && !sum[0].gauge() { // the node that counts has restarted since the last sample
+	if value < before && !sum[0].gauge() { // the counting node restarted after the last sample
 		return 0
 	}
 	return float64(value-before) * 1000 / float64(now-base)

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A track gives back what a plain list of samples would, as far as it reaches.
+// Within its retention, a track returns the same values as a plain list of samples.
 func TestTrack_GivesBackWhatWasPut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const keep = 20
@@ -27,7 +27,7 @@ func TestTrack_GivesBackWhatWasPut(t *testing.T) {
 			}
 			known[now] = known[now] + rapid.Int64Range(-2, 9).Draw(t, "change")
 			tr.put(now, known[now])
-			tr.forget(now - keep)
+			tr.expire(now - keep)
 		}
 		for at := max(now-keep, 100); at <= now+2; at++ {
 			want, ok := known[at]
@@ -58,7 +58,7 @@ func TestTrack_ValueBeforeItBegan(t *testing.T) {
 	}
 }
 
-// A figure that moves all the time and one that never does take as little memory as promised.
+// A constantly changing metric and an idle one stay within their memory limits.
 func TestSeries_Cost(t *testing.T) {
 	var idle, busy series
 	n := int64(0)
@@ -67,15 +67,15 @@ func TestSeries_Cost(t *testing.T) {
 		n += rand.Int64N(20000)
 		busy.put(retainBasic, now, 1, n)
 	}
-	if len(idle.lines) != 0 {
-		t.Errorf("an idle figure takes %d lines", len(idle.lines))
+	if len(idle.entries) != 0 {
+		t.Errorf("an idle figure takes %d lines", len(idle.entries))
 	}
-	size := int(unsafe.Sizeof(line{}))
-	for _, tr := range busy.lines[0].past {
+	size := int(unsafe.Sizeof(entry{}))
+	for _, tr := range busy.entries[0].tracks {
 		size += int(unsafe.Sizeof(tr)) + cap(tr.buf)
 	}
 	if size > 2<<10 {
-		t.Errorf("a busy figure takes %d octets", size)
+		t.Errorf("a busy figure takes %d bytes", size)
 	}
 }
 
@@ -86,10 +86,10 @@ func TestSeries_ForgetsWhatStoodStill(t *testing.T) {
 	for now := int64(1010); now < 1005+3600; now += tick {
 		s.put(retainBasic, now, 1, 10)
 	}
-	if !s.forget(retainBasic, 4500) {
+	if !s.expire(retainBasic, 4500) {
 		t.Error("the change is forgotten within the hour")
 	}
-	if s.forget(retainBasic, 4800) {
+	if s.expire(retainBasic, 4800) {
 		t.Error("the change is not forgotten after the hour")
 	}
 	if got := s.at(1, rateBase(4_900_000)); got != 10 {
@@ -125,7 +125,7 @@ func TestSeries_StartIsNoMovement(t *testing.T) {
 	if got := s.rate([]figure{2}, 1000, 50_000); got != 0 {
 		t.Errorf("rate %v, want 0", got)
 	}
-	if got := s.lines[0].past; got != nil {
+	if got := s.entries[0].tracks; got != nil {
 		t.Errorf("past = %v, want none", got)
 	}
 }
@@ -138,7 +138,8 @@ func TestRetention_Choose(t *testing.T) {
 	}
 }
 
-// Ten minutes in steps of a tick come from the finest span at any moment between two samples.
+// At any time between two samples, a ten-minute window at full resolution is served from the finest
+// span.
 func TestSeries_FinestSpanBetweenSamples(t *testing.T) {
 	var s series
 	s.put(retainBasic, 6010, 1, 7)

@@ -19,72 +19,73 @@ import (
 	"amqpd/web"
 )
 
-// Bounds on what one client may cost. Times are for one step, not for a whole
-// answer: a slow but living client gets its list of 50,000 queues.
+// Limits on what one client may cost. Timeouts apply to one step, not to a whole response, so a slow
+// client that keeps reading gets its list of 50,000 queues.
 const (
-	headerTimeout  = 10 * time.Second // from the first byte to the end of the head
-	idleTimeout    = 2 * time.Minute  // between two requests of a connection
-	bodyTimeout    = time.Minute      // for the whole body of a request
-	writeTimeout   = 30 * time.Second // for one buffer of an answer
+	headerTimeout  = 10 * time.Second // from the first byte to the end of the headers
+	idleTimeout    = 2 * time.Minute  // between two requests on a connection
+	bodyTimeout    = time.Minute      // for a whole request body
+	writeTimeout   = 30 * time.Second // for one buffer of a response
 	maxHeaderBytes = 64 << 10
 )
 
-// Options of a Server.
+// Options configures a Server.
 type Options struct {
-	Broker *broker.Broker // whose definitions and figures are shown; required
+	Broker *broker.Broker // required
 	Log    *slog.Logger   // nil: nothing is logged
-	// Certificate gives the file of the certificate that TLS listeners show, and
-	// when it expires; nil without TLS.
+	// Certificate returns the file and expiry of the TLS listeners' certificate. It is nil without
+	// TLS.
 	Certificate func() (file string, expires time.Time)
-	// WebCertificate is the same for what is served over HTTP; nil where it is the same certificate.
+	// WebCertificate is the same for HTTPS. It is nil if HTTPS uses the same certificate.
 	WebCertificate func() (file string, expires time.Time)
 
 	Settings Settings // nil: none are shown
-	Prefix   string   // below this path everything is there too, as with RabbitMQ's path_prefix; "" or as /broker
+	Prefix   string   // also serves everything under this path, such as /broker, like RabbitMQ's path_prefix
 
-	// History keeps the samples of rates and queue lengths across restarts; Stop closes it. nil: they are in memory only.
+	// History stores the samples of rates and queue lengths across restarts. Stop closes it. If it is
+	// nil, samples are kept in memory only.
 	History *kv.DB
-	Audit   *audit.Trail // what GET /api/audit searches; nil: there is none
+	Audit   *audit.Trail // searched by GET /api/audit; may be nil
 
 	Restrictions Restrictions
-	// TargetClusterSize is how many members the cluster must have before the health check
-	// reached-target-cluster-size passes; 0: any number.
+	// TargetClusterSize is how many members the cluster needs for the reached-target-cluster-size
+	// health check to pass. With 0 it always passes.
 	TargetClusterSize int
 }
 
-// Server is the management API of one node. It is safe for many goroutines.
+// Server is the management API of one node. It is safe for concurrent use.
 type Server struct {
-	broker *broker.Broker // this node
-	nodes  *nodes.All     // all of them
+	broker *broker.Broker // the local node
+	nodes  *nodes.All     // all nodes of the cluster
 	log    *slog.Logger
 	routes []route
 	tree   *tree
 	static http.Handler // the console
-	prefix string       // of Options
+	prefix string       // Options.Prefix
 
 	restrictions Restrictions
 	targetSize   int // Options.TargetClusterSize
 
 	sessions sessions
 	attempts attempts
-	bodies   bodies
+	bodies   bodyBudget
 
-	certificates map[string]func() (string, time.Time) // by the protocol of a listener; nil without TLS
+	certificates map[string]func() (string, time.Time) // by listener protocol; nil without TLS
 	settings     Settings
-	clock        func() int64 // unix milliseconds
+	clock        func() int64 // Unix milliseconds
 	sampler      *sampler
 	hub          *hub
 	trail        *audit.Trail
 
 	http     *http.Server
 	proxy    *httputil.ReverseProxy // to other nodes
-	handed   *cluster.Listener      // from them
-	stopping chan struct{}          // closed when Stop begins, for answers without an end
+	proxied  *cluster.Listener      // accepts requests proxied by other nodes
+	stopping chan struct{}          // closed when Stop begins; ends the event streams
 	sampling sync.Once              // starts the sampler
 	running  sync.WaitGroup         // the sampler's goroutine
 }
 
-// New returns a server of o.Broker. Before Serve it serves nobody but other nodes.
+// New returns a server for o.Broker. Until Serve is called, it serves only other nodes.
 func New(o Options) *Server {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -117,24 +118,24 @@ func New(o Options) *Server {
 	s.http = &http.Server{
 		Handler: s, Protocols: protocols, MaxHeaderBytes: maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
-		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug), ConnContext: markHanded,
+		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug), ConnContext: markProxied,
 	}
-	s.proxy, s.handed = s.newProxy(), cluster.NewListener()
+	s.proxy, s.proxied = s.newProxy(), cluster.NewListener()
 	if c := o.Broker.Cluster(); c != nil {
-		c.Handle(serviceHTTP, s.handed.Serve)
-		s.running.Go(func() { _ = s.http.Serve(s.handed) })
+		c.Handle(serviceHTTP, s.proxied.Serve)
+		s.running.Go(func() { _ = s.http.Serve(s.proxied) })
 	}
 	return s
 }
 
-// startSampling starts the sampler, unless it runs or the server has stopped.
+// startSampling starts the sampler, unless it is already running or the server has stopped.
 func (s *Server) startSampling() {
 	s.sampling.Do(func() { s.running.Go(func() { s.sampler.run(s.stopping, s.hub.sample) }) })
 }
 
-// Serve answers requests on l until Stop or until l is closed, and returns nil
-// then. It may be called for several listeners. A listener with a method
-// Protocol() string is shown under that name: "https" for one with TLS.
+// Serve handles requests on l until Stop is called or l is closed, and then returns nil. It may be
+// called for several listeners. A listener with a Protocol() string method is listed under that name,
+// such as "https".
 func (s *Server) Serve(l net.Listener) error {
 	protocol := "http"
 	if p, ok := l.(interface{ Protocol() string }); ok {
@@ -149,13 +150,13 @@ func (s *Server) Serve(l net.Listener) error {
 	return err
 }
 
-// Stop ends answers that have no end of their own, waits for the others until
-// ctx is done, and closes every connection. It is called once.
+// Stop ends the event streams, waits for other requests until ctx is done, and closes every
+// connection. It must be called only once.
 func (s *Server) Stop(ctx context.Context) {
-	s.sampling.Do(func() {}) // a Serve that comes so late begins no sampling
+	s.sampling.Do(func() {}) // keeps a late Serve from starting the sampler
 	close(s.stopping)
 	s.sampler.archive.stop()
-	_ = s.handed.Close()
+	_ = s.proxied.Close()
 	if s.http.Shutdown(ctx) != nil {
 		_ = s.http.Close()
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// asked is a listener that tells when somebody wants to know its address.
+// asked is a listener that signals when its address is requested.
 type asked struct {
 	net.Listener
 	once sync.Once
@@ -18,7 +18,7 @@ func (a *asked) Addr() net.Addr {
 	return a.Listener.Addr()
 }
 
-// A node that fails while it starts stops a server whose listeners are just coming.
+// A node that fails during startup may stop the server while its listeners are still being added.
 func TestServer_StoppedAtOnce(t *testing.T) {
 	n := newNode(t)
 	for range 100 {
@@ -39,7 +39,7 @@ func TestServer_StoppedAtOnce(t *testing.T) {
 	}
 }
 
-// Serve ends without an error when its listener is closed.
+// Serve returns nil when its listener is closed.
 func TestServer_ListenerClosed(t *testing.T) {
 	n := newNode(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

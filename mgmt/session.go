@@ -14,38 +14,36 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Sessions. Programs send name and password with each request. For a console in
-// a browser, which should not keep a password where scripts can read it, there
-// is a session:
+// Programs send a user name and password with each request. The console should not keep a password
+// where scripts can read it, so it uses a session:
 //
 //	POST /api/login      username=…&password=…  ─►  200, Set-Cookie: auth=TOKEN
 //	GET  /api/…          Cookie: auth=TOKEN     ─►  as that user
-//	DELETE /api/login    Cookie: auth=TOKEN     ─►  204, the session is over
+//	DELETE /api/login    Cookie: auth=TOKEN     ─►  204, the session ends
 //
-// The token is random and means nothing outside this process, which keeps only
-// its hash. The cookie is HttpOnly (no script reads it) and SameSite=Strict (no
-// other site's page sends it), and Secure over TLS, also when a proxy speaks it.
-// Because a site is a host without its port, a request with a cookie is taken only if the browser says
-// that it comes from a page of this very origin (Sec-Fetch-Site, Origin), and,
-// if it changes anything, only with a header X-Requested-With, which no page of
-// another origin can send without asking first. A session ends when it is not
-// used for sessionIdle, when it is sessionLife old, and at once when the user goes or gets another password;
-// tags and permissions are those of the moment.
+// The token is random and valid only in this process, which stores only its hash. The cookie is
+// HttpOnly and SameSite=Strict. It is Secure over TLS, including TLS that a proxy terminates. SameSite
+// ignores ports, so a request with a cookie is accepted only if the browser says that it is
+// same-origin (Sec-Fetch-Site, Origin). A write also needs the X-Requested-With header, which another
+// origin cannot send without a preflight.
+//
+// A session ends after sessionIdle without use, at the age of sessionLife, and immediately when the
+// user is deleted or the password changes. Tags and permissions are looked up on each request.
 
 const (
 	sessionCookie = "auth"
 	sessionIdle   = time.Hour
 	sessionLife   = 24 * time.Hour
 
-	// When there are so many the one unused longest ends: of the user, who can
-	// crowd out nobody else before maxSessions are reached, or of all.
+	// At these limits the least recently used session ends. The per-user limit keeps one user from
+	// evicting the sessions of others until maxSessions is reached.
 	maxUserSessions = 64
 	maxSessions     = 4096
 )
 
-// sessions are the logins by cookie.
+// sessions holds the cookie logins.
 type sessions struct {
-	life time.Duration // of a session; 0: sessionLife
+	life time.Duration // maximum session age; 0 means sessionLife
 
 	mu   sync.Mutex
 	byID map[sessionID]*session // guarded by mu
@@ -56,26 +54,25 @@ type sessionID [sha256.Size]byte
 
 func sessionOf(token string) sessionID { return sha256.Sum256([]byte(token)) }
 
-// session is one login by cookie.
+// session is one cookie login.
 type session struct {
 	user  string
-	proof [sha256.Size]byte // of the password hash that was current
-	ends  time.Time         // by the wall clock: the monotonic one stops while the machine is suspended
+	proof [sha256.Size]byte // fingerprint of the password hash at login
+	ends  time.Time         // wall clock, because the monotonic clock stops during suspend
 	used  time.Time         // guarded by sessions.mu
 }
 
-// over tells whether the session has come to its end by time. REQUIRES
-// sessions.mu.
-func (s *session) over(now time.Time) bool {
+// expired reports whether the session has timed out. The caller holds sessions.mu.
+func (s *session) expired(now time.Time) bool {
 	return now.Round(0).Sub(s.used) > sessionIdle || now.After(s.ends)
 }
 
-// proofOf changes when a user gets another password.
+// proofOf returns a fingerprint that changes when the user's password does.
 func proofOf(hash, algorithm string) [sha256.Size]byte {
 	return sha256.Sum256([]byte(algorithm + "\x00" + hash))
 }
 
-// begin starts a session and gives its token.
+// begin starts a session and returns its token.
 func (s *sessions) begin(u auth.User, now time.Time) (token string) {
 	token = rand.Text() + rand.Text()
 	s.mu.Lock()
@@ -90,8 +87,7 @@ func (s *sessions) begin(u auth.User, now time.Time) (token string) {
 	return token
 }
 
-// expire ends what is over, and makes room for one more session of a user.
-// REQUIRES mu.
+// expire removes expired sessions and makes room for one more session of user. The caller holds mu.
 func (s *sessions) expire(user string, now time.Time) {
 	var oldest, own sessionID
 	owned := 0
@@ -100,7 +96,7 @@ func (s *sessions) expire(user string, now time.Time) {
 		return first == nil || one.used.Before(first.used)
 	}
 	for id, one := range s.byID {
-		if one.over(now) {
+		if one.expired(now) {
 			delete(s.byID, id)
 			continue
 		}
@@ -129,19 +125,19 @@ func (s *sessions) end(token string) {
 	delete(s.byID, sessionOf(token))
 }
 
-// alive tells whether there is that session; asking uses it.
+// alive reports whether the session is valid, and counts as a use of it.
 func (s *sessions) alive(id sessionID, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.byID[id]
-	if one == nil || one.over(now) {
+	if one == nil || one.expired(now) {
 		return false
 	}
 	one.used = now
 	return true
 }
 
-// find gives the user of a session, as that is now.
+// find returns the current definition of a session's user.
 func (s *sessions) find(id sessionID, view *meta.View, now time.Time) (auth.User, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +146,7 @@ func (s *sessions) find(id sessionID, view *meta.View, now time.Time) (auth.User
 		return auth.User{}, false
 	}
 	u, exists := view.User(one.user)
-	if !exists || one.over(now) || proofOf(u.PasswordHash, u.HashingAlgorithm) != one.proof {
+	if !exists || one.expired(now) || proofOf(u.PasswordHash, u.HashingAlgorithm) != one.proof {
 		delete(s.byID, id)
 		return auth.User{}, false
 	}
@@ -158,8 +154,7 @@ func (s *sessions) find(id sessionID, view *meta.View, now time.Time) (auth.User
 	return auth.User{Name: u.Name, PasswordHash: u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: u.Tags}, true
 }
 
-// resume makes the user of the call's cookie the caller, if there is a session
-// and the request is one of this origin.
+// resume authenticates the call by its cookie, if the session is valid and the request is same-origin.
 func (c *call) resume() bool {
 	cookie, err := c.r.Cookie(sessionCookie)
 	if err != nil || !c.ownOrigin() {
@@ -175,12 +170,11 @@ func (c *call) resume() bool {
 	return true
 }
 
-// ownOrigin tells whether a request with a cookie can only come from a page of
-// this server.
+// ownOrigin reports whether a request with a cookie must have come from one of this server's pages.
 func (c *call) ownOrigin() bool {
 	h := c.r.Header
 	reads := c.r.Method == http.MethodGet || c.r.Method == http.MethodHead
-	if !reads && h.Get(challengeless) == "" {
+	if !reads && h.Get(scriptHeader) == "" {
 		return false
 	}
 	if site := h.Get("Sec-Fetch-Site"); site != "" && site != "same-origin" && (site != "none" || !reads) {
@@ -189,8 +183,7 @@ func (c *call) ownOrigin() bool {
 	return sameHost(h.Get("Origin"), c.r.Host)
 }
 
-// sameHost tells whether an Origin header, if there is one, names the host that
-// was asked.
+// sameHost reports whether the Origin header is absent or names the requested host.
 func sameHost(origin, host string) bool {
 	if origin == "" {
 		return true
@@ -199,7 +192,7 @@ func sameHost(origin, host string) bool {
 	return err == nil && u.Host != "" && u.Host == host
 }
 
-// postLogin answers POST /api/login.
+// postLogin handles POST /api/login.
 func postLogin(c *call) error {
 	if !sameHost(c.r.Header.Get("Origin"), c.r.Host) || c.r.Header.Get("Sec-Fetch-Site") == "cross-site" {
 		return unauthorised("Access refused.")
@@ -220,11 +213,11 @@ func postLogin(c *call) error {
 	}
 	c.setCookie(c.s.sessions.begin(c.user, time.Now()), 0)
 	c.audited("login", "", c.user.Name, "session")
-	return c.answer(http.StatusOK, func(e *encoder) { e.value(str("ok"), nil) })
+	return c.respond(http.StatusOK, func(e *encoder) { e.value(str("ok"), nil) })
 }
 
-// deleteLogin answers DELETE /api/login. Without a session there is nothing to
-// end; a page of another origin cannot end one.
+// deleteLogin handles DELETE /api/login. It does nothing without a session, and rejects requests from
+// other origins.
 func deleteLogin(c *call) error {
 	cookie, err := c.r.Cookie(sessionCookie)
 	if err != nil {
@@ -242,7 +235,7 @@ func deleteLogin(c *call) error {
 	return c.noContent()
 }
 
-// setCookie gives the browser a token; an age below 0 takes it away.
+// setCookie sets the session cookie. A negative age deletes it.
 func (c *call) setCookie(token string, age int) {
 	secure := c.r.TLS != nil || strings.EqualFold(c.r.Header.Get("X-Forwarded-Proto"), "https")
 	http.SetCookie(c.w, &http.Cookie{

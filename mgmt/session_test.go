@@ -10,7 +10,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// A session ends by time, used or not, and nobody's logins end another's.
+// A session expires whether or not it is used, and one user's logins do not evict another's.
 func TestSessions_Ends(t *testing.T) {
 	n := newNode(t)
 	view := n.broker.Definitions()
@@ -48,8 +48,7 @@ func TestSessions_Ends(t *testing.T) {
 	}
 }
 
-// A request that a browser makes for another site's page changes nothing, not
-// even with the password that it remembers.
+// A browser request for another site's page changes nothing, even with a remembered password.
 func TestOrigins(t *testing.T) {
 	n := newNode(t)
 	site := func(what string) edit { return header("Sec-Fetch-Site", what) }
@@ -63,7 +62,7 @@ func TestOrigins(t *testing.T) {
 		{204, []edit{site("same-origin"), origin("http://example.com")}},
 		{204, []edit{site("none")}},
 		{204, []edit{origin("http://example.com")}},
-		{204, []edit{site("cross-site"), origin("http://evil.example"), script}}, // after a preflight, which nobody passes
+		{204, []edit{site("cross-site"), origin("http://evil.example"), script}}, // would need a preflight, which never succeeds
 		{401, []edit{site("cross-site")}},
 		{401, []edit{site("same-site"), origin("http://evil.example")}},
 		{401, []edit{origin("http://evil.example")}},
@@ -94,7 +93,7 @@ func TestOrigins(t *testing.T) {
 	n.want(401, "", "GET", "/api/whoami", "", with)
 }
 
-// Every answer says what a browser may not do with it.
+// Every response carries the security headers.
 func TestHeaders(t *testing.T) {
 	n := newNode(t)
 	n.apply(meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})

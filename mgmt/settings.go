@@ -9,34 +9,34 @@ import (
 
 // Setting is one setting of the node.
 type Setting struct {
-	Name       string // its key, as in a settings file
-	Value      string // in force
-	Configured string // as flags, environment and settings file have it
+	Name       string // the key used in a settings file
+	Value      string // the value in effect
+	Configured string // the value from flags, environment and settings file
 	Default    string
-	Form, Unit string // what a value looks like, and what a bare number counts
-	Changes    string // from when on a change is in force: "at once", "for new connections", ...
+	Form, Unit string // the value's syntax, and the unit of a bare number
+	Changes    string // when a change takes effect: "at once", "for new connections", ...
 	Doc        string
 }
 
-// Settings are the node's. They are safe for many goroutines.
+// Settings returns access to the node's settings. Implementations must be safe for concurrent use.
 type Settings interface {
-	// Settings lists them.
+	// Settings lists all settings.
 	Settings() []Setting
-	// Set gives one another value until the next start. Errors are sentences for the
-	// user; ErrNoSetting.
+	// Set changes a setting until the next start. It returns ErrNoSetting, or an error whose text is
+	// meant for the user.
 	Set(name, value string) error
 }
 
-// ErrNoSetting says that there is no setting of that name.
+// ErrNoSetting is returned for an unknown setting name.
 var ErrNoSetting = errors.New("there is no such setting")
 
-// noSettings is for a server that was not told of any.
+// noSettings is used if Options.Settings is nil.
 type noSettings struct{}
 
-// Settings lists none.
+// Settings returns nil.
 func (noSettings) Settings() []Setting { return nil }
 
-// Set finds none.
+// Set returns ErrNoSetting.
 func (noSettings) Set(string, string) error { return ErrNoSetting }
 
 var settingShape = shape[Setting]{
@@ -50,10 +50,10 @@ var settingShape = shape[Setting]{
 	{"description", func(s Setting) value { return str(s.Doc) }},
 }
 
-// listSettings answers GET /api/settings.
+// listSettings handles GET /api/settings.
 func listSettings(c *call) error { return items(c, settingShape, c.s.settings.Settings()) }
 
-// setting answers GET /api/settings/{name}.
+// setting handles GET /api/settings/{name}.
 func setting(c *call) error {
 	for _, s := range c.s.settings.Settings() {
 		if s.Name == c.path("name") {
@@ -63,8 +63,8 @@ func setting(c *call) error {
 	return notFound()
 }
 
-// putSetting answers PUT /api/settings/{name}: {"value":"2GiB"}. A number, a switch or
-// a list may be written as such.
+// putSetting handles PUT /api/settings/{name} with a body such as {"value":"2GiB"}. The value may also
+// be a JSON number, boolean or array.
 func putSetting(c *call) error {
 	b, err := c.bodyWith("value")
 	if err != nil {
@@ -76,7 +76,7 @@ func putSetting(c *call) error {
 	}
 	text, ok := settingText(v)
 	if !ok {
-		return badRequest("the value is neither a text nor a number, a switch or a list of these")
+		return badRequest("the value must be a string, a number, a boolean or a list of these")
 	}
 	name := c.path("name")
 	err = c.s.settings.Set(name, text)
@@ -88,13 +88,13 @@ func putSetting(c *call) error {
 	}
 	for _, s := range c.s.settings.Settings() {
 		if s.Name == name {
-			c.audited("setting.put", "", name, "value="+s.Value) // as it is shown, which hides a secret
+			c.audited("setting.put", "", name, "value="+s.Value) // the displayed value, which hides secrets
 		}
 	}
 	return c.noContent()
 }
 
-// settingText writes a value as it would stand in a settings file.
+// settingText formats a JSON value as it would appear in a settings file.
 func settingText(v any) (text string, ok bool) {
 	switch v := v.(type) {
 	case string:

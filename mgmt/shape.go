@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// shape is what a resource of type T looks like: its keys, and how the value of
-// each is found. T is a pointer or a small struct.
+// Of is the JSON shape of a resource of type T: its keys, and how to compute each value. T is a
+// pointer or a small struct.
 type shape[T any] []field[T]
 
 type field[T any] struct {
@@ -14,10 +14,10 @@ type field[T any] struct {
 	get func(T) value
 }
 
-// in binds an object of the shape to be written.
-func (s shape[T]) in(t T) value { return of(shaped[T]{s, t}) }
+// Bind returns t as a JSON object of this shape.
+func (s shape[T]) in(t T) value { return of(bound[T]{s, t}) }
 
-// member is the value under a key.
+// Member returns the value of one key for t.
 func (s shape[T]) member(t T, key string) value {
 	for _, f := range s {
 		if f.key == key {
@@ -27,18 +27,18 @@ func (s shape[T]) member(t T, key string) value {
 	return missing
 }
 
-// without is the shape but for a key.
+// Without returns a copy of the shape without the given key.
 func (s shape[T]) without(key string) shape[T] {
 	return slices.DeleteFunc(slices.Clone(s), func(f field[T]) bool { return f.key == key })
 }
 
-// shaped is one object of a shape.
-type shaped[T any] struct {
+// bound is one resource together with its shape.
+type bound[T any] struct {
 	shape shape[T]
 	of    T
 }
 
-func (o shaped[T]) write(e *encoder, cols columns) {
+func (o bound[T]) write(e *encoder, cols columns) {
 	e.begin('{')
 	for _, f := range o.shape {
 		if sub, want := cols.descend(f.key); want {
@@ -48,13 +48,12 @@ func (o shaped[T]) write(e *encoder, cols columns) {
 	e.end('}')
 }
 
-func (o shaped[T]) member(key string) value { return o.shape.member(o.of, key) }
+func (o bound[T]) member(key string) value { return o.shape.member(o.of, key) }
 
-// columns is what the parameter of that name asks for: keys, and below each the
-// keys of its value. nil asks for everything.
+// Columns is the parsed columns parameter: a tree of requested keys. nil requests everything.
 type columns map[string]columns
 
-// parseColumns reads "name,message_stats.publish_details.rate".
+// ParseColumns parses a list such as "name,message_stats.publish_details.rate".
 func parseColumns(text string) columns {
 	if text == "" {
 		return nil
@@ -66,8 +65,8 @@ func parseColumns(text string) columns {
 	return all
 }
 
-// add asks for what is under path. A request for a whole value and for part of
-// it gets the whole.
+// add requests the value at path. If both a value and a part of it are requested, the whole value
+// wins.
 func (c columns) add(path []string) {
 	sub, known := c[path[0]]
 	switch {
@@ -83,7 +82,7 @@ func (c columns) add(path []string) {
 	}
 }
 
-// descend tells whether key is asked for, and what of its value.
+// Descend reports whether key is requested, and returns the columns requested below it.
 func (c columns) descend(key string) (sub columns, want bool) {
 	if c == nil {
 		return nil, true

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// pipes is a listener whose connections are pipes, for the clock of synctest.
+// pipes is a listener of in-memory connections, which work with synctest's clock.
 type pipes struct {
 	ends chan net.Conn
 	done chan struct{}
@@ -36,7 +36,7 @@ func (p *pipes) Close() error {
 
 func (p *pipes) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 15672} }
 
-// dialPipe serves one client and returns its end.
+// dialPipe serves one connection and returns the client's end.
 func (n *fixture) dialPipe() net.Conn {
 	l := &pipes{ends: make(chan net.Conn), done: make(chan struct{})}
 	go n.Serve(l)
@@ -46,14 +46,14 @@ func (n *fixture) dialPipe() net.Conn {
 	return client
 }
 
-// untilClosed reads until the server lets go of the connection.
+// untilClosed reads until the server closes the connection.
 func untilClosed(c net.Conn) (text string, took time.Duration) {
 	begin := time.Now()
-	b, _ := io.ReadAll(c) // however it ends
+	b, _ := io.ReadAll(c) // any error ends the read
 	return string(b), time.Since(begin)
 }
 
-// A client that never ends its head is let go of, and holds up nobody.
+// A client that never finishes its headers is disconnected and blocks no one else.
 func TestHostile_SlowHead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -68,7 +68,7 @@ func TestHostile_SlowHead(t *testing.T) {
 	})
 }
 
-// A body that never comes to its end holds a connection no longer than a minute.
+// A body that never ends holds a connection for at most a minute.
 func TestHostile_SlowBody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -83,13 +83,13 @@ func TestHostile_SlowBody(t *testing.T) {
 		if !strings.HasPrefix(text, "HTTP/1.1 400 ") {
 			t.Errorf("half a body was answered: %.200s", text)
 		}
-		if _, there := n.broker.Definitions().Vhost("x"); there {
+		if _, exists := n.broker.Definitions().Vhost("x"); exists {
 			t.Error("half a body made a virtual host")
 		}
 	})
 }
 
-// A client that asks for much and reads none of it is let go of.
+// A client that requests a lot and reads nothing is disconnected.
 func TestHostile_NeverReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

@@ -11,7 +11,7 @@ import (
 	"amqpd/test/town"
 )
 
-// clusterNow is what GET /api/cluster says.
+// clusterNow is the response of GET /api/cluster.
 type clusterNow struct {
 	Leader     string
 	Clustered  bool
@@ -28,7 +28,8 @@ type clusterNow struct {
 	}
 }
 
-// standings are the nodes in words: name, state, what it leads and what only it has.
+// standings summarises each node as text: its name, its state, the queues it leads and the queues only
+// it has.
 func (n *fixture) standings() (c clusterNow, nodes string) {
 	n.t.Helper()
 	text := n.want(200, "", "GET", "/api/cluster", "").Body.Bytes()
@@ -61,9 +62,9 @@ func TestStandings_NodeAlone(t *testing.T) {
 	n.want(401, "", "GET", "/api/cluster", "", as("m"))
 }
 
-// Both sides of a partition show who is away, and what that costs, at once.
+// Both sides of a partition immediately show which nodes are down and which queues that affects.
 func TestStandings_Partition(t *testing.T) {
-	inTown(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, cut := apis[0], apis[2]
 		for i := 1; i <= 3; i++ {
 			a.want(201, "", "PUT", fmt.Sprintf("/api/queues/%%2F/q%d", i), fmt.Sprintf(`{"durable":true,"node":"amqpd@%d"}`, i))
@@ -95,7 +96,7 @@ func TestStandings_Partition(t *testing.T) {
 		})
 		cut.want(200, `{"partitions":["amqpd@1","amqpd@2"]}`, "GET", "/api/nodes/amqpd@3?columns=partitions", "")
 		cut.want(200, `[{"name":"amqpd@1","running":false},{"name":"amqpd@2","running":false},{"name":"amqpd@3","running":true}]`, "GET", "/api/nodes?columns=name,running", "")
-		w.Eventually("a change is refused because of that", func() bool { // what is on its way to the old leader has another reason
+		w.Eventually("a change is refused because of that", func() bool { // a change already sent to the old leader fails with a different reason
 			const why = `{"error":"service_unavailable","reason":"no majority of the cluster can be reached"}`
 			r := cut.ask("PUT", "/api/queues/%2F/new", `{}`)
 			return r.Code == http.StatusServiceUnavailable && r.Body.String() == why

@@ -11,37 +11,36 @@ import (
 	"amqpd/broker/auth"
 )
 
-// stream is one client that follows topics. It keeps no events, only which
-// version of each topic the client has; so a client that reads slowly costs
-// nothing and gets what happened meanwhile in one piece.
-type stream struct {
-	c        *call
-	began    auth.User // as it was at the beginning
-	targets  []target
-	topics   []*topic
-	versions []uint64        // by topic, what the client has; 0 nothing
-	kinds    map[string]bool // of objects to tell of; nil none, "all" all
-	told     uint64          // number of the last event of the broker that was looked at
-	failed   error           // the client is gone
-	wrote    time.Time
+// liveStream is one client of GET /api/events. It queues no events and only remembers which version of
+// each topic the client has. A slow client therefore costs nothing, and gets all it missed in one
+// update.
+type liveStream struct {
+	c         *call
+	began     auth.User // the user when the stream opened
+	targets   []target
+	topics    []*liveTopic
+	versions  []uint64        // the client's version of each topic; 0 if it has none
+	kinds     map[string]bool // object kinds to report; nil for none, "all" for all
+	lastEvent uint64          // sequence number of the last broker event processed
+	failed    error           // the client is gone
+	wrote     time.Time
 }
 
-// Every streamQuiet something is sent, so that both sides see that the other one
-// is there.
+// A keep-alive is sent after streamQuiet without output, so that both sides can detect a dead peer.
 const (
 	streamQuiet = 15 * time.Second
-	streamRetry = 3 * time.Second // after which a browser comes back
+	streamRetry = 3 * time.Second // the browser's reconnect delay
 )
 
-// run sends until somebody ends it.
-func (st *stream) run() {
+// run sends events until the stream ends.
+func (st *liveStream) run() {
 	h := st.c.s.hub
 	st.hello()
 	quiet := time.NewTimer(streamQuiet)
 	defer quiet.Stop()
 	for {
 		_, next := h.now()
-		if reason := st.over(); reason != "" {
+		if reason := st.endReason(); reason != "" {
 			st.send("end", "", []byte(of(obj(m("reason", str(reason)))).json()))
 			st.flush()
 			return
@@ -51,7 +50,7 @@ func (st *stream) run() {
 			st.follow(i, t)
 		}
 		if st.kinds != nil {
-			st.tellObjects()
+			st.sendObjects()
 		}
 		if time.Since(st.wrote) >= streamQuiet {
 			st.write([]byte(": quiet\n\n"))
@@ -70,8 +69,8 @@ func (st *stream) run() {
 	}
 }
 
-// over says why the stream has to end, "" if it has not.
-func (st *stream) over() string {
+// endReason returns why the stream must end, or "" if it may continue.
+func (st *liveStream) endReason() string {
 	c := st.c
 	select {
 	case <-c.s.stopping:
@@ -92,18 +91,18 @@ func (st *stream) over() string {
 	return ""
 }
 
-// hello tells the client what it will get.
-func (st *stream) hello() {
+// hello sends the first event, which lists the subscriptions.
+func (st *liveStream) hello() {
 	st.write([]byte("retry: " + strconv.FormatInt(streamRetry.Milliseconds(), 10) + "\n"))
 	paths := make([]string, len(st.targets))
 	for i, t := range st.targets {
 		paths[i] = t.path
 	}
-	st.send("hello", "", []byte(of(obj(m("node", str(st.c.s.broker.NodeName())), m("every", whole(tick*1000)), m("topics", strs(paths)))).json()))
+	st.send("hello", "", []byte(of(obj(m("node", str(st.c.s.broker.NodeName())), m("every", integer(tick*1000)), m("topics", strs(paths)))).json()))
 }
 
-// follow sends what happened to a topic.
-func (st *stream) follow(i int, t *topic) {
+// follow sends a topic's changes since the client's version.
+func (st *liveStream) follow(i int, t *liveTopic) {
 	now, steps := t.since(st.versions[i])
 	if now.version == st.versions[i] {
 		return
@@ -126,29 +125,29 @@ func (st *stream) follow(i int, t *topic) {
 	st.send("refused", st.id(), begins, []byte(`,"status":`+strconv.Itoa(now.status)+`,"answer":`), now.text, []byte(`}`))
 }
 
-// tellObjects sends what came and went of what the user may see.
-func (st *stream) tellObjects() {
-	events, newest, missed := st.c.s.hub.since(st.told)
-	if newest == st.told {
+// sendObjects reports the created and deleted objects that the user may see.
+func (st *liveStream) sendObjects() {
+	events, newest, missed := st.c.s.hub.since(st.lastEvent)
+	if newest == st.lastEvent {
 		return
 	}
-	st.told = newest
+	st.lastEvent = newest
 	st.c.definitions = nil
 	var shown []value
 	for _, e := range events {
-		if (st.kinds["all"] || st.kinds[e.Kind]) && st.c.mayHear(&e) {
+		if (st.kinds["all"] || st.kinds[e.Kind]) && st.c.maySeeEvent(&e) {
 			shown = append(shown, of(obj(m("kind", str(e.Kind)), m("action", str(e.Action)), m("vhost", strOrMissing(e.Vhost)),
 				m("name", str(e.Name)), m("to", strOrMissing(e.To)), m("user", strOrMissing(e.User)))))
 		}
 	}
 	if shown != nil || missed {
-		st.send("objects", st.id(), []byte(of(obj(m("objects", list(shown...)), m("missed", flag(missed)))).json()))
+		st.send("objects", st.id(), []byte(of(obj(m("objects", list(shown...)), m("missed", boolean(missed)))).json()))
 	}
 }
 
-// mayHear tells whether the caller may know of what an event is about, as the
-// lists of its kind decide.
-func (c *call) mayHear(e *broker.Event) bool {
+// maySeeEvent reports whether the caller may see the object of an event, by the same rules as the list
+// of that kind.
+func (c *call) maySeeEvent(e *broker.Event) bool {
 	switch e.Kind {
 	case "connection":
 		return c.sees(e.User)
@@ -166,18 +165,18 @@ func (c *call) mayHear(e *broker.Event) bool {
 	return c.isAdministrator()
 }
 
-// id is what a client that comes back shows: what it has.
-func (st *stream) id() string {
-	text := st.c.s.hub.boot + "." + strconv.FormatUint(st.told, 36)
+// id returns the event ID, which encodes what the client has. A reconnecting client sends it back.
+func (st *liveStream) id() string {
+	text := st.c.s.hub.boot + "." + strconv.FormatUint(st.lastEvent, 36)
 	for _, v := range st.versions {
 		text += "." + strconv.FormatUint(v, 36)
 	}
 	return text
 }
 
-// resume goes on where an id says that the client stopped. One of an earlier
-// process, or of other topics, says nothing.
-func (st *stream) resume(id string) {
+// resume continues from a Last-Event-ID. An ID from an earlier process, or for a different number of
+// topics, is ignored.
+func (st *liveStream) resume(id string) {
 	parts := strings.Split(id, ".")
 	if len(parts) != 2+len(st.versions) || parts[0] != st.c.s.hub.boot {
 		return
@@ -190,14 +189,14 @@ func (st *stream) resume(id string) {
 		}
 		numbers[i] = n
 	}
-	if numbers[0] <= st.told {
-		st.told = numbers[0]
+	if numbers[0] <= st.lastEvent {
+		st.lastEvent = numbers[0]
 	}
 	copy(st.versions, numbers[1:])
 }
 
 // send sends one event.
-func (st *stream) send(name, id string, data ...[]byte) {
+func (st *liveStream) send(name, id string, data ...[]byte) {
 	st.write([]byte("event: " + name + "\n"))
 	if id != "" {
 		st.write([]byte("id: " + id + "\n"))
@@ -209,7 +208,7 @@ func (st *stream) send(name, id string, data ...[]byte) {
 	st.write([]byte("\n\n"))
 }
 
-func (st *stream) write(text []byte) {
+func (st *liveStream) write(text []byte) {
 	if st.failed != nil {
 		return
 	}
@@ -218,8 +217,8 @@ func (st *stream) write(text []byte) {
 	_, st.failed = st.c.w.Write(text)
 }
 
-// flush sends what was written, and lets the connection be idle.
-func (st *stream) flush() {
+// flush sends buffered output and clears the write deadline, so that the connection may idle.
+func (st *liveStream) flush() {
 	if st.failed == nil {
 		st.failed = st.c.control.Flush()
 		_ = st.c.control.SetWriteDeadline(time.Time{})

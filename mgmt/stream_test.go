@@ -19,25 +19,25 @@ import (
 // valve is a client that reads only while it is open.
 type valve struct {
 	header http.Header
-	text   heard         // what was read
-	open   chan struct{} // closed: reads
+	text   syncBuffer    // what was read
+	open   chan struct{} // reads proceed once it is closed
 }
 
-// heard is text that grows while a test looks at it, a log's or a stream's: the clock
-// of synctest orders nothing for the race detector.
-type heard struct {
+// syncBuffer collects the output of a log or stream while a test reads it. It needs a lock, because
+// synctest's clock gives the race detector no ordering.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (h *heard) Write(text []byte) (int, error) {
+func (h *syncBuffer) Write(text []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.text.Write(text)
 }
 
-// take gives what was heard since the last time.
-func (h *heard) take() string {
+// take returns the text written since the previous call.
+func (h *syncBuffer) take() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.text.Reset()
@@ -54,8 +54,7 @@ func (v *valve) Write(text []byte) (int, error) {
 	return v.text.Write(text)
 }
 
-// taken gives the names of the events that were read since the last time, with
-// their data.
+// taken returns the names and data of the events read since the previous call.
 func (v *valve) taken() (list []string) {
 	in := bufio.NewScanner(strings.NewReader(v.text.take()))
 	in.Buffer(nil, 1<<20)
@@ -68,7 +67,7 @@ func (v *valve) taken() (list []string) {
 	return list
 }
 
-// listen opens a stream without a socket, until stop.
+// listen opens a stream without a socket. The stream runs until stop is called.
 func (n *fixture) listen(v *valve, query string, edits ...edit) (stop func()) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	r := httptest.NewRequestWithContext(ctx, "GET", "/api/events?"+query, http.NoBody)
@@ -88,7 +87,7 @@ func (n *fixture) listen(v *valve, query string, edits ...edit) (stop func()) {
 	}
 }
 
-// Where nothing happens a comment comes every streamQuiet.
+// An idle stream gets a keep-alive comment every streamQuiet.
 func TestStream_Quiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, v := newNode(t), newValve()
@@ -112,8 +111,8 @@ func TestStream_Quiet(t *testing.T) {
 	})
 }
 
-// A client that does not read finds everything in one piece when it does, and
-// nothing was kept for it meanwhile.
+// A client that stops reading gets all changes in one update when it resumes, and nothing is queued
+// for it meanwhile.
 func TestStream_Slow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, slow, quick := newNode(t), newValve(), newValve()
@@ -122,7 +121,7 @@ func TestStream_Slow(t *testing.T) {
 		stop := n.listen(slow, query)
 		stopQuick := n.listen(quick, query)
 		synctest.Wait()
-		const made = 3 * maxNews
+		const made = 3 * maxEvents
 		for i := range made {
 			n.apply(queueNamed("q" + strconv.Itoa(i)))
 			if i%512 == 0 {
@@ -131,7 +130,7 @@ func TestStream_Slow(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if got := len(n.hub.news); got > 2*maxNews {
+		if got := len(n.hub.events); got > 2*maxEvents {
 			t.Errorf("%d events are kept", got)
 		}
 		if got := quick.taken(); len(got) < 10 || strings.Contains(strings.Join(got, " "), `"missed":true`) {
@@ -148,8 +147,7 @@ func TestStream_Slow(t *testing.T) {
 	})
 }
 
-// expensive makes GET /api/overview take a second, and counts how often it is
-// made.
+// expensive makes GET /api/overview take the given time, and counts its calls.
 func expensive(n *fixture, takes time.Duration) (made *int) {
 	made = new(int)
 	rows := slices.Clone(n.routes)
@@ -157,13 +155,13 @@ func expensive(n *fixture, takes time.Duration) (made *int) {
 	rows[i].handle = func(c *call) error {
 		*made++
 		time.Sleep(takes)
-		return c.item(obj(m("made", whole(*made))))
+		return c.item(obj(m("made", integer(*made))))
 	}
 	n.tree = newTree(rows)
 	return made
 }
 
-// A client that comes and goes with ever new topics leaves few of them behind.
+// A client that keeps reconnecting with new topics leaves only a few of them behind.
 func TestStream_TopicsThatNobodyReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -183,12 +181,12 @@ func TestStream_TopicsThatNobodyReads(t *testing.T) {
 		time.Sleep(topicLinger + time.Second)
 		n.hub.sample()
 		if len(n.hub.topics) != 0 || n.hub.held.Load() != 0 {
-			t.Errorf("%d topics with %d octets are left", len(n.hub.topics), n.hub.held.Load())
+			t.Errorf("%d topics with %d bytes are left", len(n.hub.topics), n.hub.held.Load())
 		}
 	})
 }
 
-// An answer that takes long to make is made less often.
+// A slow response is recomputed less often.
 func TestStream_Pace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, v := newNode(t), newValve()
@@ -207,12 +205,12 @@ func TestStream_Pace(t *testing.T) {
 		time.Sleep(topicLinger + time.Second)
 		n.hub.sample()
 		if len(n.hub.topics) != 0 || n.hub.held.Load() != 0 {
-			t.Errorf("%d topics with %d octets are left", len(n.hub.topics), n.hub.held.Load())
+			t.Errorf("%d topics with %d bytes are left", len(n.hub.topics), n.hub.held.Load())
 		}
 	})
 }
 
-// An answer that several streams follow is made once for all of them.
+// A response that several streams follow is computed once for all of them.
 func TestStream_Shared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newNode(t), newValve(), newValve()
@@ -237,7 +235,7 @@ func TestStream_Shared(t *testing.T) {
 	})
 }
 
-// An id of another process or of other topics is passed over.
+// An event ID from another process or for other topics is ignored.
 func TestStream_StrangeID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -255,7 +253,7 @@ func TestStream_StrangeID(t *testing.T) {
 	})
 }
 
-// A thousand streams that have nothing to tell cost little for each sample.
+// This benchmark measures the cost per sample of a thousand idle streams.
 func BenchmarkStream_Idle(b *testing.B) {
 	n := newNode(b)
 	for i := range 100 {

@@ -9,18 +9,16 @@ import (
 	"amqpd/amqp"
 )
 
-// termHash is the hash that Erlang's phash2 gives a term, over all 32 bits. Tools keep
-// the properties_key of a binding, which has it, to find the binding again
-// (management-api §10); so it has to be the one that RabbitMQ gives. A term is fed in the
-// order in which it would be written. The mixing is Bob Jenkins's of 1996.
+// termHash computes the full 32 bits of Erlang's phash2. A term is fed in the order in which it would
+// be written. The mixing function is Bob Jenkins's from 1996.
 type termHash uint32
 
-// golden begins every mix; each kind of term adds a multiple of its own.
+// golden seeds every mix. Each kind of term uses its own multiple.
 const golden uint32 = 0x9e3779b9
 
 // Multiples of golden by kind of term.
 const (
-	ofWhole    = 1
+	ofInteger  = 1
 	ofNil      = 2
 	ofAtom     = 3
 	ofTuple    = 9
@@ -30,8 +28,8 @@ const (
 	ofBinary   = 13
 )
 
-// begin is where the words of a kind of term begin.
-func begin(kind uint32) uint32 { return golden * kind }
+// seed returns the initial value for a kind of term.
+func seed(kind uint32) uint32 { return golden * kind }
 
 // jenkins mixes three words and returns them.
 func jenkins(a, b, c uint32) (x, y, z uint32) {
@@ -43,16 +41,16 @@ func jenkins(a, b, c uint32) (x, y, z uint32) {
 	return a, b, c
 }
 
-// mix feeds two words of a kind of term.
+// mix feeds two words of a term of the given kind.
 func (h *termHash) mix(kind, x, y uint32) {
-	_, _, c := jenkins(begin(kind)+x, begin(kind)+y, uint32(*h))
+	_, _, c := jenkins(seed(kind)+x, seed(kind)+y, uint32(*h))
 	*h = termHash(c)
 }
 
-// tuple begins a tuple of n terms, which follow.
+// tuple starts a tuple. The caller feeds its n elements next.
 func (h *termHash) tuple(n uint32) { h.mix(ofTuple, n, 0) }
 
-// end is what closes a list: an empty one is nothing else.
+// end feeds nil, which terminates a list and is also the empty list.
 func (h *termHash) end() {
 	const alone, within = 3468870702, 2
 	if *h == 0 {
@@ -62,7 +60,7 @@ func (h *termHash) end() {
 	h.mix(ofNil, within, 0)
 }
 
-// atom feeds a word of Erlang, of ASCII.
+// atom feeds an Erlang atom, which must be ASCII.
 func (h *termHash) atom(name string) {
 	var sum uint32
 	for i := range len(name) {
@@ -78,18 +76,18 @@ func (h *termHash) atom(name string) {
 	h.mix(ofAtom, sum, 0)
 }
 
-// whole feeds an integer. One of more than 28 bits is hashed in two words.
-func (h *termHash) whole(n int64) {
+// integer feeds an integer. One wider than 28 bits is hashed as two words.
+func (h *termHash) integer(n int64) {
 	switch {
 	case n < -1<<27:
 		h.mix(ofNegative, uint32(-n), uint32(uint64(-n)>>32))
 	case n >= 1<<27:
 		h.mix(ofPositive, uint32(n), uint32(n>>32))
 	case n < 0:
-		h.mix(ofWhole, uint32(-n), 0)
+		h.mix(ofInteger, uint32(-n), 0)
 		fallthrough
 	default:
-		h.mix(ofWhole, uint32(n), 0)
+		h.mix(ofInteger, uint32(n), 0)
 	}
 }
 
@@ -100,7 +98,7 @@ func (h *termHash) float(f float64) {
 
 // binary feeds bytes, twelve at a time.
 func (h *termHash) binary(s string) {
-	c := begin(ofBinary) + uint32(*h)
+	c := seed(ofBinary) + uint32(*h)
 	if s == "" {
 		*h = termHash(c)
 		return
@@ -110,7 +108,7 @@ func (h *termHash) binary(s string) {
 	for ; len(rest) >= 12; rest = rest[12:] {
 		a, b, c = jenkins(a+binary.LittleEndian.Uint32(rest), b+binary.LittleEndian.Uint32(rest[4:]), c+binary.LittleEndian.Uint32(rest[8:]))
 	}
-	var last [12]byte // the lowest byte of the third word is the length
+	var last [12]byte // the low byte of the third word is reserved for the length
 	copy(last[:8], rest)
 	if len(rest) > 8 {
 		copy(last[9:], rest[8:])
@@ -120,7 +118,7 @@ func (h *termHash) binary(s string) {
 	*h = termHash(c)
 }
 
-// table feeds a table as RabbitMQ keeps it: a list of {Name, Type, Value}.
+// table feeds a table in RabbitMQ's representation, a list of {Name, Type, Value}.
 func (h *termHash) table(t amqp.Table) {
 	for i := range t {
 		h.tuple(3)
@@ -130,11 +128,11 @@ func (h *termHash) table(t amqp.Table) {
 	h.end()
 }
 
-// typed feeds a value behind its type.
+// typed feeds a value's type and then the value.
 func (h *termHash) typed(v amqp.Value) {
 	h.atom(v.TypeName())
 	if n, ok := v.Int(); ok {
-		h.whole(n)
+		h.integer(n)
 		return
 	}
 	if f, ok := v.Float(); ok {
@@ -157,8 +155,8 @@ func (h *termHash) typed(v amqp.Value) {
 	case amqp.KindDecimal:
 		scale, unscaled, _ := v.Decimal()
 		h.tuple(2)
-		h.whole(int64(scale))
-		h.whole(int64(unscaled))
+		h.integer(int64(scale))
+		h.integer(int64(unscaled))
 	case amqp.KindTable:
 		fields, _ := v.Table()
 		h.table(fields)
@@ -174,16 +172,16 @@ func (h *termHash) typed(v amqp.Value) {
 	}
 }
 
-// seconds feeds a number without a sign.
+// seconds feeds an unsigned integer.
 func (h *termHash) seconds(n uint64) {
 	if n <= math.MaxInt64 {
-		h.whole(int64(n))
+		h.integer(int64(n))
 		return
 	}
 	h.mix(ofPositive, uint32(n), uint32(n>>32))
 }
 
-// hashOf is the hash of arguments, whatever their order.
+// Arguments returns the hash of binding arguments, regardless of their order.
 func hashOf(args amqp.Table) uint32 {
 	fields := slices.Clone(args)
 	slices.SortStableFunc(fields, func(a, b amqp.Field) int { return strings.Compare(a.Key, b.Key) })

@@ -6,10 +6,10 @@ import (
 	"amqpd/amqp"
 )
 
-// The hashes are those that Erlang 25 prints for erlang:phash2(Term, 1 bsl 32).
+// The expected hashes are from erlang:phash2(Term, 1 bsl 32) in Erlang 25.
 func TestTermHash(t *testing.T) {
-	whole := func(n int64) func(*termHash) { return func(h *termHash) { h.whole(n) } }
-	octets := func(s string) func(*termHash) { return func(h *termHash) { h.binary(s) } }
+	whole := func(n int64) func(*termHash) { return func(h *termHash) { h.integer(n) } }
+	size := func(s string) func(*termHash) { return func(h *termHash) { h.binary(s) } }
 	atom := func(s string) func(*termHash) { return func(h *termHash) { h.atom(s) } }
 	float := func(f float64) func(*termHash) { return func(h *termHash) { h.float(f) } }
 	for _, test := range []struct {
@@ -25,8 +25,8 @@ func TestTermHash(t *testing.T) {
 		{"2^64-1", func(h *termHash) { h.seconds(1<<64 - 1) }, 0x132f5bd6},
 		{"1.5", float(1.5), 0x789e641b}, {"0.0", float(0), 0x193e89d8}, {"-2.25", float(-2.25), 0x865d9e2a},
 		{"true", atom("true"), 0x7b9b5}, {"undefined", atom("undefined"), 0xabc98f4}, {"longstr", atom("longstr"), 0x364eac2},
-		{"[]", (*termHash).end, 0xcec2c42e}, {"<<>>", octets(""), 0x8d12e65}, {"<<a>>", octets("a"), 0x5eb93a8f},
-		{"<<a...m>>", octets("abcdefghijklm"), 0xd0ae95a4}, {"<<a...z>>", octets("abcdefghijklmnopqrstuvwxyz"), 0xb145bfef},
+		{"[]", (*termHash).end, 0xcec2c42e}, {"<<>>", size(""), 0x8d12e65}, {"<<a>>", size("a"), 0x5eb93a8f},
+		{"<<a...m>>", size("abcdefghijklm"), 0xd0ae95a4}, {"<<a...z>>", size("abcdefghijklmnopqrstuvwxyz"), 0xb145bfef},
 	} {
 		var h termHash
 		if test.feed(&h); h != test.want {

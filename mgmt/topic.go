@@ -10,20 +10,20 @@ import (
 	"time"
 )
 
-// topicPace keeps what makes a topic's answers under 1/topicPace of a processor:
-// one that takes 100 ms comes every 2 s at most.
+// topicPace limits each topic to 1/topicPace of a CPU: a response that takes 100 ms is recomputed at
+// most every 2 s.
 const topicPace = 20
 
-// target is what a topic shows: the path of a GET route, as a client gave it.
+// target is the GET request that a topic follows.
 type target struct {
-	path string // under /api, with its query
+	path string // as the client gave it: below /api, with its query
 	url  *url.URL
-	word string // the first word of the path
+	word string // the first segment of the path
 }
 
-// topic is the answer to one GET of one user that streams follow. It is made
-// once for all of them, when the first one looks after a beat.
-type topic struct {
+// liveTopic is the response to one GET by one user, shared by all streams that follow it. The first
+// stream that wakes in a new generation recomputes it.
+type liveTopic struct {
 	hub  *hub
 	user string
 	target
@@ -31,100 +31,100 @@ type topic struct {
 	readers int       // guarded by hub.mu
 	left    time.Time // when the last reader went; guarded by hub.mu
 
-	mu      sync.Mutex
-	beat    uint64        // the one whose changes are in answer; all below is guarded by mu
-	made    time.Time     // when it was made, and
-	cost    time.Duration // how long that took
-	answer  answer
-	patches []step // the latest ones, the last of which led to answer
-	octets  int    // of patches
+	mu         sync.Mutex
+	generation uint64        // the generation that current reflects; this and all below are guarded by mu
+	computed   time.Time     // when current was computed
+	cost       time.Duration // how long that took
+	current    snapshot
+	patches    []step // the most recent patches; the last one leads to current
+	patchBytes int    // total bytes of patches
 }
 
-// answer is what a route said at one time. It never changes, so streams send
-// from it without a copy.
-type answer struct {
-	version uint64 // rises; 0: none
+// snapshot is a route's response at one point in time. It is immutable, so streams send it without
+// copying.
+type snapshot struct {
+	version uint64 // increasing; 0 means none
 	status  int
 	text    []byte // JSON
 }
 
-// step leads from one version to another.
+// step is the patch from one version to the next.
 type step struct {
 	from, to uint64
 	patch    []byte
 }
 
-// size is the bytes that are kept.
-func (t *topic) size() int64 {
+// size returns the number of bytes that the topic holds.
+func (t *liveTopic) size() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return int64(len(t.answer.text) + t.octets)
+	return int64(len(t.current.text) + t.patchBytes)
 }
 
-// refresh makes the answer anew if something may have changed since it was made.
-func (t *topic) refresh(due uint64) {
+// refresh recomputes the response if it may be out of date.
+func (t *liveTopic) refresh(due uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.answer.version != 0 && (t.beat >= due || time.Since(t.made) < t.cost*topicPace) {
+	if t.current.version != 0 && (t.generation >= due || time.Since(t.computed) < t.cost*topicPace) {
 		return
 	}
-	t.hub.making <- struct{}{}
-	defer func() { <-t.hub.making }()
-	t.made = time.Now()
+	t.hub.computing <- struct{}{}
+	defer func() { <-t.hub.computing }()
+	t.computed = time.Now()
 	status, text := t.hub.s.peek(t.user, t.target)
-	t.cost = time.Since(t.made)
-	t.beat = due
+	t.cost = time.Since(t.computed)
+	t.generation = due
 	t.put(status, text)
 }
 
-// put makes status and text the answer. REQUIRES mu.
-func (t *topic) put(status int, text []byte) {
-	old := t.answer
+// put makes status and text the current response. The caller holds mu.
+func (t *liveTopic) put(status int, text []byte) {
+	old := t.current
 	if status == old.status && bytes.Equal(text, old.text) {
 		return
 	}
-	before := len(old.text) + t.octets
+	before := len(old.text) + t.patchBytes
 	if t.hub.held.Load()+int64(len(text)-len(old.text)) > maxHeld {
-		status, text = http.StatusServiceUnavailable, refusalText("too_much", "the topics of all streams are larger than what the node keeps for them")
+		status, text = http.StatusServiceUnavailable, errorBody("too_much", "the subscriptions of all streams exceed the node's memory limit for them")
 	}
-	t.answer = answer{t.hub.version.Add(1), status, text}
+	t.current = snapshot{t.hub.version.Add(1), status, text}
 	if patch, short := makePatch(old.textOrNull(), text); short && status == http.StatusOK && old.status == status {
-		t.patches = append(t.patches, step{old.version, t.answer.version, patch})
-		t.octets += len(patch)
+		t.patches = append(t.patches, step{old.version, t.current.version, patch})
+		t.patchBytes += len(patch)
 	} else {
-		t.patches, t.octets = nil, 0
+		t.patches, t.patchBytes = nil, 0
 	}
-	for t.octets > len(text) || len(t.patches) > maxTopicSteps {
-		t.octets -= len(t.patches[0].patch)
+	for t.patchBytes > len(text) || len(t.patches) > maxTopicSteps {
+		t.patchBytes -= len(t.patches[0].patch)
 		t.patches = append(t.patches[:0:0], t.patches[1:]...)
 	}
-	t.hub.held.Add(int64(len(text) + t.octets - before))
+	t.hub.held.Add(int64(len(text) + t.patchBytes - before))
 }
 
-// maxTopicSteps is how many patches are kept: a minute's.
+// maxTopicSteps is how many patches are kept: one minute's worth.
 const maxTopicSteps = 12
 
-func (a *answer) textOrNull() []byte {
+func (a *snapshot) textOrNull() []byte {
 	if a.text == nil {
 		return []byte("null")
 	}
 	return a.text
 }
 
-// since gives what a stream that has a version needs: the steps from there to the
-// answer, or where they are not kept any more the answer alone.
-func (t *topic) since(version uint64) (now answer, steps []step) {
+// since returns the current response and the patches that lead to it from version. It returns no
+// patches if they have been discarded.
+func (t *liveTopic) since(version uint64) (now snapshot, steps []step) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.patches {
 		if t.patches[i].from == version {
-			return t.answer, t.patches[i:len(t.patches):len(t.patches)]
+			return t.current, t.patches[i:len(t.patches):len(t.patches)]
 		}
 	}
-	return t.answer, nil
+	return t.current, nil
 }
 
-// target finds the route of a topic.
+// target parses a topic's path and checks that its route supports live updates.
 func (s *Server) target(text string) (target, error) {
 	u, err := url.ParseRequestURI(text)
 	if err != nil || u.Host != "" || u.Scheme != "" || !strings.HasPrefix(text, "/") {
@@ -146,7 +146,7 @@ func (s *Server) target(text string) (target, error) {
 	return t, nil
 }
 
-// peek is what a GET of t says to a user, as that is now.
+// peek runs the GET request t as user and returns the response.
 func (s *Server) peek(user string, t target) (status int, text []byte) {
 	w := &capture{header: http.Header{}}
 	c := &call{s: s, w: w, control: http.NewResponseController(w), r: &http.Request{
@@ -154,14 +154,14 @@ func (s *Server) peek(user string, t target) (status int, text []byte) {
 	}}
 	segments, _ := splitPath(t.url.EscapedPath())
 	found, values := s.tree.find(segments)
-	c.names, c.values, c.row = found.names, values, found.routes[http.MethodGet]
+	c.names, c.values, c.route = found.names, values, found.routes[http.MethodGet]
 	if err := c.peekAs(user); err != nil {
-		c.refuse(err)
+		c.writeError(err)
 	}
 	if w.over {
-		return http.StatusRequestEntityTooLarge, refusalText("too_large", "the answer is too long to be followed: ask for a page, or for fewer columns")
+		return http.StatusRequestEntityTooLarge, errorBody("too_large", "the response is too large for live updates: request a page or fewer columns")
 	}
-	if bytes.ContainsAny(w.text, "\r\n") { // in a value that a user gave as JSON
+	if bytes.ContainsAny(w.text, "\r\n") { // a user's raw JSON value may contain line breaks
 		var flat bytes.Buffer
 		if json.Compact(&flat, w.text) == nil {
 			w.text = flat.Bytes()
@@ -173,20 +173,20 @@ func (s *Server) peek(user string, t target) (status int, text []byte) {
 	return w.status, bytes.Clone(w.text)
 }
 
-// peekAs answers the call for a user who has shown before who that is.
+// peekAs runs the call's handler as an already authenticated user.
 func (c *call) peekAs(user string) error {
-	if err := c.be(user); err != nil {
+	if err := c.becomeUser(user); err != nil {
 		return err
 	}
-	return c.row.handle(c)
+	return c.route.handle(c)
 }
 
-// refusalText is a refusal's body.
-func refusalText(kind, reason string) []byte {
+// errorBody returns the body of an error response.
+func errorBody(kind, reason string) []byte {
 	return []byte(of(obj(m("error", str(kind)), m("reason", str(reason)))).json())
 }
 
-// capture is a http.ResponseWriter that keeps an answer up to maxTopicSize.
+// capture is an http.ResponseWriter that buffers up to maxTopicSize bytes.
 type capture struct {
 	header http.Header
 	status int
@@ -197,7 +197,7 @@ type capture struct {
 func (w *capture) Header() http.Header    { return w.header }
 func (w *capture) WriteHeader(status int) { w.status = status }
 
-// Write fails once the answer is too long, which ends the making of it.
+// Write fails once the response is too long, which makes the handler discard the rest.
 func (w *capture) Write(text []byte) (int, error) {
 	if w.over || len(w.text)+len(text) > maxTopicSize {
 		w.over = true

@@ -15,7 +15,7 @@ var topicPermissionShape = shape[*meta.TopicPermission]{
 	{"without_effect", func(p *meta.TopicPermission) value { return withoutEffect(p.Write, p.Read) }},
 }
 
-// topicPermissions answers GET /api/topic-permissions.
+// topicPermissions handles GET /api/topic-permissions.
 func topicPermissions(c *call) error {
 	rows := []*meta.TopicPermission{}
 	for v := range c.view().Vhosts() {
@@ -24,7 +24,7 @@ func topicPermissions(c *call) error {
 	return items(c, topicPermissionShape, rows)
 }
 
-// vhostTopicPermissions answers GET /api/vhosts/{vhost}/topic-permissions.
+// vhostTopicPermissions handles GET /api/vhosts/{vhost}/topic-permissions.
 func vhostTopicPermissions(c *call) error {
 	v, err := c.vhost()
 	if err != nil {
@@ -33,7 +33,7 @@ func vhostTopicPermissions(c *call) error {
 	return items(c, topicPermissionShape, slices.Collect(c.view().VhostTopicPermissions(v.Name)))
 }
 
-// userTopicPermissions answers GET /api/users/{user}/topic-permissions.
+// userTopicPermissions handles GET /api/users/{user}/topic-permissions.
 func userTopicPermissions(c *call) error {
 	u, err := c.userOfPath()
 	if err != nil {
@@ -46,8 +46,8 @@ func userTopicPermissions(c *call) error {
 	return items(c, topicPermissionShape, rows)
 }
 
-// topicPermission answers GET /api/topic-permissions/{vhost}/{user} and the same
-// with an exchange behind it, which changes nothing (management-api §6.2).
+// topicPermission handles GET /api/topic-permissions/{vhost}/{user}. A trailing exchange name is
+// accepted and ignored (management-api §6.2).
 func topicPermission(c *call) error {
 	rows := slices.Collect(c.view().TopicPermissions(c.path("user"), c.path("vhost")))
 	if len(rows) == 0 {
@@ -56,8 +56,8 @@ func topicPermission(c *call) error {
 	return items(c, topicPermissionShape, rows)
 }
 
-// putTopicPermission answers PUT /api/topic-permissions/{vhost}/{user}. The
-// exchange need not exist. Created is the user's first one there, whatever the exchange.
+// putTopicPermission handles PUT /api/topic-permissions/{vhost}/{user}. The exchange need not exist.
+// The status is 201 only for the user's first topic permission in the virtual host.
 func putTopicPermission(c *call) error {
 	b, err := c.bodyWith("exchange", "write", "read")
 	if err != nil {
@@ -83,13 +83,13 @@ func putTopicPermission(c *call) error {
 	return c.created(first)
 }
 
-// deleteTopicPermissions answers DELETE /api/topic-permissions/{vhost}/{user}.
+// deleteTopicPermissions handles DELETE /api/topic-permissions/{vhost}/{user}.
 func deleteTopicPermissions(c *call) error {
 	return c.done(c.apply(meta.DeleteTopicPermission{User: c.path("user"), Vhost: c.path("vhost"), All: true}))
 }
 
-// deleteTopicPermission answers the same for one exchange: 404 only where the
-// user has no topic permission at all.
+// deleteTopicPermission deletes the permission for one exchange. It responds with 404 only if the user
+// has no topic permission in the virtual host.
 func deleteTopicPermission(c *call) error {
 	user, vhost := c.path("user"), c.path("vhost")
 	for range c.view().TopicPermissions(user, vhost) {

@@ -6,32 +6,31 @@ import (
 	"unsafe"
 )
 
-// point is a value at the end of a step. At numbers the steps since 1970.
+// point is a metric's value at the end of a step. at counts steps since 1970.
 type point struct{ at, value int64 }
 
-// track is the past of one figure: which value it had at the end of which step.
-// Only changes are kept, as differences to the one before, so an idle figure
-// costs nothing and a busy one 2 to 4 bytes a step.
+// track is the history of one metric at one resolution: its value at the end of each step. Only
+// changes are stored, as deltas, so an idle metric costs nothing and a busy one 2 to 4 bytes per step.
 //
 //	first ── buf: (steps, change) (steps, change) … (to tail) ── last
 //
-// The two newest points lie open, because last is written to while its step
-// lasts and rates are taken from both without decoding.
+// The two newest points are not encoded, because last is overwritten while its step lasts and rates
+// read both.
 type track struct {
-	first point // what was known before anything in buf; every step before it had its value
+	first point // the point before buf; all earlier steps had its value
 	tail  point // where buf ends: the point before last, or first
 	last  point
 	buf   []byte
 }
 
-// newTrack begins with a value that the figure has had until the end of step at.
+// newTrack starts a track in which the metric had value until the end of step at.
 func newTrack(at, value int64) track {
 	p := point{at, value}
 	return track{first: p, tail: p, last: p}
 }
 
-// put says that the figure has value in step at, which is not before that of the
-// last put and behind that of newTrack.
+// put records value for step at. The step must not precede that of the previous put, and must follow
+// that of newTrack.
 func (t *track) put(at, value int64) {
 	switch {
 	case at == t.last.at:
@@ -47,37 +46,36 @@ func (t *track) put(at, value int64) {
 	}
 }
 
-// makeRoom sees to it that buf takes one more change. It grows by little: what is
-// dropped in front is only given back when buf moves.
+// makeRoom ensures that buf has room for one more change. It grows buf only a little, because the
+// bytes dropped from the front are freed only when buf is reallocated.
 func (t *track) makeRoom() {
 	if cap(t.buf)-len(t.buf) < 2*binary.MaxVarintLen64 {
 		t.buf = append(make([]byte, 0, len(t.buf)+len(t.buf)/8+2*binary.MaxVarintLen64), t.buf...)
 	}
 }
 
-// bytes is about what the track takes.
-func (t *track) octets() int { return int(unsafe.Sizeof(*t)) + cap(t.buf) + cap(t.buf)/8 }
+// size returns the approximate memory use of the track, in bytes.
+func (t *track) size() int { return int(unsafe.Sizeof(*t)) + cap(t.buf) + cap(t.buf)/8 }
 
-// pack gives back the room of what was dropped from a track that nobody writes
-// to.
-func (t *track) pack(dropped int) {
-	if dropped > worthPacking {
+// compact frees the dropped bytes of a track that is no longer written to.
+func (t *track) compact(dropped int) {
+	if dropped > compactAbove {
 		t.buf = slices.Clone(t.buf)
 	}
 }
 
-// worthPacking is how many bytes are dropped at once before buf moves for them.
-const worthPacking = 32
+// compactAbove is how many bytes must be dropped at a time for compact to reallocate buf.
+const compactAbove = 32
 
-// next reads the change behind p, which buf begins with.
+// next decodes the first change in buf and returns the point that follows p.
 func next(p point, buf []byte) (point, []byte) {
 	steps, n := binary.Uvarint(buf)
 	change, m := binary.Varint(buf[n:])
 	return point{p.at + int64(steps), p.value + change}, buf[n+m:]
 }
 
-// forget drops what is not needed to know the value at step oldest and later.
-func (t *track) forget(oldest int64) {
+// expire drops the points that are not needed for step oldest and later.
+func (t *track) expire(oldest int64) {
 	for len(t.buf) > 0 {
 		p, rest := next(t.first, t.buf)
 		if p.at > oldest {
@@ -91,10 +89,10 @@ func (t *track) forget(oldest int64) {
 	}
 }
 
-// flat tells whether nothing but one value is left.
+// flat reports whether only a single value remains.
 func (t *track) flat() bool { return t.first.at == t.last.at }
 
-// value returns what the figure was at the end of step at.
+// value returns the metric's value at the end of step at.
 func (t *track) value(at int64) int64 {
 	switch {
 	case t.last.at <= at:
@@ -113,9 +111,9 @@ func (t *track) value(at int64) int64 {
 	return p.value
 }
 
-// add adds to each element of values what the figure was at the time of that
-// element: the first at unix second from, each further one by seconds later.
-// Step is the length of the track's steps in seconds.
+// add adds to each element of values the metric's value at that element's time. The first element is
+// at Unix time from, and each further one is by seconds later. step is the track's resolution in
+// seconds.
 func (t *track) add(values []int64, from, by, step int64) {
 	p, buf := t.first, t.buf
 	q := t.last

@@ -8,7 +8,7 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// transferShape is a transfer, which RabbitMQ does not have.
+// transferShape is the JSON form of a transfer, an amqpd extension.
 var transferShape = shape[*broker.TransferView]{
 	{"id", func(t *broker.TransferView) value { return str(t.ID) }},
 	{"action", func(t *broker.TransferView) value { return str(string(t.Action)) }},
@@ -25,34 +25,34 @@ var transferShape = shape[*broker.TransferView]{
 		return str("exchange")
 	}},
 	{"filter", func(t *broker.TransferView) value { return of(filterObject(&t.Filter)) }},
-	{"rate_limit", func(t *broker.TransferView) value { return wholeOrNull(int64(t.MaxRate)) }},
-	{"limit", func(t *broker.TransferView) value { return wholeOrNull(t.Limit) }},
+	{"rate_limit", func(t *broker.TransferView) value { return integerOrNull(int64(t.MaxRate)) }},
+	{"limit", func(t *broker.TransferView) value { return integerOrNull(t.Limit) }},
 	{"user", func(t *broker.TransferView) value { return str(t.User) }},
 	{"state", func(t *broker.TransferView) value { return str(string(t.State)) }},
-	{"total", func(t *broker.TransferView) value { return whole(t.Total) }},
-	{"examined", func(t *broker.TransferView) value { return whole(t.Examined) }},
-	{"moved", func(t *broker.TransferView) value { return whole(t.Moved) }},
-	{"failed", func(t *broker.TransferView) value { return whole(t.Failed) }},
+	{"total", func(t *broker.TransferView) value { return integer(t.Total) }},
+	{"examined", func(t *broker.TransferView) value { return integer(t.Examined) }},
+	{"moved", func(t *broker.TransferView) value { return integer(t.Moved) }},
+	{"failed", func(t *broker.TransferView) value { return integer(t.Failed) }},
 	{"rate", func(t *broker.TransferView) value { return fraction(t.Rate) }},
 	{"error", func(t *broker.TransferView) value { return strOrNull(t.Error) }},
-	{"started", func(t *broker.TransferView) value { return whole(t.Started.UnixMilli()) }},
+	{"started", func(t *broker.TransferView) value { return integer(t.Started.UnixMilli()) }},
 	{"ended", func(t *broker.TransferView) value {
 		if t.Ended.IsZero() {
 			return null
 		}
-		return whole(t.Ended.UnixMilli())
+		return integer(t.Ended.UnixMilli())
 	}},
 }
 
-// wholeOrNull is a limit, null for 0.
-func wholeOrNull(n int64) value {
+// integerOrNull returns n, or null if n is 0.
+func integerOrNull(n int64) value {
 	if n == 0 {
 		return null
 	}
-	return whole(n)
+	return integer(n)
 }
 
-// destinationValue shows where messages go, null for a redrive.
+// destinationValue returns the transfer's destination, or null for a redrive.
 func destinationValue(t *broker.TransferView) value {
 	switch {
 	case t.ToQueue != nil:
@@ -71,25 +71,25 @@ func destinationValue(t *broker.TransferView) value {
 	return of(obj(m("exchange", str(name)), m("routing_key", key)))
 }
 
-// transferInputs and destinationInputs are what a request may have. Other keys
-// are refused: a condition that is misspelt must not move everything.
+// transferInputs and destinationInputs list the keys that a request may have. Other keys are rejected,
+// so that a misspelt condition cannot move every message.
 var (
 	transferInputs = []input{
-		{name: "action", kind: "string", doc: "What is done with the messages", choices: []string{"move", "copy", "redrive"}, needed: true},
-		{name: "destination", kind: "object", doc: "Where they go; a redrive has none", members: destinationInputs},
-		{name: "redrive_to", kind: "string", doc: "To the exchange that a message was published to, or into the queue where it first died", choices: []string{"exchange", "queue"}},
-		{name: "filter", kind: "object", doc: "Which messages; without it all", members: filterInputs},
-		{name: "rate", kind: "integer", doc: "Messages in a second, at most; without it as fast as it goes"},
-		{name: "limit", kind: "integer", doc: "Messages; without it all"},
+		{name: "action", kind: "string", doc: "What to do with the messages", choices: []string{"move", "copy", "redrive"}, required: true},
+		{name: "destination", kind: "object", doc: "The destination; not used by a redrive", members: destinationInputs},
+		{name: "redrive_to", kind: "string", doc: "Redrive to the message's original exchange, or to the queue that first dead-lettered it", choices: []string{"exchange", "queue"}},
+		{name: "filter", kind: "object", doc: "Which messages to transfer; default: all", members: filterInputs},
+		{name: "rate", kind: "integer", doc: "Maximum messages per second; default: unlimited"},
+		{name: "limit", kind: "integer", doc: "Maximum number of messages; default: all"},
 	}
 	destinationInputs = []input{
-		{name: "queue", kind: "string", doc: "Into this queue, with exchange and routing key as they are"},
-		{name: "exchange", kind: "string", doc: "Published anew to this exchange"},
-		{name: "routing_key", kind: "string", doc: "With this routing key; without it with their own"},
+		{name: "queue", kind: "string", doc: "Put them in this queue, keeping their exchange and routing key"},
+		{name: "exchange", kind: "string", doc: "Republish them to this exchange"},
+		{name: "routing_key", kind: "string", doc: "The routing key to publish with; default: their own"},
 	}
 )
 
-// postTransfer answers POST /api/queues/{vhost}/{queue}/transfers.
+// postTransfer handles POST /api/queues/{vhost}/{queue}/transfers.
 func postTransfer(c *call) error {
 	b, err := c.body()
 	if err != nil {
@@ -106,12 +106,12 @@ func postTransfer(c *call) error {
 	}
 	t, err := a.Transfer(ask)
 	if err != nil {
-		return refusedRead(err)
+		return readError(err)
 	}
-	return c.answer(http.StatusCreated, func(e *encoder) { e.value(transferShape.in(&t), nil) })
+	return c.respond(http.StatusCreated, func(e *encoder) { e.value(transferShape.in(&t), nil) })
 }
 
-// transfer reads what is to be moved where.
+// transfer parses a transfer request.
 func (b body) transfer() (ask broker.TransferRequest, err error) {
 	if err := b.onlyKnows(transferInputs); err != nil {
 		return ask, err
@@ -150,10 +150,10 @@ func (b body) transfer() (ask broker.TransferRequest, err error) {
 	return ask, err
 }
 
-// maxTransferRate is as fast as it goes.
+// maxTransferRate is a rate that is effectively unlimited.
 const maxTransferRate = 1_000_000_000
 
-// destination reads the object of that name.
+// destination parses the "destination" object.
 func (b body) destination(ask *broker.TransferRequest) error {
 	if !b.has("destination") {
 		return nil
@@ -181,7 +181,7 @@ func (b body) destination(ask *broker.TransferRequest) error {
 	return nil
 }
 
-// getTransfers answers GET /api/transfers.
+// getTransfers handles GET /api/transfers.
 func getTransfers(c *call) error {
 	only, err := c.onlyVhost()
 	if err != nil {
@@ -196,7 +196,7 @@ func getTransfers(c *call) error {
 	return items(c, transferShape, rows)
 }
 
-// transfer gives the transfer of the path.
+// transfer returns the transfer named in the path.
 func (c *call) transfer() (*nodes.Transfer, error) {
 	for _, t := range c.all(0).Transfers() {
 		if t.ID == c.path("id") && c.seesVhost(t.Vhost) {
@@ -206,7 +206,7 @@ func (c *call) transfer() (*nodes.Transfer, error) {
 	return nil, notFound()
 }
 
-// getTransfer answers GET /api/transfers/{id}.
+// getTransfer handles GET /api/transfers/{id}.
 func getTransfer(c *call) error {
 	t, err := c.transfer()
 	if err != nil {
@@ -215,15 +215,15 @@ func getTransfer(c *call) error {
 	return single(c, transferShape, &t.TransferView)
 }
 
-// onOwnTransfer runs do on the node of the path's transfer, for whom it belongs to and for
-// administrators.
+// onOwnTransfer runs do on the node of the path's transfer. Only the transfer's owner and
+// administrators may do so.
 func (c *call) onOwnTransfer(do func(b *broker.Broker, id string) error) error {
 	t, err := c.transfer()
 	switch {
 	case err != nil:
 		return err
 	case t.User != c.user.Name && !c.isAdministrator():
-		return unauthorised("The transfer is another user's")
+		return unauthorised("The transfer belongs to another user")
 	}
 	return c.onNamed(t.Node, func(c *call) error {
 		if err := do(c.s.broker, t.ID); err != nil {
@@ -233,20 +233,19 @@ func (c *call) onOwnTransfer(do func(b *broker.Broker, id string) error) error {
 	})
 }
 
-// transferOrder makes the handler of POST /api/transfers/{id}/pause and the
-// like.
-func transferOrder(do func(b *broker.Broker, id string) bool) handler {
+// transferControl returns the handler of POST /api/transfers/{id}/pause, resume or stop.
+func transferControl(do func(b *broker.Broker, id string) bool) handler {
 	return func(c *call) error {
 		return c.onOwnTransfer(func(b *broker.Broker, id string) error {
 			if !do(b, id) {
-				return badRequest("the transfer is over")
+				return badRequest("the transfer has ended")
 			}
 			return nil
 		})
 	}
 }
 
-// deleteTransfer answers DELETE /api/transfers/{id}.
+// deleteTransfer handles DELETE /api/transfers/{id}.
 func deleteTransfer(c *call) error {
 	return c.onOwnTransfer(func(b *broker.Broker, id string) error {
 		if !b.ForgetTransfer(id) {

@@ -22,7 +22,7 @@ type shownTransfer struct {
 	Ended                  *int64
 }
 
-// transfer begins a transfer out of a queue.
+// transfer starts a transfer from a queue.
 func (n *fixture) transfer(queue, body string, edits ...edit) (t shownTransfer) {
 	n.t.Helper()
 	w := n.want(201, "", "POST", "/api/queues/%2F/"+queue+"/transfers", body, edits...)
@@ -32,11 +32,10 @@ func (n *fixture) transfer(queue, body string, edits ...edit) (t shownTransfer) 
 	return t
 }
 
-// awaitTransfer waits until a transfer is in a state, and over if that is one of
-// its last.
+// awaitTransfer waits until a transfer is in the given state and, for a final state, has ended.
 func (n *fixture) awaitTransfer(id, state string) (t shownTransfer) {
 	n.t.Helper()
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(testTimeout); ; {
 		w := n.want(200, "", "GET", "/api/transfers/"+id, "")
 		t = shownTransfer{}
 		if err := json.Unmarshal(w.Body.Bytes(), &t); err != nil {
@@ -119,7 +118,7 @@ func TestTransfers_Orders(t *testing.T) {
 	n.want(204, "", "POST", at+"/stop", "", as("owner"))
 	n.awaitTransfer(id, "stopped")
 	for _, order := range []string{"pause", "resume", "stop"} {
-		n.want(400, `{"error":"bad_request","reason":"the transfer is over"}`, "POST", at+"/"+order, "")
+		n.want(400, `{"error":"bad_request","reason":"the transfer has ended"}`, "POST", at+"/"+order, "")
 	}
 	n.want(204, "", "DELETE", at, "", as("owner"))
 	if from := n.payloads("from"); from != "0 1 2" {

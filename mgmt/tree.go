@@ -7,26 +7,25 @@ import (
 	"strings"
 )
 
-// tree finds the routes of a path. Its levels are the path's segments; where a
-// fixed word and a variable both fit the word is tried first.
+// tree is a trie of path segments that finds a path's routes. If both a literal segment and a variable
+// match, the literal is tried first.
 type tree struct {
 	words    map[string]*tree
 	variable *tree
 	leaf     *leaf // nil: no path ends here
 }
 
-// leaf is all that a path takes.
+// leaf holds the routes of one path.
 type leaf struct {
-	names  []string         // variables in the order of the path
+	names  []string         // variable names, in path order
 	routes map[string]route // by method
-	allow  string           // the value of the header of that name
+	allow  string           // the value of the Allow header
 }
 
-// methodOrder is the order of the header allow (management-api §1).
+// methodOrder is the order of methods in the Allow header (management-api §1).
 var methodOrder = []string{http.MethodHead, http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodOptions}
 
-// newTree arranges rows. A row that is there twice, or that names one variable
-// twice, is a mistake in the table.
+// newTree builds the trie. It panics if a route is listed twice or repeats a variable name.
 func newTree(rows []route) *tree {
 	root := &tree{}
 	for _, row := range rows {
@@ -68,7 +67,7 @@ func (t *tree) add(row route) {
 	at.leaf.allow = allowed(at.leaf.routes)
 }
 
-// variableName takes "{vhost}" apart.
+// variableName extracts the name from a segment such as "{vhost}".
 func variableName(segment string) (name string, isVariable bool) {
 	if strings.HasPrefix(segment, "{") && strings.HasSuffix(segment, "}") {
 		return segment[1 : len(segment)-1], true
@@ -76,7 +75,7 @@ func variableName(segment string) (name string, isVariable bool) {
 	return "", false
 }
 
-// allowed lists methods in their fixed order.
+// allowed returns the value of the Allow header for a path's routes.
 func allowed(routes map[string]route) string {
 	var methods []string
 	for _, m := range methodOrder {
@@ -91,9 +90,9 @@ func allowed(routes map[string]route) string {
 	return strings.Join(methods, ", ")
 }
 
-// splitPath decodes the segments of an escaped path, each once, so that an
-// escaped slash stays inside its name. One slash at the end does not count. It
-// reports false for a path with an empty segment and for a broken escape.
+// splitPath splits an escaped path and decodes each segment once, so that an escaped slash stays
+// inside its name. One trailing slash is ignored. It returns false for an empty segment or an invalid
+// escape.
 func splitPath(escaped string) (segments []string, ok bool) {
 	escaped = strings.TrimSuffix(strings.TrimPrefix(escaped, "/"), "/")
 	for segment := range strings.SplitSeq(escaped, "/") {
@@ -106,8 +105,8 @@ func splitPath(escaped string) (segments []string, ok bool) {
 	return segments, true
 }
 
-// find gives what a path takes and the values of its variables, in order; nil
-// when there is no such path.
+// find returns a path's leaf and the values of its variables, in order. The leaf is nil if there is no
+// such path.
 func (t *tree) find(segments []string) (*leaf, []string) {
 	if len(segments) == 0 {
 		return t.leaf, nil

@@ -78,9 +78,9 @@ func FuzzQuery(f *testing.F) {
 		r.URL.RawQuery = query
 		w := httptest.NewRecorder()
 		c := &call{s: &Server{}, w: w, r: r, control: newControl(w)}
-		things := []thing{{"a", whole(1)}, {"b", str("\xff\"")}}
+		things := []thing{{"a", integer(1)}, {"b", str("\xff\"")}}
 		if err := paged(c, thingShape, things, func(t thing) string { return t.name }); err != nil {
-			c.refuse(err)
+			c.writeError(err)
 		}
 		if w.Code != 200 && w.Code != 400 || !json.Valid(w.Body.Bytes()) {
 			t.Fatalf("%q: %d %s", query, w.Code, w.Body)

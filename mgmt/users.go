@@ -12,7 +12,7 @@ import (
 	"amqpd/policy"
 )
 
-// userShape is management-api §8.10.
+// userShape is the JSON form of a user (management-api §8.10).
 var userShape = shape[*meta.User]{
 	{"name", func(u *meta.User) value { return str(u.Name) }},
 	{"password_hash", func(u *meta.User) value { return str(u.PasswordHash) }},
@@ -21,10 +21,10 @@ var userShape = shape[*meta.User]{
 	{"limits", func(u *meta.User) value { return of(limitsObject(u.Limits)) }},
 }
 
-// users answers GET /api/users.
+// users handles GET /api/users.
 func users(c *call) error { return items(c, userShape, slices.Collect(c.view().Users())) }
 
-// usersWithoutPermissions answers GET /api/users/without-permissions.
+// usersWithoutPermissions handles GET /api/users/without-permissions.
 func usersWithoutPermissions(c *call) error {
 	rows := []*meta.User{}
 	for u := range c.view().Users() {
@@ -40,7 +40,7 @@ func usersWithoutPermissions(c *call) error {
 	return items(c, userShape, rows)
 }
 
-// userOfPath gives the user of the path, or the refusal that there is none.
+// userOfPath returns the user named in the path, or a 404 error.
 func (c *call) userOfPath() (*meta.User, error) {
 	u, exists := c.view().User(c.path("user"))
 	if !exists {
@@ -49,7 +49,7 @@ func (c *call) userOfPath() (*meta.User, error) {
 	return u, nil
 }
 
-// user answers GET /api/users/{user}.
+// user handles GET /api/users/{user}.
 func user(c *call) error {
 	u, err := c.userOfPath()
 	if err != nil {
@@ -58,9 +58,8 @@ func user(c *call) error {
 	return single(c, userShape, u)
 }
 
-// putUser answers PUT /api/users/{user} (management-api §7.2). All of it is done
-// in one step or, when something is wrong, nothing; RabbitMQ may leave a user without the
-// permissions that were asked for.
+// putUser handles PUT /api/users/{user} (management-api §7.2). The change is atomic, whereas RabbitMQ
+// may create the user without the requested permissions.
 func putUser(c *call) error {
 	b, err := c.body()
 	if err != nil {
@@ -115,8 +114,8 @@ func (b body) user(c *call, u *meta.User) (err error) {
 	return b.password(c, u)
 }
 
-// password sets hash and algorithm. A user with neither password nor hash cannot
-// log in with one.
+// password sets the password hash and its algorithm. A user with neither a password nor a hash cannot
+// log in by password.
 func (b body) password(c *call, u *meta.User) error {
 	u.HashingAlgorithm = meta.HashSHA256
 	if b.has("password") && b.has("password_hash") {
@@ -145,7 +144,7 @@ func (b body) password(c *call, u *meta.User) error {
 	return err
 }
 
-// userLimits gives the commands for the limits in a body.
+// userLimits returns the commands that set the body's limits.
 func (b body) userLimits(user string) ([]meta.Command, error) {
 	if !b.has("limits") {
 		return nil, nil
@@ -166,7 +165,7 @@ func (b body) userLimits(user string) ([]meta.Command, error) {
 	return commands, nil
 }
 
-// userPermissions gives the commands for the permissions in a body.
+// userPermissions returns the commands that set the body's permissions.
 func (b body) userPermissions(c *call, user string) ([]meta.Command, error) {
 	if !b.has("permissions") {
 		return nil, nil
@@ -189,13 +188,12 @@ func (b body) userPermissions(c *call, user string) ([]meta.Command, error) {
 	return commands, nil
 }
 
-// deleteUser answers DELETE /api/users/{user}.
+// deleteUser handles DELETE /api/users/{user}.
 func deleteUser(c *call) error {
 	return c.done(c.apply(meta.DeleteUser{Name: c.path("user")}))
 }
 
-// bulkDeleteUsers answers POST /api/users/bulk-delete. It stops at the first
-// user that is not there.
+// bulkDeleteUsers handles POST /api/users/bulk-delete. It stops at the first user that does not exist.
 func bulkDeleteUsers(c *call) error {
 	b, err := c.bodyWith("users")
 	if err != nil {

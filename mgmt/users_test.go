@@ -14,8 +14,8 @@ import (
 	"amqpd/store"
 )
 
-// A user comes with its permissions and limits, a virtual host with those of who
-// made it: nobody sees one without the other, and a crash leaves both or none.
+// A user is created atomically with its permissions and limits, and a virtual host with its creator's
+// permissions. No reader and no crash sees one without the other.
 func TestPut_IsOneStep(t *testing.T) {
 	n := newNode(t)
 	for _, row := range []struct {
@@ -65,7 +65,7 @@ func TestPut_IsOneStep(t *testing.T) {
 }
 
 func TestPutUser_NewPasswordIsHashedAsTheNodeIsSet(t *testing.T) {
-	for hashing, octets := range map[string]int{auth.DefaultHashing: 52, meta.HashSHA256: 36} {
+	for hashing, size := range map[string]int{auth.DefaultHashing: 52, meta.HashSHA256: 36} {
 		b, err := broker.Open(broker.Options{NodeName: "amqpd@test", DataDir: t.TempDir(), Sync: store.SyncOS, PasswordHashing: hashing})
 		if err != nil {
 			t.Fatal(err)
@@ -84,8 +84,8 @@ func TestPutUser_NewPasswordIsHashedAsTheNodeIsSet(t *testing.T) {
 			t.Fatalf("%v %v", list, err)
 		}
 		for _, u := range list {
-			if u.Algorithm != meta.HashSHA256 || len(u.Hash) != octets {
-				t.Errorf("%s: %s has %s of %d octets", hashing, u.Name, u.Algorithm, len(u.Hash))
+			if u.Algorithm != meta.HashSHA256 || len(u.Hash) != size {
+				t.Errorf("%s: %s has %s of %d bytes", hashing, u.Name, u.Algorithm, len(u.Hash))
 			}
 		}
 		for _, user := range []string{"http", "imported"} {
@@ -98,8 +98,8 @@ func TestPutUser_NewPasswordIsHashedAsTheNodeIsSet(t *testing.T) {
 	}
 }
 
-// The first topic permission of a user in a virtual host is created; those for other exchanges are
-// changes of it, as in RabbitMQ.
+// As in RabbitMQ, a user's first topic permission in a virtual host returns 201, and those for further
+// exchanges 204.
 func TestTopicPermissions_Created(t *testing.T) {
 	n := newNode(t)
 	const path = "/api/topic-permissions/%2F/guest"

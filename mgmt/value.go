@@ -13,34 +13,33 @@ import (
 	"amqpd/amqp"
 )
 
-// kind is what a value is, in the order in which lists sort: a missing value
-// counts as the number 0, numbers come before words, words before what is made
-// of others, and that before text (management-api §4).
+// kind is the type of a value. The order of the constants is the sort order: numbers, with a missing
+// value as 0, then null and booleans, then objects and arrays, then strings (management-api §4).
 type kind uint8
 
 const (
-	kindMissing kind = iota // the key is left out
-	kindWhole
-	kindFraction
+	kindMissing kind = iota // the key is omitted
+	kindInt
+	kindFloat
 	kindNull
-	kindFlag
-	kindMade
-	kindText
+	kindBool
+	kindComposite
+	kindString
 )
 
-// value is one JSON value. The zero value is missing: its key is left out.
+// Value is one JSON value. The zero Value is Missing: its key is omitted.
 type value struct {
-	kind kind
-	n    int64  // kindWhole; kindFlag 0 or 1; kindFraction its bits
-	s    string // kindText; of a sortable kindMade its JSON
-	made made   // kindMade
+	kind      kind
+	n         int64     // the integer, 0 or 1 for a boolean, or the bits of a float
+	s         string    // the string, or the JSON text of a sortable composite
+	composite composite // set for kindComposite
 }
 
-// made is a value made of others.
-type made interface {
-	// write writes what columns ask for; nil is everything.
+// Composite is an object, an array or other JSON that writes itself.
+type composite interface {
+	// Write writes the requested columns; nil requests everything.
 	write(e *encoder, cols columns)
-	// member is the value under a key, missing when there is none.
+	// Member returns the value under key, or Missing.
 	member(key string) value
 }
 
@@ -49,29 +48,29 @@ var (
 	null    = value{kind: kindNull}
 )
 
-// whole is an integer, written without fraction.
-func whole[N ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uint](n N) value {
-	return value{kind: kindWhole, n: int64(n)}
+// Int returns an integer.
+func integer[N ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uint](n N) value {
+	return value{kind: kindInt, n: int64(n)}
 }
 
-// fraction is a number that is always written with one, 0.0 too.
+// Float returns a number that is always written with a fraction, as in 0.0.
 func fraction(f float64) value {
-	return value{kind: kindFraction, n: int64(math.Float64bits(f))}
+	return value{kind: kindFloat, n: int64(math.Float64bits(f))}
 }
 
-// str is a text; bytes that are no UTF-8 are repaired when it is written.
-func str(s string) value { return value{kind: kindText, s: s} }
+// String returns a string. Invalid UTF-8 is replaced when it is written.
+func str(s string) value { return value{kind: kindString, s: s} }
 
-// flag is true or false.
-func flag(b bool) value {
-	v := value{kind: kindFlag}
+// Bool returns true or false.
+func boolean(b bool) value {
+	v := value{kind: kindBool}
 	if b {
 		v.n = 1
 	}
 	return v
 }
 
-// strOrNull is a text, null for "".
+// StringOrNull returns s, or Null if s is empty.
 func strOrNull(s string) value {
 	if s == "" {
 		return null
@@ -79,7 +78,7 @@ func strOrNull(s string) value {
 	return str(s)
 }
 
-// strOrMissing is a text, left out for "".
+// StringOrMissing returns s, or Missing if s is empty.
 func strOrMissing(s string) value {
 	if s == "" {
 		return missing
@@ -87,14 +86,13 @@ func strOrMissing(s string) value {
 	return str(s)
 }
 
-// of makes a value of m.
-func of(m made) value { return value{kind: kindMade, made: m} }
+// Wrap returns a Composite as a Value.
+func of(m composite) value { return value{kind: kindComposite, composite: m} }
 
-// obj is a small object written out, {} without members. Members whose value is
-// missing are left out.
+// obj returns an object with the given members. Members whose value is missing are omitted.
 func obj(members ...member) object { return members }
 
-// m is a member of obj.
+// m returns a member for obj.
 func m(key string, v value) member { return member{key, v} }
 
 type member struct {
@@ -102,7 +100,7 @@ type member struct {
 	value value
 }
 
-// object is an object with its members in order.
+// Object is a JSON object with ordered members. Members whose value is Missing are omitted.
 type object []member
 
 func (o object) write(e *encoder, cols columns) {
@@ -124,8 +122,8 @@ func (o object) member(key string) value {
 	return missing
 }
 
-// objectOrList is an object that RabbitMQ shows as [] when it is empty
-// (management-api §2.3).
+// ObjectOrList returns o, or [] if o is empty, as RabbitMQ does for some objects (management-api
+// §2.3).
 func objectOrList(o object) value {
 	for _, m := range o {
 		if m.value.kind != kindMissing {
@@ -135,10 +133,10 @@ func objectOrList(o object) value {
 	return list()
 }
 
-// list is an array.
+// List returns an array.
 func list(items ...value) value { return of(array(items)) }
 
-// strs is an array of texts.
+// Strings returns an array of strings.
 func strs(texts []string) value {
 	items := make([]value, len(texts))
 	for i, t := range texts {
@@ -147,7 +145,7 @@ func strs(texts []string) value {
 	return list(items...)
 }
 
-// array is a list of values; columns go on into its items.
+// Array is a JSON array. Columns apply to each of its elements.
 type array []value
 
 func (a array) write(e *encoder, cols columns) {
@@ -160,14 +158,14 @@ func (a array) write(e *encoder, cols columns) {
 
 func (a array) member(string) value { return missing }
 
-// table is an AMQP table, {} when it is empty. Columns take it whole.
+// Table returns an AMQP table as an object. Columns do not filter its keys.
 func table(t amqp.Table) value { return of(amqpTable(t)) }
 
 type amqpTable amqp.Table
 
 func (t amqpTable) write(e *encoder, _ columns) {
 	text, err := amqp.Table(t).MarshalJSON()
-	if err != nil { // nested too deep, which no declaration lets through
+	if err != nil { // nested too deeply, which declarations already reject
 		text = []byte("{}")
 	}
 	e.raw(text)
@@ -179,7 +177,7 @@ func (t amqpTable) member(key string) value {
 			continue
 		}
 		if n, ok := f.Value.Int(); ok {
-			return whole(n)
+			return integer(n)
 		}
 		text, _ := f.Value.MarshalJSON()
 		return rawJSON(text)
@@ -187,8 +185,8 @@ func (t amqpTable) member(key string) value {
 	return missing
 }
 
-// rawJSON is a value that is JSON already. Text, numbers and words are read, so
-// that they sort; an empty object becomes [] (management-api §2.3).
+// RawJSON returns text that is already JSON. Strings, booleans and null are decoded so that they sort
+// properly. An empty object becomes [] (management-api §2.3).
 func rawJSON(text json.RawMessage) value {
 	text = bytes.TrimSpace(text)
 	if len(text) == 0 {
@@ -203,7 +201,7 @@ func rawJSON(text json.RawMessage) value {
 	case 'n':
 		return null
 	case 't', 'f':
-		return flag(text[0] == 't')
+		return boolean(text[0] == 't')
 	case '{':
 		if bytes.Equal(bytes.Join(bytes.Fields(text), nil), []byte("{}")) {
 			return list()
@@ -224,34 +222,33 @@ func (t jsonText) member(key string) value {
 	return rawJSON(members[key])
 }
 
-// json is the value as text.
+// JSON returns the value as JSON text.
 func (v value) json() string {
 	e := &encoder{}
 	e.value(v, nil)
 	return string(e.buf)
 }
 
-// at follows a dotted path into v.
+// At returns the value at a path of keys inside v.
 func (v value) at(path []string) value {
 	for _, key := range path {
-		if v.kind != kindMade {
+		if v.kind != kindComposite {
 			return missing
 		}
-		v = v.made.member(key)
+		v = v.composite.member(key)
 	}
 	return v
 }
 
-// sortable is v, what is made of others with the text by which it sorts.
+// Sortable prepares v for Compare. A composite is encoded, because it sorts by its JSON text.
 func (v value) sortable() value {
-	if v.kind == kindMade {
+	if v.kind == kindComposite {
 		v.s = v.json()
 	}
 	return v
 }
 
-// compare orders values as lists are sorted (management-api §4). REQUIRES: they
-// are sortable.
+// Compare orders values for sorted lists (management-api §4). Both must come from Sortable.
 func compare(a, b value) int {
 	if a.numeric() && b.numeric() {
 		return cmp.Compare(a.number(), b.number())
@@ -268,33 +265,31 @@ func compare(a, b value) int {
 	return cmp.Compare(a.kind, b.kind)
 }
 
-// numeric tells whether v sorts among the numbers.
-func (v value) numeric() bool { return v.kind <= kindFraction }
+// numeric reports whether v sorts among the numbers.
+func (v value) numeric() bool { return v.kind <= kindFloat }
 
 func (v value) number() float64 {
-	if v.kind == kindFraction {
+	if v.kind == kindFloat {
 		return math.Float64frombits(uint64(v.n))
 	}
 	return float64(v.n)
 }
 
-// word is null, true or false as the text by which it sorts, "" for the rest.
+// word returns "null", "true" or "false", by which these values sort, and "" for any other value.
 func (v value) word() string {
 	switch {
 	case v.kind == kindNull:
 		return "null"
-	case v.kind == kindFlag && v.n == 1:
+	case v.kind == kindBool && v.n == 1:
 		return "true"
-	case v.kind == kindFlag:
+	case v.kind == kindBool:
 		return "false"
 	}
 	return ""
 }
 
-// anyValue shows what a JSON decoder or package policy made of a value: texts,
-// numbers, booleans, nil, and lists and objects of these. Keys come in order;
-// objects stay objects when they are empty.
-func anyValue(v any) made {
+// anyComposite converts a decoded map or slice. Keys are sorted, and an empty map stays {}.
+func anyComposite(v any) composite {
 	switch v := v.(type) {
 	case map[string]any:
 		o := make(object, 0, len(v))
@@ -312,7 +307,8 @@ func anyValue(v any) made {
 	return array{scalar(v)}
 }
 
-// scalar is one value of anyValue.
+// FromAny converts a value produced by a JSON decoder or by package policy: a string, number, boolean
+// or nil, or a slice or map of these.
 func scalar(v any) value {
 	switch v := v.(type) {
 	case nil:
@@ -320,13 +316,13 @@ func scalar(v any) value {
 	case string:
 		return str(v)
 	case bool:
-		return flag(v)
+		return boolean(v)
 	case int64:
-		return whole(v)
+		return integer(v)
 	case float64:
 		return fraction(v)
 	case map[string]any, []any:
-		return of(anyValue(v))
+		return of(anyComposite(v))
 	}
 	return str(fmt.Sprint(v))
 }

@@ -10,7 +10,7 @@ import (
 	"amqpd/policy"
 )
 
-// vhostRow is a virtual host as a list or an item shows it.
+// vhostRow is one row of the virtual host list.
 type vhostRow struct {
 	*meta.Vhost
 	nodes  []nodes.Node
@@ -18,24 +18,24 @@ type vhostRow struct {
 	read   readout
 }
 
-// vhostRows makes rows of virtual hosts.
+// vhostRows builds a row for each virtual host.
 func (c *call) vhostRows(w windows, vhosts ...*meta.Vhost) []*vhostRow {
 	all, s := c.all(0), c.s.sampler
-	all.Totals() // brings those of virtual hosts up to date
-	there := all.Nodes()
+	all.Totals() // refreshes the totals of the virtual hosts
+	exists := all.Nodes()
 	rows := make([]*vhostRow, len(vhosts))
 	for i, v := range vhosts {
 		t, _ := all.VhostTotals(v.Name)
-		if kind := c.s.broker.DefaultQueueType(v.Name); kind != v.DefaultQueueType { // the node's
+		if kind := c.s.broker.DefaultQueueType(v.Name); kind != v.DefaultQueueType { // the node's default applies
 			v = new(*v)
 			v.DefaultQueueType = kind
 		}
-		rows[i] = &vhostRow{v, there, t, readoutOf(s, &s.vhosts, v.Name, retainGlobal, w)}
+		rows[i] = &vhostRow{v, exists, t, readerOf(s, &s.vhosts, v.Name, retainGlobal, w)}
 	}
 	return rows
 }
 
-// vhostShape is management-api §8.8.
+// vhostShape is the JSON form of a virtual host (management-api §8.8).
 var vhostShape = append(shape[*vhostRow]{
 	{"name", func(v *vhostRow) value { return str(v.Name) }},
 	{"description", func(v *vhostRow) value { return str(v.Description) }},
@@ -50,11 +50,11 @@ var vhostShape = append(shape[*vhostRow]{
 		return of(obj(m("description", str(v.Description)), m("tags", strs(v.Tags)),
 			m("default_queue_type", strOrMissing(v.DefaultQueueType))))
 	}},
-	{"tracing", func(v *vhostRow) value { return flag(v.Tracing) }},
+	{"tracing", func(v *vhostRow) value { return boolean(v.Tracing) }},
 	{"cluster_state", func(v *vhostRow) value { return v.clusterState() }},
-}, vhostFigures...)
+}, vhostMetrics...)
 
-// clusterState says that the virtual host runs, on each node that does.
+// clusterState reports the virtual host as running on each node that is up.
 func (v *vhostRow) clusterState() value {
 	state := obj()
 	for i := range v.nodes {
@@ -65,8 +65,8 @@ func (v *vhostRow) clusterState() value {
 	return of(state)
 }
 
-// vhosts answers GET /api/vhosts: every name for a monitor, else what the caller
-// may enter.
+// vhosts handles GET /api/vhosts. Monitoring users see all virtual hosts, other users those in which
+// they have a permission.
 func vhosts(c *call) error {
 	w, err := c.windows(listRangeFault)
 	if err != nil {
@@ -81,7 +81,7 @@ func vhosts(c *call) error {
 	return paged(c, vhostShape, c.vhostRows(w, shown...), func(v *vhostRow) string { return v.Name })
 }
 
-// vhost answers GET /api/vhosts/{vhost}.
+// vhost handles GET /api/vhosts/{vhost}.
 func vhost(c *call) error {
 	v, err := c.vhost()
 	if err != nil {
@@ -94,8 +94,8 @@ func vhost(c *call) error {
 	return single(c, vhostShape, c.vhostRows(w, v)[0])
 }
 
-// putVhost answers PUT /api/vhosts/{vhost}. Description and tags that are not
-// given are cleared; who makes a virtual host may do everything in it.
+// putVhost handles PUT /api/vhosts/{vhost}. An omitted description or tag list is cleared. The user
+// who creates a virtual host gets full permissions in it.
 func putVhost(c *call) error {
 	b, err := c.body()
 	if err != nil {
@@ -111,8 +111,8 @@ func putVhost(c *call) error {
 		return err
 	}
 	commands := []meta.Command{meta.PutVhost{Vhost: v}}
-	if !exists && !c.operates {
-		commands = append(commands, meta.PutPermission{Permission: allOf(c.user, name)})
+	if !exists && !c.isOperator {
+		commands = append(commands, meta.PutPermission{Permission: fullPermission(c.user, name)})
 	}
 	if err := c.apply(meta.Batch{Commands: commands}); err != nil {
 		return err
@@ -120,12 +120,12 @@ func putVhost(c *call) error {
 	return c.created(!exists)
 }
 
-// allOf is the permission to do everything.
-func allOf(user auth.User, vhost string) meta.Permission {
+// fullPermission returns a permission that allows everything.
+func fullPermission(user auth.User, vhost string) meta.Permission {
 	return meta.Permission{User: user.Name, Vhost: vhost, Configure: ".*", Write: ".*", Read: ".*"}
 }
 
-// vhost fills in what the body says of a virtual host (management-api §7.1).
+// vhost fills in a virtual host's fields from the body (management-api §7.1).
 func (b body) vhost(v *meta.Vhost) (err error) {
 	if v.Description, err = b.text("description", ""); err != nil {
 		return err
@@ -152,7 +152,7 @@ func (b body) vhost(v *meta.Vhost) (err error) {
 	return nil
 }
 
-// tags reads a list of texts, or one text with commas.
+// tags parses an array of strings, or one comma-separated string.
 func (b body) tags(key string) ([]string, error) {
 	if !b.has(key) {
 		return []string{}, nil
@@ -171,7 +171,7 @@ func (b body) tags(key string) ([]string, error) {
 	return tags, nil
 }
 
-// deleteVhost answers DELETE /api/vhosts/{vhost}.
+// deleteVhost handles DELETE /api/vhosts/{vhost}.
 func deleteVhost(c *call) error {
 	if _, err := c.vhost(); err != nil {
 		return err
@@ -179,8 +179,8 @@ func deleteVhost(c *call) error {
 	return c.done(c.apply(meta.DeleteVhost{Name: c.path("vhost")}))
 }
 
-// startVhost answers POST /api/vhosts/{vhost}/start/{node}. A virtual host is
-// never stopped on a node that runs.
+// startVhost handles POST /api/vhosts/{vhost}/start/{node}. It has nothing to do, because virtual
+// hosts never stop on a running node.
 func startVhost(c *call) error {
 	if n, _ := c.s.nodes.Named(c.path("node")); !n.Running {
 		return badRequest("Request to node %s failed with nodedown", c.path("node"))

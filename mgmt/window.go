@@ -7,34 +7,32 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// maxSamples bounds the steps of a window (management-api §5.1).
+// maxSamples limits the number of steps in a window (management-api §5.1).
 const maxSamples = 500
 
-// window asks for the past: a sample at last and every step seconds before, n in
-// all.
+// Window selects n samples that are step seconds apart and end at last.
 type window struct {
-	last, step int64 // unix seconds, seconds
+	last, step int64 // Unix time; seconds
 	n          int
 }
 
-// first is the second of the oldest sample.
+// first returns the Unix time of the oldest sample.
 func (w *window) first() int64 { return w.last - int64(w.n-1)*w.step }
 
-// windows are the pasts that a query asks for, nil for those it does not
-// (management-api §5.1).
+// Windows holds the sample windows that a query requests. The others are nil (management-api §5.1).
 type windows struct {
 	lengths, messages, data, node *window
-	now                           int64 // unix milliseconds; rates are up to here
+	now                           int64 // Unix milliseconds; rates are computed up to this time
 }
 
-// on is w for something on a node, which may have said some time ago how it is.
+// on returns w for an object on the given node, whose last report may be older than w.Now.
 func (w windows) on(all *nodes.All, node string) windows {
 	w.now = min(w.now, all.SaidAt(node).UnixMilli())
 	return w
 }
 
-// windows reads the range parameters. A wrong one is refused with fault for its
-// error, whose name depends on the endpoint.
+// windows parses the range parameters. fault is the error name for an invalid range, which depends on
+// the endpoint.
 func (c *call) windows(fault string) (windows, error) {
 	w := windows{now: c.s.clock()}
 	for _, p := range []struct {
@@ -48,7 +46,7 @@ func (c *call) windows(fault string) (windows, error) {
 		}
 		found, ok := newWindow(age, step, w.now)
 		if !ok {
-			return w, &refusal{http.StatusBadRequest, fault,
+			return w, &apiError{http.StatusBadRequest, fault,
 				str("Invalid range parameters: age " + strconv.FormatInt(age, 10) + ", incr " + strconv.FormatInt(step, 10))}
 		}
 		*p.to = found
@@ -56,15 +54,15 @@ func (c *call) windows(fault string) (windows, error) {
 	return w, nil
 }
 
-// The errors of wrong range parameters: of most endpoints, and of the lists of
-// queues, exchanges and virtual hosts.
+// Error names for invalid range parameters: that of most endpoints, and that of the lists of queues,
+// exchanges and virtual hosts.
 const (
 	rangeFault     = "bad_request"
 	listRangeFault = "invalid_range_parameters"
 )
 
-// newWindow is the window of age seconds up to unix millisecond now; false when
-// it makes no sense or asks for too much.
+// NewWindow returns the window of age seconds up to now, in Unix milliseconds. It returns false if the
+// range is invalid or has too many steps.
 func newWindow(age, step, now int64) (*window, bool) {
 	if age <= 0 || step <= 0 || age/step > maxSamples || age/step == maxSamples && age%step != 0 {
 		return nil, false

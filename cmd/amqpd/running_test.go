@@ -155,7 +155,7 @@ func TestServe_SettingsOverHTTP(t *testing.T) {
 		{"heartbeat", `"often"`, 400, "is not a whole number from 0 to 65535"},
 		{"tls-verify-peer", `true`, 400, "tls-verify-peer needs the authorities to verify against"},
 		{"data-dir", `"/x"`, 400, "cannot change while the node runs"},
-		{"heartbeat", `{"a":1}`, 400, "neither a text nor"},
+		{"heartbeat", `{"a":1}`, 400, "must be a string, a number"},
 		{"heartbaet", `1`, 404, "Not Found"},
 	} {
 		status, text := n.ask("PUT", "/settings/"+test.name, `{"value":`+test.value+`}`)
