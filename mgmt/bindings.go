@@ -12,10 +12,12 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/internal/termhash"
 )
 
 // bindingShape is the JSON form of a binding (management-api §10).
-var bindingShape = shape[*meta.Binding]{
+var bindingShape = shape.Of[*meta.Binding]{
 	{"source", func(b *meta.Binding) value { return str(b.Source) }},
 	{"vhost", func(b *meta.Binding) value { return str(b.Vhost) }},
 	{"destination", func(b *meta.Binding) value { return str(b.Destination) }},
@@ -26,7 +28,7 @@ var bindingShape = shape[*meta.Binding]{
 		}
 		return str(b.Key)
 	}},
-	{"arguments", func(b *meta.Binding) value { return table(b.Arguments) }},
+	{"arguments", func(b *meta.Binding) value { return shape.Table(b.Arguments) }},
 	{"properties_key", func(b *meta.Binding) value { return str(propertiesKey(b)) }},
 }
 
@@ -69,7 +71,7 @@ func matchesSegment(b *meta.Binding, segment string) bool {
 
 // argumentsHash returns the part of a properties_key that identifies the arguments.
 func argumentsHash(args amqp.Table) string {
-	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, hashOf(args)))
+	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, termhash.Arguments(args)))
 }
 
 // legacyArgumentsHash returns the hash that version 0.1 used instead. Tools may have stored it.

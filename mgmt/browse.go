@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
@@ -59,17 +60,17 @@ func getBrowse(c *call) error {
 		cursor = str(strconv.FormatUint(page.Next, 10))
 	}
 	return c.respond(http.StatusOK, func(e *encoder) {
-		e.begin('{')
-		e.member("total", integer(page.Total), nil)
-		e.member("examined", integer(page.Examined), nil)
-		e.member("cursor", cursor, nil)
-		e.key("messages")
-		e.begin('[')
+		e.Begin('{')
+		e.Member("total", integer(page.Total), nil)
+		e.Member("examined", integer(page.Examined), nil)
+		e.Member("cursor", cursor, nil)
+		e.Key("messages")
+		e.Begin('[')
 		for i := range page.Messages {
-			e.element(of(browsedObject(&page.Messages[i], encoding)), nil)
+			e.Element(of(browsedObject(&page.Messages[i], encoding)), nil)
 		}
-		e.end(']')
-		e.end('}')
+		e.End(']')
+		e.End('}')
 	})
 }
 
@@ -136,7 +137,7 @@ func browsedObject(msg *broker.Browsed, encoding string) object {
 	}
 	payload, as := payloadText(msg.Body, encoding)
 	return append(o, m("exchange", str(msg.Exchange)), m("routing_key", str(msg.RoutingKey)),
-		m("properties", objectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
+		m("properties", shape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 
 // payloadText returns a message body as a string if it is valid UTF-8 and base64 was not requested,

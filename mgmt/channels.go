@@ -6,17 +6,19 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
 // channel is one row of the channel list (management-api §8.4).
 type channel struct {
 	broker.ChannelView
-	read      readout
+	read      history.Reader
 	consumers []broker.ConsumerView // set only when a single channel is requested
 }
 
-var channelShape = shape[*channel]{
+var channelShape = shape.Of[*channel]{
 	{"name", func(x *channel) value { return str(x.Name) }},
 	{"number", func(x *channel) value { return integer(x.Number) }},
 	{"node", func(x *channel) value { return str(x.Node) }},
@@ -36,17 +38,19 @@ var channelShape = shape[*channel]{
 	{"prefetch_count", func(x *channel) value { return integer(x.Prefetch) }},
 	{"global_prefetch_count", func(x *channel) value { return integer(x.GlobalPrefetch) }},
 	{"pending_raft_commands", func(*channel) value { return integer(0) }},
-	{"message_stats", func(x *channel) value { return x.read.messageStats(&x.Stats, groupConfirm, groupDeliver) }},
+	{"message_stats", func(x *channel) value {
+		return x.read.MessageStats(&x.Stats, history.GroupConfirm, history.GroupDeliver)
+	}},
 	{"reductions", func(*channel) value { return integer(0) }},
 	{"reductions_details", func(x *channel) value {
-		m := x.read.figure(figNothing, 0, x.read.data)
-		return m.details()
+		m := x.read.Measure(history.Zero, 0, x.read.Data)
+		return m.Details()
 	}},
 	{"garbage_collection", func(*channel) value { return noGCStats }},
 }
 
 // singleChannelShape adds the fields that appear only when a single channel is requested.
-var singleChannelShape = append(channelShape[:len(channelShape):len(channelShape)], shape[*channel]{
+var singleChannelShape = append(channelShape[:len(channelShape):len(channelShape)], shape.Of[*channel]{
 	{"consumer_details", func(x *channel) value { return consumerDetails(x.consumers) }},
 	{"deliveries", func(*channel) value { return list() }},
 	{"publishes", func(*channel) value { return list() }},
@@ -70,9 +74,8 @@ func connectionDetails(id *broker.ConnectionID) value {
 var errNoStats = badRequest("Stats in management UI are disabled on this node")
 
 // channel builds a row from a view.
-func (c *call) channel(v *broker.ChannelView, w windows) *channel {
-	s := c.s.sampler
-	return &channel{ChannelView: *v, read: readerOf(s, &s.channels, v.Name, retainBasic, w.on(c.s.nodes, v.Node))}
+func (c *call) channel(v *broker.ChannelView, w history.Windows) *channel {
+	return &channel{ChannelView: *v, read: c.s.sampler.Channel(v.Name, v.Node, w)}
 }
 
 // channels collects the channels that the caller may see and that want accepts.
@@ -141,5 +144,5 @@ func getChannel(c *call) error {
 	}
 	x := c.channel(&v, w)
 	x.consumers = c.s.nodes.ConsumersOf(v.Name)
-	return c.allColumns(bound[*channel]{singleChannelShape, x})
+	return c.allColumns(singleChannelShape.Row(x))
 }

@@ -1,10 +1,18 @@
 package mgmt
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
 	"time"
 
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
@@ -34,7 +42,7 @@ func putClusterName(c *call) error {
 }
 
 // standingShape is a node's role and health in the cluster. Its resource usage is in GET /api/nodes.
-var standingShape = shape[*nodes.Standing]{
+var standingShape = shape.Of[*nodes.Standing]{
 	{"name", func(n *nodes.Standing) value { return str(n.Name) }},
 	{"running", func(n *nodes.Standing) value { return boolean(n.Present) }},
 	{"since", func(n *nodes.Standing) value { return unixMillis(n.Since) }},
@@ -47,8 +55,8 @@ var standingShape = shape[*nodes.Standing]{
 	{"leaving", func(n *nodes.Standing) value { return boolean(n.Leaving) }},
 	{"heard", func(n *nodes.Standing) value { return boolean(n.Self || n.Heard) }},
 	{"round_trip", func(n *nodes.Standing) value { return integer(n.RoundTrip.Microseconds()) }},
-	{"address", func(n *nodes.Standing) value { return strOrMissing(n.Address) }},
-	{"version", func(n *nodes.Standing) value { return strOrMissing(n.Version) }},
+	{"address", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Address) }},
+	{"version", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Version) }},
 	{"queues_led", func(n *nodes.Standing) value { return integer(n.Leads) }},
 	{"copies_in_sync", func(n *nodes.Standing) value { return integer(n.InSync) }},
 	{"copies_behind", func(n *nodes.Standing) value { return integer(n.Behind) }},
@@ -72,7 +80,7 @@ func getCluster(c *call) error {
 		if n.Leader {
 			leader = str(n.Name)
 		}
-		shown = append(shown, standingShape.in(n))
+		shown = append(shown, standingShape.Bind(n))
 	}
 	status := &all.Status
 	return c.item(obj(
@@ -82,4 +90,66 @@ func getCluster(c *call) error {
 		m("applied_index", integer(status.Applied)), m("snapshot_index", integer(status.Snapshot)), m("log_size", integer(status.LogSize)),
 		m("queues", integer(all.Queues)), m("queues_down", integer(all.Down)), m("nodes", list(shown...)),
 	))
+}
+
+// errNoPeerOnline is RabbitMQ's error for a node that cannot leave its cluster.
+var errNoPeerOnline = errors.New("you cannot leave a cluster if no online nodes are present")
+
+// stopFirst is the end of the error text for removing a running node.
+const stopFirst = "is running: stop it first"
+
+// departPause is the polling interval while the peers have not yet noticed that this node stopped.
+const departPause = 250 * time.Millisecond
+
+// Depart asks the other cluster members to remove this node. It is called after the broker has
+// stopped. The members refuse if this node is the only one with all messages of some queue.
+func (s *Server) Depart(ctx context.Context) error {
+	for {
+		status, reason, err := s.askToForget(ctx)
+		switch {
+		case errors.Is(err, cluster.ErrAway):
+			return fmt.Errorf("%w (%w)", errNoPeerOnline, err)
+		case err != nil:
+			return err
+		case status < 300, status == http.StatusNotFound: // already removed
+			return nil
+		case !strings.HasSuffix(reason, stopFirst):
+			reason, _, _ = strings.Cut(reason, ";") // drop the hint about query parameters
+			return errors.New(reason)
+		}
+		select {
+		case <-time.After(departPause):
+		case <-ctx.Done():
+			return errors.New(reason)
+		}
+	}
+}
+
+// askToForget sends DELETE /api/nodes/{node} for this node to one of the other members.
+func (s *Server) askToForget(ctx context.Context) (status int, reason string, err error) {
+	name := s.broker.NodeName()
+	r, err := http.NewRequestWithContext(ctx, http.MethodDelete, "http://member/", http.NoBody)
+	if err != nil {
+		return 0, "", err
+	}
+	r.URL = r.URL.JoinPath("api", "nodes", name)
+	r.Header.Set(proxiedUser, name)
+	r.Header.Set(proxiedPeer, name)
+	r.Header.Set(proxiedOperator, "true")
+	transport := &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return s.broker.Cluster().Visit(ctx, serviceHTTP)
+		},
+		DisableKeepAlives: true,
+	}
+	answer, err := transport.RoundTrip(r)
+	if err != nil {
+		return 0, "", err
+	}
+	defer answer.Body.Close()
+	var told struct{ Reason string }
+	if answer.StatusCode >= 300 && json.NewDecoder(answer.Body).Decode(&told) != nil {
+		told.Reason = answer.Status
+	}
+	return answer.StatusCode, told.Reason, nil
 }

@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
 // connection is one row of the connection list (management-api §8.3).
 type connection struct {
 	broker.ConnectionView
-	read   readout
+	read   history.Reader
 	single bool // for a single connection RabbitMQ shows "" instead of null
 }
 
@@ -29,7 +31,7 @@ func (x *connection) tls(get func(*broker.TLSView) string) value {
 	return null
 }
 
-var connectionShape = slices.Concat(shape[*connection]{
+var connectionShape = slices.Concat(shape.Of[*connection]{
 	{"name", func(x *connection) value { return str(x.Name) }},
 	{"vhost", func(x *connection) value { return str(x.Vhost) }},
 	{"user", func(x *connection) value { return str(x.User) }},
@@ -56,8 +58,8 @@ var connectionShape = slices.Concat(shape[*connection]{
 	{"peer_cert_subject", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerSubject }) }},
 	{"peer_cert_issuer", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerIssuer }) }},
 	{"peer_cert_validity", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerValidity }) }},
-	{"client_properties", func(x *connection) value { return table(x.ClientProperties) }},
-	{"user_provided_name", func(x *connection) value { return strOrMissing(x.ProvidedName) }},
+	{"client_properties", func(x *connection) value { return shape.Table(x.ClientProperties) }},
+	{"user_provided_name", func(x *connection) value { return shape.StringOrMissing(x.ProvidedName) }},
 	{"recv_cnt", func(x *connection) value { return integer(x.ReceivedPackets) }},
 	{"send_cnt", func(x *connection) value { return integer(x.SentPackets) }},
 	{"send_pend", func(x *connection) value { return integer(x.SendPending) }},
@@ -70,13 +72,17 @@ var connectionShape = slices.Concat(shape[*connection]{
 	}},
 	{"reductions", func(*connection) value { return integer(0) }},
 	{"reductions_details", func(x *connection) value {
-		m := x.read.figure(figNothing, 0, x.read.data)
-		return m.details()
+		m := x.read.Measure(history.Zero, 0, x.read.Data)
+		return m.Details()
 	}},
 	{"garbage_collection", func(*connection) value { return noGCStats }},
 },
-	metricFields(figReceived, func(x *connection) measured { return x.read.figure(figReceived, int64(x.Received), x.read.data) }),
-	metricFields(figSent, func(x *connection) measured { return x.read.figure(figSent, int64(x.Sent), x.read.data) }),
+	history.Fields(history.Received, func(x *connection) history.Measurement {
+		return x.read.Measure(history.Received, int64(x.Received), x.read.Data)
+	}),
+	history.Fields(history.Sent, func(x *connection) history.Measurement {
+		return x.read.Measure(history.Sent, int64(x.Sent), x.read.Data)
+	}),
 )
 
 // noGCStats fills the field in which RabbitMQ shows the garbage collector of one Erlang process.
@@ -85,7 +91,7 @@ var noGCStats = of(obj(m("fullsweep_after", integer(0)), m("max_heap_size", inte
 	m("min_heap_size", integer(0)), m("minor_gcs", integer(0))))
 
 // connectionNoStats is the shape used with disable_stats.
-var connectionNoStats = shape[*connection]{
+var connectionNoStats = shape.Of[*connection]{
 	{"name", func(x *connection) value { return str(x.Name) }},
 	{"vhost", func(x *connection) value { return str(x.Vhost) }},
 	{"user", func(x *connection) value { return str(x.User) }},
@@ -96,9 +102,8 @@ var connectionNoStats = shape[*connection]{
 func (c *call) sees(user string) bool { return user == c.user.Name || c.isMonitor() }
 
 // connection builds a row from a view.
-func (c *call) connection(v *broker.ConnectionView, w windows) *connection {
-	s := c.s.sampler
-	return &connection{ConnectionView: *v, read: readerOf(s, &s.connections, v.Name, retainBasic, w.on(c.s.nodes, v.Node))}
+func (c *call) connection(v *broker.ConnectionView, w history.Windows) *connection {
+	return &connection{ConnectionView: *v, read: c.s.sampler.Connection(v.Name, v.Node, w)}
 }
 
 // connections responds with the connections that the caller may see and that want accepts.
@@ -166,12 +171,12 @@ func getConnection(c *call) error {
 	}
 	x := c.connection(&v, w)
 	x.single = true
-	return c.allColumns(bound[*connection]{connectionShape, x})
+	return c.allColumns(connectionShape.Row(x))
 }
 
 // allColumns responds with one object and ignores columns= (management-api §4).
-func (c *call) allColumns(m composite) error {
-	return c.respond(http.StatusOK, func(e *encoder) { m.write(e, nil) })
+func (c *call) allColumns(m shape.Composite) error {
+	return c.respond(http.StatusOK, func(e *encoder) { m.Write(e, nil) })
 }
 
 // closeReason returns the reason sent to a closed client: the X-Reason header, or RabbitMQ's default

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
 // consumerShape is one row of the consumer list (management-api §8.5).
-var consumerShape = shape[*broker.ConsumerView]{
-	{"arguments", func(x *broker.ConsumerView) value { return table(x.Arguments) }},
+var consumerShape = shape.Of[*broker.ConsumerView]{
+	{"arguments", func(x *broker.ConsumerView) value { return shape.Table(x.Arguments) }},
 	{"ack_required", func(x *broker.ConsumerView) value { return boolean(x.AckRequired) }},
 	{"active", func(x *broker.ConsumerView) value { return boolean(x.Active) }},
 	{"activity_status", func(x *broker.ConsumerView) value { return str(x.Status) }},
@@ -25,14 +26,16 @@ var consumerShape = shape[*broker.ConsumerView]{
 	{"consumer_tag", func(x *broker.ConsumerView) value { return str(x.Tag) }},
 	{"exclusive", func(x *broker.ConsumerView) value { return boolean(x.Exclusive) }},
 	{"prefetch_count", func(x *broker.ConsumerView) value { return integer(x.Prefetch) }},
-	{"queue", func(x *broker.ConsumerView) value { return of(obj(m("name", str(x.Queue)), m("vhost", str(x.Vhost)))) }},
+	{"queue", func(x *broker.ConsumerView) value {
+		return of(obj(m("name", str(x.Queue)), m("vhost", str(x.Vhost))))
+	}},
 }
 
 // consumerDetails lists the consumers of one channel or queue.
 func consumerDetails(views []broker.ConsumerView) value {
 	all := make([]value, len(views))
 	for i := range views {
-		all[i] = consumerShape.in(&views[i])
+		all[i] = consumerShape.Bind(&views[i])
 	}
 	return list(all...)
 }

@@ -1,68 +1,62 @@
-// Package mgmt is the HTTP side of a node: RabbitMQ's management API, and the
-// console beside it.
+// Package mgmt is a node's HTTP server. It implements RabbitMQ's management API and
+// serves the web console.
 //
-// Words:
+// Files named http_* are the machinery that every request passes through, and files named
+// live_* implement live updates. Each of the others holds one resource.
 //
-//	route    one method of one path: who may call it, its handler, one line for
-//	         people. All of them stand in routes.go.
-//	call     one request on its way: who asks, the variables of the path, the
-//	         query, the body, the definitions as they were when it came.
-//	value    one JSON value of an answer, typed, mostly without an allocation.
-//	shape    the keys of a resource and how each is computed. One table serves
-//	         the whole answer, columns=, sort= and name=.
-//	stream   one client of GET /api/events, which follows topics.
-//	topic    the answer to one GET of one user, kept to tell streams what changed.
-//	beat     a moment when streams look for changes: after a sample, or after
-//	         objects came or went.
-//	input    a parameter of a query or a member of a body, as the OpenAPI document
-//	         describes it.
-//	refusal  an answer that is no success: status, error, reason.
+// Terms:
 //
-// The picture:
+//	route     one method of one path, with its access level, handler and description.
+//	          routes.go lists them all.
+//	call      the state of one request: the caller, path variables, query, body, and a
+//	          snapshot of the definitions.
+//	shape     a resource's JSON keys and how to compute each; see package shape.
+//	apiError  an error response: status, error and reason.
+//	input     a query parameter or body field, as the OpenAPI document describes it.
+//	stream    one client of GET /api/events.
+//	topic     the response to one GET by one user, kept so that streams can send patches.
 //
-//	socket ─► Server.ServeHTTP ─► tree.find ─► method, OPTIONS, HEAD     dispatch.go
+// A request:
+//
+//	socket ─► Server.ServeHTTP ─► tree.find ─► method, OPTIONS, HEAD     http_dispatch.go
 //	                                │
-//	                              login, tags, virtual host              login.go
+//	                              login, tags, virtual host              http_login.go
 //	                                │
-//	                              Accept, Content-Type                   negotiate.go
+//	                              Accept, Content-Type                   http_negotiate.go
 //	                                │
-//	                              handler(call)                          one file a noun
-//	                                ├─ body, query                       body.go, call.go
-//	                                ├─ Broker.Apply(command)             definitions
-//	                                ├─ answer: item, page, noContent     reply.go, list.go
-//	                                └─ error ─► Server.refuse            refusal.go
+//	                              handler(call)                          one file per resource
+//	                                ├─ body, query                       http_body.go, http_call.go
+//	                                ├─ Broker.Apply(command)             changes definitions
+//	                                ├─ item, paged, noContent            http_reply.go, http_list.go
+//	                                └─ error ─► call.writeError          http_error.go
 //
-// Streams:
+// Live updates:
 //
-//	sampler, Broker.Watch ─► hub: the next beat             hub.go
-//	                           │ wakes
-//	                         stream.run, the goroutine of its request     stream.go
-//	                           ├─ topic.refresh: by the first one that looks; the
-//	                           │    route's handler, then a patch          topic.go, patch.go
-//	                           └─ what leads from the client's version to the answer
+//	a new sample, or Broker.Watch ─► hub starts the next generation      live_hub.go
+//	                                  │ wakes
+//	                                liveStream.run                       live_stream.go
+//	                                  ├─ liveTopic.refresh reruns the    live_topic.go
+//	                                  │  handler and computes a patch
+//	                                  └─ sends the patches that the client lacks
 //
-// History:
-//
-//	sampler: a sample every tick ─► series, in memory                      sampler.go, series.go
-//	                                  ├─ answers with samples              readings.go, measured.go
-//	                                  └─ archive ─► kv.DB, read at start   archive*.go
+// Rates and charts come from package history, and the data of other nodes from package
+// nodes.
 //
 // # How to add a resource
 //
-// A file named after it with its shape and handlers, and rows in routes.go. A
-// handler is a func(*call) error. It answers with one of call's methods (item,
-// created, noContent), with list or page, or returns an error: a *refusal, or an
-// error of package amqp, meta or policy, which refusal.go turns into RabbitMQ's
-// status and text.
+// Add a file with the resource's shape and handlers, and rows in routes.go. A handler is a
+// func(*call) error. It responds through a method of call (item, created, noContent) or
+// through items or paged. Or it returns an error: an *apiError, or an error of package
+// amqp, meta or policy, which http_error.go converts to RabbitMQ's status and text.
 //
 // # Rules
 //
-// The path is matched as it was sent, and each segment is decoded once, so "%2F"
-// is a name and never a separator. Tags are checked in one place, from the row.
-// Answers are streamed through one buffer; a list is never held as text.
-// Answers follow docs/rabbitmq/management-api.md, what RabbitMQ 3.10 does, cited
-// by section. Where RabbitMQ answers 500 to bad input this package answers 400.
+// The path is matched as it was sent and each segment is decoded once, so "%2F" is part of
+// a name and never a separator. User tags are checked in one place, based on the route.
+// Responses are streamed through one buffer; a list is never held in memory as text.
+// Responses follow RabbitMQ 3.10 as described in docs/rabbitmq/management-api.md, which is
+// cited by section. Where RabbitMQ answers bad input with 500, this package answers 400.
 //
-// What it does not do: it holds no queue's lock, keeps no messages, and knows
-// nothing of the store; it sees what package broker hands out.
+// The package holds no queue's lock, keeps no messages and knows nothing about the store.
+// It sees only the views that package broker provides.
 package mgmt

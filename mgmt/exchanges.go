@@ -3,31 +3,32 @@ package mgmt
 import (
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 )
 
 // exchangeRow is one row of the exchange list (management-api §8.6).
 type exchangeRow struct {
 	*meta.Exchange
 	c       *call
-	windows windows
+	windows history.Windows
 }
 
 func (x *exchangeRow) messageStats() value {
 	counts := x.c.s.nodes.ExchangeStats(x.Vhost, x.Name)
-	s := x.c.s.sampler
-	read := readerOf(s, &s.exchanges, objectName{x.Vhost, x.Name}, retainBasic, x.windows)
-	return read.messageStats(&counts, groupExchange)
+	read := x.c.s.sampler.Exchange(x.Vhost, x.Name, x.windows)
+	return read.MessageStats(&counts, history.GroupExchange)
 }
 
-var exchangeNoStats = shape[*exchangeRow]{
+var exchangeNoStats = shape.Of[*exchangeRow]{
 	{"name", func(x *exchangeRow) value { return str(x.Name) }},
 	{"vhost", func(x *exchangeRow) value { return str(x.Vhost) }},
 	{"type", func(x *exchangeRow) value { return str(x.Type) }},
 	{"durable", func(x *exchangeRow) value { return boolean(x.Durable) }},
 	{"auto_delete", func(x *exchangeRow) value { return boolean(x.AutoDelete) }},
 	{"internal", func(x *exchangeRow) value { return boolean(x.Internal) }},
-	{"arguments", func(x *exchangeRow) value { return table(x.Arguments) }},
-	{"policy", func(x *exchangeRow) value { return strOrMissing(x.c.s.broker.ExchangePolicy(x.Vhost, x.Name)) }},
+	{"arguments", func(x *exchangeRow) value { return shape.Table(x.Arguments) }},
+	{"policy", func(x *exchangeRow) value { return shape.StringOrMissing(x.c.s.broker.ExchangePolicy(x.Vhost, x.Name)) }},
 	{"user_who_performed_action", func(*exchangeRow) value { return str("rmq-internal") }},
 	{"without_effect", func(x *exchangeRow) value {
 		if x.c.s.broker.KnownExchangeType(x.Type) {
@@ -38,10 +39,10 @@ var exchangeNoStats = shape[*exchangeRow]{
 }
 
 var exchangeShape = append(exchangeNoStats[:len(exchangeNoStats):len(exchangeNoStats)],
-	field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
+	shape.Field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
 
 // singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed.
-var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], shape[*exchangeRow]{
+var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], shape.Of[*exchangeRow]{
 	{"incoming", func(*exchangeRow) value { return list() }},
 	{"outgoing", func(*exchangeRow) value { return list() }},
 }...)

@@ -1,6 +1,10 @@
 package mgmt
 
-import "slices"
+import (
+	"slices"
+
+	"amqpd/mgmt/internal/shape"
+)
 
 // featureFlag is a RabbitMQ feature flag whose behaviour amqpd implements. Flags cannot be disabled.
 type featureFlag struct{ name, doc, by string }
@@ -18,7 +22,7 @@ var featureFlags = []featureFlag{
 	{"virtual_host_metadata", "Virtual host metadata (description, tags, etc)", "rabbit"},
 }
 
-var featureFlagShape = shape[featureFlag]{
+var featureFlagShape = shape.Of[featureFlag]{
 	{"name", func(f featureFlag) value { return str(f.name) }},
 	{"desc", func(f featureFlag) value { return str(f.doc) }},
 	{"doc_url", func(featureFlag) value { return str("") }},
@@ -41,5 +45,5 @@ func enableFeatureFlag(c *call) error {
 // extensions handles GET /api/extensions, which lists the scripts of RabbitMQ's console. RabbitMQ
 // always includes dispatcher.js.
 func extensions(c *call) error {
-	return c.allColumns(array{of(obj(m("javascript", str("dispatcher.js"))))})
+	return c.allColumns(shape.Array{of(obj(m("javascript", str("dispatcher.js"))))})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
 )
 
 // filterField is one condition on a queue's messages. It has the same name and syntax as a query
@@ -100,7 +101,7 @@ func setPattern(f *broker.MessageFilter, text string) error {
 	return nil
 }
 
-func showPattern(f *broker.MessageFilter) value { return strOrMissing(f.RoutingPattern) }
+func showPattern(f *broker.MessageFilter) value { return shape.StringOrMissing(f.RoutingPattern) }
 
 func setBody(f *broker.MessageFilter, text string) error {
 	if text == "" {
@@ -110,7 +111,7 @@ func setBody(f *broker.MessageFilter, text string) error {
 	return nil
 }
 
-func showBody(f *broker.MessageFilter) value { return strOrMissing(f.Body) }
+func showBody(f *broker.MessageFilter) value { return shape.StringOrMissing(f.Body) }
 
 func setRedelivered(f *broker.MessageFilter, text string) error {
 	if text != "true" && text != "false" {

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/mgmt/nodes"
@@ -25,7 +27,7 @@ func (c *call) healthy(more ...member) error {
 // unhealthy sends the 503 response of a failed check.
 func (c *call) unhealthy(reason string, more ...member) error {
 	return c.respond(http.StatusServiceUnavailable, func(e *encoder) {
-		append(obj(m("status", str("failed")), m("reason", str(reason))), more...).write(e, nil)
+		append(obj(m("status", str("failed")), m("reason", str(reason))), more...).Write(e, nil)
 	})
 }
 
@@ -265,6 +267,51 @@ func getTargetSize(c *call) error {
 	members := max(len(slices.Collect(c.view().Nodes())), 1)
 	if members < c.s.targetSize {
 		return c.unhealthy(fmt.Sprintf("the cluster has %d of %d members", members, c.s.targetSize))
+	}
+	return c.healthy()
+}
+
+// alivenessQueue is the queue that the aliveness test declares. It is never deleted.
+const alivenessQueue = "aliveness-test"
+
+// getAliveness handles GET /api/aliveness-test/{vhost}: it declares a queue, publishes a message to it
+// and gets the message back. The round trip runs on the node that hosts the queue.
+func getAliveness(c *call) error {
+	if _, err := c.vhost(); err != nil {
+		return err
+	}
+	a, err := c.agent()
+	if err != nil {
+		return err
+	}
+	if _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: alivenessQueue}); err != nil {
+		return readError(err)
+	}
+	c.definitions = nil // reload them: the queue exists now
+	if q, exists := c.view().Queue(c.path("vhost"), alivenessQueue); exists {
+		return c.onNamed(c.s.nodes.NodeOf(q), func(c *call) error { return c.roundTripMessage(a) })
+	}
+	return c.roundTripMessage(a)
+}
+
+// roundTripMessage publishes one message to the aliveness queue, which must be local, and gets it
+// back.
+func (c *call) roundTripMessage(a *broker.Agent) error {
+	msg := broker.Message{RoutingKey: alivenessQueue, Body: []byte("test_message")}
+	if _, err := a.Publish(msg); err != nil {
+		return messageError(err)
+	}
+	got, err := a.GetMessages(alivenessQueue, 1, -1, broker.SettleAck)
+	var e *amqp.Error
+	switch {
+	case errors.As(err, &e):
+		return messageError(e)
+	case err != nil:
+		return err
+	case len(got) == 0:
+		return c.respond(http.StatusServiceUnavailable, func(e *encoder) {
+			obj(m("status", str("failed")), m("reason", str("the message did not arrive"))).Write(e, nil)
+		})
 	}
 	return c.healthy()
 }

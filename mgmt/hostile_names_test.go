@@ -11,6 +11,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
@@ -125,7 +126,7 @@ func TestHostile_NamesPastTheLimit(t *testing.T) {
 }
 
 // quoted returns text as a JSON string, with invalid UTF-8 replaced.
-func quoted(text string) string { return string(appendString(nil, text)) }
+func quoted(text string) string { return string(shape.AppendString(nil, text)) }
 
 // Concurrent imports that race with deletions leave definitions that can be exported and imported
 // again.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
@@ -29,7 +30,7 @@ func vhostLimits(c *call) error {
 			rows = append(rows, v)
 		}
 	}
-	return items(c, shape[*meta.Vhost]{
+	return items(c, shape.Of[*meta.Vhost]{
 		{"vhost", func(v *meta.Vhost) value { return str(v.Name) }},
 		{"value", func(v *meta.Vhost) value { return of(limitsObject(v.Limits)) }},
 	}, rows)
@@ -99,7 +100,7 @@ func userLimits(c *call) error {
 			return err
 		}
 	}
-	return items(c, shape[*meta.User]{
+	return items(c, shape.Of[*meta.User]{
 		{"user", func(u *meta.User) value { return str(u.Name) }},
 		{"value", func(u *meta.User) value { return of(limitsObject(u.Limits)) }},
 	}, rows)

@@ -1,11 +1,16 @@
 package mgmt
 
 import (
+	"errors"
+	"net"
 	"runtime"
 	"slices"
 	"strconv"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 	"amqpd/rabbitmq"
 )
@@ -14,39 +19,21 @@ import (
 type node struct {
 	nodes.Node
 	c        *call
-	read     readout
-	readings []reading
+	read     history.Reader
+	readings []history.Reading
 }
 
 // measure returns one of the node's metrics.
-func (n *node) measure(f figure) measured {
-	var value int64
-	switch row := &metricTable[f]; {
-	case row.per != 0:
-		if count := n.reading(row.per); count != 0 {
-			value = n.reading(row.sum[0]) / count
-		}
-	default:
-		value = n.reading(f)
-	}
-	return n.read.figure(f, value, n.read.node)
-}
-
-func (n *node) reading(f figure) int64 {
-	for _, r := range n.readings {
-		if r.metric == f {
-			return r.value
-		}
-	}
-	return 0
+func (n *node) measure(f history.Metric) history.Measurement {
+	return n.read.MeasureFrom(f, n.readings, n.read.Node)
 }
 
 // nodeMetrics lists the node metrics that have a rate.
-var nodeMetrics = []figure{
-	figMemory, figFiles, figSockets, figProcesses, figDiskFree, figCollections, figCollected,
-	figReads, figReadBytes, figReadAverage, figWrites, figWriteBytes, figWriteAverage, figSyncs, figSyncAverage, figSeekAverage,
-	figConnectionCreated, figConnectionClosed, figChannelCreated, figChannelClosed,
-	figQueueDeclared, figQueueCreated, figQueueDeleted,
+var nodeMetrics = []history.Metric{
+	history.Memory, history.Files, history.Sockets, history.Processes, history.DiskFree, history.Collections, history.Collected,
+	history.Reads, history.ReadBytes, history.ReadAverage, history.Writes, history.WriteBytes, history.WriteAverage, history.Syncs, history.SyncAverage, history.SeekAverage,
+	history.ConnectionCreated, history.ConnectionClosed, history.ChannelCreated, history.ChannelClosed,
+	history.QueueDeclared, history.QueueCreated, history.QueueDeleted,
 }
 
 // nodeZeroMetrics lists metrics of components that only RabbitMQ has.
@@ -56,14 +43,14 @@ var nodeZeroMetrics = []string{
 }
 
 // nodeIdentity is the shape used with disable_stats.
-var nodeIdentity = shape[*node]{
+var nodeIdentity = shape.Of[*node]{
 	{"name", func(n *node) value { return str(n.Name) }},
 	{"type", func(*node) value { return str("disc") }},
 	{"running", func(n *node) value { return boolean(n.Running) }},
 }
 
 // nodeShape is the full shape. A node that is down has only its identity and an empty list of links.
-var nodeShape = slices.Concat(nodeIdentity, shape[*node]{{"cluster_links", (*node).links}}, omitIfNodeUnknown(slices.Concat(shape[*node]{
+var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*node).links}}, omitIfNodeUnknown(slices.Concat(shape.Of[*node]{
 	{"partitions", func(n *node) value { return strs(n.Unheard) }},
 	{"os_pid", func(n *node) value { return str(strconv.Itoa(n.OSPid)) }},
 	{"uptime", func(n *node) value { return integer(n.Uptime.Milliseconds()) }},
@@ -98,24 +85,24 @@ var nodeShape = slices.Concat(nodeIdentity, shape[*node]{{"cluster_links", (*nod
 }, nodeMetricFields())))
 
 // omitIfNodeUnknown wraps fields so that they are omitted for a node that has not reported its state.
-func omitIfNodeUnknown(s shape[*node]) shape[*node] {
+func omitIfNodeUnknown(s shape.Of[*node]) shape.Of[*node] {
 	for i, f := range s {
-		s[i].get = func(n *node) value {
+		s[i].Get = func(n *node) value {
 			if !n.Known {
 				return missing
 			}
-			return f.get(n)
+			return f.Get(n)
 		}
 	}
 	return s
 }
 
-func nodeMetricFields() (fields shape[*node]) {
+func nodeMetricFields() (fields shape.Of[*node]) {
 	for _, f := range nodeMetrics {
-		fields = append(fields, metricFields(f, func(n *node) measured { return n.measure(f) })...)
+		fields = append(fields, history.Fields(f, func(n *node) history.Measurement { return n.measure(f) })...)
 	}
 	for _, key := range nodeZeroMetrics {
-		fields = append(fields, zeroFields(key, func(n *node) measured { return n.measure(figNothing) })...)
+		fields = append(fields, history.ZeroFields(key, func(n *node) history.Measurement { return n.measure(history.Zero) })...)
 	}
 	return fields
 }
@@ -133,11 +120,9 @@ func (c *call) nodeRows() (list []*node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s, totals := c.s.sampler, c.s.totalReadout(w)
 	for _, n := range c.all(0).Nodes() {
-		read := readerOf(s, &s.nodes, n.Name, retainGlobal, w.on(c.s.nodes, n.Name))
-		read.gaps = totals.gaps // nodes are saved with the totals
-		list = append(list, &node{Node: n, c: c, read: read, readings: nodeReadings(&n)})
+		read := c.s.sampler.Node(n.Name, w)
+		list = append(list, &node{Node: n, c: c, read: read, readings: history.NodeReadings(&n)})
 	}
 	return list, nil
 }
@@ -167,10 +152,10 @@ func getNode(c *call) error {
 	}
 	all := slices.Clone(nodeShape)
 	if c.query("memory") == "true" {
-		all = append(all, field[*node]{"memory", func(n *node) value { return n.memory(memoryOf) }})
+		all = append(all, shape.Field[*node]{"memory", func(n *node) value { return n.memory(memoryOf) }})
 	}
 	if c.query("binary") == "true" {
-		all = append(all, field[*node]{"binary", func(n *node) value { return n.memory(binariesOf) }})
+		all = append(all, shape.Field[*node]{"binary", func(n *node) value { return n.memory(binariesOf) }})
 	}
 	return single(c, all, list[i])
 }
@@ -192,9 +177,99 @@ func (c *call) node() (*node, error) {
 	return &node{Node: n, c: c}, nil
 }
 
-// deleteStatistics handles DELETE /api/reset and /api/reset/{node}. It discards the samples; counters
-// keep their values.
-func deleteStatistics(c *call) error {
-	c.s.sampler.reset()
-	return c.noContent()
+// link is a node's connection to another node (management-api §8.2).
+type link struct {
+	broker.Link
+	read history.Reader
+}
+
+var linkShape = shape.Of[*link]{
+	{"name", func(l *link) value { return str(l.Node) }},
+	{"peer_addr", func(l *link) value { host, _ := splitAddress(l.Peer); return str(host) }},
+	{"peer_port", func(l *link) value { _, port := splitAddress(l.Peer); return integer(port) }},
+	{"sock_addr", func(l *link) value { host, _ := splitAddress(l.Own); return str(host) }},
+	{"sock_port", func(l *link) value { _, port := splitAddress(l.Own); return integer(port) }},
+	{"recv_bytes", func(l *link) value { return integer(l.Received) }},
+	{"send_bytes", func(l *link) value { return integer(l.Sent) }},
+	{"stats", func(l *link) value { return of(l.read.MeasureAll(history.LinkReadings(&l.Link), l.read.Node)) }},
+}
+
+// splitAddress splits a node's cluster address into host and port.
+func splitAddress(address string) (host string, port int) {
+	host, text, _ := net.SplitHostPort(address)
+	port, _ = strconv.Atoi(text) // 0 if the node's address is unknown
+	return host, port
+}
+
+// links lists the node's connections to other nodes.
+func (n *node) links() value {
+	all := make([]value, len(n.Links))
+	for i, l := range n.Links {
+		all[i] = linkShape.Bind(&link{l, n.c.s.sampler.Link(n.Name, l.Node, n.read.Windows)})
+	}
+	return list(all...)
+}
+
+// nodeActions maps the actions of POST /api/nodes/{node}/actions to the node state that they set.
+var nodeActions = map[string]meta.DrainNode{
+	"drain":  {Draining: true},
+	"revive": {},
+	"leave":  {Draining: true, Leaving: true},
+}
+
+// namedNode returns the path's node from the cluster's definitions.
+func (c *call) namedNode() (*meta.Node, error) {
+	if c.s.broker.Cluster() == nil && c.path("node") == c.s.broker.NodeName() {
+		return nil, badRequest("node '%s' is not in a cluster", c.path("node"))
+	}
+	n, exists := c.view().NodeNamed(c.path("node"))
+	if !exists {
+		return nil, notFound()
+	}
+	return n, nil
+}
+
+// postNodeAction handles POST /api/nodes/{node}/actions.
+func postNodeAction(c *call) error {
+	n, err := c.namedNode()
+	if err != nil {
+		return err
+	}
+	b, action, err := c.action()
+	if err != nil {
+		return err
+	}
+	command, known := nodeActions[action]
+	if !known {
+		return badValue("unknown", string(b["action"]))
+	}
+	command.ID = n.ID
+	return c.done(c.apply(command))
+}
+
+// deleteNode handles DELETE /api/nodes/{node}, which removes the node from the cluster.
+func deleteNode(c *call) error {
+	err := c.s.broker.Forget(c.r.Context(), c.actor(), c.path("node"), c.query("queues") == "true")
+	if refused := (*meta.Error)(nil); errors.As(err, &refused) && errors.Is(refused, meta.ErrInUse) {
+		if refused.Kind == "node" {
+			return badRequest("node '%s' "+stopFirst, refused.Name)
+		}
+		return badRequest("no other node has all messages of queue '%s' in vhost '%s'; queues=true deletes such queues", refused.Name, refused.Vhost)
+	}
+	c.definitions = nil
+	return c.done(err)
+}
+
+// rebalance handles POST /api/rebalance/queues. Replicas move in the background, and each node hands
+// over the leadership of its excess queues.
+func rebalance(c *call) error {
+	if !c.proxied() {
+		if err := c.apply(meta.SpreadQueues{}); err != nil {
+			return err
+		}
+	}
+	return onEachNode(func(c *call) error {
+		c.s.broker.SpreadLeads()
+		return c.noContent()
+	})(c)
 }

@@ -75,3 +75,112 @@ var successes = map[string][]int{
 	http.MethodPatch:  {http.StatusNoContent},
 	http.MethodDelete: {http.StatusNoContent},
 }
+
+// input describes a query parameter or a body field for the OpenAPI document.
+type input struct {
+	name     string
+	kind     string // a JSON Schema type; "array" means an array of strings
+	doc      string // without a full stop
+	choices  []string
+	members  []input // the fields of an object; nil allows any
+	required bool
+}
+
+// parameter returns the OpenAPI description of a query parameter.
+func (in *input) parameter() object {
+	return obj(m("name", str(in.name)), m("in", str("query")), m("required", boolean(in.required)), m("description", str(in.doc)),
+		m("schema", of(in.schema())))
+}
+
+// schema returns the JSON Schema of the input's values.
+func (in *input) schema() object {
+	if in.members != nil {
+		return objectSchema(in.members)
+	}
+	o := obj(m("type", str(in.kind)))
+	if in.kind == "array" {
+		o = append(o, m("items", of(obj(m("type", str("string"))))))
+	}
+	if in.choices != nil {
+		o = append(o, m("enum", strs(in.choices)))
+	}
+	return o
+}
+
+// objectSchema returns the schema of an object that allows only the given members.
+func objectSchema(members []input) object {
+	properties, needed := object{}, []string{}
+	for i := range members {
+		in := &members[i]
+		properties = append(properties, m(in.name, of(append(in.schema(), m("description", str(in.doc))))))
+		if in.required {
+			needed = append(needed, in.name)
+		}
+	}
+	return obj(m("type", str("object")), m("properties", of(properties)), m("required", strs(needed)), m("additionalProperties", boolean(false)))
+}
+
+// Query parameters common to many routes (management-api §4, §5).
+var (
+	columnInputs = []input{{name: "columns", kind: "string", doc: "Comma-separated keys to return; write nested keys as name.key. Ignored for single connections and channels"}}
+	sortInputs   = []input{
+		{name: "sort", kind: "string", doc: "The key to sort by; write a nested key as name.key"},
+		{name: "sort_reverse", kind: "boolean", doc: "Sort in descending order"},
+	}
+	pageInputs = []input{
+		{name: "page", kind: "integer", doc: "The page number, from 1; without it the whole list is returned"},
+		{name: "page_size", kind: "integer", doc: "Items per page, up to 500; default 100"},
+		{name: "name", kind: "string", doc: "Text that the name must contain, ignoring case"},
+		{name: "use_regex", kind: "boolean", doc: "name is a regular expression"},
+	}
+)
+
+// nodeInputs describes the query of a health check that can target any node.
+var nodeInputs = []input{{name: "node", kind: "string", doc: "The node to check; default: the responding node. Not in RabbitMQ"}}
+
+// routeQueries holds the query parameters specific to one route.
+var routeQueries = map[string][]input{
+	"GET /api/audit":                         auditInputs,
+	"GET /api/queues/{vhost}/{queue}/browse": browseInputs,
+	"DELETE /api/queues/{vhost}/{queue}": {
+		{name: "if-empty", kind: "boolean", doc: "Delete only if it has no messages"}, {name: "if-unused", kind: "boolean", doc: "Delete only if it has no consumers"},
+	},
+	"DELETE /api/exchanges/{vhost}/{exchange}": {{name: "if-unused", kind: "boolean", doc: "Delete only if it is the source of no binding"}},
+	"GET /api/events": {
+		{name: "topic", kind: "array", doc: "Up to 16 paths of GET routes below /api to subscribe to, with their queries"},
+		{name: "objects", kind: "string", doc: "Comma-separated kinds of objects whose creation and deletion is reported, or all"},
+	},
+	"GET /api/definitions":                                          {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
+	"GET /api/definitions/{vhost}":                                  {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
+	"GET /api/health/checks/certificate-expiration/{within}/{unit}": nodeInputs,
+	"GET /api/health/checks/protocol-listener/{protocol}":           nodeInputs,
+	"GET /api/health/checks/node-is-mirror-sync-critical":           nodeInputs,
+	"GET /api/health/checks/node-is-quorum-critical":                nodeInputs,
+	"GET /api/nodes/{node}": {
+		{name: "memory", kind: "boolean", doc: "Include the memory breakdown"}, {name: "binary", kind: "boolean", doc: "Include the breakdown of message bytes"},
+	},
+}
+
+// queryInputs returns all query parameters of a route, except the sample ranges of management-api
+// §5.1.
+func queryInputs(r route) []input {
+	all := routeQueries[r.method+" "+r.path]
+	if r.media&(live|listOut|pagedOut) != 0 {
+		all = slices.Concat(all, columnInputs)
+	}
+	if r.media&(listOut|pagedOut) != 0 {
+		all = slices.Concat(all, sortInputs)
+	}
+	if r.media&pagedOut != 0 {
+		all = slices.Concat(all, pageInputs)
+	}
+	return all
+}
+
+// bodyInputs describes the bodies of the routes that reject unknown keys.
+var bodyInputs = map[string][]input{
+	"POST /api/queues/{vhost}/{queue}/transfers": transferInputs,
+	"PATCH /api/queues/{vhost}/{queue}/arguments": {
+		{name: "arguments", kind: "object", doc: "Arguments and their new values; null removes one", required: true},
+	},
+}

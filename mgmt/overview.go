@@ -10,22 +10,24 @@ import (
 	"amqpd/broker"
 	"amqpd/broker/auth"
 	"amqpd/exchange"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
 // overview is the data behind GET /api/overview (management-api §8.1).
 type overview struct {
 	c      *call
-	read   readout
+	read   history.Reader
 	totals broker.Totals // restricted to what the caller may see
 	all    bool          // the caller sees everything
 }
 
 // overviewAlways holds the fields that are also shown with disable_stats.
-var overviewAlways = shape[*overview]{
+var overviewAlways = shape.Of[*overview]{
 	{"management_version", func(*overview) value { return str(broker.RabbitMQVersion) }},
 	{"rates_mode", func(*overview) value { return str("basic") }},
-	{"sample_retention_policies", func(*overview) value { return retentionPolicies }},
+	{"sample_retention_policies", func(*overview) value { return history.RetentionPolicies }},
 	{"exchange_types", func(o *overview) value { return exchangeTypes(o.c.s.broker) }},
 	{"product_version", func(*overview) value { return str(broker.RabbitMQVersion) }},
 	{"product_name", func(*overview) value { return str("RabbitMQ") }},
@@ -48,21 +50,21 @@ var overviewAlways = shape[*overview]{
 // Erlang, but tools parse the field.
 const erlangVersion = "25.2.3"
 
-var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlways)], shape[*overview]{
+var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlways)], shape.Of[*overview]{
 	{"message_stats", func(o *overview) value {
-		stats := o.read.messageStats(&o.totals.Stats, groupAll)
-		if stats.kind == kindMissing {
+		stats := o.read.MessageStats(&o.totals.Stats, history.GroupAll)
+		if stats.IsMissing() {
 			return of(obj())
 		}
 		return stats
 	}},
 	{"churn_rates", func(o *overview) value {
 		churn := o.c.s.nodes.Churn()
-		total := o.c.s.totalReadout(o.read.windows)
-		return of(total.figures(churnReadings(&churn), o.read.data))
+		total := o.c.s.sampler.Total(o.read.Windows)
+		return of(total.MeasureAll(history.ChurnReadings(&churn), o.read.Data))
 	}},
 	{"queue_totals", func(o *overview) value {
-		return of(indivisible{o.read.figures(lengths(&o.totals), o.read.lengths)})
+		return of(indivisible{o.read.MeasureAll(history.LengthReadings(&o.totals), o.read.Lengths)})
 	}},
 	{"object_totals", (*overview).objectTotals},
 	{"statistics_db_event_queue", func(*overview) value { return integer(0) }},
@@ -83,7 +85,7 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 
 // overviewNoStats is the shape used with disable_stats.
 var overviewNoStats = append(overviewAlways[:len(overviewAlways):len(overviewAlways)],
-	field[*overview]{"object_totals", (*overview).objectTotals})
+	shape.Field[*overview]{"object_totals", (*overview).objectTotals})
 
 // getOverview handles GET /api/overview.
 func getOverview(c *call) error {
@@ -91,7 +93,7 @@ func getOverview(c *call) error {
 	if err != nil {
 		return err
 	}
-	o := &overview{c: c, all: c.isMonitor(), read: c.s.totalReadout(w)}
+	o := &overview{c: c, all: c.isMonitor(), read: c.s.sampler.Total(w)}
 	o.totals = c.all(0).Totals()
 	if !o.all {
 		o.read = o.sumVisible(w)
@@ -104,10 +106,10 @@ func getOverview(c *call) error {
 
 // sumVisible restricts the totals to the virtual hosts and connections that the caller may see, and
 // returns their combined history.
-func (o *overview) sumVisible(w windows) readout {
+func (o *overview) sumVisible(w history.Windows) history.Reader {
 	c := o.c
 	o.totals = broker.Totals{}
-	sum := &series{}
+	var visible []string
 	for v := range c.view().Vhosts() {
 		if !c.mayEnter(v.Name) {
 			continue
@@ -122,11 +124,7 @@ func (o *overview) sumVisible(w windows) readout {
 		o.totals.Ready, o.totals.Unacked = o.totals.Ready+t.Ready, o.totals.Unacked+t.Unacked
 		o.totals.Letters += t.Letters
 		o.totals.Queues, o.totals.Consumers = o.totals.Queues+t.Queues, o.totals.Consumers+t.Consumers
-		c.s.sampler.mu.RLock()
-		if s := c.s.sampler.vhosts.find(v.Name); s != nil {
-			sum.entries = append(sum.entries, s.entries...)
-		}
-		c.s.sampler.mu.RUnlock()
+		visible = append(visible, v.Name)
 	}
 	o.totals.Connections, o.totals.Channels = 0, 0
 	c.all(nodes.Clients).EachConnection(func(v *broker.ConnectionView) bool {
@@ -136,9 +134,7 @@ func (o *overview) sumVisible(w windows) readout {
 		}
 		return true
 	})
-	c.s.sampler.mu.RLock()
-	defer c.s.sampler.mu.RUnlock()
-	return readout{sampler: c.s.sampler, series: sum, keep: retainGlobal, gaps: c.s.sampler.objectGaps, windows: w}
+	return c.s.sampler.VhostSum(visible, w)
 }
 
 // objectTotals counts the objects of each kind. Consumers are omitted unless the caller sees
@@ -165,21 +161,9 @@ func (o *overview) objectTotals() value {
 
 // indivisible is an object that is written in full if any of its keys is requested (management-api
 // §4).
-type indivisible struct{ composite }
+type indivisible struct{ shape.Composite }
 
-func (g indivisible) write(e *encoder, _ columns) { g.composite.write(e, nil) }
-
-// retentionPolicies reports for how many seconds samples are kept.
-var retentionPolicies = func() value {
-	ages := func(r retention) value {
-		var all []value
-		for _, s := range r {
-			all = append(all, integer(s.age))
-		}
-		return list(all...)
-	}
-	return of(obj(m("global", ages(retainGlobal)), m("basic", ages(retainBasic)), m("detailed", list(integer(600)))))
-}()
+func (g indivisible) Write(e *encoder, _ shape.Columns) { g.Composite.Write(e, nil) }
 
 // exchangeTypes lists the available exchange types.
 func exchangeTypes(b *broker.Broker) value {
@@ -212,7 +196,7 @@ func listeners(of *nodes.All) value {
 	slices.SortStableFunc(rows, func(a, b listener) int { return cmp.Compare(a.Protocol, b.Protocol) })
 	all := make([]value, len(rows))
 	for i, l := range rows {
-		all[i] = listenerShape.in(l)
+		all[i] = listenerShape.Bind(l)
 	}
 	return list(all...)
 }
@@ -223,7 +207,7 @@ type listener struct {
 	broker.Listener
 }
 
-var listenerShape = shape[listener]{
+var listenerShape = shape.Of[listener]{
 	{"node", func(l listener) value { return str(l.node) }},
 	{"protocol", func(l listener) value { return str(l.Protocol) }},
 	{"ip_address", func(l listener) value { return str(l.Host) }},
@@ -254,10 +238,3 @@ func webContexts(on ...nodes.Node) value {
 // disableStats reports whether the query asks for definitions only
 // (management-api §5.3).
 func (c *call) disableStats() bool { return c.query("disable_stats") == "true" }
-
-// Total returns a reader for the cluster-wide totals.
-func (s *Server) totalReadout(w windows) readout {
-	s.sampler.mu.RLock()
-	defer s.sampler.mu.RUnlock()
-	return readout{sampler: s.sampler, series: s.sampler.total, keep: retainGlobal, gaps: s.sampler.totalGaps, windows: w}
-}

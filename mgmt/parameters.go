@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
-var parameterShape = shape[*meta.Parameter]{
-	{"value", func(p *meta.Parameter) value { return rawJSON(p.Value) }},
+var parameterShape = shape.Of[*meta.Parameter]{
+	{"value", func(p *meta.Parameter) value { return shape.RawJSON(p.Value) }},
 	{"vhost", func(p *meta.Parameter) value { return str(p.Vhost) }},
 	{"component", func(p *meta.Parameter) value { return str(p.Component) }},
 	{"name", func(p *meta.Parameter) value { return str(p.Name) }},
@@ -52,9 +53,9 @@ func parameters(c *call) error {
 func policiesAsParameters(view *meta.View, vhost string) []*meta.Parameter {
 	var rows []*meta.Parameter
 	for _, p := range view.Policies(vhost) {
-		value := obj(m("pattern", str(p.Pattern)), m("definition", of(anyComposite(map[string]any(p.Definition)))),
+		value := obj(m("pattern", str(p.Pattern)), m("definition", shape.FromAny(map[string]any(p.Definition))),
 			m("priority", integer(p.Priority)), m("apply-to", str(applyTo(p))))
-		rows = append(rows, &meta.Parameter{Vhost: vhost, Component: meta.ComponentPolicy, Name: p.Name, Value: json.RawMessage(of(value).json())})
+		rows = append(rows, &meta.Parameter{Vhost: vhost, Component: meta.ComponentPolicy, Name: p.Name, Value: json.RawMessage(of(value).JSON())})
 	}
 	slices.SortFunc(rows, func(a, b *meta.Parameter) int { return strings.Compare(a.Name, b.Name) })
 	return rows
@@ -196,9 +197,9 @@ func deleteParameter(c *call) error {
 	return c.done(c.apply(meta.DeleteParameter{Vhost: p.Vhost, Component: p.Component, Name: p.Name}))
 }
 
-var globalParameterShape = shape[*meta.GlobalParameter]{
+var globalParameterShape = shape.Of[*meta.GlobalParameter]{
 	{"name", func(p *meta.GlobalParameter) value { return str(p.Name) }},
-	{"value", func(p *meta.GlobalParameter) value { return rawJSON(p.Value) }},
+	{"value", func(p *meta.GlobalParameter) value { return shape.RawJSON(p.Value) }},
 }
 
 // globalParameters handles GET /api/global-parameters.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
@@ -116,7 +117,7 @@ func pluginParameter(c *call, value map[string]any) ([]meta.Command, error) {
 func (c *call) storeCommand(value any) meta.Command {
 	return meta.PutParameter{Parameter: meta.Parameter{
 		Vhost: c.path("vhost"), Component: c.path("component"), Name: c.path("name"),
-		Value: []byte(scalar(policy.Normalise(value)).json()),
+		Value: []byte(shape.FromAny(policy.Normalise(value)).JSON()),
 	}}
 }
 

@@ -3,13 +3,17 @@ package mgmt
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -210,6 +214,154 @@ func TestPolicies_PassedOver(t *testing.T) {
 		n.ask("PUT", "/api/policies/%2F/p", `{"pattern":"","definition":`+definition+`}`)
 		if got := strings.TrimSpace(n.want(200, "", "GET", "/api/policies/%2F/p?columns=passed_over_by", "").Body.String()); got != want && !(want == "{}" && got == "[]") {
 			t.Errorf("%s: %s, want %s", definition, got, want)
+		}
+	}
+}
+
+// policyEffect is a policy and its expected effect on a queue of ten messages.
+type policyEffect struct {
+	name, kind, definition string
+	prepare                func(a *broker.Agent, queue string) error // runs after the PUT; may be nil
+	done                   func(b *broker.Broker, a *broker.Agent, queue string) bool
+}
+
+// holds returns a check that the queue has n messages.
+func holds(n int) func(*broker.Broker, *broker.Agent, string) bool {
+	return func(b *broker.Broker, _ *broker.Agent, queue string) bool {
+		v, exists := b.Queue("/", queue)
+		return exists && v.Ready == n
+	}
+}
+
+var policyEffects = []policyEffect{
+	{"max-length", "policies", `{"max-length":3}`, nil, holds(3)},
+	{"operator's cap", "operator-policies", `{"max-length":2}`, nil, holds(2)},
+	{"overflow", "policies", `{"max-length":10,"overflow":"reject-publish"}`, nil, func(_ *broker.Broker, a *broker.Agent, queue string) bool {
+		p, err := a.Publish(broker.Message{RoutingKey: queue})
+		return err == nil && p.Refused
+	}},
+	{"dead-letter", "policies", `{"max-length":4,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}`, nil, func(b *broker.Broker, a *broker.Agent, queue string) bool {
+		return holds(4)(b, a, queue) && holds(6)(b, a, "dead")
+	}},
+	{"message-ttl", "policies", `{"message-ttl":1}`, func(a *broker.Agent, queue string) error {
+		_, err := a.PurgeQueue(queue) // earlier messages have no TTL
+		if err == nil {
+			_, err = a.Publish(broker.Message{RoutingKey: queue})
+		}
+		return err
+	}, holds(0)},
+	{"expires", "policies", `{"expires":1}`, nil, func(b *broker.Broker, _ *broker.Agent, queue string) bool {
+		_, exists := b.Queue("/", queue)
+		return !exists
+	}},
+}
+
+// A policy set over HTTP applies to running queues. The test logs the delay from the first byte of the
+// request to the effect. POLICY_REPEATS sets the number of repetitions.
+func TestPolicies_HowSoonTheyAct(t *testing.T) {
+	repeats, err := strconv.Atoi(os.Getenv("POLICY_REPEATS"))
+	if err != nil {
+		repeats = 3
+	}
+	n := newNode(t)
+	base := n.serve()
+	a, err := n.broker.As(broker.Actor{User: "guest"}, "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range policyEffects {
+		var took []time.Duration
+		for i := range repeats {
+			took = append(took, e.run(n, base, a, fmt.Sprintf("q-%d", i)))
+		}
+		slices.Sort(took)
+		t.Logf("%-14s p50 %v, p99 %v, worst %v of %d", e.name, took[len(took)/2], took[(len(took)-1)*99/100], took[len(took)-1], len(took))
+	}
+}
+
+// run sets the policy for a new queue and waits until it takes effect.
+func (e *policyEffect) run(n *fixture, base string, a *broker.Agent, queue string) time.Duration {
+	for _, name := range []string{queue, "dead"} {
+		n.apply(queueNamed(name))
+	}
+	defer func() {
+		for _, c := range []meta.Command{
+			meta.DeletePolicy{Vhost: "/", Name: "p", Operator: e.kind == "operator-policies"},
+			meta.DeleteQueue{Vhost: "/", Name: queue}, meta.DeleteQueue{Vhost: "/", Name: "dead"},
+		} {
+			if err := n.broker.Apply(c); err != nil && !errors.Is(err, meta.ErrNotFound) {
+				n.t.Error(err)
+			}
+		}
+	}()
+	for range 10 {
+		if _, err := a.Publish(broker.Message{RoutingKey: queue}); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+	r, err := http.NewRequestWithContext(n.t.Context(), http.MethodPut, base+"/api/"+e.kind+"/%2F/p",
+		strings.NewReader(`{"pattern":"^`+queue+`$","apply-to":"queues","definition":`+e.definition+`}`))
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	r.Header.Set("Content-Type", "application/json")
+	r.SetBasicAuth("guest", "guest")
+	begin := time.Now()
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusCreated {
+		n.t.Fatalf("%s: %s", e.name, answer.Status)
+	}
+	if e.prepare != nil {
+		if err := e.prepare(a, queue); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+	for !e.done(n.broker, a, queue) {
+		if time.Since(begin) > testTimeout {
+			n.t.Fatalf("%s does not act", e.name)
+		}
+		time.Sleep(100 * time.Microsecond)
+	}
+	return time.Since(begin)
+}
+
+func TestPolicyKeys(t *testing.T) {
+	n := newNode(t)
+	for name, want := range map[string]string{
+		"expires":            `{"key":"expires","argument":"x-expires","type":"integer","minimum":1,"argument_kinds":["classic","quorum"],"policy_kinds":["classic","quorum"],"operator":true,"description":"Milliseconds without consumers, declarations and gets after which the queue is deleted.","passed_over_by":[]}`,
+		"ha-mode":            `{"key":"ha-mode","type":"choice","choices":["all","exactly","nodes"],"argument_kinds":[],"policy_kinds":["classic"],"operator":false,"description":"Which nodes hold a copy of a classic queue: all, exactly so many, or the named nodes.","passed_over_by":["quorum"]}`,
+		"x-max-priority":     `{"argument":"x-max-priority","type":"integer","minimum":0,"maximum":255,"argument_kinds":["classic"],"policy_kinds":[],"operator":false,"description":"Highest priority of the queue's messages, up to 255; 0 keeps plain order."`,
+		"queue-version":      `{"key":"queue-version","argument":"x-queue-version","type":"integer","minimum":1,"maximum":2,"argument_kinds":["classic"],"policy_kinds":["classic"],"operator":false,"description":"Accepted and without effect: there is one storage format."`,
+		"alternate-exchange": `{"key":"alternate-exchange","argument":"alternate-exchange","type":"text","argument_kinds":["exchange"],"policy_kinds":["exchange"],"operator":false,"description":"Exchange that gets the messages which this one cannot route."`,
+	} {
+		if text := n.want(200, "", "GET", "/api/policy-keys", "").Body.String(); !strings.Contains(text, want) {
+			t.Errorf("%s: want %s in %s", name, want, text)
+		} else if strings.Contains(text, `"type":""`) {
+			t.Errorf("a key has no type: %s", text)
+		}
+	}
+}
+
+// The console has a label for every key and argument, except the obsolete memory limits of quorum
+// queues.
+func TestPolicyKeys_ConsoleKnowsAll(t *testing.T) {
+	script, err := os.ReadFile("../web/static/js/know/keys.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var rows []struct{ Key, Argument string }
+	if err := json.Unmarshal(newNode(t).ask("GET", "/api/policy-keys", "").Body.Bytes(), &rows); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range rows {
+		for _, name := range []string{r.Key, r.Argument} {
+			if name != "" && !strings.Contains(name, "max-in-memory") && !strings.Contains(string(script), "'"+name+"'") {
+				t.Errorf("web/static/js/know/keys.js says nothing of %s", name)
+			}
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 	"amqpd/policy"
 )
@@ -24,12 +26,12 @@ type queueRow struct {
 // queueContext holds what all rows of one response share.
 type queueContext struct {
 	all     *nodes.All
-	sampler *sampler
-	windows windows
+	sampler *history.Sampler
+	windows history.Windows
 	heads   *nodes.Heads
 }
 
-func (c *call) queueContext(w windows, want nodes.Want) *queueContext {
+func (c *call) queueContext(w history.Windows, want nodes.Want) *queueContext {
 	all := c.all(want)
 	return &queueContext{all: all, sampler: c.s.sampler, windows: w, heads: all.Heads()}
 }
@@ -38,7 +40,7 @@ func (c *call) queueContext(w windows, want nodes.Want) *queueContext {
 type queueState struct {
 	broker.QueueView
 	known bool // the queue's node is up, so there are statistics
-	read  readout
+	read  history.Reader
 }
 
 // now returns the queue's state, reading it on first use.
@@ -48,20 +50,20 @@ func (q *queueRow) now() *queueState {
 	}
 	a := q.shared
 	v, known := a.all.Queue(q.def)
-	q.state = &queueState{v, known, readerOf(a.sampler, &a.sampler.queues, q.def.ID, retainBasic, a.windows.on(a.all, v.Node))}
+	q.state = &queueState{v, known, a.sampler.Queue(q.def.ID, v.Node, a.windows)}
 	return q.state
 }
 
-func (q *queueRow) length(f figure) measured {
+func (q *queueRow) length(f history.Metric) history.Measurement {
 	v := q.now()
 	n := v.Ready
 	switch f {
-	case figUnacked:
+	case history.Unacked:
 		n = v.Unacked
-	case figMessages:
+	case history.Messages:
 		n = v.Messages()
 	}
-	return v.read.figure(f, int64(n), v.read.lengths)
+	return v.read.Measure(f, int64(n), v.read.Lengths)
 }
 
 // node returns the name of the node that leads the queue.
@@ -90,39 +92,39 @@ func quorum(get func(*queueRow) value) func(*queueRow) value {
 }
 
 // omitIfQueueUnknown wraps fields so that they are omitted for a queue whose node is down.
-func omitIfQueueUnknown(s shape[*queueRow]) shape[*queueRow] {
+func omitIfQueueUnknown(s shape.Of[*queueRow]) shape.Of[*queueRow] {
 	for i, f := range s {
-		s[i].get = func(q *queueRow) value {
+		s[i].Get = func(q *queueRow) value {
 			if !q.now().known {
 				return missing
 			}
-			return f.get(q)
+			return f.Get(q)
 		}
 	}
 	return s
 }
 
-var queueDefinition = shape[*queueRow]{
+var queueDefinition = shape.Of[*queueRow]{
 	{"name", func(q *queueRow) value { return str(q.def.Name) }},
 	{"vhost", func(q *queueRow) value { return str(q.def.Vhost) }},
 	{"type", func(q *queueRow) value { return str(q.def.Kind) }},
 	{"durable", func(q *queueRow) value { return boolean(q.def.Durable) }},
 	{"auto_delete", func(q *queueRow) value { return boolean(q.def.AutoDelete) }},
 	{"exclusive", func(q *queueRow) value { return boolean(q.def.Exclusive) }},
-	{"arguments", func(q *queueRow) value { return table(q.def.Arguments) }},
+	{"arguments", func(q *queueRow) value { return shape.Table(q.def.Arguments) }},
 	{"leader", quorum(func(q *queueRow) value { return str(q.node()) })},
 	{"members", quorum(func(q *queueRow) value { return strs(q.replicas().Names(nodes.AnyCopy)) })},
 	{"online", quorum(func(q *queueRow) value { return strs(q.replicas().Names(nodes.Online)) })},
 }
 
-var queueLengths = omitIfQueueUnknown(shape[*queueRow]{
+var queueLengths = omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"messages", func(q *queueRow) value { return integer(q.now().Messages()) }},
 	{"messages_ready", func(q *queueRow) value { return integer(q.now().Ready) }},
 	{"messages_unacknowledged", func(q *queueRow) value { return integer(q.now().Unacked) }},
 })
 
 // queueMirrors lists a mirrored queue's replica nodes. Every queue shape includes it.
-var queueMirrors = shape[*queueRow]{
+var queueMirrors = shape.Of[*queueRow]{
 	{"slave_nodes", classic(func(q *queueRow) value { return q.mirrors(nodes.Running) })},
 	{"synchronised_slave_nodes", classic(func(q *queueRow) value { return q.mirrors(nodes.Synced) })},
 }
@@ -130,12 +132,12 @@ var queueMirrors = shape[*queueRow]{
 // queueNoStats is the shape used with disable_stats, and queueTotals the one used if
 // enable_queue_totals is also set (management-api §5.3).
 var (
-	queueNoStats = slices.Concat(queueDefinition, queueMirrors, shape[*queueRow]{
+	queueNoStats = slices.Concat(queueDefinition, queueMirrors, shape.Of[*queueRow]{
 		{"node", classic(func(q *queueRow) value { return str(q.node()) })},
 		{"state", func(q *queueRow) value { return str(q.stateOr("live")) }},
-		{"policy", func(q *queueRow) value { return strOrMissing(q.now().Policy) }},
+		{"policy", func(q *queueRow) value { return shape.StringOrMissing(q.now().Policy) }},
 	})
-	queueTotals = slices.Concat(queueDefinition.without("exclusive"), queueLengths, queueMirrors, shape[*queueRow]{
+	queueTotals = slices.Concat(queueDefinition.Without("exclusive"), queueLengths, queueMirrors, shape.Of[*queueRow]{
 		{"exclusive", func(q *queueRow) value {
 			if q.isQuorum() {
 				return null
@@ -144,11 +146,11 @@ var (
 		}},
 		{"node", classic(func(q *queueRow) value { return str(q.node()) })},
 		{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
-		{"policy", func(q *queueRow) value { return strOrMissing(q.now().Policy) }},
+		{"policy", func(q *queueRow) value { return shape.StringOrMissing(q.now().Policy) }},
 	})
 )
 
-var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, shape[*queueRow]{
+var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, shape.Of[*queueRow]{
 	{"node", func(q *queueRow) value { return str(q.node()) }},
 	{"copies", (*queueRow).replicaDetails},
 	{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
@@ -158,17 +160,17 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 		}
 		return missing
 	})},
-	{"policy", func(q *queueRow) value { return strOrNull(q.now().Policy) }},
-	{"operator_policy", func(q *queueRow) value { return strOrNull(q.now().OperatorPolicy) }},
+	{"policy", func(q *queueRow) value { return shape.StringOrNull(q.now().Policy) }},
+	{"operator_policy", func(q *queueRow) value { return shape.StringOrNull(q.now().OperatorPolicy) }},
 	{"effective_policy_definition", func(q *queueRow) value { return policyDefinition(q.now().EffectivePolicy) }},
-}, omitIfQueueUnknown(shape[*queueRow]{
+}, omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"message_stats", func(q *queueRow) value { return q.messageStats() }},
 	{"consumers", func(q *queueRow) value { return integer(q.now().Consumers) }},
 	{"consumer_capacity", (*queueRow).capacity},
 	{"consumer_utilisation", (*queueRow).capacity},
-	{"exclusive_consumer_tag", classic(func(q *queueRow) value { return strOrNull(q.now().ExclusiveTag) })},
-	{"single_active_consumer_tag", classic(func(q *queueRow) value { return strOrNull(q.now().SingleActiveTag) })},
-	{"single_active_consumer_ctag", quorum(func(q *queueRow) value { return strOrNull(q.now().SingleActiveTag) })},
+	{"exclusive_consumer_tag", classic(func(q *queueRow) value { return shape.StringOrNull(q.now().ExclusiveTag) })},
+	{"single_active_consumer_tag", classic(func(q *queueRow) value { return shape.StringOrNull(q.now().SingleActiveTag) })},
+	{"single_active_consumer_ctag", quorum(func(q *queueRow) value { return shape.StringOrNull(q.now().SingleActiveTag) })},
 	{"single_active_consumer_pid", quorum(func(*queueRow) value { return null })},
 	{"head_message_timestamp", classic(func(q *queueRow) value {
 		if at, has := q.shared.heads.Timestamp(q.def); has {
@@ -198,7 +200,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"messages_paged_out", classic(func(*queueRow) value { return integer(0) })},
 	{"messages_dlx", quorum(func(q *queueRow) value { return integer(q.now().Letters) })},
 	{"recoverable_slaves", classic(func(q *queueRow) value {
-		if v := q.mirrors(nodes.Mirror); v.kind != kindMissing {
+		if v := q.mirrors(nodes.Mirror); !v.IsMissing() {
 			return v
 		}
 		return null
@@ -207,20 +209,20 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"owner_pid_details", func(q *queueRow) value { return q.owner() }},
 	{"backing_queue_status", func(q *queueRow) value { return q.backing() }},
 	{"reductions", func(*queueRow) value { return integer(0) }},
-	{"reductions_details", func(q *queueRow) value { m := q.length(figNothing); return m.details() }},
+	{"reductions_details", func(q *queueRow) value { m := q.length(history.Zero); return m.Details() }},
 	{"garbage_collection", func(*queueRow) value { return noGCStats }},
 }))
 
-func queueLengthFields() shape[*queueRow] {
-	var fields shape[*queueRow]
-	for _, f := range []figure{figMessages, figReady, figUnacked} {
-		fields = append(fields, metricFields(f, func(q *queueRow) measured { return q.length(f) })...)
+func queueLengthFields() shape.Of[*queueRow] {
+	var fields shape.Of[*queueRow]
+	for _, f := range []history.Metric{history.Messages, history.Ready, history.Unacked} {
+		fields = append(fields, history.Fields(f, func(q *queueRow) history.Measurement { return q.length(f) })...)
 	}
 	return fields
 }
 
 // singleQueueShape adds the fields that appear only when a single queue is requested.
-var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shape[*queueRow]{
+var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shape.Of[*queueRow]{
 	{"consumer_details", func(q *queueRow) value {
 		return consumerDetails(q.shared.all.QueueConsumers(q.def.Vhost, q.def.Name))
 	}},
@@ -230,7 +232,7 @@ var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shap
 
 func (q *queueRow) messageStats() value {
 	v := q.now()
-	return v.read.messageStats(&v.Stats, groupPublish, groupDeliver)
+	return v.read.MessageStats(&v.Stats, history.GroupPublish, history.GroupDeliver)
 }
 
 // stateOr returns the queue's state if it is abnormal, and healthy otherwise. Idleness is reported
@@ -320,7 +322,7 @@ func (q *queueRow) capacity() value {
 	if q.now().Consumers == 0 {
 		return integer(0)
 	}
-	return fraction(q.now().Capacity)
+	return shape.Float(q.now().Capacity)
 }
 
 // backing returns backing_queue_status, RabbitMQ's view of a classic queue's internals. RabbitMQ keeps
@@ -334,10 +336,10 @@ func (q *queueRow) backing() value {
 	rate := func(counters ...broker.Counter) value {
 		sum := 0.0
 		for _, c := range counters {
-			m := v.read.figure(figure(c), int64(v.Stats[c]), nil)
-			sum += m.rate
+			m := v.read.Measure(history.Metric(c), int64(v.Stats[c]), nil)
+			sum += m.Rate
 		}
-		return fraction(sum)
+		return shape.Float(sum)
 	}
 	mode := "default"
 	if text, ok := q.def.Arguments.Get("x-queue-mode"); ok {
@@ -363,11 +365,11 @@ func policyDefinition(d policy.Definition) value {
 	if err != nil { // cannot happen: it was decoded from JSON
 		return of(obj())
 	}
-	return of(jsonText(text))
+	return of(shape.JSONText(text))
 }
 
 // queueShapeOf returns full, or a reduced shape if the query disables statistics.
-func (c *call) queueShapeOf(full shape[*queueRow]) shape[*queueRow] {
+func (c *call) queueShapeOf(full shape.Of[*queueRow]) shape.Of[*queueRow] {
 	switch {
 	case !c.disableStats():
 		return full

@@ -37,7 +37,7 @@ func (c *call) page(title, body string) error {
 // file responds with content of a type other than JSON.
 func (c *call) file(media string, content []byte) error {
 	c.w.Header().Set("Content-Type", media)
-	return c.respond(http.StatusOK, func(e *encoder) { e.raw(content) })
+	return c.respond(http.StatusOK, func(e *encoder) { e.Raw(content) })
 }
 
 // referencePage handles GET /api/index.html, the API reference generated from the route table.

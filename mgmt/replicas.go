@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 	"amqpd/policy"
 )
@@ -168,7 +169,7 @@ func isAPIError(err error) bool {
 
 // replicaShape is a replica as GET .../status shows it. A queue has no Raft log of its own, so all log
 // positions are 0.
-var replicaShape = shape[*nodes.Copy]{
+var replicaShape = shape.Of[*nodes.Copy]{
 	{"Node Name", func(r *nodes.Copy) value { return str(r.Node) }},
 	{"Raft State", func(r *nodes.Copy) value { return str(raftState(r)) }},
 	{"Membership", func(r *nodes.Copy) value {

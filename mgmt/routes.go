@@ -1,6 +1,8 @@
 package mgmt
 
-import "amqpd/broker"
+import (
+	"amqpd/broker"
+)
 
 // route is one method of one path.
 type route struct {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+
+	"amqpd/mgmt/internal/shape"
 )
 
 // Setting is one setting of the node.
@@ -39,13 +41,13 @@ func (noSettings) Settings() []Setting { return nil }
 // Set returns ErrNoSetting.
 func (noSettings) Set(string, string) error { return ErrNoSetting }
 
-var settingShape = shape[Setting]{
+var settingShape = shape.Of[Setting]{
 	{"name", func(s Setting) value { return str(s.Name) }},
 	{"value", func(s Setting) value { return str(s.Value) }},
 	{"configured", func(s Setting) value { return str(s.Configured) }},
 	{"default", func(s Setting) value { return str(s.Default) }},
 	{"form", func(s Setting) value { return str(s.Form) }},
-	{"unit", func(s Setting) value { return strOrMissing(s.Unit) }},
+	{"unit", func(s Setting) value { return shape.StringOrMissing(s.Unit) }},
 	{"changes", func(s Setting) value { return str(s.Changes) }},
 	{"description", func(s Setting) value { return str(s.Doc) }},
 }

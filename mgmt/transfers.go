@@ -5,11 +5,12 @@ import (
 	"net/http"
 
 	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
 // transferShape is the JSON form of a transfer, an amqpd extension.
-var transferShape = shape[*broker.TransferView]{
+var transferShape = shape.Of[*broker.TransferView]{
 	{"id", func(t *broker.TransferView) value { return str(t.ID) }},
 	{"action", func(t *broker.TransferView) value { return str(string(t.Action)) }},
 	{"vhost", func(t *broker.TransferView) value { return str(t.Vhost) }},
@@ -33,8 +34,8 @@ var transferShape = shape[*broker.TransferView]{
 	{"examined", func(t *broker.TransferView) value { return integer(t.Examined) }},
 	{"moved", func(t *broker.TransferView) value { return integer(t.Moved) }},
 	{"failed", func(t *broker.TransferView) value { return integer(t.Failed) }},
-	{"rate", func(t *broker.TransferView) value { return fraction(t.Rate) }},
-	{"error", func(t *broker.TransferView) value { return strOrNull(t.Error) }},
+	{"rate", func(t *broker.TransferView) value { return shape.Float(t.Rate) }},
+	{"error", func(t *broker.TransferView) value { return shape.StringOrNull(t.Error) }},
 	{"started", func(t *broker.TransferView) value { return integer(t.Started.UnixMilli()) }},
 	{"ended", func(t *broker.TransferView) value {
 		if t.Ended.IsZero() {
@@ -108,7 +109,7 @@ func postTransfer(c *call) error {
 	if err != nil {
 		return readError(err)
 	}
-	return c.respond(http.StatusCreated, func(e *encoder) { e.value(transferShape.in(&t), nil) })
+	return c.respond(http.StatusCreated, func(e *encoder) { e.Value(transferShape.Bind(&t), nil) })
 }
 
 // transfer parses a transfer request.

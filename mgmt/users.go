@@ -9,11 +9,12 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
 // userShape is the JSON form of a user (management-api §8.10).
-var userShape = shape[*meta.User]{
+var userShape = shape.Of[*meta.User]{
 	{"name", func(u *meta.User) value { return str(u.Name) }},
 	{"password_hash", func(u *meta.User) value { return str(u.PasswordHash) }},
 	{"hashing_algorithm", func(u *meta.User) value { return str(u.HashingAlgorithm) }},

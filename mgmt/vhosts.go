@@ -6,6 +6,8 @@ import (
 	"amqpd/broker"
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 	"amqpd/policy"
 )
@@ -15,14 +17,14 @@ type vhostRow struct {
 	*meta.Vhost
 	nodes  []nodes.Node
 	totals broker.Totals
-	read   readout
+	read   history.Reader
 }
 
 // vhostRows builds a row for each virtual host.
-func (c *call) vhostRows(w windows, vhosts ...*meta.Vhost) []*vhostRow {
-	all, s := c.all(0), c.s.sampler
+func (c *call) vhostRows(w history.Windows, vhosts ...*meta.Vhost) []*vhostRow {
+	all := c.all(0)
 	all.Totals() // refreshes the totals of the virtual hosts
-	exists := all.Nodes()
+	members := all.Nodes()
 	rows := make([]*vhostRow, len(vhosts))
 	for i, v := range vhosts {
 		t, _ := all.VhostTotals(v.Name)
@@ -30,13 +32,13 @@ func (c *call) vhostRows(w windows, vhosts ...*meta.Vhost) []*vhostRow {
 			v = new(*v)
 			v.DefaultQueueType = kind
 		}
-		rows[i] = &vhostRow{v, exists, t, readerOf(s, &s.vhosts, v.Name, retainGlobal, w)}
+		rows[i] = &vhostRow{v, members, t, c.s.sampler.Vhost(v.Name, w)}
 	}
 	return rows
 }
 
 // vhostShape is the JSON form of a virtual host (management-api §8.8).
-var vhostShape = append(shape[*vhostRow]{
+var vhostShape = append(shape.Of[*vhostRow]{
 	{"name", func(v *vhostRow) value { return str(v.Name) }},
 	{"description", func(v *vhostRow) value { return str(v.Description) }},
 	{"tags", func(v *vhostRow) value { return strs(v.Tags) }},
@@ -48,7 +50,7 @@ var vhostShape = append(shape[*vhostRow]{
 	}},
 	{"metadata", func(v *vhostRow) value {
 		return of(obj(m("description", str(v.Description)), m("tags", strs(v.Tags)),
-			m("default_queue_type", strOrMissing(v.DefaultQueueType))))
+			m("default_queue_type", shape.StringOrMissing(v.DefaultQueueType))))
 	}},
 	{"tracing", func(v *vhostRow) value { return boolean(v.Tracing) }},
 	{"cluster_state", func(v *vhostRow) value { return v.clusterState() }},
@@ -189,4 +191,40 @@ func startVhost(c *call) error {
 		return err
 	}
 	return c.noContent()
+}
+
+// vhostMetrics holds a virtual host's statistics. Each is omitted until there is something to count
+// (management-api §8.8).
+var vhostMetrics = func() (fields shape.Of[*vhostRow]) {
+	fields = shape.Of[*vhostRow]{{"message_stats", func(r *vhostRow) value {
+		return r.read.MessageStats(&r.totals.Stats, history.GroupConfirm, history.GroupDeliver)
+	}}}
+	for _, f := range []history.Metric{history.Messages, history.Ready, history.Unacked, history.Received, history.Sent} {
+		key, details := f.Keys()
+		fields = append(fields,
+			shape.Field[*vhostRow]{key, func(r *vhostRow) value { return r.metric(f, (*history.Measurement).Number) }},
+			shape.Field[*vhostRow]{details, func(r *vhostRow) value { return r.metric(f, (*history.Measurement).Details) }})
+	}
+	return fields
+}()
+
+// metric measures one metric and formats it with show.
+func (r *vhostRow) metric(f history.Metric, show func(*history.Measurement) value) value {
+	t := &r.totals
+	w, now, counted := r.read.Lengths, t.Messages(), t.Queues > 0 || t.Stats.Any()
+	switch f {
+	case history.Ready:
+		now = t.Ready
+	case history.Unacked:
+		now = t.Unacked
+	case history.Received:
+		w, now, counted = r.read.Data, int64(t.Received), t.Received+t.Sent > 0
+	case history.Sent:
+		w, now, counted = r.read.Data, int64(t.Sent), t.Received+t.Sent > 0
+	}
+	if !counted && (w == nil || !r.read.HasHistory(f)) {
+		return missing
+	}
+	found := r.read.Measure(f, now, w)
+	return show(&found)
 }

@@ -27,14 +27,16 @@ type layer struct {
 // layers is the picture of docs/architecture.md. A package that is not here
 // fails the test: give it a floor first.
 var layers = []layer{
-	{"cmd/amqpd", 8, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8"}},
+	{"cmd/amqpd", 9, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8"}},
 	{"ctl", 7, []string{"github.com/spf13/pflag"}},
-	{"mgmt", 7, nil},
+	{"mgmt", 8, nil},
 	{"mgmt/metrics", 7, []string{"github.com/prometheus/"}},
 	{"mgmt/nodes", 6, nil},
-	{"mgmt/internal/history", 6, nil},
+	{"mgmt/internal/history", 7, nil},
 	{"mgmt/internal/shape", 1, nil},
 	{"mgmt/internal/patch", 1, nil},
+	{"mgmt/internal/patch/patchtest", 0, nil},
+	{"mgmt/internal/termhash", 1, nil},
 	{"migrate", 0, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},

@@ -1,0 +1,71 @@
+package mgmt
+
+import (
+	"net/http"
+	"sync"
+
+	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
+)
+
+// whoami handles GET /api/whoami.
+func whoami(c *call) error {
+	return c.item(obj(m("name", str(c.user.Name)), m("tags", strs(c.user.Tags))))
+}
+
+// authSettings handles GET /api/auth, which a console requests before login.
+func authSettings(c *call) error {
+	return c.item(obj(m("enable_uaa", boolean(false)), m("uaa_client_id", str("")), m("uaa_location", str(""))))
+}
+
+// attempts holds the login counts as of the last reset through the API. The broker's own counters
+// never decrease, because metrics depend on them.
+type attempts struct {
+	mu    sync.Mutex
+	since map[string]broker.LoginCounts // by protocol; guarded by mu
+}
+
+var attemptShape = shape.Of[broker.LoginCounts]{
+	{"protocol", func(l broker.LoginCounts) value { return str(l.Protocol) }},
+	{"auth_attempts", func(l broker.LoginCounts) value { return integer(l.Succeeded + l.Failed) }},
+	{"auth_attempts_failed", func(l broker.LoginCounts) value { return integer(l.Failed) }},
+	{"auth_attempts_succeeded", func(l broker.LoginCounts) value { return integer(l.Succeeded) }},
+}
+
+// loginAttempts handles GET /api/auth/attempts/{node}.
+func loginAttempts(c *call) error {
+	return items(c, attemptShape, c.s.attempts.count(c.s.broker.Logins()))
+}
+
+// count subtracts the counts at the last reset from rows.
+func (a *attempts) count(rows []broker.LoginCounts) []broker.LoginCounts {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := range rows {
+		before := a.since[rows[i].Protocol]
+		rows[i].Succeeded -= before.Succeeded
+		rows[i].Failed -= before.Failed
+	}
+	return rows
+}
+
+// resetLoginAttempts handles DELETE /api/auth/attempts/{node}.
+func resetLoginAttempts(c *call) error {
+	a := &c.s.attempts
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.since = map[string]broker.LoginCounts{}
+	for _, l := range c.s.broker.Logins() {
+		a.since[l.Protocol] = l
+	}
+	return c.noContent()
+}
+
+// attemptSources handles GET and DELETE /api/auth/attempts/{node}/source. Logins are not counted by
+// source; the audit log has the addresses.
+func attemptSources(c *call) error {
+	if c.route.method == http.MethodDelete {
+		return c.noContent()
+	}
+	return items(c, attemptShape, []broker.LoginCounts{})
+}

@@ -1,0 +1,169 @@
+package mgmt
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"sync"
+	"time"
+
+	"amqpd/audit"
+	"amqpd/broker"
+	"amqpd/cluster"
+	"amqpd/kv"
+	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/nodes"
+	"amqpd/web"
+)
+
+// Limits on what one client may cost. Timeouts apply to one step, not to a whole response, so a slow
+// client that keeps reading gets its list of 50,000 queues.
+const (
+	headerTimeout  = 10 * time.Second // from the first byte to the end of the headers
+	idleTimeout    = 2 * time.Minute  // between two requests on a connection
+	bodyTimeout    = time.Minute      // for a whole request body
+	writeTimeout   = 30 * time.Second // for one buffer of a response
+	maxHeaderBytes = 64 << 10
+)
+
+// Options configures a Server.
+type Options struct {
+	Broker *broker.Broker // required
+	Log    *slog.Logger   // nil: nothing is logged
+	// Certificate returns the file and expiry of the TLS listeners' certificate. It is nil without
+	// TLS.
+	Certificate func() (file string, expires time.Time)
+	// WebCertificate is the same for HTTPS. It is nil if HTTPS uses the same certificate.
+	WebCertificate func() (file string, expires time.Time)
+
+	Settings Settings // nil: none are shown
+	Prefix   string   // also serves everything under this path, such as /broker, like RabbitMQ's path_prefix
+
+	// History stores the samples of rates and queue lengths across restarts. Stop closes it. If it is
+	// nil, samples are kept in memory only.
+	History *kv.DB
+	Audit   *audit.Trail // searched by GET /api/audit; may be nil
+
+	Restrictions Restrictions
+	// TargetClusterSize is how many members the cluster needs for the reached-target-cluster-size
+	// health check to pass. With 0 it always passes.
+	TargetClusterSize int
+}
+
+// Server is the management API of one node. It is safe for concurrent use.
+type Server struct {
+	broker *broker.Broker // the local node
+	nodes  *nodes.All     // all nodes of the cluster
+	log    *slog.Logger
+	routes []route
+	tree   *tree
+	static http.Handler // the console
+	prefix string       // Options.Prefix
+
+	restrictions Restrictions
+	targetSize   int // Options.TargetClusterSize
+
+	sessions sessions
+	attempts attempts
+	bodies   bodyBudget
+
+	certificates map[string]func() (string, time.Time) // by listener protocol; nil without TLS
+	settings     Settings
+	clock        func() int64 // Unix milliseconds
+	sampler      *history.Sampler
+	archive      *history.Archive // nil if samples are not saved
+	hub          *hub
+	trail        *audit.Trail
+
+	http     *http.Server
+	proxy    *httputil.ReverseProxy // to other nodes
+	proxied  *cluster.Listener      // accepts requests proxied by other nodes
+	stopping chan struct{}          // closed when Stop begins; ends the event streams
+	sampling sync.Once              // starts the sampler
+	running  sync.WaitGroup         // the sampler's goroutine
+}
+
+// New returns a server for o.Broker. Until Serve is called, it serves only other nodes.
+func New(o Options) *Server {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Settings == nil {
+		o.Settings = noSettings{}
+	}
+	s := &Server{
+		broker: o.Broker, nodes: nodes.New(o.Broker), log: o.Log, routes: routes, tree: newTree(routes),
+		static: web.Handler(), prefix: o.Prefix, stopping: make(chan struct{}),
+		settings: o.Settings, trail: o.Audit, clock: func() int64 { return time.Now().UnixMilli() },
+	}
+	s.restrictions, s.targetSize, s.sessions.life = o.Restrictions, o.TargetClusterSize, o.Restrictions.SessionLife
+	if o.Certificate != nil {
+		s.certificates = map[string]func() (string, time.Time){"amqp/ssl": o.Certificate, "https": o.Certificate}
+		if o.WebCertificate != nil {
+			s.certificates["https"] = o.WebCertificate
+		}
+	}
+	s.hub = newHub(s, rand.Text()[:8])
+	s.sampler = history.NewSampler(s.nodes, s.clock, s.log)
+	if o.History != nil {
+		s.archive = s.sampler.Restore(o.History, o.Broker.ID())
+		go s.archive.Run()
+		s.startSampling()
+	}
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	s.http = &http.Server{
+		Handler: s, Protocols: protocols, MaxHeaderBytes: maxHeaderBytes,
+		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
+		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug), ConnContext: markProxied,
+	}
+	s.proxy, s.proxied = s.newProxy(), cluster.NewListener()
+	if c := o.Broker.Cluster(); c != nil {
+		c.Handle(serviceHTTP, s.proxied.Serve)
+		s.running.Go(func() { _ = s.http.Serve(s.proxied) })
+	}
+	return s
+}
+
+// startSampling starts the sampler, unless it is already running or the server has stopped.
+func (s *Server) startSampling() {
+	s.sampling.Do(func() { s.running.Go(func() { s.sampler.Run(s.stopping, s.hub.sample) }) })
+}
+
+// Serve handles requests on l until Stop is called or l is closed, and then returns nil. It may be
+// called for several listeners. A listener with a Protocol() string method is listed under that name,
+// such as "https".
+func (s *Server) Serve(l net.Listener) error {
+	protocol := "http"
+	if p, ok := l.(interface{ Protocol() string }); ok {
+		protocol = p.Protocol()
+	}
+	s.broker.Announce(protocol, l.Addr())
+	s.startSampling()
+	err := s.http.Serve(l)
+	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
+		return nil
+	}
+	return err
+}
+
+// Stop ends the event streams, waits for other requests until ctx is done, and closes every
+// connection. It must be called only once.
+func (s *Server) Stop(ctx context.Context) {
+	s.sampling.Do(func() {}) // keeps a late Serve from starting the sampler
+	close(s.stopping)
+	s.archive.Stop()
+	_ = s.proxied.Close()
+	if s.http.Shutdown(ctx) != nil {
+		_ = s.http.Close()
+	}
+	s.archive.Wait(ctx)
+	s.nodes.Stop()
+	s.running.Wait()
+}

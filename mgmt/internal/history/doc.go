@@ -1,0 +1,21 @@
+// Package history samples the metrics of a cluster over time, for the rates and charts
+// of the management API.
+//
+//	Sampler: one sample per Interval ─► series, in memory        sampler.go, series.go, track.go
+//	                                      ├─ Reader ─► Measurement   reader.go, measurement.go
+//	                                      └─ Archive ─► kv.DB        archive.go
+//
+// Terms:
+//
+//	metric       a sampled number, such as the ready messages of a queue (metric.go)
+//	reading      a metric's current value (readings.go)
+//	series       all metrics of one object, with their history
+//	span         one resolution and how long it is kept (retention.go)
+//	track        one metric's history in one span
+//	window       the samples that a request asks for (window.go)
+//	measurement  a metric's value, rate and samples, ready to be written as JSON
+//	gap          a period without samples, while the node was down (gaps.go)
+//
+// Only changes are stored, so idle objects cost almost nothing. The package knows nothing
+// about HTTP.
+package history

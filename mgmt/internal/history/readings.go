@@ -1,0 +1,74 @@
+package history
+
+import (
+	"amqpd/broker"
+	"amqpd/mgmt/nodes"
+)
+
+// counterReadings appends the non-zero counters, except DeliverGet, which is derived.
+func counterReadings(list []Reading, counts *broker.Counters) []Reading {
+	for c, n := range counts {
+		if n != 0 && broker.Counter(c) != broker.DeliverGet {
+			list = append(list, Reading{Metric(c), int64(n)})
+		}
+	}
+	return list
+}
+
+func queueReadings(list []Reading, q *broker.QueueSample) []Reading {
+	list = counterReadings(list, &q.Stats)
+	return append(list, Reading{Ready, int64(q.Ready)}, Reading{Unacked, int64(q.Unacked)}, Reading{DeadLetters, int64(q.Letters)})
+}
+
+func vhostReadings(list []Reading, t *broker.Totals) []Reading {
+	list = counterReadings(list, &t.Stats)
+	return append(list, Reading{Ready, t.Ready}, Reading{Unacked, t.Unacked}, Reading{DeadLetters, t.Letters},
+		Reading{Received, int64(t.Received)}, Reading{Sent, int64(t.Sent)})
+}
+
+// totalReadings returns the cluster-wide readings.
+func totalReadings(all *nodes.All) []Reading {
+	t, churn := all.Totals(), all.Churn()
+	return append(vhostReadings(nil, &t), ChurnReadings(&churn)...)
+}
+
+// NodeReadings returns the readings of one node.
+func NodeReadings(n *nodes.Node) []Reading {
+	return append(ChurnReadings(&n.Churn), machineReadings(&n.NodeView, &n.Store)...)
+}
+
+// ChurnReadings returns the readings of churn_rates, in order.
+func ChurnReadings(c *broker.Churn) []Reading {
+	return []Reading{
+		{ConnectionCreated, int64(c.ConnectionsCreated)}, {ConnectionClosed, int64(c.ConnectionsClosed)},
+		{ChannelCreated, int64(c.ChannelsCreated)}, {ChannelClosed, int64(c.ChannelsClosed)},
+		{QueueDeclared, int64(c.QueuesDeclared)}, {QueueCreated, int64(c.QueuesCreated)}, {QueueDeleted, int64(c.QueuesDeleted)},
+	}
+}
+
+// gauge reports whether the metric may decrease.
+func (f Metric) gauge() bool {
+	return f >= Ready && f <= Messages || f >= Files && f <= DiskFree
+}
+
+// machineReadings returns the readings of the process and its disk.
+func machineReadings(n *broker.NodeView, d *broker.StoreStats) []Reading {
+	return []Reading{
+		{Files, int64(n.FilesUsed)}, {Sockets, int64(n.SocketsUsed)}, {Processes, int64(n.Goroutines)},
+		{Memory, int64(n.Memory.Resident)}, {DiskFree, int64(n.DiskFree)},
+		{Collections, int64(n.GCCount)}, {Collected, int64(n.GCReclaimed)},
+		{Reads, int64(d.DiskReads)}, {ReadBytes, int64(d.DiskRead)},
+		{Writes, int64(d.Batches)}, {WriteBytes, int64(d.Written)},
+		{Syncs, int64(d.Syncs)}, {SyncMicros, d.SyncTime.Microseconds()},
+	}
+}
+
+// LengthReadings returns the readings of queue lengths.
+func LengthReadings(t *broker.Totals) []Reading {
+	return []Reading{{Messages, t.Messages()}, {Ready, t.Ready}, {Unacked, t.Unacked}}
+}
+
+// LinkReadings returns the readings of a link between two nodes.
+func LinkReadings(l *broker.Link) []Reading {
+	return []Reading{{LinkReceived, int64(l.Received)}, {LinkSent, int64(l.Sent)}}
+}

@@ -1,0 +1,42 @@
+package history
+
+import (
+	"amqpd/mgmt/nodes"
+)
+
+// maxSamples limits the number of steps in a window (management-api §5.1).
+const maxSamples = 500
+
+// Window selects n samples that are step seconds apart and end at last.
+type Window struct {
+	last, step int64 // Unix time; seconds
+	n          int
+}
+
+// first returns the Unix time of the oldest sample.
+func (w *Window) first() int64 { return w.last - int64(w.n-1)*w.step }
+
+// Windows holds the sample windows that a query requests. The others are nil (management-api §5.1).
+type Windows struct {
+	Lengths, Messages, Data, Node *Window
+	Now                           int64 // Unix milliseconds; rates are computed up to this time
+}
+
+// on returns w for an object on the given node, whose last report may be older than w.Now.
+func (w Windows) on(all *nodes.All, node string) Windows {
+	w.Now = min(w.Now, all.SaidAt(node).UnixMilli())
+	return w
+}
+
+// NewWindow returns the window of age seconds up to now, in Unix milliseconds. It returns false if the
+// range is invalid or has too many steps.
+func NewWindow(age, step, now int64) (*Window, bool) {
+	if age <= 0 || step <= 0 || age/step > maxSamples || age/step == maxSamples && age%step != 0 {
+		return nil, false
+	}
+	unit := min(step, Interval)
+	if step%Interval == 0 {
+		unit = step
+	}
+	return &Window{last: now / 1000 / unit * unit, step: step, n: int(age/step) + 1}, true
+}
