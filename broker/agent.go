@@ -18,16 +18,14 @@ import (
 	"amqpd/store"
 )
 
-// Agent acts in a virtual host on behalf of a user who has no connection: the
-// management API's actions (management-api §6.5, §11). It does what the AMQP
-// methods do, by the same code: permissions, checks of equivalence, limits and
-// their order, and every error is an *amqp.Error with RabbitMQ's wording, or says
-// why the cluster did not decide. An exclusive queue is another connection's to an agent.
+// Agent acts in a virtual host for a user who has no connection, as the management API does
+// (management-api §6.5, §11). It runs the same code as the AMQP methods, so permissions, equivalence
+// checks and limits apply in the same order. An error is an *amqp.Error with RabbitMQ's wording, or
+// says why the cluster could not commit a change. An agent owns no exclusive queue.
 //
-// Methods do their whole work before they return: what is durable is on disk.
-// An Agent is safe for many goroutines and holds nothing; it knows the user as
-// they were when it was made, but permissions are those of the moment. Alarms
-// do not hold it back.
+// Methods finish their work before they return, so durable changes are on disk. An Agent is safe for
+// concurrent use and holds no resources. It keeps the user as of its creation, but checks current
+// permissions. Alarms do not block it.
 type Agent struct {
 	b     *Broker
 	vhost *vhost
@@ -35,8 +33,9 @@ type Agent struct {
 	who   Actor
 }
 
-// As returns an agent of who.User; the audit log names who. The error is 404, no such virtual host, or 403 for a user
-// that is not there or has no permissions in it; or it wraps cluster.ErrNoLeader, where the node is Paused.
+// As returns an agent for who.User; the audit log names who. The error is 404 if the virtual host does
+// not exist, 403 if the user does not exist or has no permissions in it, and wraps cluster.ErrNoLeader
+// if the node is paused.
 func (b *Broker) As(who Actor, vhost string) (*Agent, error) {
 	if b.Paused() {
 		return nil, ErrPaused
@@ -58,14 +57,14 @@ func (b *Broker) As(who Actor, vhost string) (*Agent, error) {
 	return &Agent{b: b, vhost: v, user: u, who: who}, nil
 }
 
-// on runs f on a channel of a connection that leads nowhere: what would be sent
-// is dropped. f has a batch with the time set; what it gathered is flushed after
-// f. An error that is not for clients is logged and becomes 541.
-func (a *Agent) on(f func(ch *channel) error) error {
-	t := a.b.borrow()
-	defer a.b.giveBack(t)
+// withChannel runs f on a channel of a connection that has no client and discards its output. The
+// channel's batch has the current time, and is flushed after f. An internal error is logged and
+// becomes 541.
+func (a *Agent) withChannel(f func(ch *channel) error) error {
+	t := a.b.acquire()
+	defer a.b.release(t)
 	t.who = a.who
-	c := &conn{b: a.b, log: a.b.log, name: "management of " + a.user.Name, user: a.user, vhost: a.vhost, batch: t, codec: discardCodec{}, protocol: a.who.Via, state: running, operates: a.who.Operator, agent: true}
+	c := &conn{b: a.b, log: a.b.log, name: "management of " + a.user.Name, user: a.user, vhost: a.vhost, batch: t, codec: discardCodec{}, protocol: a.who.Via, state: running, operator: a.who.Operator, agent: true}
 	c.out.closed = true
 	c.gone = make(chan struct{})
 	c.routes.v = a.vhost
@@ -75,51 +74,49 @@ func (a *Agent) on(f func(ch *channel) error) error {
 	c.ending.Store(true)
 	c.endRelays(nil)
 	c.out.mu.Lock()
-	ch.noteLocked(a.vhost)
+	ch.reportLocked(a.vhost)
 	c.out.mu.Unlock()
-	return a.forClients(refused(0, err))
+	return a.clientError(definitionsError(0, err))
 }
 
-// forClients makes err an *amqp.Error, nil, or why the cluster did not decide.
-func (a *Agent) forClients(err error) error {
+// clientError converts err to nil, an *amqp.Error, or the reason why the cluster could not commit.
+func (a *Agent) clientError(err error) error {
 	var e *amqp.Error
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &e):
 		return e
-	case undecided(err) != nil:
-		return undecided(err)
+	case commitFailure(err) != nil:
+		return commitFailure(err)
 	}
 	a.b.log.Error("internal error in a management action", slog.Any("error", err),
 		slog.String("user", a.user.Name), slog.String("vhost", a.vhost.name))
 	return amqp.InternalError()
 }
 
-// DeclareQueue makes a queue or checks that the one there is is equivalent; see
-// amqp.QueueDeclare, of which NoWait does not count, and Exclusive must not be
-// set, because there is no connection to own it. created says that there was
-// none before.
+// DeclareQueue creates a queue, or checks that the existing one is equivalent. m.NoWait is ignored.
+// m.Exclusive must be false, because no connection could own the queue. created reports whether the
+// queue is new.
 func (a *Agent) DeclareQueue(m amqp.QueueDeclare) (created bool, err error) {
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		created = !m.Passive && a.vhost.queue(stripLines(m.Queue)) == nil
 		return ch.queueDeclare(&m)
 	})
 	return created && err == nil, err
 }
 
-// DeleteQueue deletes a queue, on condition if asked for; one that is not there
-// is fine.
+// DeleteQueue deletes a queue, optionally only if it is unused or empty. A missing queue is not an
+// error.
 func (a *Agent) DeleteQueue(name string, ifUnused, ifEmpty bool) error {
-	return a.on(func(ch *channel) error {
+	return a.withChannel(func(ch *channel) error {
 		return ch.queueDelete(&amqp.QueueDelete{Queue: name, IfUnused: ifUnused, IfEmpty: ifEmpty})
 	})
 }
 
-// PurgeQueue drops the ready messages of a queue and returns how many there
-// were.
+// PurgeQueue drops the ready messages of a queue and returns their number.
 func (a *Agent) PurgeQueue(name string) (n int, err error) {
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		q, err := ch.readable(amqp.MethodQueuePurge, name)
 		if err == nil {
 			n, err = ch.purge(q)
@@ -129,11 +126,10 @@ func (a *Agent) PurgeQueue(name string) (n int, err error) {
 	return n, err
 }
 
-// DeclareExchange makes an exchange or checks that the one there is is
-// equivalent; see amqp.ExchangeDeclare, of which NoWait does not count. created
-// says that there was none before.
+// DeclareExchange creates an exchange, or checks that the existing one is equivalent. m.NoWait is
+// ignored. created reports whether the exchange is new.
 func (a *Agent) DeclareExchange(m amqp.ExchangeDeclare) (created bool, err error) {
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		_, there := a.vhost.router.Exchange(stripLines(m.Exchange))
 		created = !m.Passive && !there
 		return ch.exchangeDeclare(&m)
@@ -141,54 +137,52 @@ func (a *Agent) DeclareExchange(m amqp.ExchangeDeclare) (created bool, err error
 	return created && err == nil, err
 }
 
-// DeleteExchange deletes an exchange, if asked for only when nothing is bound
-// from it; one that is not there is fine.
+// DeleteExchange deletes an exchange, optionally only if it is the source of no binding. A missing
+// exchange is not an error.
 func (a *Agent) DeleteExchange(name string, ifUnused bool) error {
-	return a.on(func(ch *channel) error {
+	return a.withChannel(func(ch *channel) error {
 		return ch.exchangeDelete(&amqp.ExchangeDelete{Exchange: name, IfUnused: ifUnused})
 	})
 }
 
-// Bind adds a binding; its Vhost does not count. One that is there already is
-// fine.
+// Bind adds a binding and ignores b.Vhost. An existing binding is not an error.
 func (a *Agent) Bind(b meta.Binding) error {
-	return a.on(func(ch *channel) error { return ch.bind(bindMethods[b.DestinationType][0], b) })
+	return a.withChannel(func(ch *channel) error { return ch.bind(bindMethods[b.DestinationType][0], b) })
 }
 
-// Unbind removes a binding; its Vhost does not count. One that is not there is
-// fine.
+// Unbind removes a binding and ignores b.Vhost. A missing binding is not an error.
 func (a *Agent) Unbind(b meta.Binding) error {
-	return a.on(func(ch *channel) error { return ch.unbind(bindMethods[b.DestinationType][1], b) })
+	return a.withChannel(func(ch *channel) error { return ch.unbind(bindMethods[b.DestinationType][1], b) })
 }
 
-// bindMethods are the methods that bind and unbind, by destination type.
+// bindMethods maps a destination type to its bind and unbind methods.
 var bindMethods = map[string][2]amqp.MethodID{
 	"queue":    {amqp.MethodQueueBind, amqp.MethodQueueUnbind},
 	"exchange": {amqp.MethodExchangeBind, amqp.MethodExchangeUnbind},
 }
 
-// Message is a message with bytes of its own.
+// Message is a message that owns its bytes.
 type Message struct {
-	Exchange    string // as it was published
+	Exchange    string // as published
 	RoutingKey  string
 	Properties  amqp.PropertyList
 	Body        []byte
-	Size        int // bytes of the whole body, of which Body may be the beginning
+	Size        int // size of the full body in bytes; Body may be truncated
 	Redelivered bool
-	Left        int // messages that were ready behind it, "message_count"
+	Left        int // messages still ready in the queue ("message_count")
 }
 
-// Publishing is what became of a message that an agent published.
+// Publishing is the outcome of [Agent.Publish].
 type Publishing struct {
-	Routed  bool // a queue got it
-	Refused bool // basic.nack: a full queue turned it away, or
-	Away    bool // the node of a queue is not there to take it
+	Routed  bool // the message reached a queue
+	Refused bool // the message was nacked, for example by a full queue
+	Away    bool // the node of a target queue is down
 }
 
-// Publish publishes a message to an exchange, mandatory and confirmed: when it
-// returns, every queue has the message as safely as it keeps it. Size, Redelivered
-// and Left do not count. Errors beyond those of As: 404 no exchange, 403 no
-// permission or internal, 406 properties, and amqp.ErrLongString.
+// Publish publishes a message as mandatory and waits for its confirm: on return, every target queue
+// has stored the message as durably as it stores any. Size, Redelivered and Left are ignored. Besides
+// the errors of As, it returns 404 for a missing exchange, 403 for a missing permission or an internal
+// exchange, 406 for invalid properties, and amqp.ErrLongString.
 func (a *Agent) Publish(m Message) (p Publishing, err error) {
 	envelope, err := amqp.AppendEnvelope(nil, m.Exchange, m.RoutingKey)
 	if err != nil {
@@ -197,15 +191,15 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 	if err := m.Properties.Check(); err != nil {
 		return p, err
 	}
-	if limit := int(a.b.tuned.Load().MaxMessageSize); len(m.Body) > limit {
+	if limit := int(a.b.options.Load().MaxMessageSize); len(m.Body) > limit {
 		return p, amqp.PreconditionFailed(amqp.MethodBasicPublish,
 			"message size %d is larger than configured max size %d", len(m.Body), limit)
 	}
 	header := amqp.AppendHeaderPayload(nil, uint64(len(m.Body)), &m.Properties)
-	if err := a.b.inform(context.Background()); err != nil {
+	if err := a.b.awaitCatchUp(context.Background()); err != nil {
 		return p, err
 	}
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		ch.confirms.selected = true
 		publish := amqp.Publish{
 			Exchange: []byte(m.Exchange), RoutingKey: []byte(m.RoutingKey), Envelope: envelope, Mandatory: true,
@@ -215,19 +209,20 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 		}
 		ch.c.batch.flush()
 		a.b.awaitDurable(a.b.store.End())
-		if others := ch.awaited(); others != nil && !a.b.awaitAnswers(others, ch.c.sentTo...) {
-			p.Refused, p.Away = true, true // the nodes that have the queues did not say that they have it
+		if others := ch.pendingRemoteAcks(); others != nil && !a.b.awaitAcks(others, ch.c.sentTo...) {
+			p.Refused, p.Away = true, true // the queues' nodes did not acknowledge in time
 			return nil
 		}
-		p = ch.onlyPublish()
+		p = ch.publishOutcome()
 		p.Away = ch.c.missed
 		return nil
 	})
 	return p, err
 }
 
-// awaited is what other nodes are yet to say of the channel's only publish, nil if nothing.
-func (ch *channel) awaited() *remoteAcks {
+// pendingRemoteAcks returns the acks from other nodes that the channel's only publish waits for, or
+// nil.
+func (ch *channel) pendingRemoteAcks() *remoteAcks {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -237,8 +232,8 @@ func (ch *channel) awaited() *remoteAcks {
 	return ch.confirms.pending[0].remote
 }
 
-// onlyPublish tells what became of the channel's only publish, which is durable.
-func (ch *channel) onlyPublish() Publishing {
+// publishOutcome returns the outcome of the channel's only publish, once that is durable.
+func (ch *channel) publishOutcome() Publishing {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -246,12 +241,12 @@ func (ch *channel) onlyPublish() Publishing {
 	return Publishing{Routed: ch.published.returned.Load() == 0, Refused: ch.confirms.refused > 0}
 }
 
-// Settlement is what is done with messages that were got.
+// Settlement says what [Agent.GetMessages] does with the messages that it fetched.
 type Settlement uint8
 
-// The settlements: the end of a message, rejected and back in the queue, rejected for
-// good, which dead-letters it where the queue says so, or back as from a client that has
-// ended. In a quorum queue only the last one keeps the order.
+// The settlements. SettleAck removes a message. SettleRequeue rejects and requeues it. SettleDiscard
+// rejects it, which dead-letters it if the queue is set up for that. SettleReturn requeues it as if
+// its consumer had disconnected, and is the only way to keep the order in a quorum queue.
 const (
 	SettleAck Settlement = iota
 	SettleRequeue
@@ -259,40 +254,39 @@ const (
 	SettleReturn
 )
 
-// settlements are package queue's.
+// settlements maps a Settlement to that of package queue.
 var settlements = [...]queue.Settlement{SettleAck: queue.Ack, SettleRequeue: queue.Requeue, SettleDiscard: queue.Discard}
 
-// gotOctets is about how many bytes of messages GetMessages returns at most.
-const gotOctets = 64 << 20
+// getMaxBytes is the approximate limit on the total size of the messages that GetMessages returns.
+const getMaxBytes = 64 << 20
 
-// GetMessages takes up to count messages from a queue as basic.get does, all of
-// them first, then settles them. A crash in between gives them back. Bodies are
-// cut off after maxBody bytes, unless that is below 0. It takes fewer messages
-// where their bodies are more than should be held at a time, but one at least.
+// GetMessages fetches up to count messages as basic.get does, and then settles them all. A crash in
+// between requeues them. Bodies are truncated to maxBody bytes unless maxBody is negative. If the
+// bodies are large it returns fewer messages, but at least one.
 func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (list []Message, err error) {
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		r, err := ch.gettable(name)
 		if err != nil {
 			return err
 		}
-		q, err := r.only(amqp.MethodBasicGet)
+		q, err := r.requireLocal(amqp.MethodBasicGet)
 		if err != nil {
 			return err
 		}
 		t := ch.c.batch
 		var taken []store.Range
-		octets := 0
-		for more := true; more && len(list) < count && octets < gotOctets; {
+		size := 0
+		for more := true; more && len(list) < count && size < getMaxBytes; {
 			more = q.get(t, false, func(d queue.Delivery, left int) bool {
-				payload, ok := q.readGot(t, &d, false)
+				payload, ok := q.readForGet(t, &d, false)
 				if !ok {
 					return false
 				}
 				taken = append(taken, store.Range{From: d.Seq, To: d.Seq})
-				m := ownMessage(payload, maxBody)
-				octets += len(payload) - m.Size + len(m.Body)
+				m := copyMessage(payload, maxBody)
+				size += len(payload) - m.Size + len(m.Body)
 				m.Redelivered, m.Left = d.Redelivered, left
-				if q.counts {
+				if q.countsDeliveries {
 					m.Properties.Headers = m.Properties.Headers.With("x-delivery-count", amqp.Long(int64(d.Count)))
 				}
 				list = append(list, m)
@@ -304,15 +298,15 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 		} else {
 			q.settle(t, []settled{{src: &source{queue: q}, ranges: taken}}, settlements[how])
 		}
-		t.publishLetters()
+		t.publishDeadLetters()
 		return nil
 	})
 	return list, err
 }
 
-// ownMessage copies a stored message, of its body maxBody bytes if that is not
-// below 0.
-func ownMessage(payload []byte, maxBody int) Message {
+// copyMessage copies a stored message. The body is truncated to maxBody bytes unless maxBody is
+// negative.
+func copyMessage(payload []byte, maxBody int) Message {
 	env, header, body := message.Split(payload)
 	size := len(body)
 	if maxBody >= 0 {
@@ -326,60 +320,57 @@ func ownMessage(payload []byte, maxBody int) Message {
 	return Message{Exchange: string(name), RoutingKey: string(key), Properties: list, Body: body, Size: size}
 }
 
-// The part of a broker that the management API needs besides the figures: who
-// asks, whether they may, and the definitions.
+// The methods below give the management API the node's identity, logins and definitions.
 
-// NodeName is the node's name, as in "amqpd@host".
-func (b *Broker) NodeName() string { return b.o.NodeName }
+// NodeName returns the node's name, for example "amqpd@host".
+func (b *Broker) NodeName() string { return b.initial.NodeName }
 
-// ID is the node's own for ever, unlike its name.
+// ID returns the node's identifier. Unlike the name, it never changes.
 func (b *Broker) ID() string { return b.id }
 
-// NodeOf is the name of the node that has a queue.
+// NodeOf returns the name of the node that hosts a queue.
 func (b *Broker) NodeOf(q *meta.Queue) string {
 	if n, _, _ := b.state.View().HomeOf(q.ID); n != nil {
 		return n.Name
 	}
-	return b.o.NodeName
+	return b.initial.NodeName
 }
 
-// MaxMessageSize is how many bytes the body of a message may have.
-func (b *Broker) MaxMessageSize() uint32 { return b.tuned.Load().MaxMessageSize }
+// MaxMessageSize returns the largest allowed message body, in bytes.
+func (b *Broker) MaxMessageSize() uint32 { return b.options.Load().MaxMessageSize }
 
-// ClusterName is the cluster's name as an operator set it, else the node's.
-func (b *Broker) ClusterName() string { return b.textParameter(meta.ClusterName, b.o.NodeName) }
+// ClusterName returns the cluster name that an operator set, or else the node's name.
+func (b *Broker) ClusterName() string { return b.textParameter(meta.ClusterName, b.initial.NodeName) }
 
-// Definitions is everything that is defined, as it is now; see meta.View on how
-// long to hold it. Broker.Apply changes it.
+// Definitions returns a snapshot of all definitions; meta.View says how long it may be held.
+// Broker.Apply changes the definitions.
 func (b *Broker) Definitions() *meta.View { return b.state.View() }
 
-// Login decides a login by password that did not come over AMQP. Passwords that
-// were verified are remembered, addresses from which logins keep failing are
-// slowed down. A nil peer counts as this machine. Errors: auth.ErrRefused,
-// auth.ErrLoopbackOnly, auth.ErrThrottled, wrapped.
+// Login checks a password for the management API. Verified passwords are cached, and addresses with
+// repeated failures are throttled. A nil peer counts as loopback. The error wraps auth.ErrRefused,
+// auth.ErrLoopbackOnly or auth.ErrThrottled.
 func (b *Broker) Login(user, password string, peer net.IP) (auth.User, error) {
 	u, err := b.auth.LoginPassword(user, password, peer)
 	b.logins.note("http", err)
 	return u, err
 }
 
-// HashPassword hashes a password in the way named or, where that is "", in the
-// node's (Options.PasswordHashing), and gives what the user's hashing_algorithm
-// and password_hash are then. Errors: auth.ErrUnknownHashing, auth.ErrImportOnly,
-// ErrWeakPassword, wrapped.
+// HashPassword returns the hashing_algorithm and password_hash to store for a password. If hashing is
+// "", it uses Options.PasswordHashing. The error wraps auth.ErrUnknownHashing, auth.ErrImportOnly or
+// ErrWeakPassword.
 func (b *Broker) HashPassword(hashing, password string) (algorithm, hash string, err error) {
 	if err := b.checkPassword(password); err != nil {
 		return "", "", err
 	}
-	return auth.HashPassword(cmp.Or(hashing, b.tuned.Load().PasswordHashing), password)
+	return auth.HashPassword(cmp.Or(hashing, b.options.Load().PasswordHashing), password)
 }
 
-// ErrWeakPassword says that Options.CheckPassword has refused a password.
+// ErrWeakPassword means that Options.CheckPassword rejected a password.
 var ErrWeakPassword = errors.New("the password is refused")
 
 // checkPassword applies Options.CheckPassword.
 func (b *Broker) checkPassword(password string) error {
-	if check := b.tuned.Load().CheckPassword; check != nil {
+	if check := b.options.Load().CheckPassword; check != nil {
 		if err := check(password); err != nil {
 			return fmt.Errorf("%w: %w", ErrWeakPassword, err)
 		}
@@ -387,16 +378,16 @@ func (b *Broker) checkPassword(password string) error {
 	return nil
 }
 
-// DefaultQueueType is the type of durable queues that name none in a virtual host: its own
-// default, else the node's, else "".
+// DefaultQueueType returns the type of a durable queue that is declared without one: the virtual
+// host's default, else the node's default, else "".
 func (b *Broker) DefaultQueueType(vhost string) string {
 	if d, ok := b.state.View().Vhost(vhost); ok && d.DefaultQueueType != "" {
 		return d.DefaultQueueType
 	}
-	return b.tuned.Load().DefaultQueueType
+	return b.options.Load().DefaultQueueType
 }
 
-// KnownExchangeType tells whether exchanges of a type can work here.
+// KnownExchangeType reports whether this node supports an exchange type.
 func (b *Broker) KnownExchangeType(name string) bool {
 	_, ok := exchange.TypeNamed(name)
 	return ok

@@ -11,71 +11,66 @@ import (
 	"amqpd/store"
 )
 
-// BrowseQuery is a page of a queue to look at. Messages come in the order of
-// their sequence numbers, which is the order of arrival: on a priority queue not
-// the order of delivery.
+// BrowseQuery selects a page of a queue's messages. Messages are listed by sequence number, which is
+// the order of arrival. On a priority queue that differs from the order of delivery.
 type BrowseQuery struct {
 	Queue  string
-	Newest bool   // from the newest to the oldest
-	From   uint64 // sequence number to begin at; 0: where the order begins. BrowsePage.Next leads to the next page
-	Limit  int    // messages of the page; 1…browseMost, others count as the nearest
-	// MaxBody is how many bytes of each body are returned; below 0: all.
+	Newest bool   // list newest first
+	From   uint64 // first sequence number, or 0 for the start; see BrowsePage.Next
+	Limit  int    // page size, clamped to 1..browseMaxMessages
+	// MaxBody is the number of bytes returned of each body. A negative value means all.
 	MaxBody int
 	Filter  MessageFilter
 }
 
-// Browsed is a message as it lies in its queue. Nothing about it changes by
-// being looked at.
+// Browsed is a message in its queue. Browsing does not change the message's state.
 type Browsed struct {
 	Message
-	Seq        uint64    // its number in the queue, ascending over the queue's life
-	Unacked    bool      // it is with a consumer, a basic.get or a transfer
-	Deliveries int       // how often it came back
-	Priority   int       // the level it is delivered from
-	Expires    time.Time // zero: never
-	// Unreadable: its bytes are damaged on disk; only what the index knows is here.
+	Seq        uint64    // sequence number; increases over the life of the queue
+	Unacked    bool      // held by a consumer, a basic.get or a transfer
+	Deliveries int       // number of times it was requeued
+	Priority   int       // priority level that it is delivered from
+	Expires    time.Time // zero means never
+	// Unreadable means that the message is damaged on disk, so only fields from the index are set.
 	Unreadable bool
 }
 
-// BrowsePage is what a BrowseQuery found. One query does a bounded amount of
-// work, so a page may be short, or even empty, and not be the last.
+// BrowsePage is the result of a BrowseQuery. A query does a limited amount of work, so a page may be
+// short or empty without being the last.
 type BrowsePage struct {
 	Messages []Browsed
-	Examined int    // messages that were looked at for it
-	Total    int    // messages in the queue, ready or not
-	Next     uint64 // From of the next page; 0: this was the last
+	Examined int    // messages checked against the filter
+	Total    int    // ready and unacknowledged messages in the queue
+	Next     uint64 // From for the next page, or 0 after the last
 }
 
 const (
-	// browseMost bounds the messages of a page, and browseOctets about their
-	// bodies: a page that reaches it is shorter than asked for.
-	browseMost   = 500
-	browseOctets = 16 << 20
-	// browseExamined and browseRead bound what one query looks at, messages and
-	// bytes read.
-	browseExamined = 20_000
-	browseRead     = 64 << 20
-	// glanceMost is how many messages are looked at under the queue's lock at a
-	// time.
-	glanceMost = 512
+	// browseMaxMessages limits the messages on a page, and browseMaxBytes roughly limits the total
+	// size of their bodies.
+	browseMaxMessages = 500
+	browseMaxBytes    = 16 << 20
+	// browseMaxExamined and browseMaxRead limit the messages and bytes that one query reads.
+	browseMaxExamined = 20_000
+	browseMaxRead     = 64 << 20
+	// peekMax limits the entries that are collected while the queue is locked.
+	peekMax = 512
 )
 
-// Browse looks at messages without taking them. The queue is locked while their
-// places are noted, some at a time, and not while they are read. Errors: 404,
-// 403, 405 as for basic.get.
+// Browse lists messages without consuming them. The queue is locked only to collect their positions, a
+// few at a time, and not while they are read. The errors are 404, 403 and 405, as for basic.get.
 func (a *Agent) Browse(query BrowseQuery) (page BrowsePage, err error) {
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		q, err := ch.readable(amqp.MethodBasicGet, query.Queue)
 		if err != nil {
 			return err
 		}
-		here, err := q.only(amqp.MethodBasicGet)
+		here, err := q.requireLocal(amqp.MethodBasicGet)
 		if err != nil {
 			return err
 		}
 		p := pager{
 			t: ch.c.batch, q: here, match: query.Filter.compile(ch.c.batch.now), maxBody: query.MaxBody,
-			at: span{from: query.From, newest: query.Newest}, limit: min(max(query.Limit, 1), browseMost),
+			at: span{from: query.From, newest: query.Newest}, limit: min(max(query.Limit, 1), browseMaxMessages),
 		}
 		p.fill()
 		page = p.page
@@ -84,49 +79,48 @@ func (a *Agent) Browse(query BrowseQuery) (page BrowsePage, err error) {
 	return page, err
 }
 
-// pager gathers one page.
+// pager builds one page.
 type pager struct {
-	t       *batch
-	q       *localQueue
-	match   matcher
-	maxBody int
-	limit   int
-	at      span
-	page    BrowsePage
-	read    int // bytes of messages read
-	shown   int // bytes of bodies in page
+	t         *batch
+	q         *localQueue
+	match     matcher
+	maxBody   int
+	limit     int
+	at        span
+	page      BrowsePage
+	read      int // bytes read from the store
+	bodyBytes int // total size of the bodies in page
 }
 
-// fill looks at the queue, some messages at a time, until the page is full or
-// enough was done for it.
+// fill scans the queue in steps until the page is full or the query has reached its limits.
 func (p *pager) fill() {
 	for {
-		most := min(glanceMost, browseExamined-p.page.Examined)
-		if p.match.index {
+		most := min(peekMax, browseMaxExamined-p.page.Examined)
+		if p.match.indexOnly {
 			most = min(most, p.limit-len(p.page.Messages))
 		}
-		list := p.q.glance(&p.at, most)
+		list := p.q.peek(&p.at, most)
 		p.page.Total = p.at.total
 		done := p.take(list)
 		for i := range list {
 			p.t.b.store.Release(list[i].Pos)
 		}
-		if p.page.Next = p.at.from; done || p.at.from == 0 || p.page.Examined >= browseExamined {
+		if p.page.Next = p.at.from; done || p.at.from == 0 || p.page.Examined >= browseMaxExamined {
 			return
 		}
 	}
 }
 
-// take adds what matches of list to the page, and reports whether that is the
-// end of it; then the next page begins behind the last that was looked at.
-func (p *pager) take(list []glance) bool {
+// take adds the matching entries of list to the page and reports whether the page is complete. If it
+// is, the next page starts after the last entry examined.
+func (p *pager) take(list []peeked) bool {
 	for i := range list {
 		e := &list[i]
 		p.page.Examined++
 		if p.match.entry(e) {
-			p.show(e)
+			p.add(e)
 		}
-		if len(p.page.Messages) >= p.limit || p.shown >= browseOctets || p.read >= browseRead {
+		if len(p.page.Messages) >= p.limit || p.bodyBytes >= browseMaxBytes || p.read >= browseMaxRead {
 			if i+1 < len(list) {
 				p.at.from = list[i+1].Seq
 			}
@@ -136,8 +130,8 @@ func (p *pager) take(list []glance) bool {
 	return false
 }
 
-// show adds a message to the page, if its bytes match.
-func (p *pager) show(e *glance) {
+// add reads a message and adds it to the page if it matches the filter.
+func (p *pager) add(e *peeked) {
 	m := Browsed{
 		Seq: e.Seq, Unacked: !e.ready, Deliveries: int(e.Deliveries), Priority: int(e.Priority),
 	}
@@ -148,43 +142,42 @@ func (p *pager) show(e *glance) {
 	payload, err := p.q.read(p.t.reader, e.Seq, e.Pos)
 	p.read += len(payload)
 	switch {
-	case err != nil && !p.match.index:
+	case err != nil && !p.match.indexOnly:
 		return
 	case err != nil:
 		m.Unreadable = true
 	case !p.match.payload(payload):
 		return
 	default:
-		m.Message = ownMessage(payload, p.maxBody)
-		if p.q.counts {
+		m.Message = copyMessage(payload, p.maxBody)
+		if p.q.countsDeliveries {
 			m.Properties.Headers = m.Properties.Headers.With("x-delivery-count", amqp.Long(int64(e.Deliveries)))
 		}
 	}
 	m.Redelivered = e.redelivered()
-	p.shown += len(m.Body)
+	p.bodyBytes += len(m.Body)
 	p.page.Messages = append(p.page.Messages, m)
 }
 
-// glance is what one look into the queue found; each holds a reference to its
-// bytes.
-type glance struct {
+// peeked is a queue entry found by peek. It holds a store reference to its message.
+type peeked struct {
 	store.Entry
 	ready bool
 }
 
-func (g *glance) redelivered() bool { return g.Flags&store.FlagRedelivered != 0 }
+func (g *peeked) redelivered() bool { return g.Flags&store.FlagRedelivered != 0 }
 
-// span is a part of a queue that is looked through.
+// span is the part of a queue that remains to be scanned.
 type span struct {
-	from   uint64 // where to begin; 0: at the end that is first, and when nothing is left
-	end    uint64 // only numbers before it, 0: all
-	newest bool   // downwards
-	total  int    // messages in the queue at the last look
+	from   uint64 // next sequence number; 0 before the scan starts and after it ends
+	end    uint64 // exclusive upper bound, or 0 for none
+	newest bool   // scan in descending order
+	total  int    // messages in the queue at the last peek
 }
 
-// glance notes up to most messages of a span, and moves it on behind them. The
-// caller gives the references back.
-func (q *localQueue) glance(at *span, most int) (list []glance) {
+// peek returns up to most entries of a span and advances the span past them. The caller releases their
+// references.
+func (q *localQueue) peek(at *span, most int) (list []peeked) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	from := at.from
@@ -193,7 +186,7 @@ func (q *localQueue) glance(at *span, most int) (list []glance) {
 		return nil
 	}
 	at.total = q.core.Ready() + q.core.Unacked()
-	list = make([]glance, 0, min(most, at.total))
+	list = make([]peeked, 0, min(most, at.total))
 	walk := q.core.Browse
 	if at.newest {
 		walk = q.core.BrowseBack
@@ -207,53 +200,53 @@ func (q *localQueue) glance(at *span, most int) (list []glance) {
 			break
 		}
 		q.b.store.Retain(e.Pos, 1)
-		list = append(list, glance{Entry: e, ready: ready})
+		list = append(list, peeked{Entry: e, ready: ready})
 	}
 	return list
 }
 
-// MessageFilter chooses messages of a queue: those for which everything holds
-// that is set. The zero value chooses all.
+// MessageFilter selects the messages of a queue that match all fields that are set. The zero value
+// selects all messages.
 type MessageFilter struct {
 	State       MessageState
-	Redelivered *bool   // nil: both
-	Exchange    *string // it was published to; "" is the default exchange
-	RoutingKey  *string // exactly
-	// RoutingPattern is a pattern as topic exchanges have them: "*" is one word,
-	// "#" any number of words; "" takes all.
+	Redelivered *bool   // nil matches both
+	Exchange    *string // exchange it was published to; "" is the default exchange
+	RoutingKey  *string // exact match
+	// RoutingPattern is a topic pattern: "*" matches one word and "#" any number of words. "" matches
+	// all keys.
 	RoutingPattern string
 	Headers        []HeaderFilter
-	Body           string // is somewhere in the body
-	// OlderThan and YoungerThan look at the timestamp property or, of a message
-	// without one, at the time of its last death. A message that has neither is
-	// neither. Whole seconds count; 0: any age.
+	Body           string // substring of the body
+	// OlderThan and YoungerThan compare the timestamp property or, if there is none, the time of the
+	// latest dead-lettering. A message with neither matches no age. The resolution is one second, and
+	// 0 matches any age.
 	OlderThan, YoungerThan time.Duration
 }
 
-// HeaderFilter asks for a header.
+// HeaderFilter requires a header.
 type HeaderFilter struct {
 	Name     string
-	Value    string // as text, or as JSON where the header is no text; only with HasValue
-	HasValue bool   // the header's value counts, not only its being there
+	Value    string // the string, or JSON for other types; used only with HasValue
+	HasValue bool   // compare the value, not only the header's presence
 }
 
-// MessageState says where a message of a queue is.
+// MessageState tells ready messages from unacknowledged ones.
 type MessageState uint8
 
-// The states. Unacked messages are with a consumer, a basic.get or a transfer.
+// The states. An unacknowledged message is held by a consumer, a basic.get or a transfer.
 const (
 	AnyState MessageState = iota
 	ReadyState
 	UnackedState
 )
 
-// matcher is a filter ready for use.
+// matcher is a compiled MessageFilter.
 type matcher struct {
 	MessageFilter
-	index   bool                   // the queue's index decides alone
-	pattern *exchange.TopicPattern // nil: every routing key
-	body    []byte
-	now     int64 // unix ms
+	indexOnly bool                   // the filter needs only the queue's index, not the message
+	pattern   *exchange.TopicPattern // nil matches every routing key
+	body      []byte
+	now       int64 // unix ms
 }
 
 func (f MessageFilter) compile(now int64) matcher {
@@ -261,22 +254,22 @@ func (f MessageFilter) compile(now int64) matcher {
 	if f.RoutingPattern != "" {
 		m.pattern = exchange.NewTopicPattern(f.RoutingPattern)
 	}
-	m.index = f.Exchange == nil && f.RoutingKey == nil && m.pattern == nil && len(f.Headers) == 0 && f.Body == "" && !m.aged()
+	m.indexOnly = f.Exchange == nil && f.RoutingKey == nil && m.pattern == nil && len(f.Headers) == 0 && f.Body == "" && !m.filtersAge()
 	return m
 }
 
-// aged tells whether age counts.
-func (m *matcher) aged() bool { return m.OlderThan > 0 || m.YoungerThan > 0 }
+// filtersAge reports whether the filter has an age condition.
+func (m *matcher) filtersAge() bool { return m.OlderThan > 0 || m.YoungerThan > 0 }
 
-// entry decides by what the index knows.
-func (m *matcher) entry(e *glance) bool {
+// entry checks the conditions that the queue's index can answer.
+func (m *matcher) entry(e *peeked) bool {
 	return (m.State == AnyState || (m.State == ReadyState) == e.ready) &&
 		(m.Redelivered == nil || *m.Redelivered == e.redelivered())
 }
 
-// payload decides by the bytes of a message whose entry matches.
+// payload checks the conditions that need the stored message.
 func (m *matcher) payload(p []byte) bool {
-	if m.index {
+	if m.indexOnly {
 		return true
 	}
 	env, header, body := message.Split(p)
@@ -289,9 +282,9 @@ func (m *matcher) payload(p []byte) bool {
 		bytes.Contains(body, m.body)
 }
 
-// properties decides by headers and age.
+// properties checks the conditions on headers and age.
 func (m *matcher) properties(header []byte) bool {
-	if len(m.Headers) == 0 && !m.aged() {
+	if len(m.Headers) == 0 && !m.filtersAge() {
 		return true
 	}
 	msg := batchMessage{header: header}
@@ -305,17 +298,17 @@ func (m *matcher) properties(header []byte) bool {
 			return false
 		}
 	}
-	if !m.aged() {
+	if !m.filtersAge() {
 		return true
 	}
-	born, known := bornAt(&p, headers)
+	born, known := ageOrigin(&p, headers)
 	age := m.now/1000 - born
 	return known && (m.OlderThan == 0 || age >= int64(m.OlderThan/time.Second)) &&
 		(m.YoungerThan == 0 || age < int64(m.YoungerThan/time.Second))
 }
 
-// bornAt is the time from which a message's age counts, unix seconds.
-func bornAt(p *amqp.Properties, headers amqp.Table) (at int64, known bool) {
+// ageOrigin returns the time from which a message's age is counted, in unix seconds.
+func ageOrigin(p *amqp.Properties, headers amqp.Table) (at int64, known bool) {
 	seconds := p.Timestamp
 	if known = p.Has(amqp.FlagTimestamp); !known {
 		if v, has := headers.Get("x-death"); has {
@@ -331,11 +324,11 @@ func bornAt(p *amqp.Properties, headers amqp.Table) (at int64, known bool) {
 	return int64(seconds), known
 }
 
-// maxTime bounds a time that a publisher made up, so that differences are no
-// overflow: the year 9999.
+// maxTime is the year 9999. Timestamps from publishers are clamped to it, so that differences cannot
+// overflow.
 const maxTime = 253_402_300_799
 
-// sameText tells whether a header's value reads as text.
+// sameText reports whether a header value equals text, as a string or else as JSON.
 func sameText(v amqp.Value, text string) bool {
 	if s, ok := v.Str(); ok {
 		return s == text

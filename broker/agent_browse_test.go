@@ -93,7 +93,7 @@ func TestBrowse_SearchIsBounded(t *testing.T) {
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
 	k.confirms(1)
-	const n = browseExamined + 700
+	const n = browseMaxExamined + 700
 	for i := range n {
 		k.publish(1, "", "q", nil, fmt.Sprint(i))
 	}
@@ -101,7 +101,7 @@ func TestBrowse_SearchIsBounded(t *testing.T) {
 	a, _ := b.As(Actor{User: "guest"}, "/")
 	query := BrowseQuery{Queue: "q", Filter: MessageFilter{Body: fmt.Sprint(n - 1)}, Limit: 3, MaxBody: -1}
 	page, err := a.Browse(query)
-	if err != nil || len(page.Messages) != 0 || page.Examined != browseExamined || page.Next == 0 {
+	if err != nil || len(page.Messages) != 0 || page.Examined != browseMaxExamined || page.Next == 0 {
 		t.Fatalf("%+v %v", page, err)
 	}
 	query.From = page.Next

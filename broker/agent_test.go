@@ -65,7 +65,7 @@ func TestAgent_GetsWhatFits(t *testing.T) {
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
 	a := agentOf(t, b, "guest")
-	body := make([]byte, gotOctets/4)
+	body := make([]byte, getMaxBytes/4)
 	for range 6 {
 		if _, err := a.Publish(Message{RoutingKey: "q", Body: body}); err != nil {
 			t.Fatal(err)
@@ -226,7 +226,7 @@ func TestAgent_PublishToFrozenNode(t *testing.T) {
 	w.leave(nodes[1])
 	put(t, nodes[0], meta.FenceNode{ID: nodes[1].id, Process: nodes[1].cluster.(*townNode).process})
 	known := time.Now()
-	if p := <-told; !p.Away || time.Since(known) >= forwardPatience {
+	if p := <-told; !p.Away || time.Since(known) >= forwardTimeout {
 		t.Errorf("%+v, after %s", p, time.Since(known))
 	}
 }

@@ -14,33 +14,33 @@ import (
 // TransferAction is what a transfer does with messages.
 type TransferAction string
 
-// The actions.
+// The transfer actions.
 const (
 	TransferMove    TransferAction = "move"
 	TransferCopy    TransferAction = "copy"
-	TransferRedrive TransferAction = "redrive" // moves each to where it first died
+	TransferRedrive TransferAction = "redrive" // moves dead-lettered messages back to their origin
 )
 
-// TransferRequest asks for a transfer.
+// TransferRequest describes a transfer to start.
 type TransferRequest struct {
-	Queue  string // whose messages are moved
+	Queue  string // source queue
 	Action TransferAction
-	// TransferMove and TransferCopy need one of the first two. ToQueue puts messages
-	// into a queue with the exchange and routing key that they have; ToExchange
-	// publishes them anew, with RoutingKey or, if that is nil, their own.
+	// TransferMove and TransferCopy need either ToQueue or ToExchange. ToQueue enqueues messages with
+	// their original exchange and routing key. ToExchange publishes them again, with RoutingKey or, if
+	// that is nil, with their own key.
 	ToQueue, ToExchange, RoutingKey *string
-	// RedriveToQueue is for TransferRedrive: into the queue where a message first
-	// died, not to the exchange that it had been published to.
+	// RedriveToQueue makes TransferRedrive put a message into the queue that first dead-lettered it,
+	// instead of publishing it to its original exchange.
 	RedriveToQueue bool
-	Filter         MessageFilter // State does not count: only what is ready is moved
-	MaxRate        int           // messages a second; 0: as fast as it goes
-	Limit          int64         // messages; 0: all
+	Filter         MessageFilter // State is ignored, because only ready messages are moved
+	MaxRate        int           // messages per second, or 0 for no limit
+	Limit          int64         // number of messages, or 0 for all
 }
 
-// TransferState is where a transfer is in its life.
+// TransferState is the state of a transfer.
 type TransferState string
 
-// The states. The last three are for good.
+// The transfer states. The last three are final.
 const (
 	TransferRunning TransferState = "running"
 	TransferPaused  TransferState = "paused"
@@ -49,87 +49,84 @@ const (
 	TransferFailed  TransferState = "failed"
 )
 
-// TransferView is a transfer at one moment.
+// TransferView is a snapshot of a transfer.
 type TransferView struct {
 	TransferRequest
 	ID       string
 	Vhost    string
-	User     string // who began it
+	User     string // user who started it
 	State    TransferState
 	Total    int64   // messages in the queue at the start
-	Examined int64   // of them, looked at
-	Moved    int64   // or copied
-	Failed   int64   // could not be moved and stayed
-	Rate     float64 // messages a second of late
-	Error    string  // what went wrong last; "" nothing
+	Examined int64   // messages examined so far
+	Moved    int64   // messages moved or copied
+	Failed   int64   // messages that could not be moved and remain in the source
+	Rate     float64 // recent messages per second
+	Error    string  // latest error, or ""
 	Started  time.Time
-	Ended    time.Time // zero: not over
+	Ended    time.Time // zero while the transfer is active
 }
 
 const (
-	// maxTransfers bounds the transfers of a node that are not over, and
-	// keptTransfers those that are and are still shown.
+	// maxTransfers limits the active transfers on a node, and keptTransfers the finished ones that are
+	// still listed.
 	maxTransfers  = 8
 	keptTransfers = 100
-	// transferOctets is about how many bytes of messages are on their way at a
-	// time.
-	transferOctets = 4 << 20
-	// transferFailures is how many messages in a row may fail before the transfer
-	// does.
+	// transferMaxBytes roughly limits the total size of the messages in one step.
+	transferMaxBytes = 4 << 20
+	// transferFailures is the number of consecutive failed messages that fails the transfer.
 	transferFailures = 1000
-	// stepsPerSecond is how often a transfer with a rate moves some.
+	// stepsPerSecond is how often a rate-limited transfer moves messages.
 	stepsPerSecond = 10
 )
 
-// transfer is one transfer. Its goroutine owns what is not guarded.
+// transfer is one running or finished transfer. Its goroutine owns all fields that are not guarded.
 type transfer struct {
-	table *transfers
-	agent *Agent
-	q     *localQueue
-	ask   TransferRequest
-	match matcher
+	table   *transfers
+	agent   *Agent
+	q       *localQueue
+	request TransferRequest
+	match   matcher
 
-	at     span            // what is left of the queue
-	inARow int             // messages that failed since one was moved
-	next   time.Time       // when the next step may be, as MaxRate has it
-	told   TransferState   // the latest that those who watch know of
-	octets []byte          // of the messages on their way
-	picks  []pick          // the messages on their way
-	doubt  map[uint64]bool // by number, messages that some of their queues have and others refused
-	wake   chan struct{}   // one place: something changed
+	at              span            // part of the queue that remains to be scanned
+	failedInRow     int             // messages that failed since the last success
+	next            time.Time       // earliest time of the next step under MaxRate
+	reported        TransferState   // last state reported to watchers
+	bytes           []byte          // copies of the messages in this step
+	picks           []pick          // messages in this step
+	partlyDelivered map[uint64]bool // by sequence number: messages that only some target queues accepted
+	wake            chan struct{}   // capacity 1; signals a change of state
 
 	mu   sync.Mutex
-	view TransferView // guarded by mu; but for State changed by the goroutine alone
-	pace pace         // guarded by mu; of view.Moved
+	view TransferView // guarded by mu; other goroutines change only State
+	rate rateMeter    // guarded by mu; measures view.Moved
 }
 
-// pick is a message on its way. It holds a reference to its bytes.
+// pick is a message chosen for the current step. It holds a store reference.
 type pick struct {
-	glance
-	nth     int    // how many were looked at before it in this step
-	payload []byte // in transfer.bytes; nil: damaged
-	at      int    // in batch.msgs, -1: it was not published
-	arrived bool   // the destination has it
-	again   bool   // some of its queues may have it from an earlier attempt
-	doubt   bool   // they may have it now, though it has not arrived
-	err     error  // why it has not
+	peeked
+	nth             int    // number of entries examined before it in this step
+	payload         []byte // slice of transfer.bytes, or nil if the message is damaged
+	at              int    // index in batch.msgs, or -1 if it was not published
+	arrived         bool   // the destination accepted it
+	resent          bool   // an earlier attempt may have reached some target queues
+	partlyDelivered bool   // this attempt failed but may have reached some target queues
+	err             error  // why it did not arrive
 }
 
-// Transfer begins a transfer and returns it. It goes on by itself, on behalf of
-// the agent's user, until it is over or stopped, or until the broker stops.
+// Transfer starts a transfer. It runs in the background as the agent's user until it finishes, is
+// stopped, or the broker stops.
 //
-// A message is settled in its queue only after its destination has it durably,
-// so a crash leaves it in both or in one, never in none. It is withheld from
-// consumers meanwhile. Errors: those of basic.get on the queue, of basic.publish
-// for the destination as far as it is known, and 406 for a request that makes no
-// sense, or too many transfers.
+// A message is settled in the source queue only after the destination has stored it durably, so a
+// crash may duplicate it but cannot lose it. Until then it is withheld from consumers. The errors are
+// those of basic.get on the source, those of basic.publish for a destination that is known in advance,
+// and 406 for an invalid request or too many transfers.
 func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
-	err = a.on(func(ch *channel) error {
+	err = a.withChannel(func(ch *channel) error {
 		q, err := ch.readable(amqp.MethodBasicGet, ask.Queue)
 		if err != nil {
 			return err
 		}
-		here, err := q.only(amqp.MethodBasicGet)
+		here, err := q.requireLocal(amqp.MethodBasicGet)
 		if err != nil {
 			return err
 		}
@@ -137,23 +134,23 @@ func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
 			return err
 		}
 		x := &transfer{
-			table: &a.b.transfers, agent: a, q: here, ask: ask, match: ask.Filter.compile(ch.c.batch.now), wake: make(chan struct{}, 1),
+			table: &a.b.transfers, agent: a, q: here, request: ask, match: ask.Filter.compile(ch.c.batch.now), wake: make(chan struct{}, 1),
 			view: TransferView{
 				TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
 			},
 		}
-		x.pace.at = x.view.Started
+		x.rate.at = x.view.Started
 		x.at.end, x.view.Total = x.q.extent()
 		if !x.table.begin(x) {
 			return amqp.PreconditionFailed(0, "%d transfers are under way on this node, which is the most; wait for one, or stop one", maxTransfers)
 		}
-		view = x.shown()
+		view = x.snapshot()
 		return nil
 	})
 	return view, err
 }
 
-// checkTransfer checks a request as far as that can be without its messages.
+// checkTransfer validates the parts of a request that do not depend on the messages.
 func (a *Agent) checkTransfer(ch *channel, ask *TransferRequest) error {
 	switch {
 	case ask.Action == TransferRedrive:
@@ -182,8 +179,7 @@ func (a *Agent) checkTransfer(ch *channel, ask *TransferRequest) error {
 	return ch.mayTransfer(ask)
 }
 
-// mayTransfer checks that the destination of a move or copy is there and may be
-// written to.
+// mayTransfer checks that the destination of a move or copy exists and that the user may write to it.
 func (ch *channel) mayTransfer(ask *TransferRequest) error {
 	const id = amqp.MethodBasicPublish
 	if ask.ToQueue != nil {
@@ -197,29 +193,27 @@ func (ch *channel) mayTransfer(ask *TransferRequest) error {
 	return err
 }
 
-// shown is the transfer as it is.
-func (x *transfer) shown() TransferView {
+// snapshot returns the current view of the transfer.
+func (x *transfer) snapshot() TransferView {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	v := x.view
 	if v.State == TransferRunning {
-		v.Rate = x.pace.now(time.Now(), v.Moved)
+		v.Rate = x.rate.now(time.Now(), v.Moved)
 	}
 	return v
 }
 
-// tell tells those who watch that the transfer began, changed its state or is
-// forgotten.
-func (x *transfer) tell(action string) {
+// notify reports to watchers that the transfer was created, changed or deleted.
+func (x *transfer) notify(action string) {
 	w := &x.agent.b.watchers
 	if w.any.Load() {
-		w.tell(Event{Kind: "transfer", Action: action, Vhost: x.agent.vhost.name, Name: x.view.ID, User: x.agent.user.Name})
+		w.notify(Event{Kind: "transfer", Action: action, Vhost: x.agent.vhost.name, Name: x.view.ID, User: x.agent.user.Name})
 	}
 }
 
-// turn changes the state from one of those in from, and reports whether it was
-// one of them.
-func (x *transfer) turn(to TransferState, from ...TransferState) bool {
+// transition sets the state to to if the current state is one of from, and reports whether it did.
+func (x *transfer) transition(to TransferState, from ...TransferState) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, state := range from {
@@ -235,78 +229,76 @@ func (x *transfer) turn(to TransferState, from ...TransferState) bool {
 	return false
 }
 
-// Transfers lists the transfers of the node, oldest first.
+// Transfers lists the node's transfers, oldest first.
 func (b *Broker) Transfers() []TransferView {
 	b.transfers.mu.Lock()
 	defer b.transfers.mu.Unlock()
 	list := make([]TransferView, len(b.transfers.list))
 	for i, x := range b.transfers.list {
-		list[i] = x.shown()
+		list[i] = x.snapshot()
 	}
 	return list
 }
 
-// Transfer returns one transfer.
+// Transfer returns the transfer with the given ID.
 func (b *Broker) Transfer(id string) (view TransferView, ok bool) {
 	if x := b.transfers.find(id); x != nil {
-		return x.shown(), true
+		return x.snapshot(), true
 	}
 	return TransferView{}, false
 }
 
-// PauseTransfer lets a transfer wait; false: there is none of that name that
-// goes on.
+// PauseTransfer pauses a transfer. It returns false if no active transfer has that ID.
 func (b *Broker) PauseTransfer(id string) bool {
 	x := b.transfers.find(id)
-	return x != nil && x.turn(TransferPaused, TransferRunning, TransferPaused)
+	return x != nil && x.transition(TransferPaused, TransferRunning, TransferPaused)
 }
 
-// ResumeTransfer lets a transfer go on; false as for PauseTransfer.
+// ResumeTransfer resumes a paused transfer. It returns false if no active transfer has that ID.
 func (b *Broker) ResumeTransfer(id string) bool {
 	x := b.transfers.find(id)
-	return x != nil && x.turn(TransferRunning, TransferPaused, TransferRunning)
+	return x != nil && x.transition(TransferRunning, TransferPaused, TransferRunning)
 }
 
-// StopTransfer ends a transfer: what is on its way gets there, the rest stays.
-// false as for PauseTransfer.
+// StopTransfer stops a transfer after its current step. It returns false if no active transfer has
+// that ID.
 func (b *Broker) StopTransfer(id string) bool {
 	x := b.transfers.find(id)
-	return x != nil && x.turn(TransferStopped, TransferRunning, TransferPaused)
+	return x != nil && x.transition(TransferStopped, TransferRunning, TransferPaused)
 }
 
-// ForgetTransfer ends a transfer, if it goes on, and takes it off the list;
-// false: there is none of that name.
+// ForgetTransfer stops a transfer if it is active and removes it from the list. It returns false if no
+// transfer has that ID.
 func (b *Broker) ForgetTransfer(id string) bool {
 	x := b.transfers.find(id)
 	if x == nil {
 		return false
 	}
-	x.turn(TransferStopped, TransferRunning, TransferPaused)
+	x.transition(TransferStopped, TransferRunning, TransferPaused)
 	b.transfers.forget(x)
-	x.tell("deleted")
+	x.notify("deleted")
 	return true
 }
 
-// transfers are those of a node, in memory: a restart forgets them, and no
-// message depends on them.
+// transfers lists a node's transfers. The list is not persistent, and no message depends on it.
 type transfers struct {
 	mu      sync.Mutex
 	list    []*transfer    // guarded by mu; oldest first
-	going   int            // guarded by mu: how many are not over
-	closed  bool           // guarded by mu: no more begin
+	active  int            // guarded by mu: number of unfinished transfers
+	closed  bool           // guarded by mu: no new transfer may start
 	totals  TransferTotals // guarded by mu
 	running sync.WaitGroup
 }
 
-// TransferTotals is what the transfers of a node have done since it started.
+// TransferTotals counts the work of a node's transfers since the node started.
 type TransferTotals struct {
-	Ended map[TransferState]uint64  // transfers that are over, by how they ended
-	Moved map[TransferAction]uint64 // messages that arrived
-	// Failed are messages that could not be moved and stayed.
+	Ended map[TransferState]uint64  // finished transfers by final state
+	Moved map[TransferAction]uint64 // messages that arrived, by action
+	// Failed counts the messages that could not be moved and remained in their source queue.
 	Failed uint64
 }
 
-// TransferTotals returns the totals; they are the caller's.
+// TransferTotals returns a copy of the totals.
 func (b *Broker) TransferTotals() TransferTotals {
 	s := &b.transfers
 	s.mu.Lock()
@@ -316,7 +308,7 @@ func (b *Broker) TransferTotals() TransferTotals {
 	return t
 }
 
-// count adds what a step did to the totals.
+// count adds the result of one step to the totals.
 func (s *transfers) count(action TransferAction, moved, failed int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -327,22 +319,22 @@ func (s *transfers) count(action TransferAction, moved, failed int) {
 	s.totals.Failed += uint64(failed)
 }
 
-// begin lists x under a new name and starts it, unless there are too many.
+// begin gives x an ID, lists it and starts it. It returns false if too many transfers are active.
 func (s *transfers) begin(x *transfer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.going >= maxTransfers {
+	if s.closed || s.active >= maxTransfers {
 		return false
 	}
-	s.going++
+	s.active++
 	x.view.ID = strings.ToLower(rand.Text()[:10])
 	s.list = append(s.list, x)
 	s.running.Go(x.run)
 	return true
 }
 
-// ended marks x as over and counts its end, and forgets what ended long ago.
-// Who sees that a transfer is over can begin another in its place.
+// ended marks x as finished, counts it, and drops the oldest finished transfers. It frees x's slot
+// under the same lock, so a client that sees x finish can start another transfer.
 func (s *transfers) ended(x *transfer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -350,13 +342,13 @@ func (s *transfers) ended(x *transfer) {
 	x.view.Ended = time.Now()
 	state := x.view.State
 	x.mu.Unlock()
-	s.going--
+	s.active--
 	if s.totals.Ended == nil {
 		s.totals.Ended = map[TransferState]uint64{}
 	}
 	s.totals.Ended[state]++
-	for over := len(s.list) - s.going - keptTransfers; over > 0; over-- {
-		i := slices.IndexFunc(s.list, func(x *transfer) bool { return !x.shown().Ended.IsZero() })
+	for over := len(s.list) - s.active - keptTransfers; over > 0; over-- {
+		i := slices.IndexFunc(s.list, func(x *transfer) bool { return !x.snapshot().Ended.IsZero() })
 		if i < 0 {
 			return
 		}
@@ -364,31 +356,31 @@ func (s *transfers) ended(x *transfer) {
 	}
 }
 
-// find returns the transfer of that name, nil if there is none.
+// find returns the transfer with the given ID, or nil.
 func (s *transfers) find(id string) *transfer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.list {
-		if x.view.ID == id { // never changes once it is listed
+		if x.view.ID == id { // the ID never changes once the transfer is listed
 			return x
 		}
 	}
 	return nil
 }
 
-// forget takes x off the list.
+// forget removes x from the list.
 func (s *transfers) forget(x *transfer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.list = slices.DeleteFunc(s.list, func(o *transfer) bool { return o == x })
 }
 
-// stop stops all and waits for them: what is on its way gets there or back.
+// stop stops all transfers and waits for their current steps.
 func (s *transfers) stop() {
 	s.mu.Lock()
 	s.closed = true
 	for _, x := range s.list {
-		x.turn(TransferStopped, TransferRunning, TransferPaused)
+		x.transition(TransferStopped, TransferRunning, TransferPaused)
 	}
 	s.mu.Unlock()
 	s.running.Wait()

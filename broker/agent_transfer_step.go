@@ -13,39 +13,39 @@ import (
 	"amqpd/store"
 )
 
-// run moves messages until there are no more, step by step.
+// run is the transfer's goroutine. It moves messages in steps until the transfer ends.
 func (x *transfer) run() {
-	about := x.ask.describe(x.view.ID)
+	about := x.request.describe(x.view.ID)
 	x.audit("transfer.begin", about, "")
-	x.told = TransferRunning
-	x.tell("created")
+	x.reported = TransferRunning
+	x.notify("created")
 	for x.await() {
 		x.step()
 	}
-	x.octets, x.picks = nil, nil
-	v, refused := x.shown(), ""
+	x.bytes, x.picks = nil, nil
+	v, refused := x.snapshot(), ""
 	if v.State == TransferFailed {
 		refused = v.Error
 	}
 	about += fmt.Sprintf(" state=%s moved=%d failed=%d examined=%d", v.State, v.Moved, v.Failed, v.Examined)
 	x.audit("transfer.end", about, refused)
 	x.table.ended(x)
-	x.tell("changed")
+	x.notify("changed")
 }
 
-// audit tells the audit log.
+// audit writes an audit entry for the transfer.
 func (x *transfer) audit(action, about, refused string) {
 	x.agent.b.Audit(AuditEvent{
-		Actor: x.agent.who, Action: action, Vhost: x.agent.vhost.name, Object: x.ask.Queue, Detail: about, Refused: refused,
+		Actor: x.agent.who, Action: action, Vhost: x.agent.vhost.name, Object: x.request.Queue, Detail: about, Refused: refused,
 	})
 }
 
-// describe says in words what is asked for.
+// describe formats the request for the audit log.
 func (r *TransferRequest) describe(id string) string {
 	return fmt.Sprintf("id=%s action=%s to=%s", id, r.Action, r.target())
 }
 
-// target says in words where messages go.
+// target formats the destination for the audit log.
 func (r *TransferRequest) target() string {
 	switch {
 	case r.ToQueue != nil:
@@ -60,18 +60,18 @@ func (r *TransferRequest) target() string {
 	return "exchange-of-first-death"
 }
 
-// await waits until it is time for a step: while the transfer is paused, while
-// an alarm is on, while bindings may lack that others made, and as its rate demands.
-// false: it is over.
+// await blocks until the next step may run. It waits while the transfer is paused, an alarm is on, the
+// node's bindings may be stale, or the rate limit requires it. It returns false once the transfer has
+// ended.
 func (x *transfer) await() bool {
 	for {
-		state := x.shown().State
+		state := x.snapshot().State
 		if state != TransferRunning && state != TransferPaused {
 			return false
 		}
-		if state != x.told {
-			x.told = state
-			x.tell("changed")
+		if state != x.reported {
+			x.reported = state
+			x.notify("changed")
 		}
 		if state == TransferPaused {
 			<-x.wake
@@ -85,7 +85,7 @@ func (x *transfer) await() bool {
 			continue
 		}
 		early := time.Until(x.next)
-		if x.agent.b.uninformed() {
+		if x.agent.b.mustCatchUp() {
 			early = time.Second / stepsPerSecond
 		}
 		if early <= 0 {
@@ -100,21 +100,21 @@ func (x *transfer) await() bool {
 	}
 }
 
-// step moves some messages: it notes the places of some, chooses without the
-// queue's lock, withholds what it chose, publishes it, waits until it is durable,
-// and ends it in its queue.
+// step moves one group of messages. It peeks at entries, filters them without the queue's lock,
+// withholds the chosen ones from consumers, publishes them, waits until they are durable, and settles
+// them in the source queue.
 func (x *transfer) step() {
 	b := x.agent.b
 	b.store.Throttle()
 	begin := time.Now()
 	moved := 0
-	err := x.agent.on(func(ch *channel) error {
-		if err := x.mayGoOn(ch); err != nil {
+	err := x.agent.withChannel(func(ch *channel) error {
+		if err := x.recheck(ch); err != nil {
 			return err
 		}
 		t := ch.c.batch
 		examined := x.choose(t)
-		if x.ask.Action != TransferCopy {
+		if x.request.Action != TransferCopy {
 			x.withhold(t)
 		}
 		x.send(ch)
@@ -122,52 +122,52 @@ func (x *transfer) step() {
 		x.release(t)
 		return nil
 	})
-	if x.ask.MaxRate > 0 && moved > 0 {
+	if x.request.MaxRate > 0 && moved > 0 {
 		if x.next.Before(begin) {
 			x.next = begin
 		}
-		x.next = x.next.Add(time.Duration(moved) * time.Second / time.Duration(x.ask.MaxRate))
+		x.next = x.next.Add(time.Duration(moved) * time.Second / time.Duration(x.request.MaxRate))
 	}
 	if err != nil {
 		x.fail(err)
 	}
 }
 
-// mayGoOn checks what may have changed since the last step: permissions, and
-// that queue and destination are still there.
-func (x *transfer) mayGoOn(ch *channel) error {
+// recheck verifies before each step that the source and the destination still exist and that the user
+// still has permission.
+func (x *transfer) recheck(ch *channel) error {
 	const id = amqp.MethodBasicGet
-	q, err := ch.readable(id, x.ask.Queue)
+	q, err := ch.readable(id, x.request.Queue)
 	if err != nil {
 		return err
 	}
 	if q.here() != x.q {
 		return amqp.NotFound(id, "%s was deleted", x.q.resource())
 	}
-	if x.ask.Action == TransferRedrive {
+	if x.request.Action == TransferRedrive {
 		return nil
 	}
-	return ch.mayTransfer(&x.ask)
+	return ch.mayTransfer(&x.request)
 }
 
-// room is how many messages a step may move.
-func (x *transfer) room() int {
-	n := glanceMost
-	if x.ask.MaxRate > 0 {
-		n = min(n, max(1, x.ask.MaxRate/stepsPerSecond))
+// stepSize returns the number of messages that the next step may move.
+func (x *transfer) stepSize() int {
+	n := peekMax
+	if x.request.MaxRate > 0 {
+		n = min(n, max(1, x.request.MaxRate/stepsPerSecond))
 	}
-	if x.ask.Limit > 0 {
-		n = int(min(int64(n), x.ask.Limit-x.view.Moved))
+	if x.request.Limit > 0 {
+		n = int(min(int64(n), x.request.Limit-x.view.Moved))
 	}
 	return n
 }
 
-// choose picks the messages of this step and returns how many it looked at.
+// choose picks the messages for this step and returns the number of entries examined.
 func (x *transfer) choose(t *batch) (examined int) {
-	room := x.room()
-	list := x.q.glance(&x.at, glanceMost)
-	for len(list) > examined && len(x.picks) < room && len(x.octets) < transferOctets {
-		if p, chosen := x.look(t, &list[examined]); chosen {
+	room := x.stepSize()
+	list := x.q.peek(&x.at, peekMax)
+	for len(list) > examined && len(x.picks) < room && len(x.bytes) < transferMaxBytes {
+		if p, chosen := x.examine(t, &list[examined]); chosen {
 			p.nth = examined
 			x.picks = append(x.picks, p)
 			t.b.store.Retain(p.Pos, 1)
@@ -183,49 +183,49 @@ func (x *transfer) choose(t *batch) (examined int) {
 	return examined
 }
 
-// look decides about one message; the bytes of one that is chosen are kept.
-func (x *transfer) look(t *batch, e *glance) (p pick, chosen bool) {
+// examine applies the filter to one entry, and copies the message if it is chosen.
+func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
 	if !e.ready || e.Expiry != 0 && e.Expiry <= t.now || !x.match.entry(e) {
 		return p, false
 	}
-	p = pick{glance: *e, at: -1}
+	p = pick{peeked: *e, at: -1}
 	payload, err := x.q.read(t.reader, e.Seq, e.Pos)
 	switch {
 	case err != nil:
 		p.err = errDamaged
-		return p, x.match.index
+		return p, x.match.indexOnly
 	case !x.match.payload(payload):
 		return p, false
 	}
-	from := len(x.octets)
-	x.octets = append(x.octets, payload...)
-	p.payload = x.octets[from:len(x.octets):len(x.octets)]
+	from := len(x.bytes)
+	x.bytes = append(x.bytes, payload...)
+	p.payload = x.bytes[from:len(x.bytes):len(x.bytes)]
 	return p, true
 }
 
-// withhold keeps the picks from consumers, and drops those that one has by now.
+// withhold takes the picks away from consumers, and drops those that a consumer got in the meantime.
 func (x *transfer) withhold(t *batch) {
 	t.tick()
 	x.picks = x.q.withhold(t, x.picks)
 	n := len(x.picks)
-	known := n == 0 || x.q.departs(t, x.picks[n-1].Seq)
+	known := n == 0 || x.q.announceDeparture(t, x.picks[n-1].Seq)
 	for i := range x.picks {
 		p := &x.picks[i]
-		p.again = p.again || !known || x.doubt[p.Seq]
+		p.resent = p.resent || !known || x.partlyDelivered[p.Seq]
 	}
 }
 
-// send publishes the picks and waits until what has to be on disk is.
+// send publishes the picks and waits until the persistent ones are on disk.
 func (x *transfer) send(ch *channel) {
 	t := ch.c.batch
 	for i := range x.picks {
 		if p := &x.picks[i]; p.err == nil {
-			p.err = x.address(ch, p)
+			p.err = x.route(ch, p)
 		}
 	}
 	t.tick()
-	t.tellQueues()
-	t.awaitOthers(false)
+	t.publishToQueues()
+	t.awaitPeers(false)
 	logged := false
 	for i := range x.picks {
 		p := &x.picks[i]
@@ -234,10 +234,10 @@ func (x *transfer) send(ch *channel) {
 		}
 		m := &t.msgs[p.at]
 		logged = logged || m.logged
-		p.doubt = (m.refused || m.absent) && (m.shared || m.again)
+		p.partlyDelivered = (m.refused || m.nodeDown) && (m.shared || m.redelivered)
 		switch {
-		case m.absent:
-			p.err = errAbsent
+		case m.nodeDown:
+			p.err = errDestinationDown
 		case m.refused:
 			p.err = errFull
 		case !m.routed && m.holds == 0:
@@ -246,114 +246,115 @@ func (x *transfer) send(ch *channel) {
 			p.arrived = true
 		}
 	}
-	t.outcomes()
+	t.reportOutcomes()
 	t.reset()
-	t.publishLetters()
+	t.publishDeadLetters()
 	if logged {
 		t.b.awaitDurable(t.b.store.End())
 	}
 }
 
-// release gives up what a step held.
+// release frees the references and memory of a step.
 func (x *transfer) release(t *batch) {
 	for i := range x.picks {
 		t.b.store.Release(x.picks[i].Pos)
 	}
 	clear(x.picks)
-	x.picks, x.octets = x.picks[:0], x.octets[:0]
-	if cap(x.octets) > 2*transferOctets {
-		x.octets = nil
+	x.picks, x.bytes = x.picks[:0], x.bytes[:0]
+	if cap(x.bytes) > 2*transferMaxBytes {
+		x.bytes = nil
 	}
 }
 
-// Why a message stays where it is.
+// Reasons why a message stays in the source queue.
 var (
-	errDamaged = errors.New("its octets are damaged")
-	errNoQueue = errors.New("no queue takes it")
-	errFull    = errors.New("the destination is full")
-	errAbsent  = errors.New("the node of the destination is away")
+	errDamaged         = errors.New("its octets are damaged")
+	errNoQueue         = errors.New("no queue takes it")
+	errFull            = errors.New("the destination is full")
+	errDestinationDown = errors.New("the node of the destination is away")
 )
 
-// end settles what arrived in the queue that it came from, puts the rest back,
-// and counts. It returns how many arrived.
+// end settles the picks that arrived, requeues the others and updates the counters. It returns the
+// number that arrived.
 func (x *transfer) end(t *batch, examined int) (moved int) {
 	var gone, back, marked []store.Range
-	var trouble *pick // the last that failed, or the first that has to wait
+	var problem *pick // the first pick to retry later, or else the last that failed
 	full, failed := false, 0
 	for i := range x.picks {
 		p := &x.picks[i]
 		if p.arrived {
 			gone = appendSeq(gone, p.Seq)
 			moved++
-			x.inARow = 0
+			x.failedInRow = 0
 			continue
 		}
 		back = appendSeq(back, p.Seq)
-		if p.doubt && x.ask.Action != TransferCopy {
+		if p.partlyDelivered && x.request.Action != TransferCopy {
 			marked = appendSeq(marked, p.Seq)
-			x.noteDoubt(p.Seq)
+			x.notePartlyDelivered(p.Seq)
 		}
 		switch {
 		case full:
-		case p.waits():
-			full, trouble = true, p
+		case p.retryable():
+			full, problem = true, p
 			x.at.from, examined = p.Seq, p.nth
 		default:
-			trouble = p
+			problem = p
 			failed++
-			x.inARow++
+			x.failedInRow++
 		}
 	}
-	if x.ask.Action != TransferCopy {
+	if x.request.Action != TransferCopy {
 		t.tick()
 		x.q.endWithheld(t, gone, back, marked)
 	}
-	x.count(examined, moved, failed, trouble)
-	x.table.count(x.ask.Action, moved, failed)
-	if over := x.at.from == 0 || x.ask.Limit > 0 && x.view.Moved >= x.ask.Limit; over {
-		x.turn(TransferDone, TransferRunning, TransferPaused)
+	x.count(examined, moved, failed, problem)
+	x.table.count(x.request.Action, moved, failed)
+	if over := x.at.from == 0 || x.request.Limit > 0 && x.view.Moved >= x.request.Limit; over {
+		x.transition(TransferDone, TransferRunning, TransferPaused)
 	}
 	return moved
 }
 
-// noteDoubt has a message that some queues have go to them with the mark next time.
-func (x *transfer) noteDoubt(seq uint64) {
-	if x.doubt == nil {
-		x.doubt = map[uint64]bool{}
+// notePartlyDelivered records that some target queues have a message, so that a retry sets the
+// redelivered flag.
+func (x *transfer) notePartlyDelivered(seq uint64) {
+	if x.partlyDelivered == nil {
+		x.partlyDelivered = map[uint64]bool{}
 	}
-	x.doubt[seq] = true
+	x.partlyDelivered[seq] = true
 }
 
-// waits tells whether the destination may take the message later.
-func (p *pick) waits() bool { return p.err == errFull || p.err == errAbsent }
+// retryable reports whether the destination may accept the message later.
+func (p *pick) retryable() bool { return p.err == errFull || p.err == errDestinationDown }
 
-// count notes what a step did. A message that has to wait pauses the transfer, too many
-// failures one behind the other end it.
-func (x *transfer) count(examined, moved, failed int, trouble *pick) {
+// count records the result of a step. A retryable failure pauses the transfer, and too many
+// consecutive failures end it.
+func (x *transfer) count(examined, moved, failed int, problem *pick) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	v := &x.view
 	v.Examined += int64(examined)
 	v.Moved += int64(moved)
 	v.Failed += int64(failed)
-	x.pace.note(time.Now(), v.Moved)
-	if trouble == nil {
+	x.rate.note(time.Now(), v.Moved)
+	if problem == nil {
 		return
 	}
-	v.Error = fmt.Sprintf("message %d: %v", trouble.Seq, trouble.err)
+	v.Error = fmt.Sprintf("message %d: %v", problem.Seq, problem.err)
 	if v.State != TransferRunning {
 		return
 	}
 	switch {
-	case trouble.waits():
+	case problem.retryable():
 		v.State = TransferPaused
-	case x.inARow >= transferFailures:
+	case x.failedInRow >= transferFailures:
 		v.State = TransferFailed
-		v.Error = fmt.Sprintf("%d messages one behind the other could not be moved, the last: %s", x.inARow, v.Error)
+		v.Error = fmt.Sprintf("%d messages one behind the other could not be moved, the last: %s", x.failedInRow, v.Error)
 	}
 }
 
-// fail ends the transfer for an error.
+// fail ends the transfer with an error.
 func (x *transfer) fail(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -363,43 +364,42 @@ func (x *transfer) fail(err error) {
 	}
 }
 
-// pace tells how fast a number grows.
-type pace struct {
-	at   time.Time // when the number was sum
+// rateMeter measures how fast a counter grows.
+type rateMeter struct {
+	at   time.Time // time of the last sample, when the counter was sum
 	sum  int64
-	rate float64 // between the last two marks, a second
+	rate float64 // per second, between the last two samples
 }
 
-// paceEvery is how far apart marks are.
-const paceEvery = time.Second
+// rateInterval is the minimum time between two samples.
+const rateInterval = time.Second
 
-// note tells the number as it is now.
-func (p *pace) note(now time.Time, sum int64) {
-	if since := now.Sub(p.at); since >= paceEvery {
+// note records the counter's current value.
+func (p *rateMeter) note(now time.Time, sum int64) {
+	if since := now.Sub(p.at); since >= rateInterval {
 		p.rate = float64(sum-p.sum) / since.Seconds()
 		p.at, p.sum = now, sum
 	}
 }
 
-// now is the rate at a moment: of the last second, if there was one, or since
-// the last mark, if that was long ago.
-func (p *pace) now(now time.Time, sum int64) float64 {
+// now returns the rate of the last interval or, if there is no recent one, the rate since the last
+// sample.
+func (p *rateMeter) now(now time.Time, sum int64) float64 {
 	since := now.Sub(p.at)
-	if since < 2*paceEvery && (p.rate > 0 || since <= 0) {
+	if since < 2*rateInterval && (p.rate > 0 || since <= 0) {
 		return p.rate
 	}
 	return float64(sum-p.sum) / since.Seconds()
 }
 
-// address gathers a message for where it goes. The error says why it goes
-// nowhere.
-func (x *transfer) address(ch *channel, p *pick) error {
+// route routes a pick and adds it to the batch. The error says why it has no destination.
+func (x *transfer) route(ch *channel, p *pick) error {
 	t, v := ch.c.batch, ch.c.vhost
 	env, header, body, secret := message.SplitWithBCC(p.payload)
-	m := batchMessage{env: env, header: header, body: body, ttl: -1, elsewhere: true, again: p.again}
+	m := batchMessage{env: env, header: header, body: body, ttl: -1, keptBySender: true, redelivered: p.resent}
 	m.header = xdeath.Republished(header, m.properties().Headers)
 	switch {
-	case secret && x.ask.ToQueue != nil:
+	case secret && x.request.ToQueue != nil:
 		m.hideBCC()
 	case secret:
 		m.header = message.WithoutHeader(m.header, "BCC")
@@ -407,9 +407,9 @@ func (x *transfer) address(ch *channel, p *pick) error {
 	var queues []*queueRef
 	var err error
 	switch {
-	case x.ask.ToQueue != nil:
-		queues = t.into(&m, v.queue(*x.ask.ToQueue))
-	case x.ask.ToExchange != nil:
+	case x.request.ToQueue != nil:
+		queues = t.into(&m, v.queue(*x.request.ToQueue))
+	case x.request.ToExchange != nil:
 		queues, err = x.publishTo(ch, &m)
 	default:
 		queues, err = x.redrive(ch, &m)
@@ -417,7 +417,7 @@ func (x *transfer) address(ch *channel, p *pick) error {
 	if err != nil {
 		return err
 	}
-	if x.ask.Action != TransferCopy {
+	if x.request.Action != TransferCopy {
 		queues = slices.DeleteFunc(queues, func(q *queueRef) bool { return q == x.q.queueRef })
 	}
 	if len(queues) == 0 && m.holds == 0 {
@@ -428,7 +428,8 @@ func (x *transfer) address(ch *channel, p *pick) error {
 	return nil
 }
 
-// into is the way of a message into one queue, which may be nil.
+// into prepares m for a single queue and returns that queue as a target list, which is empty if q is
+// nil.
 func (t *batch) into(m *batchMessage, q *queueRef) []*queueRef {
 	m.takeTraits()
 	if t.targets = t.targets[:0]; q != nil {
@@ -437,25 +438,25 @@ func (t *batch) into(m *batchMessage, q *queueRef) []*queueRef {
 	return t.targets
 }
 
-// publishTo routes a message from the transfer's exchange, with its own keys or
-// another one.
+// publishTo routes a message through the destination exchange, with its own keys or with the requested
+// one.
 func (x *transfer) publishTo(ch *channel, m *batchMessage) ([]*queueRef, error) {
 	_, own, err := amqp.SplitEnvelope(m.env)
 	if err != nil {
 		return nil, err
 	}
 	key := string(own)
-	if x.ask.RoutingKey != nil {
-		key = *x.ask.RoutingKey
+	if x.request.RoutingKey != nil {
+		key = *x.request.RoutingKey
 	}
-	to, ok := ch.c.vhost.router.Exchange(*x.ask.ToExchange)
+	to, ok := ch.c.vhost.router.Exchange(*x.request.ToExchange)
 	if !ok {
 		return nil, errNoQueue
 	}
-	return ch.routeFrom(to, key, m, x.ask.RoutingKey == nil)
+	return ch.routeFrom(to, key, m, x.request.RoutingKey == nil)
 }
 
-// routeFrom publishes a message anew to an exchange that may be written to.
+// routeFrom routes a message through an exchange whose write permission was already checked.
 func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
 	if e := ch.c.authorizeTopic(amqp.MethodBasicPublish, write, to, key); e != nil {
 		return nil, e
@@ -479,16 +480,15 @@ func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, 
 	return queues, err
 }
 
-// redrive brings a message back to where it first died, as if it had never been
-// dead: to the exchange that it had been published to or, where that is gone,
-// into the queue.
+// redrive removes a message's dead-letter history and routes it through its original exchange. If that
+// exchange no longer exists, it targets the queue that first dead-lettered the message.
 func (x *transfer) redrive(ch *channel, m *batchMessage) ([]*queueRef, error) {
 	first, revived, err := xdeath.Revive(m.header)
 	if err != nil {
 		return nil, err
 	}
 	m.header = revived
-	if !x.ask.RedriveToQueue {
+	if !x.request.RedriveToQueue {
 		to, err := ch.c.writable(first.Exchange)
 		var refused *amqp.Error
 		switch {

@@ -89,7 +89,7 @@ func (m *moving) run(ask TransferRequest) TransferView {
 func (m *moving) holds(name string) string {
 	m.t.Helper()
 	var list []string
-	for _, b := range browseAll(m.t, m.a, BrowseQuery{Queue: name, Limit: browseMost, MaxBody: -1}) {
+	for _, b := range browseAll(m.t, m.a, BrowseQuery{Queue: name, Limit: browseMaxMessages, MaxBody: -1}) {
 		text := string(b.Body)
 		if b.Redelivered {
 			text += "!"
@@ -333,7 +333,7 @@ func TestTransfer_BesideConsumers(t *testing.T) {
 	if len(got) != 100 {
 		t.Errorf("the consumer got %d different messages, unmarked", len(got))
 	}
-	for _, b := range browseAll(t, m.a, BrowseQuery{Queue: "to", Limit: browseMost, MaxBody: -1}) {
+	for _, b := range browseAll(t, m.a, BrowseQuery{Queue: "to", Limit: browseMaxMessages, MaxBody: -1}) {
 		if b.Properties.AppID == "late" || b.Redelivered || held[string(b.Body)] {
 			t.Fatalf("in the destination: %+v", b)
 		}
@@ -551,7 +551,7 @@ func TestTransfer_AreBounded(t *testing.T) {
 	eventually(t, "all are over", func() bool {
 		m.transfers.mu.Lock()
 		defer m.transfers.mu.Unlock()
-		return m.transfers.going == 0
+		return m.transfers.active == 0
 	})
 	if _, err := m.a.Transfer(ask); err != nil {
 		t.Error(err)

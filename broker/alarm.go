@@ -10,7 +10,7 @@ import (
 	"amqpd/amqp"
 )
 
-// Alarm is a reason to stop publishers.
+// Alarm is a resource shortage that blocks publishers.
 type Alarm uint8
 
 // The alarms of a node (amqp-behaviour §10).
@@ -19,29 +19,27 @@ const (
 	AlarmDisk
 )
 
-// alarmReasons are the texts of connection.blocked, by the set of alarms.
+// alarmReasons maps a set of alarms to the reason in connection.blocked.
 var alarmReasons = map[Alarm]string{
 	AlarmMemory:             "low on memory",
 	AlarmDisk:               "low on disk",
 	AlarmMemory | AlarmDisk: "low on disk & memory",
 }
 
-// alarms holds which alarms are on. Publishers look at active per message and
-// wait on cleared.
+// alarms tracks the active alarms. Publishers check active once per read and wait on cleared.
 type alarms struct {
-	active atomic.Uint32 // the set of Alarms that are on, here or on another node
+	active atomic.Uint32 // set of Alarms that are on anywhere in the cluster
 
 	mu      sync.Mutex
-	own     Alarm         // guarded by mu: those of this node, as SetAlarm was told
-	full    bool          // guarded by mu: the log has no space, which is a disk alarm too
-	others  Alarm         // guarded by mu: those of others of its cluster
-	cleared chan struct{} // guarded by mu: closed when the last alarm goes off; nil while none is on
-	ended   bool          // guarded by mu: the broker stops, no alarm goes on any more
+	own     Alarm         // guarded by mu: this node's alarms, from SetAlarm
+	full    bool          // guarded by mu: the store is out of space, which counts as a disk alarm
+	others  Alarm         // guarded by mu: the other nodes' alarms
+	cleared chan struct{} // guarded by mu: closed when the last alarm clears; nil while none is on
+	ended   bool          // guarded by mu: the broker is stopping, so alarms stay off
 }
 
-// SetAlarm turns an alarm on or off. Connections that publish while one is on
-// are not read from until all are off, on every node of a cluster; the others go on
-// (amqp-behaviour §10).
+// SetAlarm turns an alarm on or off. While any alarm is on, no node of the cluster reads from
+// connections that publish. Other connections continue (amqp-behaviour §10).
 func (b *Broker) SetAlarm(a Alarm, on bool) {
 	s := &b.alarms
 	s.mu.Lock()
@@ -49,20 +47,20 @@ func (b *Broker) SetAlarm(a Alarm, on bool) {
 		s.own |= a
 	}
 	s.mu.Unlock()
-	b.tellAlarms()
+	b.broadcastAlarms()
 	if a == AlarmMemory && on {
-		b.endUnfinished()
+		b.closeUnfinished()
 	}
 }
 
-// tellAlarms has the alarms act that are on, here and on the other nodes. Where they change
-// while those are told, it tells them again: what another goroutine said may have come before.
-func (b *Broker) tellAlarms() {
+// broadcastAlarms applies this node's alarms and sends them to the other nodes. If they change in the
+// meantime it sends them again, because a concurrent broadcast may have been overtaken.
+func (b *Broker) broadcastAlarms() {
 	s := &b.alarms
 	for told, some := Alarm(0), false; ; some = true {
 		s.mu.Lock()
-		own := s.mine()
-		s.set()
+		own := s.local()
+		s.apply()
 		s.mu.Unlock()
 		if b.cluster == nil || some && own == told {
 			return
@@ -72,15 +70,15 @@ func (b *Broker) tellAlarms() {
 	}
 }
 
-// mine is the set of alarms of this node. REQUIRES mu.
-func (s *alarms) mine() Alarm {
+// local returns this node's alarms. REQUIRES mu.
+func (s *alarms) local() Alarm {
 	if s.full {
 		return s.own | AlarmDisk
 	}
 	return s.own
 }
 
-// spaceChanged tells watchSpace. It never blocks.
+// spaceChanged wakes watchSpace without blocking.
 func (b *Broker) spaceChanged() {
 	select {
 	case b.space <- struct{}{}:
@@ -88,9 +86,8 @@ func (b *Broker) spaceChanged() {
 	}
 }
 
-// watchSpace has an alarm on while the log has no space. Publishers are blocked then as by any
-// alarm. One that waits for a confirm is told as well, because the confirm may not come before
-// somebody makes space.
+// watchSpace keeps the disk alarm on while the store is out of space. It also sends connection.blocked
+// to clients that wait for a confirm, which may not come until space is freed.
 func (b *Broker) watchSpace() {
 	for {
 		select {
@@ -102,19 +99,19 @@ func (b *Broker) watchSpace() {
 		b.alarms.mu.Lock()
 		b.alarms.full = full
 		b.alarms.mu.Unlock()
-		b.tellAlarms()
+		b.broadcastAlarms()
 		for _, c := range b.connections() {
 			if !full {
-				c.tell(c.sayUnblocked)
+				c.post(c.notifyUnblocked)
 			} else if _, waits := c.firstAwaited(); waits {
-				c.tell(c.sayFull)
+				c.post(c.notifyDiskFull)
 			}
 		}
 	}
 }
 
-// hearAlarms takes over the alarms of the other nodes.
-func (b *Broker) hearAlarms() {
+// readPeerAlarms adopts the alarms that the other nodes have announced.
+func (b *Broker) readPeerAlarms() {
 	var others Alarm
 	for _, m := range b.cluster.Members() {
 		if !m.Self && m.Present && len(m.News) > 0 {
@@ -125,21 +122,20 @@ func (b *Broker) hearAlarms() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.others = others
-	s.set()
+	s.apply()
 }
 
-// end turns all alarms off for good, so that blocked connections hear that the
-// broker stops.
+// end clears all alarms permanently, so that blocked connections notice the shutdown.
 func (s *alarms) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
-	s.set()
+	s.apply()
 }
 
-// set has the alarms act that are on. REQUIRES mu.
-func (s *alarms) set() {
-	now := s.mine() | s.others
+// apply updates active and cleared from the local and remote alarms. REQUIRES mu.
+func (s *alarms) apply() {
+	now := s.local() | s.others
 	if s.ended {
 		now = 0
 	}
@@ -153,8 +149,8 @@ func (s *alarms) set() {
 	}
 }
 
-// wait returns the reason of the alarms that are on and a channel that closes
-// when all are off; ok is false when none is on.
+// wait returns the reason for the active alarms and a channel that is closed when all have cleared. ok
+// is false if no alarm is on.
 func (s *alarms) wait() (reason string, cleared <-chan struct{}, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,9 +160,8 @@ func (s *alarms) wait() (reason string, cleared <-chan struct{}, ok bool) {
 	return alarmReasons[Alarm(s.active.Load())], s.cleared, true
 }
 
-// blockOnAlarm holds a connection that publishes while an alarm is on: nothing
-// is read from it until all are off. Messages that it sent before are dealt with
-// first. An operator can close it meanwhile.
+// blockOnAlarm stops reading from a publishing connection until all alarms clear. Earlier messages are
+// processed first. An operator can still close the connection.
 func (c *conn) blockOnAlarm() error {
 	if c.b.alarms.active.Load() == 0 {
 		return nil
@@ -175,45 +170,44 @@ func (c *conn) blockOnAlarm() error {
 	if !on {
 		return nil
 	}
-	c.sayBlocked(reason)
-	c.settleBatch()
-	c.heldBack(true)
+	c.notifyBlocked(reason)
+	c.endBatch()
+	c.noteBlocked(true)
 	for on && c.state != closing {
 		if err := c.hold(cleared); err != nil {
 			return err
 		}
 		_, cleared, on = c.b.alarms.wait()
 	}
-	c.sayUnblocked()
+	c.notifyUnblocked()
 	return nil
 }
 
-// throttle waits as long as the store takes no publishes. If that is for want of disk space the
-// client hears of it.
+// throttle blocks while the store accepts no publishes, and notifies the client if the disk is full.
 func (c *conn) throttle() {
 	c.b.store.ThrottleTelling(func() {
-		c.sayFull()
+		c.notifyDiskFull()
 		c.out.flush()
 	})
 }
 
-// sayFull tells that the disk is full, if it is.
-func (c *conn) sayFull() {
+// notifyDiskFull sends connection.blocked if the disk is full.
+func (c *conn) notifyDiskFull() {
 	if c.b.store.Full() {
-		c.sayBlocked(alarmReasons[AlarmDisk])
+		c.notifyBlocked(alarmReasons[AlarmDisk])
 	}
 }
 
-// sayBlocked tells a client that wants to know that an alarm is on, once.
-func (c *conn) sayBlocked(reason string) {
+// notifyBlocked sends connection.blocked once, if the client supports it.
+func (c *conn) notifyBlocked(reason string) {
 	if c.caps.blockedNotify && !c.toldBlocked && c.state != closing {
 		c.toldBlocked = true
 		c.Send(0, &amqp.ConnectionBlocked{Reason: reason})
 	}
 }
 
-// sayUnblocked tells a client that was told of alarms that none is on any more.
-func (c *conn) sayUnblocked() {
+// notifyUnblocked sends connection.unblocked if the client was blocked and no alarm is on.
+func (c *conn) notifyUnblocked() {
 	if _, _, on := c.b.alarms.wait(); !on && c.toldBlocked && c.state != closing {
 		c.toldBlocked = false
 		c.Send(0, &amqp.ConnectionUnblocked{})
@@ -221,11 +215,12 @@ func (c *conn) sayUnblocked() {
 }
 
 const (
-	// unfinishedShare is the part of the memory limit, one of so many, from which on
-	// unfinished messages are to blame for an alarm.
+	// Unfinished messages are blamed for a memory alarm if they take more than 1/unfinishedShare of
+	// the memory limit.
 	unfinishedShare = 4
-	// txMessageOctets is about what a message in a transaction takes beside its bytes.
-	txMessageOctets = 400
+	// txMessageOverhead is the approximate memory per message in a transaction, in bytes, apart from
+	// its content.
+	txMessageOverhead = 400
 )
 
 // noteUnfinished records the memory that the client has tied up: held bytes of incomplete messages in
@@ -233,7 +228,7 @@ const (
 func (c *conn) noteUnfinished(held int) {
 	for _, ch := range c.open { // only the reader changes this list, so it needs no lock here
 		if ch.tx != nil {
-			held += ch.tx.octets
+			held += ch.tx.bytes
 		}
 	}
 	if c.unfinished.Load() != int64(held) {
@@ -241,10 +236,10 @@ func (c *conn) noteUnfinished(held int) {
 	}
 }
 
-// endUnfinished is called when the memory runs low. While an alarm is on nothing is read
-// from who publishes, so nobody can end what he has begun. Where that is what takes the memory,
-// the alarm would stay for ever: the connections with most of it are closed.
-func (b *Broker) endUnfinished() {
+// closeUnfinished runs when the memory alarm goes on. Blocked publishers cannot finish their messages
+// or commit their transactions, so the alarm would never clear if those take the memory. In that case
+// the connections that hold the most are closed.
+func (b *Broker) closeUnfinished() {
 	most, sum := int64(b.Limits().Memory/unfinishedShare), int64(0)
 	conns := b.connections()
 	for _, c := range conns {

@@ -78,7 +78,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		k.publish(1, "", "q", nil, strings.Repeat("x", size))
 	}
 	c := b.theOnly(t)
-	c.tell(func() { c.owedMax = most })
+	c.post(func() { c.replyMax = most })
 	eventually(t, "the limit is set", func() bool {
 		c.inbox.Lock()
 		defer c.inbox.Unlock()
@@ -105,7 +105,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 func TestUnread_IsSharedByAll(t *testing.T) {
 	const clients, size, budget = 16, 32 << 10, 8 << 20
 	b := open(t, Options{})
-	b.SetLimits(Limits{Memory: budget * unreadShare})
+	b.SetLimits(Limits{Memory: budget * budgetShare})
 	body := strings.Repeat("x", size)
 	for range clients {
 		k := pipe(t, b).guest()
@@ -128,7 +128,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 		return n
 	}
 	eventually(t, "all are held", func() bool { return held() == clients })
-	if waits := b.unread.octets.Load(); waits < budget || waits > 4*budget {
+	if waits := b.outputBudget.bytes.Load(); waits < budget || waits > 4*budget {
 		t.Errorf("%d octets wait for all, with a budget of %d", waits, budget)
 	}
 	k := dial(t, b).guest()
@@ -139,7 +139,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 	k.content()
 	k.bye()
 	stop(t, b)
-	if waits, outputs := b.unread.octets.Load(), b.unread.outputs.Load(); waits != 0 || outputs != 0 {
+	if waits, outputs := b.outputBudget.bytes.Load(), b.outputBudget.outputs.Load(); waits != 0 || outputs != 0 {
 		t.Errorf("%d octets of %d connections are still counted", waits, outputs)
 	}
 }

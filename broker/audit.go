@@ -12,36 +12,37 @@ import (
 	"amqpd/policy"
 )
 
-// Actor is who asks for something, for the audit log.
+// Actor identifies the requester of an action in the audit log.
 type Actor struct {
-	User string // "" while nobody is logged in, and for the node itself
-	Peer string // address and port, or the program; "" for the node itself
-	Via  string // "amqp", "http", "socket" for commands on the node's machine, or "node" for what happens by itself
-	// Operator runs the node: User is their name on its machine, and no permission is asked for.
+	User string // "" before a login and for the node itself
+	Peer string // address and port, or a program name; "" for the node itself
+	Via  string // a protocol such as "amqp" or "http"; "socket" for local commands; "node" for automatic actions
+	// Operator marks a local administrator. User is then a system user name, and permissions are not
+	// checked.
 	Operator bool
 }
 
-// itself is the actor of what the node does on its own: what expires, what a
-// definitions file says at start.
-var itself = Actor{Via: "node"}
+// nodeActor is the actor of automatic actions, such as expiring a queue or loading definitions at
+// start.
+var nodeActor = Actor{Via: "node"}
 
-// AuditEvent is one line of the audit log. None of its fields may hold a
-// password, a hash of one, or a value that may hold one.
+// AuditEvent is one entry of the audit log. No field may contain a password, a password hash, or a
+// value that might contain either.
 type AuditEvent struct {
 	Actor   Actor
 	Action  string // "queue.delete", "login", ...
-	Vhost   string // "" where it concerns none
-	Object  string // the name of what it concerns
-	Detail  string // what else matters
-	Refused string // why it was refused; "" it was done
+	Vhost   string // "" if no virtual host is involved
+	Object  string // name of the affected object
+	Detail  string // further information
+	Refused string // reason for a refusal, or "" on success
 }
 
-// auditDetail bounds the detail and the reason of a line, bytes: a policy may be
-// large. All other fields hold names; one that is refused may be of any length.
+// auditDetail limits the detail and the reason of an entry, in bytes, because a policy may be large.
+// The other fields are names, which are cut too, because a rejected name may have any length.
 const auditDetail = 1024
 
-// Audit writes one line to the audit log (Options.Audit). Every line has the
-// same fields, whether they say something or not. Safe from any goroutine.
+// Audit writes an entry to the audit log (Options.Audit). Every entry has the same fields, even if
+// some are empty. It is safe for concurrent use.
 func (b *Broker) Audit(e AuditEvent) { b.audit(slog.LevelInfo, e) }
 
 func (b *Broker) audit(level slog.Level, e AuditEvent) {
@@ -50,15 +51,14 @@ func (b *Broker) audit(level slog.Level, e AuditEvent) {
 		outcome = "refused"
 	}
 	name := func(key, text string) slog.Attr { return slog.String(key, amqp.Cut(text, policy.MaxName)) }
-	b.o.Audit.LogAttrs(context.Background(), level, "audit",
+	b.initial.Audit.LogAttrs(context.Background(), level, "audit",
 		slog.String("action", e.Action), slog.String("outcome", outcome),
 		name("user", e.Actor.User), name("peer", e.Actor.Peer), name("via", e.Actor.Via), name("vhost", e.Vhost), name("object", e.Object),
 		slog.String("detail", amqp.Cut(e.Detail, auditDetail)), slog.String("reason", amqp.Cut(e.Refused, auditDetail)))
 }
 
-// auditChange logs a change of definitions that was carried out. Changes that do
-// not survive a restart are logged at level debug: clients make and drop reply
-// queues by the thousand.
+// auditChange logs a change of definitions that was applied. Changes to transient objects are logged
+// at debug level, because clients create and delete reply queues by the thousand.
 func (b *Broker) auditChange(who Actor, c meta.Command, r *meta.Result) {
 	if _, many := c.(meta.DeleteQueues); many {
 		for _, q := range r.Removed.Queues {
@@ -68,23 +68,23 @@ func (b *Broker) auditChange(who Actor, c meta.Command, r *meta.Result) {
 		return
 	}
 	level, changed := auditLevel(r)
-	if !changed && len(r.Placed)+len(r.Nodes) > 0 { // of itself a node does this all the time
+	if !changed && len(r.Placed)+len(r.Nodes) > 0 { // automatic placement changes are frequent
 		changed = true
-		if who == itself {
+		if who == nodeActor {
 			level = slog.LevelDebug
 		}
 	}
-	if !changed || !b.o.Audit.Enabled(context.Background(), level) {
+	if !changed || !b.initial.Audit.Enabled(context.Background(), level) {
 		return
 	}
-	for _, c := range singly(c, r.Passed) {
+	for _, c := range flatten(c, r.Passed) {
 		d := meta.Describe(c)
 		b.audit(level, AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail})
 	}
 }
 
-// auditLevel is info for a change that is stored, debug for one of transient
-// objects alone; changed is false where everything was as it was wanted.
+// auditLevel returns info for a persistent change and debug for a change to transient objects only.
+// changed is false if the command had no effect.
 func auditLevel(r *meta.Result) (level slog.Level, changed bool) {
 	objects, durable := 0, 0
 	for _, q := range r.Redefined {
@@ -113,7 +113,7 @@ func auditLevel(r *meta.Result) (level slog.Level, changed bool) {
 	return slog.LevelInfo, len(r.Changes) > 0
 }
 
-// oneIf is 1 for yes.
+// oneIf returns 1 for true and 0 for false.
 func oneIf(yes bool) int {
 	if yes {
 		return 1
@@ -121,8 +121,8 @@ func oneIf(yes bool) int {
 	return 0
 }
 
-// AuditRefusedLogin tells of a login that was refused with err. who has no user
-// yet; the name that was claimed is taken from err, which never holds a password.
+// AuditRefusedLogin records a login that failed with err. The claimed user name is taken from err,
+// which never contains a password.
 func (b *Broker) AuditRefusedLogin(who Actor, detail string, err error) {
 	e := AuditEvent{Actor: who, Action: "login", Detail: detail, Refused: err.Error()}
 	var refused *auth.LoginError
@@ -132,8 +132,7 @@ func (b *Broker) AuditRefusedLogin(who Actor, detail string, err error) {
 	b.Audit(e)
 }
 
-// auditPurge tells that n messages of q were dropped. Those of a queue that
-// does not survive a restart are told of at debug.
+// auditPurge records that n messages were purged from q, at debug level if q is transient.
 func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
 	level := slog.LevelDebug
 	if q.durable {
@@ -144,7 +143,7 @@ func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
 	})
 }
 
-// actor is who a connection acts for.
+// actor returns the connection's identity for the audit log.
 func (c *conn) actor() Actor {
 	return Actor{User: c.user.Name, Peer: c.nc.RemoteAddr().String(), Via: c.protocol}
 }

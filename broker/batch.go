@@ -10,75 +10,75 @@ import (
 	"amqpd/store"
 )
 
-// touch is a queue that a batch publishes to, with its chain of messages.
-type touch struct {
+// queueChain is a queue that a batch publishes to, with the linked list of its messages.
+type queueChain struct {
 	q           *localQueue
 	first, last int32 // indexes into batch.links
 }
 
-// pairing is one (queue, message) pair.
-type pairing struct{ msg, next int32 }
+// chainLink is one message in a queueChain. next is -1 at the end.
+type chainLink struct{ msg, next int32 }
 
-// batch is the working memory of one goroutine that acts on queues: it gathers
-// publishes, realises effects and remembers whom to flush. It is owned by one
-// goroutine at a time; connections have one, timers borrow one.
+// batch is the working memory of a goroutine that operates on queues. It collects publishes, carries
+// out the queues' effects and remembers which outputs to flush. Each connection has one, and other
+// goroutines get one from Broker.acquire. It is not safe for concurrent use.
 type batch struct {
 	b        *Broker
-	who      Actor     // whom it acts for
-	now      int64     // unix ms, one reading per batch
-	log      logWriter // the store, or the group of a transaction being committed
+	who      Actor     // for the audit log
+	now      int64     // unix ms, read once per batch
+	log      logWriter // the store, or a transaction's group during its commit
 	reader   *store.Reader
-	throttle func() // waits until the store takes publishes
+	throttle func() // blocks until the store accepts publishes
 
-	// What is published, until reset.
+	// The collected publishes, until reset.
 	msgs    []batchMessage
-	touched []touch
-	links   []pairing
-	index   map[*localQueue]int32 // queue to touched, where there are many
-	octets  int
-	held    []holding // messages that delayed exchanges are to keep
+	touched []queueChain
+	links   []chainLink
+	index   map[*localQueue]int32 // position in touched, for queues beyond touchedScan
+	bytes   int
+	held    []holding // messages for delayed exchanges
 	tally   tally
-	use     use // what that is for a queue: toPublish, or toBring
+	use     use // toPublish or toForward, for the queues' barriers
 
-	// The part of other nodes in it.
-	remote   []remoteLink // messages for their queues, in their order
-	brought  int          // how many of them forwarders have taken
-	crowded  *forwarder   // one that has too much to bring
-	asked    *remoteAcks  // what they are to say of msgs; nil: nothing
-	asks     bool         // more may be asked of them: see answersOf
-	straight bool         // messages go to where their queues are, whoever holds these
-	intake   *intake      // of another node, which sent the messages: none is sent on to where its queue has moved
-	astray   bool         // that would have been needed
+	// Publishes that involve other nodes.
+	remote      []remoteLink // messages for remote queues, in publish order
+	forwarded   int          // number of those already handed to forwarders
+	congested   *forwarder   // a forwarder whose buffer is full, or nil
+	acks        *remoteAcks  // acks that msgs wait for, or nil
+	acksOpen    bool         // more waiters may join acks; see remoteAcks
+	bypassHolds bool         // send to the current leader even if a forwarder holds the queue
+	receiver    *receiver    // set for forwarded messages, which are never forwarded again
+	misrouted   bool         // a forwarded message found that its queue has moved
 
-	// What the queue that is locked asks for, and who leads its copies.
-	fx     queue.Effects
-	told   mirror.Effects
-	locked *output // that deliveries are being written to, locked
+	// Effects of the locked queue and of its replication leader.
+	fx       queue.Effects
+	leaderFx mirror.Effects
+	locked   *output // the output that this batch has locked, or nil
 
-	// What is left to do when no queue is locked: publishLetters, finish, flushDirty.
-	dead     []dead
-	marks    []deliveredMark
-	released []store.Pos
-	answered []*remoteAcks // copies have what these wait for
-	idle     []*localQueue // queues to delete: expired
-	dirty    []*output     // outputs to flush
+	// Work for when no queue is locked: see publishDeadLetters, finish and flushDirty.
+	deadLetters []deadLetter
+	marks       []deliveredMark
+	released    []store.Pos
+	acked       []*remoteAcks // waits that the replicas have satisfied
+	idle        []*localQueue // expired queues to delete
+	dirty       []*output     // outputs to flush
 
-	// Working memory of single functions.
-	delivery protocol.Delivery // argument of writeDelivery; cleared by finish
-	targets  []*queueRef       // of routing, with the two below
-	routing  exchange.Message
-	routed   exchange.Result
-	entries  []store.Entry // of delayedExchange.hold
-	behind   []*consumer   // of catchUp
-	written  []store.Range // of performDeliveries: what is written for good
-	holders  []queue.Held  // of localQueue.settle
-	promised []*channel    // of promise: channels with new outcomes
+	// Scratch space, each for one function.
+	delivery   protocol.Delivery // argument of writeDelivery; cleared by finish
+	targets    []*queueRef       // routing, like the next two fields
+	routing    exchange.Message
+	routed     exchange.Result
+	entries    []store.Entry // delayedExchange.hold
+	behind     []*consumer   // deliverMore
+	written    []store.Range // performDeliveries: written messages that need no ack
+	holders    []queue.Held  // localQueue.settle
+	confirming []*channel    // queueConfirms: channels with new outcomes
 }
 
-// deliveredMark says how far a queue's messages may have been delivered.
+// deliveredMark records the sequence number below which a queue's messages may have been delivered.
 type deliveredMark struct{ queue, upTo uint64 }
 
-// logWriter is what queue effects are logged to.
+// logWriter is the part of the store that queue effects are written to.
 type logWriter interface {
 	PutDurable(a, b, c []byte) store.Pos
 	Enqueue(queue uint64, entries []store.Entry)
@@ -86,10 +86,11 @@ type logWriter interface {
 }
 
 func newBatch(b *Broker) *batch {
-	return &batch{b: b, who: itself, use: toPublish, log: b.store, reader: b.store.NewReader(), throttle: b.store.Throttle}
+	return &batch{b: b, who: nodeActor, use: toPublish, log: b.store, reader: b.store.NewReader(), throttle: b.store.Throttle}
 }
 
-// add gathers m for the queues of r. The caller flushes when full says so.
+// add copies a message into the batch for the given queues. The caller flushes the batch when it is
+// full.
 func (t *batch) add(original *batchMessage, queues []*queueRef) {
 	i := int32(len(t.msgs))
 	t.msgs = append(t.msgs, *original)
@@ -97,9 +98,9 @@ func (t *batch) add(original *batchMessage, queues []*queueRef) {
 	m.shared = len(queues) > 1
 	m.routed = m.routed || m.holds > 0
 	for _, q := range queues {
-		m.durable = m.durable || q.keeps(m)
+		m.durable = m.durable || q.persists(m)
 	}
-	t.octets += len(m.body) + len(m.header)
+	t.bytes += len(m.body) + len(m.header)
 	for k := len(t.held) - int(m.holds); k < len(t.held); k++ {
 		t.held[k].msg = i
 	}
@@ -112,9 +113,9 @@ func (t *batch) add(original *batchMessage, queues []*queueRef) {
 	}
 }
 
-// addOwn gathers a message of the broker's own. In a cluster each queue has one for itself:
-// where the node of one queue is away, that one alone gets it again.
-func (t *batch) addOwn(m batchMessage, queues []*queueRef) {
+// addInternal adds a message that the broker itself publishes. In a cluster each queue gets a separate
+// message, so that only a queue whose node is down needs a retry.
+func (t *batch) addInternal(m batchMessage, queues []*queueRef) {
 	for t.b.cluster != nil && len(queues) > 1 {
 		t.add(&m, queues[:1])
 		m.holds, queues = 0, queues[1:]
@@ -122,7 +123,7 @@ func (t *batch) addOwn(m batchMessage, queues []*queueRef) {
 	t.add(&m, queues)
 }
 
-// queueOf is the queue of a message that addOwn has gathered.
+// queueOf returns the queue of a message that was added by addInternal.
 func (t *batch) queueOf(msg int32) *queueRef {
 	for i := range t.remote {
 		if t.remote[i].msg == msg {
@@ -142,13 +143,13 @@ func (t *batch) queueOf(msg int32) *queueRef {
 // link appends message i to q's chain.
 func (t *batch) link(q *localQueue, i int32) {
 	n := int32(len(t.links))
-	t.links = append(t.links, pairing{msg: i, next: -1})
+	t.links = append(t.links, chainLink{msg: i, next: -1})
 	if k := t.find(q); k >= 0 {
 		t.links[t.touched[k].last].next = n
 		t.touched[k].last = n
 		return
 	}
-	t.touched = append(t.touched, touch{q: q, first: n, last: n})
+	t.touched = append(t.touched, queueChain{q: q, first: n, last: n})
 	if len(t.touched) > touchedScan {
 		if t.index == nil {
 			t.index = make(map[*localQueue]int32)
@@ -157,26 +158,26 @@ func (t *batch) link(q *localQueue, i int32) {
 	}
 }
 
-// comeHome gives messages to queues that have come here since the messages were gathered. Later ones of
-// the batch found their queues here.
-func (t *batch) comeHome() {
-	left := slices.DeleteFunc(t.remote[t.brought:], func(l remoteLink) bool {
+// relinkLocal moves messages from the remote list to the local chains if their queues have moved to
+// this node since they were added. Later messages may already be on those chains, so it sorts them.
+func (t *batch) relinkLocal() {
+	left := slices.DeleteFunc(t.remote[t.forwarded:], func(l remoteLink) bool {
 		here := l.q.here()
 		if here != nil {
 			t.link(here, l.msg)
 		}
 		return here != nil
 	})
-	if n := t.brought + len(left); n < len(t.remote) {
+	if n := t.forwarded + len(left); n < len(t.remote) {
 		t.remote = t.remote[:n]
 		for i := range t.touched {
-			t.straighten(t.touched[i].first)
+			t.sortChain(t.touched[i].first)
 		}
 	}
 }
 
-// straighten puts a queue's chain, which starts at link first, into the order in which its messages came.
-func (t *batch) straighten(first int32) {
+// sortChain sorts the chain that starts at link first into publish order.
+func (t *batch) sortChain(first int32) {
 	var msgs []int32
 	for i := first; i >= 0; i = t.links[i].next {
 		msgs = append(msgs, t.links[i].msg)
@@ -187,10 +188,11 @@ func (t *batch) straighten(first int32) {
 	}
 }
 
-// touchedScan is how many queues of a batch are found by looking at each.
+// touchedScan is the number of queues in a batch that are found by linear search. The rest are in a
+// map.
 const touchedScan = 4
 
-// find returns q's place in touched, -1 if it has none.
+// find returns q's index in touched, or -1.
 func (t *batch) find(q *localQueue) int {
 	for k := range t.touched[:min(len(t.touched), touchedScan)] {
 		if t.touched[k].q == q {
@@ -205,69 +207,70 @@ func (t *batch) find(q *localQueue) int {
 	return -1
 }
 
-// full tells whether the batch should be flushed before more is added.
-func (t *batch) full() bool { return len(t.msgs) >= batchMessages || t.octets >= batchOctets }
+// full reports whether the batch should be flushed before more is added.
+func (t *batch) full() bool { return len(t.msgs) >= batchMessages || t.bytes >= batchBytes }
 
-// flush publishes what was gathered, with what dies on the way, and gives back
-// what is not needed any more.
+// flush publishes the collected messages and any resulting dead letters, and then calls finish.
 func (t *batch) flush() {
 	if len(t.msgs) > 0 {
 		t.throttle()
 		t.tick()
 		t.publishGathered()
 	}
-	t.publishLetters()
+	t.publishDeadLetters()
 	t.finish()
 }
 
-// publishGathered tells each queue once, then the publishers.
+// publishGathered publishes the collected messages, reports their outcomes and empties the batch.
 func (t *batch) publishGathered() {
-	t.tellQueues()
-	t.awaitOthers(false)
-	t.outcomes()
+	t.publishToQueues()
+	t.awaitPeers(false)
+	t.reportOutcomes()
 	t.reset()
 }
 
-// tellQueues publishes what was gathered; the messages say what became of them.
-func (t *batch) tellQueues() {
-	t.comeHome()
+// publishToQueues hands the collected messages to their queues, locking each once. The result is
+// recorded in each message.
+func (t *batch) publishToQueues() {
+	t.relinkLocal()
 	for i := range t.touched {
 		t.touched[i].q.publish(t, t.touched[i].first)
 	}
-	t.askOthers(false)
-	t.holdBack()
+	t.sendToPeers(false)
+	t.storeDelayed()
 }
 
-// tick reads the clock, once for all that follows.
+// tick reads the clock into now.
 func (t *batch) tick() { t.now = t.b.clock() }
 
-// reset forgets the gathered messages.
+// reset drops the collected messages.
 func (t *batch) reset() {
-	t.msgs, t.touched, t.links, t.octets = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
-	t.remote, t.brought, t.asked = emptied(t.remote), 0, nil
+	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
+	t.remote, t.forwarded, t.acks = emptied(t.remote), 0, nil
 	switch n := len(t.index); {
-	case n > keptElements:
+	case n > retainedCap:
 		t.index = nil
 	case n > 0:
 		clear(t.index)
 	}
 }
 
-// keptElements is how many elements working memory still has room for when it is empty:
-// a purge, or a transaction, may have needed it for millions.
-const keptElements = 8 << 10
+// retainedCap is the largest capacity that an emptied scratch slice keeps. A purge or a transaction
+// may have grown it to millions of elements.
+const retainedCap = 8 << 10
 
-// emptied returns s without its elements, and without its memory if that is much.
+// emptied clears s and returns it with length 0, or returns nil if its capacity exceeds retainedCap.
 func emptied[T any](s []T) []T {
-	if cap(s) > keptElements {
+	if cap(s) > retainedCap {
 		return nil
 	}
 	clear(s)
 	return s[:0]
 }
 
-// finish ends the work on queues: has expired queues deleted, gives references back
-// and lets the reader's block go. Outputs are flushed by flushDirty.
+// finish does the work that needs no queue locked. It schedules expired queues for deletion, records
+// delivery marks, releases store references and completes waits for replicas. It does not flush
+// outputs.
 func (t *batch) finish() {
 	t.b.expired.add(t.b, t.idle)
 	t.idle = emptied(t.idle)
@@ -281,14 +284,14 @@ func (t *batch) finish() {
 	}
 	t.reader.Done()
 	t.delivery = protocol.Delivery{}
-	for i := 0; i < len(t.answered); i++ {
-		t.answered[i].end(1)
+	for i := 0; i < len(t.acked); i++ {
+		t.acked[i].end(1)
 	}
-	t.answered = emptied(t.answered)
+	t.acked = emptied(t.acked)
 }
 
-// flushDirty writes to every client that something was appended for. It
-// returns the output that is most behind, nil if none is.
+// flushDirty flushes every output that the batch has written to. It returns one that is still over
+// outputHigh, or nil.
 func (t *batch) flushDirty() (behind *output) {
 	for i, o := range t.dirty {
 		o.mu.Lock()
@@ -306,14 +309,14 @@ func (t *batch) flushDirty() (behind *output) {
 	return behind
 }
 
-// end is what a goroutine other than a connection's reader calls last.
+// end flushes the batch and its outputs. Goroutines other than connection readers call it last.
 func (t *batch) end() {
 	t.flush()
 	t.flushDirty()
 }
 
-// place stores m's bytes, once for all its queues. REQUIRES a queue's mu.
-func (t *batch) place(m *batchMessage) {
+// store writes m to the store, once for all its queues. REQUIRES a queue's mu.
+func (t *batch) store(m *batchMessage) {
 	switch {
 	case m.pos == 0 && m.durable:
 		m.pos, m.spare = t.log.PutDurable(m.env, m.forQueue(), m.body), true
@@ -322,8 +325,9 @@ func (t *batch) place(m *batchMessage) {
 	}
 }
 
-// lease gives one reference of m to a queue entry.
-func (t *batch) lease(m *batchMessage) {
+// retain gives a queue entry a reference to m. For a message with one queue that is the batch's own
+// reference.
+func (t *batch) retain(m *batchMessage) {
 	if m.spare && !m.shared {
 		m.spare = false
 		return
@@ -331,7 +335,7 @@ func (t *batch) lease(m *batchMessage) {
 	t.b.store.Retain(m.pos, 1)
 }
 
-// lock makes o the output that frames are written to until unlock.
+// lock locks o, after unlocking any other output, and marks it to be flushed with the batch.
 func (t *batch) lock(o *output) {
 	if t.locked == o {
 		return
@@ -345,7 +349,7 @@ func (t *batch) lock(o *output) {
 	}
 }
 
-// unlock lets the output go.
+// unlock unlocks the output that the batch holds, if any.
 func (t *batch) unlock() {
 	if t.locked != nil {
 		t.locked.mu.Unlock()
@@ -353,9 +357,9 @@ func (t *batch) unlock() {
 	}
 }
 
-// outcomes tells publishers what became of their messages: returns first, then
-// confirms, one run per stretch of equal outcomes.
-func (t *batch) outcomes() {
+// reportOutcomes releases the batch's references and reports each message's outcome to its publisher:
+// returns first, then confirms.
+func (t *batch) reportOutcomes() {
 	t.countPublished()
 	logged, promised := false, false
 	for i := range t.msgs {
@@ -368,7 +372,7 @@ func (t *batch) outcomes() {
 	}
 	var end store.LSN
 	if logged {
-		end = t.b.store.End() // before an output is locked
+		end = t.b.store.End() // must be read before an output is locked
 	}
 	for i := range t.msgs {
 		if m := &t.msgs[i]; m.mandatory && !m.routed {
@@ -376,16 +380,16 @@ func (t *batch) outcomes() {
 		}
 	}
 	if promised {
-		t.promise(end)
+		t.queueConfirms(end)
 	}
 	t.unlock()
 }
 
-// promise notes the outcomes of the batch's tagged messages with their channels,
-// all of one connection, and sends what is certain. A message that was not logged
-// waits for the definitions alone: it may have found no queue because one was just
-// deleted, and a crash could bring that queue back.
-func (t *batch) promise(end store.LSN) {
+// queueConfirms records the outcomes of the batch's messages with their channels, one entry per run of
+// equal outcomes, and sends the confirms that are ready. All channels belong to one connection. A
+// message that was not stored on disk still waits for the definitions: it may be unroutable because a
+// queue was just deleted, and a crash could bring that queue back.
+func (t *batch) queueConfirms(end store.LSN) {
 	var c *conn
 	defined := t.b.definedAt()
 	for i := range t.msgs {
@@ -406,18 +410,19 @@ func (t *batch) promise(end store.LSN) {
 		c = m.ch.c
 		t.lock(&c.out)
 		m.ch.confirms.add(m.tag, lsn, m.refused, m.remote)
-		if k := len(t.promised); k == 0 || t.promised[k-1] != m.ch {
-			t.promised = append(t.promised, m.ch)
+		if k := len(t.confirming); k == 0 || t.confirming[k-1] != m.ch {
+			t.confirming = append(t.confirming, m.ch)
 		}
 	}
 	if c != nil {
-		c.sendConfirms(t.promised)
-		clear(t.promised)
-		t.promised = t.promised[:0]
+		c.sendConfirms(t.confirming)
+		clear(t.confirming)
+		t.confirming = t.confirming[:0]
 	}
 }
 
-// perform realises the effects of an operation on q. REQUIRES q.mu.
+// perform carries out the effects of an operation on q, replicates them, and updates q's timer and
+// statistics. REQUIRES q.mu.
 func (t *batch) perform(q *localQueue) {
 	t.enact(q)
 	if q.leader != nil {
@@ -429,10 +434,10 @@ func (t *batch) perform(q *localQueue) {
 	t.b.changes.touch(q)
 }
 
-// enact does what the effects ask for. REQUIRES q.mu.
+// enact writes the deliveries and store records that the effects call for. REQUIRES q.mu.
 func (t *batch) enact(q *localQueue) {
 	fx := &t.fx
-	t.handOut(q)
+	t.deliverAll(q)
 	q.core.EnforceLimits(t.now, fx)
 	t.unlock()
 	if len(fx.Persist) > 0 {
@@ -440,9 +445,9 @@ func (t *batch) enact(q *localQueue) {
 	}
 	gone := fx.Settled
 	if len(fx.DeadLetter) > 0 {
-		// Dead letters are logged in their new queues before they are logged as
-		// gone from this one: a crash in between repeats them.
-		gone = t.gatherLetters(q, fx)
+		// A dead letter is settled here only after its target queues have stored it, so a crash in
+		// between duplicates it.
+		gone = t.gatherDeadLetters(q, fx)
 	}
 	if len(gone) > 0 {
 		t.log.Settle(q.core.ID(), gone)

@@ -7,38 +7,37 @@ import (
 	"amqpd/store"
 )
 
-// batchMessage is one publish on its way to the queues. The bytes are borrowed
-// from the read buffer (or owned by a transaction or a dead letter) and are
-// valid until the batch is flushed.
+// batchMessage is a publish on its way to the queues. Its bytes are borrowed from the read buffer, or
+// owned by a transaction or a dead letter, and are valid until the batch is flushed.
 type batchMessage struct {
-	ch         *channel // the publisher; nil for a message of the broker's own
-	tag        uint64   // publisher's confirm tag; 0: none
-	env        []byte   // exchange and routing key, two short strings as on the wire
-	header     []byte   // content header payload
-	stored     []byte   // the same with its BCC header, for the queues; nil: it has none
-	body       []byte
-	ttl        int64 // per-message expiration, ms; -1 none
-	pos        store.Pos
-	priority   uint8
-	mandatory  bool
-	returnable bool        // see unconfirmed
-	persistent bool        // delivery mode 2
-	durable    bool        // goes to the log: one of its queues keeps it, see queueRef.keeps
-	logged     bool        // a durable queue entry was logged: the confirm waits
-	spare      bool        // the batch still owns the reference that storing gave it
-	shared     bool        // it has several queues: the batch keeps that reference until all have theirs
-	routed     bool        // some queue was there for it
-	refused    bool        // some queue refused it (reject-publish)
-	absent     bool        // it is refused because the node of its queue was not there to say: of the broker's own
-	elsewhere  bool        // another queue keeps it if it is refused: that of a transfer, or of a letter that goes at least once
-	again      bool        // a queue may have it already
-	remote     *remoteAcks // what other nodes say of it; nil: it goes to none
-	letter     *dead       // the dead letter that it is, nil otherwise
-	holds      int32       // elements of batch.held that are the message's: the last ones, until it is added
+	ch           *channel // the publisher, or nil for an internal message
+	tag          uint64   // confirm tag, or 0
+	env          []byte   // exchange and routing key, as two short strings
+	header       []byte   // content header payload
+	stored       []byte   // header with BCC, for the queues; nil if there is no BCC
+	body         []byte
+	ttl          int64 // per-message expiration in ms, or -1
+	pos          store.Pos
+	priority     uint8
+	mandatory    bool
+	returnable   bool        // see unconfirmed
+	persistent   bool        // delivery mode 2
+	durable      bool        // goes to disk; see queueRef.persists
+	logged       bool        // a durable queue entry was written, so the confirm waits for the store
+	spare        bool        // the batch still holds the reference from storing it
+	shared       bool        // it has several queues, so the batch keeps its reference until all have theirs
+	routed       bool        // it reached at least one queue
+	refused      bool        // it is nacked, for example by reject-publish
+	nodeDown     bool        // an internal message that is nacked because its queue's node is down
+	keptBySender bool        // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
+	redelivered  bool        // a queue may already have it
+	remote       *remoteAcks // acks from other nodes that it waits for, or nil
+	deadLetter   *deadLetter // set if it is a dead letter
+	holds        int32       // number of its entries in batch.held, which are the last ones until it is added
 }
 
-// takeTraits reads persistence, priority and expiration from the properties,
-// which were checked when the message was published.
+// takeTraits sets persistence, priority and expiration from the properties, which were checked at
+// publish, and returns the properties.
 func (m *batchMessage) takeTraits() amqp.Properties {
 	p := m.properties()
 	m.persistent, m.priority = p.DeliveryMode == 2, p.Priority
@@ -53,13 +52,13 @@ func (m *batchMessage) takeTraits() amqp.Properties {
 // properties returns the message's properties, which were checked when it was published.
 func (m *batchMessage) properties() amqp.Properties { return message.Properties(m.header) }
 
-// hideBCC takes the BCC header out of what clients see of a message that has one.
+// hideBCC removes the BCC header from the header that clients see, and keeps it in stored.
 func (m *batchMessage) hideBCC() {
 	m.stored = message.MarkBCC(m.header)
 	m.header = message.WithoutHeader(m.header, "BCC")
 }
 
-// forQueue is the content header that queues keep.
+// forQueue returns the content header to store.
 func (m *batchMessage) forQueue() []byte {
 	if m.stored != nil {
 		return m.stored
@@ -67,7 +66,7 @@ func (m *batchMessage) forQueue() []byte {
 	return m.header
 }
 
-// take fills in the bytes of a stored message, which goes into a queue as it is.
+// take sets the message's parts from a stored message that is enqueued unchanged.
 func (m *batchMessage) take(payload []byte) {
 	var secret bool
 	if m.env, m.header, m.body, secret = message.SplitWithBCC(payload); secret {
@@ -75,15 +74,15 @@ func (m *batchMessage) take(payload []byte) {
 	}
 }
 
-// handOut writes deliveries until no consumer takes any more. REQUIRES q.mu.
-func (t *batch) handOut(q *localQueue) {
+// deliverAll writes deliveries until no consumer can take more. REQUIRES q.mu.
+func (t *batch) deliverAll(q *localQueue) {
 	t.performDeliveries(q)
 	for len(q.behind) > 0 {
-		t.catchUp(q)
+		t.deliverMore(q)
 	}
 }
 
-// performDeliveries writes the deliveries gathered so far. REQUIRES q.mu.
+// performDeliveries writes the deliveries in the effects. REQUIRES q.mu.
 func (t *batch) performDeliveries(q *localQueue) {
 	if q.leader != nil && len(t.fx.Deliver) > 0 && t.b.isolated() {
 		for i := range t.fx.Deliver {
@@ -100,11 +99,10 @@ func (t *batch) performDeliveries(q *localQueue) {
 	}
 }
 
-// catchUp chooses and writes more for the consumers that wait for what was
-// chosen to be written, or that were to get what cannot be read. So the backlog of
-// a queue comes into an output bit by bit, and stops where that is full. REQUIRES
-// q.mu.
-func (t *batch) catchUp(q *localQueue) {
+// deliverMore wakes the consumers that paused until their chosen deliveries were written, or whose
+// message was unreadable. So a backlog enters an output in small steps, and stops when the output is
+// full. REQUIRES q.mu.
+func (t *batch) deliverMore(q *localQueue) {
 	t.behind, q.behind = q.behind, t.behind[:0]
 	for i, c := range t.behind {
 		if c.missed > 0 {
@@ -121,16 +119,16 @@ func (t *batch) catchUp(q *localQueue) {
 	}
 }
 
-// deliver writes one delivery to its consumer. REQUIRES q.mu.
+// deliver reads one message from the store and writes it to its consumer. REQUIRES q.mu.
 func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 	c := d.Consumer.Owner.(*consumer)
 	c.chosen--
 	payload, err := t.reader.Read(d.Pos)
 	if err != nil {
-		payload, err = q.heldOf(d.Seq, err)
+		payload, err = q.repairedCopy(d.Seq, err)
 	}
 	if err != nil {
-		c.unserved(d.Seq, q.undelivered(d, c.NoAck, err))
+		c.undo(d.Seq, q.undelivered(d, c.NoAck, err))
 		return
 	}
 	if d.Stays {
@@ -138,20 +136,20 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 	}
 	c.typical = max(len(payload), c.typical-c.typical/8)
 	env, header, body := message.Split(payload)
-	if q.counts && d.Count > 0 {
+	if q.countsDeliveries && d.Count > 0 {
 		header = message.WithDeliveryCount(header, d.Count)
 	}
 	t.write(q, c, d.Seq, d.Redelivered, env, header, body)
 }
 
-// passThrough writes a message from the read buffer to a consumer that
-// acknowledges automatically, without storing it. REQUIRES q.mu.
+// passThrough writes a message straight from the read buffer to a consumer with automatic
+// acknowledgement, without storing it. REQUIRES q.mu.
 func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 	c.chosen--
 	t.write(q, c, 0, false, m.env, m.header, m.body)
 }
 
-// write appends basic.deliver and its content to the consumer's output.
+// write assigns a delivery tag and encodes the delivery into the consumer's output.
 func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, env, header, body []byte) {
 	if q.vhost.traced.Load() {
 		t.b.tracing.delivered(c.ch, q, redelivered, env, header, body)
@@ -159,7 +157,7 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	o := &c.ch.c.out
 	t.lock(o)
 	if (o.closed || c.ch.ended) && !c.NoAck {
-		c.unsent = appendSeq(c.unsent, seq) // it comes back when the consumer leaves
+		c.unsent = appendSeq(c.unsent, seq) // requeued when the consumer leaves
 		return
 	}
 	var tag uint64

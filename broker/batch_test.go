@@ -14,7 +14,7 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 	q := b.classic(t, "q", nil)
 	w := newBatch(b)
 	w.tick()
-	const n = 3 * keptElements
+	const n = 3 * retainedCap
 	for range n { // as a transaction gathers them
 		w.add(&batchMessage{env: []byte{0, 1, 'q'}, header: plainHeader(0), ttl: -1}, []*queueRef{q.queueRef})
 	}
@@ -24,7 +24,7 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 	}
 	w.end()
 	for what, have := range map[string]int{"messages": cap(w.msgs), "links": cap(w.links), "positions": cap(w.released)} {
-		if have > keptElements {
+		if have > retainedCap {
 			t.Errorf("an empty batch has room for %d %s", have, what)
 		}
 	}
@@ -94,16 +94,16 @@ func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
 	w.add(&batchMessage{env: env, header: header, body: []byte("body"), ttl: -1}, []*queueRef{first.queueRef, second.queueRef})
 	w.tick()
 	first.publish(w, w.touched[0].first)
-	other := r.b.borrow()
+	other := r.b.acquire()
 	if n := first.purge(other); n != 1 {
 		t.Fatalf("purged %d", n)
 	}
-	r.b.giveBack(other)
+	r.b.release(other)
 	if !w.msgs[0].spare {
 		t.Error("the batch holds no reference while the second queue has none")
 	}
 	second.publish(w, w.touched[1].first)
-	w.outcomes()
+	w.reportOutcomes()
 	if w.msgs[0].pos == 0 {
 		t.Error("the message was not stored")
 	}

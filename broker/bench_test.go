@@ -37,7 +37,7 @@ func newRig(b testing.TB, o Options) *rig {
 	}})
 	r.c.deadline = time.NewTimer(time.Hour)
 	r.c.user.Name = "guest"
-	r.c.run(r.b.vhost("/"), itself)
+	r.c.run(r.b.vhost("/"), nodeActor)
 	r.do(b, amqp.ChannelOpen{}.Append(nil, 1))
 	b.Cleanup(r.finish)
 	return r
@@ -71,7 +71,7 @@ func (r *rig) drop() {
 	o.mu.Lock()
 	for _, c := range o.chunks {
 		o.size.Add(-int64(len(c)))
-		large.Put(c)
+		buffers.Put(c)
 	}
 	o.chunks = o.chunks[:0]
 	o.mu.Unlock()

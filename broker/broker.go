@@ -19,8 +19,8 @@ import (
 
 // Broker is one node.
 type Broker struct {
-	o       Options                 // as the broker was opened with
-	tuned   atomic.Pointer[Options] // o with what Tune has changed
+	initial Options                 // as the broker was opened with
+	options atomic.Pointer[Options] // o with what Tune has changed
 	id      string                  // of the node, for ever
 	log     *slog.Logger
 	store   *store.Store
@@ -47,10 +47,10 @@ type Broker struct {
 	stopping   bool                    // guarded by mu
 
 	// What clients wait for.
-	alarms  alarms
-	waiters waiters
-	unread  unread
-	replies sync.Map // reply address to *replyConsumer
+	alarms       alarms
+	waiters      waiters
+	outputBudget outputBudget
+	replies      sync.Map // reply address to *replyConsumer
 
 	// What happens to queues without a client.
 	timers     timers // deadlines of queues
@@ -67,31 +67,31 @@ type Broker struct {
 	transfers transfers
 
 	// The other nodes.
-	cluster    Cluster     // nil: the node runs alone
-	joined     atomic.Bool // it serves them
-	lacks      bool        // the disk may not have all that the node has said to have; set before it registers
-	isolation  isolation
-	paused     atomic.Bool // see pauseMinority; written under mu
-	incoming   incoming
-	forwarders forwarders
-	arrivals   arrivals
-	relays     relays
-	mirrors    mirrors
-	forgetful  [meta.MaxNodes + 1]atomic.Uint64 // the process of a node, by number, that the log says gave no history
+	cluster         Cluster     // nil: the node runs alone
+	joined          atomic.Bool // it serves them
+	mayHaveLostData bool        // the disk may not have all that the node has said to have; set before it registers
+	isolation       isolation
+	paused          atomic.Bool // see pauseMinority; written under mu
+	incoming        incoming
+	forwarders      forwarders
+	arrivals        arrivals
+	relays          relays
+	mirrors         mirrors
+	noHistoryFrom   [meta.MaxNodes + 1]atomic.Uint64 // the process of a node, by number, that the log says gave no history
 
 	// Figures, for views.
-	changes        changes // queues by their last change
-	ledger         ledger  // of the node
-	kinds          kindLedger
-	totalsCursor   totalsCursor
-	churn          churn
-	logins         logins
-	process        processStats
-	limits         atomic.Pointer[Limits]
-	damaged        atomic.Uint64 // messages dropped because they cannot be read back
-	lettersTaken   atomic.Uint64 // dead letters that their new queues have, of queues that wait for that
-	lettersWaiting atomic.Int64  // dead letters that wait in queues
-	watchers       watchers
+	changes              changes // queues by their last change
+	ledger               ledger  // of the node
+	kinds                kindLedger
+	totalsCursor         totalsCursor
+	churn                churn
+	logins               logins
+	process              processStats
+	limits               atomic.Pointer[Limits]
+	damaged              atomic.Uint64 // messages dropped because they cannot be read back
+	deadLettersConfirmed atomic.Uint64 // dead letters that their new queues have, of queues that wait for that
+	deadLettersWaiting   atomic.Int64  // dead letters that wait in queues
+	watchers             watchers
 
 	// The end.
 	readers    sync.WaitGroup // connections' readers
@@ -103,35 +103,35 @@ type Broker struct {
 	endWaits   context.CancelFunc // ends ending; may be called twice
 }
 
-// Open recovers the data directory and returns a broker that is ready to serve.
+// Open recovers the data directory and returns a broker that is ready to serve clients.
 func Open(o Options) (*Broker, error) {
 	o.defaults()
 	b := &Broker{
-		o: o, log: o.Log, state: meta.New(), done: make(chan struct{}), space: make(chan struct{}, 1), started: time.Now(),
+		initial: o, log: o.Log, state: meta.New(), done: make(chan struct{}), space: make(chan struct{}, 1), started: time.Now(),
 		vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
 		listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
 		incoming: incoming{conns: make(map[net.Conn]struct{})},
 	}
 	b.ending, b.endWaits = context.WithCancel(context.Background())
-	b.tuned.Store(&o)
+	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.init(b)
 	b.delays.init(b)
 	b.postponed.init(b)
 	b.tracing.init(b)
 	b.mirrors.init(b)
-	b.agreement, b.deletions.b, b.emptying.b, b.policyWork.b, b.forwarders.b, b.unread.b = alone{b}, b, b, b, b, b
+	b.agreement, b.deletions.b, b.emptying.b, b.policyWork.b, b.forwarders.b, b.outputBudget.b = localAgreement{b}, b, b, b, b, b
 	b.changes.epoch.Store(1)
 	b.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
 	b.auth = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
 	b.authorizer = auth.NewAuthorizer(directory{b.state})
 	var err error
-	b.store, err = store.Open(store.Options{Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory, DiskLeft: o.DiskLeft, Log: o.Log, OnDamage: lacksNow, Durable: b.durable, Space: b.spaceChanged, Fatal: o.Fatal, FS: o.FS})
+	b.store, err = store.Open(store.Options{Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory, DiskLeft: o.DiskLeft, Log: o.Log, OnDamage: markDataLoss, Durable: b.durable, Space: b.spaceChanged, Fatal: o.Fatal, FS: o.FS})
 	if err != nil {
 		return nil, err
 	}
 	b.id, b.mirrors.in.Log = b.store.Node(), b.store
-	b.tellSetAside()
+	b.logSetAside()
 	start := b.recover
 	if o.Join != nil {
 		start = b.join
@@ -150,22 +150,21 @@ func Open(o Options) (*Broker, error) {
 	return b, nil
 }
 
-// Tune changes options while the broker runs. ChannelMax, FrameMax, Heartbeat and
-// HandshakeTimeout are those of connections to come, MaxMessageSize that of channels
-// to come; TransientMemory, DiskLeft, ConsumerTimeout and what concerns logins are in
-// force at once. It passes over all others.
+// Tune changes options while the broker runs. ChannelMax, FrameMax, Heartbeat and HandshakeTimeout
+// apply to new connections, and MaxMessageSize to new channels. TransientMemory, DiskLeft,
+// ConsumerTimeout and the login options apply immediately. Options that need a restart are ignored.
 func (b *Broker) Tune(o Options) {
 	o.defaults()
-	b.tuned.Store(&o)
+	b.options.Store(&o)
 	b.auth.SetLoopbackUsers(o.LoopbackUsers)
 	b.store.SetLimits(o.TransientMemory, o.DiskLeft)
 	b.ticker.Reset(o.timeoutTick())
 }
 
-// ClusterID is the cluster's name that never changes.
+// ClusterID returns the cluster's internal ID, which never changes.
 func (b *Broker) ClusterID() string { return b.textParameter(meta.InternalClusterID, "") }
 
-// textParameter is the text of a global parameter, def where there is none.
+// textParameter returns the string value of a global parameter, or def if it is not set.
 func (b *Broker) textParameter(name, def string) string {
 	p, ok := b.state.View().GlobalParameter(name)
 	if !ok {
@@ -176,7 +175,7 @@ func (b *Broker) textParameter(name, def string) string {
 	return text
 }
 
-// ended tells whether the broker has stopped, for work that takes long.
+// ended reports whether the broker has stopped. Long-running work checks it.
 func (b *Broker) ended() bool {
 	select {
 	case <-b.done:
@@ -186,24 +185,24 @@ func (b *Broker) ended() bool {
 	}
 }
 
-// clock is the time in unix milliseconds.
+// clock returns the current time in unix milliseconds.
 func (b *Broker) clock() int64 { return time.Now().UnixMilli() }
 
-// borrow lends a batch to a goroutine that is no connection's reader.
-func (b *Broker) borrow() *batch {
+// acquire returns a pooled batch, for a goroutine that is not a connection's reader.
+func (b *Broker) acquire() *batch {
 	t := b.batches.Get().(*batch)
-	t.who = itself
+	t.who = nodeActor
 	t.tick()
 	return t
 }
 
-// giveBack finishes the work in t and takes it back.
-func (b *Broker) giveBack(t *batch) {
+// release ends a batch from acquire and returns it to the pool.
+func (b *Broker) release(t *batch) {
 	t.end()
 	b.batches.Put(t)
 }
 
-// awaitDurable blocks until the log is durable up to lsn.
+// awaitDurable blocks until the store is durable up to lsn.
 func (b *Broker) awaitDurable(lsn store.LSN) {
 	if lsn == 0 || b.store.Durable() >= lsn {
 		return
@@ -212,31 +211,31 @@ func (b *Broker) awaitDurable(lsn store.LSN) {
 	b.store.Wait(lsn)
 }
 
-// durable is told by the store how far the log is on disk.
+// durable is the store's callback after each commit.
 func (b *Broker) durable(upTo store.LSN) {
 	b.waiters.wake(upTo)
 	b.mirrors.durable()
 }
 
-// definedAt is the log's position behind all definitions that are in force.
+// definedAt returns the store position after the latest change of definitions.
 func (b *Broker) definedAt() store.LSN { return store.LSN(b.defined.Load()) }
 
-// vhost returns a virtual host, nil if there is none.
+// vhost returns the virtual host with the given name, or nil.
 func (b *Broker) vhost(name string) *vhost {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.vhosts[name]
 }
 
-// allVhosts lists the virtual hosts there are.
+// allVhosts lists the virtual hosts.
 func (b *Broker) allVhosts() []*vhost {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Collect(maps.Values(b.vhosts))
 }
 
-// Stop closes the listeners, tells every client (320), waits for them until ctx
-// is done, then closes the store. It is called once.
+// Stop closes the listeners, closes every client connection with 320, waits for the clients until ctx
+// is done, and closes the store. Call it only once.
 func (b *Broker) Stop(ctx context.Context) error {
 	b.mu.Lock()
 	b.stopping = true
@@ -262,8 +261,8 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.deletions.stop()
 	b.emptying.stop()
 	b.policyWork.stop()
-	b.forwarders.stop() // behind all that publishes
-	b.bringBack()
+	b.forwarders.stop() // after everything that publishes
+	b.requeueHeld()
 	b.mirrors.stop()
 	inTime()
 	if b.cluster != nil {
@@ -274,8 +273,8 @@ func (b *Broker) Stop(ctx context.Context) error {
 	return b.store.Close()
 }
 
-// abandon ends all waiting of a stop that takes too long. Waits for the disk end last, when no client and no
-// other node is left to be told what is not durable.
+// abandon interrupts all waits when Stop runs out of time. Waits for the disk are interrupted last,
+// when no client or other node is left that could get a confirm for data that is not durable.
 func (b *Broker) abandon() {
 	for _, c := range b.connections() {
 		c.hangUp()
@@ -285,9 +284,8 @@ func (b *Broker) abandon() {
 	b.store.Interrupt()
 }
 
-// worker does pieces of work that nobody waits for, one after the other, in a
-// goroutine that lives while there are some. They are left to it by goroutines that
-// must not wait, such as that of the timers.
+// worker runs background tasks in order, in a goroutine that exists only while there are tasks. It
+// takes work from goroutines that must not block, such as that of the timers.
 type worker struct {
 	b *Broker
 
@@ -298,7 +296,7 @@ type worker struct {
 	work    sync.WaitGroup
 }
 
-// add has f done soon, with a batch that is ended for it.
+// add queues f. The worker provides the batch and ends it.
 func (s *worker) add(f func(t *batch)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -312,10 +310,10 @@ func (s *worker) add(f func(t *batch)) {
 	}
 }
 
-// run does what there is.
+// run runs tasks until the queue is empty.
 func (s *worker) run() {
-	t := s.b.borrow()
-	defer s.b.giveBack(t)
+	t := s.b.acquire()
+	defer s.b.release(t)
 	for {
 		s.mu.Lock()
 		list := s.list
@@ -334,7 +332,7 @@ func (s *worker) run() {
 	}
 }
 
-// stop waits for the piece that is under way and leaves the rest.
+// stop waits for the tasks in progress and drops the rest.
 func (s *worker) stop() {
 	s.mu.Lock()
 	s.ended = true

@@ -15,51 +15,49 @@ import (
 	"amqpd/protocol"
 )
 
-// channel is one channel of a connection. The connection's reader owns every
-// field but those said to be guarded by the connection's output.mu, which
-// publishers that deliver to the channel use.
+// channel is one channel of a connection. The connection's reader owns all fields except those guarded
+// by output.mu, which goroutines that deliver to the channel also use.
 type channel struct {
 	c  *conn
 	id uint16
-	// closing: channel.close was sent, channel.close-ok is awaited; everything
-	// else is dropped.
+	// closing is set by Close. The channel's number stays in use until Free.
 	closing bool
 
 	lastTraits traitCache
-	lastQueue  string // most recently declared; what an empty queue name means
+	lastQueue  string // last queue declared, which an empty queue name refers to
 
 	confirms  confirms
 	published publishCounts
-	shown     shownState
-	tx        *transaction // nil unless tx.select was done
+	viewState viewState
+	tx        *transaction // nil outside transaction mode
 
 	consumers map[string]*consumer
-	remote    map[string]*relayChannel // consumers of queues of other nodes, by tag
-	stranded  map[string]*stranded     // consumers whose queues have no leader at the moment, by tag
-	line      []*consumer              // consumers in the order in which they are asked when the channel-wide limit has room
-	prefetch  uint16                   // limit for consumers that start from now on
-	limit     atomic.Int64             // channel-wide limit of basic.qos global=true; 0 none
-	counted   atomic.Int64             // deliveries outstanding that count against limit
+	remote    map[string]*relayChannel // consumers of queues on other nodes, by tag
+	stranded  map[string]*stranded     // consumers waiting for their queue's next leader, by tag
+	rotation  []*consumer              // local consumers, in the order in which they get room under limit
+	prefetch  uint16                   // limit for new consumers
+	limit     atomic.Int64             // channel-wide prefetch (basic.qos with global), or 0
+	counted   atomic.Int64             // unacknowledged deliveries that count against limit
 
-	unacked unacked  // guarded by output.mu
-	counts  Counters // guarded by output.mu; what publishing counts is in published
-	noted   Counters // guarded by output.mu: what the ledgers have
-	// notedConfirm is the same of publishes in confirm mode; guarded by output.mu.
-	notedConfirm uint64
-	// activeAt is when it was last seen to have done something, unix ms; guarded by
-	// output.mu.
+	unacked  unacked  // guarded by output.mu
+	counts   Counters // guarded by output.mu; publishes are counted in published
+	reported Counters // guarded by output.mu: counts already added to the totals
+	// reportedConfirm is the number of publishes in confirm mode already added to the totals. Guarded
+	// by output.mu.
+	reportedConfirm uint64
+	// activeAt is when the counts were last seen to change, in unix ms. Guarded by output.mu.
 	activeAt int64
 	mark     ackMark // guarded by output.mu
-	ended    bool    // guarded by output.mu: see fallSilent
+	ended    bool    // guarded by output.mu: see mute
 
-	reply *replyConsumer // direct reply-to consumer, nil without one
-	acks  []settled      // working memory of settlements
+	reply *replyConsumer // direct reply-to consumer, or nil
+	acks  []settled      // scratch space for settlements
 
-	got *source // of the last basic.get
+	lastGetSource *source // reused by consecutive basic.get calls
 }
 
-// ackMark is a sample of delivery progress for the consumer timeout: when the
-// oldest outstanding tag was first seen.
+// ackMark records when the oldest unacknowledged delivery tag was first seen, for the consumer
+// timeout.
 type ackMark struct {
 	tag uint64
 	at  time.Time
@@ -71,27 +69,27 @@ func newChannel(c *conn, id uint16) *channel {
 	return ch
 }
 
-// send appends a method on this channel.
+// send sends a method on this channel.
 func (ch *channel) send(m protocol.Method) { ch.c.Send(ch.id, m) }
 
 // closeWith closes the channel for an error that no method of the client caused.
 func (ch *channel) closeWith(e *amqp.Error) { ch.c.codec.CloseChannel(ch.id, e) }
 
-// dropChannel forgets a channel; its number may be used again.
+// dropChannel removes a closed channel, so that its number can be reused.
 func (c *conn) dropChannel(ch *channel) {
 	if c.channels[ch.id] != ch {
 		return
 	}
 	delete(c.channels, ch.id)
-	c.b.dismissChannels(c, 1)
+	c.b.releaseChannels(c, 1)
 	c.out.mu.Lock()
-	ch.noteLocked(c.vhost)
+	ch.reportLocked(c.vhost)
 	c.open = slices.DeleteFunc(c.open, func(o *channel) bool { return o == ch })
 	c.out.mu.Unlock()
 }
 
-// handler handles one method on an open channel. It is called with the
-// connection's batch ticked and empty.
+// handler runs one method on an open channel. The connection's batch is empty and has the current
+// time.
 type handler func(ch *channel, m amqp.Method) error
 
 // on adapts a function that takes one method type to a handler.
@@ -104,21 +102,21 @@ var handlers map[amqp.MethodID]handler
 
 func init() {
 	handlers = map[amqp.MethodID]handler{
-		amqp.MethodExchangeDeclare: informed(on((*channel).exchangeDeclare)),
-		amqp.MethodExchangeDelete:  informed(on((*channel).exchangeDelete)),
-		amqp.MethodExchangeBind:    informed(on((*channel).exchangeBind)),
-		amqp.MethodExchangeUnbind:  informed(on((*channel).exchangeUnbind)),
+		amqp.MethodExchangeDeclare: withCurrentDefinitions(on((*channel).exchangeDeclare)),
+		amqp.MethodExchangeDelete:  withCurrentDefinitions(on((*channel).exchangeDelete)),
+		amqp.MethodExchangeBind:    withCurrentDefinitions(on((*channel).exchangeBind)),
+		amqp.MethodExchangeUnbind:  withCurrentDefinitions(on((*channel).exchangeUnbind)),
 
-		amqp.MethodQueueDeclare: informed(on((*channel).queueDeclare)),
-		amqp.MethodQueueBind:    informed(on((*channel).queueBind)),
-		amqp.MethodQueuePurge:   answered(on((*channel).queuePurge)),
-		amqp.MethodQueueDelete:  informed(answered(on((*channel).queueDelete))),
-		amqp.MethodQueueUnbind:  informed(on((*channel).queueUnbind)),
+		amqp.MethodQueueDeclare: withCurrentDefinitions(on((*channel).queueDeclare)),
+		amqp.MethodQueueBind:    withCurrentDefinitions(on((*channel).queueBind)),
+		amqp.MethodQueuePurge:   retryOnNodeLoss(on((*channel).queuePurge)),
+		amqp.MethodQueueDelete:  withCurrentDefinitions(retryOnNodeLoss(on((*channel).queueDelete))),
+		amqp.MethodQueueUnbind:  withCurrentDefinitions(on((*channel).queueUnbind)),
 
 		amqp.MethodBasicQos:          on((*channel).basicQos),
-		amqp.MethodBasicConsume:      answered(on((*channel).basicConsume)),
-		amqp.MethodBasicCancel:       answered(on((*channel).basicCancel)),
-		amqp.MethodBasicGet:          answered(on((*channel).basicGet)),
+		amqp.MethodBasicConsume:      retryOnNodeLoss(on((*channel).basicConsume)),
+		amqp.MethodBasicCancel:       retryOnNodeLoss(on((*channel).basicCancel)),
+		amqp.MethodBasicGet:          retryOnNodeLoss(on((*channel).basicGet)),
 		amqp.MethodBasicRecoverAsync: on((*channel).basicRecoverAsync),
 		amqp.MethodBasicRecover:      on((*channel).basicRecover),
 		amqp.MethodBasicCredit:       on((*channel).basicCredit),
@@ -131,8 +129,8 @@ func init() {
 	}
 }
 
-// answer sends the reply of a method unless the client does not want it, once the
-// definitions that it was found by are durable.
+// answer sends the reply to a method, unless noWait is set. It first waits until the definitions that
+// the reply depends on are durable.
 func (ch *channel) answer(noWait bool, ok protocol.Method) error {
 	if !noWait {
 		ch.c.b.awaitDurable(ch.c.b.definedAt())
@@ -150,45 +148,46 @@ func stripLines(name string) string {
 	return strings.NewReplacer("\r", "", "\n", "").Replace(name)
 }
 
-// errQueueGone: the queue was deleted between its look-up and its use.
+// errQueueGone means that a queue was deleted between its lookup and its use.
 var errQueueGone = errors.New("queue is gone")
 
-// resource names a queue or exchange as error texts do.
+// resource names a queue or exchange in RabbitMQ's wording, for error texts.
 func resource(kind, vhost, name string) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, vhost)
 }
 
-// noQueue is 404 for a queue that is not there.
+// noQueue returns the 404 for a missing queue.
 func (c *conn) noQueue(id amqp.MethodID, name string) *amqp.Error {
 	return amqp.NotFound(id, "no %s", resource("queue", c.vhost.name, name))
 }
 
-// noExchange is 404 for an exchange that is not there.
+// noExchange returns the 404 for a missing exchange.
 func (c *conn) noExchange(id amqp.MethodID, name string) *amqp.Error {
 	return amqp.NotFound(id, "no %s", resource("exchange", c.vhost.name, name))
 }
 
-// vhostDeleted is 320 for a connection whose virtual host is gone (amqp-behaviour §1.8).
+// vhostDeleted returns the 320 for a connection whose virtual host was deleted (amqp-behaviour §1.8).
 func vhostDeleted(name string) *amqp.Error {
 	return amqp.ConnectionForced("vhost '%s' is deleted", name)
 }
 
-// queueLimit is 406 for a queue that would be one too many (amqp-behaviour §4.1).
+// queueLimit returns the 406 for a declare that exceeds a virtual host's queue limit (amqp-behaviour
+// §4.1).
 func queueLimit(id amqp.MethodID, vhost, name string, limit int64) *amqp.Error {
 	return amqp.PreconditionFailed(id, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, vhost, limit)
 }
 
-// refused turns an error of the definitions into what the client sees. A handler
-// looks before it changes something, but another client may have been faster; the
-// answer is the one that looking would have given. Other errors stay as they are.
-func refused(id amqp.MethodID, err error) error {
+// definitionsError converts an error of package meta to the error for the client, and returns other
+// errors unchanged. Handlers check before they propose, but another client may get in between. The
+// client then gets the error that the check would have given.
+func definitionsError(id amqp.MethodID, err error) error {
 	var e *meta.Error
 	if !errors.As(err, &e) {
 		return err
 	}
 	switch e.Err {
 	case meta.ErrNotFound:
-		if e.Kind == "vhost" { // the connection is about to be told the same
+		if e.Kind == "vhost" { // the connection is about to be closed with the same error
 			return vhostDeleted(e.Name)
 		}
 		return amqp.NotFound(id, "no %s", e.Object())
@@ -202,19 +201,19 @@ func refused(id amqp.MethodID, err error) error {
 		return amqp.AccessRefused(id, "operation not permitted on %s", e.Object())
 	case meta.ErrChanged:
 		return amqp.PreconditionFailed(id, "%s was changed by somebody else meanwhile", e.Object())
-	case meta.ErrInvalid: // such as arguments that nest too deep
+	case meta.ErrInvalid: // for example, arguments that are nested too deeply
 		return amqp.PreconditionFailed(id, "%s", e.Error())
 	}
 	return err
 }
 
-// locked is 405 for another connection's exclusive queue (amqp-behaviour §4.6).
+// locked returns the 405 for another connection's exclusive queue (amqp-behaviour §4.6).
 func locked(id amqp.MethodID, q *queueRef) *amqp.Error {
 	return amqp.ResourceLocked(id, "cannot obtain exclusive access to locked %s. It could be originally declared on "+
 		"another connection or the exclusive property value does not match that of the original declaration.", q.resource())
 }
 
-// argumentError is what the client sees of a bad argument.
+// argumentError converts an invalid argument to the error for the client.
 func argumentError(id amqp.MethodID, ae *policy.ArgumentError, resource string) *amqp.Error {
 	if ae.Code == amqp.CodeInternalError {
 		return amqp.InternalError()
@@ -222,8 +221,9 @@ func argumentError(id amqp.MethodID, ae *policy.ArgumentError, resource string) 
 	return amqp.NewError(ae.Code, id, "%s", ae.Text(resource))
 }
 
-// undecided is why the cluster did not decide on a change, nil if err says something else.
-func undecided(err error) error {
+// commitFailure returns the reason why the cluster could not commit a change, or nil if err is some
+// other error.
+func commitFailure(err error) error {
 	for _, why := range []error{cluster.ErrNoLeader, cluster.ErrUnknown} {
 		if errors.Is(err, why) {
 			return why
@@ -232,14 +232,14 @@ func undecided(err error) error {
 	return nil
 }
 
-// publishCounts count what a channel published. Its connection's reader writes
-// them, once per batch; anybody reads.
+// publishCounts counts a channel's publishes. The connection's reader writes them once per batch, and
+// any goroutine may read them.
 type publishCounts struct {
 	all, confirm, returned, dropped atomic.Uint64
 }
 
-// add notes n publishes, whether to be confirmed or not, of which some found no
-// queue.
+// add counts n publishes, including the unroutable ones that were returned or dropped. confirm means
+// that the channel is in confirm mode.
 func (p *publishCounts) add(n, returned, dropped uint64, confirm bool) {
 	p.all.Store(p.all.Load() + n)
 	if confirm {
@@ -253,24 +253,24 @@ func (p *publishCounts) add(n, returned, dropped uint64, confirm bool) {
 	}
 }
 
-// tally is what a batch routed from one exchange and did not tell it yet.
+// tally accumulates a batch's counts for one exchange, to save an atomic add per message.
 type tally struct {
 	into    *exchangeCounter
 	in, out uint64
 }
 
-// countRouted notes a publish to an exchange that leads to so many queues.
+// countRouted counts a publish to an exchange that reached the given number of queues.
 func (t *batch) countRouted(into *exchangeCounter, queues int) {
 	if t.tally.into != into {
-		t.tellExchange()
+		t.flushTally()
 		t.tally.into = into
 	}
 	t.tally.in++
 	t.tally.out += uint64(queues)
 }
 
-// tellExchange adds the tally to its exchange.
-func (t *batch) tellExchange() {
+// flushTally adds the tally to its exchange's counter.
+func (t *batch) flushTally() {
 	y := &t.tally
 	if y.in == 0 {
 		return
@@ -282,10 +282,10 @@ func (t *batch) tellExchange() {
 	y.in, y.out = 0, 0
 }
 
-// countPublished tells the exchange, and the publishers' channels what the batch
-// has published, once for each stretch of messages of one channel.
+// countPublished updates the counters of the exchange and of the publishing channels, once per run of
+// messages from one channel.
 func (t *batch) countPublished() {
-	t.tellExchange()
+	t.flushTally()
 	for i := 0; i < len(t.msgs); {
 		ch, first := t.msgs[i].ch, i
 		var returned, dropped uint64
@@ -304,8 +304,7 @@ func (t *batch) countPublished() {
 	}
 }
 
-// countsLocked is what the channel has counted since it was opened. REQUIRES
-// output.mu.
+// countsLocked returns the channel's counters. REQUIRES output.mu.
 func (ch *channel) countsLocked() Counters {
 	c, p := ch.counts, &ch.published
 	c[Publish], c[ReturnUnroutable], c[DropUnroutable] = p.all.Load(), p.returned.Load(), p.dropped.Load()
@@ -314,7 +313,7 @@ func (ch *channel) countsLocked() Counters {
 	return c
 }
 
-// countEmpty counts a basic.get that found nothing.
+// countEmpty counts a basic.get on an empty queue.
 func (ch *channel) countEmpty() {
 	o := &ch.c.out
 	o.mu.Lock()
@@ -322,49 +321,49 @@ func (ch *channel) countEmpty() {
 	o.mu.Unlock()
 }
 
-// shownState is what views see of the fields that the connection's reader owns,
-// in two words that are written only when they change.
-type shownState struct {
+// viewState mirrors the reader-owned fields that views need. It is packed into two atomic words that
+// are written only when they change.
+type viewState struct {
 	modes       atomic.Uint64 // consumers<<32 | prefetch<<8 | flags
 	uncommitted atomic.Uint64 // messages<<32 | settlements
 }
 
-// The flags of shownState.modes.
+// The flags in viewState.modes.
 const (
-	shownConfirm = 1 << iota
-	shownTx
-	shownClosing
+	viewConfirm = 1 << iota
+	viewTx
+	viewClosing
 )
 
-// show lets views see what a method changed. The reader calls it.
-func (ch *channel) show() {
+// updateView copies the channel's state to viewState. Only the reader calls it.
+func (ch *channel) updateView() {
 	modes := uint64(len(ch.consumers)+len(ch.remote)+len(ch.stranded))<<32 | uint64(ch.prefetch)<<8
 	var uncommitted uint64
 	if ch.confirms.selected {
-		modes |= shownConfirm
+		modes |= viewConfirm
 	}
 	if ch.tx != nil {
-		modes |= shownTx
+		modes |= viewTx
 		uncommitted = uint64(len(ch.tx.messages))<<32 | uint64(len(ch.tx.settled))
 	}
 	if ch.closing {
-		modes |= shownClosing
+		modes |= viewClosing
 	}
-	if s := &ch.shown; s.modes.Load() != modes {
+	if s := &ch.viewState; s.modes.Load() != modes {
 		s.modes.Store(modes)
 	}
-	if s := &ch.shown; s.uncommitted.Load() != uncommitted {
+	if s := &ch.viewState; s.uncommitted.Load() != uncommitted {
 		s.uncommitted.Store(uncommitted)
 	}
 }
 
-// fill copies what is shown to v.
-func (s *shownState) fill(v *ChannelView) {
+// fill unpacks the state into v.
+func (s *viewState) fill(v *ChannelView) {
 	modes, uncommitted := s.modes.Load(), s.uncommitted.Load()
-	v.Confirm, v.Transactional = modes&shownConfirm != 0, modes&shownTx != 0
+	v.Confirm, v.Transactional = modes&viewConfirm != 0, modes&viewTx != 0
 	v.Consumers, v.Prefetch = int(modes>>32), int(modes>>8&0xffff)
 	v.UncommittedMessages, v.UncommittedAcks = int(uncommitted>>32), int(uint32(uncommitted))
-	if modes&shownClosing != 0 {
+	if modes&viewClosing != 0 {
 		v.State = "closing"
 	}
 }

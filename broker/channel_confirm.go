@@ -9,36 +9,33 @@ import (
 	"amqpd/store"
 )
 
-// confirmRun is a run of publishes whose outcome is the same: every tag after
-// the run before it, up to and including upTo.
+// confirmRun is a run of publishes with the same outcome. It covers the tags after the previous run,
+// up to and including upTo.
 type confirmRun struct {
 	upTo   uint64
-	lsn    store.LSN   // durable position that the run waits for; 0: none
-	remote *remoteAcks // what other nodes are to say of it first; nil: nothing
+	lsn    store.LSN   // store position that must be durable first, or 0
+	remote *remoteAcks // acks from other nodes that must arrive first, or nil
 	nack   bool
 }
 
-// confirms is what one channel has promised its publisher. Outcomes leave in
-// publish order, coalesced with multiple=true, each after the basic.return of
-// its message (amqp-behaviour §5.2).
+// confirms holds a channel's pending publisher confirms. They are sent in publish order, combined into
+// runs, and each after the basic.return of its message (amqp-behaviour §5.2).
 type confirms struct {
-	// selected and published are owned by the reader: confirm mode is on, and
-	// the tag of the last publish since.
+	// The reader owns selected, which means confirm mode, and published, the tag of the last publish.
 	selected  bool
 	published uint64
 
-	pending []confirmRun // guarded by output.mu; upTo ascends, lsn never falls
-	sent    uint64       // guarded by output.mu: the last tag that was answered
+	pending []confirmRun // guarded by output.mu; upTo increases, and lsn never decreases
+	sent    uint64       // guarded by output.mu: last tag confirmed or nacked
 	waits   bool         // guarded by output.mu: the channel is in conn.awaiting
-	turned  []uint64     // guarded by output.mu: tags that other nodes refused, ascending
+	nacked  []uint64     // guarded by output.mu: tags that other nodes nacked, in order
 
-	// Guarded by output.mu, for statistics: publishes that were confirmed, and
-	// those that were refused.
+	// Numbers of confirmed and nacked publishes, for statistics. Guarded by output.mu.
 	acked, refused uint64
 }
 
-// add notes the outcome of the publishes up to tag upTo. A run behind one that
-// waits for the log waits at least as long. REQUIRES output.mu.
+// add records the outcome of the publishes up to tag upTo. A run waits for the store at least as long
+// as the run before it. REQUIRES output.mu.
 func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *remoteAcks) {
 	if k := len(c.pending); k > 0 {
 		last := &c.pending[k-1]
@@ -51,32 +48,32 @@ func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *remoteAcks
 	c.pending = append(c.pending, confirmRun{upTo: upTo, lsn: lsn, nack: nack, remote: remote})
 }
 
-// certain tells whether the run's outcome may be told.
-func (r *confirmRun) certain(durable store.LSN) bool { return r.lsn <= durable && r.remote.over() }
+// ready reports whether the run's outcome may be sent.
+func (r *confirmRun) ready(durable store.LSN) bool { return r.lsn <= durable && r.remote.complete() }
 
-// emit appends acks and nacks for the runs that are certain to b, on channel ch, when
-// the log is durable up to durable. REQUIRES output.mu.
+// emit encodes the acks and nacks for channel ch that are ready once the store is durable up to
+// durable, and appends them to b. REQUIRES output.mu.
 func (c *confirms) emit(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
 	n := 0
-	for ; n < len(c.pending) && c.pending[n].certain(durable); n++ {
+	for ; n < len(c.pending) && c.pending[n].ready(durable); n++ {
 		run := c.pending[n]
-		for len(c.turned) > 0 && c.turned[0] <= run.upTo {
-			b = c.tell(b, enc, ch, c.turned[0]-1, run.nack)
-			b = c.tell(b, enc, ch, c.turned[0], true)
-			c.turned = c.turned[1:]
+		for len(c.nacked) > 0 && c.nacked[0] <= run.upTo {
+			b = c.appendOutcome(b, enc, ch, c.nacked[0]-1, run.nack)
+			b = c.appendOutcome(b, enc, ch, c.nacked[0], true)
+			c.nacked = c.nacked[1:]
 		}
-		if n+1 < len(c.pending) && c.pending[n+1].nack == run.nack && c.pending[n+1].certain(durable) {
+		if n+1 < len(c.pending) && c.pending[n+1].nack == run.nack && c.pending[n+1].ready(durable) {
 			continue
 		}
-		b = c.tell(b, enc, ch, run.upTo, run.nack)
+		b = c.appendOutcome(b, enc, ch, run.upTo, run.nack)
 	}
 	c.pending = append(c.pending[:0], c.pending[n:]...)
 	return b
 }
 
-// tell appends the outcome of all publishes up to tag upTo that have none yet.
-// REQUIRES output.mu.
-func (c *confirms) tell(b []byte, enc protocol.Encoder, ch uint16, upTo uint64, nack bool) []byte {
+// appendOutcome appends one ack or nack for all unanswered publishes up to tag upTo. REQUIRES
+// output.mu.
+func (c *confirms) appendOutcome(b []byte, enc protocol.Encoder, ch uint16, upTo uint64, nack bool) []byte {
 	if upTo <= c.sent {
 		return b
 	}
@@ -90,15 +87,15 @@ func (c *confirms) tell(b []byte, enc protocol.Encoder, ch uint16, upTo uint64, 
 	return b
 }
 
-// turn notes that another node has refused a publish. REQUIRES output.mu.
-func (c *confirms) turn(tag uint64) {
-	if i, known := slices.BinarySearch(c.turned, tag); !known {
-		c.turned = slices.Insert(c.turned, i, tag)
+// nack records that another node nacked a publish. REQUIRES output.mu.
+func (c *confirms) nack(tag uint64) {
+	if i, known := slices.BinarySearch(c.nacked, tag); !known {
+		c.nacked = slices.Insert(c.nacked, i, tag)
 	}
 }
 
-// sendConfirms sends what is certain by now for the channels of one batch and
-// lets the rest wait for the log. REQUIRES output.mu of c.
+// sendConfirms writes the confirms that are ready on the given channels, and lists the channels that
+// still wait. REQUIRES c's output.mu.
 func (c *conn) sendConfirms(chs []*channel) {
 	durable := c.b.store.Durable()
 	for _, ch := range chs {
@@ -107,8 +104,7 @@ func (c *conn) sendConfirms(chs []*channel) {
 	}
 }
 
-// await lists ch with the channels that wait for the log as long as it has
-// outcomes to tell. REQUIRES output.mu of c.
+// await keeps ch in c.awaiting for as long as it has pending confirms. REQUIRES c's output.mu.
 func (c *conn) await(ch *channel) {
 	waits := len(ch.confirms.pending) > 0
 	switch {
@@ -120,20 +116,19 @@ func (c *conn) await(ch *channel) {
 	ch.confirms.waits = waits
 }
 
-// fallSilent ends what others send on a channel that ends: replies, cancellations, and
-// the confirms that it has promised. Its number may be in use again when they come.
-// REQUIRES output.mu.
-func (ch *channel) fallSilent() {
+// mute stops other goroutines from sending replies, cancels and confirms on a closing channel, because
+// its number may have been reused by then. REQUIRES output.mu.
+func (ch *channel) mute() {
 	ch.ended = true
-	ch.confirms.pending, ch.confirms.turned = nil, nil
+	ch.confirms.pending, ch.confirms.nacked = nil, nil
 	ch.c.await(ch)
 }
 
-// confirmRoom is room for a few acks and nacks.
+// confirmRoom is enough output space, in bytes, for a few acks and nacks.
 const confirmRoom = 128
 
-// awaitLog registers c for the next commit if it has confirms that wait.
-// The reader calls it after a batch, without locks.
+// awaitLog registers c for the store's next commit if it has pending confirms. The reader calls it
+// after a batch, without locks.
 func (c *conn) awaitLog() {
 	first, waits := c.firstAwaited()
 	if !waits {
@@ -141,13 +136,13 @@ func (c *conn) awaitLog() {
 	}
 	c.b.waiters.add(c)
 	if durable := c.b.store.Durable(); durable >= first {
-		c.confirmDurable(durable) // the commit came before the registration
+		c.confirmDurable(durable) // the commit finished before the registration
 		return
 	}
 	c.b.store.Kick()
 }
 
-// firstAwaited returns the lowest position that a confirm of c waits for.
+// firstAwaited returns the lowest store position that one of c's confirms waits for.
 func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
@@ -159,8 +154,8 @@ func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
 	return lsn, waits
 }
 
-// confirmDurable sends the confirms that durable covers. The committer calls
-// it, and the reader when the log was faster than its registration.
+// confirmDurable sends the confirms that are ready once the store is durable up to durable. It is
+// called by the store's committer, by the last ack from another node, or by the reader.
 func (c *conn) confirmDurable(durable store.LSN) {
 	o := &c.out
 	o.mu.Lock()
@@ -184,14 +179,14 @@ func (c *conn) confirmDurable(durable store.LSN) {
 	}
 }
 
-// waiters are the connections that confirm when the log is durable further on.
+// waiters lists the connections whose confirms wait for the store's next commit.
 type waiters struct {
 	mu    sync.Mutex
 	conns []*conn
 	spare []*conn
 }
 
-// add registers c for the next commit; c.waiting keeps it from being there twice.
+// add registers c for the next commit, unless it is already registered.
 func (w *waiters) add(c *conn) {
 	if c.waiting.Swap(true) {
 		return
@@ -201,8 +196,7 @@ func (w *waiters) add(c *conn) {
 	w.mu.Unlock()
 }
 
-// wake lets every waiting connection confirm what durable covers. The
-// committer calls it, one call at a time.
+// wake sends the ready confirms of every waiting connection. Only the committer calls it.
 func (w *waiters) wake(durable store.LSN) {
 	w.mu.Lock()
 	conns := w.conns
@@ -218,8 +212,8 @@ func (w *waiters) wake(durable store.LSN) {
 	w.mu.Unlock()
 }
 
-// confirmSelect starts publisher confirms; the first publish after the first
-// select is number 1 (amqp-behaviour §5.2).
+// confirmSelect turns on publisher confirms. The first publish after the first select has tag 1
+// (amqp-behaviour §5.2).
 func (ch *channel) confirmSelect(m *amqp.ConfirmSelect) error {
 	if ch.tx != nil {
 		return amqp.PreconditionFailed(amqp.MethodConfirmSelect, "cannot switch from tx to confirm mode")

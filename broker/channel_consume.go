@@ -12,7 +12,7 @@ import (
 	"amqpd/queue"
 )
 
-// basicQos sets the limits of outstanding deliveries (amqp-behaviour §2.1).
+// basicQos sets the prefetch limits (amqp-behaviour §2.1).
 func (ch *channel) basicQos(m *amqp.BasicQos) error {
 	if m.PrefetchSize != 0 {
 		return amqp.NotImplemented(amqp.MethodBasicQos, "prefetch_size!=0 (%d)", m.PrefetchSize)
@@ -26,13 +26,13 @@ func (ch *channel) basicQos(m *amqp.BasicQos) error {
 	}
 	ch.limitAll(limit)
 	for rc := range ch.relayChannels() {
-		rc.tellLimits(rc.prefetch)
+		rc.syncPrefetch(rc.prefetch)
 	}
 	return nil
 }
 
-// limitAll sets the limit shared by all consumers of the channel; 0 removes it.
-// Outstanding deliveries count at once, those of basic.get included.
+// limitAll sets the channel-wide prefetch limit, or removes it if limit is 0. Existing unacknowledged
+// deliveries count immediately, including those from basic.get.
 func (ch *channel) limitAll(limit int64) {
 	old := ch.limit.Swap(limit)
 	if old > 0 && (limit == 0 || limit > old) {
@@ -70,7 +70,7 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	if ae := policy.CheckConsumerArguments(q.kind, m.Arguments); ae != nil {
 		return argumentError(id, ae, q.resource())
 	}
-	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.relayed { // a relay's consumer may be older than the limit
+	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.relayed { // a relayed consumer may predate the limit
 		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
 	}
 	for here := ch.find(q); here != nil; here = ch.find(q) {
@@ -81,8 +81,8 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	return ch.consumeRemote(q, m, ch.prefetch)
 }
 
-// subscribe adds the consumer to its queue. consume-ok stands in the output
-// before the first delivery, since the queue appends to the same output.
+// subscribe adds a consumer to a local queue. consume-ok is written under the queue's lock, so it
+// precedes the first delivery.
 func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
 	k.source = source{queue: q, consumer: k, counted: !m.NoAck && q.kind != policy.Quorum}
@@ -101,7 +101,7 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 		ch.consumers = make(map[string]*consumer)
 	}
 	ch.consumers[k.Tag] = k
-	ch.line = append(ch.line, k)
+	ch.rotation = append(ch.rotation, k)
 	o := &ch.c.out
 	o.mu.Lock()
 	ch.c.consumers = append(ch.c.consumers, k)
@@ -125,10 +125,11 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 	return ch.c.noQueue(amqp.MethodBasicConsume, q.name)
 }
 
-// quorumPrefetch is what no limit means on a quorum queue (amqp-behaviour §2.1).
+// quorumPrefetch is the prefetch of a quorum queue's consumer that has set no limit (amqp-behaviour
+// §2.1).
 const quorumPrefetch = 2000
 
-// basicCancel ends a consumer; an unknown tag is fine.
+// basicCancel cancels a consumer. An unknown tag is not an error.
 func (ch *channel) basicCancel(m *amqp.BasicCancel) error {
 	if ch.remote[m.ConsumerTag] != nil {
 		return ch.cancelRemote(m)
@@ -148,7 +149,7 @@ func (ch *channel) basicCancel(m *amqp.BasicCancel) error {
 	return nil
 }
 
-// basicGet takes one message.
+// basicGet fetches one message.
 func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	name, err := ch.queueName(amqp.MethodBasicGet, m.Queue)
 	if err != nil {
@@ -174,8 +175,7 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	return nil
 }
 
-// gettable finds a queue that the channel's user may get messages from
-// (amqp-behaviour §5.3).
+// gettable returns a queue that the channel's user may use basic.get on (amqp-behaviour §5.3).
 func (ch *channel) gettable(name string) (*queueRef, error) {
 	const id = amqp.MethodBasicGet
 	q, err := ch.readable(id, name)
@@ -189,15 +189,14 @@ func (ch *channel) gettable(name string) (*queueRef, error) {
 	return q, nil
 }
 
-// getOk writes the answer to basic.get. The queue's lock is held. It is false
-// where the message cannot be read.
+// getOk writes the reply to basic.get. It returns false if the message is unreadable. REQUIRES q.mu.
 func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, remaining int) bool {
-	payload, ok := q.readGot(t, &d, noAck)
+	payload, ok := q.readForGet(t, &d, noAck)
 	if !ok {
 		return false
 	}
 	env, header, body := message.Split(payload)
-	if q.counts {
+	if q.countsDeliveries {
 		header = message.WithDeliveryCount(header, d.Count)
 	}
 	if q.vhost.traced.Load() {
@@ -224,19 +223,19 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		Tag:     tag, Left: uint32(remaining), Redelivered: d.Redelivered,
 	}
 	ch.writeDelivery(&t.delivery)
-	ch.c.owed += len(payload) + deliverOverhead
+	ch.c.replyBytes += len(payload) + deliverOverhead
 	return true
 }
 
-// getSource is the source of deliveries that basic.get takes from q. Only the last one
-// is kept to be used again. Messages that basic.get takes under a channel-wide limit do
-// not count against it; those that it took before do (amqp-behaviour §2.1).
+// getSource returns the source for a basic.get on q, reusing the last one if possible. A message
+// fetched while a channel-wide limit is set does not count against it, but one fetched earlier does
+// (amqp-behaviour §2.1).
 func (ch *channel) getSource(q *localQueue) *source {
 	counted := ch.limit.Load() == 0
-	if ch.got == nil || ch.got.queue != q || ch.got.counted != counted {
-		ch.got = &source{queue: q, counted: counted}
+	if ch.lastGetSource == nil || ch.lastGetSource.queue != q || ch.lastGetSource.counted != counted {
+		ch.lastGetSource = &source{queue: q, counted: counted}
 	}
-	return ch.got
+	return ch.lastGetSource
 }
 
 func (ch *channel) basicRecoverAsync(m *amqp.BasicRecoverAsync) error {
@@ -251,8 +250,8 @@ func (ch *channel) basicRecover(m *amqp.BasicRecover) error {
 	return nil
 }
 
-// recover requeues everything outstanding on the channel, in order. Deliveries
-// that an open transaction has settled are not outstanding.
+// recover requeues the channel's unacknowledged deliveries in order, except those that an open
+// transaction has settled.
 func (ch *channel) recover(id amqp.MethodID, requeue bool) error {
 	if !requeue {
 		return amqp.NotImplemented(id, "requeue=false")
@@ -261,9 +260,8 @@ func (ch *channel) recover(id amqp.MethodID, requeue bool) error {
 	return nil
 }
 
-// basicCredit lets a consumer that was started with x-credit have more
-// deliveries (amqp-behaviour §12). With drain, credit that the queue cannot use
-// now is taken away and reported.
+// basicCredit sets the credit of a consumer that was started with x-credit (amqp-behaviour §12). With
+// drain, credit that the queue cannot use immediately is removed and reported.
 func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
 	if rc := ch.remote[m.ConsumerTag]; rc != nil {
 		_, err := rc.call(m, true)
@@ -287,22 +285,21 @@ func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
 	return nil
 }
 
-// watchConsumers looks for deliveries that wait too long for their settlement.
+// watchConsumers is the goroutine that enforces the consumer timeout.
 func (b *Broker) watchConsumers() {
 	for {
 		select {
 		case <-b.done:
 			return
 		case now := <-b.ticker.C:
-			if b.tuned.Load().ConsumerTimeout > 0 {
+			if b.options.Load().ConsumerTimeout > 0 {
 				b.checkConsumers(now)
 			}
 		}
 	}
 }
 
-// checkConsumers asks the reader of each connection with overdue deliveries to
-// close their channels.
+// checkConsumers makes each connection's reader close its channels that have overdue deliveries.
 func (b *Broker) checkConsumers(now time.Time) {
 	late := make(map[*conn][]*channel)
 	for _, c := range b.connections() {
@@ -310,14 +307,13 @@ func (b *Broker) checkConsumers(now time.Time) {
 			late[c] = chs
 		}
 	}
-	for c, chs := range late { // they end together: none is served any more
-		c.tell(func() { c.timeOut(chs) })
+	for c, chs := range late { // all were retired first, so none gets the messages that another requeues
+		c.post(func() { c.timeOut(chs) })
 	}
 }
 
-// overdue returns the channels whose oldest outstanding delivery has been the
-// oldest for longer than the timeout, sampled at each tick (amqp-behaviour §5.6).
-// Their consumers get nothing more.
+// overdue returns the channels whose oldest unacknowledged delivery has not changed for the timeout,
+// as sampled at each tick (amqp-behaviour §5.6). It retires their consumers.
 func (c *conn) overdue(now time.Time) (late []*channel) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
@@ -327,7 +323,7 @@ func (c *conn) overdue(now time.Time) (late []*channel) {
 			ch.mark = ackMark{}
 		case ch.mark.at.IsZero() || ch.mark.tag != ch.unacked.oldest():
 			ch.mark = ackMark{tag: ch.unacked.oldest(), at: now}
-		case now.Sub(ch.mark.at) >= c.b.tuned.Load().ConsumerTimeout:
+		case now.Sub(ch.mark.at) >= c.b.options.Load().ConsumerTimeout:
 			late = append(late, ch)
 		}
 	}
@@ -339,13 +335,13 @@ func (c *conn) overdue(now time.Time) (late []*channel) {
 	return late
 }
 
-// timeOut closes channels that do not acknowledge. The reader runs it.
+// timeOut closes channels for a consumer timeout. Only the reader calls it.
 func (c *conn) timeOut(late []*channel) {
 	late = slices.DeleteFunc(late, func(ch *channel) bool { return ch.closing || c.channels[ch.id] != ch })
 	c.endChannels(late...)
 	for _, ch := range late {
 		ch.closeWith(amqp.PreconditionFailed(0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
 			"This timeout value can be configured, see consumers doc guide to learn more",
-			ch.id, c.b.tuned.Load().ConsumerTimeout.Milliseconds()))
+			ch.id, c.b.options.Load().ConsumerTimeout.Milliseconds()))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"amqpd/policy"
 )
 
-// exchangeDeclare makes an exchange or checks one; the order of checks is that
-// of amqp-behaviour §3.2.
+// exchangeDeclare creates an exchange or checks an existing one. The checks run in the order of
+// amqp-behaviour §3.2.
 func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 	const id = amqp.MethodExchangeDeclare
 	c := ch.c
@@ -22,7 +22,7 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 		if _, ok := c.vhost.router.Exchange(name); !ok {
 			return c.noExchange(id, name)
 		}
-		c.b.spread()
+		c.b.awaitPeers()
 		return ch.answer(m.NoWait, &amqp.ExchangeDeclareOk{})
 	}
 	x := exchange.Exchange{
@@ -43,7 +43,7 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 			if e := exchange.Equivalent(have, x, c.vhost.name); e != nil {
 				return e
 			}
-			c.b.spread()
+			c.b.awaitPeers()
 			return ch.answer(m.NoWait, &amqp.ExchangeDeclareOk{})
 		}
 		err := ch.newExchange(x)
@@ -57,7 +57,8 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 	}
 }
 
-// newExchange checks and makes an exchange that was not there a moment ago.
+// newExchange validates and creates an exchange. It returns meta.ErrExists if another client was
+// faster.
 func (ch *channel) newExchange(x exchange.Exchange) error {
 	const id = amqp.MethodExchangeDeclare
 	c := ch.c
@@ -88,7 +89,7 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	}})
 }
 
-// exchangeDelete deletes; a missing exchange is fine (amqp-behaviour §3.3).
+// exchangeDelete deletes an exchange. A missing exchange is not an error (amqp-behaviour §3.3).
 func (ch *channel) exchangeDelete(m *amqp.ExchangeDelete) error {
 	const id = amqp.MethodExchangeDelete
 	c := ch.c
@@ -154,8 +155,8 @@ func (ch *channel) queueUnbind(m *amqp.QueueUnbind) error {
 	return ch.answer(false, &amqp.QueueUnbindOk{})
 }
 
-// queueBinding fills in the last declared queue: for an empty name, and for an
-// empty key with it (amqp-behaviour §3.4).
+// queueBinding builds a queue binding. An empty queue name means the last declared queue, and so does
+// an empty key that comes with it (amqp-behaviour §3.4).
 func (ch *channel) queueBinding(id amqp.MethodID, name, source, key string, args amqp.Table) (meta.Binding, error) {
 	full, err := ch.queueName(id, name)
 	if err != nil {
@@ -169,8 +170,7 @@ func (ch *channel) queueBinding(id amqp.MethodID, name, source, key string, args
 	}, nil
 }
 
-// bind adds a binding to a queue or an exchange, in the order of checks of
-// amqp-behaviour §3.4.
+// bind adds a binding to a queue or exchange. The checks run in the order of amqp-behaviour §3.4.
 func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 	c := ch.c
 	b.Vhost = c.vhost.name
@@ -178,7 +178,7 @@ func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 		return e
 	}
 	source, ok := c.vhost.router.Exchange(b.Source)
-	if !ok { // one that another client makes now would not be asked what it binds
+	if !ok { // fail now: an exchange created later would skip the validation below
 		return c.noExchange(id, b.Source)
 	}
 	if err := exchange.ValidateBinding(source, toBinding(&b), id); err != nil {
@@ -192,7 +192,7 @@ func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 	return c.b.change(c.batch, meta.Bind{Binding: b})
 }
 
-// unbind removes a binding; one that is not there, or whose ends are not, is fine.
+// unbind removes a binding. A missing binding, source or destination is not an error.
 func (ch *channel) unbind(id amqp.MethodID, b meta.Binding) error {
 	c := ch.c
 	b.Vhost = c.vhost.name
@@ -227,7 +227,7 @@ func (c *conn) mayBind(id amqp.MethodID, b *meta.Binding) *amqp.Error {
 	return nil
 }
 
-// toBinding is a definition's binding as routing knows it.
+// toBinding converts a binding's definition to the router's type.
 func toBinding(b *meta.Binding) exchange.Binding {
 	to := exchange.ToQueue
 	if b.DestinationType == "exchange" {

@@ -9,25 +9,25 @@ import (
 	"amqpd/message"
 )
 
-// traits is what publishing needs to know of a message's properties.
+// traits holds the properties that affect how a message is published.
 type traits struct {
 	persistent bool
 	priority   uint8
-	ttl        int64  // ms; -1 none
-	headers    []byte // raw table body; borrowed
-	replyTo    bool   // reply-to is the direct reply-to pseudo address
+	ttl        int64  // ms, or -1
+	headers    []byte // encoded headers table; borrowed
+	replyTo    bool   // reply-to is the pseudo address of direct reply-to
 }
 
-// traitCache remembers the last property bytes that had neither headers nor
-// anything to check against the connection, which is most of them.
+// traitCache caches the traits of the previous message by its encoded properties. Messages with
+// headers or direct reply-to are not cached.
 type traitCache struct {
 	raw []byte
 	t   traits
 	ok  bool
 }
 
-// publish handles a complete message. The bytes are borrowed until the batch
-// is flushed. The order of checks is amqp-behaviour §5.1.
+// publish checks and routes a complete message, and adds it to the batch, which borrows its bytes
+// until the flush. The checks run in the order of amqp-behaviour §5.1.
 func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	if p.Immediate {
 		return amqp.NotImplemented(amqp.MethodBasicPublish, "immediate=true")
@@ -60,14 +60,14 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		queues = c.batch.reply(string(p.RoutingKey), &m)
 	}
 	if len(queues) == 0 && m.holds == 0 && c.b.isolated() {
-		m.refused, m.routed = true, true // others may have declared a queue for it meanwhile
+		m.refused, m.routed = true, true // nack it, because the cluster may have a queue for it by now
 	}
 	if c.vhost.traced.Load() {
 		c.b.tracing.published(ch, &m, queues)
 	}
 	if ch.tx != nil {
 		ch.tx.publish(c.batch, m, queues, r.into)
-		ch.show()
+		ch.updateView()
 		return nil
 	}
 	if ch.confirms.selected {
@@ -83,7 +83,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	return nil
 }
 
-// traits reads and checks the properties of a content header payload.
+// traits parses and validates the properties in a content header.
 func (ch *channel) traits(header []byte) (*traits, error) {
 	cache := &ch.lastTraits
 	raw := header[message.PropertiesAt:]
@@ -104,7 +104,7 @@ func (ch *channel) traits(header []byte) (*traits, error) {
 // maxCachedTraits limits the size in bytes of the properties that a channel caches.
 const maxCachedTraits = 256
 
-// readTraits parses properties in the order of amqp-behaviour §5.1.
+// readTraits validates properties in the order of amqp-behaviour §5.1.
 func (ch *channel) readTraits(t *traits, header []byte) error {
 	h, err := amqp.ParseHeader(header)
 	if err != nil {
@@ -145,11 +145,11 @@ func (ch *channel) readTraits(t *traits, header []byte) error {
 	return nil
 }
 
-// routeByContent routes a message whose queues depend on more than exchange
-// and key: headers, CC and BCC, or an exchange that picks, keeps or delays.
+// routeByContent routes a message whose queues depend on more than exchange and key. That is the case
+// with headers, CC and BCC, and with exchanges that pick a queue, keep a history or delay.
 func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t *traits) ([]*queueRef, error) {
-	if ch.c.caps.moved && r.exchange == "" {
-		if moved, err := ch.moved(m, t); moved || err != nil {
+	if ch.c.caps.migrates && r.exchange == "" {
+		if moved, err := ch.restoreMigrated(m, t); moved || err != nil {
 			return r.queues, err
 		}
 	}
@@ -183,8 +183,8 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 	return queues, err
 }
 
-// sendReturn gives an unroutable mandatory message back to its publisher,
-// before its confirm (amqp-behaviour §5.1).
+// sendReturn returns an unroutable mandatory message to its publisher, ahead of its confirm
+// (amqp-behaviour §5.1).
 func (ch *channel) sendReturn(t *batch, m *batchMessage) {
 	o := &ch.c.out
 	t.lock(o)
@@ -192,23 +192,23 @@ func (ch *channel) sendReturn(t *batch, m *batchMessage) {
 		return
 	}
 	ch.writeReturn(m)
-	ch.c.owed += len(m.body) + deliverOverhead
+	ch.c.replyBytes += len(m.body) + deliverOverhead
 }
 
-// route is what is known of one (exchange, routing key): the checks of a
-// publish that do not depend on the message passed, and where it goes.
+// route is the cached result for one exchange and routing key. It exists only if the permission and
+// existence checks passed.
 type route struct {
 	generation uint64
 	exchange   string
 	queues     []*queueRef
-	// plain: queues holds for every message, whatever its headers but CC and BCC.
+	// plain means that queues is right for every message without CC or BCC.
 	plain bool
-	into  *exchangeCounter   // of the exchange
-	topic *exchange.Exchange // the exchange if topic permissions apply to it, else nil
+	into  *exchangeCounter   // the exchange's counter
+	topic *exchange.Exchange // the exchange, if topic permissions apply to it; otherwise nil
 }
 
-// routeCache remembers routes by envelope bytes for one connection, as long
-// as nothing changes in its virtual host or permissions.
+// routeCache caches one connection's routes by envelope. An entry is valid until vhost.generation
+// changes.
 type routeCache struct {
 	v       *vhost
 	last    *route
@@ -216,8 +216,7 @@ type routeCache struct {
 	m       map[string]*route
 }
 
-// lookup returns the route of a publish, checking permission and existence
-// when it is not known yet.
+// lookup returns the route of a publish, and resolves it if it is not cached.
 func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 	generation := rc.v.generation()
 	if rc.last != nil && rc.last.generation == generation && bytes.Equal(rc.lastEnv, p.Envelope) {
@@ -230,7 +229,7 @@ func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 			return nil, err
 		}
 		if r.plain && len(r.queues) == 0 {
-			return r, nil // a queue declared later must be seen without a new generation
+			return r, nil // not cached, because declaring a queue does not change the generation
 		}
 		if rc.m == nil || len(rc.m) >= routeCacheSize {
 			rc.m = make(map[string]*route)
@@ -241,7 +240,7 @@ func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 	return r, nil
 }
 
-// writable finds an exchange that the connection's user may publish to.
+// writable returns an exchange that the connection's user may publish to.
 func (c *conn) writable(name string) (x exchange.Exchange, err error) {
 	const id = amqp.MethodBasicPublish
 	if e := c.authorize(id, write, "exchange", name); e != nil {
@@ -257,7 +256,7 @@ func (c *conn) writable(name string) (x exchange.Exchange, err error) {
 	return x, nil
 }
 
-// resolve checks a publish to an exchange with a key and routes it.
+// resolve checks the permissions for a publish and routes it by its exchange and key.
 func (c *conn) resolve(p *amqp.Publish, generation uint64) (*route, error) {
 	const id = amqp.MethodBasicPublish
 	name := string(p.Exchange)
@@ -276,27 +275,27 @@ func (c *conn) resolve(p *amqp.Publish, generation uint64) (*route, error) {
 	if err := c.vhost.router.Route(name, &c.routing, &c.routed); err != nil {
 		return nil, c.noExchange(id, name)
 	}
-	// The default exchange leads to the queue of that name for as long as it is
-	// there, which the generation tells.
+	// The default exchange's route is cacheable too, because deleting the queue changes the
+	// generation.
 	if r.plain = c.routed.Cacheable || name == ""; r.plain {
 		r.queues = c.vhost.named(nil, c.routed.Queues)
 	}
 	return r, nil
 }
 
-// A message that is moved here from another broker comes into its queue as it was there: with the
-// exchange and the routing key that it was once published with, and without being routed again by
-// its headers CC and BCC. The program that moves it logs in as a user with the tag impersonator
-// and with the client property amqpd.moved, publishes to the default exchange with the queue's
-// name, and adds the header x-amqpd-moved: exchange, routing key, and whether there were headers
-// besides.
+// A message that is migrated from another broker is enqueued as it was there. It keeps its original
+// exchange and routing key, and is not routed again by its CC and BCC headers. The migrating program
+// logs in as a user with the impersonator tag and sets the client property amqpd.moved. It publishes
+// to the default exchange with the queue's name as the key, and adds the header x-amqpd-moved, which
+// holds the exchange, the routing key and whether the message had other headers.
 const (
-	movedProperty = "amqpd.moved"
-	movedHeader   = "x-amqpd-moved"
+	migratedProperty = "amqpd.moved"
+	movedHeader      = "x-amqpd-moved"
 )
 
-// moved makes m what it was on the other broker. is is false for what was not moved.
-func (ch *channel) moved(m *batchMessage, t *traits) (is bool, err error) {
+// restoreMigrated restores m to its form on the other broker. is reports whether m is a migrated
+// message.
+func (ch *channel) restoreMigrated(m *batchMessage, t *traits) (is bool, err error) {
 	if !ch.c.impersonator() {
 		return false, nil
 	}

@@ -12,8 +12,7 @@ import (
 	"amqpd/queue"
 )
 
-// queueName replaces an empty name by the queue last declared on the channel
-// (amqp-behaviour §4.3).
+// queueName replaces an empty name with the queue last declared on the channel (amqp-behaviour §4.3).
 func (ch *channel) queueName(id amqp.MethodID, name string) (string, error) {
 	if name != "" {
 		return stripLines(name), nil
@@ -24,9 +23,9 @@ func (ch *channel) queueName(id amqp.MethodID, name string) (string, error) {
 	return ch.lastQueue, nil
 }
 
-// known finds a queue, nil if there is none. Another node asks here about queues that it
-// knows, of which this one may be yet to hear.
-func (c *conn) known(name string) *queueRef {
+// findQueue returns the queue with the given name, or nil. If it is missing, the node first catches up
+// where that could help: the node at the other end of a relay may know of a newer queue.
+func (c *conn) findQueue(name string) *queueRef {
 	q := c.vhost.queue(name)
 	switch {
 	case q != nil:
@@ -34,14 +33,14 @@ func (c *conn) known(name string) *queueRef {
 	case c.relayed:
 		_ = c.b.catchUp()
 	default:
-		_ = c.b.inform(context.Background()) // if the node pauses the client hears of it soon
+		_ = c.b.awaitCatchUp(context.Background()) // if the node pauses, the connection is closed shortly
 	}
 	return c.vhost.queue(name)
 }
 
-// queue finds a queue that this connection may use.
+// queue returns a queue that exists and is not exclusive to another connection.
 func (ch *channel) queue(id amqp.MethodID, name string) (*queueRef, error) {
-	q := ch.c.known(name)
+	q := ch.c.findQueue(name)
 	if q == nil {
 		return nil, ch.c.noQueue(id, name)
 	}
@@ -51,7 +50,7 @@ func (ch *channel) queue(id amqp.MethodID, name string) (*queueRef, error) {
 	return q, nil
 }
 
-// readable finds a queue that the channel's user may read.
+// readable is like queue, and also checks the user's read permission.
 func (ch *channel) readable(id amqp.MethodID, name string) (*queueRef, error) {
 	if e := ch.c.authorize(id, read, "queue", name); e != nil {
 		return nil, e
@@ -59,7 +58,7 @@ func (ch *channel) readable(id amqp.MethodID, name string) (*queueRef, error) {
 	return ch.queue(id, name)
 }
 
-// queueDeclare makes a queue or checks one; the order of checks is that of
+// queueDeclare creates a queue or checks an existing one. The checks run in the order of
 // amqp-behaviour §4.1.
 func (ch *channel) queueDeclare(m *amqp.QueueDeclare) error {
 	const id = amqp.MethodQueueDeclare
@@ -88,8 +87,8 @@ func (ch *channel) queueDeclare(m *amqp.QueueDeclare) error {
 	return ch.declareNamed(m, name)
 }
 
-// declareNamed makes a queue unless there is an equivalent one. Other clients may make or delete it
-// meanwhile.
+// declareNamed creates a queue unless an equivalent one exists. It retries if other clients create or
+// delete the queue at the same time.
 func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 	c := ch.c
 	for {
@@ -97,7 +96,7 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 			if err := ch.equivalent(q, m); err != nil {
 				return err
 			}
-			c.b.spread()
+			c.b.awaitPeers()
 			if alive, err := ch.declared(q, m.NoWait); alive {
 				return err
 			}
@@ -115,28 +114,28 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 				return err
 			}
 		}
-		// Another client has deleted it by now: it was there, and empty.
+		// Another client has already deleted it. Report it as it was at creation.
 		ch.lastQueue = name
 		return ch.answer(m.NoWait, &amqp.QueueDeclareOk{Queue: name})
 	}
 }
 
-// declarePassive looks a queue up; its properties do not matter.
+// declarePassive checks that a queue exists, and ignores the properties in m.
 func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	const id = amqp.MethodQueueDeclare
 	q, err := ch.queue(id, name)
 	if err != nil {
 		return err
 	}
-	ch.c.b.spread()
+	ch.c.b.awaitPeers()
 	if alive, err := ch.declared(q, m.NoWait); alive {
 		return err
 	}
 	return ch.c.noQueue(id, name)
 }
 
-// declared answers a declare and remembers the name for the channel, unless the
-// queue is being deleted.
+// declared sends declare-ok and makes q the channel's last declared queue. alive is false, and nothing
+// is sent, if q was deleted.
 func (ch *channel) declared(q *queueRef, noWait bool) (alive bool, err error) {
 	ready, consumers, alive, err := ch.counters(q)
 	if !alive || err != nil {
@@ -148,7 +147,7 @@ func (ch *channel) declared(q *queueRef, noWait bool) (alive bool, err error) {
 	})
 }
 
-// generatedNameRefusal refuses server-named queues of types that cannot be.
+// generatedNameRefusal returns an error if the queue type in args cannot be server-named.
 func generatedNameRefusal(id amqp.MethodID, args amqp.Table) *amqp.Error {
 	kind, err := policy.KindOf(args)
 	if err == nil && kind != policy.Classic {
@@ -157,7 +156,7 @@ func generatedNameRefusal(id amqp.MethodID, args amqp.Table) *amqp.Error {
 	return nil
 }
 
-// equivalent compares a declare with the queue there is (amqp-behaviour §4.2).
+// equivalent compares a declare with the existing queue (amqp-behaviour §4.2).
 func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 	const id = amqp.MethodQueueDeclare
 	if q.lockedFor(ch.c) || q.def.Load().Exclusive != m.Exclusive {
@@ -173,8 +172,8 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 				attribute.name, q.resource(), attribute.want, attribute.have)
 		}
 	}
-	// A declare without a type fits a queue of the default type, and also a classic queue,
-	// which may be older than the default.
+	// A declare without a type matches a queue of the default type. It also matches a classic queue,
+	// which may predate the default.
 	args := m.Arguments
 	if q.kind != policy.Classic {
 		args = ch.c.vhost.withDefaultType(m)
@@ -185,7 +184,7 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 	return nil
 }
 
-// newQueue checks and makes a queue that was not there a moment ago.
+// newQueue validates and creates a queue. It returns meta.ErrExists if another client was faster.
 func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 	const id = amqp.MethodQueueDeclare
 	c := ch.c
@@ -227,14 +226,14 @@ func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 	return c.b.changeFor(c.batch, meta.PutQueue{Queue: q}, c)
 }
 
-// allowsQueueType tells whether new queues may be of a kind.
+// allowsQueueType reports whether new queues may have the given type.
 func (b *Broker) allowsQueueType(kind policy.Kind) bool {
-	allowed := b.tuned.Load().QueueTypes
+	allowed := b.options.Load().QueueTypes
 	return queue.Keeps(kind) && (allowed == nil || slices.Contains(allowed, kind.String()))
 }
 
-// mayDeadLetter checks the dead-letter exchange that arguments of a queue name,
-// and the permissions to use it.
+// mayDeadLetter validates the dead-letter exchange in a queue's arguments, and checks the permissions
+// to use it.
 func (c *conn) mayDeadLetter(id amqp.MethodID, args amqp.Table, queue string) error {
 	if ae := policy.CheckDeadLetterExchange(args); ae != nil {
 		return argumentError(id, ae, resource("queue", c.vhost.name, queue))
@@ -253,7 +252,7 @@ func (c *conn) mayDeadLetter(id amqp.MethodID, args amqp.Table, queue string) er
 	return nil
 }
 
-// kindError is what the client sees of an unknown queue type.
+// kindError returns the client's error for an invalid queue type.
 func kindError(id amqp.MethodID, err error, resource string) *amqp.Error {
 	var ae *policy.ArgumentError
 	if errors.As(err, &ae) {
@@ -262,7 +261,7 @@ func kindError(id amqp.MethodID, err error, resource string) *amqp.Error {
 	return amqp.InternalError()
 }
 
-// kindProperties refuses properties that replicated queue types cannot have.
+// kindProperties rejects the properties that only classic queues can have.
 func kindProperties(id amqp.MethodID, kind policy.Kind, m *amqp.QueueDeclare, resource string) *amqp.Error {
 	if kind == policy.Classic {
 		return nil
@@ -295,7 +294,7 @@ func (ch *channel) queuePurge(m *amqp.QueuePurge) error {
 	return ch.answer(m.NoWait, &amqp.QueuePurgeOk{MessageCount: uint32(n)})
 }
 
-// queueDelete deletes; a missing queue is fine (amqp-behaviour §4.7).
+// queueDelete deletes a queue. A missing queue is not an error (amqp-behaviour §4.7).
 func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 	const id = amqp.MethodQueueDelete
 	c := ch.c
@@ -306,15 +305,15 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 	if e := c.authorize(id, configure, "queue", name); e != nil {
 		return e
 	}
-	q := c.known(name)
+	q := c.findQueue(name)
 	if q == nil {
-		c.b.spread()
+		c.b.awaitPeers()
 		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 	}
 	if q.lockedFor(c) {
 		return locked(id, q)
 	}
-	if e := q.unconditional(id, m); e != nil {
+	if e := q.checkDeleteFlags(id, m); e != nil {
 		return e
 	}
 	if here := ch.find(q); here != nil {
@@ -323,7 +322,7 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 	return ch.deleteRemote(q, m)
 }
 
-// deleteHere deletes a queue of this node.
+// deleteHere deletes a queue that this node leads.
 func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 	deleted := func(ready int) { _ = ch.answer(m.NoWait, &amqp.QueueDeleteOk{MessageCount: uint32(ready)}) }
 	err := ch.c.b.deleteQueue(q, ch.c.batch, condition{ifEmpty: m.IfEmpty, ifUnused: m.IfUnused}, deleted)
@@ -341,9 +340,8 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 	return err
 }
 
-// unconditional refuses if-empty and if-unused for quorum queues, which know
-// neither.
-func (q *queueRef) unconditional(id amqp.MethodID, m *amqp.QueueDelete) *amqp.Error {
+// checkDeleteFlags rejects if-empty and if-unused for quorum queues, which support neither.
+func (q *queueRef) checkDeleteFlags(id amqp.MethodID, m *amqp.QueueDelete) *amqp.Error {
 	if q.kind != policy.Quorum {
 		return nil
 	}
@@ -357,17 +355,15 @@ func (q *queueRef) unconditional(id amqp.MethodID, m *amqp.QueueDelete) *amqp.Er
 	return nil
 }
 
-// Arguments of a queue that is there can be changed: those of which the table in
-// package policy says so. The new arguments are checked as those of a declare,
-// and in force at once.
+// Some arguments of an existing queue can be changed; the table in package policy says which. The new
+// arguments are validated like those of a declare, and take effect immediately.
 
-// SetQueueArguments changes arguments of a queue: those in set, all of remove go,
-// all others stay. An argument that has its value already may be among them
-// whatever it is. The change is durable, as far as the queue is, when it returns.
-// Errors: 404, 403, 405 as for a declare, 406 for an argument that cannot be
-// changed, or not to that.
+// SetQueueArguments sets the arguments in set, deletes those in remove, and keeps the rest. Setting an
+// argument to its current value is always allowed. For a durable queue the change is on disk on
+// return. The errors are 404, 403 and 405 as for a declare, and 406 for an immutable argument or an
+// invalid value.
 func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) error {
-	return a.on(func(ch *channel) error {
+	return a.withChannel(func(ch *channel) error {
 		const id = amqp.MethodQueueDeclare
 		if e := ch.c.authorize(id, configure, "queue", name); e != nil {
 			return e
@@ -380,9 +376,9 @@ func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) 
 	})
 }
 
-// setArguments judges the change by the arguments that the queue has and proposes it.
-// If somebody else was faster it does so again. The nodes that apply it do not judge: their
-// releases, and so their tables of arguments, may differ.
+// setArguments validates a change against the queue's current arguments and proposes it, and starts
+// over if those changed in the meantime. Only the proposer validates, because other nodes may run a
+// release with a different argument table.
 func (ch *channel) setArguments(q *queueRef, set amqp.Table, remove []string) error {
 	for {
 		c, err := ch.changedArguments(q, set, remove)
@@ -395,7 +391,7 @@ func (ch *channel) setArguments(q *queueRef, set amqp.Table, remove []string) er
 	}
 }
 
-// changedArguments is the command for those arguments that differ from what q has.
+// changedArguments returns the command for the arguments that differ from q's.
 func (ch *channel) changedArguments(q *queueRef, set amqp.Table, remove []string) (meta.SetQueueArguments, error) {
 	const id = amqp.MethodQueueDeclare
 	c := meta.SetQueueArguments{Vhost: q.vhost.name, Name: q.name, ID: q.id, Had: q.def.Load().Arguments}
@@ -427,12 +423,12 @@ func (ch *channel) changedArguments(q *queueRef, set amqp.Table, remove []string
 	return c, nil
 }
 
-// unchangeable refuses an argument that is settled when a queue is made.
+// unchangeable returns the error for an argument that is fixed when a queue is created.
 func unchangeable(q *queueRef, argument string) error {
 	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it cannot be changed", argument, q.resource())
 }
 
-// redefine puts another definition of a queue into force. REQUIRES definitions.
+// redefine applies a changed queue definition. REQUIRES definitions.
 func (b *Broker) redefine(t *batch, d *meta.Queue) {
 	v := b.vhost(d.Vhost)
 	if v == nil {

@@ -9,8 +9,8 @@ import (
 	"amqpd/protocol"
 )
 
-// replyToAddress is the pseudo queue of direct reply-to; addresses of waiting
-// requesters start with it and a dot (amqp-behaviour §12).
+// replyToAddress is the pseudo queue of direct reply-to. A requester's real address starts with
+// replyToPrefix (amqp-behaviour §12).
 const (
 	replyToAddress = "amq.rabbitmq.reply-to"
 	replyToPrefix  = replyToAddress + "."
@@ -20,7 +20,7 @@ const (
 type replyConsumer struct {
 	ch   *channel
 	tag  string
-	name string // the address that replaces the pseudo address in requests
+	name string // the address that replaces replyToAddress in requests
 }
 
 // consumeReplies starts the reply consumer of a channel.
@@ -41,32 +41,32 @@ func (ch *channel) consumeReplies(m *amqp.BasicConsume) error {
 	return ch.answer(m.NoWait, &amqp.BasicConsumeOk{ConsumerTag: tag})
 }
 
-// replyName makes an address: the number of this node in its cluster, 0 without one, and
-// random bytes. Both parts are in base64, padded as RabbitMQ pads them, because clients
-// were seen to look for that.
+// replyName returns a new reply address. It encodes the node's number in the cluster, or 0 on a single
+// node, and random bytes. Both parts are base64 with padding, as in RabbitMQ, because some clients
+// depend on that.
 func (b *Broker) replyName() string {
-	octets := make([]byte, replyNode+replyRandom)
-	_, _ = rand.Read(octets)
-	octets[0] = 0
+	raw := make([]byte, replyNode+replyRandom)
+	_, _ = rand.Read(raw)
+	raw[0] = 0
 	if n, ok := b.state.View().Node(b.id); ok {
-		octets[0] = n.Number
+		raw[0] = n.Number
 	}
 	encode := base64.URLEncoding.EncodeToString
-	return replyToPrefix + encode(octets[:replyNode]) + "." + encode(octets[replyNode:])
+	return replyToPrefix + encode(raw[:replyNode]) + "." + encode(raw[replyNode:])
 }
 
-// The bytes of the two parts of an address.
+// The sizes in bytes of the two parts of a reply address.
 const replyNode, replyRandom = 9, 16
 
-// wayToRequester stands for the queue of an address that belongs to another node. It is nil for an address
-// of this node or of one that is away, and for a key that is no address.
-func (b *Broker) wayToRequester(key string) *queueRef {
+// remoteRequester returns a pseudo queue that forwards to the node of a reply address. It returns nil
+// if key is not a reply address, or belongs to this node or to one that is down.
+func (b *Broker) remoteRequester(key string) *queueRef {
 	part, _, _ := strings.Cut(strings.TrimPrefix(key, replyToPrefix), ".")
-	octets, err := base64.URLEncoding.DecodeString(part)
-	if err != nil || len(octets) != replyNode {
+	raw, err := base64.URLEncoding.DecodeString(part)
+	if err != nil || len(raw) != replyNode {
 		return nil
 	}
-	n, ok := b.state.View().NodeNumbered(octets[0])
+	n, ok := b.state.View().NodeNumbered(raw[0])
 	if !ok || n.ID == b.id || !n.Alive {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (b *Broker) wayToRequester(key string) *queueRef {
 	return way
 }
 
-// dropReply ends the reply consumer, if there is one.
+// dropReply cancels the reply consumer, if there is one.
 func (ch *channel) dropReply() {
 	if ch.reply != nil {
 		ch.c.b.replies.Delete(ch.reply.name)
@@ -83,7 +83,7 @@ func (ch *channel) dropReply() {
 	}
 }
 
-// replyAddress puts the channel's own address in place of the pseudo address.
+// replyAddress returns header with the pseudo address replaced by the channel's own.
 func (ch *channel) replyAddress(header []byte) ([]byte, error) {
 	if ch.reply == nil {
 		return nil, amqp.PreconditionFailed(amqp.MethodBasicPublish, "fast reply consumer does not exist")
@@ -95,8 +95,7 @@ func (ch *channel) replyAddress(header []byte) ([]byte, error) {
 	return edited, nil
 }
 
-// requester finds the reply consumer behind a routing key of the default
-// exchange.
+// requester returns the local reply consumer that a routing key of the default exchange names, or nil.
 func (b *Broker) requester(key string) *replyConsumer {
 	if !strings.HasPrefix(key, replyToPrefix) {
 		return nil
@@ -107,8 +106,8 @@ func (b *Broker) requester(key string) *replyConsumer {
 	return nil
 }
 
-// reply delivers a message to the requester behind a routing key of the default exchange.
-// If that is a client of another node, it returns the way there.
+// reply delivers a direct reply to a local requester. If the requester is on another node, it returns
+// the pseudo queue that forwards there.
 func (t *batch) reply(key string, m *batchMessage) []*queueRef {
 	if !strings.HasPrefix(key, replyToPrefix) {
 		return nil
@@ -117,14 +116,14 @@ func (t *batch) reply(key string, m *batchMessage) []*queueRef {
 		t.deliverReply(r, m)
 		return nil
 	}
-	if way := t.b.wayToRequester(key); way != nil {
+	if way := t.b.remoteRequester(key); way != nil {
 		return []*queueRef{way}
 	}
 	return nil
 }
 
-// deliverReply writes a reply straight to the requester's connection. Its
-// delivery tag is the channel's next, which is not used up.
+// deliverReply writes a reply straight to the requester's output. It shows the channel's next delivery
+// tag without using it up.
 func (t *batch) deliverReply(r *replyConsumer, m *batchMessage) {
 	t.lock(&r.ch.c.out)
 	if !r.ch.ended {
@@ -137,21 +136,21 @@ func (t *batch) deliverReply(r *replyConsumer, m *batchMessage) {
 	t.unlock()
 }
 
-// declareReplyName answers a declare of a reply address: it looks like a queue
-// as long as the requester is there.
+// declareReplyName handles the declare of a reply address, which looks like a queue for as long as its
+// requester exists.
 func (ch *channel) declareReplyName(m *amqp.QueueDeclare, name string) (answered bool, err error) {
 	if name != replyToAddress && !strings.HasPrefix(name, replyToPrefix) {
 		return false, nil
 	}
-	if name != replyToAddress && ch.c.b.requester(name) == nil && !ch.requesterElsewhere(name) {
+	if name != replyToAddress && ch.c.b.requester(name) == nil && !ch.requesterOnPeer(name) {
 		return true, ch.c.noQueue(amqp.MethodQueueDeclare, name)
 	}
 	return true, ch.answer(m.NoWait, &amqp.QueueDeclareOk{Queue: name, ConsumerCount: 1})
 }
 
-// requesterElsewhere asks the node of an address whether its requester is still there.
-func (ch *channel) requesterElsewhere(name string) bool {
-	way := ch.c.b.wayToRequester(name)
+// requesterOnPeer asks the node of a reply address whether the requester still exists.
+func (ch *channel) requesterOnPeer(name string) bool {
+	way := ch.c.b.remoteRequester(name)
 	if way == nil {
 		return false
 	}

@@ -16,9 +16,9 @@ func TestReplyToAChannelThatEnded(t *testing.T) {
 	var r *replyConsumer
 	b.replies.Range(func(_, v any) bool { r = v.(*replyConsumer); return true })
 	call[amqp.ChannelCloseOk](k, 2, &amqp.ChannelClose{})
-	w := b.borrow()
+	w := b.acquire()
 	w.deliverReply(r, &batchMessage{header: plainHeader(0)})
-	b.giveBack(w)
+	b.release(w)
 	k.channel(2)
 }
 
@@ -36,7 +36,7 @@ func TestReplyToARequesterThatIsGone(t *testing.T) {
 			asks.bye()
 			if gone == "node" {
 				stop(t, nodes[1])
-				eventually(t, "the node counts as away", func() bool { return !isThere(nodes[0].state.View(), nodes[1].id) })
+				eventually(t, "the node counts as away", func() bool { return !isUp(nodes[0].state.View(), nodes[1].id) })
 			}
 			serves.confirms(1)
 			serves.publish(1, "", address, nil, "answer")

@@ -9,14 +9,14 @@ import (
 	"amqpd/store"
 )
 
-// settled gathers the sequence numbers that one method settles for one source.
+// settled collects the sequence numbers that one method settles for one source.
 type settled struct {
 	src    *source
 	ranges []store.Range
 }
 
-// settle applies how to the deliveries up to tag (multiple) or to tag alone.
-// A tag that is not outstanding settles nothing (amqp-behaviour §5.5).
+// settle settles the delivery with the given tag, or with multiple all up to it. An unknown tag
+// settles nothing (amqp-behaviour §5.5).
 func (ch *channel) settle(id amqp.MethodID, tag uint64, multiple bool, how queue.Settlement) error {
 	o := &ch.c.out
 	o.mu.Lock()
@@ -45,8 +45,8 @@ func (ch *channel) settle(id amqp.MethodID, tag uint64, multiple bool, how queue
 	return nil
 }
 
-// requeueAll gives back everything outstanding on the channel. Deliveries that an
-// open transaction has settled are not outstanding.
+// requeueAll requeues the channel's unacknowledged deliveries, except those that an open transaction
+// has settled.
 func (ch *channel) requeueAll() {
 	o := &ch.c.out
 	o.mu.Lock()
@@ -60,8 +60,8 @@ func (ch *channel) requeueAll() {
 	ch.settleGathered(queue.Requeue)
 }
 
-// gather adds o to what this method settles. Sequence numbers of a source come
-// in rising order, mostly, and join into ranges.
+// gather adds o to the current settlement. A source's sequence numbers usually ascend, so they merge
+// into ranges.
 func (ch *channel) gather(o outstanding) {
 	if o.src.counted {
 		ch.counted.Add(-1)
@@ -82,9 +82,9 @@ func (ch *channel) gather(o outstanding) {
 	s.src, s.ranges = o.src, append(s.ranges[:0], store.Range{From: o.seq, To: o.seq})
 }
 
-// settleGathered settles what was gathered and lets consumers of other queues that the
-// channel-wide limit held back go on. Messages come back to a queue, or die there,
-// together, whichever consumers had them.
+// settleGathered applies the gathered settlements, and wakes consumers that the channel-wide limit
+// held back. The messages of one queue are requeued or dead-lettered together, even if different
+// consumers held them.
 func (ch *channel) settleGathered(how queue.Settlement) {
 	if ch.c.b.cluster != nil {
 		ch.settleRemote(how)
@@ -110,72 +110,71 @@ func (ch *channel) settleGathered(how queue.Settlement) {
 	}
 }
 
-// redispatch lets the queues of the channel's consumers try again. Consumers take
-// turns at being the first, lest one gets all the room of a channel-wide limit.
+// redispatch wakes all of the channel's consumers. It rotates their order, so that no consumer takes
+// all the room under a channel-wide limit.
 func (ch *channel) redispatch() {
-	for _, k := range ch.line {
+	for _, k := range ch.rotation {
 		k.queue.wake(ch.c.batch, k)
 	}
-	if n := len(ch.line); n > 1 {
-		first := ch.line[0]
-		copy(ch.line, ch.line[1:])
-		ch.line[n-1] = first
+	if n := len(ch.rotation); n > 1 {
+		first := ch.rotation[0]
+		copy(ch.rotation, ch.rotation[1:])
+		ch.rotation[n-1] = first
 	}
 }
 
-// source is where a delivery came from: a queue, and the consumer that took
-// it, nil for basic.get.
+// source is the origin of a delivery: its queue and its consumer, which is nil for basic.get.
 type source struct {
 	queue    *localQueue
 	consumer *consumer
-	remote   *relayChannel // of a queue of another node; queue and consumer are nil then
-	// counted: the delivery was counted against the channel-wide prefetch limit.
+	remote   *relayChannel // set for a queue on another node, in which case queue and consumer are nil
+	// counted means that the delivery counts against the channel-wide prefetch limit.
 	counted bool
-	// gathered is the source's place in channel.acks, while it has one.
+	// gathered is the source's index in channel.acks, during a settlement.
 	gathered int
 }
 
-// outstanding is one delivery that waits for its settlement.
+// outstanding is an unacknowledged delivery.
 type outstanding struct {
 	tag uint64
-	src *source // nil: it was settled
+	src *source // nil once it is settled
 	seq uint64  // the message's sequence number in its queue
-	// held: settled in a transaction that is not committed; the tag is unknown
-	// to the client until a rollback (amqp-behaviour §6).
+	// held means that an uncommitted transaction has settled it. The client cannot settle the tag
+	// again unless it rolls back (amqp-behaviour §6).
 	held bool
 }
 
-// unacked holds a channel's outstanding deliveries, by delivery tag.
+// unacked lists a channel's unacknowledged deliveries by delivery tag.
 //
 //	list   [ - ][ - ][ 17 ][ 18 ][ - ][ 20 ][ 95 ]     next 96
 //	                   ^ first
 //
-// Settled ones stay in the list as gaps until its memory is full, then the others
-// close up, so one old delivery costs one place and not one for every tag since.
-// Automatic acknowledgements have tags and no places.
+// A settled delivery leaves a gap, and the gaps are removed when the slice is full. So one old
+// delivery costs one slot, and not a slot for every later tag. Deliveries with automatic
+// acknowledgement get a tag but no slot.
 //
-// Invariant: tags ascend; list[first] is outstanding unless the list is empty.
-// Guarded by the connection's output.mu.
+// Tags ascend, and list[first] is unacknowledged unless the list is empty. Guarded by the connection's
+// output.mu.
 type unacked struct {
 	next  uint64 // the next tag; tags start at 1
 	list  []outstanding
 	first int
-	live  int // how many are outstanding
+	live  int // number of unacknowledged deliveries
 }
 
 // newUnacked returns an empty list whose first tag is 1.
 func newUnacked() unacked { return unacked{next: 1} }
 
-// tag gives out the next delivery tag without a place (automatic acknowledgement).
+// tag issues the next delivery tag without a slot, for automatic acknowledgement.
 func (u *unacked) tag() uint64 {
 	u.next++
 	return u.next - 1
 }
 
-// push gives out the next delivery tag for o.
+// push adds o and returns its delivery tag.
 func (u *unacked) push(o outstanding) uint64 {
 	if len(u.list) == cap(u.list) && u.live <= len(u.list)/2 {
-		u.closeUp()
+		u.compact()
 	}
 	o.tag = u.tag()
 	u.list = append(u.list, o)
@@ -183,8 +182,8 @@ func (u *unacked) push(o outstanding) uint64 {
 	return o.tag
 }
 
-// closeUp takes the gaps out.
-func (u *unacked) closeUp() {
+// compact removes the gaps.
+func (u *unacked) compact() {
 	n := 0
 	for _, o := range u.list[u.first:] {
 		if o.src != nil {
@@ -196,16 +195,16 @@ func (u *unacked) closeUp() {
 	u.list, u.first = u.list[:n], 0
 }
 
-// oldest is the lowest tag that is outstanding. REQUIRES: there is one.
+// oldest returns the lowest unacknowledged tag. The list must not be empty.
 func (u *unacked) oldest() uint64 { return u.list[u.first].tag }
 
-// find returns the place of a tag, -1 if it has none.
+// find returns the index of a tag, or -1.
 func (u *unacked) find(tag uint64) int {
 	list := u.list[u.first:]
 	if len(list) == 0 || tag < list[0].tag {
 		return -1
 	}
-	if i := tag - list[0].tag; i < uint64(len(list)) && list[i].tag == tag { // none was left out
+	if i := tag - list[0].tag; i < uint64(len(list)) && list[i].tag == tag { // fast path: no tag before it is missing
 		return u.first + int(i)
 	}
 	i, found := slices.BinarySearchFunc(list, tag, func(o outstanding, tag uint64) int { return cmp.Compare(o.tag, tag) })
@@ -215,9 +214,8 @@ func (u *unacked) find(tag uint64) int {
 	return u.first + i
 }
 
-// span returns the places from..to-1 that a settlement is about: that of tag, with
-// multiple also all before it; tag 0 with multiple is all. ok is false for a tag
-// that is not outstanding.
+// span returns the index range [from, to) that a settlement covers. That is tag's slot, or with
+// multiple all slots up to it. Tag 0 with multiple covers everything. ok is false for an unknown tag.
 func (u *unacked) span(tag uint64, multiple bool) (from, to int, ok bool) {
 	if tag == 0 && multiple {
 		return u.first, len(u.list), true
@@ -232,17 +230,16 @@ func (u *unacked) span(tag uint64, multiple bool) (from, to int, ok bool) {
 	return i, i + 1, true
 }
 
-// waits tells whether the client may settle o.
+// waits reports whether the client may settle o.
 func (o *outstanding) waits() bool { return o.src != nil && !o.held }
 
-// take settles the delivery at a place. Other places are as they were, until nothing
-// is outstanding.
+// take removes and returns the delivery at index i. Other indexes stay valid until the list is empty.
 func (u *unacked) take(i int) outstanding {
 	o := u.list[i]
 	u.list[i].src = nil
 	if u.live--; u.live == 0 {
 		u.list, u.first = u.list[:0], 0
-		if cap(u.list) > unackedKept {
+		if cap(u.list) > unackedRetained {
 			u.list = nil
 		}
 		return o
@@ -253,11 +250,11 @@ func (u *unacked) take(i int) outstanding {
 	return o
 }
 
-// unackedKept is how many places an empty list still has memory for.
-const unackedKept = 4096
+// unackedRetained is the largest capacity that an empty list keeps.
+const unackedRetained = 4096
 
-// joined sorts ranges that have no number in common, and makes one of neighbours.
-func joined(rs []store.Range) []store.Range {
+// mergeRanges sorts disjoint ranges and merges adjacent ones.
+func mergeRanges(rs []store.Range) []store.Range {
 	if len(rs) < 2 {
 		return rs
 	}
@@ -273,7 +270,7 @@ func joined(rs []store.Range) []store.Range {
 	return out
 }
 
-// appendSeq adds a number to ranges that end before it.
+// appendSeq appends seq to rs, extending the last range if it is adjacent.
 func appendSeq(rs []store.Range, seq uint64) []store.Range {
 	if n := len(rs); n > 0 && rs[n-1].To+1 == seq {
 		rs[n-1].To = seq
@@ -282,7 +279,7 @@ func appendSeq(rs []store.Range, seq uint64) []store.Range {
 	return append(rs, store.Range{From: seq, To: seq})
 }
 
-// without takes numbers, which are in order, out of ranges.
+// without returns ranges minus the sorted numbers in seqs.
 func without(ranges []store.Range, seqs []uint64) []store.Range {
 	if len(seqs) == 0 {
 		return ranges

@@ -31,7 +31,7 @@ func TestRefused_EveryReason(t *testing.T) {
 		e := object
 		e.Err = why
 		var got *amqp.Error
-		if err := refused(amqp.MethodQueueDeclare, &meta.BatchError{Err: &e}); !errors.As(err, &got) {
+		if err := definitionsError(amqp.MethodQueueDeclare, &meta.BatchError{Err: &e}); !errors.As(err, &got) {
 			if want != "" {
 				t.Errorf("%v: %v is no answer", why, err)
 			}
@@ -39,7 +39,7 @@ func TestRefused_EveryReason(t *testing.T) {
 			t.Errorf("%v: %v (hard: %t), want %s", why, got, got.Hard, want)
 		}
 	}
-	gone := refused(amqp.MethodQueueDeclare, &meta.Error{Err: meta.ErrNotFound, Kind: "vhost", Name: "v"})
+	gone := definitionsError(amqp.MethodQueueDeclare, &meta.Error{Err: meta.ErrNotFound, Kind: "vhost", Name: "v"})
 	if got := gone.Error(); got != "320 CONNECTION_FORCED - vhost 'v' is deleted" {
 		t.Errorf("a virtual host that is not there: %s", got)
 	}

@@ -9,19 +9,19 @@ import (
 	"amqpd/store"
 )
 
-// transaction is what a channel has published and settled since tx.select or
-// the last commit or rollback (amqp-behaviour §6).
+// transaction holds a channel's publishes and settlements since tx.select or the last commit or
+// rollback (amqp-behaviour §6).
 type transaction struct {
 	messages []txMessage
 	settled  []txSettlement
-	octets   int // that messages take
+	bytes    int // memory that messages takes
 }
 
-// txMessage is a publish that was routed and waits for the commit.
+// txMessage is a routed publish that waits for the commit.
 type txMessage struct {
 	batchMessage
 	queues []*queueRef
-	held   []holding // what delayed exchanges are to keep
+	held   []holding // delayed exchanges that will hold it
 	into   *exchangeCounter
 }
 
@@ -31,13 +31,13 @@ type txSettlement struct {
 	how queue.Settlement
 }
 
-// publish keeps a message until the commit, with bytes of its own.
+// publish copies a message and keeps it until the commit.
 func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, into *exchangeCounter) {
-	octets := make([]byte, 0, len(m.env)+len(m.header)+len(m.body))
+	buf := make([]byte, 0, len(m.env)+len(m.header)+len(m.body))
 	own := func(b []byte) []byte {
-		n := len(octets)
-		octets = append(octets, b...)
-		return octets[n:len(octets):len(octets)]
+		n := len(buf)
+		buf = append(buf, b...)
+		return buf[n:len(buf):len(buf)]
 	}
 	m.env, m.header, m.body = own(m.env), own(m.header), own(m.body)
 	held := slices.Clone(t.heldFor(&m))
@@ -45,12 +45,12 @@ func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, int
 	for i := range held {
 		held[i].header = slices.Clone(held[i].header)
 	}
-	tx.octets += len(octets) + txMessageOctets
+	tx.bytes += len(buf) + txMessageOverhead
 	tx.messages = append(tx.messages, txMessage{batchMessage: m, queues: slices.Clone(queues), into: into, held: held})
 }
 
-// hold takes a delivery out of the client's sight until the commit or a
-// rollback. REQUIRES output.mu.
+// hold records a settlement for the commit, and keeps the client from settling o again. REQUIRES
+// output.mu.
 func (tx *transaction) hold(o *outstanding, how queue.Settlement) {
 	o.held = true
 	tx.settled = append(tx.settled, txSettlement{tag: o.tag, how: how})
@@ -64,7 +64,7 @@ func (ch *channel) txSelect(*amqp.TxSelect) error {
 		ch.tx = &transaction{}
 	}
 	for rc := range ch.relayChannels() {
-		if err := rc.transact(); err != nil && err != errUnanswered {
+		if err := rc.transact(); err != nil && err != errRelayLost {
 			return err
 		}
 	}
@@ -72,8 +72,8 @@ func (ch *channel) txSelect(*amqp.TxSelect) error {
 	return nil
 }
 
-// txCommit publishes, then settles, as one atomic group of the log: after a
-// crash all of it is there or none. commit-ok leaves when the log is durable.
+// txCommit applies the publishes and then the settlements as one atomic group in the store, so a crash
+// leaves all or none of them. commit-ok is sent once the group is durable.
 func (ch *channel) txCommit(*amqp.TxCommit) error {
 	if ch.tx == nil {
 		return amqp.PreconditionFailed(amqp.MethodTxCommit, "channel is not transactional")
@@ -95,7 +95,7 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	if ch.limit.Load() > 0 {
 		ch.redispatch()
 	}
-	t.publishLetters()
+	t.publishDeadLetters()
 	t.finish()
 	if !whole {
 		return partialTx()
@@ -108,29 +108,30 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	return nil
 }
 
-// partialTx is the error of a commit of which a part was refused, or may be missing.
+// partialTx returns the error for a commit that was partly nacked or whose outcome is partly unknown.
 func partialTx() error { return amqp.PreconditionFailed(amqp.MethodTxCommit, "partial tx completion") }
 
-// commitGathered publishes the batch, also to queues of other nodes, and settles deliveries of this node.
-// It returns the settlements for other nodes.
+// commitGathered publishes the batch to local and remote queues, and settles the local deliveries. It
+// returns the settlements for other nodes.
 //
-// Where several nodes take part, the messages are on all their disks before anything is settled. If one is
-// refused nothing is settled, and the deliveries go back with the channel: they may be all that is left of it.
+// If several nodes take part, the messages are on all their disks before anything is settled. If a
+// message is nacked, nothing is settled and the deliveries are requeued when the channel closes,
+// because they may be the only remaining copy of the data.
 func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGroup, whole bool) {
 	t := ch.c.batch
-	copies := ch.hasCopies(tx)
+	copies := ch.isReplicated(tx)
 	if copies {
 		t.b.awaitDurable(t.commit(nil))
 	}
 	var here []txGroup
-	if whole = t.awaitTaken(); whole {
-		here, remote = parted(ch.releaseHeld(tx))
+	if whole = t.awaitAccepted(); whole {
+		here, remote = splitRemote(ch.releaseHeld(tx))
 	}
 	if !copies {
 		lsn = t.commit(here)
-		whole = t.awaitTaken() // a queue may have moved a moment ago
+		whole = t.awaitAccepted() // a queue may have just moved
 	}
-	t.outcomes()
+	t.reportOutcomes()
 	t.reset()
 	if copies && whole {
 		lsn = t.commit(here)
@@ -139,28 +140,30 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGr
 	return lsn, remote, whole
 }
 
-// awaitTaken waits for other nodes to take a transaction's messages, and tells whether none is refused so far.
-func (t *batch) awaitTaken() bool {
-	t.askOthers(true)
-	t.awaitOthers(true)
+// awaitAccepted waits for other nodes to acknowledge a transaction's messages, and reports whether
+// none has been nacked.
+func (t *batch) awaitAccepted() bool {
+	t.sendToPeers(true)
+	t.awaitPeers(true)
 	return !slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.refused })
 }
 
-// hasCopies tells whether a transaction uses a queue that is led from here and has copies on other nodes.
-func (ch *channel) hasCopies(tx *transaction) bool {
+// isReplicated reports whether a transaction involves a local queue that has replicas.
+func (ch *channel) isReplicated(tx *transaction) bool {
 	if ch.c.b.cluster == nil {
 		return false
 	}
 	ch.c.out.mu.Lock()
 	defer ch.c.out.mu.Unlock()
-	return slices.ContainsFunc(ch.c.batch.touched, func(x touch) bool { return x.q.copied.Load() }) ||
+	return slices.ContainsFunc(ch.c.batch.touched, func(x queueChain) bool { return x.q.replicated.Load() }) ||
 		slices.ContainsFunc(tx.settled, func(s txSettlement) bool {
 			q := ch.unacked.list[ch.unacked.find(s.tag)].src.queue
-			return q != nil && q.copied.Load()
+			return q != nil && q.replicated.Load()
 		})
 }
 
-// awaitSettled returns when the copies know of settlements, too; false: some may never.
+// awaitSettled waits until the replicas have the settlements. It returns false if some may never get
+// them.
 func (t *batch) awaitSettled(settled []txGroup) bool {
 	for i, g := range settled {
 		if (i == 0 || g.src.queue != settled[i-1].src.queue) && !g.src.queue.awaitChanges(t) {
@@ -170,8 +173,8 @@ func (t *batch) awaitSettled(settled []txGroup) bool {
 	return true
 }
 
-// parted tells settlements on this node from those on others.
-func parted(all []txGroup) (here, remote []txGroup) {
+// splitRemote separates the settlements for local queues from those for other nodes.
+func splitRemote(all []txGroup) (here, remote []txGroup) {
 	for _, g := range all {
 		if g.src.remote != nil {
 			remote = append(remote, g)
@@ -182,8 +185,8 @@ func parted(all []txGroup) (here, remote []txGroup) {
 	return here, remote
 }
 
-// commitRemote settles deliveries that came from other nodes, when what was published with
-// them is durable everywhere. Each node does its part whole or not at all.
+// commitRemote commits the settlements on other nodes, after the transaction's publishes are durable
+// everywhere. Each node applies its part atomically.
 func (ch *channel) commitRemote(settled []txGroup) error {
 	var nodes []*relayChannel
 	for _, g := range settled {
@@ -193,10 +196,10 @@ func (ch *channel) commitRemote(settled []txGroup) error {
 		}
 	}
 	for _, rc := range nodes {
-		if rc.over() {
-			continue // its deliveries are back in their queues
+		if rc.lost() {
+			continue // that node has already requeued the deliveries
 		}
-		if _, err := rc.call(&amqp.TxCommit{}, false); err == errUnanswered {
+		if _, err := rc.call(&amqp.TxCommit{}, false); err == errRelayLost {
 			return partialTx()
 		} else if err != nil {
 			return err
@@ -205,7 +208,7 @@ func (ch *channel) commitRemote(settled []txGroup) error {
 	return nil
 }
 
-// txRollback drops what was published and makes settled tags outstanding again.
+// txRollback drops the publishes and makes the settled deliveries unacknowledged again.
 func (ch *channel) txRollback(*amqp.TxRollback) error {
 	if ch.tx == nil {
 		return amqp.PreconditionFailed(amqp.MethodTxRollback, "channel is not transactional")
@@ -221,15 +224,15 @@ func (ch *channel) txRollback(*amqp.TxRollback) error {
 	return nil
 }
 
-// txGroup is a run of deliveries of one source that are settled in one way.
+// txGroup is a run of deliveries with the same source and the same settlement.
 type txGroup struct {
 	src    *source
 	how    queue.Settlement
 	ranges []store.Range
 }
 
-// releaseHeld takes the transaction's tags out of the outstanding ones, in the
-// order in which they were settled.
+// releaseHeld removes the transaction's deliveries from the unacknowledged list, and returns them in
+// the order in which they were settled.
 func (ch *channel) releaseHeld(tx *transaction) (groups []txGroup) {
 	o := &ch.c.out
 	o.mu.Lock()
@@ -252,10 +255,10 @@ func (ch *channel) releaseHeld(tx *transaction) (groups []txGroup) {
 	return groups
 }
 
-// commit applies the gathered publishes and the settlements with every queue
-// involved locked, in one group of the log.
+// commit applies the batch's publishes and the given settlements in one atomic group of the store,
+// with all affected queues locked.
 func (t *batch) commit(settled []txGroup) store.LSN {
-	t.comeHome()
+	t.relinkLocal()
 	queues := make([]*localQueue, 0, len(t.touched)+len(settled))
 	for i := range t.touched {
 		queues = append(queues, t.touched[i].q)
@@ -293,12 +296,12 @@ func (t *batch) commit(settled []txGroup) store.LSN {
 	return lsn
 }
 
-// lockAll locks queues in their order, as lockFor does for a publish, and holds none
-// while it waits.
+// lockAll locks queues in the given order, as lockFor would. It releases them all while it waits for a
+// barrier.
 func lockAll(queues []*localQueue, u use) {
 	for i := 0; i < len(queues); i++ {
 		queues[i].mu.Lock()
-		if s := queues[i].seal; s != nil && s.forbids&u != 0 && queues[i].b.ending.Err() == nil {
+		if s := queues[i].barrier; s != nil && s.forbids&u != 0 && queues[i].b.ending.Err() == nil {
 			b := queues[i].b
 			for ; i >= 0; i-- {
 				queues[i].mu.Unlock()
@@ -308,8 +311,8 @@ func lockAll(queues []*localQueue, u use) {
 	}
 }
 
-// delayedExchanges lists those that are to keep messages of the batch, each once,
-// in the order in which they are locked.
+// delayedExchanges returns the delayed exchanges that the batch uses, in lock order and without
+// duplicates.
 func (t *batch) delayedExchanges() []*delayedExchange {
 	delayed := make([]*delayedExchange, len(t.held))
 	for i := range t.held {

@@ -19,8 +19,7 @@ import (
 	"amqpd/store"
 )
 
-// Cluster is what a broker needs of the cluster that it is a part of. A *cluster.Node
-// is one; its methods are documented there.
+// Cluster is the part of *cluster.Node that a broker uses. The methods are documented there.
 type Cluster interface {
 	Registered(ctx context.Context) error
 	Serve(ctx context.Context) error
@@ -40,12 +39,12 @@ type Cluster interface {
 	Visit(ctx context.Context, service string) (net.Conn, error)
 }
 
-// Cluster is the cluster that the node is a part of, nil where it runs alone. Services
-// whose names are not those of this package are free for others to handle.
+// Cluster returns the node's cluster, or nil for a single node. Other packages may handle any service
+// name that this package does not use.
 func (b *Broker) Cluster() Cluster { return b.cluster }
 
-// Membership tells which cluster the node is in, "" where it runs alone, and how many other members
-// that has.
+// Membership returns the ID of the node's cluster and the number of other members. The ID is "" for a
+// single node.
 func (b *Broker) Membership() (cluster string, others int) {
 	if b.cluster == nil {
 		return "", 0
@@ -53,14 +52,14 @@ func (b *Broker) Membership() (cluster string, others int) {
 	return b.cluster.Status().Cluster, len(b.cluster.Members()) - 1
 }
 
-// IsMember reports whether the data directory of a node that does not run is that of a member of a cluster.
+// IsMember reports whether the data directory of a stopped node belongs to a cluster member.
 func IsMember(dataDir string) (bool, error) {
 	member, _, err := cluster.Belongs(disk.SystemFS{}, filepath.Join(dataDir, consensusName))
 	return member, err
 }
 
-// Yield has other members lead the cluster and vote in place of this node, which is about to stop,
-// so that they can decide without it. Where ctx ends first they may have to wait for it.
+// Yield hands this node's Raft leadership and vote to other members before a stop, so that they keep a
+// majority without it. If ctx ends first, they may have to wait for this node to return.
 func (b *Broker) Yield(ctx context.Context) error {
 	if b.cluster == nil {
 		return nil
@@ -68,88 +67,89 @@ func (b *Broker) Yield(ctx context.Context) error {
 	return b.cluster.Drain(ctx)
 }
 
-// Join makes a node a part of a cluster, as cluster.Start does; of the config it is given
-// what the broker knows.
+// Join adds the node to a cluster, like cluster.Start. The broker fills in the parts of the Config
+// that it knows, and the function adds the rest.
 type Join func(cluster.Config) (Cluster, error)
 
-// join makes the node a part of a cluster and returns when it may serve: it knows all
-// that the others have agreed on, and they know that it is there. Nothing that the node's log
-// keeps is dropped before, because its queue may be in an entry that is yet to come. After an
-// error the broker is to be stopped.
+// join adds the node to its cluster. It returns once the node has applied all committed changes and
+// the other nodes know that it is up. No stored message is dropped before then, because its queue may
+// be defined by a later Raft entry. After an error the broker must be stopped.
 func (b *Broker) join() error {
 	own := meta.New()
-	if err := b.ownDefinitions(own); err != nil {
+	if err := b.loadLocalDefinitions(own); err != nil {
 		return err
 	}
 	if err := b.renewIdentity(own.View()); err != nil {
 		return err
 	}
-	if b.store.Unclean() && b.o.Sync != store.SyncAlways && !b.lacks { // the next start may not see it any more
-		b.lacks = true
-		b.awaitDurable(b.store.WriteDefinitions([]store.Change{lacksNow}))
+	if b.store.Unclean() && b.initial.Sync != store.SyncAlways && !b.mayHaveLostData { // persist this, because the next start may look clean
+		b.mayHaveLostData = true
+		b.awaitDurable(b.store.WriteDefinitions([]store.Change{markDataLoss}))
 	}
 	b.mirrors.recoverNumbers()
-	grown, err := b.grown(own.View())
+	grown, err := b.hasUserData(own.View())
 	if err != nil {
 		return err
 	}
 	var process [8]byte
 	_, _ = rand.Read(process[:])
-	a := &agreed{b: b, process: binary.BigEndian.Uint64(process[:]), waiting: map[uint64]*pending{}}
+	a := &raftAgreement{b: b, process: binary.BigEndian.Uint64(process[:]), waiting: map[uint64]*pendingProposal{}}
 	b.agreement = a
 	config := b.clusterConfig()
-	config.Grown, config.First, config.Machine = grown, func(w io.Writer) error { return b.found(own, w) }, a
-	joined, err := b.o.Join(config)
+	config.Grown, config.First, config.Machine = grown, func(w io.Writer) error { return b.bootstrap(own, w) }, a
+	mergeRanges, err := b.initial.Join(config)
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	b.cluster = joined
-	if err := b.takePart(a); err != nil {
+	b.cluster = mergeRanges
+	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.joined.Store(true)
-	b.hearAlarms()
+	b.readPeerAlarms()
 	b.serveNodes()
-	b.background.Go((&upkeep{b: b}).run)
-	if b.o.PauseMinority {
+	b.background.Go((&clusterMonitor{b: b}).run)
+	if b.initial.PauseMinority {
 		b.background.Go(b.pauseMinority)
 	}
 	return nil
 }
 
-// clusterConfig is what the node says of itself, and how it hears of others.
+// clusterConfig returns the node's identity and its callbacks for package cluster.
 func (b *Broker) clusterConfig() cluster.Config {
-	around, mark := neighbours{b: b}, b.store.Began()
+	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
-		ID: b.id, Name: b.o.NodeName, Version: Version, Dir: b.consensusDir(), Log: b.log, Fatal: b.o.Fatal,
+		ID: b.id, Name: b.initial.NodeName, Version: Version, Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Register: func(process uint64) []byte {
-			e := entry{command: meta.RegisterNode{ID: b.id, Name: b.o.NodeName, Process: process, Witness: b.o.Witness, Lost: b.lacks}}
+			e := raftEntry{command: meta.RegisterNode{ID: b.id, Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.mayHaveLostData}}
 			return e.encode()
 		},
 		Found: uint64(mark),
 		Durable: func() uint64 {
-			// A full disk needs the rest of Raft's log for what makes room, and nothing is published meanwhile.
+			// On a full disk, keep the remaining Raft log space for commands that free space. Nothing
+			// is published meanwhile.
 			if Alarm(b.alarms.active.Load())&AlarmDisk == 0 {
 				mark = b.store.Durable()
 			}
 			return uint64(mark)
 		},
-		Restored: func() { b.lacks = true },
+		Restored: func() { b.mayHaveLostData = true },
 		Fence: func(id string, process uint64) []byte {
-			e := entry{command: meta.FenceNode{ID: id, Process: process}}
+			e := raftEntry{command: meta.FenceNode{ID: id, Process: process}}
 			return e.encode()
 		},
 		Changed: func() {
 			if b.joined.Load() {
-				b.hearAlarms()
-				around.look(b.cluster.Members())
+				b.readPeerAlarms()
+				around.update(b.cluster.Members())
 			}
 		},
 	}
 }
 
-// takePart starts what the cluster's definitions have on this node.
-func (b *Broker) takePart(a *agreed) error {
+// startMember registers the node and starts the queues and exchanges that the cluster's definitions
+// place on it.
+func (b *Broker) startMember(a *raftAgreement) error {
 	if err := b.awaitRegistered(); err != nil {
 		return err
 	}
@@ -157,55 +157,55 @@ func (b *Broker) takePart(a *agreed) error {
 		return err
 	}
 	b.definitions.Lock()
-	b.raise()
-	a.raised = true
+	b.startAll()
+	a.started = true
 	b.mirrors.start()
 	b.definitions.Unlock()
-	if err := b.forgetOwn(); err != nil {
+	if err := b.dropLocalDefinitions(); err != nil {
 		return err
 	}
 	return b.cluster.Serve(context.Background())
 }
 
-// serveNodes answers what other nodes ask this one for.
+// serveNodes registers the services that other nodes call.
 func (b *Broker) serveNodes() {
 	for service, serve := range map[string]func(cluster.Peer, net.Conn){
-		serviceMirror:   b.mirrors.serve,
-		serviceForward:  b.takeForwarded,
-		serviceRelay:    b.serveRelay,
-		serviceCopies:   answering(b, copiesPatience, b.mirrors.ends),
-		serviceOpenings: answering(b, openingsPatience, b.openHere),
-		serviceMessage:  answering(b, mendPatience, b.mirrors.message),
-		serviceHistory:  answering(b, historyPatience, b.historyHere),
+		serviceMirror:      b.mirrors.serve,
+		serviceForward:     b.serveForward,
+		serviceRelay:       b.serveRelay,
+		serviceReplicaEnds: serveRequests(b, replicaEndsTimeout, b.mirrors.ends),
+		serviceOpenCounts:  serveRequests(b, openCountsTimeout, b.openLocally),
+		serviceMessage:     serveRequests(b, repairTimeout, b.mirrors.message),
+		serviceHistory:     serveRequests(b, historyTimeout, b.localHistory),
 	} {
 		b.cluster.Handle(service, serve)
 	}
 }
 
-// lacksKey is the key of a definition of the node's own: it may lack what it has said to have, and is yet
-// to register with that. The disk is damaged, or the machine may have ended before the system wrote what was
-// not synced. forgetOwn removes it.
-const lacksKey = "lacks"
+// dataLossKey is a node-local definition. It means that the node may have lost data that it
+// acknowledged, through disk damage or a machine crash before a sync, and has not yet told the
+// cluster. dropLocalDefinitions removes it.
+const dataLossKey = "lacks"
 
-// lacksNow makes that definition.
-var lacksNow = store.Change{Key: lacksKey, Value: []byte{1}}
+// markDataLoss is the change that sets dataLossKey.
+var markDataLoss = store.Change{Key: dataLossKey, Value: []byte{1}}
 
-// awaitRegistered returns when the node is a member, or has not become one in time.
+// awaitRegistered waits until the node is a cluster member, for at most Options.JoinPatience.
 func (b *Broker) awaitRegistered() error {
 	ctx := context.Background()
-	if b.o.JoinPatience > 0 {
+	if b.initial.JoinPatience > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, b.o.JoinPatience)
+		ctx, cancel = context.WithTimeout(ctx, b.initial.JoinPatience)
 		defer cancel()
 	}
 	return b.cluster.Registered(ctx)
 }
 
-// found writes what a new cluster begins with: what this node had while it was alone,
-// or what every broker has at first.
-func (b *Broker) found(own *meta.State, w io.Writer) error {
+// bootstrap writes the initial definitions of a new cluster: those that this node had as a single
+// node, or else the defaults of a first start.
+func (b *Broker) bootstrap(own *meta.State, w io.Writer) error {
 	if isNew(own.View()) {
-		c, err := b.first()
+		c, err := b.firstStart()
 		if err != nil {
 			return err
 		}
@@ -213,12 +213,12 @@ func (b *Broker) found(own *meta.State, w io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("first start: %w", err)
 		}
-		b.auditChange(itself, c, &result)
+		b.auditChange(nodeActor, c, &result)
 	}
 	return writeDefinitions(w, own.View())
 }
 
-// queueByID finds a queue, nil if there is none.
+// queueByID returns the queue with the given ID, or nil.
 func (b *Broker) queueByID(id uint64) *queueRef {
 	d, ok := b.state.View().QueueByID(id)
 	if !ok {
@@ -234,8 +234,8 @@ func (b *Broker) queueByID(id uint64) *queueRef {
 	return nil
 }
 
-// awaitQueue is queueByID for a queue that another node knows. This one may be yet to hear of it; the
-// error says that it cannot tell.
+// awaitQueue is queueByID for an ID from another node. If the queue is unknown, this node first
+// catches up with the cluster. An error means that it could not.
 func (b *Broker) awaitQueue(id uint64) (*queueRef, error) {
 	if r := b.queueByID(id); r != nil || id == 0 {
 		return r, nil
@@ -246,34 +246,33 @@ func (b *Broker) awaitQueue(id uint64) (*queueRef, error) {
 	return b.queueByID(id), nil
 }
 
-// deleted tells whether a queue is gone, also if another node knows of it and this one is yet to
-// hear.
+// deleted reports whether a queue has been deleted, after catching up with the cluster.
 func (b *Broker) deleted(q *queueRef) bool { return b.catchUp() == nil && b.queueByID(q.id) == nil }
 
-// isLost tells whether the last node that had a queue's messages is gone for good: another one has
-// its name.
+// isLost reports whether the last node with a queue's messages is gone for good, because a new node
+// has taken its name.
 func (b *Broker) isLost(q *queueRef) bool {
 	n, led, _ := b.state.View().HomeOf(q.id)
 	return n != nil && !led && n.Name == ""
 }
 
-// isThere tells whether the cluster counts on a node.
-func isThere(view *meta.View, id string) bool {
+// isUp reports whether the cluster considers a node alive.
+func isUp(view *meta.View, id string) bool {
 	n, known := view.Node(id)
 	return known && n.Alive
 }
 
-// nodeNamed is the name of a node, for people.
-func (b *Broker) nodeNamed(id string) string {
+// nodeName returns the display name of a node, or its ID if it has none.
+func (b *Broker) nodeName(id string) string {
 	if n, ok := b.state.View().Node(id); ok && n.Name != "" {
 		return n.Name
 	}
 	return id
 }
 
-// Forget takes a node that is away out of the cluster for good. Queues of which it is the last
-// one that has everything are in the way, unless they are to be deleted. The error is package
-// meta's if the node stays.
+// Forget permanently removes a node that is down from the cluster. It fails with an error of package
+// meta if that node has the last complete replica of a queue, unless withQueues allows deleting such
+// queues.
 func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues bool) error {
 	n, known := b.state.View().NodeNamed(name)
 	id := ""
@@ -282,7 +281,7 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 		if err := b.ApplyFor(who, meta.ForgetNode{ID: id, Queues: withQueues}); err != nil {
 			return err
 		}
-	} else if b.cluster != nil { // perhaps this was done by half
+	} else if b.cluster != nil { // an earlier attempt may have stopped halfway
 		members := b.cluster.Members()
 		if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name }); i >= 0 {
 			id = members[i].ID
@@ -291,32 +290,33 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 	if id == "" {
 		return &meta.Error{Err: meta.ErrNotFound, Kind: "node", Name: name}
 	}
-	ctx, cancel := context.WithTimeout(ctx, decisionPatience)
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	if err := b.cluster.Forget(ctx, id); err != nil && !errors.Is(err, cluster.ErrNoMember) {
 		return err
 	}
-	_ = b.catchUp() // who asks this node next does not see it any more
+	_ = b.catchUp() // so that the next request to this node no longer lists it
 	return nil
 }
 
-// neighbours tells those who watch what changes in how the nodes of the cluster stand.
-type neighbours struct {
+// memberWatch turns changes of the cluster's members into events.
+type memberWatch struct {
 	b     *Broker
-	known map[string]neighbour // by ID
+	known map[string]memberState // by node ID
 }
 
-type neighbour struct {
-	name                string
-	there, leads, votes bool
-	heard               bool
+type memberState struct {
+	name             string
+	up, leads, votes bool
+	heard            bool
 }
 
-// look compares the nodes with how they stood before. One goroutine calls it.
-func (n *neighbours) look(members []cluster.Member) {
-	now := map[string]neighbour{}
+// update compares members with their previous states and notifies the watchers. It is called by a
+// single goroutine.
+func (n *memberWatch) update(members []cluster.Member) {
+	now := map[string]memberState{}
 	for _, m := range members {
-		now[m.ID] = neighbour{m.Name, m.Present, m.Leader, m.Voter, m.Heard}
+		now[m.ID] = memberState{m.Name, m.Present, m.Leader, m.Voter, m.Heard}
 	}
 	for id, m := range now {
 		action := "changed"
@@ -326,19 +326,19 @@ func (n *neighbours) look(members []cluster.Member) {
 		case was == m:
 			continue
 		}
-		n.b.watchers.tell(Event{Kind: "node", Action: action, Name: m.name})
+		n.b.watchers.notify(Event{Kind: "node", Action: action, Name: m.name})
 	}
 	for id, was := range n.known {
 		if _, there := now[id]; !there {
-			n.b.watchers.tell(Event{Kind: "node", Action: "deleted", Name: was.name})
+			n.b.watchers.notify(Event{Kind: "node", Action: "deleted", Name: was.name})
 		}
 	}
 	n.known = now
 }
 
-// unheard are the names of the nodes that count as there and are not heard here: lines
-// between them are cut, or this node is.
-func (b *Broker) unheard() (names []string) {
+// unreachableNodes returns the names of the nodes that the cluster considers up but that this node
+// cannot reach.
+func (b *Broker) unreachableNodes() (names []string) {
 	if b.cluster == nil {
 		return nil
 	}
@@ -350,14 +350,14 @@ func (b *Broker) unheard() (names []string) {
 	return names
 }
 
-// Link is what goes between this node and another one.
+// Link describes the traffic between this node and another.
 type Link struct {
 	Node      string
-	Own, Peer string // where each of the two takes connections from others, host:port
+	Own, Peer string // cluster addresses of the two nodes, as host:port
 	cluster.Traffic
 }
 
-// links are those with the nodes that are there.
+// links lists the node's connections to the other nodes that are up.
 func (b *Broker) links() (list []Link) {
 	if b.cluster == nil {
 		return nil
@@ -377,7 +377,7 @@ func (b *Broker) links() (list []Link) {
 	return list
 }
 
-// logMoves says what the loss or the return of a node means for queues. REQUIRES definitions.
+// logMoves logs how the loss or return of a node affects queues. REQUIRES definitions.
 func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 	var id string
 	switch c := c.(type) {
@@ -388,7 +388,7 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 	default:
 		return
 	}
-	node := slog.String("node", b.nodeNamed(id))
+	node := slog.String("node", b.nodeName(id))
 	waiting, moved, back := 0, 0, 0
 	for _, p := range r.Placed {
 		was, known := before.Placement(p.Queue)

@@ -10,35 +10,35 @@ import (
 )
 
 const (
-	// upkeepEvery is how often a node looks for what the cluster needs.
-	upkeepEvery = time.Second
-	// giveEvery is how often a node that is drained looks for who could lead what it still has.
-	giveEvery = 5 * time.Second
-	// replaceAfter is how long a node is away until queues that want so many copies get one
-	// elsewhere.
+	// monitorInterval is the time between two checks of clusterMonitor.
+	monitorInterval = time.Second
+	// drainInterval is how often a draining node tries to hand over the queues that it still leads.
+	drainInterval = 5 * time.Second
+	// replaceAfter is how long a node must be down before queues with a fixed replica count get a
+	// replacement replica.
 	replaceAfter = time.Minute
-	// promoteAfter is how long a queue waits for a node that has everything, if its policy
-	// has a copy take over then that lacks something.
+	// promoteAfter is how long a queue waits for an in-sync replica before an unsynced one is
+	// promoted, if its policy allows that.
 	promoteAfter = 10 * time.Second
-	// copiesPatience is how long a node may take to say how much it has.
-	copiesPatience = 3 * time.Second
+	// replicaEndsTimeout limits a request to serviceReplicaEnds.
+	replicaEndsTimeout = 3 * time.Second
 )
 
-// serviceCopies is what nodes ask each other on how much they have of queues.
-const serviceCopies = "copies"
+// serviceReplicaEnds reports how far a node's replicas reach.
+const serviceReplicaEnds = "copies"
 
-// upkeep does what the cluster needs and no client asks for. Each node gives away leads
-// while it is drained, and looks who answers while it is cut off. The one that leads the cluster
-// also looks after nodes that stay away.
-type upkeep struct {
-	b       *Broker
-	gave    time.Time            // when leads were given away last
-	waiting map[uint64]time.Time // since when queues have no leader, as far as this node has seen
+// clusterMonitor does the cluster's periodic work. On every node it hands over leaderships during a
+// drain, and probes relays during a partition. On the Raft leader it also replaces nodes that stay
+// down, promotes replicas and updates placements.
+type clusterMonitor struct {
+	b         *Broker
+	lastDrain time.Time            // last attempt to hand over leaderships
+	waiting   map[uint64]time.Time // by queue ID: when this node first saw it without a leader
 }
 
-// run is a goroutine until the broker stops.
-func (u *upkeep) run() {
-	tick := time.NewTicker(upkeepEvery)
+// run is the monitor's goroutine. It ends when the broker stops.
+func (u *clusterMonitor) run() {
+	tick := time.NewTicker(monitorInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -47,11 +47,11 @@ func (u *upkeep) run() {
 			return
 		}
 		if u.b.cutOff() {
-			u.b.relays.leaveSilent(u.b)
+			u.b.relays.disconnectUnreachable(u.b)
 		}
-		if n, known := u.b.state.View().Node(u.b.id); known && n.Draining && time.Since(u.gave) >= giveEvery {
+		if n, known := u.b.state.View().Node(u.b.id); known && n.Draining && time.Since(u.lastDrain) >= drainInterval {
 			u.b.SpreadLeads()
-			u.gave = time.Now()
+			u.lastDrain = time.Now()
 		}
 		if u.b.cluster.Status().Leader != u.b.id {
 			u.waiting = nil
@@ -63,8 +63,8 @@ func (u *upkeep) run() {
 	}
 }
 
-// placeQueues has placements follow policies where nobody else sees to it.
-func (u *upkeep) placeQueues() {
+// placeQueues updates placements that still lag behind the policies.
+func (u *clusterMonitor) placeQueues() {
 	u.b.mu.Lock()
 	defer u.b.mu.Unlock()
 	for _, v := range u.b.vhosts {
@@ -74,26 +74,26 @@ func (u *upkeep) placeQueues() {
 	}
 }
 
-// replaceNodes has others take the place of nodes that have been away for long.
-func (u *upkeep) replaceNodes() {
+// replaceNodes moves replicas away from nodes that have been down for replaceAfter.
+func (u *clusterMonitor) replaceNodes() {
 	for _, m := range u.b.cluster.Members() {
 		n, known := u.b.state.View().Node(m.ID)
 		if m.Present || !known || n.Alive || n.Replaced || time.Since(m.Since) < replaceAfter {
 			continue
 		}
 		u.b.log.Info("a node stays away: queues that want so many copies get one elsewhere", slog.String("node", n.Name))
-		u.do(meta.ReplaceNode{ID: m.ID})
+		u.apply(meta.ReplaceNode{ID: m.ID})
 	}
 }
 
-func (u *upkeep) do(c meta.Command) {
+func (u *clusterMonitor) apply(c meta.Command) {
 	if err := u.b.Apply(c); err != nil {
 		u.b.log.Warn("the cluster does not decide what is due", slog.String("what", meta.Describe(c).Action), slog.Any("error", err))
 	}
 }
 
-// promote has copies take over that lack something, where the policy wants that.
-func (u *upkeep) promote() {
+// promote makes an unsynced replica the leader of each leaderless queue whose policy allows that.
+func (u *clusterMonitor) promote() {
 	view, now := u.b.state.View(), time.Now()
 	if view.Waiting() == 0 {
 		u.waiting = nil
@@ -111,14 +111,14 @@ func (u *upkeep) promote() {
 			since = now
 		}
 		u.waiting[p.Queue] = since
-		if now.Sub(since) >= promoteAfter && u.mayLose(view, p) {
+		if now.Sub(since) >= promoteAfter && u.mayPromoteUnsynced(view, p) {
 			due = append(due, p)
 		}
 	}
 	if len(due) == 0 {
 		return
 	}
-	best := u.longest(view, due)
+	best := u.mostComplete(view, due)
 	for _, p := range due {
 		to, some := best[p.Queue]
 		q, there := view.QueueByID(p.Queue)
@@ -127,12 +127,12 @@ func (u *upkeep) promote() {
 		}
 		u.b.log.Warn("a copy that lacks messages takes over, as the queue's policy wants: what it does not have is lost",
 			slog.String("vhost", q.Vhost), slog.String("queue", q.Name), slog.String("node", to))
-		u.do(meta.ForceLead{Vhost: q.Vhost, Name: q.Name, ID: q.ID, To: to})
+		u.apply(meta.ForceLead{Vhost: q.Vhost, Name: q.Name, ID: q.ID, To: to})
 	}
 }
 
-// mayLose tells whether the policy of a queue has a copy lead that lacks something.
-func (u *upkeep) mayLose(view *meta.View, p *meta.Placement) bool {
+// mayPromoteUnsynced reports whether a queue's policy allows an unsynced replica to become leader.
+func (u *clusterMonitor) mayPromoteUnsynced(view *meta.View, p *meta.Placement) bool {
 	r := u.b.queueByID(p.Queue)
 	if r == nil {
 		return false
@@ -146,8 +146,8 @@ func (u *upkeep) mayLose(view *meta.View, p *meta.Placement) bool {
 	return s.HAPromoteOnFailure == "always"
 }
 
-// longest finds for each queue the living node whose copy goes furthest, by name.
-func (u *upkeep) longest(view *meta.View, queues []*meta.Placement) map[uint64]string {
+// mostComplete returns, by queue ID, the name of the live node whose replica reaches furthest.
+func (u *clusterMonitor) mostComplete(view *meta.View, queues []*meta.Placement) map[uint64]string {
 	best, ends := map[uint64]string{}, map[uint64]uint64{}
 	for n := range view.Nodes() {
 		if !n.Alive || n.Witness {
@@ -162,7 +162,7 @@ func (u *upkeep) longest(view *meta.View, queues []*meta.Placement) map[uint64]s
 		if len(ids) == 0 {
 			continue
 		}
-		has, err := u.b.askCopies(n.ID, ids)
+		has, err := u.b.askReplicaEnds(n.ID, ids)
 		if err != nil {
 			u.b.log.Warn("a node does not say how much it has of queues", slog.String("node", n.Name), slog.Any("error", err))
 		}
@@ -175,15 +175,15 @@ func (u *upkeep) longest(view *meta.View, queues []*meta.Placement) map[uint64]s
 	return best
 }
 
-// askCopies asks a node how far its copies of some queues go.
-func (b *Broker) askCopies(node string, queues []uint64) (ends map[uint64]uint64, err error) {
+// askReplicaEnds calls mirrors.ends on the given node.
+func (b *Broker) askReplicaEnds(node string, queues []uint64) (ends map[uint64]uint64, err error) {
 	if node == b.id {
 		return b.mirrors.ends(queues), nil
 	}
-	return ask[map[uint64]uint64](b, node, serviceCopies, copiesPatience, queues)
+	return ask[map[uint64]uint64](b, node, serviceReplicaEnds, replicaEndsTimeout, queues)
 }
 
-// ends tells how far the copies of queues go that are here: above all numbers that they ever had.
+// ends returns, by queue ID, the next sequence number of each local replica.
 func (m *mirrors) ends(queues []uint64) map[uint64]uint64 {
 	ends := map[uint64]uint64{}
 	for _, id := range queues {
@@ -192,10 +192,8 @@ func (m *mirrors) ends(queues []uint64) map[uint64]uint64 {
 	return ends
 }
 
-// Operators, and a node that is drained, have other nodes lead queues. Placements say who does.
-
-// SpreadLeads has other nodes lead queues that are here, as far as that makes all lead about as
-// many; all that another one can lead while this node is drained.
+// SpreadLeads moves queue leaders from this node to others until all nodes lead about as many. On a
+// draining node it moves every leader that another node can take.
 func (b *Broker) SpreadLeads() {
 	view := b.state.View()
 	self, known := view.Node(b.id)
@@ -204,13 +202,14 @@ func (b *Broker) SpreadLeads() {
 	}
 	for id, to := range view.LeadMoves() {
 		if p, placed := view.Placement(id); placed && p.Leader == self.Number {
-			b.moveLead(id, to)
+			b.moveLeader(id, to)
 		}
 	}
 }
 
-// moveLead has the queue answer all that it was told, and another node lead it then.
-func (b *Broker) moveLead(id uint64, to uint8) {
+// moveLeader starts a planned handover of a queue: the leader finishes its pending operations, and
+// then node to takes over.
+func (b *Broker) moveLeader(id uint64, to uint8) {
 	b.mirrors.Leader(id, func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 		if !l.Closed() {
 			l.Move(now, to, fx)
@@ -218,8 +217,8 @@ func (b *Broker) moveLead(id uint64, to uint8) {
 	})
 }
 
-// MoveLead has another node lead a queue that is here. That one must be there and have all
-// messages; meta.ForceLead is for others. The error is an *amqp.Error.
+// MoveLead hands the leadership of a local queue to another node, which must be up and in sync. Use
+// meta.ForceLead for an unsynced node. The error is an *amqp.Error.
 func (b *Broker) MoveLead(who Actor, queue *meta.Queue, node string) error {
 	view := b.state.View()
 	p, placed := view.Placement(queue.ID)
@@ -230,7 +229,7 @@ func (b *Broker) MoveLead(who Actor, queue *meta.Queue, node string) error {
 	case !n.Alive || !p.InSync.Has(n.Number):
 		return amqp.PreconditionFailed(0, "node '%s' is away, or lacks messages of queue '%s' in vhost '%s'", node, queue.Name, queue.Vhost)
 	case p.Leader != n.Number:
-		b.moveLead(queue.ID, n.Number)
+		b.moveLeader(queue.ID, n.Number)
 		b.Audit(AuditEvent{Actor: who, Action: "queue.move-lead", Vhost: queue.Vhost, Object: queue.Name, Detail: "to=" + node})
 	}
 	return nil

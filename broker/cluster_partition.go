@@ -11,137 +11,142 @@ import (
 	"amqpd/cluster"
 )
 
-// isolation is a time in which others may have changed the definitions without this node: it was cut
-// off, or stood still, and does not know yet what it has missed.
+// isolation is a period in which this node has no lease, because it was partitioned or suspended. The
+// cluster may have changed definitions that the node does not know yet.
 type isolation struct {
 	mu    sync.Mutex
-	lease time.Time // that ended before it; guarded by mu
-	end   time.Time // of the patience of those who ask; guarded by mu
+	lease time.Time // guarded by mu: expiry of the last lease, which identifies the period
+	until time.Time // guarded by mu: when requests stop waiting for the cluster
 }
 
-// patience returns until when those who ask about definitions wait. It is counted from the first of
-// them, because a node that stood still has not noticed for how long.
-func (i *isolation) patience(lease time.Time) time.Time {
+// deadline returns the time at which requests stop waiting for the cluster. It counts from the first
+// request of the period, because a suspended node has not seen the time pass.
+func (i *isolation) deadline(lease time.Time) time.Time {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if !i.lease.Equal(lease) || i.end.IsZero() {
-		i.lease, i.end = lease, time.Now().Add(decisionPatience)
+	if !i.lease.Equal(lease) || i.until.IsZero() {
+		i.lease, i.until = lease, time.Now().Add(commitTimeout)
 	}
-	return i.end
+	return i.until
 }
 
-// isolated tells whether the definitions may have changed without this node. Another one may lead its
-// queues by now, so whatever they deliver may come twice.
+// isolated reports whether the node has no lease, so that its definitions may be stale. Another node
+// may then lead its queues, and any delivery may be repeated there.
 func (b *Broker) isolated() bool { return b.cluster != nil && !b.cluster.Leased() }
 
-// uninformed tells whether messages have to wait before they are routed: the node is isolated, and the
-// patience of that is not over. A node that pauses then goes by nothing that may be old.
-func (b *Broker) uninformed() bool { return b.isolated() && (b.o.PauseMinority || b.patient()) }
-
-// patient tells whether those who ask about definitions still wait. REQUIRES that the node is isolated.
-func (b *Broker) patient() bool {
-	return time.Now().Before(b.isolation.patience(b.cluster.LeaseUntil()))
+// mustCatchUp reports whether publishes must wait before they are routed. That is the case while the
+// node is isolated, until the deadline. With PauseMinority there is no deadline.
+func (b *Broker) mustCatchUp() bool {
+	return b.isolated() && (b.initial.PauseMinority || b.withinIsolationTimeout())
 }
 
-// cutOff tells whether the node has been isolated for longer than anybody waits. Its clients find more on
-// other nodes.
-func (b *Broker) cutOff() bool { return b.isolated() && !b.patient() }
+// withinIsolationTimeout reports whether requests still wait for the cluster. The node must be
+// isolated.
+func (b *Broker) withinIsolationTimeout() bool {
+	return time.Now().Before(b.isolation.deadline(b.cluster.LeaseUntil()))
+}
 
-// catchUp returns when this node knows all that was agreed on before, or has tried to find out for long.
-func (b *Broker) catchUp() error { return b.catchUpWhile(context.Background()) }
+// cutOff reports whether the node has been isolated past the deadline. Its clients are better served
+// by other nodes.
+func (b *Broker) cutOff() bool { return b.isolated() && !b.withinIsolationTimeout() }
 
-// catchUpWhile is catchUp for those who wait no longer than ctx.
-func (b *Broker) catchUpWhile(ctx context.Context) error {
+// catchUp waits until this node has applied all changes committed before the call, or until
+// commitTimeout.
+func (b *Broker) catchUp() error { return b.catchUpContext(context.Background()) }
+
+// catchUpContext is like catchUp, but also ends with ctx.
+func (b *Broker) catchUpContext(ctx context.Context) error {
 	if b.cluster == nil {
 		return nil
 	}
-	patience := time.Now().Add(decisionPatience)
+	patience := time.Now().Add(commitTimeout)
 	if b.isolated() {
-		patience = b.isolation.patience(b.cluster.LeaseUntil())
+		patience = b.isolation.deadline(b.cluster.LeaseUntil())
 	}
 	ctx, cancel := context.WithDeadline(ctx, patience)
 	defer cancel()
 	return b.cluster.Barrier(ctx)
 }
 
-// inform returns when this node knows all that any client was told about definitions, or ctx ends. Where
-// that takes too long, what it knows has to do until it hears of the others again; the error is that
-// the node pauses instead.
-func (b *Broker) inform(ctx context.Context) error {
-	if b.isolated() && b.catchUpWhile(ctx) != nil && b.o.PauseMinority {
+// awaitCatchUp makes an isolated node wait until it knows every definition that any client may have
+// seen, or until ctx ends. After a timeout the node continues with the definitions that it has. With
+// PauseMinority it returns ErrPaused instead.
+func (b *Broker) awaitCatchUp(ctx context.Context) error {
+	if b.isolated() && b.catchUpContext(ctx) != nil && b.initial.PauseMinority {
 		return ErrPaused
 	}
 	return nil
 }
 
-// informPublisher holds a client that publishes, as inform does. The reader calls it once for what one
-// Read brought: whatever any client was told before it published was true before that, and a node that
-// has a lease later knows it.
-func (c *conn) informPublisher() error {
-	if !c.b.uninformed() {
+// awaitCatchUp blocks a publisher as Broker.awaitCatchUp does. Once per read is enough: any definition
+// that the client knew of was committed before the read, and a node that holds a lease after the read
+// has applied it.
+func (c *conn) awaitCatchUp() error {
+	if !c.b.mustCatchUp() {
 		return nil
 	}
-	c.settleBatch()
-	c.heldBack(false)
+	c.endBatch()
+	c.noteBlocked(false)
 	ctx, cancel := context.WithCancel(context.Background())
 	informed := make(chan struct{})
 	var paused error
 	go func() {
 		defer close(informed)
-		paused = c.b.inform(ctx)
+		paused = c.b.awaitCatchUp(ctx)
 	}()
 	err := c.hold(informed)
 	cancel()
 	<-informed
 	if err == nil && paused != nil && c.state != closing {
-		return pausedClosure()
+		return pausedError()
 	}
 	return err
 }
 
-// spread returns when clients of all nodes find the definitions that this one has: who is told of what
-// others are about to change may ask another node next, or is the client of one that knows less.
-func (b *Broker) spread() {
+// awaitPeers waits until all nodes have applied the definitions that this node has. A client that gets
+// a reply here may use another node next, and must find the same definitions there.
+func (b *Broker) awaitPeers() {
 	if b.cluster == nil || b.isolated() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), decisionPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
 	defer cancel()
 	b.cluster.Spread(ctx)
 }
 
-// informed is a handler of a method that goes by definitions: it begins with what all nodes know, and a
-// refusal holds on all of them. A handler that changes nothing calls spread itself before it answers.
-func informed(h handler) handler {
+// withCurrentDefinitions wraps a handler that depends on definitions. The node catches up first, and
+// an error is returned only once it holds on all nodes. A handler that succeeds without a change must
+// call awaitPeers itself before it replies.
+func withCurrentDefinitions(h handler) handler {
 	return func(ch *channel, m amqp.Method) error {
-		if ch.c.b.inform(context.Background()) != nil {
-			return pausedClosure()
+		if ch.c.b.awaitCatchUp(context.Background()) != nil {
+			return pausedError()
 		}
 		err := h(ch, m)
 		if err != nil {
-			ch.c.b.spread()
+			ch.c.b.awaitPeers()
 		}
 		return err
 	}
 }
 
-// pauseTick is how often a node that is to pause without a majority looks whether it has one.
+// pauseTick is how often a node with PauseMinority checks for a majority.
 const pauseTick = 500 * time.Millisecond
 
-// ErrPaused is what those are told who are no AMQP clients.
+// ErrPaused is the error that callers other than AMQP clients get from a paused node.
 var ErrPaused = fmt.Errorf("this node serves no clients: %w", cluster.ErrNoLeader)
 
-// Paused tells whether the node serves no clients, because it does not reach a majority.
+// Paused reports whether the node refuses clients because it cannot reach a majority.
 func (b *Broker) Paused() bool { return b.paused.Load() }
 
-// pausedClosure is what AMQP clients are told.
-func pausedClosure() *amqp.Error { return amqp.ConnectionForced(pausedText) }
+// pausedError returns the error with which a paused node closes connections.
+func pausedError() *amqp.Error { return amqp.ConnectionForced(pausedText) }
 
 const pausedText = "broker forced connection closure with reason 'pause_minority'"
 
-// pauseMinority stops serving clients when the patience of an isolation is over, and serves them again
-// when the node has caught up. Until the others are heard its queues are as those of a node that is
-// away. It is a goroutine until the broker stops.
+// pauseMinority is the goroutine that pauses the node when an isolation passes its deadline, and
+// resumes it once it has caught up. While it is paused, its queues behave like those of a node that is
+// down.
 func (b *Broker) pauseMinority() {
 	tick := time.NewTicker(pauseTick)
 	defer tick.Stop()
@@ -152,7 +157,7 @@ func (b *Broker) pauseMinority() {
 			return
 		}
 		switch isolated := b.isolated(); {
-		case isolated && !b.Paused() && !b.patient():
+		case isolated && !b.Paused() && !b.withinIsolationTimeout():
 			b.pause()
 		case !isolated && b.Paused():
 			b.paused.Store(false)
@@ -161,10 +166,10 @@ func (b *Broker) pauseMinority() {
 	}
 }
 
-// pause ends the connections of this node's clients. Those of other nodes are ended there.
+// pause closes the connections of this node's clients. Relays are closed by their own nodes.
 func (b *Broker) pause() {
 	b.mu.Lock()
-	b.paused.Store(true) // no connection is opened from here on
+	b.paused.Store(true) // enter refuses connections from now on
 	b.mu.Unlock()
 	var own []*conn
 	for _, c := range b.connections() {
@@ -173,6 +178,6 @@ func (b *Broker) pause() {
 		}
 	}
 	b.log.Error("this node does not reach a majority of its cluster, and serves no clients until it does (cluster-partition-handling)",
-		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.unheard()))
+		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.unreachableNodes()))
 	forceClose(own, pausedText)
 }

@@ -124,10 +124,10 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 			k.publish(1, "later", "", delay(hour), "m")
 			eventually(t, "the message is kept", func() bool { return b.Delayed() == 1 })
 			due := func() {
-				s := b.borrow()
+				s := b.acquire()
 				s.now += 2 * hour
 				b.vhost("/").delayedExchange("later").tick(s)
-				b.giveBack(s)
+				b.release(s)
 			}
 			return func(func() bool) {
 				due()
@@ -194,17 +194,17 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	remote.consume(1, "alone", true)
 	remote.consume(1, "copied", true)
 	w.cutOff(nodes[1])
-	nodes[1].patient() // begins to count
+	nodes[1].withinIsolationTimeout() // begins to count
 	i := &nodes[1].isolation
 	i.mu.Lock()
-	i.end = time.Now()
+	i.until = time.Now()
 	i.mu.Unlock()
-	nodes[1].relays.leaveSilent(nodes[1])
+	nodes[1].relays.disconnectUnreachable(nodes[1])
 	home.publish(1, "", "alone", persistent, "m")
 	if d := remote.deliver(1); d.body != "m" {
 		t.Errorf("got %q", d.body)
 	}
-	nodes[1].cluster.(*townNode).unheard.Store(true)
+	nodes[1].cluster.(*townNode).unreachableNodes.Store(true)
 	ended := []string{want[amqp.BasicCancel](remote, 1).ConsumerTag, want[amqp.BasicCancel](remote, 1).ConsumerTag}
 	if slices.Sort(ended); !slices.Equal(ended, []string{"alone", "copied"}) {
 		t.Errorf("the ends of %v are told", ended)
@@ -229,7 +229,7 @@ func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
 				t.Errorf("the client is told %+v", m)
 			}
 		}
-		if d := time.Since(began); d < decisionPatience || d > decisionPatience+2*pauseTick {
+		if d := time.Since(began); d < commitTimeout || d > commitTimeout+2*pauseTick {
 			t.Errorf("it pauses after %s", d)
 		}
 		if _, err := b.As(Actor{User: "guest"}, "/"); !errors.Is(err, cluster.ErrNoLeader) || !b.Paused() {

@@ -10,22 +10,22 @@ import (
 	"amqpd/cluster"
 )
 
-// incoming are the connections from other nodes that are being served.
+// incoming tracks the connections from other nodes, so that Stop can close them and wait.
 type incoming struct {
 	mu     sync.Mutex
-	conns  map[net.Conn]struct{}    // guarded by mu; nil: the broker has stopped
-	latest map[string]*incomingConn // guarded by mu: see replace
+	conns  map[net.Conn]struct{}    // guarded by mu; nil once the broker has stopped
+	latest map[string]*incomingConn // guarded by mu: by purpose and node ID
 	all    sync.WaitGroup
 }
 
-// incomingConn is a connection of which there is one for each node that connects.
+// incomingConn is a connection of which each node may have only one.
 type incomingConn struct {
 	conn  net.Conn
 	ended chan struct{}
 }
 
-// replace ends the older connection of a node for the same purpose, and returns when nothing more
-// comes of what was sent there. The caller calls end when that holds for this one.
+// replace closes a node's previous connection for the same purpose, and waits until all its input has
+// been processed. The caller calls end once the same is true of conn.
 func (s *incoming) replace(purpose string, peer cluster.Peer, conn net.Conn) (end func()) {
 	key, now := purpose+" "+peer.ID, &incomingConn{conn, make(chan struct{})}
 	s.mu.Lock()
@@ -42,7 +42,7 @@ func (s *incoming) replace(purpose string, peer cluster.Peer, conn net.Conn) (en
 	return func() { close(now.ended) }
 }
 
-// add lists a connection; false: the broker stops.
+// add registers a connection. It returns false if the broker is stopping.
 func (s *incoming) add(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,7 @@ func (s *incoming) remove(conn net.Conn) {
 	s.all.Done()
 }
 
-// close ends them all, and refuses those that come.
+// close closes all connections and makes add refuse new ones.
 func (s *incoming) close() {
 	s.mu.Lock()
 	for conn := range s.conns {
@@ -71,11 +71,12 @@ func (s *incoming) close() {
 	s.mu.Unlock()
 }
 
-// askRoundTrips is how many round trips a question takes on a new, encrypted connection.
+// askRoundTrips is the number of round trips that a request takes on a new encrypted connection.
 const askRoundTrips = 5
 
-// ask puts a question to another node. It gives up when the broker stops or the timeout expires. The timeout is
-// extended by the round trips to that node, so a distant node has as long to answer as a near one.
+// ask sends a request to another node and returns the reply. It gives up when the broker stops or the
+// timeout expires. The timeout is extended by the round trips to that node, so a distant node has as
+// long to reply as a near one.
 func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, question Q) (answer A, err error) {
 	for _, m := range b.cluster.Members() {
 		if m.ID == node {
@@ -93,14 +94,14 @@ func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, quest
 	if err = gob.NewEncoder(conn).Encode(question); err == nil {
 		err = gob.NewDecoder(conn).Decode(&answer)
 	}
-	if err != nil && ctx.Err() != nil { // which has closed the connection
+	if err != nil && ctx.Err() != nil { // the timeout closed the connection
 		err = ctx.Err()
 	}
 	return answer, err
 }
 
-// answering serves a service that ask asks, with an answer to each question.
-func answering[Q, A any](b *Broker, timeout time.Duration, answer func(Q) A) func(cluster.Peer, net.Conn) {
+// serveRequests returns the server side of ask. It replies to each request with the result of answer.
+func serveRequests[Q, A any](b *Broker, timeout time.Duration, answer func(Q) A) func(cluster.Peer, net.Conn) {
 	return func(_ cluster.Peer, conn net.Conn) {
 		if !b.incoming.add(conn) {
 			return

@@ -41,21 +41,21 @@ type town struct {
 
 // townNode is one process of a town. It is a Cluster.
 type townNode struct {
-	town     *town
-	config   cluster.Config
-	process  uint64
-	away     atomic.Bool                   // it cannot propose
-	behind   atomic.Bool                   // it does not hear what is agreed on until it asks
-	lost     atomic.Bool                   // it may be behind and has no lease, until it has caught up
-	reached  atomic.Pointer[chan struct{}] // closed when it is not away any more; nil: nobody waits for that
-	unheard  atomic.Bool                   // others do not answer when it connects to them
-	asking   atomic.Int32                  // so many wait
-	looks    atomic.Int32                  // so often Leased was called
-	applied  int                           // guarded by town.turn: so many entries
-	news     []byte                        // guarded by town.mu
-	mu       sync.Mutex
-	services map[string]func(cluster.Peer, net.Conn) // guarded by mu
-	conns    []net.Conn                              // guarded by mu
+	town             *town
+	config           cluster.Config
+	process          uint64
+	away             atomic.Bool                   // it cannot propose
+	behind           atomic.Bool                   // it does not hear what is agreed on until it asks
+	lost             atomic.Bool                   // it may be behind and has no lease, until it has caught up
+	reached          atomic.Pointer[chan struct{}] // closed when it is not away any more; nil: nobody waits for that
+	unreachableNodes atomic.Bool                   // others do not answer when it connects to them
+	asking           atomic.Int32                  // so many wait
+	looks            atomic.Int32                  // so often Leased was called
+	applied          int                           // guarded by town.turn: so many entries
+	news             []byte                        // guarded by town.mu
+	mu               sync.Mutex
+	services         map[string]func(cluster.Peer, net.Conn) // guarded by mu
+	conns            []net.Conn                              // guarded by mu
 }
 
 // join is an Options.Join.
@@ -198,7 +198,7 @@ func (n *townNode) Handle(service string, serve func(cluster.Peer, net.Conn)) {
 
 func (n *townNode) Dial(_ context.Context, id, service string) (net.Conn, error) {
 	w := n.town
-	if n.unheard.Load() {
+	if n.unreachableNodes.Load() {
 		return nil, cluster.ErrAway
 	}
 	w.mu.Lock()
@@ -515,7 +515,7 @@ func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
 	mark := b.clusterConfig().Durable
 	before := mark()
 	b.SetAlarm(AlarmDisk, true)
-	b.awaitDurable(b.store.WriteDefinitions([]store.Change{{Key: lacksKey}}))
+	b.awaitDurable(b.store.WriteDefinitions([]store.Change{{Key: dataLossKey}}))
 	if mark() != before {
 		t.Error("the mark rises")
 	}
@@ -808,11 +808,11 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 		f.last++
 		f.append(f.last, flags, []uint64{to}, payload)
 	}
-	if left, _ := f.takeOut(); len(left) != 2 {
+	if left, _ := f.extractMoved(); len(left) != 2 {
 		t.Fatalf("%d messages go elsewhere, want 2", len(left))
 	}
 	var groups []bool
-	for b := f.chunks[0].octets; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
+	for b := f.chunks[0].bytes; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
 		groups = append(groups, b[4+8]&forwardGroup != 0)
 	}
 	if want := []bool{true, false, false}; !slices.Equal(groups, want) {
@@ -831,7 +831,7 @@ func TestCluster_ForgottenNodeIsLeftAlone(t *testing.T) {
 	home.bye()
 	f := nodes[0].forwarders.to(nodes[1].id)
 	stop(t, nodes[1])
-	if err := nodes[0].Forget(t.Context(), itself, "amqpd@2", true); err != nil {
+	if err := nodes[0].Forget(t.Context(), nodeActor, "amqpd@2", true); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the forwarder ends", func() bool {
@@ -898,7 +898,7 @@ func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
 	call[amqp.QueueDeleteOk](home, 1, &amqp.QueueDelete{Queue: "q"})
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.letGo(); len(f.holds) > 0 {
+	if f.releaseHolds(); len(f.holds) > 0 {
 		t.Error("the queue is still held")
 	}
 	home.bye()
@@ -916,7 +916,7 @@ func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
 	forwarded := binary.BigEndian.AppendUint16(make([]byte, 8+1), 1)
 	forwarded = binary.BigEndian.AppendUint64(forwarded, other.vhost("/").queue("q").id)
 	forwarded = append(forwarded, make([]byte, 2+message.PropertiesAt)...)
-	in := &intake{b: home, t: newBatch(home)}
+	in := &receiver{b: home, t: newBatch(home)}
 	for i := range 2 {
 		if err := in.message(forwarded); err != nil {
 			t.Fatal(err)

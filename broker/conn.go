@@ -48,20 +48,20 @@ type conn struct {
 	caps      capabilities
 	since     time.Time
 
-	operates bool              // for who runs the node and needs no permissions
-	agent    bool              // an Agent's, who does not wait for nodes that are away
-	missed   bool              // one was, that has a queue for what the agent published
-	sentTo   []*queueRef       // queues of other nodes that the agent published to
-	relayed  bool              // another node's, on behalf of its client: see relay.go
-	peer     cluster.Peer      // that node's process
-	brought  map[string]uint64 // the last message forwarded to each other node: see relay_serve.go
-	relays   map[string]*relay // to other nodes, by ID; nil: none
-	channels map[uint16]*channel
-	batch    *batch
-	routes   routeCache
-	routing  exchange.Message // working memory of routing
-	routed   exchange.Result
-	deadline *time.Timer // handshake timeout
+	operator      bool              // for who runs the node and needs no permissions
+	agent         bool              // an Agent's, who does not wait for nodes that are away
+	missed        bool              // one was, that has a queue for what the agent published
+	sentTo        []*queueRef       // queues of other nodes that the agent published to
+	relayed       bool              // another node's, on behalf of its client: see relay.go
+	peer          cluster.Peer      // that node's process
+	lastForwarded map[string]uint64 // the last message forwarded to each other node: see relay_serve.go
+	relays        map[string]*relay // to other nodes, by ID; nil: none
+	channels      map[uint16]*channel
+	batch         *batch
+	routes        routeCache
+	routing       exchange.Message // working memory of routing
+	routed        exchange.Result
+	deadline      *time.Timer // handshake timeout
 
 	toldBlocked bool      // connection.blocked was sent last, and not connection.unblocked
 	until       time.Time // when a connection that is closing is hung up; zero: never
@@ -87,14 +87,14 @@ type conn struct {
 	heldAt      atomic.Int64
 	heldByAlarm atomic.Bool
 	ending      atomic.Bool
-	noted       noted // guarded by out.mu
+	reported    connTraffic // guarded by out.mu
 
-	closeOnce sync.Once
-	inbox     sync.Mutex
-	asked     []func()      // guarded by inbox: what the reader is to run
-	asking    chan struct{} // one place: asked was added to, for a reader that is held
-	owed      int           // bytes that answer what the client asked for, since it was last up to date
-	owedMax   int           // over which, waiting, the client is held; owedHigh
+	closeOnce  sync.Once
+	inbox      sync.Mutex
+	asked      []func()      // guarded by inbox: what the reader is to run
+	asking     chan struct{} // one place: asked was added to, for a reader that is held
+	replyBytes int           // bytes that answer what the client asked for, since it was last up to date
+	replyMax   int           // over which, waiting, the client is held; repliesHigh
 
 	// entered and enteredAs are the virtual host and user that limits count
 	// the connection for; guarded by b.mu, nil and "" before open.
@@ -104,31 +104,31 @@ type conn struct {
 	allowed      auth.Cache // permissions granted in allowedEpoch
 	allowedEpoch uint64
 
-	exclusives map[*localQueue]struct{} // exclusive queues it owns; guarded by b.definitions
-	disowned   bool                     // it has ended, and they with it; guarded by b.definitions
+	exclusives        map[*localQueue]struct{} // exclusive queues it owns; guarded by b.definitions
+	exclusivesDeleted bool                     // it has ended, and they with it; guarded by b.definitions
 }
 
 // capabilities lists the optional features that a client supports (amqp-behaviour §1.11).
 type capabilities struct {
 	cancelNotify, blockedNotify bool
-	moved                       bool // moves messages from another broker: see channel_publish.go
+	migrates                    bool // migrates messages from another broker; see channel_publish.go
 }
 
 func capabilitiesOf(client protocol.Client) capabilities {
-	own, _ := client.Properties.Get(movedProperty) // RabbitMQ's Go client cannot add to the capabilities table
+	own, _ := client.Properties.Get(migratedProperty) // RabbitMQ's Go client cannot add to the capabilities table
 	moved, _ := own.Bool()
-	return capabilities{cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify, moved: moved}
+	return capabilities{cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify, migrates: moved}
 }
 
 func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c := &conn{
-		b: b, nc: nc, name: fmt.Sprintf("%s -> %s", nc.RemoteAddr(), nc.LocalAddr()), node: b.o.NodeName,
+		b: b, nc: nc, name: fmt.Sprintf("%s -> %s", nc.RemoteAddr(), nc.LocalAddr()), node: b.initial.NodeName,
 		protocol: p.Name, since: time.Now(),
 		in: newReadBuffer(readSmall), gone: make(chan struct{}), asking: make(chan struct{}, 1),
-		owedMax: owedHigh,
+		replyMax: repliesHigh,
 	}
 	c.log = b.log.With(slog.String("conn", c.name))
-	c.out.conn, c.out.patience, c.out.all = nc, outputPatience, &b.unread
+	c.out.conn, c.out.writeTimeout, c.out.budget = nc, clientWriteTimeout, &b.outputBudget
 	c.out.resume = c.resume
 	c.out.failed = c.unwritable
 	c.out.raw = rawOf(nc)
@@ -146,10 +146,10 @@ func (c *conn) run(v *vhost, who Actor) {
 	c.state = running
 }
 
-// serve is the reader: it runs until the connection is gone.
+// serve is the connection's reader goroutine. It runs until the socket closes.
 func (c *conn) serve() {
 	defer c.finish()
-	c.deadline = time.AfterFunc(c.b.tuned.Load().HandshakeTimeout, c.hangUp)
+	c.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
 	if tc, ok := c.nc.(*tls.Conn); ok {
 		if err := tc.Handshake(); err != nil {
 			c.log.Info("TLS handshake failed", slog.Any("error", err))
@@ -177,20 +177,20 @@ func (c *conn) serve() {
 	}
 }
 
-// restrain holds a client that asks for more and more without reading the
-// answers: messages by basic.get, and its own that are returned.
-func (c *conn) restrain() error {
+// limitReplies stops reading from a client that keeps causing replies without reading them. The
+// replies that count are basic.get results and returned messages.
+func (c *conn) limitReplies() error {
 	waiting := int(c.out.size.Load())
 	if waiting < outputLow {
-		c.owed = 0
+		c.replyBytes = 0
 	}
-	if most := c.out.all.most(c.owedMax); c.owed < most || waiting < most {
+	if most := c.out.budget.limit(c.replyMax); c.replyBytes < most || waiting < most {
 		return nil
 	}
-	c.settleBatch()
-	c.owed = 0
+	c.endBatch()
+	c.replyBytes = 0
 	if drained := c.out.drained(); drained != nil {
-		c.heldBack(false)
+		c.noteBlocked(false)
 		return c.hold(drained)
 	}
 	return nil
@@ -200,7 +200,7 @@ func (c *conn) restrain() error {
 func (c *conn) process(input []byte) error {
 	p, err := c.decode(input)
 	c.noteUnfinished(p.Held)
-	c.settleBatch()
+	c.endBatch()
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (c *conn) process(input []byte) error {
 	if err := c.awaitForwarder(); err != nil {
 		return err
 	}
-	return c.restrain()
+	return c.limitReplies()
 }
 
 func (c *conn) decode(input []byte) (protocol.Progress, error) {
@@ -218,8 +218,9 @@ func (c *conn) decode(input []byte) (protocol.Progress, error) {
 	return c.codec.Decode(input)
 }
 
-// settleBatch ends a batch: queues, confirms, outputs, back-pressure.
-func (c *conn) settleBatch() {
+// endBatch flushes the batch to the queues, writes the outputs, registers pending confirms, and stalls
+// if a consumer is behind.
+func (c *conn) endBatch() {
 	if c.batch != nil {
 		c.batch.flush()
 		behind := c.batch.flushDirty()
@@ -233,28 +234,28 @@ func (c *conn) settleBatch() {
 	c.out.flush()
 }
 
-// awaitForwarder holds a publisher back while too much waits for another node, which may be
-// away. An operator can close the connection meanwhile.
+// awaitForwarder blocks a publisher while a forwarder's buffer is full, for example because its node
+// is down. An operator can still close the connection.
 func (c *conn) awaitForwarder() error {
-	if c.batch == nil || c.batch.crowded == nil {
+	if c.batch == nil || c.batch.congested == nil {
 		return nil
 	}
-	room := c.batch.crowded.full()
-	c.batch.crowded = nil
+	room := c.batch.congested.full()
+	c.batch.congested = nil
 	if room == nil {
 		return nil
 	}
-	c.heldBack(false)
+	c.noteBlocked(false)
 	return c.hold(room)
 }
 
-// stall holds a publisher back while a consumer's socket catches up, a little.
+// stall pauses a publisher for up to publishStall while the output o drains.
 func (c *conn) stall(o *output) {
 	drained := o.drained()
 	if drained == nil || o == &c.out {
 		return
 	}
-	c.heldBack(false)
+	c.noteBlocked(false)
 	t := time.NewTimer(publishStall)
 	defer t.Stop()
 	select {
@@ -264,22 +265,21 @@ func (c *conn) stall(o *output) {
 	}
 }
 
-// drop ends the reader after an error that frames returned: protocol.ErrHangUp, or one
-// that was not answered.
+// drop logs why the reader ends after an error from process, unless the error is a normal hang-up.
 func (c *conn) drop(err error) {
 	if !errors.Is(err, protocol.ErrHangUp) && !errors.Is(err, io.EOF) {
 		c.log.Warn("closing AMQP connection", slog.Any("error", err))
 	}
 }
 
-// logEnd says how the client went.
+// logEnd logs a client that disconnects without closing the connection.
 func (c *conn) logEnd(err error) {
 	if c.state == running {
 		c.log.Info("client closed the TCP connection without connection.close", slog.Any("error", err))
 	}
 }
 
-// hangUp closes the socket; the reader sees it and ends. Safe from any goroutine.
+// hangUp closes the socket, which ends the reader. It is safe for concurrent use.
 func (c *conn) hangUp() {
 	c.closeOnce.Do(func() {
 		close(c.gone)
@@ -289,81 +289,79 @@ func (c *conn) hangUp() {
 	})
 }
 
-// finish undoes what the connection held: the reader's last act.
+// finish releases everything that the connection holds. The reader calls it last.
 func (c *conn) finish() {
 	c.deadline.Stop()
 	c.beat.stop()
 	c.hangUp()
 	c.out.awaitWriter()
-	c.out.all.forget(&c.out)
+	c.out.budget.forget(&c.out)
 	c.release()
-	v, _ := c.note()
+	v, _ := c.report()
 	if v != nil {
 		c.b.churn.connectionsClosed.Add(1)
 	}
 	c.b.forget(c)
 	if s := c.session.Load(); s != nil && !c.relayed {
-		c.b.tellConnection(s, "deleted")
+		c.b.notifyConnection(s, "deleted")
 	}
 }
 
-// release ends the channels and the exclusive queues. It may run twice.
+// release closes the channels and deletes the exclusive queues. It may be called twice.
 func (c *conn) release() {
 	if c.batch == nil {
 		return
 	}
 	c.retire()
 	c.endChannels(slices.Collect(maps.Values(c.channels))...)
-	c.b.dismissChannels(c, len(c.channels))
+	c.b.releaseChannels(c, len(c.channels))
 	clear(c.channels)
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()
 }
 
-// resume lets the queues of all consumers dispatch again: the socket has room.
-// It runs in whichever goroutine wrote to the socket, the committer among them. So
-// it publishes nothing: what is found expired is left to a timer.
+// resume wakes the connection's consumers when its output has room again. It runs in whichever
+// goroutine wrote to the socket, which may be the store's committer. So it must not publish, and
+// postpones any dead letters to a timer.
 func (c *conn) resume() {
 	c.out.mu.Lock()
 	consumers := append([]*consumer(nil), c.consumers...)
 	c.out.mu.Unlock()
-	t := c.b.borrow()
+	t := c.b.acquire()
 	for _, k := range consumers {
 		k.queue.wake(t, k)
 	}
 	c.b.postponed.take(t)
-	c.b.giveBack(t)
+	c.b.release(t)
 }
 
-// unwritable ends the connection when nothing can be written to it any more.
+// unwritable closes the connection after a write error.
 func (c *conn) unwritable(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.log.Warn("client does not read what is sent to it: closing the connection", slog.Duration("for", outputPatience),
+		c.log.Warn("client does not read what is sent to it: closing the connection", slog.Duration("for", clientWriteTimeout),
 			slog.Int64("octets_waiting", c.out.size.Load()))
 	}
 	c.hangUp()
 }
 
-// Other goroutines have a connection's reader do something by leaving it in the
-// inbox: a read deadline in the past wakes the reader.
+// Other goroutines make the reader do something by posting a function to its inbox. A read deadline in
+// the past wakes the reader.
 
-// interrupted handles a read deadline: it is how other goroutines ask the
-// reader to do something. It reports whether reading goes on. A deadline may
-// come without anything to do, since what it was set for may have been done with
-// what was asked before.
+// interrupted handles a read error and reports whether the reader continues. A deadline error means
+// that something was posted. The inbox may be empty, because an earlier wake-up may have run the
+// function.
 func (c *conn) interrupted(err error) bool {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return false
 	}
 	_ = c.nc.SetReadDeadline(c.until)
-	c.answerAsked()
+	c.runPosted()
 	return c.state != closing || time.Now().Before(c.until)
 }
 
-// answerAsked runs what other goroutines asked for, between two batches. A
-// connection that is closing forgets it.
-func (c *conn) answerAsked() {
+// runPosted runs the posted functions between two batches. A closing connection drops them.
+func (c *conn) runPosted() {
 	c.inbox.Lock()
 	asked := c.asked
 	c.asked = nil
@@ -374,12 +372,11 @@ func (c *conn) answerAsked() {
 	for _, f := range asked {
 		f()
 	}
-	c.settleBatch()
+	c.endBatch()
 }
 
-// hold keeps the reader from reading until ready is closed, or until the
-// connection is being closed because somebody asked for that. An error says that the
-// connection is gone.
+// hold blocks the reader until ready is closed, and runs posted functions meanwhile. It also returns
+// if one of them closes the connection. An error means that the socket is closed.
 func (c *conn) hold(ready <-chan struct{}) error {
 	c.blocked.Store(true)
 	defer c.blocked.Store(false)
@@ -390,22 +387,21 @@ func (c *conn) hold(ready <-chan struct{}) error {
 		case <-c.gone:
 			return protocol.ErrHangUp
 		case <-c.asking:
-			c.answerAsked()
+			c.runPosted()
 		}
 	}
 	return nil
 }
 
-// readUntil ends the connection's reading after d.
+// readUntil makes the reader stop after d.
 func (c *conn) readUntil(d time.Duration) {
 	c.until = time.Now().Add(d)
 	_ = c.nc.SetReadDeadline(c.until)
 }
 
-// tell makes the reader run f between two batches, soon. Safe from any
-// goroutine; a connection that is closing does not care any more, nor does an agent's,
-// which has no reader.
-func (c *conn) tell(f func()) {
+// post makes the reader run f between two batches. It is safe for concurrent use. f is dropped if the
+// connection is closing, or belongs to an agent, which has no reader.
+func (c *conn) post(f func()) {
 	if c.agent {
 		return
 	}
@@ -419,14 +415,14 @@ func (c *conn) tell(f func()) {
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
 }
 
-// forceClose makes the readers of connections close them for one reason (320). None of
-// them is served any more before the first one goes. Safe from any goroutine.
+// forceClose closes connections with 320. It first stops deliveries to all of them, so that none gets
+// the messages that another requeues. It is safe for concurrent use.
 func forceClose(conns []*conn, format string, args ...any) {
 	for _, c := range conns {
 		c.retire()
 	}
 	for _, c := range conns {
-		c.tell(func() {
+		c.post(func() {
 			if c.state != closing {
 				c.codec.Close(amqp.ConnectionForced(format, args...))
 			}
@@ -434,23 +430,22 @@ func forceClose(conns []*conn, format string, args ...any) {
 	}
 }
 
-// heartbeat keeps one connection alive in both directions. It ticks at half
-// the interval: every tick sends a heartbeat if nothing else was sent since the
-// last, every second tick checks that something came in; two silent checks in a
-// row end the connection (amqp-behaviour §1.9).
+// heartbeat sends and checks one connection's heartbeats. It ticks at half the interval. Every tick
+// sends a heartbeat if nothing was sent since the last one, and every second tick checks for input.
+// Two checks in a row without input close the connection (amqp-behaviour §1.9).
 type heartbeat struct {
 	mu       sync.Mutex
-	timer    *time.Timer // nil: no heartbeats
+	timer    *time.Timer // nil if heartbeats are off
 	half     time.Duration
 	stopped  bool
-	first    bool  // the next tick is the first and sends in any case
-	odd      bool  // the next tick does not check the client
-	sent     int64 // bytes for the client up to the last tick, written or waiting
-	received int64 // conn.received at the last check
-	missed   int   // silent checks in a row
+	first    bool  // the next tick is the first, which always sends
+	odd      bool  // the next tick skips the check for input
+	sent     int64 // bytes written or queued as of the last tick
+	received int64 // bytes received as of the last check
+	missed   int   // consecutive checks without input
 }
 
-// start begins to tick; interval 0 disables both directions.
+// start starts the timer. An interval of 0 disables heartbeats in both directions.
 func (h *heartbeat) start(c *conn, interval time.Duration) {
 	if interval == 0 {
 		return
@@ -462,7 +457,7 @@ func (h *heartbeat) start(c *conn, interval time.Duration) {
 	h.timer = time.AfterFunc(h.half, func() { h.tick(c) })
 }
 
-// stop ends the ticks.
+// stop stops the timer.
 func (h *heartbeat) stop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -472,7 +467,7 @@ func (h *heartbeat) stop() {
 	}
 }
 
-// interval is the negotiated interval, 0 for none.
+// interval returns the negotiated interval, or 0.
 func (h *heartbeat) interval() time.Duration { return 2 * h.half }
 
 func (h *heartbeat) tick(c *conn) {
@@ -494,8 +489,8 @@ func (h *heartbeat) tick(c *conn) {
 	h.timer.Reset(h.half)
 }
 
-// silent tells whether the client has been quiet for too long. What it says while nobody reads
-// is not known. REQUIRES mu.
+// silent reports whether the client has missed two checks. A check does not count while the reader is
+// not reading. REQUIRES mu.
 func (h *heartbeat) silent(c *conn) bool {
 	received := c.received.Load()
 	if received != h.received || c.busy.Load() {

@@ -21,7 +21,7 @@ import (
 func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, err error) {
 	attempt := auth.Attempt{Mechanism: mechanism, Response: response, Peer: peerIP(c.nc)}
 	if certificate := c.certificate(); certificate != nil {
-		attempt.Certified, attempt.External = true, c.b.tuned.Load().CertificateName.Of(certificate)
+		attempt.Certified, attempt.External = true, c.b.options.Load().CertificateName.Of(certificate)
 	}
 	if c.b.Offers(mechanism) {
 		user, err = c.b.auth.Login(attempt)
@@ -37,18 +37,18 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 	return user, amqp.AccessRefused(0, "%s", auth.RefusalText(mechanism))
 }
 
-// mechanisms are the SASL mechanisms offered on this connection.
+// mechanisms returns the SASL mechanisms offered on this connection.
 func (c *conn) mechanisms() []string {
 	return slices.DeleteFunc(auth.MechanismNames(c.certificate() != nil), func(name string) bool { return !c.b.Offers(name) })
 }
 
-// Offers tells whether clients may log in with a SASL mechanism.
+// Offers reports whether clients may log in with a SASL mechanism.
 func (b *Broker) Offers(mechanism string) bool {
-	allowed := b.tuned.Load().Mechanisms
+	allowed := b.options.Load().Mechanisms
 	return allowed == nil || slices.Contains(allowed, mechanism)
 }
 
-// certificate is the client's TLS certificate, nil unless it was verified.
+// certificate returns the client's TLS certificate if it was verified, otherwise nil.
 func (c *conn) certificate() *x509.Certificate {
 	tc, ok := c.nc.(*tls.Conn)
 	if !ok {
@@ -61,8 +61,7 @@ func (c *conn) certificate() *x509.Certificate {
 	return chains[0][0]
 }
 
-// serverProperties announces the broker in connection.start, in key order
-// (amqp-behaviour §1.2).
+// serverProperties returns the properties announced to clients, sorted by key (amqp-behaviour §1.2).
 func (b *Broker) serverProperties() amqp.Table {
 	return amqp.Table{
 		{Key: "cluster_name", Value: amqp.LongStr(b.ClusterName())},
@@ -74,9 +73,8 @@ func (b *Broker) serverProperties() amqp.Table {
 	}
 }
 
-// peerIP is the client's address without the port, nil where there is none. A proxy on
-// another machine that reports a loopback address means its own machine, not this one, so
-// the proxy's address counts then.
+// peerIP returns the client's IP address, or nil. If a proxy reports a loopback address, the client is
+// local to the proxy and not necessarily to this machine, so the proxy's own address is used.
 func peerIP(nc net.Conn) net.IP {
 	if secured, is := nc.(*tls.Conn); is {
 		nc = secured.NetConn()
@@ -129,14 +127,14 @@ func (b *Broker) Logins() []LoginCounts {
 	return slices.Clone(b.logins.counts)
 }
 
-// The kinds of access, short.
+// Short names for the kinds of access.
 const (
 	configure = auth.Configure
 	write     = auth.Write
 	read      = auth.Read
 )
 
-// directory shows the definitions' users and permissions to package auth.
+// directory exposes the users and permissions in the definitions to package auth.
 type directory struct{ state *meta.State }
 
 func (d directory) User(name string) (auth.User, bool) {
@@ -163,10 +161,9 @@ func (d directory) TopicPermissions(user, vhost string) []auth.TopicPermission {
 	return out
 }
 
-// authorize decides whether the connection's user may access a resource.
-// Permission changes are seen at once: the cache lives as long as an epoch.
+// authorize checks the user's permission for a resource. Results are cached until permissions change.
 func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
-	if c.operates {
+	if c.operator {
 		return nil
 	}
 	c.freshPermissions()
@@ -176,8 +173,8 @@ func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string
 	return nil
 }
 
-// refusal is the answer to somebody who may not do something in a virtual host. All
-// permissions go with a virtual host, so it may be that which is missing.
+// refusal converts a failed permission check to the client's error. Deleting a virtual host also
+// deletes its permissions, so it reports that cause if it applies.
 func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
 	_, there := v.b.state.View().Vhost(v.name)
 	if !there || v.b.vhost(v.name) != v {
@@ -186,10 +183,10 @@ func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
 	return amqp.AccessRefused(id, "%s", err.Error())
 }
 
-// authorizeTopic decides about a routing or binding key of a topic exchange;
-// other exchanges have no such permissions.
+// authorizeTopic checks a routing or binding key against the topic permissions. They apply only to
+// topic exchanges.
 func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.Exchange, key string) *amqp.Error {
-	if !isTopic(x) || c.operates {
+	if !isTopic(x) || c.operator {
 		return nil
 	}
 	c.freshPermissions()
@@ -200,13 +197,13 @@ func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.E
 	return nil
 }
 
-// isTopic tells whether x routes as a topic exchange.
+// isTopic reports whether x routes like a topic exchange.
 func isTopic(x exchange.Exchange) bool {
 	t, ok := x.RoutesAs()
 	return ok && t.Name == exchange.Topic
 }
 
-// authorizeSenderKeys checks the keys in CC and BCC as it would the routing key.
+// authorizeSenderKeys checks the CC and BCC keys against the topic permissions, like a routing key.
 func (c *conn) authorizeSenderKeys(x exchange.Exchange, cc, bcc exchange.Keys) error {
 	for _, keys := range [...]exchange.Keys{cc, bcc} {
 		for key := range keys.All() {
@@ -218,7 +215,7 @@ func (c *conn) authorizeSenderKeys(x exchange.Exchange, cc, bcc exchange.Keys) e
 	return nil
 }
 
-// freshPermissions forgets decisions from before the last change.
+// freshPermissions clears the permission cache if users or permissions have changed.
 func (c *conn) freshPermissions() {
 	if epoch := c.b.permissionEpoch.Load(); epoch != c.allowedEpoch {
 		c.allowed.Clear()
@@ -226,20 +223,20 @@ func (c *conn) freshPermissions() {
 	}
 }
 
-// enter admits a connection to a virtual host, in the order of amqp-behaviour
-// §1.5, and counts it.
+// enter admits a connection to a virtual host and counts it toward the limits. The checks run in the
+// order of amqp-behaviour §1.5.
 func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	const id = amqp.MethodConnectionOpen
 	who := clientOf{name, c.user.Name}
 	most, now := b.limitsOf(who), openCounts{}
 	limited := min(most.ToVhost, most.OfUser) < unlimited
 	if limited {
-		now = b.openElsewhere(who)
+		now = b.openOnPeers(who)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.Paused() {
-		return nil, pausedClosure()
+		return nil, pausedError()
 	}
 	if e := b.connectionCap(); e != nil {
 		return nil, e
@@ -266,8 +263,8 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	return v, nil
 }
 
-// admitChannel holds the per-user limit of channels (amqp-behaviour §1.10) and counts
-// the channel. Those of a relay are counted by the client's own node.
+// admitChannel checks the channel limits (amqp-behaviour §1.10) and counts a new channel. A relayed
+// channel is counted by the client's own node.
 func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	if c.relayed {
 		return nil
@@ -275,7 +272,7 @@ func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	who := clientOf{c.vhost.name, c.user.Name}
 	most, now := b.limitsOf(who), openCounts{}
 	if most.Channels < unlimited {
-		now = b.openElsewhere(who)
+		now = b.openOnPeers(who)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -291,8 +288,8 @@ func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	return nil
 }
 
-// dismissChannels uncounts closed channels of a connection's user.
-func (b *Broker) dismissChannels(c *conn, n int) {
+// releaseChannels uncounts n closed channels of the connection's user.
+func (b *Broker) releaseChannels(c *conn, n int) {
 	if c.relayed {
 		return
 	}
@@ -304,31 +301,32 @@ func (b *Broker) dismissChannels(c *conn, n int) {
 	}
 }
 
-// impersonator tells whether messages may claim another user.
+// impersonator reports whether the user may set another user's name in user_id.
 func (c *conn) impersonator() bool {
 	return slices.Contains(c.user.Tags, "impersonator")
 }
 
-// Limits of connections and channels hold for all nodes together. Where there is one, the node that a
-// client connects to has the others say how much is open there.
+// Limits on connections and channels apply to the whole cluster. If a limit is set, the client's node
+// asks the other nodes for their counts.
 
-// serviceOpenings is what nodes ask each other on that.
-const serviceOpenings = "openings"
+// serviceOpenCounts returns a node's openCounts for one user and virtual host.
+const serviceOpenCounts = "openings"
 
-// openingsPatience is how long a node may take to answer. One that takes longer counts as empty.
-const openingsPatience = time.Second
+// openCountsTimeout limits a request to serviceOpenCounts. A node that does not reply in time counts
+// as zero.
+const openCountsTimeout = time.Second
 
-// clientOf is a user in a virtual host.
+// clientOf identifies a user in a virtual host.
 type clientOf struct{ Vhost, User string }
 
-// openCounts are how much is open, or may be at most: connections to the virtual host, and connections
-// and channels of the user.
+// openCounts holds counts or limits: connections to the virtual host, connections of the user, and
+// channels of the user.
 type openCounts struct{ ToVhost, OfUser, Channels int64 }
 
-// unlimited is more than anybody opens.
+// unlimited stands for no limit.
 const unlimited = 1 << 62
 
-// limitsOf tells how much may be open.
+// limitsOf returns the limits for a user and virtual host.
 func (b *Broker) limitsOf(who clientOf) openCounts {
 	most := openCounts{unlimited, unlimited, unlimited}
 	view := b.state.View()
@@ -348,14 +346,14 @@ func (b *Broker) limitsOf(who clientOf) openCounts {
 	return most
 }
 
-// openHere counts on this node.
-func (b *Broker) openHere(who clientOf) (n openCounts) {
+// openLocally returns the counts on this node.
+func (b *Broker) openLocally(who clientOf) (n openCounts) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.countOpen(who)
 }
 
-// countOpen counts on this node. REQUIRES mu.
+// countOpen is openLocally for a caller that holds mu.
 func (b *Broker) countOpen(who clientOf) (n openCounts) {
 	for c := range b.conns {
 		if c.entered != nil && c.entered == b.vhosts[who.Vhost] {
@@ -369,8 +367,8 @@ func (b *Broker) countOpen(who clientOf) (n openCounts) {
 	return n
 }
 
-// openElsewhere counts on all other nodes.
-func (b *Broker) openElsewhere(who clientOf) (sum openCounts) {
+// openOnPeers returns the sum of the counts on all other nodes.
+func (b *Broker) openOnPeers(who clientOf) (sum openCounts) {
 	if b.cluster == nil {
 		return sum
 	}
@@ -381,7 +379,7 @@ func (b *Broker) openElsewhere(who clientOf) (sum openCounts) {
 			continue
 		}
 		asking.Go(func() {
-			if n, err := ask[openCounts](b, m.ID, serviceOpenings, openingsPatience, who); err == nil {
+			if n, err := ask[openCounts](b, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(n)

@@ -41,7 +41,7 @@ func TestOpenings_LimitsHoldForAllNodes(t *testing.T) {
 		third.refused(m, limited.says)
 		second.bye()
 		none := func(b *Broker) func() bool {
-			return func() bool { return b.openHere(clientOf{"/", "guest"}) == openCounts{} }
+			return func() bool { return b.openLocally(clientOf{"/", "guest"}) == openCounts{} }
 		}
 		eventually(t, "there is room again", none(nodes[1]))
 		dial(t, nodes[1]).guest().bye()

@@ -12,51 +12,48 @@ import (
 	"time"
 )
 
-// output is the sending half of a connection: frames are appended by whoever
-// has something for the client (its own reader, a publisher that delivers to
-// it, the committer that confirms), and written by the first of them that
-// finds nobody writing.
+// output is the sending half of a connection. Any goroutine may append frames: the connection's
+// reader, a publisher that delivers to it, or the committer that confirms. The first one to flush
+// becomes the writer.
 //
-// Frames gather in chunks; a flush takes all chunks and writes them outside
-// the lock. On a plain TCP socket a flush tries a non-blocking write in the
-// caller's goroutine and leaves what the socket did not take to a goroutine
-// that lives only until the backlog is gone.
+// Frames collect in chunks, and the writer takes all chunks and writes them outside the lock. On a
+// plain TCP socket it first tries a non-blocking write in the caller's goroutine. The rest goes to a
+// goroutine that lives only until the backlog is written.
 type output struct {
 	conn net.Conn
-	raw  syscall.RawConn // nil where the socket cannot be written directly (TLS)
-	// patience is how long the other side may read nothing while something waits for
-	// it; 0: as long as it likes.
-	patience time.Duration
+	raw  syscall.RawConn // nil if the socket cannot be written directly, as with TLS
+	// writeTimeout is how long the peer may read nothing while output is waiting. 0 means no limit.
+	writeTimeout time.Duration
 
-	// size is how many bytes wait to be written, including those being
-	// written now. It changes under mu and is read without it by gates.
+	// size is the number of unwritten bytes, including a write in progress. It grows under mu and is
+	// read without it.
 	size atomic.Int64
-	// counted is how much of that is counted in all.
+	// counted is the part of size that budget has counted.
 	counted atomic.Int64
-	all     *unread // what waits for all clients; nil: it is not limited
-	// starved is set by a gate that refused a delivery because size was over
-	// outputHigh; whoever brings size under outputLow clears it and calls resume.
+	budget  *outputBudget // shared by all clients; nil means no limit
+	// starved is set when a delivery was refused because the output was full. The writer that brings
+	// size down to outputLow clears it and calls resume.
 	starved atomic.Bool
-	// resume asks the queues of this connection's consumers to dispatch again.
+	// resume wakes the connection's consumers.
 	resume func()
-	// failed is called once, when the socket can no longer be written.
+	// failed is called once, after a write error.
 	failed func(error)
-	// written counts bytes given to the socket; heartbeats compare it.
+	// written counts the bytes written to the socket. Heartbeats use it to detect an idle connection.
 	written atomic.Int64
-	// writes counts the pieces in which they were written, for views.
+	// writes counts socket writes, for views.
 	writes atomic.Uint64
 
 	mu      sync.Mutex
-	chunks  [][]byte      // guarded by mu; the last one is appended to
-	writing bool          // guarded by mu: somebody is writing taken chunks
-	closed  bool          // guarded by mu: nothing is written any more
-	unsent  [][]byte      // guarded by mu: chunks of which nothing was written when it was closed
-	ended   chan struct{} // guarded by mu: closed when nobody is writing any more; nil: nobody waits for that
+	chunks  [][]byte      // guarded by mu; frames are appended to the last
+	writing bool          // guarded by mu: a goroutine is the writer
+	closed  bool          // guarded by mu: nothing more is written
+	unsent  [][]byte      // guarded by mu: chunks that were wholly unwritten at the close
+	ended   chan struct{} // guarded by mu: closed when the writer stops; nil if no one waits
 	waiters []chan struct{}
 	dirtyBy *batch // guarded by mu: the batch that will flush this output
 }
 
-// rawOf is a connection's socket, nil where it cannot be written directly.
+// rawOf returns a connection's raw socket, or nil if it cannot be written directly.
 func rawOf(conn net.Conn) syscall.RawConn {
 	if c, ok := conn.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
@@ -66,8 +63,8 @@ func rawOf(conn net.Conn) syscall.RawConn {
 	return nil
 }
 
-// tail returns the chunk that frames are appended to, with room for about n
-// bytes more. REQUIRES mu. The caller appends and stores it with setTail.
+// tail returns the last chunk, with room for n more bytes. The caller appends to it and passes it to
+// setTail. REQUIRES mu.
 func (o *output) tail(n int) []byte {
 	if k := len(o.chunks); k > 0 {
 		if c := o.chunks[k-1]; len(c)+n <= cap(c) {
@@ -78,22 +75,21 @@ func (o *output) tail(n int) []byte {
 	if len(o.chunks) == 0 && n <= outputSmall {
 		room = outputSmall
 	}
-	c := large.Get(room)
+	c := buffers.Get(room)
 	o.chunks = append(o.chunks, c)
 	return c
 }
 
-// setTail stores the chunk got by tail after frames were appended to it.
-// REQUIRES mu.
+// setTail stores the chunk from tail after frames were appended. REQUIRES mu.
 func (o *output) setTail(c []byte) {
 	k := len(o.chunks) - 1
 	grown := len(c) - len(o.chunks[k])
 	o.chunks[k] = c
 	o.size.Add(int64(grown))
-	o.all.count(o)
+	o.budget.count(o)
 }
 
-// append adds whole frames made by f, which may add up to about n bytes.
+// append adds the frames that f encodes, which should take at most n bytes.
 func (o *output) append(n int, f func(b []byte) []byte) {
 	o.mu.Lock()
 	if !o.closed {
@@ -102,7 +98,8 @@ func (o *output) append(n int, f func(b []byte) []byte) {
 	o.mu.Unlock()
 }
 
-// flush writes what waits, unless somebody is at it: they will see it.
+// flush writes the waiting output. If another goroutine is already the writer, it leaves the work to
+// that one.
 func (o *output) flush() {
 	if o.size.Load() == 0 {
 		return
@@ -136,8 +133,8 @@ func (o *output) flush() {
 	go o.drain(nil, 0)
 }
 
-// take removes all waiting chunks for writing. With none left it ends this
-// writer's turn and returns nil.
+// take removes and returns all waiting chunks. If there are none, it ends the writer's turn and
+// returns nil.
 func (o *output) take() [][]byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -150,8 +147,8 @@ func (o *output) take() [][]byte {
 	return taken
 }
 
-// drain writes chunks, of which the first is written up to sent, blocking, until
-// nothing waits. It runs in its own goroutine and owns the writer's turn.
+// drain is the writer goroutine. It writes chunks, starting at offset sent in the first, and then all
+// further output, with blocking writes.
 func (o *output) drain(chunks [][]byte, sent int) {
 	for {
 		if chunks == nil {
@@ -165,32 +162,32 @@ func (o *output) drain(chunks [][]byte, sent int) {
 				o.fail(err, untouched(chunks[i:], sent+n))
 				return
 			}
-			large.Put(c)
+			buffers.Put(c)
 			sent = 0
 		}
 		chunks = nil
-		_ = o.conn.SetWriteDeadline(time.Time{}) // writeNow is not to meet it
+		_ = o.conn.SetWriteDeadline(time.Time{}) // the deadline must not affect writeNow
 	}
 }
 
 const (
-	// outputPatience is a client's.
-	outputPatience = 30 * time.Second
-	// outputPiece is what has to be read in that time over TLS, where a write that has
-	// begun cannot be continued: one record.
-	outputPiece = 16 << 10
+	// clientWriteTimeout is the writeTimeout of a client connection.
+	clientWriteTimeout = 30 * time.Second
+	// tlsRecordSize is the amount that a TLS client must read within the timeout, because a TLS write
+	// that times out cannot be continued.
+	tlsRecordSize = 16 << 10
 )
 
-// writeSlowly writes b, blocking, for as long as the client reads at all. It returns how
-// much was written.
+// writeSlowly writes b with blocking writes, for as long as the peer keeps reading. It returns the
+// number of bytes written.
 func (o *output) writeSlowly(b []byte) (written int, err error) {
 	for written < len(b) {
 		piece := b[written:]
 		if o.raw == nil {
-			piece = piece[:min(len(piece), outputPiece)]
+			piece = piece[:min(len(piece), tlsRecordSize)]
 		}
-		if o.patience > 0 {
-			_ = o.conn.SetWriteDeadline(time.Now().Add(o.patience))
+		if o.writeTimeout > 0 {
+			_ = o.conn.SetWriteDeadline(time.Now().Add(o.writeTimeout))
 		}
 		n, err := o.conn.Write(piece)
 		written += n
@@ -202,9 +199,8 @@ func (o *output) writeSlowly(b []byte) (written int, err error) {
 	return written, nil
 }
 
-// writeNow writes as much of chunks as the socket takes without blocking and
-// returns those that are left, of which the first is written up to sent, with an error
-// too.
+// writeNow writes as much of chunks as the socket takes without blocking. It returns the remaining
+// chunks and the number of bytes written of the first, also after an error.
 func (o *output) writeNow(chunks [][]byte) (rest [][]byte, sent int, err error) {
 	for i, c := range chunks {
 		sent = 0
@@ -235,17 +231,17 @@ func (o *output) writeNow(chunks [][]byte) (rest [][]byte, sent int, err error) 
 			return chunks[i:], sent, nil
 		}
 		o.progress(sent)
-		large.Put(c)
+		buffers.Put(c)
 	}
 	return nil, 0, nil
 }
 
-// progress lowers size and wakes who waited for that.
+// progress accounts for n written bytes, and wakes consumers and waiters once the backlog is low.
 func (o *output) progress(n int) {
 	o.written.Add(int64(n))
 	o.writes.Add(1)
 	left := o.size.Add(int64(-n))
-	o.all.count(o)
+	o.budget.count(o)
 	if left > outputLow {
 		return
 	}
@@ -261,8 +257,7 @@ func (o *output) progress(n int) {
 	}
 }
 
-// room tells whether a delivery may be added. A refusal is remembered, so that
-// resume is called when there is room again.
+// room reports whether a delivery may be added. If not, resume is called when there is room again.
 func (o *output) room() bool {
 	if o.small() {
 		return true
@@ -271,21 +266,21 @@ func (o *output) room() bool {
 	return o.small()
 }
 
-// small tells whether so little waits that more may be added.
+// small reports whether the backlog is below this output's limit.
 func (o *output) small() bool {
 	waits := int(o.size.Load())
-	return waits < unreadStep || waits < o.all.most(outputHigh)
+	return waits < budgetStep || waits < o.budget.limit(outputHigh)
 }
 
-// drained returns a channel that is closed when the backlog is small again or
-// the output is closed, or nil if it is small now.
+// drained returns nil if the backlog is small. Otherwise it returns a channel that is closed when the
+// backlog is small again or the output closes.
 func (o *output) drained() <-chan struct{} {
 	if o.small() {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.closed || o.size.Load() <= min(outputLow, unreadStep) {
+	if o.closed || o.size.Load() <= min(outputLow, budgetStep) {
 		return nil
 	}
 	w := make(chan struct{})
@@ -293,8 +288,7 @@ func (o *output) drained() <-chan struct{} {
 	return w
 }
 
-// untouched is those of chunks of which nothing was written; the first one was up to
-// sent.
+// untouched returns the wholly unwritten chunks, given that sent bytes of the first were written.
 func untouched(chunks [][]byte, sent int) [][]byte {
 	if sent > 0 {
 		return chunks[1:]
@@ -302,7 +296,7 @@ func untouched(chunks [][]byte, sent int) [][]byte {
 	return chunks
 }
 
-// fail ends the output after a write error; nothing was written of rest.
+// fail closes the output after a write error. rest holds the wholly unwritten chunks.
 func (o *output) fail(err error, rest [][]byte) {
 	o.mu.Lock()
 	o.unsent = append(o.unsent, rest...)
@@ -312,7 +306,7 @@ func (o *output) fail(err error, rest [][]byte) {
 	o.failed(err)
 }
 
-// stopWriting ends a writer's turn. REQUIRES mu.
+// stopWriting ends the writer's turn. REQUIRES mu.
 func (o *output) stopWriting() {
 	o.writing = false
 	if o.ended != nil {
@@ -321,8 +315,8 @@ func (o *output) stopWriting() {
 	}
 }
 
-// awaitWriter waits until unsent is complete. It comes after close, and after the
-// socket was closed, so whoever is writing ends soon.
+// awaitWriter waits for the writer to stop, after which unsent is complete. Call it after closing the
+// output and the socket, so that the wait is short.
 func (o *output) awaitWriter() {
 	o.mu.Lock()
 	if !o.writing {
@@ -335,7 +329,7 @@ func (o *output) awaitWriter() {
 	<-ended
 }
 
-// close drops what waits; nothing is written any more.
+// close stops all writing and moves the waiting chunks to unsent.
 func (o *output) close() {
 	o.mu.Lock()
 	o.closed = true
@@ -350,42 +344,42 @@ func (o *output) close() {
 }
 
 const (
-	// unreadShare is the part of the memory limit that may wait for all clients
-	// together: one of so many. unreadMost is what may without such a limit.
-	unreadShare = 8
-	unreadMost  = 512 << 20
-	// unreadStep is how exactly that is counted for each connection.
-	unreadStep = 64 << 10
+	// The unwritten output of all clients together may take 1/budgetShare of the memory limit, or
+	// budgetDefault bytes if there is no limit.
+	budgetShare   = 8
+	budgetDefault = 512 << 20
+	// budgetStep is the precision, in bytes, with which each output is counted.
+	budgetStep = 64 << 10
 )
 
-// unread is what waits to be read by all clients together. While it is too much, the
-// connections with more than their share get nothing more, and are not read from.
-type unread struct {
+// outputBudget counts the unwritten output of all clients. While it is exceeded, connections with more
+// than their share get no deliveries and are not read from.
+type outputBudget struct {
 	b       *Broker
-	octets  atomic.Int64
-	outputs atomic.Int64 // that have some part in it
+	bytes   atomic.Int64
+	outputs atomic.Int64 // number of outputs with counted bytes
 }
 
-// most is how much may wait for a client that could have up to high.
-func (u *unread) most(high int) int {
+// limit returns the backlog allowed for one client: high, or its share if the budget is exceeded.
+func (u *outputBudget) limit(high int) int {
 	if u == nil {
 		return high
 	}
-	budget := int64(unreadMost)
+	budget := int64(budgetDefault)
 	if limit := u.b.Limits().Memory; limit > 0 {
-		budget = int64(limit / unreadShare)
+		budget = int64(limit / budgetShare)
 	}
-	if u.octets.Load() < budget {
+	if u.bytes.Load() < budget {
 		return high
 	}
-	return min(high, max(int(budget/max(u.outputs.Load(), 1)), unreadStep))
+	return min(high, max(int(budget/max(u.outputs.Load(), 1)), budgetStep))
 }
 
-// count brings an output's part up to date; whoever changes its size calls it then.
-func (u *unread) count(o *output) {
+// count updates o's part of the total. Call it after every change of o.size.
+func (u *outputBudget) count(o *output) {
 	for u != nil {
 		now, was := o.size.Load(), o.counted.Load()
-		if near := now-was < unreadStep && was-now < unreadStep; near && (now > 0 || was == 0) {
+		if near := now-was < budgetStep && was-now < budgetStep; near && (now > 0 || was == 0) {
 			return
 		}
 		if o.counted.CompareAndSwap(was, now) {
@@ -394,15 +388,15 @@ func (u *unread) count(o *output) {
 	}
 }
 
-// forget ends the part of an output that nobody writes any more.
-func (u *unread) forget(o *output) {
+// forget removes a closed output from the total.
+func (u *outputBudget) forget(o *output) {
 	if u != nil {
 		u.add(o.counted.Swap(0), 0)
 	}
 }
 
-func (u *unread) add(was, now int64) {
-	u.octets.Add(now - was)
+func (u *outputBudget) add(was, now int64) {
+	u.bytes.Add(now - was)
 	switch {
 	case was == 0 && now > 0:
 		u.outputs.Add(1)
@@ -411,9 +405,8 @@ func (u *unread) add(was, now int64) {
 	}
 }
 
-// bufferPool recycles large buffers by size: powers of two from 64 KiB to 16 MiB.
-// Bodies that come in pieces are put together in them, and frames gather in them
-// for a socket. It is an amqp.Memory.
+// bufferPool recycles large buffers in powers of two from 64 KiB to 16 MiB. They are used to assemble
+// large bodies and to collect output. It implements amqp.Memory.
 type bufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of *[]byte
 
 const (
@@ -421,11 +414,10 @@ const (
 	maxBufferBits = 24
 )
 
-// large is the node's.
-var large bufferPool
+// buffers is the process-wide pool.
+var buffers bufferPool
 
-// bufferClass returns the pool for n bytes, or -1 where they are too few or too
-// many for one.
+// bufferClass returns the index of the pool for n bytes, or -1 if n is too small or too large for any.
 func bufferClass(n int) int {
 	class := bits.Len(uint(n-1)) - minBufferBits
 	if n <= 0 || class < 0 || class > maxBufferBits-minBufferBits {
@@ -434,8 +426,7 @@ func bufferClass(n int) int {
 	return class
 }
 
-// Get returns an empty buffer with room for n bytes, twice that at most. It is
-// the caller's, until Put.
+// Get returns an empty buffer with a capacity between n and 2n bytes. The caller owns it until Put.
 func (p *bufferPool) Get(n int) []byte {
 	class := bufferClass(n)
 	if class < 0 {
@@ -447,7 +438,7 @@ func (p *bufferPool) Get(n int) []byte {
 	return make([]byte, 0, 1<<(class+minBufferBits))
 }
 
-// Spare is Get where that takes no new memory, and nil otherwise.
+// Spare is like Get, but returns nil instead of allocating.
 func (p *bufferPool) Spare(n int) []byte {
 	class := bufferClass(n)
 	if class < 0 {
@@ -460,8 +451,8 @@ func (p *bufferPool) Spare(n int) []byte {
 	return (*b)[:0]
 }
 
-// Put takes a buffer back. Nobody may use it any more. One of another size than
-// Get gives is left to the garbage collector.
+// Put returns a buffer to the pool, after which it must not be used. A buffer of any other size is
+// left to the garbage collector.
 func (p *bufferPool) Put(b []byte) {
 	if class := bufferClass(cap(b)); class >= 0 && cap(b) == 1<<(class+minBufferBits) {
 		p[class].Put(&b)

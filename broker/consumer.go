@@ -13,35 +13,34 @@ import (
 	"amqpd/store"
 )
 
-// consumer is one subscription of a channel. The embedded part is the queue's.
+// consumer is one subscription of a channel. The queue owns the embedded queue.Consumer.
 type consumer struct {
 	queue.Consumer
 	source
 	ch        *channel
 	arguments amqp.Table
-	// credit is how many deliveries may follow, where the consumer was started
-	// with x-credit (amqp-behaviour §12); nil otherwise.
+	// credit is the number of further deliveries allowed, for a consumer that was started with
+	// x-credit (amqp-behaviour §12). It is nil for others.
 	credit *atomic.Int64
 
-	// chosen is how many deliveries the queue has chosen for it that are not in
-	// the output yet, and typical how large they are taken to be, by the ones
-	// before, bytes. Both are guarded by the queue's mu.
+	// chosen counts the deliveries that the queue has assigned but that are not in the output yet.
+	// typical is their estimated size in bytes, from earlier messages. Both are guarded by the queue's
+	// mu.
 	chosen, typical int
-	// retired: the consumer is about to end, with others, so no queue gives it anything.
+	// retired means that the consumer is about to end, so it gets no more deliveries.
 	retired atomic.Bool
-	// unsent are deliveries that came too late, when the channel had ended or the socket
-	// was closed. They leave with the consumer. Guarded by the queue's mu.
+	// unsent holds deliveries that were assigned after the channel or socket had closed. They are
+	// requeued when the consumer leaves. Guarded by the queue's mu.
 	unsent []store.Range
-	// missed counts messages that were chosen for it and that the disk does not give now;
-	// lost are those that it never will. catchUp tells the queue of both. Guarded by the
-	// queue's mu.
+	// missed counts assigned messages with a temporary read error, and lost holds those that are
+	// unreadable for good. deliverMore reports both to the queue. Guarded by the queue's mu.
 	missed int
 	lost   []store.Range
 }
 
-// unserved gives back what Take reserved for a delivery that cannot be made: not
-// now, or never if it is lost. REQUIRES the queue's mu.
-func (c *consumer) unserved(seq uint64, lost bool) {
+// undo releases what Take reserved for a delivery whose message is unreadable. lost means that the
+// error is permanent. REQUIRES the queue's mu.
+func (c *consumer) undo(seq uint64, lost bool) {
 	if c.counted {
 		c.ch.counted.Add(-1)
 	}
@@ -59,7 +58,7 @@ func (c *consumer) unserved(seq uint64, lost bool) {
 	c.queue.behind = append(c.queue.behind, c)
 }
 
-// core is the queue's part of c; nil for a nil consumer (basic.get).
+// core returns the queue's part of c. It returns nil for a nil c, which stands for basic.get.
 func (c *consumer) core() *queue.Consumer {
 	if c == nil {
 		return nil
@@ -67,9 +66,8 @@ func (c *consumer) core() *queue.Consumer {
 	return &c.Consumer
 }
 
-// Take is the gate that the queue asks before each delivery: the socket's
-// backlog and the channel-wide prefetch limit. It is called with the queue's
-// lock held.
+// Take implements queue.Gate. It reserves one delivery if the output backlog, the credit and the
+// channel-wide prefetch limit allow it. The queue's lock is held.
 func (c *consumer) Take() bool {
 	if c.retired.Load() {
 		return false
@@ -91,9 +89,9 @@ func (c *consumer) Take() bool {
 	return true
 }
 
-// withinLimit tells whether the channel-wide limit leaves room for a delivery, and
-// counts it. Deliveries without acknowledgement are not counted, but wait for room
-// like the rest (amqp-behaviour §2.1).
+// withinLimit reports whether the channel-wide limit has room for a delivery, and counts it if so. A
+// delivery with automatic acknowledgement is not counted, but also waits for room (amqp-behaviour
+// §2.1).
 func (c *consumer) withinLimit() bool {
 	limit := c.ch.limit.Load()
 	if !c.counted {
@@ -106,8 +104,8 @@ func (c *consumer) withinLimit() bool {
 	return true
 }
 
-// takeCredit sets the credit of x-credit, {credit, drain}; a consumer started
-// without it has no such limit.
+// takeCredit sets the initial credit from the x-credit argument, a table with credit and drain.
+// Without that argument the consumer has no credit limit.
 func (c *consumer) takeCredit(args amqp.Table) {
 	v, ok := args.Get("x-credit")
 	if !ok {
@@ -120,27 +118,26 @@ func (c *consumer) takeCredit(args amqp.Table) {
 	c.credit.Store(credit)
 }
 
-// randomName is a server-generated name: the prefix and 22 URL-safe characters.
+// randomName returns a server-generated name: prefix followed by 22 URL-safe characters.
 func randomName(prefix string) string {
 	var b [16]byte
 	_, _ = rand.Read(b[:])
 	return prefix + base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// remove ends a subscription. It reports whether the queue, being auto-delete,
-// should go now.
+// remove cancels a consumer. It reports whether that was the last consumer of an auto-delete queue.
 func (ch *channel) remove(k *consumer) (last bool) {
 	last = k.queue.leave(ch.c.batch, &leaving{consumers: []*consumer{k}})
 	ch.unlist(k)
 	return last
 }
 
-// unlist takes k out of the lists of its channel and connection.
+// unlist removes k from the lists of its channel and connection.
 func (ch *channel) unlist(k *consumer) {
 	if ch.consumers[k.Tag] == k {
 		delete(ch.consumers, k.Tag)
-		ch.line = slices.DeleteFunc(ch.line, func(other *consumer) bool { return other == k })
-		ch.show()
+		ch.rotation = slices.DeleteFunc(ch.rotation, func(other *consumer) bool { return other == k })
+		ch.updateView()
 	}
 	o := &ch.c.out
 	o.mu.Lock()
@@ -150,13 +147,13 @@ func (ch *channel) unlist(k *consumer) {
 	}
 }
 
-// cancelled tells a consumer's client that its queue is gone, if it wants to
-// know (amqp-behaviour §5.4), and frees the tag. The goroutine that deleted the
-// queue calls it, with its own batch. The channel may have ended meanwhile.
+// cancelled sends basic.cancel for a consumer whose queue was deleted, if the client supports it
+// (amqp-behaviour §5.4), and frees the consumer tag. The deleting goroutine calls it with its own
+// batch, so the channel may already be closed.
 func (k *consumer) cancelled(t *batch) {
 	c := k.ch.c
 	if c.caps.cancelNotify {
-		t.lock(&c.out) // so that it is flushed with the batch
+		t.lock(&c.out) // also marks the output to be flushed with the batch
 		if !k.ch.ended {
 			c.writeMethod(k.ch.id, &amqp.BasicCancel{ConsumerTag: k.Tag, NoWait: true})
 		}
@@ -166,36 +163,35 @@ func (k *consumer) cancelled(t *batch) {
 		k.ch.unlist(k)
 		return
 	}
-	c.tell(func() { k.ch.unlist(k) })
+	c.post(func() { k.ch.unlist(k) })
 }
 
-// Consumers that end together leave the queues together: those of a channel, of all
-// channels of a connection, of all connections that are closed for one reason.
-// First no queue serves their consumers any more (retire); then each queue takes
-// out, in one step, the consumers and what they hold, and only then goes on
-// delivering (queue.Leave). So nothing is given to a consumer that is about to end,
-// and a failure counts once.
+// Consumers that end together leave their queues together: those of a channel, of a connection, or of
+// all connections closed for one reason. First they are retired, so that they get no more deliveries.
+// Then each queue removes them and requeues their messages in one step, before it resumes delivering
+// (queue.Leave). So no message goes to a consumer that is about to end, and one failure raises a
+// delivery count only once.
 //
-// When the node stops, unsettled deliveries are kept until all clients are gone,
-// and then come back together too (Broker.bringBack).
+// When the node stops, unacknowledged deliveries are kept until all clients are gone, and are then
+// requeued together (Broker.requeueHeld).
 
-// leaving is what ends together, as far as one queue is concerned.
+// leaving holds the consumers and deliveries that leave one queue together.
 type leaving struct {
 	queue     *localQueue
 	consumers []*consumer
-	held      []store.Range // deliveries that were not settled
-	unsent    []store.Range // those of them that were not written to the socket
+	held      []store.Range // unacknowledged deliveries
+	unsent    []store.Range // those among them that never reached the socket
 }
 
-// leavers are all that end together, by queue.
-type leavers struct {
+// leavingSet holds a leaving for each affected queue.
+type leavingSet struct {
 	list  []leaving
-	index map[*localQueue]int // queue to its place in list
-	last  int                 // the place that was found last
+	index map[*localQueue]int // position of a queue in list
+	last  int                 // position found by the last lookup
 }
 
-// of returns the part of a queue, valid until the next call.
-func (l *leavers) of(q *localQueue) *leaving {
+// of returns q's entry, and creates it if needed. The pointer is valid until the next call.
+func (l *leavingSet) of(q *localQueue) *leaving {
 	if l.last < len(l.list) && l.list[l.last].queue == q {
 		return &l.list[l.last]
 	}
@@ -212,8 +208,8 @@ func (l *leavers) of(q *localQueue) *leaving {
 	return &l.list[i]
 }
 
-// retire keeps queues from giving anything to the connection's consumers, those to
-// come included, because it is about to end. Safe from any goroutine.
+// retire stops deliveries to all current and future consumers of a connection that is about to close.
+// It is safe for concurrent use.
 func (c *conn) retire() {
 	c.ending.Store(true)
 	c.out.mu.Lock()
@@ -223,12 +219,11 @@ func (c *conn) retire() {
 	}
 }
 
-// endChannels ends what channels held, all of the connection or one: consumers and
-// outstanding deliveries leave the queues, open transactions are rolled back. It may
-// run twice.
+// endChannels removes the consumers of the given channels, requeues their unacknowledged deliveries
+// and rolls back their transactions. It may be called twice.
 func (c *conn) endChannels(chs ...*channel) {
 	for _, ch := range chs {
-		for _, k := range ch.line {
+		for _, k := range ch.rotation {
 			k.retired.Store(true)
 		}
 		ch.dropReply()
@@ -240,35 +235,35 @@ func (c *conn) endChannels(chs ...*channel) {
 	for _, ch := range chs {
 		ch.remote, ch.stranded = nil, nil
 		ch.tx = nil
-		ch.consumers, ch.line = nil, nil
+		ch.consumers, ch.rotation = nil, nil
 	}
 	var unused []*localQueue
-	l := c.takeOut(chs)
+	l := c.detach(chs)
 	for i := range l.list {
 		if part := &l.list[i]; part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}
 	}
-	t.publishLetters()
+	t.publishDeadLetters()
 	t.finish()
 	c.b.deleteUnused(t, unused...)
 }
 
-// takeOut silences channels and takes out all that they have to do with queues. An
-// exclusive queue goes with its connection, so nothing leaves it before.
-func (c *conn) takeOut(chs []*channel) (l leavers) {
-	mortal := func(q *localQueue) bool { return q.exclusive == c && c.ending.Load() }
+// detach mutes the channels and removes their consumers and deliveries, which it returns by queue. It
+// skips the exclusive queues of a closing connection, because those are about to be deleted.
+func (c *conn) detach(chs []*channel) (l leavingSet) {
+	transient := func(q *localQueue) bool { return q.exclusive == c && c.ending.Load() }
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	unsent := c.codec.Unsent(c.out.unsent)
 	c.out.unsent = nil
 	for _, ch := range chs {
-		ch.fallSilent()
+		ch.mute()
 		first, missed := unsent[ch.id]
 		u := &ch.unacked
 		for i := u.first; i < len(u.list); i++ {
 			d := &u.list[i]
-			if d.src == nil || d.src.remote != nil || mortal(d.src.queue) {
+			if d.src == nil || d.src.remote != nil || transient(d.src.queue) {
 				continue
 			}
 			part := l.of(d.src.queue)
@@ -280,7 +275,7 @@ func (c *conn) takeOut(chs []*channel) (l leavers) {
 		*u = unacked{next: u.next}
 	}
 	c.consumers = slices.DeleteFunc(c.consumers, func(k *consumer) bool {
-		if k.ch.ended && !mortal(k.queue) {
+		if k.ch.ended && !transient(k.queue) {
 			part := l.of(k.queue)
 			part.consumers = append(part.consumers, k)
 		}
@@ -289,9 +284,8 @@ func (c *conn) takeOut(chs []*channel) (l leavers) {
 	return l
 }
 
-// leave takes out, in one step, what ends together, and goes on delivering. It reports
-// whether the queue should now be deleted because it was auto-delete and lost its last
-// consumer.
+// leave removes consumers and requeues their deliveries in one step, and then resumes delivering. It
+// reports whether an auto-delete queue has lost its last consumer.
 func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	q.lockFor(toPublish)
 	defer q.mu.Unlock()
@@ -307,21 +301,21 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	if q.b.held.halting.Load() {
 		q.b.held.keep(q, &l)
 	}
-	l.Held, l.Unsent = joined(l.Held), joined(l.Unsent)
+	l.Held, l.Unsent = mergeRanges(l.Held), mergeRanges(l.Unsent)
 	q.core.Leave(t.now, l, &t.fx)
 	t.perform(q)
 	return q.autoDelete && len(part.consumers) > 0 && q.core.Consumers() == 0
 }
 
-// heldAtStop is what clients held when the node began to stop.
+// heldAtStop collects the deliveries that clients held when the node began to stop.
 type heldAtStop struct {
-	halting atomic.Bool // what comes back from clients is kept here
+	halting atomic.Bool // the node is stopping, so returned deliveries are kept here
 
 	mu sync.Mutex
 	by map[*localQueue]*queue.Leaving // guarded by mu
 }
 
-// keep takes over what is held of l.
+// keep moves the held deliveries out of l.
 func (h *heldAtStop) keep(q *localQueue, l *queue.Leaving) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -337,22 +331,21 @@ func (h *heldAtStop) keep(q *localQueue, l *queue.Leaving) {
 	l.Held, l.Unsent = nil, nil
 }
 
-// bringBack gives the queues back what clients held when the node began to stop. All
-// clients are gone.
-func (b *Broker) bringBack() {
+// requeueHeld requeues the deliveries in heldAtStop. Call it after all clients are gone.
+func (b *Broker) requeueHeld() {
 	b.held.mu.Lock()
 	by := b.held.by
 	b.held.mu.Unlock()
-	t := b.borrow()
-	defer b.giveBack(t)
+	t := b.acquire()
+	defer b.release(t)
 	for q, l := range by {
 		q.halt(t, l)
 	}
 }
 
-// halt brings back what clients held, for the next start.
+// halt requeues held deliveries for the next start, without delivering them.
 func (q *localQueue) halt(t *batch, l *queue.Leaving) {
-	l.Held, l.Unsent = joined(l.Held), joined(l.Unsent)
+	l.Held, l.Unsent = mergeRanges(l.Held), mergeRanges(l.Unsent)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.gone {

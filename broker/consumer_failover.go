@@ -6,40 +6,43 @@ import (
 	"amqpd/amqp"
 )
 
-// When another node leads a queue with copies, its consumers go on there: the node that the client
-// is connected to subscribes them again, and the client notices nothing but that what it held comes
-// again, marked. So it does where only the connection between the nodes was lost. With
-// x-cancel-on-ha-failover, where the queue has to wait for its node or refuses the consumer, or where the client's own
-// node is cut off and another one may serve the client, it gets basic.cancel instead.
+// When a replicated queue fails over, the client's node subscribes its consumers again on the new
+// leader. The client notices only that its unacknowledged messages come again, with the redelivered
+// flag. The same happens if only the connection between the nodes was lost.
+//
+// The client gets basic.cancel instead if it asked for x-cancel-on-ha-failover, if an unreplicated
+// queue's node is down, if the queue refuses the consumer, or if the client's own node is cut off, so
+// that another node could serve it better.
 
-// subscription is what a client asked for when it started a consumer.
+// subscription holds the parameters needed to start a consumer again.
 type subscription struct {
 	q        *queueRef
 	consume  amqp.BasicConsume
-	prefetch uint16 // the channel's at that time
+	prefetch uint16 // the channel's prefetch when the consumer started
 }
 
-// stranded is a consumer that has lost its queue's leader, until it has the next one.
+// stranded is a consumer that is waiting for its queue's next leader.
 type stranded struct {
 	subscription
 	ch    *channel
 	timer timer
 }
 
-// rejoinPause is how long, in milliseconds, a consumer waits for a leader before it looks again.
+// rejoinPause is the time between two checks for a new leader, in milliseconds.
 const rejoinPause = 50
 
-// moved has the consumer go on where its queue is led now. REQUIRES the queue's mu.
+// moved resubscribes a local consumer after its queue has moved to another node. REQUIRES the queue's
+// mu.
 func (k *consumer) moved(t *batch) {
 	k.retired.Store(true)
-	if k.ch.c.relayed { // for the node that the client is connected to
+	if k.ch.c.relayed { // the client's own node resubscribes it
 		k.cancelled(t)
 		return
 	}
 	p := &stranded{ch: k.ch, subscription: subscription{q: k.queue.queueRef, prefetch: uint16(k.Prefetch), consume: amqp.BasicConsume{
 		Queue: k.queue.name, ConsumerTag: k.Tag, NoAck: k.NoAck, Exclusive: k.Exclusive, Arguments: k.arguments,
 	}}}
-	k.ch.c.tell(func() {
+	k.ch.c.post(func() {
 		if k.ch.consumers[k.Tag] == k {
 			k.ch.unlist(k)
 			p.wait()
@@ -47,40 +50,40 @@ func (k *consumer) moved(t *batch) {
 	})
 }
 
-// part has a consumer on another node that is lost go on where its queue is led now. The client's
-// reader calls it.
-func (ch *channel) part(tag string, rc *relayChannel, k *remoteConsumer) {
+// failOver resubscribes a remote consumer whose relay was lost. Only the client's reader calls it.
+func (ch *channel) failOver(tag string, rc *relayChannel, k *remoteConsumer) {
 	if ch.remote[tag] == rc {
 		delete(ch.remote, tag)
 		(&stranded{ch: ch, subscription: k.subscription}).wait()
 	}
 }
 
-// partClosed does that for the consumers of channels that other nodes have closed.
-func (ch *channel) partClosed() {
+// failOverClosed resubscribes the consumers on relay channels that the other node has closed.
+func (ch *channel) failOverClosed() {
 	o := &ch.c.out
 	for tag, rc := range ch.remote {
 		o.mu.Lock()
 		k, ended := rc.consumers[tag], rc.ended
 		o.mu.Unlock()
 		if ended && k != nil {
-			ch.part(tag, rc, k)
+			ch.failOver(tag, rc, k)
 		}
 	}
 }
 
-// wait has the consumer look for its queue's leader, now and again. The client's reader calls it.
+// wait lists the consumer as stranded and starts looking for the leader. Only the client's reader
+// calls it.
 func (p *stranded) wait() {
 	if p.ch.stranded == nil {
 		p.ch.stranded = map[string]*stranded{}
 	}
 	p.ch.stranded[p.consume.ConsumerTag] = p
-	p.timer.run = func(*batch) { p.ch.c.tell(p.rejoin) }
+	p.timer.run = func(*batch) { p.ch.c.post(p.rejoin) }
 	p.rejoin()
 }
 
-// rejoin subscribes the consumer if it can, and ends it if its queue is gone or it wants to be told.
-// The client's reader calls it.
+// rejoin tries to subscribe the consumer. It cancels it, or schedules another attempt, if that is not
+// possible. Only the client's reader calls it.
 func (p *stranded) rejoin() {
 	ch, tag := p.ch, p.consume.ConsumerTag
 	if ch.stranded[tag] != p || ch.closing {
@@ -97,7 +100,7 @@ func (p *stranded) rejoin() {
 	}
 	ch.c.batch.tick()
 	if here == nil && !ch.reaches(p.q) {
-		if p.q.copied.Load() || p.q.home().led {
+		if p.q.replicated.Load() || p.q.home().led {
 			p.again()
 		} else {
 			p.end()
@@ -113,13 +116,13 @@ func (p *stranded) rejoin() {
 	} else {
 		err = ch.consumeRemote(p.q, &m, p.prefetch)
 	}
-	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeAccessRefused { // in exclusive use, or no permission
+	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeAccessRefused { // exclusive consumer, or no permission
 		p.end()
-	} else if err != nil { // it has moved on meanwhile
+	} else if err != nil { // the queue has moved again
 		ch.stranded[tag] = p
 		p.again()
 	}
-	ch.show()
+	ch.updateView()
 }
 
 func (p *stranded) again() {
@@ -127,20 +130,21 @@ func (p *stranded) again() {
 	b.mirrors.timers.set(&p.timer, b.clock()+rejoinPause)
 }
 
-// end tells the client that the consumer has ended.
+// end cancels the consumer and notifies the client.
 func (p *stranded) end() {
 	ch := p.ch
 	delete(ch.stranded, p.consume.ConsumerTag)
-	ch.show()
+	ch.updateView()
 	if ch.c.caps.cancelNotify {
 		ch.send(&amqp.BasicCancel{ConsumerTag: p.consume.ConsumerTag, NoWait: true})
 	}
 }
 
-// reaches tells whether the node that leads a queue can be reached.
+// reaches reports whether a queue has a leader on another node that can be reached, and connects the
+// relay if needed.
 func (ch *channel) reaches(q *queueRef) bool {
 	at := q.home()
-	if r := ch.c.relays[at.node]; r != nil && !r.over() {
+	if r := ch.c.relays[at.node]; r != nil && !r.lost() {
 		return at.led
 	}
 	if !at.led || at.node == ch.c.b.id {
@@ -150,17 +154,17 @@ func (ch *channel) reaches(q *queueRef) bool {
 	return err == nil
 }
 
-// find returns the queue itself if it is here. One that has copies and has just lost its leader
-// is waited for.
+// find returns the queue itself if this node leads it, otherwise nil. For a replicated queue that has
+// just lost its leader, it waits up to relayTimeout for the next.
 func (ch *channel) find(q *queueRef) *localQueue {
-	for late := time.Now().Add(relayPatience); q.here() == nil && q.copied.Load() && !ch.reaches(q) && time.Now().Before(late); {
+	for late := time.Now().Add(relayTimeout); q.here() == nil && q.replicated.Load() && !ch.reaches(q) && time.Now().Before(late); {
 		select {
 		case <-time.After(rejoinPause * time.Millisecond):
 		case <-ch.c.gone:
 			return nil
 		}
 	}
-	if q.here() == nil && ch.c.relayed { // another node knows better where the queue is
+	if q.here() == nil && ch.c.relayed { // the other node may know that the queue has moved here
 		_ = ch.c.b.catchUp()
 	}
 	return q.here()

@@ -89,9 +89,9 @@ func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 	c.out.mu.Unlock()
 	call[amqp.ChannelCloseOk](k, 1, &amqp.ChannelClose{ReplyCode: 200})
 	k.channel(1)
-	w := b.borrow()
+	w := b.acquire()
 	old.cancelled(w)
-	b.giveBack(w)
+	b.release(w)
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
 }
 

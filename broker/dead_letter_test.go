@@ -44,7 +44,7 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	})
 
 	spy := &settleSpy{Store: b.store}
-	w := b.borrow()
+	w := b.acquire()
 	w.log = spy
 	if !q.get(w, true, func(queue.Delivery, int) bool { return true }) {
 		t.Fatal("no message")
@@ -52,7 +52,7 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	if got := fmt.Sprint(spy.settled); got != "[{2 2}]" {
 		t.Errorf("before they are published %s is settled, want [{2 2}]", got)
 	}
-	w.publishLetters()
+	w.publishDeadLetters()
 	if got := fmt.Sprint(spy.settled); got != "[{2 2} {1 1}]" {
 		t.Errorf("after they are published %s is settled, want [{2 2} {1 1}]", got)
 	}
@@ -60,7 +60,7 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 		t.Errorf("%d dead letters, want one", ready)
 	}
 	w.log = b.store
-	b.giveBack(w)
+	b.release(w)
 }
 
 // A dead letter goes by the keys that its message was sent with, those of BCC too, over a

@@ -8,63 +8,63 @@ import (
 	"amqpd/store"
 )
 
-// waitingLetters keeps dead letters of one queue that have found no place yet, by age. Most wait for one
-// queue whose node is away: they are routed, and newer letters for that queue go behind them, while all
-// other queues get theirs. The others are yet to be routed, with the bindings and the dead-letter exchange
-// of that time: the disk did not give them, or the node has yet to hear of bindings that others made, or the
-// queue dead-letters at least once and a target refused them, or they lead nowhere as the definitions are
-// now (amqp-behaviour §5.8).
+// retryList holds dead letters of one source queue that must be published again, oldest first.
 //
-// In the log, and on copies, they stay entries of the queue that they died in: a
-// restart and the next leader find them there, alive. They count against the limits
-// of that queue.
+// A source queue has one list for each target queue whose node is down. Newer dead letters for that
+// target queue up behind, while other targets get theirs immediately. One more list holds messages
+// that must be routed again, with the bindings and dead-letter exchange at the time of the retry. A
+// message goes there if the disk could not read it, if the node's bindings may be stale, or if it is
+// dead-lettered at least once and was nacked or unroutable (amqp-behaviour §5.8).
 //
-// A queue has one for each queue that letters wait for, while it holds something. Guarded by the
-// queue's mu but for timer; only that takes letters out.
-type waitingLetters struct {
+// In the store and on replicas the messages remain live entries of the source queue, so a restart or
+// the next leader finds them. They count toward that queue's limits.
+//
+// A list exists only while it is not empty. All fields except timer are guarded by the queue's mu, and
+// only the timer function removes messages.
+type retryList struct {
 	q        *localQueue
-	to       uint64 // the queue that they wait for; 0: they are yet to be routed
+	to       uint64 // ID of the target queue, or 0 for messages that must be routed
 	timer    timer
-	list     []letter // by age; each owns a reference
-	pause    int64    // until the next attempt, ms
-	unrouted bool     // some wait for news of where they are to go, and so do all that are newer
+	list     []waitingLetter // oldest first; each holds a store reference
+	pause    int64           // ms until the next attempt
+	unrouted bool            // some wait for current bindings, so all newer ones must wait too
 }
 
-// letter is one of them.
-type letter struct {
+// waitingLetter is a message in a retryList.
+type waitingLetter struct {
 	queue.Dead
-	from  *letterTarget // where it was sent, if it is routed
-	has   []uint64      // the queues that have it
-	again bool          // others may
-	lists *int          // on how many it is, if on several
+	from        *deadLetterTarget // the settings that it was routed with; nil if it is not routed yet
+	reached     []uint64          // queues that already have it
+	redelivered bool              // other queues may have it too
+	lists       *int              // number of lists that it is on; nil if only one
 }
 
 const (
-	// letterWindow is how many letters of a list are tried together: the first ones.
-	// If none of them is taken, nothing behind them is tried either. Letters for one queue are
-	// tried by batchMessages.
-	letterWindow = 32
-	// letterTurns is how many windows of one list are tried when its timer runs.
-	letterTurns = 16
-	// letterPause and letterPauseMost are how long, in milliseconds, a list waits after
-	// an attempt without success: twice as long after each, until the most is reached.
-	letterPause     = 1000
-	letterPauseMost = 30_000
+	// retryWindow is the number of unrouted messages that are retried together. If none of them
+	// succeeds, the rest of the list is not tried. Lists for one target queue use batchMessages
+	// instead.
+	retryWindow = 32
+	// retryTurns limits the windows that one run of the timer tries.
+	retryTurns = 16
+	// retryPause is the pause after a failed attempt, in milliseconds. It doubles with each failure,
+	// up to retryPauseMax.
+	retryPause    = 1000
+	retryPauseMax = 30_000
 )
 
-// add puts letters behind those that wait. REQUIRES q.mu.
-func (x *waitingLetters) add(letters []queue.Dead) {
-	octets := int64(0)
+// add appends dead letters to the list. REQUIRES q.mu.
+func (x *retryList) add(letters []queue.Dead) {
+	size := int64(0)
 	for i := range letters {
-		x.list = append(x.list, letter{Dead: letters[i], again: x.q.sentBefore(letters[i].Seq, letters[i].Seen)})
-		octets += int64(letters[i].Size)
+		x.list = append(x.list, waitingLetter{Dead: letters[i], redelivered: x.q.sentBefore(letters[i].Seq, letters[i].Seen)})
+		size += int64(letters[i].Size)
 	}
-	x.q.park(len(letters), octets)
+	x.q.park(len(letters), size)
 }
 
-// keep puts letters of the queue that found no place on its lists; false: the queue
-// was deleted. It is called without a queue's lock.
-func (q *localQueue) keep(t *batch, letters []dead) bool {
+// retryLater puts unfinished dead letters on the queue's retry lists. It returns false if the queue
+// was deleted. No queue may be locked.
+func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 	q.mu.Lock()
 	if q.gone {
 		q.mu.Unlock()
@@ -85,49 +85,50 @@ func (q *localQueue) keep(t *batch, letters []dead) bool {
 	return true
 }
 
-// noteSent has the log know of a letter that waits and may have reached some of its queues: a restart finds
-// it alive, and when it dies again it is marked, see sentBefore. REQUIRES mu.
-func (q *localQueue) noteSent(t *batch, d *dead) {
-	if d.Persistent && (d.got > 0 || d.again || slices.ContainsFunc(d.lacks, func(l lack) bool { return l.again })) {
+// noteSent records in the store that a waiting dead letter may have reached some targets. If it is
+// dead-lettered again after a restart, it then gets the redelivered flag; see sentBefore. REQUIRES mu.
+func (q *localQueue) noteSent(t *batch, d *deadLetter) {
+	if d.Persistent && (d.got > 0 || d.redelivered || slices.ContainsFunc(d.missing, func(l missingTarget) bool { return l.redelivered })) {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: d.Seq + 1})
 	}
 }
 
-// addWaiting puts a letter, with its reference, on the list of each queue that lacks it, or with those that are yet
-// to be routed. REQUIRES mu.
-func (q *localQueue) addWaiting(t *batch, d *dead) {
-	if len(d.lacks) == 0 {
+// addWaiting puts d on the list of each target that it missed, or else on the list of unrouted
+// messages. The lists take over its reference. REQUIRES mu.
+func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
+	if len(d.missing) == 0 {
 		x := q.waitingFor(t, 0)
-		x.unrouted = x.unrouted || d.fate == unrouted
-		x.list = append(x.list, letter{Dead: d.Dead, has: d.has, again: d.again})
+		x.unrouted = x.unrouted || d.result == unrouted
+		x.list = append(x.list, waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered})
 		return
 	}
-	l := letter{Dead: d.Dead}
-	if n := len(d.lacks); n > 1 {
+	l := waitingLetter{Dead: d.Dead}
+	if n := len(d.missing); n > 1 {
 		l.lists = &n
 		q.b.store.Retain(d.Pos, n-1)
 	}
-	for _, lack := range d.lacks {
+	for _, lack := range d.missing {
 		x := q.waitingFor(t, lack.queue)
 		if k := len(x.list); k > 0 && *x.list[k-1].from == d.from {
 			l.from = x.list[k-1].from
 		} else if l.from == nil || *l.from != d.from {
-			l.from = new(letterTarget)
+			l.from = new(deadLetterTarget)
 			*l.from = d.from
 		}
-		l.again = lack.again
+		l.redelivered = lack.redelivered
 		x.list = append(x.list, l)
 	}
 }
 
-// waitingFor is where letters for a queue wait, or with 0 those that are yet to be routed. REQUIRES mu.
-func (q *localQueue) waitingFor(t *batch, to uint64) *waitingLetters {
+// waitingFor returns the retry list for the target queue to, or for unrouted messages if to is 0, and
+// creates it if needed. REQUIRES mu.
+func (q *localQueue) waitingFor(t *batch, to uint64) *retryList {
 	x := q.waiting[to]
 	if x == nil {
-		x = &waitingLetters{q: q, to: to, pause: letterPause}
+		x = &retryList{q: q, to: to, pause: retryPause}
 		x.timer.run = x.tick
 		if q.waiting == nil {
-			q.waiting = map[uint64]*waitingLetters{}
+			q.waiting = map[uint64]*retryList{}
 		}
 		q.waiting[to] = x
 		q.b.timers.set(&x.timer, t.now+x.pause)
@@ -135,8 +136,8 @@ func (q *localQueue) waitingFor(t *batch, to uint64) *waitingLetters {
 	return x
 }
 
-// last tells whether no other list has the letter, which leaves this one.
-func (l *letter) last() bool {
+// last counts the message's removal from one list, and reports whether that was its last.
+func (l *waitingLetter) last() bool {
 	if l.lists == nil {
 		return true
 	}
@@ -144,13 +145,13 @@ func (l *letter) last() bool {
 	return *l.lists == 0
 }
 
-// dropLetters lets the letters of a queue go that is deleted. REQUIRES mu.
-func (q *localQueue) dropLetters(t *batch) {
+// dropDeadLetters releases the waiting dead letters of a deleted queue. REQUIRES mu.
+func (q *localQueue) dropDeadLetters(t *batch) {
 	for _, x := range q.waiting {
 		for i := range x.list {
 			t.released = append(t.released, x.list[i].Pos)
 			if x.list[i].last() {
-				q.b.lettersWaiting.Add(-1)
+				q.b.deadLettersWaiting.Add(-1)
 			}
 		}
 		q.b.timers.cancel(&x.timer)
@@ -158,48 +159,48 @@ func (q *localQueue) dropLetters(t *batch) {
 	q.waiting = nil
 }
 
-// tick tries letters again, as long as some are taken.
-func (x *waitingLetters) tick(t *batch) {
-	if t.b.uninformed() {
-		t.b.timers.set(&x.timer, t.now+letterPause)
+// tick retries windows of messages for as long as some succeed.
+func (x *retryList) tick(t *batch) {
+	if t.b.mustCatchUp() {
+		t.b.timers.set(&x.timer, t.now+retryPause)
 		return
 	}
 	taken := 1
-	for turn := 0; turn < letterTurns && taken > 0; turn++ {
+	for turn := 0; turn < retryTurns && taken > 0; turn++ {
 		t.b.store.Throttle()
 		window := x.window()
 		t.offer(window)
 		taken = x.conclude(t, window)
-		t.publishLetters()
+		t.publishDeadLetters()
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
 	switch {
 	case x.q.waiting[x.to] != x:
 	case taken > 0:
-		t.b.timers.set(&x.timer, t.now) // others first, then more
+		t.b.timers.set(&x.timer, t.now) // let other timers run, then continue
 	default:
 		t.b.timers.set(&x.timer, t.now+x.pause)
 	}
 }
 
-// window returns the letters that are next, with a reference each, to go where
-// they lead, or where the queue's letters go now.
-func (x *waitingLetters) window() []dead {
+// window returns the next messages to retry, each with an extra reference. Unrouted ones use the
+// queue's current dead-letter settings.
+func (x *retryList) window() []deadLetter {
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
 	if x.q.waiting[x.to] != x {
 		return nil
 	}
-	most := letterWindow
+	most := retryWindow
 	if x.to != 0 {
 		most = batchMessages
 	}
-	window := make([]dead, min(len(x.list), most))
+	window := make([]deadLetter, min(len(x.list), most))
 	for i := range window {
 		l := &x.list[i]
 		x.q.b.store.Retain(l.Pos, 1)
-		window[i] = dead{Dead: l.Dead, q: x.q, from: x.q.letters, has: l.has, again: l.again, to: x.to}
+		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.deadLetterTo, reached: l.reached, redelivered: l.redelivered, to: x.to}
 		if l.from != nil {
 			window[i].from = *l.from
 		}
@@ -207,16 +208,16 @@ func (x *waitingLetters) window() []dead {
 	return window
 }
 
-// conclude takes those letters of a window out that are done with, or wait for single queues from now on,
-// and returns how many. The references of the window are given back.
-func (x *waitingLetters) conclude(t *batch, window []dead) (taken int) {
+// conclude removes from the list the messages of window that are finished or now wait for specific
+// queues, and returns their number. It releases the window's references.
+func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 	for i := range window {
 		t.released = append(t.released, window[i].Pos)
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
 	if x.q.waiting[x.to] != x {
-		return 0 // the queue was deleted meanwhile, and its letters with it
+		return 0 // the queue and its dead letters were deleted in the meantime
 	}
 	var gone []store.Range
 	left, news := 0, false
@@ -231,28 +232,28 @@ func (x *waitingLetters) conclude(t *batch, window []dead) (taken int) {
 				t.released = append(t.released, l.Pos)
 				continue
 			}
-			gone = t.endLetter(d, gone)
+			gone = t.finishDeadLetter(d, gone)
 			x.q.park(-1, -int64(d.Size))
-		case x.to == 0 && len(d.lacks) > 0:
+		case x.to == 0 && len(d.missing) > 0:
 			x.q.addWaiting(t, d)
 		default:
-			l.has, l.again = d.has, d.again || len(d.lacks) > 0 && d.lacks[0].again
+			l.reached, l.redelivered = d.reached, d.redelivered || len(d.missing) > 0 && d.missing[0].redelivered
 			x.list[left] = l
 			left++
-			news = news || d.fate == unrouted
+			news = news || d.result == unrouted
 		}
 	}
 	taken = len(window) - left
-	copy(x.list[taken:], x.list[:left]) // what is left moves up to what was not tried
+	copy(x.list[taken:], x.list[:left]) // close the gap before the untried messages
 	clear(x.list[:taken])
 	x.list = x.list[taken:]
 	if len(gone) > 0 {
 		x.q.forget(t, gone)
 	}
 	x.unrouted = news || x.unrouted && taken > 0
-	x.pause = min(x.pause*2, letterPauseMost)
+	x.pause = min(x.pause*2, retryPauseMax)
 	if taken > 0 {
-		x.pause = letterPause
+		x.pause = retryPause
 	}
 	if len(x.list) == 0 {
 		delete(x.q.waiting, x.to)
@@ -260,10 +261,9 @@ func (x *waitingLetters) conclude(t *batch, window []dead) (taken int) {
 	return taken
 }
 
-// DeadLettersWaiting is how many dead letters wait because not every queue takes
-// them that should have them.
-func (b *Broker) DeadLettersWaiting() int { return int(b.lettersWaiting.Load()) }
+// DeadLettersWaiting returns the number of dead letters that are waiting for a target queue.
+func (b *Broker) DeadLettersWaiting() int { return int(b.deadLettersWaiting.Load()) }
 
-// DeadLettersConfirmed is how many dead letters of queues that dead-letter at
-// least once have arrived, since the start.
-func (b *Broker) DeadLettersConfirmed() uint64 { return b.lettersTaken.Load() }
+// DeadLettersConfirmed returns the number of at-least-once dead letters that have arrived since the
+// node started.
+func (b *Broker) DeadLettersConfirmed() uint64 { return b.deadLettersConfirmed.Load() }

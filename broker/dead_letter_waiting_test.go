@@ -56,7 +56,7 @@ func TestSureLetters_WaitForTheirExchange(t *testing.T) {
 		k.guest()
 		sureQueue(k, "later", 1000)
 		k.durable(1, "dead", nil)
-		const n = 3*letterWindow + 5
+		const n = 3*retryWindow + 5
 		die(k, 0, n)
 		if got := b.DeadLettersWaiting(); got != n {
 			t.Fatalf("%d letters wait, want %d", got, n)
@@ -217,9 +217,9 @@ func TestResume_LeavesDeadLettersToTheAgenda(t *testing.T) {
 	if ready, _ := dead.counters(); ready != 0 {
 		t.Fatal("it was published in the goroutine of whoever wrote")
 	}
-	w := b.borrow()
+	w := b.acquire()
 	b.postponed.publish(w)
-	b.giveBack(w)
+	b.release(w)
 	if ready, _ := dead.counters(); ready != 1 {
 		t.Errorf("%d messages in the dead-letter queue, want one", ready)
 	}

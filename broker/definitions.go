@@ -10,56 +10,54 @@ import (
 	"amqpd/store"
 )
 
-// Definitions change in three steps. The agreement decides about a command (propose); all that runs of
-// the definitions follows at once, on every node (follow); and the node that asked for the change does
-// what takes longer (finish).
+// A change of definitions has three steps. The agreement commits a command (propose). Every node
+// immediately updates its routers, queues and connections (follow). The proposing node then does the
+// slow work (finish).
 
-// followUp is what is left of a change for finish: queues to empty, histories to replay, policies to put
-// into force.
+// followUp is the work that a change leaves for finish: emptying queues, replaying histories and
+// applying policies.
 type followUp struct {
 	queues     []*localQueue
-	copies     []uint64 // of queues that other nodes have led
+	replicas   []uint64 // IDs of removed queues that other nodes led
 	delayed    []*delayedExchange
-	bound      []boundLate  // new ones from exchanges that may have a history
-	policiesOf []*vhost     // virtual hosts whose policies have changed
+	bound      []newBinding // new bindings from exchanges that may keep a history
+	policiesOf []*vhost     // virtual hosts whose policies changed
 	late       meta.Objects // see applyLatePolicies
 	lsn        store.LSN
 }
 
-// Apply carries out a change of definitions for a caller that is no client: it
-// is in force, and durable, when Apply returns. Queues, connections and policies
-// follow as they do after a client's change. The error is package meta's; nothing
-// was changed then. Safe from any goroutine, until Stop.
-func (b *Broker) Apply(c meta.Command) error { return b.ApplyFor(itself, c) }
+// Apply changes the definitions on behalf of the node itself. On return the change is durable and in
+// effect for queues, connections and policies. An error of package meta means that nothing changed.
+// Apply is safe for concurrent use until Stop.
+func (b *Broker) Apply(c meta.Command) error { return b.ApplyFor(nodeActor, c) }
 
-// ApplyFor is Apply on behalf of somebody, whom the audit log names.
+// ApplyFor is like Apply, and names who in the audit log.
 func (b *Broker) ApplyFor(who Actor, c meta.Command) error {
-	t := b.borrow()
-	defer b.giveBack(t)
+	t := b.acquire()
+	defer b.release(t)
 	t.who = who
 	return b.change(t, c)
 }
 
-// change applies a command, ends what it took away, puts changed policies into
-// force and waits until the change is durable.
+// change commits a command, finishes its follow-up work and waits until it is durable.
 func (b *Broker) change(t *batch, c meta.Command) error { return b.changeFor(t, c, nil) }
 
-// changeFor is change on behalf of a connection that will own an exclusive queue.
+// changeFor is like change. owner is the connection that declares an exclusive queue, or nil.
 func (b *Broker) changeFor(t *batch, c meta.Command, owner *conn) error {
 	todo, err := b.propose(t, c, owner)
 	if err != nil {
 		return err
 	}
 	b.finish(t, todo, nil)
-	t.publishLetters()
+	t.publishDeadLetters()
 	return nil
 }
 
-// finish ends a change: queues and exchanges that the definitions no longer
-// have are emptied, histories go to what is newly bound, the log is waited for,
-// then clients are told.
+// finish does the slow part of a change. It empties removed queues and exchanges, applies policies,
+// replays histories to new bindings and waits for the store. Then it calls answer, if that is not nil,
+// and cancels the consumers of removed queues.
 func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
-	ready, consumers := b.empty(t, todo)
+	ready, consumers := b.dropRemoved(t, todo)
 	b.applyLatePolicies(t, &todo.late)
 	for _, v := range todo.policiesOf {
 		v.applyPolicies(t)
@@ -75,15 +73,15 @@ func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 	}
 }
 
-// empty drops what queues and exchanges held that the definitions no longer
-// have. It returns how many messages were ready, and the consumers to be told.
-func (b *Broker) empty(t *batch, todo followUp) (ready int, consumers []*consumer) {
+// dropRemoved drops the messages of removed queues and exchanges. It returns the number of ready
+// messages dropped and the consumers to cancel.
+func (b *Broker) dropRemoved(t *batch, todo followUp) (ready int, consumers []*consumer) {
 	for _, q := range todo.queues {
 		n, ks := q.remove(t)
 		ready += n
 		consumers = append(consumers, ks...)
 	}
-	for _, id := range todo.copies {
+	for _, id := range todo.replicas {
 		b.mirrors.drop(id)
 	}
 	for _, d := range todo.delayed {
@@ -92,28 +90,25 @@ func (b *Broker) empty(t *batch, todo followUp) (ready int, consumers []*consume
 	return ready, consumers
 }
 
-// agreement decides about definitions, and has this node follow what was decided.
-// A proposal may meet decisions of others on its way, so nobody holds a queue's
-// lock while it waits for one.
+// agreement commits changes of definitions, locally or through Raft, and applies them to this node.
+// Other changes may be applied while a proposal waits, so the caller must not hold a queue's lock.
 type agreement interface {
-	// propose has a command carried out. With nil it is in force on this node, and
-	// what it took away is the caller's to end, with Broker.finish. An error of package
-	// meta says that nothing has changed.
+	// propose commits a command. On success it is in effect on this node, and the caller must pass the
+	// result to Broker.finish. An error of package meta means that nothing changed.
 	propose(p proposal) (followUp, error)
 }
 
-// proposal is a command with what this node alone knows of it.
+// proposal is a command with the context that only the proposing node has.
 type proposal struct {
 	who     Actor
 	command meta.Command
-	owner   *conn // declares an exclusive queue; nil for any other command
+	owner   *conn // the connection that declares an exclusive queue, otherwise nil
 }
 
-// alone is the agreement of a node that is in no cluster: the log keeps what it
-// decides.
-type alone struct{ b *Broker }
+// localAgreement is the agreement of a single node. It writes changes to the message store.
+type localAgreement struct{ b *Broker }
 
-func (a alone) propose(p proposal) (todo followUp, err error) {
+func (a localAgreement) propose(p proposal) (todo followUp, err error) {
 	a.b.definitions.Lock()
 	result, lsn, err := a.b.decide(p.command)
 	if err == nil {
@@ -126,10 +121,9 @@ func (a alone) propose(p proposal) (todo followUp, err error) {
 	return todo, err
 }
 
-// decide lets the state machine carry out a command and logs what is durable of it;
-// an error says that nothing happened. A command that changes nothing waits for the
-// log too: somebody else may have made the same change a moment ago. REQUIRES
-// definitions.
+// decide applies a command to the state machine and writes its durable changes to the store. An error
+// means that nothing changed. A command without effect also returns a position to wait for, because
+// another client may have just made the same change. REQUIRES definitions.
 func (b *Broker) decide(c meta.Command) (meta.Result, store.LSN, error) {
 	result, err := b.state.Apply(c)
 	if err != nil || len(result.Changes) == 0 {
@@ -144,10 +138,10 @@ func (b *Broker) decide(c meta.Command) (meta.Result, store.LSN, error) {
 	return result, lsn, nil
 }
 
-// propose has a command decided, unless it asks for what no node can do. owner is the
-// connection that declares an exclusive queue.
+// propose checks a command against the node's limits, adds matching policies and commits it. owner is
+// the connection that declares an exclusive queue, or nil.
 func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error) {
-	for _, c := range singly(c, nil) {
+	for _, c := range flatten(c, nil) {
 		if put, ok := c.(meta.PutQueue); ok {
 			if kind, known := policy.ParseKind(put.Queue.Kind); known && !queue.Keeps(kind) {
 				return followUp{}, fmt.Errorf("queue '%s' in vhost '%s': type %s is not supported", put.Queue.Name, put.Queue.Vhost, kind)
@@ -161,9 +155,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 	return b.agreement.propose(proposal{who: t.who, command: b.withPolicies(c), owner: owner})
 }
 
-// singly lists the commands of a batch but those passed over; any other command
-// is the only one.
-func singly(c meta.Command, passed []int) []meta.Command {
+// flatten returns the commands of a Batch or Merge, without those at the indexes in passed. Any other
+// command is returned by itself.
+func flatten(c meta.Command, passed []int) []meta.Command {
 	switch c := c.(type) {
 	case meta.Batch:
 		return c.Commands
@@ -180,11 +174,11 @@ func singly(c meta.Command, passed []int) []meta.Command {
 	return []meta.Command{c}
 }
 
-// follow makes what runs follow a change of the definitions. owner is the connection
-// that declares an exclusive queue, command what was decided, nil if that was no command. It
-// publishes nothing and waits for nothing but locks that are held shortly. REQUIRES definitions.
+// follow updates routers, queues and connections after a change of definitions. owner is the
+// connection that declares an exclusive queue, and command is nil if the change came from a snapshot.
+// It publishes nothing and waits only for short locks. REQUIRES definitions.
 func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, lsn store.LSN) followUp {
-	t := b.borrow()
+	t := b.acquire()
 	todo := followUp{lsn: lsn}
 	b.remove(&result.Removed, &todo)
 	for _, name := range result.Policies {
@@ -195,12 +189,12 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 			todo.policiesOf = append(todo.policiesOf, v)
 		}
 	}
-	b.add(&result.Added, foundFor(command), owner, &todo)
-	b.relocateAll(t, result.Placed) // new copies are made as the policies say
+	b.add(&result.Added, matchesIn(command), owner, &todo)
+	b.relocateAll(t, result.Placed) // after add, because new replicas need their policies
 	if len(result.Nodes) > 0 {
-		// The process of a node that is away may only stand still, and its connections with it.
-		b.forwarders.leave(b.state.View())
-		b.relays.leave(b.state.View())
+		// A node that is down may only be suspended, in which case its sockets stay open.
+		b.forwarders.disconnectDown(b.state.View())
+		b.relays.disconnectDown(b.state.View())
 	}
 	for _, d := range result.Redefined {
 		b.redefine(t, d)
@@ -211,15 +205,15 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 		}
 	}
 	b.postponed.take(t)
-	b.giveBack(t)
+	b.release(t)
 	if changesAccess(result) {
 		b.permissionEpoch.Add(1)
 	}
-	b.tellChange(result)
+	b.notifyChange(result)
 	return todo
 }
 
-// changesAccess tells whether a change may concern what users may do.
+// changesAccess reports whether a change may affect permissions.
 func changesAccess(r *meta.Result) bool {
 	return len(r.Added.Users)+len(r.Removed.Users)+len(r.Removed.Vhosts) > 0 ||
 		slices.ContainsFunc(r.Settings, func(s meta.Setting) bool {
@@ -227,8 +221,9 @@ func changesAccess(r *meta.Result) bool {
 		})
 }
 
-// add starts what appeared, with the policies that were found for it. REQUIRES definitions.
-func (b *Broker) add(added *meta.Objects, by map[declared]meta.Found, owner *conn, todo *followUp) {
+// add starts new virtual hosts, exchanges, queues and bindings. by holds the policies that the
+// proposer matched. REQUIRES definitions.
+func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *conn, todo *followUp) {
 	for _, name := range added.Vhosts {
 		b.mu.Lock()
 		b.vhosts[name] = newVhost(b, name)
@@ -236,7 +231,7 @@ func (b *Broker) add(added *meta.Objects, by map[declared]meta.Found, owner *con
 	}
 	for _, x := range added.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
-			f := v.policies.Load().named(by[declared{x.Vhost, x.Name, true}])
+			f := v.policies.Load().named(by[objectKey{x.Vhost, x.Name, true}])
 			if v.addExchange(x, f); f.by == nil {
 				todo.late.Exchanges = append(todo.late.Exchanges, x)
 			}
@@ -244,11 +239,11 @@ func (b *Broker) add(added *meta.Objects, by map[declared]meta.Found, owner *con
 	}
 	for _, d := range added.Queues {
 		if v := b.vhost(d.Vhost); v != nil {
-			f := v.policies.Load().named(by[declared{d.Vhost, d.Name, false}])
+			f := v.policies.Load().named(by[objectKey{d.Vhost, d.Name, false}])
 			if q := v.addQueue(d, f, owner).here(); q != nil {
 				b.churn.queuesCreated.Add(1)
 				q.mu.Lock()
-				b.changes.touch(q) // other nodes take it for idle since the start of this one otherwise
+				b.changes.touch(q) // otherwise other nodes show it as idle since this node started
 				q.mu.Unlock()
 			}
 			if f.by == nil {
@@ -260,15 +255,15 @@ func (b *Broker) add(added *meta.Objects, by map[declared]meta.Found, owner *con
 	for _, d := range added.Bindings {
 		if v := b.vhost(d.Vhost); v != nil {
 			if past, replayed := v.addBinding(d); replayed {
-				todo.bound = append(todo.bound, boundLate{d, past})
+				todo.bound = append(todo.bound, newBinding{d, past})
 			}
 		}
 	}
 }
 
-// addExchange starts an exchange and, where it is one that keeps messages, what
-// it keeps. REQUIRES definitions.
-func (v *vhost) addExchange(x *meta.Exchange, f *found) *delayedExchange {
+// addExchange starts an exchange. For a delayed exchange it returns the message holder, otherwise nil.
+// REQUIRES definitions.
+func (v *vhost) addExchange(x *meta.Exchange, f *matchedPolicies) *delayedExchange {
 	var d *delayedExchange
 	if x.ID != 0 {
 		d = newDelayedExchange(v, x.Name, x.ID, x.Durable)
@@ -283,9 +278,9 @@ func (v *vhost) addExchange(x *meta.Exchange, f *found) *delayedExchange {
 	return d
 }
 
-// addQueue starts a queue, or the way to one that another node has. REQUIRES
+// addQueue creates the reference to a queue, and the queue itself if this node leads it. REQUIRES
 // definitions.
-func (v *vhost) addQueue(d *meta.Queue, f *found, owner *conn) *queueRef {
+func (v *vhost) addQueue(d *meta.Queue, f *matchedPolicies, owner *conn) *queueRef {
 	if owner == nil && d.Exclusive && d.Home == v.b.id {
 		owner = v.b.connection(d.Owner)
 	}
@@ -293,7 +288,7 @@ func (v *vhost) addQueue(d *meta.Queue, f *found, owner *conn) *queueRef {
 	if v.b.locate(r) {
 		q := newLocalQueue(r, r.newCore(v.b.mirrors.number(r.id)))
 		r.local.Store(q)
-		v.b.own(q)
+		v.b.registerExclusive(q)
 		q.begin()
 	}
 	v.mu.Lock()
@@ -302,7 +297,8 @@ func (v *vhost) addQueue(d *meta.Queue, f *found, owner *conn) *queueRef {
 	return r
 }
 
-// remove ends what went. REQUIRES definitions.
+// remove stops removed objects and closes the connections of removed virtual hosts and users. REQUIRES
+// definitions.
 func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 	for _, d := range removed.Bindings {
 		if v := b.vhost(d.Vhost); v != nil {
@@ -330,7 +326,8 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 	}
 }
 
-// removeQueue ends a queue, or the way to one that another node has. REQUIRES definitions.
+// removeQueue unlists a queue and leaves its messages, if they are on this node, to todo. REQUIRES
+// definitions.
 func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 	v.mu.Lock()
 	r := v.queues[d.Name]
@@ -346,14 +343,14 @@ func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 		if q.exclusive != nil {
 			delete(q.exclusive.exclusives, q)
 		}
-		q.refuseAll()
+		q.markDeleted()
 		todo.queues = append(todo.queues, q)
-	} else if r.copied.Load() || v.b.mirrors.copyOf(d.ID) != nil {
-		todo.copies = append(todo.copies, d.ID)
+	} else if r.replicated.Load() || v.b.mirrors.followerOf(d.ID) != nil {
+		todo.replicas = append(todo.replicas, d.ID)
 	}
 }
 
-// removeExchange ends an exchange. REQUIRES definitions.
+// removeExchange unlists an exchange and leaves its delayed messages to todo. REQUIRES definitions.
 func (v *vhost) removeExchange(x *meta.Exchange, todo *followUp) {
 	v.router.Remove(x.Name)
 	v.forgetHistory(x.Name)
@@ -366,7 +363,7 @@ func (v *vhost) removeExchange(x *meta.Exchange, todo *followUp) {
 	}
 }
 
-// closeWhere forces connections to close; f is called with mu held.
+// closeWhere closes the connections for which f returns true. f is called with mu held.
 func (b *Broker) closeWhere(f func(*conn) bool, text, name string) {
 	var conns []*conn
 	b.mu.Lock()

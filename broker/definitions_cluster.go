@@ -14,39 +14,40 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// decisionPatience is how long somebody waits for a decision about definitions.
-const decisionPatience = 10 * time.Second
+// commitTimeout limits the wait for the cluster to commit a change of definitions.
+const commitTimeout = 10 * time.Second
 
-// agreed is the agreement of a node in a cluster: every node carries out the same
-// commands in the same order. It is the cluster's Machine.
-type agreed struct {
+// raftAgreement is the agreement of a cluster member: every node applies the same commands in the same
+// order. It implements cluster.Machine.
+type raftAgreement struct {
 	b *Broker
-	// process tells this node's entries from those of others and of earlier starts.
+	// process is a random number that tells this process's entries from those of other nodes and
+	// earlier runs.
 	process uint64
 
-	// raised: what the definitions say runs on this node, and follows. Before that
-	// they are only gathered. Guarded by Broker.definitions.
-	raised bool
+	// started is set once queues and exchanges run on this node. Until then commands only update the
+	// state. Guarded by Broker.definitions.
+	started bool
 
 	mu      sync.Mutex
 	serial  uint64
-	waiting map[uint64]*pending // guarded by mu: this node's, by serial
+	waiting map[uint64]*pendingProposal // guarded by mu: this node's open proposals, by serial
 }
 
-// entry is a command on its way through the cluster's log.
-type entry struct {
-	process uint64 // of the node that proposed it, and its number there; 0: nobody waits
+// raftEntry is a command in the Raft log.
+type raftEntry struct {
+	process uint64 // with serial, identifies the proposal; 0 if no caller waits
 	serial  uint64
 	command meta.Command
 }
 
-func (e *entry) encode() []byte {
+func (e *raftEntry) encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, e.process)
 	b = binary.BigEndian.AppendUint64(b, e.serial)
 	return append(b, meta.Encode(e.command)...)
 }
 
-func decodeEntry(b []byte) (e entry, err error) {
+func decodeEntry(b []byte) (e raftEntry, err error) {
 	if len(b) < 16 {
 		return e, errors.New("too short")
 	}
@@ -55,38 +56,38 @@ func decodeEntry(b []byte) (e entry, err error) {
 	return e, err
 }
 
-// pending is a proposal of this node that somebody waits for.
-type pending struct {
+// pendingProposal is a proposal of this node whose caller is waiting for the result.
+type pendingProposal struct {
 	proposal
 	decided bool
 	todo    followUp
 	err     error
 }
 
-func (a *agreed) propose(p proposal) (followUp, error) {
-	w := &pending{proposal: p}
+func (a *raftAgreement) propose(p proposal) (followUp, error) {
+	w := &pendingProposal{proposal: p}
 	a.mu.Lock()
 	a.serial++
-	e := entry{process: a.process, serial: a.serial, command: p.command}
+	e := raftEntry{process: a.process, serial: a.serial, command: p.command}
 	a.waiting[e.serial] = w
 	a.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), decisionPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
 	defer cancel()
 	_, err := a.b.cluster.Propose(ctx, e.encode())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.waiting, e.serial)
-	if w.decided { // perhaps in the last moment
+	if w.decided { // possibly just as the timeout expired
 		return w.todo, w.err
 	}
 	return followUp{}, err
 }
 
 // Apply implements cluster.Machine.
-func (a *agreed) Apply(_ uint64, octets []byte) any {
-	e, err := decodeEntry(octets)
+func (a *raftAgreement) Apply(_ uint64, data []byte) any {
+	e, err := decodeEntry(data)
 	if err != nil {
-		// Going on without it would make this node another one than the rest.
+		// Skipping the entry would make this node's state diverge from the others'.
 		panic(fmt.Sprintf("the cluster has agreed on something that this release does not know: %v", err))
 	}
 	b := a.b
@@ -95,28 +96,28 @@ func (a *agreed) Apply(_ uint64, octets []byte) any {
 	before := b.state.View()
 	result, err := b.state.Apply(e.command)
 	var todo followUp
-	if err == nil && a.raised {
+	if err == nil && a.started {
 		b.logMoves(e.command, before, &result)
 		todo = b.follow(a.owner(&e), e.command, &result, 0)
 	}
 	if p := a.answer(&e, todo, err); p == nil {
-		a.endForOthers(todo)
+		a.finishInBackground(todo)
 	} else if err == nil {
 		b.auditChange(p.who, p.command, &result)
 	}
 	return nil
 }
 
-// find tells who waits for an entry. REQUIRES mu.
-func (a *agreed) find(e *entry) *pending {
+// find returns the local proposal that waits for e, or nil. REQUIRES mu.
+func (a *raftAgreement) find(e *raftEntry) *pendingProposal {
 	if e.process != a.process {
 		return nil
 	}
 	return a.waiting[e.serial]
 }
 
-// owner is the connection that declares an exclusive queue and waits for it.
-func (a *agreed) owner(e *entry) *conn {
+// owner returns the local connection that waits for e to declare its exclusive queue, or nil.
+func (a *raftAgreement) owner(e *raftEntry) *conn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if w := a.find(e); w != nil {
@@ -125,8 +126,9 @@ func (a *agreed) owner(e *entry) *conn {
 	return nil
 }
 
-// answer tells who waits for an entry what came of it. nil: nobody does.
-func (a *agreed) answer(e *entry, todo followUp, err error) *proposal {
+// answer stores the result for the caller that waits for e, and returns its proposal. It returns nil
+// if no caller waits on this node.
+func (a *raftAgreement) answer(e *raftEntry, todo followUp, err error) *proposal {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w := a.find(e)
@@ -137,46 +139,46 @@ func (a *agreed) answer(e *entry, todo followUp, err error) *proposal {
 	return &w.proposal
 }
 
-// endForOthers ends what another node has asked for. That one replays histories.
-func (a *agreed) endForOthers(todo followUp) {
-	for _, v := range todo.policiesOf { // this may take long
+// finishInBackground does the follow-up work of a change that has no caller on this node. Histories
+// are replayed only by the proposer.
+func (a *raftAgreement) finishInBackground(todo followUp) {
+	for _, v := range todo.policiesOf { // may be slow, so it has its own worker
 		a.b.policyWork.add(func(t *batch) {
 			v.applyPolicies(t)
-			t.publishLetters()
+			t.publishDeadLetters()
 		})
 	}
 	todo.bound, todo.policiesOf = nil, nil
-	if len(todo.queues)+len(todo.copies)+len(todo.delayed)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
+	if len(todo.queues)+len(todo.replicas)+len(todo.delayed)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
 		a.b.emptying.add(func(t *batch) {
 			a.b.finish(t, todo, nil)
-			t.publishLetters()
+			t.publishDeadLetters()
 		})
 	}
 }
 
 // Snapshot implements cluster.Machine.
-func (a *agreed) Snapshot() func(io.Writer) error {
+func (a *raftAgreement) Snapshot() func(io.Writer) error {
 	view := a.b.state.View()
 	return func(w io.Writer) error { return writeDefinitions(w, view) }
 }
 
-// Restore implements cluster.Machine. A node that serves already has fallen behind: what
-// it runs follows the difference.
-func (a *agreed) Restore(r io.Reader) error {
+// Restore implements cluster.Machine. If the node is already running, it has fallen behind, and the
+// difference to the snapshot is applied like any other change.
+func (a *raftAgreement) Restore(r io.Reader) error {
 	b := a.b
 	b.definitions.Lock()
 	defer b.definitions.Unlock()
 	old, now, err := b.state.Replace(readDefinitions(r))
-	if err != nil || !a.raised {
+	if err != nil || !a.started {
 		return err
 	}
 	result := meta.Diff(old, now)
-	a.endForOthers(b.follow(nil, nil, &result, 0))
+	a.finishInBackground(b.follow(nil, nil, &result, 0))
 	return nil
 }
 
-// writeDefinitions writes everything in a view as pairs of key and value, each with
-// its length before it.
+// writeDefinitions writes a view as length-prefixed keys and values.
 func writeDefinitions(w io.Writer, view *meta.View) error {
 	return view.DumpAll(func(c meta.Change) error {
 		var b []byte
@@ -188,8 +190,8 @@ func writeDefinitions(w io.Writer, view *meta.View) error {
 	})
 }
 
-// readDefinitions gives the pairs that writeDefinitions wrote. Each is good until the
-// next one is read.
+// readDefinitions iterates over the output of writeDefinitions. A value is valid until the next
+// iteration.
 func readDefinitions(r io.Reader) iter.Seq2[meta.Change, error] {
 	var buf []byte
 	part := func() ([]byte, error) {

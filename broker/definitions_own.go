@@ -18,47 +18,47 @@ import (
 	"amqpd/store"
 )
 
-// A node that runs alone keeps definitions in its own log. One that is in a cluster has none
-// there: it takes what there is to the cluster that it founds, and the log forgets it then. The only
-// member of a cluster that is started to run alone stays that, and reaches nobody.
+// A single node keeps its definitions in its message store. A cluster member keeps them in the Raft
+// log: the node that bootstraps the cluster copies its definitions there, and then drops them from the
+// store. If the only member of a cluster is started as a single node, it runs a one-node cluster
+// without a network.
 
-// ErrMember is why a member of a cluster does not start alone.
+// ErrMember is returned when a cluster member is started as a single node.
 var ErrMember = errors.New("this node is a member of a cluster, which has its definitions: start it with --cluster-listen and --cluster-secret as before")
 
-// consensusDir is where the cluster's log is.
-func (b *Broker) consensusDir() string { return filepath.Join(b.o.DataDir, consensusName) }
+// consensusDir returns the directory of the Raft log.
+func (b *Broker) consensusDir() string { return filepath.Join(b.initial.DataDir, consensusName) }
 
 const consensusName = "consensus"
 
-// Reset deletes all that a broker has kept in a data directory that none has open.
+// Reset deletes all broker data in a data directory, which must not be in use.
 func Reset(dataDir string) error { return store.Clear(disk.SystemFS{}, dataDir, consensusName) }
 
-// ForceBoot has the next start of a stopped member of a cluster go on without the others, as
-// cluster.ForceBoot does.
+// ForceBoot lets a stopped cluster member start without the others; see cluster.ForceBoot.
 func ForceBoot(dataDir string) error {
 	return cluster.ForceBoot(disk.SystemFS{}, filepath.Join(dataDir, consensusName))
 }
 
-// onlyMember reports whether the definitions are those of a cluster that has no other member. It fails
-// where there are others.
-func (b *Broker) onlyMember() (bool, error) {
+// isOnlyMember reports whether the data directory belongs to a cluster with no other member. It
+// returns ErrMember if there are others.
+func (b *Broker) isOnlyMember() (bool, error) {
 	member, only, err := cluster.Belongs(b.files(), b.consensusDir())
 	if member && !only {
-		return false, fmt.Errorf("%s: %w", b.o.DataDir, errors.Join(ErrMember, err))
+		return false, fmt.Errorf("%s: %w", b.initial.DataDir, errors.Join(ErrMember, err))
 	}
 	return only, err
 }
 
-// files is where the data directory is.
+// files returns the file system of the data directory.
 func (b *Broker) files() disk.FS {
-	if b.o.FS == nil {
+	if b.initial.FS == nil {
 		return disk.SystemFS{}
 	}
-	return b.o.FS
+	return b.initial.FS
 }
 
-// renewIdentity gives a node that has run alone a new identity when it first looks for a cluster: machines
-// that were cloned from one image all have the same one. No other node knows the old one.
+// renewIdentity gives a former single node a new ID when it first joins a cluster, because machines
+// cloned from one image share an ID. No other node knows the old one.
 func (b *Broker) renewIdentity(own *meta.View) error {
 	names, err := b.files().List(b.consensusDir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -72,37 +72,37 @@ func (b *Broker) renewIdentity(own *meta.View) error {
 	return err
 }
 
-// joinNobody is Join for the only member of a cluster that is to run alone.
-func joinNobody(c cluster.Config) (Cluster, error) {
+// joinAlone is the Join of a cluster's only member that is started as a single node.
+func joinAlone(c cluster.Config) (Cluster, error) {
 	const self = "127.0.0.1"
 	c.Listen, c.Secret, c.Network = self+":1", rand.Text(), cluster.NewMemoryNetwork().Host(self)
 	return cluster.Start(c)
 }
 
-// ownDefinitions loads what the node's own log keeps.
-func (b *Broker) ownDefinitions(into *meta.State) error {
+// loadLocalDefinitions loads the definitions in the node's message store.
+func (b *Broker) loadLocalDefinitions(into *meta.State) error {
 	load := func(key string, value []byte) error {
 		switch {
-		case key == lacksKey:
-			b.lacks = true
+		case key == dataLossKey:
+			b.mayHaveLostData = true
 			return nil
 		case strings.HasPrefix(key, mirror.DefinitionPrefix):
-			return b.mirrors.knows(key, value)
+			return b.mirrors.loadNumber(key, value)
 		}
 		return into.Load(key, value)
 	}
 	if err := b.store.Definitions(load); err != nil {
-		return fmt.Errorf("read definitions in %s: %w", b.o.DataDir, err)
+		return fmt.Errorf("read definitions in %s: %w", b.initial.DataDir, err)
 	}
 	if err := into.Loaded(); err != nil {
-		return fmt.Errorf("definitions in %s are not consistent: %w", b.o.DataDir, err)
+		return fmt.Errorf("definitions in %s are not consistent: %w", b.initial.DataDir, err)
 	}
 	return nil
 }
 
-// forgetOwn has the node's own log forget its definitions, because the cluster has them. Those
-// of copies stay as long as their queues do.
-func (b *Broker) forgetOwn() error {
+// dropLocalDefinitions deletes the definitions from the message store once the cluster has them. The
+// records of replicas stay as long as their queues exist.
+func (b *Broker) dropLocalDefinitions() error {
 	var changes []store.Change
 	view := b.state.View()
 	err := b.store.Definitions(func(key string, value []byte) error {
@@ -120,13 +120,13 @@ func (b *Broker) forgetOwn() error {
 	return err
 }
 
-// grown tells whether definitions are more than what a first start makes. Many nodes run alone
-// for a while before somebody makes a cluster of them.
-func (b *Broker) grown(own *meta.View) (bool, error) {
+// hasUserData reports whether own holds more than the definitions of a first start. Nodes often run
+// alone for a while before they are clustered.
+func (b *Broker) hasUserData(own *meta.View) (bool, error) {
 	if isNew(own) {
 		return false, nil
 	}
-	c, err := b.first()
+	c, err := b.firstStart()
 	if err != nil {
 		return false, err
 	}
@@ -134,7 +134,7 @@ func (b *Broker) grown(own *meta.View) (bool, error) {
 	if _, err := first.Apply(c); err != nil {
 		return false, fmt.Errorf("first start: %w", err)
 	}
-	// Each first start has another salt, and other names of the cluster.
+	// Ignore what differs in every first start: the password salt and the cluster's name and ID.
 	var same []meta.Command
 	for u := range first.View().Users() {
 		mine, _ := directory{first}.User(u.Name)
@@ -153,24 +153,24 @@ func (b *Broker) grown(own *meta.View) (bool, error) {
 	return !slices.Equal(pairs(first.View()), pairs(own)), nil
 }
 
-// isDefault tells whether a user has the password of a first start.
+// isDefault reports whether a user has the default password.
 func (b *Broker) isDefault(u *meta.User) bool {
-	return auth.VerifyPassword(auth.User{PasswordHash: u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm}, b.o.Default.Password)
+	return auth.VerifyPassword(auth.User{PasswordHash: u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm}, b.initial.Default.Password)
 }
 
-// pairs are all durable definitions.
+// pairs returns the keys and values of all durable definitions.
 func pairs(v *meta.View) (list []string) {
 	_ = v.Dump(func(c meta.Change) error { list = append(list, c.Key, string(c.Value)); return nil })
 	return list
 }
 
-// recoverUndefined sees to the messages of queues, and of exchanges that delay, whose definitions are lost
-// because force_boot had a node go on that did not know them. They are in queues with other names from now
-// on, without a deadline. The log has them under IDs that nobody has been given as far as is known; those of
-// queues that were deleted are not above the last one given. It also begins the era of force_boot.
+// recoverUndefined rescues stored messages whose queue or delayed exchange has no definition, because
+// force_boot promoted a node that never learned of it. They move to queues with generated names and
+// lose their expiry. Such messages are recognised by an ID above the last one assigned, which a
+// deleted queue's ID never is. It also starts the ID era that follows a force_boot.
 func (b *Broker) recoverUndefined() error {
 	view := b.state.View()
-	c := meta.RecoverQueues{Vhost: b.o.Default.Vhost, Home: b.id, Last: meta.FirstOf(b.cluster.Status().Forced)}
+	c := meta.RecoverQueues{Vhost: b.initial.Default.Vhost, Home: b.id, Last: meta.FirstOf(b.cluster.Status().Forced)}
 	for id, number := range b.undefined(view.LastIDs()) {
 		c.Last = max(c.Last, id)
 		messages := 0
@@ -191,18 +191,18 @@ func (b *Broker) recoverUndefined() error {
 	if _, there := view.Vhost(c.Vhost); !there && len(c.IDs) > 0 {
 		commands = []meta.Command{meta.PutVhost{Vhost: meta.Vhost{Name: c.Vhost}}, c}
 	}
-	t := b.borrow()
-	defer b.giveBack(t)
+	t := b.acquire()
+	defer b.release(t)
 	_, err := b.propose(t, meta.Batch{Commands: commands}, nil)
 	return err
 }
 
-// undefined returns the queues in the log whose IDs are above the last of their era, with the numbers that
-// they have there.
+// undefined maps the ID of each stored queue that is above the last ID of its era to its number in the
+// store.
 func (b *Broker) undefined(last map[uint64]uint64) map[uint64]uint64 {
 	b.definitions.Lock()
 	defer b.definitions.Unlock()
-	ids := map[uint64]uint64{} // by number
+	ids := map[uint64]uint64{} // by number in the store
 	for id, number := range b.mirrors.known {
 		ids[number] = id
 	}

@@ -22,9 +22,9 @@ func TestRecoverUndefined(t *testing.T) {
 	later(k)
 	k.confirms(1)
 	k.publish(1, "later", "", delay(3_600_000), "delayed")
-	mortal := &amqp.PropertyList{DeliveryMode: 2, Expiration: "3600000"}
+	transient := &amqp.PropertyList{DeliveryMode: 2, Expiration: "3600000"}
 	for _, name := range []string{"known", "lost", "too", "lost"} {
-		k.publish(1, "", name, mortal, name)
+		k.publish(1, "", name, transient, name)
 	}
 	answers(t, k, 5)
 	id := func(name string) uint64 {

@@ -27,29 +27,30 @@ import (
 	"amqpd/textfile"
 )
 
-// A start brings back what the store has: definitions first, then each virtual host with its exchanges,
-// queues and bindings, and the messages of each queue with it.
+// Recovery loads the definitions first, and then starts each virtual host: its exchanges, its queues
+// with their messages, and its bindings.
 
-// recover brings back definitions and messages, or makes a first start.
+// recover restores the definitions and messages of a single node, or creates the defaults on a first
+// start.
 func (b *Broker) recover() error {
-	if only, err := b.onlyMember(); err != nil {
+	if only, err := b.isOnlyMember(); err != nil {
 		return err
 	} else if only {
 		b.log.Info("this node was in a cluster without others, and goes on without them")
-		b.o.Join = joinNobody
+		b.initial.Join = joinAlone
 		return b.join()
 	}
-	if err := b.ownDefinitions(b.state); err != nil {
+	if err := b.loadLocalDefinitions(b.state); err != nil {
 		return err
 	}
 	b.adopt()
-	b.raise()
+	b.startAll()
 	if !isNew(b.state.View()) {
 		return nil
 	}
-	t := b.borrow()
-	defer b.giveBack(t)
-	c, err := b.first()
+	t := b.acquire()
+	defer b.release(t)
+	c, err := b.firstStart()
 	if err == nil {
 		_, err = b.propose(t, c, nil)
 	}
@@ -57,37 +58,35 @@ func (b *Broker) recover() error {
 	return err
 }
 
-// raise starts everything that the definitions have, with the messages that the log
-// kept.
-func (b *Broker) raise() {
-	t := b.borrow()
-	defer b.giveBack(t)
-	progress := newRecovering(b)
+// startAll starts all virtual hosts with their stored messages.
+func (b *Broker) startAll() {
+	t := b.acquire()
+	defer b.release(t)
+	progress := newRecoveryProgress(b)
 	for v := range b.state.View().Vhosts() {
-		b.raiseVhost(t, v.Name, progress)
+		b.startVhost(t, v.Name, progress)
 	}
 	b.store.RecoveryDone()
-	b.tellIdlePatterns()
+	b.logIgnoredPatterns()
 }
 
-// adopt makes this node the home of all queues, where some are another's.
+// adopt makes this node the home of all queues, if any belongs to another node.
 func (b *Broker) adopt() {
 	for q := range b.state.View().QueuesByID() {
 		if q.Home != b.store.Node() {
-			_, _, _ = b.decide(meta.AdoptQueues{Home: b.store.Node()}) // it refuses nothing
+			_, _, _ = b.decide(meta.AdoptQueues{Home: b.store.Node()}) // this command cannot fail
 			return
 		}
 	}
 }
 
-// raiseVhost starts a virtual host and all that the definitions have in it,
-// with the messages that were recovered.
-func (b *Broker) raiseVhost(t *batch, name string, p *recovering) {
+// startVhost starts a virtual host with its exchanges, queues, bindings and stored messages.
+func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 	v := newVhost(b, name)
 	b.mu.Lock()
 	b.vhosts[name] = v
 	b.mu.Unlock()
-	v.placementsDue.Store(true) // this node may have been alone until now
+	v.placementsDue.Store(true) // the node may have just joined a cluster
 	view, ps := b.state.View(), v.policies.Load()
 	for x := range view.Exchanges(name) {
 		if d := v.addExchange(x, ps.find(x.Name, policy.TargetExchange)); d != nil {
@@ -102,14 +101,14 @@ func (b *Broker) raiseVhost(t *batch, name string, p *recovering) {
 				q.placed(t, at)
 			}
 		} else {
-			b.mirrors.recoverCopy(r, p)
+			b.mirrors.recoverReplica(r, p)
 		}
 	}
 	for d := range view.Bindings(name) {
 		v.addBinding(d)
 	}
-	// The timers start behind this: what expired while the node was down dies
-	// into other queues.
+	// Arm the timers last, because messages that expired during the downtime are dead-lettered to
+	// other queues.
 	for d := range view.Queues(name) {
 		if q := v.local(d.Name); q != nil {
 			q.mu.Lock()
@@ -119,40 +118,39 @@ func (b *Broker) raiseVhost(t *batch, name string, p *recovering) {
 	}
 }
 
-// restore takes over the messages that the log kept for the queue. Its timer is
-// armed once everything is there.
-func (q *localQueue) restore(p *recovering) {
+// restore loads the queue's stored messages. The caller arms its timer once all queues exist.
+func (q *localQueue) restore(p *recoveryProgress) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.took = q.restoreCore(q.core, p)
-	q.older = q.core.NextSeq()
+	q.deliveredBefore = q.restoreCore(q.core, p)
+	q.inheritedBefore = q.core.NextSeq()
 	if q.core.Ready() > 0 {
-		q.b.changes.touch(q) // the totals and samplers count it before anybody uses it
+		q.b.changes.touch(q) // so that totals and samples include it before its first use
 	}
 }
 
-// restoreCore gives core what the log kept of it, and tells before which number messages may have
-// been delivered: copies on other nodes may not know.
-func (r *queueRef) restoreCore(core *queue.Queue, p *recovering) (took uint64) {
+// restoreCore loads the stored messages into core. It returns the sequence number below which messages
+// may have been delivered, which replicas on other nodes may not know.
+func (r *queueRef) restoreCore(core *queue.Queue, p *recoveryProgress) (took uint64) {
 	b := r.vhost.b
 	unclean, stays := b.store.Unclean(), meta.Recovered(r.def.Load())
 	next := b.store.RecoveredEach(core.ID(), func(some []store.Entry) {
-		if stays { // nobody knows where they were to go at their time
+		if stays { // the dead-letter exchange was lost with the definition
 			for i := range some {
 				some[i].Expiry = 0
 			}
 		}
 		if unclean {
-			// A delivery of the last moments before a crash may have left no mark, so
-			// every message may have been delivered.
+			// The record of a delivery just before the crash may be lost, so flag every message as
+			// redelivered.
 			for i := range some {
 				some[i].Flags |= store.FlagRedelivered
 			}
 		}
 		core.Restore(some, 0)
-		p.took(len(some))
+		p.addMessages(len(some))
 	})
-	p.raised()
+	p.addQueue()
 	core.Restore(nil, next)
 	if unclean && core.Ready() > 0 {
 		b.store.Delivered(core.ID(), next)
@@ -161,42 +159,43 @@ func (r *queueRef) restoreCore(core *queue.Queue, p *recovering) (took uint64) {
 	return b.store.DeliveredUpTo(core.ID())
 }
 
-// recovering counts what a start has brought back, for the log. Only Open uses it.
-type recovering struct {
+// recoveryProgress logs the progress of recovery. Only Open uses it.
+type recoveryProgress struct {
 	progress         *store.Progress
 	queues, messages store.Count
 }
 
-// newRecovering begins to count, against what the definitions and the log have.
-func newRecovering(b *Broker) *recovering {
-	return &recovering{
+// newRecoveryProgress takes the totals from the definitions and the store.
+func newRecoveryProgress(b *Broker) *recoveryProgress {
+	return &recoveryProgress{
 		progress: store.NewProgress(b.log, "queues"),
 		queues:   store.Count{Of: "queues", Total: b.state.View().Counts().Queues},
 		messages: store.Count{Of: "messages", Total: b.store.Stats().References},
 	}
 }
 
-// took counts messages.
-func (r *recovering) took(messages int) {
+// addMessages counts restored messages.
+func (r *recoveryProgress) addMessages(messages int) {
 	r.messages.Done += messages
 	r.progress.Tell(r.queues, r.messages)
 }
 
-// raised counts a queue.
-func (r *recovering) raised() {
+// addQueue counts a restored queue.
+func (r *recoveryProgress) addQueue() {
 	r.queues.Done++
 	r.progress.Tell(r.queues, r.messages)
 }
 
-// isNew tells whether nothing was ever defined, or everything is gone.
+// isNew reports whether there are no virtual hosts and no users.
 func isNew(v *meta.View) bool {
 	n := v.Counts()
 	return n.Vhosts == 0 && n.Users == 0
 }
 
-// first gives the one command of a first start. A crash leaves all of it or nothing.
-func (b *Broker) first() (meta.Command, error) {
-	d := &b.o.Default
+// firstStart returns the default definitions as one command, so that a crash leaves all of them or
+// none.
+func (b *Broker) firstStart() (meta.Command, error) {
+	d := &b.initial.Default
 	users, vhosts, err := b.definedInFiles()
 	if err != nil {
 		return nil, err
@@ -205,11 +204,11 @@ func (b *Broker) first() (meta.Command, error) {
 	if err := b.checkPassword(d.Password); err != nil && !noUser {
 		return nil, fmt.Errorf("first start: user %s: %w", d.User, err)
 	}
-	algorithm, hash, err := auth.HashPassword(b.tuned.Load().PasswordHashing, d.Password)
+	algorithm, hash, err := auth.HashPassword(b.options.Load().PasswordHashing, d.Password)
 	if err != nil {
 		return nil, fmt.Errorf("first start: %w", err)
 	}
-	commands := meta.First(b.o.NodeName, "amqpd-cluster-id-"+rand.Text(), hash, algorithm)
+	commands := meta.First(b.initial.NodeName, "amqpd-cluster-id-"+rand.Text(), hash, algorithm)
 	for i, c := range commands {
 		switch c := c.(type) {
 		case meta.PutVhost:
@@ -226,7 +225,7 @@ func (b *Broker) first() (meta.Command, error) {
 			commands[i] = c
 		}
 	}
-	commands = append(commands, firstLimits(b.o.VhostLimits, d.Vhost)...)
+	commands = append(commands, firstLimits(b.initial.VhostLimits, d.Vhost)...)
 	return meta.Batch{Commands: slices.DeleteFunc(commands, func(c meta.Command) bool {
 		switch c.(type) {
 		case meta.PutVhost, meta.PutVhostLimit:
@@ -238,33 +237,33 @@ func (b *Broker) first() (meta.Command, error) {
 	})}, nil
 }
 
-// ImportOptions say what of a definitions file is taken.
+// ImportOptions selects the parts of a definitions file to import.
 type ImportOptions struct {
-	// PerVhost puts everything into Vhost, which must be there, and passes over
-	// users, permissions and global parameters.
+	// PerVhost imports everything into Vhost, which must exist, and skips users, permissions and
+	// global parameters.
 	PerVhost bool
 	Vhost    string
 }
 
-// Import reads RabbitMQ's definitions and adds what they say; it removes
-// nothing (management-api §13.2). The whole file is checked first: with an
-// error of package meta nothing has changed. When it returns nil everything is
-// in force and durable.
+// Import adds definitions in RabbitMQ's format and removes nothing (management-api §13.2). The whole
+// file is validated first, so an error of package meta means that nothing changed. On success all
+// definitions are durable and in effect.
 func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
-	t := b.borrow()
-	defer b.giveBack(t)
+	t := b.acquire()
+	defer b.release(t)
 	t.who = who
 	_, err := b.importFrom(t, r, o)
 	return err
 }
 
-// importFrom carries out the commands of definitions and waits for the log once.
+// importFrom applies a definitions file and waits for the store once. It returns the number of
+// commands.
 func (b *Broker) importFrom(t *batch, r io.Reader, o ImportOptions) (changes int, err error) {
 	commands, err := b.readDefinitions(r, o)
 	if err != nil {
 		return 0, err
 	}
-	for some := range slices.Chunk(commands, atOnce) {
+	for some := range slices.Chunk(commands, commandsPerProposal) {
 		if err := b.merge(t, some); err != nil {
 			return 0, err
 		}
@@ -273,8 +272,8 @@ func (b *Broker) importFrom(t *batch, r io.Reader, o ImportOptions) (changes int
 	return len(commands), nil
 }
 
-// merge adds definitions to those that are there, in as many steps as the cluster's log
-// needs, and does not wait for this node's.
+// merge commits commands, splitting them if they exceed the size of a Raft entry. It does not wait for
+// the local store.
 func (b *Broker) merge(t *batch, commands []meta.Command) error {
 	todo, err := b.propose(t, meta.Merge{Commands: commands}, nil)
 	if half := len(commands) / 2; half > 0 && errors.Is(err, cluster.ErrTooLarge) {
@@ -286,14 +285,14 @@ func (b *Broker) merge(t *batch, commands []meta.Command) error {
 	if err != nil {
 		return err
 	}
-	todo.lsn = 0 // importFrom waits for all of them together
+	todo.lsn = 0 // importFrom waits once for all
 	b.finish(t, todo, nil)
-	t.publishLetters()
+	t.publishDeadLetters()
 	return nil
 }
 
-// readDefinitions gives the commands of definitions, and logs what of them has no
-// effect here.
+// readDefinitions parses a definitions file into commands, and logs the parts that have no effect in
+// amqpd.
 func (b *Broker) readDefinitions(r io.Reader, o ImportOptions) ([]meta.Command, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
@@ -305,24 +304,24 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions) ([]meta.Command, 
 	}
 	options := meta.ImportOptions{
 		PerVhost: o.PerVhost, Vhost: o.Vhost, Home: b.store.Node(),
-		ExchangeType: b.KnownExchangeType, QueueType: b.allowsQueueType, DefaultQueueType: b.tuned.Load().DefaultQueueType,
+		ExchangeType: b.KnownExchangeType, QueueType: b.allowsQueueType, DefaultQueueType: b.options.Load().DefaultQueueType,
 		WithoutEffect: func(object, what string) { note("definitions: kept, without effect here", object, what) },
 		Passwords:     func(n int) { passwords = n },
 		HashPassword: func(algorithm, password string) (string, string, error) {
 			if err := b.checkPassword(password); err != nil {
 				return "", "", err
 			}
-			return auth.HashPasswordOf(cmp.Or(algorithm, b.tuned.Load().PasswordHashing), password, passwords)
+			return auth.HashPasswordOf(cmp.Or(algorithm, b.options.Load().PasswordHashing), password, passwords)
 		},
 	}
-	if b.tuned.Load().Lenient {
+	if b.options.Load().Lenient {
 		options.LeaveOut = func(err *meta.ImportError) { note("definitions: left out", err.Object, err.Error()) }
 	}
 	commands, err := meta.ImportWith(bytes.NewReader(text), b.state.View(), options)
 	if !errors.Is(err, meta.ErrNotJSON) {
 		return commands, err
 	}
-	// It may be JSON as people and their editors write it.
+	// Retry with what editors add to JSON, such as comments or a byte-order mark.
 	plain, wrong := textfile.JSON(text)
 	if wrong != nil {
 		return nil, fmt.Errorf("%w: %w", meta.ErrNotJSON, wrong)
@@ -330,20 +329,18 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions) ([]meta.Command, 
 	return meta.ImportWith(bytes.NewReader(plain), b.state.View(), options)
 }
 
-// DefinitionsError says that the definitions file of Options cannot be read, or
-// holds what cannot be.
+// DefinitionsError means that the file in Options.Definitions is unreadable or invalid.
 type DefinitionsError struct{ Err error }
 
-// Error names the file.
+// Error returns the message, which names the file.
 func (e *DefinitionsError) Error() string { return e.Err.Error() }
 
-// Unwrap gives the reason.
+// Unwrap returns the cause.
 func (e *DefinitionsError) Unwrap() error { return e.Err }
 
-// loadDefinitions imports the definitions files of Options at start. What is wrong with
-// them is a *DefinitionsError.
+// loadDefinitions imports Options.Definitions at start. A problem with a file is a *DefinitionsError.
 func (b *Broker) loadDefinitions() error {
-	if !b.o.SkipUnchanged || b.o.Definitions == "" {
+	if !b.initial.SkipUnchanged || b.initial.Definitions == "" {
 		return b.importDefinitions()
 	}
 	sum := sha256.New()
@@ -356,7 +353,7 @@ func (b *Broker) loadDefinitions() error {
 	}
 	hash := hex.EncodeToString(sum.Sum(nil))
 	if b.textParameter(importedHash, "") == hash {
-		b.log.Info("definitions are unchanged and not imported again", slog.String("file", b.o.Definitions))
+		b.log.Info("definitions are unchanged and not imported again", slog.String("file", b.initial.Definitions))
 		return nil
 	}
 	if err := b.importDefinitions(); err != nil {
@@ -365,14 +362,15 @@ func (b *Broker) loadDefinitions() error {
 	return b.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: importedHash, Value: []byte(strconv.Quote(hash))}})
 }
 
-// importedHash is the global parameter with the SHA-256 of the definitions that a start imported last.
+// importedHash names the global parameter that holds the SHA-256 of the definitions last imported at a
+// start.
 const importedHash = "imported_definition_hash"
 
-// importDefinitions imports each of the definitions files.
+// importDefinitions imports each file of Options.Definitions.
 func (b *Broker) importDefinitions() error {
 	return b.eachDefinitionsFile(func(name string, f io.Reader) error {
-		t := b.borrow()
-		defer b.giveBack(t)
+		t := b.acquire()
+		defer b.release(t)
 		changes, err := b.importFrom(t, f, ImportOptions{})
 		if err == nil {
 			b.log.Info("definitions loaded", slog.String("file", name), slog.Int("changes", changes))
@@ -381,8 +379,8 @@ func (b *Broker) importDefinitions() error {
 	})
 }
 
-// definedInFiles tells whether the definitions files of Options have users and
-// virtual hosts. loadDefinitions reports what is wrong with a file.
+// definedInFiles reports whether Options.Definitions contains users and virtual hosts. Invalid
+// contents are reported later, by loadDefinitions.
 func (b *Broker) definedInFiles() (users, vhosts bool, err error) {
 	err = b.eachDefinitionsFile(func(_ string, f io.Reader) error {
 		text, err := io.ReadAll(f)
@@ -403,16 +401,15 @@ func (b *Broker) definedInFiles() (users, vhosts bool, err error) {
 	return users, vhosts, err
 }
 
-// eachDefinitionsFile opens the definitions file of Options, or each file of the
-// folder that it is, in the order of their names. Names that begin with a dot are
-// passed over: Kubernetes keeps a volume's own affairs under such. The error is a
-// *DefinitionsError.
+// eachDefinitionsFile calls read for the file Options.Definitions or, if that is a directory, for each
+// file in it by name. It skips names that start with a dot, which Kubernetes uses for a volume's
+// internals. The error is a *DefinitionsError.
 func (b *Broker) eachDefinitionsFile(read func(name string, f io.Reader) error) error {
-	path := b.o.Definitions
+	path := b.initial.Definitions
 	if path == "" {
 		return nil
 	}
-	if text := b.o.DefinitionsText; text != nil {
+	if text := b.initial.DefinitionsText; text != nil {
 		if err := read(path, bytes.NewReader(text)); err != nil {
 			return &DefinitionsError{fmt.Errorf("definitions from %s: %w", path, err)}
 		}
@@ -422,7 +419,7 @@ func (b *Broker) eachDefinitionsFile(read func(name string, f io.Reader) error) 
 	if entries, err := os.ReadDir(path); err == nil {
 		files = files[:0]
 		for _, e := range entries {
-			if file := filepath.Join(path, e.Name()); !strings.HasPrefix(e.Name(), ".") && !isFolder(file) {
+			if file := filepath.Join(path, e.Name()); !strings.HasPrefix(e.Name(), ".") && !isDirectory(file) {
 				files = append(files, file)
 			}
 		}
@@ -441,21 +438,20 @@ func (b *Broker) eachDefinitionsFile(read func(name string, f io.Reader) error) 
 	return nil
 }
 
-func isFolder(path string) bool {
+func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().Type() == fs.ModeDir
 }
 
-// Verify checks the invariants of everything that the node has in memory: the
-// store, each router and each queue. It returns what does not hold. It may be
-// called any time, and takes as long as there are messages: it is for tests and
+// Verify checks the in-memory invariants of the store, the routers and the queues, and returns the
+// violations. It may be called at any time. It visits every message, so it is meant for tests and
 // diagnosis.
 func (b *Broker) Verify() error {
 	err := b.store.Verify()
 	for d := range b.state.View().Vhosts() {
 		v := b.vhost(d.Name)
 		if v == nil {
-			continue // going
+			continue // being deleted
 		}
 		err = errors.Join(err, v.verify())
 	}

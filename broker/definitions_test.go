@@ -69,7 +69,7 @@ func TestDeletionUnderWay(t *testing.T) {
 			return err
 		}, func(a *Agent) error { _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: "q"}); return err }},
 		{"if-unused", true, false, func(a *Agent) error {
-			return a.on(func(ch *channel) error {
+			return a.withChannel(func(ch *channel) error {
 				q, err := ch.queue(amqp.MethodBasicConsume, "q")
 				if err != nil {
 					return err

@@ -8,28 +8,26 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Event tells that something came, went or was changed: a definition, a
-// connection or a transfer. Channels and consumers are not told of: clients make and drop them
-// by the thousand.
+// Event reports that a definition, connection or transfer was created, changed or deleted. Channels
+// and consumers have no events, because clients create them by the thousand.
 type Event struct {
 	Kind   string // "queue", "exchange", "binding", "vhost", "user", "connection", "transfer", "policy", "permission", ...
-	Action string // "created", "deleted", or "changed" for what may have been there before
-	Vhost  string // "" for what is in none
-	Name   string // of a binding its source, of a permission the user, of a transfer its id
-	To     string // of a binding its destination, else ""
-	User   string // of a connection or a transfer whose it is, else ""
+	Action string // "created", "deleted", or "changed", which may also mean created
+	Vhost  string // "" for objects outside virtual hosts
+	Name   string // for a binding the source, for a permission the user, for a transfer the ID
+	To     string // destination of a binding, otherwise ""
+	User   string // user of a connection or transfer, otherwise ""
 }
 
-// watchers are those who want to be told of events.
+// watchers lists the subscribers to events.
 type watchers struct {
-	any  atomic.Bool // so that nobody pays where nobody watches
+	any  atomic.Bool // list is not empty; checked before an event is built
 	mu   sync.Mutex
 	list []*func(Event) // guarded by mu
 }
 
-// Watch has f called with every event from now on, in the order in which things
-// happened, until stop is called. f runs with locks held: it returns at once and
-// calls nothing of the broker. When stop has returned f is not called any more.
+// Watch calls f with every event, in order, until stop is called. f runs with locks held, so it must
+// return quickly and must not call the broker. It is not called after stop returns.
 func (b *Broker) Watch(f func(Event)) (stop func()) {
 	w := &b.watchers
 	w.mu.Lock()
@@ -44,8 +42,8 @@ func (b *Broker) Watch(f func(Event)) (stop func()) {
 	}
 }
 
-// tell tells everybody who watches.
-func (w *watchers) tell(events ...Event) {
+// notify passes events to all watchers.
+func (w *watchers) notify(events ...Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, e := range events {
@@ -55,23 +53,23 @@ func (w *watchers) tell(events ...Event) {
 	}
 }
 
-// tellChange tells of a change of definitions. REQUIRES definitions.
-func (b *Broker) tellChange(r *meta.Result) {
+// notifyChange sends the events for a change of definitions. REQUIRES definitions.
+func (b *Broker) notifyChange(r *meta.Result) {
 	if !b.watchers.any.Load() {
 		return
 	}
-	b.watchers.tell(objectEvents("deleted", &r.Removed)...)
-	b.watchers.tell(objectEvents("created", &r.Added)...)
+	b.watchers.notify(objectEvents("deleted", &r.Removed)...)
+	b.watchers.notify(objectEvents("created", &r.Added)...)
 	for _, s := range r.Settings {
 		action := "changed"
 		if s.Cleared {
 			action = "deleted"
 		}
-		b.watchers.tell(Event{Kind: s.Kind, Action: action, Vhost: s.Vhost, Name: s.Name})
+		b.watchers.notify(Event{Kind: s.Kind, Action: action, Vhost: s.Vhost, Name: s.Name})
 	}
 }
 
-// objectEvents are the events of objects that came or went.
+// objectEvents returns an event with the given action for each object.
 func objectEvents(action string, o *meta.Objects) []Event {
 	var list []Event
 	for _, name := range o.Vhosts {
@@ -92,9 +90,9 @@ func objectEvents(action string, o *meta.Objects) []Event {
 	return list
 }
 
-// tellConnection tells that a connection is open, or was.
-func (b *Broker) tellConnection(s *session, action string) {
+// notifyConnection sends the event for an opened or closed connection.
+func (b *Broker) notifyConnection(s *session, action string) {
 	if b.watchers.any.Load() {
-		b.watchers.tell(Event{Kind: "connection", Action: action, Vhost: s.vhost, Name: s.id.Name, User: s.user})
+		b.watchers.notify(Event{Kind: "connection", Action: action, Vhost: s.vhost, Name: s.id.Name, User: s.user})
 	}
 }

@@ -15,31 +15,30 @@ import (
 )
 
 const (
-	// delayTurn is how many delayed messages of one exchange are moved in one turn.
+	// delayTurn limits the messages that one exchange releases per timer run.
 	delayTurn = batchMessages
-	// delayAside is how long, in milliseconds, a message that need not survive stays in
-	// memory. A durable exchange writes those that it keeps longer to the log like any
-	// other message, and a restart drops them: memory holds what is soon due and no
-	// more.
-	delayAside = 10_000
-	// delayAgain is how long, in milliseconds, a message that the disk does not give, or that
-	// others may have made bindings for, stays before it is tried again.
-	delayAgain = 1000
-	// flagMortal marks, in the log, entries of messages that a restart drops.
-	flagMortal = store.FlagRedelivered << 1
+	// delayInMemory is the longest delay, in milliseconds, for which a durable exchange keeps a
+	// transient message in memory. Messages with longer delays go to disk and are dropped at a
+	// restart, so memory holds only what is due soon.
+	delayInMemory = 10_000
+	// delayRetry is the pause, in milliseconds, before a message is retried that could not be read or
+	// whose bindings may be stale.
+	delayRetry = 1000
+	// flagTransient marks stored entries that a restart drops.
+	flagTransient = store.FlagRedelivered << 1
 )
 
-// delays moves the delayed messages of the node, under one timer.
+// delays holds the timers of all delayed exchanges on the node.
 type delays struct {
 	timers  timers
-	pending atomic.Int64 // messages that all exchanges keep
+	pending atomic.Int64 // messages held by all delayed exchanges
 }
 
 func (d *delays) init(b *Broker) { d.timers.init(b) }
 
-// delayedExchange is what one x-delayed-message exchange keeps back, with the log's
-// number for it. Persistent messages of a durable exchange have entries there,
-// as in a queue, and survive restarts; all others are gone with the process.
+// delayedExchange holds the messages of one x-delayed-message exchange until they are due. A durable
+// exchange stores persistent messages under its ID, like a queue, so they survive a restart. All other
+// messages are lost with the process.
 type delayedExchange struct {
 	b       *Broker
 	vhost   *vhost
@@ -51,76 +50,76 @@ type delayedExchange struct {
 	mu      sync.Mutex
 	pending schedule.Schedule // guarded by mu
 	next    uint64            // guarded by mu: next sequence number
-	armed   int64             // guarded by mu: when timer is due; 0 not set
+	armed   int64             // guarded by mu: when timer is due, or 0
 	gone    bool              // guarded by mu: the exchange was deleted
 
-	// The rest is tick's alone.
-	taken []schedule.Entry
-	sent  []int            // for each message of the batch its index in taken
-	later []schedule.Entry // what goes back to pending
-	debts debts
-	// doubt: messages that were due by then may have reached their queues before a crash.
-	doubt int64
+	// Only tick uses the fields below.
+	taken   []schedule.Entry
+	sent    []int            // for each message in the batch, its index in taken
+	later   []schedule.Entry // entries to put back into pending
+	retries redeliveries
+	// Messages due at or before inDoubtUntil may have reached their queues before a crash.
+	inDoubtUntil int64
 }
 
-// holding is a message of a batch that an exchange is to keep.
+// holding is a message in a batch that a delayed exchange will hold.
 type holding struct {
 	exchange *delayedExchange
-	msg      int32 // index into batch.msgs; -1 until it is there
+	msg      int32 // index in batch.msgs, or -1 until the message is added
 	ms       int64
-	header   []byte // content header payload; with BCC, which counts when the message is due
+	header   []byte // content header including BCC, which applies when the message is due
 }
 
-// newDelayedExchange starts an exchange that delays.
+// newDelayedExchange returns an empty delayed exchange.
 func newDelayedExchange(v *vhost, name string, id uint64, durable bool) *delayedExchange {
 	d := &delayedExchange{b: v.b, vhost: v, name: name, id: id, durable: durable, next: 1}
 	d.timer.run = d.tick
 	return d
 }
 
-// delayedExchange returns what the exchange of that name keeps, nil if it is none that does.
+// delayedExchange returns the delayed exchange with the given name, or nil.
 func (v *vhost) delayedExchange(name string) *delayedExchange {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.delayed[name]
 }
 
-// restore takes back what the log kept, and drops what was in it for want of memory.
-func (d *delayedExchange) restore(p *recovering) {
+// restore loads the stored messages and drops the transient ones among them.
+func (d *delayedExchange) restore(p *recoveryProgress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var mortal []schedule.Entry
+	var transient []schedule.Entry
 	now, unclean := d.b.clock(), d.b.store.Unclean()
 	next := d.b.store.RecoveredEach(d.id, func(some []store.Entry) {
 		for i := range some {
 			e := schedule.Entry{Due: some[i].Expiry, Seq: some[i].Seq, Pos: uint64(some[i].Pos)}
-			queue, owed := owedTo(&some[i])
+			queue, owed := retryQueue(&some[i])
 			switch {
-			case some[i].Flags&flagMortal != 0:
-				mortal = append(mortal, e)
+			case some[i].Flags&flagTransient != 0:
+				transient = append(transient, e)
 				continue
 			case owed:
-				e.Due = d.debts.raise(queue, now)
-				d.debts.note(e.Seq, owing{queue: queue, again: true})
+				e.Due = d.retries.add(queue, now)
+				d.retries.note(e.Seq, retryTarget{queue: queue, redelivered: true})
 			case e.Due <= now && (unclean || some[i].Flags&store.FlagRedelivered != 0):
-				d.doubt = now
+				d.inDoubtUntil = now
 			}
 			d.pending.Add(e)
 		}
-		p.took(len(some))
+		p.addMessages(len(some))
 	})
 	d.next = max(next, 1)
 	if unclean && d.pending.Len() > 0 {
-		d.b.store.Delivered(d.id, next) // it is in doubt at the next start, too
+		d.b.store.Delivered(d.id, next) // so that they are still in doubt after the next start
 	}
-	d.b.delays.pending.Add(int64(d.pending.Len() + len(mortal)))
-	d.forget(mortal)
+	d.b.delays.pending.Add(int64(d.pending.Len() + len(transient)))
+	d.forget(transient)
 	d.arm()
 }
 
-// holdBack leaves the batch's delayed messages with their exchanges. Confirms of
-// those that survive wait for the log.
-func (t *batch) holdBack() {
+// storeDelayed hands the batch's delayed messages to their exchanges. Confirms for persistent ones
+// wait for the store.
+func (t *batch) storeDelayed() {
 	for rest := t.held; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].exchange == rest[0].exchange {
@@ -135,24 +134,24 @@ func (t *batch) holdBack() {
 	t.held = emptied(t.held)
 }
 
-// hold takes in messages of a batch. REQUIRES mu.
+// hold stores and schedules messages of a batch. REQUIRES mu.
 func (d *delayedExchange) hold(t *batch, hs []holding) {
 	if d.gone {
 		return
 	}
 	for _, h := range hs {
 		if h.msg < 0 {
-			continue // refused after it was routed
+			continue // the publish failed after routing
 		}
 		m := &t.msgs[h.msg]
-		// The clock shows whole milliseconds: one more, lest the message is early.
+		// The clock is truncated to milliseconds, so add one to never deliver early.
 		e := schedule.Entry{Due: t.now + h.ms + 1, Seq: d.next}
 		d.next++
-		if d.durable && (m.persistent || h.ms > delayAside) {
+		if d.durable && (m.persistent || h.ms > delayInMemory) {
 			pos := t.log.PutDurable(m.env, h.header, m.body)
 			entry := store.Entry{Seq: e.Seq, Pos: pos, Expiry: e.Due, Size: uint32(len(m.body))}
 			if !m.persistent {
-				entry.Flags = flagMortal
+				entry.Flags = flagTransient
 			}
 			t.entries = append(t.entries, entry)
 			e.Pos, m.logged = uint64(pos), m.logged || m.persistent
@@ -169,7 +168,7 @@ func (d *delayedExchange) hold(t *batch, hs []holding) {
 	d.arm()
 }
 
-// arm sets the timer to the soonest message. REQUIRES mu.
+// arm sets the timer for the earliest message. REQUIRES mu.
 func (d *delayedExchange) arm() {
 	due, ok := d.pending.Next()
 	if !ok || d.gone || d.armed != 0 && d.armed <= due {
@@ -179,14 +178,13 @@ func (d *delayedExchange) arm() {
 	d.b.delays.timers.set(&d.timer, due)
 }
 
-// tick moves messages that are due on, in batches that are bounded in number and
-// bytes. A message is gone from the log after it is in the log elsewhere: a
-// crash in between repeats it.
+// tick publishes the messages that are due, in batches of limited size. A message leaves the
+// exchange's storage only after its queues have stored it, so a crash in between duplicates it.
 func (d *delayedExchange) tick(t *batch) {
-	waits := d.b.uninformed()
+	waits := d.b.mustCatchUp()
 	d.mu.Lock()
 	if waits {
-		d.armed = t.now + delayAgain
+		d.armed = t.now + delayRetry
 		d.b.delays.timers.set(&d.timer, d.armed)
 		d.mu.Unlock()
 		return
@@ -204,7 +202,7 @@ func (d *delayedExchange) tick(t *batch) {
 			d.publish(t)
 			for _, e := range d.taken[moved : i+1] {
 				if e.Pos != 0 {
-					delete(d.debts.owed, e.Seq)
+					delete(d.retries.targets, e.Seq)
 				}
 			}
 			d.forget(d.taken[moved : i+1])
@@ -215,32 +213,32 @@ func (d *delayedExchange) tick(t *batch) {
 	d.putBack()
 }
 
-// postpone has a message come again.
+// postpone reschedules e for due, and clears e.Pos so that forget keeps the message.
 func (d *delayedExchange) postpone(e *schedule.Entry, due int64) {
 	d.later = append(d.later, schedule.Entry{Due: due, Seq: e.Seq, Pos: e.Pos})
 	e.Pos = 0
 }
 
-// publish gives messages that are due to their queues. It owes them to those whose node is away.
+// publish flushes the batch to the queues, and schedules a retry for each queue whose node is down.
 func (d *delayedExchange) publish(t *batch) {
 	t.throttle()
 	t.tick()
-	t.tellQueues()
-	t.awaitOthers(false)
+	t.publishToQueues()
+	t.awaitPeers(false)
 	for i := range t.msgs {
-		if m := &t.msgs[i]; m.absent {
-			d.owe(t, &d.taken[d.sent[i]], m, t.queueOf(int32(i)).id)
+		if m := &t.msgs[i]; m.nodeDown {
+			d.retryFor(t, &d.taken[d.sent[i]], m, t.queueOf(int32(i)).id)
 		}
 	}
-	d.keepDebts(t)
-	t.outcomes()
+	d.logRetries(t)
+	t.reportOutcomes()
 	t.reset()
-	t.publishLetters()
+	t.publishDeadLetters()
 	t.finish()
 	d.sent = d.sent[:0]
 }
 
-// putBack takes in again what could not be moved, and sets the timer again.
+// putBack returns the postponed entries to the schedule and sets the timer.
 func (d *delayedExchange) putBack() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -258,17 +256,17 @@ func (d *delayedExchange) putBack() {
 	d.later = emptied(d.later)
 }
 
-// release routes a delayed message from its exchange, with the bindings of now
-// and x-delay negated (amqp-behaviour §3.5), or gives it to the queue that it is owed to.
-// One that the disk does not give now comes again; one that is lost for good goes.
+// release adds a due message to the batch, with x-delay negated (amqp-behaviour §3.5). It is routed
+// with the current bindings, unless it is a retry for one queue. A message that cannot be read now is
+// postponed, and one that is lost for good is dropped.
 func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
-	o := d.debts.owed[e.Seq]
+	o := d.retries.targets[e.Seq]
 	owed := o.queue != 0
-	if owed && d.debts.queues[o.queue].at > t.now { // its node was away a moment ago
-		d.postpone(e, d.debts.queues[o.queue].at)
+	if owed && d.retries.queues[o.queue].at > t.now { // the queue's node was down a moment ago
+		d.postpone(e, d.retries.queues[o.queue].at)
 		return
 	}
-	again := o.again || !owed && e.Due <= d.doubt
+	again := o.redelivered || !owed && e.Due <= d.inDoubtUntil
 	pos := store.Pos(e.Pos)
 	payload, err := t.reader.Read(pos)
 	if err != nil {
@@ -276,42 +274,42 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 			slog.Uint64("seq", e.Seq), slog.Any("position", pos)); {
 		case !lost:
 			if again {
-				d.debts.note(e.Seq, owing{o.queue, true})
+				d.retries.note(e.Seq, retryTarget{o.queue, true})
 			}
-			d.postpone(e, t.now+delayAgain)
+			d.postpone(e, t.now+delayRetry)
 		case owed:
-			d.debts.lower(o.queue)
+			d.retries.remove(o.queue)
 		}
 		return
 	}
 	env, header, body, _ := message.SplitWithBCC(slices.Clone(payload))
-	m := batchMessage{env: env, header: negateDelay(header), body: body, ttl: -1, again: again}
+	m := batchMessage{env: env, header: negateDelay(header), body: body, ttl: -1, redelivered: again}
 	if owed {
-		d.debts.lower(o.queue)
+		d.retries.remove(o.queue)
 		if q := d.b.queueByID(o.queue); q != nil {
-			m.takeOwn()
-			t.addOwn(m, []*queueRef{q})
+			m.prepareInternal()
+			t.addInternal(m, []*queueRef{q})
 		}
 		return
 	}
-	queues, err := t.routeOwn(d.vhost, d.name, &m)
+	queues, err := t.routeInternal(d.vhost, d.name, &m)
 	if err != nil {
-		return // the exchange was deleted, and the message goes with it
+		return // the exchange was deleted, which drops the message
 	}
 	n := len(queues)
 	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
-		_, behind := d.debts.queues[q.id]
-		if behind { // lest it overtakes what the queue is owed
-			d.owe(t, e, &m, q.id)
+		_, behind := d.retries.queues[q.id]
+		if behind { // keep it behind the queue's earlier retries
+			d.retryFor(t, e, &m, q.id)
 		}
 		return behind
 	})
 	if n == 0 || len(queues) > 0 || m.holds > 0 {
-		t.addOwn(m, queues)
+		t.addInternal(m, queues)
 	}
 }
 
-// forget lets go of messages that went their way; Pos is 0 of those that did not.
+// forget settles and releases the messages that were published. It skips entries whose Pos is 0.
 func (d *delayedExchange) forget(es []schedule.Entry) {
 	d.b.delays.pending.Add(-int64(len(es)))
 	var logged []store.Range
@@ -327,13 +325,13 @@ func (d *delayedExchange) forget(es []schedule.Entry) {
 		}
 	}
 	if len(logged) > 0 {
-		d.b.store.Settle(d.id, joined(logged))
+		d.b.store.Settle(d.id, mergeRanges(logged))
 	}
 	slices.Sort(released)
 	d.b.store.ReleaseAll(released)
 }
 
-// remove drops what a deleted exchange keeps.
+// remove drops the messages of a deleted exchange.
 func (d *delayedExchange) remove() {
 	d.mu.Lock()
 	d.gone = true
@@ -355,16 +353,15 @@ func (d *delayedExchange) remove() {
 	d.b.store.ReleaseAll(released)
 }
 
-// Delayed is the number of messages that all x-delayed-message exchanges of the
-// node keep back. Safe from any goroutine.
+// Delayed returns the number of messages held by the node's x-delayed-message exchanges. It is safe
+// for concurrent use.
 func (b *Broker) Delayed() int { return int(b.delays.pending.Load()) }
 
-// DelayedBy is the number of messages that one x-delayed-message exchange keeps
-// back, which management shows as messages_delayed, and about how many bytes of
-// memory the node needs to know when they are due; their own lie in the store.
-// ok is false for an exchange that is not there or of another type. Safe from
-// any goroutine.
-func (b *Broker) DelayedBy(vhost, exchange string) (messages, octets int, ok bool) {
+// DelayedBy returns the number of messages that one x-delayed-message exchange holds (messages_delayed
+// in the management API), and the approximate memory of their schedule in bytes. The messages
+// themselves are in the store. ok is false if there is no such delayed exchange. It is safe for
+// concurrent use.
+func (b *Broker) DelayedBy(vhost, exchange string) (messages, memory int, ok bool) {
 	v := b.vhost(vhost)
 	if v == nil {
 		return 0, 0, false
@@ -378,8 +375,8 @@ func (b *Broker) DelayedBy(vhost, exchange string) (messages, octets int, ok boo
 	return d.pending.Len(), d.pending.Octets(), true
 }
 
-// holdFor notes that the message being routed is to stay with exchanges for a
-// while. It comes before add, or before the transaction takes the message.
+// holdFor records that delayed exchanges will hold the message being routed. Call it before add, or
+// before a transaction takes the message.
 func (t *batch) holdFor(v *vhost, holds []exchange.Hold, m *batchMessage) {
 	for _, h := range holds {
 		if d := v.delayedExchange(h.Exchange); d != nil {
@@ -389,11 +386,11 @@ func (t *batch) holdFor(v *vhost, holds []exchange.Hold, m *batchMessage) {
 	}
 }
 
-// heldFor lists what exchanges are to hold of a message that was routed last.
+// heldFor returns the holdings of m, which must be the message routed last.
 func (t *batch) heldFor(m *batchMessage) []holding { return t.held[len(t.held)-int(m.holds):] }
 
-// negateDelay rewrites x-delay of a message that has waited, as a signed 32-bit
-// integer (amqp-behaviour §3.5), or as a 64-bit one where that is too small.
+// negateDelay negates the x-delay header of a message that has waited. The result is a signed 32-bit
+// integer (amqp-behaviour §3.5), or a 64-bit one if it does not fit.
 func negateDelay(header []byte) []byte {
 	return message.EditHeaders(header, func(t amqp.Table) amqp.Table {
 		ms, _ := exchange.Delay(t.Append(nil)[4:])
@@ -404,43 +401,43 @@ func negateDelay(header []byte) []byte {
 	})
 }
 
-// debts are the messages that an x-delayed-message exchange has routed and that some queue has yet to get,
-// because its node is away. Each queue has an entry of its own for such a message, in the exchange's schedule
-// and in its log, so that the others have nothing to do with it. A queue gets them in the order in which they
-// were due, and newer messages behind them.
-type debts struct {
-	owed   map[uint64]owing // by number of the entry
-	queues map[uint64]*debt // by ID of the queue: those that are owed something
-	fresh  []store.Entry    // entries that have no number yet
+// redeliveries tracks messages that a delayed exchange has routed but that a queue has not received,
+// because its node is down. Each such queue gets its own entry for the message, in the schedule and in
+// the store, so other queues are not affected. A queue receives its retries in the order in which they
+// were due, before any newer message.
+type redeliveries struct {
+	targets map[uint64]retryTarget   // by sequence number of the entry
+	queues  map[uint64]*queueRetries // by queue ID, for queues that have retries
+	fresh   []store.Entry            // new entries without a sequence number yet
 }
 
-// owing is what an entry is for.
-type owing struct {
-	queue uint64 // 0: for all that it leads to, as any other
-	again bool   // the queue may have it
+// retryTarget says which queue an entry is for.
+type retryTarget struct {
+	queue       uint64 // 0 means that the entry is routed normally
+	redelivered bool   // the queue may already have the message
 }
 
-// debt is what one queue is owed.
-type debt struct {
+// queueRetries counts the pending retries for one queue.
+type queueRetries struct {
 	messages int
-	at       int64 // when they are due, all at once: their numbers keep them in order
+	at       int64 // due time shared by all of them; sequence numbers keep their order
 }
 
-// delayAway is how long, in milliseconds, messages for a queue wait when its node is found away.
-const delayAway = 10_000
+// delayNodeDown is the pause, in milliseconds, before a retry to a queue whose node is down.
+const delayNodeDown = 10_000
 
-// owedTo is the queue that a logged entry is for: a time that is none stands for it.
-func owedTo(e *store.Entry) (queue uint64, owed bool) { return uint64(-e.Expiry), e.Expiry < 0 }
+// retryQueue returns the target queue of a stored retry entry. The entry holds the negated queue ID in
+// place of its due time.
+func retryQueue(e *store.Entry) (queue uint64, owed bool) { return uint64(-e.Expiry), e.Expiry < 0 }
 
-// raise counts one more message for a queue, to which nothing goes before that time, and returns when
-// it is due.
-func (s *debts) raise(queue uint64, at int64) (due int64) {
+// add counts a retry for queue, which may not be sent before at, and returns its due time.
+func (s *redeliveries) add(queue uint64, at int64) (due int64) {
 	if s.queues == nil {
-		s.queues = map[uint64]*debt{}
+		s.queues = map[uint64]*queueRetries{}
 	}
 	q := s.queues[queue]
 	if q == nil {
-		q = &debt{}
+		q = &queueRetries{}
 		s.queues[queue] = q
 	}
 	q.messages++
@@ -448,8 +445,8 @@ func (s *debts) raise(queue uint64, at int64) (due int64) {
 	return q.at
 }
 
-// lower counts one less.
-func (s *debts) lower(queue uint64) {
+// remove uncounts a retry for queue.
+func (s *redeliveries) remove(queue uint64) {
 	if q := s.queues[queue]; q.messages > 1 {
 		q.messages--
 	} else {
@@ -457,41 +454,42 @@ func (s *debts) lower(queue uint64) {
 	}
 }
 
-// note says what an entry is for.
-func (s *debts) note(seq uint64, o owing) {
-	if s.owed == nil {
-		s.owed = map[uint64]owing{}
+// note sets the target of the entry seq.
+func (s *redeliveries) note(seq uint64, o retryTarget) {
+	if s.targets == nil {
+		s.targets = map[uint64]retryTarget{}
 	}
-	s.owed[seq] = o
+	s.targets[seq] = o
 }
 
-// owe has a message come again for one queue, whose node is away or which is owed older ones.
-func (d *delayedExchange) owe(t *batch, e *schedule.Entry, m *batchMessage, queue uint64) {
+// retryFor schedules a retry of m for one queue, whose node is down or which has older retries
+// pending.
+func (d *delayedExchange) retryFor(t *batch, e *schedule.Entry, m *batchMessage, queue uint64) {
 	at := int64(0)
-	if m.absent {
-		at = t.now + delayAway
+	if m.nodeDown {
+		at = t.now + delayNodeDown
 	}
-	due := d.debts.raise(queue, at)
-	if d.debts.owed[e.Seq].queue != 0 {
-		d.debts.note(e.Seq, owing{queue, m.again})
+	due := d.retries.add(queue, at)
+	if d.retries.targets[e.Seq].queue != 0 {
+		d.retries.note(e.Seq, retryTarget{queue, m.redelivered})
 		d.postpone(e, due)
 		return
 	}
 	entry := store.Entry{Pos: store.Pos(e.Pos), Expiry: -int64(queue), Size: uint32(len(m.body))}
-	if m.again {
+	if m.redelivered {
 		entry.Flags = store.FlagRedelivered
 	}
 	if !m.persistent {
-		entry.Flags |= flagMortal
+		entry.Flags |= flagTransient
 	}
 	d.b.store.Retain(entry.Pos, 1)
-	d.debts.fresh = append(d.debts.fresh, entry)
+	d.retries.fresh = append(d.retries.fresh, entry)
 }
 
-// keepDebts numbers and logs what queues are owed since the last time. The log has it before it forgets
-// the message that was for all of them.
-func (d *delayedExchange) keepDebts(t *batch) {
-	fresh := d.debts.fresh
+// logRetries numbers and stores the new retry entries. They reach the store before the original entry
+// is settled.
+func (d *delayedExchange) logRetries(t *batch) {
+	fresh := d.retries.fresh
 	if len(fresh) == 0 {
 		return
 	}
@@ -502,9 +500,9 @@ func (d *delayedExchange) keepDebts(t *batch) {
 		e := &fresh[i]
 		e.Seq = d.next
 		d.next++
-		queue, _ := owedTo(e)
-		d.debts.note(e.Seq, owing{queue, e.Flags&store.FlagRedelivered != 0})
-		d.later = append(d.later, schedule.Entry{Due: d.debts.queues[queue].at, Seq: e.Seq, Pos: uint64(e.Pos)})
+		queue, _ := retryQueue(e)
+		d.retries.note(e.Seq, retryTarget{queue, e.Flags&store.FlagRedelivered != 0})
+		d.later = append(d.later, schedule.Entry{Due: d.retries.queues[queue].at, Seq: e.Seq, Pos: uint64(e.Pos)})
 		if !e.Pos.Transient() {
 			logged = append(logged, *e)
 		}
@@ -512,5 +510,5 @@ func (d *delayedExchange) keepDebts(t *batch) {
 	if len(logged) > 0 && !d.gone {
 		t.log.Enqueue(d.id, logged)
 	}
-	t.entries, d.debts.fresh = emptied(logged), emptied(fresh)
+	t.entries, d.retries.fresh = emptied(logged), emptied(fresh)
 }

@@ -52,7 +52,7 @@ func TestDelaysAreKept(t *testing.T) {
 			t.Errorf("got %q", d.body)
 		}
 		since := time.Now()
-		delays := []int64{1, 2, 999, delayAside, delayAside + 1, 61_000, 24 * 3600 * 1000}
+		delays := []int64{1, 2, 999, delayInMemory, delayInMemory + 1, 61_000, 24 * 3600 * 1000}
 		for _, ms := range slices.Backward(delays) {
 			for _, mode := range []byte{1, 2} {
 				p := delay(ms)
@@ -306,7 +306,7 @@ func (t *batch) publishLater(v *vhost, ms int64) {
 	binary.LittleEndian.PutUint64(body, uint64(t.now+ms))
 	env, _ := amqp.AppendEnvelope(nil, "later", "")
 	m := batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, uint64(len(body)), delay(ms)), body: body, ttl: -1}
-	queues, err := t.routeOwn(v, "later", &m)
+	queues, err := t.routeInternal(v, "later", &m)
 	if err != nil {
 		panic(err)
 	}
@@ -546,7 +546,7 @@ func TestCluster_DeadLettersStayInOrder(t *testing.T) {
 	}
 	k.durable(1, "in", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.fanout")}, {Key: "x-message-ttl", Value: amqp.Long(1)}})
 	in, here := first.queue("/", "in"), first.queue("/", "here")
-	const n = letterWindow + 8
+	const n = retryWindow + 8
 	for i := range n {
 		if i == n/2 {
 			eventually(t, "letters are tried again", in.failing)

@@ -15,39 +15,38 @@ import (
 	"amqpd/store"
 )
 
-// history is what this node keeps of an x-recent-history exchange for queues that bind later: what its own
-// clients have published. The messages are held in memory, one reference each. See recent_history_nodes.go for what
-// the other nodes keep.
+// history holds the latest messages that this node's clients published to an x-recent-history
+// exchange, for queues that bind later. They are transient, with one store reference each.
 type history struct {
-	*exchange.History[past]
-	last int64 // when the newest was published
-	// bound has how many messages had passed when a binding was made, where some had: another node may
-	// replay them. Empty on a node that runs alone.
+	*exchange.History[historyEntry]
+	last int64 // time of the newest message
+	// bound records, for each binding, how many messages had been added when it was created, because
+	// another node may replay those. It is empty on a single node.
 	bound map[bindingName]uint64
 }
 
-// past is a message that has passed an exchange.
-type past struct {
+// historyEntry is a message in a history.
+type historyEntry struct {
 	pos store.Pos
-	at  int64 // when, unix ns; not before those that passed earlier
+	at  int64 // publish time in unix ns; never decreases within a history
 }
 
-// bindingName tells the bindings of one exchange apart, on all nodes alike.
+// bindingName identifies a binding of one exchange, and is the same on all nodes.
 type bindingName struct{ DestinationType, Destination, Key, Arguments string }
 
 func nameOf(d *meta.Binding) bindingName {
 	return bindingName{d.DestinationType, d.Destination, d.Key, d.Arguments.Canonical()}
 }
 
-// boundLate is a new binding from an exchange with a history: so many messages had passed that on this node by
-// then. Newer ones went by the binding.
-type boundLate struct {
+// newBinding is a new binding from an exchange with a history. past is the number of messages that
+// this node's history had seen at that moment. Later messages were routed through the binding.
+type newBinding struct {
 	*meta.Binding
 	past uint64
 }
 
-// addBinding starts a binding. It returns how many messages have passed its source on this node, and whether
-// there may be some, here or elsewhere, that are to be replayed. REQUIRES definitions.
+// addBinding adds a binding to the router. It returns the number of messages that the source's local
+// history has seen, and whether any node may have messages to replay. REQUIRES definitions.
 func (v *vhost) addBinding(d *meta.Binding) (past uint64, replayed bool) {
 	v.historyMu.Lock()
 	defer v.historyMu.Unlock()
@@ -64,7 +63,7 @@ func (v *vhost) addBinding(d *meta.Binding) (past uint64, replayed bool) {
 	return past, past > 0 || clustered && v.router.Replays(d.Source)
 }
 
-// removeBinding ends a binding. REQUIRES definitions.
+// removeBinding removes a binding from the router. REQUIRES definitions.
 func (v *vhost) removeBinding(d *meta.Binding) {
 	v.router.Unbind(toBinding(d))
 	v.historyMu.Lock()
@@ -74,9 +73,9 @@ func (v *vhost) removeBinding(d *meta.Binding) {
 	}
 }
 
-// remember adds a message to the histories of the named exchanges, unless bindings have changed since the
-// router was in the given generation: false, and it is to be routed again. So a message goes by a new
-// binding or is in the history that is replayed to it, and never both.
+// remember adds a message to the histories of the named exchanges. If the bindings have changed since
+// generation, it returns false and the message must be routed again. So a new binding gets a message
+// either by routing or by replay, never both.
 func (v *vhost) remember(names []string, m *batchMessage, generation uint64) bool {
 	v.historyMu.Lock()
 	defer v.historyMu.Unlock()
@@ -94,20 +93,20 @@ func (v *vhost) remember(names []string, m *batchMessage, generation uint64) boo
 				v.histories = make(map[string]*history)
 			}
 			h = &history{bound: make(map[bindingName]uint64)}
-			h.History = exchange.NewHistory(exchange.HistoryLength(x.Arguments), func(p past) { v.b.store.Release(p.pos) })
+			h.History = exchange.NewHistory(exchange.HistoryLength(x.Arguments), func(p historyEntry) { v.b.store.Release(p.pos) })
 			v.histories[name] = h
 		}
-		// A client may publish on one node and then on another within the millisecond of a batch's clock.
+		// The batch's clock is too coarse: a client may publish on two nodes within one millisecond.
 		h.last = max(h.last, time.Now().UnixNano())
-		h.Add(past{v.b.store.PutTransient(m.env, m.forQueue(), m.body), h.last})
+		h.Add(historyEntry{v.b.store.PutTransient(m.env, m.forQueue(), m.body), h.last})
 	}
 	return true
 }
 
-// boundTo finds the queues behind one binding, for a message of the broker's own.
+// boundTo returns the queues that a replayed message reaches through one binding.
 func (v *vhost) boundTo(t *batch, d *meta.Binding, m *batchMessage) []*queueRef {
 	if d.DestinationType == "exchange" {
-		queues, err := t.routeOwn(v, d.Destination, m)
+		queues, err := t.routeInternal(v, d.Destination, m)
 		if err != nil {
 			return nil
 		}
@@ -117,7 +116,7 @@ func (v *vhost) boundTo(t *batch, d *meta.Binding, m *batchMessage) []*queueRef 
 	return v.named(nil, []string{d.Destination})
 }
 
-// forgetHistory drops what a deleted exchange kept.
+// forgetHistory drops the history of a deleted exchange.
 func (v *vhost) forgetHistory(name string) {
 	v.historyMu.Lock()
 	defer v.historyMu.Unlock()
@@ -127,15 +126,15 @@ func (v *vhost) forgetHistory(name string) {
 	}
 }
 
-// numbered is a message of a history with its number there.
+// numbered is a history entry with its position in the history.
 type numbered struct {
-	past
+	historyEntry
 	number uint64
 }
 
-// kept lists at most so many messages of an exchange's history on this node, from one number up to another,
-// without that, oldest first. A reference to each is the caller's.
-func (v *vhost) kept(source string, from, to uint64, most int) (all []numbered) {
+// historyRange returns up to most entries of a local history with numbers in [from, to), oldest first.
+// The caller releases their references.
+func (v *vhost) historyRange(source string, from, to uint64, most int) (all []numbered) {
 	v.historyMu.Lock()
 	defer v.historyMu.Unlock()
 	h := v.histories[source]
@@ -152,49 +151,49 @@ func (v *vhost) kept(source string, from, to uint64, most int) (all []numbered) 
 	return all
 }
 
-// A queue gets the latest messages of an x-recent-history exchange when it is bound (amqp-behaviour §3.5),
-// whichever nodes they were published on. Each node keeps those of its own clients. The one that the binding
-// is made on asks the others for theirs:
+// A queue that binds to an x-recent-history exchange gets its latest messages (amqp-behaviour §3.5),
+// from whichever node they were published on. Each node keeps only its own clients' messages, so the
+// node that creates the binding fetches the others:
 //
-//	Broker.finish ─► replayAll ─► replay ─► recall ═══► historyHere
-//	                              └► in the order of their publication, the latest of all
+//	Broker.finish ─► replayAll ─► replay ─► fetchHistories ═══► localHistory
+//	                              └► the latest of all nodes, in publish order
 //
-// The binding is in force on every node by then, and each knows which messages had passed before. So a message
-// that is published meanwhile comes once.
+// By then the binding is in effect on every node, and each node knows which messages came before it.
+// So a message that is published in the meantime arrives once.
 
-// serviceHistory is what nodes ask each other for the histories of exchanges.
+// serviceHistory returns a node's history of an exchange.
 const serviceHistory = "history"
 
 const (
-	// historyPatience is how long another node may take for each part of a history.
-	historyPatience = time.Second
-	// recallPatience is how long it may take for all of them.
-	recallPatience = 10 * time.Second
+	// historyTimeout limits the request for one part of a history.
+	historyTimeout = time.Second
+	// fetchHistoryTimeout limits all requests to one node.
+	fetchHistoryTimeout = 10 * time.Second
 )
 
-// wantedHistory asks a node for what it keeps of an exchange.
-type wantedHistory struct {
+// historyRequest asks a node for its history of an exchange.
+type historyRequest struct {
 	Vhost, Exchange string
-	Bindings        []bindingName // new ones: what had passed before one of them is wanted
-	From, To        uint64        // or the messages with these numbers, without the last
+	Bindings        []bindingName // new bindings; asks for the messages that came before any of them
+	From, To        uint64        // or asks for the numbers in [From, To)
 }
 
-// historyPart is what a node answers.
+// historyPart is the reply to a historyRequest.
 type historyPart struct {
-	Past     []uint64 // for each binding, how many messages had passed
+	Past     []uint64 // for each binding, the number of messages that came before it
 	Messages []pastMessage
-	Next     uint64 // the number to go on from; 0: that was all
+	Next     uint64 // From for the next request, or 0 after the last part
 }
 
-// pastMessage is a message of a history on its way to another node.
+// pastMessage is a history entry as it is sent between nodes.
 type pastMessage struct {
 	Number uint64
-	At     int64 // see past
+	At     int64 // see historyEntry.at
 	Octets []byte
 }
 
-// historyHere gives another node as much of a history as fits into one answer.
-func (b *Broker) historyHere(w wantedHistory) (part historyPart) {
+// localHistory returns as much of the requested history as fits into one reply.
+func (b *Broker) localHistory(w historyRequest) (part historyPart) {
 	v := b.vhost(w.Vhost)
 	if v == nil {
 		return part
@@ -204,19 +203,19 @@ func (b *Broker) historyHere(w wantedHistory) (part historyPart) {
 	for _, past := range part.Past {
 		to = max(to, past)
 	}
-	messages := v.kept(w.Exchange, w.From, to, batchMessages)
+	messages := v.historyRange(w.Exchange, w.From, to, batchMessages)
 	defer b.store.ReleaseAll(positions(messages))
 	reader := b.store.NewReader()
 	defer reader.Done()
-	octets := 0
+	size := 0
 	for i := range messages {
-		if octets >= batchOctets {
+		if size >= batchBytes {
 			break
 		}
 		m := &messages[i]
 		part.Next = m.number + 1
-		if payload, ok := v.readPast(reader, w.Exchange, m.pos); ok {
-			octets += len(payload)
+		if payload, ok := v.readHistory(reader, w.Exchange, m.pos); ok {
+			size += len(payload)
 			part.Messages = append(part.Messages, pastMessage{m.number, m.at, payload})
 		}
 	}
@@ -226,7 +225,7 @@ func (b *Broker) historyHere(w wantedHistory) (part historyPart) {
 	return part
 }
 
-// pastBindings tells how many messages had passed an exchange on this node when each binding was made.
+// pastBindings returns, for each binding, the number of local messages that came before it.
 func (v *vhost) pastBindings(source string, bindings []bindingName) []uint64 {
 	list := make([]uint64, len(bindings))
 	v.historyMu.Lock()
@@ -239,8 +238,8 @@ func (v *vhost) pastBindings(source string, bindings []bindingName) []uint64 {
 	return list
 }
 
-// readPast reads a message of a history, and logs if that cannot be.
-func (v *vhost) readPast(r *store.Reader, source string, pos store.Pos) (payload []byte, ok bool) {
+// readHistory returns a copy of a message in a history, or logs why it cannot be read.
+func (v *vhost) readHistory(r *store.Reader, source string, pos store.Pos) (payload []byte, ok bool) {
 	payload, err := r.Read(pos)
 	if err != nil {
 		v.b.unreadable(err, slog.String("vhost", v.name), slog.String("history", source), slog.Any("position", pos))
@@ -257,15 +256,16 @@ func positions(messages []numbered) []store.Pos {
 	return list
 }
 
-// recalled is the history of an exchange on one node. The messages are in this node's store, with a reference
-// each.
-type recalled struct {
-	past     []uint64 // see historyPart
+// nodeHistory is one node's history of an exchange. Its messages are in the local store, with one
+// reference each.
+type nodeHistory struct {
+	past     []uint64 // see historyPart.Past
 	messages []numbered
 }
 
-// recall asks all other nodes that live for their history of an exchange. One that does not answer is left out.
-func (b *Broker) recall(w wantedHistory) (all []recalled) {
+// fetchHistories gets an exchange's history from all other live nodes. It skips a node that does not
+// reply.
+func (b *Broker) fetchHistories(w historyRequest) (all []nodeHistory) {
 	if b.cluster == nil {
 		return nil
 	}
@@ -276,16 +276,16 @@ func (b *Broker) recall(w wantedHistory) (all []recalled) {
 			continue
 		}
 		asking.Go(func() {
-			r, err := b.recallFrom(n, w)
+			r, err := b.fetchHistory(n, w)
 			if err != nil {
 				b.store.ReleaseAll(positions(r.messages))
-				if b.forgetful[n.Number].Swap(n.Process) != n.Process && b.ending.Err() == nil {
+				if b.noHistoryFrom[n.Number].Swap(n.Process) != n.Process && b.ending.Err() == nil {
 					b.log.Warn("a node does not give its history of an exchange: new bindings get the messages of the others",
 						slog.String("vhost", w.Vhost), slog.String("exchange", w.Exchange), slog.String("node", n.Name), slog.Any("error", err))
 				}
 				return
 			}
-			b.forgetful[n.Number].Store(0)
+			b.noHistoryFrom[n.Number].Store(0)
 			mu.Lock()
 			defer mu.Unlock()
 			all = append(all, r)
@@ -295,25 +295,26 @@ func (b *Broker) recall(w wantedHistory) (all []recalled) {
 	return all
 }
 
-// recallFrom asks one node. With an error the messages are those that came before.
-func (b *Broker) recallFrom(n *meta.Node, w wantedHistory) (r recalled, err error) {
-	for end := time.Now().Add(recallPatience); ; {
-		part, err := ask[historyPart](b, n.ID, serviceHistory, min(historyPatience, time.Until(end)), w)
+// fetchHistory gets the history from one node. On an error it also returns the messages received so
+// far, for the caller to release.
+func (b *Broker) fetchHistory(n *meta.Node, w historyRequest) (r nodeHistory, err error) {
+	for end := time.Now().Add(fetchHistoryTimeout); ; {
+		part, err := ask[historyPart](b, n.ID, serviceHistory, min(historyTimeout, time.Until(end)), w)
 		if err != nil {
 			return r, err
 		}
 		if r.past == nil {
 			if r.past = part.Past; len(r.past) != len(w.Bindings) {
-				return recalled{}, nil // it does not have the virtual host any more
+				return nodeHistory{}, nil // the node no longer has the virtual host
 			}
 			w.Bindings, w.To = nil, slices.Max(r.past)
 		}
 		for _, m := range part.Messages {
 			if message.Valid(m.Octets) {
-				r.messages = append(r.messages, numbered{past{b.store.PutTransient(m.Octets, nil, nil), m.At}, m.Number})
+				r.messages = append(r.messages, numbered{historyEntry{b.store.PutTransient(m.Octets, nil, nil), m.At}, m.Number})
 			}
 		}
-		if !b.store.Full() { // else nothing of it can leave the memory
+		if !b.store.Full() { // on a full disk nothing can spill, so waiting would not end
 			b.store.Throttle()
 		}
 		if part.Next <= w.From {
@@ -323,9 +324,9 @@ func (b *Broker) recallFrom(n *meta.Node, w wantedHistory) (r recalled, err erro
 	}
 }
 
-// replayAll publishes to what is newly bound what had passed before. Each exchange is asked about once.
-func (b *Broker) replayAll(t *batch, bound []boundLate) {
-	bySource := func(x, y boundLate) int {
+// replayAll replays histories to new bindings. It fetches each exchange's history once.
+func (b *Broker) replayAll(t *batch, bound []newBinding) {
+	bySource := func(x, y newBinding) int {
 		return cmp.Or(strings.Compare(x.Vhost, y.Vhost), strings.Compare(x.Source, y.Source))
 	}
 	slices.SortStableFunc(bound, bySource)
@@ -341,26 +342,27 @@ func (b *Broker) replayAll(t *batch, bound []boundLate) {
 	}
 }
 
-// replay publishes the history of an exchange to each of its new bindings, oldest first. No lock may be held.
-func (v *vhost) replay(t *batch, bound []boundLate) {
+// replay publishes an exchange's history to each of its new bindings, oldest first. No lock may be
+// held.
+func (v *vhost) replay(t *batch, bound []newBinding) {
 	x, there := v.router.Exchange(bound[0].Source)
 	if !there {
 		return
 	}
-	wanted := wantedHistory{Vhost: v.name, Exchange: x.Name}
-	var here recalled
+	wanted := historyRequest{Vhost: v.name, Exchange: x.Name}
+	var here nodeHistory
 	for _, d := range bound {
 		here.past = append(here.past, d.past)
 		wanted.Bindings = append(wanted.Bindings, nameOf(d.Binding))
 	}
-	here.messages = v.kept(x.Name, 0, slices.Max(here.past), math.MaxInt)
+	here.messages = v.historyRange(x.Name, 0, slices.Max(here.past), math.MaxInt)
 	type candidate struct {
 		numbered
-		past []uint64 // of its node
+		past []uint64 // nodeHistory.past of the node that it came from
 	}
 	var all []candidate
 	var held []store.Pos
-	for _, r := range append(v.b.recall(wanted), here) {
+	for _, r := range append(v.b.fetchHistories(wanted), here) {
 		held = append(held, positions(r.messages)...)
 		for _, m := range r.messages {
 			all = append(all, candidate{m, r.past})
@@ -382,9 +384,9 @@ func (v *vhost) replay(t *batch, bound []boundLate) {
 	}
 }
 
-// replayOne publishes a message of a history to what a binding leads to.
+// replayOne publishes one message of a history through a binding.
 func (v *vhost) replayOne(t *batch, d *meta.Binding, pos store.Pos) {
-	payload, ok := v.readPast(t.reader, d.Source, pos)
+	payload, ok := v.readHistory(t.reader, d.Source, pos)
 	if !ok {
 		return
 	}

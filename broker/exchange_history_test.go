@@ -121,11 +121,11 @@ func TestHistories_WithoutANode(t *testing.T) {
 		{"it is down", func(b *Broker) { stop(t, b) }, 0},
 		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle(serviceHistory, nil) }, 1},
 		{"it ends in the middle", func(b *Broker) {
-			b.cluster.Handle(serviceHistory, answering(b, patience, func(w wantedHistory) historyPart {
+			b.cluster.Handle(serviceHistory, serveRequests(b, patience, func(w historyRequest) historyPart {
 				if w.From > 0 {
 					b.cluster.(*townNode).cut()
 				}
-				part := b.historyHere(w)
+				part := b.localHistory(w)
 				part.Next = 1
 				return part
 			}))
@@ -205,16 +205,16 @@ func TestHistories_Long(t *testing.T) {
 	for i := range small + large {
 		body := fmt.Sprint(i)
 		if i >= small {
-			body += strings.Repeat(".", batchOctets*2/3)
+			body += strings.Repeat(".", batchBytes*2/3)
 		}
 		want = append(want, body)
 		other.publish(1, "old", "", nil, body)
 	}
 	answers(t, other, small+large)
 	var asked atomic.Int32
-	nodes[1].cluster.Handle(serviceHistory, answering(nodes[1], patience, func(w wantedHistory) historyPart {
+	nodes[1].cluster.Handle(serviceHistory, serveRequests(nodes[1], patience, func(w historyRequest) historyPart {
 		asked.Add(1)
-		return nodes[1].historyHere(w)
+		return nodes[1].localHistory(w)
 	}))
 	err := nodes[0].Import(Actor{}, strings.NewReader(`{"queues": [
 		{"vhost": "/", "name": "q", "durable": true, "auto_delete": false, "arguments": {}},
@@ -236,7 +236,7 @@ func TestHistories_Long(t *testing.T) {
 		}
 	}
 	if n != 4 {
-		t.Errorf("asked %d times, want 4: 2 parts of %d messages, 1 of %d octets, the rest", n, batchMessages, batchOctets)
+		t.Errorf("asked %d times, want 4: 2 parts of %d messages, 1 of %d octets, the rest", n, batchMessages, batchBytes)
 	}
 	other.bye()
 	k.bye()

@@ -9,28 +9,27 @@ import (
 	"amqpd/exchange"
 )
 
-// traceExchange gets a copy of each message that is published or delivered in a virtual
-// host that is traced, as RabbitMQ's firehose has it: routing key "publish." and the
-// exchange, or "deliver." and the queue; what happened stands in the headers.
+// traceExchange receives a copy of each message that is published or delivered in a traced virtual
+// host, like RabbitMQ's firehose. The routing key is "publish." plus the exchange or "deliver." plus
+// the queue, and the headers describe the event.
 const traceExchange = "amq.rabbitmq.trace"
 
-// tracing keeps copies until a timer publishes them, because messages are delivered
-// under locks. It holds traceOctets at most, and counts what it had to leave out: who
-// listens in must not slow down the others.
+// tracing buffers trace messages until a timer publishes them, because deliveries happen under locks.
+// Beyond traceMaxBytes it drops and counts them, so that tracing cannot slow other clients down.
 type tracing struct {
 	b     *Broker
 	timer timer
 
 	mu     sync.Mutex
-	copies []traced // guarded by mu, with all below
-	octets int
+	copies []traced // guarded by mu, like the fields below
+	bytes  int
 	lost   int
 }
 
-// traceOctets is how much may wait to be published.
-const traceOctets = 64 << 20
+// traceMaxBytes limits the buffered trace messages.
+const traceMaxBytes = 64 << 20
 
-// traced is one copy. It owns its bytes.
+// traced is one trace message. It owns its bytes.
 type traced struct {
 	v       *vhost
 	key     string
@@ -43,7 +42,7 @@ func (x *tracing) init(b *Broker) {
 	x.timer.run = x.publish
 }
 
-// published takes a copy of what a channel publishes to queues.
+// published traces a publish that was routed to queues.
 func (x *tracing) published(ch *channel, m *batchMessage, queues []*queueRef) {
 	names := make([]amqp.Value, len(queues))
 	for i, q := range queues {
@@ -52,17 +51,18 @@ func (x *tracing) published(ch *channel, m *batchMessage, queues []*queueRef) {
 	x.take("publish.", "", ch, m, amqp.Field{}, amqp.Field{Key: "routed_queues", Value: amqp.ArrayOf(names...)})
 }
 
-// delivered takes a copy of what a channel gets from a queue.
+// delivered traces a delivery from q.
 func (x *tracing) delivered(ch *channel, q *localQueue, redelivered bool, env, header, body []byte) {
 	again := amqp.Field{Key: "redelivered", Value: amqp.Int32(int32(oneIf(redelivered)))}
 	x.take("deliver.", q.name, ch, &batchMessage{env: env, header: header, body: body}, again, amqp.Field{})
 }
 
-// take notes a copy; the key ends in of, or in the exchange's name where that is "".
+// take buffers a trace message. Its routing key is event plus of, or plus the exchange name if of is
+// "".
 func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, behind amqp.Field) {
 	name, key, err := amqp.SplitEnvelope(m.env)
 	if err != nil || string(name) == traceExchange {
-		return // a copy itself
+		return // do not trace trace messages
 	}
 	if of == "" {
 		of = string(name)
@@ -72,7 +72,7 @@ func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, b
 		{Key: "exchange_name", Value: amqp.LongStr(string(name))},
 		{Key: "routing_keys", Value: routingKeys(key, properties.Headers)},
 		{Key: "properties", Value: amqp.TableOf(propertyTable(&properties))},
-		{Key: "node", Value: amqp.LongStr(x.b.o.NodeName)}, before,
+		{Key: "node", Value: amqp.LongStr(x.b.initial.NodeName)}, before,
 		{Key: "vhost", Value: amqp.LongStr(ch.c.vhost.name)},
 		{Key: "connection", Value: amqp.LongStr(ch.c.name)},
 		{Key: "channel", Value: amqp.Int32(int32(ch.id))},
@@ -82,8 +82,8 @@ func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, b
 	c := traced{ch.c.vhost, amqp.Cut(event+of, amqp.MaxShortString), headers, slices.Clone(m.body)}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.octets += len(c.body) + len(m.header); x.octets > traceOctets {
-		x.octets -= len(c.body) + len(m.header)
+	if x.bytes += len(c.body) + len(m.header); x.bytes > traceMaxBytes {
+		x.bytes -= len(c.body) + len(m.header)
 		x.lost++
 		return
 	}
@@ -92,7 +92,7 @@ func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, b
 	}
 }
 
-// routingKeys are the keys that a message was sent with: its own, and those of CC and BCC.
+// routingKeys returns a message's routing key followed by its CC and BCC keys.
 func routingKeys(key, headers []byte) amqp.Value {
 	keys := []amqp.Value{amqp.LongStr(string(key))}
 	if cc, bcc, refused := exchange.SenderKeys(headers); refused == nil {
@@ -105,7 +105,7 @@ func routingKeys(key, headers []byte) amqp.Value {
 	return amqp.ArrayOf(keys...)
 }
 
-// propertyTable is the properties of a message as a table, under their names.
+// propertyTable converts message properties to a table keyed by property name.
 func propertyTable(p *amqp.Properties) (t amqp.Table) {
 	for _, f := range []struct {
 		flag  uint16
@@ -134,15 +134,15 @@ func propertyTable(p *amqp.Properties) (t amqp.Table) {
 	return t
 }
 
-// publish sends the copies out.
+// publish is the timer function. It publishes the buffered trace messages.
 func (x *tracing) publish(t *batch) {
-	if t.b.uninformed() {
-		t.b.timers.set(&x.timer, t.now+delayAgain)
+	if t.b.mustCatchUp() {
+		t.b.timers.set(&x.timer, t.now+delayRetry)
 		return
 	}
 	x.mu.Lock()
 	copies, lost := x.copies, x.lost
-	x.copies, x.octets, x.lost = nil, 0, 0
+	x.copies, x.bytes, x.lost = nil, 0, 0
 	x.mu.Unlock()
 	if lost > 0 {
 		x.b.log.Warn("copies of traced messages were left out: they come faster than they are published", slog.Int("copies", lost))
@@ -156,7 +156,7 @@ func (x *tracing) publish(t *batch) {
 		}
 		properties := amqp.PropertyList{Headers: c.headers}
 		m := batchMessage{env: envelope, header: amqp.AppendHeaderPayload(nil, uint64(len(c.body)), &properties), body: c.body, ttl: -1}
-		queues, err := t.routeOwn(c.v, traceExchange, &m)
+		queues, err := t.routeInternal(c.v, traceExchange, &m)
 		if err == nil && len(queues) > 0 {
 			t.add(&m, queues)
 		}

@@ -11,100 +11,100 @@ import (
 	"time"
 )
 
-// Messages that are published on this node to queues of others go there by
-// forwarders, one for each other node and for all clients:
+// Publishes to queues on other nodes go through forwarders. There is one for each other node, shared
+// by all clients:
 //
-//	batch.forward ─► kept ─► socket ─► the other node's takeForwarded
-//	                  └─ until it has answered ◄──┘
+//	batch.forward ─► buffer ─► socket ─► serveForward on the other node
+//	                  └─ kept until acked ◄──┘
 //
-// Messages are numbered, and answered in that order. When the connection is lost,
-// those without an answer are sent again on the next one, marked, before newer ones.
+// Messages are numbered and acknowledged in order. If the connection is lost, the unacknowledged ones
+// are resent on the next connection, flagged and ahead of newer ones.
 //
-// On the wire a message is
+// A message on the wire is
 //
-//	size u32 of what follows, number u64, flags u8, queues u16, their IDs u64,
+//	size u32 of what follows, number u64, flags u8, queue count u16, queue IDs u64,
 //	envelope, content header, body
 //
-// and forward_answer.go has the answers.
+// The acks are described in forward_receive.go.
 
-// serviceForward is what forwarders connect to.
+// serviceForward is the service that forwarders connect to.
 const serviceForward = "forward"
 
 // The flags of a forwarded message.
 const (
-	forwardAgain     = 1 << iota // it was sent before, and may be there
-	forwardElsewhere             // its sender keeps it if it is refused
-	forwardGroup                 // with the next one it is there whole or not at all
-	forwardPatient               // its sender knows all kinds of answers, unlike the first release
+	forwardResent       = 1 << iota // sent before, so the queue may already have it
+	forwardKeptBySender             // the sender keeps it if it is nacked
+	forwardGroup                    // stored atomically with the next message
+	forwardLateAcks                 // the sender understands postponed acks, unlike the first release
 )
 
 const (
-	forwardHead = 8 + 1 + 2 // bytes between a message's size and its queues
-	// forwardQueues is for how many queues a message is at most. For more it is sent several times.
+	forwardHead = 8 + 1 + 2 // bytes between a message's size and its queue IDs
+	// forwardQueues limits the queue IDs per message. A message with more queues is sent several
+	// times.
 	forwardQueues = 1 << 14
-	// forwardChunk is the unit in which messages are kept.
+	// forwardChunk is the size of a forwarder's buffers, in bytes.
 	forwardChunk = 256 << 10
-	// forwardHigh is how much may be kept for a node before publishers wait.
+	// forwardHigh is the amount of unacknowledged bytes for one node at which publishers must wait.
 	forwardHigh = 32 << 20
-	// forwardPatience is how long messages wait for a node that is away before they
-	// are refused.
-	forwardPatience = 30 * time.Second
-	// forwardPause is how long a forwarder waits before it tries to connect again.
+	// forwardTimeout is how long messages wait for a node that is down before they are nacked.
+	forwardTimeout = 30 * time.Second
+	// forwardPause is the pause between two connection attempts.
 	forwardPause = 100 * time.Millisecond
 )
 
 var (
-	errNodeAway = errors.New("the queue's node is away")
-	errAnswer   = errors.New("an answer that makes no sense")
+	errNodeDown = errors.New("the queue's node is away")
+	errBadReply = errors.New("an answer that makes no sense")
 )
 
-// forwarder keeps the messages for one other node until that has them.
+// forwarder sends messages to one other node, and keeps them until they are acknowledged.
 type forwarder struct {
 	b    *Broker
-	node string // ID
+	node string // node ID
 
 	mu          sync.Mutex
-	more        sync.Cond            // something to write, or a change of conn or ended
-	chunks      []forwardPiece       // guarded by mu: what is not answered, by number
-	octets      int                  // guarded by mu: of chunks
-	piece       int                  // guarded by mu: the chunk that is being written
-	offset      int                  // guarded by mu: where in it the next write begins
-	last        uint64               // guarded by mu: number of the newest message
-	answered    uint64               // guarded by mu
-	sent        uint64               // guarded by mu: the highest number that a connection may have carried
-	awaited     []awaited            // guarded by mu: who waits for answers, by number
-	postponed   map[uint64][]awaited // guarded by mu: who waits for late answers, by ticket
-	unconfirmed []unconfirmed        // guarded by mu: by number
-	conn        net.Conn             // guarded by mu; nil: not connected
-	awaySince   time.Time            // guarded by mu: zero while it is connected
-	room        chan struct{}        // guarded by mu: closed when bytes is low again; nil: it is
-	holds       map[*queueRef]uint64 // guarded by mu: queues that others lead by now, with the number of their last message here
-	moving      bool                 // guarded by mu: places are changing
-	strays      bool                 // guarded by mu: since they have, there may be messages for queues of other nodes
-	giveUp      func()               // guarded by mu: ends the attempt to connect
-	running     bool                 // guarded by mu: run is at work
-	ended       bool                 // guarded by mu
-	ids         []uint64             // working memory of add
+	more        sync.Cond             // signalled when there is data to write, or conn or ended changes
+	chunks      []forwardBuffer       // guarded by mu: unacknowledged messages, in order
+	bytes       int                   // guarded by mu: total size of chunks
+	chunk       int                   // guarded by mu: index of the chunk being written
+	offset      int                   // guarded by mu: start of the next write in that chunk
+	last        uint64                // guarded by mu: number of the newest message
+	acked       uint64                // guarded by mu
+	sent        uint64                // guarded by mu: highest number that may have been written
+	waiting     []ackRange            // guarded by mu: waiters for acks, in order
+	postponed   map[uint64][]ackRange // guarded by mu: waiters for postponed acks, by ticket
+	unconfirmed []unconfirmed         // guarded by mu: in order
+	conn        net.Conn              // guarded by mu; nil while disconnected
+	downSince   time.Time             // guarded by mu: zero while connected
+	room        chan struct{}         // guarded by mu: closed when the backlog is low again; nil if no one waits
+	holds       map[*queueRef]uint64  // guarded by mu: moved queues, with the number of their last message here
+	moving      bool                  // guarded by mu: placements are being changed
+	mayReroute  bool                  // guarded by mu: since the last change, some messages may belong to other nodes
+	cancelDial  func()                // guarded by mu: aborts the current dial
+	running     bool                  // guarded by mu: the goroutine run exists
+	ended       bool                  // guarded by mu
+	ids         []uint64              // scratch space for add
 	work        sync.WaitGroup
 }
 
-// forwardPiece is a chunk of messages, whole ones.
-type forwardPiece struct {
-	octets []byte
-	upTo   uint64 // number of the last one
+// forwardBuffer holds a sequence of complete messages.
+type forwardBuffer struct {
+	bytes []byte
+	upTo  uint64 // number of the last message
 }
 
-// remoteLink is one message of a batch for one queue of another node.
+// remoteLink pairs a message of a batch with a queue on another node.
 type remoteLink struct {
 	msg int32
 	q   *queueRef
-	by  *forwarder // who is to bring it, set by forward
+	by  *forwarder // set by forward until that forwarder has taken the message
 }
 
-// forward gives the batch's messages for queues of other nodes to their forwarders.
+// forward hands the batch's messages for remote queues to their forwarders.
 func (t *batch) forward(grouped bool) {
-	a := t.answersOf()
-	for i := t.brought; i < len(t.remote); i++ {
+	a := t.remoteAcks()
+	for i := t.forwarded; i < len(t.remote); i++ {
 		l := &t.remote[i]
 		m := &t.msgs[l.msg]
 		only := !m.routed && (i+1 == len(t.remote) || t.remote[i+1].msg != l.msg)
@@ -112,7 +112,7 @@ func (t *batch) forward(grouped bool) {
 		m.routed, m.remote = true, a
 		switch {
 		case m.ch == nil && !l.q.home().led:
-			m.refused, m.absent = true, true // it stays where it is, and comes again
+			m.refused, m.nodeDown = true, true // an internal message: its source keeps it and retries
 			continue
 		case m.ch != nil && m.ch.c.agent && !l.q.home().led:
 			m.refused, m.ch.c.missed = true, true
@@ -123,32 +123,33 @@ func (t *batch) forward(grouped bool) {
 				a.c.sentTo = append(a.c.sentTo, l.q)
 			}
 		}
-		l.by = t.bringer(i)
+		l.by = t.forwarderFor(i)
 	}
-	for i := t.brought; i < len(t.remote); i++ {
+	for i := t.forwarded; i < len(t.remote); i++ {
 		for t.remote[i].by != nil {
 			t.remote[i].by.take(t, a, grouped)
 		}
 	}
-	t.brought = len(t.remote)
+	t.forwarded = len(t.remote)
 }
 
-// bringer is who is to bring a message to its queue: who brings the one before, if that is for the
+// forwarderFor returns the forwarder for t.remote[i]. It reuses the previous link's if that is for the
 // same queue.
-func (t *batch) bringer(i int) *forwarder {
+func (t *batch) forwarderFor(i int) *forwarder {
 	if i > 0 && t.remote[i-1].by != nil && t.remote[i-1].q == t.remote[i].q {
 		return t.remote[i-1].by
 	}
-	return t.b.forwarders.of(t.remote[i].q, t.straight)
+	return t.b.forwarders.of(t.remote[i].q, t.bypassHolds)
 }
 
-// take adds the batch's messages for a node, each once for all its queues there.
+// take buffers the batch's messages for this forwarder's node. A message is sent once for all its
+// queues there.
 func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
-			l.by = t.bringer(i) // it may have moved a moment ago
+			l.by = t.forwarderFor(i) // the queue may have just moved
 		}
 	}
 	latest := -1
@@ -166,12 +167,12 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 		m := &t.msgs[msg]
 		latest = f.add(m, t.remote[first:i], grouped)
 		if m.ch != nil {
-			m.ch.c.brings(f.node, f.last)
+			m.ch.c.noteForwarded(f.node, f.last)
 		}
 		f.await(m, uint64(msg), a, grouped)
 	}
 	if latest >= 0 && grouped {
-		f.chunks[len(f.chunks)-1].octets[latest] &^= forwardGroup // the last one ends the group
+		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardGroup // the last message ends the group
 	}
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
@@ -181,8 +182,8 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 			}
 		}
 	}
-	if f.octets >= forwardHigh {
-		t.crowded = f
+	if f.bytes >= forwardHigh {
+		t.congested = f
 	}
 	if !f.running && !f.ended {
 		f.running = true
@@ -191,16 +192,16 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 	f.more.Signal()
 }
 
-// add appends a message for those of its queues that are the forwarder's, and returns where
-// its flags are in the last chunk. REQUIRES mu.
+// add buffers m for those links that belong to this forwarder. It returns the offset of the message's
+// flags in the last chunk. REQUIRES mu.
 func (f *forwarder) add(m *batchMessage, links []remoteLink, grouped bool) (flagsAt int) {
 	f.last++
-	flags := byte(forwardPatient)
-	if m.elsewhere {
-		flags |= forwardElsewhere
+	flags := byte(forwardLateAcks)
+	if m.keptBySender {
+		flags |= forwardKeptBySender
 	}
-	if m.again {
-		flags |= forwardAgain
+	if m.redelivered {
+		flags |= forwardResent
 	}
 	if grouped {
 		flags |= forwardGroup
@@ -214,19 +215,19 @@ func (f *forwarder) add(m *batchMessage, links []remoteLink, grouped bool) (flag
 	return f.append(f.last, flags, f.ids, m.env, m.forQueue(), m.body)
 }
 
-// append appends a message, whose payload is in parts, and returns where its flags are in the last
-// chunk. REQUIRES mu.
+// append encodes a message whose payload is given in parts. It returns the offset of the message's
+// flags in the last chunk. REQUIRES mu.
 func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload ...[]byte) (flagsAt int) {
 	size := forwardHead + 8*len(queues)
 	for _, part := range payload {
 		size += len(part)
 	}
 	k := len(f.chunks) - 1
-	if k < 0 || len(f.chunks[k].octets)+4+size > cap(f.chunks[k].octets) {
-		f.chunks = append(f.chunks, forwardPiece{octets: large.Get(max(forwardChunk, 4+size))})
+	if k < 0 || len(f.chunks[k].bytes)+4+size > cap(f.chunks[k].bytes) {
+		f.chunks = append(f.chunks, forwardBuffer{bytes: buffers.Get(max(forwardChunk, 4+size))})
 		k++
 	}
-	b := f.chunks[k].octets
+	b := f.chunks[k].bytes
 	b = binary.BigEndian.AppendUint32(b, uint32(size))
 	b = binary.BigEndian.AppendUint64(b, number)
 	flagsAt = len(b)
@@ -238,12 +239,12 @@ func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload .
 	for _, part := range payload {
 		b = append(b, part...)
 	}
-	f.chunks[k].octets, f.chunks[k].upTo = b, number
-	f.octets += 4 + size
+	f.chunks[k].bytes, f.chunks[k].upTo = b, number
+	f.bytes += 4 + size
 	return flagsAt
 }
 
-// await notes who waits for the answer to the latest message. REQUIRES mu.
+// await registers the waiter, if any, for the ack of the message added last. REQUIRES mu.
 func (f *forwarder) await(m *batchMessage, msg uint64, a *remoteAcks, grouped bool) {
 	tag, ch := m.tag, m.ch
 	if ch == nil || grouped {
@@ -254,27 +255,28 @@ func (f *forwarder) await(m *batchMessage, msg uint64, a *remoteAcks, grouped bo
 		}
 		return
 	}
-	f.waitFor(awaited{from: f.last, to: f.last, ch: ch, tag: tag, answers: a})
+	f.waitFor(ackRange{from: f.last, to: f.last, ch: ch, tag: tag, acks: a})
 }
 
-// waitFor notes who waits for the answer to one message, behind all others. REQUIRES mu.
-func (f *forwarder) waitFor(one awaited) {
-	if k := len(f.awaited) - 1; k >= 0 {
-		w := &f.awaited[k]
-		if w.answers == one.answers && w.ch == one.ch && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
+// waitFor appends the waiter for one message, merging it with the previous range if possible. REQUIRES
+// mu.
+func (f *forwarder) waitFor(one ackRange) {
+	if k := len(f.waiting) - 1; k >= 0 {
+		w := &f.waiting[k]
+		if w.acks == one.acks && w.ch == one.ch && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
 			w.to = one.to
 			return
 		}
 	}
-	one.answers.left.Add(1)
-	f.awaited = append(f.awaited, one)
+	one.acks.left.Add(1)
+	f.waiting = append(f.waiting, one)
 }
 
-// full returns what is closed when there is room for more, nil if there is.
+// full returns nil if the forwarder has room, and otherwise a channel that is closed when it has.
 func (f *forwarder) full() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.octets < forwardHigh || f.ended {
+	if f.bytes < forwardHigh || f.ended {
 		return nil
 	}
 	if f.room == nil {
@@ -283,11 +285,11 @@ func (f *forwarder) full() <-chan struct{} {
 	return f.room
 }
 
-// forwarders are a node's, by the ID of the other one.
+// forwarders holds the node's forwarders.
 type forwarders struct {
 	b  *Broker
 	mu sync.Mutex
-	m  map[string]*forwarder // guarded by mu
+	m  map[string]*forwarder // guarded by mu: by node ID
 }
 
 func (s *forwarders) to(node string) *forwarder {
@@ -305,10 +307,10 @@ func (s *forwarders) to(node string) *forwarder {
 	return f
 }
 
-// of is the forwarder that brings messages to a queue: with straight to where that is now, whoever
-// holds it.
+// of returns the forwarder for a queue. That is the one that holds the queue during a move, unless
+// bypassHolds is set, and otherwise the one to its leader.
 func (s *forwarders) of(r *queueRef, straight bool) *forwarder {
-	if f := r.via.Load(); f != nil && !straight {
+	if f := r.forwarder.Load(); f != nil && !straight {
 		return f
 	}
 	return s.to(r.home().node)
@@ -320,7 +322,7 @@ func (s *forwarders) all() []*forwarder {
 	return slices.Collect(maps.Values(s.m))
 }
 
-// stop ends all forwarders, and refuses the messages that have no answer yet.
+// stop ends all forwarders and nacks their unacknowledged messages.
 func (s *forwarders) stop() {
 	all := s.all()
 	for _, f := range all {
@@ -328,38 +330,38 @@ func (s *forwarders) stop() {
 	}
 	for _, f := range all {
 		f.work.Wait()
-		f.refuseAll()
+		f.markDeleted()
 	}
 }
 
-// A batch whose messages go to other nodes, or to queues with copies there, waits for answers:
+// A batch with messages for remote or replicated queues waits for acks from other nodes:
 //
-//	answersOf ─► forwarder.take, awaitCopies ─► askOthers ─► the other nodes
-//	confirmRun.certain, awaitOthers ◄─ remoteAcks.end ◄─────────────┘
+//	batch.remoteAcks ─► forwarder.take, awaitReplicas ─► sendToPeers ─► other nodes
+//	confirmRun.ready, batch.awaitPeers ◄─ remoteAcks.end ◄─────────────────┘
 //
-// Clients wait for their confirms, without holding anybody up. The broker itself, and an agent, block in
-// awaitAnswers.
+// For a client's publishes no goroutine waits: the last ack sends the confirms. Internal publishes and
+// agents block in awaitAcks.
 
-// awaited is a stretch of numbers, and whom their answers concern.
-type awaited struct {
+// ackRange is a range of message numbers together with the waiter for their acks.
+type ackRange struct {
 	from, to uint64
-	ch       *channel // whose confirms they are; nil: the batch looks at the answers itself
-	tag      uint64   // of the first one's publish, or its index in batch.msgs; the others follow
-	answers  *remoteAcks
+	ch       *channel // channel to confirm on, or nil if the batch checks the result itself
+	tag      uint64   // confirm tag of the first message, or its index in batch.msgs; the rest are consecutive
+	acks     *remoteAcks
 }
 
-// remoteAcks is what a batch waits for of other nodes.
+// remoteAcks counts the acks that one batch expects from other nodes.
 type remoteAcks struct {
-	left   atomic.Int32  // stretches that are not answered
-	absent atomic.Bool   // some were refused because nobody was there to say
-	c      *conn         // whose confirms wait; nil: nobody's
-	done   chan struct{} // closed with the last answer
+	left    atomic.Int32  // ranges that are not acknowledged yet
+	unknown atomic.Bool   // some messages were nacked because their outcome is unknown
+	c       *conn         // connection whose confirms wait, or nil
+	done    chan struct{} // closed by the last ack
 
 	mu      sync.Mutex
-	refused map[uint64]bool // guarded by mu: by index in batch.msgs, where it is not a channel's
+	refused map[uint64]bool // guarded by mu: nacked messages without a channel, by index in batch.msgs
 }
 
-// end notes that n stretches are answered.
+// end counts n ranges as acknowledged. The last one sends the waiting confirms.
 func (a *remoteAcks) end(n int32) {
 	if a.left.Add(-n) > 0 {
 		return
@@ -370,79 +372,79 @@ func (a *remoteAcks) end(n int32) {
 	}
 }
 
-// over tells whether everything is answered; nil: nothing was asked.
-func (a *remoteAcks) over() bool { return a == nil || a.left.Load() == 0 }
+// complete reports whether all acks have arrived. It is true for a nil a.
+func (a *remoteAcks) complete() bool { return a == nil || a.left.Load() == 0 }
 
-// turned tells whether a message of the broker's own was refused.
-func (a *remoteAcks) turned(msg uint64) bool {
+// wasRefused reports whether the internal message at index msg was nacked.
+func (a *remoteAcks) wasRefused(msg uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.refused[msg]
 }
 
-// refuse notes that the other node has turned a message away.
-func (w *awaited) refuse(number uint64) {
+// refuse records that the other node nacked the message with the given number.
+func (w *ackRange) refuse(number uint64) {
 	tag := w.tag + number - w.from
 	if w.ch != nil {
 		o := &w.ch.c.out
 		o.mu.Lock()
-		w.ch.confirms.turn(tag)
+		w.ch.confirms.nack(tag)
 		o.mu.Unlock()
 		return
 	}
-	w.answers.mu.Lock()
-	if w.answers.refused == nil {
-		w.answers.refused = map[uint64]bool{}
+	w.acks.mu.Lock()
+	if w.acks.refused == nil {
+		w.acks.refused = map[uint64]bool{}
 	}
-	w.answers.refused[tag] = true
-	w.answers.mu.Unlock()
+	w.acks.refused[tag] = true
+	w.acks.mu.Unlock()
 }
 
-// giveUp refuses all messages of the stretch, because nobody can say what became of them.
-func (w *awaited) giveUp() {
+// giveUp nacks all messages in the range, because their outcome is unknown.
+func (w *ackRange) giveUp() {
 	for n := w.from; n <= w.to; n++ {
 		w.refuse(n)
 	}
-	w.answers.absent.Store(true)
+	w.acks.unknown.Store(true)
 }
 
-// newRemoteAcks waits for one stretch, which is the caller's to end.
+// newRemoteAcks returns a counter that starts at one. The caller ends that one.
 func newRemoteAcks() *remoteAcks {
 	a := &remoteAcks{done: make(chan struct{})}
 	a.left.Store(1)
 	return a
 }
 
-// answersOf gives what the batch's messages wait for of other nodes. The batch itself is among
-// what is waited for until all have been asked, see askOthers.
-func (t *batch) answersOf() *remoteAcks {
-	if !t.asks {
-		t.asked, t.asks = newRemoteAcks(), true
+// remoteAcks returns the batch's ack counter. The batch holds one count itself until sendToPeers, so
+// that early acks cannot complete it.
+func (t *batch) remoteAcks() *remoteAcks {
+	if !t.acksOpen {
+		t.acks, t.acksOpen = newRemoteAcks(), true
 	}
-	return t.asked
+	return t.acks
 }
 
-// askOthers gives the batch's messages for queues of other nodes to their forwarders. No more is
-// asked of other nodes then. It is called without locks.
-func (t *batch) askOthers(grouped bool) {
-	if len(t.remote) > t.brought {
+// sendToPeers forwards the batch's remaining remote messages and releases the batch's own count. No
+// lock may be held.
+func (t *batch) sendToPeers(grouped bool) {
+	if len(t.remote) > t.forwarded {
 		t.forward(grouped)
 	}
-	if t.asks {
-		t.asks = false
-		t.asked.end(1)
+	if t.acksOpen {
+		t.acksOpen = false
+		t.acks.end(1)
 	}
 }
 
-// awaitAnswers waits for other nodes; false: they did not answer in time, or never will. If queues are
-// named, it does not wait for one that nobody leads any more.
-func (b *Broker) awaitAnswers(a *remoteAcks, queues ...*queueRef) bool {
+// awaitAcks waits for a to complete. It returns false on a timeout or if an outcome is unknown. It
+// also gives up as soon as one of the given queues has no leader.
+func (b *Broker) awaitAcks(a *remoteAcks, queues ...*queueRef) bool {
 	select {
 	case <-a.done:
-		return !a.absent.Load()
+		return !a.unknown.Load()
 	default:
 	}
-	late := time.NewTimer(forwardPatience)
+	late := time.NewTimer(forwardTimeout)
 	defer late.Stop()
 	var look <-chan time.Time
 	if len(queues) > 0 {
@@ -453,7 +455,7 @@ func (b *Broker) awaitAnswers(a *remoteAcks, queues ...*queueRef) bool {
 	for {
 		select {
 		case <-a.done:
-			return !a.absent.Load()
+			return !a.unknown.Load()
 		case <-look:
 			if slices.ContainsFunc(queues, func(q *queueRef) bool { return q.here() == nil && !q.home().led }) {
 				return false
@@ -466,13 +468,13 @@ func (b *Broker) awaitAnswers(a *remoteAcks, queues ...*queueRef) bool {
 	}
 }
 
-// awaitOthers waits until other nodes have what the broker itself has published, with all also
-// what clients have without a confirm, and notes what they refused or did not answer.
-func (t *batch) awaitOthers(all bool) {
-	if t.asked == nil {
+// awaitPeers waits for the acks of the batch's internal messages, and with all also for those of
+// clients. It marks the messages that were nacked or not acknowledged.
+func (t *batch) awaitPeers(all bool) {
+	if t.acks == nil {
 		return
 	}
-	var waited *remoteAcks // messages share it, and its patience
+	var waited *remoteAcks // messages share one counter, and so one timeout
 	known := false
 	for i := range t.msgs {
 		m := &t.msgs[i]
@@ -481,20 +483,20 @@ func (t *batch) awaitOthers(all bool) {
 		}
 		if !m.refused {
 			if m.remote != waited {
-				waited, known = m.remote, t.b.awaitAnswers(m.remote)
+				waited, known = m.remote, t.b.awaitAcks(m.remote)
 			}
-			m.refused = !m.remote.over() || m.remote.turned(uint64(i))
-			m.absent = m.refused && !known
-			m.again = m.again || m.absent
+			m.refused = !m.remote.complete() || m.remote.wasRefused(uint64(i))
+			m.nodeDown = m.refused && !known
+			m.redelivered = m.redelivered || m.nodeDown
 		}
-		if m.absent && m.letter != nil {
-			m.letter.misses(t.queueOf(int32(i)).id, m.again)
+		if m.nodeDown && m.deadLetter != nil {
+			m.deadLetter.missed(t.queueOf(int32(i)).id, m.redelivered)
 		}
 	}
 	for i := range t.remote {
 		l := &t.remote[i]
-		if m := &t.msgs[l.msg]; m.letter != nil && !m.refused {
-			m.letter.took(l.q.id)
+		if m := &t.msgs[l.msg]; m.deadLetter != nil && !m.refused {
+			m.deadLetter.accepted(l.q.id)
 		}
 	}
 }

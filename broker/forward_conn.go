@@ -16,11 +16,11 @@ import (
 	"amqpd/amqp"
 )
 
-// A forwarder's connection: what is kept goes out, answers come in, and both begin anew where the last
-// connection ended.
+// This file is a forwarder's connection. It writes the buffered messages, reads acks, and after a
+// reconnect resumes at the first unacknowledged message.
 
-// run connects to the node, sends, and begins anew when the connection is lost, until
-// the broker stops.
+// run is the forwarder's goroutine. It connects, sends, and reconnects after a failure until the
+// broker stops.
 func (f *forwarder) run() {
 	for {
 		f.reroute()
@@ -32,8 +32,8 @@ func (f *forwarder) run() {
 			return
 		}
 		f.mu.Lock()
-		f.conn, f.awaySince = conn, time.Time{}
-		f.passOver()
+		f.conn, f.downSince = conn, time.Time{}
+		f.skipRerouted()
 		f.rewind()
 		f.mu.Unlock()
 		lost := make(chan error, 1)
@@ -49,107 +49,106 @@ func (f *forwarder) run() {
 			return
 		}
 		f.b.log.Warn("connection to another node is lost; what it has not answered is sent again",
-			slog.String("node", f.b.nodeNamed(f.node)), slog.Any("error", err))
+			slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
 		time.Sleep(forwardPause)
 	}
 }
 
 func (f *forwarder) connect() (net.Conn, error) {
 	if f.node == f.b.id {
-		return nil, errNodeAway // a queue that was about to be led elsewhere
+		return nil, errNodeDown // the queue is moving to this node
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	f.mu.Lock()
-	f.giveUp = cancel
+	f.cancelDial = cancel
 	ended := f.ended
 	f.mu.Unlock()
 	if ended {
-		return nil, errNodeAway
+		return nil, errNodeDown
 	}
 	return f.b.cluster.Dial(ctx, f.node, serviceForward)
 }
 
-// wait lets some time pass before the next try. Messages that have waited for
-// too long are refused. false: there is no next try.
+// wait pauses after a failed connection attempt, and nacks messages that have waited for
+// forwardTimeout. It returns false if there will be no further attempt.
 func (f *forwarder) wait(err error) bool {
 	f.mu.Lock()
 	if f.node == f.b.id && len(f.chunks) == 0 {
-		f.awaySince = time.Now() // the queue that was about to be led here is
+		f.downSince = time.Now() // the queue that was moving here has arrived
 	}
-	if f.awaySince.IsZero() {
-		f.awaySince = time.Now()
+	if f.downSince.IsZero() {
+		f.downSince = time.Now()
 		if f.mayReturn() {
 			f.b.log.Warn("another node cannot be reached: what is published to its queues waits",
-				slog.String("node", f.b.nodeNamed(f.node)), slog.Any("error", err))
+				slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
 		}
 	}
-	over := time.Since(f.awaySince) > forwardPatience
+	over := time.Since(f.downSince) > forwardTimeout
 	ended := f.ended
 	f.mu.Unlock()
 	if over {
-		f.refuseAll()
+		f.markDeleted()
 	}
 	if ended {
-		f.refuseAll()
+		f.markDeleted()
 		return false
 	}
-	if f.rest() {
+	if f.stopIfIdle() {
 		return false
 	}
 	time.Sleep(forwardPause)
 	return true
 }
 
-// mayReturn tells whether a connection to the node can ever come about.
+// mayReturn reports whether the target is another node that is still a cluster member.
 func (f *forwarder) mayReturn() bool {
 	_, member := f.b.state.View().Node(f.node)
 	return member && f.node != f.b.id
 }
 
-// rest ends the attempts to reach a node that will not return, when nothing is kept for it.
-func (f *forwarder) rest() bool {
+// stopIfIdle ends the connection attempts if the node will not return and no message waits for it.
+func (f *forwarder) stopIfIdle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mayReturn() || len(f.chunks)+len(f.holds) > 0 {
 		return false
 	}
-	f.running, f.awaySince = false, time.Time{} // take begins anew
+	f.running, f.downSince = false, time.Time{} // take restarts the goroutine
 	return true
 }
 
-// passOver adds a message for no queue if the latest ones went to other nodes: relays wait until their node has
-// come as far as these (relay_order.go). REQUIRES mu.
-func (f *forwarder) passOver() {
-	if f.last > max(f.answered, f.latest()) {
+// skipRerouted appends an empty message if the newest ones were rerouted to other nodes. Relays wait
+// until the target has seen those numbers (see relay_serve.go). REQUIRES mu.
+func (f *forwarder) skipRerouted() {
+	if f.last > max(f.acked, f.latest()) {
 		f.last++
-		f.append(f.last, forwardPatient, nil, emptyPayload)
+		f.append(f.last, forwardLateAcks, nil, emptyPayload)
 	}
 }
 
 // emptyPayload is a message without exchange, routing key, properties and body.
 var emptyPayload = amqp.AppendHeaderPayload([]byte{0, 0}, 0, &amqp.PropertyList{})
 
-// rewind has everything sent that is not answered, and marks what may have been
-// there before. REQUIRES mu, and nobody writes.
+// rewind moves the write position to the first unacknowledged message, and flags those that may have
+// been sent before. REQUIRES mu, with no write in progress.
 func (f *forwarder) rewind() {
-	f.piece, f.offset = 0, 0
+	f.chunk, f.offset = 0, 0
 	for i, c := range f.chunks {
-		for at := 0; at < len(c.octets); {
-			b := c.octets[at:]
+		for at := 0; at < len(c.bytes); {
+			b := c.bytes[at:]
 			at += 4 + int(binary.BigEndian.Uint32(b))
 			switch number := binary.BigEndian.Uint64(b[4:]); {
-			case number <= f.answered: // its chunk is still there because of others
-				f.piece, f.offset = i, at
+			case number <= f.acked: // acknowledged, but its chunk also holds newer messages
+				f.chunk, f.offset = i, at
 			case number <= f.sent:
-				b[4+8] |= forwardAgain
+				b[4+8] |= forwardResent
 			}
 		}
 	}
 }
 
-// write sends what there is and what comes, until the connection is lost or the
-// broker stops.
+// write sends buffered messages as they come, until the connection fails or the broker stops.
 func (f *forwarder) write(conn net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -169,16 +168,16 @@ func (f *forwarder) write(conn net.Conn) {
 	}
 }
 
-// unsent takes what is to be written next. The bytes stay as they are until they are
-// answered. REQUIRES mu.
+// unsent returns the bytes to write next and advances the write position. The bytes do not change
+// until they are acknowledged. REQUIRES mu.
 func (f *forwarder) unsent() (pieces net.Buffers) {
-	for ; f.piece < len(f.chunks); f.piece++ {
-		b := f.chunks[f.piece].octets
+	for ; f.chunk < len(f.chunks); f.chunk++ {
+		b := f.chunks[f.chunk].bytes
 		if len(b) > f.offset {
 			pieces = append(pieces, b[f.offset:])
 			f.offset = len(b)
 		}
-		if f.piece == len(f.chunks)-1 {
+		if f.chunk == len(f.chunks)-1 {
 			break
 		}
 		f.offset = 0
@@ -186,9 +185,9 @@ func (f *forwarder) unsent() (pieces net.Buffers) {
 	return pieces
 }
 
-// listen takes answers until the connection is lost.
+// listen reads acks until the connection fails.
 func (f *forwarder) listen(conn net.Conn) error {
-	err := f.answers(conn)
+	err := f.readAcks(conn)
 	f.refusePostponed()
 	f.mu.Lock()
 	if f.conn == conn {
@@ -199,23 +198,23 @@ func (f *forwarder) listen(conn net.Conn) error {
 	return err
 }
 
-func (f *forwarder) answers(conn net.Conn) error {
+func (f *forwarder) readAcks(conn net.Conn) error {
 	buf := make([]byte, 64<<10)
 	held := 0
 	for {
 		n, err := conn.Read(buf[held:])
 		held += n
 		b := buf[:held]
-		for len(b) >= answerHead {
+		for len(b) >= ackHead {
 			head := binary.BigEndian.Uint16(b[8:])
-			size := answerHead + 8*int(head&answerCount)
+			size := ackHead + 8*int(head&ackCountMask)
 			if size > len(buf) {
-				return errAnswer
+				return errBadReply
 			}
 			if len(b) < size {
 				break
 			}
-			if err := f.hear(head&^answerCount, binary.BigEndian.Uint64(b), b[answerHead:size]); err != nil {
+			if err := f.handleAck(head&^ackCountMask, binary.BigEndian.Uint64(b), b[ackHead:size]); err != nil {
 				return err
 			}
 			b = b[size:]
@@ -223,157 +222,159 @@ func (f *forwarder) answers(conn net.Conn) error {
 		held = copy(buf, b)
 		if err != nil {
 			if errors.Is(err, io.EOF) {
-				return errNodeAway
+				return errNodeDown
 			}
 			return err
 		}
 	}
 }
 
-// hear takes an answer of any kind.
-func (f *forwarder) hear(kind uint16, number uint64, list []byte) error {
+// handleAck dispatches an ack by its kind.
+func (f *forwarder) handleAck(kind uint16, number uint64, list []byte) error {
 	switch kind {
-	case answerUpTo:
-		return f.answer(number, list)
-	case answerPostponed:
+	case ackUpTo:
+		return f.ack(number, list)
+	case ackPostponed:
 		f.postpone(number, list)
-	case answerTaken, answerUnknown:
-		f.answerLate(number, kind == answerTaken)
+	case ackReplicated, ackUnknown:
+		f.lateAck(number, kind == ackReplicated)
 	default:
-		return errAnswer
+		return errBadReply
 	}
 	return nil
 }
 
-// answer ends the messages up to a number.
-func (f *forwarder) answer(upTo uint64, refused []byte) error {
+// ack completes the messages up to upTo. refused lists the nacked ones among them, as big-endian
+// uint64s.
+func (f *forwarder) ack(upTo uint64, refused []byte) error {
 	f.mu.Lock()
-	if upTo > f.last || upTo < f.answered {
+	if upTo > f.last || upTo < f.acked {
 		f.mu.Unlock()
-		return fmt.Errorf("%w: %d, between %d and %d", errAnswer, upTo, f.answered, f.last)
+		return fmt.Errorf("%w: %d, between %d and %d", errBadReply, upTo, f.acked, f.last)
 	}
-	var over []awaited
-	f.answered = upTo
+	var over []ackRange
+	f.acked = upTo
 	n := 0
-	for ; n < len(f.awaited) && f.awaited[n].from <= upTo; n++ {
-		w := f.awaited[n]
+	for ; n < len(f.waiting) && f.waiting[n].from <= upTo; n++ {
+		w := f.waiting[n]
 		for ; len(refused) > 0 && binary.BigEndian.Uint64(refused) <= w.to; refused = refused[8:] {
 			if number := binary.BigEndian.Uint64(refused); number >= w.from {
 				w.refuse(number)
 			}
 		}
 		if w.to > upTo {
-			f.awaited[n].tag += upTo + 1 - w.from
-			f.awaited[n].from = upTo + 1
+			f.waiting[n].tag += upTo + 1 - w.from
+			f.waiting[n].from = upTo + 1
 			break
 		}
 		over = append(over, w)
 	}
-	f.awaited = append(f.awaited[:0], f.awaited[n:]...)
+	f.waiting = append(f.waiting[:0], f.waiting[n:]...)
 	n = 0
 	for n < len(f.unconfirmed) && f.unconfirmed[n].number <= upTo {
 		n++
 	}
 	f.unconfirmed = slices.Delete(f.unconfirmed, 0, n)
 	f.drop(upTo)
-	f.letGo()
+	f.releaseHolds()
 	f.mu.Unlock()
 	for _, w := range over {
-		w.answers.end(1)
+		w.acks.end(1)
 	}
 	return nil
 }
 
-// drop lets go of chunks that are answered, so that nobody writes them any more.
-// REQUIRES mu.
+// drop frees the acknowledged chunks that have been written completely. REQUIRES mu.
 func (f *forwarder) drop(upTo uint64) {
 	n := 0
 	for ; n < len(f.chunks) && f.chunks[n].upTo <= upTo; n++ {
-		c := f.chunks[n].octets
-		if n > f.piece || n == f.piece && f.offset < len(c) {
+		c := f.chunks[n].bytes
+		if n > f.chunk || n == f.chunk && f.offset < len(c) {
 			break
 		}
-		f.octets -= len(c)
-		large.Put(c)
+		f.bytes -= len(c)
+		buffers.Put(c)
 	}
 	f.chunks = slices.Delete(f.chunks, 0, n)
-	if f.piece -= n; f.piece < 0 {
-		f.piece, f.offset = 0, 0
+	if f.chunk -= n; f.chunk < 0 {
+		f.chunk, f.offset = 0, 0
 	}
-	if f.room != nil && f.octets <= forwardHigh/2 {
+	if f.room != nil && f.bytes <= forwardHigh/2 {
 		close(f.room)
 		f.room = nil
 	}
 }
 
-// refuseAll answers everything in the place of the node, which is away.
-func (f *forwarder) refuseAll() {
+// markDeleted nacks all unacknowledged messages, because the node is down.
+func (f *forwarder) markDeleted() {
 	f.mu.Lock()
-	returned := f.giveBack()
+	returned := f.returnUnconfirmed()
 	var refused []byte
-	for n := f.answered + 1; n <= f.last; n++ {
+	for n := f.acked + 1; n <= f.last; n++ {
 		refused = binary.BigEndian.AppendUint64(refused, n)
 	}
 	if k := len(f.chunks); k > 0 {
-		f.piece, f.offset = k-1, len(f.chunks[k-1].octets)
+		f.chunk, f.offset = k-1, len(f.chunks[k-1].bytes)
 	}
 	last := f.last
-	for i := range f.awaited {
-		f.awaited[i].answers.absent.Store(true)
+	for i := range f.waiting {
+		f.waiting[i].acks.unknown.Store(true)
 	}
 	f.mu.Unlock()
-	_ = f.answer(last, refused)
+	_ = f.ack(last, refused)
 	for _, c := range returned {
 		c.out.flush()
 	}
 }
 
-// end has the forwarder stop soon.
+// end tells the forwarder to stop, without waiting.
 func (f *forwarder) end() {
 	f.mu.Lock()
 	f.ended = true
-	f.leave()
+	f.disconnect()
 	f.mu.Unlock()
 	f.more.Broadcast()
 }
 
-// leave ends the connection, or the attempt at one. REQUIRES mu.
-func (f *forwarder) leave() {
+// disconnect closes the connection or aborts the dial. REQUIRES mu.
+func (f *forwarder) disconnect() {
 	if f.conn != nil {
 		_ = f.conn.Close()
 	}
-	if f.giveUp != nil {
-		f.giveUp()
+	if f.cancelDial != nil {
+		f.cancelDial()
 	}
 }
 
-// A forwarder does not keep messages whose answer the other node has postponed, lest they use up the room of
-// all other queues. It keeps who waits for them.
+// A forwarder does not keep messages whose ack was postponed, so that one slow queue cannot use up the
+// buffer for all others. It keeps only their waiters.
 
-// postpone has those who wait for some messages wait for a ticket, too. ranges are pairs of first and last number.
+// postpone makes the waiters of some messages also wait for a ticket. ranges holds pairs of first and
+// last number.
 func (f *forwarder) postpone(ticket uint64, ranges []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.postponed == nil {
-		f.postponed = map[uint64][]awaited{}
+		f.postponed = map[uint64][]ackRange{}
 	}
 	for ; len(ranges) >= 16; ranges = ranges[16:] {
 		from, to := binary.BigEndian.Uint64(ranges), binary.BigEndian.Uint64(ranges[8:])
-		first := sort.Search(len(f.awaited), func(i int) bool { return f.awaited[i].to >= from })
-		for _, w := range f.awaited[first:] {
+		first := sort.Search(len(f.waiting), func(i int) bool { return f.waiting[i].to >= from })
+		for _, w := range f.waiting[first:] {
 			if w.from > to {
 				break
 			}
 			skipped := max(from, w.from) - w.from
 			w.from, w.to, w.tag = w.from+skipped, min(w.to, to), w.tag+skipped
-			w.answers.left.Add(1)
+			w.acks.left.Add(1)
 			f.postponed[ticket] = append(f.postponed[ticket], w)
 		}
 	}
 }
 
-// answerLate ends the wait for a ticket. Unless its messages are taken, nobody knows whether their queue has them.
-func (f *forwarder) answerLate(ticket uint64, taken bool) {
+// lateAck completes a ticket. If taken is false, the outcome of its messages is unknown and they are
+// nacked.
+func (f *forwarder) lateAck(ticket uint64, taken bool) {
 	f.mu.Lock()
 	waiting := f.postponed[ticket]
 	delete(f.postponed, ticket)
@@ -382,37 +383,37 @@ func (f *forwarder) answerLate(ticket uint64, taken bool) {
 		if !taken {
 			w.giveUp()
 		}
-		w.answers.end(1)
+		w.acks.end(1)
 	}
 }
 
-// refusePostponed ends all tickets: they count on one connection only.
+// refusePostponed nacks all open tickets, because a ticket is valid only on its connection.
 func (f *forwarder) refusePostponed() {
 	f.mu.Lock()
 	tickets := slices.Sorted(maps.Keys(f.postponed))
 	f.mu.Unlock()
 	for _, ticket := range tickets {
-		f.answerLate(ticket, false)
+		f.lateAck(ticket, false)
 	}
 }
 
-// unconfirmed is a mandatory message that is on its way to its only queue, and whose publisher hears no
-// confirm of it. It is returned if the queue's node stays away.
+// unconfirmed is a mandatory message without publisher confirm that is being forwarded to its only
+// queue. It is returned to the publisher if the queue's node stays down.
 type unconfirmed struct {
 	number uint64
 	ch     *channel
 }
 
-// giveBack returns the unconfirmed messages that the node has not answered, and the connections that
-// are to be flushed. REQUIRES mu.
-func (f *forwarder) giveBack() (to []*conn) {
+// returnUnconfirmed sends basic.return for all unconfirmed messages, and returns the connections to
+// flush. REQUIRES mu.
+func (f *forwarder) returnUnconfirmed() (to []*conn) {
 	left := f.unconfirmed
 	f.unconfirmed = nil
 	for _, c := range f.chunks {
-		for b := c.octets; len(b) > 0 && len(left) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
+		for b := c.bytes; len(b) > 0 && len(left) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
 			one := b[4 : 4+binary.BigEndian.Uint32(b)]
 			number := binary.BigEndian.Uint64(one)
-			for len(left) > 0 && left[0].number < number { // it went to another node
+			for len(left) > 0 && left[0].number < number { // it was rerouted to another node
 				left = left[1:]
 			}
 			if len(left) == 0 || left[0].number != number {
@@ -435,8 +436,8 @@ func (f *forwarder) giveBack() (to []*conn) {
 	return to
 }
 
-// forget leaves those to others that go to another node, which are in ascending order. REQUIRES mu.
-func (f *forwarder) forget(left []leftover) {
+// forget removes rerouted messages from f.unconfirmed. left is in ascending order. REQUIRES mu.
+func (f *forwarder) forget(left []rerouted) {
 	f.unconfirmed = slices.DeleteFunc(f.unconfirmed, func(u unconfirmed) bool {
 		for len(left) > 0 && left[0].number < u.number {
 			left = left[1:]

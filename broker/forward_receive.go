@@ -18,67 +18,67 @@ import (
 	"amqpd/store"
 )
 
-// errForwarded ends a connection on which something came that makes no sense.
+// errForwarded closes a connection that carries a malformed message.
 var errForwarded = errors.New("a forwarded message makes no sense")
 
-// errStray ends a connection on which messages come for a queue with copies that another node
-// leads. Their sender sends them to that one, marked.
-var errStray = errors.New("the queue is led by another node")
+// errMisrouted closes a connection that carries messages for a replicated queue that another node
+// leads. The sender then resends them to that node, flagged.
+var errMisrouted = errors.New("the queue is led by another node")
 
-// takeForwarded puts what another node forwards into the queues of this one, and
-// answers when it is as safe as they keep it.
-func (b *Broker) takeForwarded(peer cluster.Peer, conn net.Conn) {
+// serveForward enqueues the messages that another node forwards, and acknowledges each once its queues
+// have stored it.
+func (b *Broker) serveForward(peer cluster.Peer, conn net.Conn) {
 	if !b.incoming.add(conn) {
 		return
 	}
 	defer b.incoming.remove(conn)
-	in := &intake{b: b, from: peer, out: newAnswerer(b, conn), t: newBatch(b)}
-	in.t.use = toBring
+	in := &receiver{b: b, from: peer, out: newAckWriter(b, conn), t: newBatch(b)}
+	in.t.use = toForward
 	end := b.incoming.replace(serviceForward, peer, conn)
-	answering := make(chan struct{})
-	go func() { in.out.run(); close(answering) }()
+	serveRequests := make(chan struct{})
+	go func() { in.out.run(); close(serveRequests) }()
 	err := in.read(conn)
-	in.t.reset() // what is not answered comes again, marked, and must not come later than that
+	in.t.reset() // unacknowledged messages will be resent, and must not be enqueued after their duplicates
 	end()
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, errStray) {
-		b.log.Warn("connection from another node ended", slog.String("node", b.nodeNamed(peer.ID)), slog.Any("error", err))
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, errMisrouted) {
+		b.log.Warn("connection from another node ended", slog.String("node", b.nodeName(peer.ID)), slog.Any("error", err))
 	}
 	close(in.out.ended)
-	<-answering
+	<-serveRequests
 	in.t.end()
 }
 
-// intake is one connection from a forwarder. Its reader owns it.
-type intake struct {
+// receiver is the receiving end of one forwarder's connection. Its reader goroutine owns it.
+type receiver struct {
 	b    *Broker
 	from cluster.Peer
-	out  *answerer
+	out  *ackWriter
 	t    *batch
 
-	numbers []uint64    // of the batch's messages
-	group   bool        // the batch is a part of a group, of which more is to come
-	grouped bool        // the batch is a group
-	ids     []byte      // of the queues that were looked up last
-	queues  []*queueRef // those queues
-	traits  traitCache  // of the latest message that takeTraits has parsed
-	asked   bool        // since the latest read the node has asked for all that is agreed on
-	knows   bool        // and has got it
-	patient bool        // the forwarder has said forwardPatient
-	waits   []queueWait // of the batch's messages
+	numbers      []uint64    // numbers of the messages in the batch
+	group        bool        // the batch holds an incomplete group
+	grouped      bool        // the batch holds a group
+	ids          []byte      // queue IDs of the last lookup
+	queues       []*queueRef // result of the last lookup
+	traits       traitCache  // properties of the last message parsed
+	catchUpTried bool        // catchUp was called since the last read
+	catchUpDone  bool        // and it succeeded
+	lateAcks     bool        // the sender set forwardLateAcks
+	waits        []queueWait // replicas that the batch's messages wait for
 }
 
-// read takes messages until the connection ends.
-func (in *intake) read(conn io.Reader) error {
+// read receives messages until the connection ends.
+func (in *receiver) read(conn io.Reader) error {
 	from := newReadBuffer(readLarge)
 	for {
 		b, err := from.read(conn)
-		in.asked = false
+		in.catchUpTried = false
 		used, terr := in.take(b)
 		if terr != nil {
 			return terr
 		}
-		if in.flush(); in.t.astray {
-			return errStray
+		if in.flush(); in.t.misrouted {
+			return errMisrouted
 		}
 		need := 0
 		if rest := b[used:]; len(rest) >= 4 {
@@ -93,8 +93,8 @@ func (in *intake) read(conn io.Reader) error {
 	}
 }
 
-// take gathers the whole messages in b and returns how many bytes they are.
-func (in *intake) take(b []byte) (used int, err error) {
+// take adds the complete messages in b to the batch and returns their size in bytes.
+func (in *receiver) take(b []byte) (used int, err error) {
 	for len(b)-used >= 4 {
 		size := int(binary.BigEndian.Uint32(b[used:]))
 		if len(b)-used-4 < size {
@@ -108,8 +108,9 @@ func (in *intake) take(b []byte) (used int, err error) {
 	return used, nil
 }
 
-// message gathers one message. Its bytes are borrowed until flush, but for those of a group.
-func (in *intake) message(b []byte) error {
+// message adds one message to the batch. Its bytes are borrowed until flush, unless it is part of a
+// group.
+func (in *receiver) message(b []byte) error {
 	if len(b) < forwardHead {
 		return errForwarded
 	}
@@ -119,33 +120,34 @@ func (in *intake) message(b []byte) error {
 		return errForwarded
 	}
 	if flags&forwardGroup != 0 && !in.grouped {
-		in.flush() // messages in front of a group are borrowed, and it may outlast this read
+		in.flush() // earlier messages are borrowed, and the group may outlast this read
 	}
 	known := true
 	if ids := b[:8*n]; string(ids) != string(in.ids) {
 		known = in.lookUp(ids)
 	}
 	queues := in.queues
-	if flags&forwardAgain != 0 && in.b.isolated() && in.copied() && !in.informed() {
-		// Its sender may know of a newer leader. A node that led before that one, and does so once more,
-		// has to know of both: else the original would come from the other's copy, behind this one.
+	if flags&forwardResent != 0 && in.b.isolated() && in.replicated() && !in.caughtUp() {
+		// The sender may know of a newer leader. If this node led before that one and leads again, it
+		// must learn of both changes first. Otherwise the original could arrive from the other node's
+		// replica after this duplicate.
 		known, queues = false, nil
 	}
-	if in.stray() && (in.b.catchUp() != nil || in.stray()) {
-		return errStray
+	if in.misrouted() && (in.b.catchUp() != nil || in.misrouted()) {
+		return errMisrouted
 	}
 	payload := b[8*n:]
 	if flags&forwardGroup != 0 { // the rest of the group may come with a later read
 		payload = slices.Clone(payload)
 	}
-	m := batchMessage{ttl: -1, elsewhere: flags&forwardElsewhere != 0, again: flags&forwardAgain != 0}
+	m := batchMessage{ttl: -1, keptBySender: flags&forwardKeptBySender != 0, redelivered: flags&forwardResent != 0}
 	m.take(payload)
 	in.takeTraits(&m)
-	m.refused, m.absent = !known, !known
-	in.patient = flags&forwardPatient != 0
+	m.refused, m.nodeDown = !known, !known
+	in.lateAcks = flags&forwardLateAcks != 0
 	if n == 1 && len(queues) == 0 && known {
 		_, key, _ := amqp.SplitEnvelope(m.env)
-		in.t.reply(string(key), &m) // else the queue was deleted
+		in.t.reply(string(key), &m) // a direct reply, or else the queue was deleted
 	}
 	in.numbers = append(in.numbers, number)
 	in.t.add(&m, queues)
@@ -156,8 +158,9 @@ func (in *intake) message(b []byte) error {
 	return nil
 }
 
-// takeTraits is message.takeTraits for one that mostly has the properties of the one before.
-func (in *intake) takeTraits(m *batchMessage) {
+// takeTraits is batchMessage.takeTraits with a cache, because consecutive messages usually have the
+// same properties.
+func (in *receiver) takeTraits(m *batchMessage) {
 	last, raw := &in.traits, m.header[message.PropertiesAt:]
 	if last.ok && bytes.Equal(raw, last.raw) {
 		m.persistent, m.priority, m.ttl = last.t.persistent, last.t.priority, last.t.ttl
@@ -170,9 +173,9 @@ func (in *intake) takeTraits(m *batchMessage) {
 	}
 }
 
-// lookUp finds the queues that a message is for. Those that were deleted are left out; false: there may
-// be others, of which this node has not heard and cannot ask.
-func (in *intake) lookUp(ids []byte) (known bool) {
+// lookUp resolves queue IDs and skips deleted queues. It returns false if some ID is unknown and the
+// node could not catch up with the cluster.
+func (in *receiver) lookUp(ids []byte) (known bool) {
 	in.ids, in.queues, known = append(in.ids[:0], ids...), nil, true
 	for ; len(ids) > 0; ids = ids[8:] {
 		q, err := in.b.awaitQueue(binary.BigEndian.Uint64(ids))
@@ -182,66 +185,67 @@ func (in *intake) lookUp(ids []byte) (known bool) {
 		known = known && err == nil
 	}
 	if !known {
-		in.ids = in.ids[:0] // the next message asks again
+		in.ids = in.ids[:0] // do not cache the failure
 	}
 	return known
 }
 
-// informed tells whether the node knows all that was agreed on before the latest read.
-func (in *intake) informed() bool {
-	if !in.asked {
-		in.asked, in.knows = true, in.b.catchUp() == nil
+// caughtUp reports whether the node has applied all changes committed before the last read.
+func (in *receiver) caughtUp() bool {
+	if !in.catchUpTried {
+		in.catchUpTried, in.catchUpDone = true, in.b.catchUp() == nil
 	}
-	return in.knows
+	return in.catchUpDone
 }
 
-// copied tells whether a queue of the latest message has copies.
-func (in *intake) copied() bool {
-	return slices.ContainsFunc(in.queues, func(q *queueRef) bool { return q.copied.Load() })
+// replicated reports whether any queue of the current message has replicas.
+func (in *receiver) replicated() bool {
+	return slices.ContainsFunc(in.queues, func(q *queueRef) bool { return q.replicated.Load() })
 }
 
-// stray tells whether the latest message is for a queue that another node leads, and may have from
-// its sender by now.
-func (in *intake) stray() bool {
-	return in.t.astray || slices.ContainsFunc(in.queues, func(q *queueRef) bool { return q.copied.Load() && q.here() == nil })
+// misrouted reports whether the current message is for a replicated queue that another node leads. The
+// sender may have already resent it there.
+func (in *receiver) misrouted() bool {
+	return in.t.misrouted || slices.ContainsFunc(in.queues, func(q *queueRef) bool { return q.replicated.Load() && q.here() == nil })
 }
 
-// flush gives what was gathered to the queues and has it answered, a group when it is
-// whole.
-func (in *intake) flush() {
+// flush hands the batch to its queues and schedules its ack. It does nothing while a group is
+// incomplete.
+func (in *receiver) flush() {
 	t := in.t
 	if len(t.msgs) == 0 || in.group {
 		return
 	}
 	t.b.store.Throttle()
 	t.tick()
-	t.intake = in // not for dead letters that come of it, which are this node's
+	t.receiver = in // only for these messages; resulting dead letters are local publishes
 	if in.grouped {
 		t.commit(nil)
-		t.askOthers(true)
+		t.sendToPeers(true)
 		in.grouped = false
 	} else {
-		t.tellQueues()
+		t.publishToQueues()
 	}
-	t.intake = nil
+	t.receiver = nil
 	t.b.arrivals.reach(in.from, in.numbers[len(in.numbers)-1])
-	a := in.answer()
-	t.outcomes()
+	a := in.pendingAck()
+	t.reportOutcomes()
 	t.reset()
-	t.publishLetters()
+	t.publishDeadLetters()
 	t.finish()
 	t.flushDirty()
 	in.numbers, in.waits = in.numbers[:0], nil
-	if !t.astray {
+	if !t.misrouted {
 		in.out.add(a)
 	}
 }
 
-// awaitCopies has the answer to what was just published to q wait for its copies. REQUIRES q.mu.
-func (in *intake) awaitCopies(q *localQueue, first int32) {
+// awaitReplicas makes the ack for the messages just published to q wait for its replicas. REQUIRES
+// q.mu.
+func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 	t := in.t
-	w := queueWait{queue: q.id, copies: newRemoteAcks()}
-	if !q.leader.AwaitPublished(t.now, &copyWait{answers: w.copies}) {
+	w := queueWait{queue: q.id, replicas: newRemoteAcks()}
+	if !q.leader.AwaitPublished(t.now, &replicaWait{acks: w.replicas}) {
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
@@ -251,14 +255,14 @@ func (in *intake) awaitCopies(q *localQueue, first int32) {
 	q.armLeader(t.now)
 }
 
-// answer is what has to be said of the batch, whose queues were told.
-func (in *intake) answer() dueAnswer {
+// pendingAck returns the ack for the batch, after its queues have taken it.
+func (in *receiver) pendingAck() pendingAck {
 	t := in.t
-	a := dueAnswer{upTo: in.numbers[len(in.numbers)-1], at: t.now, lsn: t.b.definedAt(), waits: in.waits, patient: in.patient}
+	a := pendingAck{upTo: in.numbers[len(in.numbers)-1], at: t.now, lsn: t.b.definedAt(), waits: in.waits, lateAcks: in.lateAcks}
 	logged := false
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {
-		case m.absent:
+		case m.nodeDown:
 			a.unknown = appendSeq(a.unknown, in.numbers[i])
 		case m.refused:
 			a.refused = append(a.refused, in.numbers[i])
@@ -268,83 +272,83 @@ func (in *intake) answer() dueAnswer {
 	if logged {
 		a.lsn = t.b.store.End()
 	}
-	if t.asked != nil {
-		a.remote, a.numbers = t.asked, slices.Clone(in.numbers)
+	if t.acks != nil {
+		a.remote, a.numbers = t.acks, slices.Clone(in.numbers)
 	}
 	return a
 }
 
-// A node answers forwarded messages in their order, many at once. A queue that lacks a copy may confirm nothing
-// for long, and must not hold up the others. So the answer to its messages is postponed under a ticket, and
-// follows later. On the wire an answer is
+// A node acknowledges forwarded messages in order, many with one ack. A queue with too few replicas
+// may confirm nothing for a long time and must not hold up other queues, so the ack for its messages
+// is postponed under a ticket and follows later. An ack on the wire is
 //
-//	number u64, kind and count u16, so many times u64
+//	number u64, kind and count u16, list of count u64
 
-// The kinds of answers, with what their number and their list mean.
+// The kinds of acks. Each gives the number and the list a meaning.
 const (
-	answerUpTo      = iota << 13 // all messages up to the number are done with; those in the list are refused
-	answerPostponed              // the list has ranges of messages, first and last, that also wait for this ticket
-	answerTaken                  // all copies have the messages of this ticket
-	answerUnknown                // nobody can say whether the queue has them: they are refused
+	ackUpTo       = iota << 13 // all messages up to the number are done; those in the list are nacked
+	ackPostponed               // the number is a ticket; the list has pairs of first and last message that wait for it
+	ackReplicated              // all replicas have the ticket's messages
+	ackUnknown                 // the outcome of the ticket's messages is unknown, so they are nacked
 
-	answerCount = 1<<13 - 1 // the bits of the count
+	ackCountMask = 1<<13 - 1
 )
 
 const (
-	answerHead = 8 + 2 // bytes of an answer before its list
-	answerList = 4096  // the longest list
-	// postponeAfter is how long an answer waits for copies, in milliseconds: a little longer than a leader
-	// does for a mirror that it can do without.
+	ackHead    = 8 + 2 // bytes before the list
+	ackListMax = 4096  // most entries in a list
+	// postponeAfter is how long an ack waits for replicas before it is postponed, in milliseconds. It
+	// is a little longer than a leader waits for a replica that it can do without.
 	postponeAfter = 2000
 )
 
-// dueAnswer is the answer to one batch, until it is certain.
-type dueAnswer struct {
-	upTo    uint64
-	at      int64 // when the queues were told, unix ms
-	patient bool  // see forwardPatient
-	refused []uint64
-	unknown []store.Range // refused, but not by their queue
+// pendingAck is the ack for one batch, until it can be sent.
+type pendingAck struct {
+	upTo     uint64
+	at       int64 // when the queues took the batch, in unix ms
+	lateAcks bool  // see forwardLateAcks
+	refused  []uint64
+	unknown  []store.Range // nacked because their outcome is unknown
 
 	lsn     store.LSN
 	waits   []queueWait
-	remote  *remoteAcks // of nodes that messages had to go on to
-	numbers []uint64    // of the messages, where remote is not nil
+	remote  *remoteAcks // acks from nodes that messages were forwarded on to, or nil
+	numbers []uint64    // numbers of all messages, if remote is not nil
 }
 
-// queueWait is those messages of a batch that wait for the copies of one queue.
+// queueWait is the part of a batch that waits for the replicas of one queue.
 type queueWait struct {
-	queue   uint64
-	numbers []store.Range
-	copies  *remoteAcks
-	ticket  uint64 // once it is postponed
+	queue    uint64
+	numbers  []store.Range
+	replicas *remoteAcks
+	ticket   uint64 // set once it is postponed
 }
 
-// answerer writes the answers of one intake. Its goroutine, run, owns what is not guarded.
-type answerer struct {
+// ackWriter writes the acks of one receiver. Its goroutine, run, owns all fields that are not guarded.
+type ackWriter struct {
 	b     *Broker
 	conn  net.Conn
-	more  chan struct{} // one place: due was added to
-	ended chan struct{} // closed when nothing more is read
+	more  chan struct{} // capacity 1; signals that due has grown
+	ended chan struct{} // closed when the receiver has stopped reading
 
 	mu  sync.Mutex
-	due []dueAnswer // guarded by mu: by number
+	due []pendingAck // guarded by mu: in order
 
 	out       []byte
 	tickets   uint64
-	postponed map[uint64][]queueWait // by queue, oldest first
-	slow      map[uint64]bool        // queues whose copies were late, until these answer again
+	postponed map[uint64][]queueWait // by queue ID, oldest first
+	slow      map[uint64]bool        // queues whose replicas were late and have not replied since
 }
 
-func newAnswerer(b *Broker, conn net.Conn) *answerer {
-	return &answerer{
+func newAckWriter(b *Broker, conn net.Conn) *ackWriter {
+	return &ackWriter{
 		b: b, conn: conn, more: make(chan struct{}, 1), ended: make(chan struct{}),
 		postponed: map[uint64][]queueWait{}, slow: map[uint64]bool{},
 	}
 }
 
-// add has an answer sent behind all others.
-func (s *answerer) add(a dueAnswer) {
+// add queues an ack behind all earlier ones.
+func (s *ackWriter) add(a pendingAck) {
 	s.mu.Lock()
 	s.due = append(s.due, a)
 	s.mu.Unlock()
@@ -354,9 +358,9 @@ func (s *answerer) add(a dueAnswer) {
 	}
 }
 
-// run sends answers as they become certain.
-func (s *answerer) run() {
-	var look <-chan time.Time // nil: no ticket is open
+// run sends acks as they become ready.
+func (s *ackWriter) run() {
+	var look <-chan time.Time // nil while no ticket is open
 	for s.send() {
 		if look == nil && len(s.postponed) > 0 {
 			look = time.After(forwardPause)
@@ -366,102 +370,103 @@ func (s *answerer) run() {
 			return
 		case <-look:
 			look = nil
-			s.answerTickets()
+			s.ackTickets()
 		case <-s.more:
-			if !s.answerDue() {
+			if !s.ackDue() {
 				return
 			}
 		}
 	}
 }
 
-// answerDue answers all batches that there are; false: the connection is gone, or the broker stops.
-func (s *answerer) answerDue() bool {
+// ackDue acknowledges all queued batches. It returns false if the connection has failed or the broker
+// is stopping.
+func (s *ackWriter) ackDue() bool {
 	s.mu.Lock()
 	list := s.due
 	s.due = nil
 	s.mu.Unlock()
 	for i := range list {
 		a := &list[i]
-		if !s.certain(a) && (!s.send() || !s.await(a)) {
+		if !s.ready(a) && (!s.send() || !s.await(a)) {
 			return false
 		}
-		s.doubt(a)
-		if len(a.refused) > 0 || i+1 == len(list) || !s.certain(&list[i+1]) { // else the next one says it too
+		s.nackUnknown(a)
+		if len(a.refused) > 0 || i+1 == len(list) || !s.ready(&list[i+1]) { // otherwise the next ack covers this one
 			s.conclude(a)
 		}
 	}
 	return true
 }
 
-// certain tells whether an answer needs no waiting for.
-func (s *answerer) certain(a *dueAnswer) bool {
+// ready reports whether an ack can be sent without waiting.
+func (s *ackWriter) ready(a *pendingAck) bool {
 	return a.remote == nil && len(a.waits) == 0 && a.lsn <= s.b.store.Durable()
 }
 
-// await returns when an answer may be given; false: never, because the broker stops.
-func (s *answerer) await(a *dueAnswer) bool {
+// await blocks until an ack can be sent. It returns false if the broker is stopping.
+func (s *ackWriter) await(a *pendingAck) bool {
 	s.b.awaitDurable(a.lsn)
 	for _, w := range a.waits {
 		switch {
-		case a.patient && !s.inTime(a, w):
+		case a.lateAcks && !s.inTime(a, w):
 			w.ticket = s.postpone(w.numbers)
 			s.postponed[w.queue], s.slow[w.queue] = append(s.postponed[w.queue], w), true
-		case !s.b.awaitAnswers(w.copies):
+		case !s.b.awaitAcks(w.replicas):
 			a.unknown = append(a.unknown, w.numbers...)
 		}
 	}
 	if a.remote != nil {
-		known := s.b.awaitAnswers(a.remote)
+		known := s.b.awaitAcks(a.remote)
 		for i, number := range a.numbers {
 			if !known {
 				a.unknown = appendSeq(a.unknown, number)
-			} else if a.remote.turned(uint64(i)) {
+			} else if a.remote.wasRefused(uint64(i)) {
 				a.refused = append(a.refused, number)
 			}
 		}
 	}
-	return s.b.ending.Err() == nil // else the sender has them for the next leader
+	return s.b.ending.Err() == nil // without an ack the sender keeps them for the next leader
 }
 
-// inTime waits a little for the copies of a queue, unless they were late the last time, and tells whether that
-// wait is over.
-func (s *answerer) inTime(a *dueAnswer, w queueWait) bool {
-	if !s.slow[w.queue] && !w.copies.over() {
+// inTime waits up to postponeAfter for a queue's replicas and reports whether the wait is over. It
+// does not wait if they were late last time.
+func (s *ackWriter) inTime(a *pendingAck, w queueWait) bool {
+	if !s.slow[w.queue] && !w.replicas.complete() {
 		late := time.NewTimer(time.Duration(min(a.at-s.b.clock(), 0)+postponeAfter) * time.Millisecond)
 		defer late.Stop()
 		select {
-		case <-w.copies.done:
+		case <-w.replicas.done:
 		case <-late.C:
 		case <-s.b.ending.Done():
 		}
 	}
-	return w.copies.over()
+	return w.replicas.complete()
 }
 
-// postpone gives out a ticket for messages.
-func (s *answerer) postpone(numbers []store.Range) (ticket uint64) {
+// postpone issues a ticket for the given messages.
+func (s *ackWriter) postpone(numbers []store.Range) (ticket uint64) {
 	s.tickets++
-	for some := range slices.Chunk(numbers, answerList/2) {
+	for some := range slices.Chunk(numbers, ackListMax/2) {
 		var list []uint64
 		for _, r := range some {
 			list = append(list, r.From, r.To)
 		}
-		s.append(answerPostponed, s.tickets, list)
+		s.append(ackPostponed, s.tickets, list)
 	}
 	return s.tickets
 }
 
-// answerTickets ends the tickets whose wait is over. A leader ends waits in their order, after forwardPatience
-// at the latest.
-func (s *answerer) answerTickets() {
+// ackTickets sends the result of each ticket whose wait is over. A leader completes waits in order,
+// after forwardTimeout at the latest.
+func (s *ackWriter) ackTickets() {
 	for queue, waits := range s.postponed {
-		for ; len(waits) > 0 && waits[0].copies.over(); waits = waits[1:] {
-			if waits[0].copies.absent.Load() {
-				s.append(answerUnknown, waits[0].ticket, nil)
+		for ; len(waits) > 0 && waits[0].replicas.complete(); waits = waits[1:] {
+			if waits[0].replicas.unknown.Load() {
+				s.append(ackUnknown, waits[0].ticket, nil)
 				continue
 			}
-			s.append(answerTaken, waits[0].ticket, nil)
+			s.append(ackReplicated, waits[0].ticket, nil)
 			delete(s.slow, queue)
 		}
 		if s.postponed[queue] = waits; len(waits) == 0 {
@@ -470,11 +475,11 @@ func (s *answerer) answerTickets() {
 	}
 }
 
-// doubt refuses the messages of a batch that no queue has answered for. Their sender has to tell them from those
-// of a full queue: it keeps a dead letter then.
-func (s *answerer) doubt(a *dueAnswer) {
-	if len(a.unknown) > 0 && a.patient {
-		s.append(answerUnknown, s.postpone(a.unknown), nil)
+// nackUnknown nacks the messages of a batch whose outcome is unknown. The sender must tell these from
+// messages that a full queue rejected, because it retries a dead letter in this case.
+func (s *ackWriter) nackUnknown(a *pendingAck) {
+	if len(a.unknown) > 0 && a.lateAcks {
+		s.append(ackUnknown, s.postpone(a.unknown), nil)
 		return
 	}
 	for _, r := range a.unknown {
@@ -484,17 +489,17 @@ func (s *answerer) doubt(a *dueAnswer) {
 	}
 }
 
-// conclude answers up to the end of a batch, in pieces if much was refused.
-func (s *answerer) conclude(a *dueAnswer) {
+// conclude acknowledges up to the end of a batch, with several acks if the list of nacks is long.
+func (s *ackWriter) conclude(a *pendingAck) {
 	slices.Sort(a.refused)
 	refused := slices.Compact(a.refused)
-	for ; len(refused) > answerList; refused = refused[answerList:] {
-		s.append(answerUpTo, refused[answerList-1], refused[:answerList])
+	for ; len(refused) > ackListMax; refused = refused[ackListMax:] {
+		s.append(ackUpTo, refused[ackListMax-1], refused[:ackListMax])
 	}
-	s.append(answerUpTo, a.upTo, refused)
+	s.append(ackUpTo, a.upTo, refused)
 }
 
-func (s *answerer) append(kind uint16, number uint64, list []uint64) {
+func (s *ackWriter) append(kind uint16, number uint64, list []uint64) {
 	s.out = binary.BigEndian.AppendUint64(s.out, number)
 	s.out = binary.BigEndian.AppendUint16(s.out, kind|uint16(len(list)))
 	for _, n := range list {
@@ -502,8 +507,8 @@ func (s *answerer) append(kind uint16, number uint64, list []uint64) {
 	}
 }
 
-// send writes what there is; false: the connection is gone.
-func (s *answerer) send() bool {
+// send writes the encoded acks. It returns false if the connection has failed.
+func (s *ackWriter) send() bool {
 	if len(s.out) == 0 {
 		return true
 	}

@@ -36,7 +36,7 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 		t.Helper()
 		f := new(forwarder)
 		f.append(number, flags, []uint64{nodes[0].vhost("/").queue("q").id}, env, header, []byte("m"))
-		if _, err := conn.Write(f.chunks[0].octets); err != nil {
+		if _, err := conn.Write(f.chunks[0].bytes); err != nil {
 			t.Fatal(err)
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(patience))
@@ -50,15 +50,15 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 		}
 		return n
 	}
-	if refused(1, 0) != 0 || refused(2, forwardAgain) != 0 {
+	if refused(1, 0) != 0 || refused(2, forwardResent) != 0 {
 		t.Error("a message is refused")
 	}
 	w.cutOff(nodes[0])
-	if refused(3, forwardAgain) != 1 {
+	if refused(3, forwardResent) != 1 {
 		t.Error("a repeat is taken by a node that may not lead any more")
 	}
 	w.reach(nodes[0], true)
-	if refused(4, forwardAgain) != 0 {
+	if refused(4, forwardResent) != 0 {
 		t.Error("a repeat is refused by a node that knows what was decided")
 	}
 }
@@ -83,7 +83,7 @@ func TestForwarders_EndBehindWhatPublishes(t *testing.T) {
 			ended = b.policyWork.ended
 			b.policyWork.mu.Unlock()
 		}
-		t.addOwn(batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})
+		t.addInternal(batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})
 		t.flush()
 	})
 	stop(t, b)

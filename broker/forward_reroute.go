@@ -8,36 +8,36 @@ import (
 	"amqpd/store"
 )
 
-// When another node leads a queue, what the old one has not answered goes to the new one, marked,
-// and before anything newer. Until then the queue is held by the forwarder to the old node, which
-// goes on to take messages for it:
+// When a queue's leader changes, the messages that the old leader has not acknowledged go to the new
+// one, flagged and ahead of newer messages. Until then the forwarder to the old leader holds the
+// queue, and keeps taking its messages:
 //
-//	move ─► hold ─► the placements change ─► moved ─► all answered, or reroute ─► letGo
+//	move ─► hold ─► placements change ─► moved ─► all acked, or reroute ─► releaseHolds
 //
-// On the new leader itself publishers wait meanwhile (localQueue.expects).
+// If this node is the new leader, its publishers wait in the meantime (localQueue.awaitsForwarded).
 
-// hold has messages for a queue go through the forwarder to its node until letGo. It is called
-// before the queue's place changes.
+// hold pins a queue to the forwarder of its current leader until releaseHolds. Call it before the
+// queue's place changes.
 func (s *forwarders) hold(r *queueRef) {
 	at := r.place.Load()
-	if at == nil || r.via.Load() != nil || r.here() != nil {
+	if at == nil || r.forwarder.Load() != nil || r.here() != nil {
 		return
 	}
 	if n, led, _ := s.b.state.View().HomeOf(r.id); n == nil || n.ID == at.node && led == at.led {
 		return
 	}
-	f := s.to(at.node) // the first message for that node may be on its way to it
+	f := s.to(at.node) // create it if needed: the first message may be about to reach it
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.holds == nil {
 		f.holds = map[*queueRef]uint64{}
 	}
 	f.holds[r] = f.latest()
-	r.via.Store(f)
+	r.forwarder.Store(f)
 }
 
-// latest is the number of the newest message that is here, 0 for none. Others up to last are answered,
-// or went elsewhere and have no answer here. REQUIRES mu.
+// latest returns the number of the newest buffered message, or 0. Higher numbers up to f.last were
+// acknowledged or rerouted. REQUIRES mu.
 func (f *forwarder) latest() uint64 {
 	if k := len(f.chunks); k > 0 {
 		return f.chunks[k-1].upTo
@@ -45,7 +45,8 @@ func (f *forwarder) latest() uint64 {
 	return 0
 }
 
-// move is called before places change. Until moved is, nobody can tell where queues are to be.
+// move tells all forwarders that placements are about to change. They do not reroute until moved is
+// called.
 func (s *forwarders) move() {
 	for _, f := range s.all() {
 		f.mu.Lock()
@@ -54,79 +55,82 @@ func (s *forwarders) move() {
 	}
 }
 
-// moved is called when places have changed.
+// moved tells all forwarders that the placements have changed.
 func (s *forwarders) moved() {
 	for _, f := range s.all() {
 		f.mu.Lock()
-		f.moving, f.strays = false, true
+		f.moving, f.mayReroute = false, true
 		f.more.Broadcast()
-		f.letGo()
+		f.releaseHolds()
 		f.mu.Unlock()
 	}
 }
 
-// leave ends the connections to nodes that are away, as the cluster knows: they will answer nothing.
-func (s *forwarders) leave(view *meta.View) {
+// disconnectDown closes the connections to nodes that the cluster considers down, because no ack will
+// come from them.
+func (s *forwarders) disconnectDown(view *meta.View) {
 	for _, f := range s.all() {
-		if isThere(view, f.node) {
+		if isUp(view, f.node) {
 			continue
 		}
 		f.mu.Lock()
-		f.leave()
+		f.disconnect()
 		f.mu.Unlock()
 	}
 }
 
-// letGo ends the hold on queues of which everything is answered, on those that are the node's
-// again, and on those that were deleted. REQUIRES mu.
-func (f *forwarder) letGo() {
+// releaseHolds releases the queues whose messages are all acknowledged, that have returned to this
+// forwarder's node, or that were deleted. REQUIRES mu.
+func (f *forwarder) releaseHolds() {
 	if f.moving {
 		return
 	}
 	for r, upTo := range f.holds {
 		at := r.home()
 		back, deleted := r.here() == nil && at.node == f.node, f.b.queueByID(r.id) == nil
-		if !back && !deleted && (!at.led || upTo > f.answered) {
+		if !back && !deleted && (!at.led || upTo > f.acked) {
 			continue
 		}
 		delete(f.holds, r)
-		r.via.Store(nil)
+		r.forwarder.Store(nil)
 		if q := r.here(); q != nil {
 			q.mu.Lock()
-			q.expects = false
-			q.shut()
+			q.awaitsForwarded = false
+			q.updateBarrier()
 			q.mu.Unlock()
 		}
 	}
 }
 
-// keeps tells whether a queue's messages are for the forwarder's node, or nobody knows better.
+// keeps reports whether a queue's messages stay in this forwarder: its node leads the queue, or no
+// node does.
 func (f *forwarder) keeps(r *queueRef) bool {
 	at := r.home()
 	return r.here() == nil && (at.node == f.node || !at.led)
 }
 
-// leftover is a message that goes to another node than it was meant for.
-type leftover struct {
+// rerouted is a message that must go to a different node than it was buffered for.
+type rerouted struct {
 	batchMessage
 	queues []*queueRef
 	number uint64
-	who    *awaited // nil: nobody waits
+	waiter *ackRange // nil if no one waits for its ack
 }
 
-// reroute publishes anew what is for queues that other nodes lead by now. Nobody writes meanwhile. It
-// waits until places have changed: a queue whose messages were taken out is held until all of them are.
+// reroute republishes the messages whose queues have a new leader. No write may be in progress. It
+// waits for a change of placements to finish, and holds each queue until all its messages have been
+// republished.
 func (f *forwarder) reroute() {
 	for {
 		f.mu.Lock()
 		for f.moving && !f.ended {
 			f.more.Wait()
 		}
-		if f.ended || !f.strays && len(f.holds) == 0 && f.node != f.b.id {
+		if f.ended || !f.mayReroute && len(f.holds) == 0 && f.node != f.b.id {
 			f.mu.Unlock()
 			return
 		}
-		left, over := f.takeOut()
+		left, over := f.extractMoved()
 		if len(left) == 0 {
 			for r, upTo := range f.holds {
 				if f.keeps(r) {
@@ -135,8 +139,8 @@ func (f *forwarder) reroute() {
 					f.holds[r] = 0
 				}
 			}
-			f.strays = false
-			f.letGo()
+			f.mayReroute = false
+			f.releaseHolds()
 		}
 		f.mu.Unlock()
 		for _, a := range over {
@@ -151,35 +155,35 @@ func (f *forwarder) reroute() {
 	}
 }
 
-// takeOut takes out the messages that are for other nodes, and returns them with the answers
-// of which a stretch was taken apart. REQUIRES mu, and nobody writes.
-func (f *forwarder) takeOut() (left []leftover, over []*remoteAcks) {
-	chunks, waiting := f.chunks, f.awaited
-	f.chunks, f.awaited, f.octets, f.piece, f.offset = nil, nil, 0, 0, 0
-	var open *byte // the flags of the last message that stays, if more of its group was to follow
+// extractMoved removes and returns the messages that belong to other nodes. It rebuilds f.waiting, so
+// the caller must end one count on each of over. REQUIRES mu, with no write in progress.
+func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
+	chunks, waiting := f.chunks, f.waiting
+	f.chunks, f.waiting, f.bytes, f.chunk, f.offset = nil, nil, 0, 0, 0
+	var open *byte // flags of the last kept message, while its group is incomplete
 	for _, c := range chunks {
-		for b := c.octets; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
+		for b := c.bytes; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
 			one := b[4 : 4+binary.BigEndian.Uint32(b)]
 			number := binary.BigEndian.Uint64(one)
-			if number <= f.answered {
+			if number <= f.acked {
 				continue
 			}
 			for len(waiting) > 0 && waiting[0].to < number {
-				over = append(over, waiting[0].answers)
+				over = append(over, waiting[0].acks)
 				waiting = waiting[1:]
 			}
-			var who *awaited
+			var who *ackRange
 			if len(waiting) > 0 && waiting[0].from <= number {
 				w := waiting[0]
 				w.tag += number - w.from
 				w.from, w.to = number, number
 				who = &w
 			}
-			l, stays := f.part(one, number, who)
+			l, stays := f.split(one, number, who)
 			if len(l.queues) > 0 {
 				left = append(left, l)
 				if who != nil {
-					who.answers.left.Add(1)
+					who.acks.left.Add(1)
 				}
 			}
 			if stays != nil {
@@ -187,26 +191,26 @@ func (f *forwarder) takeOut() (left []leftover, over []*remoteAcks) {
 			}
 			if one[8]&forwardGroup == 0 {
 				if open != nil {
-					*open &^= forwardGroup // the end of the group may go elsewhere
+					*open &^= forwardGroup // the group's last message may have been rerouted
 				}
 				open = nil
 			}
 		}
 	}
 	for _, w := range waiting {
-		over = append(over, w.answers)
+		over = append(over, w.acks)
 	}
-	f.drop(f.answered) // which may make room
+	f.drop(f.acked) // wakes publishers if there is room now
 	f.forget(left)
 	return left, over
 }
 
-// part keeps a message for those of its queues that are still for the node, and returns it for the
-// others. stays are the flags of what it keeps, nil for nothing. REQUIRES mu.
-func (f *forwarder) part(one []byte, number uint64, who *awaited) (l leftover, stays *byte) {
+// split buffers a message again for the queues that stay with this node, and returns it for the other
+// queues. stays points to the flags of the buffered message, or is nil. REQUIRES mu.
+func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted, stays *byte) {
 	flags, n := one[8], int(binary.BigEndian.Uint16(one[9:]))
 	payload := one[forwardHead+8*n:]
-	l = leftover{number: number, who: who}
+	l = rerouted{number: number, waiter: who}
 	var kept []uint64
 	for ids := one[forwardHead : forwardHead+8*n]; len(ids) > 0; ids = ids[8:] {
 		id := binary.BigEndian.Uint64(ids)
@@ -217,62 +221,62 @@ func (f *forwarder) part(one []byte, number uint64, who *awaited) (l leftover, s
 		}
 	}
 	if number <= f.sent {
-		flags |= forwardAgain
+		flags |= forwardResent
 	}
 	if len(kept) > 0 {
 		at := f.append(number, flags, kept, payload)
-		stays = &f.chunks[len(f.chunks)-1].octets[at]
+		stays = &f.chunks[len(f.chunks)-1].bytes[at]
 		if who != nil {
 			f.waitFor(*who)
 		}
 	}
 	if len(l.queues) > 0 {
-		l.ttl, l.again, l.elsewhere = -1, flags&forwardAgain != 0, flags&forwardElsewhere != 0
+		l.ttl, l.redelivered, l.keptBySender = -1, flags&forwardResent != 0, flags&forwardKeptBySender != 0
 		l.take(payload)
 		l.takeTraits()
 	}
 	return l, stays
 }
 
-// publishAgain gives messages to their queues, wherever these are now, and has who waits for them
-// told when they are safe there.
-func (f *forwarder) publishAgain(left []leftover) {
-	t := f.b.borrow()
-	t.use = toBring
+// publishAgain publishes rerouted messages to their queues' current leaders, and completes their
+// waiters once they are stored there.
+func (f *forwarder) publishAgain(left []rerouted) {
+	t := f.b.acquire()
+	t.use = toForward
 	for i := range left {
 		t.add(&left[i].batchMessage, left[i].queues)
 	}
-	t.straight = true
-	t.tellQueues()
-	t.straight = false
+	t.bypassHolds = true
+	t.publishToQueues()
+	t.bypassHolds = false
 	refused := make([]bool, len(left))
 	logged := false
 	for i := range t.msgs {
 		refused[i] = t.msgs[i].refused
 		logged = logged || t.msgs[i].logged
 	}
-	answers, lsn := t.asked, store.LSN(0)
+	answers, lsn := t.acks, store.LSN(0)
 	if logged {
 		lsn = f.b.store.End()
 	}
-	t.outcomes()
+	t.reportOutcomes()
 	t.reset()
 	t.use = toPublish
-	f.b.giveBack(t)
+	f.b.release(t)
 	f.work.Go(func() {
 		f.b.awaitDurable(lsn)
-		known := answers == nil || f.b.awaitAnswers(answers)
+		known := answers == nil || f.b.awaitAcks(answers)
 		for i, l := range left {
-			if l.who == nil {
+			if l.waiter == nil {
 				continue
 			}
-			if refused[i] || !known || answers != nil && answers.turned(uint64(i)) {
-				l.who.refuse(l.number)
+			if refused[i] || !known || answers != nil && answers.wasRefused(uint64(i)) {
+				l.waiter.refuse(l.number)
 			}
 			if !known {
-				l.who.answers.absent.Store(true)
+				l.waiter.acks.unknown.Store(true)
 			}
-			l.who.answers.end(1)
+			l.waiter.acks.end(1)
 		}
 	})
 }

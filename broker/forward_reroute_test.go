@@ -16,16 +16,16 @@ func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
 	s := &forwarders{m: map[string]*forwarder{}}
 	f, r := &forwarder{b: nodes[0], node: nodes[1].id}, nodes[0].vhost("/").queue("q")
 	s.m[f.node] = f
-	r.via.Store(f)
+	r.forwarder.Store(f)
 	f.holds = map[*queueRef]uint64{r: 1}
 	s.move()
-	f.letGo()
-	if r.via.Load() != f {
+	f.releaseHolds()
+	if r.forwarder.Load() != f {
 		t.Error("the queue was let go of before its place had changed")
 	}
 	f.moving = false
-	f.letGo()
-	if r.via.Load() != nil {
+	f.releaseHolds()
+	if r.forwarder.Load() != nil {
 		t.Error("the queue is the node's again, and held")
 	}
 }
@@ -51,7 +51,7 @@ func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
 				s := &forwarders{b: nodes[0]}
 				f := s.to("the node that led it")
 				f.last, f.holds = 1, map[*queueRef]uint64{r: 1}
-				r.via.Store(f)
+				r.forwarder.Store(f)
 				s.move()
 				r.place.Store(&test.during)
 				go f.reroute()
@@ -61,7 +61,7 @@ func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
 				s.move()
 				r.place.Store(&test.now)
 				s.moved()
-				if r.via.Load() != nil {
+				if r.forwarder.Load() != nil {
 					t.Error("everything is with the queue's new leader, and the queue is held")
 				}
 				if n := f.latest(); n != 0 {
@@ -81,7 +81,7 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 	r := nodes[0].vhost("/").queue("q")
 	r.place.Store(&place{node: "the one that led it", led: true})
 	nodes[0].forwarders.hold(r)
-	if f := r.via.Load(); f == nil || f.node != "the one that led it" {
+	if f := r.forwarder.Load(); f == nil || f.node != "the one that led it" {
 		t.Error("messages for the new leader do not wait")
 	}
 }
@@ -94,7 +94,7 @@ func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 		for number := range f.last {
 			f.append(number+1, 0, []uint64{1}, payload[:len(payload)*int(number%2)])
 		}
-		if err := f.answer(answered, nil); err != nil {
+		if err := f.ack(answered, nil); err != nil {
 			t.Fatal(err)
 		}
 		f.rewind()
@@ -102,7 +102,7 @@ func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 		for _, b := range f.unsent() {
 			for ; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
 				next++
-				number, again := binary.BigEndian.Uint64(b[4:]), b[4+8]&forwardAgain != 0
+				number, again := binary.BigEndian.Uint64(b[4:]), b[4+8]&forwardResent != 0
 				if number != next || again != (number <= f.sent) {
 					t.Errorf("%d answered: message %d is sent, marked: %t; want %d", answered, number, again, next)
 				}
@@ -125,8 +125,8 @@ func TestStop_DoesNotWaitForOtherNodes(t *testing.T) {
 	}
 	q := b.queue("/", "q")
 	q.mu.Lock()
-	q.expects = true
-	q.shut()
+	q.awaitsForwarded = true
+	q.updateBarrier()
 	q.mu.Unlock()
 	stop(t, b)
 }

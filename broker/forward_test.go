@@ -28,10 +28,10 @@ func TestForward_ToVeryManyQueues(t *testing.T) {
 		t.Fatal(err)
 	}
 	const n = math.MaxUint16 + 2
-	w := nodes[0].borrow()
+	w := nodes[0].acquire()
 	w.add(&batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1},
 		slices.Repeat([]*queueRef{nodes[0].vhost("/").queue("q")}, n)) // one stands for all
-	nodes[0].giveBack(w)
+	nodes[0].release(w)
 	if ready, _ := nodes[1].queue("/", "q").counters(); ready != n {
 		t.Errorf("it came %d times, want %d", ready, n)
 	}
@@ -51,8 +51,8 @@ func TestForward_NobodyWaitsForWhatWentElsewhere(t *testing.T) {
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
 	handOver(t, nodes[0], nodes[1], "q")
 	want[amqp.BasicAck](k, 1)
-	nodes[0].cluster.Handle(serviceForward, nodes[0].takeForwarded)
-	eventually(t, "the old leader is past the message", func() bool { return nodes[1].forwarders.to(nodes[0].id).isAnswered(1) })
+	nodes[0].cluster.Handle(serviceForward, nodes[0].serveForward)
+	eventually(t, "the old leader is past the message", func() bool { return nodes[1].forwarders.to(nodes[0].id).isAcked(1) })
 	k.bye()
 }
 
@@ -71,9 +71,9 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 		header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{})
 		f.append(uint64(i+1), flags[i], []uint64{b.queue("/", "q").id}, env, header, fmt.Append(nil, i))
 	}
-	sent := f.chunks[0].octets
+	sent := f.chunks[0].bytes
 	for cut := range sent {
-		in := &intake{b: b, out: newAnswerer(b, nil), t: newBatch(b)}
+		in := &receiver{b: b, out: newAckWriter(b, nil), t: newBatch(b)}
 		if err := in.read(io.MultiReader(bytes.NewReader(sent[:cut]), bytes.NewReader(sent[cut:]))); !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
@@ -127,16 +127,16 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 // A ticket concerns the messages that it names, and not their neighbours of the same batch.
 func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	f, a := &forwarder{last: 19}, newRemoteAcks()
-	f.awaited = []awaited{{from: 10, to: 19, tag: 100, answers: a}}
-	s := new(answerer)
+	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
+	s := new(ackWriter)
 	ticket := s.postpone([]store.Range{{From: 8, To: 10}, {From: 14, To: 15}, {From: 19, To: 19}})
-	f.postpone(ticket, s.out[answerHead:])
-	if err := f.answer(19, nil); err != nil || a.over() {
-		t.Fatalf("error %v, over before its ticket: %t", err, a.over())
+	f.postpone(ticket, s.out[ackHead:])
+	if err := f.ack(19, nil); err != nil || a.complete() {
+		t.Fatalf("error %v, over before its ticket: %t", err, a.complete())
 	}
-	f.answerLate(ticket, false)
-	if got := slices.Sorted(maps.Keys(a.refused)); !a.over() || !slices.Equal(got, []uint64{100, 104, 105, 109}) {
-		t.Errorf("refused %v, over: %t", got, a.over())
+	f.lateAck(ticket, false)
+	if got := slices.Sorted(maps.Keys(a.refused)); !a.complete() || !slices.Equal(got, []uint64{100, 104, 105, 109}) {
+		t.Errorf("refused %v, over: %t", got, a.complete())
 	}
 }
 
@@ -205,14 +205,14 @@ func (d *delayedExchange) owes(n int) func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		due, ok := d.pending.Next()
-		return ok && d.pending.Len() == n && due > d.b.clock()+delayAway/2
+		return ok && d.pending.Len() == n && due > d.b.clock()+delayNodeDown/2
 	}
 }
 
 // now makes all that an exchange keeps back due.
 func (d *delayedExchange) now() {
 	d.b.delays.timers.set(&timer{run: func(*batch) {
-		for _, q := range d.debts.queues {
+		for _, q := range d.retries.queues {
 			q.at = 0
 		}
 		d.mu.Lock()
@@ -236,7 +236,7 @@ func (q *localQueue) hurry() (pause int64) {
 }
 
 // failing tries dead letters that wait, and tells whether that was in vain several times.
-func (q *localQueue) failing() bool { return q.hurry() >= 4*letterPause }
+func (q *localQueue) failing() bool { return q.hurry() >= 4*retryPause }
 
 // done is failing, but tells whether none waits any more.
 func (q *localQueue) done() bool { return q.hurry() == 0 }
@@ -292,7 +292,7 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 	k.publish(1, "", "q", persistent, d.body)
 	k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
 	<-sent
-	nodes[0].endWaits() // as after forwardPatience
+	nodes[0].endWaits() // as after forwardTimeout
 	if m := want[amqp.ChannelClose](k, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 		t.Errorf("%+v", m)
 	}

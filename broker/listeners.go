@@ -13,7 +13,7 @@ import (
 	"amqpd/protocol/amqp091"
 )
 
-// Listener is an address that the node listens on, for views.
+// Listener is an address that the node listens on, as shown in views.
 type Listener struct {
 	Protocol string // "amqp", "amqp/ssl", "http", "https", "http/prometheus", "clustering"
 	Host     string
@@ -29,8 +29,8 @@ func listenerProtocol(l net.Listener, p protocol.Protocol) string {
 	return p.Name
 }
 
-// Announce shows an address among the node's listeners: one on which something else than AMQP is served,
-// or one that Serve is about to get.
+// Announce adds an address to the node's list of listeners. It is for addresses that the broker does
+// not serve itself, or not yet.
 func (b *Broker) Announce(protocol string, a net.Addr) {
 	l := Listener{Protocol: protocol}
 	l.Host, l.Port = hostPort(a)
@@ -39,7 +39,7 @@ func (b *Broker) Announce(protocol string, a net.Addr) {
 	b.announced = append(b.announced, l)
 }
 
-// Listeners lists where the node listens, by protocol and port.
+// Listeners lists the node's listeners, sorted by protocol and port.
 func (b *Broker) Listeners() []Listener {
 	b.mu.Lock()
 	list := slices.Clone(b.announced)
@@ -58,7 +58,7 @@ func (b *Broker) Listeners() []Listener {
 	return slices.Compact(list)
 }
 
-// Withdraw takes back what Announce has shown of an address that is no longer served.
+// Withdraw removes an address that Announce added.
 func (b *Broker) Withdraw(a net.Addr) {
 	host, port := hostPort(a)
 	b.mu.Lock()
@@ -97,12 +97,11 @@ func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
 	}
 }
 
-// awaitRoom blocks while there are as many connections as fit beside the node's files:
-// the log must not find that they have taken all the descriptors there are. New
-// connections then wait in the system's queue.
+// awaitRoom blocks while connections use their whole share of the file descriptors, so that the store
+// never runs out. New connections wait in the listen backlog meanwhile.
 func (b *Broker) awaitRoom() {
 	for told := false; ; told = true {
-		most := socketsMost(descriptorLimit())
+		most := maxSockets(descriptorLimit())
 		b.mu.Lock()
 		full := !b.stopping && most > 0 && len(b.conns) >= most
 		b.mu.Unlock()
@@ -116,10 +115,10 @@ func (b *Broker) awaitRoom() {
 	}
 }
 
-// acceptPause lets file descriptors come free after a failed accept.
+// acceptPause is the wait for free file descriptors before the next accept.
 const acceptPause = 100 * time.Millisecond
 
-// start begins to serve one connection.
+// start lists a new connection and starts its reader.
 func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -132,7 +131,7 @@ func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
 	b.readers.Go(c.serve)
 }
 
-// forget takes an ended connection off the list.
+// forget removes a closed connection from the list.
 func (b *Broker) forget(c *conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

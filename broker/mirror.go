@@ -21,70 +21,71 @@ import (
 	"amqpd/store"
 )
 
-// serviceMirror is what a node connects to that has copies of queues to the one that leads them.
+// serviceMirror is the service on which a follower connects to the leader of its replicas.
 const serviceMirror = "mirror"
 
-// mirrors are the copies that this node has of queues that others lead, and its connections
-// for copies in both directions. It is what package link asks for on either end.
+// mirrors holds this node's replicas of queues that other nodes lead, and the replication links in
+// both directions. It implements link.Leads and link.Follows.
 type mirrors struct {
 	b       *Broker
 	in      mirror.Copies
-	numbers atomic.Uint64     // the last that mirror.Copies.Number gave out
-	known   map[uint64]uint64 // under which number the log had a queue that this node did not have yet, where that is not its ID; 0: its ID is used up. Guarded by Broker.definitions
+	numbers atomic.Uint64     // last store number issued by mirror.Copies.Number
+	known   map[uint64]uint64 // guarded by Broker.definitions: store number by queue ID, where the two differ; 0 means that a new one is needed
 
-	// timers has the leaders' deadlines. The broker's own timers may run what waits for copies.
-	timers  timers
-	senders [meta.MaxNodes + 1]atomic.Pointer[link.Sender] // by the number of the mirror's node
-	asks    worker                                         // what the cluster is asked for, and what follows from an answer
-	silent  [meta.MaxNodes + 1]atomic.Pointer[silence]     // by the number of a node that has not given a message
-	mends   worker                                         // other nodes are asked for damaged messages
+	// timers runs the leaders' deadlines. It is separate from Broker.timers, whose functions may wait
+	// for replicas.
+	timers   timers
+	senders  [meta.MaxNodes + 1]atomic.Pointer[link.Sender] // by the follower's node number
+	requests worker                                         // proposes changes of in-sync sets and leaders, and does other background work
+	backoff  [meta.MaxNodes + 1]atomic.Pointer[backoff]     // by node number; see askMessage
+	repairs  worker                                         // fetches damaged messages from other nodes
 
 	mu        sync.Mutex
-	copies    map[uint64]*follower             // guarded by mu: by queue
-	leaders   map[string]*leaderNode           // guarded by mu: by ID
-	inSync    map[uint64]meta.InSyncChange     // guarded by mu: to be asked for, by queue
-	moves     map[uint64]meta.LeadMove         // guarded by mu: the same
+	followers map[uint64]*follower             // guarded by mu: by queue ID
+	leaders   map[string]*leaderNode           // guarded by mu: by node ID
+	inSync    map[uint64]meta.InSyncChange     // guarded by mu: changes to propose, by queue ID
+	moves     map[uint64]meta.LeadMove         // guarded by mu: handovers to propose, by queue ID
 	stopped   bool                             // guarded by mu
 	receivers atomic.Pointer[[]*link.Receiver] // written under mu
 	work      sync.WaitGroup
 }
 
-// firstNumber is above all IDs of queues. What mirrors.numbers gives is above it.
+// firstNumber is above all queue IDs and below all numbers from mirrors.numbers.
 const firstNumber = 1 << 63
 
 func (m *mirrors) init(b *Broker) {
-	m.b, m.asks.b, m.mends.b = b, b, b
+	m.b, m.requests.b, m.repairs.b = b, b, b
 	m.timers.init(b)
 	m.known = map[uint64]uint64{}
-	m.copies, m.leaders = map[uint64]*follower{}, map[string]*leaderNode{}
+	m.followers, m.leaders = map[uint64]*follower{}, map[string]*leaderNode{}
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}
-	// The log never takes a number again, so they go on from one start to the next.
+	// The store never accepts a number twice, so start from the clock.
 	m.numbers.Store(firstNumber | uint64(time.Now().UnixMilli())<<20)
 	m.in = mirror.Copies{Number: func() uint64 { return m.numbers.Add(1) }, New: m.newCore}
 }
 
-// newCore makes the empty copy of a queue.
+// newCore returns an empty state machine for a replica.
 func (m *mirrors) newCore(id, number uint64) *queue.Queue {
 	r := m.b.queueByID(id)
-	if r == nil { // it was deleted a moment ago
+	if r == nil { // just deleted
 		return queue.New(number, true, policy.NewSettings(policy.Classic))
 	}
 	return r.newCore(number)
 }
 
-// newCore makes the state machine of a queue, empty, which the log knows under a number.
+// newCore returns an empty state machine for the queue, stored under the given number.
 func (r *queueRef) newCore(number uint64) *queue.Queue {
 	s, _ := r.settings()
 	core := queue.New(number, r.durable, s)
 	core.DeferLimits()
-	if r.vhost.b.cluster != nil { // it may get copies at any time
+	if r.vhost.b.cluster != nil { // it may get replicas at any time
 		core.KeepLetters()
 	}
 	return core
 }
 
-// knows takes a definition of the node's own that says under which number the log has a queue.
-func (m *mirrors) knows(key string, value []byte) error {
+// loadNumber loads a node-local definition that gives a queue's store number.
+func (m *mirrors) loadNumber(key string, value []byte) error {
 	id, number, ok := mirror.ParseNumber(key, value)
 	if !ok {
 		return fmt.Errorf("%w: %s", meta.ErrDecode, key)
@@ -93,20 +94,21 @@ func (m *mirrors) knows(key string, value []byte) error {
 	return nil
 }
 
-// recoverNumbers has no number come again that the log had in another life of the node.
+// recoverNumbers makes sure that no store number from an earlier run is used again.
 func (m *mirrors) recoverNumbers() {
 	dropped := m.b.store.Dropped()
-	for _, id := range dropped { // perhaps while the node was alone
+	for _, id := range dropped { // possibly dropped while this was a single node
 		if _, has := m.known[id]; !has {
 			m.known[id] = 0
 		}
 	}
-	for _, number := range slices.Concat(m.b.store.Found(), dropped) { // the clock may have been set back since
+	for _, number := range slices.Concat(m.b.store.Found(), dropped) { // the clock may have been set back
 		m.numbers.Store(max(m.numbers.Load(), number))
 	}
 }
 
-// number is under which the log knows a queue, or will from now on. REQUIRES definitions.
+// number returns a queue's store number, and assigns a new one if the old one was dropped. REQUIRES
+// definitions.
 func (m *mirrors) number(id uint64) uint64 {
 	n, other := m.known[id]
 	if !other {
@@ -136,13 +138,13 @@ func (m *mirrors) Unreadable(id, seq uint64, pos store.Pos, err error) (message 
 	if r == nil {
 		return nil, err
 	}
-	if message, err = r.mend(seq, pos, err); err != nil {
+	if message, err = r.repair(seq, pos, err); err != nil {
 		m.b.unreadable(err, slog.String("vhost", r.vhost.name), slog.String("queue", r.name), slog.Uint64("seq", seq))
 	}
 	return message, err
 }
 
-// serve brings the queues that this node leads to one that has copies of them.
+// serve replicates the queues that this node leads to one follower node.
 func (m *mirrors) serve(peer cluster.Peer, conn net.Conn) {
 	if !m.b.incoming.add(conn) {
 		return
@@ -157,11 +159,11 @@ func (m *mirrors) serve(peer cluster.Peer, conn net.Conn) {
 	m.senders[n.Number].Store(s)
 	err := s.Run()
 	m.senders[n.Number].CompareAndSwap(s, nil)
-	m.lost(n.Name, err)
+	m.logEnd(n.Name, err)
 }
 
-// hurry has sent at once what there is for copies on other nodes: somebody waits for that.
-func (m *mirrors) hurry() {
+// flush makes all senders write immediately, because a caller is waiting for the replicas.
+func (m *mirrors) flush() {
 	for i := range m.senders {
 		if s := m.senders[i].Load(); s != nil {
 			s.Hurry()
@@ -169,13 +171,13 @@ func (m *mirrors) hurry() {
 	}
 }
 
-func (m *mirrors) lost(node string, err error) {
+func (m *mirrors) logEnd(node string, err error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		m.b.log.Warn("connection for copies of queues ended", slog.String("node", node), slog.Any("error", err))
 	}
 }
 
-// placed lets mirrors join that knew a placement before this node did.
+// placed admits followers that learned of a placement before this node did.
 func (m *mirrors) placed(id uint64) {
 	for i := range m.senders {
 		if s := m.senders[i].Load(); s != nil {
@@ -184,10 +186,10 @@ func (m *mirrors) placed(id uint64) {
 	}
 }
 
-// forget forgets a queue that is deleted, but for its copy. REQUIRES definitions.
+// forget drops the records of a deleted queue. Its replica is left for drop. REQUIRES definitions.
 func (m *mirrors) forget(id uint64) {
 	m.clear(id)
-	if _, numbered := m.known[id]; numbered && m.copyOf(id) == nil {
+	if _, numbered := m.known[id]; numbered && m.followerOf(id) == nil {
 		m.b.store.WriteDefinitions([]store.Change{mirror.ForgetNumber(id)})
 	}
 	delete(m.known, id)
@@ -198,7 +200,7 @@ func (m *mirrors) forget(id uint64) {
 	}
 }
 
-// ask has the cluster decide what a leader asks for.
+// ask schedules the proposal of the in-sync changes and handovers that a leader requests.
 func (m *mirrors) ask(fx *mirror.Effects) {
 	m.mu.Lock()
 	first := len(m.inSync)+len(m.moves) == 0
@@ -210,45 +212,46 @@ func (m *mirrors) ask(fx *mirror.Effects) {
 	}
 	m.mu.Unlock()
 	if first {
-		m.asks.add(m.propose)
+		m.requests.add(m.propose)
 	}
 }
 
-// propose asks for all that leaders want by now. Without a decision they ask again.
+// propose commits all requested changes. If that fails, the leaders request them again.
 func (m *mirrors) propose(t *batch) {
 	m.mu.Lock()
 	inSync, moves := slices.Collect(maps.Values(m.inSync)), slices.Collect(maps.Values(m.moves))
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}
 	m.mu.Unlock()
 	var commands []meta.Command
-	for some := range slices.Chunk(inSync, atOnce) {
+	for some := range slices.Chunk(inSync, commandsPerProposal) {
 		commands = append(commands, meta.SetInSync{Changes: some})
 	}
-	for some := range slices.Chunk(moves, atOnce) {
+	for some := range slices.Chunk(moves, commandsPerProposal) {
 		commands = append(commands, meta.MoveLead{Moves: some})
 	}
 	for _, c := range commands {
 		if _, err := m.b.propose(t, c, nil); err != nil {
-			return // nobody decides now
+			return // the cluster cannot commit now
 		}
 	}
 }
 
-// start begins to follow the leaders of what was recovered. REQUIRES Broker.definitions.
+// start connects the recovered replicas to their leaders and begins to scan them for damage. REQUIRES
+// Broker.definitions.
 func (m *mirrors) start() {
 	m.timers.start()
 	m.mu.Lock()
-	all := maps.Clone(m.copies)
+	all := maps.Clone(m.followers)
 	m.mu.Unlock()
 	for id, c := range all {
 		if p, placed := m.b.state.View().Placement(id); placed {
 			m.follow(c, p)
 		}
 	}
-	m.work.Go(func() { m.lookThrough(slices.Sorted(maps.Keys(all))) })
+	m.work.Go(func() { m.scanReplicas(slices.Sorted(maps.Keys(all))) })
 }
 
-// stop ends all connections for copies, and what is done for them.
+// stop closes the links to leaders and ends the background work.
 func (m *mirrors) stop() {
 	m.mu.Lock()
 	m.stopped = true
@@ -257,7 +260,7 @@ func (m *mirrors) stop() {
 	}
 	m.mu.Unlock()
 	m.work.Wait()
-	m.mends.stop()
+	m.repairs.stop()
 	m.timers.stop()
-	m.asks.stop()
+	m.requests.stop()
 }

@@ -14,34 +14,34 @@ import (
 	"amqpd/store"
 )
 
-// This node follows the leaders of the queues that it has copies of, on one connection to each node
-// that leads some:
+// A node follows its replicas' leaders over one connection per leader node:
 //
-//	relocate ─► mirrors.follow ─► leaderNode.run ═══► mirrors.serve on the other node
-//	                               └► link.Receiver ─► follower.copy ─► log
+//	relocate ─► mirrors.follow ─► leaderNode.run ═══► mirrors.serve on the leader
+//	                               └► link.Receiver ─► follower.copy ─► store
 
-// follower is the copy of a queue that another node leads. Its lock comes where a queue's does.
+// follower is the local replica of a queue that another node leads. Its mutex has the same place in
+// the lock order as a queue's.
 type follower struct {
 	mu    sync.Mutex
-	copy  *mirror.Copy    // guarded by mu; nil: it leads by now, or was given up
-	at    *meta.Placement // guarded by mu: what it follows
-	via   *link.Receiver  // guarded by mu: on which it follows; nil: it does not yet
-	epoch uint32          // guarded by mu: which it follows on that
+	copy  *mirror.Copy    // guarded by mu; nil after promotion or deletion
+	at    *meta.Placement // guarded by mu: the placement that it follows
+	via   *link.Receiver  // guarded by mu: the link that it follows on, or nil
+	epoch uint32          // guarded by mu: the epoch that it joined on that link
 }
 
-// leaderNode is another node as the leader of queues that have copies here.
+// leaderNode is another node that leads queues with replicas on this node.
 type leaderNode struct {
 	m    *mirrors
 	id   string
-	conn atomic.Pointer[link.Receiver] // nil: not connected
+	conn atomic.Pointer[link.Receiver] // nil while disconnected
 }
 
-// mirrorPause is how long a node waits before it connects again to one that leads queues.
+// mirrorPause is the pause before a follower reconnects to a leader node.
 const mirrorPause = 100 * time.Millisecond
 
 // Copy implements link.Follows.
 func (m *mirrors) Copy(id uint64, f func(*mirror.Copy)) bool {
-	c := m.copyOf(id)
+	c := m.followerOf(id)
 	if c == nil {
 		return false
 	}
@@ -56,9 +56,9 @@ func (m *mirrors) Copy(id uint64, f func(*mirror.Copy)) bool {
 	return true
 }
 
-// Deleted implements link.Follows. The queue's placement may want a copy here again.
+// Deleted implements link.Follows. It checks the placement again, which may call for a new replica.
 func (m *mirrors) Deleted(id uint64) {
-	m.asks.add(func(t *batch) {
+	m.requests.add(func(t *batch) {
 		m.b.definitions.Lock()
 		defer m.b.definitions.Unlock()
 		if r := m.b.queueByID(id); r != nil {
@@ -67,31 +67,30 @@ func (m *mirrors) Deleted(id uint64) {
 	})
 }
 
-// clear forgets the copy of a queue if that was given up. The next one needs another number: what is logged
-// under the old one is lost. REQUIRES definitions.
+// clear forgets a replica that was deleted. A new replica needs a new store number, because the store
+// has dropped the old one. REQUIRES definitions.
 func (m *mirrors) clear(id uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.copies[id]
+	c := m.followers[id]
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.copy == nil {
-		delete(m.copies, id)
+		delete(m.followers, id)
 		m.known[id] = 0
 	}
 }
 
-func (m *mirrors) copyOf(id uint64) *follower {
+func (m *mirrors) followerOf(id uint64) *follower {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.copies[id]
+	return m.followers[id]
 }
 
-// follow has a copy follow the node that leads the queue, when and as long as that can be
-// reached.
+// follow makes a replica follow the leader in p, whenever that node is reachable.
 func (m *mirrors) follow(c *follower, p *meta.Placement) {
 	c.mu.Lock()
 	c.at = p
@@ -113,8 +112,8 @@ func (m *mirrors) follow(c *follower, p *meta.Placement) {
 	}
 }
 
-// join has a copy follow on a connection to a node, if that leads the queue and the copy does
-// not follow yet.
+// join subscribes a replica on the link to a node, if that node leads the queue and the replica has
+// not joined this epoch yet.
 func (c *follower) join(r *link.Receiver, node uint8) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,14 +124,14 @@ func (c *follower) join(r *link.Receiver, node uint8) {
 	r.Follow(c.copy, c.at)
 }
 
-// run keeps a connection to the node as long as it leads something that has a copy here.
+// run keeps a connection to the node for as long as it leads a queue with a replica here.
 func (l *leaderNode) run() {
 	m := l.m
 	for l.wanted() {
 		conn, err := l.dial()
 		if err == nil {
 			err = l.serve(conn)
-			m.lost(m.b.nodeNamed(l.id), err)
+			m.logEnd(m.b.nodeName(l.id), err)
 		}
 		time.Sleep(mirrorPause)
 	}
@@ -144,15 +143,15 @@ func (l *leaderNode) dial() (net.Conn, error) {
 	return l.m.b.cluster.Dial(ctx, l.id, serviceMirror)
 }
 
-// wanted tells whether the node leads something that has a copy here. If not, the next one that
-// it leads begins anew.
+// wanted reports whether the node leads a queue with a replica here. If not, it unlists the node, so
+// that the next follow starts a new goroutine.
 func (l *leaderNode) wanted() bool {
 	m := l.m
 	n, ok := m.b.state.View().Node(l.id)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ok && !m.stopped {
-		for _, c := range m.copies {
+		for _, c := range m.followers {
 			c.mu.Lock()
 			led := c.at != nil && c.at.Leader == n.Number
 			c.mu.Unlock()
@@ -165,7 +164,7 @@ func (l *leaderNode) wanted() bool {
 	return false
 }
 
-// serve has all copies follow on a new connection until it ends.
+// serve subscribes the node's replicas on a new connection, and runs until it ends.
 func (l *leaderNode) serve(conn net.Conn) error {
 	m := l.m
 	r := link.NewReceiver(conn, m.b.store, &m.in, m)
@@ -175,8 +174,8 @@ func (l *leaderNode) serve(conn net.Conn) error {
 	l.conn.Store(r)
 	if n, ok := m.b.state.View().Node(l.id); ok {
 		m.mu.Lock()
-		all := make([]*follower, 0, len(m.copies))
-		for _, c := range m.copies {
+		all := make([]*follower, 0, len(m.followers))
+		for _, c := range m.followers {
 			all = append(all, c)
 		}
 		m.mu.Unlock()
@@ -190,7 +189,7 @@ func (l *leaderNode) serve(conn net.Conn) error {
 	return err
 }
 
-// admit lists a receiver; false: the broker stops.
+// admit registers a receiver. It returns false if the broker is stopping.
 func (m *mirrors) admit(r *link.Receiver) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -207,7 +206,7 @@ func (m *mirrors) dismiss(r *link.Receiver) {
 	m.receivers.Store(new(slices.DeleteFunc(slices.Clone(m.list()), func(other *link.Receiver) bool { return other == r })))
 }
 
-// list are the receivers there are. REQUIRES mu.
+// list returns the current receivers. REQUIRES mu.
 func (m *mirrors) list() []*link.Receiver {
 	if list := m.receivers.Load(); list != nil {
 		return *list
@@ -215,7 +214,8 @@ func (m *mirrors) list() []*link.Receiver {
 	return nil
 }
 
-// durable is told how far the log is on disk: who leads is waiting for that.
+// durable tells the receivers that the store has synced, so that they can acknowledge to their
+// leaders.
 func (m *mirrors) durable() {
 	if list := m.receivers.Load(); list != nil {
 		for _, r := range *list {
@@ -224,9 +224,9 @@ func (m *mirrors) durable() {
 	}
 }
 
-// recoverCopy takes over what the log kept of a queue that another node leads, if this one is to
-// have a copy or has something. REQUIRES definitions.
-func (m *mirrors) recoverCopy(r *queueRef, p *recovering) {
+// recoverReplica restores the replica of a queue that another node leads, if the placement assigns one
+// to this node or the store has messages for it. REQUIRES definitions.
+func (m *mirrors) recoverReplica(r *queueRef, p *recoveryProgress) {
 	at, placed := m.b.state.View().Placement(r.id)
 	if !placed {
 		return
@@ -234,32 +234,32 @@ func (m *mirrors) recoverCopy(r *queueRef, p *recovering) {
 	c := &mirror.Copy{Queue: r.id, Number: m.number(r.id)}
 	c.Core = r.newCore(c.Number)
 	c.Horizon = r.restoreCore(c.Core, p)
-	if !m.mine(at) && c.Core.Ready() == 0 {
+	if !m.hasReplica(at) && c.Core.Ready() == 0 {
 		return
 	}
 	m.add(c)
 }
 
-// mine tells whether this node is to have a copy, or may not lose the one that it has.
-func (m *mirrors) mine(p *meta.Placement) bool {
+// hasReplica reports whether the placement lists this node as a target or as in sync.
+func (m *mirrors) hasReplica(p *meta.Placement) bool {
 	n, ok := m.b.state.View().Node(m.b.id)
 	return ok && (p.InSync | p.Target).Has(n.Number)
 }
 
-// add notes a copy that this node has from now on.
+// add registers a replica.
 func (m *mirrors) add(c *mirror.Copy) *follower {
 	k := &follower{copy: c}
 	m.mu.Lock()
-	m.copies[c.Queue] = k
+	m.followers[c.Queue] = k
 	m.mu.Unlock()
 	return k
 }
 
-// drop gives up the copy of a queue that is deleted.
+// drop deletes the replica of a deleted queue.
 func (m *mirrors) drop(id uint64) {
 	m.mu.Lock()
-	c := m.copies[id]
-	delete(m.copies, id)
+	c := m.followers[id]
+	delete(m.followers, id)
 	m.mu.Unlock()
 	if c == nil {
 		return
@@ -273,11 +273,11 @@ func (m *mirrors) drop(id uint64) {
 	}
 }
 
-// take gives the copy of a queue to who leads it from now on, nil if there is none.
+// take removes a replica for promotion to leader. It returns nil if there is none.
 func (m *mirrors) take(id uint64) *mirror.Copy {
 	m.mu.Lock()
-	k := m.copies[id]
-	delete(m.copies, id)
+	k := m.followers[id]
+	delete(m.followers, id)
 	m.mu.Unlock()
 	if k == nil {
 		return nil

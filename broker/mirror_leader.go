@@ -7,46 +7,47 @@ import (
 	"amqpd/queue"
 )
 
-// A queue with copies on other nodes has a mirror.Leader beside it, which knows how far each copy
-// is, and who waits for that. batch.perform tells it what was done, and does what it
-// asks for. Answers to clients wait for the copies as they wait for the log:
+// A replicated queue has a mirror.Leader, which tracks the progress of each replica and the waiters
+// for it. batch.perform reports each operation to the leader and carries out its effects. Confirms
+// wait for replicas in the same way as for the store:
 //
-//	batch.perform ─► log ─► Leader.Performed ─► Sender ═══► copy
-//	confirmRun.remote ◄─ copyWait ◄─ batch.finish ◄─ Leader.Synced ◄═══┘
+//	batch.perform ─► store ─► Leader.Performed ─► Sender ═══► replica
+//	confirmRun.remote ◄─ replicaWait ◄─ batch.finish ◄─ Leader.Synced ◄═══┘
 
-// copyWait is somebody who waits for the copies of a queue: a batch with what it has published
-// there, or a goroutine that blocks.
-type copyWait struct {
-	answers *remoteAcks
-	msgs    []awaited // what is refused if nobody will ever know
+// replicaWait is a waiter for a queue's replicas: the publishes of one batch, or a blocked goroutine.
+type replicaWait struct {
+	acks *remoteAcks
+	msgs []ackRange // messages to nack if the wait fails
 }
 
-// refuse answers that nobody knows: another node leads the queue now, or too many are away.
-func (w *copyWait) refuse() {
+// refuse fails the wait with an unknown outcome, because the leader changed or too many replicas are
+// down.
+func (w *replicaWait) refuse() {
 	for _, m := range w.msgs {
 		m.giveUp()
 	}
-	w.answers.absent.Store(true)
+	w.acks.unknown.Store(true)
 }
 
-// awaitCopies has the confirms of what was just published to q wait for its copies. REQUIRES q.mu.
-func (t *batch) awaitCopies(q *localQueue, first int32) {
-	if t.intake != nil {
-		t.intake.awaitCopies(q, first)
+// awaitReplicas makes the confirms for the messages just published to q wait for its replicas.
+// REQUIRES q.mu.
+func (t *batch) awaitReplicas(q *localQueue, first int32) {
+	if t.receiver != nil {
+		t.receiver.awaitReplicas(q, first)
 		return
 	}
-	w := &copyWait{answers: t.answersOf()}
+	w := &replicaWait{acks: t.remoteAcks()}
 	if !q.leader.AwaitPublished(t.now, w) {
 		return
 	}
-	w.answers.left.Add(1)
+	w.acks.left.Add(1)
 	for i := first; i >= 0; i = t.links[i].next {
 		n := uint64(t.links[i].msg)
 		m := &t.msgs[n]
-		m.remote = w.answers
+		m.remote = w.acks
 		tag, ch := n, m.ch
 		if m.tag != 0 {
-			tag, w.answers.c = m.tag, ch.c
+			tag, w.acks.c = m.tag, ch.c
 		} else {
 			ch = nil
 		}
@@ -54,13 +55,13 @@ func (t *batch) awaitCopies(q *localQueue, first int32) {
 			w.msgs[k].to = tag
 			continue
 		}
-		w.msgs = append(w.msgs, awaited{from: tag, to: tag, ch: ch, tag: tag, answers: w.answers})
+		w.msgs = append(w.msgs, ackRange{from: tag, to: tag, ch: ch, tag: tag, acks: w.acks})
 	}
 	q.armLeader(t.now)
 }
 
-// publishLate publishes a message that was taken for one that need not go to the log: the queue got
-// copies a moment ago. REQUIRES q.mu.
+// publishLate publishes a message that was batched as transient just before the queue got replicas. It
+// stores its own durable copy. REQUIRES q.mu.
 func (q *localQueue) publishLate(t *batch, m *batchMessage) {
 	own := *m
 	own.durable, own.pos, own.spare, own.shared = true, 0, false, false
@@ -71,11 +72,11 @@ func (q *localQueue) publishLate(t *batch, m *batchMessage) {
 	}
 }
 
-// replicate tells the leader of q what was done, and goes on as long as that lets more happen.
-// REQUIRES q.mu.
+// replicate reports the effects of an operation to q's leader, and repeats while that causes further
+// effects. REQUIRES q.mu.
 func (t *batch) replicate(q *localQueue) {
 	for {
-		q.leader.Performed(t.now, &t.fx, &t.told)
+		q.leader.Performed(t.now, &t.fx, &t.leaderFx)
 		t.fx.Reset()
 		t.enactLeader(q)
 		q.leader.Apply(t.now, &t.fx)
@@ -87,11 +88,11 @@ func (t *batch) replicate(q *localQueue) {
 	q.armLeader(t.now)
 }
 
-// enactLeader does what the leader of q asks for, as enact does for the queue. REQUIRES q.mu.
+// enactLeader carries out the effects of q's leader, as enact does for the queue. REQUIRES q.mu.
 func (t *batch) enactLeader(q *localQueue) {
-	fx := &t.told
+	fx := &t.leaderFx
 	for _, w := range fx.Done {
-		t.answered = append(t.answered, w.(*copyWait).answers)
+		t.acked = append(t.acked, w.(*replicaWait).acks)
 	}
 	if fx.Horizon != 0 {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: fx.Horizon})
@@ -105,20 +106,20 @@ func (t *batch) enactLeader(q *localQueue) {
 		t.b.mirrors.ask(fx)
 	}
 	fx.Reset()
-	q.shut()
+	q.updateBarrier()
 }
 
-// withLeader calls f with the leader of q, and does what follows. Dead letters that come of it
-// are published by another goroutine, because copies may wait for this one.
+// withLeader calls f with q's leader and carries out the effects. Resulting dead letters are postponed
+// to another goroutine, because replication may be waiting for this one.
 func (q *localQueue) withLeader(f func(now int64, l *mirror.Leader, fx *mirror.Effects)) (led bool) {
-	t := q.b.borrow()
-	defer q.b.giveBack(t)
+	t := q.b.acquire()
+	defer q.b.release(t)
 	q.mu.Lock()
 	if q.leader == nil && !q.gone {
 		q.startLeader(t)
 	}
-	if led = q.leader != nil; led { // else it is deleted
-		f(t.now, q.leader, &t.told)
+	if led = q.leader != nil; led { // otherwise the queue is gone
+		f(t.now, q.leader, &t.leaderFx)
 		t.enactLeader(q)
 		q.leader.Apply(t.now, &t.fx)
 		t.perform(q)
@@ -128,7 +129,7 @@ func (q *localQueue) withLeader(f func(now int64, l *mirror.Leader, fx *mirror.E
 	return led
 }
 
-// armLeader sets the timer for what the leader has to do at some time. REQUIRES q.mu.
+// armLeader sets the timer for the leader's next deadline. REQUIRES q.mu.
 func (q *localQueue) armLeader(now int64) {
 	at := q.leader.Deadline()
 	if at == 0 || q.leaderArmed != 0 && q.leaderArmed <= at {
@@ -138,66 +139,67 @@ func (q *localQueue) armLeader(now int64) {
 	q.b.mirrors.timers.set(&q.leaderTimer, q.leaderArmed)
 }
 
-// tickLeader runs at the time that armLeader has set.
+// tickLeader is the function of the leader's timer.
 func (q *localQueue) tickLeader(*batch) {
 	q.mu.Lock()
 	q.leaderArmed = 0
 	q.mu.Unlock()
 	q.withLeader(func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 		l.Tick(now, fx)
-		giveUp(l.Overdue(now-forwardPatience.Milliseconds()), fx)
+		giveUp(l.Overdue(now-forwardTimeout.Milliseconds()), fx)
 	})
 }
 
-// giveUp ends waits for copies with a refusal.
+// giveUp fails the given waits for replicas.
 func giveUp(waits []mirror.Waiter, fx *mirror.Effects) {
 	for _, w := range waits {
-		w.(*copyWait).refuse()
+		w.(*replicaWait).refuse()
 	}
 	fx.Done = append(fx.Done, waits...)
 }
 
-// awaitChanges returns when the copies know what is settled by now, or false if nobody will ever know or it
-// takes too long.
+// awaitChanges waits until the replicas have all settlements so far. It returns false on a timeout or
+// a change of leader.
 func (q *localQueue) awaitChanges(t *batch) bool {
-	w := &copyWait{answers: newRemoteAcks()}
+	w := &replicaWait{acks: newRemoteAcks()}
 	q.mu.Lock()
 	waits := q.leader != nil && !q.gone && q.leader.AwaitChanges(t.now, w)
 	if waits {
-		t.b.mirrors.hurry()
+		t.b.mirrors.flush()
 		q.armLeader(t.now)
 	}
 	q.mu.Unlock()
-	return !waits || t.b.awaitAnswers(w.answers)
+	return !waits || t.b.awaitAcks(w.acks)
 }
 
-// horizonPatience is how long it is waited at a time until the copies know that messages leave the queue.
-const horizonPatience = time.Second
+// horizonTimeout limits one wait for the replicas to learn that messages are leaving the queue.
+const horizonTimeout = time.Second
 
-// awaitHorizon gives mu back, and waits a little for the copies to know what the leader has announced.
-// REQUIRES mu and a leader.
+// awaitHorizon unlocks mu and waits up to horizonTimeout for the replicas to receive the leader's
+// delivery horizon. REQUIRES mu and a leader.
 func (q *localQueue) awaitHorizon(t *batch) {
-	w := &copyWait{answers: newRemoteAcks()}
+	w := &replicaWait{acks: newRemoteAcks()}
 	waits := q.leader.AwaitChanges(t.now, w)
 	q.armLeader(t.now)
 	q.mu.Unlock()
 	if !waits {
 		return
 	}
-	t.b.mirrors.hurry()
-	late := time.NewTimer(horizonPatience)
+	t.b.mirrors.flush()
+	late := time.NewTimer(horizonTimeout)
 	defer late.Stop()
 	select {
-	case <-w.answers.done:
+	case <-w.acks.done:
 	case <-late.C:
 	case <-q.b.ending.Done():
 	}
 }
 
-// departs returns when the copies know that entries up to a number may be in other queues: whoever leads
-// next marks them when they go there again. false: they may not know it, and so these are to be marked now.
-func (q *localQueue) departs(t *batch, last uint64) (known bool) {
-	if last == 0 || !q.copied.Load() { // 0: it was refused, and no copy has it
+// announceDeparture waits until the replicas know that entries up to last may reach other queues, so
+// that a later leader flags them if it sends them again. If it returns false, the replicas may not
+// know, and the caller must flag the messages now.
+func (q *localQueue) announceDeparture(t *batch, last uint64) (known bool) {
+	if last == 0 || !q.replicated.Load() { // 0 is a rejected publish, which no replica has
 		return true
 	}
 	q.mu.Lock()
@@ -210,14 +212,14 @@ func (q *localQueue) departs(t *batch, last uint64) (known bool) {
 	return known && !t.b.isolated()
 }
 
-// getHeld takes one message for basic.get from a queue that has some, which the copies have
-// to know of first. REQUIRES q.mu, which is given back meanwhile.
+// getHeld takes a message for basic.get when the ready messages are beyond the delivery horizon that
+// the replicas know. REQUIRES q.mu, which it releases while it waits.
 func (q *localQueue) getHeld(t *batch, noAck bool) (d queue.Delivery, ok bool) {
 	for q.leader != nil && q.core.Held() && q.b.ending.Err() == nil {
-		q.leader.Get(t.now, &t.told)
+		q.leader.Get(t.now, &t.leaderFx)
 		t.perform(q)
 		q.awaitHorizon(t)
-		q.lockFor(toTouch) // nothing is delivered while the lead moves
+		q.lockFor(toTouch) // nothing is delivered during a handover
 		t.tick()
 		if q.gone {
 			return d, false

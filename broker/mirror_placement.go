@@ -13,13 +13,13 @@ import (
 	"amqpd/store"
 )
 
-// Where the queues of a cluster are. Placements (cluster/meta) say which node leads a queue and
-// which ones have a copy; here this node becomes that:
+// A placement (see cluster/meta) says which node leads a queue and which nodes have replicas. This
+// file moves the local node between its three roles:
 //
-//	not here ◄──► follower ◄──► localQueue
-//	    Part.Delete      lead, depose
+//	no replica ◄──► follower ◄──► localQueue
+//	     Part.Delete     becomeLeader, depose
 
-// locate notes where a queue is, and tells whether it is here.
+// locate updates r from its placement and reports whether this node serves the queue.
 func (b *Broker) locate(r *queueRef) (here bool) {
 	if b.cluster == nil {
 		return true
@@ -31,13 +31,13 @@ func (b *Broker) locate(r *queueRef) (here bool) {
 	}
 	r.place.Store(&place{node: n.ID, led: led})
 	p, _ := view.Placement(r.id)
-	r.copied.Store((p.InSync | p.Target).Len() > 1)
-	// Any node with a copy may lead next. So nobody serves a queue without a leader,
-	// unless this node alone has it.
+	r.replicated.Store((p.InSync | p.Target).Len() > 1)
+	// Any node with a replica may become the next leader. So a queue without a leader is served only
+	// if this node has its only replica.
 	return n.ID == b.id && (led || p.InSync.Len() == 1)
 }
 
-// relocateAll follows placements that have changed. REQUIRES definitions.
+// relocateAll applies changed placements. REQUIRES definitions.
 func (b *Broker) relocateAll(t *batch, placed []*meta.Placement) {
 	if len(placed) == 0 {
 		return
@@ -56,7 +56,7 @@ func (b *Broker) relocateAll(t *batch, placed []*meta.Placement) {
 	b.forwarders.moved()
 }
 
-// relocate has a queue be led from here, or followed, as its placement says. REQUIRES
+// relocate makes this node the leader or a follower of a queue, as its placement says. REQUIRES
 // definitions.
 func (b *Broker) relocate(t *batch, r *queueRef) {
 	p, placed := b.state.View().Placement(r.id)
@@ -67,24 +67,24 @@ func (b *Broker) relocate(t *batch, r *queueRef) {
 	here, q := b.locate(r), r.here()
 	switch {
 	case here && q == nil:
-		b.lead(t, r)
+		b.becomeLeader(t, r)
 	case here:
 		q.placed(t, p)
 	case q != nil:
 		q.depose(t)
 		fallthrough
 	default:
-		b.follows(r, p)
+		b.becomeFollower(r, p)
 	}
 	b.mirrors.placed(r.id)
 }
 
-// follows has this node follow the leader of a queue if it is to have a copy, or has one.
-// REQUIRES definitions.
-func (b *Broker) follows(r *queueRef, p *meta.Placement) {
-	c := b.mirrors.copyOf(r.id)
+// becomeFollower follows the queue's leader if this node has a replica or should have one. REQUIRES
+// definitions.
+func (b *Broker) becomeFollower(r *queueRef, p *meta.Placement) {
+	c := b.mirrors.followerOf(r.id)
 	if c == nil {
-		if !b.mirrors.mine(p) {
+		if !b.mirrors.hasReplica(p) {
 			return
 		}
 		number := b.mirrors.number(r.id)
@@ -93,23 +93,23 @@ func (b *Broker) follows(r *queueRef, p *meta.Placement) {
 	b.mirrors.follow(c, p)
 }
 
-// lead makes the copy of a queue that is here the queue. REQUIRES definitions.
-func (b *Broker) lead(t *batch, r *queueRef) {
+// becomeLeader promotes the local replica to the queue itself. REQUIRES definitions.
+func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	var core *queue.Queue
 	var took uint64
 	if c := b.mirrors.take(r.id); c != nil {
 		core, took = c.Core, c.Horizon
-	} else { // it was given up, which says that another node had everything
+	} else { // the replica was deleted, which means that another node had all messages
 		core = r.newCore(b.mirrors.number(r.id))
 	}
-	f := r.found.Load()
+	f := r.policies.Load()
 	q := newLocalQueue(r, core)
-	q.took, q.older, q.expects = took, core.NextSeq(), r.via.Load() != nil
+	q.deliveredBefore, q.inheritedBefore, q.awaitsForwarded = took, core.NextSeq(), r.forwarder.Load() != nil
 	q.mu.Lock()
-	var before QueueCounts // when this node led it the last time
+	var before QueueCounts // counts from this node's last term as leader
 	q.countsLocked(&before)
-	before = before.past()
-	q.noted = &before
+	before = before.cumulative()
+	q.reported = &before
 	q.startLeader(t)
 	s, _ := settingsOf(r.def.Load(), f)
 	core.Touch(t.now)
@@ -117,14 +117,14 @@ func (b *Broker) lead(t *batch, r *queueRef) {
 	t.perform(q)
 	q.mu.Unlock()
 	r.local.Store(q)
-	if r.found.Load() != f { // who found that has not seen the queue here
+	if r.policies.Load() != f { // applyPolicies ran before the queue was published in r.local
 		q.configure(t)
 	}
 	r.vhost.epoch.Add(1)
 }
 
-// startLeader begins to keep copies on other nodes up to date. REQUIRES mu, and definitions or that the queue has
-// been here.
+// startLeader begins to replicate the queue. REQUIRES mu, and either definitions or that the queue is
+// already local.
 func (q *localQueue) startLeader(t *batch) {
 	view := q.b.state.View()
 	p, placed := view.Placement(q.id)
@@ -132,33 +132,34 @@ func (q *localQueue) startLeader(t *batch) {
 	if !placed || !known {
 		return
 	}
-	q.leader = mirror.Lead(q.core, self.Number, p, q.took)
+	q.leader = mirror.Lead(q.core, self.Number, p, q.deliveredBefore)
 	q.setSync(t)
-	q.leader.Placed(t.now, p, &t.told)
+	q.leader.Placed(t.now, p, &t.leaderFx)
 	t.enactLeader(q)
 }
 
-// placed takes a newer placement of a queue that is led from here.
+// placed applies a new placement to a queue that this node leads.
 func (q *localQueue) placed(t *batch, p *meta.Placement) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case q.gone, q.leader == nil && (p.InSync|p.Target).Len() == 1 && q.core.NextSeq() < mirror.FirstNumber(1):
-		return // and it never had copies, whose numbers must not come again
+		return // it has never had replicas, so there are no sequence numbers to avoid
 	case q.leader == nil:
 		q.startLeader(t)
 	default:
-		if q.leader.Steered() { // perhaps until now, because the policy is another one
+		if q.leader.Steered() { // the policy may have changed
 			q.setSync(t)
 		}
-		q.leader.Placed(t.now, p, &t.told)
+		q.leader.Placed(t.now, p, &t.leaderFx)
 		t.enactLeader(q)
 	}
 	q.leader.Apply(t.now, &t.fx)
 	t.perform(q)
 }
 
-// depose makes the queue a copy, because another node is to lead it. REQUIRES definitions.
+// depose turns the queue into a replica, because another node takes over as leader. REQUIRES
+// definitions.
 func (q *localQueue) depose(t *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -167,15 +168,15 @@ func (q *localQueue) depose(t *batch) {
 	if q.leader != nil {
 		horizon = q.leader.Horizon()
 		for _, w := range q.leader.Abandon() {
-			w := w.(*copyWait)
+			w := w.(*replicaWait)
 			w.refuse()
-			t.answered = append(t.answered, w.answers)
+			t.acked = append(t.acked, w.acks)
 		}
 		q.leader = nil
 	}
-	q.shut()
-	q.dropLetters(t)
-	q.dropMending()
+	q.updateBarrier()
+	q.dropDeadLetters(t)
+	q.dropRepairs()
 	q.core.Follow(&t.fx)
 	q.dropTransient(t)
 	consumers := t.fx.Cancelled
@@ -184,7 +185,7 @@ func (q *localQueue) depose(t *batch) {
 	}
 	t.released = append(t.released, t.fx.Release...)
 	t.fx.Reset()
-	q.noteLocked()
+	q.reportLocked()
 	q.b.changes.forget(q)
 	q.b.timers.cancel(&q.timer)
 	q.b.mirrors.timers.cancel(&q.leaderTimer)
@@ -193,23 +194,22 @@ func (q *localQueue) depose(t *batch) {
 	q.b.mirrors.add(&mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon})
 }
 
-// deposed tells whether another node got the lead. An operation that found the queue gone, or empty, has to
-// ask that one.
+// deposed reports whether another node has taken over the queue. An operation that found it gone or
+// empty must then retry on the new leader.
 func (q *localQueue) deposed() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.moved
 }
 
-// setSync tells the leader how the policy wants copies to catch up. REQUIRES mu.
+// setSync passes the policy's ha-sync settings to the leader. REQUIRES mu.
 func (q *localQueue) setSync(t *batch) {
 	s, _ := q.settings()
-	q.leader.SetSync(s.HASyncMode == "manual", s.HASyncBatchSize, &t.told)
+	q.leader.SetSync(s.HASyncMode == "manual", s.HASyncBatchSize, &t.leaderFx)
 	t.enactLeader(q)
 }
 
-// endLeader forgets the copies of a queue that is deleted: nobody waits for them any more.
-// REQUIRES mu.
+// endLeader stops replicating a deleted queue and releases its waiters. REQUIRES mu.
 func (q *localQueue) endLeader(t *batch) {
 	if q.core.ID() != q.id {
 		q.b.store.WriteDefinitions([]store.Change{mirror.ForgetNumber(q.id)})
@@ -218,27 +218,27 @@ func (q *localQueue) endLeader(t *batch) {
 		return
 	}
 	for _, w := range q.leader.Abandon() {
-		t.answered = append(t.answered, w.(*copyWait).answers)
+		t.acked = append(t.acked, w.(*replicaWait).acks)
 	}
 	q.leader = nil
 	q.b.mirrors.timers.cancel(&q.leaderTimer)
 }
 
-// sendOn has the chain of messages that starts at link first go to the node that leads their queue
-// by now. Later ones of the batch are among those for other nodes if they came when it had moved.
-func (t *batch) sendOn(r *queueRef, first int32) {
-	if t.intake != nil {
-		t.astray = true
+// forwardChain redirects the chain of messages that starts at link first to the queue's new leader. It
+// sorts them in with later messages of the batch that were routed after the move.
+func (t *batch) forwardChain(r *queueRef, first int32) {
+	if t.receiver != nil {
+		t.misrouted = true
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
 		t.remote = append(t.remote, remoteLink{msg: t.links[i].msg, q: r})
 	}
-	slices.SortStableFunc(t.remote[t.brought:], func(a, b remoteLink) int { return cmp.Compare(a.msg, b.msg) })
+	slices.SortStableFunc(t.remote[t.forwarded:], func(a, b remoteLink) int { return cmp.Compare(a.msg, b.msg) })
 }
 
-// dropTransient drops messages that are in memory alone, from before the queue had copies: a copy
-// is in the log. REQUIRES mu.
+// dropTransient drops the messages that predate replication and exist only in memory, because a
+// replica must be entirely on disk. REQUIRES mu.
 func (q *localQueue) dropTransient(t *batch) {
 	if q.core.Unlogged() == 0 {
 		return
@@ -252,9 +252,9 @@ func (q *localQueue) dropTransient(t *batch) {
 	q.core.Drop(gone, &t.fx)
 }
 
-// placeQueues has the placements of the virtual host's queues follow its policies. Who changes
-// policies does that and waits for it. The node that leads the cluster does what is left: for
-// queues that were declared meanwhile, and where who changed policies has gone.
+// placeQueues updates the placements of the virtual host's queues to match its policies. The node that
+// changes a policy calls it and waits. The Raft leader catches up on the rest: queues declared in the
+// meantime, and changes whose proposer went down.
 func (v *vhost) placeQueues() {
 	if v.b.cluster == nil {
 		return
@@ -263,10 +263,10 @@ func (v *vhost) placeQueues() {
 	defer v.applying.Unlock()
 	for v.placementsDue.Swap(false) {
 		ps := v.policies.Load()
-		commands := v.b.state.View().Aims(v.name, atOnce, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
-			f := &found{}
+		commands := v.b.state.View().Aims(v.name, commandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
+			f := &matchedPolicies{}
 			if r := v.queue(q.Name); r != nil {
-				f = r.found.Load()
+				f = r.policies.Load()
 			}
 			if f.by != ps {
 				f = ps.find(q.Name, kindOf(q.Arguments).Target())
@@ -275,12 +275,12 @@ func (v *vhost) placeQueues() {
 		})
 		for _, c := range commands {
 			c.Policies = ps.sum
-			_, err := v.b.agreement.propose(proposal{who: itself, command: c})
+			_, err := v.b.agreement.propose(proposal{who: nodeActor, command: c})
 			switch {
 			case err == nil:
 				continue
-			case errors.Is(err, meta.ErrChanged): // then there is more to do
-			case !errors.Is(err, meta.ErrNotFound): // or the virtual host is gone
+			case errors.Is(err, meta.ErrChanged): // the policies changed again, so start over
+			case !errors.Is(err, meta.ErrNotFound): // ErrNotFound means that the virtual host was deleted
 				v.b.log.Warn("copies of queues do not follow the policies yet", slog.String("vhost", v.name), slog.Any("error", err))
 				v.placementsDue.Store(true)
 				return

@@ -370,8 +370,8 @@ func TestCluster_MirrorOfADeletedQueue(t *testing.T) {
 	}
 	done := b.follow(nil, c, &result, 0)
 	b.definitions.Unlock()
-	batch := b.borrow()
-	defer b.giveBack(batch)
+	batch := b.acquire()
+	defer b.release(batch)
 	b.finish(batch, done, nil)
 }
 
@@ -394,9 +394,9 @@ func TestMirrored_CopyBehindOneThatWasGivenUp(t *testing.T) {
 		old = c.Number
 		c.Delete(&b.mirrors.in)
 	})
-	batch := b.borrow()
+	batch := b.acquire()
 	b.relocate(batch, r)
-	b.giveBack(batch)
+	b.release(batch)
 	b.definitions.Unlock()
 	eventually(t, "the message is there again", func() (there bool) {
 		b.mirrors.Copy(r.id, func(c *mirror.Copy) { there = c.Core.Ready() == 1 && c.Number != old })
@@ -472,7 +472,7 @@ func TestCluster_NumbersOfCopiesAreNew(t *testing.T) {
 // Leaders ask again and again while nobody decides. That does not gather.
 func TestAskedOnceForEachQueue(t *testing.T) {
 	m := mirrors{inSync: map[uint64]meta.InSyncChange{}, moves: map[uint64]meta.LeadMove{}}
-	m.asks.ended = true
+	m.requests.ended = true
 	for version := range uint64(3) {
 		m.ask(&mirror.Effects{
 			InSync: []meta.InSyncChange{{Queue: 1, Version: version}}, Moves: []meta.LeadMove{{Queue: 2, Version: version}},

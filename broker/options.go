@@ -17,12 +17,12 @@ import (
 	"amqpd/store"
 )
 
-// Version is amqpd's own.
+// Version is the version of amqpd.
 const Version = "0.1.0"
 
-// product and version are what clients are told. Some decide by them what to
-// expect (kombu: which form of basic.qos), so they name the broker whose
-// behaviour this is; who it really is stands in "information".
+// product and version are announced to clients. Some clients choose their behaviour by them (kombu
+// picks its form of basic.qos), so they name the RabbitMQ release that amqpd imitates. The
+// "information" property names amqpd.
 const (
 	product = "RabbitMQ"
 	version = rabbitmq.Version
@@ -31,48 +31,48 @@ const (
 // platform is announced to clients.
 var platform = "Go " + runtime.Version()[len("go"):]
 
-// Options configure a broker. Zero values stand for the documented defaults,
-// except that LoopbackUsers nil stands for guest.
+// Options configures a broker. A zero value selects the default, which the field's comment gives after
+// a semicolon. A nil LoopbackUsers means guest.
 type Options struct {
 	NodeName         string // "amqpd@<hostname>"
 	DataDir          string // "./amqpd-data"
 	Log              *slog.Logger
-	Audit            *slog.Logger         // who changed what, and who was refused; Log if nil
-	Sync             store.SyncMode       // when a confirm may leave
-	SegmentSize      int                  // bytes of a segment of the log; 0: store's default
-	TransientMemory  int                  // bytes of transient messages kept in memory, the oldest beyond go to disk; 0: all are
-	DiskLeft         uint64               // bytes of the disk that are not taken for those
-	ChannelMax       uint16               // channels a connection may open; 2047
+	Audit            *slog.Logger         // receives the audit log; Log
+	Sync             store.SyncMode       // what a confirm waits for
+	SegmentSize      int                  // size of a store segment in bytes; the store's default
+	TransientMemory  int                  // bytes of transient messages kept in memory before the oldest spill to disk; no limit
+	DiskLeft         uint64               // bytes of disk space that spilling leaves free
+	ChannelMax       uint16               // channels per connection; 2047
 	FrameMax         uint32               // bytes; 131072
-	Heartbeat        uint16               // seconds, a suggestion to clients; 60
-	NoHeartbeat      bool                 // suggest no heartbeats: Heartbeat 0 is meant
-	MaxMessageSize   uint32               // bytes of a body; 128 MiB
+	Heartbeat        uint16               // seconds, proposed to clients; 60
+	NoHeartbeat      bool                 // leave Heartbeat at 0, to propose none
+	MaxMessageSize   uint32               // largest body in bytes; 128 MiB
 	HandshakeTimeout time.Duration        // from accept to open-ok; 10 s
-	ConsumerTimeout  time.Duration        // how long a delivery may wait for its settlement; 30 min, negative: for ever
-	LoopbackUsers    []string             // users that may log in from this machine only
-	CertificateName  auth.CertificateName // which name in a client's certificate EXTERNAL logs in; its common name
-	Mechanisms       []string             // SASL mechanisms that clients may log in with; nil: all
-	PasswordHashing  string               // how new passwords are hashed, one of auth.NewHashings; the first
-	Definitions      string               // path of a definitions file, or of a folder of them, loaded at each start; "" none
-	Lenient          bool                 // leave out of definitions what cannot be, instead of refusing them
-	Default          Default              // what a first start makes
-	Witness          bool                 // in a cluster: it votes and holds no queues
-	PauseMinority    bool                 // in a cluster: serve no clients while the node does not reach a majority
-	Join             Join                 // makes the node a part of a cluster; nil: it runs alone
-	JoinPatience     time.Duration        // how long the node may take to become a member; 0: for ever
-	Fatal            func(error)          // ends the process when the log of messages cannot be written any more; os.Exit(1)
-	FS               disk.FS              // where the data directory is; the system's, but for tests
+	ConsumerTimeout  time.Duration        // how long a delivery may stay unacknowledged, negative for no limit; 30 min
+	LoopbackUsers    []string             // users that may log in only from this machine
+	CertificateName  auth.CertificateName // the name in a client certificate that EXTERNAL logs in; the common name
+	Mechanisms       []string             // allowed SASL mechanisms; all
+	PasswordHashing  string               // one of auth.NewHashings, for new passwords; the first
+	Definitions      string               // a definitions file or directory to load at each start; none
+	Lenient          bool                 // skip unsupported definitions instead of failing the import
+	Default          Default              // what the first start creates
+	Witness          bool                 // vote in the cluster but host no queues
+	PauseMinority    bool                 // serve no clients while the node cannot reach a majority of its cluster
+	Join             Join                 // joins a cluster; run as a single node
+	JoinPatience     time.Duration        // timeout for joining the cluster; none
+	Fatal            func(error)          // called when the message store can no longer be written; os.Exit(1)
+	FS               disk.FS              // file system of the data directory, for tests; the operating system's
 
-	DefinitionsText  []byte                      // the content of Definitions if the caller has fetched it; nil: Definitions is a path
-	SkipUnchanged    bool                        // Definitions are not imported again while their content is the same
-	DefaultQueueType string                      // of durable queues that name none, in virtual hosts without a default; classic
-	QueueTypes       []string                    // the types that clients may declare; nil: all
+	DefinitionsText  []byte                      // content of Definitions, if the caller has already fetched it
+	SkipUnchanged    bool                        // do not import Definitions again unless their content has changed
+	DefaultQueueType string                      // for durable queues, unless the virtual host has a default; classic
+	QueueTypes       []string                    // queue types that clients may declare; all
 	Caps             Caps                        // limits on connections, queues and so on
-	VhostLimits      []VhostLimits               // for new virtual hosts; the first rule that matches counts
-	CheckPassword    func(password string) error // refuses a new password that is too weak; nil: none is
+	VhostLimits      []VhostLimits               // limits for new virtual hosts; the first matching rule applies
+	CheckPassword    func(password string) error // rejects weak new passwords; accept all
 }
 
-// defaults fills in what is not set.
+// defaults sets the default of each unset option.
 func (o *Options) defaults() {
 	if o.NodeName == "" {
 		host, _ := os.Hostname()
@@ -95,19 +95,19 @@ func (o *Options) defaults() {
 	o.Default.defaults()
 }
 
-// timeoutTick is how often deliveries that wait for their settlement are looked at.
+// timeoutTick returns the interval between checks of the consumer timeout.
 func (o *Options) timeoutTick() time.Duration {
 	return min(consumerTimeoutTick, max(o.ConsumerTimeout, time.Second))
 }
 
-// Default is the virtual host and the user that a first start makes, as RabbitMQ's
-// default_vhost, default_user and so on. The zero value is "/" and guest, who may do
-// everything. A definitions file that makes users makes them instead.
+// Default describes the virtual host and user that the first start creates, like RabbitMQ's
+// default_vhost and default_user. The zero value means "/" and guest with all permissions. They are
+// not created if a definitions file has users.
 type Default struct {
 	Vhost, User, Password string
-	Tags                  []string         // nil: administrator
-	NoUser                bool             // make no user, even if the definitions have none
-	Permission            *auth.Permission // of User in Vhost; nil: everything
+	Tags                  []string         // nil means administrator
+	NoUser                bool             // create no user, even if the definitions have none
+	Permission            *auth.Permission // of User in Vhost; nil means full access
 }
 
 func (d *Default) defaults() {
@@ -119,40 +119,37 @@ func (d *Default) defaults() {
 	}
 }
 
-// Caps are limits from the node's configuration, as opposed to those that the definitions
-// set for a user or a virtual host. 0 is no limit. The caps on definitions are checked by
-// the node that is asked, so simultaneous declares can exceed them by a few.
+// Caps holds the limits from the node's configuration, as opposed to the limits that definitions set
+// for a user or virtual host. 0 means no limit. Each node checks the caps on definitions by itself, so
+// concurrent declares can exceed them slightly.
 type Caps struct {
-	Connections         int // of clients, on this node
-	Channels            int // of clients, on this node
+	Connections         int // client connections on this node
+	Channels            int // client channels on this node
 	ConsumersPerChannel int
 	Vhosts              int // in the cluster
-	Queues              int // in the cluster; an import is not held to it
-	Exchanges           int // in the cluster, predeclared ones included; an import is not held to it
+	Queues              int // in the cluster; imports may exceed it
+	Exchanges           int // in the cluster, including predeclared ones; imports may exceed it
 }
 
-// VhostLimits are limits that a virtual host gets when it is created, if Pattern matches
-// its name.
+// VhostLimits holds the limits that a new virtual host gets if its name matches Pattern.
 type VhostLimits struct {
 	Pattern *policy.Pattern
 	Limits  []meta.Limit
 }
 
-// reached tells whether count leaves no room under a cap.
+// reached reports whether count has reached a limit. 0 means no limit.
 func reached(count, limit int) bool { return limit > 0 && count >= limit }
 
-// AtConnectionCap tells whether the node would refuse another client because of
-// Caps.Connections.
+// AtConnectionCap reports whether Caps.Connections would refuse another client.
 func (b *Broker) AtConnectionCap() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.connectionCap() != nil
 }
 
-// connectionCap is the refusal of one more client connection, nil if there is room.
-// REQUIRES mu.
+// connectionCap returns the error for one connection too many, or nil. REQUIRES mu.
 func (b *Broker) connectionCap() *amqp.Error {
-	limit := b.tuned.Load().Caps.Connections
+	limit := b.options.Load().Caps.Connections
 	if !reached(len(b.conns), limit) {
 		return nil
 	}
@@ -168,9 +165,9 @@ func (b *Broker) connectionCap() *amqp.Error {
 	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit (%d) is reached", limit)
 }
 
-// channelCap is the refusal of one more channel, nil if there is room. REQUIRES mu.
+// channelCap returns the error for one channel too many, or nil. REQUIRES mu.
 func (b *Broker) channelCap() *amqp.Error {
-	limit := b.tuned.Load().Caps.Channels
+	limit := b.options.Load().Caps.Channels
 	if limit == 0 {
 		return nil
 	}
@@ -181,31 +178,31 @@ func (b *Broker) channelCap() *amqp.Error {
 	if !reached(channels, limit) {
 		return nil
 	}
-	return amqp.NotAllowed(0, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", b.o.NodeName, limit)
+	return amqp.NotAllowed(0, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", b.initial.NodeName, limit)
 }
 
-// consumerCap is the refusal of one more consumer on the channel, nil if there is room.
-// A relayed channel was checked by the client's own node.
+// consumerCap returns the error for one consumer too many on the channel, or nil. For a relayed
+// channel the client's own node has done the check.
 func (ch *channel) consumerCap() *amqp.Error {
-	limit := ch.c.b.tuned.Load().Caps.ConsumersPerChannel
+	limit := ch.c.b.options.Load().Caps.ConsumersPerChannel
 	if ch.c.relayed || !reached(len(ch.consumers)+len(ch.remote)+len(ch.stranded), limit) {
 		return nil
 	}
 	return amqp.NotAllowed(amqp.MethodBasicConsume, "reached maximum (%d) of consumers per channel", limit)
 }
 
-// queueCap is the refusal of one more queue, nil if there is room.
+// queueCap returns the error for one queue too many, or nil.
 func (b *Broker) queueCap(name string) *amqp.Error {
-	limit := b.tuned.Load().Caps.Queues
+	limit := b.options.Load().Caps.Queues
 	if limit == 0 || !reached(b.state.View().Counts().Queues, limit) {
 		return nil
 	}
 	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, limit)
 }
 
-// exchangeCap is the refusal of one more exchange, nil if there is room.
+// exchangeCap returns the error for one exchange too many, or nil.
 func (b *Broker) exchangeCap(vhost, name string) *amqp.Error {
-	limit := b.tuned.Load().Caps.Exchanges
+	limit := b.options.Load().Caps.Exchanges
 	if limit == 0 || !reached(b.state.View().Counts().Exchanges, limit) {
 		return nil
 	}
@@ -215,13 +212,13 @@ func (b *Broker) exchangeCap(vhost, name string) *amqp.Error {
 // limitVhosts checks the virtual hosts that c creates against Caps.Vhosts, and returns c
 // with their Options.VhostLimits added.
 func (b *Broker) limitVhosts(c meta.Command) (meta.Command, error) {
-	o, view := b.tuned.Load(), b.state.View()
+	o, view := b.options.Load(), b.state.View()
 	if o.Caps.Vhosts == 0 && len(o.VhostLimits) == 0 {
 		return c, nil
 	}
 	var commands []meta.Command
 	created := map[string]bool{}
-	for _, one := range singly(c, nil) {
+	for _, one := range flatten(c, nil) {
 		commands = append(commands, one)
 		put, is := one.(meta.PutVhost)
 		name := put.Vhost.Name
@@ -235,7 +232,7 @@ func (b *Broker) limitVhosts(c meta.Command) (meta.Command, error) {
 		created[name] = true
 		commands = append(commands, firstLimits(o.VhostLimits, name)...)
 	}
-	if len(commands) == len(singly(c, nil)) {
+	if len(commands) == len(flatten(c, nil)) {
 		return c, nil
 	}
 	if _, merge := c.(meta.Merge); merge {
@@ -244,7 +241,7 @@ func (b *Broker) limitVhosts(c meta.Command) (meta.Command, error) {
 	return meta.Batch{Commands: commands}, nil
 }
 
-// firstLimits sets the limits of the first rule that matches a virtual host.
+// firstLimits returns the commands that apply the first rule matching a virtual host.
 func firstLimits(rules []VhostLimits, vhost string) (commands []meta.Command) {
 	for _, rule := range rules {
 		if !rule.Pattern.MatchString(vhost) {
@@ -258,37 +255,35 @@ func firstLimits(rules []VhostLimits, vhost string) (commands []meta.Command) {
 	return commands
 }
 
-// Limits of the broker that are not settings. Sizes are bytes.
+// Fixed limits of the broker. Sizes are in bytes.
 const (
-	// batchMessages and batchOctets bound how much is published before the
-	// queues are told, so that a batch stays in the processor's cache.
+	// batchMessages and batchBytes limit a batch, so that it stays in the CPU cache until it is
+	// flushed.
 	batchMessages = 512
-	batchOctets   = 1 << 20
+	batchBytes    = 1 << 20
 
-	// outputChunk is the unit in which frames gather for a socket, outputSmall
-	// the first piece on a quiet connection.
+	// outputChunk is the size of an output buffer. outputSmall is the size of the first one, which is
+	// all that a quiet connection needs.
 	outputChunk = 64 << 10
 	outputSmall = 1 << 10
-	// outputHigh is the backlog of one connection over which its consumers take
-	// no more, outputLow the one under which they take again.
+	// A connection's consumers pause when its unwritten output exceeds outputHigh, and resume when it
+	// falls below outputLow.
 	outputHigh = 1 << 20
 	outputLow  = 256 << 10
-	// owedHigh is how much may wait for a client that asks and does not read
-	// before it is not read from any more. It is large, because a client may
-	// well write all its questions before it reads the first answer.
-	owedHigh = 64 << 20
-	// typicalMessage is how large the first messages of a consumer are taken to
-	// be when several are chosen before one was seen.
+	// repliesHigh is the amount of unread replies at which the broker stops reading from a client. It
+	// is large because a client may send all its requests before it reads the first reply.
+	repliesHigh = 64 << 20
+	// typicalMessage is the assumed message size for a consumer that has had no delivery yet.
 	typicalMessage = 8 << 10
-	// inlineWrites bounds how long a publisher writes other people's frames.
+	// inlineWrites limits the socket writes that a publisher's goroutine does for another connection.
 	inlineWrites = 4
-	// publishStall is how long, at most, a batch waits for a consumer's socket
-	// that it filled, so that consumers keep up with publishers.
+	// publishStall is the longest that a publisher waits, per batch, for a consumer socket that it
+	// filled. The wait lets consumers keep up.
 	publishStall = 20 * time.Millisecond
 
-	// routeCacheSize bounds the routes a connection remembers.
+	// routeCacheSize limits the cached routes per connection.
 	routeCacheSize = 4096
 
-	// consumerTimeoutTick is how often unacknowledged deliveries are checked.
+	// consumerTimeoutTick is the longest interval between checks of the consumer timeout.
 	consumerTimeoutTick = 60 * time.Second
 )

@@ -20,10 +20,10 @@ var (
 )
 
 func (c *conn) Settings() protocol.Settings {
-	o := c.b.tuned.Load()
+	o := c.b.options.Load()
 	return protocol.Settings{
 		Tune:           amqp.ConnectionTune{ChannelMax: o.ChannelMax, FrameMax: o.FrameMax, Heartbeat: o.Heartbeat},
-		MaxMessageSize: o.MaxMessageSize, Memory: &large,
+		MaxMessageSize: o.MaxMessageSize, Memory: &buffers,
 	}
 }
 
@@ -82,7 +82,7 @@ func (c *conn) Admit() error {
 	if err := c.blockOnAlarm(); err != nil || c.state == closing {
 		return err
 	}
-	return c.informPublisher()
+	return c.awaitCatchUp()
 }
 
 func (c *conn) Flush() { c.batch.flush() }
@@ -98,7 +98,7 @@ func (c *conn) Send(channel uint16, m protocol.Method) {
 
 func (c *conn) Close(last protocol.Method, linger time.Duration) {
 	c.retire()
-	c.settleBatch()
+	c.endBatch()
 	c.release()
 	if last != nil {
 		c.Send(0, last)
@@ -120,8 +120,8 @@ func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
 	if err := ch.publish(p, header, body); err != nil {
 		return ch.c.clientError(err)
 	}
-	if ch.c.owed >= outputHigh { // returned messages are piling up
-		return ch.c.restrain()
+	if ch.c.replyBytes >= outputHigh { // returned messages are piling up
+		return ch.c.limitReplies()
 	}
 	return nil
 }
@@ -143,13 +143,13 @@ func (ch *channel) Do(m amqp.Method) error {
 		return amqp.CommandInvalid(id, "unimplemented method")
 	}
 	ch.beginMethod(false)
-	return ch.endMethod(false, refused(id, handle(ch, m)))
+	return ch.endMethod(false, definitionsError(id, handle(ch, m)))
 }
 
 func (ch *channel) Close() {
 	ch.c.endChannels(ch)
 	ch.closing = true
-	ch.show()
+	ch.updateView()
 }
 
 func (ch *channel) Free() { ch.c.dropChannel(ch) }
@@ -157,7 +157,7 @@ func (ch *channel) Free() { ch.c.dropChannel(ch) }
 // beginMethod hands earlier publishes to their queues, so that the method sees their effects.
 func (ch *channel) beginMethod(deferDeadLetters bool) {
 	t := ch.c.batch
-	if len(t.msgs) > 0 || len(t.dead) > 0 && !deferDeadLetters {
+	if len(t.msgs) > 0 || len(t.deadLetters) > 0 && !deferDeadLetters {
 		t.flush()
 	}
 	t.tick()
@@ -166,15 +166,15 @@ func (ch *channel) beginMethod(deferDeadLetters bool) {
 // endMethod finishes the work that a method left in the batch. err is the method's result.
 func (ch *channel) endMethod(deferDeadLetters bool, err error) error {
 	t := ch.c.batch
-	ch.show()
-	if !deferDeadLetters || len(t.dead) >= batchMessages {
-		t.publishLetters()
+	ch.updateView()
+	if !deferDeadLetters || len(t.deadLetters) >= batchMessages {
+		t.publishDeadLetters()
 	}
 	t.finish()
 	if err != nil {
 		return ch.c.clientError(err)
 	}
-	return ch.c.restrain()
+	return ch.c.limitReplies()
 }
 
 // clientError converts err to protocol.ErrHangUp or an *amqp.Error. An unexpected error is logged
@@ -185,10 +185,10 @@ func (c *conn) clientError(err error) error {
 	case errors.Is(err, protocol.ErrHangUp):
 		return err
 	case errors.As(err, &e):
-	case undecided(err) != nil:
+	case commitFailure(err) != nil:
 		c.log.Warn("the cluster did not decide in time", slog.Any("error", err))
 		e = amqp.InternalError()
-		e.Text = undecided(err).Error()
+		e.Text = commitFailure(err).Error()
 	default:
 		c.log.Error("internal error", slog.Any("error", err), slog.String("stack", string(debug.Stack())))
 		e = amqp.InternalError()

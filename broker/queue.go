@@ -12,59 +12,60 @@ import (
 	"amqpd/store"
 )
 
-// queueRef is a queue as every node knows it: its definition, and the way to it.
-// Routes and bindings lead to it; it stays the same while the queue is there.
+// queueRef is the handle that every node has for a queue: its definition and its current location.
+// Routes and bindings point to it, and it lives as long as the queue.
 type queueRef struct {
 	vhost *vhost
 	id    uint64
 	name  string
 	kind  policy.Kind
-	// durable: the definition outlives the node, and so do the messages that keeps
-	// tells of.
+	// durable means that the definition survives a restart, along with the messages for which persists
+	// is true.
 	durable    bool
 	autoDelete bool
-	// singleActive: one consumer at a time is served.
+	// singleActive means that only one consumer at a time gets messages.
 	singleActive bool
-	exclusive    *conn                      // the owner of an exclusive queue, nil otherwise
-	def          atomic.Pointer[meta.Queue] // replaced when arguments change
-	found        atomic.Pointer[found]      // its policies, as they were found last; never nil
+	exclusive    *conn                           // owner of an exclusive queue, otherwise nil
+	def          atomic.Pointer[meta.Queue]      // replaced when the arguments change
+	policies     atomic.Pointer[matchedPolicies] // last matched policies; never nil
 
-	local  atomic.Pointer[localQueue] // see here
-	copied atomic.Bool                // several nodes have it, or are to: all messages go to the log
-	place  atomic.Pointer[place]      // nil on a node that runs alone
-	via    atomic.Pointer[forwarder]  // who holds what is published to it, see forward_reroute.go; nil: nobody
+	local      atomic.Pointer[localQueue] // the queue itself if this node leads it
+	replicated atomic.Bool                // it has or is getting replicas, so all its messages go to disk
+	place      atomic.Pointer[place]      // nil on a single node
+	forwarder  atomic.Pointer[forwarder]  // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
 }
 
-// place is where a queue is.
+// place is the location of a queue in the cluster.
 type place struct {
-	node string // ID of the node that leads it, or will when it is back
-	led  bool   // the node is there
+	node string // ID of its leader, or of the node that will lead it on its return
+	led  bool   // that node is up and leads it
 }
 
-// newQueueRef is the way to a queue. owner is the connection of an exclusive one.
-func newQueueRef(v *vhost, d *meta.Queue, f *found, owner *conn) *queueRef {
-	s, _ := policy.Resolve(kindOf(d.Arguments), d.Arguments, nil, nil) // no policy says any of this
+// newQueueRef returns the handle for a queue. owner is the connection that owns an exclusive queue.
+func newQueueRef(v *vhost, d *meta.Queue, f *matchedPolicies, owner *conn) *queueRef {
+	s, _ := policy.Resolve(kindOf(d.Arguments), d.Arguments, nil, nil) // policies cannot change the settings used here
 	r := &queueRef{
 		vhost: v, id: d.ID, name: d.Name, kind: s.Kind, durable: d.Durable, autoDelete: d.AutoDelete,
 		singleActive: s.SingleActiveConsumer, exclusive: owner,
 	}
 	r.def.Store(d)
-	r.found.Store(f)
+	r.policies.Store(f)
 	return r
 }
 
-// here is the queue itself, nil where another node has it.
+// here returns the queue itself if this node leads it, otherwise nil.
 func (r *queueRef) here() *localQueue { return r.local.Load() }
 
-// only is the queue for what can be done on its own node alone.
-func (r *queueRef) only(id amqp.MethodID) (*localQueue, error) {
+// requireLocal returns the local queue, or a 406 that names its node, for operations that cannot be
+// relayed.
+func (r *queueRef) requireLocal(id amqp.MethodID) (*localQueue, error) {
 	if q := r.here(); q != nil {
 		return q, nil
 	}
-	return nil, amqp.PreconditionFailed(id, "%s is on node '%s'", r.resource(), r.vhost.b.nodeNamed(r.home().node))
+	return nil, amqp.PreconditionFailed(id, "%s is on node '%s'", r.resource(), r.vhost.b.nodeName(r.home().node))
 }
 
-// home is where the queue is if another node has it.
+// home returns the queue's location. It is the zero value on a single node.
 func (r *queueRef) home() place {
 	if p := r.place.Load(); p != nil {
 		return *p
@@ -72,76 +73,75 @@ func (r *queueRef) home() place {
 	return place{}
 }
 
-// resource names the queue as error texts do.
+// resource names the queue in RabbitMQ's wording, for error texts.
 func (r *queueRef) resource() string { return resource("queue", r.vhost.name, r.name) }
 
-// keeps tells whether a message outlives the node in the queue. A quorum queue keeps
-// all of them, whatever their delivery mode, and so does one with copies.
-func (r *queueRef) keeps(m *batchMessage) bool {
-	return r.durable && (m.persistent || r.kind == policy.Quorum) || r.copied.Load()
+// persists reports whether the queue stores m on disk. Durable quorum queues and replicated queues
+// store every message, whatever its delivery mode.
+func (r *queueRef) persists(m *batchMessage) bool {
+	return r.durable && (m.persistent || r.kind == policy.Quorum) || r.replicated.Load()
 }
 
-// lockedFor tells whether it is another connection's exclusive queue.
+// lockedFor reports whether the queue is exclusive to a connection other than c.
 func (r *queueRef) lockedFor(c *conn) bool { return r.def.Load().Exclusive && r.exclusive != c }
 
-// localQueue is a queue whose messages are on this node: the state machine of
-// package queue under a mutex, and what its effects need. Channels, the
-// management API and dead-lettering use it only through its methods.
+// localQueue is a queue that this node leads: the state machine of package queue behind a mutex, plus
+// the state that its effects need. Channels, the management API and dead-lettering use it only through
+// its methods.
 type localQueue struct {
 	*queueRef
-	b      *Broker
-	counts bool // deliveries carry x-delivery-count (quorum)
+	b                *Broker
+	countsDeliveries bool // deliveries carry x-delivery-count (quorum)
 
-	mu      sync.Mutex
-	core    *queue.Queue               // guarded by mu
-	letters letterTarget               // guarded by mu: where dead letters go now
-	waiting map[uint64]*waitingLetters // guarded by mu: dead letters that wait, by the queue that they wait for
-	mending *mending                   // guarded by mu: messages that other nodes are asked for; nil: none
-	behind  []*consumer                // guarded by mu: get more when what was chosen for them is written
-	// publishing: what is chosen for consumers is a bounded part of what was published,
-	// so they take all of it; guarded by mu.
-	publishing bool
-	armed      int64 // guarded by mu: when timer is due, unix ms; 0 not set
-	seal       *seal // guarded by mu: uses that have to wait, see shut; nil: none
-	doomed     use   // guarded by mu: what a deletion that is being decided forbids
-	gone       bool  // guarded by mu: deleted, or about to be emptied; every operation refuses
-	moved      bool  // guarded by mu: it is gone because another node leads it
-	expects    bool  // guarded by mu: older messages are on their way from a forwarder
-	dying      bool  // guarded by mu: expired, and in some batch's list of those to delete
+	mu           sync.Mutex
+	core         *queue.Queue          // guarded by mu
+	deadLetterTo deadLetterTarget      // guarded by mu
+	waiting      map[uint64]*retryList // guarded by mu: dead letters to retry, by target queue ID
+	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
+	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
+	// publishing is set during publishLocked. A batch has a limited size, so consumers need not pause
+	// for its deliveries to be written. Guarded by mu.
+	publishing      bool
+	armed           int64    // guarded by mu: when timer is due in unix ms, or 0
+	barrier         *barrier // guarded by mu: blocks some uses, or nil; see updateBarrier
+	deleting        use      // guarded by mu: uses that a pending conditional delete blocks
+	gone            bool     // guarded by mu: deleted or moved; all operations fail
+	moved           bool     // guarded by mu: gone because another node leads it now
+	awaitsForwarded bool     // guarded by mu: older publishes are still in a forwarder
+	dying           bool     // guarded by mu: expired and scheduled for deletion
 
-	timer timer // when a message or the queue itself may expire
+	timer timer // next expiry of a message or of the queue
 
-	leader      *mirror.Leader // guarded by mu: keeps the copies on other nodes up to date; nil: there are none
-	took        uint64         // entries before it may have been delivered by who led before
-	older       uint64         // entries before it were in the queue before it was here, or before this start
-	leaderArmed int64          // guarded by mu: when leaderTimer is due, unix ms; 0 not set
-	leaderTimer timer          // when leader has something to do
+	leader          *mirror.Leader // guarded by mu: replicates the queue, or nil without replicas
+	deliveredBefore uint64         // earlier entries may have been delivered by a previous leader
+	inheritedBefore uint64         // earlier entries come from a previous leader or an earlier run
+	leaderArmed     int64          // guarded by mu: when leaderTimer is due in unix ms, or 0
+	leaderTimer     timer          // next deadline of leader
 
-	inForce inForce // guarded by mu
-	usage   usage   // guarded by mu
+	appliedPolicies appliedPolicies // guarded by mu
+	usage           usage           // guarded by mu
 
-	change changeLink
-	noted  *QueueCounts // guarded by mu: what the ledgers have; nil: nothing
-	// lettered counts, by reason, what died here and went to the dead-letter exchange.
-	// Guarded by mu.
-	lettered [queue.Reasons]uint64
-	head     head // guarded by mu: what readers of Heads found
+	change   changeLink
+	reported *QueueCounts // guarded by mu: counts already added to the totals, or nil
+	// deadLettered counts the messages that this queue dead-lettered, by reason. Guarded by mu.
+	deadLettered [queue.Reasons]uint64
+	head         head // guarded by mu: cached timestamp of the first message
 }
 
-// newLocalQueue is the queue that r leads to, on this node, with what core has.
+// newLocalQueue returns the local queue for r, with the messages in core.
 func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	b := r.vhost.b
 	s, policies := r.settings()
 	q := &localQueue{
-		queueRef: r, b: b, counts: s.Kind == policy.Quorum,
-		core: core, letters: newLetterTarget(s),
-		inForce: policies, usage: usage{active: b.clock()},
+		queueRef: r, b: b, countsDeliveries: s.Kind == policy.Quorum,
+		core: core, deadLetterTo: newDeadLetterTarget(s),
+		appliedPolicies: policies, usage: usage{active: b.clock()},
 	}
 	q.timer.run, q.leaderTimer.run = q.tick, q.tickLeader
 	return q
 }
 
-// begin starts the clock of x-expires.
+// begin starts the x-expires countdown.
 func (q *localQueue) begin() {
 	now := q.b.clock()
 	q.mu.Lock()
@@ -157,32 +157,32 @@ func (q *localQueue) publish(t *batch, first int32) {
 	q.mu.Unlock()
 }
 
-// publishLocked is publish for a caller that holds mu (a transaction).
+// publishLocked is like publish, for a transaction that already holds mu.
 func (q *localQueue) publishLocked(t *batch, first int32) {
 	if q.gone {
 		if q.moved {
-			t.sendOn(q.queueRef, first)
+			t.forwardChain(q.queueRef, first)
 		}
 		return
 	}
 	q.publishing = true
-	octets := 0
+	size := 0
 	for i := first; i >= 0; i = t.links[i].next {
 		m := &t.msgs[t.links[i].msg]
 		q.publishOne(t, m)
-		if octets += len(m.body) + deliverOverhead; octets >= outputHigh {
+		if size += len(m.body) + deliverOverhead; size >= outputHigh {
 			t.performDeliveries(q)
-			octets = 0
+			size = 0
 		}
 	}
 	q.publishing = false
 	t.perform(q)
 	if q.leader != nil {
-		t.awaitCopies(q, first)
+		t.awaitReplicas(q, first)
 	}
 }
 
-// publishOne enqueues m or hands it straight to a consumer. REQUIRES mu.
+// publishOne enqueues m, or passes it straight to a waiting consumer. REQUIRES mu.
 func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 	m.routed = true
 	if q.leader != nil && !m.durable {
@@ -190,36 +190,36 @@ func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 		return
 	}
 	size := uint32(len(m.body))
-	if m.ttl < 0 && !m.again {
+	if m.ttl < 0 && !m.redelivered {
 		if c := q.core.PassThrough(t.now, size); c != nil {
 			if len(t.fx.Deliver) > 0 {
 				t.performDeliveries(q)
 			}
 			t.passThrough(q, c.Owner.(*consumer), m)
-			if m.letter != nil {
-				m.letter.took(q.id)
+			if m.deadLetter != nil {
+				m.deadLetter.accepted(q.id)
 			}
 			return
 		}
 	}
-	t.unlock() // the log's lock is never taken with an output locked
-	t.place(m)
+	t.unlock() // the store's lock must not be taken while an output is locked
+	t.store(m)
 	logged := len(t.fx.Persist)
 	outcome := q.core.Publish(t.now, queue.Message{
-		Pos: m.pos, TTL: m.ttl, Size: size, Priority: m.priority, Persistent: q.keeps(m),
-		Elsewhere: m.elsewhere, Redelivered: m.again,
+		Pos: m.pos, TTL: m.ttl, Size: size, Priority: m.priority, Persistent: q.persists(m),
+		Elsewhere: m.keptBySender, Redelivered: m.redelivered,
 	}, &t.fx)
 	m.refused = m.refused || outcome != queue.Accepted
 	m.logged = m.logged || len(t.fx.Persist) > logged
 	if outcome != queue.Refused {
-		t.lease(m)
-		if m.letter != nil {
-			m.letter.took(q.id)
+		t.retain(m)
+		if m.deadLetter != nil {
+			m.deadLetter.accepted(q.id)
 		}
 	}
 }
 
-// settle applies a settlement to deliveries that sources of this queue have.
+// settle applies one settlement to deliveries of this queue, grouped by consumer.
 func (q *localQueue) settle(t *batch, parts []settled, how queue.Settlement) {
 	for i := range parts {
 		t.holders = append(t.holders, queue.Held{Consumer: parts[i].src.consumer.core(), Ranges: parts[i].ranges})
@@ -230,7 +230,7 @@ func (q *localQueue) settle(t *batch, parts []settled, how queue.Settlement) {
 	t.holders = emptied(t.holders)
 }
 
-// settleLocked is settle for a caller that holds mu (a transaction).
+// settleLocked is like settle, for a transaction that already holds mu.
 func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlement) {
 	if q.gone {
 		return
@@ -239,7 +239,7 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 	t.perform(q)
 }
 
-// subscribe adds a consumer and calls added, before the first delivery to it.
+// subscribe adds a consumer, and calls added before its first delivery.
 func (q *localQueue) subscribe(t *batch, c *consumer, added func()) error {
 	q.lockFor(toSubscribe)
 	defer q.mu.Unlock()
@@ -257,7 +257,7 @@ func (q *localQueue) subscribe(t *batch, c *consumer, added func()) error {
 	return nil
 }
 
-// wake tries again to deliver to a consumer that may have room.
+// wake resumes deliveries to a consumer that may have room again.
 func (q *localQueue) wake(t *batch, c *consumer) {
 	q.mu.Lock()
 	if !q.gone {
@@ -267,9 +267,8 @@ func (q *localQueue) wake(t *batch, c *consumer) {
 	q.mu.Unlock()
 }
 
-// get takes one message for basic.get and calls found with it, under the
-// queue's lock, then the next ones as long as found refuses them. It reports
-// whether there was one.
+// get takes a message for basic.get and passes it to found under the queue's lock. While found returns
+// false, it tries the next message. It reports whether found accepted one.
 func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, remaining int) bool) bool {
 	q.lockFor(toTouch)
 	defer q.mu.Unlock()
@@ -283,7 +282,7 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 			if !ok {
 				d, ok = q.getHeld(t, noAck)
 			}
-			if q.gone { // meanwhile; its core may be a copy's by now
+			if q.gone { // getHeld released the lock, and core may now belong to a replica
 				return false
 			}
 			d.Redelivered = d.Redelivered || t.b.isolated()
@@ -299,8 +298,9 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 	return done
 }
 
-// withhold takes ready messages away from consumers, see queue.Withhold, to move them to other queues. Those
-// that may be there already are marked from then on.
+// withhold takes ready messages away from consumers for a transfer (see queue.Withhold), and returns
+// the picks that were still ready. A pick that may have been transferred before is flagged as
+// redelivered.
 func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	seqs := make([]uint64, len(picks))
 	for i := range picks {
@@ -312,7 +312,7 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	if q.gone {
 		return nil
 	}
-	q.core.Touch(t.now) // as basic.get does: it is in use
+	q.core.Touch(t.now) // counts as use for x-expires, like basic.get
 	seqs = q.core.Withhold(t.now, seqs)
 	for _, p := range picks {
 		if len(seqs) == 0 || seqs[0] != p.Seq {
@@ -320,7 +320,7 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 			continue
 		}
 		seqs = seqs[1:]
-		p.again = q.sentBefore(p.Seq, p.redelivered() || p.Seq < q.took)
+		p.resent = q.sentBefore(p.Seq, p.redelivered() || p.Seq < q.deliveredBefore)
 		q.core.Depart(p.Seq)
 		taken = append(taken, p)
 	}
@@ -328,8 +328,8 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	return taken
 }
 
-// endWithheld settles withheld messages that are elsewhere now, and gives others
-// back to consumers, those with the mark that some queue may have.
+// endWithheld removes the withheld messages in gone and requeues those in back. Those in marked get
+// the redelivered flag, because a target queue may have them.
 func (q *localQueue) endWithheld(t *batch, gone, back, marked []store.Range) {
 	q.lockFor(toPublish)
 	defer q.mu.Unlock()
@@ -342,8 +342,7 @@ func (q *localQueue) endWithheld(t *batch, gone, back, marked []store.Range) {
 	t.perform(q)
 }
 
-// purge drops the ready messages and returns how many there were, when they are gone
-// from this node for good.
+// purge drops the ready messages and returns their number once the removal is durable on this node.
 func (q *localQueue) purge(t *batch) int {
 	n := q.purgeNow(t)
 	if n > 0 && q.durable {
@@ -358,13 +357,13 @@ func (q *localQueue) purgeNow(t *batch) int {
 	if q.gone {
 		return 0
 	}
-	n := q.core.Purge(t.now, &t.fx) + q.purgeMending(t)
+	n := q.core.Purge(t.now, &t.fx) + q.purgeRepairs(t)
 	t.perform(q)
 	return n
 }
 
-// remove ends the queue: its messages are dropped, its consumers returned so
-// that the caller can tell them.
+// remove drops the queue's messages and stops it. It returns the number of ready messages and the
+// consumers that the caller must cancel.
 func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -380,24 +379,24 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 		q.b.store.DropQueue(q.core.ID())
 	}
 	q.endLeader(t)
-	q.dropLetters(t)
-	q.dropMending()
-	q.noteLocked()
+	q.dropDeadLetters(t)
+	q.dropRepairs()
+	q.reportLocked()
 	q.b.changes.forget(q)
 	q.gone = true
 	q.b.timers.cancel(&q.timer)
 	return ready, consumers
 }
 
-// configure applies new policies, or arguments, to a running queue.
+// configure applies changed policies or arguments to the queue.
 func (q *localQueue) configure(t *batch) {
 	for again := true; again; {
-		d, f := q.def.Load(), q.found.Load()
+		d, f := q.def.Load(), q.policies.Load()
 		s, policies := settingsOf(d, f)
 		q.mu.Lock()
-		again = !q.gone && (d != q.def.Load() || f != q.found.Load())
+		again = !q.gone && (d != q.def.Load() || f != q.policies.Load())
 		if !q.gone && !again {
-			q.inForce, q.letters = policies, newLetterTarget(s)
+			q.appliedPolicies, q.deadLetterTo = policies, newDeadLetterTarget(s)
 			q.core.Configure(t.now, s, &t.fx)
 			if q.leader != nil {
 				q.setSync(t)
@@ -408,29 +407,30 @@ func (q *localQueue) configure(t *batch) {
 	}
 }
 
-// park counts n more messages, and bytes, that wait. REQUIRES mu.
-func (q *localQueue) park(n int, octets int64) {
-	q.core.Park(n, octets)
-	q.b.lettersWaiting.Add(int64(n))
+// park adds n messages of the given total size to the count of waiting dead letters. Both may be
+// negative. REQUIRES mu.
+func (q *localQueue) park(n int, size int64) {
+	q.core.Park(n, size)
+	q.b.deadLettersWaiting.Add(int64(n))
 	q.b.changes.touch(q)
 }
 
-// extent is the number that the next message gets, and how many there are now.
+// extent returns the next sequence number and the current number of messages.
 func (q *localQueue) extent() (next uint64, messages int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.core.NextSeq(), int64(q.core.Ready() + q.core.Unacked())
 }
 
-// counters returns how many messages are ready, and consumers there are.
+// counters returns the number of ready messages and of consumers.
 func (q *localQueue) counters() (ready, consumers int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.core.Ready(), q.core.Consumers()
 }
 
-// declared returns what declare-ok reports, and restarts x-expires; alive is
-// false for a queue that is deleted.
+// declared returns the counts for declare-ok and restarts the x-expires countdown. alive is false if
+// the queue is gone.
 func (q *localQueue) declared(now int64) (ready, consumers int, alive bool) {
 	q.lockFor(toTouch)
 	defer q.mu.Unlock()
@@ -442,9 +442,9 @@ func (q *localQueue) declared(now int64) (ready, consumers int, alive bool) {
 	return q.core.Ready(), q.core.Consumers(), true
 }
 
-// arm sets the timer to the state machine's next deadline, if that is
-// earlier than the one there is; one that comes too early makes the next. A
-// deadline that is over is now: other queues are due before. REQUIRES mu.
+// arm sets the timer for the state machine's next deadline, unless it is already set earlier; a timer
+// that fires early arms the next. A past deadline counts as now, so that other due queues run first.
+// REQUIRES mu.
 func (q *localQueue) arm(now int64) {
 	at := q.core.Deadline()
 	if at == 0 || q.dying {
@@ -457,7 +457,7 @@ func (q *localQueue) arm(now int64) {
 	q.b.timers.set(&q.timer, at)
 }
 
-// tick runs when a message or the queue itself may have expired.
+// tick is the timer function. It expires messages, or the queue itself.
 func (q *localQueue) tick(t *batch) {
 	q.mu.Lock()
 	q.armed = 0
@@ -466,36 +466,36 @@ func (q *localQueue) tick(t *batch) {
 		t.perform(q)
 	}
 	q.mu.Unlock()
-	if len(t.dead) > 0 {
+	if len(t.deadLetters) > 0 {
 		q.b.store.Throttle()
 	}
-	t.publishLetters()
+	t.publishDeadLetters()
 }
 
-// usage says when a queue did something and how much of the time messages had to
-// wait for consumers. It is noted once per operation.
+// usage tracks when a queue was last active and how long messages waited although it had consumers. It
+// is updated once per operation.
 type usage struct {
-	active  int64 // unix ms of the last operation, its start for none
-	waited  int64 // ms in which there were both messages and consumers, up to since
+	active  int64 // unix ms of the last operation, or of the queue's start
+	waited  int64 // total ms with both ready messages and consumers, up to since
 	since   int64 // unix ms
-	waiting bool  // there have been both since then
+	waiting bool  // that has been the case from since until now
 
-	// The window that capacity is about began at from, when waited was before.
+	// The current measuring window began at from, when waited was before.
 	from, before int64
-	last         float64 // capacity of the window that ended last
+	last         float64 // capacity in the previous window
 }
 
-// usageWindow is the least time that a capacity is about, ms.
+// usageWindow is the shortest window over which capacity is measured, in milliseconds.
 const usageWindow = 5000
 
-// note says that an operation ended at now, and whether it leaves messages that
-// wait although there are consumers.
+// note records an operation that ended at now. waiting means that it left ready messages although
+// there are consumers.
 func (u *usage) note(now int64, waiting bool) {
 	u.settle(now)
 	u.active, u.waiting = now, waiting
 }
 
-// settle brings waited up to now.
+// settle advances waited to now.
 func (u *usage) settle(now int64) {
 	if u.waiting {
 		u.waited += max(now-u.since, 0)
@@ -503,8 +503,8 @@ func (u *usage) settle(now int64) {
 	u.since = now
 }
 
-// capacity is the share of the time in which a message could have been delivered
-// at once, over the last window, which ends now if it was long enough.
+// capacity returns the share of the last window in which a new message could have been delivered
+// immediately. It starts a new window if the current one is long enough.
 func (u *usage) capacity(now int64) float64 {
 	u.settle(now)
 	if u.from == 0 {

@@ -18,14 +18,13 @@ import (
 	"amqpd/store"
 )
 
-// Messages that cannot be read back. One whose bytes are gone for good is
-// dropped: its entry is settled and its reference given back, so that the queue
-// drains. One that the disk does not give now stays with nobody until the next
-// start. Each is told of once, when it is met. Where the queue has copies, other
-// nodes are asked first (damaged_fetch.go).
+// This file handles messages that cannot be read back. A message that is lost for good is settled and
+// released, so that the queue can drain. After a temporary read error the message is set aside until
+// the next start. Each case is logged once, when it is found. A replicated queue first tries to repair
+// the message from a replica.
 
-// unreadable logs a message that cannot be read, with where it is, and reports
-// whether it is lost for good; then it counts as damaged.
+// unreadable logs a read error and reports whether the message is lost for good. If it is, it is
+// counted as damaged.
 func (b *Broker) unreadable(err error, where ...slog.Attr) (lost bool) {
 	if lost = store.Lost(err); lost {
 		b.damaged.Add(1)
@@ -35,8 +34,8 @@ func (b *Broker) unreadable(err error, where ...slog.Attr) (lost bool) {
 	return lost
 }
 
-// unreadable reports a message of the queue that cannot be read, and whether it is
-// lost. The queue has forgotten it already if taken says so.
+// unreadable logs a read error for a message of the queue and reports whether the message is lost.
+// taken means that the queue has already dropped it, as with automatic acknowledgement.
 func (q *localQueue) unreadable(d *queue.Delivery, taken bool, err error) (lost bool) {
 	lost = q.b.unreadable(err, slog.String("vhost", q.vhost.name), slog.String("queue", q.name),
 		slog.Uint64("seq", d.Seq), slog.Any("position", d.Pos))
@@ -46,23 +45,23 @@ func (q *localQueue) unreadable(d *queue.Delivery, taken bool, err error) (lost 
 	return lost || taken
 }
 
-// undelivered says what becomes of a delivery whose message cannot be read: it is lost, or stays with
-// nobody, perhaps until another node has given it. REQUIRES mu.
+// undelivered handles a delivery whose message cannot be read. It reports whether the message is lost.
+// Otherwise it is set aside, possibly until a replica supplies it. REQUIRES mu.
 func (q *localQueue) undelivered(d *queue.Delivery, noAck bool, err error) (lost bool) {
 	taken := noAck && !d.Stays
 	if q.leader != nil && !taken && store.Lost(err) {
-		q.askFor(d, err)
+		q.requestRepair(d, err)
 		return false
 	}
 	return q.unreadable(d, taken, err)
 }
 
-// readGot reads a message that basic.get has taken; false: it cannot be read, and is not served.
-// REQUIRES mu.
-func (q *localQueue) readGot(t *batch, d *queue.Delivery, noAck bool) (payload []byte, ok bool) {
+// readForGet reads the message that basic.get has taken. ok is false if it is unreadable and must be
+// skipped. REQUIRES mu.
+func (q *localQueue) readForGet(t *batch, d *queue.Delivery, noAck bool) (payload []byte, ok bool) {
 	payload, err := t.reader.Read(d.Pos)
 	if err != nil {
-		payload, err = q.heldOf(d.Seq, err)
+		payload, err = q.repairedCopy(d.Seq, err)
 	}
 	if err != nil && q.undelivered(d, noAck, err) && !noAck {
 		q.core.Lose(t.now, nil, []store.Range{{From: d.Seq, To: d.Seq}}, &t.fx)
@@ -70,56 +69,57 @@ func (q *localQueue) readGot(t *batch, d *queue.Delivery, noAck bool) (payload [
 	return payload, err == nil
 }
 
-// DamagedMessages is how many messages were dropped since the start because their
-// bytes could not be read back.
+// DamagedMessages returns the number of unreadable messages that were dropped since the node started.
 func (b *Broker) DamagedMessages() uint64 { return b.damaged.Load() }
 
-// A message that is damaged on this node's disk is whole on others that have copies of its queue. It
-// is taken from there, and put back into the log:
+// A message that is damaged on this node's disk is fetched from a replica and written back:
 //
-//	Reader.Read ─► ErrCorrupt ─► mend ─► fetch ═══► mirrors.message
+//	Reader.Read ─► ErrCorrupt ─► repair ─► fetch ═══► mirrors.message
 //	                               └► Store.Mend
 //
-// Whoever meets the damage waits for that, and must not have a queue's lock: who has it uses askFor. The
-// other node locks its own copy for a moment.
+// The reader waits for the fetch, so it must not hold a queue's lock. A caller that holds one uses
+// requestRepair instead. The other node briefly locks its replica.
 
-// serviceMessage is what nodes ask each other for messages that are damaged.
+// serviceMessage returns a single message from a replica, for repairs.
 const serviceMessage = "message"
 
 const (
-	// mendPatience is how long another node may take to give a message.
-	mendPatience = 3 * time.Second
-	// mendRest is how long it is not asked again if it has given no answer, in milliseconds.
-	mendRest = 10_000
-	// lookAtOnce is how many messages of a copy are looked through before others have their turn.
-	lookAtOnce = 256
-	// lookShare is how many times as long as it reads, the node rests while it looks through copies.
-	lookShare = 9
+	// repairTimeout limits a request to serviceMessage.
+	repairTimeout = 3 * time.Second
+	// repairBackoff is how long a node that did not reply is not asked again, in milliseconds.
+	repairBackoff = 10_000
+	// scanStep is the number of messages that the background scan reads between pauses.
+	scanStep = 256
+	// scanIdleFactor is the ratio of the background scan's pauses to its reading time.
+	scanIdleFactor = 9
 )
 
-// wantedMessage names a message that a node lacks.
-type wantedMessage struct{ Queue, Seq uint64 }
+// messageRequest identifies the message to fetch.
+type messageRequest struct{ Queue, Seq uint64 }
 
-// errElsewhere is wrapped when a message may be whole on a node that does not answer.
-var errElsewhere = errors.New("damaged here, and a node that may have it is away")
+// errRepairUnavailable is wrapped if an intact copy of a message may exist on a node that does not
+// reply.
+var errRepairUnavailable = errors.New("damaged here, and a node that may have it is away")
 
-// read reads a message, or has it from another node if it is damaged here. The caller has a reference.
+// read reads a message, and falls back to a replica if it is damaged. The caller holds a reference to
+// pos.
 func (r *queueRef) read(from *store.Reader, seq uint64, pos store.Pos) ([]byte, error) {
 	message, err := from.Read(pos)
 	if err != nil {
-		return r.mend(seq, pos, err)
+		return r.repair(seq, pos, err)
 	}
 	return message, nil
 }
 
-// mend gives a message that could not be read because of err, as another node has it, and puts it back
-// soon. The caller has a reference. Otherwise the error says whether the message is lost, see store.Lost.
-func (r *queueRef) mend(seq uint64, pos store.Pos, err error) ([]byte, error) {
+// repair fetches a message whose read failed with err from a replica, and writes it back in the
+// background. The caller holds a reference to pos. If it fails, store.Lost tells from the error
+// whether the message is lost.
+func (r *queueRef) repair(seq uint64, pos store.Pos, err error) ([]byte, error) {
 	message, err := r.fetch(seq, err)
 	if err == nil {
 		b := r.vhost.b
 		b.store.Retain(pos, 1)
-		b.mirrors.asks.add(func(*batch) {
+		b.mirrors.requests.add(func(*batch) {
 			b.store.Mend(pos, message)
 			b.store.Release(pos)
 		})
@@ -127,7 +127,7 @@ func (r *queueRef) mend(seq uint64, pos store.Pos, err error) ([]byte, error) {
 	return message, err
 }
 
-// fetch asks other nodes for a message that could not be read because of err.
+// fetch asks the queue's replicas for a message whose read failed with err.
 func (r *queueRef) fetch(seq uint64, err error) ([]byte, error) {
 	b := r.vhost.b
 	if b.cluster == nil || !store.Lost(err) {
@@ -142,9 +142,9 @@ func (r *queueRef) fetch(seq uint64, err error) ([]byte, error) {
 		if !there || n.ID == b.id {
 			continue
 		}
-		message, err1 := b.askMessage(n, wantedMessage{r.id, seq})
+		message, err1 := b.askMessage(n, messageRequest{r.id, seq})
 		if err1 != nil {
-			err = fmt.Errorf("%w: %s: %w", errElsewhere, n.Name, err1)
+			err = fmt.Errorf("%w: %s: %w", errRepairUnavailable, n.Name, err1)
 		}
 		if len(message) > 0 {
 			b.log.Warn("a message was damaged, and is mended from another node", slog.String("vhost", r.vhost.name),
@@ -155,27 +155,28 @@ func (r *queueRef) fetch(seq uint64, err error) ([]byte, error) {
 	return nil, err
 }
 
-// askMessage asks a node for a message, which is empty if that does not have it. One that has not
-// answered is left alone for a while: there may be many messages to ask for.
-func (b *Broker) askMessage(n *meta.Node, w wantedMessage) (message []byte, err error) {
-	last := b.mirrors.silent[n.Number].Load()
+// askMessage requests a message from one node. The result is empty if that node does not have it. A
+// node that fails to reply is skipped for repairBackoff, because many messages may need repair.
+func (b *Broker) askMessage(n *meta.Node, w messageRequest) (message []byte, err error) {
+	last := b.mirrors.backoff[n.Number].Load()
 	if !n.Alive || last != nil && last.process == n.Process && b.clock() < last.until {
 		return nil, errors.New("it is down")
 	}
-	if message, err = ask[[]byte](b, n.ID, serviceMessage, mendPatience, w); err != nil {
-		b.mirrors.silent[n.Number].Store(&silence{n.Process, b.clock() + mendRest})
+	if message, err = ask[[]byte](b, n.ID, serviceMessage, repairTimeout, w); err != nil {
+		b.mirrors.backoff[n.Number].Store(&backoff{n.Process, b.clock() + repairBackoff})
 	}
 	return message, err
 }
 
-// silence is until when a process is not asked for messages, unix ms.
-type silence struct {
+// backoff records until when, in unix ms, a node's process is not asked for messages.
+type backoff struct {
 	process uint64
 	until   int64
 }
 
-// message gives a message of a queue that this node has, nil if it is not there or not whole.
-func (m *mirrors) message(w wantedMessage) (message []byte) {
+// message returns a copy of a message from a local queue or replica, or nil if it is missing or
+// damaged.
+func (m *mirrors) message(w messageRequest) (message []byte) {
 	var entry []store.Entry
 	m.core(w.Queue, func(core *queue.Queue) {
 		if set := core.LiveAt(w.Seq/64) & (1 << (w.Seq % 64)); set != 0 {
@@ -189,13 +190,13 @@ func (m *mirrors) message(w wantedMessage) (message []byte) {
 	defer m.b.store.Release(entry[0].Pos)
 	r := m.b.store.NewReader()
 	defer r.Done()
-	if octets, err := r.Read(entry[0].Pos); err == nil {
-		message = slices.Clone(octets)
+	if payload, err := r.Read(entry[0].Pos); err == nil {
+		message = slices.Clone(payload)
 	}
 	return message
 }
 
-// core calls f with a queue that this node leads or has a copy of, under its lock.
+// core calls f with the state of a local queue or replica, under its lock.
 func (m *mirrors) core(id uint64, f func(core *queue.Queue)) {
 	if m.Copy(id, func(c *mirror.Copy) { f(c.Core) }) {
 		return
@@ -213,17 +214,17 @@ func (m *mirrors) core(id uint64, f func(core *queue.Queue)) {
 	}
 }
 
-// lookThrough reads every message of the copies that this start has found, so that what is damaged is
-// mended before the others are needed.
-func (m *mirrors) lookThrough(ids []uint64) {
+// scanReplicas reads every message of the replicas found at start, so that damage is repaired while
+// other nodes still have intact copies.
+func (m *mirrors) scanReplicas(ids []uint64) {
 	reader := m.b.store.NewReader()
 	defer reader.Done()
 	for _, id := range ids {
 		for from, more := uint64(0), true; more; {
 			began := time.Now()
-			from, more = m.lookAt(id, from, reader)
+			from, more = m.scanSome(id, from, reader)
 			select {
-			case <-time.After(lookShare * time.Since(began)):
+			case <-time.After(scanIdleFactor * time.Since(began)):
 			case <-m.b.done:
 				return
 			}
@@ -231,13 +232,14 @@ func (m *mirrors) lookThrough(ids []uint64) {
 	}
 }
 
-// lookAt reads some messages of a copy from a number on, and returns where to go on.
-func (m *mirrors) lookAt(id, from uint64, reader *store.Reader) (next uint64, more bool) {
+// scanSome reads up to about scanStep messages of a replica, starting at from, and returns where to
+// continue.
+func (m *mirrors) scanSome(id, from uint64, reader *store.Reader) (next uint64, more bool) {
 	var entries []store.Entry
 	var places []store.Pos
 	m.core(id, func(core *queue.Queue) {
 		for word, set := range core.Live(from) {
-			if more = len(entries) >= lookAtOnce; more {
+			if more = len(entries) >= scanStep; more {
 				break
 			}
 			entries, next = core.AppendEntries(entries, word, set), (word+1)*64
@@ -251,76 +253,75 @@ func (m *mirrors) lookAt(id, from uint64, reader *store.Reader) (next uint64, mo
 	r := m.b.queueByID(id)
 	for i := range entries {
 		if r != nil {
-			_, _ = r.read(reader, entries[i].Seq, entries[i].Pos) // one that stays damaged is told of when it is its turn
+			_, _ = r.read(reader, entries[i].Seq, entries[i].Pos) // a message that stays damaged is logged when it is due for delivery
 		}
 	}
 	reader.Done()
 	return next, more
 }
 
-// mending are messages of a queue that are damaged here, and that other nodes are asked for. Until
-// they have answered the messages are unacknowledged, with nobody, and the queue goes on with the
-// others:
+// repair tracks the damaged messages of a queue while they are fetched from replicas. Meanwhile they
+// count as unacknowledged without a consumer, and the queue delivers the other messages:
 //
-//	deliver, get ─► Reader.Read ─► ErrCorrupt ─► askFor       under the queue's lock
-//	mirrors.mends ─► run ─► queueRef.fetch ═══► another node  without it
-//	                  └► Store.Mend, Queue.Reinstate; or Queue.Lose
+//	deliver, get ─► Reader.Read ─► ErrCorrupt ─► requestRepair    under the queue's lock
+//	mirrors.repairs ─► run ─► queueRef.fetch ═══► another node    without the lock
+//	                    └► Store.Mend, Queue.Reinstate; or Queue.Lose
 //
-// What is mended comes marked as redelivered, because others have overtaken it. A message that only a
-// node may have that is away waits for that. If the queue goes to another node meanwhile, is deleted
-// or the broker stops, the message is an entry like others for whoever has it then.
-type mending struct {
+// A repaired message is flagged as redelivered, because later ones have overtaken it. If only a node
+// that is down may have it, the repair waits for that node. If the queue moves, is deleted or the
+// broker stops, the message is an ordinary entry again for the next leader.
+type repair struct {
 	q      *localQueue
 	timer  timer
-	pause  int64       // guarded by q.mu: until absent ones are asked for again, ms
-	open   []damagedAt // guarded by q.mu: the first one is being asked for
-	absent []damagedAt // guarded by q.mu: a node that may have them is away
+	pause  int64       // guarded by q.mu: ms until absent is retried
+	open   []damagedAt // guarded by q.mu: to fetch; the first is in progress
+	absent []damagedAt // guarded by q.mu: waiting for a node that is down
 
-	// held is the last message that the log did not take back, because the file is gone that it was
-	// in, and heldSeq its number. Guarded by q.mu.
+	// held is the last fetched message that the store could not write back, because its file is gone.
+	// heldSeq is its sequence number. Guarded by q.mu.
 	held    []byte
 	heldSeq uint64
 }
 
-// damagedAt is one of them, and how that showed.
+// damagedAt is a damaged message with its read error.
 type damagedAt struct {
 	seq uint64
 	pos store.Pos
 	err error
 }
 
-// mendPause and mendPauseMost are how long, in milliseconds, nodes are left alone that were away: twice
-// as long after each time.
+// repairPause is the pause, in milliseconds, before nodes that were down are asked again. It doubles
+// each time, up to repairPauseMax.
 const (
-	mendPause     = 1000
-	mendPauseMost = 30_000
+	repairPause    = 1000
+	repairPauseMax = 30_000
 )
 
-// askFor has other nodes asked for the message of a delivery that could not be made. REQUIRES mu.
-func (q *localQueue) askFor(d *queue.Delivery, err error) {
-	if q.mending == nil {
-		q.mending = &mending{q: q, pause: mendPause}
-		q.mending.timer.run = q.mending.again
+// requestRepair schedules the repair of a message that could not be delivered. REQUIRES mu.
+func (q *localQueue) requestRepair(d *queue.Delivery, err error) {
+	if q.repair == nil {
+		q.repair = &repair{q: q, pause: repairPause}
+		q.repair.timer.run = q.repair.retry
 	}
-	m := q.mending
+	m := q.repair
 	if m.open = append(m.open, damagedAt{d.Seq, d.Pos, err}); len(m.open) == 1 {
-		q.b.mirrors.mends.add(m.run)
+		q.b.mirrors.repairs.add(m.run)
 	}
 }
 
-// again asks for what was with nodes that were away.
-func (m *mending) again(*batch) {
+// retry is the timer function. It asks again for the messages that waited for a node.
+func (m *repair) retry(*batch) {
 	m.q.mu.Lock()
 	defer m.q.mu.Unlock()
 	idle := len(m.open) == 0
 	m.open, m.absent = append(m.open, m.absent...), nil
 	if idle && len(m.open) > 0 {
-		m.q.b.mirrors.mends.add(m.run)
+		m.q.b.mirrors.repairs.add(m.run)
 	}
 }
 
-// run asks for one message after the other.
-func (m *mending) run(t *batch) {
+// run fetches the open messages one by one.
+func (m *repair) run(t *batch) {
 	for m.q.b.ending.Err() == nil {
 		d, ok := m.next()
 		if !ok {
@@ -334,58 +335,59 @@ func (m *mending) run(t *batch) {
 			}
 		}
 		t.tick()
-		m.q.mended(t, m, &d, message, err)
+		m.q.repaired(t, m, &d, message, err)
 		t.b.store.Release(d.pos)
 		t.end()
 	}
 }
 
-// next gives the first message that is open, with a reference to it.
-func (m *mending) next() (d damagedAt, ok bool) {
+// next returns the first open message, with an extra reference.
+func (m *repair) next() (d damagedAt, ok bool) {
 	m.q.mu.Lock()
 	defer m.q.mu.Unlock()
-	if m.q.mending != m || len(m.open) == 0 {
+	if m.q.repair != m || len(m.open) == 0 {
 		return d, false
 	}
 	m.q.b.store.Retain(m.open[0].pos, 1)
 	return m.open[0], true
 }
 
-// mended does what follows from an answer: err says why there is no message. One that is in the log
-// again need not be held.
-func (q *localQueue) mended(t *batch, m *mending, d *damagedAt, held []byte, err error) {
+// repaired handles the result of a fetch. err says why it failed. held is the message if the store
+// could not write it back, otherwise nil.
+func (q *localQueue) repaired(t *batch, m *repair, d *damagedAt, held []byte, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.mending != m || len(m.open) == 0 || m.open[0].seq != d.seq {
-		return // it is purged, or the queue is not here any more
+	if q.repair != m || len(m.open) == 0 || m.open[0].seq != d.seq {
+		return // the queue was purged, deleted or moved
 	}
 	m.open = m.open[1:]
 	here := []store.Range{{From: d.seq, To: d.seq}}
 	switch {
-	case errors.Is(err, errElsewhere):
+	case errors.Is(err, errRepairUnavailable):
 		m.absent = append(m.absent, *d)
 		t.b.timers.set(&m.timer, t.now+m.pause)
-		m.pause = min(2*m.pause, mendPauseMost)
+		m.pause = min(2*m.pause, repairPauseMax)
 		return
 	case err != nil:
 		q.unreadable(&queue.Delivery{Seq: d.seq, Pos: d.pos}, false, err)
 		q.core.Lose(t.now, nil, here, &t.fx)
 	default:
-		if m.pause = mendPause; held != nil {
+		if m.pause = repairPause; held != nil {
 			m.held, m.heldSeq = held, d.seq
 		}
 		q.core.Mark(here, &t.fx)
 		q.core.Reinstate(t.now, here, &t.fx)
 	}
 	t.perform(q)
-	if q.mending == m && len(m.open)+len(m.absent)+len(m.held) == 0 {
-		q.mending = nil
+	if q.repair == m && len(m.open)+len(m.absent)+len(m.held) == 0 {
+		q.repair = nil
 	}
 }
 
-// heldOf gives a message that could not be read because of err, if it is held. REQUIRES mu.
-func (q *localQueue) heldOf(seq uint64, err error) ([]byte, error) {
-	m := q.mending
+// repairedCopy returns the fetched copy of message seq if the repair holds one, and otherwise err.
+// REQUIRES mu.
+func (q *localQueue) repairedCopy(seq uint64, err error) ([]byte, error) {
+	m := q.repair
 	if m == nil || m.held == nil || m.heldSeq != seq {
 		return nil, err
 	}
@@ -394,43 +396,42 @@ func (q *localQueue) heldOf(seq uint64, err error) ([]byte, error) {
 	return message, nil
 }
 
-// purgeMending drops messages that nobody has because they are being mended, and returns how many
-// there were. REQUIRES mu.
-func (q *localQueue) purgeMending(t *batch) (n int) {
-	if q.mending == nil {
+// purgeRepairs drops the messages that are under repair and returns their number. REQUIRES mu.
+func (q *localQueue) purgeRepairs(t *batch) (n int) {
+	if q.repair == nil {
 		return 0
 	}
-	for _, list := range [][]damagedAt{q.mending.open, q.mending.absent} {
+	for _, list := range [][]damagedAt{q.repair.open, q.repair.absent} {
 		for _, d := range list {
 			q.core.Remove([]store.Range{{From: d.seq, To: d.seq}}, &t.fx)
 		}
 		n += len(list)
 	}
-	q.dropMending()
+	q.dropRepairs()
 	return n
 }
 
-// dropMending forgets them with the queue, or because it is purged. REQUIRES mu.
-func (q *localQueue) dropMending() {
-	if q.mending != nil {
-		q.b.timers.cancel(&q.mending.timer)
-		q.mending = nil
+// dropRepairs cancels all repairs when the queue is purged or stopped. REQUIRES mu.
+func (q *localQueue) dropRepairs() {
+	if q.repair != nil {
+		q.b.timers.cancel(&q.repair.timer)
+		q.repair = nil
 	}
 }
 
-// SetAside are files of the data directory that were damaged. The node does not use them, and people decide
-// when they go.
+// SetAside counts the damaged files that were set aside in the data directory. The node does not use
+// them, and an operator decides when to delete them.
 type SetAside struct {
 	Files  int
 	Octets int64
 }
 
-// setAside finds them: what a repair has put into a folder of its own, and logs of the cluster.
+// setAside counts the files that a repair moved aside and the damaged Raft logs.
 func setAside(dataDir string) (found SetAside) {
 	count := func(below string, damaged func(name string) bool) {
 		_ = filepath.WalkDir(filepath.Join(dataDir, below), func(_ string, f fs.DirEntry, err error) error {
 			if err != nil || f.IsDir() || !damaged(f.Name()) {
-				return nil // what is not there takes no space
+				return nil // a missing directory takes no space
 			}
 			if info, err := f.Info(); err == nil {
 				found.Files++
@@ -444,10 +445,10 @@ func setAside(dataDir string) (found SetAside) {
 	return found
 }
 
-// tellSetAside says at a start that there are some.
-func (b *Broker) tellSetAside() {
-	if found := setAside(b.o.DataDir); found.Files > 0 {
+// logSetAside warns at start if there are such files.
+func (b *Broker) logSetAside() {
+	if found := setAside(b.initial.DataDir); found.Files > 0 {
 		b.log.Warn("damaged files were set aside and take space: remove them when you do not need them for a repair any more",
-			slog.Int("files", found.Files), slog.Int64("octets", found.Octets), slog.String("dir", b.o.DataDir))
+			slog.Int("files", found.Files), slog.Int64("octets", found.Octets), slog.String("dir", b.initial.DataDir))
 	}
 }

@@ -66,14 +66,14 @@ func TestDamagedMessagesGo(t *testing.T) {
 		{"dead letters", append(amqp.Table{{Key: "x-expires", Value: amqp.Long(3_600_000)}}, dead...), func(t *testing.T, b *Broker, k *client) {
 			k.durable(1, "dead", nil)
 			q := b.queue("/", "q")
-			w := b.borrow()
+			w := b.acquire()
 			q.mu.Lock()
 			s, _ := q.settings()
 			s.MaxLength = 0
 			q.core.Configure(w.now, s, &w.fx)
 			w.perform(q)
 			q.mu.Unlock()
-			b.giveBack(w)
+			b.release(w)
 			for _, body := range []string{"one", "three"} {
 				if d, ok := k.get(1, "dead", true); !ok || !strings.HasPrefix(d.body, body) {
 					t.Errorf("got %.10q, %v", d.body, ok)
@@ -134,7 +134,7 @@ func TestDamagedDelayedMessageGoes(t *testing.T) {
 		}
 		k.bye()
 		stop(t, b)
-		damage(t, b.o.DataDir, "damaged damaged")
+		damage(t, b.initial.DataDir, "damaged damaged")
 		b, k = reopen(t, b)
 		k.consume(1, "q", true)
 		if d := k.deliver(1); !strings.HasPrefix(d.body, "good") {
@@ -227,22 +227,22 @@ func newAiling(t *testing.T) *ailing {
 	k.durable(1, "dead", nil)
 	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
 	k.confirms(1)
-	mortal := &amqp.PropertyList{DeliveryMode: 2, Expiration: "60000"}
-	for i, p := range []*amqp.PropertyList{persistent, mortal, persistent} {
+	transient := &amqp.PropertyList{DeliveryMode: 2, Expiration: "60000"}
+	for i, p := range []*amqp.PropertyList{persistent, transient, persistent} {
 		k.publish(1, "", "q", p, strings.Repeat([]string{"one ", "damaged ", "three "}[i], 20))
 	}
 	answers(t, k, 3)
 	k.bye()
 	inSync(t, nodes[0], "q", len(nodes)) // else nobody else can lead it
 	stop(t, nodes[0])
-	damage(t, nodes[0].o.DataDir, "damaged damaged")
+	damage(t, nodes[0].initial.DataDir, "damaged damaged")
 
 	a := &ailing{T: t, town: w, other: nodes[1], asked: make(chan struct{}), answer: make(chan struct{})}
 	a.mayAnswer = sync.OnceFunc(func() { close(a.answer) })
 	a.Cleanup(a.mayAnswer)
 	looked := make(chan struct{})
 	var questions atomic.Int32
-	a.other.cluster.Handle(serviceMessage, answering(a.other, patience, func(m wantedMessage) []byte {
+	a.other.cluster.Handle(serviceMessage, serveRequests(a.other, patience, func(m messageRequest) []byte {
 		switch questions.Add(1) {
 		case 1: // the node looks through its copies when it starts
 			close(looked)
@@ -255,7 +255,7 @@ func newAiling(t *testing.T) *ailing {
 		}
 		return a.other.mirrors.message(m)
 	}))
-	a.leader = w.open(t, "amqpd@1", nodes[0].o.DataDir)
+	a.leader = w.open(t, "amqpd@1", nodes[0].initial.DataDir)
 	<-looked
 	a.lead(a.leader)
 	inSync(a, a.leader, "q", len(nodes))
@@ -380,24 +380,24 @@ func TestMending_Meanwhile(t *testing.T) {
 			a.gets(false, "damaged")
 		}},
 		{"expiry", func(a *ailing) {
-			q, t := a.leader.queue("/", "q"), a.leader.borrow()
-			d, _ := q.mending.next()
-			a.leader.store.Mend(d.pos, a.other.mirrors.message(wantedMessage{q.id, d.seq}))
+			q, t := a.leader.queue("/", "q"), a.leader.acquire()
+			d, _ := q.repair.next()
+			a.leader.store.Mend(d.pos, a.other.mirrors.message(messageRequest{q.id, d.seq}))
 			t.now += 2 * time.Minute.Milliseconds()
-			q.mended(t, q.mending, &d, nil, nil)
+			q.repaired(t, q.repair, &d, nil, nil)
 			a.leader.store.Release(d.pos)
-			a.leader.giveBack(t)
+			a.leader.release(t)
 			if d := a.k.awaitGet(1, "dead"); !strings.HasPrefix(d.body, "damaged") {
 				a.Errorf("the dead letter is %.10q", d.body)
 			}
 			a.mayAnswer()
 		}},
 		{"the file is gone", func(a *ailing) {
-			q, t := a.leader.queue("/", "q"), a.leader.borrow()
-			d, _ := q.mending.next()
-			q.mended(t, q.mending, &d, a.other.mirrors.message(wantedMessage{q.id, d.seq}), nil)
+			q, t := a.leader.queue("/", "q"), a.leader.acquire()
+			d, _ := q.repair.next()
+			q.repaired(t, q.repair, &d, a.other.mirrors.message(messageRequest{q.id, d.seq}), nil)
 			a.leader.store.Release(d.pos)
-			a.leader.giveBack(t)
+			a.leader.release(t)
 			a.gets(false, "damaged")
 			a.mayAnswer()
 		}},
@@ -431,7 +431,7 @@ func TestMending_NodeComesBack(t *testing.T) {
 	a.gets(false, "one", "three")
 	a.publish("four")
 	a.gets(false, "four")
-	a.other = a.town.open(t, "amqpd@2", a.other.o.DataDir)
+	a.other = a.town.open(t, "amqpd@2", a.other.initial.DataDir)
 	a.gets(false, "damaged")
 	a.ends()
 }
@@ -451,7 +451,7 @@ func TestMending_NewCopy(t *testing.T) {
 	if n := inSync(); n != 1 {
 		t.Errorf("%d nodes are in sync", n)
 	}
-	a.other = a.town.open(t, "amqpd@2", a.other.o.DataDir)
+	a.other = a.town.open(t, "amqpd@2", a.other.initial.DataDir)
 	eventually(t, "all are in sync", func() bool { return inSync() == 3 })
 	eventually(t, "the new copy leads", func() bool {
 		_ = a.leader.MoveLead(Actor{}, third.vhost("/").queue("q").def.Load(), third.NodeName())

@@ -10,40 +10,38 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// How a queue ends: open, sealed, gone. A deletion on condition seals the queue
-// while the condition holds, so that whatever would make it untrue waits until
-// the deletion is decided. It is gone once the definitions have lost it, and
-// refuses every operation from then on. If they refuse, the queue is open again
-// and nothing has happened to it.
+// A conditional delete first checks its condition and puts up a barrier, so that any operation that
+// could break the condition waits until the delete is committed or fails. Once the queue has left the
+// definitions, it is gone and all operations fail. If the delete fails, the barrier is lifted and the
+// queue is unchanged.
 
-// condition is what must be true of a queue for it to be deleted. The zero value
-// is no condition.
+// condition is the precondition of a delete. The zero value always holds.
 type condition struct {
 	ifEmpty  bool // no message is ready
 	ifUnused bool // it has no consumer
-	idle     bool // it was not used for its x-expires
+	idle     bool // it has been unused for its x-expires
 }
 
-// Why a condition does not hold.
+// Reasons why a condition does not hold.
 var (
 	errNotEmpty = errors.New("queue is not empty")
 	errInUse    = errors.New("queue is in use")
 )
 
-// use is something that is done with a queue and can make a condition untrue.
+// use is a set of queue operations that a barrier can block.
 type use uint8
 
 const (
-	toPublish   use = 1 << iota // or to give a message back
-	toSubscribe                 // a consumer
-	toTouch                     // what keeps it from expiring: basic.get, a declare
-	toBring                     // publish for another node, or what an old leader has not answered
+	toPublish   use = 1 << iota // publish or requeue
+	toSubscribe                 // add a consumer
+	toTouch                     // basic.get or declare, which restart x-expires
+	toForward                   // a forwarded publish, or one that a previous leader did not acknowledge
 )
 
-// forbids lists the uses that a condition does not allow.
+// forbids returns the uses that could break the condition.
 func (c condition) forbids() (u use) {
 	if c.ifEmpty {
-		u |= toPublish | toBring
+		u |= toPublish | toForward
 	}
 	if c.ifUnused || c.idle {
 		u |= toSubscribe
@@ -54,13 +52,13 @@ func (c condition) forbids() (u use) {
 	return u
 }
 
-// seal is a deletion on condition, or a change of the leader, that is being decided.
-type seal struct {
+// barrier blocks some uses of a queue while a conditional delete or a change of leader is pending.
+type barrier struct {
 	forbids use
-	decided chan struct{} // closed when it is
+	decided chan struct{} // closed when the barrier is lifted
 }
 
-// check says why a condition does not hold, nil if it does. REQUIRES mu.
+// check returns why the condition does not hold, or nil. REQUIRES mu.
 func (q *localQueue) check(c condition, now int64) error {
 	switch {
 	case c.ifEmpty && q.core.Ready() > 0:
@@ -71,33 +69,32 @@ func (q *localQueue) check(c condition, now int64) error {
 	return nil
 }
 
-// lockFor locks the queue for a use, after the decision that the use has to wait for. A cluster
-// without a majority may not decide, so a broker that stops waits no more. REQUIRES: the
-// caller holds no other lock.
+// lockFor locks the queue once no barrier blocks u. It stops waiting when the broker stops, because a
+// cluster without a majority may never decide. The caller must hold no other lock.
 func (q *localQueue) lockFor(u use) {
 	q.mu.Lock()
-	for q.seal != nil && q.seal.forbids&u != 0 && q.b.ending.Err() == nil {
-		seal := q.seal
+	for q.barrier != nil && q.barrier.forbids&u != 0 && q.b.ending.Err() == nil {
+		seal := q.barrier
 		q.mu.Unlock()
 		seal.wait(q.b)
 		q.mu.Lock()
 	}
 }
 
-// wait returns when it is decided, or the broker stops.
-func (s *seal) wait(b *Broker) {
+// wait blocks until the barrier is lifted or the broker stops.
+func (s *barrier) wait(b *Broker) {
 	select {
 	case <-s.decided:
 	case <-b.ending.Done():
 	}
 }
 
-// close seals the queue for a deletion on condition.
-func (q *localQueue) close(c condition, now int64) error {
+// beginDelete checks the condition of a delete and puts up its barrier.
+func (q *localQueue) beginDelete(c condition, now int64) error {
 	if c == (condition{}) {
 		return nil
 	}
-	q.lockFor(^use(0)) // one such deletion at a time
+	q.lockFor(^use(0)) // one conditional delete at a time
 	defer q.mu.Unlock()
 	if q.gone {
 		return &meta.Error{Err: meta.ErrNotFound, Kind: "queue", Vhost: q.vhost.name, Name: q.name}
@@ -105,22 +102,23 @@ func (q *localQueue) close(c condition, now int64) error {
 	if err := q.check(c, now); err != nil {
 		return err
 	}
-	q.doomed = c.forbids()
-	q.shut()
+	q.deleting = c.forbids()
+	q.updateBarrier()
 	return nil
 }
 
-// reopen lets those go on that wait for the decision. REQUIRES mu.
-func (q *localQueue) reopen() {
-	q.doomed = 0
-	q.shut()
+// cancelDelete lifts the barrier of a conditional delete. REQUIRES mu.
+func (q *localQueue) cancelDelete() {
+	q.deleting = 0
+	q.updateBarrier()
 }
 
-// shut has uses wait that may not be now: those that a deletion forbids, and all while
-// another node is about to lead the queue. REQUIRES mu.
-func (q *localQueue) shut() {
-	forbids := q.doomed
-	if q.expects {
+// updateBarrier sets the barrier from the queue's state. It blocks the uses that a pending delete
+// forbids, publishes while older ones are still being forwarded, and everything during a handover.
+// REQUIRES mu.
+func (q *localQueue) updateBarrier() {
+	forbids := q.deleting
+	if q.awaitsForwarded {
 		forbids |= toPublish
 	}
 	if q.leader != nil && q.leader.Closed() {
@@ -129,24 +127,23 @@ func (q *localQueue) shut() {
 	switch {
 	case q.gone:
 		forbids = 0
-	case q.seal == nil && forbids == 0, q.seal != nil && q.seal.forbids == forbids:
+	case q.barrier == nil && forbids == 0, q.barrier != nil && q.barrier.forbids == forbids:
 		return
 	}
-	if q.seal != nil {
-		close(q.seal.decided)
-		q.seal = nil
+	if q.barrier != nil {
+		close(q.barrier.decided)
+		q.barrier = nil
 	}
 	if forbids != 0 {
-		q.seal = &seal{forbids: forbids, decided: make(chan struct{})}
+		q.barrier = &barrier{forbids: forbids, decided: make(chan struct{})}
 	}
 }
 
-// deleteQueue deletes this very queue if the condition holds. When the deletion is
-// durable, it calls answer, which may be nil, with the number of messages that
-// were ready, and then tells the consumers. Errors: errNotEmpty, errInUse, and
-// those of package meta.
+// deleteQueue deletes q, and never a newer queue of the same name, if the condition holds. Once the
+// delete is durable it calls answer, unless that is nil, with the number of ready messages, and then
+// cancels the consumers. The error is errNotEmpty, errInUse or one of package meta.
 func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(ready int)) error {
-	todo, err := b.takeOut(q, t, c)
+	todo, err := b.proposeDelete(q, t, c)
 	if err != nil {
 		return err
 	}
@@ -154,89 +151,88 @@ func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(r
 	return nil
 }
 
-// takeOut takes a queue out of the definitions, on condition. The caller empties
-// it.
-func (b *Broker) takeOut(q *localQueue, t *batch, c condition) (followUp, error) {
-	if err := q.close(c, t.now); err != nil {
+// proposeDelete removes q from the definitions if the condition holds. The caller must drop its
+// messages.
+func (b *Broker) proposeDelete(q *localQueue, t *batch, c condition) (followUp, error) {
+	if err := q.beginDelete(c, t.now); err != nil {
 		return followUp{}, err
 	}
 	todo, err := b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
 	if err != nil && c != (condition{}) {
 		q.mu.Lock()
-		q.reopen()
+		q.cancelDelete()
 		q.mu.Unlock()
 	}
 	return todo, err
 }
 
-// refuseAll makes the queue refuse every operation: the definitions have lost it.
-func (q *localQueue) refuseAll() {
+// markDeleted makes all operations fail, because the queue has left the definitions.
+func (q *localQueue) markDeleted() {
 	q.mu.Lock()
 	q.gone = true
-	q.reopen()
+	q.cancelDelete()
 	q.mu.Unlock()
 }
 
-// atOnce is how many definitions are changed by one command at most, where there are
-// many: others get their turn in between.
-const atOnce = 1000
+// commandsPerProposal limits the size of a bulk change, so that other changes can be committed in
+// between.
+const commandsPerProposal = 1000
 
-// takeOutAll is takeOut for many queues: those for which the condition holds, with one
-// proposal. The others are in stay, or all if there was no decision.
-func (b *Broker) takeOutAll(queues []*localQueue, t *batch, c condition) (todo followUp, stay []*localQueue, err error) {
-	// In order, because two that do this may have queues in common.
+// proposeDeleteAll is proposeDelete for many queues in one proposal. stay lists the queues that fail
+// the condition, or all of them if the proposal fails.
+func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (todo followUp, stay []*localQueue, err error) {
+	// Sort to avoid a deadlock with a concurrent call that has queues in common.
 	slices.SortFunc(queues, func(p, q *localQueue) int { return cmp.Compare(p.id, q.id) })
-	var doomed []*localQueue
+	var deleting []*localQueue
 	var command meta.DeleteQueues
 	for _, q := range queues {
-		if q.close(c, t.now) != nil {
+		if q.beginDelete(c, t.now) != nil {
 			stay = append(stay, q)
 			continue
 		}
-		doomed = append(doomed, q)
+		deleting = append(deleting, q)
 		command.IDs = append(command.IDs, q.id)
 	}
-	if len(doomed) == 0 {
+	if len(deleting) == 0 {
 		return todo, stay, nil
 	}
 	if todo, err = b.propose(t, command, nil); err != nil {
-		for _, q := range doomed {
+		for _, q := range deleting {
 			q.mu.Lock()
-			q.reopen()
+			q.cancelDelete()
 			q.mu.Unlock()
 		}
-		return todo, append(stay, doomed...), err
+		return todo, append(stay, deleting...), err
 	}
 	return todo, stay, nil
 }
 
-// deleteAll deletes those of the queues for which the condition holds. While the
-// cluster cannot decide it is tried again and again.
+// deleteAll deletes the queues for which the condition holds. It retries in the background for as long
+// as the cluster cannot commit.
 func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
-	for some := range slices.Chunk(queues, atOnce) {
-		todo, stay, err := b.takeOutAll(some, t, c)
+	for some := range slices.Chunk(queues, commandsPerProposal) {
+		todo, stay, err := b.proposeDeleteAll(some, t, c)
 		if err != nil {
 			again := &timer{run: func(*batch) { b.deletions.add(func(t *batch) { b.deleteAll(stay, t, c) }) }}
-			b.timers.set(again, t.now+revivedFor)
+			b.timers.set(again, t.now+deleteRetry)
 			continue
 		}
 		b.finish(t, todo, nil)
 	}
 }
 
-// deleteUnused deletes auto-delete queues that lost their last consumer, unless they
-// have one again.
+// deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
 func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 	b.deleteAll(queues, t, condition{ifUnused: true})
 }
 
-// expired are queues that were not used for their x-expires, until they are deleted.
+// expired collects the queues whose x-expires has passed, until they are deleted.
 type expired struct {
 	mu   sync.Mutex
 	list []*localQueue // guarded by mu
 }
 
-// add has queues deleted soon, with all others that expire meanwhile.
+// add schedules queues for deletion, together with any others that expire before it runs.
 func (e *expired) add(b *Broker, queues []*localQueue) {
 	if len(queues) == 0 {
 		return
@@ -249,52 +245,50 @@ func (e *expired) add(b *Broker, queues []*localQueue) {
 	e.list = append(e.list, queues...)
 }
 
-// deleteExpired deletes the expired queues, unless they are used again. Nobody asked for
-// it, so nobody waits for the log: what a crash brings back expires once more.
+// deleteExpired deletes the expired queues that are still unused. It does not wait for the store: no
+// client asked for this, and a queue that a crash brings back expires again.
 func (b *Broker) deleteExpired(t *batch) {
 	b.expired.mu.Lock()
 	queues := b.expired.list
 	b.expired.list = nil
 	b.expired.mu.Unlock()
-	for some := range slices.Chunk(queues, atOnce) {
-		todo, stay, _ := b.takeOutAll(some, t, condition{idle: true})
+	for some := range slices.Chunk(queues, commandsPerProposal) {
+		todo, stay, _ := b.proposeDeleteAll(some, t, condition{idle: true})
 		for _, q := range stay {
 			q.revive(t.now)
 		}
-		b.empty(t, todo) // consumers keep a queue from expiring: there are none
+		b.dropRemoved(t, todo) // no consumers to cancel, because a queue with consumers does not expire
 	}
 }
 
-// revivedFor is how long a queue lives on, in milliseconds, before its deletion
-// is tried again.
-const revivedFor = 1000
+// deleteRetry is the pause before a failed delete is retried, in milliseconds.
+const deleteRetry = 1000
 
-// revive lets a queue that was to be deleted expire again later.
+// revive lets a queue that was not deleted after all expire again later.
 func (q *localQueue) revive(now int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dying = false
 	if at := q.core.Deadline(); at != 0 && !q.gone {
-		q.armed = max(at, now+revivedFor)
+		q.armed = max(at, now+deleteRetry)
 		q.b.timers.set(&q.timer, q.armed)
 	}
 }
 
-// deleteExclusives deletes the exclusive queues of a connection that ends.
+// deleteExclusives deletes the exclusive queues of a closing connection.
 func (b *Broker) deleteExclusives(c *conn, t *batch) {
 	b.definitions.Lock()
 	queues := slices.Collect(maps.Keys(c.exclusives))
-	c.exclusives, c.disowned = nil, true
+	c.exclusives, c.exclusivesDeleted = nil, true
 	b.definitions.Unlock()
 	b.deleteAll(queues, t, condition{})
 }
 
-// own notes whose an exclusive queue is. If its connection has ended by now, as it may
-// where the decision took too long to be waited for, the queue goes too. REQUIRES
-// definitions.
-func (b *Broker) own(q *localQueue) {
+// registerExclusive records an exclusive queue with its owner. If the owner has already closed, for
+// example because its declare timed out, the queue is deleted. REQUIRES definitions.
+func (b *Broker) registerExclusive(q *localQueue) {
 	switch d, c := q.def.Load(), q.exclusive; {
-	case c != nil && !c.disowned:
+	case c != nil && !c.exclusivesDeleted:
 		if c.exclusives == nil {
 			c.exclusives = make(map[*localQueue]struct{})
 		}

@@ -29,7 +29,7 @@ func TestDeleteIf_IsOneStep(t *testing.T) {
 			return err == nil && p.Routed
 		}},
 		{"if-unused", true, false, func() (took bool) {
-			_ = agent.on(func(ch *channel) error {
+			_ = agent.withChannel(func(ch *channel) error {
 				q, err := ch.queue(amqp.MethodBasicConsume, "q")
 				if err != nil {
 					return err
@@ -78,7 +78,7 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
 	h := hold(b)
 	defer func() { b.agreement = h.agreement }()
-	w := b.borrow()
+	w := b.acquire()
 	w.now += 61_000
 	q.tick(w)
 	if len(w.idle) != 1 {
@@ -91,11 +91,11 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 		h.verdict <- errRefused
 	}()
 	b.deleteExpired(w)
-	if q.gone || q.dying || q.armed != w.now+revivedFor {
-		t.Errorf("gone %t, dying %t, next look at %d, want %d", q.gone, q.dying, q.armed, w.now+revivedFor)
+	if q.gone || q.dying || q.armed != w.now+deleteRetry {
+		t.Errorf("gone %t, dying %t, next look at %d, want %d", q.gone, q.dying, q.armed, w.now+deleteRetry)
 	}
 	w.put(q, -1)
-	b.giveBack(w)
+	b.release(w)
 	if ready, _ := q.counters(); ready != 1 {
 		t.Errorf("%d messages ready, want 1", ready)
 	}
@@ -105,7 +105,7 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
 	b := open(t, Options{})
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
-	w := b.borrow()
+	w := b.acquire()
 	w.now += 61_000
 	q.tick(w)
 	if len(w.idle) != 1 {
@@ -115,7 +115,7 @@ func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
 	w.idle = w.idle[:0]
 	b.expired.list = []*localQueue{q}
 	b.deleteExpired(w)
-	b.giveBack(w)
+	b.release(w)
 	if b.queue("/", "q") == nil {
 		t.Fatal("it was deleted although it had been declared again")
 	}
@@ -163,16 +163,16 @@ func TestManyQueuesAreDeletedAtOnce(t *testing.T) {
 		var batch meta.Batch
 		for i := range n {
 			batch.Commands = append(batch.Commands, meta.PutQueue{Queue: meta.Queue{
-				Vhost: "/", Name: fmt.Sprint("q", i), Kind: "classic", Durable: true, Home: b.o.NodeName,
+				Vhost: "/", Name: fmt.Sprint("q", i), Kind: "classic", Durable: true, Home: b.initial.NodeName,
 				Arguments: amqp.Table{{Key: "x-expires", Value: amqp.Long(10_000)}},
 			}})
 		}
 		put(t, b, batch)
-		w := b.borrow()
+		w := b.acquire()
 		for i := range n {
 			w.put(b.queue("/", fmt.Sprint("q", i)), -1)
 		}
-		b.giveBack(w)
+		b.release(w)
 		before := b.store.Stats().Syncs
 		eventually(t, "they are deleted", func() bool { return b.state.View().QueueCount("/") == 0 })
 		syncs := b.store.Stats().Syncs - before

@@ -18,39 +18,38 @@ import (
 	"amqpd/protocol"
 )
 
-// A client's requests about queues of another node, but for publishing, go there on a
-// connection of their own: a relay. The other node serves it as it serves clients, on
-// channels with the same numbers (serveRelay). So the rules of queues, consumers and
-// limits are in one place, and a client that does not read holds up nobody else.
+// A relay carries one client's requests, other than publishes, to a queue on another node. It is an
+// AMQP connection of its own with the client's channel numbers, and the other node serves it like any
+// client (serveRelay). So the rules for queues, consumers and limits exist only once, and a client
+// that does not read blocks no one else.
 //
 //	client ─ conn, channel ─ relay.call ──► conn, channel ─ queue
-//	client ◄─ output ◄────── relay.read ◄── output ◄───────┘
+//	client ◄─ encoder ◄───── relay.read ◄── output ◄───────┘
 //
-// Delivery tags are given out twice: what the other node calls 7 may be 12 for the
-// client, whose channel may have deliveries of several nodes.
+// Delivery tags are translated, because the client's channel may have deliveries from several nodes.
 
-// serviceRelay is what relays connect to.
+// serviceRelay is the service that relays connect to.
 const serviceRelay = "relay"
 
-// relay is a client's connection to another node. The client's reader owns what is not
-// guarded by the client's output.mu; its own reader is a goroutine.
+// relay is one client's connection to another node. The client's reader owns the fields that are not
+// guarded by the client's output.mu. A separate goroutine reads from the other node.
 type relay struct {
 	c      *conn
-	node   string // ID
+	node   string // node ID
 	nc     net.Conn
 	out    output // frames for the other node
-	behind uint64 // the forwarded message that the other node waits for or has
+	behind uint64 // last forwarded message that the other node was told to wait for
 
 	channels map[uint16]*relayChannel   // guarded by c.out.mu
-	closing  map[uint16][]chan struct{} // guarded by c.out.mu: one for each close-ok that is yet to come, which closes it
-	ended    bool                       // guarded by c.out.mu: the client has no more use for it
+	closing  map[uint16][]chan struct{} // guarded by c.out.mu: one channel per expected close-ok, closed on its arrival
+	ended    bool                       // guarded by c.out.mu: the client is done with the relay
 	gone     chan struct{}              // closed when the connection is lost
 	delivery protocol.Delivery          // guarded by c.out.mu: argument of writeDelivery
 }
 
-// connectRelay connects the client to another node.
+// connectRelay opens the client's relay to a node.
 func (c *conn) connectRelay(node string) (*relay, error) {
-	ctx, cancel := context.WithTimeout(c.b.relays.whileThere(c.b, node), relayPatience)
+	ctx, cancel := context.WithTimeout(c.b.relays.whileUp(c.b, node), relayTimeout)
 	defer cancel()
 	nc, err := c.b.cluster.Dial(ctx, node, serviceRelay)
 	if err != nil {
@@ -61,7 +60,7 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	r.out.resume = func() {}
 	r.out.failed = func(error) { _ = nc.Close() }
 	r.out.raw = rawOf(nc)
-	r.out.append(methodRoom, c.introduce)
+	r.out.append(methodRoom, c.appendIntroduction)
 	r.out.flush()
 	if c.relays == nil {
 		c.relays = make(map[string]*relay)
@@ -72,11 +71,11 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	return r, nil
 }
 
-// relayPatience is how long a client waits for another node.
-const relayPatience = 10 * time.Second
+// relayTimeout limits how long a client waits for another node.
+const relayTimeout = 10 * time.Second
 
-// over tells whether the connection is lost.
-func (r *relay) over() bool {
+// lost reports whether the connection to the other node has ended.
+func (r *relay) lost() bool {
 	select {
 	case <-r.gone:
 		return true
@@ -85,7 +84,8 @@ func (r *relay) over() bool {
 	}
 }
 
-// read brings what the other node sends to the client, until the connection ends.
+// read is the relay's goroutine. It passes the other node's output to the client until the connection
+// ends.
 func (r *relay) read() {
 	err := r.serve()
 	c := r.c
@@ -98,8 +98,8 @@ func (r *relay) read() {
 	close(r.gone)
 	if !ended {
 		c.log.Warn("the connection to the node of a client's queues is lost",
-			slog.String("node", c.b.nodeNamed(r.node)), slog.Any("error", err))
-		c.tell(r.part)
+			slog.String("node", c.b.nodeName(r.node)), slog.Any("error", err))
+		c.post(r.failOver)
 	}
 }
 
@@ -120,7 +120,7 @@ func (r *relay) serve() error {
 		}
 		from.consume(used, need)
 		if errors.Is(err, io.EOF) {
-			return errNodeAway
+			return errNodeDown
 		}
 		if err != nil {
 			return err
@@ -144,7 +144,7 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 		used += n
 		if m.channel == 0 {
 			r.closed(m.id, m.args)
-			return used, 0, errNodeAway
+			return used, 0, errNodeDown
 		}
 		if closing := r.closing[m.channel]; len(closing) > 0 { // the other node requeues deliveries in flight
 			if m.id == amqp.MethodChannelCloseOk {
@@ -179,7 +179,7 @@ func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
 		case size == 0:
 			return n + int(amqp.FrameSize(b[n:])), false, nil
 		case f.Type != want:
-			return 0, false, errAnswer
+			return 0, false, errBadReply
 		}
 		n += size
 		switch want {
@@ -198,12 +198,12 @@ func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
 			return n, true, nil
 		}
 	}
-	return 0, false, errAnswer
+	return 0, false, errBadReply
 }
 
-// part has the client's consumers on a node that was lost go on where their queues are led, if
-// they are. Their unsettled deliveries are back in the queues.
-func (r *relay) part() {
+// failOver resubscribes the consumers of a lost relay on their queues' current leaders. Their
+// unacknowledged deliveries have been requeued.
+func (r *relay) failOver() {
 	for _, rc := range r.channels {
 		for tag, k := range rc.ch.remote {
 			if k != rc {
@@ -213,7 +213,7 @@ func (r *relay) part() {
 			lost := rc.consumers[tag]
 			r.c.out.mu.Unlock()
 			if lost != nil {
-				rc.ch.part(tag, rc, lost)
+				rc.ch.failOver(tag, rc, lost)
 			}
 		}
 	}
@@ -222,17 +222,18 @@ func (r *relay) part() {
 	}
 }
 
-// closePatience is how long the end of a channel or connection waits for other nodes.
-const closePatience = 3 * time.Second
+// relayCloseTimeout limits how long closing a channel or connection waits for other nodes.
+const relayCloseTimeout = 3 * time.Second
 
-// endRelays ends channels on other nodes; with the connection all of them go at once. It waits for these
-// nodes, because the client may next expect, on any node, that its consumers are gone and their messages back.
+// endRelays closes the given channels on other nodes, or all relays if the connection is closing. It
+// waits for those nodes, because a client may check on any node right after close-ok that its
+// consumers are gone and their messages requeued.
 func (c *conn) endRelays(chs []*channel) {
 	if len(c.relays) == 0 {
 		return
 	}
 	all := c.ending.Load()
-	ends := make(map[*relay]<-chan struct{}) // the last one of each, which comes behind the others
+	ends := make(map[*relay]<-chan struct{}) // only the last close-ok on each relay matters
 	for _, r := range c.relays {
 		if all {
 			r.end()
@@ -248,7 +249,7 @@ func (c *conn) endRelays(chs []*channel) {
 	if all {
 		c.relays = nil
 	}
-	late := time.NewTimer(closePatience)
+	late := time.NewTimer(relayCloseTimeout)
 	defer late.Stop()
 	for r, done := range ends {
 		select {
@@ -261,19 +262,18 @@ func (c *conn) endRelays(chs []*channel) {
 	}
 }
 
-// end closes the relay when the client is done with it: all that it held goes back to
-// the queues there together.
+// end closes the relay. The other node requeues all its deliveries together.
 func (r *relay) end() {
 	r.c.out.mu.Lock()
 	r.ended = true
 	r.c.out.mu.Unlock()
 	r.out.append(methodRoom, func(b []byte) []byte { return amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}.Append(b, 0) })
 	r.out.flush()
-	_ = r.nc.SetReadDeadline(time.Now().Add(relayPatience))
+	_ = r.nc.SetReadDeadline(time.Now().Add(relayTimeout))
 }
 
-// endChannel closes the counterpart of a channel. done is closed when the other node has answered; nil: there
-// is no counterpart.
+// endChannel closes ch's relay channel. done is closed when close-ok arrives, and is nil if there is
+// no relay channel.
 func (r *relay) endChannel(ch *channel) (done chan struct{}) {
 	o := &ch.c.out
 	o.mu.Lock()
@@ -294,8 +294,8 @@ func (r *relay) endChannel(ch *channel) (done chan struct{}) {
 	return done
 }
 
-// closed handles the other node's last method. An internal error, such as a cluster that does not decide, is
-// the answer to the call that caused it. After anything else the call is repeated. REQUIRES output.mu.
+// closed handles connection.close from the other node. An internal error, such as a failed commit, is
+// returned to the pending calls. After any other close they are retried. REQUIRES output.mu.
 func (r *relay) closed(id amqp.MethodID, args []byte) {
 	var m amqp.ConnectionClose
 	if id != amqp.MethodConnectionClose || m.Parse(args) != nil || m.ReplyCode != amqp.CodeInternalError {
@@ -308,8 +308,8 @@ func (r *relay) closed(id amqp.MethodID, args []byte) {
 	}
 }
 
-// closed handles an error of the channel on the other node: it is the client's.
-// REQUIRES output.mu.
+// closed handles channel.close from the other node, and passes the error on to the client. REQUIRES
+// output.mu.
 func (rc *relayChannel) closed(args []byte) error {
 	var m amqp.ChannelClose
 	if err := m.Parse(args); err != nil {
@@ -320,10 +320,10 @@ func (rc *relayChannel) closed(args []byte) error {
 	rc.ended = true
 	e := closeError(m)
 	if rc.fail(e) {
-		rc.ch.c.tell(rc.ch.partClosed) // where the client's channel outlives the error
+		rc.ch.c.post(rc.ch.failOverClosed) // in case the client's channel survives the error
 		return nil
 	}
-	rc.ch.c.tell(func() {
+	rc.ch.c.post(func() {
 		if !rc.ch.ended && !rc.ch.closing {
 			rc.ch.closeWith(e)
 		}
@@ -331,53 +331,53 @@ func (rc *relayChannel) closed(args []byte) error {
 	return nil
 }
 
-// fail gives an error to the call that is waited for; false: there is none. REQUIRES output.mu.
+// fail completes the pending call with e. It returns false if no call is pending. REQUIRES output.mu.
 func (rc *relayChannel) fail(e *amqp.Error) bool {
-	asked := rc.asked
+	asked := rc.pending
 	if asked != nil {
-		rc.asked = nil
-		asked.done <- answer{err: e}
+		rc.pending = nil
+		asked.done <- relayReply{err: e}
 	}
 	return asked != nil
 }
 
-// closeError is the error that a close tells of.
+// closeError converts a close method back to an error.
 func closeError(m amqp.ChannelClose) *amqp.Error {
 	_, text, _ := strings.Cut(m.ReplyText, " - ")
 	return &amqp.Error{Code: m.ReplyCode, Text: text, Class: m.ClassID, Method: m.MethodID}
 }
 
-// relays are those of all clients of this node.
+// relays tracks the relays of all clients of this node.
 type relays struct {
-	mu    sync.Mutex
-	to    map[string]map[*relay]struct{} // guarded by mu: by the ID of the other node
-	there map[string]presence            // guarded by mu: the same
+	mu sync.Mutex
+	to map[string]map[*relay]struct{} // guarded by mu: by node ID
+	up map[string]presence            // guarded by mu: by node ID
 }
 
-// presence is the time until a node counts as away.
+// presence is a context that ends when the cluster declares a node down.
 type presence struct {
 	context.Context
 	end context.CancelFunc
 }
 
-// whileThere ends when a node counts as away. A client that connects to one that has fallen silent goes on
-// then, to its queue's next leader.
-func (s *relays) whileThere(b *Broker, node string) context.Context {
+// whileUp returns a context that ends when the cluster declares the node down. A client that is
+// dialling a dead node then moves on to the queue's next leader.
+func (s *relays) whileUp(b *Broker, node string) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p, known := s.there[node]
+	p, known := s.up[node]
 	if known {
 		return p
 	}
 	p.Context, p.end = context.WithCancel(b.ending)
-	if !isThere(b.state.View(), node) {
+	if !isUp(b.state.View(), node) {
 		p.end()
 		return p
 	}
-	if s.there == nil {
-		s.there = map[string]presence{}
+	if s.up == nil {
+		s.up = map[string]presence{}
 	}
-	s.there[node] = p
+	s.up[node] = p
 	return p
 }
 
@@ -401,36 +401,37 @@ func (s *relays) remove(r *relay) {
 	}
 }
 
-// nodes are the IDs of those that relays lead to.
+// nodes returns the IDs of the nodes that have relays.
 func (s *relays) nodes() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.to))
 }
 
-// leave ends those to nodes that are away, as the cluster knows. Their clients go on elsewhere.
-func (s *relays) leave(view *meta.View) {
+// disconnectDown closes the relays to nodes that the cluster considers down, so that their consumers
+// fail over.
+func (s *relays) disconnectDown(view *meta.View) {
 	s.mu.Lock()
-	for node, p := range s.there {
-		if !isThere(view, node) {
+	for node, p := range s.up {
+		if !isUp(view, node) {
 			p.end()
-			delete(s.there, node)
+			delete(s.up, node)
 		}
 	}
 	s.mu.Unlock()
 	for _, node := range s.nodes() {
-		if !isThere(view, node) {
+		if !isUp(view, node) {
 			s.end(node)
 		}
 	}
 }
 
-// leaveSilent ends those to nodes that do not answer. A node that is cut off does not learn who is away, and a
-// connection on which nothing comes back stays open for long.
-func (s *relays) leaveSilent(b *Broker) {
+// disconnectUnreachable probes the relays' nodes and closes the relays to those that do not reply. A
+// node that is cut off cannot learn which nodes are down, and TCP takes a long time to notice.
+func (s *relays) disconnectUnreachable(b *Broker) {
 	for _, node := range s.nodes() {
-		ctx, cancel := context.WithTimeout(b.ending, silentPatience)
-		nc, err := b.cluster.Dial(ctx, node, serviceCopies)
+		ctx, cancel := context.WithTimeout(b.ending, probeTimeout)
+		nc, err := b.cluster.Dial(ctx, node, serviceReplicaEnds)
 		cancel()
 		if err != nil {
 			s.end(node)
@@ -440,14 +441,14 @@ func (s *relays) leaveSilent(b *Broker) {
 	}
 }
 
-// silentPatience is how long a node may take to answer one that is cut off.
-const silentPatience = 3 * time.Second
+// probeTimeout limits one probe in disconnectUnreachable.
+const probeTimeout = 3 * time.Second
 
-// end ends those to a node.
+// end closes all relays to a node.
 func (s *relays) end(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for r := range s.to[node] {
-		_ = r.nc.SetReadDeadline(time.Unix(1, 0)) // to close it could take long
+		_ = r.nc.SetReadDeadline(time.Unix(1, 0)) // unlike Close, this never blocks
 	}
 }

@@ -15,61 +15,61 @@ import (
 	"amqpd/store"
 )
 
-// relayChannel is a channel of a client as another node serves it.
+// relayChannel is the counterpart of a client's channel on another node.
 type relayChannel struct {
 	r  *relay
 	ch *channel
 
-	prefetch      uint16 // what the other node was told
+	prefetch      uint16 // prefetch and limit as last sent to the other node
 	limit         int64
-	transactional bool // tx.select was done
-	getNoAck      bool // guarded by output.mu: of the basic.get that is waited for
+	transactional bool // tx.select was sent
+	getNoAck      bool // guarded by output.mu: no-ack of the pending basic.get
 
-	source source // of deliveries without a consumer; of those with one it is the consumer's
+	source source // for basic.get; each consumer has its own
 
 	consumers map[string]*remoteConsumer // guarded by output.mu
-	asked     *relayCall                 // guarded by output.mu: what is waited for
-	settled   uint64                     // guarded by output.mu: all tags up to it are settled
-	early     []store.Range              // guarded by output.mu: those behind that are
-	// ended: the other node has closed it. The next counterpart has the same number and begins with the
-	// same tags, so nothing may be sent for this one any more. Guarded by output.mu.
+	pending   *relayCall                 // guarded by output.mu: the call that awaits its reply, or nil
+	settled   uint64                     // guarded by output.mu: all of the other node's tags up to this are settled
+	early     []store.Range              // guarded by output.mu: settled tags beyond that
+	// ended means that the other node has closed the channel. Its successor reuses the number and the
+	// tags, so nothing more may be sent for this one. Guarded by output.mu.
 	ended bool
 }
 
-// remoteConsumer is a consumer of a queue of another node.
+// remoteConsumer is a consumer of a queue on another node.
 type remoteConsumer struct {
 	source
 	subscription
 }
 
-// relayCall is a method that is waited for.
+// relayCall is a method that awaits its reply.
 type relayCall struct {
-	echo bool        // the client gets the answer as it comes
-	done chan answer // has room for one
+	echo bool            // pass the reply on to the client
+	done chan relayReply // capacity 1
 }
 
-// answer is the answer to a call: a method, or the error that closed the channel.
-type answer struct {
+// relayReply is the result of a call: a method, or the error that closed the channel.
+type relayReply struct {
 	id   amqp.MethodID
 	args []byte
 	err  error
 }
 
-// relayTo returns the channel's counterpart on the node that has the queue, and connects
-// if need be. The error is RabbitMQ's for a queue whose node is away.
+// relayTo returns ch's relay channel to the node of q, and opens the relay and the channel if needed.
+// If the node is down, the error is RabbitMQ's for that case.
 func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error) {
 	c := ch.c
 	at := q.home()
 	r := c.relays[at.node]
-	if r == nil || r.over() {
-		err := errNodeAway // all know that; a node that stands still would let the client wait
+	if r == nil || r.lost() {
+		err := errNodeDown // do not dial a node that is known to be down
 		if at.led {
 			r, err = c.connectRelay(at.node)
 		}
 		if err != nil {
 			c.log.Warn("the node of a queue cannot be reached", slog.String("queue", q.name),
-				slog.String("node", c.b.nodeNamed(at.node)), slog.Any("error", err))
-			return nil, amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible", c.b.nodeNamed(at.node), q.resource())
+				slog.String("node", c.b.nodeName(at.node)), slog.Any("error", err))
+			return nil, amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible", c.b.nodeName(at.node), q.resource())
 		}
 	}
 	if rc := r.channel(ch); rc != nil {
@@ -89,7 +89,7 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 	return rc, nil
 }
 
-// channel is the counterpart of a client's channel, nil if there is none.
+// channel returns the relay channel for ch, or nil.
 func (r *relay) channel(ch *channel) *relayChannel {
 	r.c.out.mu.Lock()
 	defer r.c.out.mu.Unlock()
@@ -99,7 +99,7 @@ func (r *relay) channel(ch *channel) *relayChannel {
 	return nil
 }
 
-// relayChannels are the channel's counterparts on other nodes.
+// relayChannels iterates over ch's relay channels.
 func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 	return func(yield func(*relayChannel) bool) {
 		for _, r := range ch.c.relays {
@@ -110,10 +110,11 @@ func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 	}
 }
 
-// over tells whether the other node has taken back all that it delivered here.
-func (rc *relayChannel) over() bool { return rc.r.over() || rc.r.channel(rc.ch) != rc }
+// lost reports whether the relay channel has ended, in which case the other node has requeued its
+// deliveries.
+func (rc *relayChannel) lost() bool { return rc.r.lost() || rc.r.channel(rc.ch) != rc }
 
-// transact makes the channel transactional on the other node, as the client's is.
+// transact puts the relay channel into transaction mode, once.
 func (rc *relayChannel) transact() error {
 	if rc.transactional {
 		return nil
@@ -123,19 +124,19 @@ func (rc *relayChannel) transact() error {
 	return err
 }
 
-// call sends a method and waits for its answer; with echo the client gets that too, in
-// its order with deliveries.
-func (rc *relayChannel) call(m protocol.Method, echo bool) (answer, error) {
-	asked := &relayCall{echo: echo, done: make(chan answer, 1)}
+// call sends a method and waits for the reply. With echo the client also gets the reply, in order with
+// its deliveries.
+func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
+	asked := &relayCall{echo: echo, done: make(chan relayReply, 1)}
 	o := &rc.ch.c.out
 	o.mu.Lock()
-	rc.asked = asked
+	rc.pending = asked
 	ended := rc.ended
 	o.mu.Unlock()
 	if ended {
-		return answer{}, errUnanswered
+		return relayReply{}, errRelayLost
 	}
-	rc.r.followPublishes()
+	rc.r.orderAfterPublishes()
 	rc.send(m)
 	rc.r.out.flush()
 	rc.ch.c.out.flush()
@@ -144,25 +145,25 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (answer, error) {
 		return a, a.err
 	case <-rc.r.gone:
 		select {
-		case a := <-asked.done: // its last word
+		case a := <-asked.done: // the reply came just before the end
 			return a, a.err
 		default:
-			return answer{}, errUnanswered
+			return relayReply{}, errRelayLost
 		}
 	case <-rc.ch.c.gone:
-		return answer{}, protocol.ErrHangUp
+		return relayReply{}, protocol.ErrHangUp
 	}
 }
 
-// errUnanswered is the error of a call whose node went away first.
-var errUnanswered = amqp.NotFound(0, "the node of a queue went away")
+// errRelayLost is the error of a call whose node went down before it replied.
+var errRelayLost = amqp.NotFound(0, "the node of a queue went away")
 
-// answered is a handler of a method about a queue, which is asked again where its node went away
-// first: another one leads the queue by now, or it is refused because none does.
-func answered(h handler) handler {
+// retryOnNodeLoss wraps a handler so that it runs again if the queue's node goes down during the call.
+// By then another node leads the queue, or the handler fails because none does.
+func retryOnNodeLoss(h handler) handler {
 	return func(ch *channel, m amqp.Method) error {
 		err := h(ch, m)
-		for err == errUnanswered {
+		for err == errRelayLost {
 			ch.c.batch.tick()
 			err = h(ch, m)
 		}
@@ -170,14 +171,14 @@ func answered(h handler) handler {
 	}
 }
 
-// send appends a method on the channel; the end of the client's batch flushes it.
+// send appends a method to the relay's output without flushing it.
 func (rc *relayChannel) send(m protocol.Method) {
 	rc.r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, rc.ch.id) })
 }
 
-// tellLimits has the other node go by the limits of deliveries that hold from now on: prefetch for the next
-// consumer, and the channel's own.
-func (rc *relayChannel) tellLimits(prefetch uint16) {
+// syncPrefetch sends the prefetch for the next consumer and the channel-wide limit to the other node,
+// if they have changed.
+func (rc *relayChannel) syncPrefetch(prefetch uint16) {
 	if rc.prefetch != prefetch {
 		rc.prefetch = prefetch
 		_, _ = rc.call(&amqp.BasicQos{PrefetchCount: prefetch}, false)
@@ -189,7 +190,7 @@ func (rc *relayChannel) tellLimits(prefetch uint16) {
 	}
 }
 
-// settle brings a settlement to the other node.
+// settle sends a settlement for the other node's tags in ranges.
 func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 	o := &rc.ch.c.out
 	for _, r := range ranges {
@@ -212,11 +213,11 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 		}
 	}
 	t := rc.ch.c.batch
-	t.lock(&rc.r.out) // so that it is flushed with the batch
+	t.lock(&rc.r.out) // marks the output to be flushed with the batch
 	t.unlock()
 }
 
-// note remembers what is settled. REQUIRES output.mu.
+// note records that the tags in r are settled. REQUIRES output.mu.
 func (rc *relayChannel) note(r store.Range) {
 	if r.From == rc.settled+1 && len(rc.early) == 0 {
 		rc.settled = r.To
@@ -241,7 +242,7 @@ func (rc *relayChannel) note(r store.Range) {
 
 // take handles a method from the other node. REQUIRES output.mu.
 func (rc *relayChannel) take(m *relayedMethod) (err error) {
-	asked := rc.asked
+	asked := rc.pending
 	switch m.id {
 	case amqp.MethodBasicDeliver:
 		return rc.deliver(m)
@@ -259,8 +260,8 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 		}
 	}
 	if asked != nil && err == nil {
-		rc.asked = nil
-		asked.done <- answer{id: m.id, args: slices.Clone(m.args)}
+		rc.pending = nil
+		asked.done <- relayReply{id: m.id, args: slices.Clone(m.args)}
 	}
 	return err
 }
@@ -269,8 +270,7 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 // envelope in basic.deliver and basic.get-ok.
 const tagAndFlag = 8 + 1
 
-// The counters of a channel that a message raises, by whether it needs no
-// acknowledgement.
+// The channel counters for a message with manual and with automatic acknowledgement.
 var (
 	deliverCounters = [2]Counter{Deliver, DeliverNoAck}
 	getCounters     = [2]Counter{Get, GetNoAck}
@@ -280,7 +280,7 @@ var (
 // amqp.BasicDeliver.Parse allocates. REQUIRES output.mu.
 func (rc *relayChannel) deliver(m *relayedMethod) error {
 	if len(m.args) == 0 || len(m.args) < 1+int(m.args[0])+tagAndFlag {
-		return errAnswer
+		return errBadReply
 	}
 	tagEnd := 1 + int(m.args[0])
 	k := rc.consumers[string(m.args[1:tagEnd])]
@@ -296,7 +296,7 @@ func (rc *relayChannel) deliver(m *relayedMethod) error {
 func (rc *relayChannel) getOk(m *relayedMethod) error {
 	countAt := len(m.args) - 4
 	if countAt < tagAndFlag {
-		return errAnswer
+		return errBadReply
 	}
 	if !rc.ch.ended {
 		rc.r.delivery.Consumer, rc.r.delivery.Left = "", binary.BigEndian.Uint32(m.args[countAt:])
@@ -329,7 +329,7 @@ func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck b
 func (rc *relayChannel) echo(m *relayedMethod) error {
 	parsed := amqp.NewMethod(m.id)
 	if parsed == nil {
-		return errAnswer
+		return errBadReply
 	}
 	if err := parsed.Parse(m.args); err != nil {
 		return err
@@ -338,8 +338,8 @@ func (rc *relayChannel) echo(m *relayedMethod) error {
 	return nil
 }
 
-// cancelled handles the end of a consumer by the other node: its queue is gone.
-// REQUIRES output.mu.
+// cancelled handles basic.cancel from the other node, which means that the queue was deleted or has
+// moved. REQUIRES output.mu.
 func (rc *relayChannel) cancelled(args []byte) error {
 	var m amqp.BasicCancel
 	if err := m.Parse(args); err != nil {
@@ -350,32 +350,32 @@ func (rc *relayChannel) cancelled(args []byte) error {
 		return nil
 	}
 	delete(rc.consumers, m.ConsumerTag)
-	if k.q.copied.Load() { // perhaps the queue is only led by another node now
-		rc.ch.c.tell(func() {
+	if k.q.replicated.Load() { // it may only have a new leader
+		rc.ch.c.post(func() {
 			_ = rc.ch.c.b.catchUp()
-			rc.ch.part(m.ConsumerTag, rc, k)
+			rc.ch.failOver(m.ConsumerTag, rc, k)
 		})
 		return nil
 	}
 	if rc.ch.c.caps.cancelNotify {
 		rc.ch.c.writeMethod(rc.ch.id, &m)
 	}
-	rc.ch.c.tell(func() {
+	rc.ch.c.post(func() {
 		delete(rc.ch.remote, m.ConsumerTag)
-		rc.ch.show()
+		rc.ch.updateView()
 	})
 	return nil
 }
 
-// The methods of a client on queues that other nodes have: they go there on its relay.
+// The functions below run a client's methods on queues of other nodes, through its relay.
 
-// consumeRemote starts a consumer.
+// consumeRemote starts a consumer on another node.
 func (ch *channel) consumeRemote(q *queueRef, m *amqp.BasicConsume, prefetch uint16) error {
 	rc, err := ch.relayTo(amqp.MethodBasicConsume, q)
 	if err != nil {
 		return err
 	}
-	rc.tellLimits(prefetch)
+	rc.syncPrefetch(prefetch)
 	o := &ch.c.out
 	o.mu.Lock()
 	rc.consumers[m.ConsumerTag] = &remoteConsumer{source: source{remote: rc}, subscription: subscription{q, *m, prefetch}}
@@ -392,7 +392,8 @@ func (ch *channel) consumeRemote(q *queueRef, m *amqp.BasicConsume, prefetch uin
 	return err
 }
 
-// cancelRemote ends a consumer, which gets what is on its way until then.
+// cancelRemote cancels a consumer on another node. Deliveries already in flight still reach the
+// client.
 func (ch *channel) cancelRemote(m *amqp.BasicCancel) error {
 	rc := ch.remote[m.ConsumerTag]
 	_, err := rc.call(&amqp.BasicCancel{ConsumerTag: m.ConsumerTag}, !m.NoWait)
@@ -400,7 +401,7 @@ func (ch *channel) cancelRemote(m *amqp.BasicCancel) error {
 	return err
 }
 
-// forget takes a consumer off the lists.
+// forget unlists a remote consumer.
 func (rc *relayChannel) forget(tag string) {
 	o := &rc.ch.c.out
 	o.mu.Lock()
@@ -409,13 +410,13 @@ func (rc *relayChannel) forget(tag string) {
 	delete(rc.ch.remote, tag)
 }
 
-// getRemote takes one message.
+// getRemote runs basic.get on another node.
 func (ch *channel) getRemote(q *queueRef, noAck bool) error {
 	rc, err := ch.relayTo(amqp.MethodBasicGet, q)
 	if err != nil {
 		return err
 	}
-	rc.tellLimits(rc.prefetch)
+	rc.syncPrefetch(rc.prefetch)
 	o := &ch.c.out
 	o.mu.Lock()
 	rc.getNoAck = noAck
@@ -427,8 +428,7 @@ func (ch *channel) getRemote(q *queueRef, noAck bool) error {
 	return err
 }
 
-// askRemote has a method about a queue done where it is, and returns the answer's
-// arguments.
+// askRemote runs a method on the node of q and returns the encoded arguments of the reply.
 func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m protocol.Method) ([]byte, error) {
 	rc, err := ch.relayTo(id, q)
 	if err != nil {
@@ -438,8 +438,7 @@ func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m protocol.Method) (
 	return a.args, err
 }
 
-// purge drops the ready messages of a queue, wherever it is, and returns how many there
-// were.
+// purge drops the ready messages of a local or remote queue and returns their number.
 func (ch *channel) purge(q *queueRef) (n int, err error) {
 	if here := ch.find(q); here != nil {
 		n = here.purge(ch.c.batch)
@@ -462,7 +461,7 @@ func (ch *channel) purge(q *queueRef) (n int, err error) {
 	return int(ok.MessageCount), err
 }
 
-// deleteRemote deletes a queue, also one whose messages went with the last node that had them.
+// deleteRemote deletes a queue on another node, or one whose last node is gone for good.
 func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
 	b := ch.c.b
 	if b.isLost(q) {
@@ -476,13 +475,13 @@ func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
 	if err != nil {
 		return err
 	}
-	// Its own consumers hear of it behind the answer.
+	// Consumers on this channel get their basic.cancel after delete-ok.
 	_, err = rc.call(&amqp.QueueDelete{Queue: q.name, IfUnused: m.IfUnused, IfEmpty: m.IfEmpty}, !m.NoWait)
 	return err
 }
 
-// counters returns what declare-ok reports of a queue, wherever it is, and restarts its
-// x-expires; alive is false for a queue that is deleted.
+// counters returns the counts for declare-ok of a local or remote queue, and restarts its x-expires
+// countdown. alive is false if the queue was deleted.
 func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, err error) {
 	if here := ch.find(q); here != nil {
 		ready, consumers, alive := here.declared(ch.c.batch.now)
@@ -492,7 +491,7 @@ func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, e
 		return uint32(ready), uint32(consumers), alive, nil
 	}
 	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true})
-	if err == errUnanswered {
+	if err == errRelayLost {
 		return ch.counters(q)
 	}
 	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeNotFound && ch.c.b.deleted(q) {
@@ -505,8 +504,8 @@ func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, e
 	return ok.MessageCount, ok.ConsumerCount, true, err
 }
 
-// settleRemote settles those of the gathered deliveries that came from other nodes. Deliveries of
-// a node that is lost are back in their queue already.
+// settleRemote sends the gathered settlements for remote queues, and removes them from ch.acks. A node
+// that was lost has already requeued its deliveries.
 func (ch *channel) settleRemote(how queue.Settlement) {
 	n := 0
 	for i := range ch.acks {

@@ -14,7 +14,8 @@ import (
 	"amqpd/protocol/amqp091"
 )
 
-// The first thing on a relay says whose it is: a table in a frame of its own.
+// A relay starts with an introduction: a body frame on channel 0 with a table that describes the
+// client. These are its keys.
 const (
 	introUser     = "user"
 	introVhost    = "vhost"
@@ -22,7 +23,7 @@ const (
 	introPeerHost = "peer_host"
 	introPeerPort = "peer_port"
 	introFrameMax = "frame_max"
-	introOperates = "operates"
+	introOperator = "operates"
 	introProtocol = "protocol" // absent means "amqp"
 )
 
@@ -30,8 +31,8 @@ const (
 // the relay hands it to the client's encoder without assembling it.
 const relayFrameMax = policy.MaxMessage + 1<<20
 
-// introduce appends what the other node has to know of the client.
-func (c *conn) introduce(b []byte) []byte {
+// appendIntroduction encodes the introduction for c.
+func (c *conn) appendIntroduction(b []byte) []byte {
 	s := c.session.Load()
 	t := amqp.Table{
 		{Key: introUser, Value: amqp.LongStr(c.user.Name)},
@@ -39,7 +40,7 @@ func (c *conn) introduce(b []byte) []byte {
 		{Key: introName, Value: amqp.LongStr(c.name)},
 		{Key: introFrameMax, Value: amqp.Long(relayFrameMax)},
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
-		{Key: introOperates, Value: amqp.Bool(c.operates)},
+		{Key: introOperator, Value: amqp.Bool(c.operator)},
 	}
 	if s != nil {
 		t = append(t, amqp.Field{Key: introPeerHost, Value: amqp.LongStr(s.id.PeerHost)}, amqp.Field{Key: introPeerPort, Value: amqp.Long(int64(s.id.PeerPort))})
@@ -49,11 +50,11 @@ func (c *conn) introduce(b []byte) []byte {
 	return append(append(b, payload...), amqp.FrameEnd)
 }
 
-// serveRelay serves the client of another node on the queues of this one.
+// serveRelay serves a client of another node on this node's queues.
 func (b *Broker) serveRelay(peer cluster.Peer, nc net.Conn) {
 	c := newConn(b, nc, amqp091.Protocol()) // decodeIntroduction replaces the codec
-	c.relayed, c.peer, c.node = true, peer, b.nodeNamed(peer.ID)
-	c.out.patience = 0 // the client's own node has it, and does not read while the client is slow
+	c.relayed, c.peer, c.node = true, peer, b.nodeName(peer.ID)
+	c.out.writeTimeout = 0 // the client's node applies the timeout, and stops reading while the client is slow
 	b.mu.Lock()
 	if b.stopping {
 		b.mu.Unlock()
@@ -94,16 +95,16 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	if v == nil {
 		return false
 	}
-	operates, _ := t.Get(introOperates)
-	if c.operates, _ = operates.Bool(); c.operates {
+	operates, _ := t.Get(introOperator)
+	if c.operator, _ = operates.Bool(); c.operator {
 		c.user.Name = text(introUser)
 	} else {
 		c.user, _ = directory{c.b.state}.User(text(introUser))
 	}
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
 	c.caps = capabilities{cancelNotify: true}
-	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), c.follow)
-	c.run(v, Actor{User: c.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.operates})
+	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), c.awaitForwarded)
+	c.run(v, Actor{User: c.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.operator})
 	c.session.Store(&session{
 		in: v, id: ConnectionID{Name: c.name, PeerHost: text(introPeerHost), PeerPort: int(number(introPeerPort))},
 		vhost: v.name, user: c.user.Name,
@@ -111,46 +112,46 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	return true
 }
 
-// A client's messages for a queue of another node and its other requests go there on two
-// connections, and have to be handled in the client's order. So a relay says first which
-// forwarded message has to be there before it goes on:
+// A client's publishes and its other requests reach another node over two different connections, but
+// must be handled in the client's order. So before a request, the relay names the forwarded message
+// that must arrive first:
 //
-//	basic.publish ─► forwarder: number 7 ──────► intake ─► arrivals
-//	basic.get     ─► relay: behind 7, basic.get ─► awaits ◄──┘
+//	basic.publish ─► forwarder: number 7 ─────► receiver ─► arrivals
+//	basic.get     ─► relay: after 7, basic.get ─► await ◄──────┘
 
-// arrivals are how far the messages that other nodes forward have come.
+// arrivals tracks the last forwarded message from each node.
 type arrivals struct {
 	mu sync.Mutex
-	m  map[string]*arrival // guarded by mu: by node
+	m  map[string]*arrival // guarded by mu: by node ID
 }
 
-// arrival is the number of the last message of a node that is in its queues.
+// arrival holds the number of a node's last forwarded message that has reached its queues.
 type arrival struct {
-	process uint64 // that numbers them
-	number  uint64
-	rose    chan struct{} // closed when number rises
+	process  uint64 // the sender's process; numbers restart with each
+	number   uint64
+	advanced chan struct{} // closed when number increases
 }
 
-// reach notes a message.
+// reach records that the messages up to number have arrived.
 func (s *arrivals) reach(from cluster.Peer, number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.of(from)
 	if a.process == from.Process && number > a.number {
 		a.number = number
-		close(a.rose)
-		a.rose = make(chan struct{})
+		close(a.advanced)
+		a.advanced = make(chan struct{})
 	}
 }
 
-// of returns the arrival of a node, a new one for a new process. REQUIRES mu.
+// of returns a node's arrival, and resets it if the node has restarted. REQUIRES mu.
 func (s *arrivals) of(from cluster.Peer) *arrival {
 	a := s.m[from.ID]
 	if a == nil || a.process < from.Process {
 		if a != nil {
-			close(a.rose)
+			close(a.advanced)
 		}
-		a = &arrival{process: from.Process, rose: make(chan struct{})}
+		a = &arrival{process: from.Process, advanced: make(chan struct{})}
 		if s.m == nil {
 			s.m = map[string]*arrival{}
 		}
@@ -159,14 +160,15 @@ func (s *arrivals) of(from cluster.Peer) *arrival {
 	return a
 }
 
-// await waits for a message, but not for ever: its node may have given it up.
+// await waits for a forwarded message. It gives up after relayTimeout, because the sender may have
+// dropped the message.
 func (s *arrivals) await(from cluster.Peer, number uint64, gone <-chan struct{}) {
-	late := time.NewTimer(relayPatience)
+	late := time.NewTimer(relayTimeout)
 	defer late.Stop()
 	for {
 		s.mu.Lock()
 		a := s.of(from)
-		over, rose := a.process != from.Process || a.number >= number, a.rose
+		over, rose := a.process != from.Process || a.number >= number, a.advanced
 		s.mu.Unlock()
 		if over {
 			return
@@ -181,18 +183,18 @@ func (s *arrivals) await(from cluster.Peer, number uint64, gone <-chan struct{})
 	}
 }
 
-// brings notes that a message of the connection is on its way to a node.
-func (c *conn) brings(node string, number uint64) {
-	if c.brought == nil {
-		c.brought = make(map[string]uint64)
+// noteForwarded records the connection's latest forwarded message to a node.
+func (c *conn) noteForwarded(node string, number uint64) {
+	if c.lastForwarded == nil {
+		c.lastForwarded = make(map[string]uint64)
 	}
-	c.brought[node] = number
+	c.lastForwarded[node] = number
 }
 
-// followPublishes has what comes next on the relay wait for what the client has published.
-func (r *relay) followPublishes() {
-	number := r.c.brought[r.node]
-	if number <= r.behind || r.c.b.forwarders.to(r.node).isAnswered(number) {
+// orderAfterPublishes makes the next request on the relay wait for the client's earlier publishes.
+func (r *relay) orderAfterPublishes() {
+	number := r.c.lastForwarded[r.node]
+	if number <= r.behind || r.c.b.forwarders.to(r.node).isAcked(number) {
 		return
 	}
 	r.behind = number
@@ -202,15 +204,15 @@ func (r *relay) followPublishes() {
 	})
 }
 
-// isAnswered tells whether a message needs no waiting for.
-func (f *forwarder) isAnswered(number uint64) bool {
+// isAcked reports whether the message with the given number has been acknowledged.
+func (f *forwarder) isAcked(number uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return number <= f.answered
+	return number <= f.acked
 }
 
-// follow is the other end of followPublishes.
-func (c *conn) follow(payload []byte) error {
+// awaitForwarded handles the control frame that orderAfterPublishes sends.
+func (c *conn) awaitForwarded(payload []byte) error {
 	if len(payload) != 8 {
 		return protocol.ErrHangUp
 	}

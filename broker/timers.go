@@ -6,39 +6,37 @@ import (
 	"time"
 )
 
-// timers run functions when they are due: all of them one after the other, in a
-// goroutine that lives while something is due, under one time.Timer. So 50,000 queues
-// whose heads expire in the same moment are 50,000 turns of one loop with one
-// batch.
+// timers runs functions when they are due. They share one time.Timer and run sequentially in one
+// goroutine, which exists only while something is due. So 50,000 queues that expire together cost one
+// loop with one batch, and not 50,000 goroutines.
 //
-// Nothing runs before start, nor after stop.
+// No timer runs before start or after stop.
 type timers struct {
 	b *Broker
 
 	mu      sync.Mutex
-	heap    []*timer    // guarded by mu: soonest first
-	wakeup  *time.Timer // guarded by mu; nil until it is needed
+	heap    []*timer    // guarded by mu: min-heap by due time
+	wakeup  *time.Timer // guarded by mu; created on first use
 	started bool        // guarded by mu
-	running bool        // guarded by mu: tick is at work
+	running bool        // guarded by mu: tick is running
 	ended   bool        // guarded by mu
-	idle    sync.Cond   // running became false
+	idle    sync.Cond   // signalled when running becomes false
 }
 
-// timer is a function and its time. The zero value is not set.
+// timer is a function with a due time. The zero value is not scheduled.
 type timer struct {
-	// run is called when the timer is due, with a batch that is ended for it, without locks.
+	// run is called without locks when the timer is due. The caller ends the batch.
 	run func(t *batch)
 
 	at    int64 // guarded by timers.mu: unix ms
-	place int   // guarded by timers.mu: index in the heap + 1; 0: not in it
+	index int   // guarded by timers.mu: heap index + 1, or 0 if not scheduled
 }
 
 const (
-	// timersTogether is how many timers run before the batch is ended, so
-	// that what they did for the same clients and the same queues goes together.
-	timersTogether = 64
-	// longestSleep is how long wakeup is away at most, in milliseconds: a clock
-	// that was set is noticed.
+	// timersPerBatch is the number of timers that share a batch, so that their work for the same
+	// queues and clients is combined.
+	timersPerBatch = 64
+	// longestSleep limits a sleep, in milliseconds, so that a change of the wall clock is noticed.
 	longestSleep = 10_000
 )
 
@@ -47,7 +45,7 @@ func (g *timers) init(b *Broker) {
 	g.idle.L = &g.mu
 }
 
-// start lets what is due run.
+// start allows timers to run.
 func (g *timers) start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -55,8 +53,7 @@ func (g *timers) start() {
 	g.arm()
 }
 
-// stop ends all timers and waits for what runs. It is called once, by nobody
-// that holds a lock.
+// stop disables all timers and waits for a running one. Call it once, without holding a lock.
 func (g *timers) stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,19 +66,19 @@ func (g *timers) stop() {
 	}
 }
 
-// set has a run at the given time, or leaves it at an earlier one.
+// set schedules a for the time at, unless it is already scheduled earlier.
 func (g *timers) set(a *timer, at int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case a.place == 0:
+	case a.index == 0:
 		a.at = at
 		g.heap = append(g.heap, a)
-		a.place = len(g.heap)
+		a.index = len(g.heap)
 		g.up(len(g.heap) - 1)
 	case at < a.at:
 		a.at = at
-		g.up(a.place - 1)
+		g.up(a.index - 1)
 	default:
 		return
 	}
@@ -90,16 +87,16 @@ func (g *timers) set(a *timer, at int64) {
 	}
 }
 
-// cancel takes a out. It may be running.
+// cancel unschedules a. It does not wait if a is running.
 func (g *timers) cancel(a *timer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if a.place != 0 {
-		g.remove(a.place - 1)
+	if a.index != 0 {
+		g.remove(a.index - 1)
 	}
 }
 
-// arm sets wakeup to the soonest timer. REQUIRES mu.
+// arm sets wakeup for the earliest timer. REQUIRES mu.
 func (g *timers) arm() {
 	if !g.started || g.ended || g.running || len(g.heap) == 0 {
 		return
@@ -112,7 +109,7 @@ func (g *timers) arm() {
 	g.wakeup.Reset(wait)
 }
 
-// tick runs what is due.
+// tick runs all timers that are due.
 func (g *timers) tick() {
 	g.mu.Lock()
 	if g.ended || g.running {
@@ -122,9 +119,9 @@ func (g *timers) tick() {
 	g.running = true
 	g.mu.Unlock()
 
-	t := g.b.borrow()
+	t := g.b.acquire()
 	for turns := 0; ; turns++ {
-		if turns%timersTogether == timersTogether-1 {
+		if turns%timersPerBatch == timersPerBatch-1 {
 			t.end()
 			g.b.store.Throttle()
 			t.tick()
@@ -135,7 +132,7 @@ func (g *timers) tick() {
 		}
 		a.run(t)
 	}
-	g.b.giveBack(t)
+	g.b.release(t)
 
 	g.mu.Lock()
 	g.running = false
@@ -144,7 +141,7 @@ func (g *timers) tick() {
 	g.idle.Broadcast()
 }
 
-// due takes out the soonest timer if its time has come.
+// due removes and returns the earliest timer if it is due, or returns nil.
 func (g *timers) due(now int64) *timer {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -156,9 +153,9 @@ func (g *timers) due(now int64) *timer {
 	return a
 }
 
-// remove takes out the timer at index i. REQUIRES mu.
+// remove deletes the timer at heap index i. REQUIRES mu.
 func (g *timers) remove(i int) {
-	g.heap[i].place = 0
+	g.heap[i].index = 0
 	last := len(g.heap) - 1
 	moved := g.heap[last]
 	g.heap[last] = nil
@@ -168,13 +165,13 @@ func (g *timers) remove(i int) {
 	}
 	if i < last {
 		g.heap[i] = moved
-		moved.place = i + 1
+		moved.index = i + 1
 		g.down(i)
 		g.up(i)
 	}
 }
 
-// up moves the timer at index i towards the front. REQUIRES mu.
+// up sifts the timer at heap index i up. REQUIRES mu.
 func (g *timers) up(i int) {
 	a := g.heap[i]
 	for i > 0 {
@@ -183,14 +180,14 @@ func (g *timers) up(i int) {
 			break
 		}
 		g.heap[i] = g.heap[parent]
-		g.heap[i].place = i + 1
+		g.heap[i].index = i + 1
 		i = parent
 	}
 	g.heap[i] = a
-	a.place = i + 1
+	a.index = i + 1
 }
 
-// down moves the timer at index i towards the back. REQUIRES mu.
+// down sifts the timer at heap index i down. REQUIRES mu.
 func (g *timers) down(i int) {
 	a := g.heap[i]
 	for {
@@ -205,9 +202,9 @@ func (g *timers) down(i int) {
 			break
 		}
 		g.heap[i] = g.heap[child]
-		g.heap[i].place = i + 1
+		g.heap[i].index = i + 1
 		i = child
 	}
 	g.heap[i] = a
-	a.place = i + 1
+	a.index = i + 1
 }

@@ -32,7 +32,7 @@ func timed(t *testing.T, o Options, f func(t *testing.T, b *Broker, k *client)) 
 // waits as long as it takes.
 func reopen(t *testing.T, stopped *Broker) (*Broker, *client) {
 	t.Helper()
-	b := open(t, Options{DataDir: stopped.o.DataDir})
+	b := open(t, Options{DataDir: stopped.initial.DataDir})
 	k := pipe(t, b)
 	k.patience = 0
 	return b, k.guest()
@@ -117,15 +117,15 @@ func TestHeartbeatsWhileTheServerIsBusy(t *testing.T) {
 		k.durable(1, "q", nil)
 		q := b.queue("/", "q")
 		q.mu.Lock()
-		q.seal = &seal{forbids: toTouch, decided: make(chan struct{})}
+		q.barrier = &barrier{forbids: toTouch, decided: make(chan struct{})}
 		q.mu.Unlock()
 		k.send(1, &amqp.BasicGet{Queue: "q"})
 		go func() {
 			time.Sleep(10 * time.Second)
 			q.mu.Lock()
 			defer q.mu.Unlock()
-			close(q.seal.decided)
-			q.seal = nil
+			close(q.barrier.decided)
+			q.barrier = nil
 		}()
 		want[amqp.BasicGetEmpty](k, 1)
 	})
@@ -277,8 +277,8 @@ func TestClientThatReadsNothing(t *testing.T) {
 				t.Fatal("the connection is there after an hour")
 			}
 		}
-		if took := time.Since(since); took < outputPatience || took > outputPatience+5*time.Second {
-			t.Errorf("given up after %v, want %v", took, outputPatience)
+		if took := time.Since(since); took < clientWriteTimeout || took > clientWriteTimeout+5*time.Second {
+			t.Errorf("given up after %v, want %v", took, clientWriteTimeout)
 		}
 		slow.send(1, &amqp.BasicConsume{Queue: "q", NoAck: true})
 		got := 0
@@ -308,7 +308,7 @@ func scaled(small, long int) int {
 // classic declares a transient queue in virtual host "/" and returns it.
 func (b *Broker) classic(t testing.TB, name string, args amqp.Table) *localQueue {
 	t.Helper()
-	err := b.Apply(meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Kind: "classic", Home: b.o.NodeName, Arguments: args}})
+	err := b.Apply(meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Kind: "classic", Home: b.initial.NodeName, Arguments: args}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,24 +12,23 @@ import (
 	"amqpd/policy"
 )
 
-// vhost is a virtual host at work: what the definitions say, made ready for
-// routing. It changes only through Broker.propose.
+// vhost is the runtime state of a virtual host: its router, queues and compiled policies. It changes
+// only through Broker.propose.
 type vhost struct {
 	b      *Broker
 	name   string
 	router *exchange.Router
-	// epoch counts changes that end cached routes and that the router does not
-	// see: queues that went.
+	// epoch counts queue deletions, which invalidate cached routes without changing the router.
 	epoch    atomic.Uint64
 	policies atomic.Pointer[policies]
 
-	applying        sync.Mutex  // held by who puts policies into force, which may take long
-	policiesChanged atomic.Bool // since applyPolicies began
-	placementsDue   atomic.Bool // placements may not follow the policies, see placeQueues
+	applying        sync.Mutex  // held during applyPolicies, which may be slow
+	policiesChanged atomic.Bool // since applyPolicies last began
+	placementsDue   atomic.Bool // placements may lag behind the policies; see placeQueues
 
 	mu      sync.RWMutex
 	queues  map[string]*queueRef        // guarded by mu
-	delayed map[string]*delayedExchange // guarded by mu: of exchanges that delay
+	delayed map[string]*delayedExchange // guarded by mu: by exchange name
 
 	historyMu sync.Mutex
 	histories map[string]*history // guarded by historyMu; by exchange
@@ -47,26 +46,26 @@ func newVhost(b *Broker, name string) *vhost {
 	return v
 }
 
-// applyTracing takes over whether the definitions want the virtual host traced.
+// applyTracing copies the tracing flag from the definitions.
 func (v *vhost) applyTracing() {
 	d, ok := v.b.state.View().Vhost(v.name)
 	v.traced.Store(ok && d.Tracing)
 }
 
-// generation changes whenever a cached route or permission may be out of date.
-// It is a sum of counters that only grow.
+// generation returns a number that changes whenever a cached route or permission may be stale. It is a
+// sum of counters that only grow.
 func (v *vhost) generation() uint64 {
 	return v.router.Generation() + v.epoch.Load() + v.b.permissionEpoch.Load()
 }
 
-// queue returns the queue of that name, nil if there is none.
+// queue returns the queue with the given name, or nil.
 func (v *vhost) queue(name string) *queueRef {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.queues[name]
 }
 
-// local returns the queue of that name if it is on this node, nil otherwise.
+// local returns the queue with the given name if this node leads it, or nil.
 func (v *vhost) local(name string) *localQueue {
 	if r := v.queue(name); r != nil {
 		return r.here()
@@ -74,7 +73,7 @@ func (v *vhost) local(name string) *localQueue {
 	return nil
 }
 
-// queueNamed is how the default exchange finds a queue by routing key.
+// queueNamed looks up a queue by routing key for the default exchange.
 func (v *vhost) queueNamed(key []byte) (name string, ok bool) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -85,7 +84,7 @@ func (v *vhost) queueNamed(key []byte) (name string, ok bool) {
 	return q.name, true
 }
 
-// named appends the queues with these names, leaving out what has just gone.
+// named appends the queues with the given names to to, skipping any that were just deleted.
 func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -97,9 +96,9 @@ func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 	return to
 }
 
-// route finds the queues of a message that needs more than exchange and key,
-// adds it to the histories on its way and notes the exchanges that are to hold
-// it back. The queues are good until the batch's next route.
+// route routes a message whose queues depend on more than exchange and key. It also adds the message
+// to recent-history exchanges on its path and notes the delayed exchanges that will hold it. The
+// result is valid until the batch routes again.
 func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange.Result, m *batchMessage) ([]*queueRef, error) {
 	for again := true; again; {
 		generation := v.router.Generation()
@@ -113,8 +112,8 @@ func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange
 	return t.targets, nil
 }
 
-// withDefaultType adds the default queue type to the arguments
-// of a declare that could be of any type (amqp-behaviour §4.4).
+// withDefaultType returns the arguments of a declare, with the default queue type added if the queue
+// could be of any type (amqp-behaviour §4.4).
 func (v *vhost) withDefaultType(m *amqp.QueueDeclare) amqp.Table {
 	if !m.Durable || m.Exclusive || m.AutoDelete {
 		return m.Arguments
@@ -129,7 +128,7 @@ func (v *vhost) withDefaultType(m *amqp.QueueDeclare) amqp.Table {
 	return m.Arguments.With("x-queue-type", amqp.LongStr(kind))
 }
 
-// queueLimit tells whether the virtual host may not have another queue.
+// queueLimit returns the virtual host's queue limit and whether it is reached.
 func (v *vhost) queueLimit() (limit int64, full bool) {
 	view := v.b.state.View()
 	d, ok := view.Vhost(v.name)
@@ -140,8 +139,8 @@ func (v *vhost) queueLimit() (limit int64, full bool) {
 	return limit, limited && int64(view.QueueCount(v.name)) >= limit
 }
 
-// exchangeCounter counts what is published to one exchange. Routes refer to it,
-// so that a message finds it without a look-up.
+// exchangeCounter counts the messages into and out of one exchange. Cached routes point to it, which
+// saves a lookup per message.
 type exchangeCounter struct {
 	name    string
 	in, out atomic.Uint64
@@ -153,15 +152,15 @@ func (x *exchangeCounter) stats() (c Counters) {
 	return c
 }
 
-// exchangeCounters are those of a virtual host, by exchange; an exchange has one
-// from the first publish on.
+// exchangeCounters holds a virtual host's counters by exchange name. The first publish creates a
+// counter.
 type exchangeCounters struct {
 	mu sync.Mutex
 	m  map[string]*exchangeCounter // guarded by mu
 }
 
-// exchangeCounter returns the counter of an exchange; with make it makes one
-// where there is none.
+// exchangeCounter returns the counter of an exchange. If there is none, it creates one if make is set
+// and otherwise returns nil.
 func (v *vhost) exchangeCounter(name string, make bool) *exchangeCounter {
 	e := &v.exchanges
 	e.mu.Lock()
@@ -184,15 +183,15 @@ func (v *vhost) forgetCounter(name string) {
 	delete(v.exchanges.m, name)
 }
 
-// counted lists the counters there are.
-func (v *vhost) counted() []*exchangeCounter {
+// allCounters lists the exchange counters.
+func (v *vhost) allCounters() []*exchangeCounter {
 	e := &v.exchanges
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Collect(maps.Values(e.m))
 }
 
-// exchangePolicy is the name of the policy of an exchange, "" for none.
+// exchangePolicy returns the name of an exchange's policy, or "".
 func (v *vhost) exchangePolicy(name string) string {
 	return policyName(v.policies.Load().ordinary.Match(name, policy.TargetExchange))
 }

@@ -14,52 +14,52 @@ import (
 	"amqpd/policy"
 )
 
-// Patterns of policies may take milliseconds for a name, so they are tried where nobody waits:
-// before a declare is proposed, and after a change of policies is decided. Each queue keeps what
-// was found for it last.
+// Matching a policy pattern can take milliseconds, so it is done outside shared locks: before a
+// declare is proposed, and after a change of policies is committed. Each queue caches its last match.
 
-// policies are the compiled policies of a virtual host.
+// policies holds the compiled policies of a virtual host.
 type policies struct {
 	ordinary, operator *policy.Matcher
-	sum                uint64 // meta.View.PoliciesSum
-	none               found  // what most names have, once for all of them
+	sum                uint64          // meta.View.PoliciesSum
+	none               matchedPolicies // the empty match, shared because most names have it
 }
 
-// found is the policies of a queue or exchange, nil for none.
-type found struct {
-	by                 *policies // of those
+// matchedPolicies holds the policy and operator policy of a queue or exchange. Either may be nil.
+type matchedPolicies struct {
+	by                 *policies // the policies that were searched
 	ordinary, operator *policy.Policy
 }
 
-// trying is told of each name that patterns are tried for, in tests.
-var trying atomic.Pointer[func(name string)]
+// onMatch is a test hook that is called with each name being matched.
+var onMatch atomic.Pointer[func(name string)]
 
-// find tries patterns. Nobody calls it with a lock that others need, once the node serves.
-func (ps *policies) find(name string, target policy.Target) *found {
-	if f := trying.Load(); f != nil {
+// find matches a name against all patterns. Once the node serves clients, it must not be called with a
+// shared lock held.
+func (ps *policies) find(name string, target policy.Target) *matchedPolicies {
+	if f := onMatch.Load(); f != nil {
 		(*f)(name)
 	}
-	return ps.found(ps.ordinary.Match(name, target), ps.operator.Match(name, target))
+	return ps.matched(ps.ordinary.Match(name, target), ps.operator.Match(name, target))
 }
 
-func (ps *policies) found(ordinary, operator *policy.Policy) *found {
+func (ps *policies) matched(ordinary, operator *policy.Policy) *matchedPolicies {
 	if ordinary == nil && operator == nil {
 		return &ps.none
 	}
-	return &found{ps, ordinary, operator}
+	return &matchedPolicies{ps, ordinary, operator}
 }
 
-// named is what somebody has found who proposed a command; by is nil where that was in other
-// policies.
-func (ps *policies) named(f meta.Found) *found {
+// named resolves a match that a command's proposer made. If the policies have changed since, the
+// result's by is nil.
+func (ps *policies) named(f meta.Found) *matchedPolicies {
 	if f.Policies != ps.sum {
-		return &found{}
+		return &matchedPolicies{}
 	}
-	return ps.found(ps.ordinary.Named(f.Ordinary), ps.operator.Named(f.Operator))
+	return ps.matched(ps.ordinary.Named(f.Ordinary), ps.operator.Named(f.Operator))
 }
 
-// names is what to tell others.
-func (f *found) names() meta.Found {
+// names returns the match in the form that commands carry.
+func (f *matchedPolicies) names() meta.Found {
 	return meta.Found{Policies: f.by.sum, Ordinary: policyName(f.ordinary), Operator: policyName(f.operator)}
 }
 
@@ -70,35 +70,34 @@ func policyName(p *policy.Policy) string {
 	return p.Name
 }
 
-// inForce is what policies say of a queue, for views: their names and what they
-// come to.
-type inForce struct {
-	ordinary, operator string // "" for none
+// appliedPolicies holds a queue's policy names and effective definition, for views.
+type appliedPolicies struct {
+	ordinary, operator string // names, or "" for none
 	effective          policy.Definition
 }
 
-// settings is what arguments and policies mean for the queue, by what was found last.
-func (r *queueRef) settings() (policy.Settings, inForce) {
-	return settingsOf(r.def.Load(), r.found.Load())
+// settings resolves the queue's arguments and its last matched policies.
+func (r *queueRef) settings() (policy.Settings, appliedPolicies) {
+	return settingsOf(r.def.Load(), r.policies.Load())
 }
 
-func settingsOf(d *meta.Queue, f *found) (policy.Settings, inForce) {
+func settingsOf(d *meta.Queue, f *matchedPolicies) (policy.Settings, appliedPolicies) {
 	s, effective := policy.Resolve(kindOf(d.Arguments), d.Arguments, f.ordinary, f.operator)
-	return s, inForce{ordinary: policyName(f.ordinary), operator: policyName(f.operator), effective: effective}
+	return s, appliedPolicies{ordinary: policyName(f.ordinary), operator: policyName(f.operator), effective: effective}
 }
 
-// exchangeOf is a definition's exchange as routing knows it, its alternate
-// exchange resolved from argument and policy.
-func exchangeOf(d *meta.Exchange, f *found) exchange.Exchange {
+// exchangeOf converts a definition to a router's exchange, taking the alternate exchange from its
+// argument or policy.
+func exchangeOf(d *meta.Exchange, f *matchedPolicies) exchange.Exchange {
 	return exchange.Exchange{
 		Name: d.Name, Type: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal,
 		Arguments: d.Arguments, Alternate: policy.ResolveExchange(d.Arguments, f.ordinary).AlternateExchange,
 	}
 }
 
-// compilePolicies takes over the policies of the definitions.
+// compilePolicies compiles the virtual host's current policies.
 func (v *vhost) compilePolicies() {
-	ps := v.policies.Load().renewed(v.b.state.View(), v.name)
+	ps := v.policies.Load().recompile(v.b.state.View(), v.name)
 	if idle := ps.ordinary.Idle() + ps.operator.Idle(); idle > 0 {
 		v.b.log.Warn("the patterns of all policies are too large together: some are without effect",
 			slog.String("vhost", v.name), slog.Int("policies", idle))
@@ -106,8 +105,8 @@ func (v *vhost) compilePolicies() {
 	v.policies.Store(ps)
 }
 
-// renewed compiles the policies of a view. Patterns of ps, which may be nil, are compiled already.
-func (ps *policies) renewed(view *meta.View, vhost string) *policies {
+// recompile compiles the policies in view, reusing the patterns of ps, which may be nil.
+func (ps *policies) recompile(view *meta.View, vhost string) *policies {
 	if ps == nil {
 		ps = &policies{}
 	}
@@ -120,8 +119,8 @@ func (ps *policies) renewed(view *meta.View, vhost string) *policies {
 	return now
 }
 
-// PolicyPatterns is about how many instructions the patterns of all policies of a
-// virtual host compiled to.
+// PolicyPatterns returns the approximate number of instructions in a virtual host's compiled policy
+// patterns.
 func (b *Broker) PolicyPatterns(vhost string) int {
 	v := b.vhost(vhost)
 	if v == nil {
@@ -131,9 +130,8 @@ func (b *Broker) PolicyPatterns(vhost string) int {
 	return ps.ordinary.Size() + ps.operator.Size()
 }
 
-// applyPolicies finds the policies of everything in the virtual host and puts them into force.
-// Who comes while somebody else does that waits, and has nothing left to do but what has
-// changed since.
+// applyPolicies matches and applies the policies of all exchanges and queues. A concurrent caller
+// waits, and repeats the work only if the policies changed again.
 func (v *vhost) applyPolicies(t *batch) {
 	v.applying.Lock()
 	defer v.applying.Unlock()
@@ -154,8 +152,8 @@ func (v *vhost) applyPolicies(t *batch) {
 	}
 }
 
-// applyLatePolicies finds the policies of what began without them, because they changed while it was
-// being declared.
+// applyLatePolicies matches the policies of objects that started without any, because the policies
+// changed during their declare.
 func (b *Broker) applyLatePolicies(t *batch, late *meta.Objects) {
 	for _, x := range late.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
@@ -169,7 +167,7 @@ func (b *Broker) applyLatePolicies(t *batch, late *meta.Objects) {
 	}
 }
 
-// applyPolicy finds the policy of an exchange and puts it into force.
+// applyPolicy matches and applies the policy of an exchange.
 func (v *vhost) applyPolicy(x *meta.Exchange) {
 	ps := v.policies.Load()
 	f := ps.find(x.Name, policy.TargetExchange)
@@ -180,12 +178,12 @@ func (v *vhost) applyPolicy(x *meta.Exchange) {
 	}
 }
 
-// applyPolicies finds the policies of a queue and puts them into force.
+// applyPolicies matches and applies the policies of a queue.
 func (r *queueRef) applyPolicies(t *batch) {
 	for {
-		f := r.found.Load() // before the policies: what somebody has found in newer ones stays
+		f := r.policies.Load() // load this first, so that a match against newer policies is kept
 		ps := r.vhost.policies.Load()
-		if f.by == ps || r.found.CompareAndSwap(f, ps.find(r.name, r.kind.Target())) {
+		if f.by == ps || r.policies.CompareAndSwap(f, ps.find(r.name, r.kind.Target())) {
 			break
 		}
 	}
@@ -194,7 +192,7 @@ func (r *queueRef) applyPolicies(t *batch) {
 	}
 }
 
-// withPolicies is a command that declares something, with the policies that were found for it.
+// withPolicies returns c with the matching policies added to each declare in it.
 func (b *Broker) withPolicies(c meta.Command) meta.Command {
 	i := policyFinder{b: b, view: b.state.View()}
 	switch c := c.(type) {
@@ -206,11 +204,11 @@ func (b *Broker) withPolicies(c meta.Command) meta.Command {
 	return i.one(c)
 }
 
-// policyFinder finds policies for commands that are carried out one after the other.
+// policyFinder matches policies for a sequence of commands, which may change the policies themselves.
 type policyFinder struct {
 	b        *Broker
-	view     *meta.View           // with the policies of the commands before
-	policies map[string]*policies // of virtual hosts, as they were needed last; nil: of none
+	view     *meta.View           // includes the policy changes of earlier commands
+	policies map[string]*policies // cache by virtual host
 }
 
 func (i *policyFinder) all(commands []meta.Command) []meta.Command {
@@ -249,7 +247,7 @@ func (i *policyFinder) find(vhost, name string, target policy.Target) meta.Found
 		ps = v.policies.Load()
 	}
 	if ps == nil || ps.sum != i.view.PoliciesSum(vhost) {
-		ps = ps.renewed(i.view, vhost)
+		ps = ps.recompile(i.view, vhost)
 	}
 	if i.policies == nil {
 		i.policies = map[string]*policies{}
@@ -258,32 +256,32 @@ func (i *policyFinder) find(vhost, name string, target policy.Target) meta.Found
 	return ps.find(name, target).names()
 }
 
-// declared is something that a command declares.
-type declared struct {
+// objectKey identifies a queue or exchange that a command declares.
+type objectKey struct {
 	vhost, name string
 	exchange    bool
 }
 
-// foundFor lists what the proposer of a command has found; nil for nothing.
-func foundFor(c meta.Command) (list map[declared]meta.Found) {
-	add := func(x declared, f meta.Found) {
+// matchesIn returns the policy matches that c carries, or nil.
+func matchesIn(c meta.Command) (list map[objectKey]meta.Found) {
+	add := func(x objectKey, f meta.Found) {
 		if list == nil {
-			list = map[declared]meta.Found{}
+			list = map[objectKey]meta.Found{}
 		}
 		list[x] = f
 	}
-	for _, c := range singly(c, nil) {
+	for _, c := range flatten(c, nil) {
 		switch c := c.(type) {
 		case meta.PutQueue:
-			add(declared{c.Queue.Vhost, c.Queue.Name, false}, c.Found)
+			add(objectKey{c.Queue.Vhost, c.Queue.Name, false}, c.Found)
 		case meta.PutExchange:
-			add(declared{c.Exchange.Vhost, c.Exchange.Name, true}, c.Found)
+			add(objectKey{c.Exchange.Vhost, c.Exchange.Name, true}, c.Found)
 		}
 	}
 	return list
 }
 
-// kindOf is the kind of queue that arguments make.
+// kindOf returns the queue type that arguments select. An invalid type counts as classic.
 func kindOf(arguments amqp.Table) policy.Kind {
 	kind, err := policy.KindOf(arguments)
 	if err != nil {
@@ -292,9 +290,9 @@ func kindOf(arguments amqp.Table) policy.Kind {
 	return kind
 }
 
-// tellIdlePatterns logs the patterns that match nothing: an earlier release took larger
-// ones.
-func (b *Broker) tellIdlePatterns() {
+// logIgnoredPatterns warns of stored patterns that match nothing because they exceed the size limit.
+// An earlier release accepted them.
+func (b *Broker) logIgnoredPatterns() {
 	tell := func(object string, patterns ...string) {
 		if err := auth.CheckPatterns(patterns...); err != nil {
 			b.log.Warn("kept, without effect", slog.String("object", object), slog.Any("why", err))

@@ -42,8 +42,8 @@ func TestPolicies_ChangeWhileQueuesAreDeclared(t *testing.T) {
 	v := b.vhost("/")
 	for i := range queues {
 		q := v.local(fmt.Sprint("q", i))
-		if _, want := settingsOf(q.def.Load(), v.policies.Load().find(q.name, q.kind.Target())); fmt.Sprint(q.inForce) != fmt.Sprint(want) {
-			t.Errorf("%s has %v, want %v", q.name, q.inForce, want)
+		if _, want := settingsOf(q.def.Load(), v.policies.Load().find(q.name, q.kind.Target())); fmt.Sprint(q.appliedPolicies) != fmt.Sprint(want) {
+			t.Errorf("%s has %v, want %v", q.name, q.appliedPolicies, want)
 		}
 	}
 }
@@ -79,8 +79,8 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 		defer mu.Unlock()
 		tried[name]++
 	}
-	trying.Store(&see)
-	defer trying.Store(nil)
+	onMatch.Store(&see)
+	defer onMatch.Store(nil)
 	queue := func(name string) meta.Command {
 		return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Durable: true, Kind: "classic", Home: nodes[0].ID()}}
 	}
@@ -148,7 +148,7 @@ func TestPolicies_LargePatternsStart(t *testing.T) {
 	}
 	stop(t, b)
 	b = open(t, Options{DataDir: dir})
-	if q := b.vhost("/").local(strings.Repeat("a", 240)); q == nil || q.inForce.ordinary != "" {
+	if q := b.vhost("/").local(strings.Repeat("a", 240)); q == nil || q.appliedPolicies.ordinary != "" {
 		t.Errorf("%v, want a queue without a policy", q)
 	}
 }

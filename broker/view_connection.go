@@ -15,60 +15,58 @@ import (
 	"amqpd/protocol"
 )
 
-// ConnectionView is a client connection at one moment (management-api §8.3).
-// It is a plain value: copy it to keep it. Tables and lists are shared and read
-// only.
+// ConnectionView is a snapshot of a client connection (management-api §8.3). Copy it to keep it. Its
+// tables and slices are shared and must not be changed.
 type ConnectionView struct {
 	ConnectionID
 	State       string // "running", "blocking", "blocked", "flow", "closing"
 	Node        string
 	Vhost, User string
-	Protocol    string // "AMQP 0-9-1"
-	Mechanism   string // of the login: "PLAIN", "AMQPLAIN", "EXTERNAL"…
+	Protocol    string // for example "AMQP 0-9-1"
+	Mechanism   string // SASL mechanism of the login, for example "PLAIN"
 	Type        string // "network"
-	Host        string // our side's address
+	Host        string // local address
 	Port        int
-	TLS         *TLSView // nil on a plain connection
+	TLS         *TLSView // nil without TLS
 
-	ClientProperties amqp.Table // as the client sent them, capabilities included
-	ProvidedName     string     // connection_name of the client properties, "" without one
+	ClientProperties amqp.Table // as the client sent them, including capabilities
+	ProvidedName     string     // connection_name from the client properties, or ""
 
 	Channels    int
-	ChannelMax  int           // 0: no limit
-	FrameMax    int           // bytes; 0: no limit
-	Heartbeat   time.Duration // "timeout"; 0: none
+	ChannelMax  int           // 0 means no limit
+	FrameMax    int           // bytes; 0 means no limit
+	Heartbeat   time.Duration // "timeout" in the API; 0 means none
 	ConnectedAt time.Time
 
 	Received, Sent               uint64 // bytes
-	ReceivedPackets, SentPackets uint64 // reads from the socket and writes to it
+	ReceivedPackets, SentPackets uint64 // socket reads and writes
 	SendPending                  int64  // bytes waiting to be sent
 
-	// LastBlockedBy is "resource" for an alarm, "flow" for a consumer or a disk
-	// that could not follow, "none"; LastBlocked is when that began last, zero
-	// for never.
+	// LastBlockedBy is "resource" for an alarm, "flow" for a slow consumer or disk, or "none".
+	// LastBlocked is when the last block began, or zero.
 	LastBlockedBy string
 	LastBlocked   time.Time
 }
 
-// ConnectionID says which connection something belongs to.
+// ConnectionID identifies a connection.
 type ConnectionID struct {
 	Name     string // "1.2.3.4:5 -> 6.7.8.9:5672"
 	PeerHost string
 	PeerPort int
 }
 
-// TLSView is what was negotiated on a TLS connection.
+// TLSView holds the negotiated parameters of a TLS connection.
 type TLSView struct {
 	Protocol    string // "tlsv1.3"
 	KeyExchange string // "any" since TLS 1.3
 	Cipher      string // "aes_128_gcm"
 	Hash        string // "aead"
-	// The client's certificate, "" without one.
+	// The client's certificate. The fields are empty if it sent none.
 	PeerSubject, PeerIssuer, PeerValidity string
 }
 
-// session is what a connection is for good once it is open. It never changes,
-// so that views need no lock for it.
+// session holds the attributes of an open connection that never change, so views can read them without
+// a lock.
 type session struct {
 	in          *vhost
 	id          ConnectionID
@@ -82,7 +80,7 @@ type session struct {
 	tls         *TLSView
 }
 
-// opened notes what the connection is, which makes it visible.
+// opened creates the session, which makes the connection visible in views.
 func (c *conn) opened(client protocol.Client) {
 	s := &session{
 		in:    c.vhost,
@@ -97,10 +95,10 @@ func (c *conn) opened(client protocol.Client) {
 	}
 	c.session.Store(s)
 	c.b.churn.connectionsCreated.Add(1)
-	c.b.tellConnection(s, "created")
+	c.b.notifyConnection(s, "created")
 }
 
-// hostPort takes an address apart; what has no port is all host.
+// hostPort splits an address. An address without a port is returned whole as the host.
 func hostPort(a net.Addr) (host string, port int) {
 	host, p, err := net.SplitHostPort(a.String())
 	if err != nil {
@@ -110,9 +108,8 @@ func hostPort(a net.Addr) (host string, port int) {
 	return host, port
 }
 
-// EachConnection calls f with every open connection, in no order, until f
-// returns false. The view is filled anew for each call and valid during it. No
-// lock is held while f runs.
+// EachConnection calls f for every open connection, in no particular order, until f returns false. The
+// view is valid only during the call. No lock is held while f runs.
 func (b *Broker) EachConnection(f func(*ConnectionView) bool) {
 	var v ConnectionView
 	for _, c := range b.connections() {
@@ -122,7 +119,7 @@ func (b *Broker) EachConnection(f func(*ConnectionView) bool) {
 	}
 }
 
-// Connection is the open connection of that name.
+// Connection returns the open connection with the given name.
 func (b *Broker) Connection(name string) (v ConnectionView, ok bool) {
 	if c := b.connection(name); c != nil {
 		ok = c.view(&v)
@@ -130,33 +127,33 @@ func (b *Broker) Connection(name string) (v ConnectionView, ok bool) {
 	return v, ok
 }
 
-// connections lists the connections there are, those in handshake included.
+// connections lists all connections, including those still in their handshake.
 func (b *Broker) connections() []*conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Collect(maps.Keys(b.conns))
 }
 
-// connection finds an open connection by name, nil if there is none.
+// connection returns the open client connection with the given name, or nil.
 func (b *Broker) connection(name string) *conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for c := range b.conns {
-		if !c.relayed && c.name == name && c.session.Load() != nil { // a relay gets its name late
+		if !c.relayed && c.name == name && c.session.Load() != nil { // check relayed first: a relay's name changes after it is listed
 			return c
 		}
 	}
 	return nil
 }
 
-// view fills v in; false: the connection is not open yet.
+// view fills in v. It returns false for a relay or a connection that is not open yet.
 func (c *conn) view(v *ConnectionView) bool {
 	s := c.session.Load()
 	if s == nil || c.relayed {
 		return false
 	}
 	*v = ConnectionView{
-		ConnectionID: s.id, Node: c.b.o.NodeName, Vhost: s.vhost, User: s.user, Protocol: s.client.Protocol,
+		ConnectionID: s.id, Node: c.b.initial.NodeName, Vhost: s.vhost, User: s.user, Protocol: s.client.Protocol,
 		Mechanism: s.mechanism, Type: "network", Host: s.host, Port: s.port, TLS: s.tls,
 		ClientProperties: s.client.Properties, ProvidedName: s.provided,
 		ChannelMax: int(s.client.ChannelMax), FrameMax: int(s.client.FrameMax), Heartbeat: s.heartbeat, ConnectedAt: c.since,
@@ -173,10 +170,10 @@ func (c *conn) view(v *ConnectionView) bool {
 	return true
 }
 
-// flowShown is how long a connection shows "flow" after it was held back.
+// flowShown is how long a connection's state stays "flow" after it was throttled.
 const flowShown = 5 * time.Second
 
-// flowState says how the connection is doing and what held it last.
+// flowState returns the connection's state and the cause of its last block.
 func (c *conn) flowState() (state, by string) {
 	held := c.heldAt.Load()
 	by = "none"
@@ -200,16 +197,15 @@ func (c *conn) flowState() (state, by string) {
 	return "running", by
 }
 
-// heldBack notes that the connection is not read from now, because of an alarm
-// or because what it publishes cannot be taken as fast.
-func (c *conn) heldBack(alarm bool) {
+// noteBlocked records that the broker stops reading from the connection, because of an alarm or
+// because its publishes come too fast.
+func (c *conn) noteBlocked(alarm bool) {
 	c.heldByAlarm.Store(alarm)
 	c.heldAt.Store(c.b.clock())
 }
 
-// CloseConnection makes the reader of the open connection of that name close it
-// with 320, CONNECTION_FORCED - reason. It does not wait for that; false: there
-// is no such connection.
+// CloseConnection closes the named connection with 320 and the given reason, and does not wait. It
+// returns false if there is no such connection.
 func (b *Broker) CloseConnection(name, reason string) bool {
 	c := b.connection(name)
 	if c == nil {
@@ -219,8 +215,8 @@ func (b *Broker) CloseConnection(name, reason string) bool {
 	return true
 }
 
-// CloseConnectionsOf does it for all open connections of a user, and returns how
-// many there were.
+// CloseConnectionsOf closes all connections of a user as CloseConnection does, and returns their
+// number.
 func (b *Broker) CloseConnectionsOf(user, reason string) (n int) {
 	conns := slices.DeleteFunc(b.connections(), func(c *conn) bool {
 		s := c.session.Load()
@@ -230,7 +226,7 @@ func (b *Broker) CloseConnectionsOf(user, reason string) (n int) {
 	return len(conns)
 }
 
-// tlsView describes the TLS session of a connection, nil without one.
+// tlsView describes a connection's TLS session, or returns nil if it has none.
 func tlsView(nc net.Conn) *TLSView {
 	tc, ok := nc.(*tls.Conn)
 	if !ok {
@@ -246,13 +242,13 @@ func tlsView(nc net.Conn) *TLSView {
 	return v
 }
 
-// tlsVersions are RabbitMQ's names of the protocol versions.
+// tlsVersions holds RabbitMQ's names for the TLS versions.
 var tlsVersions = map[uint16]string{
 	tls.VersionTLS10: "tlsv1", tls.VersionTLS11: "tlsv1.1", tls.VersionTLS12: "tlsv1.2", tls.VersionTLS13: "tlsv1.3",
 }
 
-// describeSuite takes the name of a cipher suite apart, as in
-// TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 and TLS_AES_128_GCM_SHA256.
+// describeSuite splits a cipher suite name such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or
+// TLS_AES_128_GCM_SHA256 into its parts.
 func describeSuite(version, suite uint16) *TLSView {
 	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(suite), "TLS_"))
 	exchange, cipher, with := strings.Cut(name, "_with_")
@@ -269,8 +265,7 @@ func describeSuite(version, suite uint16) *TLSView {
 	return v
 }
 
-// ChannelView is a channel at one moment (management-api §8.4). It is a plain
-// value.
+// ChannelView is a snapshot of a channel (management-api §8.4).
 type ChannelView struct {
 	Name   string // "1.2.3.4:5 -> 6.7.8.9:5672 (1)"
 	Number int
@@ -280,33 +275,32 @@ type ChannelView struct {
 	Conn   ConnectionID
 	State  string // "running", "flow", "closing"
 
-	Confirm       bool // confirm.select was done
-	Transactional bool // tx.select was done
+	Confirm       bool // in confirm mode
+	Transactional bool // in transaction mode
 
 	Consumers           int
-	Unacknowledged      int // deliveries that wait for their acknowledgement
-	Unconfirmed         int // publishes that wait for their confirm
+	Unacknowledged      int // deliveries that are not settled yet
+	Unconfirmed         int // publishes that are not confirmed yet
 	UncommittedMessages int // published in the open transaction
 	UncommittedAcks     int // settled in the open transaction
-	Prefetch            int // for consumers that start from now on; 0: no limit
-	GlobalPrefetch      int // shared by all consumers of the channel; 0: no limit
+	Prefetch            int // for new consumers; 0 means no limit
+	GlobalPrefetch      int // shared by all consumers; 0 means no limit
 
-	IdleSince time.Time // when it last did something; zero: in use within the last seconds
+	IdleSince time.Time // time of the last activity, or zero if it was recently active
 
 	// Stats has Publish, Confirm, ReturnUnroutable, DropUnroutable, Deliver,
 	// DeliverNoAck, Get, GetNoAck, GetEmpty, DeliverGet, Redeliver and Ack.
 	Stats Counters
 }
 
-// channelName is a channel's name in the management API.
+// channelName returns a channel's name in the management API.
 func channelName(connection string, number uint16) string {
 	return fmt.Sprintf("%s (%d)", connection, number)
 }
 
-// EachChannel calls f with every channel of every open connection, those of a
-// connection together and in the order in which they were opened, until f
-// returns false. The view is filled anew for each call and valid during it. No
-// lock is held while f runs.
+// EachChannel calls f for every channel until f returns false. The channels of one connection come
+// together, in the order in which they were opened. The view is valid only during the call. No lock is
+// held while f runs.
 func (b *Broker) EachChannel(f func(*ChannelView) bool) {
 	var v ChannelView
 	for _, c := range b.connections() {
@@ -316,8 +310,7 @@ func (b *Broker) EachChannel(f func(*ChannelView) bool) {
 	}
 }
 
-// ChannelsOf is EachChannel for the connection of that name; false: there is
-// none.
+// ChannelsOf is EachChannel for one connection. It returns false if there is no such connection.
 func (b *Broker) ChannelsOf(connection string, f func(*ChannelView) bool) bool {
 	c := b.connection(connection)
 	if c == nil {
@@ -327,7 +320,7 @@ func (b *Broker) ChannelsOf(connection string, f func(*ChannelView) bool) bool {
 	return true
 }
 
-// Channel is the channel of that name.
+// Channel returns the channel with the given name.
 func (b *Broker) Channel(name string) (v ChannelView, ok bool) {
 	connection, _, found := cutLast(name, " (")
 	if !found {
@@ -342,8 +335,7 @@ func (b *Broker) Channel(name string) (v ChannelView, ok bool) {
 	return v, ok
 }
 
-// eachChannel fills v in for each channel and calls f; false: f did not want
-// more.
+// eachChannel fills in v for each channel and calls f. It returns false if f did.
 func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 	s := c.session.Load()
 	if s == nil || c.relayed {
@@ -365,17 +357,17 @@ func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 	return true
 }
 
-// view fills v in.
+// view fills in v.
 func (ch *channel) view(v *ChannelView, s *session) {
 	*v = ChannelView{
-		Name: channelName(s.id.Name, ch.id), Number: int(ch.id), Node: ch.c.b.o.NodeName,
+		Name: channelName(s.id.Name, ch.id), Number: int(ch.id), Node: ch.c.b.initial.NodeName,
 		Vhost: s.vhost, User: s.user, Conn: s.id, State: "running", GlobalPrefetch: int(ch.limit.Load()),
 	}
-	ch.shown.fill(v)
+	ch.viewState.fill(v)
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.noteLocked(s.in)
+	ch.reportLocked(s.in)
 	if ch.c.b.clock()-ch.activeAt >= idleAfter.Milliseconds() {
 		v.IdleSince = time.UnixMilli(ch.activeAt)
 	}
@@ -394,30 +386,29 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// ConsumerView is a subscription at one moment (management-api §8.5). It is a
-// plain value; Arguments is shared and read only.
+// ConsumerView is a snapshot of a consumer (management-api §8.5). Arguments is shared and must not be
+// changed.
 type ConsumerView struct {
 	Tag         string
 	Vhost       string
 	Queue       string
-	Channel     string // name of the channel, "" for none
-	Number      int    // of the channel
-	Node        string // that the client is connected to; the queue may be on another one
+	Channel     string // channel name, or ""
+	Number      int    // channel number
+	Node        string // node of the client's connection, which may differ from the queue's
 	User        string
 	Conn        ConnectionID
 	AckRequired bool
 	Exclusive   bool
-	Active      bool   // it is served: no other one is the single active consumer
+	Active      bool   // false if another consumer is the single active one
 	Status      string // "up", "single_active", "waiting"
-	Prefetch    int    // 0: no limit
+	Prefetch    int    // 0 means no limit
 	Priority    int64  // x-priority
-	Unacked     int    // deliveries that it has not settled
+	Unacked     int    // deliveries that are not settled yet
 	Arguments   amqp.Table
 }
 
-// EachConsumer calls f with every consumer of every open connection, until f
-// returns false. The view is filled anew for each call and valid during it. No
-// lock is held while f runs.
+// EachConsumer calls f for every consumer of a local queue until f returns false. The view is valid
+// only during the call. No lock is held while f runs.
 func (b *Broker) EachConsumer(f func(*ConsumerView) bool) {
 	var v ConsumerView
 	for _, c := range b.connections() {
@@ -427,7 +418,7 @@ func (b *Broker) EachConsumer(f func(*ConsumerView) bool) {
 	}
 }
 
-// ConsumersOf is EachConsumer for the channel of that name.
+// ConsumersOf is EachConsumer for the channel with the given name.
 func (b *Broker) ConsumersOf(channel string, f func(*ConsumerView) bool) {
 	connection, _, found := cutLast(channel, " (")
 	if !found {
@@ -438,7 +429,7 @@ func (b *Broker) ConsumersOf(channel string, f func(*ConsumerView) bool) {
 	}
 }
 
-// QueueConsumers lists the consumers of a queue, the oldest first.
+// QueueConsumers lists the consumers of a queue, oldest first.
 func (b *Broker) QueueConsumers(vhost, queue string) (list []ConsumerView) {
 	if q := b.queue(vhost, queue); q != nil {
 		return q.viewConsumers()
@@ -457,8 +448,8 @@ func (q *localQueue) viewConsumers() (list []ConsumerView) {
 	return list
 }
 
-// eachConsumer fills v in for each consumer, of one channel if that is not nil,
-// and calls f; false: f did not want more.
+// eachConsumer fills in v for each consumer, or only those of channel if that is not nil, and calls f.
+// It returns false if f did.
 func (c *conn) eachConsumer(v *ConsumerView, channel *string, f func(*ConsumerView) bool) bool {
 	s := c.session.Load()
 	if s == nil {
@@ -481,7 +472,7 @@ func (c *conn) eachConsumer(v *ConsumerView, channel *string, f func(*ConsumerVi
 	return true
 }
 
-// viewLocked fills v in. REQUIRES the queue's mu.
+// viewLocked fills in v. REQUIRES the queue's mu.
 func (k *consumer) viewLocked(v *ConsumerView) {
 	q := k.queue
 	*v = ConsumerView{

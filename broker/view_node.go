@@ -15,78 +15,76 @@ import (
 	"amqpd/store"
 )
 
-// NodeView is the node at one moment (management-api §8.2). It is a
-// value that nobody changes.
+// NodeView is a snapshot of the node (management-api §8.2). It must not be changed.
 type NodeView struct {
 	Name    string
-	Version string // amqpd's own; clients and the management API are told RabbitMQVersion
+	Version string // of amqpd; clients see RabbitMQVersion
 	OSPid   int
 	Started time.Time
 	Uptime  time.Duration
 	DataDir string
 
-	Processors int // that Go may use
+	Processors int // GOMAXPROCS
 	Goroutines int
 
-	FilesUsed, FilesTotal     int // file descriptors; 0: not known
+	FilesUsed, FilesTotal     int // file descriptors; 0 if unknown
 	SocketsUsed, SocketsTotal int
 
 	Memory      NodeMemory
-	MemoryLimit uint64 // bytes above which the alarm goes on; 0: no alarm
-	DiskFree    uint64 // bytes an unprivileged process can still write beside the data; 0: not known
-	DiskLimit   uint64 // bytes below which the alarm goes on; 0: no alarm
-	// MemoryAlarm and DiskAlarm: publishers are blocked.
+	MemoryLimit uint64 // alarm threshold in bytes, or 0 for no alarm
+	DiskFree    uint64 // bytes available in the data directory; 0 if unknown
+	DiskLimit   uint64 // alarm threshold in bytes, or 0 for no alarm
+	// MemoryAlarm and DiskAlarm report this node's alarms, which block publishers.
 	MemoryAlarm, DiskAlarm bool
 
 	SetAside SetAside // damaged files
 
-	Unheard []string // names of nodes that count as there and are not heard by this one
-	Links   []Link   // with the nodes that are there, by name
+	Unheard []string // nodes that the cluster considers up but this node cannot reach
+	Links   []Link   // links to the nodes that are up, sorted by name
 
-	GCCount     uint64 // collections since the start
-	GCReclaimed uint64 // bytes freed by them
+	GCCount     uint64 // garbage collections since the start
+	GCReclaimed uint64 // bytes that they freed
 }
 
-// NodeMemory says where the process's memory is, in bytes.
+// NodeMemory breaks down the process's memory, in bytes.
 type NodeMemory struct {
-	Resident uint64 // in RAM, as the system says; 0: not known
-	Total    uint64 // taken from the system by the runtime
-	Heap     uint64 // live and dead objects
-	HeapFree uint64 // kept for objects to come
-	Stacks   uint64 // of goroutines
-	Messages uint64 // of the store: chunks of messages and what was read from files
-	Runtime  uint64 // of the runtime itself: its tables, the collector's
+	Resident uint64 // resident set size; 0 if unknown
+	Total    uint64 // obtained from the system by the Go runtime
+	Heap     uint64 // objects, including those not collected yet
+	HeapFree uint64 // free heap that the runtime keeps
+	Stacks   uint64 // goroutine stacks
+	Messages uint64 // the store's message chunks and read cache
+	Runtime  uint64 // the runtime's own metadata
 }
 
-// RabbitMQVersion is the version of RabbitMQ that the node behaves like, which
-// clients and tools decide by.
+// RabbitMQVersion is the RabbitMQ version that the node imitates and announces to clients and tools.
 const RabbitMQVersion = version
 
-// StoreStats are the store's counters since the start, and its sizes.
+// StoreStats holds the message store's counters and sizes.
 type StoreStats = store.Stats
 
-// SyncBounds are the upper bounds of the buckets of StoreStats.SyncHistogram;
-// the last bucket has none.
+// SyncBounds returns the upper bounds of the buckets in StoreStats.SyncHistogram. The last bucket is
+// unbounded.
 func SyncBounds() []time.Duration { return store.SyncBounds[:] }
 
-// BatchBounds are the upper bounds of the buckets of StoreStats.BatchHistogram, in
-// bytes; the last bucket has none.
+// BatchBounds returns the upper bounds, in bytes, of the buckets in StoreStats.BatchHistogram. The
+// last bucket is unbounded.
 func BatchBounds() []uint64 { return store.BatchBounds[:] }
 
-// Started is when the process began to serve as this node.
+// Started returns the time at which the broker was opened.
 func (b *Broker) Started() time.Time { return b.started }
 
-// Store returns the store's figures now.
+// Store returns the message store's current statistics.
 func (b *Broker) Store() StoreStats { return b.store.Stats() }
 
-// Limits are the alarms' thresholds, for views; 0 for an alarm that is off.
+// Limits holds the alarm thresholds in bytes. 0 means that an alarm is disabled.
 type Limits struct{ Memory, DiskFree uint64 }
 
-// SetLimits tells what the alarms are set to, for others to see. The caller of
-// SetAlarm decides by them.
+// SetLimits publishes the alarm thresholds. The broker does not check them; the caller of SetAlarm
+// does.
 func (b *Broker) SetLimits(l Limits) { b.limits.Store(&l) }
 
-// Limits are what SetLimits told last.
+// Limits returns the values of the last SetLimits.
 func (b *Broker) Limits() (l Limits) {
 	if told := b.limits.Load(); told != nil {
 		l = *told
@@ -94,39 +92,38 @@ func (b *Broker) Limits() (l Limits) {
 	return l
 }
 
-// Alarms is the set of alarms that are on, here or on another node.
+// Alarms returns the alarms that are on anywhere in the cluster.
 func (b *Broker) Alarms() Alarm { return Alarm(b.alarms.active.Load()) }
 
-// OwnAlarms is the set of alarms of this node that are on.
+// OwnAlarms returns the alarms that are on for this node.
 func (b *Broker) OwnAlarms() Alarm {
 	b.alarms.mu.Lock()
 	defer b.alarms.mu.Unlock()
-	return b.alarms.mine()
+	return b.alarms.local()
 }
 
-// Node returns the node's figures now. The system is asked for its figures once
-// a second at most.
+// Node returns a snapshot of the node. Values from the operating system are cached for a second.
 func (b *Broker) Node() NodeView {
 	v := NodeView{
-		Name: b.o.NodeName, Version: Version, OSPid: os.Getpid(), Started: b.started, Uptime: time.Since(b.started),
-		DataDir: b.o.DataDir, Processors: runtime.GOMAXPROCS(0), Goroutines: runtime.NumGoroutine(),
+		Name: b.initial.NodeName, Version: Version, OSPid: os.Getpid(), Started: b.started, Uptime: time.Since(b.started),
+		DataDir: b.initial.DataDir, Processors: runtime.GOMAXPROCS(0), Goroutines: runtime.NumGoroutine(),
 	}
 	l := b.Limits()
 	v.MemoryLimit, v.DiskLimit = l.Memory, l.DiskFree
 	alarms := b.OwnAlarms()
 	v.MemoryAlarm, v.DiskAlarm = alarms&AlarmMemory != 0, alarms&AlarmDisk != 0
-	m := b.process.read(b.o.DataDir, b.links)
+	m := b.process.read(b.initial.DataDir, b.links)
 	v.FilesUsed, v.FilesTotal, v.DiskFree = m.files, m.filesTotal, m.diskFree
-	v.SocketsUsed, v.SocketsTotal = m.sockets, socketsMost(m.filesTotal)
+	v.SocketsUsed, v.SocketsTotal = m.sockets, maxSockets(m.filesTotal)
 	v.SetAside = m.setAside
 	v.Memory.Resident = m.resident
 	v.readRuntime()
-	v.Unheard, v.Links = b.unheard(), m.links
+	v.Unheard, v.Links = b.unreachableNodes(), m.links
 	v.Memory.Messages = uint64(max(b.store.Stats().Memory, 0))
 	return v
 }
 
-// readRuntime fills in what the Go runtime knows, without stopping it.
+// readRuntime fills in the Go runtime's statistics without stopping the world.
 func (v *NodeView) readRuntime() {
 	samples := []metrics.Sample{
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
@@ -147,37 +144,37 @@ func (v *NodeView) readRuntime() {
 	v.GCCount, v.GCReclaimed = at(6), at(7)
 }
 
-// processStats is what the system says of the process, asked for views.
+// processStats caches the operating system's statistics about the process.
 type processStats struct {
 	mu   sync.Mutex
 	at   time.Time // guarded by mu: when last was read
-	last processFigures
+	last processReading
 }
 
-// processFigures is one reading; 0 for what cannot be read on this system.
-type processFigures struct {
+// processReading is one set of statistics. A value that this system does not provide is 0.
+type processReading struct {
 	resident, diskFree         uint64 // bytes
 	files, filesTotal, sockets int
 	links                      []Link
 	setAside                   SetAside
 }
 
-// figuresInterval is how old a reading may be: listing 10,000 descriptors is not
-// for every request.
-const figuresInterval = time.Second
+// readingInterval is how long a reading is cached, because listing 10,000 descriptors is too slow to
+// do for every request.
+const readingInterval = time.Second
 
-// read returns a reading that is not older than figuresInterval.
-func (m *processStats) read(dataDir string, links func() []Link) processFigures {
+// read returns a reading that is at most readingInterval old.
+func (m *processStats) read(dataDir string, links func() []Link) processReading {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := time.Now(); m.at.IsZero() || now.Sub(m.at) > figuresInterval {
-		m.at, m.last = now, readFigures(dataDir)
+	if now := time.Now(); m.at.IsZero() || now.Sub(m.at) > readingInterval {
+		m.at, m.last = now, readProcess(dataDir)
 		m.last.links = links()
 	}
 	return m.last
 }
 
-func readFigures(dataDir string) (f processFigures) {
+func readProcess(dataDir string) (f processReading) {
 	f.resident, _ = memory.Resident()             // 0 if it cannot be read
 	f.diskFree, _ = disk.SystemFS{}.Free(dataDir) // likewise
 	f.filesTotal = descriptorLimit()
@@ -186,7 +183,7 @@ func readFigures(dataDir string) (f processFigures) {
 	return f
 }
 
-// descriptorLimit is how many file descriptors the process may have, 0 if that is not known.
+// descriptorLimit returns the process's file descriptor limit, or 0 if it is unknown.
 func descriptorLimit() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
@@ -195,8 +192,8 @@ func descriptorLimit() int {
 	return int(min(limit.Cur, 1<<31-1))
 }
 
-// socketsMost is how many of the descriptors connections may take.
-func socketsMost(files int) int { return files * 9 / 10 }
+// maxSockets returns the share of the descriptor limit that connections may use.
+func maxSockets(files int) int { return files * 9 / 10 }
 
 // descriptors counts the process's open files, and the sockets among them.
 func descriptors(dir string) (files, sockets int) {
@@ -209,12 +206,11 @@ func descriptors(dir string) (files, sockets int) {
 			sockets++
 		}
 	}
-	return len(entries) - 1, sockets // without the one that lists them
+	return len(entries) - 1, sockets // minus the descriptor used for the listing
 }
 
-// Churn is how often objects came and went on this node since it started
-// (management-api §8.1). QueuesDeclared counts each queue.declare that is not
-// passive, whether or not it made a queue.
+// Churn counts the objects created and deleted on this node since it started (management-api §8.1).
+// QueuesDeclared counts every queue.declare that is not passive, even if the queue already existed.
 type Churn struct {
 	ConnectionsCreated, ConnectionsClosed        uint64
 	ChannelsCreated, ChannelsClosed              uint64
@@ -229,14 +225,14 @@ func (c *Churn) Add(d *Churn) {
 	c.QueuesCreated, c.QueuesDeleted = c.QueuesCreated+d.QueuesCreated, c.QueuesDeleted+d.QueuesDeleted
 }
 
-// churn counts for Churn.
+// churn holds the counters behind Churn.
 type churn struct {
 	connectionsCreated, connectionsClosed        atomic.Uint64
 	channelsCreated, channelsClosed              atomic.Uint64
 	queuesDeclared, queuesCreated, queuesDeleted atomic.Uint64
 }
 
-// Churn returns the counts now.
+// Churn returns the current counts.
 func (b *Broker) Churn() Churn {
 	c := &b.churn
 	return Churn{

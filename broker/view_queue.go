@@ -13,55 +13,53 @@ import (
 	"amqpd/store"
 )
 
-// QueueCounts is how much a queue has done and holds (management-api §8.7). It
-// is a plain value of numbers.
+// QueueCounts holds a queue's activity counters and current contents (management-api §8.7).
 type QueueCounts struct {
 	// Stats has Publish, Deliver, DeliverNoAck, Get, GetNoAck, GetEmpty,
 	// DeliverGet, Redeliver, Ack and DiskWrites.
 	Stats Counters
 
-	// Beyond message_stats, since the queue's start.
-	Refused         uint64 // publishes that a full queue turned away
-	Requeued        uint64 // came back from consumers
+	// Counters beyond message_stats, since the queue started.
+	Refused         uint64 // publishes rejected because the queue was full
+	Requeued        uint64 // returned by consumers
 	Purged          uint64
-	Expired         uint64 // left for their time to live
-	Dropped         uint64 // left for a length limit
-	Rejected        uint64 // left by a reject without requeue
-	DeliveryLimited uint64 // left for having come back too often
+	Expired         uint64 // removed by their time to live
+	Dropped         uint64 // removed by a length limit
+	Rejected        uint64 // rejected without requeue
+	DeliveryLimited uint64 // removed by the delivery limit
 
 	Ready, Unacked           int   // messages
-	ReadyBytes, UnackedBytes int64 // bytes of their bodies
-	Persistent               int   // messages, ready or not, that are in the log
+	ReadyBytes, UnackedBytes int64 // total body size
+	Persistent               int   // ready or unacknowledged messages on disk
 	PersistentBytes          int64
 	Consumers                int
-	Letters                  int   // dead letters that no other queue has taken yet
-	LettersBytes             int64 // bytes of their bodies
+	Letters                  int   // dead letters that wait for a target queue
+	LettersBytes             int64 // total body size of those
 }
 
-// Messages is what the queue holds, dead letters that wait included.
+// Messages returns the number of messages in the queue, including waiting dead letters.
 func (c *QueueCounts) Messages() int { return c.Ready + c.Unacked + c.Letters }
 
-// Bytes is the bytes of the bodies of what the queue holds.
+// Bytes returns the total body size of the messages in the queue.
 func (c *QueueCounts) Bytes() int64 { return c.ReadyBytes + c.UnackedBytes + c.LettersBytes }
 
-// past is what the queue has done, without what it holds.
-func (c QueueCounts) past() QueueCounts {
+// cumulative returns c with only the activity counters, and zero contents.
+func (c QueueCounts) cumulative() QueueCounts {
 	c.Ready, c.ReadyBytes, c.Unacked, c.UnackedBytes = 0, 0, 0, 0
 	c.Persistent, c.PersistentBytes, c.Letters, c.LettersBytes = 0, 0, 0, 0
 	c.Consumers = 0
 	return c
 }
 
-// QueueSample is a queue's identity and counts: what a sampler takes of very
-// many queues.
+// QueueSample holds a queue's identity and counts. It is cheap enough to take for every queue.
 type QueueSample struct {
-	ID          uint64 // never given to another queue
+	ID          uint64 // never reused for another queue
 	Vhost, Name string
 	QueueCounts
 }
 
-// QueueView is a queue at one moment. It is a plain value; tables, lists and
-// definitions are shared and read only.
+// QueueView is a snapshot of a queue. Its tables, slices and definitions are shared and must not be
+// changed.
 type QueueView struct {
 	QueueSample
 	QueueState
@@ -71,46 +69,45 @@ type QueueView struct {
 	AutoDelete bool
 	Exclusive  bool
 	Arguments  amqp.Table
-	State      string // "running"; "idle" when nothing happened for idleAfter
+	State      string // "running", "down", or "idle" after idleAfter without activity
 
-	Policy, OperatorPolicy string // names; "" for none
-	// EffectivePolicy is both merged; nil without policies.
+	Policy, OperatorPolicy string // names, or "" for none
+	// EffectivePolicy is the merge of both policies, or nil if there are none.
 	EffectivePolicy policy.Definition
 	SingleActive    bool // x-single-active-consumer is set
 }
 
-// QueueState is what, besides its counts, only the node knows of a queue that has it.
+// QueueState holds the details, other than counts, that only a queue's leader knows.
 type QueueState struct {
-	Owner           *ConnectionID // of an exclusive queue, nil otherwise
-	ExclusiveTag    string        // tag of the consumer that keeps others out, "" without
-	SingleActiveTag string        // tag of the single active consumer, "" without
-	// Capacity is the share of the time in which a message could have been
-	// delivered at once, 0…1; 0 without consumers.
+	Owner           *ConnectionID // owner of an exclusive queue, otherwise nil
+	ExclusiveTag    string        // tag of the exclusive consumer, or ""
+	SingleActiveTag string        // tag of the single active consumer, or ""
+	// Capacity is the share of time, from 0 to 1, in which a new message could have been delivered
+	// immediately. It is 0 without consumers.
 	Capacity float64
 
-	NextSeq, HeadSeq uint64 // numbers, in order of arrival, of the next message to come and to be delivered
+	NextSeq, HeadSeq uint64 // sequence numbers of the next message to arrive and the next to deliver
 
-	// Copies are those on other nodes that follow, as the leader sees them.
+	// Copies lists the connected replicas, as the leader sees them.
 	Copies []CopyProgress
 
-	Memory     int64     // bytes that the queue's index takes, about
-	LastActive time.Time // when something happened to it last; its declaration or the start of the node count
+	Memory     int64     // approximate size of the queue's index in bytes
+	LastActive time.Time // last activity, or else its declaration or the node's start
 }
 
-// CopyProgress is how far the copy of a queue on another node is.
+// CopyProgress is the replication progress of one replica.
 type CopyProgress struct {
 	Node    string
-	Behind  int  // messages that it does not have on its disk yet, about
-	Syncing bool // it is far behind, and gets what it lacks
+	Behind  int  // approximate number of messages not on its disk yet
+	Syncing bool // it is far behind and catching up
 }
 
-// idleAfter is how long nothing happens to a queue that shows as idle.
+// idleAfter is the time without activity after which a queue or channel is shown as idle.
 const idleAfter = 10 * time.Second
 
-// EachQueue calls f with every queue of a virtual host by name, from the first
-// on that is not before from, until f returns false. The view is filled anew for
-// each call and valid during it. One queue is locked at a time, and none while f
-// runs.
+// EachQueue calls f for each local queue of a virtual host whose name is not before from, in name
+// order, until f returns false. The view is valid only during the call. One queue is locked at a time,
+// and none while f runs.
 func (b *Broker) EachQueue(vhost, from string, f func(*QueueView) bool) {
 	v := b.vhost(vhost)
 	if v == nil {
@@ -129,7 +126,7 @@ func (b *Broker) EachQueue(vhost, from string, f func(*QueueView) bool) {
 	}
 }
 
-// Queue is one queue.
+// Queue returns the view of a queue that this node leads.
 func (b *Broker) Queue(vhost, name string) (v QueueView, ok bool) {
 	q := b.queue(vhost, name)
 	if q == nil {
@@ -139,7 +136,7 @@ func (b *Broker) Queue(vhost, name string) (v QueueView, ok bool) {
 	return v, true
 }
 
-// queue finds a queue, nil if this node has none of that name.
+// queue returns the local queue with the given name, or nil.
 func (b *Broker) queue(vhost, name string) *localQueue {
 	v := b.vhost(vhost)
 	if v == nil {
@@ -148,7 +145,7 @@ func (b *Broker) queue(vhost, name string) *localQueue {
 	return v.local(name)
 }
 
-// Outline is what every node knows of a queue, wherever it is: no counts, and State is
+// Outline returns the part of a queue's view that every node knows. It has no counts, and State is
 // "running" or "down".
 func (b *Broker) Outline(d *meta.Queue) (v QueueView, ok bool) {
 	vh := b.vhost(d.Vhost)
@@ -165,23 +162,23 @@ func (b *Broker) Outline(d *meta.Queue) (v QueueView, ok bool) {
 	return v, true
 }
 
-// outline fills v in, but for policies.
+// outline fills in what every node knows of a queue, except its policies.
 func (r *queueRef) outline(v *QueueView) {
 	d := r.def.Load()
 	*v = QueueView{
 		QueueSample: QueueSample{ID: r.id, Vhost: r.vhost.name, Name: r.name},
-		Kind:        r.kind.String(), Node: r.vhost.b.o.NodeName, Durable: r.durable, AutoDelete: r.autoDelete,
+		Kind:        r.kind.String(), Node: r.vhost.b.initial.NodeName, Durable: r.durable, AutoDelete: r.autoDelete,
 		Exclusive: d.Exclusive, Arguments: d.Arguments, State: "running", SingleActive: r.singleActive,
 	}
 	if p := r.place.Load(); p != nil {
-		v.Node = r.vhost.b.nodeNamed(p.node)
+		v.Node = r.vhost.b.nodeName(p.node)
 		if !p.led {
 			v.State = "down"
 		}
 	}
 }
 
-// view fills v in.
+// view fills in v.
 func (q *localQueue) view(v *QueueView) {
 	q.outline(v)
 	if q.exclusive != nil {
@@ -192,7 +189,7 @@ func (q *localQueue) view(v *QueueView) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.sampleLocked(&v.QueueSample)
-	v.Policy, v.OperatorPolicy, v.EffectivePolicy = q.inForce.ordinary, q.inForce.operator, q.inForce.effective
+	v.Policy, v.OperatorPolicy, v.EffectivePolicy = q.appliedPolicies.ordinary, q.appliedPolicies.operator, q.appliedPolicies.effective
 	v.Memory = int64(q.core.Footprint()) + queueFootprint
 	v.NextSeq = q.core.NextSeq()
 	v.HeadSeq = v.NextSeq
@@ -224,16 +221,16 @@ func (q *localQueue) view(v *QueueView) {
 	}
 }
 
-// queueFootprint is about what a queue takes that holds nothing, bytes.
+// queueFootprint is the approximate memory of an empty queue, in bytes.
 const queueFootprint = 2 << 10
 
-// sampleLocked fills s in. REQUIRES mu.
+// sampleLocked fills in s. REQUIRES mu.
 func (q *localQueue) sampleLocked(s *QueueSample) {
 	s.ID, s.Vhost, s.Name = q.id, q.vhost.name, q.name
 	q.countsLocked(&s.QueueCounts)
 }
 
-// countsLocked fills c in from the state machine. REQUIRES mu.
+// countsLocked fills in c from the state machine. REQUIRES mu.
 func (q *localQueue) countsLocked(c *QueueCounts) {
 	s := q.core.Stats()
 	*c = QueueCounts{
@@ -251,32 +248,30 @@ func (q *localQueue) countsLocked(c *QueueCounts) {
 	c.Stats.sum()
 }
 
-// head is what is known of the first message of a queue: its number, 0 for nothing, and
-// its timestamp property.
+// head caches the timestamp property of a queue's first message. seq is 0 if nothing is cached.
 type head struct {
 	seq     uint64
 	seconds uint64
 	has     bool
 }
 
-// Heads reads the timestamps of the first messages of queues for one answer. A message is
-// read once, as long as it is the first; and where very many are to be read, those that
-// take longer than headTime together are left to the next answers. So a list of 50,000
-// queues that stand still reads nothing. It belongs to one goroutine.
+// Heads reads the timestamps of queues' first messages for one API response. A message is read only
+// once while it stays first, so listing 50,000 idle queues reads nothing. Reading stops after
+// headTime, and later responses fill in the rest. A Heads is not safe for concurrent use.
 type Heads struct {
 	b    *Broker
 	left time.Duration
 }
 
-// headTime is how long one answer may read first messages.
+// headTime limits the time that one response spends reading messages.
 const headTime = 250 * time.Millisecond
 
-// Heads returns a reader for one answer.
+// Heads returns a reader for one API response.
 func (b *Broker) Heads() *Heads { return &Heads{b, headTime} }
 
-// Timestamp is the timestamp property, in seconds since 1970, of the first message of a
-// queue, be it ready or with a consumer; false where there is no such message or property,
-// or where it is not known yet.
+// Timestamp returns the timestamp property, in unix seconds, of a queue's oldest message, whether it
+// is ready or unacknowledged. ok is false if the queue is empty, the message has no timestamp, or the
+// time for reading is used up.
 func (h *Heads) Timestamp(vhost, name string) (seconds uint64, ok bool) {
 	q := h.b.queue(vhost, name)
 	if q == nil {
@@ -291,16 +286,16 @@ func (h *Heads) Timestamp(vhost, name string) (seconds uint64, ok bool) {
 	return first.seconds, first.has
 }
 
-// Late tells whether the time is over, so that what is not known is left to the next answers.
+// Late reports whether the time for reading is used up.
 func (h *Heads) Late() bool { return h.left <= 0 }
 
-// HeadTimestamp is [Heads.Timestamp] of one queue.
+// HeadTimestamp is [Heads.Timestamp] for a single queue.
 func (b *Broker) HeadTimestamp(vhost, name string) (seconds uint64, ok bool) {
 	return b.Heads().Timestamp(vhost, name)
 }
 
-// first is what is known of the first message, and where it has to be read, with a
-// reference, its position.
+// first returns the cached head. If the cache is stale and mayRead is set, it also returns the
+// position to read, with a reference.
 func (q *localQueue) first(mayRead bool) (head, store.Pos) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -317,11 +312,10 @@ func (q *localQueue) first(mayRead bool) (head, store.Pos) {
 	return head{}, 0
 }
 
-// readHead reads the message with that number, gives its reference back and remembers
-// what it found.
+// readHead reads a message's timestamp, caches it and releases the reference.
 func (q *localQueue) readHead(seq uint64, pos store.Pos) head {
-	t := q.b.borrow()
-	defer q.b.giveBack(t)
+	t := q.b.acquire()
+	defer q.b.release(t)
 	defer q.b.store.Release(pos)
 	payload, err := t.reader.Read(pos)
 	if err != nil {
@@ -337,24 +331,22 @@ func (q *localQueue) readHead(seq uint64, pos store.Pos) head {
 	return h
 }
 
-// ExchangeSample is an exchange's identity and its message_stats: PublishIn
-// counts what channels published to it by name, PublishOut once for each queue
-// that got it (management-api §8.6).
+// ExchangeSample holds an exchange's identity and message_stats. PublishIn counts the messages that
+// channels published directly to it, and PublishOut counts each once per queue reached (management-api
+// §8.6).
 type ExchangeSample struct {
 	Vhost, Name string
 	Stats       Counters
 }
 
-// VisitQueues calls f with each queue that changed since the visit that returned
-// cursor, in no order, until f returns false, and returns the cursor for the
-// next visit. Cursor 0 visits every queue that ever changed; one that is not
-// among them has counted nothing and holds nothing. A queue that was deleted is
-// not told of: its ID is gone from the definitions.
+// VisitQueues calls f for each queue that has changed since the visit that returned cursor, in no
+// particular order, until f returns false. It returns the cursor for the next visit. Cursor 0 visits
+// every queue that has ever changed; all others are empty and have zero counts. Deleted queues are not
+// reported, but their IDs disappear from the definitions.
 //
-// Any number of visitors may each have a cursor. The sample is filled anew for
-// each call and valid during it. One queue is locked at a time, and none while f
-// runs. After f returned false the queues that were left out come with the next
-// visit only if they change again.
+// Each visitor keeps its own cursor. The sample is valid only during the call. One queue is locked at
+// a time, and none while f runs. If f returns false, the skipped queues are visited again only after
+// their next change.
 func (b *Broker) VisitQueues(cursor uint64, f func(*QueueSample) bool) (next uint64) {
 	list, next := b.changes.since(cursor, nil)
 	var s QueueSample
@@ -372,13 +364,12 @@ func (b *Broker) VisitQueues(cursor uint64, f func(*QueueSample) bool) (next uin
 	return next
 }
 
-// VisitExchanges calls f with each exchange that something was published to
-// since it was declared, in no order, until f returns false. The sample is
-// filled anew for each call and valid during it. No lock is held while f runs.
+// VisitExchanges calls f for each exchange that has had a publish, in no particular order, until f
+// returns false. The sample is valid only during the call. No lock is held while f runs.
 func (b *Broker) VisitExchanges(f func(*ExchangeSample) bool) {
 	var s ExchangeSample
 	for _, v := range b.allVhosts() {
-		for _, x := range v.counted() {
+		for _, x := range v.allCounters() {
 			s = ExchangeSample{Vhost: v.name, Name: x.name, Stats: x.stats()}
 			if !f(&s) {
 				return
@@ -387,8 +378,7 @@ func (b *Broker) VisitExchanges(f func(*ExchangeSample) bool) {
 	}
 }
 
-// ExchangeStats are the message_stats of one exchange; all 0 for one that is not
-// there.
+// ExchangeStats returns the message_stats of an exchange. They are zero if it does not exist.
 func (b *Broker) ExchangeStats(vhost, name string) Counters {
 	if v := b.vhost(vhost); v != nil {
 		if x := v.exchangeCounter(name, false); x != nil {
@@ -398,8 +388,7 @@ func (b *Broker) ExchangeStats(vhost, name string) Counters {
 	return Counters{}
 }
 
-// ExchangePolicy is the name of the policy that applies to an exchange, "" for
-// none.
+// ExchangePolicy returns the name of the policy that applies to an exchange, or "".
 func (b *Broker) ExchangePolicy(vhost, name string) string {
 	v := b.vhost(vhost)
 	if v == nil {
@@ -408,38 +397,36 @@ func (b *Broker) ExchangePolicy(vhost, name string) string {
 	return v.exchangePolicy(name)
 }
 
-// changes lists the queues of a node by when they last changed, the latest
-// first, so that a sampler visits what changed since its last visit and not
-// 50,000 idle queues.
+// changes lists the node's queues by their last change, newest first, so that a sampler can visit the
+// active queues and skip 50,000 idle ones.
 //
 //	first ─► q9 (stamp 7) ─► q2 (7) ─► q4 (6) ─► q1 (3) ─► …
-//	         a visitor that was told 7 last time stops here ▲
+//	               a visitor with cursor 7 stops here ▲
 //
-// Each visit begins a new epoch. A queue moves to the front at its first change
-// in an epoch; later ones cost a comparison. So any number of visitors share the
-// list, and each has only a number to remember.
+// Each visit starts a new epoch. A queue moves to the front on its first change in an epoch, and later
+// changes cost one comparison. So all visitors share the list, and each keeps only a number.
 //
-// Invariant: stamps fall along the list, and a queue that changed, under its mu,
-// after a visitor looked at it has a stamp not below that visitor's cursor.
+// Invariant: stamps never increase along the list, and a queue that changed after a visitor saw it has
+// a stamp of at least that visitor's cursor.
 type changes struct {
-	epoch atomic.Uint64 // from 1 on; written under mu
+	epoch atomic.Uint64 // starts at 1; written under mu
 
 	mu          sync.Mutex
 	first, last *localQueue // guarded by mu
 }
 
-// changeLink is a queue's place in the list.
+// changeLink is a queue's node in the changes list.
 type changeLink struct {
-	// stamp is the epoch of the last change, 0 while the queue is not in the
-	// list. Written under changes.mu and the queue's mu, read under either.
+	// stamp is the epoch of the last change, or 0 if the queue is not listed. Writing it needs both
+	// changes.mu and the queue's mu, and reading it either.
 	stamp      uint64
 	prev, next *localQueue // guarded by changes.mu
 }
 
-// touch moves q to the front. REQUIRES q.mu; the caller has changed q before.
+// touch moves q to the front after a change. REQUIRES q.mu.
 func (l *changes) touch(q *localQueue) {
 	if q.change.stamp == l.epoch.Load() {
-		return // a visitor that comes now finds it, and waits for mu
+		return // a concurrent visitor finds it in the list and waits for q.mu
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -454,14 +441,14 @@ func (l *changes) touch(q *localQueue) {
 	l.first = q
 }
 
-// forget takes a deleted queue out. REQUIRES q.mu.
+// forget removes a deleted queue from the list. REQUIRES q.mu.
 func (l *changes) forget(q *localQueue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unlink(q)
 }
 
-// unlink takes q out. REQUIRES mu and q.mu.
+// unlink removes q from the list. REQUIRES mu and q.mu.
 func (l *changes) unlink(q *localQueue) {
 	c := &q.change
 	if c.stamp == 0 {
@@ -480,8 +467,8 @@ func (l *changes) unlink(q *localQueue) {
 	*c = changeLink{}
 }
 
-// since returns the queues that changed from cursor on, appended to list, and
-// the cursor for the next time. Cursor 0 returns all that ever changed.
+// since appends the queues that changed at or after cursor to list, and returns it with the next
+// cursor.
 func (l *changes) since(cursor uint64, list []*localQueue) ([]*localQueue, uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

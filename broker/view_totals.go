@@ -7,34 +7,33 @@ import (
 	"amqpd/queue"
 )
 
-// Counter names one of the figures that RabbitMQ calls message_stats
-// (management-api §8.9). The value is its place in [Counters].
+// Counter identifies one of RabbitMQ's message_stats (management-api §8.9). Its value is an index into
+// [Counters].
 type Counter uint8
 
-// The counters. Which of them an object has is said at the method that hands
-// it out; the others stay 0.
+// The counters. Each view documents which of them it has, and the others stay 0.
 const (
-	Publish          Counter = iota // messages published: by a channel, into a queue
-	Confirm                         // confirmed to publishers; what was refused is not among them
-	ReturnUnroutable                // mandatory, found no queue, given back
-	DropUnroutable                  // not mandatory, found no queue
-	Deliver                         // pushed to consumers that acknowledge
-	DeliverNoAck                    // pushed to consumers that do not
-	Get                             // basic.get, to be acknowledged
-	GetNoAck                        // basic.get, not to be acknowledged
-	GetEmpty                        // basic.get that found nothing
+	Publish          Counter = iota // published by a channel, or into a queue
+	Confirm                         // confirmed to publishers, not counting nacks
+	ReturnUnroutable                // mandatory and unroutable, so returned
+	DropUnroutable                  // not mandatory and unroutable, so dropped
+	Deliver                         // delivered with manual acknowledgement
+	DeliverNoAck                    // delivered with automatic acknowledgement
+	Get                             // basic.get with manual acknowledgement
+	GetNoAck                        // basic.get with automatic acknowledgement
+	GetEmpty                        // basic.get on an empty queue
 	DeliverGet                      // Deliver + DeliverNoAck + Get + GetNoAck
-	Redeliver                       // of DeliverGet, those marked redelivered
+	Redeliver                       // the part of DeliverGet with the redelivered flag
 	Ack                             // acknowledged
 	PublishIn                       // into an exchange
-	PublishOut                      // out of an exchange: once for each queue reached
-	DiskReads                       // reads of messages from files
-	DiskWrites                      // messages written to the log
+	PublishOut                      // out of an exchange, once per queue reached
+	DiskReads                       // messages read from disk
+	DiskWrites                      // messages written to disk
 
-	NumCounters int = iota // how many there are
+	NumCounters int = iota // number of counters
 )
 
-// counterNames are the keys of message_stats.
+// counterNames holds the keys of message_stats.
 var counterNames = [NumCounters]string{
 	Publish: "publish", Confirm: "confirm", ReturnUnroutable: "return_unroutable", DropUnroutable: "drop_unroutable",
 	Deliver: "deliver", DeliverNoAck: "deliver_no_ack", Get: "get", GetNoAck: "get_no_ack", GetEmpty: "get_empty",
@@ -42,15 +41,14 @@ var counterNames = [NumCounters]string{
 	PublishIn: "publish_in", PublishOut: "publish_out", DiskReads: "disk_reads", DiskWrites: "disk_writes",
 }
 
-// String is the counter's key in message_stats, for instance "deliver_no_ack".
+// String returns the counter's key in message_stats, for example "deliver_no_ack".
 func (c Counter) String() string { return counterNames[c] }
 
-// Counters are message_stats at one moment: they only grow over the life of the
-// object they belong to. Indexed by [Counter].
+// Counters is a snapshot of message_stats, indexed by [Counter]. The values only grow during the life
+// of their object.
 type Counters [NumCounters]uint64
 
-// Any tells whether anything was counted: RabbitMQ shows no message_stats
-// before that.
+// Any reports whether any counter is above 0. RabbitMQ omits message_stats until then.
 func (c *Counters) Any() bool { return *c != Counters{} }
 
 // add adds o to c.
@@ -63,7 +61,7 @@ func (c *Counters) add(o *Counters) {
 // sum sets DeliverGet from its four parts.
 func (c *Counters) sum() { c[DeliverGet] = c[Deliver] + c[DeliverNoAck] + c[Get] + c[GetNoAck] }
 
-// since returns how far c has come since was.
+// since returns c minus was.
 func (c *Counters) since(was *Counters) (d Counters) {
 	for i := range c {
 		d[i] = c[i] - was[i]
@@ -71,37 +69,36 @@ func (c *Counters) since(was *Counters) (d Counters) {
 	return d
 }
 
-// Totals are the figures of a virtual host, or of the node (management-api
-// §8.1, §8.8). It is a plain value of numbers.
+// Totals holds the statistics of a virtual host or of the node (management-api §8.1, §8.8).
 type Totals struct {
-	// Stats has all counters but PublishIn and PublishOut, and for a virtual host
-	// not DiskReads. Counts of channels and queues that are gone stay in them.
+	// Stats has all counters except PublishIn and PublishOut, and for a virtual host also except
+	// DiskReads. It includes closed channels and deleted queues.
 	Stats Counters
 
-	Ready, Unacked           int64 // messages of all queues
-	Letters                  int64 // dead letters that wait in their old queues
-	ReadyBytes, UnackedBytes int64 // bytes of their bodies
-	Queues                   int   // on the node; of a virtual host those of all nodes
+	Ready, Unacked           int64 // messages in all queues
+	Letters                  int64 // dead letters that wait in their source queues
+	ReadyBytes, UnackedBytes int64 // total body size
+	Queues                   int   // led by this node; for a virtual host, in the whole cluster
 	Consumers                int
-	Connections, Channels    int    // open ones
-	Received, Sent           uint64 // bytes from and to clients, connections that are gone included
+	Connections, Channels    int    // currently open
+	Received, Sent           uint64 // bytes from and to clients, including closed connections
 
-	ReceivedPackets, SentPackets uint64 // reads and writes that took, gone connections included
-	PublishedConfirm             uint64 // of Publish, those on channels in confirm mode
+	ReceivedPackets, SentPackets uint64 // socket reads and writes, including closed connections
+	PublishedConfirm             uint64 // the part of Publish in confirm mode
 }
 
-// Messages is what the queues hold.
+// Messages returns the number of messages in all queues.
 func (t *Totals) Messages() int64 { return t.Ready + t.Unacked + t.Letters }
 
-// ledger adds up Totals from differences. Each is noted under the lock of the
-// queue or the output that it is of, so nothing is noted twice.
+// ledger accumulates Totals from deltas. Each delta is computed under the lock of its queue or output,
+// so none is counted twice.
 type ledger struct {
 	mu sync.Mutex
 	t  Totals // guarded by mu
 }
 
-// Totals are the node's totals now. It costs a short look at every connection
-// and at each queue that changed since the last call.
+// Totals returns the node's current totals. It briefly visits every connection, and each queue that
+// has changed since the last call.
 func (b *Broker) Totals() Totals {
 	b.updateTotals()
 	t := b.ledger.read()
@@ -111,9 +108,9 @@ func (b *Broker) Totals() Totals {
 	return t
 }
 
-// VhostTotals are a virtual host's totals as of the last call of Totals, or of
-// itself with fresh set; false: there is no such virtual host. A caller that
-// wants many calls Totals once.
+// VhostTotals returns a virtual host's totals as of the last update, or false if it does not exist.
+// With fresh it updates them first. To read many virtual hosts, call Totals once and leave fresh
+// unset.
 func (b *Broker) VhostTotals(name string, fresh bool) (Totals, bool) {
 	v := b.vhost(name)
 	if v == nil {
@@ -127,7 +124,7 @@ func (b *Broker) VhostTotals(name string, fresh bool) (Totals, bool) {
 	return t, true
 }
 
-// read returns the totals with their sums.
+// read returns the totals, with DeliverGet summed.
 func (l *ledger) read() Totals {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,7 +133,7 @@ func (l *ledger) read() Totals {
 	return t
 }
 
-// add notes differences.
+// add adds a delta.
 func (l *ledger) add(d *Totals) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,15 +153,14 @@ func (t *Totals) Add(d *Totals) {
 	t.PublishedConfirm += d.PublishedConfirm
 }
 
-// totalsCursor is what updateTotals remembers between two runs.
+// totalsCursor is the state that updateTotals keeps between runs.
 type totalsCursor struct {
-	mu     sync.Mutex // held during one; first of all locks that it takes
+	mu     sync.Mutex // held during a run, and taken before any other lock
 	cursor uint64
-	queues []*localQueue // working memory
+	queues []*localQueue // scratch space
 }
 
-// updateTotals brings the ledgers up to date: queues that changed, and all
-// connections.
+// updateTotals adds the latest deltas of all changed queues and all connections to the ledgers.
 func (b *Broker) updateTotals() {
 	s := &b.totalsCursor
 	s.mu.Lock()
@@ -172,13 +168,13 @@ func (b *Broker) updateTotals() {
 	s.queues, s.cursor = b.changes.since(s.cursor, s.queues[:0])
 	for i, q := range s.queues {
 		q.mu.Lock()
-		q.noteLocked()
+		q.reportLocked()
 		q.mu.Unlock()
 		s.queues[i] = nil
 	}
 	live := map[*vhost]*Totals{}
 	for _, c := range b.connections() {
-		if v, channels := c.note(); v != nil {
+		if v, channels := c.report(); v != nil {
 			t := live[v]
 			if t == nil {
 				t = &Totals{}
@@ -191,7 +187,7 @@ func (b *Broker) updateTotals() {
 	b.setLive(live)
 }
 
-// setLive notes how many connections and channels there are.
+// setLive stores the current numbers of connections and channels.
 func (b *Broker) setLive(live map[*vhost]*Totals) {
 	var connections, channels int
 	for _, v := range b.allVhosts() {
@@ -209,23 +205,22 @@ func (b *Broker) setLive(live map[*vhost]*Totals) {
 	b.ledger.mu.Unlock()
 }
 
-// The fates of messages that die in a queue, in RabbitMQ's words.
+// The dead-letter strategies, as RabbitMQ's metrics name them.
 const (
-	DeadLettersDisabled    = "disabled"      // they are dropped
-	DeadLettersAtMostOnce  = "at_most_once"  // they are published once more
-	DeadLettersAtLeastOnce = "at_least_once" // and kept until that is confirmed
+	DeadLettersDisabled    = "disabled"      // messages are dropped
+	DeadLettersAtMostOnce  = "at_most_once"  // messages are published once, without a retry
+	DeadLettersAtLeastOnce = "at_least_once" // messages are kept until they are confirmed
 )
 
-// KindTotals are the figures of all queues of one kind, counters of queues that are gone
-// included. Messages that died are divided by what became of their dead letter; all else
-// is with those of DeadLettersDisabled.
+// KindTotals holds the totals of all queues of one type, including deleted queues. Removed messages
+// are counted under their dead-letter strategy. All other counts are under DeadLettersDisabled.
 type KindTotals struct {
 	Kind        string // "classic", "quorum"
-	DeadLetters string // DeadLettersDisabled and so on
+	DeadLetters string // one of the DeadLetters constants
 	QueueCounts
 }
 
-// kindSlots are the combinations there are, in the order of views.
+// kindSlots lists the valid combinations of queue type and strategy, in display order.
 var kindSlots = [...]struct {
 	kind        policy.Kind
 	deadLetters string
@@ -234,13 +229,13 @@ var kindSlots = [...]struct {
 	{policy.Quorum, DeadLettersDisabled}, {policy.Quorum, DeadLettersAtMostOnce}, {policy.Quorum, DeadLettersAtLeastOnce},
 }
 
-// kindLedger adds up KindTotals from differences.
+// kindLedger accumulates KindTotals from deltas.
 type kindLedger struct {
 	mu     sync.Mutex
 	totals [len(kindSlots)]QueueCounts // guarded by mu
 }
 
-// KindTotals are the totals by kind of queue as of the last call of Totals.
+// KindTotals returns the totals by queue type as of the last call of Totals.
 func (b *Broker) KindTotals() []KindTotals {
 	l := &b.kinds
 	l.mu.Lock()
@@ -253,15 +248,15 @@ func (b *Broker) KindTotals() []KindTotals {
 	return list
 }
 
-// note adds what a queue has done between was and now. Deaths among it are those that
-// made no dead letter.
+// note adds a queue's delta from was to now. Its removed messages are those that were not
+// dead-lettered.
 func (l *kindLedger) note(kind policy.Kind, now, was *QueueCounts) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.totals[kindSlot(kind, DeadLettersDisabled)].move(now, was)
 }
 
-// kindSlot finds a combination; a kind that is not there counts as the first.
+// kindSlot returns the index of a combination in kindSlots, or 0 if it is not listed.
 func kindSlot(kind policy.Kind, deadLetters string) int {
 	for i, slot := range kindSlots {
 		if slot.kind == kind && slot.deadLetters == deadLetters {
@@ -271,27 +266,27 @@ func kindSlot(kind policy.Kind, deadLetters string) int {
 	return 0
 }
 
-// noteLetters counts messages of a queue that died and go to its dead-letter exchange.
-// Where that is not there, they are dropped. REQUIRES q.mu.
-func (l *kindLedger) noteLetters(q *localQueue, letters []queue.Dead) {
+// noteDeadLetters counts messages that a queue sends to its dead-letter exchange. If that exchange is
+// missing, they count as dropped. REQUIRES q.mu.
+func (l *kindLedger) noteDeadLetters(q *localQueue, letters []queue.Dead) {
 	fate := DeadLettersAtLeastOnce
-	if !q.letters.atLeastOnce {
+	if !q.deadLetterTo.atLeastOnce {
 		fate = DeadLettersAtMostOnce
-		if _, there := q.vhost.router.Exchange(q.letters.exchange); !there {
+		if _, there := q.vhost.router.Exchange(q.deadLetterTo.exchange); !there {
 			fate = DeadLettersDisabled
 		}
 	}
 	var died QueueCounts
 	for i := range letters {
 		*died.deaths(letters[i].Reason)++
-		q.lettered[letters[i].Reason]++
+		q.deadLettered[letters[i].Reason]++
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.totals[kindSlot(q.kind, fate)].Add(&died)
 }
 
-// deaths is the counter of messages that died for a reason.
+// deaths returns the counter of the messages removed for the given reason.
 func (c *QueueCounts) deaths(why queue.Reason) *uint64 {
 	switch why {
 	case queue.Expired:
@@ -304,7 +299,7 @@ func (c *QueueCounts) deaths(why queue.Reason) *uint64 {
 	return &c.Rejected
 }
 
-// move adds now - was.
+// move adds now minus was to c.
 func (c *QueueCounts) move(now, was *QueueCounts) {
 	d := now.Stats.since(&was.Stats)
 	c.Stats.add(&d)
@@ -329,21 +324,21 @@ func (c *QueueCounts) move(now, was *QueueCounts) {
 // Add adds o to c.
 func (c *QueueCounts) Add(o *QueueCounts) { c.move(o, &QueueCounts{}) }
 
-// noteLocked adds what changed in the queue since the last time to the ledgers.
-// Channels note publishes themselves. REQUIRES mu.
-func (q *localQueue) noteLocked() {
-	if q.noted == nil {
-		q.noted = &QueueCounts{}
+// reportLocked adds the queue's changes since the last call to the ledgers. Publishes are reported by
+// channels instead. REQUIRES mu.
+func (q *localQueue) reportLocked() {
+	if q.reported == nil {
+		q.reported = &QueueCounts{}
 	}
 	var now QueueCounts
 	q.countsLocked(&now)
-	if q.moved { // the node that leads it now counts what it holds
-		now = now.past()
+	if q.moved { // the new leader counts its contents
+		now = now.cumulative()
 	}
-	for why, n := range q.lettered { // kinds.noteLetters has counted them
+	for why, n := range q.deadLettered { // kinds.noteDeadLetters has already counted these
 		*now.deaths(queue.Reason(why)) -= n
 	}
-	was := q.noted
+	was := q.reported
 	d := Totals{
 		Ready: int64(now.Ready - was.Ready), Unacked: int64(now.Unacked - was.Unacked),
 		Letters:    int64(now.Letters - was.Letters),
@@ -358,14 +353,14 @@ func (q *localQueue) noteLocked() {
 	q.b.ledger.add(&d)
 }
 
-// noted is what of a connection's bytes and packets the ledgers have; guarded
-// by output.mu.
-type noted struct{ received, sent, reads, writes uint64 }
+// connTraffic holds the traffic of a connection that was already added to the ledgers. Guarded by
+// output.mu.
+type connTraffic struct{ received, sent, reads, writes uint64 }
 
-// note adds what the connection and its channels did since the last time to the
-// ledgers. It returns the virtual host, nil before the connection is open, and
-// how many channels there are.
-func (c *conn) note() (v *vhost, channels int) {
+// report adds the changes of the connection and its channels since the last call to the ledgers. It
+// returns the virtual host and the number of channels, or nil if the connection is not an open client
+// connection.
+func (c *conn) report() (v *vhost, channels int) {
 	s := c.session.Load()
 	if s == nil || c.relayed {
 		return nil, 0
@@ -373,11 +368,11 @@ func (c *conn) note() (v *vhost, channels int) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	for _, ch := range c.open {
-		ch.noteLocked(s.in)
+		ch.reportLocked(s.in)
 	}
-	now := noted{uint64(c.received.Load()), uint64(c.out.written.Load()), c.reads.Load(), c.out.writes.Load()}
-	was := c.noted
-	c.noted = now
+	now := connTraffic{uint64(c.received.Load()), uint64(c.out.written.Load()), c.reads.Load(), c.out.writes.Load()}
+	was := c.reported
+	c.reported = now
 	d := Totals{
 		Received: now.received - was.received, Sent: now.sent - was.sent,
 		ReceivedPackets: now.reads - was.reads, SentPackets: now.writes - was.writes,
@@ -387,36 +382,35 @@ func (c *conn) note() (v *vhost, channels int) {
 	return s.in, len(c.open)
 }
 
-// closeViews notes what the channels did, which are gone.
+// closeViews reports the final counts of the connection's channels and unlists them.
 func (c *conn) closeViews() {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	for _, ch := range c.open {
-		ch.noteLocked(c.vhost)
+		ch.reportLocked(c.vhost)
 	}
 	c.open = nil
 }
 
-// channelNotes are the counters of a channel that the ledgers take from
-// channels; the others they take from queues, where the work is done.
-var channelNotes = [...]Counter{Publish, Confirm, ReturnUnroutable, DropUnroutable}
+// channelCounters lists the counters that the ledgers take from channels. They take all others from
+// queues.
+var channelCounters = [...]Counter{Publish, Confirm, ReturnUnroutable, DropUnroutable}
 
-// noteLocked adds what the channel did since the last time to the ledgers.
-// REQUIRES output.mu.
-func (ch *channel) noteLocked(v *vhost) {
+// reportLocked adds the channel's changes since the last call to the ledgers. REQUIRES output.mu.
+func (ch *channel) reportLocked(v *vhost) {
 	now := ch.countsLocked()
-	if now == ch.noted {
+	if now == ch.reported {
 		return
 	}
 	ch.activeAt = ch.c.b.clock()
 	var d Totals
-	for _, i := range channelNotes {
-		d.Stats[i] = now[i] - ch.noted[i]
+	for _, i := range channelCounters {
+		d.Stats[i] = now[i] - ch.reported[i]
 	}
-	ch.noted = now
+	ch.reported = now
 	confirm := ch.published.confirm.Load()
-	d.PublishedConfirm = confirm - ch.notedConfirm
-	ch.notedConfirm = confirm
+	d.PublishedConfirm = confirm - ch.reportedConfirm
+	ch.reportedConfirm = confirm
 	if d.Stats.Any() {
 		v.ledger.add(&d)
 		ch.c.b.ledger.add(&d)
