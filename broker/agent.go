@@ -33,6 +33,13 @@ type Agent struct {
 	who   Actor
 }
 
+// agentPublish tracks the remote queues of an agent's publish. An agent does not wait for a node
+// that is down.
+type agentPublish struct {
+	sentTo []*queueRef // remote queues that it was forwarded to
+	missed bool        // a target queue's node was down
+}
+
 // As returns an agent for who.User; the audit log names who. The error is 404 if the virtual host does
 // not exist, 403 if the user does not exist or has no permissions in it, and wraps cluster.ErrNoLeader
 // if the node is paused.
@@ -51,7 +58,7 @@ func (b *Broker) As(who Actor, vhost string) (*Agent, error) {
 	if !ok {
 		return nil, amqp.AccessRefused(0, "access to vhost '%s' refused for user '%s'", vhost, who.User)
 	}
-	if err := b.authorizer.AuthorizeVhost(u.Name, vhost); err != nil {
+	if err := b.access.authorizer.AuthorizeVhost(u.Name, vhost); err != nil {
 		return nil, v.refusal(0, err)
 	}
 	return &Agent{b: b, vhost: v, user: u, who: who}, nil
@@ -64,14 +71,17 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	t := a.b.acquire()
 	defer a.b.release(t)
 	t.who = a.who
-	c := &conn{b: a.b, log: a.b.log, name: "management of " + a.user.Name, user: a.user, vhost: a.vhost, batch: t, codec: discardCodec{}, protocol: a.who.Via, state: running, operator: a.who.Operator, agent: true}
+	c := &conn{
+		b: a.b, log: a.b.log, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
+		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, batch: t, agent: new(agentPublish),
+	}
 	c.out.closed = true
-	c.gone = make(chan struct{})
+	c.life.gone = make(chan struct{})
 	c.routes.v = a.vhost
 	ch := newChannel(c, 1)
 	err := f(ch)
 	t.flush()
-	c.ending.Store(true)
+	c.life.ending.Store(true)
 	c.endRelays(nil)
 	c.out.mu.Lock()
 	ch.reportLocked(a.vhost)
@@ -209,12 +219,12 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 		}
 		ch.c.batch.flush()
 		a.b.awaitDurable(a.b.store.End())
-		if others := ch.pendingRemoteAcks(); others != nil && !a.b.awaitAcks(others, ch.c.sentTo...) {
+		if others := ch.pendingRemoteAcks(); others != nil && !a.b.awaitAcks(others, ch.c.agent.sentTo...) {
 			p.Refused, p.Away = true, true // the queues' nodes did not acknowledge in time
 			return nil
 		}
 		p = ch.publishOutcome()
-		p.Away = ch.c.missed
+		p.Away = ch.c.agent.missed
 		return nil
 	})
 	return p, err
@@ -350,8 +360,8 @@ func (b *Broker) Definitions() *meta.View { return b.state.View() }
 // repeated failures are throttled. A nil peer counts as loopback. The error wraps auth.ErrRefused,
 // auth.ErrLoopbackOnly or auth.ErrThrottled.
 func (b *Broker) Login(user, password string, peer net.IP) (auth.User, error) {
-	u, err := b.auth.LoginPassword(user, password, peer)
-	b.logins.note("http", err)
+	u, err := b.access.authenticator.LoginPassword(user, password, peer)
+	b.stats.logins.note("http", err)
 	return u, err
 }
 

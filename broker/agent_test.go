@@ -218,7 +218,7 @@ func TestAgent_PublishToFrozenNode(t *testing.T) {
 		told <- p
 	}()
 	eventually(t, "the message is on its way", func() bool {
-		f := nodes[0].forwarders.of(nodes[0].vhost("/").queue("q"), false)
+		f := nodes[0].peers.forwarders.of(nodes[0].vhost("/").queue("q"), false)
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return f.sent == 1

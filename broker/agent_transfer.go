@@ -142,7 +142,7 @@ func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
 		x.rate.at = x.view.Started
 		x.at.end, x.view.Total = x.q.extent()
 		if !x.table.begin(x) {
-			return amqp.PreconditionFailed(0, "%d transfers are under way on this node, which is the most; wait for one, or stop one", maxTransfers)
+			return amqp.PreconditionFailed(0, "this node already runs the maximum of %d transfers; wait for one to finish, or stop one", maxTransfers)
 		}
 		view = x.snapshot()
 		return nil
@@ -161,7 +161,7 @@ func (a *Agent) checkTransfer(ch *channel, ask *TransferRequest) error {
 	case ask.Action != TransferMove && ask.Action != TransferCopy:
 		return amqp.PreconditionFailed(0, "unknown action '%s': use move, copy or redrive", ask.Action)
 	case ask.RedriveToQueue:
-		return amqp.PreconditionFailed(0, "only a redrive goes back to where messages died")
+		return amqp.PreconditionFailed(0, "only a redrive can return messages to their source queue")
 	case (ask.ToQueue == nil) == (ask.ToExchange == nil):
 		return amqp.PreconditionFailed(0, "the destination is a queue or an exchange")
 	case ask.ToQueue != nil && ask.RoutingKey != nil:
@@ -173,7 +173,7 @@ func (a *Agent) checkTransfer(ch *channel, ask *TransferRequest) error {
 	}
 	if ask.RoutingKey != nil {
 		if _, err := amqp.AppendEnvelope(nil, "", *ask.RoutingKey); err != nil {
-			return amqp.PreconditionFailed(0, "the routing key is longer than 255 octets")
+			return amqp.PreconditionFailed(0, "the routing key is longer than 255 bytes")
 		}
 	}
 	return ch.mayTransfer(ask)

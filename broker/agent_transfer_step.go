@@ -268,10 +268,10 @@ func (x *transfer) release(t *batch) {
 
 // Reasons why a message stays in the source queue.
 var (
-	errDamaged         = errors.New("its octets are damaged")
-	errNoQueue         = errors.New("no queue takes it")
+	errDamaged         = errors.New("it is damaged on disk")
+	errNoQueue         = errors.New("it is unroutable")
 	errFull            = errors.New("the destination is full")
-	errDestinationDown = errors.New("the node of the destination is away")
+	errDestinationDown = errors.New("the destination's node is down")
 )
 
 // end settles the picks that arrived, requeues the others and updates the counters. It returns the
@@ -350,7 +350,7 @@ func (x *transfer) count(examined, moved, failed int, problem *pick) {
 		v.State = TransferPaused
 	case x.failedInRow >= transferFailures:
 		v.State = TransferFailed
-		v.Error = fmt.Sprintf("%d messages one behind the other could not be moved, the last: %s", x.failedInRow, v.Error)
+		v.Error = fmt.Sprintf("%d consecutive messages could not be moved, the last: %s", x.failedInRow, v.Error)
 	}
 }
 

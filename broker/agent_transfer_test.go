@@ -196,7 +196,7 @@ func TestTransfer_Publishes(t *testing.T) {
 	m.want("from", "")
 	m.want("to", "0 1 2")
 	m.fill(2, nil)
-	if v := m.run(ask); v.Moved != 0 || v.Failed != 2 || !strings.Contains(v.Error, "no queue takes it") {
+	if v := m.run(ask); v.Moved != 0 || v.Failed != 2 || !strings.Contains(v.Error, "it is unroutable") {
 		t.Errorf("%+v", v)
 	}
 	ask.RoutingKey = ptr("a.b")
@@ -227,7 +227,7 @@ func TestTransfer_LeavesWhatFails(t *testing.T) {
 	})
 	id := m.begin(toExchange("amq.headers"))
 	v := m.await(id, TransferFailed)
-	if v.Moved != 5 || v.Failed < transferFailures || !strings.Contains(v.Error, "one behind the other") {
+	if v.Moved != 5 || v.Failed < transferFailures || !strings.Contains(v.Error, "consecutive messages") {
 		t.Errorf("%+v", v)
 	}
 	m.want("from", "0 2 4 6 8 "+counting(10, 1200))

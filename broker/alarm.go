@@ -28,7 +28,9 @@ var alarmReasons = map[Alarm]string{
 
 // alarms tracks the active alarms. Publishers check active once per read and wait on cleared.
 type alarms struct {
-	active atomic.Uint32 // set of Alarms that are on anywhere in the cluster
+	active atomic.Uint32          // set of Alarms that are on anywhere in the cluster
+	limits atomic.Pointer[Limits] // thresholds, from SetLimits
+	space  chan struct{}          // capacity 1; signals that the store became full or has space again
 
 	mu      sync.Mutex
 	own     Alarm         // guarded by mu: this node's alarms, from SetAlarm
@@ -81,7 +83,7 @@ func (s *alarms) local() Alarm {
 // spaceChanged wakes watchSpace without blocking.
 func (b *Broker) spaceChanged() {
 	select {
-	case b.space <- struct{}{}:
+	case b.alarms.space <- struct{}{}:
 	default:
 	}
 }
@@ -91,8 +93,8 @@ func (b *Broker) spaceChanged() {
 func (b *Broker) watchSpace() {
 	for {
 		select {
-		case <-b.space:
-		case <-b.done:
+		case <-b.alarms.space:
+		case <-b.life.done:
 			return
 		}
 		full := b.store.Full()
@@ -200,16 +202,16 @@ func (c *conn) notifyDiskFull() {
 
 // notifyBlocked sends connection.blocked once, if the client supports it.
 func (c *conn) notifyBlocked(reason string) {
-	if c.caps.blockedNotify && !c.toldBlocked && c.state != closing {
-		c.toldBlocked = true
+	if c.caps.blockedNotify && !c.flow.toldBlocked && c.state != closing {
+		c.flow.toldBlocked = true
 		c.Send(0, &amqp.ConnectionBlocked{Reason: reason})
 	}
 }
 
 // notifyUnblocked sends connection.unblocked if the client was blocked and no alarm is on.
 func (c *conn) notifyUnblocked() {
-	if _, _, on := c.b.alarms.wait(); !on && c.toldBlocked && c.state != closing {
-		c.toldBlocked = false
+	if _, _, on := c.b.alarms.wait(); !on && c.flow.toldBlocked && c.state != closing {
+		c.flow.toldBlocked = false
 		c.Send(0, &amqp.ConnectionUnblocked{})
 	}
 }
@@ -226,13 +228,13 @@ const (
 // noteUnfinished records the memory that the client has tied up: held bytes of incomplete messages in
 // the codec, plus open transactions.
 func (c *conn) noteUnfinished(held int) {
-	for _, ch := range c.open { // only the reader changes this list, so it needs no lock here
+	for _, ch := range c.lists.channels { // only the reader changes this list, so it needs no lock here
 		if ch.tx != nil {
 			held += ch.tx.bytes
 		}
 	}
-	if c.unfinished.Load() != int64(held) {
-		c.unfinished.Store(int64(held))
+	if c.flow.unfinished.Load() != int64(held) {
+		c.flow.unfinished.Store(int64(held))
 	}
 }
 
@@ -243,16 +245,16 @@ func (b *Broker) closeUnfinished() {
 	most, sum := int64(b.Limits().Memory/unfinishedShare), int64(0)
 	conns := b.connections()
 	for _, c := range conns {
-		sum += c.unfinished.Load()
+		sum += c.flow.unfinished.Load()
 	}
 	if most == 0 || sum <= most {
 		return
 	}
-	slices.SortFunc(conns, func(a, b *conn) int { return cmp.Compare(b.unfinished.Load(), a.unfinished.Load()) })
+	slices.SortFunc(conns, func(a, b *conn) int { return cmp.Compare(b.flow.unfinished.Load(), a.flow.unfinished.Load()) })
 	n := 0
 	for ; n < len(conns) && sum > most/2; n++ {
-		sum -= conns[n].unfinished.Load()
+		sum -= conns[n].flow.unfinished.Load()
 	}
-	b.log.Warn("closing connections: unfinished messages take the memory", slog.Int("connections", n))
-	forceClose(conns[:n], "low on memory, and unfinished messages and transactions of this connection take it")
+	b.log.Warn("closing the connections whose incomplete messages and transactions use up the memory", slog.Int("connections", n))
+	forceClose(conns[:n], "low on memory, which this connection's unfinished messages and transactions use up")
 }

@@ -55,15 +55,15 @@ func TestBlockedConnectionCanBeClosed(t *testing.T) {
 	b.SetAlarm(AlarmMemory, true)
 	k.publish(1, "", "q", nil, "held")
 	want[amqp.ConnectionBlocked](k, 0)
-	eventually(t, "it is held", func() bool { return b.theOnly(t).blocked.Load() })
+	eventually(t, "it is held", func() bool { return b.theOnly(t).flow.blocked.Load() })
 	put(t, b, meta.DeleteVhost{Name: "v"})
 	if m := k.closed(); m.ReplyText != "CONNECTION_FORCED - vhost 'v' is deleted" {
 		t.Errorf("got %+v", m)
 	}
 	eventually(t, "it is forgotten", func() bool {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		return len(b.conns) == 0
+		b.registry.mu.Lock()
+		defer b.registry.mu.Unlock()
+		return len(b.registry.conns) == 0
 	})
 }
 
@@ -78,16 +78,16 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		k.publish(1, "", "q", nil, strings.Repeat("x", size))
 	}
 	c := b.theOnly(t)
-	c.post(func() { c.replyMax = most })
+	c.post(func() { c.flow.replyMax = most })
 	eventually(t, "the limit is set", func() bool {
-		c.inbox.Lock()
-		defer c.inbox.Unlock()
-		return c.asked == nil
+		c.inbox.mu.Lock()
+		defer c.inbox.mu.Unlock()
+		return c.inbox.tasks == nil
 	})
 	for range messages {
 		k.send(1, &amqp.BasicGet{Queue: "q", NoAck: true})
 	}
-	eventually(t, "the reader is held", func() bool { return c.blocked.Load() })
+	eventually(t, "the reader is held", func() bool { return c.flow.blocked.Load() })
 	if waits := c.out.size.Load(); waits > most+2*size {
 		t.Errorf("%d octets wait for a client that reads nothing", waits)
 	}
@@ -118,10 +118,10 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 		}()
 	}
 	held := func() (n int) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		for c := range b.conns {
-			if c.blocked.Load() {
+		b.registry.mu.Lock()
+		defer b.registry.mu.Unlock()
+		for c := range b.registry.conns {
+			if c.flow.blocked.Load() {
 				n++
 			}
 		}
@@ -175,7 +175,7 @@ func TestAlarm_EndsWhatCannotBeFinished(t *testing.T) {
 			eventually(t, "it is counted", func() bool {
 				sum := int64(0)
 				for _, c := range b.connections() {
-					sum += c.unfinished.Load()
+					sum += c.flow.unfinished.Load()
 				}
 				return sum > part/2
 			})

@@ -145,5 +145,5 @@ func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
 
 // actor returns the connection's identity for the audit log.
 func (c *conn) actor() Actor {
-	return Actor{User: c.user.Name, Peer: c.nc.RemoteAddr().String(), Via: c.protocol}
+	return Actor{User: c.login.user.Name, Peer: c.nc.RemoteAddr().String(), Via: c.protocol}
 }

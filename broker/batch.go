@@ -431,7 +431,7 @@ func (t *batch) perform(q *localQueue) {
 	t.fx.Reset()
 	q.arm(t.now)
 	q.usage.note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
-	t.b.changes.touch(q)
+	t.b.stats.changes.touch(q)
 }
 
 // enact writes the deliveries and store records that the effects call for. REQUIRES q.mu.

@@ -82,9 +82,9 @@ func TestFanout_UnderEverythingAtOnce(t *testing.T) {
 	}
 
 	eventually(t, "all connections are gone", func() bool {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		return len(b.conns) == 0
+		b.registry.mu.Lock()
+		defer b.registry.mu.Unlock()
+		return len(b.registry.conns) == 0
 	})
 	for i := range queues {
 		q := b.queue("/", fmt.Sprint("q", i))

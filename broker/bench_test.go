@@ -35,8 +35,8 @@ func newRig(b testing.TB, o Options) *rig {
 	r.c = newConn(r.b, discard{}, protocol.Protocol{NewCodec: func(c protocol.Conn) protocol.Codec {
 		return amqp091.NewRelay(c, 131072, nil) // has no handshake
 	}})
-	r.c.deadline = time.NewTimer(time.Hour)
-	r.c.user.Name = "guest"
+	r.c.life.deadline = time.NewTimer(time.Hour)
+	r.c.login.user.Name = "guest"
 	r.c.run(r.b.vhost("/"), nodeActor)
 	r.do(b, amqp.ChannelOpen{}.Append(nil, 1))
 	b.Cleanup(r.finish)

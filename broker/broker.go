@@ -17,102 +17,92 @@ import (
 	"amqpd/store"
 )
 
-// Broker is one node.
+// Broker is one node. Each part documents its own locking.
 type Broker struct {
-	initial Options                 // as the broker was opened with
-	options atomic.Pointer[Options] // o with what Tune has changed
-	id      string                  // of the node, for ever
+	initial Options                 // as passed to Open
+	options atomic.Pointer[Options] // initial with the changes of Tune
+	id      string                  // permanent ID of the node
 	log     *slog.Logger
-	store   *store.Store
 	started time.Time
-	batches sync.Pool // see borrow
+	life    lifecycle
+	store   *store.Store
+	batches sync.Pool // see acquire
 
-	// Definitions. Whoever changes them, and what runs of them, holds definitions.
-	definitions sync.Mutex
-	state       *meta.State
-	agreement   agreement
-	// defined is the log's position behind the latest change. Every answer rests on
-	// definitions that others may just have changed, and so waits for this position.
-	defined         atomic.Uint64
-	permissionEpoch atomic.Uint64 // counts changes of users and permissions
-	auth            *auth.Authenticator
-	authorizer      *auth.Authorizer
+	state       *meta.State // the definitions
+	definitions definitions
+	access      access
+	registry    registry
 
-	mu         sync.Mutex
-	vhosts     map[string]*vhost       // guarded by mu
-	conns      map[*conn]struct{}      // guarded by mu
-	listeners  map[net.Listener]string // guarded by mu: the protocol that each one serves
-	channelsOf map[string]int          // guarded by mu: open channels by user
-	announced  []Listener              // guarded by mu: where others listen
-	stopping   bool                    // guarded by mu
-
-	// What clients wait for.
+	// Back-pressure and replies for clients.
 	alarms       alarms
 	waiters      waiters
 	outputBudget outputBudget
-	replies      sync.Map // reply address to *replyConsumer
+	replies      sync.Map // *replyConsumer by reply address
 
-	// What happens to queues without a client.
-	timers     timers // deadlines of queues
-	expired    expired
-	deletions  worker // that no client waits for
-	emptying   worker // what others have deleted, and what else they leave to be done here
-	policyWork worker // puts policies into force that others have changed
-	held       heldAtStop
+	// Work on queues that no client waits for.
+	timers  timers
+	expired expired
+	workers workers
 
-	// What the broker itself publishes.
+	// Sources of internal publishes.
 	delays    delays
 	postponed postponed
 	tracing   tracing
 	transfers transfers
 
-	// The other nodes.
-	cluster         Cluster     // nil: the node runs alone
-	joined          atomic.Bool // it serves them
-	mayHaveLostData bool        // the disk may not have all that the node has said to have; set before it registers
-	isolation       isolation
-	paused          atomic.Bool // see pauseMinority; written under mu
-	incoming        incoming
-	forwarders      forwarders
-	arrivals        arrivals
-	relays          relays
-	mirrors         mirrors
-	noHistoryFrom   [meta.MaxNodes + 1]atomic.Uint64 // the process of a node, by number, that the log says gave no history
+	cluster Cluster // nil on a single node
+	peers   peers
+	mirrors mirrors
 
-	// Figures, for views.
-	changes              changes // queues by their last change
-	ledger               ledger  // of the node
-	kinds                kindLedger
-	totalsCursor         totalsCursor
-	churn                churn
-	logins               logins
-	process              processStats
-	limits               atomic.Pointer[Limits]
-	damaged              atomic.Uint64 // messages dropped because they cannot be read back
-	deadLettersConfirmed atomic.Uint64 // dead letters that their new queues have, of queues that wait for that
-	deadLettersWaiting   atomic.Int64  // dead letters that wait in queues
-	watchers             watchers
+	stats    stats
+	watchers watchers
+}
 
-	// The end.
-	readers    sync.WaitGroup // connections' readers
-	background sync.WaitGroup // watchConsumers, watchSpace, upkeep, pauseMinority
-	ticker     *time.Ticker   // consumer timeouts
-	space      chan struct{}  // one place: the log has run out of disk space, or has some again
-	done       chan struct{}
-	ending     context.Context    // done when the broker stops: nobody waits for other nodes any more
-	endWaits   context.CancelFunc // ends ending; may be called twice
+// lifecycle holds what Stop needs to end the broker's goroutines in order.
+type lifecycle struct {
+	readers    sync.WaitGroup     // connection readers
+	background sync.WaitGroup     // watchConsumers, watchSpace, clusterMonitor, pauseMinority
+	ticker     *time.Ticker       // drives watchConsumers
+	ending     context.Context    // ends all waits for other nodes
+	endWaits   context.CancelFunc // cancels ending; may be called twice
+	done       chan struct{}      // closed once clients and other nodes are disconnected
+	held       heldAtStop
+}
+
+// registry lists the virtual hosts, connections and listeners. They share one mutex, so that a
+// connection cannot enter a virtual host unnoticed while that is deleted or the broker stops.
+type registry struct {
+	mu         sync.Mutex // guards all fields
+	vhosts     map[string]*vhost
+	conns      map[*conn]struct{}
+	channelsOf map[string]int          // open channels by user
+	listeners  map[net.Listener]string // with their protocols
+	announced  []Listener              // served by other packages
+	stopping   bool
+}
+
+// workers holds the broker's background workers. They are separate so that slow work of one kind
+// does not delay the others.
+type workers struct {
+	deletions worker // deletes expired and orphaned queues
+	emptying  worker // finishes changes that other nodes proposed
+	policies  worker // applies policies that other nodes changed
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.
 func Open(o Options) (*Broker, error) {
 	o.defaults()
 	b := &Broker{
-		initial: o, log: o.Log, state: meta.New(), done: make(chan struct{}), space: make(chan struct{}, 1), started: time.Now(),
-		vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
-		listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
-		incoming: incoming{conns: make(map[net.Conn]struct{})},
+		initial: o, log: o.Log, state: meta.New(), started: time.Now(),
+		life:   lifecycle{done: make(chan struct{})},
+		alarms: alarms{space: make(chan struct{}, 1)},
+		registry: registry{
+			vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
+			listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
+		},
+		peers: peers{incoming: incoming{conns: make(map[net.Conn]struct{})}},
 	}
-	b.ending, b.endWaits = context.WithCancel(context.Background())
+	b.life.ending, b.life.endWaits = context.WithCancel(context.Background())
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.init(b)
@@ -120,13 +110,18 @@ func Open(o Options) (*Broker, error) {
 	b.postponed.init(b)
 	b.tracing.init(b)
 	b.mirrors.init(b)
-	b.agreement, b.deletions.b, b.emptying.b, b.policyWork.b, b.forwarders.b, b.outputBudget.b = localAgreement{b}, b, b, b, b, b
-	b.changes.epoch.Store(1)
-	b.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
-	b.auth = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
-	b.authorizer = auth.NewAuthorizer(directory{b.state})
+	b.definitions.agreement = localAgreement{b}
+	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
+	b.peers.forwarders.b, b.outputBudget.b = b, b
+	b.stats.changes.epoch.Store(1)
+	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
+	b.access.authenticator = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
+	b.access.authorizer = auth.NewAuthorizer(directory{b.state})
 	var err error
-	b.store, err = store.Open(store.Options{Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory, DiskLeft: o.DiskLeft, Log: o.Log, OnDamage: markDataLoss, Durable: b.durable, Space: b.spaceChanged, Fatal: o.Fatal, FS: o.FS})
+	b.store, err = store.Open(store.Options{
+		Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory,
+		DiskLeft: o.DiskLeft, Log: o.Log, OnDamage: markDataLoss, Durable: b.durable, Space: b.spaceChanged, Fatal: o.Fatal, FS: o.FS,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -136,12 +131,12 @@ func Open(o Options) (*Broker, error) {
 	if o.Join != nil {
 		start = b.join
 	}
-	b.ticker = time.NewTicker(o.timeoutTick())
+	b.life.ticker = time.NewTicker(o.timeoutTick())
 	if err := start(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
-	b.background.Go(b.watchConsumers)
-	b.background.Go(b.watchSpace)
+	b.life.background.Go(b.watchConsumers)
+	b.life.background.Go(b.watchSpace)
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
@@ -156,9 +151,9 @@ func Open(o Options) (*Broker, error) {
 func (b *Broker) Tune(o Options) {
 	o.defaults()
 	b.options.Store(&o)
-	b.auth.SetLoopbackUsers(o.LoopbackUsers)
+	b.access.authenticator.SetLoopbackUsers(o.LoopbackUsers)
 	b.store.SetLimits(o.TransientMemory, o.DiskLeft)
-	b.ticker.Reset(o.timeoutTick())
+	b.life.ticker.Reset(o.timeoutTick())
 }
 
 // ClusterID returns the cluster's internal ID, which never changes.
@@ -178,7 +173,7 @@ func (b *Broker) textParameter(name, def string) string {
 // ended reports whether the broker has stopped. Long-running work checks it.
 func (b *Broker) ended() bool {
 	select {
-	case <-b.done:
+	case <-b.life.done:
 		return true
 	default:
 		return false
@@ -218,56 +213,56 @@ func (b *Broker) durable(upTo store.LSN) {
 }
 
 // definedAt returns the store position after the latest change of definitions.
-func (b *Broker) definedAt() store.LSN { return store.LSN(b.defined.Load()) }
+func (b *Broker) definedAt() store.LSN { return store.LSN(b.definitions.lsn.Load()) }
 
 // vhost returns the virtual host with the given name, or nil.
 func (b *Broker) vhost(name string) *vhost {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.vhosts[name]
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return b.registry.vhosts[name]
 }
 
 // allVhosts lists the virtual hosts.
 func (b *Broker) allVhosts() []*vhost {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Collect(maps.Values(b.vhosts))
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return slices.Collect(maps.Values(b.registry.vhosts))
 }
 
 // Stop closes the listeners, closes every client connection with 320, waits for the clients until ctx
 // is done, and closes the store. Call it only once.
 func (b *Broker) Stop(ctx context.Context) error {
-	b.mu.Lock()
-	b.stopping = true
-	for l := range b.listeners {
+	b.registry.mu.Lock()
+	b.registry.stopping = true
+	for l := range b.registry.listeners {
 		_ = l.Close()
 	}
-	b.mu.Unlock()
-	b.held.halting.Store(true)
+	b.registry.mu.Unlock()
+	b.life.held.halting.Store(true)
 	forceClose(b.connections(), "broker forced connection closure with reason 'shutdown'")
 	b.alarms.end()
 	b.store.Unthrottle()
 	inTime := context.AfterFunc(ctx, b.abandon)
-	b.readers.Wait()
-	b.endWaits()
-	b.incoming.close()
-	b.incoming.all.Wait()
-	close(b.done)
+	b.life.readers.Wait()
+	b.life.endWaits()
+	b.peers.incoming.close()
+	b.peers.incoming.all.Wait()
+	close(b.life.done)
 	b.transfers.stop()
-	b.ticker.Stop()
-	b.background.Wait()
+	b.life.ticker.Stop()
+	b.life.background.Wait()
 	b.delays.timers.stop()
 	b.timers.stop()
-	b.deletions.stop()
-	b.emptying.stop()
-	b.policyWork.stop()
-	b.forwarders.stop() // after everything that publishes
+	b.workers.deletions.stop()
+	b.workers.emptying.stop()
+	b.workers.policies.stop()
+	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
 	b.mirrors.stop()
 	inTime()
 	if b.cluster != nil {
 		if err := b.cluster.Close(); err != nil {
-			b.log.Error("leaving the cluster's connections", slog.Any("error", err))
+			b.log.Error("closing the cluster connections failed", slog.Any("error", err))
 		}
 	}
 	return b.store.Close()
@@ -279,8 +274,8 @@ func (b *Broker) abandon() {
 	for _, c := range b.connections() {
 		c.hangUp()
 	}
-	b.incoming.close()
-	b.endWaits()
+	b.peers.incoming.close()
+	b.life.endWaits()
 	b.store.Interrupt()
 }
 

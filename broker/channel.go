@@ -84,7 +84,7 @@ func (c *conn) dropChannel(ch *channel) {
 	c.b.releaseChannels(c, 1)
 	c.out.mu.Lock()
 	ch.reportLocked(c.vhost)
-	c.open = slices.DeleteFunc(c.open, func(o *channel) bool { return o == ch })
+	c.lists.channels = slices.DeleteFunc(c.lists.channels, func(o *channel) bool { return o == ch })
 	c.out.mu.Unlock()
 }
 
@@ -200,7 +200,7 @@ func definitionsError(id amqp.MethodID, err error) error {
 	case meta.ErrReserved:
 		return amqp.AccessRefused(id, "operation not permitted on %s", e.Object())
 	case meta.ErrChanged:
-		return amqp.PreconditionFailed(id, "%s was changed by somebody else meanwhile", e.Object())
+		return amqp.PreconditionFailed(id, "%s was changed concurrently", e.Object())
 	case meta.ErrInvalid: // for example, arguments that are nested too deeply
 		return amqp.PreconditionFailed(id, "%s", e.Error())
 	}

@@ -27,7 +27,7 @@ type confirms struct {
 
 	pending []confirmRun // guarded by output.mu; upTo increases, and lsn never decreases
 	sent    uint64       // guarded by output.mu: last tag confirmed or nacked
-	waits   bool         // guarded by output.mu: the channel is in conn.awaiting
+	waits   bool         // guarded by output.mu: the channel is in conn.lists.awaiting
 	nacked  []uint64     // guarded by output.mu: tags that other nodes nacked, in order
 
 	// Numbers of confirmed and nacked publishes, for statistics. Guarded by output.mu.
@@ -109,9 +109,9 @@ func (c *conn) await(ch *channel) {
 	waits := len(ch.confirms.pending) > 0
 	switch {
 	case waits && !ch.confirms.waits:
-		c.awaiting = append(c.awaiting, ch)
+		c.lists.awaiting = append(c.lists.awaiting, ch)
 	case !waits && ch.confirms.waits:
-		c.awaiting = slices.DeleteFunc(c.awaiting, func(a *channel) bool { return a == ch })
+		c.lists.awaiting = slices.DeleteFunc(c.lists.awaiting, func(a *channel) bool { return a == ch })
 	}
 	ch.confirms.waits = waits
 }
@@ -146,7 +146,7 @@ func (c *conn) awaitLog() {
 func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	for _, ch := range c.awaiting {
+	for _, ch := range c.lists.awaiting {
 		if first := ch.confirms.pending[0].lsn; !waits || first < lsn {
 			lsn, waits = first, true
 		}
@@ -163,15 +163,15 @@ func (c *conn) confirmDurable(durable store.LSN) {
 		o.mu.Unlock()
 		return
 	}
-	still := c.awaiting[:0]
-	for _, ch := range c.awaiting {
+	still := c.lists.awaiting[:0]
+	for _, ch := range c.lists.awaiting {
 		o.setTail(ch.confirms.emit(o.tail(confirmRoom), c.codec, ch.id, durable))
 		if ch.confirms.waits = len(ch.confirms.pending) > 0; ch.confirms.waits {
 			still = append(still, ch)
 		}
 	}
-	clear(c.awaiting[len(still):])
-	c.awaiting = still
+	clear(c.lists.awaiting[len(still):])
+	c.lists.awaiting = still
 	o.mu.Unlock()
 	o.flush()
 	if len(still) > 0 {
@@ -188,7 +188,7 @@ type waiters struct {
 
 // add registers c for the next commit, unless it is already registered.
 func (w *waiters) add(c *conn) {
-	if c.waiting.Swap(true) {
+	if c.lists.waiting.Swap(true) {
 		return
 	}
 	w.mu.Lock()
@@ -203,7 +203,7 @@ func (w *waiters) wake(durable store.LSN) {
 	w.conns = w.spare[:0]
 	w.mu.Unlock()
 	for i, c := range conns {
-		c.waiting.Store(false)
+		c.lists.waiting.Store(false)
 		c.confirmDurable(durable)
 		conns[i] = nil
 	}

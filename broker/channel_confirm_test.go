@@ -49,7 +49,7 @@ func TestLogFasterThanItsCommitter(t *testing.T) {
 	durable := awaitLog(b)
 	c.out.mu.Lock()
 	ch.confirms.add(1, durable, false, nil)
-	ch.confirms.waits, c.awaiting = true, append(c.awaiting, ch) // from an earlier batch
+	ch.confirms.waits, c.lists.awaiting = true, append(c.lists.awaiting, ch) // from an earlier batch
 	ch.confirms.add(2, 0, false, nil)
 	c.sendConfirms([]*channel{ch})
 	c.out.mu.Unlock()
@@ -59,8 +59,8 @@ func TestLogFasterThanItsCommitter(t *testing.T) {
 	if ch.confirms.sent != 2 || len(ch.confirms.pending) != 0 {
 		t.Errorf("sent %d, pending %+v", ch.confirms.sent, ch.confirms.pending)
 	}
-	if ch.confirms.waits || len(c.awaiting) != 0 {
-		t.Errorf("waits %t, %d channels awaiting", ch.confirms.waits, len(c.awaiting))
+	if ch.confirms.waits || len(c.lists.awaiting) != 0 {
+		t.Errorf("waits %t, %d channels awaiting", ch.confirms.waits, len(c.lists.awaiting))
 	}
 }
 

@@ -70,7 +70,7 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	if ae := policy.CheckConsumerArguments(q.kind, m.Arguments); ae != nil {
 		return argumentError(id, ae, q.resource())
 	}
-	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.relayed { // a relayed consumer may predate the limit
+	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.origin.relayed { // a relayed consumer may predate the limit
 		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
 	}
 	for here := ch.find(q); here != nil; here = ch.find(q) {
@@ -104,9 +104,9 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 	ch.rotation = append(ch.rotation, k)
 	o := &ch.c.out
 	o.mu.Lock()
-	ch.c.consumers = append(ch.c.consumers, k)
+	ch.c.lists.consumers = append(ch.c.lists.consumers, k)
 	o.mu.Unlock()
-	if ch.c.ending.Load() {
+	if ch.c.life.ending.Load() {
 		k.retired.Store(true)
 	}
 	ready := func() {
@@ -223,7 +223,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		Tag:     tag, Left: uint32(remaining), Redelivered: d.Redelivered,
 	}
 	ch.writeDelivery(&t.delivery)
-	ch.c.replyBytes += len(payload) + deliverOverhead
+	ch.c.flow.replyBytes += len(payload) + deliverOverhead
 	return true
 }
 
@@ -289,9 +289,9 @@ func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
 func (b *Broker) watchConsumers() {
 	for {
 		select {
-		case <-b.done:
+		case <-b.life.done:
 			return
-		case now := <-b.ticker.C:
+		case now := <-b.life.ticker.C:
 			if b.options.Load().ConsumerTimeout > 0 {
 				b.checkConsumers(now)
 			}
@@ -317,7 +317,7 @@ func (b *Broker) checkConsumers(now time.Time) {
 func (c *conn) overdue(now time.Time) (late []*channel) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	for _, ch := range c.open {
+	for _, ch := range c.lists.channels {
 		switch {
 		case ch.unacked.live == 0:
 			ch.mark = ackMark{}
@@ -327,7 +327,7 @@ func (c *conn) overdue(now time.Time) (late []*channel) {
 			late = append(late, ch)
 		}
 	}
-	for _, k := range c.consumers {
+	for _, k := range c.lists.consumers {
 		if slices.Contains(late, k.ch) {
 			k.retired.Store(true)
 		}

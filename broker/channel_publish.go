@@ -119,7 +119,7 @@ func (ch *channel) readTraits(t *traits, header []byte) error {
 		t.replyTo = true
 	}
 	if p.Has(amqp.FlagUserID) {
-		if user := ch.c.user; string(p.UserID) != user.Name && !ch.c.impersonator() {
+		if user := ch.c.login.user; string(p.UserID) != user.Name && !ch.c.impersonator() {
 			return amqp.PreconditionFailed(amqp.MethodBasicPublish,
 				"user_id property set to '%s' but authenticated user was '%s'", p.UserID, user.Name)
 		}
@@ -171,11 +171,11 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 		return r.queues, nil
 	}
 	c, props := ch.c, m.properties()
-	c.routing = exchange.Message{
+	c.routes.routing = exchange.Message{
 		Key: p.RoutingKey, Headers: t.headers, CC: cc, BCC: bcc, MessageID: props.MessageID,
 		CorrelationID: props.CorrelationID, Timestamp: props.Timestamp, HasTimestamp: props.Has(amqp.FlagTimestamp),
 	}
-	queues, err := c.vhost.route(c.batch, r.exchange, &c.routing, &c.routed, m)
+	queues, err := c.vhost.route(c.batch, r.exchange, &c.routes.routing, &c.routes.routed, m)
 	held := c.batch.heldFor(m)
 	for i := range held {
 		held[i].header = sent
@@ -192,7 +192,7 @@ func (ch *channel) sendReturn(t *batch, m *batchMessage) {
 		return
 	}
 	ch.writeReturn(m)
-	ch.c.replyBytes += len(m.body) + deliverOverhead
+	ch.c.flow.replyBytes += len(m.body) + deliverOverhead
 }
 
 // route is the cached result for one exchange and routing key. It exists only if the permission and
@@ -210,6 +210,9 @@ type route struct {
 // routeCache caches one connection's routes by envelope. An entry is valid until vhost.generation
 // changes.
 type routeCache struct {
+	routing exchange.Message // scratch space for routing
+	routed  exchange.Result
+
 	v       *vhost
 	last    *route
 	lastEnv []byte
@@ -271,14 +274,14 @@ func (c *conn) resolve(p *amqp.Publish, generation uint64) (*route, error) {
 	if isTopic(x) {
 		r.topic = new(x)
 	}
-	c.routing = exchange.Message{Key: p.RoutingKey}
-	if err := c.vhost.router.Route(name, &c.routing, &c.routed); err != nil {
+	c.routes.routing = exchange.Message{Key: p.RoutingKey}
+	if err := c.vhost.router.Route(name, &c.routes.routing, &c.routes.routed); err != nil {
 		return nil, c.noExchange(id, name)
 	}
 	// The default exchange's route is cacheable too, because deleting the queue changes the
 	// generation.
-	if r.plain = c.routed.Cacheable || name == ""; r.plain {
-		r.queues = c.vhost.named(nil, c.routed.Queues)
+	if r.plain = c.routes.routed.Cacheable || name == ""; r.plain {
+		r.queues = c.vhost.named(nil, c.routes.routed.Queues)
 	}
 	return r, nil
 }

@@ -30,7 +30,7 @@ func (c *conn) findQueue(name string) *queueRef {
 	switch {
 	case q != nil:
 		return q
-	case c.relayed:
+	case c.origin.relayed:
 		_ = c.b.catchUp()
 	default:
 		_ = c.b.awaitCatchUp(context.Background()) // if the node pauses, the connection is closed shortly
@@ -83,7 +83,7 @@ func (ch *channel) queueDeclare(m *amqp.QueueDeclare) error {
 	if e := c.authorize(id, configure, "queue", name); e != nil {
 		return e
 	}
-	c.b.churn.queuesDeclared.Add(1)
+	c.b.stats.churn.queuesDeclared.Add(1)
 	return ch.declareNamed(m, name)
 }
 

@@ -11,6 +11,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"amqpd/cluster"
@@ -37,6 +38,22 @@ type Cluster interface {
 	Drain(ctx context.Context) error
 	Close() error
 	Visit(ctx context.Context, service string) (net.Conn, error)
+}
+
+// peers holds a cluster member's state about the other nodes.
+type peers struct {
+	joined          atomic.Bool // the node has joined and serves them
+	mayHaveLostData bool        // see dataLossKey; set before the node registers
+	isolation       isolation
+	paused          atomic.Bool // see pauseMinority; set under registry.mu
+
+	incoming   incoming
+	forwarders forwarders
+	arrivals   arrivals
+	relays     relays
+
+	// noHistoryFrom holds, by node number, the process whose failure to return a history was already logged.
+	noHistoryFrom [meta.MaxNodes + 1]atomic.Uint64
 }
 
 // Cluster returns the node's cluster, or nil for a single node. Other packages may handle any service
@@ -82,8 +99,8 @@ func (b *Broker) join() error {
 	if err := b.renewIdentity(own.View()); err != nil {
 		return err
 	}
-	if b.store.Unclean() && b.initial.Sync != store.SyncAlways && !b.mayHaveLostData { // persist this, because the next start may look clean
-		b.mayHaveLostData = true
+	if b.store.Unclean() && b.initial.Sync != store.SyncAlways && !b.peers.mayHaveLostData { // persist this, because the next start may look clean
+		b.peers.mayHaveLostData = true
 		b.awaitDurable(b.store.WriteDefinitions([]store.Change{markDataLoss}))
 	}
 	b.mirrors.recoverNumbers()
@@ -94,7 +111,7 @@ func (b *Broker) join() error {
 	var process [8]byte
 	_, _ = rand.Read(process[:])
 	a := &raftAgreement{b: b, process: binary.BigEndian.Uint64(process[:]), waiting: map[uint64]*pendingProposal{}}
-	b.agreement = a
+	b.definitions.agreement = a
 	config := b.clusterConfig()
 	config.Grown, config.First, config.Machine = grown, func(w io.Writer) error { return b.bootstrap(own, w) }, a
 	mergeRanges, err := b.initial.Join(config)
@@ -105,12 +122,12 @@ func (b *Broker) join() error {
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	b.joined.Store(true)
+	b.peers.joined.Store(true)
 	b.readPeerAlarms()
 	b.serveNodes()
-	b.background.Go((&clusterMonitor{b: b}).run)
+	b.life.background.Go((&clusterMonitor{b: b}).run)
 	if b.initial.PauseMinority {
-		b.background.Go(b.pauseMinority)
+		b.life.background.Go(b.pauseMinority)
 	}
 	return nil
 }
@@ -121,7 +138,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 	return cluster.Config{
 		ID: b.id, Name: b.initial.NodeName, Version: Version, Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Register: func(process uint64) []byte {
-			e := raftEntry{command: meta.RegisterNode{ID: b.id, Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.mayHaveLostData}}
+			e := raftEntry{command: meta.RegisterNode{ID: b.id, Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
 			return e.encode()
 		},
 		Found: uint64(mark),
@@ -133,13 +150,13 @@ func (b *Broker) clusterConfig() cluster.Config {
 			}
 			return uint64(mark)
 		},
-		Restored: func() { b.mayHaveLostData = true },
+		Restored: func() { b.peers.mayHaveLostData = true },
 		Fence: func(id string, process uint64) []byte {
 			e := raftEntry{command: meta.FenceNode{ID: id, Process: process}}
 			return e.encode()
 		},
 		Changed: func() {
-			if b.joined.Load() {
+			if b.peers.joined.Load() {
 				b.readPeerAlarms()
 				around.update(b.cluster.Members())
 			}
@@ -403,15 +420,15 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 		}
 	}
 	if moved > 0 {
-		b.log.Info("queues go on on other nodes", node, slog.Int("queues", moved))
+		b.log.Info("queues failed over to other nodes", node, slog.Int("queues", moved))
 	}
 	if waiting > 0 {
-		b.log.Warn("queues wait for a node that is away, because no other one has all their messages", node, slog.Int("queues", waiting))
+		b.log.Warn("queues are unavailable: their node is down and no other has an in-sync replica", node, slog.Int("queues", waiting))
 	}
 	if back > 0 {
-		b.log.Info("queues that waited for a node go on", node, slog.Int("queues", back))
+		b.log.Info("queues are available again: their node is back", node, slog.Int("queues", back))
 	}
 	if n := len(r.Removed.Queues); n > 0 {
-		b.log.Info("queues that are not durable ended with their node", node, slog.Int("queues", n))
+		b.log.Info("non-durable queues were deleted because their node went down", node, slog.Int("queues", n))
 	}
 }

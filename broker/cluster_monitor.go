@@ -43,11 +43,11 @@ func (u *clusterMonitor) run() {
 	for {
 		select {
 		case <-tick.C:
-		case <-u.b.done:
+		case <-u.b.life.done:
 			return
 		}
 		if u.b.cutOff() {
-			u.b.relays.disconnectUnreachable(u.b)
+			u.b.peers.relays.disconnectUnreachable(u.b)
 		}
 		if n, known := u.b.state.View().Node(u.b.id); known && n.Draining && time.Since(u.lastDrain) >= drainInterval {
 			u.b.SpreadLeads()
@@ -65,11 +65,11 @@ func (u *clusterMonitor) run() {
 
 // placeQueues updates placements that still lag behind the policies.
 func (u *clusterMonitor) placeQueues() {
-	u.b.mu.Lock()
-	defer u.b.mu.Unlock()
-	for _, v := range u.b.vhosts {
+	u.b.registry.mu.Lock()
+	defer u.b.registry.mu.Unlock()
+	for _, v := range u.b.registry.vhosts {
 		if v.placementsDue.Load() {
-			u.b.policyWork.add(func(*batch) { v.placeQueues() })
+			u.b.workers.policies.add(func(*batch) { v.placeQueues() })
 		}
 	}
 }
@@ -81,14 +81,14 @@ func (u *clusterMonitor) replaceNodes() {
 		if m.Present || !known || n.Alive || n.Replaced || time.Since(m.Since) < replaceAfter {
 			continue
 		}
-		u.b.log.Info("a node stays away: queues that want so many copies get one elsewhere", slog.String("node", n.Name))
+		u.b.log.Info("node is still down: placing replacement replicas on other nodes", slog.String("node", n.Name))
 		u.apply(meta.ReplaceNode{ID: m.ID})
 	}
 }
 
 func (u *clusterMonitor) apply(c meta.Command) {
 	if err := u.b.Apply(c); err != nil {
-		u.b.log.Warn("the cluster does not decide what is due", slog.String("what", meta.Describe(c).Action), slog.Any("error", err))
+		u.b.log.Warn("the cluster could not commit a maintenance command", slog.String("what", meta.Describe(c).Action), slog.Any("error", err))
 	}
 }
 
@@ -125,7 +125,7 @@ func (u *clusterMonitor) promote() {
 		if !some || !there {
 			continue
 		}
-		u.b.log.Warn("a copy that lacks messages takes over, as the queue's policy wants: what it does not have is lost",
+		u.b.log.Warn("promoting an unsynced replica, as the queue's policy allows: the messages that it lacks are lost",
 			slog.String("vhost", q.Vhost), slog.String("queue", q.Name), slog.String("node", to))
 		u.apply(meta.ForceLead{Vhost: q.Vhost, Name: q.Name, ID: q.ID, To: to})
 	}
@@ -164,7 +164,7 @@ func (u *clusterMonitor) mostComplete(view *meta.View, queues []*meta.Placement)
 		}
 		has, err := u.b.askReplicaEnds(n.ID, ids)
 		if err != nil {
-			u.b.log.Warn("a node does not say how much it has of queues", slog.String("node", n.Name), slog.Any("error", err))
+			u.b.log.Warn("could not get the replica positions of a node", slog.String("node", n.Name), slog.Any("error", err))
 		}
 		for queue, end := range has {
 			if end > ends[queue] {
@@ -227,7 +227,7 @@ func (b *Broker) MoveLead(who Actor, queue *meta.Queue, node string) error {
 	case !placed || !there:
 		return amqp.NotFound(0, "no node '%s'", node)
 	case !n.Alive || !p.InSync.Has(n.Number):
-		return amqp.PreconditionFailed(0, "node '%s' is away, or lacks messages of queue '%s' in vhost '%s'", node, queue.Name, queue.Vhost)
+		return amqp.PreconditionFailed(0, "node '%s' is down or has no in-sync replica of queue '%s' in vhost '%s'", node, queue.Name, queue.Vhost)
 	case p.Leader != n.Number:
 		b.moveLeader(queue.ID, n.Number)
 		b.Audit(AuditEvent{Actor: who, Action: "queue.move-lead", Vhost: queue.Vhost, Object: queue.Name, Detail: "to=" + node})

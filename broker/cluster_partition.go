@@ -43,7 +43,7 @@ func (b *Broker) mustCatchUp() bool {
 // withinIsolationTimeout reports whether requests still wait for the cluster. The node must be
 // isolated.
 func (b *Broker) withinIsolationTimeout() bool {
-	return time.Now().Before(b.isolation.deadline(b.cluster.LeaseUntil()))
+	return time.Now().Before(b.peers.isolation.deadline(b.cluster.LeaseUntil()))
 }
 
 // cutOff reports whether the node has been isolated past the deadline. Its clients are better served
@@ -61,7 +61,7 @@ func (b *Broker) catchUpContext(ctx context.Context) error {
 	}
 	patience := time.Now().Add(commitTimeout)
 	if b.isolated() {
-		patience = b.isolation.deadline(b.cluster.LeaseUntil())
+		patience = b.peers.isolation.deadline(b.cluster.LeaseUntil())
 	}
 	ctx, cancel := context.WithDeadline(ctx, patience)
 	defer cancel()
@@ -137,7 +137,7 @@ const pauseTick = 500 * time.Millisecond
 var ErrPaused = fmt.Errorf("this node serves no clients: %w", cluster.ErrNoLeader)
 
 // Paused reports whether the node refuses clients because it cannot reach a majority.
-func (b *Broker) Paused() bool { return b.paused.Load() }
+func (b *Broker) Paused() bool { return b.peers.paused.Load() }
 
 // pausedError returns the error with which a paused node closes connections.
 func pausedError() *amqp.Error { return amqp.ConnectionForced(pausedText) }
@@ -153,31 +153,31 @@ func (b *Broker) pauseMinority() {
 	for {
 		select {
 		case <-tick.C:
-		case <-b.done:
+		case <-b.life.done:
 			return
 		}
 		switch isolated := b.isolated(); {
 		case isolated && !b.Paused() && !b.withinIsolationTimeout():
 			b.pause()
 		case !isolated && b.Paused():
-			b.paused.Store(false)
-			b.log.Info("this node reaches a majority of its cluster again, and serves clients")
+			b.peers.paused.Store(false)
+			b.log.Info("this node reaches a majority of its cluster again and resumes serving clients")
 		}
 	}
 }
 
 // pause closes the connections of this node's clients. Relays are closed by their own nodes.
 func (b *Broker) pause() {
-	b.mu.Lock()
-	b.paused.Store(true) // enter refuses connections from now on
-	b.mu.Unlock()
+	b.registry.mu.Lock()
+	b.peers.paused.Store(true) // enter refuses connections from now on
+	b.registry.mu.Unlock()
 	var own []*conn
 	for _, c := range b.connections() {
-		if !c.relayed {
+		if !c.origin.relayed {
 			own = append(own, c)
 		}
 	}
-	b.log.Error("this node does not reach a majority of its cluster, and serves no clients until it does (cluster-partition-handling)",
+	b.log.Error("this node cannot reach a majority of its cluster and serves no clients until it can (cluster-partition-handling)",
 		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.unreachableNodes()))
 	forceClose(own, pausedText)
 }

@@ -195,11 +195,11 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	remote.consume(1, "copied", true)
 	w.cutOff(nodes[1])
 	nodes[1].withinIsolationTimeout() // begins to count
-	i := &nodes[1].isolation
+	i := &nodes[1].peers.isolation
 	i.mu.Lock()
 	i.until = time.Now()
 	i.mu.Unlock()
-	nodes[1].relays.disconnectUnreachable(nodes[1])
+	nodes[1].peers.relays.disconnectUnreachable(nodes[1])
 	home.publish(1, "", "alone", persistent, "m")
 	if d := remote.deliver(1); d.body != "m" {
 		t.Errorf("got %q", d.body)

@@ -83,7 +83,7 @@ func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, quest
 			timeout += askRoundTrips * m.RoundTrip
 		}
 	}
-	ctx, cancel := context.WithTimeout(b.ending, timeout)
+	ctx, cancel := context.WithTimeout(b.life.ending, timeout)
 	defer cancel()
 	conn, err := b.cluster.Dial(ctx, node, service)
 	if err != nil {
@@ -103,10 +103,10 @@ func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, quest
 // serveRequests returns the server side of ask. It replies to each request with the result of answer.
 func serveRequests[Q, A any](b *Broker, timeout time.Duration, answer func(Q) A) func(cluster.Peer, net.Conn) {
 	return func(_ cluster.Peer, conn net.Conn) {
-		if !b.incoming.add(conn) {
+		if !b.peers.incoming.add(conn) {
 			return
 		}
-		defer b.incoming.remove(conn)
+		defer b.peers.incoming.remove(conn)
 		_ = conn.SetDeadline(time.Now().Add(timeout))
 		var question Q
 		if gob.NewDecoder(conn).Decode(&question) == nil {

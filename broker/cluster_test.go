@@ -573,7 +573,7 @@ func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
 		k.publish(1, "", "q", nil, body)
 	}
 	c := nodes[0].theOnly(t)
-	eventually(t, "the publisher waits", func() bool { return c.blocked.Load() })
+	eventually(t, "the publisher waits", func() bool { return c.flow.blocked.Load() })
 	forceClose([]*conn{c}, "test")
 	if m := k.closed(); m.ReplyCode != amqp.CodeConnectionForced {
 		t.Errorf("the client is told %+v", m)
@@ -796,7 +796,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 		k.bye()
 	}
 	stays, moves := nodes[2].vhost("/").queue("stays").id, nodes[2].vhost("/").queue("moves").id
-	f := nodes[2].forwarders.to(nodes[0].id)
+	f := nodes[2].peers.forwarders.to(nodes[0].id)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	payload := make([]byte, 2+message.PropertiesAt) // no exchange, no key, an empty message
@@ -829,7 +829,7 @@ func TestCluster_ForgottenNodeIsLeftAlone(t *testing.T) {
 	k.publish(1, "", "q", persistent, "m")
 	answers(t, k, 1)
 	home.bye()
-	f := nodes[0].forwarders.to(nodes[1].id)
+	f := nodes[0].peers.forwarders.to(nodes[1].id)
 	stop(t, nodes[1])
 	if err := nodes[0].Forget(t.Context(), nodeActor, "amqpd@2", true); err != nil {
 		t.Fatal(err)
@@ -892,7 +892,7 @@ func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
 	nodes := new(town).settle(t, 2)
 	home := dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
-	r, f := nodes[0].vhost("/").queue("q"), nodes[0].forwarders.to("lost")
+	r, f := nodes[0].vhost("/").queue("q"), nodes[0].peers.forwarders.to("lost")
 	r.place.Store(&place{node: nodes[1].id})
 	f.holds = map[*queueRef]uint64{r: 1}
 	call[amqp.QueueDeleteOk](home, 1, &amqp.QueueDelete{Queue: "q"})

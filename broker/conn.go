@@ -15,9 +15,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker/auth"
 	"amqpd/cluster"
-	"amqpd/exchange"
 	"amqpd/protocol"
 )
 
@@ -30,82 +28,96 @@ const (
 	closing                  // it holds nothing any more, and waits for the socket to close
 )
 
-// conn is one client connection. Its reader goroutine owns every field but
-// those said to be shared.
+// conn is one client connection, in any protocol. Its reader goroutine owns all fields that are not
+// atomic or guarded by a lock.
 type conn struct {
-	b    *Broker
-	nc   net.Conn
-	log  *slog.Logger
-	name string // "peer:port -> local:port", as management shows it
-	node string // name of the one that the client is connected to
+	b        *Broker
+	nc       net.Conn
+	log      *slog.Logger
+	name     string // "peer:port -> local:port", as the management API shows it
+	since    time.Time
+	protocol string // name of the protocol, for example "amqp"
+	codec    protocol.Codec
+	state    connState
+	life     connLife
+	origin   origin
+	agent    *agentPublish // nil unless the connection belongs to an Agent
 
-	protocol  string // name of the protocol, for example "amqp"
-	codec     protocol.Codec
-	state     connState
-	user      auth.User
-	mechanism string
-	vhost     *vhost
-	caps      capabilities
-	since     time.Time
+	login   login
+	caps    capabilities
+	vhost   *vhost
+	session atomic.Pointer[session] // nil until the connection is open
 
-	operator      bool              // for who runs the node and needs no permissions
-	agent         bool              // an Agent's, who does not wait for nodes that are away
-	missed        bool              // one was, that has a queue for what the agent published
-	sentTo        []*queueRef       // queues of other nodes that the agent published to
-	relayed       bool              // another node's, on behalf of its client: see relay.go
-	peer          cluster.Peer      // that node's process
-	lastForwarded map[string]uint64 // the last message forwarded to each other node: see relay_serve.go
-	relays        map[string]*relay // to other nodes, by ID; nil: none
-	channels      map[uint16]*channel
-	batch         *batch
-	routes        routeCache
-	routing       exchange.Message // working memory of routing
-	routed        exchange.Result
-	deadline      *time.Timer // handshake timeout
+	in      readBuffer
+	out     output
+	beat    heartbeat
+	inbox   inbox
+	flow    flow
+	traffic traffic
 
-	toldBlocked bool      // connection.blocked was sent last, and not connection.unblocked
-	until       time.Time // when a connection that is closing is hung up; zero: never
+	channels  map[uint16]*channel
+	lists     connLists
+	batch     *batch
+	routes    routeCache
+	remote    remoteState
+	exclusive exclusiveQueues
+}
 
-	in        readBuffer
-	out       output      // shared
-	consumers []*consumer // of all channels; guarded by out.mu
-	open      []*channel  // channels; guarded by out.mu
-	awaiting  []*channel  // channels whose confirms wait for the log; guarded by out.mu
-	waiting   atomic.Bool // c is in broker.waiters
-	beat      heartbeat   // shared
-	received  atomic.Int64
-	reads     atomic.Uint64 // from the socket
-	blocked   atomic.Bool   // not read from because of an alarm
-	busy      atomic.Bool   // not read from at the moment, whatever for
+// connLife holds the state of a connection's start and end.
+type connLife struct {
+	deadline  *time.Timer // handshake timeout
+	ending    atomic.Bool // set by retire
+	until     time.Time   // when a closing connection hangs up; zero before that
+	closeOnce sync.Once
+	gone      chan struct{} // closed with the socket
+}
 
-	unfinished atomic.Int64  // bytes of messages that were begun and not ended
-	gone       chan struct{} // closed when the socket is closed
+// origin says where a connection's client is.
+type origin struct {
+	node    string       // name of the node that the client is connected to
+	relayed bool         // that is another node; see relay.go
+	peer    cluster.Peer // that node's process, if relayed
+}
 
-	// For views: what the connection is, nil until it is open; when it was held
-	// back last, unix ms, and whether by an alarm; that it is about to end.
-	session     atomic.Pointer[session]
-	heldAt      atomic.Int64
-	heldByAlarm atomic.Bool
-	ending      atomic.Bool
-	reported    connTraffic // guarded by out.mu
+// flow holds a connection's back-pressure state.
+type flow struct {
+	busy        atomic.Bool // the reader is not in a socket read
+	blocked     atomic.Bool // the reader is in hold
+	toldBlocked bool        // connection.blocked was sent, and connection.unblocked was not
 
-	closeOnce  sync.Once
-	inbox      sync.Mutex
-	asked      []func()      // guarded by inbox: what the reader is to run
-	asking     chan struct{} // one place: asked was added to, for a reader that is held
-	replyBytes int           // bytes that answer what the client asked for, since it was last up to date
-	replyMax   int           // over which, waiting, the client is held; repliesHigh
+	blockedAt      atomic.Int64 // start of the last block in unix ms, for views
+	blockedByAlarm atomic.Bool  // an alarm caused that block
 
-	// entered and enteredAs are the virtual host and user that limits count
-	// the connection for; guarded by b.mu, nil and "" before open.
-	entered   *vhost
-	enteredAs string
+	replyBytes int          // replies written since the output was last low; see limitReplies
+	replyMax   int          // repliesHigh, except in tests
+	unfinished atomic.Int64 // bytes in incomplete messages and open transactions
+}
 
-	allowed      auth.Cache // permissions granted in allowedEpoch
-	allowedEpoch uint64
+// traffic counts a connection's input. The output counts itself.
+type traffic struct {
+	received atomic.Int64  // bytes
+	reads    atomic.Uint64 // socket reads
+	reported connTraffic   // guarded by output.mu
+}
 
-	exclusives        map[*localQueue]struct{} // exclusive queues it owns; guarded by b.definitions
-	exclusivesDeleted bool                     // it has ended, and they with it; guarded by b.definitions
+// connLists holds the parts of a connection that other goroutines iterate over. Guarded by output.mu.
+type connLists struct {
+	channels  []*channel  // in the order in which they were opened
+	consumers []*consumer // local consumers of all channels
+	awaiting  []*channel  // channels with pending confirms
+	waiting   atomic.Bool // the connection is in Broker.waiters
+}
+
+// remoteState holds a connection's use of other nodes. Both maps are by node ID, and nil until needed.
+type remoteState struct {
+	relays        map[string]*relay
+	lastForwarded map[string]uint64 // number of the last forwarded message; see relay_serve.go
+}
+
+// exclusiveQueues holds the exclusive queues that a connection owns. Guarded by Broker.definitions.
+type exclusiveQueues struct {
+	queues  map[*localQueue]struct{}
+	deleted bool // the connection has closed, so a late declare is deleted too
 }
 
 // capabilities lists the optional features that a client supports (amqp-behaviour §1.11).
@@ -122,10 +134,9 @@ func capabilitiesOf(client protocol.Client) capabilities {
 
 func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c := &conn{
-		b: b, nc: nc, name: fmt.Sprintf("%s -> %s", nc.RemoteAddr(), nc.LocalAddr()), node: b.initial.NodeName,
-		protocol: p.Name, since: time.Now(),
-		in: newReadBuffer(readSmall), gone: make(chan struct{}), asking: make(chan struct{}, 1),
-		replyMax: repliesHigh,
+		b: b, nc: nc, name: fmt.Sprintf("%s -> %s", nc.RemoteAddr(), nc.LocalAddr()), since: time.Now(), protocol: p.Name,
+		life: connLife{gone: make(chan struct{})}, origin: origin{node: b.initial.NodeName},
+		in: newReadBuffer(readSmall), inbox: inbox{wake: make(chan struct{}, 1)}, flow: flow{replyMax: repliesHigh},
 	}
 	c.log = b.log.With(slog.String("conn", c.name))
 	c.out.conn, c.out.writeTimeout, c.out.budget = nc, clientWriteTimeout, &b.outputBudget
@@ -142,14 +153,14 @@ func (c *conn) run(v *vhost, who Actor) {
 	c.channels = make(map[uint16]*channel)
 	c.batch = newBatch(c.b)
 	c.batch.who = who
-	c.deadline.Stop()
+	c.life.deadline.Stop()
 	c.state = running
 }
 
 // serve is the connection's reader goroutine. It runs until the socket closes.
 func (c *conn) serve() {
 	defer c.finish()
-	c.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
+	c.life.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
 	if tc, ok := c.nc.(*tls.Conn); ok {
 		if err := tc.Handshake(); err != nil {
 			c.log.Info("TLS handshake failed", slog.Any("error", err))
@@ -157,12 +168,12 @@ func (c *conn) serve() {
 		}
 	}
 	for {
-		c.busy.Store(false)
+		c.flow.busy.Store(false)
 		input, err := c.in.read(c.nc)
-		c.busy.Store(true)
+		c.flow.busy.Store(true)
 		if n := c.in.lastRead; n > 0 {
-			c.received.Add(int64(n))
-			c.reads.Add(1)
+			c.traffic.received.Add(int64(n))
+			c.traffic.reads.Add(1)
 			if perr := c.process(input); perr != nil {
 				c.drop(perr)
 				return
@@ -182,13 +193,13 @@ func (c *conn) serve() {
 func (c *conn) limitReplies() error {
 	waiting := int(c.out.size.Load())
 	if waiting < outputLow {
-		c.replyBytes = 0
+		c.flow.replyBytes = 0
 	}
-	if most := c.out.budget.limit(c.replyMax); c.replyBytes < most || waiting < most {
+	if most := c.out.budget.limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most {
 		return nil
 	}
 	c.endBatch()
-	c.replyBytes = 0
+	c.flow.replyBytes = 0
 	if drained := c.out.drained(); drained != nil {
 		c.noteBlocked(false)
 		return c.hold(drained)
@@ -212,7 +223,7 @@ func (c *conn) process(input []byte) error {
 }
 
 func (c *conn) decode(input []byte) (protocol.Progress, error) {
-	if c.relayed && c.state == opening {
+	if c.origin.relayed && c.state == opening {
 		return c.decodeIntroduction(input)
 	}
 	return c.codec.Decode(input)
@@ -261,7 +272,7 @@ func (c *conn) stall(o *output) {
 	select {
 	case <-drained:
 	case <-t.C:
-	case <-c.gone:
+	case <-c.life.gone:
 	}
 }
 
@@ -281,8 +292,8 @@ func (c *conn) logEnd(err error) {
 
 // hangUp closes the socket, which ends the reader. It is safe for concurrent use.
 func (c *conn) hangUp() {
-	c.closeOnce.Do(func() {
-		close(c.gone)
+	c.life.closeOnce.Do(func() {
+		close(c.life.gone)
 		c.retire()
 		c.out.close()
 		_ = c.nc.Close()
@@ -291,7 +302,7 @@ func (c *conn) hangUp() {
 
 // finish releases everything that the connection holds. The reader calls it last.
 func (c *conn) finish() {
-	c.deadline.Stop()
+	c.life.deadline.Stop()
 	c.beat.stop()
 	c.hangUp()
 	c.out.awaitWriter()
@@ -299,10 +310,10 @@ func (c *conn) finish() {
 	c.release()
 	v, _ := c.report()
 	if v != nil {
-		c.b.churn.connectionsClosed.Add(1)
+		c.b.stats.churn.connectionsClosed.Add(1)
 	}
 	c.b.forget(c)
-	if s := c.session.Load(); s != nil && !c.relayed {
+	if s := c.session.Load(); s != nil && !c.origin.relayed {
 		c.b.notifyConnection(s, "deleted")
 	}
 }
@@ -326,7 +337,7 @@ func (c *conn) release() {
 // postpones any dead letters to a timer.
 func (c *conn) resume() {
 	c.out.mu.Lock()
-	consumers := append([]*consumer(nil), c.consumers...)
+	consumers := append([]*consumer(nil), c.lists.consumers...)
 	c.out.mu.Unlock()
 	t := c.b.acquire()
 	for _, k := range consumers {
@@ -339,14 +350,19 @@ func (c *conn) resume() {
 // unwritable closes the connection after a write error.
 func (c *conn) unwritable(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.log.Warn("client does not read what is sent to it: closing the connection", slog.Duration("for", clientWriteTimeout),
+		c.log.Warn("write timeout: closing the connection of a client that does not read", slog.Duration("for", clientWriteTimeout),
 			slog.Int64("octets_waiting", c.out.size.Load()))
 	}
 	c.hangUp()
 }
 
-// Other goroutines make the reader do something by posting a function to its inbox. A read deadline in
-// the past wakes the reader.
+// inbox holds the functions that other goroutines post for a connection's reader to run. A read
+// deadline in the past wakes the reader.
+type inbox struct {
+	mu    sync.Mutex
+	tasks []func()      // guarded by mu
+	wake  chan struct{} // capacity 1; wakes a reader that is in hold
+}
 
 // interrupted handles a read error and reports whether the reader continues. A deadline error means
 // that something was posted. The inbox may be empty, because an earlier wake-up may have run the
@@ -355,17 +371,17 @@ func (c *conn) interrupted(err error) bool {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return false
 	}
-	_ = c.nc.SetReadDeadline(c.until)
+	_ = c.nc.SetReadDeadline(c.life.until)
 	c.runPosted()
-	return c.state != closing || time.Now().Before(c.until)
+	return c.state != closing || time.Now().Before(c.life.until)
 }
 
 // runPosted runs the posted functions between two batches. A closing connection drops them.
 func (c *conn) runPosted() {
-	c.inbox.Lock()
-	asked := c.asked
-	c.asked = nil
-	c.inbox.Unlock()
+	c.inbox.mu.Lock()
+	asked := c.inbox.tasks
+	c.inbox.tasks = nil
+	c.inbox.mu.Unlock()
 	if c.state == closing {
 		return
 	}
@@ -378,15 +394,15 @@ func (c *conn) runPosted() {
 // hold blocks the reader until ready is closed, and runs posted functions meanwhile. It also returns
 // if one of them closes the connection. An error means that the socket is closed.
 func (c *conn) hold(ready <-chan struct{}) error {
-	c.blocked.Store(true)
-	defer c.blocked.Store(false)
+	c.flow.blocked.Store(true)
+	defer c.flow.blocked.Store(false)
 	for c.state != closing {
 		select {
 		case <-ready:
 			return nil
-		case <-c.gone:
+		case <-c.life.gone:
 			return protocol.ErrHangUp
-		case <-c.asking:
+		case <-c.inbox.wake:
 			c.runPosted()
 		}
 	}
@@ -395,21 +411,21 @@ func (c *conn) hold(ready <-chan struct{}) error {
 
 // readUntil makes the reader stop after d.
 func (c *conn) readUntil(d time.Duration) {
-	c.until = time.Now().Add(d)
-	_ = c.nc.SetReadDeadline(c.until)
+	c.life.until = time.Now().Add(d)
+	_ = c.nc.SetReadDeadline(c.life.until)
 }
 
 // post makes the reader run f between two batches. It is safe for concurrent use. f is dropped if the
 // connection is closing, or belongs to an agent, which has no reader.
 func (c *conn) post(f func()) {
-	if c.agent {
+	if c.agent != nil {
 		return
 	}
-	c.inbox.Lock()
-	c.asked = append(c.asked, f)
-	c.inbox.Unlock()
+	c.inbox.mu.Lock()
+	c.inbox.tasks = append(c.inbox.tasks, f)
+	c.inbox.mu.Unlock()
 	select {
-	case c.asking <- struct{}{}:
+	case c.inbox.wake <- struct{}{}:
 	default:
 	}
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
@@ -428,75 +444,4 @@ func forceClose(conns []*conn, format string, args ...any) {
 			}
 		})
 	}
-}
-
-// heartbeat sends and checks one connection's heartbeats. It ticks at half the interval. Every tick
-// sends a heartbeat if nothing was sent since the last one, and every second tick checks for input.
-// Two checks in a row without input close the connection (amqp-behaviour §1.9).
-type heartbeat struct {
-	mu       sync.Mutex
-	timer    *time.Timer // nil if heartbeats are off
-	half     time.Duration
-	stopped  bool
-	first    bool  // the next tick is the first, which always sends
-	odd      bool  // the next tick skips the check for input
-	sent     int64 // bytes written or queued as of the last tick
-	received int64 // bytes received as of the last check
-	missed   int   // consecutive checks without input
-}
-
-// start starts the timer. An interval of 0 disables heartbeats in both directions.
-func (h *heartbeat) start(c *conn, interval time.Duration) {
-	if interval == 0 {
-		return
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.half, h.first, h.odd = interval/2, true, true
-	h.received = c.received.Load()
-	h.timer = time.AfterFunc(h.half, func() { h.tick(c) })
-}
-
-// stop stops the timer.
-func (h *heartbeat) stop() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.stopped = true
-	if h.timer != nil {
-		h.timer.Stop()
-	}
-}
-
-// interval returns the negotiated interval, or 0.
-func (h *heartbeat) interval() time.Duration { return 2 * h.half }
-
-func (h *heartbeat) tick(c *conn) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.stopped {
-		return
-	}
-	if written := c.out.written.Load(); (written == h.sent || h.first) && c.out.size.Load() == 0 {
-		c.out.append(methodRoom, c.codec.AppendHeartbeat)
-		c.out.flush()
-	}
-	h.sent, h.first = c.out.written.Load()+c.out.size.Load(), false
-	if h.odd = !h.odd; h.odd && h.silent(c) {
-		c.log.Warn("missed heartbeats from client", slog.Duration("interval", h.interval()))
-		c.hangUp()
-		return
-	}
-	h.timer.Reset(h.half)
-}
-
-// silent reports whether the client has missed two checks. A check does not count while the reader is
-// not reading. REQUIRES mu.
-func (h *heartbeat) silent(c *conn) bool {
-	received := c.received.Load()
-	if received != h.received || c.busy.Load() {
-		h.received, h.missed = received, 0
-		return false
-	}
-	h.missed++
-	return h.missed >= 2
 }

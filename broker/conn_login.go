@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
@@ -17,6 +18,28 @@ import (
 	"amqpd/exchange"
 )
 
+// access holds the node's authentication and authorization.
+type access struct {
+	authenticator *auth.Authenticator
+	authorizer    *auth.Authorizer
+	epoch         atomic.Uint64 // counts changes of users and permissions
+}
+
+// login holds a connection's user and its cached permissions.
+type login struct {
+	user      auth.User
+	mechanism string // SASL mechanism; "" before the login
+	operator  bool   // a local administrator, whose permissions are not checked
+
+	allowed      auth.Cache // permissions granted during allowedEpoch
+	allowedEpoch uint64
+
+	// entered and enteredAs are the virtual host and user whose limits the connection counts toward.
+	// They are unset until it opens. Guarded by registry.mu.
+	entered   *vhost
+	enteredAs string
+}
+
 // authenticate checks a login, counts it, and audits a refusal. Refused credentials give a 403.
 func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, err error) {
 	attempt := auth.Attempt{Mechanism: mechanism, Response: response, Peer: peerIP(c.nc)}
@@ -24,11 +47,11 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 		attempt.Certified, attempt.External = true, c.b.options.Load().CertificateName.Of(certificate)
 	}
 	if c.b.Offers(mechanism) {
-		user, err = c.b.auth.Login(attempt)
+		user, err = c.b.access.authenticator.Login(attempt)
 	} else {
 		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
 	}
-	c.b.logins.note(c.protocol, err)
+	c.b.stats.logins.note(c.protocol, err)
 	if err == nil || errors.Is(err, auth.ErrMalformed) || errors.Is(err, auth.ErrMechanism) {
 		return user, err
 	}
@@ -122,9 +145,9 @@ func (l *logins) note(protocol string, err error) {
 // Logins returns the login attempts of each protocol since the node started. AMQP 0-9-1 and HTTP are
 // always listed, and come first.
 func (b *Broker) Logins() []LoginCounts {
-	b.logins.mu.Lock()
-	defer b.logins.mu.Unlock()
-	return slices.Clone(b.logins.counts)
+	b.stats.logins.mu.Lock()
+	defer b.stats.logins.mu.Unlock()
+	return slices.Clone(b.stats.logins.counts)
 }
 
 // Short names for the kinds of access.
@@ -163,11 +186,11 @@ func (d directory) TopicPermissions(user, vhost string) []auth.TopicPermission {
 
 // authorize checks the user's permission for a resource. Results are cached until permissions change.
 func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
-	if c.operator {
+	if c.login.operator {
 		return nil
 	}
 	c.freshPermissions()
-	if err := c.allowed.Authorize(c.b.authorizer, c.user.Name, c.vhost.name, access, auth.Kind(kind), name); err != nil {
+	if err := c.login.allowed.Authorize(c.b.access.authorizer, c.login.user.Name, c.vhost.name, access, auth.Kind(kind), name); err != nil {
 		return c.vhost.refusal(id, err)
 	}
 	return nil
@@ -186,11 +209,11 @@ func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
 // authorizeTopic checks a routing or binding key against the topic permissions. They apply only to
 // topic exchanges.
 func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.Exchange, key string) *amqp.Error {
-	if !isTopic(x) || c.operator {
+	if !isTopic(x) || c.login.operator {
 		return nil
 	}
 	c.freshPermissions()
-	err := c.allowed.AuthorizeTopic(c.b.authorizer, c.user.Name, c.vhost.name, access, x.Name, key)
+	err := c.login.allowed.AuthorizeTopic(c.b.access.authorizer, c.login.user.Name, c.vhost.name, access, x.Name, key)
 	if err != nil {
 		return c.vhost.refusal(id, err)
 	}
@@ -217,9 +240,9 @@ func (c *conn) authorizeSenderKeys(x exchange.Exchange, cc, bcc exchange.Keys) e
 
 // freshPermissions clears the permission cache if users or permissions have changed.
 func (c *conn) freshPermissions() {
-	if epoch := c.b.permissionEpoch.Load(); epoch != c.allowedEpoch {
-		c.allowed.Clear()
-		c.allowedEpoch = epoch
+	if epoch := c.b.access.epoch.Load(); epoch != c.login.allowedEpoch {
+		c.login.allowed.Clear()
+		c.login.allowedEpoch = epoch
 	}
 }
 
@@ -227,21 +250,21 @@ func (c *conn) freshPermissions() {
 // order of amqp-behaviour §1.5.
 func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	const id = amqp.MethodConnectionOpen
-	who := clientOf{name, c.user.Name}
+	who := clientOf{name, c.login.user.Name}
 	most, now := b.limitsOf(who), openCounts{}
 	limited := min(most.ToVhost, most.OfUser) < unlimited
 	if limited {
 		now = b.openOnPeers(who)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	if b.Paused() {
 		return nil, pausedError()
 	}
 	if e := b.connectionCap(); e != nil {
 		return nil, e
 	}
-	v := b.vhosts[name]
+	v := b.registry.vhosts[name]
 	if v == nil {
 		return nil, amqp.NotAllowed(id, "vhost %s not found", name)
 	}
@@ -250,60 +273,60 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	}
 	if now.ToVhost >= most.ToVhost {
 		return nil, amqp.NotAllowed(id, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
-			name, c.user.Name, most.ToVhost)
+			name, c.login.user.Name, most.ToVhost)
 	}
 	if now.OfUser >= most.OfUser {
 		return nil, amqp.NotAllowed(id, "connection refused for user '%s': user connection limit (%d) is reached",
-			c.user.Name, most.OfUser)
+			c.login.user.Name, most.OfUser)
 	}
-	if err := b.authorizer.AuthorizeVhost(c.user.Name, name); err != nil {
+	if err := b.access.authorizer.AuthorizeVhost(c.login.user.Name, name); err != nil {
 		return nil, amqp.NotAllowed(id, "%s", err.Error())
 	}
-	c.entered, c.enteredAs = v, c.user.Name
+	c.login.entered, c.login.enteredAs = v, c.login.user.Name
 	return v, nil
 }
 
 // admitChannel checks the channel limits (amqp-behaviour §1.10) and counts a new channel. A relayed
 // channel is counted by the client's own node.
 func (b *Broker) admitChannel(c *conn) *amqp.Error {
-	if c.relayed {
+	if c.origin.relayed {
 		return nil
 	}
-	who := clientOf{c.vhost.name, c.user.Name}
+	who := clientOf{c.vhost.name, c.login.user.Name}
 	most, now := b.limitsOf(who), openCounts{}
 	if most.Channels < unlimited {
 		now = b.openOnPeers(who)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if now.Channels += int64(b.channelsOf[c.user.Name]); now.Channels >= most.Channels {
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	if now.Channels += int64(b.registry.channelsOf[c.login.user.Name]); now.Channels >= most.Channels {
 		return amqp.NotAllowed(0, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
-			c.user.Name, most.Channels)
+			c.login.user.Name, most.Channels)
 	}
 	if e := b.channelCap(); e != nil {
 		return e
 	}
-	b.channelsOf[c.user.Name]++
-	b.churn.channelsCreated.Add(1)
+	b.registry.channelsOf[c.login.user.Name]++
+	b.stats.churn.channelsCreated.Add(1)
 	return nil
 }
 
 // releaseChannels uncounts n closed channels of the connection's user.
 func (b *Broker) releaseChannels(c *conn, n int) {
-	if c.relayed {
+	if c.origin.relayed {
 		return
 	}
-	b.churn.channelsClosed.Add(uint64(n))
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.channelsOf[c.user.Name] -= n; b.channelsOf[c.user.Name] == 0 {
-		delete(b.channelsOf, c.user.Name)
+	b.stats.churn.channelsClosed.Add(uint64(n))
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	if b.registry.channelsOf[c.login.user.Name] -= n; b.registry.channelsOf[c.login.user.Name] == 0 {
+		delete(b.registry.channelsOf, c.login.user.Name)
 	}
 }
 
 // impersonator reports whether the user may set another user's name in user_id.
 func (c *conn) impersonator() bool {
-	return slices.Contains(c.user.Tags, "impersonator")
+	return slices.Contains(c.login.user.Tags, "impersonator")
 }
 
 // Limits on connections and channels apply to the whole cluster. If a limit is set, the client's node
@@ -348,22 +371,22 @@ func (b *Broker) limitsOf(who clientOf) openCounts {
 
 // openLocally returns the counts on this node.
 func (b *Broker) openLocally(who clientOf) (n openCounts) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	return b.countOpen(who)
 }
 
-// countOpen is openLocally for a caller that holds mu.
+// countOpen is openLocally for a caller that holds registry.mu.
 func (b *Broker) countOpen(who clientOf) (n openCounts) {
-	for c := range b.conns {
-		if c.entered != nil && c.entered == b.vhosts[who.Vhost] {
+	for c := range b.registry.conns {
+		if c.login.entered != nil && c.login.entered == b.registry.vhosts[who.Vhost] {
 			n.ToVhost++
 		}
-		if c.enteredAs == who.User {
+		if c.login.enteredAs == who.User {
 			n.OfUser++
 		}
 	}
-	n.Channels = int64(b.channelsOf[who.User])
+	n.Channels = int64(b.registry.channelsOf[who.User])
 	return n
 }
 

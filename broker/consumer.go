@@ -142,8 +142,8 @@ func (ch *channel) unlist(k *consumer) {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if i := slices.Index(ch.c.consumers, k); i >= 0 {
-		ch.c.consumers = slices.Delete(ch.c.consumers, i, i+1)
+	if i := slices.Index(ch.c.lists.consumers, k); i >= 0 {
+		ch.c.lists.consumers = slices.Delete(ch.c.lists.consumers, i, i+1)
 	}
 }
 
@@ -211,10 +211,10 @@ func (l *leavingSet) of(q *localQueue) *leaving {
 // retire stops deliveries to all current and future consumers of a connection that is about to close.
 // It is safe for concurrent use.
 func (c *conn) retire() {
-	c.ending.Store(true)
+	c.life.ending.Store(true)
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	for _, k := range c.consumers {
+	for _, k := range c.lists.consumers {
 		k.retired.Store(true)
 	}
 }
@@ -252,7 +252,7 @@ func (c *conn) endChannels(chs ...*channel) {
 // detach mutes the channels and removes their consumers and deliveries, which it returns by queue. It
 // skips the exclusive queues of a closing connection, because those are about to be deleted.
 func (c *conn) detach(chs []*channel) (l leavingSet) {
-	transient := func(q *localQueue) bool { return q.exclusive == c && c.ending.Load() }
+	transient := func(q *localQueue) bool { return q.exclusive == c && c.life.ending.Load() }
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	unsent := c.codec.Unsent(c.out.unsent)
@@ -274,7 +274,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 		}
 		*u = unacked{next: u.next}
 	}
-	c.consumers = slices.DeleteFunc(c.consumers, func(k *consumer) bool {
+	c.lists.consumers = slices.DeleteFunc(c.lists.consumers, func(k *consumer) bool {
 		if k.ch.ended && !transient(k.queue) {
 			part := l.of(k.queue)
 			part.consumers = append(part.consumers, k)
@@ -298,8 +298,8 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 		l.Held = append(l.Held, k.unsent...)
 		l.Unsent = append(l.Unsent, k.unsent...)
 	}
-	if q.b.held.halting.Load() {
-		q.b.held.keep(q, &l)
+	if q.b.life.held.halting.Load() {
+		q.b.life.held.keep(q, &l)
 	}
 	l.Held, l.Unsent = mergeRanges(l.Held), mergeRanges(l.Unsent)
 	q.core.Leave(t.now, l, &t.fx)
@@ -333,9 +333,9 @@ func (h *heldAtStop) keep(q *localQueue, l *queue.Leaving) {
 
 // requeueHeld requeues the deliveries in heldAtStop. Call it after all clients are gone.
 func (b *Broker) requeueHeld() {
-	b.held.mu.Lock()
-	by := b.held.by
-	b.held.mu.Unlock()
+	b.life.held.mu.Lock()
+	by := b.life.held.by
+	b.life.held.mu.Unlock()
 	t := b.acquire()
 	defer b.release(t)
 	for q, l := range by {

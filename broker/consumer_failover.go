@@ -35,7 +35,7 @@ const rejoinPause = 50
 // mu.
 func (k *consumer) moved(t *batch) {
 	k.retired.Store(true)
-	if k.ch.c.relayed { // the client's own node resubscribes it
+	if k.ch.c.origin.relayed { // the client's own node resubscribes it
 		k.cancelled(t)
 		return
 	}
@@ -144,7 +144,7 @@ func (p *stranded) end() {
 // relay if needed.
 func (ch *channel) reaches(q *queueRef) bool {
 	at := q.home()
-	if r := ch.c.relays[at.node]; r != nil && !r.lost() {
+	if r := ch.c.remote.relays[at.node]; r != nil && !r.lost() {
 		return at.led
 	}
 	if !at.led || at.node == ch.c.b.id {
@@ -160,11 +160,11 @@ func (ch *channel) find(q *queueRef) *localQueue {
 	for late := time.Now().Add(relayTimeout); q.here() == nil && q.replicated.Load() && !ch.reaches(q) && time.Now().Before(late); {
 		select {
 		case <-time.After(rejoinPause * time.Millisecond):
-		case <-ch.c.gone:
+		case <-ch.c.life.gone:
 			return nil
 		}
 	}
-	if q.here() == nil && ch.c.relayed { // the other node may know that the queue has moved here
+	if q.here() == nil && ch.c.origin.relayed { // the other node may know that the queue has moved here
 		_ = ch.c.b.catchUp()
 	}
 	return q.here()

@@ -67,10 +67,10 @@ func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
 
 // connections lists the connections there are.
 func connections(b *Broker) map[*conn]struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	all := make(map[*conn]struct{})
-	for c := range b.conns {
+	for c := range b.registry.conns {
 		all[c] = struct{}{}
 	}
 	return all
@@ -85,7 +85,7 @@ func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 	k.consume(1, "q", false)
 	c := b.theOnly(t)
 	c.out.mu.Lock()
-	old := c.consumers[0]
+	old := c.lists.consumers[0]
 	c.out.mu.Unlock()
 	call[amqp.ChannelCloseOk](k, 1, &amqp.ChannelClose{ReplyCode: 200})
 	k.channel(1)
@@ -208,7 +208,7 @@ func BenchmarkLeave(b *testing.B) {
 					b.StartTimer()
 					r.c.release()
 					b.StopTimer()
-					r.c.ending.Store(false)
+					r.c.life.ending.Store(false)
 					r.do(b, amqp.ChannelOpen{}.Append(nil, 1))
 					b.StartTimer()
 				}

@@ -109,7 +109,7 @@ func (d *deadLetter) done() bool {
 // gatherDeadLetters moves the dead letters in fx to the batch. They stay in the store until they are
 // published, so the result is fx.Settled without them. REQUIRES q.mu.
 func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []store.Range) {
-	t.b.kinds.noteDeadLetters(q, fx.DeadLetter)
+	t.b.stats.kinds.noteDeadLetters(q, fx.DeadLetter)
 	for i := range fx.DeadLetter {
 		if d := &fx.DeadLetter[i]; d.Stays {
 			t.b.store.Retain(d.Pos, 1)
@@ -202,7 +202,7 @@ func (q *localQueue) forget(t *batch, gone []store.Range) {
 // gone.
 func (t *batch) finishDeadLetter(d *deadLetter, gone []store.Range) []store.Range {
 	if d.from.atLeastOnce && d.result == offered && d.done() {
-		t.b.deadLettersConfirmed.Add(1)
+		t.b.stats.deadLettersConfirmed.Add(1)
 	}
 	t.released = append(t.released, d.Pos)
 	if d.Persistent || d.Stays {
@@ -267,7 +267,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	}
 	m, deaths, err := d.message(payload, t.now)
 	if err != nil { // the properties were valid at publish, so this is damage that the checksum missed
-		t.b.log.Error("dead letter is dropped: its properties cannot be read", slog.String("vhost", d.q.vhost.name),
+		t.b.log.Error("dropping a dead-lettered message whose properties cannot be read", slog.String("vhost", d.q.vhost.name),
 			slog.String("queue", d.q.name), slog.Uint64("seq", d.Seq), slog.Any("error", err))
 		return
 	}
@@ -332,7 +332,7 @@ func (t *batch) holdOnce(m *batchMessage) {
 // waitsBehind reports whether older dead letters of the same source are waiting for a target queue. If
 // so, d waits for it too.
 func (d *deadLetter) waitsBehind(queue uint64) bool {
-	if d.from.atLeastOnce || d.q.b.cluster == nil || d.q.b.deadLettersWaiting.Load() == 0 {
+	if d.from.atLeastOnce || d.q.b.cluster == nil || d.q.b.stats.deadLettersWaiting.Load() == 0 {
 		return false
 	}
 	d.q.mu.Lock()

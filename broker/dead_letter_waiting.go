@@ -79,7 +79,7 @@ func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 	}
 	q.mu.Unlock()
 	if first && !q.b.isolated() {
-		q.b.log.Warn("dead letters wait: not every queue that they lead to takes them, or they lead to none",
+		q.b.log.Warn("dead letters wait for a retry: they are unroutable, or a target queue does not accept them",
 			slog.String("vhost", q.vhost.name), slog.String("queue", q.name), slog.String("exchange", letters[0].from.exchange))
 	}
 	return true
@@ -151,7 +151,7 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 		for i := range x.list {
 			t.released = append(t.released, x.list[i].Pos)
 			if x.list[i].last() {
-				q.b.deadLettersWaiting.Add(-1)
+				q.b.stats.deadLettersWaiting.Add(-1)
 			}
 		}
 		q.b.timers.cancel(&x.timer)
@@ -262,8 +262,8 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 }
 
 // DeadLettersWaiting returns the number of dead letters that are waiting for a target queue.
-func (b *Broker) DeadLettersWaiting() int { return int(b.deadLettersWaiting.Load()) }
+func (b *Broker) DeadLettersWaiting() int { return int(b.stats.deadLettersWaiting.Load()) }
 
 // DeadLettersConfirmed returns the number of at-least-once dead letters that have arrived since the
 // node started.
-func (b *Broker) DeadLettersConfirmed() uint64 { return b.deadLettersConfirmed.Load() }
+func (b *Broker) DeadLettersConfirmed() uint64 { return b.stats.deadLettersConfirmed.Load() }

@@ -3,6 +3,8 @@ package broker
 import (
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"amqpd/cluster/meta"
 	"amqpd/policy"
@@ -13,6 +15,16 @@ import (
 // A change of definitions has three steps. The agreement commits a command (propose). Every node
 // immediately updates its routers, queues and connections (follow). The proposing node then does the
 // slow work (finish).
+
+// definitions serializes changes of Broker.state. Its mutex is held while a change is applied to
+// the state and to the running objects. "REQUIRES definitions" refers to that mutex.
+type definitions struct {
+	sync.Mutex
+	agreement agreement
+	// lsn is the store position after the latest change. Any reply may depend on a change that
+	// another client has just made, so it waits until this position is durable.
+	lsn atomic.Uint64
+}
 
 // followUp is the work that a change leaves for finish: emptying queues, replaying histories and
 // applying policies.
@@ -134,7 +146,7 @@ func (b *Broker) decide(c meta.Command) (meta.Result, store.LSN, error) {
 		changes[i] = store.Change{Key: change.Key, Value: change.Value}
 	}
 	lsn := b.store.WriteDefinitions(changes)
-	b.defined.Store(uint64(lsn))
+	b.definitions.lsn.Store(uint64(lsn))
 	return result, lsn, nil
 }
 
@@ -152,7 +164,7 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 	if err != nil {
 		return followUp{}, err
 	}
-	return b.agreement.propose(proposal{who: t.who, command: b.withPolicies(c), owner: owner})
+	return b.definitions.agreement.propose(proposal{who: t.who, command: b.withPolicies(c), owner: owner})
 }
 
 // flatten returns the commands of a Batch or Merge, without those at the indexes in passed. Any other
@@ -193,8 +205,8 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	b.relocateAll(t, result.Placed) // after add, because new replicas need their policies
 	if len(result.Nodes) > 0 {
 		// A node that is down may only be suspended, in which case its sockets stay open.
-		b.forwarders.disconnectDown(b.state.View())
-		b.relays.disconnectDown(b.state.View())
+		b.peers.forwarders.disconnectDown(b.state.View())
+		b.peers.relays.disconnectDown(b.state.View())
 	}
 	for _, d := range result.Redefined {
 		b.redefine(t, d)
@@ -207,7 +219,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	b.postponed.take(t)
 	b.release(t)
 	if changesAccess(result) {
-		b.permissionEpoch.Add(1)
+		b.access.epoch.Add(1)
 	}
 	b.notifyChange(result)
 	return todo
@@ -225,9 +237,9 @@ func changesAccess(r *meta.Result) bool {
 // proposer matched. REQUIRES definitions.
 func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *conn, todo *followUp) {
 	for _, name := range added.Vhosts {
-		b.mu.Lock()
-		b.vhosts[name] = newVhost(b, name)
-		b.mu.Unlock()
+		b.registry.mu.Lock()
+		b.registry.vhosts[name] = newVhost(b, name)
+		b.registry.mu.Unlock()
 	}
 	for _, x := range added.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
@@ -241,9 +253,9 @@ func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *co
 		if v := b.vhost(d.Vhost); v != nil {
 			f := v.policies.Load().named(by[objectKey{d.Vhost, d.Name, false}])
 			if q := v.addQueue(d, f, owner).here(); q != nil {
-				b.churn.queuesCreated.Add(1)
+				b.stats.churn.queuesCreated.Add(1)
 				q.mu.Lock()
-				b.changes.touch(q) // otherwise other nodes show it as idle since this node started
+				b.stats.changes.touch(q) // otherwise other nodes show it as idle since this node started
 				q.mu.Unlock()
 			}
 			if f.by == nil {
@@ -316,13 +328,13 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 		}
 	}
 	for _, name := range removed.Vhosts {
-		b.mu.Lock()
-		delete(b.vhosts, name)
-		b.mu.Unlock()
-		b.closeWhere(func(c *conn) bool { return c.entered != nil && c.entered.name == name }, "vhost '%s' is deleted", name)
+		b.registry.mu.Lock()
+		delete(b.registry.vhosts, name)
+		b.registry.mu.Unlock()
+		b.closeWhere(func(c *conn) bool { return c.login.entered != nil && c.login.entered.name == name }, "vhost '%s' is deleted", name)
 	}
 	for _, name := range removed.Users {
-		b.closeWhere(func(c *conn) bool { return c.enteredAs == name }, "user '%s' is deleted", name)
+		b.closeWhere(func(c *conn) bool { return c.login.enteredAs == name }, "user '%s' is deleted", name)
 	}
 }
 
@@ -339,9 +351,9 @@ func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 		return
 	}
 	if q := r.here(); q != nil {
-		v.b.churn.queuesDeleted.Add(1)
+		v.b.stats.churn.queuesDeleted.Add(1)
 		if q.exclusive != nil {
-			delete(q.exclusive.exclusives, q)
+			delete(q.exclusive.exclusive.queues, q)
 		}
 		q.markDeleted()
 		todo.queues = append(todo.queues, q)
@@ -363,15 +375,15 @@ func (v *vhost) removeExchange(x *meta.Exchange, todo *followUp) {
 	}
 }
 
-// closeWhere closes the connections for which f returns true. f is called with mu held.
+// closeWhere closes the connections for which f returns true. f is called with registry.mu held.
 func (b *Broker) closeWhere(f func(*conn) bool, text, name string) {
 	var conns []*conn
-	b.mu.Lock()
-	for c := range b.conns {
+	b.registry.mu.Lock()
+	for c := range b.registry.conns {
 		if f(c) {
 			conns = append(conns, c)
 		}
 	}
-	b.mu.Unlock()
+	b.registry.mu.Unlock()
 	forceClose(conns, text, name)
 }

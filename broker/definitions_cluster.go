@@ -88,7 +88,7 @@ func (a *raftAgreement) Apply(_ uint64, data []byte) any {
 	e, err := decodeEntry(data)
 	if err != nil {
 		// Skipping the entry would make this node's state diverge from the others'.
-		panic(fmt.Sprintf("the cluster has agreed on something that this release does not know: %v", err))
+		panic(fmt.Sprintf("the cluster committed a command that this release cannot decode: %v", err))
 	}
 	b := a.b
 	b.definitions.Lock()
@@ -143,14 +143,14 @@ func (a *raftAgreement) answer(e *raftEntry, todo followUp, err error) *proposal
 // are replayed only by the proposer.
 func (a *raftAgreement) finishInBackground(todo followUp) {
 	for _, v := range todo.policiesOf { // may be slow, so it has its own worker
-		a.b.policyWork.add(func(t *batch) {
+		a.b.workers.policies.add(func(t *batch) {
 			v.applyPolicies(t)
 			t.publishDeadLetters()
 		})
 	}
 	todo.bound, todo.policiesOf = nil, nil
 	if len(todo.queues)+len(todo.replicas)+len(todo.delayed)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
-		a.b.emptying.add(func(t *batch) {
+		a.b.workers.emptying.add(func(t *batch) {
 			a.b.finish(t, todo, nil)
 			t.publishDeadLetters()
 		})

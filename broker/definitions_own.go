@@ -84,7 +84,7 @@ func (b *Broker) loadLocalDefinitions(into *meta.State) error {
 	load := func(key string, value []byte) error {
 		switch {
 		case key == dataLossKey:
-			b.mayHaveLostData = true
+			b.peers.mayHaveLostData = true
 			return nil
 		case strings.HasPrefix(key, mirror.DefinitionPrefix):
 			return b.mirrors.loadNumber(key, value)

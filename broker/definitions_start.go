@@ -36,7 +36,7 @@ func (b *Broker) recover() error {
 	if only, err := b.isOnlyMember(); err != nil {
 		return err
 	} else if only {
-		b.log.Info("this node was in a cluster without others, and goes on without them")
+		b.log.Info("this node was the only member of its cluster and continues alone")
 		b.initial.Join = joinAlone
 		return b.join()
 	}
@@ -83,9 +83,9 @@ func (b *Broker) adopt() {
 // startVhost starts a virtual host with its exchanges, queues, bindings and stored messages.
 func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 	v := newVhost(b, name)
-	b.mu.Lock()
-	b.vhosts[name] = v
-	b.mu.Unlock()
+	b.registry.mu.Lock()
+	b.registry.vhosts[name] = v
+	b.registry.mu.Unlock()
 	v.placementsDue.Store(true) // the node may have just joined a cluster
 	view, ps := b.state.View(), v.policies.Load()
 	for x := range view.Exchanges(name) {
@@ -125,7 +125,7 @@ func (q *localQueue) restore(p *recoveryProgress) {
 	q.deliveredBefore = q.restoreCore(q.core, p)
 	q.inheritedBefore = q.core.NextSeq()
 	if q.core.Ready() > 0 {
-		q.b.changes.touch(q) // so that totals and samples include it before its first use
+		q.b.stats.changes.touch(q) // so that totals and samples include it before its first use
 	}
 }
 

@@ -12,12 +12,12 @@ import (
 // looked at anew, and a kind of queue that is not kept is refused.
 func TestBatch_CountsAsItsCommands(t *testing.T) {
 	b := open(t, Options{})
-	before := b.permissionEpoch.Load()
+	before := b.access.epoch.Load()
 	put(t, b, meta.Batch{Commands: []meta.Command{
 		meta.PutUser{User: meta.User{Name: "u"}},
 		meta.PutPermission{Permission: meta.Permission{User: "u", Vhost: "/"}},
 	}})
-	if b.permissionEpoch.Load() == before {
+	if b.access.epoch.Load() == before {
 		t.Error("what users might do before is still remembered")
 	}
 	stream := meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "s", Durable: true, Kind: "stream"}}
@@ -47,8 +47,8 @@ func (h *held) propose(p proposal) (followUp, error) {
 }
 
 func hold(b *Broker) *held {
-	h := &held{agreement: b.agreement, asked: make(chan struct{}), verdict: make(chan error)}
-	b.agreement = h
+	h := &held{agreement: b.definitions.agreement, asked: make(chan struct{}), verdict: make(chan error)}
+	b.definitions.agreement = h
 	return h
 }
 
@@ -107,7 +107,7 @@ func TestDeletionUnderWay(t *testing.T) {
 			if err := <-spoiled; (err == nil) != (refusal != nil) {
 				t.Errorf("%s: with the decision %v it got %v", row.name, refusal, err)
 			}
-			b.agreement = h.agreement
+			b.definitions.agreement = h.agreement
 		}
 	}
 }

@@ -279,13 +279,13 @@ func (b *Broker) fetchHistories(w historyRequest) (all []nodeHistory) {
 			r, err := b.fetchHistory(n, w)
 			if err != nil {
 				b.store.ReleaseAll(positions(r.messages))
-				if b.noHistoryFrom[n.Number].Swap(n.Process) != n.Process && b.ending.Err() == nil {
-					b.log.Warn("a node does not give its history of an exchange: new bindings get the messages of the others",
+				if b.peers.noHistoryFrom[n.Number].Swap(n.Process) != n.Process && b.life.ending.Err() == nil {
+					b.log.Warn("could not fetch an exchange's history from a node: new bindings get only the other nodes' messages",
 						slog.String("vhost", w.Vhost), slog.String("exchange", w.Exchange), slog.String("node", n.Name), slog.Any("error", err))
 				}
 				return
 			}
-			b.noHistoryFrom[n.Number].Store(0)
+			b.peers.noHistoryFrom[n.Number].Store(0)
 			mu.Lock()
 			defer mu.Unlock()
 			all = append(all, r)

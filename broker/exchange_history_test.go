@@ -38,7 +38,7 @@ func TestHistory_EndsWithTheBinding(t *testing.T) {
 	other.confirms(1)
 	other.publish(1, "old", "", persistent, "before")
 	answers(t, other, 1)
-	b.agreement = &busy{b.agreement, func() {
+	b.definitions.agreement = &busy{b.definitions.agreement, func() {
 		other.publish(1, "old", "", persistent, "behind")
 		answers(t, other, 2)
 	}}
@@ -158,7 +158,7 @@ func TestHistories_WithoutANode(t *testing.T) {
 			k.bye()
 			log.mu.Lock()
 			defer log.mu.Unlock()
-			if n := strings.Count(log.buf.String(), "does not give its history"); n != row.logged {
+			if n := strings.Count(log.buf.String(), "could not fetch an exchange's history"); n != row.logged {
 				t.Errorf("logged %d times, want %d: %s", n, row.logged, &log.buf)
 			}
 		})
@@ -174,7 +174,7 @@ func TestHistories_EndWithTheBinding(t *testing.T) {
 	other.confirms(1)
 	other.publish(1, "old", "", persistent, "before")
 	answers(t, other, 1)
-	nodes[0].agreement = &busy{nodes[0].agreement, func() {
+	nodes[0].definitions.agreement = &busy{nodes[0].definitions.agreement, func() {
 		other.publish(1, "old", "", persistent, "behind")
 		answers(t, other, 2)
 	}}

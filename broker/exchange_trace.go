@@ -76,7 +76,7 @@ func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, b
 		{Key: "vhost", Value: amqp.LongStr(ch.c.vhost.name)},
 		{Key: "connection", Value: amqp.LongStr(ch.c.name)},
 		{Key: "channel", Value: amqp.Int32(int32(ch.id))},
-		{Key: "user", Value: amqp.LongStr(ch.c.user.Name)}, behind,
+		{Key: "user", Value: amqp.LongStr(ch.c.login.user.Name)}, behind,
 	}
 	headers = slices.DeleteFunc(headers, func(f amqp.Field) bool { return f.Key == "" })
 	c := traced{ch.c.vhost, amqp.Cut(event+of, amqp.MaxShortString), headers, slices.Clone(m.body)}
@@ -145,7 +145,7 @@ func (x *tracing) publish(t *batch) {
 	x.copies, x.bytes, x.lost = nil, 0, 0
 	x.mu.Unlock()
 	if lost > 0 {
-		x.b.log.Warn("copies of traced messages were left out: they come faster than they are published", slog.Int("copies", lost))
+		x.b.log.Warn("dropped trace messages: they arrive faster than they can be published", slog.Int("copies", lost))
 	}
 	t.b.store.Throttle()
 	for i := range copies {

@@ -54,8 +54,8 @@ const (
 )
 
 var (
-	errNodeDown = errors.New("the queue's node is away")
-	errBadReply = errors.New("an answer that makes no sense")
+	errNodeDown = errors.New("the queue's node is down")
+	errBadReply = errors.New("invalid reply from another node")
 )
 
 // forwarder sends messages to one other node, and keeps them until they are acknowledged.
@@ -114,13 +114,13 @@ func (t *batch) forward(grouped bool) {
 		case m.ch == nil && !l.q.home().led:
 			m.refused, m.nodeDown = true, true // an internal message: its source keeps it and retries
 			continue
-		case m.ch != nil && m.ch.c.agent && !l.q.home().led:
-			m.refused, m.ch.c.missed = true, true
+		case m.ch != nil && m.ch.c.agent != nil && !l.q.home().led:
+			m.refused, m.ch.c.agent.missed = true, true
 			continue
 		case m.tag != 0:
 			a.c = m.ch.c
-			if a.c.agent {
-				a.c.sentTo = append(a.c.sentTo, l.q)
+			if a.c.agent != nil {
+				a.c.agent.sentTo = append(a.c.agent.sentTo, l.q)
 			}
 		}
 		l.by = t.forwarderFor(i)
@@ -139,7 +139,7 @@ func (t *batch) forwarderFor(i int) *forwarder {
 	if i > 0 && t.remote[i-1].by != nil && t.remote[i-1].q == t.remote[i].q {
 		return t.remote[i-1].by
 	}
-	return t.b.forwarders.of(t.remote[i].q, t.bypassHolds)
+	return t.b.peers.forwarders.of(t.remote[i].q, t.bypassHolds)
 }
 
 // take buffers the batch's messages for this forwarder's node. A message is sent once for all its
@@ -462,7 +462,7 @@ func (b *Broker) awaitAcks(a *remoteAcks, queues ...*queueRef) bool {
 			}
 		case <-late.C:
 			return false
-		case <-b.ending.Done():
+		case <-b.life.ending.Done():
 			return false
 		}
 	}

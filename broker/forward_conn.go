@@ -48,7 +48,7 @@ func (f *forwarder) run() {
 		if ended {
 			return
 		}
-		f.b.log.Warn("connection to another node is lost; what it has not answered is sent again",
+		f.b.log.Warn("lost the connection to another node: unacknowledged messages will be resent",
 			slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
 		time.Sleep(forwardPause)
 	}
@@ -80,7 +80,7 @@ func (f *forwarder) wait(err error) bool {
 	if f.downSince.IsZero() {
 		f.downSince = time.Now()
 		if f.mayReturn() {
-			f.b.log.Warn("another node cannot be reached: what is published to its queues waits",
+			f.b.log.Warn("another node is unreachable: publishes to its queues are buffered",
 				slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
 		}
 	}

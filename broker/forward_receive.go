@@ -19,7 +19,7 @@ import (
 )
 
 // errForwarded closes a connection that carries a malformed message.
-var errForwarded = errors.New("a forwarded message makes no sense")
+var errForwarded = errors.New("malformed forwarded message")
 
 // errMisrouted closes a connection that carries messages for a replicated queue that another node
 // leads. The sender then resends them to that node, flagged.
@@ -28,13 +28,13 @@ var errMisrouted = errors.New("the queue is led by another node")
 // serveForward enqueues the messages that another node forwards, and acknowledges each once its queues
 // have stored it.
 func (b *Broker) serveForward(peer cluster.Peer, conn net.Conn) {
-	if !b.incoming.add(conn) {
+	if !b.peers.incoming.add(conn) {
 		return
 	}
-	defer b.incoming.remove(conn)
+	defer b.peers.incoming.remove(conn)
 	in := &receiver{b: b, from: peer, out: newAckWriter(b, conn), t: newBatch(b)}
 	in.t.use = toForward
-	end := b.incoming.replace(serviceForward, peer, conn)
+	end := b.peers.incoming.replace(serviceForward, peer, conn)
 	serveRequests := make(chan struct{})
 	go func() { in.out.run(); close(serveRequests) }()
 	err := in.read(conn)
@@ -227,7 +227,7 @@ func (in *receiver) flush() {
 		t.publishToQueues()
 	}
 	t.receiver = nil
-	t.b.arrivals.reach(in.from, in.numbers[len(in.numbers)-1])
+	t.b.peers.arrivals.reach(in.from, in.numbers[len(in.numbers)-1])
 	a := in.pendingAck()
 	t.reportOutcomes()
 	t.reset()
@@ -426,7 +426,7 @@ func (s *ackWriter) await(a *pendingAck) bool {
 			}
 		}
 	}
-	return s.b.ending.Err() == nil // without an ack the sender keeps them for the next leader
+	return s.b.life.ending.Err() == nil // without an ack the sender keeps them for the next leader
 }
 
 // inTime waits up to postponeAfter for a queue's replicas and reports whether the wait is over. It
@@ -438,7 +438,7 @@ func (s *ackWriter) inTime(a *pendingAck, w queueWait) bool {
 		select {
 		case <-w.replicas.done:
 		case <-late.C:
-		case <-s.b.ending.Done():
+		case <-s.b.life.ending.Done():
 		}
 	}
 	return w.replicas.complete()

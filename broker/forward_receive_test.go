@@ -76,12 +76,12 @@ func TestForwarders_EndBehindWhatPublishes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.policyWork.add(func(t *batch) {
-		<-b.done
+	b.workers.policies.add(func(t *batch) {
+		<-b.life.done
 		for ended := false; !ended; time.Sleep(time.Millisecond) { // Stop waits for this
-			b.policyWork.mu.Lock()
-			ended = b.policyWork.ended
-			b.policyWork.mu.Unlock()
+			b.workers.policies.mu.Lock()
+			ended = b.workers.policies.ended
+			b.workers.policies.mu.Unlock()
 		}
 		t.addInternal(batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})
 		t.flush()

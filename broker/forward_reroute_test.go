@@ -80,7 +80,7 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 	k.bye()
 	r := nodes[0].vhost("/").queue("q")
 	r.place.Store(&place{node: "the one that led it", led: true})
-	nodes[0].forwarders.hold(r)
+	nodes[0].peers.forwarders.hold(r)
 	if f := r.forwarder.Load(); f == nil || f.node != "the one that led it" {
 		t.Error("messages for the new leader do not wait")
 	}

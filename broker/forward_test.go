@@ -52,7 +52,7 @@ func TestForward_NobodyWaitsForWhatWentElsewhere(t *testing.T) {
 	handOver(t, nodes[0], nodes[1], "q")
 	want[amqp.BasicAck](k, 1)
 	nodes[0].cluster.Handle(serviceForward, nodes[0].serveForward)
-	eventually(t, "the old leader is past the message", func() bool { return nodes[1].forwarders.to(nodes[0].id).isAcked(1) })
+	eventually(t, "the old leader is past the message", func() bool { return nodes[1].peers.forwarders.to(nodes[0].id).isAcked(1) })
 	k.bye()
 }
 
@@ -292,7 +292,7 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 	k.publish(1, "", "q", persistent, d.body)
 	k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
 	<-sent
-	nodes[0].endWaits() // as after forwardTimeout
+	nodes[0].life.endWaits() // as after forwardTimeout
 	if m := want[amqp.ChannelClose](k, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 		t.Errorf("%+v", m)
 	}
@@ -341,7 +341,7 @@ func TestCluster_ReplyToANodeThatStandsStill(t *testing.T) {
 	still.Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 	serves.confirms(1)
 	serves.publish(1, "", address, nil, "answer")
-	f := nodes[0].forwarders.to(nodes[1].id)
+	f := nodes[0].peers.forwarders.to(nodes[1].id)
 	connected := func(yes bool) func() bool {
 		return func() bool {
 			f.mu.Lock()

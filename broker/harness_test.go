@@ -47,9 +47,9 @@ func open(t testing.TB, o Options) *Broker {
 }
 
 func (b *Broker) isStopping() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.stopping
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return b.registry.stopping
 }
 
 // stop stops a broker; clients that do not answer are cut off.
@@ -398,12 +398,12 @@ func (k *client) bye() {
 // theOnly returns the server's side of the only connection.
 func (b *Broker) theOnly(t testing.TB) *conn {
 	t.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.conns) != 1 {
-		t.Fatalf("%d connections, want one", len(b.conns))
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	if len(b.registry.conns) != 1 {
+		t.Fatalf("%d connections, want one", len(b.registry.conns))
 	}
-	for c := range b.conns {
+	for c := range b.registry.conns {
 		return c
 	}
 	return nil

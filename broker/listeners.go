@@ -34,21 +34,21 @@ func listenerProtocol(l net.Listener, p protocol.Protocol) string {
 func (b *Broker) Announce(protocol string, a net.Addr) {
 	l := Listener{Protocol: protocol}
 	l.Host, l.Port = hostPort(a)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.announced = append(b.announced, l)
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	b.registry.announced = append(b.registry.announced, l)
 }
 
 // Listeners lists the node's listeners, sorted by protocol and port.
 func (b *Broker) Listeners() []Listener {
-	b.mu.Lock()
-	list := slices.Clone(b.announced)
-	for l, name := range b.listeners {
+	b.registry.mu.Lock()
+	list := slices.Clone(b.registry.announced)
+	for l, name := range b.registry.listeners {
 		v := Listener{Protocol: name}
 		v.Host, v.Port = hostPort(l.Addr())
 		list = append(list, v)
 	}
-	b.mu.Unlock()
+	b.registry.mu.Unlock()
 	slices.SortFunc(list, func(x, y Listener) int {
 		if c := strings.Compare(x.Protocol, y.Protocol); c != 0 {
 			return c
@@ -61,9 +61,9 @@ func (b *Broker) Listeners() []Listener {
 // Withdraw removes an address that Announce added.
 func (b *Broker) Withdraw(a net.Addr) {
 	host, port := hostPort(a)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.announced = slices.DeleteFunc(b.announced, func(l Listener) bool { return l.Host == host && l.Port == port })
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	b.registry.announced = slices.DeleteFunc(b.registry.announced, func(l Listener) bool { return l.Host == host && l.Port == port })
 }
 
 // Serve is ServeProtocol for AMQP 0-9-1.
@@ -72,13 +72,13 @@ func (b *Broker) Serve(l net.Listener) error { return b.ServeProtocol(l, amqp091
 // ServeProtocol accepts clients of protocol p until the listener is closed, by Stop or by its owner.
 // It returns nil after Stop.
 func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
-	b.mu.Lock()
-	if b.stopping {
-		b.mu.Unlock()
+	b.registry.mu.Lock()
+	if b.registry.stopping {
+		b.registry.mu.Unlock()
 		return l.Close()
 	}
-	b.listeners[l] = listenerProtocol(l, p)
-	b.mu.Unlock()
+	b.registry.listeners[l] = listenerProtocol(l, p)
+	b.registry.mu.Unlock()
 	for {
 		b.awaitRoom()
 		nc, err := l.Accept()
@@ -86,9 +86,9 @@ func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
 			b.start(nc, p)
 			continue
 		}
-		b.mu.Lock()
-		stopping := b.stopping
-		b.mu.Unlock()
+		b.registry.mu.Lock()
+		stopping := b.registry.stopping
+		b.registry.mu.Unlock()
 		if stopping || errors.Is(err, net.ErrClosed) {
 			return nil
 		}
@@ -102,14 +102,14 @@ func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
 func (b *Broker) awaitRoom() {
 	for told := false; ; told = true {
 		most := maxSockets(descriptorLimit())
-		b.mu.Lock()
-		full := !b.stopping && most > 0 && len(b.conns) >= most
-		b.mu.Unlock()
+		b.registry.mu.Lock()
+		full := !b.registry.stopping && most > 0 && len(b.registry.conns) >= most
+		b.registry.mu.Unlock()
 		if !full {
 			return
 		}
 		if !told {
-			b.log.Warn("connections wait until others end", slog.Int("connections", most))
+			b.log.Warn("file descriptor limit reached: new connections wait until others close", slog.Int("connections", most))
 		}
 		time.Sleep(acceptPause)
 	}
@@ -120,20 +120,20 @@ const acceptPause = 100 * time.Millisecond
 
 // start lists a new connection and starts its reader.
 func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.stopping {
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	if b.registry.stopping {
 		_ = nc.Close()
 		return
 	}
 	c := newConn(b, nc, p)
-	b.conns[c] = struct{}{}
-	b.readers.Go(c.serve)
+	b.registry.conns[c] = struct{}{}
+	b.life.readers.Go(c.serve)
 }
 
 // forget removes a closed connection from the list.
 func (b *Broker) forget(c *conn) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.conns, c)
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	delete(b.registry.conns, c)
 }

@@ -146,15 +146,15 @@ func (m *mirrors) Unreadable(id, seq uint64, pos store.Pos, err error) (message 
 
 // serve replicates the queues that this node leads to one follower node.
 func (m *mirrors) serve(peer cluster.Peer, conn net.Conn) {
-	if !m.b.incoming.add(conn) {
+	if !m.b.peers.incoming.add(conn) {
 		return
 	}
-	defer m.b.incoming.remove(conn)
+	defer m.b.peers.incoming.remove(conn)
 	n, ok := m.b.state.View().Node(peer.ID)
 	if !ok {
 		return
 	}
-	defer m.b.incoming.replace(serviceMirror, peer, conn)()
+	defer m.b.peers.incoming.replace(serviceMirror, peer, conn)()
 	s := link.NewSender(n.Number, peer.Process, conn, m.b.store, m)
 	m.senders[n.Number].Store(s)
 	err := s.Run()
@@ -173,7 +173,7 @@ func (m *mirrors) flush() {
 
 func (m *mirrors) logEnd(node string, err error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-		m.b.log.Warn("connection for copies of queues ended", slog.String("node", node), slog.Any("error", err))
+		m.b.log.Warn("replication link closed", slog.String("node", node), slog.Any("error", err))
 	}
 }
 

@@ -138,7 +138,7 @@ func (l *leaderNode) run() {
 }
 
 func (l *leaderNode) dial() (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.m.b.ending, 3*time.Second)
+	ctx, cancel := context.WithTimeout(l.m.b.life.ending, 3*time.Second)
 	defer cancel()
 	return l.m.b.cluster.Dial(ctx, l.id, serviceMirror)
 }

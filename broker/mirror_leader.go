@@ -191,7 +191,7 @@ func (q *localQueue) awaitHorizon(t *batch) {
 	select {
 	case <-w.acks.done:
 	case <-late.C:
-	case <-q.b.ending.Done():
+	case <-q.b.life.ending.Done():
 	}
 }
 
@@ -215,7 +215,7 @@ func (q *localQueue) announceDeparture(t *batch, last uint64) (known bool) {
 // getHeld takes a message for basic.get when the ready messages are beyond the delivery horizon that
 // the replicas know. REQUIRES q.mu, which it releases while it waits.
 func (q *localQueue) getHeld(t *batch, noAck bool) (d queue.Delivery, ok bool) {
-	for q.leader != nil && q.core.Held() && q.b.ending.Err() == nil {
+	for q.leader != nil && q.core.Held() && q.b.life.ending.Err() == nil {
 		q.leader.Get(t.now, &t.leaderFx)
 		t.perform(q)
 		q.awaitHorizon(t)

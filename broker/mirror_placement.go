@@ -43,17 +43,17 @@ func (b *Broker) relocateAll(t *batch, placed []*meta.Placement) {
 		return
 	}
 	refs := make([]*queueRef, 0, len(placed))
-	b.forwarders.move()
+	b.peers.forwarders.move()
 	for _, p := range placed {
 		if r := b.queueByID(p.Queue); r != nil {
-			b.forwarders.hold(r)
+			b.peers.forwarders.hold(r)
 			refs = append(refs, r)
 		}
 	}
 	for _, r := range refs {
 		b.relocate(t, r)
 	}
-	b.forwarders.moved()
+	b.peers.forwarders.moved()
 }
 
 // relocate makes this node the leader or a follower of a queue, as its placement says. REQUIRES
@@ -186,7 +186,7 @@ func (q *localQueue) depose(t *batch) {
 	t.released = append(t.released, t.fx.Release...)
 	t.fx.Reset()
 	q.reportLocked()
-	q.b.changes.forget(q)
+	q.b.stats.changes.forget(q)
 	q.b.timers.cancel(&q.timer)
 	q.b.mirrors.timers.cancel(&q.leaderTimer)
 	q.local.Store(nil)
@@ -275,13 +275,13 @@ func (v *vhost) placeQueues() {
 		})
 		for _, c := range commands {
 			c.Policies = ps.sum
-			_, err := v.b.agreement.propose(proposal{who: nodeActor, command: c})
+			_, err := v.b.definitions.agreement.propose(proposal{who: nodeActor, command: c})
 			switch {
 			case err == nil:
 				continue
 			case errors.Is(err, meta.ErrChanged): // the policies changed again, so start over
 			case !errors.Is(err, meta.ErrNotFound): // ErrNotFound means that the virtual host was deleted
-				v.b.log.Warn("copies of queues do not follow the policies yet", slog.String("vhost", v.name), slog.Any("error", err))
+				v.b.log.Warn("replica placements do not match the policies yet", slog.String("vhost", v.name), slog.Any("error", err))
 				v.placementsDue.Store(true)
 				return
 			}

@@ -142,20 +142,20 @@ func reached(count, limit int) bool { return limit > 0 && count >= limit }
 
 // AtConnectionCap reports whether Caps.Connections would refuse another client.
 func (b *Broker) AtConnectionCap() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	return b.connectionCap() != nil
 }
 
-// connectionCap returns the error for one connection too many, or nil. REQUIRES mu.
+// connectionCap returns the error for one connection too many, or nil. REQUIRES registry.mu.
 func (b *Broker) connectionCap() *amqp.Error {
 	limit := b.options.Load().Caps.Connections
-	if !reached(len(b.conns), limit) {
+	if !reached(len(b.registry.conns), limit) {
 		return nil
 	}
 	clients := 0
-	for c := range b.conns {
-		if c.entered != nil && !c.relayed {
+	for c := range b.registry.conns {
+		if c.login.entered != nil && !c.origin.relayed {
 			clients++
 		}
 	}
@@ -165,14 +165,14 @@ func (b *Broker) connectionCap() *amqp.Error {
 	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit (%d) is reached", limit)
 }
 
-// channelCap returns the error for one channel too many, or nil. REQUIRES mu.
+// channelCap returns the error for one channel too many, or nil. REQUIRES registry.mu.
 func (b *Broker) channelCap() *amqp.Error {
 	limit := b.options.Load().Caps.Channels
 	if limit == 0 {
 		return nil
 	}
 	channels := 0
-	for _, n := range b.channelsOf {
+	for _, n := range b.registry.channelsOf {
 		channels += n
 	}
 	if !reached(channels, limit) {
@@ -185,7 +185,7 @@ func (b *Broker) channelCap() *amqp.Error {
 // channel the client's own node has done the check.
 func (ch *channel) consumerCap() *amqp.Error {
 	limit := ch.c.b.options.Load().Caps.ConsumersPerChannel
-	if ch.c.relayed || !reached(len(ch.consumers)+len(ch.remote)+len(ch.stranded), limit) {
+	if ch.c.origin.relayed || !reached(len(ch.consumers)+len(ch.remote)+len(ch.stranded), limit) {
 		return nil
 	}
 	return amqp.NotAllowed(amqp.MethodBasicConsume, "reached maximum (%d) of consumers per channel", limit)

@@ -38,7 +38,7 @@ func (c *conn) Login(mechanism string, response []byte) error {
 	if err != nil {
 		return err
 	}
-	c.user, c.mechanism = user, mechanism
+	c.login.user, c.login.mechanism = user, mechanism
 	c.log = c.log.With(slog.String("user", user.Name))
 	return nil
 }
@@ -46,7 +46,7 @@ func (c *conn) Login(mechanism string, response []byte) error {
 func (c *conn) Heartbeat(interval time.Duration) { c.beat.start(c, interval) }
 
 func (c *conn) Open(vhost string, client protocol.Client) error {
-	if c.state != opening || c.mechanism == "" {
+	if c.state != opening || c.login.mechanism == "" {
 		return c.clientError(errors.New("the codec opens a connection twice, or before the login"))
 	}
 	v, e := c.b.enter(c, vhost)
@@ -73,7 +73,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	ch := newChannel(c, number)
 	c.channels[number] = ch
 	c.out.mu.Lock()
-	c.open = append(c.open, ch)
+	c.lists.channels = append(c.lists.channels, ch)
 	c.out.mu.Unlock()
 	return ch, nil
 }
@@ -103,7 +103,7 @@ func (c *conn) Close(last protocol.Method, linger time.Duration) {
 	if last != nil {
 		c.Send(0, last)
 		c.out.flush()
-		c.deadline.Stop()
+		c.life.deadline.Stop()
 	}
 	c.state = closing
 	c.readUntil(linger)
@@ -120,7 +120,7 @@ func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
 	if err := ch.publish(p, header, body); err != nil {
 		return ch.c.clientError(err)
 	}
-	if ch.c.replyBytes >= outputHigh { // returned messages are piling up
+	if ch.c.flow.replyBytes >= outputHigh { // returned messages are piling up
 		return ch.c.limitReplies()
 	}
 	return nil
@@ -186,7 +186,7 @@ func (c *conn) clientError(err error) error {
 		return err
 	case errors.As(err, &e):
 	case commitFailure(err) != nil:
-		c.log.Warn("the cluster did not decide in time", slog.Any("error", err))
+		c.log.Warn("the cluster did not commit a change in time", slog.Any("error", err))
 		e = amqp.InternalError()
 		e.Text = commitFailure(err).Error()
 	default:

@@ -382,7 +382,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	q.dropDeadLetters(t)
 	q.dropRepairs()
 	q.reportLocked()
-	q.b.changes.forget(q)
+	q.b.stats.changes.forget(q)
 	q.gone = true
 	q.b.timers.cancel(&q.timer)
 	return ready, consumers
@@ -411,8 +411,8 @@ func (q *localQueue) configure(t *batch) {
 // negative. REQUIRES mu.
 func (q *localQueue) park(n int, size int64) {
 	q.core.Park(n, size)
-	q.b.deadLettersWaiting.Add(int64(n))
-	q.b.changes.touch(q)
+	q.b.stats.deadLettersWaiting.Add(int64(n))
+	q.b.stats.changes.touch(q)
 }
 
 // extent returns the next sequence number and the current number of messages.

@@ -27,7 +27,7 @@ import (
 // counted as damaged.
 func (b *Broker) unreadable(err error, where ...slog.Attr) (lost bool) {
 	if lost = store.Lost(err); lost {
-		b.damaged.Add(1)
+		b.stats.damaged.Add(1)
 	}
 	b.log.LogAttrs(context.Background(), slog.LevelError, "message cannot be read",
 		append(where, slog.Bool("lost", lost), slog.Any("error", err))...)
@@ -40,7 +40,7 @@ func (q *localQueue) unreadable(d *queue.Delivery, taken bool, err error) (lost 
 	lost = q.b.unreadable(err, slog.String("vhost", q.vhost.name), slog.String("queue", q.name),
 		slog.Uint64("seq", d.Seq), slog.Any("position", d.Pos))
 	if taken && !lost {
-		q.b.damaged.Add(1)
+		q.b.stats.damaged.Add(1)
 	}
 	return lost || taken
 }
@@ -70,7 +70,7 @@ func (q *localQueue) readForGet(t *batch, d *queue.Delivery, noAck bool) (payloa
 }
 
 // DamagedMessages returns the number of unreadable messages that were dropped since the node started.
-func (b *Broker) DamagedMessages() uint64 { return b.damaged.Load() }
+func (b *Broker) DamagedMessages() uint64 { return b.stats.damaged.Load() }
 
 // A message that is damaged on this node's disk is fetched from a replica and written back:
 //
@@ -99,7 +99,7 @@ type messageRequest struct{ Queue, Seq uint64 }
 
 // errRepairUnavailable is wrapped if an intact copy of a message may exist on a node that does not
 // reply.
-var errRepairUnavailable = errors.New("damaged here, and a node that may have it is away")
+var errRepairUnavailable = errors.New("damaged on this node, and a node with a replica is down")
 
 // read reads a message, and falls back to a replica if it is damaged. The caller holds a reference to
 // pos.
@@ -147,7 +147,7 @@ func (r *queueRef) fetch(seq uint64, err error) ([]byte, error) {
 			err = fmt.Errorf("%w: %s: %w", errRepairUnavailable, n.Name, err1)
 		}
 		if len(message) > 0 {
-			b.log.Warn("a message was damaged, and is mended from another node", slog.String("vhost", r.vhost.name),
+			b.log.Warn("repairing a damaged message from a replica", slog.String("vhost", r.vhost.name),
 				slog.String("queue", r.name), slog.Uint64("seq", seq), slog.String("node", n.Name))
 			return message, nil
 		}
@@ -225,7 +225,7 @@ func (m *mirrors) scanReplicas(ids []uint64) {
 			from, more = m.scanSome(id, from, reader)
 			select {
 			case <-time.After(scanIdleFactor * time.Since(began)):
-			case <-m.b.done:
+			case <-m.b.life.done:
 				return
 			}
 		}
@@ -322,7 +322,7 @@ func (m *repair) retry(*batch) {
 
 // run fetches the open messages one by one.
 func (m *repair) run(t *batch) {
-	for m.q.b.ending.Err() == nil {
+	for m.q.b.life.ending.Err() == nil {
 		d, ok := m.next()
 		if !ok {
 			return
@@ -448,7 +448,7 @@ func setAside(dataDir string) (found SetAside) {
 // logSetAside warns at start if there are such files.
 func (b *Broker) logSetAside() {
 	if found := setAside(b.initial.DataDir); found.Files > 0 {
-		b.log.Warn("damaged files were set aside and take space: remove them when you do not need them for a repair any more",
+		b.log.Warn("damaged files were set aside and take disk space: delete them once you have checked that no data is missing",
 			slog.Int("files", found.Files), slog.Int64("octets", found.Octets), slog.String("dir", b.initial.DataDir))
 	}
 }

@@ -73,7 +73,7 @@ func (q *localQueue) check(c condition, now int64) error {
 // cluster without a majority may never decide. The caller must hold no other lock.
 func (q *localQueue) lockFor(u use) {
 	q.mu.Lock()
-	for q.barrier != nil && q.barrier.forbids&u != 0 && q.b.ending.Err() == nil {
+	for q.barrier != nil && q.barrier.forbids&u != 0 && q.b.life.ending.Err() == nil {
 		seal := q.barrier
 		q.mu.Unlock()
 		seal.wait(q.b)
@@ -85,7 +85,7 @@ func (q *localQueue) lockFor(u use) {
 func (s *barrier) wait(b *Broker) {
 	select {
 	case <-s.decided:
-	case <-b.ending.Done():
+	case <-b.life.ending.Done():
 	}
 }
 
@@ -213,7 +213,7 @@ func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
 	for some := range slices.Chunk(queues, commandsPerProposal) {
 		todo, stay, err := b.proposeDeleteAll(some, t, c)
 		if err != nil {
-			again := &timer{run: func(*batch) { b.deletions.add(func(t *batch) { b.deleteAll(stay, t, c) }) }}
+			again := &timer{run: func(*batch) { b.workers.deletions.add(func(t *batch) { b.deleteAll(stay, t, c) }) }}
 			b.timers.set(again, t.now+deleteRetry)
 			continue
 		}
@@ -240,7 +240,7 @@ func (e *expired) add(b *Broker, queues []*localQueue) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.list) == 0 {
-		b.deletions.add(b.deleteExpired)
+		b.workers.deletions.add(b.deleteExpired)
 	}
 	e.list = append(e.list, queues...)
 }
@@ -278,8 +278,8 @@ func (q *localQueue) revive(now int64) {
 // deleteExclusives deletes the exclusive queues of a closing connection.
 func (b *Broker) deleteExclusives(c *conn, t *batch) {
 	b.definitions.Lock()
-	queues := slices.Collect(maps.Keys(c.exclusives))
-	c.exclusives, c.exclusivesDeleted = nil, true
+	queues := slices.Collect(maps.Keys(c.exclusive.queues))
+	c.exclusive.queues, c.exclusive.deleted = nil, true
 	b.definitions.Unlock()
 	b.deleteAll(queues, t, condition{})
 }
@@ -288,12 +288,12 @@ func (b *Broker) deleteExclusives(c *conn, t *batch) {
 // example because its declare timed out, the queue is deleted. REQUIRES definitions.
 func (b *Broker) registerExclusive(q *localQueue) {
 	switch d, c := q.def.Load(), q.exclusive; {
-	case c != nil && !c.exclusivesDeleted:
-		if c.exclusives == nil {
-			c.exclusives = make(map[*localQueue]struct{})
+	case c != nil && !c.exclusive.deleted:
+		if c.exclusive.queues == nil {
+			c.exclusive.queues = make(map[*localQueue]struct{})
 		}
-		c.exclusives[q] = struct{}{}
+		c.exclusive.queues[q] = struct{}{}
 	case d.Exclusive && d.Home == b.id:
-		b.deletions.add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{}) })
+		b.workers.deletions.add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{}) })
 	}
 }

@@ -77,7 +77,7 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 	b := open(t, Options{})
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
 	h := hold(b)
-	defer func() { b.agreement = h.agreement }()
+	defer func() { b.definitions.agreement = h.agreement }()
 	w := b.acquire()
 	w.now += 61_000
 	q.tick(w)

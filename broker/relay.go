@@ -49,7 +49,7 @@ type relay struct {
 
 // connectRelay opens the client's relay to a node.
 func (c *conn) connectRelay(node string) (*relay, error) {
-	ctx, cancel := context.WithTimeout(c.b.relays.whileUp(c.b, node), relayTimeout)
+	ctx, cancel := context.WithTimeout(c.b.peers.relays.whileUp(c.b, node), relayTimeout)
 	defer cancel()
 	nc, err := c.b.cluster.Dial(ctx, node, serviceRelay)
 	if err != nil {
@@ -62,11 +62,11 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	r.out.raw = rawOf(nc)
 	r.out.append(methodRoom, c.appendIntroduction)
 	r.out.flush()
-	if c.relays == nil {
-		c.relays = make(map[string]*relay)
+	if c.remote.relays == nil {
+		c.remote.relays = make(map[string]*relay)
 	}
-	c.relays[node] = r
-	c.b.relays.add(r)
+	c.remote.relays[node] = r
+	c.b.peers.relays.add(r)
 	go r.read()
 	return r, nil
 }
@@ -91,13 +91,13 @@ func (r *relay) read() {
 	c := r.c
 	_ = r.nc.Close()
 	r.out.close()
-	c.b.relays.remove(r)
+	c.b.peers.relays.remove(r)
 	c.out.mu.Lock()
 	ended := r.ended
 	c.out.mu.Unlock()
 	close(r.gone)
 	if !ended {
-		c.log.Warn("the connection to the node of a client's queues is lost",
+		c.log.Warn("lost the relay to the node of a client's queues",
 			slog.String("node", c.b.nodeName(r.node)), slog.Any("error", err))
 		c.post(r.failOver)
 	}
@@ -115,7 +115,7 @@ func (r *relay) serve() error {
 		if drained := r.c.out.drained(); drained != nil {
 			select {
 			case <-drained:
-			case <-r.c.gone:
+			case <-r.c.life.gone:
 			}
 		}
 		from.consume(used, need)
@@ -217,8 +217,8 @@ func (r *relay) failOver() {
 			}
 		}
 	}
-	if r.c.relays[r.node] == r {
-		delete(r.c.relays, r.node)
+	if r.c.remote.relays[r.node] == r {
+		delete(r.c.remote.relays, r.node)
 	}
 }
 
@@ -229,12 +229,12 @@ const relayCloseTimeout = 3 * time.Second
 // waits for those nodes, because a client may check on any node right after close-ok that its
 // consumers are gone and their messages requeued.
 func (c *conn) endRelays(chs []*channel) {
-	if len(c.relays) == 0 {
+	if len(c.remote.relays) == 0 {
 		return
 	}
-	all := c.ending.Load()
+	all := c.life.ending.Load()
 	ends := make(map[*relay]<-chan struct{}) // only the last close-ok on each relay matters
-	for _, r := range c.relays {
+	for _, r := range c.remote.relays {
 		if all {
 			r.end()
 			ends[r] = r.gone
@@ -247,7 +247,7 @@ func (c *conn) endRelays(chs []*channel) {
 		}
 	}
 	if all {
-		c.relays = nil
+		c.remote.relays = nil
 	}
 	late := time.NewTimer(relayCloseTimeout)
 	defer late.Stop()
@@ -255,7 +255,7 @@ func (c *conn) endRelays(chs []*channel) {
 		select {
 		case <-done:
 		case <-r.gone:
-		case <-c.gone:
+		case <-c.life.gone:
 		case <-late.C:
 			return
 		}
@@ -369,7 +369,7 @@ func (s *relays) whileUp(b *Broker, node string) context.Context {
 	if known {
 		return p
 	}
-	p.Context, p.end = context.WithCancel(b.ending)
+	p.Context, p.end = context.WithCancel(b.life.ending)
 	if !isUp(b.state.View(), node) {
 		p.end()
 		return p
@@ -430,7 +430,7 @@ func (s *relays) disconnectDown(view *meta.View) {
 // node that is cut off cannot learn which nodes are down, and TCP takes a long time to notice.
 func (s *relays) disconnectUnreachable(b *Broker) {
 	for _, node := range s.nodes() {
-		ctx, cancel := context.WithTimeout(b.ending, probeTimeout)
+		ctx, cancel := context.WithTimeout(b.life.ending, probeTimeout)
 		nc, err := b.cluster.Dial(ctx, node, serviceReplicaEnds)
 		cancel()
 		if err != nil {

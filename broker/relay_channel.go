@@ -60,14 +60,14 @@ type relayReply struct {
 func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error) {
 	c := ch.c
 	at := q.home()
-	r := c.relays[at.node]
+	r := c.remote.relays[at.node]
 	if r == nil || r.lost() {
 		err := errNodeDown // do not dial a node that is known to be down
 		if at.led {
 			r, err = c.connectRelay(at.node)
 		}
 		if err != nil {
-			c.log.Warn("the node of a queue cannot be reached", slog.String("queue", q.name),
+			c.log.Warn("a queue's node is unreachable", slog.String("queue", q.name),
 				slog.String("node", c.b.nodeName(at.node)), slog.Any("error", err))
 			return nil, amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible", c.b.nodeName(at.node), q.resource())
 		}
@@ -102,7 +102,7 @@ func (r *relay) channel(ch *channel) *relayChannel {
 // relayChannels iterates over ch's relay channels.
 func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 	return func(yield func(*relayChannel) bool) {
-		for _, r := range ch.c.relays {
+		for _, r := range ch.c.remote.relays {
 			if rc := r.channel(ch); rc != nil && !yield(rc) {
 				return
 			}
@@ -150,13 +150,13 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 		default:
 			return relayReply{}, errRelayLost
 		}
-	case <-rc.ch.c.gone:
+	case <-rc.ch.c.life.gone:
 		return relayReply{}, protocol.ErrHangUp
 	}
 }
 
 // errRelayLost is the error of a call whose node went down before it replied.
-var errRelayLost = amqp.NotFound(0, "the node of a queue went away")
+var errRelayLost = amqp.NotFound(0, "the queue's node went down")
 
 // retryOnNodeLoss wraps a handler so that it runs again if the queue's node goes down during the call.
 // By then another node leads the queue, or the handler fails because none does.

@@ -35,12 +35,12 @@ const relayFrameMax = policy.MaxMessage + 1<<20
 func (c *conn) appendIntroduction(b []byte) []byte {
 	s := c.session.Load()
 	t := amqp.Table{
-		{Key: introUser, Value: amqp.LongStr(c.user.Name)},
+		{Key: introUser, Value: amqp.LongStr(c.login.user.Name)},
 		{Key: introVhost, Value: amqp.LongStr(c.vhost.name)},
 		{Key: introName, Value: amqp.LongStr(c.name)},
 		{Key: introFrameMax, Value: amqp.Long(relayFrameMax)},
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
-		{Key: introOperator, Value: amqp.Bool(c.operator)},
+		{Key: introOperator, Value: amqp.Bool(c.login.operator)},
 	}
 	if s != nil {
 		t = append(t, amqp.Field{Key: introPeerHost, Value: amqp.LongStr(s.id.PeerHost)}, amqp.Field{Key: introPeerPort, Value: amqp.Long(int64(s.id.PeerPort))})
@@ -53,17 +53,17 @@ func (c *conn) appendIntroduction(b []byte) []byte {
 // serveRelay serves a client of another node on this node's queues.
 func (b *Broker) serveRelay(peer cluster.Peer, nc net.Conn) {
 	c := newConn(b, nc, amqp091.Protocol()) // decodeIntroduction replaces the codec
-	c.relayed, c.peer, c.node = true, peer, b.nodeName(peer.ID)
+	c.origin.relayed, c.origin.peer, c.origin.node = true, peer, b.nodeName(peer.ID)
 	c.out.writeTimeout = 0 // the client's node applies the timeout, and stops reading while the client is slow
-	b.mu.Lock()
-	if b.stopping {
-		b.mu.Unlock()
+	b.registry.mu.Lock()
+	if b.registry.stopping {
+		b.registry.mu.Unlock()
 		return
 	}
-	b.conns[c] = struct{}{}
-	b.readers.Add(1)
-	b.mu.Unlock()
-	defer b.readers.Done()
+	b.registry.conns[c] = struct{}{}
+	b.life.readers.Add(1)
+	b.registry.mu.Unlock()
+	defer b.life.readers.Done()
 	c.serve()
 }
 
@@ -96,18 +96,18 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 		return false
 	}
 	operates, _ := t.Get(introOperator)
-	if c.operator, _ = operates.Bool(); c.operator {
-		c.user.Name = text(introUser)
+	if c.login.operator, _ = operates.Bool(); c.login.operator {
+		c.login.user.Name = text(introUser)
 	} else {
-		c.user, _ = directory{c.b.state}.User(text(introUser))
+		c.login.user, _ = directory{c.b.state}.User(text(introUser))
 	}
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
 	c.caps = capabilities{cancelNotify: true}
 	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), c.awaitForwarded)
-	c.run(v, Actor{User: c.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.operator})
+	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
 	c.session.Store(&session{
 		in: v, id: ConnectionID{Name: c.name, PeerHost: text(introPeerHost), PeerPort: int(number(introPeerPort))},
-		vhost: v.name, user: c.user.Name,
+		vhost: v.name, user: c.login.user.Name,
 	})
 	return true
 }
@@ -185,16 +185,16 @@ func (s *arrivals) await(from cluster.Peer, number uint64, gone <-chan struct{})
 
 // noteForwarded records the connection's latest forwarded message to a node.
 func (c *conn) noteForwarded(node string, number uint64) {
-	if c.lastForwarded == nil {
-		c.lastForwarded = make(map[string]uint64)
+	if c.remote.lastForwarded == nil {
+		c.remote.lastForwarded = make(map[string]uint64)
 	}
-	c.lastForwarded[node] = number
+	c.remote.lastForwarded[node] = number
 }
 
 // orderAfterPublishes makes the next request on the relay wait for the client's earlier publishes.
 func (r *relay) orderAfterPublishes() {
-	number := r.c.lastForwarded[r.node]
-	if number <= r.behind || r.c.b.forwarders.to(r.node).isAcked(number) {
+	number := r.c.remote.lastForwarded[r.node]
+	if number <= r.behind || r.c.b.peers.forwarders.to(r.node).isAcked(number) {
 		return
 	}
 	r.behind = number
@@ -216,6 +216,6 @@ func (c *conn) awaitForwarded(payload []byte) error {
 	if len(payload) != 8 {
 		return protocol.ErrHangUp
 	}
-	c.b.arrivals.await(c.peer, binary.BigEndian.Uint64(payload), c.gone)
+	c.b.peers.arrivals.await(c.origin.peer, binary.BigEndian.Uint64(payload), c.life.gone)
 	return nil
 }

@@ -41,9 +41,9 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 		k.send(1, &amqp.BasicAck{DeliveryTag: k.deliver(1).DeliveryTag})
 	}
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
-	nodes[1].relays.mu.Lock()
-	defer nodes[1].relays.mu.Unlock()
-	for r := range nodes[1].relays.to[nodes[0].id] {
+	nodes[1].peers.relays.mu.Lock()
+	defer nodes[1].peers.relays.mu.Unlock()
+	for r := range nodes[1].peers.relays.to[nodes[0].id] {
 		r.c.out.mu.Lock()
 		defer r.c.out.mu.Unlock()
 		if rc := r.channels[1]; rc.settled != 200 || len(rc.early) != 0 {

@@ -101,7 +101,7 @@ func TestAnyOctetsCountAsHeartbeat(t *testing.T) {
 		synctest.Wait()
 		c := b.theOnly(t)
 		select {
-		case <-c.gone:
+		case <-c.life.gone:
 			t.Error("dropped")
 		default:
 		}

@@ -55,7 +55,7 @@ func (v *vhost) applyTracing() {
 // generation returns a number that changes whenever a cached route or permission may be stale. It is a
 // sum of counters that only grow.
 func (v *vhost) generation() uint64 {
-	return v.router.Generation() + v.epoch.Load() + v.b.permissionEpoch.Load()
+	return v.router.Generation() + v.epoch.Load() + v.b.access.epoch.Load()
 }
 
 // queue returns the queue with the given name, or nil.

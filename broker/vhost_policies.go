@@ -99,7 +99,7 @@ func exchangeOf(d *meta.Exchange, f *matchedPolicies) exchange.Exchange {
 func (v *vhost) compilePolicies() {
 	ps := v.policies.Load().recompile(v.b.state.View(), v.name)
 	if idle := ps.ordinary.Idle() + ps.operator.Idle(); idle > 0 {
-		v.b.log.Warn("the patterns of all policies are too large together: some are without effect",
+		v.b.log.Warn("the policy patterns exceed their total size limit: some policies have no effect",
 			slog.String("vhost", v.name), slog.Int("policies", idle))
 	}
 	v.policies.Store(ps)
@@ -295,7 +295,7 @@ func kindOf(arguments amqp.Table) policy.Kind {
 func (b *Broker) logIgnoredPatterns() {
 	tell := func(object string, patterns ...string) {
 		if err := auth.CheckPatterns(patterns...); err != nil {
-			b.log.Warn("kept, without effect", slog.String("object", object), slog.Any("why", err))
+			b.log.Warn("ignoring a stored pattern that exceeds the size limit", slog.String("object", object), slog.Any("why", err))
 		}
 	}
 	view := b.state.View()

@@ -61,7 +61,7 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 			return
 		}
 		// Who holds a lock waits here for itself.
-		for _, lock := range []*sync.Mutex{&w.turn, &nodes[0].definitions, &nodes[1].definitions, &nodes[2].definitions} {
+		for _, lock := range []*sync.Mutex{&w.turn, &nodes[0].definitions.Mutex, &nodes[1].definitions.Mutex, &nodes[2].definitions.Mutex} {
 			free := make(chan struct{})
 			go func() {
 				lock.Lock()

@@ -84,7 +84,7 @@ type session struct {
 func (c *conn) opened(client protocol.Client) {
 	s := &session{
 		in:    c.vhost,
-		vhost: c.vhost.name, user: c.user.Name, mechanism: c.mechanism, client: client,
+		vhost: c.vhost.name, user: c.login.user.Name, mechanism: c.login.mechanism, client: client,
 		heartbeat: c.beat.interval(), tls: tlsView(c.nc),
 	}
 	s.host, s.port = hostPort(c.nc.LocalAddr())
@@ -94,7 +94,7 @@ func (c *conn) opened(client protocol.Client) {
 		s.provided, _ = v.Str()
 	}
 	c.session.Store(s)
-	c.b.churn.connectionsCreated.Add(1)
+	c.b.stats.churn.connectionsCreated.Add(1)
 	c.b.notifyConnection(s, "created")
 }
 
@@ -129,17 +129,17 @@ func (b *Broker) Connection(name string) (v ConnectionView, ok bool) {
 
 // connections lists all connections, including those still in their handshake.
 func (b *Broker) connections() []*conn {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Collect(maps.Keys(b.conns))
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return slices.Collect(maps.Keys(b.registry.conns))
 }
 
 // connection returns the open client connection with the given name, or nil.
 func (b *Broker) connection(name string) *conn {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for c := range b.conns {
-		if !c.relayed && c.name == name && c.session.Load() != nil { // check relayed first: a relay's name changes after it is listed
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	for c := range b.registry.conns {
+		if !c.origin.relayed && c.name == name && c.session.Load() != nil { // check relayed first: a relay's name changes after it is listed
 			return c
 		}
 	}
@@ -149,7 +149,7 @@ func (b *Broker) connection(name string) *conn {
 // view fills in v. It returns false for a relay or a connection that is not open yet.
 func (c *conn) view(v *ConnectionView) bool {
 	s := c.session.Load()
-	if s == nil || c.relayed {
+	if s == nil || c.origin.relayed {
 		return false
 	}
 	*v = ConnectionView{
@@ -157,15 +157,15 @@ func (c *conn) view(v *ConnectionView) bool {
 		Mechanism: s.mechanism, Type: "network", Host: s.host, Port: s.port, TLS: s.tls,
 		ClientProperties: s.client.Properties, ProvidedName: s.provided,
 		ChannelMax: int(s.client.ChannelMax), FrameMax: int(s.client.FrameMax), Heartbeat: s.heartbeat, ConnectedAt: c.since,
-		Received: uint64(c.received.Load()), Sent: uint64(c.out.written.Load()),
-		ReceivedPackets: c.reads.Load(), SentPackets: c.out.writes.Load(), SendPending: c.out.size.Load(),
+		Received: uint64(c.traffic.received.Load()), Sent: uint64(c.out.written.Load()),
+		ReceivedPackets: c.traffic.reads.Load(), SentPackets: c.out.writes.Load(), SendPending: c.out.size.Load(),
 	}
 	v.State, v.LastBlockedBy = c.flowState()
-	if at := c.heldAt.Load(); at != 0 {
+	if at := c.flow.blockedAt.Load(); at != 0 {
 		v.LastBlocked = time.UnixMilli(at)
 	}
 	c.out.mu.Lock()
-	v.Channels = len(c.open)
+	v.Channels = len(c.lists.channels)
 	c.out.mu.Unlock()
 	return true
 }
@@ -175,19 +175,19 @@ const flowShown = 5 * time.Second
 
 // flowState returns the connection's state and the cause of its last block.
 func (c *conn) flowState() (state, by string) {
-	held := c.heldAt.Load()
+	held := c.flow.blockedAt.Load()
 	by = "none"
 	if held != 0 {
 		by = "flow"
-		if c.heldByAlarm.Load() {
+		if c.flow.blockedByAlarm.Load() {
 			by = "resource"
 		}
 	}
 	switch {
-	case c.ending.Load():
+	case c.life.ending.Load():
 		return "closing", by
 	case c.b.alarms.active.Load() != 0:
-		if c.blocked.Load() && by == "resource" {
+		if c.flow.blocked.Load() && by == "resource" {
 			return "blocked", by
 		}
 		return "blocking", by
@@ -200,8 +200,8 @@ func (c *conn) flowState() (state, by string) {
 // noteBlocked records that the broker stops reading from the connection, because of an alarm or
 // because its publishes come too fast.
 func (c *conn) noteBlocked(alarm bool) {
-	c.heldByAlarm.Store(alarm)
-	c.heldAt.Store(c.b.clock())
+	c.flow.blockedByAlarm.Store(alarm)
+	c.flow.blockedAt.Store(c.b.clock())
 }
 
 // CloseConnection closes the named connection with 320 and the given reason, and does not wait. It
@@ -220,7 +220,7 @@ func (b *Broker) CloseConnection(name, reason string) bool {
 func (b *Broker) CloseConnectionsOf(user, reason string) (n int) {
 	conns := slices.DeleteFunc(b.connections(), func(c *conn) bool {
 		s := c.session.Load()
-		return s == nil || c.relayed || s.user != user
+		return s == nil || c.origin.relayed || s.user != user
 	})
 	forceClose(conns, "%s", reason)
 	return len(conns)
@@ -338,12 +338,12 @@ func (b *Broker) Channel(name string) (v ChannelView, ok bool) {
 // eachChannel fills in v for each channel and calls f. It returns false if f did.
 func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 	s := c.session.Load()
-	if s == nil || c.relayed {
+	if s == nil || c.origin.relayed {
 		return true
 	}
 	state, _ := c.flowState()
 	c.out.mu.Lock()
-	open := append([]*channel(nil), c.open...)
+	open := append([]*channel(nil), c.lists.channels...)
 	c.out.mu.Unlock()
 	for _, ch := range open {
 		ch.view(v, s)
@@ -456,7 +456,7 @@ func (c *conn) eachConsumer(v *ConsumerView, channel *string, f func(*ConsumerVi
 		return true
 	}
 	c.out.mu.Lock()
-	consumers := append([]*consumer(nil), c.consumers...)
+	consumers := append([]*consumer(nil), c.lists.consumers...)
 	c.out.mu.Unlock()
 	for _, k := range consumers {
 		if channel != nil && channelName(s.id.Name, k.ch.id) != *channel {
@@ -476,7 +476,7 @@ func (c *conn) eachConsumer(v *ConsumerView, channel *string, f func(*ConsumerVi
 func (k *consumer) viewLocked(v *ConsumerView) {
 	q := k.queue
 	*v = ConsumerView{
-		Tag: k.Tag, Vhost: q.vhost.name, Queue: q.name, Number: int(k.ch.id), Node: k.ch.c.node,
+		Tag: k.Tag, Vhost: q.vhost.name, Queue: q.name, Number: int(k.ch.id), Node: k.ch.c.origin.node,
 		AckRequired: !k.NoAck, Exclusive: k.Exclusive, Active: k.Active(), Status: "up",
 		Prefetch: k.Prefetch, Priority: k.Priority, Unacked: k.Unacked(), Arguments: k.arguments,
 	}

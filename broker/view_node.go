@@ -82,11 +82,11 @@ type Limits struct{ Memory, DiskFree uint64 }
 
 // SetLimits publishes the alarm thresholds. The broker does not check them; the caller of SetAlarm
 // does.
-func (b *Broker) SetLimits(l Limits) { b.limits.Store(&l) }
+func (b *Broker) SetLimits(l Limits) { b.alarms.limits.Store(&l) }
 
 // Limits returns the values of the last SetLimits.
 func (b *Broker) Limits() (l Limits) {
-	if told := b.limits.Load(); told != nil {
+	if told := b.alarms.limits.Load(); told != nil {
 		l = *told
 	}
 	return l
@@ -112,7 +112,7 @@ func (b *Broker) Node() NodeView {
 	v.MemoryLimit, v.DiskLimit = l.Memory, l.DiskFree
 	alarms := b.OwnAlarms()
 	v.MemoryAlarm, v.DiskAlarm = alarms&AlarmMemory != 0, alarms&AlarmDisk != 0
-	m := b.process.read(b.initial.DataDir, b.links)
+	m := b.stats.process.read(b.initial.DataDir, b.links)
 	v.FilesUsed, v.FilesTotal, v.DiskFree = m.files, m.filesTotal, m.diskFree
 	v.SocketsUsed, v.SocketsTotal = m.sockets, maxSockets(m.filesTotal)
 	v.SetAside = m.setAside
@@ -234,7 +234,7 @@ type churn struct {
 
 // Churn returns the current counts.
 func (b *Broker) Churn() Churn {
-	c := &b.churn
+	c := &b.stats.churn
 	return Churn{
 		ConnectionsCreated: c.connectionsCreated.Load(), ConnectionsClosed: c.connectionsClosed.Load(),
 		ChannelsCreated: c.channelsCreated.Load(), ChannelsClosed: c.channelsClosed.Load(),

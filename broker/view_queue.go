@@ -348,7 +348,7 @@ type ExchangeSample struct {
 // a time, and none while f runs. If f returns false, the skipped queues are visited again only after
 // their next change.
 func (b *Broker) VisitQueues(cursor uint64, f func(*QueueSample) bool) (next uint64) {
-	list, next := b.changes.since(cursor, nil)
+	list, next := b.stats.changes.since(cursor, nil)
 	var s QueueSample
 	for _, q := range list {
 		q.mu.Lock()

@@ -2,10 +2,26 @@ package broker
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"amqpd/policy"
 	"amqpd/queue"
 )
+
+// stats holds the node's statistics, for views.
+type stats struct {
+	changes      changes
+	ledger       ledger
+	kinds        kindLedger
+	totalsCursor totalsCursor
+	churn        churn
+	logins       logins
+	process      processStats
+
+	damaged              atomic.Uint64 // unreadable messages that were dropped
+	deadLettersConfirmed atomic.Uint64 // at-least-once dead letters that have arrived
+	deadLettersWaiting   atomic.Int64  // dead letters in retry lists
+}
 
 // Counter identifies one of RabbitMQ's message_stats (management-api §8.9). Its value is an index into
 // [Counters].
@@ -101,7 +117,7 @@ type ledger struct {
 // has changed since the last call.
 func (b *Broker) Totals() Totals {
 	b.updateTotals()
-	t := b.ledger.read()
+	t := b.stats.ledger.read()
 	s := b.store.Stats()
 	t.Stats[DiskReads] = s.DiskReads
 	t.Queues = b.state.View().LedBy(b.id)
@@ -162,10 +178,10 @@ type totalsCursor struct {
 
 // updateTotals adds the latest deltas of all changed queues and all connections to the ledgers.
 func (b *Broker) updateTotals() {
-	s := &b.totalsCursor
+	s := &b.stats.totalsCursor
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queues, s.cursor = b.changes.since(s.cursor, s.queues[:0])
+	s.queues, s.cursor = b.stats.changes.since(s.cursor, s.queues[:0])
 	for i, q := range s.queues {
 		q.mu.Lock()
 		q.reportLocked()
@@ -200,9 +216,9 @@ func (b *Broker) setLive(live map[*vhost]*Totals) {
 		v.ledger.t.Connections, v.ledger.t.Channels = t.Connections, t.Channels
 		v.ledger.mu.Unlock()
 	}
-	b.ledger.mu.Lock()
-	b.ledger.t.Connections, b.ledger.t.Channels = connections, channels
-	b.ledger.mu.Unlock()
+	b.stats.ledger.mu.Lock()
+	b.stats.ledger.t.Connections, b.stats.ledger.t.Channels = connections, channels
+	b.stats.ledger.mu.Unlock()
 }
 
 // The dead-letter strategies, as RabbitMQ's metrics name them.
@@ -237,7 +253,7 @@ type kindLedger struct {
 
 // KindTotals returns the totals by queue type as of the last call of Totals.
 func (b *Broker) KindTotals() []KindTotals {
-	l := &b.kinds
+	l := &b.stats.kinds
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := make([]KindTotals, len(kindSlots))
@@ -347,10 +363,10 @@ func (q *localQueue) reportLocked() {
 	}
 	d.Stats = now.Stats.since(&was.Stats)
 	d.Stats[Publish] = 0
-	q.b.kinds.note(q.kind, &now, was)
+	q.b.stats.kinds.note(q.kind, &now, was)
 	*was = now
 	q.vhost.ledger.add(&d)
-	q.b.ledger.add(&d)
+	q.b.stats.ledger.add(&d)
 }
 
 // connTraffic holds the traffic of a connection that was already added to the ledgers. Guarded by
@@ -362,34 +378,34 @@ type connTraffic struct{ received, sent, reads, writes uint64 }
 // connection.
 func (c *conn) report() (v *vhost, channels int) {
 	s := c.session.Load()
-	if s == nil || c.relayed {
+	if s == nil || c.origin.relayed {
 		return nil, 0
 	}
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	for _, ch := range c.open {
+	for _, ch := range c.lists.channels {
 		ch.reportLocked(s.in)
 	}
-	now := connTraffic{uint64(c.received.Load()), uint64(c.out.written.Load()), c.reads.Load(), c.out.writes.Load()}
-	was := c.reported
-	c.reported = now
+	now := connTraffic{uint64(c.traffic.received.Load()), uint64(c.out.written.Load()), c.traffic.reads.Load(), c.out.writes.Load()}
+	was := c.traffic.reported
+	c.traffic.reported = now
 	d := Totals{
 		Received: now.received - was.received, Sent: now.sent - was.sent,
 		ReceivedPackets: now.reads - was.reads, SentPackets: now.writes - was.writes,
 	}
 	s.in.ledger.add(&d)
-	c.b.ledger.add(&d)
-	return s.in, len(c.open)
+	c.b.stats.ledger.add(&d)
+	return s.in, len(c.lists.channels)
 }
 
 // closeViews reports the final counts of the connection's channels and unlists them.
 func (c *conn) closeViews() {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	for _, ch := range c.open {
+	for _, ch := range c.lists.channels {
 		ch.reportLocked(c.vhost)
 	}
-	c.open = nil
+	c.lists.channels = nil
 }
 
 // channelCounters lists the counters that the ledgers take from channels. They take all others from
@@ -413,6 +429,6 @@ func (ch *channel) reportLocked(v *vhost) {
 	ch.reportedConfirm = confirm
 	if d.Stats.Any() {
 		v.ledger.add(&d)
-		ch.c.b.ledger.add(&d)
+		ch.c.b.stats.ledger.add(&d)
 	}
 }

@@ -48,7 +48,7 @@ func TestConnectionsLeaveFilesToTheLog(t *testing.T) {
 	p := publish(t, n, 0)
 	most := limitFiles(t, n, 200)
 	release := connect(t, n.Addr, most)
-	await(t, "connections wait", func() bool { return strings.Contains(n.Log(), "connections wait until others end") })
+	await(t, "connections wait", func() bool { return strings.Contains(n.Log(), "new connections wait until others close") })
 	before := p.confirmed.Load()
 	p.reaches(t, before+(32<<20)/bodySize)
 	release()

@@ -46,7 +46,7 @@ func TestDamagedCopy(t *testing.T) {
 			w.Must(ch.Close())
 		}
 		look()
-		if !strings.Contains(w.Log(1), "mended from another node") {
+		if !strings.Contains(w.Log(1), "repairing a damaged message from a replica") {
 			t.Error("nothing was damaged")
 		}
 		w.CutOff(1)
