@@ -1,37 +1,52 @@
-# make run and make test are all that a newcomer needs; the rest is for longer
-# looks. What a target needs beyond Go it installs itself (Debian, as root) or
-# names in one line.
+# Start with `make run`, `make cluster` and `make test`, which need only Go. `make suites` runs the
+# remaining checks; as root on Debian it installs what they need, and otherwise names what is missing.
+# The other targets are longer versions of single tests, and measurements.
 
-# Holds vet, staticcheck and the rest of .golangci.yml. Go builds it on first
-# use, which takes a minute and a half, and keeps it.
+# golangci-lint runs vet, staticcheck and the other linters in .golangci.yml. Go builds it on first
+# use, which takes a minute and a half, and caches it.
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 FUZZTIME ?= 10m
 ROUNDS ?= 200
-# How long the tests of one package may take: what a slow laptop needs that does
-# something else besides.
+# The timeout for the tests of one package, long enough for a slow and busy laptop.
 PATIENCE ?= 40m
 MESSAGES ?= 10000000
 
-.PHONY: run build test fetch lint unit unit-plain unit-in-cluster tested slow suites suites-elsewhere behaviour-mirrored fuzz docs enumerate powercut crash cluster-faults mirror-faults delayed backlog rates scale sim mutants model
+.PHONY: run cluster build test fetch fetch-modules lint unit unit-plain unit-race unit-race-rest unit-in-cluster system tested slow suites clients suites-elsewhere behaviour-mirrored fuzz docs enumerate powercut crash cluster-faults mirror-faults delayed backlog rates scale sim mutants model
 
 run:
 	go run ./cmd/amqpd
 
+# Three nodes on this machine, until Ctrl-C.
+cluster: build
+	@packaging/local-cluster ./amqpd amqpd-cluster
+
 build:
 	go build -trimpath -o amqpd ./cmd/amqpd
 
-# What a release consists of, in the folder dist: Debian packages, archives, checksums.
+# Builds a release in dist: Debian packages, archives and checksums.
 VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 package:
 	packaging/package $(VERSION) dist
 .PHONY: package
 
-# All of it, in the order in which a fault is cheapest to find.
-test: fetch lint api unit suites
+# Every test that needs only Go, once. The budget is ten minutes on two cores with an empty build cache.
+test: fetch-modules tested
+	@$(MAKE) --no-print-directory -j2 unit-plain unit-race
 
-# What lint, api and unit take from the network; the suites fetch for themselves.
-fetch:
+# All other checks, cheapest first. The second passes and the system tests mostly wait, so they share the cores.
+suites: fetch lint api tested
+	test/suites/system-packages
+	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-in-cluster system
+	test/suites/all
+
+# All Go tests of `make test` and `make suites`, without installing anything.
+unit: test
+	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-in-cluster system
+
+# Downloads, with retries. The client suites fetch their own dependencies.
+fetch-modules:
 	test/again go list -test -deps ./... >/dev/null
+fetch: fetch-modules
 	test/again go run $(GOLANGCI) version
 	test/again test/api/check fetch
 
@@ -40,54 +55,73 @@ lint:
 	go run $(GOLANGCI) run ./...
 	go mod tidy -diff
 
-# Every exported Go name of a release still works.
+# Checks that every exported Go name of a release still works.
 api:
 	test/api/check
 .PHONY: api
 
-# The race detector makes tests six times as dear. It sees nothing where no
-# goroutines are: in the pure packages, and in the folder test, whose clients talk
-# to an amqpd of its own process, but for test/powercut. The store shows under it
-# only a few of the crashes that it goes through. Vet is a part of lint. The tests of
-# broker run once more, each on the only node of a cluster, and those of test/behaviour
-# with clients on one node and queues on another. These two mostly wait, so they run beside others.
-ALONE = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test)(/|$$)
-RACING = $$(go list ./... | grep -vE '$(ALONE)') ./test/powercut
-PLAIN = $$(go list ./... | grep -E '$(ALONE)' | grep -v powercut) ./store
-unit: tested
-	go test -vet=off -race -timeout $(PATIENCE) $(RACING)
-	go test -vet=off -race -timeout $(PATIENCE) -run Beside ./cluster/meta
-	$(MAKE) --no-print-directory -j2 unit-plain unit-in-cluster
-unit-plain:
-	go test -vet=off -timeout $(PATIENCE) $(PLAIN)
-unit-in-cluster:
-	BROKER_IN_CLUSTER=1 go test -vet=off -timeout $(PATIENCE) ./broker
-	AMQPD_BINARY=$(CURDIR)/test/elsewhere go test -count=1 -vet=off -timeout $(PATIENCE) ./test/behaviour
+# The race detector makes a test about six times as expensive, so the packages fall into groups:
+#   CORE    the broker and its concurrent parts. `make test` runs them under the race detector.
+#   SERIAL  never run under it, because it would find nothing: packages without goroutines, and the
+#           tests in test/, whose broker is another process (except in test/powercut).
+#   others  `make test` runs them without it, and `make suites` again with it. That includes the
+#           store, which checks only a sample of its crash points under the race detector.
+#   SYSTEM  need programs other than Go, so only `make suites` runs them.
+CORE = ^amqpd/(broker|protocol|message|exchange|kv|disk|memory|audit|test/powercut)(/|$$)
+SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test)(/|$$)
+SYSTEM = ^amqpd/test/(containers|manual)$$
+RACING = $$(go list ./... | grep -vE '$(SERIAL)') ./test/powercut
+PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
+# These packages spend most of their time waiting, so they start first and overlap with the others.
+WAITING = ./test/cluster ./test/abuse ./test/scale ./cluster
+# Vet is part of lint.
+GOTEST = go test -vet=off -timeout $(PATIENCE)
+# Go disables cgo if it finds no C compiler, and the race detector needs cgo.
+RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race)
 
-# The amqpd that tests start, built once for all of them.
+unit-plain:
+	$(GOTEST) -p 4 $(WAITING) $$(go list ./... | grep -vE '$(CORE)|$(SYSTEM)')
+unit-race:
+	@test -n "$(RACE)" || echo "No C compiler was found, or cgo is disabled: running without the race detector."
+	$(GOTEST) $(RACE) $$(go list ./... | grep -E '$(CORE)')
+unit-race-rest:
+	$(GOTEST) -race $$(go list ./... | grep -vE '$(CORE)|$(SERIAL)')
+	$(GOTEST) -race -run Beside ./cluster/meta
+
+# The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
+# clients on one node and the queues on another.
+unit-in-cluster:
+	BROKER_IN_CLUSTER=1 $(GOTEST) ./broker
+	AMQPD_BINARY=$(CURDIR)/test/elsewhere $(GOTEST) -count=1 ./test/behaviour
+
+# The tests that use containers, network namespaces, mounted disks or Python. Many skip without root.
+system: tested
+	$(GOTEST) -count=1 ./test/cluster ./test/containers ./test/manual ./test/mirror ./test/disk ./test/commands
+
+# The binary that the tests start, built once for all of them.
 tested:
 	go build -o amqpd ./cmd/amqpd
-unit slow suites: export AMQPD_BINARY = $(CURDIR)/amqpd
+test unit system slow suites clients: export AMQPD_BINARY = $(CURDIR)/amqpd
 
-# What costs most, by processor time.
+# Lists the tests that use the most CPU time.
 slow: tested
 	go run ./test/slow -most 7m -plain "$(PLAIN)" $(RACING)
 
-# Tests on a product that pauses where another goroutine may come in between.
+# Runs tests on a build that pauses wherever another goroutine could interleave.
 PAUSED ?= $(RACING) ./test/...
 pauses:
 	go run ./test/pauses -timeout $(PATIENCE) $(PAUSED)
 .PHONY: pauses
 
-# The test suites of real clients, each against a node of its own.
-suites: tested
+# The last step of `make suites` alone: real clients and the browser, each against its own node.
+clients: tested
 	test/suites/all
 
 # The same with the clients on one node of a cluster and the queues on another.
 suites-elsewhere: tested
 	AMQPD_BINARY=$(CURDIR)/test/elsewhere test/suites/all
 
-# The facts of test/behaviour on queues that have a copy on another node.
+# test/behaviour on queues that have a replica on another node.
 behaviour-mirrored: tested
 	MIRRORED=1 AMQPD_BINARY=$(CURDIR)/test/elsewhere go test -count=1 ./test/behaviour
 
@@ -100,24 +134,24 @@ fuzz:
 		done; \
 	done
 
-# The parts of the docs that follow from tables in the code.
+# Regenerates the parts of the docs that come from tables in the code.
 docs:
 	go test ./cmd/amqpd ./ctl ./mgmt/metrics -run Docs -update
 
-# Power cuts and failures at every operation on the disk, more seeds and images of each.
+# Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
 enumerate:
 	AMQPD_LONG=1 go test -count=1 -timeout 2h -v -run 'Enumerated|EveryOperation' ./store
 
-# The replication of queues, with many seeds. One that fails is printed, and plays again.
+# Simulates queue replication with many seeds. A failing seed is printed and can be replayed.
 SEEDS ?= 10000
 sim:
 	go test -count=1 -timeout 2h -v -run Simulation ./mirror -sim.seeds=$(SEEDS)
 
-# The same without each rule of the protocol, which has to fail each time.
+# Removes each rule of the replication protocol in turn; the simulation must fail every time.
 mutants:
 	AMQPD_LONG=1 go test -count=1 -timeout 4h -v -run Mutants ./mirror
 
-# The model of the replication: every state within larger bounds.
+# Checks every state of the replication model, with larger bounds.
 model:
 	AMQPD_LONG=1 go test -count=1 -timeout 4h -v ./test/model
 
@@ -125,7 +159,7 @@ model:
 powercut:
 	POWERCUT_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/powercut
 
-# A node starts on so many damaged files of history, and goes on writing.
+# A node must start and keep writing on each of FILES damaged history files.
 FILES ?= 300
 damaged-history:
 	HISTORY_FILES=$(FILES) go test -count=1 -timeout 1h -v -run DamagedHistory ./test/disk
@@ -136,17 +170,17 @@ crash:
 	CRASH_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/crash
 
 # Interrupted migrations of random queues and policies. With MIGRATE_FROM and MIGRATE_FROM_HTTP the source
-# is a RabbitMQ that serves nobody else: see test/migrate/doc.go.
+# is a dedicated RabbitMQ: see test/migrate/doc.go.
 migrations:
 	MIGRATE_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/migrate
 .PHONY: migrations
 
-# Three nodes that are killed, stopped and cut off under load, as root, for so many seconds.
+# Kills, stops and partitions three nodes under load for SPAN seconds. Needs root.
 SPAN ?= 600
 cluster-faults:
 	FAULTS_SECONDS=$(SPAN) go test -count=1 -timeout 4h -v -run Faults ./test/cluster
 
-# Nodes that lead mirrored queues fail under load, many times.
+# Makes the leaders of replicated queues fail FAULTS times under load. Needs root.
 FAULTS ?= 200
 mirror-faults:
 	MIRROR_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v ./test/mirror
@@ -155,12 +189,12 @@ mirror-faults:
 backlog:
 	BACKLOG_COUNT=$(MESSAGES) go test -count=1 -timeout 1h -v -skip 'NewCopy|Mirror' ./test/backlog
 
-# A queue of ten million messages gets a mirror, and one of five million while a publisher is busy.
+# Syncs a new replica: ten million messages without clients, and five million with a busy publisher.
 copies:
 	BACKLOG_COUNT=$(MESSAGES) go test -count=1 -timeout 1h -v -run 'NewCopy|Mirror' ./test/backlog
 .PHONY: copies
 
-# How fast persistent messages go through one node, three, and three that have copies.
+# Throughput of persistent messages through one node, three nodes, and a queue with three replicas.
 RATES ?= 500000
 rates:
 	RATES_COUNT=$(RATES) go test -count=1 -timeout 1h -v -run Rates ./test/backlog

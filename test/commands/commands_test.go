@@ -290,6 +290,10 @@ func compare(t *testing.T, blocks []*block) {
 			continue
 		}
 		want, got := b.real, s.run(b.line[2:])
+		if _, err := exec.LookPath("python3"); err != nil && strings.Contains(b.line, "python3") {
+			t.Logf("not compared, because python3 is missing: %s", b.line) // make system compares it
+			continue
+		}
 		if b.why != "" {
 			if *update {
 				b.ours = got
