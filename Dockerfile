@@ -1,6 +1,6 @@
-# The image is built on Debian, or with --build-arg VARIANT=alpine on Alpine.
+# The image is based on Debian, or on Alpine with --build-arg VARIANT=alpine.
 ARG VARIANT=debian
-# Any Debian will do.
+# Any Debian release works as the base.
 ARG BASE=debian:stable-slim
 
 FROM golang:1.26 AS build
@@ -10,9 +10,9 @@ RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -o /amqpd ./cmd/amqpd && packaging/install /amqpd /programs
 
-# Both variants have CA certificates for definitions over HTTPS, Python for rabbitmqadmin, and what
-# probes, hooks and entry points written for RabbitMQ's and Bitnami's images call. The user has
-# the numbers that it has in the same variant of RabbitMQ's image, so that its volumes fit.
+# Both variants include CA certificates for loading definitions over HTTPS, Python for rabbitmqadmin, and the
+# programs that probes, hooks and entry points written for RabbitMQ's and Bitnami's images call. The user has
+# the same UID and GID as in the matching RabbitMQ image, so that existing volumes keep working.
 FROM alpine:3 AS alpine
 RUN apk add --no-cache bash ca-certificates coreutils curl openssl procps python3 su-exec
 RUN addgroup -S -g 101 rabbitmq && adduser -S -u 100 -G rabbitmq -h /var/lib/rabbitmq -H rabbitmq
@@ -27,8 +27,9 @@ COPY --from=build /programs /usr/bin
 COPY packaging/docker-entrypoint.sh /usr/local/bin/
 COPY packaging/10-defaults.conf /etc/rabbitmq/conf.d/
 COPY packaging/liblog.sh /opt/bitnami/scripts/
-# Any user may write where a node does, because a container may be run as any. The folders for plugins are
-# there for Dockerfiles that download into them, and for the init container of Bitnami's chart; nothing reads them.
+# The node's directories are writable by everyone, because a container may run as any user. The plugin
+# directories exist for Dockerfiles that download into them and for the init container of Bitnami's chart;
+# nothing reads them.
 RUN mkdir -p /var/lib/rabbitmq /var/log/rabbitmq /data /opt/rabbitmq/plugins /opt/bitnami/rabbitmq/plugins \
  && ln -s /opt/rabbitmq/plugins /plugins \
  && ln -s /usr/bin /opt/rabbitmq/sbin \

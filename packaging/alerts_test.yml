@@ -1,5 +1,5 @@
-# Each rule of alerts.yml fires for the node "ill", and none for "well". A series goes on for
-# half a day, with a sample each minute; promtool reads "5+2x9" as 5 and nine more, each 2 higher.
+# Each rule of alerts.yml must fire for the node "ill", and none for the node "well". Each series lasts half a
+# day, with one sample a minute. promtool expands "5+2x9" to 5 and nine more values, each higher by 2.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:

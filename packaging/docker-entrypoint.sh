@@ -1,6 +1,6 @@
 #!/bin/sh
-# What a container of amqpd runs: a node, with settings that begin with a dash; a command of
-# amqpd's; or any program.
+# The entry point of the image. Depending on its arguments it starts a node (no arguments, or flags), runs an
+# amqpd command, or runs any other program.
 set -e
 
 case "${1:-}" in
@@ -9,20 +9,20 @@ config) set -- rabbitmq-server "$@" ;;
 serve | check | ctl | migrate | version) set -- amqpd "$@" ;;
 esac
 
-# mounted FOLDER tells whether a volume with a name, or a folder of the host, is mounted there.
-# A volume without a name has 64 hexadecimal digits.
+# mounted DIRECTORY succeeds if a named volume or a host directory is mounted there. Anonymous volumes, whose
+# names are 64 hexadecimal digits, do not count.
 mounted() { grep " $1 " /proc/self/mountinfo | grep -qvE "/[0-9a-f]{64}(/_data)? $1 "; }
 
-# default NAME FILE sets a variable to a file that exists, unless the variable is set.
+# default NAME FILE sets the variable NAME to FILE, if the file exists and the variable is unset.
 default() { [ ! -e "$2" ] || printenv "$1" >/dev/null || export "$1=$2"; }
 
-# Earlier images kept their data in /data. It stays there, and goes there where something is mounted.
+# Earlier images kept their data in /data. Use that directory if it has data or is a mounted volume.
 if [ -e /data/FORMAT ] || mounted /data; then
 	export AMQPD_DATA_DIR="${AMQPD_DATA_DIR:-/data}"
 fi
 
-# Volumes and files of Bitnami's image are mounted below /bitnami. Its chart names the folder for data
-# in RABBITMQ_MNESIA_DIR, and makes the root file system read-only.
+# Bitnami's image has its volumes and files under /bitnami. Its chart sets the data directory with
+# RABBITMQ_MNESIA_DIR, and makes the root file system read-only.
 bitnami=/bitnami/rabbitmq/mnesia
 if [ -d /bitnami ]; then
 	if [ -z "${RABBITMQ_MNESIA_DIR:-}" ] || [ -e $bitnami/amqpd/FORMAT ]; then
@@ -35,15 +35,16 @@ if [ -d /bitnami ]; then
 	default RABBITMQ_ADVANCED_CONFIG_FILE $conf/advanced.config
 	default RABBITMQ_CONF_ENV_FILE $conf/rabbitmq-env.conf
 	default RABBITMQ_ENABLED_PLUGINS_FILE $conf/enabled_plugins
-	# That image has no defaults in conf.d, and those of this one must not override the file.
+	# Bitnami's image has no defaults in conf.d, so this image's defaults must not override the mounted file.
 	[ ! -e $conf/rabbitmq.conf ] || export RABBITMQ_CONFIG_FILES="${RABBITMQ_CONFIG_FILES:-$conf/conf.d}"
 	run=/opt/bitnami/rabbitmq/var/lib/rabbitmq
 	[ ! -d $run ] || export RABBITMQ_PID_FILE="${RABBITMQ_PID_FILE:-$run/pid}"
 	[ ! -d /docker-entrypoint-initdb.d ] || echo "amqpd: the scripts in /docker-entrypoint-initdb.d are not run" >&2
 fi
 
-# The cluster operator, and many a compose file, keep only /var/lib/rabbitmq/mnesia. The data goes there, behind a
-# link in its usual place, where commands look for it. Data that is in the usual place already stays.
+# The cluster operator and many compose files persist only /var/lib/rabbitmq/mnesia. In that case the data
+# goes there, with a symlink at the default path, where commands look for it. Existing data at the default
+# path is not moved.
 usual=/var/lib/rabbitmq/amqpd kept=/var/lib/rabbitmq/mnesia
 if [ -z "${AMQPD_DATA_DIR:-}${RABBITMQ_MNESIA_DIR:-}${RABBITMQ_MNESIA_BASE:-}" ] && { [ -L $usual ] || grep -q " $kept " /proc/self/mountinfo; }; then
 	if [ -L $usual ] || [ ! -e $usual ]; then
@@ -54,14 +55,14 @@ if [ -z "${AMQPD_DATA_DIR:-}${RABBITMQ_MNESIA_DIR:-}${RABBITMQ_MNESIA_BASE:-}" ]
 	fi
 fi
 
-# What is mounted belongs to whoever made it. A node does not run as root.
+# Mounted directories may belong to any user. Take ownership of them, then drop root privileges.
 case "$1" in
 rabbitmq-server | amqpd)
 	if [ "$(id -u)" = 0 ]; then
 		for folder in /var/lib/rabbitmq /var/log/rabbitmq /data $bitnami "${RABBITMQ_MNESIA_DIR:-}" "${RABBITMQ_MNESIA_BASE:-}"; do
 			[ ! -d "$folder" ] || find "$folder" ! -user rabbitmq -exec chown -h rabbitmq:rabbitmq {} +
 		done
-		# The setpriv of Alpine cannot change the user.
+		# Alpine's setpriv cannot change the user.
 		! command -v su-exec >/dev/null || exec su-exec rabbitmq "$@"
 		exec setpriv --reuid=rabbitmq --regid=rabbitmq --init-groups "$@"
 	fi

@@ -1,4 +1,4 @@
-# The functions for logging that scripts of Bitnami's chart expect at /opt/bitnami/scripts/liblog.sh.
+# The logging functions that the scripts of Bitnami's chart expect at /opt/bitnami/scripts/liblog.sh.
 log() { printf '%s\n' "$*" >&2; }
 info() { log "INFO $*"; }
 warn() { log "WARN $*"; }

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Every rule of packaging/alerts.yml fires when something is wrong, and none does otherwise. promtool
-# tries them; it comes from Debian's prometheus, which is not installed, because that would start a server.
+# Tests the rules of packaging/alerts.yml with promtool. Debian's prometheus package is only unpacked, because
+# installing it would start a server.
 . "$(dirname "$0")/common.sh"
 
 if ! command -v promtool >/dev/null; then

@@ -1,6 +1,6 @@
 #!/bin/bash
-# The tests of amqplib, Node's usual client, that need a broker. They are written
-# for mocha; node/mocha.cjs gives them node's own runner instead.
+# Runs the integration tests of amqplib, the usual client for Node. They are written for mocha; node/mocha.cjs
+# maps that to Node's built-in test runner.
 . "$(dirname "$0")/common.sh"
 
 node --test-force-exit --version >/dev/null 2>&1 && command -v npm >/dev/null || leave_out "it takes Node.js 20.14 or later with npm"
@@ -10,7 +10,7 @@ cp "$suites"/node/package*.json "$work" && cd "$work" || give_up "no $suites/nod
 use_broker
 export URL=amqp://127.0.0.1:$AMQP_PORT
 cd node_modules/amqplib || give_up "npm installed no amqplib"
-# Two connect by options that leave out the port, one by IPv6 to the usual port.
+# Two tests connect with options that omit the port, and one connects over IPv6 to the default port.
 sed -i "s/var config = parts.query || {};/var config = Object.assign({port: $AMQP_PORT}, parts.query);/; s/test(\"ipv6\"/test.skip(\"ipv6\"/" test/connect.js
 echo "skip ipv6: it takes the usual port"
 log=$work/tests.tap

@@ -1,10 +1,8 @@
-# Sourced by the suites of this folder. Each suite gets a broker of its own: a
-# freshly built amqpd, or AMQPD_BINARY, on a free port with an empty data directory,
-# stopped at the end. With AMQP_PORT set nothing is started and the suite runs against whatever
-# listens there on loopback, which is how a suite is tried on another broker.
+# Helpers that every suite sources. Each suite gets its own broker: a freshly built amqpd, or AMQPD_BINARY, on
+# a free port with an empty data directory. If AMQP_PORT is set, no broker is started and the suite runs
+# against that loopback port, which is how to run a suite against another broker.
 #
-# A suite ends with `summary`, which prints "N passed, N failed, N skipped" and
-# is the exit code.
+# A suite ends by calling `summary`, which prints "N passed, N failed, N skipped" and sets the exit code.
 set -u
 suites=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$(cd "$suites/../.." && pwd)
@@ -13,15 +11,15 @@ passed=0 failed=0 skipped=0
 nodes=()
 trap finish EXIT
 
-# finish stops every node that was started and removes the scratch folder.
+# finish stops every node that was started and removes the scratch directory.
 finish() {
 	local n
 	for n in "${!nodes[@]}"; do stop_node "$n"; done
 	rm -rf "$work"
 }
 
-# start_amqpd [FLAG...] starts a node and sets AMQP_PORT, and AMQPS_PORT if it
-# has one. It ends the suite if the node does not become ready.
+# start_amqpd [FLAG...] starts a node and sets AMQP_PORT, and AMQPS_PORT if the node has a TLS listener. It
+# aborts the suite if the node does not become ready.
 start_amqpd() {
 	local n=${#nodes[@]}
 	if [ -z "${AMQPD_BINARY:-}" ]; then
@@ -32,8 +30,7 @@ start_amqpd() {
 	run_node "$n" "$@"
 }
 
-# restart_amqpd [FLAG...] stops the node started last and starts it again on the
-# same data.
+# restart_amqpd [FLAG...] restarts the most recently started node on the same data.
 restart_amqpd() {
 	local n=$((${#nodes[@]} - 1))
 	stop_node "$n"
@@ -58,7 +55,7 @@ run_node() {
 	export AMQP_PORT AMQPS_PORT HTTP_PORT
 }
 
-# stop_node N ends node N cleanly, or by force after ten seconds.
+# stop_node N stops node N cleanly, and kills it after ten seconds.
 stop_node() {
 	local pid=${nodes[$1]}
 	kill "$pid" 2>/dev/null || return
@@ -67,7 +64,7 @@ stop_node() {
 	wait "$pid" 2>/dev/null
 }
 
-# use_broker [FLAG...] is start_amqpd unless AMQP_PORT names a broker already.
+# use_broker [FLAG...] calls start_amqpd unless AMQP_PORT already names a broker.
 use_broker() {
 	given=${AMQP_PORT:-}
 	[ -n "$given" ] || start_amqpd "$@"
@@ -77,22 +74,21 @@ pass() { passed=$((passed + 1)); }
 fail() { failed=$((failed + 1)); echo "FAIL $*"; }
 skip() { skipped=$((skipped + 1)); echo "skip $*"; }
 
-# give_up ends the suite, counting what could not run as one failure.
+# give_up aborts the suite and counts one failure.
 give_up() {
 	fail "$*"
 	summary
 	exit 1
 }
 
-# leave_out ends a suite that this machine has not the tools for, which is no failure.
+# leave_out skips the whole suite, for a machine that lacks its tools.
 leave_out() {
 	skip "$*"
 	echo "0 passed, 0 failed, 1 skipped"
 	exit 0
 }
 
-# nodes_alive counts a failure for each node that ended by itself, and shows the
-# end of its log.
+# nodes_alive counts a failure for each node that exited unexpectedly, and prints the end of its log.
 nodes_alive() {
 	local i
 	for i in "${!nodes[@]}"; do
@@ -102,16 +98,15 @@ nodes_alive() {
 	done
 }
 
-# summary prints the closing line and returns 1 if anything failed, or if
-# nothing ran at all.
+# summary prints the totals. It returns 1 if a test failed or if no test ran.
 summary() {
 	nodes_alive
 	echo "$passed passed, $failed failed, $skipped skipped"
 	[ "$failed" = 0 ] && [ "$passed" -gt 0 ]
 }
 
-# debian PACKAGE... makes sure that Debian packages are there. Root installs
-# them; anybody else is told what to install.
+# debian PACKAGE... installs missing Debian packages when run as root. Otherwise it names them and aborts the
+# suite.
 debian() {
 	local missing=() p
 	for p in "$@"; do dpkg -s "$p" >/dev/null 2>&1 || missing+=("$p"); done
@@ -124,20 +119,20 @@ debian() {
 	from_apt "$apt install ${missing[*]}" "$apt update" || give_up "apt-get could not install ${missing[*]}"
 }
 
-# unpacked PACKAGE has the files of a Debian package in $work, and installs nothing.
+# unpacked PACKAGE extracts a Debian package into $work without installing it.
 unpacked() {
 	from_apt "cd '$work' && apt-get download $1 && dpkg -x $1_*.deb ." "apt-get update" || give_up "apt-get could not fetch $1"
 }
 
-# from_apt COMMAND UPDATE runs a command that takes something from Debian's archive. It serves one at a
-# time. Its lists may be missing, or old.
+# from_apt COMMAND UPDATE runs an apt command under a lock, because suites run concurrently. If the command
+# fails, the package lists may be missing or outdated, so it runs UPDATE and retries.
 from_apt() {
 	flock -o /tmp/amqpd-suites.lock "$top/test/again" sh -c "{ $1; } || { $2; $1; }" >"$work/apt.log" 2>&1 ||
 		{ tail -5 "$work/apt.log"; return 1; }
 }
 
-# go_module PATH@VERSION unpacks a module from the Go module proxy into
-# $work/src, where it can be changed, and goes there.
+# go_module PATH@VERSION downloads a Go module into a writable copy at $work/src, and changes to that
+# directory.
 go_module() {
 	local dir
 	(cd "$work" && "$top/test/again" go mod download -json "$1") >"$work/module.json" || give_up "cannot download $1"
@@ -146,8 +141,7 @@ go_module() {
 	"$top/test/again" go list -test -deps -tags integration ./... >/dev/null || give_up "cannot download what $1 needs"
 }
 
-# go_tests ARG... runs go test -v with the arguments, counts its tests and
-# subtests, and shows what those that failed said.
+# go_tests ARG... runs go test -v, counts the tests and subtests, and prints the output of those that failed.
 go_tests() {
 	local log="$work/go-test.log" code f
 	go test -v -count=1 -vet=off "$@" >"$log" 2>&1
@@ -164,8 +158,8 @@ go_tests() {
 	fi
 }
 
-# python_tests FILE runs a file of unittest tests with Debian's own Python, which
-# has Debian's clients, and counts its tests.
+# python_tests FILE runs a unittest file and counts its tests. It uses Debian's Python, which has the packaged
+# clients.
 python_tests() {
 	local log="$work/unittest.log" code f
 	(cd "$(dirname "$1")" && timeout 300 /usr/bin/python3 -B -m unittest -v "$(basename "$1" .py)") >"$log" 2>&1

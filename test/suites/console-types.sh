@@ -1,6 +1,6 @@
 #!/bin/bash
-# The types in the comments of the web console's modules, held by TypeScript. It comes from
-# npm for the test alone and is not part of amqpd.
+# Checks the JSDoc types of the web console's modules with TypeScript, which is fetched from npm for this test
+# and is not part of amqpd.
 . "$(dirname "$0")/common.sh"
 
 command -v node >/dev/null && command -v npm >/dev/null || leave_out "it takes Node.js with npm"
@@ -22,7 +22,7 @@ cat >tsconfig.json <<EOF
 EOF
 node package/lib/tsc.js --listFiles --pretty false -p . >types.log
 modules=$(grep -c "^$top/web/static/js/" types.log)
-faults=$(grep 'static/js/.*: error TS' types.log) # libraries under vendor have their own ways
+faults=$(grep 'static/js/.*: error TS' types.log) # vendored libraries are not checked
 [ "$modules" -gt 50 ] || fail "only $modules modules were looked at"
 if [ -n "$faults" ]; then fail "$faults"; else passed=$modules; fi
 summary

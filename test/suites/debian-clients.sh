@@ -1,6 +1,6 @@
 #!/bin/bash
-# Clients that Debian packages, used as people use them: librabbitmq's command
-# line tools (C), RabbitMQ's tutorials in pika and a Celery worker (Python).
+# Runs clients from Debian's packages in typical ways: librabbitmq's command-line tools (C), RabbitMQ's
+# tutorials with pika, and a Celery worker (Python).
 . "$(dirname "$0")/common.sh"
 debian amqp-tools python3-pika python3-celery openssl
 
@@ -12,7 +12,7 @@ is() {
 	fail "$name: got '$got', want '$want'"
 }
 
-# refused NAME TEXT COMMAND... passes if the command fails and says TEXT.
+# refused NAME TEXT COMMAND... passes if the command fails and prints TEXT.
 refused() {
 	local name=$1 want=$2 got
 	shift 2
@@ -47,8 +47,8 @@ tools_queues() {
 	refused "publish to no exchange" "NOT_FOUND - no exchange 'nowhere' in vhost '/'" amqp-publish -u "$url" -e nowhere -b x
 }
 
-# A consumer with a queue of its own, bound to an exchange. It prints nothing
-# when it is ready, so messages are sent until it has what it waits for.
+# A consumer with its own queue, bound to an exchange. The tool does not report when it is ready, so messages
+# are published until it has received enough.
 tools_exchange() {
 	amqp-consume -u "$url" -e amq.topic -r 'tools.*' -x -c 2 cat >"$work/topic" 2>/dev/null &
 	local consumer=$!
@@ -67,8 +67,8 @@ tools_logins() {
 	refused "wrong vhost" "vhost nowhere not found" amqp-get -u "$url/nowhere" -q q
 }
 
-# What was persistent is there after a restart, in order; what was transient, or
-# in a queue that is not durable, is not.
+# Persistent messages survive a restart, in order. Transient messages and messages in non-durable queues do
+# not.
 tools_restart() {
 	[ -z "$given" ] || { skip "restart: the broker is not ours"; return; }
 	amqp-declare-queue -u "$url" -q kept -d >/dev/null
@@ -83,8 +83,8 @@ tools_restart() {
 	refused "transient queue after a restart" "NOT_FOUND - no queue 'gone'" amqp-get -u "$url" -q gone
 }
 
-# OpenSSL on the client's side, once without and once with a certificate of the
-# client's. One self-signed certificate serves as authority, server and client.
+# TLS with OpenSSL as the client, without and with a client certificate. One self-signed certificate serves as
+# CA, server and client.
 tools_tls() {
 	[ -z "$given" ] || { skip "TLS: the broker's certificate is not ours"; return; }
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=localhost \
@@ -101,7 +101,7 @@ tools_tls() {
 }
 
 use_broker
-# No slash at the end: librabbitmq would take it for a vhost with an empty name.
+# No trailing slash: librabbitmq would read it as a vhost with an empty name.
 url=amqp://guest:guest@127.0.0.1:$AMQP_PORT
 tools_queues
 tools_exchange

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Clients of other languages as Debian packages them, each with a session over
-# what it does: RabbitMQ's Java client, Bunny (Ruby), php-amqplib, aio-pika.
+# Runs a feature scenario with each of these clients from Debian's packages: RabbitMQ's Java client, Bunny
+# (Ruby), php-amqplib and aio-pika.
 . "$(dirname "$0")/common.sh"
 debian librabbitmq-client-java openjdk-17-jdk-headless ruby-bunny php-cli php-amqplib python3-aio-pika
 
-# session NAME COMMAND... runs a program that prints "ok WHAT" or "not ok WHAT: WHY"
-# for each thing that it tried, and counts them.
+# session NAME COMMAND... runs a program that prints "ok WHAT" or "not ok WHAT: WHY" for each check, and
+# counts the results.
 session() {
 	local log="$work/$1.log" name=$1 code
 	shift

@@ -1,10 +1,9 @@
 #!/bin/bash
-# The tests of rabbit-hole, the Go client of the management HTTP API, which the
-# Terraform provider is built on.
+# Runs the tests of rabbit-hole, the Go client for the management API that the Terraform provider uses.
 . "$(dirname "$0")/common.sh"
 command -v curl >/dev/null || debian curl
 
-# What they want of a broker besides: plugins that amqpd does not have.
+# These tests need plugins that amqpd does not have.
 declare -A plugin=(
 	["GET /api/federation-links when there are no links"]="amqpd has no federation"
 	["GET /api/federation-links/{vhost} when there are no links"]="amqpd has no federation"
@@ -18,12 +17,12 @@ go_module github.com/michaelklishin/rabbit-hole/v2@v2.16.0
 use_broker
 http=${HTTP_PORT:-15672}
 
-# They are written for the usual ports and find nothing else.
+# The tests hard-code the default ports.
 sed -i -E "s/15672/$http/g; s/(localhost|127\.0\.0\.1):5672/\1:$AMQP_PORT/g
 	s/BeEquivalentTo\(5672\)/BeEquivalentTo($AMQP_PORT)/
 	s/HealthCheckPortListener\(5672\)/HealthCheckPortListener($AMQP_PORT)/; s#port-listener/5672#port-listener/$AMQP_PORT#" ./*_test.go
 
-# put PATH BODY prepares what they take to be there.
+# put PATH BODY creates an object that the tests expect to exist.
 put() {
 	curl -sf -u guest:guest -H 'content-type: application/json' -X PUT "http://127.0.0.1:$http/api/$1" -d "$2" ||
 		give_up "PUT $1 failed"
@@ -46,8 +45,7 @@ passed=${BASH_REMATCH[1]} failed=${BASH_REMATCH[2]}
 total_skipped=$((BASH_REMATCH[3] + BASH_REMATCH[4]))
 grep -E '^ *\[FAIL\]' "$log" | sort -u
 for name in "${!plugin[@]}"; do skip "$name: ${plugin[$name]}"; done
-# Those that leave themselves out are shown as a name, two lines of places, and
-# the reason.
+# A skipped test is printed as its name, two lines of source locations, and the reason.
 while IFS= read -r line; do skip "$line"; done < <(awk '
 	/^RabbitMQ HTTP API client .* \[It\] / { sub(/^RabbitMQ HTTP API client /, ""); sub(/\[It\] /, ""); name = $0 }
 	/^  \[SKIPPED\] / && name != "" && !/ in \[It\] / { sub(/^ *\[SKIPPED\] /, ""); print name ": its own remark: " $0; name = "" }' "$log")

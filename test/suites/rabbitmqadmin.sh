@@ -1,7 +1,6 @@
 #!/bin/bash
-# A session with rabbitmqadmin as operators have it: fetched from the broker that
-# it then administers, and run by Debian's own Python. What is asked of it is what
-# scripts read: exit codes, and the words and columns that they search for.
+# Runs rabbitmqadmin as operators do: downloaded from the broker that it administers, under Debian's Python.
+# The checks cover what scripts depend on: exit codes, and the words and columns that they search for.
 . "$(dirname "$0")/common.sh"
 debian amqp-tools curl python3
 
@@ -13,8 +12,8 @@ vhost=admin-session
 # admin ARG... runs the tool as guest.
 admin() { timeout 60 /usr/bin/python3 -B "$tool" -H 127.0.0.1 -P "$http" -u guest -p guest "$@"; }
 
-# says NAME PATTERN ARG... passes if the command succeeds and prints a line that
-# matches the extended regular expression; an empty one matches anything.
+# says NAME PATTERN ARG... passes if the command succeeds and prints a line that matches the extended regular
+# expression. An empty pattern matches anything.
 says() {
 	local name=$1 want=$2 got
 	shift 2
@@ -22,18 +21,17 @@ says() {
 	fail "$name: got '${got:0:400}', want a success and '$want'"
 }
 
-# here is says for what lies in the session's virtual host.
+# here is like says, but runs the command in the test's virtual host.
 here() { says "$1" "$2" -V "$vhost" "${@:3}"; }
 
-# refuses NAME ARG... passes if the command ends with an error.
+# refuses NAME ARG... passes if the command fails.
 refuses() {
 	local name=$1 got
 	shift
 	if got=$(admin "$@" 2>&1); then fail "$name: it was not refused: '${got:0:400}'"; else pass; fi
 }
 
-# comes NAME PATTERN ARG... is here for what follows within some seconds, because
-# statistics are sampled.
+# comes NAME PATTERN ARG... is like here, but retries for a few seconds, because statistics are sampled.
 comes() {
 	local name=$1 want=$2
 	shift 2
@@ -44,22 +42,21 @@ comes() {
 	here "$name" "$want" "$@"
 }
 
-# holds NAME COMMAND... passes if the command, which is not the tool's, succeeds.
+# holds NAME COMMAND... passes if an arbitrary shell command succeeds.
 holds() {
 	local name=$1
 	shift
 	if "$@"; then pass; else fail "$name"; fi
 }
 
-# fetch takes the tool from the broker. One that does not serve it has nothing to
-# be administered with.
+# fetch downloads rabbitmqadmin from the broker. The rest of the suite cannot run without it.
 fetch() {
 	curl -sf "http://127.0.0.1:$http/cli/rabbitmqadmin" -o "$tool" || give_up "the broker serves no /cli/rabbitmqadmin"
 	holds "the tool is a Python script" grep -q '^#!.*python' "$tool"
 	says "help with subcommands" 'declare exchange' help subcommands
 }
 
-# Everything that can be declared, once, and what a second time makes of it.
+# Declares every kind of object, and checks the effect of declaring it again.
 declares() {
 	says "a virtual host" 'vhost declared' declare vhost name=$vhost
 	says "a user" 'user declared' declare user name=admin-user password=secret tags=monitoring,policymaker
@@ -87,7 +84,7 @@ publishes() {
 	here "a message in base64" 'Message published' publish exchange=news routing_key=sport.chess payload=AAEC payload_encoding=base64
 }
 
-# Each way to print a list, and each list.
+# Checks every output format and every list.
 lists() {
 	comes "queues as a table" 'inbox +\| +2' list queues name messages
 	here "queues as they are shown at first" "^\\| *name *\\| messages \\|$" list queues
@@ -126,7 +123,7 @@ gets() {
 	here "nothing after a purge" 'No items' get queue=inbox-short
 }
 
-# What is exported, deleted and imported is there again.
+# Definitions that are exported, deleted and imported exist again.
 exports() {
 	local all=$work/all.json some=$work/vhost.json part
 	says "export" '' export "$all"
@@ -151,8 +148,8 @@ closes() {
 	comes "a connection" '127.0.0.1:[0-9]+ -> ' list connections name
 	name=$(admin -q -f tsv list connections name 2>/dev/null | grep -m1 -- '->')
 	says "close a connection" 'connection closed' close connection name="$name"
-	# amqp-consume does not answer connection.close, so the connection stays a
-	# while: it says that it closes, and that nothing is consumed any more.
+	# amqp-consume does not answer connection.close, so the connection lingers. It must be listed as closing, and
+	# its consumer must be gone.
 	holds "the connection closes" [ -z "$(admin -q -f tsv list connections state 2>/dev/null | grep -x running)" ]
 	kill $consumer 2>/dev/null
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Everything that was recorded of RabbitMQ's management API, asked of a node while
-# messages flow: statuses, fields, types, texts of errors. What is meant to differ
-# is in test/shapes/testdata/differs.txt with the reasons.
+# Replays every recorded request of RabbitMQ's management API against a node under load, and compares
+# statuses, fields, types and error texts. test/shapes/testdata/differs.txt lists the intended differences,
+# with reasons.
 . "$(dirname "$0")/common.sh"
 
 use_broker

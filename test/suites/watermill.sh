@@ -1,7 +1,6 @@
 #!/bin/bash
-# Watermill's tests of its AMQP pub/sub: the universal contract that every
-# Watermill transport must hold, over amqp091-go. -short leaves out the stress
-# tests and those that run for minutes.
+# Runs the tests of Watermill's AMQP transport, which uses amqp091-go and must meet the contract of all
+# Watermill transports. -short omits the stress tests and those that run for minutes.
 . "$(dirname "$0")/common.sh"
 
 go_module github.com/ThreeDotsLabs/watermill-amqp/v3@v3.0.0
