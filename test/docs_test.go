@@ -13,14 +13,14 @@ import (
 	"unicode/utf8"
 )
 
-// rabbitDocs are the pages that comments and tests cite as "amqp-behaviour §5.8":
-// what RabbitMQ does.
+// rabbitDocs is the directory of the pages that describe RabbitMQ's behaviour. Comments and tests
+// cite them as "amqp-behaviour §5.8".
 const rabbitDocs = "docs/rabbitmq"
 
-// usualPage is meant where a section is cited without a page.
-const usualPage = "amqp-behaviour"
+// defaultPage is assumed when a citation names no page.
+const defaultPage = "amqp-behaviour"
 
-// texts calls f with every text file of the module and its path from the top.
+// texts calls f with every text file of the module and its path from the module's root.
 func texts(t *testing.T, f func(path, text string)) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -60,31 +60,31 @@ func TestDocs_CitedSectionsExist(t *testing.T) {
 			sections[page] = append(sections[page], m[1])
 		}
 	})
-	if len(sections[usualPage]) == 0 {
-		t.Fatalf("%s has no page %s with numbered sections", rabbitDocs, usualPage)
+	if len(sections[defaultPage]) == 0 {
+		t.Fatalf("%s has no page %s with numbered sections", rabbitDocs, defaultPage)
 	}
 
-	// The page's name may stand at the end of a line of a comment, and counts for
-	// what follows it: "amqp-behaviour §4.2, §4.4".
+	// The name of the page may be at the end of the previous comment line, and applies to
+	// all citations that follow it: "amqp-behaviour §4.2, §4.4".
 	named := regexp.MustCompile(`([A-Za-z-]+)(?:\.md)?[\s/#*]+$`)
 	number := regexp.MustCompile(`^[0-9]+(?:\.[0-9]+)*`)
 	n := 0
 	texts(t, func(path, text string) {
-		page := usualPage
+		page := defaultPage
 		if filepath.ToSlash(filepath.Dir(path)) == rabbitDocs {
 			page = strings.TrimSuffix(filepath.Base(path), ".md")
 		}
 		parts := strings.Split(text, "§")
 		line := 1
-		for i, behind := range parts[1:] {
+		for i, after := range parts[1:] {
 			before := parts[i]
 			line += strings.Count(before, "\n")
 			if m := named.FindStringSubmatch(before[max(0, len(before)-40):]); m != nil && (sections[m[1]] != nil || strings.Contains(m[1], "-")) {
 				page = m[1]
 			}
-			section := number.FindString(behind)
+			section := number.FindString(after)
 			if section == "" {
-				continue // a sign that speaks of itself
+				continue // a section sign without a number
 			}
 			if n++; !slices.Contains(sections[page], section) {
 				t.Errorf("%s:%d: %s has no section %s", path, line, page, section)
@@ -103,7 +103,7 @@ var (
 	mdHeading = regexp.MustCompile(`(?m)^#+ (.+)$`)
 )
 
-// A Go file that a comment or a page names is there: with its folder, or else anywhere.
+// Every Go file that a comment or a page names exists: at that path, or anywhere if no directory is given.
 func TestDocs_NamedFilesExist(t *testing.T) {
 	files := map[string]bool{}
 	eachSource(t, nil, func(s *source) { files[s.path], files[filepath.Base(s.path)] = true, true })
@@ -112,7 +112,7 @@ func TestDocs_NamedFilesExist(t *testing.T) {
 	look := func(path, text string) {
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
 			if n++; !files[m[1]] {
-				t.Errorf("%s names %s, which is not there", path, m[1])
+				t.Errorf("%s names %s, which does not exist", path, m[1])
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func TestDocs_NamedFilesExist(t *testing.T) {
 	}
 }
 
-// Links between pages lead to a file, and to a heading of it where they name one.
+// Every link between pages points to an existing file, and to an existing heading if it has an anchor.
 func TestDocs_LinksResolve(t *testing.T) {
 	anchors := map[string][]string{}
 	texts(t, func(path, text string) {
@@ -149,7 +149,7 @@ func TestDocs_LinksResolve(t *testing.T) {
 		for _, m := range mdLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(text, ""), ""), -1) {
 			link := m[1] + m[2]
 			if strings.Contains(link, ":") {
-				continue // of another site
+				continue // an external link
 			}
 			n++
 			file, heading, _ := strings.Cut(link, "#")
@@ -158,7 +158,7 @@ func TestDocs_LinksResolve(t *testing.T) {
 				target = filepath.ToSlash(filepath.Join(filepath.Dir(path), file))
 			}
 			if _, err := os.Stat(filepath.Join(root, target)); err != nil {
-				t.Errorf("%s links to %s, which is not there", path, link)
+				t.Errorf("%s links to %s, which does not exist", path, link)
 			} else if heading != "" && !slices.Contains(anchors[target], heading) {
 				t.Errorf("%s links to %s; %s has no such heading", path, link, target)
 			}
@@ -169,7 +169,7 @@ func TestDocs_LinksResolve(t *testing.T) {
 	}
 }
 
-// anchor is the name that a heading gets as the target of links.
+// anchor returns the link anchor of a heading.
 func anchor(heading string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -182,15 +182,33 @@ func anchor(heading string) string {
 	}, heading)
 }
 
-// README.md has a table of all pages, so that each can be found.
+// Every page is in the table of README.md, which is for users, or in that of CONTRIBUTING.md.
 func TestDocs_EveryPageIsListed(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
+	tables := readPage(t, "README.md") + readPage(t, "CONTRIBUTING.md")
+	texts(t, func(path, _ string) {
+		if strings.HasPrefix(path, "docs/") && strings.HasSuffix(path, ".md") && !strings.Contains(tables, "| ["+strings.TrimPrefix(path, "docs/")+"]("+path+")") {
+			t.Errorf("neither README.md nor CONTRIBUTING.md has a table row for %s", path)
+		}
+	})
+}
+
+// The README's headline rate is the one-node result in docs/performance.md.
+func TestDocs_HeadlineRateIsTheMeasuredOne(t *testing.T) {
+	m := regexp.MustCompile(`\*\*Fast\.\*\* ([0-9,]+) `).FindStringSubmatch(readPage(t, "README.md"))
+	if m == nil {
+		t.Fatal("README.md has no headline rate")
+	}
+	if !strings.Contains(readPage(t, "docs/performance.md"), "| amqpd, one node | "+m[1]+"/s") {
+		t.Errorf("README.md says %s messages a second, but docs/performance.md does not", m[1])
+	}
+}
+
+// readPage returns the text of a file, given its path from the module's root.
+func readPage(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, path))
 	if err != nil {
 		t.Fatal(err)
 	}
-	texts(t, func(path, _ string) {
-		if strings.HasPrefix(path, "docs/") && strings.HasSuffix(path, ".md") && !strings.Contains(string(readme), "| ["+strings.TrimPrefix(path, "docs/")+"]("+path+")") {
-			t.Errorf("the table of pages in README.md has no row for %s", path)
-		}
-	})
+	return string(text)
 }

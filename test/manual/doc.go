@@ -1,6 +1,6 @@
-// Package manual does what the docs say: it runs the commands of each page, in their
-// order, as they stand there.
+// Package manual runs the commands in the docs exactly as they are written: for each page, all
+// code blocks marked sh, in order, in one shell.
 //
-// Commands that can be run are those in blocks marked sh. They meet a machine of their
-// own: a network with nothing but loopback, and folders that go with the test.
+// Each page runs in its own Linux namespaces, with a loopback-only network and temporary
+// directories in place of /etc, /var and /usr/local/bin.
 package manual

@@ -19,22 +19,22 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// patience is how long all commands of a page may take.
-const patience = 3 * time.Minute
+// pageTimeout limits the time that all commands of a page may take.
+const pageTimeout = 3 * time.Minute
 
-// machine makes the folders that commands write to the test's own. $1 has what the
-// machine begins with: etc is a copy of this one's, bin has amqpd under its names.
-const machine = `set -e
+// prelude runs before the commands of a page, and replaces the directories that they write to. In
+// $1, etc is a copy of this machine's /etc, and bin holds amqpd and its links.
+const prelude = `set -e
 ip link set lo up
 mount --bind "$1/etc" /etc
 mount -t tmpfs none /var
 mkdir -p /var/lib /var/log /var/backups /var/tmp
 mount --bind "$1/bin" /usr/local/bin
 cd "$1/here"
-export PATH=/usr/local/bin:$PATH HOME=$1/here
+export PATH=/usr/local/bin:/usr/bin:$PATH HOME=$1/here
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key.pem -out cert.pem 2>/dev/null
 
-# A node that is started in the foreground has a terminal of its own.
+# The reader would start a foreground node in another terminal, so it runs in the background here.
 amqpd() {
 	case $1 in
 	--*) command amqpd "$@" & command amqpd ctl await_startup ;;
@@ -43,14 +43,17 @@ amqpd() {
 }
 `
 
+// promisedOutput matches a sentence of a page that names a line of the commands' output.
+var promisedOutput = regexp.MustCompile("It prints `([^`]+)`")
+
 var block = regexp.MustCompile("(?ms)^```sh\n(.*?)^```")
 
-// apart are the flags of unshare for it.
-var apart = []string{"--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
+// namespaces holds the flags of unshare that isolate a page.
+var namespaces = []string{"--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
 
-// Every command that a page marks as one can be run, after those before it.
+// The sh blocks of every page succeed when they are run in order.
 func TestManual_CommandsRun(t *testing.T) {
-	node.Apart(t, apart, "curl", "openssl", "python3")
+	node.Apart(t, namespaces, "curl", "openssl", "python3")
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatal("no pages", err)
@@ -67,7 +70,17 @@ func TestManual_CommandsRun(t *testing.T) {
 			run++
 		}
 		if commands.Len() > 0 {
-			t.Run(filepath.Base(page), func(t *testing.T) { follow(t, commands.String()) })
+			t.Run(filepath.Base(page), func(t *testing.T) {
+				if strings.Contains(commands.String(), "import pika") && exec.Command("/usr/bin/python3", "-c", "import pika").Run() != nil {
+					t.Skip("needs pika for /usr/bin/python3 (Debian: apt-get install python3-pika)")
+				}
+				out := runCommands(t, commands.String())
+				for _, m := range promisedOutput.FindAllStringSubmatch(string(text), -1) {
+					if !slices.Contains(strings.Split(out, "\n"), m[1]) {
+						t.Errorf("the commands did not print %q", m[1])
+					}
+				}
+			})
 		}
 	}
 	if run < 10 {
@@ -75,15 +88,45 @@ func TestManual_CommandsRun(t *testing.T) {
 	}
 }
 
-// follow runs commands one after the other; the first that fails ends them.
-func follow(t *testing.T, commands string) {
+// `make cluster` starts three nodes that form one cluster, stops them all when it is interrupted,
+// and finds their data again at the next start.
+func TestManual_MakeCluster(t *testing.T) {
+	node.Apart(t, namespaces, "curl", "openssl", "make")
+	tree, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("TREE", tree)
+	runCommands(t, `
+ln -s "$TREE/Makefile" "$TREE/packaging" .
+set -m # a job gets its own process group, as in a terminal
+up() {
+	: >out
+	make -o build cluster >>out &
+	until grep -q 'cluster is ready' out; do kill -0 $!; sleep 0.2; done
+	AMQPD_DATA_DIR=amqpd-cluster/node1 amqpd ctl await_online_nodes 3
+}
+api() { curl -fsS -u guest:guest -H 'Content-Type: application/json' "$@"; }
+up
+api -X PUT localhost:15672/api/queues/%2F/orders -d '{"durable":true,"arguments":{"x-queue-type":"quorum"}}'
+kill -INT -- -$!
+wait $! || true
+for n in 1 2 3; do amqpd check --data-dir amqpd-cluster/node$n; done # fails while a node runs
+up
+api localhost:15674/api/queues/%2F/orders | grep -q quorum
+for port in 5672 5673 5674; do : </dev/tcp/127.0.0.1/$port; done
+`)
+}
+
+// runCommands runs shell commands in new namespaces until one fails, and returns their output.
+func runCommands(t *testing.T, commands string) string {
 	dir := t.TempDir()
-	for _, folder := range []string{"bin", "here"} {
-		if err := os.Mkdir(filepath.Join(dir, folder), 0o755); err != nil {
+	for _, name := range []string{"bin", "here"} {
+		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// What of it cannot be read is not needed.
+	// The commands do not need the files that cannot be read.
 	_ = exec.Command("cp", "-a", "/etc", filepath.Join(dir, "etc")).Run()
 	binary := amqpd.Command().Path
 	if out, err := exec.Command("../../packaging/install", binary, filepath.Join(dir, "bin")).CombinedOutput(); err != nil {
@@ -92,10 +135,10 @@ func follow(t *testing.T, commands string) {
 	if out, err := exec.Command("cp", binary, filepath.Join(dir, "here/amqpd")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), pageTimeout)
 	defer cancel()
-	// The processes of the page end with the shell, which is the first of its own.
-	c := exec.CommandContext(ctx, "unshare", slices.Concat(apart, []string{"bash", "-c", machine + "set -x\n" + commands, "manual", dir})...)
+	// The shell is PID 1 of its namespace, so all processes of the page end with it.
+	c := exec.CommandContext(ctx, "unshare", slices.Concat(namespaces, []string{"bash", "-c", prelude + "set -x\n" + commands, "manual", dir})...)
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	c.WaitDelay = time.Second
 	out, err := c.CombinedOutput()
@@ -103,4 +146,5 @@ func follow(t *testing.T, commands string) {
 	if err != nil {
 		t.Errorf("a command failed: %v", err)
 	}
+	return string(out)
 }
