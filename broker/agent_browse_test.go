@@ -10,7 +10,7 @@ import (
 	"amqpd/exchange"
 )
 
-// browseAll turns the pages of a query.
+// browseAll collects all pages of a query.
 func browseAll(t *testing.T, a *Agent, query BrowseQuery) (seen []Browsed) {
 	t.Helper()
 	for range 10_000 {
@@ -27,7 +27,7 @@ func browseAll(t *testing.T, a *Agent, query BrowseQuery) (seen []Browsed) {
 	return nil
 }
 
-// bodiesOf joins bodies.
+// bodiesOf joins the bodies of the given messages.
 func bodiesOf(messages []Browsed) string {
 	bodies := make([]string, len(messages))
 	for i := range messages {
@@ -86,8 +86,8 @@ func TestBrowse_PagesWithoutTaking(t *testing.T) {
 	}
 }
 
-// A search that finds nothing ends its page after some work, and the next page
-// goes on there.
+// A search without matches ends its page after a limited amount of work, and the next page continues
+// there.
 func TestBrowse_SearchIsBounded(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -171,8 +171,8 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// The dearest conditions on the dearest message: what one look costs is bounded by
-// what a key and a condition can have, and takes hardly any memory.
+// The most expensive filter on the most expensive message takes time bounded by their sizes, and
+// almost no memory.
 func TestFilter_Hostile(t *testing.T) {
 	key := strings.Repeat("a.", 127) + "a"
 	env, err := amqp.AppendEnvelope(nil, "", key)

@@ -59,7 +59,7 @@ func TestAgent_DefinesPublishesAndGets(t *testing.T) {
 	}
 }
 
-// What one call returns is bounded by what it takes to hold it.
+// GetMessages limits the total size of the messages that it returns.
 func TestAgent_GetsWhatFits(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -77,7 +77,7 @@ func TestAgent_GetsWhatFits(t *testing.T) {
 	}{{10, 6, SettleRequeue}, {-1, 4, SettleAck}, {-1, 2, SettleAck}} {
 		list, err := a.GetMessages("q", 100, row.maxBody, row.how)
 		if err != nil || len(list) != row.want || list[0].Size != len(body) || row.maxBody >= 0 && len(list[0].Body) != row.maxBody {
-			t.Errorf("of %d octets each: %d messages, %v", row.maxBody, len(list), err)
+			t.Errorf("of %d bytes each: %d messages, %v", row.maxBody, len(list), err)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func (k *client) exclusive(name string) {
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: name, Exclusive: true})
 }
 
-// What the state takes from nobody costs a client its channel, and an agent is told why.
+// Arguments that are nested too deeply close the client's channel, and give an agent an error.
 func TestDeepArgumentsAreRefused(t *testing.T) {
 	b := open(t, Options{})
 	deep := amqp.Table{{Key: "a", Value: amqp.Long(1)}}
@@ -160,12 +160,12 @@ func TestDeepArgumentsAreRefused(t *testing.T) {
 	}
 }
 
-// A node that is lost while an agent asks for one of its queues is an error for that alone.
+// If a node goes down while an agent uses one of its queues, only that call fails.
 func TestCluster_AgentLosesANode(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
-	nodes[1].cluster.(*townNode).Handle(serviceRelay, func(_ cluster.Peer, conn net.Conn) {
+	nodes[1].cluster.(*testNode).Handle(serviceRelay, func(_ cluster.Peer, conn net.Conn) {
 		_, _ = conn.Read(make([]byte, 1))
 	})
 	if _, err := agentOf(t, nodes[0], "guest").PurgeQueue("q"); err == nil {
@@ -174,9 +174,9 @@ func TestCluster_AgentLosesANode(t *testing.T) {
 	k.bye()
 }
 
-// Who looks for a connection by name does not meet those of other nodes that are just coming.
+// Looking up a connection by name does not race with relays that are being set up.
 func TestConnection_BesideRelays(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home := dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	a := agentOf(t, nodes[0], "guest")
@@ -201,9 +201,10 @@ func TestConnection_BesideRelays(t *testing.T) {
 
 }
 
-// Who publishes over HTTP to a queue whose node is frozen is told so when the others know.
+// A publish over HTTP to a queue on a frozen node fails as soon as the cluster declares that node
+// down.
 func TestAgent_PublishToFrozenNode(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	dial(t, nodes[1]).guest().durable(1, "q", nil)
 	q := nodes[1].queue("/", "q")
@@ -224,7 +225,7 @@ func TestAgent_PublishToFrozenNode(t *testing.T) {
 		return f.sent == 1
 	})
 	w.leave(nodes[1])
-	put(t, nodes[0], meta.FenceNode{ID: nodes[1].id, Process: nodes[1].cluster.(*townNode).process})
+	put(t, nodes[0], meta.FenceNode{ID: nodes[1].id, Process: nodes[1].cluster.(*testNode).process})
 	known := time.Now()
 	if p := <-told; !p.Away || time.Since(known) >= forwardTimeout {
 		t.Errorf("%+v, after %s", p, time.Since(known))

@@ -14,23 +14,23 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// moving is a broker with the queues "from" and "to" and who moves messages.
-type moving struct {
+// transferRig is a broker with the queues "from" and "to", a client and an agent.
+type transferRig struct {
 	*Broker
 	t *testing.T
-	k *client // channel 1 confirms
+	k *client // channel 1 is in confirm mode
 	a *Agent
-	n uint64 // published
+	n uint64 // messages published so far
 }
 
-func newMoving(t *testing.T, o Options, from, to amqp.Table) *moving {
+func newMoving(t *testing.T, o Options, from, to amqp.Table) *transferRig {
 	t.Helper()
 	b := open(t, o)
 	k := dial(t, b).guest()
 	k.durable(1, "from", from)
 	k.durable(1, "to", to)
 	k.confirms(1)
-	return &moving{Broker: b, t: t, k: k, a: agentOf(t, b, "guest")}
+	return &transferRig{Broker: b, t: t, k: k, a: agentOf(t, b, "guest")}
 }
 
 func agentOf(t *testing.T, b *Broker, user string) *Agent {
@@ -42,9 +42,8 @@ func agentOf(t *testing.T, b *Broker, user string) *Agent {
 	return a
 }
 
-// fill publishes n messages to from, by way of exchange amq.direct and no
-// binding: their bodies count.
-func (m *moving) fill(n int, edit func(i int, p *amqp.PropertyList)) {
+// fill publishes n messages to "from", with consecutive numbers as their bodies.
+func (m *transferRig) fill(n int, edit func(i int, p *amqp.PropertyList)) {
 	m.t.Helper()
 	for i := range n {
 		p := &amqp.PropertyList{DeliveryMode: 2}
@@ -57,8 +56,8 @@ func (m *moving) fill(n int, edit func(i int, p *amqp.PropertyList)) {
 	m.k.awaitConfirms(1, m.n)
 }
 
-// begin begins a transfer out of from.
-func (m *moving) begin(ask TransferRequest) string {
+// begin starts a transfer out of "from".
+func (m *transferRig) begin(ask TransferRequest) string {
 	m.t.Helper()
 	ask.Queue = "from"
 	v, err := m.a.Transfer(ask)
@@ -68,8 +67,8 @@ func (m *moving) begin(ask TransferRequest) string {
 	return v.ID
 }
 
-// await waits until a transfer is in a state.
-func (m *moving) await(id string, state TransferState) (v TransferView) {
+// await waits until a transfer reaches a state.
+func (m *transferRig) await(id string, state TransferState) (v TransferView) {
 	m.t.Helper()
 	eventually(m.t, "transfer is "+string(state), func() bool {
 		v, _ = m.Transfer(id)
@@ -78,15 +77,15 @@ func (m *moving) await(id string, state TransferState) (v TransferView) {
 	return v
 }
 
-// run does a transfer and waits for its end.
-func (m *moving) run(ask TransferRequest) TransferView {
+// run starts a transfer and waits for it to end.
+func (m *transferRig) run(ask TransferRequest) TransferView {
 	m.t.Helper()
 	return m.await(m.begin(ask), TransferDone)
 }
 
-// holds tells what is in a queue, in the order of arrival, with what is odd
-// about it: ! redelivered, * unacknowledged.
-func (m *moving) holds(name string) string {
+// holds describes a queue's messages in order of arrival. "!" marks a redelivered one and "*" an
+// unacknowledged one.
+func (m *transferRig) holds(name string) string {
 	m.t.Helper()
 	var list []string
 	for _, b := range browseAll(m.t, m.a, BrowseQuery{Queue: name, Limit: browseMaxMessages, MaxBody: -1}) {
@@ -102,14 +101,14 @@ func (m *moving) holds(name string) string {
 	return strings.Join(list, " ")
 }
 
-func (m *moving) want(name, want string) {
+func (m *transferRig) want(name, want string) {
 	m.t.Helper()
 	if got := m.holds(name); got != want {
 		m.t.Errorf("%s holds %.300s\nwant %.300s", name, got, want)
 	}
 }
 
-// counting is "from … to-1".
+// counting returns the numbers in [from, to) as text.
 func counting(from, to int) string {
 	var b strings.Builder
 	for i := from; i < to; i++ {
@@ -190,7 +189,7 @@ func TestTransfer_Publishes(t *testing.T) {
 		p.Headers = amqp.Table{{Key: "CC", Value: amqp.ArrayOf(amqp.LongStr("a.cc"))}}
 	})
 	ask := toExchange("amq.topic")
-	if v := m.run(ask); v.Moved != 3 { // its key leads nowhere, CC does: to both, and back
+	if v := m.run(ask); v.Moved != 3 { // the routing key matches nothing, but CC matches both queues
 		t.Errorf("%+v", v)
 	}
 	m.want("from", "")
@@ -210,12 +209,12 @@ func TestTransfer_Publishes(t *testing.T) {
 	}
 }
 
-func bind(t *testing.T, m *moving, source, queue, key string) {
+func bind(t *testing.T, m *transferRig, source, queue, key string) {
 	t.Helper()
 	put(t, m.Broker, meta.Bind{Binding: meta.Binding{Vhost: "/", Source: source, Destination: queue, DestinationType: "queue", Key: key}})
 }
 
-// What cannot be moved stays where it was, as it was, and the rest goes on.
+// A message that cannot be moved stays in place unchanged, and the transfer continues.
 func TestTransfer_LeavesWhatFails(t *testing.T) {
 	m := newMoving(t, Options{}, nil, nil)
 	put(t, m.Broker, meta.Bind{Binding: meta.Binding{
@@ -234,8 +233,8 @@ func TestTransfer_LeavesWhatFails(t *testing.T) {
 	m.want("to", "1 3 5 7 9")
 }
 
-// What a full queue does with publishes that it refuses is not done to messages
-// that stay where they are.
+// A full destination does not dead-letter or drop the transferred messages that it rejects, because
+// they stay in the source.
 func TestTransfer_PausesWhenFull(t *testing.T) {
 	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
 		t.Run(overflow, func(t *testing.T) { pausesWhenFull(t, overflow) })
@@ -270,8 +269,8 @@ func pausesWhenFull(t *testing.T, overflow string) {
 	m.want("dead", "")
 }
 
-// One of two queues is full: the other one gets the message again when the transfer goes on, with the mark,
-// and so would a consumer of the old queue.
+// If one of two target queues is full, the other gets the message again when the transfer resumes,
+// flagged as redelivered. A consumer of the source queue would see the flag too.
 func TestTransfer_MarksWhatSomeQueuesHave(t *testing.T) {
 	m := newMoving(t, Options{}, nil, amqp.Table{{Key: "x-max-length", Value: amqp.Int32(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
 	m.k.durable(1, "roomy", nil)
@@ -292,8 +291,7 @@ func TestTransfer_MarksWhatSomeQueuesHave(t *testing.T) {
 	m.want("to", "1!")
 }
 
-// A transfer sees what was there when it began, and takes nothing from a
-// consumer.
+// A transfer moves only messages that were there when it started, and takes none from a consumer.
 func TestTransfer_BesideConsumers(t *testing.T) {
 	m := newMoving(t, Options{}, nil, nil)
 	const n = 3000
@@ -453,15 +451,15 @@ func TestTransfer_Refuses(t *testing.T) {
 	m.want("from", "0")
 }
 
-// What a transfer needs may go while it runs.
+// A transfer fails if a queue or permission that it needs disappears.
 func TestTransfer_EndsWithWhatItNeeds(t *testing.T) {
-	for name, take := range map[string]func(m *moving){
-		"queue":       func(m *moving) { put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "from"}) },
-		"destination": func(m *moving) { put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "to"}) },
-		"vhost":       func(m *moving) { put(m.t, m.Broker, meta.DeleteVhost{Name: "/"}) },
-		"permission":  func(m *moving) { put(m.t, m.Broker, meta.DeletePermission{User: "u", Vhost: "/"}) },
-		"user":        func(m *moving) { put(m.t, m.Broker, meta.DeleteUser{Name: "u"}) },
-		"another queue of the name": func(m *moving) {
+	for name, take := range map[string]func(m *transferRig){
+		"queue":       func(m *transferRig) { put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "from"}) },
+		"destination": func(m *transferRig) { put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "to"}) },
+		"vhost":       func(m *transferRig) { put(m.t, m.Broker, meta.DeleteVhost{Name: "/"}) },
+		"permission":  func(m *transferRig) { put(m.t, m.Broker, meta.DeletePermission{User: "u", Vhost: "/"}) },
+		"user":        func(m *transferRig) { put(m.t, m.Broker, meta.DeleteUser{Name: "u"}) },
+		"another queue of the name": func(m *transferRig) {
 			put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "from"})
 			m.k.durable(1, "from", nil)
 		},
@@ -510,7 +508,7 @@ func TestTransfer_Rate(t *testing.T) {
 	ask.MaxRate = 100
 	begin := time.Now()
 	v := m.run(ask)
-	if took := v.Ended.Sub(v.Started); took < 150*time.Millisecond || time.Since(begin) > patience {
+	if took := v.Ended.Sub(v.Started); took < 150*time.Millisecond || time.Since(begin) > testTimeout {
 		t.Errorf("30 messages at 100 a second took %v", took)
 	}
 }
@@ -562,7 +560,7 @@ func TestTransfer_AreBounded(t *testing.T) {
 	eventually(t, "the oldest are forgotten", func() bool { return len(m.Transfers()) <= keptTransfers })
 }
 
-// A node that stops lets what is on its way arrive; the rest stays.
+// When the node stops, the messages in flight arrive and the rest stay in the source.
 func TestTransfer_StopsWithTheNode(t *testing.T) {
 	dir := t.TempDir()
 	m := newMoving(t, Options{DataDir: dir}, nil, nil)
@@ -573,18 +571,18 @@ func TestTransfer_StopsWithTheNode(t *testing.T) {
 	id := m.begin(ask)
 	eventually(t, "it moves", func() bool { v, _ := m.Transfer(id); return v.Moved > 0 })
 	stop(t, m.Broker)
-	again := &moving{Broker: open(t, Options{DataDir: dir}), t: t}
+	again := &transferRig{Broker: open(t, Options{DataDir: dir}), t: t}
 	again.a = agentOf(t, again.Broker, "guest")
 	if all := strings.TrimSpace(again.holds("to") + " " + again.holds("from")); all != counting(0, n) {
-		t.Errorf("together they hold %d octets, want %d: %.100s … %.100s", len(all), len(counting(0, n)), all, all[max(0, len(all)-100):])
+		t.Errorf("together they hold %d bytes, want %d: %.100s … %.100s", len(all), len(counting(0, n)), all, all[max(0, len(all)-100):])
 	}
 	if len(again.Transfers()) != 0 {
 		t.Error("a transfer survived")
 	}
 }
 
-// A message that is moved into a queue dies there by all keys that it was sent with.
-func TestTransfer_KeepsBlindCopies(t *testing.T) {
+// A moved message keeps its BCC keys for dead-lettering.
+func TestTransfer_KeepsBCC(t *testing.T) {
 	m := newMoving(t, Options{}, nil, amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.direct")}})
 	m.k.durable(1, "dead", nil)
 	call[amqp.QueueBindOk](m.k, 1, &amqp.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "b"})

@@ -9,9 +9,9 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// slowNews is a node of a town that takes its time to tell the first news.
+// slowNews is a test node that delays its first Tell.
 type slowNews struct {
-	*townNode
+	*testNode
 	telling, proceed chan struct{}
 }
 
@@ -20,17 +20,17 @@ func (n *slowNews) Tell(news []byte) error {
 		close(n.telling)
 		<-n.proceed
 	}
-	return n.townNode.Tell(news)
+	return n.testNode.Tell(news)
 }
 
-// Of two changes that are told at once, other nodes keep the later one.
+// If two alarm changes are broadcast concurrently, the other nodes end up with the later one.
 func TestAlarms_OthersKnowTheLatest(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	other := w.settle(t, 1)[0]
 	slow := &slowNews{telling: make(chan struct{}), proceed: make(chan struct{})}
 	b := open(t, Options{Join: func(c cluster.Config) (Cluster, error) {
 		n, err := w.join(c)
-		slow.townNode = n.(*townNode)
+		slow.testNode = n.(*testNode)
 		return slow, err
 	}})
 	done := make(chan struct{})
@@ -44,8 +44,7 @@ func TestAlarms_OthersKnowTheLatest(t *testing.T) {
 	}
 }
 
-// TestBlockedConnectionCanBeClosed holds a publisher by an alarm and deletes
-// its virtual host: it is told, though it is not read from.
+// A publisher that an alarm blocks still gets connection.close when its virtual host is deleted.
 func TestBlockedConnectionCanBeClosed(t *testing.T) {
 	b := open(t, Options{})
 	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
@@ -67,8 +66,8 @@ func TestBlockedConnectionCanBeClosed(t *testing.T) {
 	})
 }
 
-// TestUnreadAnswersAreBounded asks for a message again and again without reading the
-// answers: the broker stops to read, and goes on when they are read.
+// The broker stops reading from a client that repeats basic.get without reading the replies, and
+// resumes once it reads them.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	const messages, size, most = 24, 1 << 20, 4 << 20
 	b := open(t, Options{})
@@ -89,19 +88,19 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 	}
 	eventually(t, "the reader is held", func() bool { return c.flow.blocked.Load() })
 	if waits := c.out.size.Load(); waits > most+2*size {
-		t.Errorf("%d octets wait for a client that reads nothing", waits)
+		t.Errorf("%d bytes wait for a client that reads nothing", waits)
 	}
 	for i := range messages {
 		want[amqp.BasicGetOk](k, 1)
 		if _, body := k.content(); len(body) != size {
-			t.Fatalf("message %d has %d octets", i, len(body))
+			t.Fatalf("message %d has %d bytes", i, len(body))
 		}
 	}
 	k.bye()
 }
 
-// TestUnread_IsSharedByAll has clients that publish what cannot be routed and never read
-// what comes back. Together they get little more than their budget, and others go on.
+// Clients that never read their returned messages share one output budget, and other clients are still
+// served.
 func TestUnread_IsSharedByAll(t *testing.T) {
 	const clients, size, budget = 16, 32 << 10, 8 << 20
 	b := open(t, Options{})
@@ -129,7 +128,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 	}
 	eventually(t, "all are held", func() bool { return held() == clients })
 	if waits := b.outputBudget.bytes.Load(); waits < budget || waits > 4*budget {
-		t.Errorf("%d octets wait for all, with a budget of %d", waits, budget)
+		t.Errorf("%d bytes wait for all, with a budget of %d", waits, budget)
 	}
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -140,12 +139,12 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 	k.bye()
 	stop(t, b)
 	if waits, outputs := b.outputBudget.bytes.Load(), b.outputBudget.outputs.Load(); waits != 0 || outputs != 0 {
-		t.Errorf("%d octets of %d connections are still counted", waits, outputs)
+		t.Errorf("%d bytes of %d connections are still counted", waits, outputs)
 	}
 }
 
-// Memory that unfinished messages take would never come back: who is to finish them is not
-// read from while the alarm is on. So these connections end, and others stay.
+// A blocked client cannot finish its message, so that memory would never be freed. The alarm closes
+// such connections and leaves the others open.
 func TestAlarm_EndsWhatCannotBeFinished(t *testing.T) {
 	const part = 1 << 20
 	body := strings.Repeat("x", part)
@@ -170,7 +169,7 @@ func TestAlarm_EndsWhatCannotBeFinished(t *testing.T) {
 			other.send(1, &amqp.TxSelect{})
 			want[amqp.TxSelectOk](other, 1)
 			other.publish(1, "", "q", nil, "small")
-			call[amqp.BasicQosOk](other, 1, &amqp.BasicQos{}) // who publishes while the alarm is on is blocked
+			call[amqp.BasicQosOk](other, 1, &amqp.BasicQos{}) // a publish during the alarm would block it
 			begin(k)
 			eventually(t, "it is counted", func() bool {
 				sum := int64(0)

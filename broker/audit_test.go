@@ -16,10 +16,10 @@ import (
 	"amqpd/policy"
 )
 
-// auditFields are the fields that every line has.
+// auditFields lists the fields of every audit entry.
 var auditFields = []string{"time", "level", "msg", "action", "outcome", "user", "peer", "via", "vhost", "object", "detail", "reason"}
 
-// auditTrail is an audit log in memory.
+// auditTrail is an in-memory audit log.
 type auditTrail struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -31,12 +31,12 @@ func (a *auditTrail) Write(b []byte) (int, error) {
 	return a.buf.Write(b)
 }
 
-// logger is the audit log from a level on.
+// logger returns a logger that records entries at or above a level.
 func (a *auditTrail) logger(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(a, &slog.HandlerOptions{Level: level}))
 }
 
-// lines are those written so far; their fields are checked.
+// lines returns the entries so far, after checking their fields.
 func (a *auditTrail) lines(t *testing.T) []map[string]string {
 	t.Helper()
 	a.mu.Lock()
@@ -60,7 +60,7 @@ func (a *auditTrail) lines(t *testing.T) []map[string]string {
 	return out
 }
 
-// find gives the lines of an action and an object.
+// find returns the entries for an action and an object.
 func (a *auditTrail) find(t *testing.T, action, object string) []map[string]string {
 	t.Helper()
 	return slices.DeleteFunc(a.lines(t), func(f map[string]string) bool {
@@ -68,7 +68,7 @@ func (a *auditTrail) find(t *testing.T, action, object string) []map[string]stri
 	})
 }
 
-// one gives the only line of an action and an object.
+// one returns the single entry for an action and an object.
 func (a *auditTrail) one(t *testing.T, action, object string) map[string]string {
 	t.Helper()
 	found := a.find(t, action, object)
@@ -83,7 +83,7 @@ func TestAudit_OverAMQP(t *testing.T) {
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo)})
 	k := pipe(t, b).guest()
 	k.durable(1, "q", nil)
-	k.durable(1, "q", nil) // as it is: nothing changes
+	k.durable(1, "q", nil) // an identical declare changes nothing
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "short", Exclusive: true})
 	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "x", Type: "topic", Durable: true})
 	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "x", RoutingKey: "a.*"})
@@ -111,8 +111,8 @@ func TestAudit_OverAMQP(t *testing.T) {
 	}
 }
 
-// Whoever is refused chooses the name: it is told as far as a name may be long, and as
-// text.
+// A refused client chooses the name that is logged, so it is cut to the maximum name length and kept
+// valid text.
 func TestAudit_NamesOfAnyLength(t *testing.T) {
 	trail, log := &auditTrail{}, &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo), Log: log.logger(slog.LevelDebug)})
@@ -140,7 +140,7 @@ func TestAudit_NamesOfAnyLength(t *testing.T) {
 	}
 	for line := range strings.Lines(log.buf.String()) {
 		if len(line) > 1500 || !utf8.ValidString(line) {
-			t.Errorf("a line of %d octets: %.300s", len(line), line)
+			t.Errorf("a line of %d bytes: %.300s", len(line), line)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func TestAudit_Refusals(t *testing.T) {
 	}
 }
 
-// TestAudit_NoSecrets applies every command that has a secret in it.
+// No command that contains a secret writes it to the audit log.
 func TestAudit_NoSecrets(t *testing.T) {
 	trail := &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelDebug)})
@@ -222,6 +222,6 @@ func TestAudit_LongDetailIsCut(t *testing.T) {
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo)})
 	b.Audit(AuditEvent{Action: "a", Object: "o", Detail: strings.Repeat("x", 1<<20)})
 	if n := len(trail.one(t, "a", "o")["detail"]); n > auditDetail+3 {
-		t.Errorf("%d octets of detail", n)
+		t.Errorf("%d bytes of detail", n)
 	}
 }

@@ -12,10 +12,9 @@ import (
 	"amqpd/protocol"
 )
 
-// TestFanout_UnderEverythingAtOnce publishes to a fanout of ten queues while
-// consumers come and go, and queues are purged, deleted, declared and bound again,
-// and limits make dead letters. Every publish is confirmed; when the queues have
-// been drained, nothing holds a message any more.
+// Publishing to a fanout of ten queues survives consumers that come and go, purges, deletes,
+// redeclares, rebinds and dead-lettering. Every publish is confirmed, and no store reference remains
+// once the queues are drained.
 func TestFanout_UnderEverythingAtOnce(t *testing.T) {
 	const queues, publishers = 10, 6
 	messages := scaled(600, 20_000)
@@ -70,7 +69,7 @@ func TestFanout_UnderEverythingAtOnce(t *testing.T) {
 	close(stop)
 	ended := make(chan struct{})
 	go func() { disturbing.Wait(); close(ended) }()
-	for more := true; more; { // lest a consumer waits for its last messages
+	for more := true; more; { // keep publishing, so that no consumer waits for its last messages
 		select {
 		case <-ended:
 			more = false
@@ -98,7 +97,7 @@ func TestFanout_UnderEverythingAtOnce(t *testing.T) {
 		q.mu.Unlock()
 	}
 	eventually(t, "nothing is held", func() bool {
-		for v := range b.Definitions().Queues("/") { // again: what expires meanwhile goes to another queue
+		for v := range b.Definitions().Queues("/") { // purge again, because expiring messages move to another queue
 			if _, err := a.PurgeQueue(v.Name); err != nil {
 				t.Error(err)
 			}
@@ -110,8 +109,8 @@ func TestFanout_UnderEverythingAtOnce(t *testing.T) {
 	}
 }
 
-// fanoutOf declares exchange "all" with n queues of several sorts, and a queue for
-// dead letters; the function declares one of them again.
+// fanoutOf declares the exchange "all" with n queues of various kinds and a dead-letter queue. The
+// returned function redeclares one queue.
 func fanoutOf(t *testing.T, b *Broker, n int) (declare func(name string)) {
 	t.Helper()
 	a, err := b.As(Actor{User: "guest", Via: "http"}, "/")
@@ -152,7 +151,7 @@ func fanoutOf(t *testing.T, b *Broker, n int) (declare func(name string)) {
 	return declare
 }
 
-// publishAll publishes n messages to "all" and waits until each is answered.
+// publishAll publishes n messages to "all" and waits for all acks and nacks.
 func publishAll(t *testing.T, b *Broker, n uint64, mode byte) {
 	k := dial(t, b).guest()
 	k.confirms(1)
@@ -174,8 +173,8 @@ func publishAll(t *testing.T, b *Broker, n uint64, mode byte) {
 	k.bye()
 }
 
-// consumeSome consumes for a while, settles in every way, and goes away in some
-// manner.
+// consumeSome consumes for a while, uses every kind of settlement, and then disconnects in a random
+// way.
 func consumeSome(t *testing.T, b *Broker, queue string, r *rand.Rand) {
 	k := dial(t, b).guest()
 	defer func() { _ = k.nc.Close() }()

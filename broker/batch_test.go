@@ -8,14 +8,14 @@ import (
 	"amqpd/store"
 )
 
-// What one operation on millions of messages needed does not stay with the connection.
+// A connection does not keep the memory that one operation on millions of messages needed.
 func TestBatchKeepsLittleMemory(t *testing.T) {
 	b := open(t, Options{})
 	q := b.classic(t, "q", nil)
 	w := newBatch(b)
 	w.tick()
 	const n = 3 * retainedCap
-	for range n { // as a transaction gathers them
+	for range n { // as a transaction collects them
 		w.add(&batchMessage{env: []byte{0, 1, 'q'}, header: plainHeader(0), ttl: -1}, []*queueRef{q.queueRef})
 	}
 	w.end()
@@ -33,10 +33,9 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 	}
 }
 
-// Messages that were gathered while their queue moved come in their order, wherever it was when each
-// of them came.
+// Messages keep their order if their queue moves while the batch is being collected.
 func TestBatch_KeepsTheOrderWhileAQueueMoves(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "q", nil)
@@ -77,8 +76,8 @@ func TestBatch_KeepsTheOrderWhileAQueueMoves(t *testing.T) {
 	k.bye()
 }
 
-// A message for two queues must survive that the first queue is done with it
-// before the second has seen it: here a purge by somebody else comes between.
+// A message for two queues survives if the first queue drops it before the second has it. Here another
+// client purges the first in between.
 func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
 	r := newRig(t, Options{})
 	setup := amqp.QueueDeclare{Queue: "first"}.Append(nil, 1)

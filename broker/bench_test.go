@@ -12,7 +12,7 @@ import (
 	"amqpd/protocol/amqp091"
 )
 
-// discard is a socket that takes everything and gives nothing.
+// discard is a socket that accepts all writes and never has input.
 type discard struct{ net.Conn }
 
 func (discard) Write(b []byte) (int, error)      { return len(b), nil }
@@ -23,8 +23,7 @@ func (discard) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 func (discard) LocalAddr() net.Addr              { return &net.TCPAddr{} }
 func (discard) Close() error                     { return nil }
 
-// rig is a connection without a reader: a benchmark calls what the reader
-// would, in its own goroutine.
+// rig is a connection without a reader goroutine. The benchmark makes the reader's calls itself.
 type rig struct {
 	b *Broker
 	c *conn
@@ -43,7 +42,7 @@ func newRig(b testing.TB, o Options) *rig {
 	return r
 }
 
-// finish ends the connection. A test that took the writer's turn gives it back.
+// finish closes the connection, after ending the writer's turn if the test took it.
 func (r *rig) finish() {
 	r.c.out.mu.Lock()
 	r.c.out.stopWriting()
@@ -51,13 +50,13 @@ func (r *rig) finish() {
 	r.c.finish()
 }
 
-// do handles bytes as if one read had brought them.
-func (r *rig) do(t testing.TB, octets []byte) {
+// do processes input as the result of one socket read.
+func (r *rig) do(t testing.TB, input []byte) {
 	in := &r.c.in
-	if len(octets) > len(in.buf) {
-		in.buf = make([]byte, len(octets))
+	if len(input) > len(in.buf) {
+		in.buf = make([]byte, len(input))
 	}
-	in.end = copy(in.buf, octets)
+	in.end = copy(in.buf, input)
 	in.lastRead = len(in.buf) / 2 // keeps the buffer's size
 	if err := r.c.process(in.buf[:in.end]); err != nil || r.c.state != running {
 		t.Fatalf("state %d, %v", r.c.state, err)
@@ -65,7 +64,7 @@ func (r *rig) do(t testing.TB, octets []byte) {
 	r.drop()
 }
 
-// drop forgets what waits for the client, as if the socket had taken it.
+// drop discards the output, as if it had been written.
 func (r *rig) drop() {
 	o := &r.c.out
 	o.mu.Lock()
@@ -77,8 +76,8 @@ func (r *rig) drop() {
 	o.mu.Unlock()
 }
 
-// BenchmarkPublishToConsumer takes batches of 64 publishes from bytes to the
-// consumer's output. An operation is a message.
+// BenchmarkPublishToConsumer measures the path from the read buffer to the consumer's output, in
+// batches of 64. One operation is one message.
 func BenchmarkPublishToConsumer(b *testing.B) {
 	const batch = 64
 	for _, row := range []struct {
@@ -103,10 +102,10 @@ func BenchmarkPublishToConsumer(b *testing.B) {
 				setup = amqp.ConfirmSelect{}.Append(setup, 1)
 			}
 			r.do(b, setup)
-			r.c.out.writing = true // the benchmark takes the bytes itself
-			var octets []byte
+			r.c.out.writing = true // the benchmark drains the output itself
+			var input []byte
 			for range batch {
-				octets = append(octets, publishing(1, "", "q", false, row.p, strings.Repeat("b", row.size))...)
+				input = append(input, publishing(1, "", "q", false, row.p, strings.Repeat("b", row.size))...)
 			}
 			ack := make([]byte, 0, 64)
 			tag := uint64(0)
@@ -117,7 +116,7 @@ func BenchmarkPublishToConsumer(b *testing.B) {
 				if n++; n%batch != 0 {
 					continue
 				}
-				r.do(b, octets)
+				r.do(b, input)
 				if tag += batch; row.acknowledges {
 					ack = amqp.BasicAck{DeliveryTag: tag, Multiple: true}.Append(ack[:0], 1)
 					r.do(b, ack)
@@ -131,8 +130,7 @@ func BenchmarkPublishToConsumer(b *testing.B) {
 	}
 }
 
-// What a message costs in allocations, from its bytes to the consumer's
-// output: nothing.
+// The path from the read buffer to the consumer's output does not allocate per message.
 func TestNoAllocationPerMessage(t *testing.T) {
 	const batch = 256
 	for _, noAck := range []bool{true, false} {
@@ -149,14 +147,14 @@ func TestNoAllocationPerMessage(t *testing.T) {
 				o.writing = true
 				return mine
 			})
-			var octets []byte
+			var input []byte
 			for range batch {
-				octets = append(octets, publishing(1, "", "q", false, nil, "body")...)
+				input = append(input, publishing(1, "", "q", false, nil, "body")...)
 			}
 			ack := make([]byte, 0, 64)
 			tag := uint64(0)
 			got := testing.AllocsPerRun(200, func() {
-				r.do(t, octets)
+				r.do(t, input)
 				if tag += batch; !noAck {
 					ack = amqp.BasicAck{DeliveryTag: tag, Multiple: true}.Append(ack[:0], 1)
 					r.do(t, ack)

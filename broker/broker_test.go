@@ -54,7 +54,7 @@ func TestStopTellsClients(t *testing.T) {
 	}
 }
 
-// Stop does not wait for clients behind ctx.
+// Stop does not wait for clients once ctx has ended.
 func TestStopCutsOffWhoDoesNotAnswer(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -67,7 +67,7 @@ func TestStopCutsOffWhoDoesNotAnswer(t *testing.T) {
 	}
 }
 
-// An alarm does not keep a node from stopping.
+// An alarm does not prevent a stop.
 func TestStopWithAPublisherBlocked(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -123,7 +123,7 @@ func TestDefinitionsAndMessagesSurvive(t *testing.T) {
 		if !ok || d.body != body {
 			t.Fatalf("got %q, want %q", d.body, body)
 		}
-		// The log knows how far deliveries went, so that those before may say so too.
+		// The store records only how far deliveries went, so earlier messages may be flagged too.
 		if body == "3" && !d.Redelivered || body > "3" && d.Redelivered {
 			t.Errorf("message %s redelivered: %t", body, d.Redelivered)
 		}
@@ -180,7 +180,7 @@ func TestAlarmBlocksPublishersOnly(t *testing.T) {
 		}
 		consumer.send(1, &amqp.BasicAck{DeliveryTag: tag})
 	}
-	call[amqp.BasicQosOk](consumer, 1, &amqp.BasicQos{PrefetchCount: 1}) // it goes on, nothing more comes
+	call[amqp.BasicQosOk](consumer, 1, &amqp.BasicQos{PrefetchCount: 1}) // the consumer is still served, and gets nothing more
 	b.SetAlarm(AlarmDisk, false)
 	want[amqp.ConnectionUnblocked](k, 0)
 	if d := consumer.deliver(1); d.body != "while" {
@@ -242,8 +242,8 @@ func TestPoliciesActOnRunningQueues(t *testing.T) {
 	}
 }
 
-// When everything is consumed and deleted, nothing holds a message any more.
-func TestReferencesAreGivenBack(t *testing.T) {
+// No store reference remains after everything is consumed and deleted.
+func TestReferencesAreReleased(t *testing.T) {
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
 	references := func() int { return b.store.Stats().References }
@@ -299,7 +299,7 @@ func TestReferencesAreGivenBack(t *testing.T) {
 	}
 }
 
-// answers reads until n publishes are answered, acked or nacked.
+// answers reads until n publishes are acked or nacked.
 func answers(t *testing.T, k *client, n uint64) {
 	t.Helper()
 	for last := uint64(0); last < n; {
@@ -311,7 +311,7 @@ func answers(t *testing.T, k *client, n uint64) {
 	}
 }
 
-// verdict reads an ack or a nack of publishes, and gives its tag.
+// verdict reads a publisher ack or nack and returns its tag.
 func (k *client) verdict() (tag uint64, ok bool) {
 	switch _, m := k.method(); m := m.(type) {
 	case *amqp.BasicAck:
@@ -324,8 +324,8 @@ func (k *client) verdict() (tag uint64, ok bool) {
 	}
 }
 
-// Messages in memory cost nothing once they are gone, whichever way they went.
-func TestMemoryIsGivenBack(t *testing.T) {
+// The memory of messages is freed however they leave their queue.
+func TestMemoryIsFreed(t *testing.T) {
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
 	for queue, args := range map[string]amqp.Table{
@@ -347,7 +347,7 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	eventually(t, "a handful of messages takes as much memory", func() bool { return b.store.Stats().Memory <= 8<<20 })
 }
 
-func TestDeadLettersGoOn(t *testing.T) {
+func TestDeadLettersContinue(t *testing.T) {
 	k := dial(t, open(t, Options{})).guest()
 	to := func(key string, more ...amqp.Field) amqp.Table {
 		return append(amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")},
@@ -374,7 +374,7 @@ func TestDeadLettersGoOn(t *testing.T) {
 	}
 }
 
-// deathsIn prints queue, reason and count of each entry of an x-death header.
+// deathsIn formats the queue, reason and count of each x-death entry.
 func deathsIn(v amqp.Value) (path string) {
 	for _, entry := range xdeath.Read(v) {
 		for _, field := range []string{"queue", "reason", "count"} {

@@ -14,9 +14,8 @@ import (
 	"amqpd/store"
 )
 
-// What a closed channel had promised is not answered: its number may be in use
-// again.
-func TestNoConfirmBehindChannelClose(t *testing.T) {
+// Pending confirms of a closed channel are dropped, because its number may be reused.
+func TestNoConfirmAfterChannelClose(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -39,8 +38,8 @@ func TestNoConfirmBehindChannelClose(t *testing.T) {
 	}
 }
 
-// The log may be durable before the committer says so: a channel then answers
-// by itself and has nothing left to wait for.
+// The store may be durable before the committer reports it. The channel then confirms by itself and
+// stops waiting.
 func TestLogFasterThanItsCommitter(t *testing.T) {
 	b := open(t, Options{})
 	dial(t, b).guest()
@@ -64,7 +63,7 @@ func TestLogFasterThanItsCommitter(t *testing.T) {
 	}
 }
 
-// outcome is a run of publishes as a test adds it.
+// outcome is a run of publishes that a test adds.
 type outcome struct {
 	upTo uint64
 	lsn  store.LSN
@@ -83,7 +82,7 @@ func TestConfirmRuns(t *testing.T) {
 		add     []outcome
 		durable store.LSN
 		sent    []amqp.Method
-		left    int // runs that wait
+		left    int // runs still pending
 	}{
 		{"one", []outcome{{upTo: 1}}, 0, []amqp.Method{ack(1, false)}, 0},
 		{"a batch", []outcome{{upTo: 9}}, 0, []amqp.Method{ack(9, true)}, 0},
@@ -92,7 +91,7 @@ func TestConfirmRuns(t *testing.T) {
 			[]amqp.Method{ack(1, false), nack(2), ack(3, false)}, 0},
 		{"nacks join", []outcome{{upTo: 1, nack: true}, {upTo: 4, nack: true}}, 0, []amqp.Method{nack(4)}, 0},
 		{"not durable yet", []outcome{{upTo: 1, lsn: 100}}, 99, nil, 1},
-		{"durable to the octet", []outcome{{upTo: 1, lsn: 100}}, 100, []amqp.Method{ack(1, false)}, 0},
+		{"durable to the byte", []outcome{{upTo: 1, lsn: 100}}, 100, []amqp.Method{ack(1, false)}, 0},
 		{"first half durable", []outcome{{upTo: 3, lsn: 100}, {upTo: 5, lsn: 200}}, 150, []amqp.Method{ack(3, true)}, 1},
 		{"both durable join", []outcome{{upTo: 3, lsn: 100}, {upTo: 5, lsn: 200}}, 200, []amqp.Method{ack(5, true)}, 0},
 		{"transient behind persistent waits", []outcome{{upTo: 1, lsn: 100}, {upTo: 2}}, 50, nil, 1},
@@ -115,13 +114,13 @@ func TestConfirmRuns(t *testing.T) {
 	}
 }
 
-// methodsOf parses method frames, all of one channel.
+// methodsOf parses method frames that all belong to one channel.
 func methodsOf(t *testing.T, b []byte) (all []amqp.Method) {
 	t.Helper()
 	for len(b) > 0 {
 		f, n, err := amqp.ParseFrame(b, 0)
 		if err != nil || n == 0 || f.Channel != 5 {
-			t.Fatalf("frame %+v, %d octets, %v", f, n, err)
+			t.Fatalf("frame %+v, %d bytes, %v", f, n, err)
 		}
 		b = b[n:]
 		id, args := amqp.SplitMethod(f.Payload)
@@ -134,7 +133,7 @@ func methodsOf(t *testing.T, b []byte) (all []amqp.Method) {
 	return all
 }
 
-// Every tag is answered once and in order, whatever is durable when.
+// Every tag is answered once and in order, whenever the store becomes durable.
 func TestConfirmsAnswerEachTagOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
@@ -190,8 +189,7 @@ func TestConfirmsAnswerEachTagOnce(t *testing.T) {
 	}
 }
 
-// A persistent message is confirmed behind its return, a transient one does not
-// wait for it.
+// The confirm of a persistent message follows its return.
 func TestReturnComesBeforeItsConfirm(t *testing.T) {
 	k := dial(t, open(t, Options{})).guest()
 	k.durable(1, "q", nil)
@@ -207,9 +205,10 @@ func TestReturnComesBeforeItsConfirm(t *testing.T) {
 	}
 }
 
-// Nothing is answered that rests on what the disk does not have yet, whoever asked for it.
+// No reply is sent before the changes that it depends on are durable, even if another client made
+// them.
 func TestAnswersWaitForWhatTheyRestOn(t *testing.T) {
-	if inTown() {
+	if inTestCluster() {
 		t.Skip("in a cluster it is not this disk that keeps definitions")
 	}
 	queue := &amqp.QueueDeclare{Queue: "q", Durable: true}
@@ -218,8 +217,8 @@ func TestAnswersWaitForWhatTheyRestOn(t *testing.T) {
 	message := raw(publishing(1, "", "q", false, persistent, "m"))
 	for _, c := range []struct {
 		name   string
-		before []protocol.Method // done before; an answer comes to each
-		first  protocol.Method   // of somebody else, and it waits for the disk
+		before []protocol.Method // setup; each gets a reply
+		first  protocol.Method   // sent by another client, and waits for the disk
 		then   protocol.Method
 	}{
 		{"a queue that was just declared", nil, queue, queue},
@@ -242,7 +241,7 @@ func TestAnswersWaitForWhatTheyRestOn(t *testing.T) {
 					k.next()
 				}
 				other := pipe(t, b)
-				other.patience = 0
+				other.timeout = 0
 				other.guest()
 				release := slow.stall()
 				if c.first != nil {
@@ -263,15 +262,15 @@ func TestAnswersWaitForWhatTheyRestOn(t *testing.T) {
 	}
 }
 
-// raw is frames that are sent as they are.
+// raw is a method that encodes to the given bytes.
 type raw []byte
 
 func (r raw) Append(b []byte, _ uint16) []byte { return append(b, r...) }
 
-// stalled is a disk whose syncs can be held up.
+// stalled is a disk whose syncs can be blocked.
 type stalled struct{ gate atomic.Pointer[chan struct{}] }
 
-// stall holds up the syncs that begin from now on, until release.
+// stall blocks all new syncs until release.
 func (s *stalled) stall() (release func()) {
 	gate := make(chan struct{})
 	s.gate.Store(&gate)

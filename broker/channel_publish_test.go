@@ -7,7 +7,7 @@ import (
 	"amqpd/amqp"
 )
 
-// A remembered route ends with whatever it rested on.
+// A cached route is dropped when anything that it depends on changes.
 func TestRoutesAreForgotten(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()

@@ -25,7 +25,7 @@ func TestSetQueueArguments_ActAtOnceAndStay(t *testing.T) {
 	}
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
 	set := amqp.Table{
-		{Key: "x-max-priority", Value: amqp.Long(3)}, // as it is
+		{Key: "x-max-priority", Value: amqp.Long(3)}, // unchanged
 		{Key: "x-max-length", Value: amqp.Long(2)},
 		{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")},
 		{Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")},
@@ -97,9 +97,9 @@ func TestSetQueueArguments_AreCheckedAsADeclareIs(t *testing.T) {
 	}
 }
 
-// Two that change arguments at a time, each on its own node, lose neither change.
+// Concurrent argument changes on two nodes both take effect.
 func TestSetQueueArguments_FromTwoNodes(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	nodes[0].classic(t, "q", nil)
 	for i := range 100 {
 		var both sync.WaitGroup

@@ -6,8 +6,7 @@ import (
 	"amqpd/amqp"
 )
 
-// A reply that comes when the requester's channel has just ended is dropped: the number
-// of the channel may be another's by then.
+// A reply to a channel that has just closed is dropped, because the channel number may be reused.
 func TestReplyToAChannelThatEnded(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -22,11 +21,11 @@ func TestReplyToAChannelThatEnded(t *testing.T) {
 	k.channel(2)
 }
 
-// A server on another node finds out that its requester is gone, and its reply waits for nobody.
+// A server on another node can tell that its requester is gone, and its reply does not block.
 func TestReplyToARequesterThatIsGone(t *testing.T) {
 	for _, gone := range []string{"client", "node"} {
 		t.Run(gone, func(t *testing.T) {
-			nodes := new(town).settle(t, 2)
+			nodes := new(testCluster).settle(t, 2)
 			serves, asks := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 			serves.durable(1, "work", nil)
 			asks.consume(1, replyToAddress, true)
@@ -36,7 +35,7 @@ func TestReplyToARequesterThatIsGone(t *testing.T) {
 			asks.bye()
 			if gone == "node" {
 				stop(t, nodes[1])
-				eventually(t, "the node counts as away", func() bool { return !isUp(nodes[0].state.View(), nodes[1].id) })
+				eventually(t, "the node counts as down", func() bool { return !isUp(nodes[0].state.View(), nodes[1].id) })
 			}
 			serves.confirms(1)
 			serves.publish(1, "", address, nil, "answer")

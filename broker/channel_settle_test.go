@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// unackedModel is what unacked must be like.
+// unackedModel is the reference model for unacked.
 type unackedModel struct {
 	next uint64
 	tags map[uint64]outstanding
 }
 
-// verify checks the invariants of u and that it holds what m does.
+// verify checks the invariants of u and compares it with the model.
 func (m *unackedModel) verify(t *testing.T, u *unacked) {
 	t.Helper()
 	if u.next != m.next || u.live != len(m.tags) {
@@ -38,7 +38,7 @@ func (m *unackedModel) verify(t *testing.T, u *unacked) {
 	}
 }
 
-// any picks a tag that is outstanding and not held, 0 if there is none.
+// any picks a random tag that the client may settle, or returns 0.
 func (m *unackedModel) any() uint64 {
 	for tag, o := range m.tags {
 		if !o.held {
@@ -53,7 +53,7 @@ func TestUnackedAgainstAMap(t *testing.T) {
 	for seed := range uint64(10) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		u, m := newUnacked(), &unackedModel{next: 1, tags: map[uint64]outstanding{}}
-		grow := 1 + rnd.IntN(9) // of 10: how likely it grows
+		grow := 1 + rnd.IntN(9) // chance of growing, in tenths
 		for step := range 1500 {
 			if step%300 == 0 {
 				grow = 1 + rnd.IntN(9)
@@ -95,7 +95,7 @@ func TestUnackedAgainstAMap(t *testing.T) {
 	}
 }
 
-// A list that was long and is empty gives its memory back.
+// A long list frees its memory once it is empty.
 func TestUnackedShrinks(t *testing.T) {
 	u := newUnacked()
 	for range 5000 {
@@ -114,8 +114,8 @@ func TestUnackedShrinks(t *testing.T) {
 	}
 }
 
-// One old delivery does not cost memory for all that came since, whether they were
-// acknowledged or never had to be.
+// One old delivery does not keep a slot for every later one, whether those were acknowledged manually
+// or automatically.
 func TestUnackedForgetsGaps(t *testing.T) {
 	u, src := newUnacked(), &source{}
 	first := u.push(outstanding{src: src})
@@ -139,7 +139,7 @@ func TestUnackedForgetsGaps(t *testing.T) {
 	}
 }
 
-// A steady consumer costs one place for each delivery that it may have.
+// BenchmarkUnacked measures a steady consumer, which needs one slot per prefetched delivery.
 func BenchmarkUnacked(b *testing.B) {
 	u, src := newUnacked(), &source{}
 	for range 200 {

@@ -14,8 +14,8 @@ import (
 	"amqpd/store"
 )
 
-// Whatever the definitions refuse has an answer for the client that asked.
-func TestRefused_EveryReason(t *testing.T) {
+// Every error of package meta maps to an error for the client.
+func TestDefinitionsError_EveryReason(t *testing.T) {
 	object := meta.Error{Kind: "queue", Vhost: "v", Name: "q", Limit: 5}
 	for _, why := range meta.Reasons() {
 		want := map[error]string{
@@ -24,9 +24,9 @@ func TestRefused_EveryReason(t *testing.T) {
 			meta.ErrInUse:    "406 PRECONDITION_FAILED - queue 'q' in vhost 'v' in use",
 			meta.ErrReserved: "403 ACCESS_REFUSED - operation not permitted on queue 'q' in vhost 'v'",
 			meta.ErrLimit:    "406 PRECONDITION_FAILED - cannot declare queue 'q': queue limit in vhost 'v' (5) is reached",
-			meta.ErrChanged:  "406 PRECONDITION_FAILED - queue 'q' in vhost 'v' was changed by somebody else meanwhile",
+			meta.ErrChanged:  "406 PRECONDITION_FAILED - queue 'q' in vhost 'v' was changed concurrently",
 			meta.ErrInvalid:  "406 PRECONDITION_FAILED - queue 'q' in vhost 'v': invalid command",
-			meta.ErrDecode:   "", // of octets, which no client sends
+			meta.ErrDecode:   "", // only for stored or replicated data, never from a client
 		}[why]
 		e := object
 		e.Err = why
@@ -45,8 +45,8 @@ func TestRefused_EveryReason(t *testing.T) {
 	}
 }
 
-// Clients that change the same few things at the same moment get answers that a
-// client alone could get too.
+// Clients that change the same objects concurrently get only replies that are also possible without a
+// race.
 func TestClientsThatRace(t *testing.T) {
 	b := open(t, Options{Sync: store.SyncOS})
 	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
@@ -54,7 +54,7 @@ func TestClientsThatRace(t *testing.T) {
 	put(t, b, everything)
 	var clients, operator sync.WaitGroup
 	done := make(chan struct{})
-	operator.Go(func() { // virtual host and limit come and go
+	operator.Go(func() { // creates and deletes the virtual host and its limit
 		for i := 0; ; i++ {
 			select {
 			case <-done:
@@ -82,16 +82,16 @@ func TestClientsThatRace(t *testing.T) {
 	operator.Wait()
 }
 
-// racer is a client that does one random thing after the other.
+// racer is a client that runs random methods.
 type racer struct {
 	t      *testing.T
 	b      *Broker
-	k      *client // nil: not connected
+	k      *client // nil while disconnected
 	random *rand.Rand
 	seen   map[string]int
 }
 
-// expected is what may be answered to a racer, by how it begins.
+// expected lists the prefixes of the errors that a racer may get.
 var expected = []string{
 	"320 CONNECTION_FORCED - vhost 'v' is deleted",
 	"404 NOT_FOUND - no queue 'q", "404 NOT_FOUND - no exchange 'x",
@@ -127,8 +127,7 @@ func (r *racer) step() {
 	r.answered()
 }
 
-// answered reads an answer. It reports whether the channel is still open; a closed
-// one is opened again.
+// answered reads a reply and reports whether the channel stayed open. It reopens a closed channel.
 func (r *racer) answered() bool {
 	_, m := r.k.method()
 	said := ""
@@ -162,7 +161,7 @@ func (r *racer) note(said string) {
 	r.t.Errorf("answered %s", said)
 }
 
-// An import passes over what others declare meanwhile, as over what was there.
+// An import skips objects that others declare concurrently, as it skips existing ones.
 func TestImportsThatRace(t *testing.T) {
 	b := open(t, Options{Sync: store.SyncOS})
 	var queues, bindings []string

@@ -119,21 +119,21 @@ func partialTx() error { return amqp.PreconditionFailed(amqp.MethodTxCommit, "pa
 // because they may be the only remaining copy of the data.
 func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGroup, whole bool) {
 	t := ch.c.batch
-	copies := ch.isReplicated(tx)
-	if copies {
+	replicated := ch.isReplicated(tx)
+	if replicated {
 		t.b.awaitDurable(t.commit(nil))
 	}
 	var here []txGroup
 	if whole = t.awaitAccepted(); whole {
 		here, remote = splitRemote(ch.releaseHeld(tx))
 	}
-	if !copies {
+	if !replicated {
 		lsn = t.commit(here)
 		whole = t.awaitAccepted() // a queue may have just moved
 	}
 	t.reportOutcomes()
 	t.reset()
-	if copies && whole {
+	if replicated && whole {
 		lsn = t.commit(here)
 		whole = t.awaitSettled(here)
 	}

@@ -7,7 +7,7 @@ import (
 	"amqpd/amqp"
 )
 
-// transacted opens a channel with a queue of n messages in a transaction.
+// transacted opens a channel in transaction mode, with a queue of n messages.
 func transacted(t *testing.T, k *client, n int) {
 	t.Helper()
 	k.durable(1, "q", nil)
@@ -17,8 +17,7 @@ func transacted(t *testing.T, k *client, n int) {
 	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
 }
 
-// A tag that was settled in the transaction is not recovered: it is not
-// outstanding for the client.
+// basic.recover does not requeue a delivery that the open transaction has settled.
 func TestRecoverLeavesSettledTagsToTheCommit(t *testing.T) {
 	k := dial(t, open(t, Options{})).guest()
 	transacted(t, k, 2)
@@ -79,7 +78,7 @@ func TestRollbackRestoresTags(t *testing.T) {
 	}
 }
 
-// Nothing of a transaction that its channel did not commit is done.
+// Closing a channel rolls back its transaction.
 func TestChannelCloseRollsBack(t *testing.T) {
 	k := dial(t, open(t, Options{})).guest()
 	transacted(t, k, 1)
@@ -98,7 +97,7 @@ func TestChannelCloseRollsBack(t *testing.T) {
 	}
 }
 
-// A commit survives as a whole.
+// A commit survives a restart completely.
 func TestCommitSurvives(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
@@ -122,8 +121,7 @@ func TestCommitSurvives(t *testing.T) {
 	}
 }
 
-// What transactions publish goes to disk when it is more than fits into memory, as
-// anything else.
+// Transient messages from transactions spill to disk like any others.
 func TestCommitsSpill(t *testing.T) {
 	b := open(t, Options{TransientMemory: 1 << 20})
 	k := dial(t, b).guest()

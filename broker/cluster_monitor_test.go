@@ -16,8 +16,8 @@ import (
 	"amqpd/store"
 )
 
-// beginMove has a queue wait for its next leader, until its node reaches a majority again.
-func (w *town) beginMove(t testing.TB, from, to *Broker, name string) {
+// beginMove starts a handover that cannot finish until the queue's node reaches a majority again.
+func (w *testCluster) beginMove(t testing.TB, from, to *Broker, name string) {
 	t.Helper()
 	w.reach(from, false)
 	q := from.queue("/", name)
@@ -28,7 +28,7 @@ func (w *town) beginMove(t testing.TB, from, to *Broker, name string) {
 	})
 }
 
-// awaitBusy waits until all connections of a node are in the middle of a method.
+// awaitBusy waits until all connections of a node are inside a method.
 func awaitBusy(t testing.TB, b *Broker, n int) {
 	t.Helper()
 	eventually(t, "the clients wait", func() bool {
@@ -42,7 +42,7 @@ func awaitBusy(t testing.TB, b *Broker, n int) {
 	})
 }
 
-// A method that waits while the lead of its queue moves gets the answer of the next leader.
+// A method that waits during a handover gets its reply from the next leader.
 func TestMoveLead_MethodsThatWait(t *testing.T) {
 	asks := []struct{ method, answer protocol.Method }{
 		{&amqp.BasicGet{Queue: "q0"}, &amqp.BasicGetOk{}},
@@ -54,7 +54,7 @@ func TestMoveLead_MethodsThatWait(t *testing.T) {
 	for at, name := range []string{"old leader", "new leader", "third node"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := new(town)
+			w := new(testCluster)
 			nodes := w.settle(t, 3)
 			mirrorAll(t, nodes[0])
 			home := dial(t, nodes[0]).guest()
@@ -86,37 +86,38 @@ func TestMoveLead_MethodsThatWait(t *testing.T) {
 	}
 }
 
-// stallCopies has the mirrors of a node's queues hear nothing, until resume is called.
-func stallCopies(leader *Broker) (resume func()) {
-	n := leader.cluster.(*townNode)
+// stallReplicas stops replication from a node until resume is called.
+func stallReplicas(leader *Broker) (resume func()) {
+	n := leader.cluster.(*testNode)
 	n.Handle(serviceMirror, func(cluster.Peer, net.Conn) {})
 	n.cut()
 	return func() { n.Handle(serviceMirror, leader.mirrors.serve) }
 }
 
-// bothCopies are the arguments of a queue that confirms nothing without its only mirror.
-var bothCopies = amqp.Table{{Key: "x-ha-min-in-sync", Value: amqp.Long(2)}}
+// bothReplicas holds the arguments of a queue that confirms only when its one replica has the message
+// too.
+var bothReplicas = amqp.Table{{Key: "x-ha-min-in-sync", Value: amqp.Long(2)}}
 
-// A leader that loses its place does not answer for a purge or a commit that its copies never heard of.
-func TestFailover_SettlementsThatNoCopyHas(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+// A deposed leader does not acknowledge a purge or commit that its replicas never received.
+func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[0]).guest()
 	k.confirms(1)
 	for i, name := range []string{"purged", "acked"} {
-		k.durable(1, name, bothCopies)
+		k.durable(1, name, bothReplicas)
 		k.publish(1, "", name, persistent, "m")
 		answers(t, k, uint64(i+1))
 	}
 	call[amqp.TxSelectOk](tx, 1, &amqp.TxSelect{})
 	d, _ := tx.get(1, "acked", false)
-	stallCopies(nodes[0])
+	stallReplicas(nodes[0])
 	k.send(1, &amqp.QueuePurge{Queue: "purged"})
 	tx.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
 	for _, name := range []string{"purged", "acked"} {
 		eventually(t, "the leader has done its part", func() bool { _, n := nodes[0].queue("/", name).extent(); return n == 0 })
 	}
-	old := nodes[0].cluster.(*townNode)
+	old := nodes[0].cluster.(*testNode)
 	if _, err := nodes[1].cluster.Propose(t.Context(), old.config.Fence(nodes[0].id, old.process)); err != nil {
 		t.Fatal(err)
 	}
@@ -131,26 +132,26 @@ func TestFailover_SettlementsThatNoCopyHas(t *testing.T) {
 	tx.bye()
 }
 
-// A basic.get waits until the copies know of its delivery. The lead may begin to move meanwhile, and a copy may
-// never answer.
-func TestMirrored_GetThatWaitsForCopies(t *testing.T) {
-	for _, then := range []string{"the lead moves", "the copy stays silent"} {
+// basic.get waits until the replicas know of its delivery. Meanwhile a handover may start, or a
+// replica may never reply.
+func TestMirrored_GetThatWaitsForReplicas(t *testing.T) {
+	for _, then := range []string{"the leader moves", "the replica stays silent"} {
 		t.Run(then, func(t *testing.T) {
 			t.Parallel()
-			nodes := new(town).settle(t, 2)
+			nodes := new(testCluster).settle(t, 2)
 			mirrorAll(t, nodes[0])
 			k := dial(t, nodes[0]).guest()
-			k.durable(1, "q", bothCopies)
+			k.durable(1, "q", bothReplicas)
 			k.confirms(1)
 			k.publish(1, "", "q", persistent, "m")
 			answers(t, k, 1)
-			resume, q := stallCopies(nodes[0]), nodes[0].queue("/", "q")
+			resume, q := stallReplicas(nodes[0]), nodes[0].queue("/", "q")
 			k.send(1, &amqp.BasicGet{Queue: "q"})
 			eventually(t, "the get waits", func() (waits bool) {
 				q.withLeader(func(_ int64, l *mirror.Leader, _ *mirror.Effects) { waits = l.Horizon() > mirror.FirstNumber(1) })
 				return waits
 			})
-			if then == "the lead moves" {
+			if then == "the leader moves" {
 				if err := nodes[0].MoveLead(Actor{}, q.def.Load(), nodes[1].NodeName()); err != nil {
 					t.Fatal(err)
 				}
@@ -163,8 +164,8 @@ func TestMirrored_GetThatWaitsForCopies(t *testing.T) {
 	}
 }
 
-// The machine of a node went down, and its next start does not find the cluster. The one after that still
-// says that messages may be missing.
+// After a machine crash, a node reports possible data loss to the cluster even if its first restart
+// failed to join.
 func TestLossIsToldByALaterStart(t *testing.T) {
 	fs := disk.NewMemoryFS()
 	s, err := store.Open(store.Options{Dir: "data", FS: fs})

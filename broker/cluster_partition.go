@@ -59,11 +59,11 @@ func (b *Broker) catchUpContext(ctx context.Context) error {
 	if b.cluster == nil {
 		return nil
 	}
-	patience := time.Now().Add(commitTimeout)
+	deadline := time.Now().Add(commitTimeout)
 	if b.isolated() {
-		patience = b.peers.isolation.deadline(b.cluster.LeaseUntil())
+		deadline = b.peers.isolation.deadline(b.cluster.LeaseUntil())
 	}
-	ctx, cancel := context.WithDeadline(ctx, patience)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	return b.cluster.Barrier(ctx)
 }

@@ -12,9 +12,9 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// A queue that one node knows can be used there, though its own node is yet to hear of it.
+// A queue that one node knows can be used there, even if its leader has not learned of it yet.
 func TestCluster_QueueThatIsNewToItsNode(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	for _, use := range []struct {
@@ -44,9 +44,9 @@ func TestCluster_QueueThatIsNewToItsNode(t *testing.T) {
 	}
 }
 
-// A node that was cut off asks the others before it answers what may have changed.
+// A node that was cut off catches up before it replies about definitions.
 func TestCluster_CutOffNodeAsksFirst(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	b.durable(1, "old", nil)
@@ -72,14 +72,14 @@ func TestCluster_CutOffNodeAsksFirst(t *testing.T) {
 	}
 }
 
-// A node that was cut off routes nothing before it knows what others have bound meanwhile.
+// A node that was cut off routes nothing until it knows the bindings that were added meanwhile.
 func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 	const hour = 3_600_000 // ms
 	for _, c := range []struct {
 		name string
-		// prepare is done while the node hears the others, and route when it does not: that has it route a
-		// message from amq.fanout or "later", and returns when this has to wait. again, if there is one, is
-		// done when it hears them again.
+		// prepare runs while the node is connected. route runs while it is cut off: it makes the node
+		// route a message from amq.fanout or "later", and returns once that has to wait. again, if not
+		// nil, runs after the node reconnects.
 		prepare func(t *testing.T, b *Broker, k *client) (route func(waits func() bool), again func())
 	}{
 		{"publish", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
@@ -149,14 +149,14 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 				if _, err := agentOf(t, b, "guest").Transfer(TransferRequest{Queue: "from", Action: TransferMove, ToExchange: ptr("amq.fanout")}); err != nil {
 					t.Error(err)
 				}
-				looks := &b.cluster.(*townNode).looks
+				looks := &b.cluster.(*testNode).looks
 				before := looks.Load()
 				eventually(t, "the transfer waits", func() bool { return looks.Load() > before+1 })
 			}, nil
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := new(town)
+			w := new(testCluster)
 			nodes := w.settle(t, 2)
 			other, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 			declareDelayed(other)
@@ -170,7 +170,7 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 			route, again := c.prepare(t, nodes[1], k)
 			w.silence(nodes[1])
 			bind("new")
-			route(func() bool { return nodes[1].cluster.(*townNode).asking.Load() > 0 })
+			route(func() bool { return nodes[1].cluster.(*testNode).asking.Load() > 0 })
 			w.reach(nodes[1], true)
 			if again != nil {
 				again()
@@ -181,10 +181,10 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 	}
 }
 
-// A client of a node that was cut off for long hears that its consumer gets nothing there any more: another node
-// may serve it. A consumer whose queue can still be reached goes on.
+// A node that stays cut off cancels the consumers of queues that it cannot reach, because another node
+// may be able to serve them. Other consumers continue.
 func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	home, remote := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "alone", nil)
@@ -194,7 +194,7 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	remote.consume(1, "alone", true)
 	remote.consume(1, "copied", true)
 	w.cutOff(nodes[1])
-	nodes[1].withinIsolationTimeout() // begins to count
+	nodes[1].withinIsolationTimeout() // starts the timeout
 	i := &nodes[1].peers.isolation
 	i.mu.Lock()
 	i.until = time.Now()
@@ -204,22 +204,22 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	if d := remote.deliver(1); d.body != "m" {
 		t.Errorf("got %q", d.body)
 	}
-	nodes[1].cluster.(*townNode).unreachableNodes.Store(true)
+	nodes[1].cluster.(*testNode).unreachable.Store(true)
 	ended := []string{want[amqp.BasicCancel](remote, 1).ConsumerTag, want[amqp.BasicCancel](remote, 1).ConsumerTag}
 	if slices.Sort(ended); !slices.Equal(ended, []string{"alone", "copied"}) {
 		t.Errorf("the ends of %v are told", ended)
 	}
 }
 
-// A node that is to pause without a majority closes its connections, confirms nothing and refuses new ones,
-// until it reaches the others again.
+// With PauseMinority, a node without a majority closes its connections, confirms nothing and refuses
+// new connections until it reaches the others again.
 func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	timed(t, Options{PauseMinority: true, Join: w.join}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", nil)
 		k.confirms(1)
 		idle := pipe(t, b)
-		idle.patience = 0
+		idle.timeout = 0
 		idle.guest()
 		w.silence(b)
 		k.publish(1, "", "q", persistent, "m")
@@ -236,7 +236,7 @@ func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
 			t.Errorf("an agent is told %v", err)
 		}
 		late := pipe(t, b)
-		late.patience = 0
+		late.timeout = 0
 		late.tune("guest", "guest")
 		late.send(0, &amqp.ConnectionOpen{VirtualHost: "/"})
 		if m := late.closed(); m.ReplyCode != amqp.CodeConnectionForced {
@@ -246,7 +246,7 @@ func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
 		time.Sleep(pauseTick)
 		synctest.Wait()
 		again := pipe(t, b)
-		again.patience = 0
+		again.timeout = 0
 		if _, some := again.guest().get(1, "q", true); some || b.Paused() {
 			t.Error("what was not confirmed is there, or the node still pauses")
 		}

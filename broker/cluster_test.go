@@ -26,40 +26,40 @@ import (
 	"amqpd/store"
 )
 
-// town is a cluster in the memory of a test: its nodes agree at once, on what they are
-// told in turn, and reach each other by TCP.
-type town struct {
-	turn    sync.Mutex // whose turn it is to agree; brokers follow under it, and take locks of theirs
-	entries [][]byte   // guarded by turn: all that was agreed on, behind first
-	first   []byte     // guarded by turn: what the founder had
+// testCluster is a cluster without Raft. Its nodes apply proposals immediately, one at a time, and
+// talk to each other over TCP.
+type testCluster struct {
+	turn    sync.Mutex // serializes proposals; brokers apply them under it and take their own locks
+	entries [][]byte   // guarded by turn: all committed entries after first
+	first   []byte     // guarded by turn: the founder's definitions
 	process uint64     // guarded by turn
-	forced  uint64     // so often a node has gone on without the others
+	forced  uint64     // number of forced boots
 
-	mu    sync.Mutex  // brokers ask under locks of theirs, so nobody waits for those under it
-	nodes []*townNode // guarded by mu
+	mu    sync.Mutex  // brokers take it under their own locks, so it must not be held while waiting for those
+	nodes []*testNode // guarded by mu
 }
 
-// townNode is one process of a town. It is a Cluster.
-type townNode struct {
-	town             *town
-	config           cluster.Config
-	process          uint64
-	away             atomic.Bool                   // it cannot propose
-	behind           atomic.Bool                   // it does not hear what is agreed on until it asks
-	lost             atomic.Bool                   // it may be behind and has no lease, until it has caught up
-	reached          atomic.Pointer[chan struct{}] // closed when it is not away any more; nil: nobody waits for that
-	unreachableNodes atomic.Bool                   // others do not answer when it connects to them
-	asking           atomic.Int32                  // so many wait
-	looks            atomic.Int32                  // so often Leased was called
-	applied          int                           // guarded by town.turn: so many entries
-	news             []byte                        // guarded by town.mu
-	mu               sync.Mutex
-	services         map[string]func(cluster.Peer, net.Conn) // guarded by mu
-	conns            []net.Conn                              // guarded by mu
+// testNode is one process in a testCluster. It implements Cluster.
+type testNode struct {
+	cluster     *testCluster
+	config      cluster.Config
+	process     uint64
+	noMajority  atomic.Bool                   // its proposals fail
+	behind      atomic.Bool                   // it applies entries only when it asks for them
+	lost        atomic.Bool                   // it has no lease until it catches up
+	reached     atomic.Pointer[chan struct{}] // closed when noMajority is cleared; nil if no one waits
+	unreachable atomic.Bool                   // its dials to other nodes get no answer
+	asking      atomic.Int32                  // number of waiting calls
+	looks       atomic.Int32                  // number of calls to Leased
+	applied     int                           // guarded by testCluster.turn: number of entries applied
+	news        []byte                        // guarded by testCluster.mu
+	mu          sync.Mutex
+	services    map[string]func(cluster.Peer, net.Conn) // guarded by mu
+	conns       []net.Conn                              // guarded by mu
 }
 
 // join is an Options.Join.
-func (w *town) join(c cluster.Config) (Cluster, error) {
+func (w *testCluster) join(c cluster.Config) (Cluster, error) {
 	n, err := w.enter(c)
 	if err != nil {
 		return nil, err
@@ -68,12 +68,12 @@ func (w *town) join(c cluster.Config) (Cluster, error) {
 	return n, err
 }
 
-// enter has a process follow what is agreed on.
-func (w *town) enter(c cluster.Config) (*townNode, error) {
+// enter adds a process to the cluster.
+func (w *testCluster) enter(c cluster.Config) (*testNode, error) {
 	w.turn.Lock()
 	defer w.turn.Unlock()
 	w.process++
-	n := &townNode{town: w, config: c, process: w.process, services: map[string]func(cluster.Peer, net.Conn){}}
+	n := &testNode{cluster: w, config: c, process: w.process, services: map[string]func(cluster.Peer, net.Conn){}}
 	if w.first == nil {
 		var b bytes.Buffer
 		if err := c.First(&b); err != nil {
@@ -87,27 +87,27 @@ func (w *town) enter(c cluster.Config) (*townNode, error) {
 	n.apply()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.nodes = slices.DeleteFunc(w.nodes, func(crashed *townNode) bool { return crashed.config.ID == c.ID })
+	w.nodes = slices.DeleteFunc(w.nodes, func(crashed *testNode) bool { return crashed.config.ID == c.ID })
 	w.nodes = append(w.nodes, n)
 	return n, nil
 }
 
-// list are the nodes that run.
-func (w *town) list() []*townNode {
+// list returns the running nodes.
+func (w *testCluster) list() []*testNode {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.nodes)
 }
 
-// apply brings a node up to date. REQUIRES town.turn.
-func (n *townNode) apply() {
-	for ; n.applied < len(n.town.entries); n.applied++ {
-		n.config.Machine.Apply(uint64(n.applied+1), bytes.Clone(n.town.entries[n.applied]))
+// apply applies the entries that a node has missed. REQUIRES testCluster.turn.
+func (n *testNode) apply() {
+	for ; n.applied < len(n.cluster.entries); n.applied++ {
+		n.config.Machine.Apply(uint64(n.applied+1), bytes.Clone(n.cluster.entries[n.applied]))
 	}
 }
 
 // Barrier implements Cluster.
-func (n *townNode) Barrier(ctx context.Context) error {
+func (n *testNode) Barrier(ctx context.Context) error {
 	if reached := n.reached.Load(); reached != nil {
 		n.asking.Add(1)
 		select {
@@ -116,9 +116,9 @@ func (n *townNode) Barrier(ctx context.Context) error {
 		}
 		n.asking.Add(-1)
 	}
-	n.town.turn.Lock()
-	defer n.town.turn.Unlock()
-	if n.away.Load() {
+	n.cluster.turn.Lock()
+	defer n.cluster.turn.Unlock()
+	if n.noMajority.Load() {
 		return cluster.ErrNoLeader
 	}
 	n.apply()
@@ -127,33 +127,33 @@ func (n *townNode) Barrier(ctx context.Context) error {
 	return nil
 }
 
-func (n *townNode) Registered(context.Context) error { return nil }
-func (n *townNode) Serve(context.Context) error      { return nil }
-func (n *townNode) Spread(context.Context)           {}
-func (n *townNode) LeaseUntil() time.Time            { return time.Time{} }
-func (n *townNode) Drain(context.Context) error      { return nil }
+func (n *testNode) Registered(context.Context) error { return nil }
+func (n *testNode) Serve(context.Context) error      { return nil }
+func (n *testNode) Spread(context.Context)           {}
+func (n *testNode) LeaseUntil() time.Time            { return time.Time{} }
+func (n *testNode) Drain(context.Context) error      { return nil }
 
-func (n *townNode) Leased() bool {
+func (n *testNode) Leased() bool {
 	n.looks.Add(1)
 	return !n.lost.Load()
 }
 
 // Status implements Cluster: the oldest process leads.
-func (n *townNode) Status() cluster.Status {
-	if nodes := n.town.list(); len(nodes) > 0 {
-		return cluster.Status{Leader: nodes[0].config.ID, Forced: n.town.forced}
+func (n *testNode) Status() cluster.Status {
+	if nodes := n.cluster.list(); len(nodes) > 0 {
+		return cluster.Status{Leader: nodes[0].config.ID, Forced: n.cluster.forced}
 	}
 	return cluster.Status{}
 }
 
-// Visit implements Cluster: nobody is at home.
-func (n *townNode) Visit(context.Context, string) (net.Conn, error) { return nil, cluster.ErrAway }
+// Visit implements Cluster. It always fails.
+func (n *testNode) Visit(context.Context, string) (net.Conn, error) { return nil, cluster.ErrAway }
 
-// Forget implements Cluster: nodes of a town are members as long as they run.
-func (n *townNode) Forget(context.Context, string) error { return nil }
+// Forget implements Cluster. A test node is a member for as long as it runs.
+func (n *testNode) Forget(context.Context, string) error { return nil }
 
-func (n *townNode) Tell(news []byte) error {
-	w := n.town
+func (n *testNode) Tell(news []byte) error {
+	w := n.cluster
 	w.mu.Lock()
 	n.news = news
 	w.mu.Unlock()
@@ -163,8 +163,8 @@ func (n *townNode) Tell(news []byte) error {
 	return nil
 }
 
-func (n *townNode) Members() (list []cluster.Member) {
-	w := n.town
+func (n *testNode) Members() (list []cluster.Member) {
+	w := n.cluster
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.nodes {
@@ -173,12 +173,12 @@ func (n *townNode) Members() (list []cluster.Member) {
 	return list
 }
 
-func (n *townNode) Propose(_ context.Context, entry []byte) (any, error) {
-	w := n.town
+func (n *testNode) Propose(_ context.Context, entry []byte) (any, error) {
+	w := n.cluster
 	w.turn.Lock()
 	defer w.turn.Unlock()
 	nodes := w.list()
-	if n.away.Load() || !slices.Contains(nodes, n) {
+	if n.noMajority.Load() || !slices.Contains(nodes, n) {
 		return nil, cluster.ErrNoLeader
 	}
 	w.entries = append(w.entries, entry)
@@ -190,15 +190,15 @@ func (n *townNode) Propose(_ context.Context, entry []byte) (any, error) {
 	return nil, nil
 }
 
-func (n *townNode) Handle(service string, serve func(cluster.Peer, net.Conn)) {
+func (n *testNode) Handle(service string, serve func(cluster.Peer, net.Conn)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.services[service] = serve
 }
 
-func (n *townNode) Dial(_ context.Context, id, service string) (net.Conn, error) {
-	w := n.town
-	if n.unreachableNodes.Load() {
+func (n *testNode) Dial(_ context.Context, id, service string) (net.Conn, error) {
+	w := n.cluster
+	if n.unreachable.Load() {
 		return nil, cluster.ErrAway
 	}
 	w.mu.Lock()
@@ -227,12 +227,12 @@ func (n *townNode) Dial(_ context.Context, id, service string) (net.Conn, error)
 	return nil, cluster.ErrAway
 }
 
-// Close lets the others see that the process is gone, as after the time of a fence.
-func (n *townNode) Close() error {
-	w := n.town
+// Close implements Cluster. It fences the process immediately.
+func (n *testNode) Close() error {
+	w := n.cluster
 	w.turn.Lock()
 	w.mu.Lock()
-	w.nodes = slices.DeleteFunc(w.nodes, func(other *townNode) bool { return other == n })
+	w.nodes = slices.DeleteFunc(w.nodes, func(other *testNode) bool { return other == n })
 	w.mu.Unlock()
 	w.turn.Unlock()
 	n.cut()
@@ -243,29 +243,29 @@ func (n *townNode) Close() error {
 	return nil
 }
 
-// leave has a node hear nothing until it catches up.
-func (w *town) leave(b *Broker) {
+// leave stops a node from applying entries until it catches up.
+func (w *testCluster) leave(b *Broker) {
 	w.turn.Lock()
 	defer w.turn.Unlock()
-	b.cluster.(*townNode).behind.Store(true)
+	b.cluster.(*testNode).behind.Store(true)
 }
 
-// cutOff has a node neither hear nor be heard, until it reaches the others again.
-func (w *town) cutOff(b *Broker) {
+// cutOff isolates a node in both directions until it reaches the others again.
+func (w *testCluster) cutOff(b *Broker) {
 	w.turn.Lock()
 	defer w.turn.Unlock()
-	n := b.cluster.(*townNode)
+	n := b.cluster.(*testNode)
 	n.behind.Store(true)
-	n.away.Store(true)
+	n.noMajority.Store(true)
 	n.lost.Store(true)
 }
 
-// reach says whether a node can propose.
-func (w *town) reach(b *Broker, majority bool) {
+// reach sets whether a node's proposals can be committed.
+func (w *testCluster) reach(b *Broker, majority bool) {
 	w.turn.Lock()
 	defer w.turn.Unlock()
-	n := b.cluster.(*townNode)
-	n.away.Store(!majority)
+	n := b.cluster.(*testNode)
+	n.noMajority.Store(!majority)
 	if reached := n.reached.Load(); majority && reached != nil {
 		n.apply()
 		n.behind.Store(false)
@@ -275,23 +275,23 @@ func (w *town) reach(b *Broker, majority bool) {
 	}
 }
 
-// silence cuts a node off that waits for the others.
-func (w *town) silence(b *Broker) {
+// silence isolates a node so that its calls to the cluster block.
+func (w *testCluster) silence(b *Broker) {
 	reached := make(chan struct{})
-	b.cluster.(*townNode).reached.Store(&reached)
+	b.cluster.(*testNode).reached.Store(&reached)
 	w.cutOff(b)
 }
 
-// catchUp has a node take over a snapshot of another one.
-func (w *town) catchUp(t testing.TB, b, from *Broker) {
+// catchUp restores a snapshot of another node on b.
+func (w *testCluster) catchUp(t testing.TB, b, from *Broker) {
 	t.Helper()
 	w.turn.Lock()
 	defer w.turn.Unlock()
 	var snapshot bytes.Buffer
-	if err := from.cluster.(*townNode).config.Machine.Snapshot()(&snapshot); err != nil {
+	if err := from.cluster.(*testNode).config.Machine.Snapshot()(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	n := b.cluster.(*townNode)
+	n := b.cluster.(*testNode)
 	if err := n.config.Machine.Restore(&snapshot); err != nil {
 		t.Fatal(err)
 	}
@@ -300,8 +300,8 @@ func (w *town) catchUp(t testing.TB, b, from *Broker) {
 	n.lost.Store(false)
 }
 
-// cut breaks the connections that the node serves.
-func (n *townNode) cut() {
+// cut closes the connections that the node serves.
+func (n *testNode) cut() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.conns {
@@ -310,7 +310,7 @@ func (n *townNode) cut() {
 	n.conns = nil
 }
 
-// tcp returns the two ends of a connection over loopback.
+// tcp returns both ends of a loopback connection.
 func tcp() (mine, theirs net.Conn, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -323,8 +323,8 @@ func tcp() (mine, theirs net.Conn, err error) {
 	return mine, theirs, err
 }
 
-// settle starts n brokers of one cluster.
-func (w *town) settle(t testing.TB, n int) []*Broker {
+// settle starts a cluster of n brokers.
+func (w *testCluster) settle(t testing.TB, n int) []*Broker {
 	t.Helper()
 	list := make([]*Broker, n)
 	for i := range list {
@@ -333,9 +333,9 @@ func (w *town) settle(t testing.TB, n int) []*Broker {
 	return list
 }
 
-func (w *town) open(t testing.TB, name, dir string) *Broker {
+func (w *testCluster) open(t testing.TB, name, dir string) *Broker {
 	t.Helper()
-	b, err := Open(Options{NodeName: name, DataDir: dir, PasswordHashing: meta.HashSHA256, HandshakeTimeout: patience, LoopbackUsers: []string{}, Join: w.join})
+	b, err := Open(Options{NodeName: name, DataDir: dir, PasswordHashing: meta.HashSHA256, HandshakeTimeout: testTimeout, LoopbackUsers: []string{}, Join: w.join})
 	if err != nil {
 		t.Fatalf("open %s: %v", name, err)
 	}
@@ -348,7 +348,7 @@ func (w *town) open(t testing.TB, name, dir string) *Broker {
 }
 
 func TestCluster_DefinitionsAreEverywhere(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+	nodes := new(testCluster).settle(t, 3)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	a.durable(1, "q", nil)
 	for i, n := range nodes {
@@ -370,21 +370,20 @@ func TestCluster_DefinitionsAreEverywhere(t *testing.T) {
 	a.bye()
 }
 
-// inTown has all tests of the package run on brokers that are the only node of a
-// cluster.
-func inTown() bool { return os.Getenv("BROKER_IN_CLUSTER") != "" }
+// inTestCluster makes every test in the package run on the only node of a cluster.
+func inTestCluster() bool { return os.Getenv("BROKER_IN_CLUSTER") != "" }
 
-// towns are the clusters of single nodes, by their IDs, as long as the process lives.
-var towns sync.Map
+// testClusters holds the one-node clusters by node ID, for the life of the process.
+var testClusters sync.Map
 
 func joinOwnTown(c cluster.Config) (Cluster, error) {
-	w, _ := towns.LoadOrStore(c.ID, new(town))
-	return w.(*town).join(c)
+	w, _ := testClusters.LoadOrStore(c.ID, new(testCluster))
+	return w.(*testCluster).join(c)
 }
 
-// What clients do with queues of another node is as it is on that node.
-func TestCluster_QueuesElsewhere(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+// Queues on another node behave like local ones.
+func TestCluster_RemoteQueues(t *testing.T) {
+	nodes := new(testCluster).settle(t, 3)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	home.confirms(1)
@@ -433,7 +432,7 @@ func TestCluster_QueuesElsewhere(t *testing.T) {
 }
 
 func TestCluster_TransactionsAndDeadLetters(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	a.durable(1, "in", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
 	b.durable(1, "out", nil)
@@ -473,9 +472,9 @@ func TestCluster_TransactionsAndDeadLetters(t *testing.T) {
 	a.bye()
 }
 
-// A reply finds its requester, whatever node that is a client of.
+// A direct reply reaches its requester on any node.
 func TestCluster_DirectReplyTo(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+	nodes := new(testCluster).settle(t, 3)
 	home, asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[2]).guest()
 	home.durable(1, "work", nil)
 	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
@@ -492,9 +491,9 @@ func TestCluster_DirectReplyTo(t *testing.T) {
 	}
 }
 
-// An alarm of one node holds publishers of all nodes.
+// An alarm on one node blocks publishers on all nodes.
 func TestCluster_AlarmsAreEverywhere(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	nodes[0].SetAlarm(AlarmDisk, true)
 	k.publish(1, "", "nowhere", nil, "m")
@@ -509,9 +508,9 @@ func TestCluster_AlarmsAreEverywhere(t *testing.T) {
 	k.bye()
 }
 
-// No entry of Raft's log goes to marks while a disk is full.
+// No Raft entry is spent on durability marks while a disk is full.
 func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
-	b := new(town).settle(t, 2)[0]
+	b := new(testCluster).settle(t, 2)[0]
 	mark := b.clusterConfig().Durable
 	before := mark()
 	b.SetAlarm(AlarmDisk, true)
@@ -524,10 +523,10 @@ func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
 	}
 }
 
-// A queue whose node is away is unavailable: publishes wait for it, consumers hear of it,
-// and what was there is there when the node is back.
-func TestCluster_NodeAwayAndBack(t *testing.T) {
-	w := new(town)
+// A queue whose node is down is unavailable: publishes wait and consumers are cancelled. Its messages
+// are there when the node returns.
+func TestCluster_NodeDownAndBack(t *testing.T) {
+	w := new(testCluster)
 	nodes, dir := w.settle(t, 2), t.TempDir()
 	third := w.open(t, "amqpd@3", dir)
 	c, b := dial(t, third).guest(), dial(t, nodes[1]).guest()
@@ -542,7 +541,7 @@ func TestCluster_NodeAwayAndBack(t *testing.T) {
 	if m := want[amqp.BasicCancel](b, 2); m.ConsumerTag != "q" {
 		t.Errorf("%+v", m)
 	}
-	b.send(2, &amqp.BasicAck{DeliveryTag: 1}) // in vain
+	b.send(2, &amqp.BasicAck{DeliveryTag: 1}) // has no effect
 	b.channel(3)
 	b.send(3, &amqp.QueueDeclare{Queue: "q", Durable: true})
 	if m := want[amqp.ChannelClose](b, 3); m.ReplyCode != amqp.CodeNotFound || m.ReplyText != "NOT_FOUND - home node 'amqpd@3' of durable queue 'q' in vhost '/' is down or inaccessible" {
@@ -560,9 +559,9 @@ func TestCluster_NodeAwayAndBack(t *testing.T) {
 	b.bye()
 }
 
-// A publisher that waits because too much is on its way to a node that is away can be closed.
+// A publisher that is blocked by a full forwarder to a dead node can still be closed.
 func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -580,10 +579,10 @@ func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
 	}
 }
 
-// A node with an empty disk takes the place of one that is gone. What only that one had can be
-// deleted then, and declared anew.
+// A node with an empty disk replaces a lost one. The queues that only the lost node had can then be
+// deleted and declared again.
 func TestCluster_NodeIsReplaced(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	third := w.open(t, "amqpd@3", t.TempDir())
 	c := dial(t, third).guest()
@@ -604,10 +603,9 @@ func TestCluster_NodeIsReplaced(t *testing.T) {
 	b.bye()
 }
 
-// A node that has fallen behind takes over what the others have, and what runs on it
-// follows.
+// A node that has fallen behind restores a snapshot, and its running queues and exchanges follow it.
 func TestCluster_SnapshotForARunningNode(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	first, late := nodes[0], nodes[2]
 	algorithm, hash, err := first.HashPassword(meta.HashSHA256, "u")
@@ -689,10 +687,10 @@ func TestCluster_SnapshotForARunningNode(t *testing.T) {
 	a.bye()
 }
 
-// The queues that end with a connection are one decision, and are made up for when there
+// A closing connection's exclusive queues are deleted with one proposal, which is retried once there
 // is a majority again.
 func TestCluster_QueuesOfAConnectionEndTogether(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	agreed := func() int {
 		w.turn.Lock()
@@ -723,10 +721,10 @@ func TestCluster_QueuesOfAConnectionEndTogether(t *testing.T) {
 	}
 }
 
-// A decision that nobody waited for any more gives an exclusive queue to its connection,
-// or to nobody if that has ended.
+// An exclusive queue that is committed after its declare timed out belongs to its connection, or is
+// deleted if that has closed.
 func TestCluster_ExclusiveQueueThatComesLate(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	late := func(name, owner string) meta.Command {
 		return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Exclusive: true, Owner: owner, Kind: "classic", Home: nodes[0].id}}
@@ -740,10 +738,10 @@ func TestCluster_ExclusiveQueueThatComesLate(t *testing.T) {
 	eventually(t, "the other one goes with its connection", count(0))
 }
 
-// A node that is cut off does not know which queues there are by now. So it refuses what finds
-// none, and says neither that it is safe nor that it has no way.
+// A node that is cut off cannot know which queues exist, so it nacks an unroutable message instead of
+// confirming or returning it.
 func TestCluster_CutOffNodeRefusesWhatFindsNoQueue(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	b.confirms(1)
@@ -766,9 +764,9 @@ func TestCluster_CutOffNodeRefusesWhatFindsNoQueue(t *testing.T) {
 	}
 }
 
-// A transaction may be larger than what another node reads at a time.
+// A transaction may be larger than one read of the other node.
 func TestCluster_LargeTransaction(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
@@ -787,9 +785,9 @@ func TestCluster_LargeTransaction(t *testing.T) {
 	home.bye()
 }
 
-// Where a part of a transaction goes to another node than it was meant for, the rest is whole.
+// If part of a transaction is rerouted to another node, the rest is still atomic.
 func TestCluster_TransactionIsTakenApart(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+	nodes := new(testCluster).settle(t, 3)
 	for i, name := range []string{"stays", "moves"} {
 		k := dial(t, nodes[i]).guest()
 		k.durable(1, name, nil)
@@ -799,7 +797,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 	f := nodes[2].peers.forwarders.to(nodes[0].id)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	payload := make([]byte, 2+message.PropertiesAt) // no exchange, no key, an empty message
+	payload := make([]byte, 2+message.PropertiesAt) // an empty message without exchange or key
 	for i, to := range []uint64{stays, moves, stays, moves, stays} {
 		flags := byte(forwardGroup)
 		if i >= 3 {
@@ -820,9 +818,9 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 	}
 }
 
-// Nobody goes on looking for a node that was forgotten.
+// A node that was removed from the cluster is no longer dialled.
 func TestCluster_ForgottenNodeIsLeftAlone(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
 	k.confirms(1)
@@ -842,15 +840,15 @@ func TestCluster_ForgottenNodeIsLeftAlone(t *testing.T) {
 	k.bye()
 }
 
-// A node that does not start, because of its definitions file, leaves its cluster's ports free for
-// the next start in the same process.
+// A start that fails on its definitions file frees the cluster ports for the next start in the same
+// process.
 func TestCluster_FailedStartLeavesNothing(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	file := filepath.Join(t.TempDir(), "definitions.json")
 	if err := os.WriteFile(file, []byte(`{"queues":[{"name":"q","vhost":"nowhere"}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := new(town)
+	w := new(testCluster)
 	_, err := Open(Options{NodeName: "amqpd@1", DataDir: t.TempDir(), PasswordHashing: meta.HashSHA256, Join: w.join, Definitions: file})
 	if wrong := (*DefinitionsError)(nil); !errors.As(err, &wrong) {
 		t.Errorf("the start ends with %v", err)
@@ -861,14 +859,14 @@ func TestCluster_FailedStartLeavesNothing(t *testing.T) {
 	goleak.VerifyNone(t, before)
 }
 
-// unserving is a node that the others do not let serve.
-type unserving struct{ *townNode }
+// unserving is a test node whose Serve fails.
+type unserving struct{ *testNode }
 
 func (unserving) Serve(context.Context) error { return cluster.ErrNoLeader }
 
-// A node that fails at the last step of its start follows no leader any more.
+// A node that fails at the last step of its start stops following its leaders.
 func TestCluster_StartThatFailsLateLeavesNothing(t *testing.T) {
-	w, dir := new(town), t.TempDir()
+	w, dir := new(testCluster), t.TempDir()
 	first, second := w.open(t, "amqpd@1", t.TempDir()), w.open(t, "amqpd@2", dir)
 	mirrorAll(t, first)
 	k := dial(t, first).guest()
@@ -879,7 +877,7 @@ func TestCluster_StartThatFailsLateLeavesNothing(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	_, err := Open(Options{NodeName: "amqpd@2", DataDir: dir, PasswordHashing: meta.HashSHA256, Join: func(c cluster.Config) (Cluster, error) {
 		n, err := w.join(c)
-		return unserving{n.(*townNode)}, err
+		return unserving{n.(*testNode)}, err
 	}})
 	if !errors.Is(err, cluster.ErrNoLeader) {
 		t.Errorf("the start ends with %v", err)
@@ -887,9 +885,9 @@ func TestCluster_StartThatFailsLateLeavesNothing(t *testing.T) {
 	goleak.VerifyNone(t, before)
 }
 
-// A forwarder that holds a queue whose leader is lost lets go of it when the queue is deleted.
+// A forwarder releases a leaderless queue when that queue is deleted.
 func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home := dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	r, f := nodes[0].vhost("/").queue("q"), nodes[0].peers.forwarders.to("lost")
@@ -904,10 +902,10 @@ func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
 	home.bye()
 }
 
-// A message for a queue that its own node has not heard of yet is refused while the node cannot ask,
-// and not taken for one whose queue was deleted.
+// A forwarded message for an unknown queue is nacked while the node cannot catch up. It is not dropped
+// as if the queue had been deleted.
 func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, other := nodes[0], nodes[1]
 	w.leave(home)

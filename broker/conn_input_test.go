@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Each piece arrives whole, whatever its size, and a large one leaves no memory behind.
+// Frames of any size arrive intact, and the buffer shrinks after a large one.
 func TestReadBuffer_LargeFrames(t *testing.T) {
 	sizes := []int{0, 10, 1000, 3 << 20, 40, 300 << 10, 300 << 10, 1}
 	var sent []byte
@@ -27,7 +27,7 @@ func TestReadBuffer_LargeFrames(t *testing.T) {
 				}
 				before := &p.buf[0]
 				if p.consume(need, 0); size > readLarge && (len(p.buf) > readLarge || &p.buf[0] == before) {
-					t.Errorf("%d octets are kept behind piece %d", len(p.buf), i)
+					t.Errorf("%d bytes are kept behind piece %d", len(p.buf), i)
 				}
 				break
 			}

@@ -8,9 +8,9 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Limits of connections and channels count what is open on all nodes.
-func TestOpenings_LimitsHoldForAllNodes(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+// Limits on connections and channels count those on all nodes.
+func TestLimits_CountAllNodes(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
 	for _, limited := range []struct {
 		set, clear meta.Command
 		says       string
@@ -53,7 +53,7 @@ func TestOpenings_LimitsHoldForAllNodes(t *testing.T) {
 	}
 }
 
-// refused checks what the connection is closed with, and lets it go.
+// refused checks the error that the connection is closed with, and completes the close.
 func (k *client) refused(m amqp.Method, says string) {
 	k.t.Helper()
 	if end, is := m.(*amqp.ConnectionClose); !is || !strings.Contains(end.ReplyText, says) {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// sink is an output on one end of a connection; the test reads the other.
+// sink is an output on one end of a connection. The test reads the other end.
 type sink struct {
 	output
 	far     net.Conn
@@ -21,8 +21,8 @@ type sink struct {
 	broken  chan error
 }
 
-// newSink makes an output over loopback TCP, written directly, or where raw is
-// false through net.Conn as with TLS.
+// newSink returns an output on loopback TCP. Unless raw is set, it writes through net.Conn as it would
+// with TLS.
 func newSink(t testing.TB, raw bool) *sink {
 	t.Helper()
 	far, near := tcpPair(t)
@@ -38,22 +38,21 @@ func newSink(t testing.TB, raw bool) *sink {
 		s.raw = rc
 	}
 	t.Cleanup(func() { _ = far.Close(); _ = near.Close() })
-	_ = far.SetDeadline(time.Now().Add(patience))
+	_ = far.SetDeadline(time.Now().Add(testTimeout))
 	return s
 }
 
 // put appends bytes.
 func (s *sink) put(b []byte) { s.append(len(b), func(to []byte) []byte { return append(to, b...) }) }
 
-// ways runs a test with both ways of writing.
+// ways runs a test with direct writes and with net.Conn writes.
 func ways(t *testing.T, f func(*testing.T, *sink)) {
 	t.Run("raw", func(t *testing.T) { f(t, newSink(t, true)) })
 	t.Run("conn", func(t *testing.T) { f(t, newSink(t, false)) })
 }
 
-// Octets arrive as they were appended, whatever the sizes and however slowly
-// the other side reads.
-func TestOutputKeepsOctets(t *testing.T) {
+// Bytes arrive as they were appended, whatever their sizes and however slowly the peer reads.
+func TestOutputKeepsBytes(t *testing.T) {
 	ways(t, func(t *testing.T, s *sink) {
 		rnd := rand.New(rand.NewPCG(1, 2))
 		var sent []byte
@@ -78,7 +77,7 @@ func TestOutputKeepsOctets(t *testing.T) {
 			at += n
 		}
 		if !bytes.Equal(got, sent) {
-			t.Fatal("octets changed")
+			t.Fatal("bytes changed")
 		}
 		eventually(t, "nothing waits", func() bool { return s.size.Load() == 0 })
 		if s.written.Load() != int64(len(sent)) {
@@ -87,7 +86,7 @@ func TestOutputKeepsOctets(t *testing.T) {
 	})
 }
 
-// Frames of several goroutines are whole, and each one's are in order.
+// Frames from concurrent goroutines stay intact, and each goroutine's frames stay in order.
 func TestOutputKeepsOrderOfEachWriter(t *testing.T) {
 	ways(t, func(t *testing.T, s *sink) {
 		const writers, each, size = 4, 2000, 24
@@ -122,8 +121,7 @@ func TestOutputKeepsOrderOfEachWriter(t *testing.T) {
 	})
 }
 
-// A gate that found no room is told once there is room, and a publisher that
-// waits is woken.
+// When a full output drains, it resumes its consumers and wakes a waiting publisher.
 func TestOutputWakesWhenDrained(t *testing.T) {
 	ways(t, func(t *testing.T, s *sink) {
 		if !s.room() || s.drained() != nil {
@@ -131,13 +129,13 @@ func TestOutputWakesWhenDrained(t *testing.T) {
 		}
 		block := make([]byte, outputChunk)
 		total := 0
-		for s.room() || total < 24<<20 { // more than the sockets hold
+		for s.room() || total < 24<<20 { // more than the socket buffers hold
 			s.put(block)
 			total += len(block)
 		}
 		s.flush()
 		if s.room() {
-			t.Fatalf("room with %d octets waiting", s.size.Load())
+			t.Fatalf("room with %d bytes waiting", s.size.Load())
 		}
 		drained := s.drained()
 		if drained == nil {
@@ -176,11 +174,11 @@ func TestOutputCloseWakesWaiters(t *testing.T) {
 	s.put([]byte("late"))
 	s.flush()
 	if len(s.chunks) != 0 {
-		t.Error("a closed output takes octets")
+		t.Error("a closed output takes bytes")
 	}
 }
 
-// A socket that breaks is reported once.
+// A write error is reported once.
 func TestOutputReportsFailure(t *testing.T) {
 	ways(t, func(t *testing.T, s *sink) {
 		_ = s.conn.Close()
@@ -193,7 +191,7 @@ func TestOutputReportsFailure(t *testing.T) {
 			if !errors.Is(err, net.ErrClosed) {
 				t.Errorf("got %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("no report")
 		}
 		s.flush()
@@ -208,7 +206,7 @@ func TestOutputTailHasRoom(t *testing.T) {
 		s := newSink(t, true)
 		for range 3 {
 			if b := s.tail(n); cap(b)-len(b) < n {
-				t.Errorf("room for %d octets, want %d", cap(b)-len(b), n)
+				t.Errorf("room for %d bytes, want %d", cap(b)-len(b), n)
 			}
 			s.put(make([]byte, n))
 		}
@@ -223,28 +221,28 @@ func TestBuffers(t *testing.T) {
 	for _, n := range []int{0, 1, 100, 1 << 15, 1<<15 + 1, 1 << 16, 1<<16 + 1, 300_000, most - 1, most, most + 1} {
 		b := buffers.Get(n)
 		if len(b) != 0 || cap(b) < n || cap(b) > 2*n {
-			t.Errorf("%d octets asked for, %d of %d given", n, len(b), cap(b))
+			t.Errorf("%d bytes asked for, %d of %d given", n, len(b), cap(b))
 		}
 		pooled := n > 1<<15 && n <= most
 		if got := bufferClass(n) >= 0; got != pooled {
-			t.Errorf("%d octets: recycled %t", n, got)
+			t.Errorf("%d bytes: recycled %t", n, got)
 		}
 		buffers.Put(append(b, make([]byte, n)...))
 		for range 10 {
 			if again := buffers.Spare(n); len(again) != 0 || again != nil && (!pooled || cap(again) < n) {
-				t.Errorf("%d octets asked for, %d of %d spare", n, len(again), cap(again))
+				t.Errorf("%d bytes asked for, %d of %d spare", n, len(again), cap(again))
 			}
 		}
 	}
 }
 
-// TestPutBuffer_OfAnotherSize: a buffer that is too short for its pool does not get into it.
+// A buffer whose size matches no pool is not pooled.
 func TestPutBuffer_OfAnotherSize(t *testing.T) {
 	buffers.Put(nil)
 	for range 100 {
 		buffers.Put(make([]byte, 0, 100_000))
 		if b := buffers.Spare(1 << 17); b != nil && cap(b) < 1<<17 {
-			t.Fatalf("a buffer of %d octets where %d are asked for", cap(b), 1<<17)
+			t.Fatalf("a buffer of %d bytes where %d are asked for", cap(b), 1<<17)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// handOver has another node lead a queue, and waits for that.
+// handOver moves a queue's leader to another node and waits for that.
 func handOver(t testing.TB, from, to *Broker, name string) {
 	t.Helper()
 	eventually(t, "another node leads", func() bool {
@@ -17,11 +17,11 @@ func handOver(t testing.TB, from, to *Broker, name string) {
 	})
 }
 
-// A consumer keeps the prefetch that it began with, whatever its channel has set for later ones.
+// After a failover a consumer keeps its original prefetch, even if its channel has set another since.
 func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
 	for at, name := range []string{"old leader", "new leader", "third node"} {
 		t.Run(name, func(t *testing.T) {
-			nodes := new(town).settle(t, 3)
+			nodes := new(testCluster).settle(t, 3)
 			mirrorAll(t, nodes[0])
 			home, k := dial(t, nodes[0]).guest(), dial(t, nodes[at]).guest()
 			home.durable(1, "q", nil)
@@ -45,9 +45,10 @@ func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
 	}
 }
 
-// A channel-wide limit does not concern a quorum queue's consumer that was there before it.
+// A channel-wide limit does not apply to a quorum queue's consumer that predates it, also after a
+// failover.
 func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+	nodes := new(testCluster).settle(t, 3)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "q", replicated(nil))
 	k.consume(1, "q", false)
@@ -58,10 +59,10 @@ func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
 	k.bye()
 }
 
-// A consumer that the next leader refuses is cancelled. The refusal ends the channel's counterpart there,
-// and a tag from before must not settle the message that has this tag on the next one.
+// A consumer that the next leader refuses is cancelled. The refusal closes the relay channel, and an
+// old delivery tag must not settle the message that has the same tag on the next one.
 func TestFailover_ConsumerIsRefused(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "moves", nil)

@@ -18,11 +18,10 @@ import (
 	"amqpd/store"
 )
 
-// TestEndings lets connections, channels, consumers and the node end in every way while
-// they hold messages. After each step it compares with a simple model what consumers got
-// and what queues hold: nothing is lost, what ended together is back in its old order,
-// each message failed once for each time that whoever held it ended, and only what
-// somebody got is marked as redelivered.
+// TestEndings ends connections, channels, consumers and the node in every way while they hold
+// messages. After each step it compares deliveries and queue contents with a model. No message is
+// lost, messages that were released together return in their old order, a delivery count rises once
+// per failed holder, and only messages that reached a client are flagged as redelivered.
 func TestEndings(t *testing.T) {
 	for seed := range uint64(scaled(20, 3000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -38,62 +37,62 @@ func TestEndings(t *testing.T) {
 	}
 }
 
-// endings is a node, its clients and what the queues should hold.
+// endings holds a node, its clients and the model of its queues.
 type endings struct {
 	t       *testing.T
 	rnd     *rand.Rand
 	disk    disk.FS
 	b       *Broker
-	queues  []*shelf
+	queues  []*queueModel
 	workers []*subscriber
 	names   int
 	done    []string // the steps so far
 }
 
-// shelf is what one queue should be like.
-type shelf struct {
+// queueModel is the expected state of one queue.
+type queueModel struct {
 	name        string
 	quorum, sac bool
 	levels      int
-	next        int       // body of the next message
-	ready       []*parcel // in the order of delivery
-	readers     []*reader // by age; those that were cancelled are not among them
+	next        int             // body of the next message
+	ready       []*messageModel // in delivery order
+	readers     []*reader       // oldest first, without cancelled ones
 }
 
-// parcel is a message.
-type parcel struct {
+// messageModel is the expected state of one message.
+type messageModel struct {
 	body   string
 	level  uint8
 	seq    uint64
-	failed int  // how often whoever held it ended
-	unsure bool // the log may say that it was delivered
+	failed int  // number of holders that ended without settling it
+	unsure bool // the store may have recorded it as delivered
 }
 
-// reader is a consumer.
+// reader is the model of a consumer.
 type reader struct {
 	tag      string
-	s        *shelf
+	s        *queueModel
 	ch       uint16
 	prefetch int
-	held     []*parcel
+	held     []*messageModel
 	tags     []uint64
 }
 
-// subscriber is a connection that reads, and answers what it has to.
+// subscriber is a client connection that reads continuously and answers closes.
 type subscriber struct {
 	*client
 	conn     *conn // the node's side
 	channels []uint16
-	readers  []*reader // cancelled ones too, while their channel is open
+	readers  []*reader // including cancelled ones, while their channel is open
 
 	mu     sync.Mutex
-	got    []delivery // since the last look
-	closed []uint16   // channels that the broker closed, since the last look
+	got    []delivery // since the last check
+	closed []uint16   // channels that the broker closed since the last check
 }
 
 func (w *endings) start() {
 	w.b = open(w.t, Options{DataDir: "data", FS: w.disk, SegmentSize: 1 << 20, ConsumerTimeout: 5 * time.Minute})
-	time.Sleep(time.Second) // lest a look and the ticks of the consumer timeout meet
+	time.Sleep(time.Second) // keeps checks from coinciding with the consumer timeout's ticks
 	if w.queues != nil {
 		return
 	}
@@ -103,7 +102,7 @@ func (w *endings) start() {
 	for i, args := range []amqp.Table{
 		nil, {single}, {quorum}, {quorum, single}, {{Key: "x-max-priority", Value: amqp.Int32(3)}},
 	} {
-		s := &shelf{name: fmt.Sprint("q", i), quorum: i == 2 || i == 3, sac: i == 1 || i == 3, levels: 1}
+		s := &queueModel{name: fmt.Sprint("q", i), quorum: i == 2 || i == 3, sac: i == 1 || i == 3, levels: 1}
 		if i == 4 {
 			s.levels = 4
 		}
@@ -113,7 +112,7 @@ func (w *endings) start() {
 	synctest.Wait() // the first step may publish over another connection
 }
 
-// end ends everybody.
+// end closes all clients.
 func (w *endings) end() {
 	w.restart()
 	w.look(true)
@@ -129,14 +128,14 @@ func (w *endings) connect() *subscriber {
 			k.conn = c
 		}
 	}
-	k.patience = 0
+	k.timeout = 0
 	k.guest()
 	w.workers = append(w.workers, k)
 	go k.listen()
 	return k
 }
 
-// listen notes what comes until the connection ends.
+// listen records what arrives until the connection ends.
 func (k *subscriber) listen() {
 	for {
 		f, ok := k.frameOrEnd()
@@ -167,7 +166,7 @@ func (k *subscriber) listen() {
 	}
 }
 
-// step does one thing, lets all come of it that will, and looks.
+// step runs one random action, waits for its effects, and checks the model.
 func (w *endings) step() {
 	steps := []struct {
 		name  string
@@ -210,7 +209,7 @@ func (w *endings) step() {
 	}
 }
 
-// any is one of the connections, or a new one.
+// any returns a random connection, or a new one.
 func (w *endings) any() *subscriber {
 	if len(w.workers) == 0 || w.rnd.IntN(4) == 0 {
 		return w.connect()
@@ -222,7 +221,7 @@ func (w *endings) publish() bool {
 	s, k := w.queues[w.rnd.IntN(len(w.queues))], w.any()
 	var frames []byte
 	for range 1 + w.rnd.IntN(30) {
-		m := &parcel{body: strconv.Itoa(s.next), level: uint8(w.rnd.IntN(s.levels))}
+		m := &messageModel{body: strconv.Itoa(s.next), level: uint8(w.rnd.IntN(s.levels))}
 		s.next++
 		s.ready = append(s.ready, m)
 		frames = append(frames, publishing(k.channels[0], "", s.name, false, &amqp.PropertyList{DeliveryMode: 2, Priority: m.level}, m.body)...)
@@ -231,7 +230,7 @@ func (w *endings) publish() bool {
 	return true
 }
 
-// consume starts consumers on a connection, perhaps on several channels.
+// consume starts consumers on a connection, possibly on several channels.
 func (w *endings) consume() bool {
 	k := w.any()
 	for range 1 + w.rnd.IntN(4) {
@@ -290,14 +289,14 @@ func (w *endings) endConnection(how func(*subscriber)) bool {
 	return true
 }
 
-// closeAll ends all connections for one reason. Each gives back what it held by itself.
+// closeAll closes all connections for one reason. Each requeues its messages separately.
 func (w *endings) closeAll() bool {
 	w.b.CloseConnectionsOf("guest", "test")
 	w.back(w.everybody())
 	return false
 }
 
-// restart ends all connections with the node, and all comes back together.
+// restart restarts the node, which requeues all held messages together.
 func (w *endings) restart() bool {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
@@ -307,14 +306,14 @@ func (w *endings) restart() bool {
 	w.back(w.everybody())
 	for _, s := range w.queues {
 		for _, m := range s.ready {
-			m.unsure = s.levels > 1 // the log knows one number up to which messages were delivered
+			m.unsure = s.levels > 1 // the store records one delivery mark for all priorities
 		}
 	}
 	w.start()
 	return true
 }
 
-// timeOut lets time pass and ends the channels that the broker closes for it.
+// timeOut advances the clock and removes the channels that the consumer timeout closes.
 func (w *endings) timeOut() bool {
 	for range 7 {
 		time.Sleep(time.Minute)
@@ -331,7 +330,7 @@ func (w *endings) timeOut() bool {
 	return false
 }
 
-// leave takes channels of a connection out of the lists, and returns who was there.
+// leave removes channels of a connection from the model and returns their consumers.
 func (w *endings) leave(k *subscriber, chs ...uint16) (left []*reader) {
 	chs = slices.Clone(chs)
 	k.channels = slices.DeleteFunc(k.channels, func(ch uint16) bool { return slices.Contains(chs, ch) })
@@ -356,11 +355,11 @@ func (w *endings) everybody() (left []*reader) {
 	return left
 }
 
-// back gives the queues what those held who ended together.
+// back requeues, in the model, the messages of consumers that ended together.
 func (w *endings) back(left []*reader) {
-	order := func(a, b *parcel) int { return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.seq, b.seq)) }
+	order := func(a, b *messageModel) int { return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.seq, b.seq)) }
 	for _, s := range w.queues {
-		var held []*parcel
+		var held []*messageModel
 		for _, r := range left {
 			if r.s == s {
 				held = append(held, r.held...)
@@ -375,21 +374,21 @@ func (w *endings) back(left []*reader) {
 			slices.SortFunc(s.ready, order)
 			continue
 		}
-		i := slices.IndexFunc(s.ready, func(m *parcel) bool { return m.level == 0 })
+		i := slices.IndexFunc(s.ready, func(m *messageModel) bool { return m.level == 0 })
 		if i < 0 {
 			i = len(s.ready)
 		}
-		s.ready = slices.Insert(s.ready, i, held...) // behind what came back before
+		s.ready = slices.Insert(s.ready, i, held...) // after messages that were requeued earlier
 	}
 }
 
-// look waits until nothing happens any more and compares the node with the model. Where
-// several ended by themselves, what they held may have come back in any order.
+// look waits until the node is idle and compares it with the model. Messages of consumers that ended
+// separately may have been requeued in any order.
 func (w *endings) look(strict bool) {
 	synctest.Wait()
 	for _, s := range w.queues {
 		before := slices.Clone(s.ready)
-		var got []*parcel
+		var got []*messageModel
 		for _, k := range w.workers {
 			got = append(got, w.received(k, s, before)...)
 		}
@@ -412,8 +411,8 @@ func (w *endings) look(strict bool) {
 	}
 }
 
-// received hands deliveries of a queue to its readers.
-func (w *endings) received(k *subscriber, s *shelf, order []*parcel) (got []*parcel) {
+// received assigns a queue's deliveries to its consumers in the model.
+func (w *endings) received(k *subscriber, s *queueModel, order []*messageModel) (got []*messageModel) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := map[*reader]int{}
@@ -423,7 +422,7 @@ func (w *endings) received(k *subscriber, s *shelf, order []*parcel) (got []*par
 			return false
 		}
 		r := k.readers[i]
-		at := slices.IndexFunc(s.ready, func(m *parcel) bool { return m.body == d.body })
+		at := slices.IndexFunc(s.ready, func(m *messageModel) bool { return m.body == d.body })
 		if at < 0 {
 			w.fail("%s: %s was delivered and is not ready", s.name, d.body)
 		}
@@ -446,12 +445,12 @@ func (w *endings) received(k *subscriber, s *shelf, order []*parcel) (got []*par
 	return got
 }
 
-// compare compares what a queue holds with the model, and takes over the numbers.
-func (w *endings) compare(s *shelf, strict bool) {
+// compare checks a queue's contents against the model, and adopts its sequence numbers.
+func (w *endings) compare(s *queueModel, strict bool) {
 	if s.levels > 1 {
-		slices.SortStableFunc(s.ready, func(a, b *parcel) int { return cmp.Compare(b.level, a.level) })
+		slices.SortStableFunc(s.ready, func(a, b *messageModel) int { return cmp.Compare(b.level, a.level) })
 	}
-	held := map[string]*parcel{}
+	held := map[string]*messageModel{}
 	for _, k := range w.workers {
 		for _, r := range k.readers {
 			for _, m := range r.held {
@@ -472,10 +471,10 @@ func (w *endings) compare(s *shelf, strict bool) {
 	if err := q.core.Verify(); err != nil {
 		w.fail("%v", err)
 	}
-	var ready []*parcel
+	var ready []*messageModel
 	for e := range q.core.Peek() {
 		body := w.bodyOf(e)
-		i := slices.IndexFunc(s.ready, func(m *parcel) bool { return m.body == body })
+		i := slices.IndexFunc(s.ready, func(m *messageModel) bool { return m.body == body })
 		if i < 0 {
 			w.fail("%s: %s is ready and should not be", s.name, body)
 		}
@@ -519,7 +518,7 @@ func (w *endings) bodyOf(e store.Entry) string {
 	return string(body)
 }
 
-func bodies(ms []*parcel) (list []string) {
+func bodies(ms []*messageModel) (list []string) {
 	for _, m := range ms {
 		list = append(list, m.body)
 	}

@@ -11,15 +11,14 @@ import (
 	"amqpd/amqp"
 )
 
-// What is delivered to a socket that is closed already goes back to the queue
-// when its connection ends.
+// A delivery to a socket that is already closed is requeued when the connection ends.
 func TestDeliveryToAClosedSocketIsRequeued(t *testing.T) {
 	b := open(t, Options{})
 	deaf := dial(t, b).guest()
 	deaf.durable(1, "q", nil)
 	deaf.consume(1, "q", false)
 	c := b.theOnly(t)
-	c.out.close() // as hangUp does, before the reader knows
+	c.out.close() // as hangUp does before the reader notices
 	k := dial(t, b).guest()
 	k.confirms(1)
 	k.publish(1, "", "q", nil, "m")
@@ -30,15 +29,15 @@ func TestDeliveryToAClosedSocketIsRequeued(t *testing.T) {
 	}
 }
 
-// A consumer that does not read gets no more than its output may hold, however
-// much is ready.
+// A consumer that does not read gets no more than its output can hold, however many messages are
+// ready.
 func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
 	for _, size := range []int{10, 1 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			b := open(t, Options{})
 			k := dial(t, b).guest()
 			k.durable(1, "q", nil)
-			const outputs = 4 // that the messages would fill
+			const outputs = 4 // number of outputs that the messages would fill
 			messages := bytes.Repeat(publishing(1, "", "q", false, nil, strings.Repeat("b", size)), outputs)
 			writes := outputHigh / max(size, 100)
 			for range writes {
@@ -53,12 +52,12 @@ func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
 			limit := int64(2*outputHigh + 2*size)
 			for c := range connections(b) {
 				if got := c.out.size.Load(); got > limit {
-					t.Errorf("%d octets wait for one socket, want at most %d", got, limit)
+					t.Errorf("%d bytes wait for one socket, want at most %d", got, limit)
 				}
 			}
 			for i := range n {
 				if d := slow.deliver(1); len(d.body) != size {
-					t.Fatalf("message %d of %d: %d octets", i, n, len(d.body))
+					t.Fatalf("message %d of %d: %d bytes", i, n, len(d.body))
 				}
 			}
 		})
@@ -76,8 +75,7 @@ func connections(b *Broker) map[*conn]struct{} {
 	return all
 }
 
-// A consumer whose queue goes while its channel is closed and opened again is
-// none of the new channel's business.
+// Deleting a consumer's queue does not affect a new channel that reuses the old channel's number.
 func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -95,8 +93,7 @@ func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
 }
 
-// A queue lives on for its x-expires after its consumer's connection ended, however long
-// that one had been quiet before.
+// x-expires counts from the end of the last consumer's connection, however long that was idle before.
 func TestLeave_AfterALongSilence(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -115,8 +112,8 @@ func TestLeave_AfterALongSilence(t *testing.T) {
 	})
 }
 
-// Of what a consumer was given, only what was written to its socket can have been seen.
-func TestLeave_WhatWasNotSentIsNotMarked(t *testing.T) {
+// Only deliveries that were written to the socket are flagged as redelivered.
+func TestLeave_WhatWasNotSentIsNotFlagged(t *testing.T) {
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
@@ -127,7 +124,7 @@ func TestLeave_WhatWasNotSentIsNotMarked(t *testing.T) {
 					k.publish(1, "", "q", nil, fmt.Sprintf("%04d", i)+strings.Repeat("b", size))
 				}
 				slow := pipe(t, b)
-				slow.patience = 0
+				slow.timeout = 0
 				slow.guest()
 				slow.send(1, &amqp.BasicConsume{Queue: "q", NoWait: true})
 				slow.deliver(1)
@@ -153,19 +150,19 @@ func TestLeave_WhatWasNotSentIsNotMarked(t *testing.T) {
 	}
 }
 
-// The order holds for messages without the mark: one that was not sent has it all the same when another
-// consumer has got later ones.
-func TestLeave_WhatWasOvertakenIsMarked(t *testing.T) {
+// Unflagged messages keep their order. So an unsent message is flagged too if another consumer has
+// received later ones.
+func TestLeave_WhatWasOvertakenIsFlagged(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		k.durable(1, "q", nil)
 		gone := pipe(t, b)
-		gone.patience = 0
+		gone.timeout = 0
 		gone.guest()
 		call[amqp.BasicQosOk](gone, 1, &amqp.BasicQos{PrefetchCount: 1})
 		gone.consume(1, "q", false)
 		k.publish(1, "", "q", persistent, "0")
-		synctest.Wait() // it is on its way to who does not read
+		synctest.Wait() // it is on its way to the client that does not read
 		k.consume(1, "q", false)
 		k.publish(1, "", "q", persistent, "1")
 		if d := k.deliver(1); d.body != "1" || d.Redelivered {
@@ -178,7 +175,7 @@ func TestLeave_WhatWasOvertakenIsMarked(t *testing.T) {
 	})
 }
 
-// BenchmarkLeave ends a connection whose consumers are on one queue, or on a queue each.
+// BenchmarkLeave closes a connection whose consumers share one queue or have one each.
 func BenchmarkLeave(b *testing.B) {
 	for _, row := range []struct {
 		name string

@@ -219,9 +219,9 @@ func (t *batch) offer(letters []deadLetter) {
 		}
 		return
 	}
-	copied := false
+	replicated := false
 	for some := range byQueue(letters) {
-		copied = copied || some[0].q.replicated.Load()
+		replicated = replicated || some[0].q.replicated.Load()
 		last := slices.MaxFunc(some, func(a, b deadLetter) int { return cmp.Compare(a.Seq, b.Seq) }).Seq
 		if !some[0].q.announceDeparture(t, last) {
 			for i := range some {
@@ -236,7 +236,7 @@ func (t *batch) offer(letters []deadLetter) {
 		}
 	}
 	t.publishGathered()
-	if copied { // the replicas drop them next, and their disks may be faster than this one
+	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"amqpd/store"
 )
 
-// settleSpy is a log that notes what is settled in it.
+// settleSpy is a logWriter that records settlements.
 type settleSpy struct {
 	*store.Store
 	settled []store.Range
@@ -23,16 +23,16 @@ func (s *settleSpy) Settle(queue uint64, rs []store.Range) {
 	s.Store.Settle(queue, rs)
 }
 
-// What leaves a queue in one operation with dead letters is settled before its
-// reference is given back, and in the same transaction: it does not wait for their
-// burial, which can be another goroutine's.
+// Messages that leave a queue in the same operation as dead letters are settled before their
+// references are released, and in the same transaction. They do not wait for the dead letters, which
+// another goroutine may publish.
 func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	b := open(t, Options{})
 	b.timers.stop()
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
 	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
-	// It is alive when the second one comes, however busy the machine is.
+	// The TTL is long enough for the second message to arrive first, even on a busy machine.
 	k.publish(1, "", "q", &amqp.PropertyList{DeliveryMode: 2, Expiration: "500"}, "dies")
 	k.publish(1, "", "q", persistent, "is taken")
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
@@ -63,9 +63,9 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	b.release(w)
 }
 
-// A dead letter goes by the keys that its message was sent with, those of BCC too, over a
-// restart as well, and no client sees them.
-func TestDeadLettersGoByBlindCopies(t *testing.T) {
+// A dead letter is routed by all its original keys, including BCC and after a restart, and no client
+// sees the BCC keys.
+func TestDeadLettersGoByBCC(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -103,23 +103,24 @@ func TestDeadLettersGoByBlindCopies(t *testing.T) {
 	}
 }
 
-// lettersTo are the arguments of a queue whose dead letters go to another one.
+// lettersTo returns the arguments of a queue that dead-letters to another queue.
 func lettersTo(queue string) amqp.Table {
 	return amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr(queue)}}
 }
 
-// replicated adds to arguments that the queue has copies.
+// replicated adds the arguments that give a queue replicas.
 func replicated(arguments amqp.Table) amqp.Table {
 	return arguments.With("x-queue-type", amqp.LongStr("quorum"))
 }
 
-// A message goes from a queue with copies to one that the leader's node alone has. The copies keep it until
-// that node's disk has it in the new queue: the order of one log does not bind the disks of others.
-func TestMirrored_CopiesForgetBehindTheLeadersDisk(t *testing.T) {
+// A message is dead-lettered from a replicated queue to an unreplicated one on the leader's node. The
+// replicas keep it until that node has it on disk, because the order of one store says nothing about
+// other disks.
+func TestMirrored_ReplicasForgetAfterTheLeadersDisk(t *testing.T) {
 	for _, way := range []string{"dead letter", "transaction"} {
 		t.Run(way, func(t *testing.T) {
 			var slow stalled
-			w := new(town)
+			w := new(testCluster)
 			leader := open(t, Options{Join: w.join, SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}})
 			other := w.open(t, "amqpd@2", t.TempDir())
 			k, later := dial(t, leader).guest(), dial(t, leader).guest()
@@ -142,21 +143,21 @@ func TestMirrored_CopiesForgetBehindTheLeadersDisk(t *testing.T) {
 			next, _ := from.extent()
 			later.publish(1, "", "from", persistent, "takes settlements along")
 			has := 0
-			eventually(t, "the copy is level", func() (level bool) {
+			eventually(t, "the replica has caught up", func() (level bool) {
 				other.mirrors.Copy(from.id, func(c *mirror.Copy) { level, has = c.Core.NextSeq() > next, c.Core.Ready() })
 				return level
 			})
 			if has != 2 {
-				t.Errorf("the copy has %d messages, want 2", has)
+				t.Errorf("the replica has %d messages, want 2", has)
 			}
 			_, _ = k.nc.Close(), later.nc.Close()
 		})
 	}
 }
 
-// Dead letters wait in their old queue while the new one lacks a copy, and nobody waits with them.
+// Dead letters wait in their source queue while the target has too few replicas, and block no one.
 func TestMirrored_LettersForAQueueInMinority(t *testing.T) {
-	w, dir := new(town), t.TempDir()
+	w, dir := new(testCluster), t.TempDir()
 	b := w.settle(t, 1)[0]
 	other := w.open(t, "amqpd@2", dir)
 	k := dial(t, b).guest()
@@ -177,15 +178,16 @@ func TestMirrored_LettersForAQueueInMinority(t *testing.T) {
 	k.bye()
 }
 
-// A leader that loses its place refuses a letter of another node. That is no full queue: the next leader gets it.
+// A nack from a deposed leader does not count as a full queue, so the dead letter is retried on the
+// next leader.
 func TestMirrored_LetterThatALeaderTakesAlong(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+	nodes := new(testCluster).settle(t, 3)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "to", replicated(nil))
 	home.bye()
 	k.durable(1, "from", lettersTo("to"))
 	inSync(t, nodes[0], "to", 3)
-	stallCopies(nodes[0])
+	stallReplicas(nodes[0])
 	k.publish(1, "", "from", persistent, "m")
 	d, _ := k.get(1, "from", false)
 	k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
@@ -200,9 +202,9 @@ func TestMirrored_LetterThatALeaderTakesAlong(t *testing.T) {
 	k.bye()
 }
 
-// Rejections that come together are dead-lettered in their order, before the client's next method.
+// Rejections in one read are dead-lettered in order, before the client's next method.
 func TestMirrored_RejectionsInOneRead(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "from", replicated(lettersTo("to")))
 	k.durable(1, "to", nil)

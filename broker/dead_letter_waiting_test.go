@@ -10,9 +10,9 @@ import (
 	"amqpd/store"
 )
 
-// sureQueue declares quorum queue "source", which dead-letters at least once to
-// exchange x, and lets it take at most limit messages.
-func sureQueue(k *client, exchange string, limit int64) {
+// atLeastOnceQueue declares the quorum queue "source", which holds at most limit messages and
+// dead-letters at least once to exchange x.
+func atLeastOnceQueue(k *client, exchange string, limit int64) {
 	k.t.Helper()
 	k.durable(1, "source", amqp.Table{
 		{Key: "x-queue-type", Value: amqp.LongStr("quorum")},
@@ -23,7 +23,7 @@ func sureQueue(k *client, exchange string, limit int64) {
 	})
 }
 
-// die publishes messages to "source", numbered from, and rejects them.
+// die publishes numbered messages to "source" and rejects them.
 func die(k *client, from, n int) {
 	k.t.Helper()
 	for i := range n {
@@ -36,7 +36,7 @@ func die(k *client, from, n int) {
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "source", Passive: true})
 }
 
-// awaitUnsettled is awaitGet without automatic acknowledgement.
+// awaitUnsettled is like awaitGet, with manual acknowledgement.
 func (k *client) awaitUnsettled(ch uint16, queue string) delivery {
 	k.t.Helper()
 	var d delivery
@@ -44,17 +44,16 @@ func (k *client) awaitUnsettled(ch uint16, queue string) delivery {
 	return d
 }
 
-// tryAgain makes what waits in "source" due and waits until it was tried, which
-// takes a clock of the test's own.
+// tryAgain advances the fake clock until the waiting dead letters of "source" have been retried.
 func tryAgain(b *Broker) {
 	b.queue("/", "source").hurry()
 	synctest.Wait()
 }
 
-func TestSureLetters_WaitForTheirExchange(t *testing.T) {
+func TestAtLeastOnceLetters_WaitForTheirExchange(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
-		sureQueue(k, "later", 1000)
+		atLeastOnceQueue(k, "later", 1000)
 		k.durable(1, "dead", nil)
 		const n = 3*retryWindow + 5
 		die(k, 0, n)
@@ -65,7 +64,7 @@ func TestSureLetters_WaitForTheirExchange(t *testing.T) {
 			t.Errorf("the queue that they died in has %+v", v.QueueCounts)
 		}
 		call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "later", Type: "fanout"})
-		tryAgain(b) // it leads nowhere yet
+		tryAgain(b) // still unroutable
 		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "dead", Exchange: "later"})
 		for i := range n {
 			tryAgain(b)
@@ -80,11 +79,11 @@ func TestSureLetters_WaitForTheirExchange(t *testing.T) {
 	})
 }
 
-// Of two targets one is full: the other gets each letter once.
-func TestSureLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
+// If one of two targets is full, the other still gets each message only once.
+func TestAtLeastOnceLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
-		sureQueue(k, "amq.fanout", 1000)
+		atLeastOnceQueue(k, "amq.fanout", 1000)
 		k.durable(1, "all", nil)
 		k.durable(1, "full", amqp.Table{{Key: "x-max-length", Value: amqp.Long(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
 		for _, queue := range []string{"all", "full"} {
@@ -102,8 +101,7 @@ func TestSureLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
 			tryAgain(b)
 		}
 		eventually(t, "all have gone", func() bool { return b.DeadLettersWaiting() == 0 })
-		// All but the first letter were offered to "all" one after the other, those behind
-		// them while they waited.
+		// Later messages queued up behind the first, and reached "all" one by one.
 		var bodies []string
 		for {
 			d, ok := k.get(1, "all", true)
@@ -120,12 +118,12 @@ func TestSureLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
 	})
 }
 
-// An exchange that delays gets a letter once, too, while a queue refuses it.
-func TestSureLetters_AreDelayedOnce(t *testing.T) {
+// A delayed exchange also gets a dead letter only once while a queue rejects it.
+func TestAtLeastOnceLetters_AreDelayedOnce(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		declareDelayed(k)
-		sureQueue(k, "amq.fanout", 1000)
+		atLeastOnceQueue(k, "amq.fanout", 1000)
 		k.durable(1, "full", amqp.Table{{Key: "x-max-length", Value: amqp.Long(0)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
 		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "full", Exchange: "amq.fanout"})
 		call[amqp.ExchangeBindOk](k, 1, &amqp.ExchangeBind{Destination: "later", Source: "amq.fanout"})
@@ -140,17 +138,17 @@ func TestSureLetters_AreDelayedOnce(t *testing.T) {
 	})
 }
 
-// Letters that wait count against the limit of their queue, go with it, and are
-// in it again after a restart.
-func TestSureLetters_BelongToTheirQueue(t *testing.T) {
+// Waiting dead letters count toward their source queue's limit, are deleted with it, and are back in
+// it after a restart.
+func TestAtLeastOnceLetters_BelongToTheirQueue(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
-	sureQueue(k, "nowhere", 3)
+	atLeastOnceQueue(k, "nowhere", 3)
 	die(k, 0, 3)
 	k.confirms(1)
 	refused := false
-	for i := uint64(1); i <= 3 && !refused; i++ { // a quorum queue refuses one late
+	for i := uint64(1); i <= 3 && !refused; i++ { // a quorum queue accepts one message over its limit
 		k.publish(1, "", "source", persistent, "more")
 		_, m := k.method()
 		_, refused = m.(*amqp.BasicNack)
@@ -175,13 +173,13 @@ func TestSureLetters_BelongToTheirQueue(t *testing.T) {
 	k.bye()
 }
 
-// A message that dies where it comes in is confirmed only when it is in the log, and
-// waits there like any other letter.
-func TestSureLetters_ThatNeverLivedSurvive(t *testing.T) {
+// A message that is dead-lettered on arrival is confirmed only once it is on disk, and is retried like
+// any other.
+func TestAtLeastOnceLetters_ThatNeverLivedSurvive(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
-	sureQueue(k, "nowhere", 3)
+	atLeastOnceQueue(k, "nowhere", 3)
 	k.confirms(1)
 	k.publish(1, "", "source", &amqp.PropertyList{DeliveryMode: 2, Expiration: "0"}, "stillborn")
 	want[amqp.BasicAck](k, 1)
@@ -195,9 +193,9 @@ func TestSureLetters_ThatNeverLivedSurvive(t *testing.T) {
 	eventually(t, "it dies again", func() bool { return b.DeadLettersWaiting() == 1 })
 }
 
-// Whoever wrote to a socket, the committer among them, publishes no dead letters:
-// the timers do.
-func TestResume_LeavesDeadLettersToTheAgenda(t *testing.T) {
+// A goroutine that resumes consumers after a socket write, such as the committer, leaves dead letters
+// to the timers.
+func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)

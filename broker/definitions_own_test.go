@@ -8,10 +8,10 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Messages of queues and delaying exchanges whose definitions are lost are in queues of other names after the
-// next start, and stay there. No new queue gets an ID that the log knows.
+// Messages of queues and delayed exchanges whose definitions were lost move to recovery queues at the
+// next start, and stay there. No new queue gets an ID that the store has used.
 func TestRecoverUndefined(t *testing.T) {
-	w, dir := new(town), t.TempDir()
+	w, dir := new(testCluster), t.TempDir()
 	b := w.open(t, "amqpd@1", dir)
 	k := dial(t, b).guest()
 	k.durable(1, "known", nil)
@@ -73,9 +73,9 @@ func TestRecoverUndefined(t *testing.T) {
 	}
 }
 
-// Where other nodes had copies of such a queue, they have them again.
-func TestRecoverUndefined_Copies(t *testing.T) {
-	w := new(town)
+// A recovered queue gets its replicas back on the nodes that had them.
+func TestRecoverUndefined_Replicas(t *testing.T) {
+	w := new(testCluster)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	nodes := []*Broker{w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])}
 	mirrorAll(t, nodes[0])
@@ -94,7 +94,7 @@ func TestRecoverUndefined_Copies(t *testing.T) {
 	}
 	publish(k, "lost", "1", "2")
 	inSync(t, nodes[0], "lost", 2)
-	stop(t, nodes[0]) // the queue gets another epoch
+	stop(t, nodes[0]) // gives the queue a new epoch
 	nodes[0] = w.open(t, "amqpd@1", dirs[0])
 	inSync(t, nodes[0], "lost", 2)
 	publish(dial(t, nodes[0]).guest(), "lost", "3")
@@ -116,10 +116,10 @@ func TestRecoverUndefined_Copies(t *testing.T) {
 	k.bye()
 }
 
-// What a node has declared alone, by force, is not taken for what the others had declared without it: they may
-// have messages of that. These are in queues of other names.
+// Queues that a node declares after force_boot are not confused with queues that the others declared
+// without it. The others' messages for those go to recovery queues.
 func TestRecoverUndefined_OfOthers(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	nodes := []*Broker{w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])}
 	mirrorAll(t, nodes[0])

@@ -9,7 +9,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// defined lists the names of users and of virtual hosts.
+// defined lists the names of the users and virtual hosts.
 func defined(b *Broker) string {
 	var names []string
 	for u := range b.Definitions().Users() {
@@ -22,7 +22,7 @@ func defined(b *Broker) string {
 	return strings.Join(names, " ")
 }
 
-// What a first start makes depends on what the definitions make.
+// The defaults of a first start depend on what the definitions file contains.
 func TestFirst_BesideDefinitions(t *testing.T) {
 	const boss = `{"users":[{"name":"boss","password":"s3cret","tags":"administrator"}]`
 	for _, c := range []struct {
@@ -65,7 +65,7 @@ func TestFirst_BesideDefinitions(t *testing.T) {
 	}
 }
 
-// A file that cannot be loaded ends the start, is named, and leaves nothing behind.
+// An invalid definitions file fails the start, is named in the error, and leaves nothing behind.
 func TestFirst_RefusedDefinitions(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "d.json")
 	for text, want := range map[string]string{
@@ -88,7 +88,7 @@ func TestFirst_RefusedDefinitions(t *testing.T) {
 	}
 }
 
-// A user who was deleted stays so over a restart, until the definitions change.
+// With SkipUnchanged, a deleted user stays deleted after a restart until the definitions file changes.
 func TestDefinitions_SkipUnchanged(t *testing.T) {
 	o := Options{DataDir: t.TempDir(), Definitions: "text", SkipUnchanged: true}
 	for _, start := range []struct{ users, want string }{{"a", "a in /"}, {"a", "in /"}, {"b", "b in /"}} {

@@ -8,8 +8,8 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// A batch does what its commands do alone: permissions that were remembered are
-// looked at anew, and a kind of queue that is not kept is refused.
+// A batch of commands has the same effects as the commands alone: cached permissions are dropped, and
+// an unsupported queue type is refused.
 func TestBatch_CountsAsItsCommands(t *testing.T) {
 	b := open(t, Options{})
 	before := b.access.epoch.Load()
@@ -26,10 +26,10 @@ func TestBatch_CountsAsItsCommands(t *testing.T) {
 	}
 }
 
-// held is an agreement that decides when the test lets it, and refuses if told so.
+// held is an agreement that commits or fails a proposal when the test says so.
 type held struct {
 	agreement
-	asked   chan struct{} // a deletion of queues waits for verdict
+	asked   chan struct{} // signalled when a queue delete waits for verdict
 	verdict chan error
 }
 
@@ -52,8 +52,8 @@ func hold(b *Broker) *held {
 	return h
 }
 
-// While a deletion on condition is being decided, whatever would spoil the condition
-// waits; nothing else does. If the deletion is refused all of it goes on.
+// While a conditional delete is pending, only operations that could break its condition wait. They
+// continue if the delete fails.
 func TestDeletionUnderWay(t *testing.T) {
 	message := Message{RoutingKey: "q", Body: []byte("m")}
 	for _, row := range []struct {

@@ -1,54 +1,53 @@
-// Package broker serves AMQP 0-9-1: it owns listeners, connections, channels
-// and virtual hosts, and it is the only place that turns an error into a close.
+// Package broker is the engine of a node. It owns connections, channels, virtual hosts and running
+// queues, carries messages between them, and reaches queues on other nodes. It serves any wire
+// protocol through package protocol.
 //
-// # Words
+// # Terms
 //
-// A batch is what one socket read brought: the connection's reader parses it
-// in place, groups its publishes by target queue, and at its end flushes each
-// connection that it delivered to once. A settlement is an acknowledgement,
-// rejection or requeue. A waiter is a connection that has promised to confirm
-// when the log is durable up to a position.
+// A batch is the work that one socket read causes. The connection's reader decodes the input in
+// place, groups its publishes by queue, and finally flushes each output that it wrote to, once.
 //
-// # Picture
+// A settlement is an ack, a reject or a requeue. An internal message is one that the broker itself
+// publishes: a dead letter, a delayed message, a transfer, a replayed history or a trace.
 //
-//	socket ─ reader ─ channel ─ batch ──────── router ─ queue (mutex, state machine)
-//	                                                     │ effects
-//	socket ─ output ◄── deliver ◄────────────────────────┤
-//	         output ◄── confirms ◄── log durable ◄───────┘ persist
+// "REQUIRES mu" in a comment means that the caller must hold that mutex.
 //
-// Everything on that path runs in the goroutine of the connection that
-// published, acknowledged or asked. A queue has no goroutine; an idle
-// connection has one, its reader.
+// # Path of a message
 //
-// docs/architecture.md has this way of a message in detail, the order of locks and the rules of
-// the hot path.
+//	socket ─ reader ─ codec ─ channel ─ batch ─ router ─ queue (mutex, state machine)
+//	                                                       │ effects
+//	socket ─ output ◄── encoder ◄── deliver ◄──────────────┤
+//	         output ◄── encoder ◄── confirm ◄── fsync ◄────┘ store
 //
-// # Several nodes
+// Up to the fsync, all of this runs in the goroutine of the connection that published or
+// acknowledged. A queue has no goroutine, and an idle connection has one, its reader.
+// docs/architecture.md has the details, the lock order and the rules of the hot path.
 //
-// A queueRef leads to a queue on any node. What is published to queues elsewhere
-// goes there through a forwarder, everything else that a client does with them
-// through a relay. An agreement decides about definitions: this node alone, or the
-// cluster.
+// # Clusters
+//
+// Every node has a queueRef for every queue. Publishes to a queue on another node go through a
+// forwarder, and all other requests through a relay. An agreement commits changes of definitions,
+// either locally or through Raft.
 //
 // # Files
 //
-// A file's name begins with what it is about:
+// The prefix of a file names its subject:
 //
-//	conn, handshake, channel, consumer, output   a client
-//	*_methods                                    what clients ask for, by the names of AMQP
-//	publish, batch, delivery, settle, confirm    the way of a message
-//	queue, deletion, placement                   a queue, here or elsewhere
-//	dead_letter, delayed_exchange,
-//	recent_history, transfer, tracing            what the broker itself publishes
-//	definitions, agreement, policies, recovery   what is declared, and what runs of it
-//	membership, node, isolated, upkeep           a cluster
-//	forward, relay, remote                       clients' way to queues of other nodes
-//	mirrors                                      copies of queues
-//	damaged                                      messages, and files, that the disk does not give back
-//	agent, view, totals, events                  what package mgmt uses
+//	broker, options, listeners    start, stop and configuration
+//	protocol                      the broker's side of package protocol
+//	conn*, channel*, consumer*    a client and its methods
+//	batch*                        publishing and delivering
+//	queue*, dead_letter*          running queues
+//	exchange*                     exchanges that hold messages, and tracing
+//	vhost*, definitions*          what is declared, and how it changes
+//	cluster*                      membership and partitions
+//	forward*, relay*              queues on other nodes
+//	mirror*                       replication
+//	agent*, view*, events, audit  the management API's side
+//	alarm, timers                 back-pressure and deadlines
 //
-// # What it does not do
+// # What belongs elsewhere
 //
-// It holds no rule of ordering (queue), of routing (exchange), of what an
-// argument means (policy) or of durability (store).
+// The rules of ordering are in package queue, routing in exchange, the meaning of arguments in
+// policy, durability in store, and frames in protocol/amqp091.
 package broker

@@ -10,8 +10,7 @@ import (
 	"amqpd/policy"
 )
 
-// Everything that comes and goes is told of, in order, to who watches and to
-// nobody else.
+// Watchers get every event in order, and none after they stop.
 func TestWatch(t *testing.T) {
 	b := open(t, Options{})
 	apply := func(c meta.Command) {
@@ -28,7 +27,7 @@ func TestWatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second one changes nothing
+	for range 2 { // the second declare changes nothing
 		if _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: "q"}); err != nil {
 			t.Fatal(err)
 		}

@@ -20,19 +20,19 @@ import (
 	"amqpd/store"
 )
 
-// declareDelayed declares exchange "later".
+// declareDelayed declares the delayed exchange "later".
 func declareDelayed(k *client) {
 	k.t.Helper()
 	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true,
 		Arguments: amqp.Table{{Key: "x-delayed-type", Value: amqp.LongStr("fanout")}}})
 }
 
-// delay is a persistent message that waits.
+// delay returns the properties of a persistent message with x-delay.
 func delay(ms int64) *amqp.PropertyList {
 	return &amqp.PropertyList{DeliveryMode: 2, Headers: amqp.Table{{Key: "x-delay", Value: amqp.Long(ms)}}}
 }
 
-// later declares exchange "later" and a durable queue q bound to it.
+// later declares the exchange "later" and binds the durable queue q to it.
 func later(k *client) {
 	k.t.Helper()
 	declareDelayed(k)
@@ -40,8 +40,8 @@ func later(k *client) {
 	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "later"})
 }
 
-// Whatever the delay, a message comes in its millisecond or the next, and never
-// before. The longest is of a message that lies on the disk meanwhile.
+// A delayed message arrives in the millisecond that it is due or the next, and never early. The
+// longest delay makes the message wait on disk.
 func TestDelaysAreKept(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -79,7 +79,7 @@ func TestDelaysAreKept(t *testing.T) {
 	})
 }
 
-// x-delay comes back negated, as a 32-bit integer where it fits, whatever it was.
+// x-delay is delivered negated, as a 32-bit integer if it fits, whatever its original type.
 func TestDelayIsNegated(t *testing.T) {
 	for _, row := range []struct {
 		value, want amqp.Value
@@ -104,8 +104,8 @@ func TestDelayIsNegated(t *testing.T) {
 	}
 }
 
-// What a deleted exchange keeps goes with it, here and on the disk, and does not
-// come through another of the same name.
+// Deleting an exchange drops its delayed messages in memory and on disk. They do not reappear in a new
+// exchange of the same name.
 func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -144,7 +144,7 @@ func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
 	})
 }
 
-// What waits when a node stops goes on waiting at its next start.
+// Delayed messages survive a restart.
 func TestDelayedMessagesSurvive(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -169,7 +169,7 @@ func TestDelayedMessagesSurvive(t *testing.T) {
 	})
 }
 
-// A transaction gives messages to a delayed exchange when it commits.
+// A transaction hands messages to a delayed exchange only at the commit.
 func TestDelayedInATransaction(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -181,7 +181,7 @@ func TestDelayedInATransaction(t *testing.T) {
 	call[amqp.TxRollbackOk](k, 2, &amqp.TxRollback{})
 	k.publish(2, "later", "", delay(1), "done")
 	k.publish(2, "later", "", nil, "at once")
-	call[amqp.QueueDeclareOk](k, 2, &amqp.QueueDeclare{Queue: "q", Passive: true}) // has told the server of both
+	call[amqp.QueueDeclareOk](k, 2, &amqp.QueueDeclare{Queue: "q", Passive: true}) // a round trip, so the broker has seen both
 	if n := b.Delayed(); n != 0 {
 		t.Errorf("%d messages are delayed before the commit", n)
 	}
@@ -202,8 +202,8 @@ func TestDelayedInATransaction(t *testing.T) {
 	}
 }
 
-// BCC counts when the message is due, and is not shown.
-func TestDelayedBlindCopy(t *testing.T) {
+// BCC is applied when the message is due, and is hidden from consumers.
+func TestDelayedBCC(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message",
@@ -223,7 +223,7 @@ func TestDelayedBlindCopy(t *testing.T) {
 	}
 }
 
-// What lies in the log only because it waits long is dropped by a restart.
+// A restart drops transient messages that were on disk only because of their long delay.
 func TestDelayedThatNeedNotSurvive(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
@@ -245,7 +245,7 @@ func TestDelayedThatNeedNotSurvive(t *testing.T) {
 	}
 }
 
-// A few messages that wait long keep no more of the log than they take.
+// A few messages with long delays do not pin whole store segments.
 func TestDelayedMessagesPinNoSegments(t *testing.T) {
 	const segment = 64 << 10
 	timed(t, Options{SegmentSize: segment}, func(t *testing.T, b *Broker, k *client) {
@@ -269,7 +269,7 @@ func TestDelayedMessagesPinNoSegments(t *testing.T) {
 	})
 }
 
-// Large messages that are due at once are moved in batches of bounded size.
+// Large messages that are due together are published in batches of limited size.
 func TestDelayedBurstIsMovedInBatches(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -278,7 +278,7 @@ func TestDelayedBurstIsMovedInBatches(t *testing.T) {
 	const n, size = 64, 300 << 10
 	body := string(make([]byte, size))
 	q, d := b.queue("/", "q"), b.vhost("/").delayedExchange("later")
-	q.mu.Lock() // holds the first batch up
+	q.mu.Lock() // blocks the first batch
 	due := time.Now().Add(time.Second)
 	for range n {
 		k.publish(1, "later", "", delay(max(time.Until(due).Milliseconds(), 1)), body)
@@ -294,13 +294,12 @@ func TestDelayedBurstIsMovedInBatches(t *testing.T) {
 	q.mu.Unlock()
 	eventually(t, "all are there", func() bool { ready, _ := q.counters(); return ready == n })
 	if grown > n*size/2 {
-		t.Errorf("%d octets more for %d octets of messages", grown, n*size)
+		t.Errorf("%d bytes more for %d bytes of messages", grown, n*size)
 	}
 	eventually(t, "none is left", func() bool { return b.Delayed() == 0 })
 }
 
-// publishLater publishes a message of 100 bytes to exchange "later", the first
-// eight of which tell when it is due.
+// publishLater publishes a 100-byte message to "later". Its first eight bytes hold its due time.
 func (t *batch) publishLater(v *vhost, ms int64) {
 	body := make([]byte, 100)
 	binary.LittleEndian.PutUint64(body, uint64(t.now+ms))
@@ -316,8 +315,8 @@ func (t *batch) publishLater(v *vhost, ms int64) {
 	}
 }
 
-// lateness reads n deliveries of publishLater's and returns how many
-// milliseconds they came behind their time, ascending.
+// lateness reads n messages from publishLater and returns how late they were, in milliseconds and
+// sorted.
 func lateness(t *testing.T, k *client, n int) []int {
 	t.Helper()
 	late := make([]int, n)
@@ -329,7 +328,7 @@ func lateness(t *testing.T, k *client, n int) []int {
 	return late
 }
 
-// heap returns the bytes in use behind a collection.
+// heap returns the heap in use after a garbage collection, in bytes.
 func heap() int {
 	var m runtime.MemStats
 	runtime.GC()
@@ -338,10 +337,8 @@ func heap() int {
 	return int(m.HeapAlloc)
 }
 
-// Messages that are pending by the million cost few bytes, do not hold up those
-// that are due, and are there again soon after a restart.
-//
-// make delayed runs it with 5 million.
+// Millions of pending messages take few bytes each, do not hold up messages that are due, and are
+// restored quickly after a restart. make delayed runs this test with 5 million.
 func TestDelayedByTheMillion(t *testing.T) {
 	pending, rate, seconds := scaled(20_000, 5_000_000), scaled(1_000, 10_000), scaled(1, 10)
 	dir := t.TempDir()
@@ -360,11 +357,11 @@ func TestDelayedByTheMillion(t *testing.T) {
 	}
 	w.end()
 	awaitLog(b)
-	_, octets, _ := b.DelayedBy("/", "later")
-	t.Logf("%d pending after %v: %d octets each for the index, %.1f in all with the log's", pending,
-		time.Since(since).Round(time.Millisecond), octets/pending, float64(heap()-before)/float64(pending))
-	if pending > 1_000_000 && octets > 100<<20 {
-		t.Errorf("the index takes %d octets", octets)
+	_, memory, _ := b.DelayedBy("/", "later")
+	t.Logf("%d pending after %v: %d bytes each for the index, %.1f in all with the log's", pending,
+		time.Since(since).Round(time.Millisecond), memory/pending, float64(heap()-before)/float64(pending))
+	if pending > 1_000_000 && memory > 100<<20 {
+		t.Errorf("the index takes %d bytes", memory)
 	}
 
 	accuracy := func(b *Broker) {
@@ -406,8 +403,8 @@ func TestDelayedByTheMillion(t *testing.T) {
 	accuracy(b)
 }
 
-// A message that waits is neither returned nor given to the alternate exchange. That
-// shows when it is due.
+// A delayed message is not returned or sent to the alternate exchange at publish. It is routed only
+// when it is due.
 func TestDelayedIsNotUnroutable(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest()
@@ -427,12 +424,12 @@ func TestDelayedIsNotUnroutable(t *testing.T) {
 	})
 }
 
-// A delayed message that some of its queues have is owed to the others alone, whatever happens to the
-// node that keeps it and to the bindings.
-func TestCluster_DelayedMessageIsOwedBehindARestart(t *testing.T) {
-	w, dirs := new(town), []string{t.TempDir(), t.TempDir()}
-	keeps, has, away := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", t.TempDir()), w.open(t, "amqpd@3", dirs[1])
-	k, other, c := dial(t, keeps).guest(), dial(t, has).guest(), dial(t, away).guest()
+// A delayed message that reached some of its queues is retried only for the others, also after a
+// restart or a change of bindings.
+func TestCluster_DelayedMessageIsRetriedAfterARestart(t *testing.T) {
+	w, dirs := new(testCluster), []string{t.TempDir(), t.TempDir()}
+	keeps, has, down := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", t.TempDir()), w.open(t, "amqpd@3", dirs[1])
+	k, other, c := dial(t, keeps).guest(), dial(t, has).guest(), dial(t, down).guest()
 	declareDelayed(k)
 	for _, q := range []struct {
 		k    *client
@@ -441,7 +438,7 @@ func TestCluster_DelayedMessageIsOwedBehindARestart(t *testing.T) {
 		q.k.durable(1, q.name, nil)
 		call[amqp.QueueBindOk](q.k, 1, &amqp.QueueBind{Queue: q.name, Exchange: "later"})
 	}
-	stop(t, away)
+	stop(t, down)
 	k.confirms(1)
 	k.publish(1, "later", "", delay(1), "m")
 	answers(t, k, 1)
@@ -466,20 +463,20 @@ func TestCluster_DelayedMessageIsOwedBehindARestart(t *testing.T) {
 	other.bye()
 }
 
-// mute is a connection on which a node answers nothing.
+// mute is a connection whose peer never replies.
 type mute struct{ net.Conn }
 
 func (mute) Write(b []byte) (int, error) { return len(b), nil }
 
-// A delayed message that a crash has sent to its queue again is marked.
-func TestCluster_DelayedMessageBehindACrash(t *testing.T) {
-	w, dir, image := new(town), t.TempDir(), t.TempDir()
+// A delayed message that is sent again after a crash is flagged as redelivered.
+func TestCluster_DelayedMessageAfterACrash(t *testing.T) {
+	w, dir, image := new(testCluster), t.TempDir(), t.TempDir()
 	keeps, has := w.open(t, "amqpd@1", dir), w.open(t, "amqpd@2", t.TempDir())
 	k, other := dial(t, keeps).guest(), dial(t, has).guest()
 	declareDelayed(k)
 	other.durable(1, "there", nil)
 	call[amqp.QueueBindOk](other, 1, &amqp.QueueBind{Queue: "there", Exchange: "later"})
-	n := has.cluster.(*townNode)
+	n := has.cluster.(*testNode)
 	serve := n.services[serviceForward]
 	n.Handle(serviceForward, func(from cluster.Peer, conn net.Conn) { serve(from, mute{conn}) })
 	k.confirms(1)
@@ -501,15 +498,15 @@ func TestCluster_DelayedMessageBehindACrash(t *testing.T) {
 	other.bye()
 }
 
-// What a queue is owed comes before newer messages, though its node is back before the next attempt.
+// Retries for a queue arrive before newer messages, even if its node returns before the next attempt.
 func TestCluster_DelayedMessagesStayInOrder(t *testing.T) {
-	w, dir := new(town), t.TempDir()
-	keeps, away := w.open(t, "amqpd@1", t.TempDir()), w.open(t, "amqpd@2", dir)
-	k, c := dial(t, keeps).guest(), dial(t, away).guest()
+	w, dir := new(testCluster), t.TempDir()
+	keeps, down := w.open(t, "amqpd@1", t.TempDir()), w.open(t, "amqpd@2", dir)
+	k, c := dial(t, keeps).guest(), dial(t, down).guest()
 	declareDelayed(k)
 	c.durable(1, "away", nil)
 	call[amqp.QueueBindOk](c, 1, &amqp.QueueBind{Queue: "away", Exchange: "later"})
-	stop(t, away)
+	stop(t, down)
 	d := keeps.vhost("/").delayedExchange("later")
 	const n = 5
 	for i := range n {
@@ -528,10 +525,10 @@ func TestCluster_DelayedMessagesStayInOrder(t *testing.T) {
 	k.bye()
 }
 
-// Dead letters for a queue whose node was away come in their order, though newer ones find it back, and
-// other queues get theirs meanwhile.
+// Dead letters for a queue whose node was down keep their order, even if newer ones find the node
+// back. Other queues get theirs in the meantime.
 func TestCluster_DeadLettersStayInOrder(t *testing.T) {
-	w, dirs := new(town), []string{t.TempDir(), t.TempDir()}
+	w, dirs := new(testCluster), []string{t.TempDir(), t.TempDir()}
 	first := w.open(t, "amqpd@1", t.TempDir())
 	k := dial(t, first).guest()
 	k.durable(1, "here", nil)
@@ -564,7 +561,7 @@ func TestCluster_DeadLettersStayInOrder(t *testing.T) {
 		}
 	}
 	inOrder("here")
-	eventually(t, "one node is still away", func() bool { in.hurry(); return first.DeadLettersWaiting() == n && in.lacks() == 1 })
+	eventually(t, "one node is still down", func() bool { in.hurry(); return first.DeadLettersWaiting() == n && in.lacks() == 1 })
 	inOrder("away0")
 	w.open(t, "amqpd@3", dirs[1])
 	eventually(t, "no letter waits", in.done)
@@ -573,19 +570,19 @@ func TestCluster_DeadLettersStayInOrder(t *testing.T) {
 	k.bye()
 }
 
-// A dead letter that waits for one of its queues when the node stops dies again behind the restart. The
-// queues that have it see that it may be the same.
-func TestCluster_DeadLetterBehindARestart(t *testing.T) {
-	w, dirs := new(town), []string{t.TempDir(), t.TempDir()}
-	first, away := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])
-	k, c := dial(t, first).guest(), dial(t, away).guest()
+// A dead letter that is still waiting for one target when the node stops is dead-lettered again after
+// the restart. Targets that already have it see the redelivered flag.
+func TestCluster_DeadLetterAfterARestart(t *testing.T) {
+	w, dirs := new(testCluster), []string{t.TempDir(), t.TempDir()}
+	first, down := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])
+	k, c := dial(t, first).guest(), dial(t, down).guest()
 	k.durable(1, "here", nil)
 	c.durable(1, "away", nil)
 	for _, name := range []string{"here", "away"} {
 		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: name, Exchange: "amq.fanout"})
 	}
 	k.durable(1, "in", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.fanout")}, {Key: "x-message-ttl", Value: amqp.Long(1)}})
-	stop(t, away)
+	stop(t, down)
 	k.publish(1, "", "in", persistent, "m")
 	eventually(t, "a letter waits", func() bool { return first.DeadLettersWaiting() == 1 })
 	if d := k.awaitGet(1, "here"); d.body != "m" || d.Redelivered {
@@ -609,16 +606,17 @@ func TestCluster_DeadLetterBehindARestart(t *testing.T) {
 	k.bye()
 }
 
-// lacks is how many queues dead letters wait for.
+// lacks returns the number of target queues that dead letters wait for.
 func (q *localQueue) lacks() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting)
 }
 
-// What a node has to keep because it does not know where it is to go comes before what dies when it knows.
+// Dead letters that a node held while it was cut off are published before those from after it caught
+// up.
 func TestCluster_DeadLettersOfANodeThatWasCutOff(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "dead", nil)
@@ -636,7 +634,7 @@ func TestCluster_DeadLettersOfANodeThatWasCutOff(t *testing.T) {
 	k.send(1, &amqp.BasicReject{DeliveryTag: held[0].DeliveryTag})
 	eventually(t, "the letter waits", func() bool { return in.lacks() == 1 })
 	w.reach(nodes[0], true)
-	nodes[0].cluster.(*townNode).lost.Store(false)
+	nodes[0].cluster.(*testNode).lost.Store(false)
 	k.send(1, &amqp.BasicReject{DeliveryTag: held[1].DeliveryTag}, &amqp.BasicReject{DeliveryTag: held[2].DeliveryTag})
 	for i := range n {
 		if d := k.awaitGet(1, "dead"); d.body != fmt.Sprint(i) {

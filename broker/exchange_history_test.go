@@ -15,7 +15,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// busy is an agreement under which something happens between a binding and the end of the change.
+// busy is an agreement that runs a hook between the commit of a binding and its follow-up work.
 type busy struct {
 	agreement
 	meanwhile func()
@@ -29,7 +29,7 @@ func (a *busy) propose(p proposal) (followUp, error) {
 	return done, err
 }
 
-// A message that goes by a new binding is not in the history that the queue gets.
+// A message that is routed through a new binding is not also replayed to it.
 func TestHistory_EndsWithTheBinding(t *testing.T) {
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
@@ -54,8 +54,8 @@ func TestHistory_EndsWithTheBinding(t *testing.T) {
 	k.bye()
 }
 
-// heard has clients of several nodes publish numbers to an exchange "old" in turn, each when the one before
-// is confirmed.
+// heard publishes numbered messages to the exchange "old" through several nodes in turn, waiting for
+// each confirm.
 func heard(t *testing.T, n int, nodes ...*Broker) {
 	t.Helper()
 	clients := make([]*client, len(nodes))
@@ -73,13 +73,13 @@ func heard(t *testing.T, n int, nodes ...*Broker) {
 	}
 }
 
-// declareOld makes an exchange "old" that keeps so many messages.
+// declareOld declares the recent-history exchange "old" with the given length.
 func declareOld(k *client, length int64) {
 	k.t.Helper()
 	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "old", Type: "x-recent-history", Arguments: amqp.Table{{Key: "x-recent-history-length", Value: amqp.Long(length)}}})
 }
 
-// bindOld binds a queue to "old" and returns what that gives it.
+// bindOld binds a queue to "old" and returns the replayed messages.
 func bindOld(k *client, queue string) (got []string) {
 	k.t.Helper()
 	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: queue, Exchange: "old"})
@@ -92,10 +92,10 @@ func bindOld(k *client, queue string) (got []string) {
 	}
 }
 
-// A queue gets the latest messages of all nodes in their order, whichever node it is bound on and
-// whichever leads it.
+// A queue gets the latest messages from all nodes in order, whichever node binds it and whichever
+// leads it.
 func TestHistories_OfAllNodes(t *testing.T) {
-	nodes := new(town).settle(t, 3)
+	nodes := new(testCluster).settle(t, 3)
 	k := dial(t, nodes[2]).guest()
 	declareOld(k, 5)
 	heard(t, 12, nodes[0], nodes[1])
@@ -111,7 +111,7 @@ func TestHistories_OfAllNodes(t *testing.T) {
 	k.bye()
 }
 
-// A node that gives no history is left out, and logged once.
+// A node that fails to return its history is skipped, and logged once.
 func TestHistories_WithoutANode(t *testing.T) {
 	for _, row := range []struct {
 		name   string
@@ -121,9 +121,9 @@ func TestHistories_WithoutANode(t *testing.T) {
 		{"it is down", func(b *Broker) { stop(t, b) }, 0},
 		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle(serviceHistory, nil) }, 1},
 		{"it ends in the middle", func(b *Broker) {
-			b.cluster.Handle(serviceHistory, serveRequests(b, patience, func(w historyRequest) historyPart {
+			b.cluster.Handle(serviceHistory, serveRequests(b, testTimeout, func(w historyRequest) historyPart {
 				if w.From > 0 {
-					b.cluster.(*townNode).cut()
+					b.cluster.(*testNode).cut()
 				}
 				part := b.localHistory(w)
 				part.Next = 1
@@ -135,10 +135,10 @@ func TestHistories_WithoutANode(t *testing.T) {
 		}, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			w, log := new(town), &auditTrail{}
+			w, log := new(testCluster), &auditTrail{}
 			nodes := w.settle(t, 2)
 			b, err := Open(Options{
-				NodeName: "amqpd@3", DataDir: t.TempDir(), PasswordHashing: meta.HashSHA256, HandshakeTimeout: patience,
+				NodeName: "amqpd@3", DataDir: t.TempDir(), PasswordHashing: meta.HashSHA256, HandshakeTimeout: testTimeout,
 				LoopbackUsers: []string{}, Join: w.join, Log: log.logger(slog.LevelWarn),
 			})
 			if err != nil {
@@ -165,9 +165,9 @@ func TestHistories_WithoutANode(t *testing.T) {
 	}
 }
 
-// A message that goes by a new binding on another node is not in the history that the queue gets.
+// A message that another node routes through a new binding is not also replayed to it.
 func TestHistories_EndWithTheBinding(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	declareOld(k, 20)
 	k.durable(1, "q", nil)
@@ -194,10 +194,10 @@ func TestHistories_EndWithTheBinding(t *testing.T) {
 	k.bye()
 }
 
-// Long histories come in parts, once for all bindings that are made together.
+// A long history is fetched in parts, and only once for bindings that are created together.
 func TestHistories_Long(t *testing.T) {
 	const small, large = 2*batchMessages + 10, 3
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	declareOld(k, 5000)
 	other.confirms(1)
@@ -212,7 +212,7 @@ func TestHistories_Long(t *testing.T) {
 	}
 	answers(t, other, small+large)
 	var asked atomic.Int32
-	nodes[1].cluster.Handle(serviceHistory, serveRequests(nodes[1], patience, func(w historyRequest) historyPart {
+	nodes[1].cluster.Handle(serviceHistory, serveRequests(nodes[1], testTimeout, func(w historyRequest) historyPart {
 		asked.Add(1)
 		return nodes[1].localHistory(w)
 	}))
@@ -236,7 +236,7 @@ func TestHistories_Long(t *testing.T) {
 		}
 	}
 	if n != 4 {
-		t.Errorf("asked %d times, want 4: 2 parts of %d messages, 1 of %d octets, the rest", n, batchMessages, batchBytes)
+		t.Errorf("asked %d times, want 4: 2 parts of %d messages, 1 of %d bytes, the rest", n, batchMessages, batchBytes)
 	}
 	other.bye()
 	k.bye()

@@ -21,7 +21,7 @@ type tracing struct {
 	timer timer
 
 	mu     sync.Mutex
-	copies []traced // guarded by mu, like the fields below
+	buffer []traced // guarded by mu, like the fields below
 	bytes  int
 	lost   int
 }
@@ -87,7 +87,7 @@ func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, b
 		x.lost++
 		return
 	}
-	if x.copies = append(x.copies, c); len(x.copies) == 1 {
+	if x.buffer = append(x.buffer, c); len(x.buffer) == 1 {
 		x.b.timers.set(&x.timer, 0)
 	}
 }
@@ -141,15 +141,15 @@ func (x *tracing) publish(t *batch) {
 		return
 	}
 	x.mu.Lock()
-	copies, lost := x.copies, x.lost
-	x.copies, x.bytes, x.lost = nil, 0, 0
+	buffer, lost := x.buffer, x.lost
+	x.buffer, x.bytes, x.lost = nil, 0, 0
 	x.mu.Unlock()
 	if lost > 0 {
 		x.b.log.Warn("dropped trace messages: they arrive faster than they can be published", slog.Int("copies", lost))
 	}
 	t.b.store.Throttle()
-	for i := range copies {
-		c := &copies[i]
+	for i := range buffer {
+		c := &buffer[i]
 		envelope, err := amqp.AppendEnvelope(nil, traceExchange, c.key)
 		if err != nil {
 			continue

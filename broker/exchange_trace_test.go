@@ -8,8 +8,8 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Copies are what RabbitMQ's firehose sends: each publish, each delivery, and never a
-// copy of a copy. Nothing comes once tracing is off.
+// Trace messages match RabbitMQ's firehose: one per publish and delivery, none for trace messages
+// themselves, and none once tracing is off.
 func TestTracing_CopiesPublishesAndDeliveries(t *testing.T) {
 	b := open(t, Options{})
 	k, listener := dial(t, b).guest(), dial(t, b).guest()
@@ -19,7 +19,7 @@ func TestTracing_CopiesPublishesAndDeliveries(t *testing.T) {
 	k.durable(1, "q", nil)
 	k.durable(1, strings.Repeat("l", 255), nil)
 	trace := func(on bool) { put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "/", Tracing: on}}) }
-	copied := func(key, body, headers string) {
+	traced := func(key, body, headers string) {
 		t.Helper()
 		d := listener.deliver(1)
 		m := batchMessage{header: d.header}
@@ -36,27 +36,27 @@ func TestTracing_CopiesPublishesAndDeliveries(t *testing.T) {
 		}
 	}
 	k.publish(1, "", "q", nil, "before")
-	k.durable(1, "q", nil) // is answered when the message is in
+	k.durable(1, "q", nil) // a round trip, so the message is enqueued
 	trace(true)
 	k.publish(1, "", "q", &amqp.PropertyList{DeliveryMode: 2, Headers: amqp.Table{{Key: "CC", Value: amqp.ArrayOf(amqp.LongStr("z"))}}}, "hello")
-	copied("publish.", "hello", `{"exchange_name":"","routing_keys":["q","z"],"properties":{"headers":{"CC":["z"]},"delivery_mode":2},`+
+	traced("publish.", "hello", `{"exchange_name":"","routing_keys":["q","z"],"properties":{"headers":{"CC":["z"]},"delivery_mode":2},`+
 		`"node":"amqpd@test","vhost":"/","connection":"C","channel":1,"user":"guest","routed_queues":["q"]}`)
 	k.get(1, "q", true)
-	copied("deliver.q", "before", `{"exchange_name":"","routing_keys":["q"],"properties":{},`+
+	traced("deliver.q", "before", `{"exchange_name":"","routing_keys":["q"],"properties":{},`+
 		`"node":"amqpd@test","redelivered":0,"vhost":"/","connection":"C","channel":1,"user":"guest"}`)
 	k.consume(1, "q", true)
-	copied("deliver.q", "hello", "")
+	traced("deliver.q", "hello", "")
 	k.deliver(1)
-	k.publish(1, "", "q", nil, "through") // without becoming an entry
-	copied("publish.", "through", "")
-	copied("deliver.q", "through", "")
+	k.publish(1, "", "q", nil, "through") // passes through without being stored
+	traced("publish.", "through", "")
+	traced("deliver.q", "through", "")
 	k.deliver(1)
 	k.publish(1, "", strings.Repeat("l", 255), nil, "long")
-	copied("publish.", "long", "")
+	traced("publish.", "long", "")
 	trace(false)
 	k.publish(1, "", "q", nil, "after")
 	k.deliver(1)
 	trace(true)
 	k.publish(1, "amq.fanout", "", nil, "nowhere")
-	copied("publish.amq.fanout", "nowhere", "")
+	traced("publish.amq.fanout", "nowhere", "")
 }

@@ -11,10 +11,10 @@ import (
 	"amqpd/amqp"
 )
 
-// A node that does not hear what is decided may lead a queue no more, though it knows of no other leader.
-// A message that is sent there again is refused, until the node has heard.
+// An isolated node may no longer lead a queue, although it knows of no other leader. It nacks resent
+// messages until it has caught up.
 func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
@@ -31,7 +31,7 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 		t.Fatal(err)
 	}
 	header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{DeliveryMode: 2})
-	// refused sends a message and returns how many are refused.
+	// refused sends a message and returns the number of nacks in the reply.
 	refused := func(number uint64, flags byte) uint16 {
 		t.Helper()
 		f := new(forwarder)
@@ -39,7 +39,7 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 		if _, err := conn.Write(f.chunks[0].bytes); err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 		answer := make([]byte, 10)
 		if _, err := io.ReadFull(conn, answer); err != nil {
 			t.Fatal(err)
@@ -63,10 +63,10 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 	}
 }
 
-// A node that publishes to another one for the first time while it stops leaves no goroutine behind.
-func TestForwarders_EndBehindWhatPublishes(t *testing.T) {
+// A node whose first publish to another node happens during Stop leaks no goroutine.
+func TestForwarders_EndAfterWhatPublishes(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
 	k.bye()
@@ -78,7 +78,7 @@ func TestForwarders_EndBehindWhatPublishes(t *testing.T) {
 	}
 	b.workers.policies.add(func(t *batch) {
 		<-b.life.done
-		for ended := false; !ended; time.Sleep(time.Millisecond) { // Stop waits for this
+		for ended := false; !ended; time.Sleep(time.Millisecond) { // Stop waits for this task
 			b.workers.policies.mu.Lock()
 			ended = b.workers.policies.ended
 			b.workers.policies.mu.Unlock()

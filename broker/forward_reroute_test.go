@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 )
 
-// While places change a queue that is held is still where it was, which does not mean that it is there
-// again: its messages would be forgotten at a node that is gone.
+// While placements change, a held queue still shows its old node. The forwarder must not take that as
+// the queue's return, or its messages would be left with a dead node.
 func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
 	k.bye()
@@ -30,17 +30,17 @@ func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
 	}
 }
 
-// Messages that were taken out have no answer: the hold on their queue ends all the same, whatever
-// happens to its place meanwhile.
+// Rerouted messages get no ack from the old node, but the hold on their queue still ends, however its
+// placement changes meanwhile.
 func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
 	k.bye()
 	r := nodes[0].vhost("/").queue("q")
 	tests := []struct {
 		name        string
-		now, during place // of the queue, when messages are taken out
+		now, during place // the queue's place before and during the reroute
 	}{
 		{"places are changing", r.home(), r.home()},
 		{"nobody leads the queue for a while", r.home(), place{node: "the one that led it last"}},
@@ -72,9 +72,9 @@ func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
 	}
 }
 
-// The first message for a node may be on its way there when its queue moves: newer ones wait for it.
+// If a queue moves while the first message to its node is in flight, newer messages wait for that one.
 func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
 	k.bye()
@@ -86,11 +86,11 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 	}
 }
 
-// What another node has answered is not sent again when the connection is lost.
+// Acknowledged messages are not resent after a reconnect.
 func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 	for answered := range uint64(5) {
 		f := &forwarder{last: 4, sent: 3}
-		payload := make([]byte, forwardChunk/2) // a chunk has one, or two small ones
+		payload := make([]byte, forwardChunk/2) // a chunk holds one of these, or two small messages
 		for number := range f.last {
 			f.append(number+1, 0, []uint64{1}, payload[:len(payload)*int(number%2)])
 		}
@@ -114,7 +114,7 @@ func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 	}
 }
 
-// A client that holds messages of a queue that waits for another node does not hold up the end of its own.
+// Stop does not wait for another node because a client holds messages of a queue that waits for it.
 func TestStop_DoesNotWaitForOtherNodes(t *testing.T) {
 	b := open(t, Options{DataDir: t.TempDir()})
 	k := dial(t, b).guest()

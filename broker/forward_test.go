@@ -17,9 +17,9 @@ import (
 	"amqpd/store"
 )
 
-// A message may be for more queues of one node than the wire counts at once.
+// A message may have more queues on one node than fit into one wire message.
 func TestForward_ToVeryManyQueues(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
 	k.bye()
@@ -30,17 +30,17 @@ func TestForward_ToVeryManyQueues(t *testing.T) {
 	const n = math.MaxUint16 + 2
 	w := nodes[0].acquire()
 	w.add(&batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1},
-		slices.Repeat([]*queueRef{nodes[0].vhost("/").queue("q")}, n)) // one stands for all
+		slices.Repeat([]*queueRef{nodes[0].vhost("/").queue("q")}, n)) // the same queue stands in for all
 	nodes[0].release(w)
 	if ready, _ := nodes[1].queue("/", "q").counters(); ready != n {
 		t.Errorf("it came %d times, want %d", ready, n)
 	}
 }
 
-// A client's methods wait on a node for the messages that it has sent there. That ends for those that went to
-// the next leader instead.
-func TestForward_NobodyWaitsForWhatWentElsewhere(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+// A client's methods wait on a node for the publishes forwarded there, but not for those that were
+// rerouted to a new leader.
+func TestForward_NobodyWaitsForReroutedMessages(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
@@ -56,9 +56,9 @@ func TestForward_NobodyWaitsForWhatWentElsewhere(t *testing.T) {
 	k.bye()
 }
 
-// Messages in front of a transaction, in it and behind it come as they were sent, wherever one read ends.
+// Messages before, in and after a transaction keep their order, wherever a read ends.
 func TestForward_ReadsEndAnywhere(t *testing.T) {
-	b := new(town).settle(t, 1)[0]
+	b := new(testCluster).settle(t, 1)[0]
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
 	k.consume(1, "q", true)
@@ -79,26 +79,26 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 		}
 		for i := range flags {
 			if d := k.deliver(1); d.body != fmt.Sprint(i) {
-				t.Fatalf("a read ends at octet %d: message %d is %q", cut, i, d.body)
+				t.Fatalf("a read ends at byte %d: message %d is %q", cut, i, d.body)
 			}
 		}
 	}
 	k.bye()
 }
 
-// A queue that waits for a copy does not hold up confirms of its node's other queues, although all of them
-// come over one connection. Its own come when the copy has the messages, and never before.
+// A queue that waits for a replica does not delay confirms for other queues of its node, although they
+// share one connection. Its own confirms come only when the replica has the messages.
 func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
-	for _, end := range []string{"the copy returns", "the connection is lost"} {
+	for _, end := range []string{"the replica returns", "the connection is lost"} {
 		t.Run(end, func(t *testing.T) {
 			t.Parallel()
-			nodes := new(town).settle(t, 2)
+			nodes := new(testCluster).settle(t, 2)
 			home, waits, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
 			home.durable(1, "short", replicated(nil))
 			home.durable(1, "plain", nil)
 			home.bye()
 			inSync(t, nodes[0], "short", 2)
-			resume := stallCopies(nodes[0])
+			resume := stallReplicas(nodes[0])
 			waits.confirms(1)
 			other.confirms(1)
 			const n = 20
@@ -108,13 +108,13 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 				other.publish(1, "", "plain", persistent, "m")
 				want[amqp.BasicAck](other, 1)
 			}
-			call[amqp.BasicQosOk](waits, 1, &amqp.BasicQos{}) // no confirm is in front of it
-			if end == "the copy returns" {
+			call[amqp.BasicQosOk](waits, 1, &amqp.BasicQos{}) // no confirm precedes the reply
+			if end == "the replica returns" {
 				resume()
 				for want[amqp.BasicAck](waits, 1).DeliveryTag < n {
 				}
 			} else {
-				nodes[0].cluster.(*townNode).cut()
+				nodes[0].cluster.(*testNode).cut()
 				for want[amqp.BasicNack](waits, 1).DeliveryTag < n {
 				}
 			}
@@ -124,7 +124,7 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// A ticket concerns the messages that it names, and not their neighbours of the same batch.
+// A ticket covers only the messages that it lists, and not others in the same batch.
 func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	f, a := &forwarder{last: 19}, newRemoteAcks()
 	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
@@ -140,14 +140,14 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	}
 }
 
-// What a transfer moves to another node stays where it was if that refuses it.
+// A transferred message stays in its source if the other node nacks it.
 func TestCluster_TransferThatIsRefused(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "from", nil)
 	other.durable(1, "to", amqp.Table{{Key: "x-max-length", Value: amqp.Long(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
 	k.confirms(1)
-	m := &moving{Broker: nodes[0], t: t, k: k, a: agentOf(t, nodes[0], "guest")}
+	m := &transferRig{Broker: nodes[0], t: t, k: k, a: agentOf(t, nodes[0], "guest")}
 	m.fill(3, nil)
 	v := m.await(m.begin(TransferRequest{Action: TransferMove, ToQueue: ptr("to")}), TransferPaused)
 	if v.Moved != 1 {
@@ -161,11 +161,10 @@ func TestCluster_TransferThatIsRefused(t *testing.T) {
 	other.bye()
 }
 
-// A delayed message that is due while the node of a queue is away waits for that, and comes to the
-// others once.
-func TestCluster_DelayedMessageForANodeAway(t *testing.T) {
+// A delayed message waits for a queue whose node is down, and reaches its other queues only once.
+func TestCluster_DelayedMessageForANodeDown(t *testing.T) {
 	for _, others := range []bool{false, true} {
-		w, dir := new(town), t.TempDir()
+		w, dir := new(testCluster), t.TempDir()
 		nodes := w.settle(t, 2)
 		third := w.open(t, "amqpd@3", dir)
 		k, c := dial(t, nodes[0]).guest(), dial(t, third).guest()
@@ -199,7 +198,7 @@ func TestCluster_DelayedMessageForANodeAway(t *testing.T) {
 	}
 }
 
-// owes tells whether an exchange keeps n entries, and all for queues whose nodes are away.
+// owes reports whether an exchange holds exactly n entries, all of them retries.
 func (d *delayedExchange) owes(n int) func() bool {
 	return func() bool {
 		d.mu.Lock()
@@ -209,7 +208,7 @@ func (d *delayedExchange) owes(n int) func() bool {
 	}
 }
 
-// now makes all that an exchange keeps back due.
+// now makes all messages of a delayed exchange due.
 func (d *delayedExchange) now() {
 	d.b.delays.timers.set(&timer{run: func(*batch) {
 		for _, q := range d.retries.queues {
@@ -224,7 +223,8 @@ func (d *delayedExchange) now() {
 	}}, 0)
 }
 
-// hurry has dead letters that wait tried soon, and returns the longest pause between attempts, 0 if none waits.
+// hurry schedules an immediate retry of the waiting dead letters. It returns the longest retry pause,
+// or 0 if none wait.
 func (q *localQueue) hurry() (pause int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -235,15 +235,15 @@ func (q *localQueue) hurry() (pause int64) {
 	return pause
 }
 
-// failing tries dead letters that wait, and tells whether that was in vain several times.
+// failing retries the waiting dead letters and reports whether they have failed several times.
 func (q *localQueue) failing() bool { return q.hurry() >= 4*retryPause }
 
-// done is failing, but tells whether none waits any more.
+// done retries the waiting dead letters and reports whether none are left.
 func (q *localQueue) done() bool { return q.hurry() == 0 }
 
-// A dead letter for a queue whose node is away is not published again to those that have it.
-func TestCluster_DeadLetterForANodeAway(t *testing.T) {
-	w, dir := new(town), t.TempDir()
+// Retrying a dead letter for a queue whose node is down does not repeat it to the other queues.
+func TestCluster_DeadLetterForANodeDown(t *testing.T) {
+	w, dir := new(testCluster), t.TempDir()
 	nodes := w.settle(t, 2)
 	third := w.open(t, "amqpd@3", dir)
 	k, other, c := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, third).guest()
@@ -273,14 +273,14 @@ func TestCluster_DeadLetterForANodeAway(t *testing.T) {
 	other.bye()
 }
 
-// A transaction is not committed as long as nobody says that another node has its part. The message that it
-// acknowledges stays: it may be all that is left.
+// A transaction does not commit while another node has not acknowledged its part. The message that it
+// acknowledges stays, because that may be the only copy of the data.
 func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
 	sent := make(chan struct{})
-	nodes[1].cluster.(*townNode).Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) {
+	nodes[1].cluster.(*testNode).Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) {
 		_, _ = conn.Read(make([]byte, 1))
 		close(sent)
 		_, _ = io.Copy(io.Discard, conn)
@@ -302,9 +302,9 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 	home.bye()
 }
 
-// A queue of another node that is full does not dead-letter what will be offered to it again.
-func TestCluster_SureLetterForAFullQueue(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+// A full queue on another node does not dead-letter a message that its sender will retry.
+func TestCluster_AtLeastOnceLetterForAFullQueue(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	other.durable(1, "full", amqp.Table{
 		{Key: "x-max-length", Value: amqp.Long(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish-dlx")},
@@ -312,7 +312,7 @@ func TestCluster_SureLetterForAFullQueue(t *testing.T) {
 	})
 	other.durable(1, "refused", nil)
 	call[amqp.QueueBindOk](other, 1, &amqp.QueueBind{Queue: "full", Exchange: "amq.fanout"})
-	sureQueue(k, "amq.fanout", 10)
+	atLeastOnceQueue(k, "amq.fanout", 10)
 	die(k, 0, 2)
 	source := nodes[0].queue("/", "source")
 	eventually(t, "the second letter is offered again", source.failing)
@@ -329,15 +329,14 @@ func TestCluster_SureLetterForAFullQueue(t *testing.T) {
 	other.bye()
 }
 
-// Nobody waits for the answer of a node that stands still once the cluster has given it up, though
-// it has no queue.
-func TestCluster_ReplyToANodeThatStandsStill(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+// Nothing waits for a frozen node once the cluster has declared it down, even if it has no queues.
+func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
 	asks, serves := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
 	var address string
 	nodes[1].replies.Range(func(name, _ any) bool { address = name.(string); return false })
-	still := nodes[1].cluster.(*townNode)
+	still := nodes[1].cluster.(*testNode)
 	still.Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 	serves.confirms(1)
 	serves.publish(1, "", address, nil, "answer")

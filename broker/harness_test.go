@@ -16,22 +16,22 @@ import (
 	"amqpd/store"
 )
 
-// patience bounds every wait of a test client.
-const patience = 20 * time.Second
+// testTimeout limits every wait of a test client.
+const testTimeout = 20 * time.Second
 
-// open starts a broker for a test on dir; the test stops it, or its end does.
+// open starts a broker, and stops it at the end of the test unless the test did.
 func open(t testing.TB, o Options) *Broker {
 	t.Helper()
 	if o.DataDir == "" {
 		o.DataDir = t.TempDir()
 	}
 	o.NodeName = "amqpd@test"
-	o.PasswordHashing = meta.HashSHA256 // the slow one takes half a test
-	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, patience)
+	o.PasswordHashing = meta.HashSHA256 // PBKDF2 would take half of a test's time
+	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, testTimeout)
 	if o.LoopbackUsers == nil {
 		o.LoopbackUsers = []string{}
 	}
-	if inTown() && o.Join == nil {
+	if inTestCluster() && o.Join == nil {
 		o.Join = joinOwnTown
 	}
 	b, err := Open(o)
@@ -52,7 +52,7 @@ func (b *Broker) isStopping() bool {
 	return b.registry.stopping
 }
 
-// stop stops a broker; clients that do not answer are cut off.
+// stop stops a broker, and drops clients that do not answer.
 func stop(t testing.TB, b *Broker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -62,15 +62,15 @@ func stop(t testing.TB, b *Broker) {
 	}
 }
 
-// client is a test's end of a connection.
+// client is the test's end of a connection.
 type client struct {
-	t        testing.TB
-	nc       net.Conn
-	buf      []byte
-	caps     amqp.Table
-	frame    uint32 // frame_max it asks for
-	beat     uint16
-	patience time.Duration // of each read and write, 0: there is no end to it
+	t       testing.TB
+	nc      net.Conn
+	buf     []byte
+	caps    amqp.Table
+	frame   uint32 // frame_max to ask for
+	beat    uint16
+	timeout time.Duration // for each read and write, or 0 for none
 }
 
 // pipe connects to b in memory.
@@ -90,7 +90,7 @@ func dial(t testing.TB, b *Broker) *client {
 }
 
 func newClient(t testing.TB, nc net.Conn) *client {
-	k := &client{t: t, nc: nc, frame: 131072, patience: patience}
+	k := &client{t: t, nc: nc, frame: 131072, timeout: testTimeout}
 	for _, name := range []string{"consumer_cancel_notify", "connection.blocked", "basic.nack", "authentication_failure_close"} {
 		k.caps = append(k.caps, amqp.Field{Key: name, Value: amqp.Bool(true)})
 	}
@@ -98,10 +98,10 @@ func newClient(t testing.TB, nc net.Conn) *client {
 	return k
 }
 
-// wait lets the patience begin for a read or a write.
+// wait sets the deadline for the next read or write.
 func (k *client) wait() {
-	if k.patience > 0 {
-		_ = k.nc.SetDeadline(time.Now().Add(k.patience))
+	if k.timeout > 0 {
+		_ = k.nc.SetDeadline(time.Now().Add(k.timeout))
 	}
 }
 
@@ -143,8 +143,7 @@ func (k *client) send(ch uint16, ms ...protocol.Method) {
 	k.write(b)
 }
 
-// frameOrEnd reads the next frame that is no heartbeat; ok is false at the end
-// of the connection.
+// frameOrEnd reads the next frame other than a heartbeat. ok is false at the end of the connection.
 func (k *client) frameOrEnd() (f amqp.Frame, ok bool) {
 	k.t.Helper()
 	for {
@@ -212,14 +211,14 @@ func want[M any](k *client, ch uint16) M {
 	return *v
 }
 
-// call sends a method and reads its answer.
+// call sends a method and reads its reply.
 func call[M any](k *client, ch uint16, m protocol.Method) M {
 	k.t.Helper()
 	k.send(ch, m)
 	return want[M](k, ch)
 }
 
-// delivery is a message as a client got it.
+// delivery is a message as a client received it.
 type delivery struct {
 	amqp.BasicDeliver
 	header []byte
@@ -264,7 +263,7 @@ func (k *client) deliver(ch uint16) delivery {
 	return d
 }
 
-// get takes a message; ok is false when there is none.
+// get runs basic.get. ok is false if the queue is empty.
 func (k *client) get(ch uint16, queue string, noAck bool) (d delivery, ok bool) {
 	k.t.Helper()
 	k.send(ch, &amqp.BasicGet{Queue: queue, NoAck: noAck})
@@ -281,10 +280,10 @@ func (k *client) get(ch uint16, queue string, noAck bool) (d delivery, ok bool) 
 	return d, false
 }
 
-// awaitGet polls for a message that comes from elsewhere.
+// awaitGet polls with basic.get until a message arrives.
 func (k *client) awaitGet(ch uint16, queue string) delivery {
 	k.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); {
 		if d, ok := k.get(ch, queue, true); ok {
 			return d
 		}
@@ -310,10 +309,10 @@ func (k *client) publish(ch uint16, exchange, key string, p *amqp.PropertyList, 
 	k.write(publishing(ch, exchange, key, false, p, body))
 }
 
-// persistent are the properties of a persistent message.
+// persistent holds the properties of a persistent message.
 var persistent = &amqp.PropertyList{DeliveryMode: 2}
 
-// login goes through the handshake up to open-ok.
+// login runs the handshake up to open-ok.
 func (k *client) login(user, password, vhost string) *client {
 	k.t.Helper()
 	k.tune(user, password)
@@ -321,7 +320,7 @@ func (k *client) login(user, password, vhost string) *client {
 	return k
 }
 
-// tune goes through the handshake up to tune-ok.
+// tune runs the handshake up to tune-ok.
 func (k *client) tune(user, password string) {
 	k.t.Helper()
 	k.write([]byte(offeredHeader))
@@ -333,7 +332,7 @@ func (k *client) tune(user, password string) {
 	k.send(0, &amqp.ConnectionTuneOk{ChannelMax: 2047, FrameMax: k.frame, Heartbeat: k.beat})
 }
 
-// channel opens a channel as guest's does, logging in first.
+// guest logs in as guest and opens channel 1.
 func (k *client) guest() *client {
 	k.t.Helper()
 	k.login("guest", "guest", "/")
@@ -352,7 +351,7 @@ func (k *client) durable(ch uint16, name string, args amqp.Table) {
 	call[amqp.QueueDeclareOk](k, ch, &amqp.QueueDeclare{Queue: name, Durable: true, Arguments: args})
 }
 
-// consume starts a consumer tagged like the queue.
+// consume starts a consumer whose tag is the queue's name.
 func (k *client) consume(ch uint16, queue string, noAck bool) {
 	k.t.Helper()
 	call[amqp.BasicConsumeOk](k, ch, &amqp.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: noAck})
@@ -364,7 +363,7 @@ func (k *client) confirms(ch uint16) {
 	call[amqp.ConfirmSelectOk](k, ch, &amqp.ConfirmSelect{})
 }
 
-// closed reads until the server's connection.close, answers it and expects the end.
+// closed reads up to the broker's connection.close, answers it and expects EOF.
 func (k *client) closed() amqp.ConnectionClose {
 	k.t.Helper()
 	for {
@@ -388,14 +387,14 @@ func (k *client) closed() amqp.ConnectionClose {
 	}
 }
 
-// bye closes the connection as a client does.
+// bye closes the connection with connection.close.
 func (k *client) bye() {
 	k.t.Helper()
 	call[amqp.ConnectionCloseOk](k, 0, &amqp.ConnectionClose{ReplyCode: 200})
 	_ = k.nc.Close()
 }
 
-// theOnly returns the server's side of the only connection.
+// theOnly returns the broker's side of its only connection.
 func (b *Broker) theOnly(t testing.TB) *conn {
 	t.Helper()
 	b.registry.mu.Lock()
@@ -409,7 +408,7 @@ func (b *Broker) theOnly(t testing.TB) *conn {
 	return nil
 }
 
-// put applies a definition change as management does.
+// put applies a change of definitions, as the management API does.
 func put(t testing.TB, b *Broker, c meta.Command) {
 	t.Helper()
 	if err := b.Apply(c); err != nil {
@@ -417,17 +416,17 @@ func put(t testing.TB, b *Broker, c meta.Command) {
 	}
 }
 
-// eventually waits for a condition that other goroutines bring about.
+// eventually polls until a condition holds.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("never: %s", what)
 		}
 	}
 }
 
-// awaitLog waits until all that was logged is durable.
+// awaitLog waits until everything in the store is durable.
 func awaitLog(b *Broker) store.LSN {
 	end := b.store.End()
 	b.awaitDurable(end)

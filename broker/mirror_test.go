@@ -15,7 +15,7 @@ import (
 	"amqpd/store"
 )
 
-// mirrorAll has all queues on all nodes.
+// mirrorAll sets a policy that replicates every queue to all nodes.
 func mirrorAll(t testing.TB, b *Broker) {
 	t.Helper()
 	put(t, b, meta.PutPolicy{Policy: meta.Policy{
@@ -23,22 +23,22 @@ func mirrorAll(t testing.TB, b *Broker) {
 	}})
 }
 
-// inSync waits until so many nodes have a copy of a queue with everything.
+// inSync waits until the given number of nodes are in a queue's in-sync set.
 func inSync(t testing.TB, b *Broker, name string, nodes int) {
 	t.Helper()
 	id := b.vhost("/").queue(name).id
-	eventually(t, "the copies are in sync", func() bool {
+	eventually(t, "the replicas are in sync", func() bool {
 		p, _ := b.state.View().Placement(id)
 		return p.InSync.Len() == nodes
 	})
 }
 
-// announced waits until the copies of a queue know that its next messages are about to be delivered.
-// What they do not know of within a second is delivered all the same, but marked.
+// announced waits until a queue's replicas have its delivery horizon. Without it, messages are still
+// delivered after a second, but flagged as redelivered.
 func announced(t testing.TB, leader *Broker, name string) {
 	t.Helper()
 	q := leader.queue("/", name)
-	eventually(t, "the copies know of deliveries", func() (know bool) {
+	eventually(t, "the replicas know of deliveries", func() (know bool) {
 		q.withLeader(func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 			l.Get(now, fx)
 			know = l.Ceiling() >= l.Horizon()
@@ -47,10 +47,9 @@ func announced(t testing.TB, leader *Broker, name string) {
 	})
 }
 
-// What was confirmed is there when the leader is gone, in its order, and clients of other nodes
-// go on.
+// Confirmed messages survive the loss of the leader in order, and clients of other nodes continue.
 func TestMirrored_Failover(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	mirrorAll(t, nodes[0])
 	home := dial(t, nodes[0]).guest()
@@ -89,10 +88,10 @@ func TestMirrored_Failover(t *testing.T) {
 	away.bye()
 }
 
-// A transaction, a purge and dead letters are what every copy knows, and a consumer of the leader's
-// own clients goes on when another node gets the lead.
+// Transactions, purges and dead-lettering reach every replica, and a consumer on the leader's own node
+// continues after a handover.
 func TestMirrored_EverythingElse(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	mirrorAll(t, nodes[0])
 	home, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -150,10 +149,10 @@ func TestMirrored_EverythingElse(t *testing.T) {
 	other.bye()
 }
 
-// Letters that waited before their queue had a copy are on the copy, too: they arrive when the node
-// that they died on is gone.
+// Dead letters that were waiting before their queue got a replica are replicated too, and arrive after
+// their node is lost.
 func TestMirrored_LettersThatWaitedBefore(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "source", amqp.Table{
 		{Key: "x-queue-type", Value: amqp.LongStr("quorum")},
@@ -190,10 +189,10 @@ func TestMirrored_LettersThatWaitedBefore(t *testing.T) {
 	other.bye()
 }
 
-// A dead letter that some of its queues have when the leader of its old queue is gone comes to them again,
-// with the mark: the copies know that it may have left.
+// A dead letter that reached some targets before its source's leader was lost is sent to them again,
+// flagged as redelivered, because the replicas know that it may have left.
 func TestMirrored_LetterThatSomeQueuesHave(t *testing.T) {
-	nodes := new(town).settle(t, 4)
+	nodes := new(testCluster).settle(t, 4)
 	put(t, nodes[0], meta.PutPolicy{Policy: meta.Policy{
 		Vhost: "/", Name: "ha", Pattern: "^in$", ApplyTo: "queues",
 		Definition: policy.Definition{"ha-mode": "nodes", "ha-params": []any{"amqpd@1", "amqpd@2"}},
@@ -220,10 +219,10 @@ func TestMirrored_LetterThatSomeQueuesHave(t *testing.T) {
 	other.bye()
 }
 
-// A message that a transfer had brought to some of its queues when the leader of its old queue was gone has the
-// mark wherever it comes next.
+// A message that a transfer had delivered to some targets before its source's leader was lost is
+// flagged as redelivered wherever it goes next.
 func TestMirrored_TransferThatSomeQueuesHave(t *testing.T) {
-	nodes := new(town).settle(t, 4)
+	nodes := new(testCluster).settle(t, 4)
 	put(t, nodes[0], meta.PutPolicy{Policy: meta.Policy{
 		Vhost: "/", Name: "ha", Pattern: "^from$", ApplyTo: "queues",
 		Definition: policy.Definition{"ha-mode": "nodes", "ha-params": []any{"amqpd@1", "amqpd@2"}},
@@ -241,13 +240,13 @@ func TestMirrored_TransferThatSomeQueuesHave(t *testing.T) {
 	home.publish(1, "", "from", persistent, "m")
 	answers(t, home, 1)
 	home.bye()
-	first := &moving{Broker: nodes[0], t: t, a: agentOf(t, nodes[0], "guest")}
+	first := &transferRig{Broker: nodes[0], t: t, a: agentOf(t, nodes[0], "guest")}
 	first.await(first.begin(toExchange("amq.fanout")), TransferPaused)
 	if d := other.awaitGet(1, "to"); d.Redelivered {
 		t.Error("the first one is marked")
 	}
 	stop(t, nodes[0])
-	next := &moving{Broker: nodes[1], t: t, a: agentOf(t, nodes[1], "guest")}
+	next := &transferRig{Broker: nodes[1], t: t, a: agentOf(t, nodes[1], "guest")}
 	next.run(toQueue("to"))
 	if d := other.awaitGet(1, "to"); d.body != "m" || !d.Redelivered {
 		t.Errorf("got %q once more, redelivered %t", d.body, d.Redelivered)
@@ -255,14 +254,14 @@ func TestMirrored_TransferThatSomeQueuesHave(t *testing.T) {
 	other.bye()
 }
 
-// icy is a connection that stands still once ice is closed, as that of a process that is stopped.
-type icy struct {
+// freezable is a connection that blocks once ice is closed, like that of a stopped process.
+type freezable struct {
 	net.Conn
 	ice, thaw chan struct{}
-	stuck     chan struct{} // gets something for each write that stands still
+	stuck     chan struct{} // receives a value for each blocked write
 }
 
-func (c icy) Write(b []byte) (int, error) {
+func (c freezable) Write(b []byte) (int, error) {
 	select {
 	case <-c.ice:
 		c.stuck <- struct{}{}
@@ -272,16 +271,16 @@ func (c icy) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Consumers go on elsewhere when their queue's leader stands still, though its connections do not end.
-// Whoever has asked it for something gets the answer from the next leader.
-func TestMirrored_LeaderStandsStill(t *testing.T) {
-	w := new(town)
+// Consumers fail over when their queue's leader freezes, although its connections stay open. Pending
+// requests get their reply from the next leader.
+func TestMirrored_LeaderFreezes(t *testing.T) {
+	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	mirrorAll(t, nodes[0])
-	first := nodes[0].cluster.(*townNode)
+	first := nodes[0].cluster.(*testNode)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	first.Handle(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, icy{conn, ice, thaw, stuck}) })
+	first.Handle(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	away := dial(t, nodes[1]).guest()
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -323,16 +322,16 @@ func TestMirrored_LeaderStandsStill(t *testing.T) {
 	if d := away.deliver(1); d.body != "0" || !d.Redelivered {
 		t.Errorf("got %q, redelivered %t", d.body, d.Redelivered)
 	}
-	for i, right := range []string{"0", "0", "1", "0", "c"} { // what was purged and deleted is gone already
+	for i, right := range []string{"0", "0", "1", "0", "c"} { // the purged and deleted messages are already gone
 		if got := asks[i].answer(clients[i]); got != right {
 			t.Errorf("%T: %s, want %s", asks[i].method, got, right)
 		}
 	}
 }
 
-// A node stops although its clients wait for a queue whose next leader nobody can decide about.
-func TestMirrored_StopWhileTheLeadMoves(t *testing.T) {
-	w := new(town)
+// A node can stop while its clients wait for a handover that the cluster cannot commit.
+func TestMirrored_StopWhileTheLeaderMoves(t *testing.T) {
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])
 	b := nodes[0]
@@ -349,14 +348,14 @@ func TestMirrored_StopWhileTheLeadMoves(t *testing.T) {
 	go func() { defer close(stopped); stop(t, b) }()
 	select {
 	case <-stopped:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("the node does not stop")
 	}
 }
 
-// A mirror asks for a queue whose definition went a moment ago.
+// A follower may ask for a queue that has just been deleted.
 func TestCluster_MirrorOfADeletedQueue(t *testing.T) {
-	b := new(town).settle(t, 1)[0]
+	b := new(testCluster).settle(t, 1)[0]
 	dial(t, b).guest().durable(1, "q", nil)
 	q := b.queue("/", "q")
 	b.definitions.Lock()
@@ -375,10 +374,10 @@ func TestCluster_MirrorOfADeletedQueue(t *testing.T) {
 	b.finish(batch, done, nil)
 }
 
-// A leader has a copy given up, and the node is to have one again before it has seen to that. The log would
-// forget what comes under the old number.
-func TestMirrored_CopyBehindOneThatWasGivenUp(t *testing.T) {
-	w := new(town)
+// A node may be assigned a new replica right after the leader deleted its old one. The new replica
+// needs a new store number, because the store drops records under the old one.
+func TestMirrored_ReplicaAfterOneThatWasGivenUp(t *testing.T) {
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
@@ -404,11 +403,11 @@ func TestMirrored_CopyBehindOneThatWasGivenUp(t *testing.T) {
 	})
 }
 
-// A node delivers a message while its mirror is away, and both are stopped and started. The message comes
-// marked from the mirror, too.
+// A message that was delivered while the replica was down is flagged as redelivered by that replica
+// too, after both nodes restart.
 func TestMirrored_DeliveredBeforeARestart(t *testing.T) {
-	w := new(town)
-	w.settle(t, 1) // it has no copy
+	w := new(testCluster)
+	w.settle(t, 1) // a third node without a replica
 	dirs := []string{t.TempDir(), t.TempDir()}
 	start := func(i int) *Broker { return w.open(t, []string{"one", "two"}[i], dirs[i]) }
 	one, two := start(0), start(1)
@@ -436,9 +435,10 @@ func TestMirrored_DeliveredBeforeARestart(t *testing.T) {
 	}
 }
 
-// A transient message that a client held before its queue had copies comes marked from them.
+// A transient message that a client held before its queue was replicated is flagged as redelivered by
+// the replicas.
 func TestMirrored_DeliveredBeforeThePolicy(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "q", nil)
 	k.publish(1, "", "q", nil, "m")
@@ -451,8 +451,8 @@ func TestMirrored_DeliveredBeforeThePolicy(t *testing.T) {
 	k.bye()
 }
 
-// The log had a copy under a number when the clock was ahead. It does not come again.
-func TestCluster_NumbersOfCopiesAreNew(t *testing.T) {
+// A replica's store number is not reused, even if it was assigned while the clock was ahead.
+func TestCluster_NumbersOfReplicasAreNew(t *testing.T) {
 	const later = 1<<63 | 1<<62
 	dir := t.TempDir()
 	s, err := store.Open(store.Options{Dir: dir})
@@ -464,12 +464,12 @@ func TestCluster_NumbersOfCopiesAreNew(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if n := new(town).open(t, "one", dir).mirrors.in.Number(); n <= later {
+	if n := new(testCluster).open(t, "one", dir).mirrors.in.Number(); n <= later {
 		t.Errorf("the next copy gets number %x, behind %x", n, uint64(later))
 	}
 }
 
-// Leaders ask again and again while nobody decides. That does not gather.
+// Leaders repeat their requests while the cluster cannot commit, and these do not pile up.
 func TestAskedOnceForEachQueue(t *testing.T) {
 	m := mirrors{inSync: map[uint64]meta.InSyncChange{}, moves: map[uint64]meta.LeadMove{}}
 	m.requests.ended = true
@@ -483,19 +483,19 @@ func TestAskedOnceForEachQueue(t *testing.T) {
 	}
 }
 
-// A consumer that is ready gets a new message without waiting for the copies. So the message neither expires nor
-// fills the queue meanwhile, as it would not in a queue without copies.
+// A ready consumer gets a new message without waiting for the replicas. So the message neither expires
+// nor fills the queue, just as without replicas.
 func TestMirrored_ReadyConsumer(t *testing.T) {
 	for name, arguments := range map[string]amqp.Table{
-		"no time to live": bothCopies.With("x-message-ttl", amqp.Long(0)),
-		"room for one":    bothCopies.With("x-max-length", amqp.Long(1)).With("x-overflow", amqp.LongStr("reject-publish")),
+		"no time to live": bothReplicas.With("x-message-ttl", amqp.Long(0)),
+		"room for one":    bothReplicas.With("x-max-length", amqp.Long(1)).With("x-overflow", amqp.LongStr("reject-publish")),
 	} {
 		t.Run(name, func(t *testing.T) {
-			nodes := new(town).settle(t, 2)
+			nodes := new(testCluster).settle(t, 2)
 			mirrorAll(t, nodes[0])
 			k := dial(t, nodes[0]).guest()
 			k.durable(1, "q", arguments)
-			defer stallCopies(nodes[0])()
+			defer stallReplicas(nodes[0])()
 			k.consume(1, "q", false)
 			bodies := []string{"a", "b", "c"}
 			for _, body := range bodies {

@@ -8,8 +8,8 @@ import (
 	"amqpd/amqp"
 )
 
-// A full queue drops nothing that a consumer has room for, however many messages come
-// at once and whatever came before.
+// A full queue drops no message that a consumer has room for, whatever the size of the batch and of
+// earlier messages.
 func TestFullQueueServesBeforeItDrops(t *testing.T) {
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) {
@@ -18,7 +18,7 @@ func TestFullQueueServesBeforeItDrops(t *testing.T) {
 			k := dial(t, b).guest()
 			k.durable(1, "q", amqp.Table{{Key: "x-max-length", Value: amqp.Int32(1)}, {Key: "x-queue-type", Value: amqp.LongStr(kind)}})
 			k.consume(1, "q", false)
-			k.publish(1, "", "q", nil, strings.Repeat("b", outputHigh*3/4)) // messages seem to be large
+			k.publish(1, "", "q", nil, strings.Repeat("b", outputHigh*3/4)) // raises the estimated message size
 			k.deliver(1)
 			k.write(bytes.Repeat(publishing(1, "", "q", false, nil, "m"), n))
 			for range n {

@@ -16,9 +16,8 @@ import (
 	"amqpd/mirror"
 )
 
-// TestDamagedMessagesGo damages a stored body and lets the message leave its
-// queue in each way that has to read it: the others come, the damaged one is
-// counted, and nothing is left of it, neither in the queue nor in the store.
+// TestDamagedMessagesGo damages a stored body and removes the message in each way that reads it. The
+// other messages arrive, the damaged one is counted, and it leaves nothing in the queue or the store.
 func TestDamagedMessagesGo(t *testing.T) {
 	dead := amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}}
 	for _, row := range []struct {
@@ -110,7 +109,7 @@ func TestDamagedMessagesGo(t *testing.T) {
 	}
 }
 
-// nothingLeft waits until a queue is empty and the store holds nothing.
+// nothingLeft waits until a queue and the store are empty.
 func nothingLeft(t *testing.T, b *Broker, queue string) {
 	t.Helper()
 	eventually(t, "the queue is empty and nothing is held", func() bool {
@@ -122,7 +121,7 @@ func nothingLeft(t *testing.T, b *Broker, queue string) {
 	}
 }
 
-// TestDamagedDelayedMessageGoes damages a message that an exchange keeps back.
+// A damaged message in a delayed exchange is dropped.
 func TestDamagedDelayedMessageGoes(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -148,7 +147,7 @@ func TestDamagedDelayedMessageGoes(t *testing.T) {
 	})
 }
 
-// damage changes a byte in every segment that holds text. The node may run.
+// damage changes a byte in every segment that contains text. The node may be running.
 func damage(t *testing.T, dir, text string) {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dir, "log", "*.log"))
@@ -157,15 +156,15 @@ func damage(t *testing.T, dir, text string) {
 	}
 	found := false
 	for _, path := range segments {
-		octets, err := os.ReadFile(path)
+		data, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i := bytes.Index(octets, []byte(text)); i >= 0 {
+		if i := bytes.Index(data, []byte(text)); i >= 0 {
 			found = true
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
 			if err == nil {
-				_, err = f.WriteAt([]byte{octets[i] ^ 0x20}, int64(i))
+				_, err = f.WriteAt([]byte{data[i] ^ 0x20}, int64(i))
 				err = errors.Join(err, f.Close())
 			}
 			if err != nil {
@@ -178,15 +177,15 @@ func damage(t *testing.T, dir, text string) {
 	}
 }
 
-// Files that were set aside are told at a start, and shown until somebody removes them.
+// Files that were set aside are logged at start, and shown until they are deleted.
 func TestSetAside(t *testing.T) {
 	dir := t.TempDir()
-	for name, octets := range map[string]int{"damaged/20260101T000000Z/log-1.idx": 100, "consensus/00000001.log.damaged": 20, "consensus/00000003.log": 3} {
+	for name, size := range map[string]int{"damaged/20260101T000000Z/log-1.idx": 100, "consensus/00000001.log.damaged": 20, "consensus/00000003.log": 3} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(path, make([]byte, octets), 0o600); err != nil {
+		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -202,25 +201,25 @@ func TestSetAside(t *testing.T) {
 		t.Errorf("shown %+v", v.SetAside)
 	}
 	stop(t, b)
-	if !strings.Contains(log.String(), "files=1 octets=100") {
+	if !strings.Contains(log.String(), "files=1 bytes=100") {
 		t.Errorf("not told at the start: %s", log.String())
 	}
 }
 
-// ailing is a queue q with copies on two nodes and three messages, the second of which is damaged on the
-// disk of the node that leads it. The other node is asked for that, and answers when it may.
-type ailing struct {
+// repairRig is a queue q that is replicated on two nodes and has three messages. The second is damaged
+// on the leader's disk. The test controls when the other node answers the request for it.
+type repairRig struct {
 	*testing.T
-	town          *town
+	town          *testCluster
 	leader, other *Broker
-	k             *client // of the leader
+	k             *client // connected to the leader
 	asked, answer chan struct{}
 	mayAnswer     func()
-	lost          atomic.Bool // the other node does not have it, either
+	lost          atomic.Bool // the other node does not have it either
 }
 
-func newAiling(t *testing.T) *ailing {
-	w := new(town)
+func newAiling(t *testing.T) *repairRig {
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
@@ -233,18 +232,18 @@ func newAiling(t *testing.T) *ailing {
 	}
 	answers(t, k, 3)
 	k.bye()
-	inSync(t, nodes[0], "q", len(nodes)) // else nobody else can lead it
+	inSync(t, nodes[0], "q", len(nodes)) // otherwise no other node could lead it
 	stop(t, nodes[0])
 	damage(t, nodes[0].initial.DataDir, "damaged damaged")
 
-	a := &ailing{T: t, town: w, other: nodes[1], asked: make(chan struct{}), answer: make(chan struct{})}
+	a := &repairRig{T: t, town: w, other: nodes[1], asked: make(chan struct{}), answer: make(chan struct{})}
 	a.mayAnswer = sync.OnceFunc(func() { close(a.answer) })
 	a.Cleanup(a.mayAnswer)
 	looked := make(chan struct{})
 	var questions atomic.Int32
-	a.other.cluster.Handle(serviceMessage, serveRequests(a.other, patience, func(m messageRequest) []byte {
+	a.other.cluster.Handle(serviceMessage, serveRequests(a.other, testTimeout, func(m messageRequest) []byte {
 		switch questions.Add(1) {
-		case 1: // the node looks through its copies when it starts
+		case 1: // the node scans its replicas at start
 			close(looked)
 			return nil
 		case 2:
@@ -265,8 +264,8 @@ func newAiling(t *testing.T) *ailing {
 	return a
 }
 
-// lead has a node lead the queue.
-func (a *ailing) lead(b *Broker) {
+// lead makes a node the queue's leader.
+func (a *repairRig) lead(b *Broker) {
 	a.Helper()
 	eventually(a, "the node leads", func() bool {
 		for _, now := range []*Broker{a.leader, a.other} {
@@ -276,8 +275,8 @@ func (a *ailing) lead(b *Broker) {
 	})
 }
 
-// gets reads deliveries, which come in this order, and acknowledges them if they have to be.
-func (a *ailing) gets(noAck bool, bodies ...string) {
+// gets expects the given deliveries in order, and acknowledges them if needed.
+func (a *repairRig) gets(noAck bool, bodies ...string) {
 	a.Helper()
 	for _, body := range bodies {
 		d := a.k.deliver(1)
@@ -290,8 +289,8 @@ func (a *ailing) gets(noAck bool, bodies ...string) {
 	}
 }
 
-// ends checks that nothing is left anywhere.
-func (a *ailing) ends() {
+// ends checks that no message is left on any node.
+func (a *repairRig) ends() {
 	a.Helper()
 	a.k.bye()
 	for _, b := range []*Broker{a.leader, a.other} {
@@ -305,8 +304,8 @@ func (a *ailing) ends() {
 	}
 }
 
-// publish has another client publish a message, and waits for its confirm.
-func (a *ailing) publish(body string) {
+// publish publishes a message from another client and waits for its confirm.
+func (a *repairRig) publish(body string) {
 	a.Helper()
 	k := dial(a, a.leader).guest()
 	k.confirms(1)
@@ -316,8 +315,8 @@ func (a *ailing) publish(body string) {
 	k.bye()
 }
 
-// A queue goes on while another node is asked for a message, which comes when it is there.
-func TestMending_QueueGoesOn(t *testing.T) {
+// A queue keeps delivering while a message is being repaired, and delivers that message afterwards.
+func TestRepair_QueueContinues(t *testing.T) {
 	for name, noAck := range map[string]bool{"acknowledged": false, "automatic": true} {
 		t.Run(name, func(t *testing.T) {
 			a := newAiling(t)
@@ -347,13 +346,13 @@ func TestMending_QueueGoesOn(t *testing.T) {
 	})
 }
 
-// What happens to the queue while another node is asked ends as if the message were whole.
-func TestMending_Meanwhile(t *testing.T) {
+// Operations on a queue during a repair have the same result as with an intact message.
+func TestRepair_Meanwhile(t *testing.T) {
 	for _, row := range []struct {
 		name string
-		do   func(a *ailing)
+		do   func(a *repairRig)
 	}{
-		{"purge", func(a *ailing) {
+		{"purge", func(a *repairRig) {
 			if n := call[amqp.QueuePurgeOk](a.k, 1, &amqp.QueuePurge{Queue: "q"}).MessageCount; n != 1 {
 				a.Errorf("%d messages were purged", n)
 			}
@@ -361,17 +360,17 @@ func TestMending_Meanwhile(t *testing.T) {
 			a.publish("four")
 			a.gets(false, "four")
 		}},
-		{"deletion", func(a *ailing) {
+		{"deletion", func(a *repairRig) {
 			call[amqp.QueueDeleteOk](a.k, 1, &amqp.QueueDelete{Queue: "q"})
 			want[amqp.BasicCancel](a.k, 1)
 			a.mayAnswer()
 		}},
-		{"new leader", func(a *ailing) {
+		{"new leader", func(a *repairRig) {
 			a.lead(a.other)
 			a.gets(false, "damaged")
 			a.mayAnswer()
 		}},
-		{"stop", func(a *ailing) {
+		{"stop", func(a *repairRig) {
 			a.k.bye()
 			stop(a, a.leader)
 			a.leader = a.other
@@ -379,7 +378,7 @@ func TestMending_Meanwhile(t *testing.T) {
 			a.k.consume(1, "q", false)
 			a.gets(false, "damaged")
 		}},
-		{"expiry", func(a *ailing) {
+		{"expiry", func(a *repairRig) {
 			q, t := a.leader.queue("/", "q"), a.leader.acquire()
 			d, _ := q.repair.next()
 			a.leader.store.Mend(d.pos, a.other.mirrors.message(messageRequest{q.id, d.seq}))
@@ -392,7 +391,7 @@ func TestMending_Meanwhile(t *testing.T) {
 			}
 			a.mayAnswer()
 		}},
-		{"the file is gone", func(a *ailing) {
+		{"the file is gone", func(a *repairRig) {
 			q, t := a.leader.queue("/", "q"), a.leader.acquire()
 			d, _ := q.repair.next()
 			q.repaired(t, q.repair, &d, a.other.mirrors.message(messageRequest{q.id, d.seq}), nil)
@@ -401,7 +400,7 @@ func TestMending_Meanwhile(t *testing.T) {
 			a.gets(false, "damaged")
 			a.mayAnswer()
 		}},
-		{"it is lost", func(a *ailing) {
+		{"it is lost", func(a *repairRig) {
 			a.lost.Store(true)
 			a.mayAnswer()
 			eventually(a, "the queue is empty", func() bool { v, _ := a.leader.Queue("/", "q"); return v.Messages() == 0 })
@@ -422,8 +421,8 @@ func TestMending_Meanwhile(t *testing.T) {
 	}
 }
 
-// A message that only a node may have that is away waits for that.
-func TestMending_NodeComesBack(t *testing.T) {
+// A repair waits for a node that is down if only that node may have the message.
+func TestRepair_NodeComesBack(t *testing.T) {
 	a := newAiling(t)
 	a.mayAnswer()
 	stop(t, a.other)
@@ -436,8 +435,8 @@ func TestMending_NodeComesBack(t *testing.T) {
 	a.ends()
 }
 
-// A new copy is not in sync without a message that only a node may have that is away.
-func TestMending_NewCopy(t *testing.T) {
+// A new replica is not in sync while it lacks a message that is waiting for repair.
+func TestRepair_NewReplica(t *testing.T) {
 	a := newAiling(t)
 	a.mayAnswer()
 	stop(t, a.other)

@@ -10,9 +10,8 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// A deletion on condition and what would spoil the condition happen one after
-// the other: nobody is told that a queue has their message, or their consumer,
-// when it was deleted for having none.
+// A conditional delete is atomic: no publish is confirmed and no consumer is accepted on a queue that
+// is then deleted for being empty or unused.
 func TestDeleteIf_IsOneStep(t *testing.T) {
 	b := open(t, Options{})
 	agent, err := b.As(Actor{User: "guest", Via: "http"}, "/")
@@ -72,7 +71,7 @@ func TestDeleteIf_IsOneStep(t *testing.T) {
 	}
 }
 
-// A queue whose deletion is refused goes on as if nothing had been asked.
+// A queue whose delete fails continues unchanged.
 func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 	b := open(t, Options{})
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
@@ -101,7 +100,7 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 	}
 }
 
-// A queue that is used between the moment it expires and its deletion stays.
+// A queue that is used between its expiry and its deletion is kept.
 func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
 	b := open(t, Options{})
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
@@ -126,8 +125,7 @@ func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
 	}
 }
 
-// An exchange that is deleted if unused, and a binding from it, come one after
-// the other too.
+// Deleting an exchange with if-unused is atomic with respect to new bindings.
 func TestExchangeDeleteIfUnused_IsOneStep(t *testing.T) {
 	b := open(t, Options{})
 	agent, err := b.As(Actor{User: "guest", Via: "http"}, "/")
@@ -155,8 +153,8 @@ func TestExchangeDeleteIfUnused_IsOneStep(t *testing.T) {
 	}
 }
 
-// Durable queues that expire in the same moment share the disk's syncs, and the
-// references of what they held are given back at once.
+// Durable queues that expire together share disk syncs, and their store references are released
+// immediately.
 func TestManyQueuesAreDeletedAtOnce(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, _ *client) {
 		n := scaled(2000, 10_000)

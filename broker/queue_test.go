@@ -7,8 +7,8 @@ import (
 	"amqpd/disk"
 )
 
-// A quorum queue keeps every message, as in RabbitMQ, whatever its delivery mode
-// and whichever way it came: what was answered is there after a power cut.
+// As in RabbitMQ, a quorum queue persists every message, whatever its delivery mode and origin.
+// Confirmed messages survive a power cut.
 func TestQuorumQueueKeepsEveryMessage(t *testing.T) {
 	quorum := amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}}
 	into := func(name, value string) amqp.Field { return amqp.Field{Key: name, Value: amqp.LongStr(value)} }
@@ -96,8 +96,8 @@ func TestUsage_CapacityIsTheTimeWithoutWaiting(t *testing.T) {
 	if c := u.capacity(1000); c != 1 {
 		t.Errorf("at first %v, want 1", c)
 	}
-	u.note(2000, true)  // a second later messages wait,
-	u.note(4000, false) // for two seconds
+	u.note(2000, true)  // messages start to wait after one second
+	u.note(4000, false) // and wait for two seconds
 	if c := u.capacity(5000); c != 1 {
 		t.Errorf("within the window %v, want the last one's", c)
 	}

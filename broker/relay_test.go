@@ -10,7 +10,7 @@ import (
 	"amqpd/store"
 )
 
-// One delivery that is settled late, or not at all, does not make a relay remember each one behind it.
+// One delivery that is settled late or never does not make a relay remember every later tag.
 func TestRelay_RemembersWhatIsSettled(t *testing.T) {
 	rc := &relayChannel{}
 	order := rand.Perm(1000)
@@ -26,9 +26,9 @@ func TestRelay_RemembersWhatIsSettled(t *testing.T) {
 	}
 }
 
-// Deliveries that need no acknowledgement are settled.
+// Deliveries with automatic acknowledgement count as settled.
 func TestCluster_RelayOfBothSorts(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "quick", nil)
 	home.durable(1, "slow", nil)
@@ -52,9 +52,9 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 	}
 }
 
-// A cluster without a majority refuses to delete a queue, also through another node than the queue's.
+// A cluster without a majority refuses to delete a queue, also through a relay.
 func TestRelay_DeletionWithoutAMajority(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
@@ -66,9 +66,9 @@ func TestRelay_DeletionWithoutAMajority(t *testing.T) {
 	}
 }
 
-// Consumers go on when their channel declares a queue that the other node has just deleted.
+// A channel's consumers continue when it declares a queue that the other node has just deleted.
 func TestRelay_DeclareMeetsADeletion(t *testing.T) {
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "work", nil)
@@ -83,12 +83,12 @@ func TestRelay_DeclareMeetsADeletion(t *testing.T) {
 	k.bye()
 }
 
-// Methods that need nothing of a node that is lost do not fail with it.
+// Methods that do not depend on a lost node succeed without it.
 func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	nodes[0].cluster.Handle(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, icy{conn, ice, thaw, stuck}) })
+	nodes[0].cluster.Handle(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	home, k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	home.bye()
@@ -99,16 +99,16 @@ func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
 	tx.send(1, &amqp.TxSelect{})
 	<-stuck
 	<-stuck
-	nodes[0].cluster.(*townNode).cut()
+	nodes[0].cluster.(*testNode).cut()
 	want[amqp.BasicCancelOk](k, 1)
 	want[amqp.TxSelectOk](tx, 1)
 	k.bye()
 	tx.bye()
 }
 
-// Behind close-ok, clients of all nodes find that the consumer is gone and its message back.
+// After close-ok, clients on all nodes see that the consumer is gone and its message requeued.
 func TestRelay_CloseIsDoneEverywhere(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
 	home.publish(1, "", "q", nil, "m")

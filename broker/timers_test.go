@@ -15,7 +15,7 @@ import (
 	"amqpd/protocol/amqp091"
 )
 
-// timed runs a test in fake time with a broker and a client over a pipe.
+// timed runs a test in fake time, with a broker and a client on a pipe.
 func timed(t *testing.T, o Options, f func(t *testing.T, b *Broker, k *client)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -23,23 +23,21 @@ func timed(t *testing.T, o Options, f func(t *testing.T, b *Broker, k *client)) 
 		o.DataDir = dir
 		b := open(t, o)
 		k := pipe(t, b)
-		k.patience = 0
+		k.timeout = 0
 		f(t, b, k)
 	})
 }
 
-// reopen starts a broker on the directory of one that has stopped, with a client that
-// waits as long as it takes.
+// reopen starts a broker on a stopped broker's directory, with a client that has no timeout.
 func reopen(t *testing.T, stopped *Broker) (*Broker, *client) {
 	t.Helper()
 	b := open(t, Options{DataDir: stopped.initial.DataDir})
 	k := pipe(t, b)
-	k.patience = 0
+	k.timeout = 0
 	return b, k.guest()
 }
 
-// beats reads until the end of the connection and notes when heartbeats came,
-// and the end.
+// beats reads until EOF and returns the times of the heartbeats and of the EOF.
 func (k *client) beats(since time.Time, n int) (at []time.Duration, end time.Duration) {
 	k.t.Helper()
 	buf := make([]byte, 8)
@@ -59,8 +57,8 @@ func (k *client) beats(since time.Time, n int) (at []time.Duration, end time.Dur
 	return at, 0
 }
 
-// The server sends every half interval, and a silent client is dropped two to
-// three intervals behind its last byte (amqp-behaviour §1.9).
+// The broker sends a heartbeat every half interval, and drops a silent client two to three intervals
+// after its last byte (amqp-behaviour §1.9).
 func TestHeartbeatsToASilentClient(t *testing.T) {
 	for _, interval := range []uint16{1, 2, 60} {
 		t.Run(fmt.Sprint(interval), func(t *testing.T) {
@@ -87,8 +85,8 @@ func TestHeartbeatsToASilentClient(t *testing.T) {
 	}
 }
 
-// Any bytes keep a connection, not only heartbeats.
-func TestAnyOctetsCountAsHeartbeat(t *testing.T) {
+// Any input keeps a connection alive, not only heartbeats.
+func TestAnyBytesCountAsHeartbeat(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.beat = 2
 		k.login("guest", "guest", "/")
@@ -109,7 +107,8 @@ func TestAnyOctetsCountAsHeartbeat(t *testing.T) {
 	})
 }
 
-// A client is not dropped for what the server does not read while it does what that client asked for.
+// A client is not dropped for missed heartbeats while the broker is busy with its request and not
+// reading.
 func TestHeartbeatsWhileTheServerIsBusy(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.beat = 1
@@ -161,7 +160,7 @@ func TestHandshakeTimeout(t *testing.T) {
 	}
 }
 
-// A bad tune-ok is answered with silence (amqp-behaviour §1.4).
+// An invalid tune-ok gets no reply (amqp-behaviour §1.4).
 func TestSilenceAfterABadTune(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.frame = 100
@@ -176,8 +175,8 @@ func TestSilenceAfterABadTune(t *testing.T) {
 	})
 }
 
-// A delivery that is not acknowledged closes its channel and goes back to its
-// queue; one that is on time, or a channel without deliveries, stays.
+// An overdue delivery closes its channel and is requeued. Channels that acknowledge in time or have no
+// deliveries stay open.
 func TestConsumerTimeout(t *testing.T) {
 	timed(t, Options{ConsumerTimeout: 10 * time.Minute}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -220,7 +219,7 @@ func TestConsumerTimeout(t *testing.T) {
 	})
 }
 
-// A publisher waits for the socket that it filled, a little.
+// A publisher briefly waits for an output that it has filled.
 func TestStall(t *testing.T) {
 	full := func() *output {
 		o := new(output)
@@ -255,15 +254,15 @@ func TestStall(t *testing.T) {
 	}
 }
 
-// A client that sends heartbeats and reads nothing is given up, and what it held goes to
-// others. One that reads slowly is served for as long as it takes.
+// A client that sends heartbeats but reads nothing is disconnected, and its messages go to other
+// consumers. A client that reads slowly is served for as long as it takes.
 func TestClientThatReadsNothing(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		k.durable(1, "q", nil)
 		k.consume(1, "q", false)
 		slow := pipe(t, b)
-		slow.patience = 0
+		slow.timeout = 0
 		slow.guest()
 		body := strings.Repeat("m", 300_000)
 		k.publish(1, "", "q", nil, body)
@@ -286,7 +285,7 @@ func TestClientThatReadsNothing(t *testing.T) {
 			time.Sleep(time.Second)
 			n, err := slow.nc.Read(make([]byte, 1000))
 			if err != nil {
-				t.Fatalf("after %d octets: %v", got, err)
+				t.Fatalf("after %d bytes: %v", got, err)
 			}
 			got += n
 			if _, err := slow.nc.Write(amqp.AppendHeartbeat(nil)); err != nil {
@@ -296,8 +295,7 @@ func TestClientThatReadsNothing(t *testing.T) {
 	})
 }
 
-// scaled returns the size of a test: small, or the long form's where AMQPD_LONG is
-// set (make delayed).
+// scaled returns the small size of a test, or the large one if AMQPD_LONG is set (make delayed).
 func scaled(small, long int) int {
 	if os.Getenv("AMQPD_LONG") != "" {
 		return long
@@ -305,7 +303,7 @@ func scaled(small, long int) int {
 	return small
 }
 
-// classic declares a transient queue in virtual host "/" and returns it.
+// classic declares and returns a transient queue in the virtual host "/".
 func (b *Broker) classic(t testing.TB, name string, args amqp.Table) *localQueue {
 	t.Helper()
 	err := b.Apply(meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Kind: "classic", Home: b.initial.NodeName, Arguments: args}})
@@ -315,14 +313,14 @@ func (b *Broker) classic(t testing.TB, name string, args amqp.Table) *localQueue
 	return b.queue("/", name)
 }
 
-// plainHeader is the content header of a message of size bytes without properties.
+// plainHeader returns the content header of a message of size bytes without properties.
 func plainHeader(size int) []byte {
 	h := make([]byte, 14)
 	h[1], h[10], h[11] = 60, byte(size>>8), byte(size)
 	return h
 }
 
-// put publishes a message of 100 bytes to q, by the default exchange.
+// put publishes a 100-byte message to q through the default exchange.
 func (t *batch) put(q *localQueue, ttl int64) {
 	env, _ := amqp.AppendEnvelope(nil, "", q.name)
 	t.add(&batchMessage{env: env, header: plainHeader(100), body: make([]byte, 100), ttl: ttl}, []*queueRef{q.queueRef})
@@ -331,17 +329,16 @@ func (t *batch) put(q *localQueue, ttl int64) {
 	}
 }
 
-// watch calls done until it is true and returns the highest numbers of
-// goroutines and bytes in use meanwhile.
-func watch(t *testing.T, done func() bool) (goroutines int, octets uint64) {
+// watch polls until done returns true, and returns the peak number of goroutines and heap bytes.
+func watch(t *testing.T, done func() bool) (goroutines int, bytes uint64) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		goroutines, octets = max(goroutines, runtime.NumGoroutine()), max(octets, m.HeapInuse+m.StackInuse)
+		goroutines, bytes = max(goroutines, runtime.NumGoroutine()), max(bytes, m.HeapInuse+m.StackInuse)
 		if done() {
-			return goroutines, octets
+			return goroutines, bytes
 		}
 		if time.Now().After(deadline) {
 			t.Fatal("it takes more than a minute")
@@ -350,8 +347,7 @@ func watch(t *testing.T, done func() bool) (goroutines int, octets uint64) {
 	}
 }
 
-// Queues whose heads expire in the same moment cost one turn each, not a
-// goroutine each.
+// Queues whose messages expire together do not need a goroutine each.
 func TestManyQueuesExpireAtOnce(t *testing.T) {
 	const ttl = 3000
 	b := open(t, Options{})
@@ -368,7 +364,7 @@ func TestManyQueuesExpireAtOnce(t *testing.T) {
 	w.end()
 	before := runtime.NumGoroutine()
 	left := len(queues)
-	goroutines, octets := watch(t, func() bool {
+	goroutines, bytes := watch(t, func() bool {
 		for left > 0 {
 			if ready, _ := queues[left-1].counters(); ready > 0 {
 				return false
@@ -377,13 +373,13 @@ func TestManyQueuesExpireAtOnce(t *testing.T) {
 		}
 		return true
 	})
-	t.Logf("%d queues: %d ms late, %d goroutines more, %d MB", len(queues), b.clock()-at, goroutines-before, octets>>20)
+	t.Logf("%d queues: %d ms late, %d goroutines more, %d MB", len(queues), b.clock()-at, goroutines-before, bytes>>20)
 	if goroutines-before > 100 {
 		t.Errorf("%d goroutines more", goroutines-before)
 	}
 }
 
-// Messages of one queue that expire each at another time cost no timer each.
+// Messages of one queue with different expiry times do not need a timer each.
 func TestManyMessagesExpireOneByOne(t *testing.T) {
 	b := open(t, Options{})
 	q := b.classic(t, "q", nil)
@@ -396,7 +392,7 @@ func TestManyMessagesExpireOneByOne(t *testing.T) {
 	}
 	w.end()
 	var early, late int
-	_, octets := watch(t, func() bool {
+	_, bytes := watch(t, func() bool {
 		ready, _ := q.counters()
 		due := max(int(float64(b.clock()-start-500)/4000*float64(n)), 0)
 		gone := n - ready
@@ -404,7 +400,7 @@ func TestManyMessagesExpireOneByOne(t *testing.T) {
 		early = max(early, gone-due-n/4000-1)
 		return ready == 0
 	})
-	t.Logf("%d messages: at most %d too late (%d ms), %d too early, %d MB", n, late, late*4000/n, early, octets>>20)
+	t.Logf("%d messages: at most %d too late (%d ms), %d too early, %d MB", n, late, late*4000/n, early, bytes>>20)
 	if early > n/100 {
 		t.Errorf("%d were gone before their time", early)
 	}

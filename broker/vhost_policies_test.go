@@ -12,8 +12,8 @@ import (
 	"amqpd/policy"
 )
 
-// Policies are matched without a lock. Whatever changes meanwhile, in the end each queue
-// has those that the definitions say.
+// Policies are matched without a lock. Despite concurrent changes, every queue ends up with the
+// policies that the definitions give it.
 func TestPolicies_ChangeWhileQueuesAreDeclared(t *testing.T) {
 	b := open(t, Options{})
 	const queues, changes = 40, 30
@@ -48,11 +48,11 @@ func TestPolicies_ChangeWhileQueuesAreDeclared(t *testing.T) {
 	}
 }
 
-// No pattern is tried where other changes of definitions wait: neither with a lock of theirs
-// nor by who carries out what a cluster has agreed on. Copies follow the policy all the same.
+// Patterns are never matched while other changes of definitions have to wait: neither under their
+// locks nor in the goroutine that applies Raft entries. Replicas still follow the policy.
 func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 	const queues = 100
-	w := new(town)
+	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	tried, held := map[string]int{}, atomic.Int64{}
 	var mu sync.Mutex
@@ -60,7 +60,7 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 		if held.Load() > 0 {
 			return
 		}
-		// Who holds a lock waits here for itself.
+		// A goroutine that held one of these locks would deadlock here.
 		for _, lock := range []*sync.Mutex{&w.turn, &nodes[0].definitions.Mutex, &nodes[1].definitions.Mutex, &nodes[2].definitions.Mutex} {
 			free := make(chan struct{})
 			go func() {
@@ -70,7 +70,7 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 			}()
 			select {
 			case <-free:
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				held.Add(1)
 				return
 			}
@@ -89,7 +89,7 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 		some[i] = queue(fmt.Sprint("q", i))
 	}
 	put(t, nodes[0], meta.Batch{Commands: some})
-	// The virtual host comes with its policy and its queue.
+	// One command creates the virtual host, its policy and its queue.
 	all := policy.Policy{Vhost: "/", Name: "all", Pattern: "(q?){50}[0-9]$", ApplyTo: "queues", Definition: policy.Definition{"ha-mode": "all"}}
 	other, late := all, queue("q0").(meta.PutQueue)
 	other.Vhost, late.Queue.Vhost = "other", "other"
@@ -134,7 +134,7 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 	})
 }
 
-// A node whose data has a pattern that earlier releases took starts.
+// A node starts even if its data has a pattern that only earlier releases accepted.
 func TestPolicies_LargePatternsStart(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})

@@ -13,8 +13,8 @@ import (
 	"amqpd/policy"
 )
 
-// What a queue, a channel, an exchange, the virtual host and the node count of
-// the same messages.
+// A queue, a channel, an exchange, the virtual host and the node all count the same messages
+// consistently.
 func TestViews_CountMessages(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -53,7 +53,7 @@ func TestViews_CountMessages(t *testing.T) {
 	}
 }
 
-// awaitConfirms reads confirms, and returns of messages, up to tag.
+// awaitConfirms reads confirms and returns up to tag.
 func (k *client) awaitConfirms(ch uint16, tag uint64) {
 	k.t.Helper()
 	for {
@@ -71,8 +71,7 @@ func (k *client) awaitConfirms(ch uint16, tag uint64) {
 	}
 }
 
-// What channels and queues counted stays in the totals when they are gone, and
-// what they held does not.
+// The counters of closed channels and deleted queues stay in the totals, but their messages do not.
 func TestTotals_OutliveWhatTheyAreOf(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -100,7 +99,7 @@ func TestTotals_OutliveWhatTheyAreOf(t *testing.T) {
 		t.Errorf("afterwards: %+v", after)
 	}
 	if after.Received <= before.Received || after.Sent <= before.Sent {
-		t.Errorf("octets: %d and %d, before %d and %d", after.Received, after.Sent, before.Received, before.Sent)
+		t.Errorf("bytes: %d and %d, before %d and %d", after.Received, after.Sent, before.Received, before.Sent)
 	}
 	want := Churn{
 		ConnectionsCreated: 1, ConnectionsClosed: 1, ChannelsCreated: 2, ChannelsClosed: 2,
@@ -111,8 +110,7 @@ func TestTotals_OutliveWhatTheyAreOf(t *testing.T) {
 	}
 }
 
-// What a start finds in the queues is in every total, and in what samplers see,
-// before anybody touches a queue.
+// Recovered messages appear in all totals and samples before any queue is used.
 func TestTotals_CountWhatWasRecovered(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
@@ -149,10 +147,10 @@ func TestTotals_CountWhatWasRecovered(t *testing.T) {
 	}
 }
 
-// What a queue holds counts on the node that leads it, and what it has done counts once, however
-// often the lead moves.
+// A queue's contents count on its leader, and its activity counts once, however often the leader
+// changes.
 func TestTotals_QueueThatMoves(t *testing.T) {
-	nodes := new(town).settle(t, 2)
+	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "q", nil)
@@ -185,8 +183,8 @@ func TestTotals_QueueThatMoves(t *testing.T) {
 	}
 }
 
-// A letter that nothing takes is still a message of its queue, in every total; and a
-// death counts by what became of the letter.
+// A waiting dead letter still counts as a message of its source queue in every total. A removed
+// message counts under its dead-letter strategy.
 func TestTotals_DeadLetters(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -226,7 +224,7 @@ func TestTotals_DeadLetters(t *testing.T) {
 	}
 }
 
-// The first message is read once, however often a list is asked for.
+// A queue's first message is read only once, however often the queues are listed.
 func TestHeads_ReadOnce(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -450,7 +448,7 @@ func TestDescribeSuite(t *testing.T) {
 	}
 }
 
-// names lists what a visit saw.
+// names lists the queues that a visit saw.
 func names(list []*localQueue) (s string) {
 	for _, q := range list {
 		s += q.name
@@ -494,8 +492,8 @@ func TestChanges_EachVisitorSeesWhatChangedSinceItsOwn(t *testing.T) {
 	visit(&two, "c")
 }
 
-// A change is never missed: a visitor that comes after it, or that it waits for,
-// has it, and the figure it reads is not older than the visit.
+// A visitor never misses a change that finished before its visit or that it waited for, and its counts
+// are no older than the visit.
 func TestChanges_NothingIsMissed(t *testing.T) {
 	var l changes
 	l.epoch.Store(1)

@@ -338,7 +338,7 @@ func TestUpkeep_PromotesAlways(t *testing.T) {
 		if q := c.queue("s"); q.State != "down" {
 			t.Errorf("a queue that must lose nothing is %+v", q)
 		}
-		if log := w.Log(1) + w.Log(2); !strings.Contains(log, `what it does not have is lost" vhost=/ queue=m node=amqpd@2`) {
+		if log := w.Log(1) + w.Log(2); !strings.Contains(log, `the messages that it lacks are lost" vhost=/ queue=m node=amqpd@2`) {
 			t.Error("the log does not tell of the loss")
 		}
 	})
