@@ -31,25 +31,25 @@ func TestMain(m *testing.M) {
 	os.Exit(node.Main(m, &binary))
 }
 
-// names are the names that a node's commands go by.
+// names lists the program names under which amqpd runs RabbitMQ's commands.
 var names = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins", "rabbitmq-queues", "rabbitmq-upgrade"}
 
-// answer is what came of a command line.
+// answer is the output and exit code of a command line.
 type answer struct {
-	out, complaints []string // lines of standard output and standard error
-	code            int
+	out, stderr []string // lines of standard output and standard error
+	code        int
 }
 
-// block is one command line or one thing that a client does, with what came of it.
+// block is one command line or client action, with its expected result.
 type block struct {
 	comment []string // lines above it that begin with #
-	line    string   // as it stands in the file, with its $ or @
-	real    answer   // RabbitMQ's
-	why     string   // amqpd answers otherwise for this reason; "": it does not
-	ours    answer   // amqpd's, where there is a why
+	line    string   // as written in the file, including its $ or @
+	real    answer   // RabbitMQ's result
+	why     string   // why amqpd's result differs; "" if it does not
+	ours    answer   // amqpd's result, if why is set
 }
 
-// readBlocks reads a file of testdata.
+// readBlocks parses a file in testdata.
 func readBlocks(t *testing.T, path string) (blocks []*block) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -77,7 +77,7 @@ func readBlocks(t *testing.T, path string) (blocks []*block) {
 		case "  ":
 			to.out = append(to.out, rest)
 		case "! ":
-			to.complaints = append(to.complaints, rest)
+			to.stderr = append(to.stderr, rest)
 		case "= ":
 			if to.code, err = strconv.Atoi(rest); err != nil {
 				t.Fatalf("%s: %q: %v", path, line, err)
@@ -89,13 +89,13 @@ func readBlocks(t *testing.T, path string) (blocks []*block) {
 	return blocks
 }
 
-// String gives an answer as it stands in a file.
+// String formats an answer for a file in testdata.
 func (a answer) String() string {
 	var b strings.Builder
 	for _, line := range a.out {
 		fmt.Fprintf(&b, "  %s\n", line)
 	}
-	for _, line := range a.complaints {
+	for _, line := range a.stderr {
 		fmt.Fprintf(&b, "! %s\n", line)
 	}
 	if a.code != 0 {
@@ -104,7 +104,7 @@ func (a answer) String() string {
 	return b.String()
 }
 
-// String gives a block as it stands in a file.
+// String formats a block for a file in testdata.
 func (b *block) String() string {
 	text := strings.Join(append(b.comment, b.line), "\n") + "\n" + b.real.String()
 	if b.why != "" {
@@ -113,12 +113,12 @@ func (b *block) String() string {
 	return text
 }
 
-// session is a shell beside a node, and its clients.
+// session is a shell that runs commands against a node, and an AMQP client of that node.
 type session struct {
 	t    *testing.T
-	dir  string // where the shell is
+	dir  string // the shell's working directory
 	env  []string
-	own  *strings.Replacer // from what is the node's own to what RabbitMQ's has; nil: it is RabbitMQ's
+	own  *strings.Replacer // maps the node's addresses to RabbitMQ's; nil when recording
 	back *strings.Replacer
 	conn *amqp.Connection
 	ch   *amqp.Channel
@@ -133,16 +133,16 @@ func (s *session) run(line string) answer {
 		line = s.back.Replace(line)
 	}
 	sh := exec.CommandContext(ctx, "sh", "-c", line)
-	var out, complaints bytes.Buffer
-	sh.Dir, sh.Env, sh.Stdout, sh.Stderr = s.dir, s.env, &out, &complaints
+	var out, stderr bytes.Buffer
+	sh.Dir, sh.Env, sh.Stdout, sh.Stderr = s.dir, s.env, &out, &stderr
 	err := sh.Run()
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
 		s.t.Fatalf("%s: %v", line, errors.Join(err, ctx.Err()))
 	}
-	return answer{s.lines(out.String()), s.lines(complaints.String()), sh.ProcessState.ExitCode()}
+	return answer{s.lines(out.String()), s.lines(stderr.String()), sh.ProcessState.ExitCode()}
 }
 
-// lines splits text, with what varies from run to run in one spelling.
+// lines splits text into lines, and normalizes the parts that vary between runs.
 func (s *session) lines(text string) []string {
 	if text == "" {
 		return nil
@@ -156,7 +156,7 @@ func (s *session) lines(text string) []string {
 	return strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 }
 
-// vary is what differs from run to run, and what stands for it.
+// vary lists the patterns that differ between runs, and their placeholders.
 var vary = []struct {
 	found    *regexp.Regexp
 	spelling string
@@ -168,7 +168,7 @@ var vary = []struct {
 	{regexp.MustCompile(`rabbitmqcli-\d+-rabbit@`), "rabbitmqcli-N-rabbit@"},
 }
 
-// act does what a client does: "publish QUEUE COUNT", "consume QUEUE TAG PREFETCH".
+// act performs a client action: "publish QUEUE COUNT" or "consume QUEUE TAG PREFETCH".
 func (s *session) act(line string) {
 	s.t.Helper()
 	words := strings.Fields(line)
@@ -197,7 +197,7 @@ func (s *session) act(line string) {
 	}
 }
 
-// connect opens the client at an address, for a session that has use of one.
+// connect connects the session's client to address, if the session needs a client.
 func (s *session) connect(blocks []*block, address string) {
 	s.t.Helper()
 	for _, b := range blocks {
@@ -240,7 +240,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// recordFile writes down what RabbitMQ's own commands do.
+// recordFile runs RabbitMQ's own commands and writes their results to path.
 func recordFile(t *testing.T, path string, blocks []*block) {
 	s := &session{t: t, dir: t.TempDir(), env: append(os.Environ(), "PATH="+os.Getenv("RABBITMQ_COMMANDS")+":"+os.Getenv("PATH"))}
 	if a := s.run("rabbitmqctl stop_app && rabbitmqctl reset && rabbitmqctl start_app"); a.code != 0 {
@@ -257,7 +257,7 @@ func recordFile(t *testing.T, path string, blocks []*block) {
 	writeBlocks(t, path, blocks)
 }
 
-// writeBlocks writes a file of testdata.
+// writeBlocks writes blocks to a file in testdata.
 func writeBlocks(t *testing.T, path string, blocks []*block) {
 	var text []string
 	for _, b := range blocks {
@@ -268,8 +268,8 @@ func writeBlocks(t *testing.T, path string, blocks []*block) {
 	}
 }
 
-// compare runs the command lines against a node of this tree. RabbitMQ lists in the order of its
-// hash tables, so that of lines does not count, nor where the commas of a JSON list stand.
+// compare runs the command lines against amqpd and checks their results. RabbitMQ lists objects in
+// hash table order, so the order of lines and the position of commas in a JSON list are ignored.
 func compare(t *testing.T, blocks []*block) {
 	data, tools := t.TempDir(), t.TempDir()
 	n := binary.StartAt(t, data, "--node-name", "rabbit@localhost", "--sync", "os")
@@ -281,7 +281,7 @@ func compare(t *testing.T, blocks []*block) {
 		t.Fatal(err)
 	}
 	s := &session{t: t, dir: t.TempDir(), env: append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"), "AMQPD_DATA_DIR="+data,
-		"HOME="+t.TempDir(), "RABBITMQ_ERLANG_COOKIE=")} // without a cookie no command leaves the data directory
+		"HOME="+t.TempDir(), "RABBITMQ_ERLANG_COOKIE=")} // without a cookie, commands use only the local socket
 	s.own, s.back = places(n)
 	for _, b := range blocks {
 		if b.line[0] == '@' {
@@ -300,13 +300,14 @@ func compare(t *testing.T, blocks []*block) {
 			}
 			want = b.ours
 		}
-		if want.code != got.code || !slices.Equal(unordered(want.out), unordered(got.out)) || !slices.Equal(want.complaints, got.complaints) {
+		if want.code != got.code || !slices.Equal(unordered(want.out), unordered(got.out)) || !slices.Equal(want.stderr, got.stderr) {
 			t.Errorf("%s\nwanted:\n%sgot:\n%s", b.line, want, got)
 		}
 	}
 }
 
-// places are the listeners of a node, which are on free ports of loopback, beside RabbitMQ's.
+// places returns replacers between the node's listeners, which use free loopback ports, and RabbitMQ's
+// default listeners.
 func places(n *node.Node) (own, back *strings.Replacer) {
 	to := []string{"interface: 127.0.0.1", "interface: [::]", "Interface: 127.0.0.1", "Interface: [::]", `"interface":"127.0.0.1"`, `"interface":"[::]"`}
 	from := []string{}
@@ -317,7 +318,7 @@ func places(n *node.Node) (own, back *strings.Replacer) {
 	return strings.NewReplacer(to...), strings.NewReplacer(from...)
 }
 
-// unordered gives lines in an order that is always the same.
+// unordered returns lines in a canonical order.
 func unordered(lines []string) []string {
 	sorted := make([]string, len(lines))
 	for i, line := range lines {

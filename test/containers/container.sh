@@ -1,12 +1,12 @@
 #!/bin/bash
-# container.sh SETUP PROGRAMS HOSTNAME HEALTH: what goes on in a container, as process 1 of
-# its own namespaces. SETUP is the folder with test.sh, PROGRAMS has the broker's commands.
-# The files that are mounted are in $MOUNTS: a path here, a tab, a path there.
+# container.sh SETUP PROGRAMS HOSTNAME HEALTH runs one setup as PID 1 of new namespaces. SETUP is the
+# directory with test.sh, and PROGRAMS the directory with the broker's commands. Each line of $MOUNTS
+# is a bind mount: the source, a tab, and the target.
 setup=$1 health=$4
 export PATH=$2:$PATH HOME=/var/lib/rabbitmq LOG=/mnt/container.log
 ip link set lo up
 hostname "$3"
-# own FOLDER gives the container a folder of its own in the place of the machine's.
+# own DIRECTORY hides the machine's directory behind an empty one.
 own() { mkdir -p "$1" && mount -t tmpfs tmpfs "$1" || exit 125; }
 for folder in /mnt /etc/rabbitmq /var/lib/rabbitmq /var/log/rabbitmq; do own "$folder"; done
 echo "127.0.0.1 localhost $3" >/mnt/hosts && mount --bind /mnt/hosts /etc/hosts
@@ -31,7 +31,7 @@ up() {
 	cat "$LOG" /mnt/health >&2
 	exit 124
 }
-# restart ends the container's process and starts another on the same volumes.
+# restart stops the broker and starts it again on the same volumes.
 restart() {
 	rabbitmqctl -q stop >/dev/null
 	wait "$server"

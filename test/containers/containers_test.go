@@ -26,10 +26,10 @@ func TestMain(m *testing.M) {
 	os.Exit(node.Main(m, &binary))
 }
 
-// theirs is where Debian keeps RabbitMQ's programs.
-const theirs = "/usr/lib/rabbitmq/bin"
+// rabbitMQBin is the directory of RabbitMQ's programs on Debian.
+const rabbitMQBin = "/usr/lib/rabbitmq/bin"
 
-// service is what a compose file says of a container.
+// service is one service of a compose file.
 type service struct {
 	Image       string
 	Hostname    string
@@ -49,9 +49,9 @@ func TestContainers(t *testing.T) {
 		setup := filepath.Dir(file)
 		outcome := filepath.Join(setup, "outcome.txt")
 		t.Run(filepath.Base(setup), func(t *testing.T) {
-			if _, err := os.Stat(theirs); err == nil {
+			if _, err := os.Stat(rabbitMQBin); err == nil {
 				t.Run("RabbitMQ", func(t *testing.T) {
-					got := run(t, setup, theirs)
+					got := run(t, setup, rabbitMQBin)
 					if *update {
 						if err := os.WriteFile(outcome, []byte(got), 0o644); err != nil {
 							t.Fatal(err)
@@ -65,7 +65,7 @@ func TestContainers(t *testing.T) {
 	}
 }
 
-// install puts amqpd and its links into a new folder.
+// install copies amqpd and its links to a new directory, and returns the directory.
 func install(t *testing.T) string {
 	t.Helper()
 	ours := t.TempDir()
@@ -73,13 +73,13 @@ func install(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("../../packaging/install", path, ours).CombinedOutput(); err != nil { // as the image is made
+	if out, err := exec.Command("../../packaging/install", path, ours).CombinedOutput(); err != nil { // as in the image
 		t.Fatalf("%v: %s", err, out)
 	}
 	return ours
 }
 
-// compare holds what a setup printed against its outcome.
+// compare checks the output of a setup against the file outcome.
 func compare(t *testing.T, outcome, got string) {
 	t.Helper()
 	want, err := os.ReadFile(outcome)
@@ -88,7 +88,7 @@ func compare(t *testing.T, outcome, got string) {
 	}
 }
 
-// namespaces are the arguments of unshare for a command in a container.
+// namespaces returns the arguments of unshare that run command in a container.
 func namespaces(command ...string) []string {
 	args := []string{"--mount", "--net", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if os.Geteuid() != 0 {
@@ -97,7 +97,7 @@ func namespaces(command ...string) []string {
 	return append(args, command...)
 }
 
-// run brings a setup up with the programs of a folder and returns what its test.sh prints.
+// run starts a setup with the programs in the given directory, and returns the output of its test.sh.
 func run(t *testing.T, setup, programs string) string {
 	t.Helper()
 	s := broker(t, setup)
@@ -113,15 +113,15 @@ func run(t *testing.T, setup, programs string) string {
 	defer cancel()
 	c := exec.CommandContext(ctx, "unshare", namespaces("bash", script, folder, programs, or(s.Hostname, "container"), health(s))...)
 	c.Env = append(environment(t, &s.Environment), "PATH="+os.Getenv("PATH"), "MOUNTS="+mounts(folder, s.Volumes))
-	var out, complaints bytes.Buffer
-	c.Stdout, c.Stderr = &out, &complaints
+	var out, stderr bytes.Buffer
+	c.Stdout, c.Stderr = &out, &stderr
 	if err := c.Run(); err != nil {
-		t.Fatalf("%v\n%s\n%s", err, out.String(), complaints.String())
+		t.Fatalf("%v\n%s\n%s", err, out.String(), stderr.String())
 	}
 	return out.String()
 }
 
-// broker is the service of a compose file that is one.
+// broker returns the service of a setup's compose file that runs the broker.
 func broker(t *testing.T, setup string) service {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(setup, "compose.yaml"))
@@ -141,10 +141,10 @@ func broker(t *testing.T, setup string) service {
 	return service{}
 }
 
-// fallback is a variable of the shell with what it is where nobody has set it.
+// fallback matches a shell variable with a default value, ${NAME:-default}.
 var fallback = regexp.MustCompile(`\$\{\w+:-([^}]*)\}`)
 
-// environment reads variables from a map, or from a list of NAME=value.
+// environment reads a service's variables from a YAML map or from a list of NAME=value.
 func environment(t *testing.T, from *yaml.Node) (list []string) {
 	t.Helper()
 	pairs, lines := map[string]string{}, []string{}
@@ -167,7 +167,8 @@ func environment(t *testing.T, from *yaml.Node) (list []string) {
 	return list
 }
 
-// mounts are the files of the setup with where they are mounted. Volumes begin empty.
+// mounts returns one line for each bind mount of a setup, with its source and target. Named volumes
+// are left out, so they start empty.
 func mounts(folder string, volumes []string) string {
 	var lines []string
 	for _, v := range volumes {
@@ -178,7 +179,7 @@ func mounts(folder string, volumes []string) string {
 	return strings.Join(lines, "\n")
 }
 
-// health is the command of the health check, which may be in three forms.
+// health returns the command of a service's health check, which compose files write in three forms.
 func health(s service) string {
 	var text string
 	var words []string
@@ -191,7 +192,7 @@ func health(s service) string {
 	return "true"
 }
 
-// or is text, or otherwise where there is none.
+// or returns text, or otherwise if text is empty.
 func or(text, otherwise string) string {
 	if text == "" {
 		return otherwise

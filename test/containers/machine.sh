@@ -1,17 +1,18 @@
 #!/bin/bash
-# machine.sh SCENARIO: runs a scenario as process 1 of its own namespaces, with the functions below. Every root file
-# system is an overlay on this machine's, so that nothing is changed there. It needs root.
-#   $WORK      an empty folder
+# machine.sh SCENARIO runs a scenario as PID 1 of new namespaces, with the functions below. Every root file
+# system is an overlay on this machine's, so the machine is not modified. It needs root.
+#   $WORK      an empty directory
 #   $TREE      the repository
 #   $PROGRAMS  amqpd and its links
 #   $BUILD     the commands that build the image from the Dockerfile; they use run and copy
+#   $MANIFEST  shell code that describes a file in packaging, for the scenarios that run one
 set -eu
 umask 022
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 fail() { echo "FAILED: $*"; tail -n 15 "$WORK"/*.log 2>/dev/null; exit 1; }
-# is WANT COMMAND…: the command prints that.
+# is WANT COMMAND… checks that the command prints WANT.
 is() { local got; got=$("${@:2}" 2>&1) || true; [ "$got" = "$1" ] || fail "${*:2}: '$got', want '$1'"; }
-# eventually COMMAND…: the command succeeds within a minute.
+# eventually COMMAND… retries the command until it succeeds, for up to a minute.
 eventually() {
 	local end=$((SECONDS + 60))
 	until "$@" >"$WORK/last.log" 2>&1; do
@@ -29,7 +30,7 @@ overlay() {
 	mount -t proc none "$WORK/$1/proc"
 	mount --rbind /dev "$WORK/$1/dev"
 }
-# bare NAME is an overlay without what a RabbitMQ or an amqpd on this machine has left.
+# bare NAME mounts an overlay and removes from it the files and users of any installed RabbitMQ or amqpd.
 bare() {
 	overlay "$1"
 	local root=$WORK/$1
@@ -53,7 +54,7 @@ build() {
 }
 
 declare -A NETWORK=() USER_OF POD_OF SERVER
-# pod NAME [DNS NAME…] makes a host name and a network, with the address 10.9.0.(2 + pods before it).
+# pod NAME [DNS NAME…] creates a network namespace with that host name. Addresses are assigned from 10.9.0.2 up.
 pod() {
 	local n=$((${#NETWORK[@]} + 2))
 	unshare --net --uts sh -c 'hostname "$0"; : >"$1"; exec sleep infinity' "$1" "$WORK/$1.made" &
@@ -65,7 +66,7 @@ pod() {
 	echo "multi on" >"$WORK/host.conf"
 }
 # container NAME POD USER:GROUP [OPTION…] makes a container of the image. An option is NAME=VALUE, a mount
-# FOLDER-OR-FILE:PATH, or read-only. Folders that are missing are made, writable for all, as volumes of a pod are.
+# DIRECTORY-OR-FILE:PATH, or read-only. Missing directories are created world-writable, like a pod's volumes.
 container() {
 	local name=$1 root=$WORK/$1 option from to
 	POD_OF[$name]=$2 USER_OF[$name]=$3
@@ -99,11 +100,11 @@ start() {
 }
 stop() { kill "${SERVER[$1]}" && wait "${SERVER[$1]}" || fail "$1 does not stop cleanly"; }
 
-# api CONTAINER USER:PASSWORD METHOD PATH [BODY] asks the management API.
+# api CONTAINER USER:PASSWORD METHOD PATH [BODY] sends a request to the management API.
 api() { on "$1" curl -fsS --user "$2" -X "$3" -H 'Content-Type: application/json' "127.0.0.1:15672/api/$4" ${5:+-d "$5"}; }
-# members CONTAINER USER:PASSWORD COUNT: that many nodes run in its cluster.
+# members CONTAINER USER:PASSWORD COUNT succeeds if COUNT nodes of the container's cluster are running.
 members() { [ "$(api "$1" "$2" GET 'nodes?columns=running' | grep -o true | wc -l)" = "$3" ]; }
-# publish CONTAINER USER:PASSWORD TYPE puts a persistent message into a new queue, and kept finds it there.
+# publish CONTAINER USER:PASSWORD TYPE puts a persistent message into a new queue. kept succeeds if it is still there.
 publish() {
 	eventually api "$1" "$2" PUT queues/%2F/orders '{"durable":true,"arguments":{"x-queue-type":"'"$3"'"}}'
 	is '{"routed":true}' api "$1" "$2" POST exchanges/%2F/amq.default/publish \

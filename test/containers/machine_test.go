@@ -14,10 +14,10 @@ import (
 	"amqpd/test/node"
 )
 
-// instruction is one of the Dockerfile, with its continuation lines joined.
+// instruction is one instruction of the Dockerfile, with its continuation lines joined.
 type instruction struct{ verb, rest string }
 
-// stages reads the Dockerfile. The last stage has the name "".
+// stages returns the Dockerfile's instructions by stage. The last stage has the name "".
 func stages(t *testing.T) map[string][]instruction {
 	t.Helper()
 	text, err := os.ReadFile("../../Dockerfile")
@@ -37,7 +37,7 @@ func stages(t *testing.T) map[string][]instruction {
 	return all
 }
 
-// words are the arguments of all instructions with a verb.
+// words returns the arguments of all instructions with the given verb.
 func words(list []instruction, verb string) (all []string) {
 	for _, i := range list {
 		if i.verb == verb {
@@ -47,7 +47,8 @@ func words(list []instruction, verb string) (all []string) {
 	return all
 }
 
-// buildScript translates the Debian variant of the Dockerfile for machine.sh. The packages are this machine's.
+// buildScript translates the Debian variant of the Dockerfile into commands for machine.sh. It skips
+// apt-get, because this machine's packages are used.
 func buildScript(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
@@ -96,7 +97,7 @@ func TestPackage(t *testing.T) {
 	runScenario(t, "testdata/debian/package.sh", "", "dpkg", "deb-systemd-helper", "useradd")
 }
 
-// noOverlay is the exit code of machine.sh where it cannot mount a root file system.
+// noOverlay is the exit code of machine.sh if it cannot mount an overlay file system.
 const noOverlay = 125
 
 // runScenario runs a scenario under machine.sh, and passes manifest to it as $MANIFEST. The test is

@@ -1,14 +1,14 @@
-// Command pauses runs tests on a copy of the product that pauses for some
-// milliseconds where another goroutine may come in between: after an unlock and where
-// a goroutine starts. A test that fails once in a thousand runs, because it or the
-// product counts on an order that nothing holds, fails here soon.
+// Command pauses runs tests on a modified copy of the code that sleeps for a few milliseconds wherever
+// another goroutine could interleave: after an unlock and at the start of a goroutine. A test that
+// fails once in a thousand runs, because it or the code relies on an order that nothing guarantees,
+// fails quickly this way.
 //
 //	make pauses                                         all packages with goroutines
 //	AMQPD_PAUSES_SEED=7 make pauses PAUSED=./broker     one package, with the pauses of an earlier run
-//	go run ./test/pauses -run Confirm ./broker          whatever go test takes
+//	go run ./test/pauses -run Confirm ./broker          any arguments of go test
 //
-// The tests start an amqpd that pauses, too. A time limit that is shorter than the sum
-// of the pauses is no fault, nor is a count of allocations.
+// The amqpd binary that the tests start also pauses. A failure is not a bug if it comes from a timeout
+// that is shorter than the sum of the pauses, or from a count of allocations.
 package main
 
 import (
@@ -63,8 +63,8 @@ func run(args []string) error {
 	return nil
 }
 
-// change writes the changed copies to the folder, and the list of them that the
-// go command takes.
+// change writes the modified source files to a directory, and the overlay file that lists them for the
+// go command.
 func change(folder, overlay string) error {
 	files, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, "./...").Output()
 	if err != nil {
@@ -95,8 +95,8 @@ func change(folder, overlay string) error {
 	return os.WriteFile(overlay, list, 0o600)
 }
 
-// paused returns the source with pauses, on the lines where they belong, so that
-// all line numbers stay; nil if it has no place for one.
+// paused returns source with pauses inserted on existing lines, so that line numbers do not change. It
+// returns nil if the source has no place for a pause.
 func paused(source []byte) ([]byte, error) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
 	if err != nil {

@@ -1,5 +1,6 @@
-// Package setups starts a node as servers and containers of RabbitMQ are started, with
-// the same files and variables, and looks at what came of it.
+// Package setups starts a node with the files and variables of typical RabbitMQ servers and
+// containers, and checks the result through the management API.
 //
-// SETUPS_SERVER=/usr/lib/rabbitmq/bin/rabbitmq-server asks RabbitMQ the same. 3.10.8 passes.
+// SETUPS_SERVER=/usr/lib/rabbitmq/bin/rabbitmq-server runs the same tests against RabbitMQ. Version
+// 3.10.8 passes.
 package setups

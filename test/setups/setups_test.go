@@ -23,28 +23,28 @@ var binary *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &binary)) }
 
-// patience is for RabbitMQ on a busy machine; amqpd needs a second.
-const patience = 10 * time.Minute
+// timeout is long enough for RabbitMQ on a busy machine; amqpd needs a second.
+const timeout = 10 * time.Minute
 
-// ask is one request to the management API, and what has to come.
+// ask is one request to the management API and its expected response.
 type ask struct {
 	login, method, path string
 	status              int
-	holds               string // is in the answer
+	holds               string // expected in the response body
 }
 
-// setup is how somebody runs a node. In files and variables $DIR is the folder that the
-// files are in, $AMQP and $HTTP are ports.
+// setup is one way to configure a node. In its files and variables, $DIR is the directory of the
+// files, and $AMQP and $HTTP are ports.
 type setup struct {
 	name      string
 	files     map[string]string
 	variables []string
 	asks      []ask
-	again     []ask  // after a stop and another start with the same data
-	refused   string // it does not start, and says this
+	again     []ask  // sent after a restart on the same data
+	refused   string // if set, the node must fail to start with this message
 }
 
-// ports is what a rabbitmq.conf begins with here.
+// ports is the beginning of every rabbitmq.conf in these tests.
 const ports = "listeners.tcp.default = $AMQP\nmanagement.tcp.port = $HTTP\n"
 
 const definitions = `{
@@ -52,7 +52,7 @@ const definitions = `{
  "permissions": [{"user": "boss", "vhost": "shop", "configure": ".*", "write": ".*", "read": ".*"}],
  "queues": [{"name": "orders", "vhost": "shop", "durable": true, "auto_delete": false, "arguments": {}}]}`
 
-// loaded is what the definitions lead to, with no guest beside them.
+// loaded checks that the definitions were imported and that no guest user was created.
 var loaded = []ask{
 	{"boss:s3cret", "GET", "/api/queues/shop", 200, `"orders"`},
 	{"guest:guest", "GET", "/api/whoami", 401, ""},
@@ -188,7 +188,7 @@ func TestSetups(t *testing.T) {
 	}
 }
 
-// run is a setup on this machine.
+// run is a prepared setup and its process.
 type run struct {
 	server string
 	dir    string
@@ -199,7 +199,7 @@ type run struct {
 	out    output
 }
 
-// output is what a process has printed so far.
+// output collects the output of a process.
 type output struct {
 	mu   sync.Mutex
 	text bytes.Buffer // guarded by mu
@@ -246,10 +246,11 @@ func (s *setup) prepare(t *testing.T, server string) *run {
 	return r
 }
 
-// started is what amqpd and RabbitMQ print when clients can connect.
+// started matches the line that amqpd or RabbitMQ prints when clients can connect.
 var started = regexp.MustCompile(`amqpd ready|completed with [0-9]+ plugins`)
 
-// start runs the node until it serves, or ends as one that is refused does.
+// start starts the node and waits until it is ready or, if refused is set, until it exits with that
+// message.
 func (r *run) start(t *testing.T, refused string) {
 	t.Helper()
 	r.out.text.Reset()
@@ -261,7 +262,7 @@ func (r *run) start(t *testing.T, refused string) {
 	}
 	r.ended = make(chan struct{})
 	go func() { _ = r.cmd.Wait(); close(r.ended) }()
-	for late := time.After(patience); ; {
+	for late := time.After(timeout); ; {
 		if started.MatchString(r.out.String()) {
 			if refused != "" {
 				t.Fatal("it starts")
@@ -281,7 +282,7 @@ func (r *run) start(t *testing.T, refused string) {
 	}
 }
 
-// stop ends the node, and what it has started.
+// stop stops the node and its child processes.
 func (r *run) stop() {
 	if r.cmd == nil {
 		return
@@ -289,13 +290,14 @@ func (r *run) stop() {
 	_ = r.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-r.ended:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 	_ = syscall.Kill(-r.cmd.Process.Pid, syscall.SIGKILL)
 	r.cmd = nil
 }
 
-// ask sends a request until the answer is right: RabbitMQ has some figures only after seconds.
+// ask repeats a request until the response is as expected, because RabbitMQ updates some statistics
+// only after seconds.
 func (r *run) ask(t *testing.T, a ask) {
 	t.Helper()
 	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {

@@ -12,8 +12,8 @@ import (
 
 const members = 3
 
-// TestMakeCluster makes the directories of a cluster. The queue plain is mirrored on all nodes,
-// voted is a quorum queue, and the others are on one node each.
+// TestMakeCluster records the data directories of a cluster. The queue "plain" is mirrored on all
+// nodes, "voted" is a quorum queue, and the others have no replicas.
 func TestMakeCluster(t *testing.T) {
 	nodes := released(t).StartCluster(t, members, "--segment-size", "1MiB").Nodes
 	release := releaseOf(t, nodes[0].Data()) + "-cluster"
@@ -33,8 +33,8 @@ func TestMakeCluster(t *testing.T) {
 	}
 }
 
-// TestReleasedClusterOpensWhole starts all nodes on their old directories, at other ports.
-func TestReleasedClusterOpensWhole(t *testing.T) {
+// TestReleasedClusterOpensIntact starts all nodes on their recorded directories, with new ports.
+func TestReleasedClusterOpensIntact(t *testing.T) {
 	const release = "testdata/format-2-cluster"
 	c := amqpd.NewCluster(t, node.Loopback(members), "--segment-size", "1MiB")
 	for i := range members {
@@ -55,7 +55,8 @@ func TestReleasedClusterOpensWhole(t *testing.T) {
 	}
 }
 
-// replicasAreInSync waits until every queue runs, and the two replicated ones are on all nodes.
+// replicasAreInSync waits until every queue is running and the two replicated queues are in sync on
+// all nodes.
 func replicasAreInSync(t *testing.T, n *node.Node) {
 	t.Helper()
 	await(t, "all queues and replicas are up", func() bool {

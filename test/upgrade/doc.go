@@ -1,11 +1,12 @@
-// Package upgrade opens data directories that released versions made, and looks whether everything
-// is there: definitions of each kind, messages in their order and with their marks, delayed ones,
-// dead letters.
+// Package upgrade opens data directories that were written by earlier releases, and checks that
+// nothing is missing: definitions of every kind, messages with their order and redelivered flags,
+// delayed messages and dead-lettered messages.
 //
-// One directory was left by a process that was killed, with messages on their way to a consumer; the
-// same one was then opened by the same version and stopped. Those of a cluster of three were left by
-// killing all nodes. Beside them are the definitions as that version exports them.
+// For a single node there are two directories per release. One is from a process that was killed with
+// unacknowledged deliveries; the other is the same directory after that release reopened it and
+// stopped cleanly. The directories of a three-node cluster were recorded by killing all nodes. Each
+// set comes with the definitions as that release exported them.
 //
-// With UPGRADE_FROM=path/to/amqpd, TestMakeNode and TestMakeCluster make testdata/format-N* anew with
-// that binary, and TestReleaseOpensOurDirectory has it open a directory of the current version.
+// With UPGRADE_FROM=path/to/amqpd, TestMakeNode and TestMakeCluster regenerate testdata/format-N* with
+// that binary, and TestReleaseOpensOurDirectory makes it open a directory of the current version.
 package upgrade

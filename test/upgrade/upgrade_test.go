@@ -21,11 +21,12 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// releases begin the names of the files of each release: fe6f806 wrote format 1, 063e5a5 format 2.
+// releases lists the file name prefix of each release's test data: fe6f806 wrote format 1, and 063e5a5
+// wrote format 2.
 var releases = []string{"testdata/format-1", "testdata/format-2"}
 
-// small are the flags with which a little data has more than one segment.
-var small = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
+// smallSegments holds flags that make even a little data span several segments.
+var smallSegments = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -34,7 +35,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// released is the binary that UPGRADE_FROM names.
+// released returns the binary that UPGRADE_FROM names.
 func released(t *testing.T) *node.Binary {
 	t.Helper()
 	path := os.Getenv("UPGRADE_FROM")
@@ -44,7 +45,7 @@ func released(t *testing.T) *node.Binary {
 	return node.At(path)
 }
 
-// releaseOf is where the files belong that are made of a data directory.
+// releaseOf returns the file name prefix for test data that is recorded from a data directory.
 func releaseOf(t *testing.T, data string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(data, "FORMAT"))
@@ -55,9 +56,9 @@ func releaseOf(t *testing.T, data string) string {
 	return fmt.Sprint("testdata/format-", format)
 }
 
-// TestMakeNode makes the directories of a single node.
+// TestMakeNode records the data directories of a single node.
 func TestMakeNode(t *testing.T) {
-	n := released(t).Start(t, small...)
+	n := released(t).Start(t, smallSegments...)
 	release := releaseOf(t, n.Data())
 	define(t, n)
 	fill(t, n)
@@ -95,14 +96,14 @@ func pack(t *testing.T, data, name string) {
 	}
 }
 
-// The messages of each queue, in their order.
+// The numbers of messages in the test queues.
 const (
-	plain  = 300 // every third was acknowledged, the next 5 were on their way
-	onWay  = 5
-	others = 10
+	plain    = 300 // every third was acknowledged; the next 5 were unacknowledged
+	inFlight = 5
+	others   = 10
 )
 
-// overdue is how long messages were delayed that are due by now.
+// overdue is the delay of those messages that are already due when the test runs.
 const overdue = 5 * time.Second
 
 func fill(t *testing.T, n *node.Node) {
@@ -125,7 +126,7 @@ func fill(t *testing.T, n *node.Node) {
 			must(t, d.Ack(false))
 		} else {
 			must(t, d.Nack(false, true))
-			_, _, err := ch.Get("plain", false) // it is back in front; leave it to the end of the channel
+			_, _, err := ch.Get("plain", false) // it is back at the head; closing the channel requeues it
 			must(t, err)
 		}
 	}
@@ -147,15 +148,15 @@ func fill(t *testing.T, n *node.Node) {
 		m.Headers = amqp.Table{"x-delay": int64(3600 * 24 * time.Hour / time.Millisecond)}
 		publish("late", "never", m)
 	}
-	must(t, ch.Qos(onWay, 0, false))
+	must(t, ch.Qos(inFlight, 0, false))
 	deliveries, err := ch.Consume("plain", "", false, false, false, false, nil)
 	must(t, err)
-	for range onWay {
+	for range inFlight {
 		<-deliveries
 	}
 }
 
-// message is the persistent message number i of a queue.
+// message returns the persistent message with number i.
 func message(i int) amqp.Publishing {
 	return amqp.Publishing{
 		DeliveryMode: amqp.Persistent, ContentType: "text/plain", MessageId: fmt.Sprint(i),
@@ -164,21 +165,21 @@ func message(i int) amqp.Publishing {
 	}
 }
 
-// TestReleasedDirectoriesOpenWhole opens each directory, under another node's name.
-func TestReleasedDirectoriesOpenWhole(t *testing.T) {
+// TestReleasedDirectoriesOpenIntact opens each recorded directory, under a different node name.
+func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 	for _, release := range releases {
 		for _, how := range []string{"killed", "stopped"} {
 			t.Run(filepath.Base(release)+"-"+how, func(t *testing.T) {
 				n := amqpd.StartAt(t, unpack(t, release+"-"+how+".tar.gz"), "--node-name", "amqpd@after")
 				sameDefinitions(t, n, release)
-				everyQueueIsHere(t, n, "amqpd@after")
+				everyQueueIsLocal(t, n, "amqpd@after")
 				sameMessages(t, n)
 				stillDelayed(t, n)
 				n.SetFlags("--node-name", "amqpd@again")
 				n.Stop()
 				n.Restart()
 				sameDefinitions(t, n, release)
-				everyQueueIsHere(t, n, "amqpd@again")
+				everyQueueIsLocal(t, n, "amqpd@again")
 				n.Stop()
 				undamaged(t, amqpd, n)
 			})
@@ -186,15 +187,15 @@ func TestReleasedDirectoriesOpenWhole(t *testing.T) {
 	}
 }
 
-// TestReleaseOpensOurDirectory goes back to UPGRADE_FROM, which has to know the current format.
+// TestReleaseOpensOurDirectory downgrades to UPGRADE_FROM, which must support the current format.
 func TestReleaseOpensOurDirectory(t *testing.T) {
 	old := released(t)
-	n := amqpd.Start(t, small...)
+	n := amqpd.Start(t, smallSegments...)
 	define(t, n)
 	fill(t, n)
 	n.Stop()
 	undamaged(t, old, n)
-	n = old.StartAt(t, n.Data(), small...)
+	n = old.StartAt(t, n.Data(), smallSegments...)
 	sameMessages(t, n)
 	stillDelayed(t, n)
 }
@@ -218,7 +219,8 @@ func sameDefinitions(t *testing.T, n *node.Node, release string) {
 	}
 }
 
-// missing lists what was there before and is not, or is something else. There may be more.
+// missing lists the values of before that are absent or different in now. Additional values in now are
+// allowed.
 func missing(at string, before, now any) (wrong []string) {
 	switch before := before.(type) {
 	case map[string]any:
@@ -242,7 +244,7 @@ func missing(at string, before, now any) (wrong []string) {
 	return wrong
 }
 
-func everyQueueIsHere(t *testing.T, n *node.Node, name string) {
+func everyQueueIsLocal(t *testing.T, n *node.Node, name string) {
 	t.Helper()
 	var queues []map[string]any
 	must(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
@@ -265,19 +267,19 @@ func sameMessages(t *testing.T, n *node.Node) {
 			want = append(want, i)
 		}
 	}
-	same(t, n, "plain", want)
+	expectMessages(t, n, "plain", want)
 	tenth := []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}
-	same(t, n, "urgent", []int{2, 5, 8, 1, 4, 7, 0, 3, 6, 9})
-	same(t, n, "voted", tenth)
-	same(t, n, "due", tenth)
-	for _, d := range same(t, n, "dead", tenth) {
+	expectMessages(t, n, "urgent", []int{2, 5, 8, 1, 4, 7, 0, 3, 6, 9})
+	expectMessages(t, n, "voted", tenth)
+	expectMessages(t, n, "due", tenth)
+	for _, d := range expectMessages(t, n, "dead", tenth) {
 		if deaths, _ := d.Headers["x-death"].([]any); len(deaths) != 1 || deaths[0].(amqp.Table)["queue"] != "mortal" {
 			t.Errorf("x-death is %v", d.Headers["x-death"])
 		}
 	}
 }
 
-// stillDelayed checks that a node holds the messages that are not due yet.
+// stillDelayed checks that the node still holds the messages that are not yet due.
 func stillDelayed(t *testing.T, n *node.Node) {
 	t.Helper()
 	metrics := node.Ask(t, n.Metrics, "GET", "/metrics", "")
@@ -293,8 +295,9 @@ func depth(t *testing.T, n *node.Node, queue string) int {
 	return q.Messages
 }
 
-// same takes all messages of a queue, which are those in want, in that order.
-func same(t *testing.T, n *node.Node, queue string, want []int) (all []amqp.Delivery) {
+// expectMessages consumes all messages of a queue and checks that they are those in want, in that
+// order.
+func expectMessages(t *testing.T, n *node.Node, queue string, want []int) (all []amqp.Delivery) {
 	t.Helper()
 	ch := n.Channel()
 	for i := 0; ; i++ {
@@ -310,7 +313,7 @@ func same(t *testing.T, n *node.Node, queue string, want []int) (all []amqp.Deli
 		m := message(want[i])
 		if d.MessageId != m.MessageId || !bytes.Equal(d.Body, m.Body) || d.ContentType != m.ContentType ||
 			queue != "due" && d.Headers["number"] != m.Headers["number"] {
-			t.Errorf("%s: message %d is %s of %d octets, not %s", queue, i, d.MessageId, len(d.Body), m.MessageId)
+			t.Errorf("%s: message %d is %s of %d bytes, not %s", queue, i, d.MessageId, len(d.Body), m.MessageId)
 		}
 	}
 	if len(all) != len(want) {

@@ -1,5 +1,5 @@
-// Package lull holds the function that the changed copies of [amqpd/test/pauses]
-// call. Nothing else imports it.
+// Package lull holds the function that the code modified by [amqpd/test/pauses] calls. Nothing else
+// imports it.
 package lull
 
 import (
@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// SeedEnv names the variable with a run's seed. The processes that a test starts
+// SeedEnv is the environment variable that holds the seed of a run. The processes that a test starts
 // inherit it.
 const SeedEnv = "AMQPD_PAUSES_SEED"
 
-// chances counts the calls of Sometimes, from the seed on.
+// chances counts the calls of Sometimes, starting at the seed.
 var chances atomic.Uint64
 
 func init() {
@@ -22,9 +22,9 @@ func init() {
 	chances.Store(seed << 32)
 }
 
-// Sometimes pauses for 1 to 8 ms, one call in so many.
+// Sometimes pauses for 1 to 8 ms, with a probability of 1/oneIn.
 func Sometimes(oneIn uint64) {
-	// The finalizer of SplitMix64 makes a random number from a count.
+	// The finalizer of SplitMix64 turns the counter into a random number.
 	n := chances.Add(1) * 0x9e3779b97f4a7c15
 	n = (n ^ n>>30) * 0xbf58476d1ce4e5b9
 	n = (n ^ n>>27) * 0x94d049bb133111eb
@@ -33,8 +33,8 @@ func Sometimes(oneIn uint64) {
 		return
 	}
 	if time.Now().Year() < 2020 {
-		// In a bubble of testing/synctest, whose clock starts in 2000, a sleep would be
-		// over when all others wait, and shift the times that the test expects.
+		// Inside a testing/synctest bubble, whose clock starts in 2000, a sleep would end as soon as
+		// all goroutines block, and would shift the times that the test expects.
 		for range 1000 {
 			runtime.Gosched()
 		}

@@ -4,7 +4,7 @@ import java.util.concurrent.*;
 
 /** RabbitMQ's own Java client over the broker at AMQP_PORT. */
 public class Session {
-    static final int PATIENCE = 30_000; // milliseconds
+    static final int TIMEOUT = 30_000; // milliseconds
 
     interface Body { void run(Channel channel) throws Exception; }
 
@@ -74,7 +74,7 @@ public class Session {
         return bodies;
     }
 
-    static String next(BlockingQueue<String> from) throws Exception { return from.poll(PATIENCE, TimeUnit.MILLISECONDS); }
+    static String next(BlockingQueue<String> from) throws Exception { return from.poll(TIMEOUT, TimeUnit.MILLISECONDS); }
 
     public static void main(String[] arguments) throws Exception {
         connection = factory().newConnection("session");
@@ -152,10 +152,10 @@ public class Session {
             channel.confirmSelect();
             for (int i = 0; i < 100; i++) send(channel, queue, "x");
             channel.basicPublish("", "nowhere", true, null, new byte[0]);
-            want(true, channel.waitForConfirms(PATIENCE));
+            want(true, channel.waitForConfirms(TIMEOUT));
             want("312 NO_ROUTE", next(returned));
             send(channel, queue, "one too many");
-            want(false, channel.waitForConfirms(PATIENCE));
+            want(false, channel.waitForConfirms(TIMEOUT));
             want(100L, channel.messageCount(queue));
         });
         check("a transaction is seen when it is committed", channel -> {
@@ -238,7 +238,7 @@ public class Session {
                 }
             });
             send(channel, queue, "dead");
-            Map<?, ?> death = (Map<?, ?>) deaths.poll(PATIENCE, TimeUnit.MILLISECONDS);
+            Map<?, ?> death = (Map<?, ?>) deaths.poll(TIMEOUT, TimeUnit.MILLISECONDS);
             want("expired 1 " + queue + " [" + queue + "]", death.get("reason") + " " + death.get("count") + " " + death.get("queue") + " " + death.get("routing-keys"));
         });
         check("priorities go before", channel -> {
@@ -264,7 +264,7 @@ public class Session {
                 @Override public void handleRecoveryStarted(Recoverable r) { }
             });
             socket[0].close();
-            if (!recovered.await(PATIENCE, TimeUnit.MILLISECONDS)) throw new AssertionError("it did not recover");
+            if (!recovered.await(TIMEOUT, TimeUnit.MILLISECONDS)) throw new AssertionError("it did not recover");
             channel.basicPublish("amq.topic", "java." + queue, null, "after".getBytes());
             want("after", next(got));
             other.close();

@@ -1,5 +1,5 @@
 <?php
-// php-amqplib over the broker at AMQP_PORT.
+// Tests php-amqplib against the broker at AMQP_PORT.
 require_once 'PhpAmqpLib/autoload.php';
 
 use PhpAmqpLib\Connection\AMQPStreamConnection;
@@ -7,9 +7,9 @@ use PhpAmqpLib\Exception\AMQPProtocolChannelException;
 use PhpAmqpLib\Message\AMQPMessage;
 use PhpAmqpLib\Wire\AMQPTable;
 
-const PATIENCE = 30; // seconds
+const TIMEOUT = 30; // seconds
 
-// check runs the function on a new channel and says whether it held, in the lines that the suite counts.
+// check runs the function on a new channel and prints the "ok" or "not ok" line that the suite counts.
 function check(string $name, callable $body): void
 {
     global $connection;
@@ -28,7 +28,7 @@ function want($expected, $got): void
     }
 }
 
-// refused runs the function, which must end with the exception and its text.
+// refused runs the function, which must throw the given exception with the given text.
 function refused(string $exception, string $text, callable $body): void
 {
     try {
@@ -44,10 +44,10 @@ function refused(string $exception, string $text, callable $body): void
 
 function connect(string $password = 'guest'): AMQPStreamConnection
 {
-    return new AMQPStreamConnection('127.0.0.1', getenv('AMQP_PORT'), 'guest', $password, '/', false, 'AMQPLAIN', null, 'en_US', PATIENCE, PATIENCE);
+    return new AMQPStreamConnection('127.0.0.1', getenv('AMQP_PORT'), 'guest', $password, '/', false, 'AMQPLAIN', null, 'en_US', TIMEOUT, TIMEOUT);
 }
 
-// exclusive declares a queue of the server's naming and gives its name.
+// exclusive declares a server-named queue and returns its name.
 function exclusive($channel, array $arguments = []): string
 {
     return $channel->queue_declare('', false, false, true, true, false, new AMQPTable($arguments))[0];
@@ -59,7 +59,7 @@ function take($channel, string $queue, int $count): array
     $got = [];
     $tag = $channel->basic_consume($queue, '', false, true, false, false, function ($m) use (&$got) { $got[] = $m; });
     while (count($got) < $count) {
-        $channel->wait(null, false, PATIENCE);
+        $channel->wait(null, false, TIMEOUT);
     }
     $channel->basic_cancel($tag);
     return $got;
@@ -106,7 +106,7 @@ check('confirms, and a return before its confirm', function ($channel) {
         $channel->basic_publish(new AMQPMessage("$i"), '', $queue);
     }
     $channel->basic_publish(new AMQPMessage('lost'), '', 'nowhere', true);
-    $channel->wait_for_pending_acks_returns(PATIENCE);
+    $channel->wait_for_pending_acks_returns(TIMEOUT);
     want([101, 10, '312 NO_ROUTE'], [$acked, $nacked, $returned]);
 });
 
@@ -131,7 +131,7 @@ check('a prefetch of one holds the second message back', function ($channel) {
         count($got) == 1 ? $m->nack(true) : $m->ack();
     });
     while (count($got) < 3) {
-        $channel->wait(null, false, PATIENCE);
+        $channel->wait(null, false, TIMEOUT);
     }
     want(['a', 'a again', 'b'], $got);
 });
@@ -140,7 +140,7 @@ check('a consumer is told when its queue is deleted', function ($channel) use ($
     $queue = exclusive($channel);
     $channel->basic_consume($queue, '', false, false, false, false, fn() => null);
     $connection->channel()->queue_delete($queue);
-    refused(PhpAmqpLib\Exception\AMQPBasicCancelException::class, '', fn() => $channel->wait(null, false, PATIENCE));
+    refused(PhpAmqpLib\Exception\AMQPBasicCancelException::class, '', fn() => $channel->wait(null, false, TIMEOUT));
 });
 
 check('topic and exchange to exchange bindings', function ($channel) use ($bodies) {

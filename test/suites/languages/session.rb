@@ -1,12 +1,12 @@
-# Bunny, the Ruby client, over the broker at AMQP_PORT.
+# Tests Bunny, the Ruby client, against the broker at AMQP_PORT.
 require "bunny"
 require "timeout"
 
-PATIENCE = 30 # seconds
+TIMEOUT = 30 # seconds
 
-# check runs the block and says whether it held, in the lines that the suite counts.
+# check runs the block and prints the "ok" or "not ok" line that the suite counts.
 def check(name)
-  Timeout.timeout(PATIENCE) { yield }
+  Timeout.timeout(TIMEOUT) { yield }
   puts "ok #{name}"
 rescue StandardError => e
   puts "not ok #{name}: #{e.class}: #{e.message}"
@@ -16,7 +16,7 @@ def want(expected, got)
   raise "got #{got.inspect}, want #{expected.inspect}" unless expected == got
 end
 
-# refused runs the block, which must end with the exception and its text.
+# refused runs the block, which must raise the given exception with the given text.
 def refused(exception, text)
   yield
   raise "it was not refused"
@@ -26,7 +26,7 @@ end
 
 def connect(**options)
   Bunny.new(host: "127.0.0.1", port: ENV["AMQP_PORT"].to_i, log_level: Logger::FATAL,
-            continuation_timeout: PATIENCE * 1000, network_recovery_interval: 0.1, **options).start
+            continuation_timeout: TIMEOUT * 1000, network_recovery_interval: 0.1, **options).start
 end
 
 def exclusive(channel, **arguments)

@@ -1,7 +1,7 @@
-// The names that amqplib's tests know from mocha, as node's own test runner has them.
+// Maps the mocha functions that amqplib's tests use to Node's built-in test runner.
 const { after, before, beforeEach, afterEach, describe, it } = require("node:test");
 
-// A test that takes an argument ends when it calls it.
+// A test that takes a callback ends when it calls the callback.
 global.test = (name, run) => it(name, { timeout: 60_000 }, run.length ? (_, done) => run(done) : () => run());
 global.test.skip = it.skip;
 global.suite = describe;

@@ -12,11 +12,11 @@ import aiormq.exceptions
 from aio_pika import ExchangeType, Message
 
 URL = f"amqp://guest:guest@127.0.0.1:{os.environ['AMQP_PORT']}/"
-PATIENCE = 30  # seconds
+TIMEOUT = 30  # seconds
 
 
 def soon(awaitable):
-    return asyncio.wait_for(awaitable, PATIENCE)
+    return asyncio.wait_for(awaitable, TIMEOUT)
 
 
 class AioPika(unittest.IsolatedAsyncioTestCase):
@@ -86,7 +86,7 @@ class AioPika(unittest.IsolatedAsyncioTestCase):
             await self.send(queue, bytes([body]))
         await self.channel.set_qos(prefetch_count=1)
         seen = []
-        async with queue.iterator(timeout=PATIENCE) as messages:
+        async with queue.iterator(timeout=TIMEOUT) as messages:
             async for message in messages:
                 seen.append((message.body, message.redelivered))
                 if message.body == b"a" and not message.redelivered:
@@ -98,7 +98,7 @@ class AioPika(unittest.IsolatedAsyncioTestCase):
                 if message.body == b"c":
                     break
         self.assertEqual(seen, [(b"a", False), (b"a", True), (b"b", False), (b"c", False)])
-        async with letters.iterator(no_ack=True, timeout=PATIENCE) as messages:
+        async with letters.iterator(no_ack=True, timeout=TIMEOUT) as messages:
             letter = await messages.__anext__()
         death = letter.headers["x-death"][0]
         self.assertEqual((letter.body, death["reason"], death["queue"]), (b"b", "rejected", queue.name))

@@ -15,7 +15,7 @@ import warnings
 import celery_tasks as tasks
 from celery import group
 
-PATIENCE = 60  # seconds
+TIMEOUT = 60  # seconds
 
 
 class Celery(unittest.TestCase):
@@ -27,7 +27,7 @@ class Celery(unittest.TestCase):
             [sys.executable, "-B", "-m", "celery", "-A", "celery_tasks", "worker", "--pool", "solo", "--loglevel", "WARNING"],
             stdout=cls.log, stderr=cls.log)
         cls.addClassCleanup(cls.stop)
-        until = time.time() + PATIENCE
+        until = time.time() + TIMEOUT
         while not tasks.app.control.ping(timeout=1):
             if cls.worker.poll() is not None or time.time() > until:
                 cls.log.seek(0)
@@ -36,25 +36,25 @@ class Celery(unittest.TestCase):
     @classmethod
     def stop(cls):
         cls.worker.terminate()
-        cls.worker.wait(PATIENCE)
+        cls.worker.wait(TIMEOUT)
 
     def test_result(self):
-        self.assertEqual(tasks.add.delay(2, 3).get(timeout=PATIENCE), 5)
+        self.assertEqual(tasks.add.delay(2, 3).get(timeout=TIMEOUT), 5)
 
     def test_many_results(self):
         jobs = group(tasks.add.s(i, i) for i in range(100))()
-        self.assertEqual(jobs.get(timeout=PATIENCE), [2 * i for i in range(100)])
+        self.assertEqual(jobs.get(timeout=TIMEOUT), [2 * i for i in range(100)])
 
     def test_chain(self):
         result = (tasks.add.s(1, 1) | tasks.add.s(10) | tasks.add.s(100))()
-        self.assertEqual(result.get(timeout=PATIENCE), 112)
+        self.assertEqual(result.get(timeout=TIMEOUT), 112)
 
     def test_retry(self):
-        self.assertEqual(tasks.third_time_lucky.delay().get(timeout=PATIENCE), 2)
+        self.assertEqual(tasks.third_time_lucky.delay().get(timeout=TIMEOUT), 2)
 
     def test_retry_gives_up(self):
         with self.assertRaisesRegex(ValueError, "never"):
-            tasks.hopeless.delay().get(timeout=PATIENCE)
+            tasks.hopeless.delay().get(timeout=TIMEOUT)
 
     def test_eta(self):
         # Tasks that wait are taken out of the prefetch count: the worker raises it with basic.qos while it consumes.
@@ -63,12 +63,12 @@ class Celery(unittest.TestCase):
         later = [tasks.now.apply_async(countdown=3600) for _ in range(5)]
         sent = time.time()
         soon = tasks.now.apply_async(countdown=1)
-        tasks.now.delay().get(timeout=PATIENCE)
-        self.assertGreaterEqual(soon.get(timeout=PATIENCE), sent + 1)
+        tasks.now.delay().get(timeout=TIMEOUT)
+        self.assertGreaterEqual(soon.get(timeout=TIMEOUT), sent + 1)
         for task in later:
             task.revoke()
 
     def test_control(self):
-        (name, answer), = tasks.app.control.inspect(timeout=PATIENCE, limit=1).active_queues().items()
+        (name, answer), = tasks.app.control.inspect(timeout=TIMEOUT, limit=1).active_queues().items()
         self.assertTrue(name.startswith("celery@"))
         self.assertEqual([queue["name"] for queue in answer], ["celery-test"])

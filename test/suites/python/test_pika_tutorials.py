@@ -11,7 +11,7 @@ import uuid
 import pika
 
 PARAMETERS = pika.ConnectionParameters("127.0.0.1", int(os.environ["AMQP_PORT"]), heartbeat=30)
-PATIENCE = 20  # seconds; nothing here takes one on an idle machine
+TIMEOUT = 20  # seconds; nothing here takes one on an idle machine
 
 
 class Program:
@@ -31,7 +31,7 @@ class Program:
     def take(self, queue, count, auto_ack=True):
         """Consumes until count messages have come, and gives them."""
         got = []
-        for method, properties, body in self.channel.consume(queue, auto_ack=auto_ack, inactivity_timeout=PATIENCE):
+        for method, properties, body in self.channel.consume(queue, auto_ack=auto_ack, inactivity_timeout=TIMEOUT):
             if method is None:
                 raise AssertionError(f"only {len(got)} of {count} messages came: {got}")
             got.append((method, properties, body))
@@ -80,10 +80,10 @@ class Tutorials(unittest.TestCase):
         lazy.channel.basic_qos(prefetch_count=1)
         lazy.channel.basic_consume(queue, lambda _, method, __, body: held.append((method, body)))
         while not held:
-            lazy.connection.process_data_events(PATIENCE)
+            lazy.connection.process_data_events(TIMEOUT)
         busy.channel.basic_qos(prefetch_count=1)
         done = []
-        for method, properties, body in busy.channel.consume(queue, inactivity_timeout=PATIENCE):
+        for method, properties, body in busy.channel.consume(queue, inactivity_timeout=TIMEOUT):
             done.append(body)
             self.assertEqual(properties.delivery_mode, 2)
             busy.channel.basic_ack(method.delivery_tag)
@@ -94,7 +94,7 @@ class Tutorials(unittest.TestCase):
         self.assertEqual(done, [b"task %d" % i for i in range(1, 10)])
         # The lazy worker dies: its task goes to the other, marked as redelivered.
         lazy.connection.close()
-        method, _, body = next(busy.channel.consume(queue, inactivity_timeout=PATIENCE))
+        method, _, body = next(busy.channel.consume(queue, inactivity_timeout=TIMEOUT))
         self.assertEqual((body, method.redelivered), (b"task 0", True))
         busy.channel.basic_ack(method.delivery_tag)
         busy.channel.cancel()
@@ -114,7 +114,7 @@ class Tutorials(unittest.TestCase):
         for s, queue in zip(subscribers, queues):
             (method, _, body), = s.take(queue, 1)
             self.assertEqual((method.exchange, body), (exchange, b"info: Hello World!"))
-        # An exclusive queue is its connection's own, and goes with it.
+        # An exclusive queue belongs to its connection and is deleted with it.
         with self.assertRaises(pika.exceptions.ChannelClosedByBroker) as locked:
             sender.channel.queue_declare(queues[0], passive=True)
         self.assertEqual(locked.exception.reply_code, 405)
@@ -163,7 +163,7 @@ class Tutorials(unittest.TestCase):
 
         def serve():
             server = Program()
-            for method, properties, body in server.channel.consume(queue, inactivity_timeout=PATIENCE):
+            for method, properties, body in server.channel.consume(queue, inactivity_timeout=TIMEOUT):
                 if method is None:
                     break
                 server.channel.basic_publish(
@@ -199,7 +199,7 @@ class Tutorials(unittest.TestCase):
         client.channel.basic_consume("amq.rabbitmq.reply-to", lambda *delivery: got.append(delivery), auto_ack=True)
         client.channel.basic_publish("", requests, b"12", pika.BasicProperties(reply_to="amq.rabbitmq.reply-to", correlation_id="c"))
         while not got:
-            client.connection.process_data_events(PATIENCE)
+            client.connection.process_data_events(TIMEOUT)
         self.assertEqual((got[0][2].correlation_id, got[0][3]), ("c", b"144"))
 
     def test_7_publisher_confirms(self):

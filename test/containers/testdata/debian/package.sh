@@ -1,5 +1,5 @@
-# The life of the Debian package under dpkg and Debian's helpers. systemd does not run: systemctl is a stand-in
-# that keeps the state of units in files, and notes what it is asked.
+# Installs, upgrades and removes the Debian package with dpkg and Debian's helpers. systemd does not run: systemctl
+# is a stub that keeps the state of units in files and records its calls.
 export DPKG_DEB_COMPRESSOR_TYPE=none
 "$TREE/packaging/package-deb" "$PROGRAMS/amqpd" 2.0 all "$WORK/amqpd.deb"
 
@@ -18,7 +18,7 @@ other rabbitmq-server '' 'mkdir /etc/rabbitmq; : >/etc/rabbitmq/rabbitmq-env.con
 # Releases before this one enabled the unit without Debian's helper.
 other amqpd 'Conflicts: rabbitmq-server\n' 'systemctl enable amqpd.service' /usr/bin/amqpd /usr/bin/rabbitmqadmin
 
-# machine NAME makes a machine on which dpkg knows no package, and which the functions below act on.
+# machine NAME creates a machine with an empty dpkg database. The functions below act on it.
 machine() {
 	bare "$1"
 	root=$WORK/$1
@@ -42,7 +42,7 @@ machine() {
 		esac
 	END
 }
-# does ACTIONS STATE ARGUMENT…: dpkg with these arguments asks systemd for these actions, and leaves the unit in that state.
+# does ACTIONS STATE ARGUMENT… checks that dpkg with these arguments requests ACTIONS from systemd and leaves the unit in STATE.
 does() {
 	: >"$root/run/asked"
 	chroot "$root" dpkg --force-depends --force-unsafe-io "${@:3}" >"$WORK/dpkg.log" 2>&1 || fail "dpkg ${*:3}"

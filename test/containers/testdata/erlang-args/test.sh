@@ -1,3 +1,3 @@
-# Definitions by way of an argument for Erlang.
+# Definitions are loaded through an Erlang command-line argument.
 rabbitmqctl -q list_vhosts | sort
 rabbitmqctl -q list_exchanges -p jobs name type | grep run

@@ -1,4 +1,4 @@
-# A worker that starts when the broker is healthy finds all of it.
+# A worker that starts once the broker is healthy finds it fully started.
 rabbitmq-diagnostics -q check_local_alarms | sed "s/$(hostname)/HOST/"
 rabbitmqctl await_startup
 curl -s -u user:bitnami http://localhost:15672/api/healthchecks/node | jq -r .status

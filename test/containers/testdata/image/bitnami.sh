@@ -21,7 +21,7 @@ loopback_users.user = false
 prometheus.tcp.port = 9419
 END
 
-# launch N GENERATION SECRET…: the init container, then the node. Only the volume for data outlasts a generation.
+# launch N GENERATION SECRET… runs the init container, then the node. Only the data volume survives a generation.
 launch() {
 	local pod=mq-rabbitmq-$1 name=$1$2 scratch=$WORK/scratch-$1$2 node
 	node=rabbit@$pod.$service
@@ -46,7 +46,7 @@ for n in 0 1 2; do
 	eventually probe ${n}a virtual-hosts
 done
 eventually members 0a $login 3
-# The probes where the chart loads definitions, and its metrics.
+# The probes that the chart uses when it loads definitions, and the metrics endpoint.
 on 1a sh -ec 'rabbitmq-diagnostics -q ping && rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms' || fail "probes by command"
 on 1a curl -fsS -o /dev/null 127.0.0.1:9419/metrics || fail "metrics"
 ! api 0a guest:guest GET whoami 2>/dev/null || fail "guest gets in"

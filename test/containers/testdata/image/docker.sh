@@ -1,4 +1,4 @@
-# What Dockerfiles, entry points and compose files expect of RabbitMQ's image.
+# Checks what Dockerfiles, entry points and compose files expect of RabbitMQ's image.
 build
 pod mq
 
@@ -27,7 +27,7 @@ for volume in /var/lib/rabbitmq /var/lib/rabbitmq/mnesia /data /bitnami; do
 	stop "$name-2"
 done
 
-# Data that an earlier image has put beside the volume, or below /bitnami despite the variable, is still found.
+# Data that an earlier image stored outside the volume, or under /bitnami despite the variable, is still found.
 container both mq 0:0 "$WORK/rabbitmq.volume:/var/lib/rabbitmq" "$WORK/empty:/var/lib/rabbitmq/mnesia"
 container named mq 0:0 "$WORK/bitnami.volume:/bitnami" RABBITMQ_MNESIA_DIR=/bitnami/rabbitmq/mnesia/rabbit@mq
 for name in both named; do

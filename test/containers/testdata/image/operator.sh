@@ -20,7 +20,7 @@ cluster_name = mq
 END
 echo 'disk_free_limit.absolute = 1MB' >>"$WORK/custom.conf" # the volumes here are in memory
 
-# launch N GENERATION: the init container, then the node. Only the persistent volume outlasts a generation.
+# launch N GENERATION runs the init container, then the node. Only the persistent volume survives a generation.
 launch() {
 	local pod=mq-server-$1 name=$1$2 confd=/etc/rabbitmq/conf.d
 	local volumes=("$WORK/home-$name:/var/lib/rabbitmq" "$WORK/data-$1:/var/lib/rabbitmq/mnesia" "$WORK/operator-$name:/operator")
@@ -37,7 +37,7 @@ launch() {
 		RABBITMQ_USE_LONGNAME=true "RABBITMQ_NODENAME=rabbit@$pod.$service" "K8S_HOSTNAME_SUFFIX=.$service"
 	start "$name"
 }
-# ready N GENERATION: the startup probes of older and newer operators, and the readiness probe. Those by TCP come from the pod's host.
+# ready N GENERATION runs the startup probes of old and new operators, and the readiness probe. Network probes come from the host.
 ready() {
 	eventually on "$1$2" /bin/bash -c "rabbitmqctl eval 'rabbit_nodes:reached_target_cluster_size().' | grep -q '^true$'"
 	eventually curl -fsS --noproxy '*' "10.9.0.$(($1 + 2)):15672/api/health/checks/reached-target-cluster-size"
@@ -49,7 +49,7 @@ for n in 2 1 0; do launch $n a; done
 for n in 0 1 2; do ready $n a; done
 members 0a $login 3 || fail "the probes pass before the cluster is whole"
 publish 2a $login quorum
-# What the operator runs in a pod after a change.
+# The commands that the operator runs in a pod after a change.
 on 0a bash -ec 'rabbitmqctl enable_feature_flag all; rabbitmq-queues rebalance all' || fail "the operator's commands"
 
 on 2a /bin/bash -c '[ -z "$(cat /etc/pod-info/skipPreStopChecks)" ] || exit 0

@@ -1,4 +1,4 @@
-# What is run once against a new broker, and again by mistake.
+# A provisioning script runs against a new broker, and then again by mistake.
 for _ in first second; do
   rabbitmqctl add_vhost shop
   rabbitmqctl add_user app s3cret || echo "exit code $?"

@@ -1,4 +1,4 @@
-# docker exec has rabbitmqadmin in the container.
+# rabbitmqadmin is available to docker exec.
 admin() { rabbitmqadmin -u app -p s3cret -V shop "$@"; }
 admin declare exchange name=orders type=topic
 admin declare queue name=new durable=true arguments='{"x-max-length":10}'

@@ -1,4 +1,4 @@
-# Between two tests everything is thrown away.
+# A test suite resets the broker between two tests.
 rabbitmqctl -q add_vhost left
 rabbitmqctl stop_app
 rabbitmqctl reset 2>/dev/null
