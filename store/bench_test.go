@@ -6,10 +6,10 @@ import (
 	"amqpd/disk"
 )
 
-// benchStore is a store on a disk in memory: what is measured is the program.
+// benchStore opens a store on an in-memory disk, so that benchmarks measure the code and not the disk.
 func benchStore(b *testing.B) *Store {
 	drive := disk.NewMemoryFS()
-	drive.Steady() // a long run needs no memory for what is not synced
+	drive.Steady() // do not track unsynced data, which would grow in a long run
 	o := testOptions(b, "data")
 	o.FS, o.SegmentSize, o.TailMemory = drive, defaultSegmentSize, 0
 	s, err := Open(o)
@@ -21,7 +21,7 @@ func benchStore(b *testing.B) *Store {
 	return s
 }
 
-// throttle does now and then what a publisher does before each batch.
+// throttle periodically calls Throttle, as a publisher does before each batch.
 func throttle(s *Store, n *int) {
 	if *n++; *n%64 == 0 {
 		s.Throttle()
@@ -58,7 +58,7 @@ func BenchmarkPutDurable1K(b *testing.B) {
 	}
 }
 
-// BenchmarkPutEnqueueSettle is a persistent message's whole life, alone.
+// BenchmarkPutEnqueueSettle measures the life cycle of a single persistent message.
 func BenchmarkPutEnqueueSettle(b *testing.B) {
 	s := benchStore(b)
 	payload, n := make([]byte, 16), 0
@@ -74,7 +74,8 @@ func BenchmarkPutEnqueueSettle(b *testing.B) {
 	}
 }
 
-// BenchmarkPutEnqueueSettle64 is the same in batches of 64, told per message.
+// BenchmarkPutEnqueueSettle64 measures the life cycle in batches of 64, and reports the cost per
+// message.
 func BenchmarkPutEnqueueSettle64(b *testing.B) {
 	s := benchStore(b)
 	payload := make([]byte, 16)
@@ -153,7 +154,7 @@ func BenchmarkPutDurableParallel(b *testing.B) {
 	})
 }
 
-// BenchmarkCommit is the time until one message that nobody shares a sync with is durable.
+// BenchmarkCommit measures the time until a lone message is durable.
 func BenchmarkCommit(b *testing.B) {
 	s, err := Open(testOptions(b, b.TempDir()))
 	if err != nil {

@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// blockTarget: a block is ended when its payload has so many bytes. A reader needs one
-	// block at a time in memory.
+	// blockTarget is the payload size at which a block is ended. A reader holds one block in memory at
+	// a time.
 	blockTarget = 32 << 10
-	// blockBuffer is how much of a file of blocks is read or written at once.
+	// blockBuffer is the I/O size for block files.
 	blockBuffer = 256 << 10
 )
 
-var errNoBlocks = errors.New("file of blocks is not whole")
+var errNoBlocks = errors.New("block file is incomplete or damaged")
 
-// blockWriter writes a file of blocks. The payload of the current block is appended to
-// p; flush ends it.
+// blockWriter writes a block file. The caller appends the current block's payload to p and ends the
+// block with flush.
 type blockWriter struct {
 	f      disk.File
-	p      []byte // bytes not written yet: whole blocks, then the current one
-	open   int    // where the current block starts in p
-	off    int64  // where p goes in the file
+	p      []byte // unwritten bytes: finished blocks, then the current block
+	open   int    // offset of the current block in p
+	off    int64  // file offset of p
 	blocks uint32
 	err    error
 }
@@ -42,7 +42,7 @@ func (w *blockWriter) begin() {
 	w.p = append(w.p, make([]byte, blockHeaderSize)...)
 }
 
-// size is the length of the current block's payload.
+// size returns the length of the current block's payload.
 func (w *blockWriter) size() int { return len(w.p) - w.open - blockHeaderSize }
 
 // flush ends the current block.
@@ -55,7 +55,7 @@ func (w *blockWriter) flush(h blockHeader) {
 	w.begin()
 }
 
-// write writes what has gathered.
+// write writes the buffered bytes to the file.
 func (w *blockWriter) write() {
 	if w.err == nil {
 		_, w.err = w.f.WriteAt(w.p, w.off)
@@ -74,18 +74,18 @@ func (w *blockWriter) finish() (int64, error) {
 	return w.off, w.f.Sync()
 }
 
-// blockReader reads a file of blocks.
+// blockReader reads a block file.
 type blockReader struct {
 	f      io.ReaderAt
-	name   string // for errors
+	name   string // used in error messages
 	size   int64
-	off    int64 // behind the current block
+	off    int64 // end offset of the current block
 	blocks uint32
 
 	blockHeader
-	payload []byte // of the current block; valid until the next call
+	payload []byte // current block's payload; valid until the next call
 
-	buf   []byte // bytes of the file from start on
+	buf   []byte // buffered file contents, beginning at start
 	start int64
 	mem   []byte
 }
@@ -94,7 +94,7 @@ func newBlockReader(f io.ReaderAt, name string, size int64) *blockReader {
 	return &blockReader{f: f, name: name, size: size}
 }
 
-// openBlocks opens a file of blocks, which the caller closes.
+// openBlocks opens a block file. The caller closes the returned file.
 func openBlocks(fsys disk.FS, path string) (*blockReader, disk.File, error) {
 	f, err := fsys.Open(path)
 	if err != nil {
@@ -107,8 +107,8 @@ func openBlocks(fsys disk.FS, path string) (*blockReader, disk.File, error) {
 	return newBlockReader(f, filepath.Base(path), size), f, nil
 }
 
-// each goes to all blocks that follow and calls f at each, with where it begins. An error of
-// f says that the block, though whole, makes no sense.
+// each calls f with the offset of every remaining block. An error from f means that the block has a
+// valid checksum but is malformed.
 func (r *blockReader) each(f func(at int64) error) error {
 	for {
 		at := r.off
@@ -121,8 +121,8 @@ func (r *blockReader) each(f func(at int64) error) error {
 	}
 }
 
-// next goes to the next block and reports whether there is one. At the end of a whole
-// file it returns false without an error.
+// next advances to the next block and reports whether there is one. At the end of an intact file it
+// returns false and no error.
 func (r *blockReader) next() (bool, error) {
 	at := r.off
 	head, err := r.fetch(at, blockHeaderSize)
@@ -137,7 +137,7 @@ func (r *blockReader) next() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if !blockWhole(block) {
+	if !blockIntact(block) {
 		return false, r.damaged(at)
 	}
 	if h.typ == blockEnd {
@@ -152,7 +152,7 @@ func (r *blockReader) next() (bool, error) {
 	return true, nil
 }
 
-// fetch returns n bytes of the file from off on.
+// fetch returns n bytes of the file, starting at off.
 func (r *blockReader) fetch(off int64, n int) ([]byte, error) {
 	if off+int64(n) > r.size {
 		return nil, r.damaged(off)
@@ -173,7 +173,7 @@ func (r *blockReader) fetch(off int64, n int) ([]byte, error) {
 	have := copy(mem, r.buf)
 	switch _, err := disk.ReadAround(r.f, mem[have:want], off+int64(have)); {
 	case errors.Is(err, io.EOF):
-		return nil, r.damaged(off) // shorter than it was
+		return nil, r.damaged(off) // the file has shrunk
 	case err != nil:
 		return nil, fmt.Errorf("%w %s at %d: %w", errReading, r.name, off, err)
 	}

@@ -7,40 +7,40 @@ import (
 )
 
 const (
-	// cacheMax is how many pieces of segment files are kept in memory at most.
+	// cacheMax is the maximum number of cached chunks.
 	cacheMax = 32
-	// cacheAge is how long one is kept that nobody reads.
+	// cacheAge is how long an unused chunk stays cached.
 	cacheAge = 5 * time.Second
 
-	// Octets that are read of a file at once: few at a place where nobody has read, twice as
-	// many each time where somebody goes on and uses them, fewer where most are passed over.
+	// Read sizes in bytes. The first read at an offset is small. The size doubles while a reader
+	// continues sequentially and uses the data, and shrinks when most of the data is skipped.
 	readFirst = 16 << 10
-	readLeast = 4 << 10
-	readMost  = chunkSize
+	readMin   = 4 << 10
+	readMax   = chunkSize
 )
 
-// diskCache keeps what was read from segment files of late. Readers come and go with each
-// batch of deliveries, and queues that were filled at the same time lie mixed in the log:
-// here the next reader finds what the last one, or one of another queue, has read.
+// diskCache caches recent reads from segment files. A Reader lasts for only one batch of deliveries,
+// and queues that were filled concurrently are interleaved in the log, so a reader often needs data
+// that an earlier reader, or another queue's, has already read.
 type diskCache struct {
 	memory *memory
 
 	hits, misses atomic.Uint64
 
 	mu     sync.Mutex
-	chunks []*chunk // each with a hold; the one last read from disk is the last
+	chunks []*chunk // in the order read from disk; the cache has a hold on each
 	aging  *time.Timer
 	closed bool
 }
 
-// diskRead is what is known of a chunk that was read from a file.
+// diskRead tracks the use of a chunk that was read from a file.
 type diskRead struct {
-	used   atomic.Uint32 // bytes of the messages that were read from it
-	recent atomic.Bool   // it was read from since the cache last looked for one to forget
+	used   atomic.Uint32 // total size of the messages read from the chunk
+	recent atomic.Bool   // used since the last eviction scan
 }
 
-// get returns the chunk that has the bytes at off of a segment, with a hold. If there is
-// none it returns nil, and how much should be read from there.
+// get returns the cached chunk that contains offset off of segment, with a hold for the caller. On a
+// miss it returns nil and the number of bytes to read.
 func (d *diskCache) get(segment, off uint32) (*chunk, int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -59,8 +59,8 @@ func (d *diskCache) get(segment, off uint32) (*chunk, int) {
 	return nil, want
 }
 
-// leadsTo reports whether who has read the n bytes of c may be the one who wants off of a
-// segment now. Transient segments are too short to tell by the place.
+// leadsTo reports whether a read at off of segment looks like a sequential continuation of the n bytes
+// in c. Transient segments are too short to judge by offset.
 func (c *chunk) leadsTo(segment, off uint32, n int) bool {
 	if c.segment == segment {
 		return off >= c.base && int(off-c.base) <= 2*n
@@ -68,8 +68,8 @@ func (c *chunk) leadsTo(segment, off uint32, n int) bool {
 	return c.segment&segment&transientSegment != 0
 }
 
-// forgetSegment drops what was read back of a transient chunk, whose number is going to be
-// another's.
+// forgetSegment evicts the data read back from a spilled transient chunk, whose segment number is
+// about to be reused.
 func (d *diskCache) forgetSegment(segment uint32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,13 +80,14 @@ func (d *diskCache) forgetSegment(segment uint32) {
 	}
 }
 
-// nextRead returns how much to read behind n bytes of which used were used.
+// nextRead returns the size of the read that follows a read of n bytes, of which used bytes were
+// needed.
 func nextRead(n, used int) int {
 	switch {
 	case used >= n/4:
-		return min(max(2*n, readFirst), readMost)
+		return min(max(2*n, readFirst), readMax)
 	case used < n/16:
-		return max(n/2, readLeast)
+		return max(n/2, readMin)
 	}
 	return n
 }
@@ -108,8 +109,8 @@ func (d *diskCache) put(c *chunk) {
 	}
 }
 
-// oldest returns the first chunk that was not read from of late, and lets the others before
-// it off once. REQUIRES mu.
+// oldest returns the index of the first chunk that was not used recently. The chunks before it get a
+// second chance. The caller holds mu.
 func (d *diskCache) oldest() int {
 	for i, c := range d.chunks {
 		if !c.disk.recent.Swap(false) {
@@ -119,21 +120,21 @@ func (d *diskCache) oldest() int {
 	return 0
 }
 
-// forget drops chunk i. REQUIRES mu.
+// forget evicts chunk i. The caller holds mu.
 func (d *diskCache) forget(i int) {
 	c := d.chunks[i]
 	d.chunks = append(d.chunks[:i], d.chunks[i+1:]...)
 	d.drop(c)
 }
 
-// drop gives back a hold on a chunk, and the memory with the last.
+// drop releases a hold on c, and frees its memory if that was the last hold.
 func (d *diskCache) drop(c *chunk) {
 	if c.drop(1) {
 		d.memory.put(c.mem)
 	}
 }
 
-// age forgets what nobody has read from since the last time.
+// age evicts the chunks that have not been used since the previous call.
 func (d *diskCache) age() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -152,7 +153,7 @@ func (d *diskCache) age() {
 	}
 }
 
-// close forgets everything and keeps nothing from then on.
+// close empties and disables the cache.
 func (d *diskCache) close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -9,62 +9,59 @@ import (
 )
 
 const (
-	// sparse: a segment of which at most this part is live has its messages carried to the
-	// end of the log. Each byte of it given back costs at most a third of a byte written.
+	// sparse is the live fraction at or below which a segment's messages are carried to the end of the
+	// log. Reclaiming a byte then costs at most a third of a byte in writes.
 	sparse = 0.25
-	// carryAtOnce is how many segments are let go together; it bounds memory.
+	// carryAtOnce is the maximum number of segments carried in one pass. It bounds memory use.
 	carryAtOnce = 8
-	// carryPause is the time between two looks for sparse segments. A segment that loses
-	// messages that fast by itself is left alone.
+	// carryPause is the interval between scans for sparse segments. A segment that is draining quickly
+	// from one scan to the next is left alone.
 	carryPause    = time.Second
 	carryMaxPause = 5 * time.Minute
 )
 
 // Carrying
 //
-// One message that stays must not keep a segment of 64 MiB on disk. So the live messages
-// of a sparse segment are appended to the log again, each under the position that it has:
-// the queues that hold the position need not know. From then on the segment consists of a
-// small table of where its messages are, and its file is used for something else.
+// A single long-lived message must not pin a 64 MiB segment. The live messages of a sparse segment are
+// therefore appended to the log again. Each keeps its position, so the queues that hold it are
+// unaffected. The segment shrinks to a small table of new locations, and its file is recycled.
 //
-// Which messages are live? The references are counted by segment, not by message. The
-// entries, though, are in the index runs. Every live entry has a reference of its own, so
-// for each message there are at least as many references as entries. If a segment has
-// exactly as many references as there are entries for its messages, then that is so for
-// each message, and a message without an entry has no reference: it is dead. References
-// that no entry stands for (a message on its way, or one that a queue holds which is not
-// durable) make the numbers differ, and then nothing is known and nothing is done. The
-// count is taken while the entries are read; that the word which counts both references and
-// their changes is the same before and after shows that nothing moved meanwhile. Entries
-// that were settled just before are waited for: one that is settled in the log and not yet
-// in the index has given its reference back, and would stand for that of another message.
+// Finding the live messages takes some care, because references are counted per segment, not per
+// message. The index runs list the entries, and every live entry has its own reference, so each
+// message has at least as many references as entries. If a segment's reference count equals the number
+// of entries for its messages, the two are equal for every message, and a message without an entry is
+// dead. A reference without an entry (a message in transit, or one in a non-durable queue) makes the
+// totals differ, and the segment is skipped. segment.refs counts changes as well as references, so an
+// equal value before and after the entries are read proves that nothing changed in between. The
+// compactor first waits for the index to catch up: an entry that is settled in the log but not yet in
+// the index has already released its reference, and would be matched with another message's.
 
-// survivors is what is found out about the messages of a segment.
+// survivors collects the live messages of a segment.
 type survivors struct {
 	g       *segment
 	word    uint64   // g.refs before the entries were read
-	offsets []uint32 // of the messages that entries name, as often as they do
+	offsets []uint32 // the message offset of each live entry, with duplicates
 }
 
-// exact reports whether offsets name all live messages of the segment.
+// exact reports whether offsets includes every live message of the segment.
 func (v *survivors) exact() bool {
 	return v.g.refs.Load() == v.word && references(v.word) == len(v.offsets)
 }
 
-// carried is one message that is being carried.
+// carried describes a message that is being carried.
 type carried struct {
-	pos      Pos // that it keeps
-	from, to Pos // where its record was and is
+	pos      Pos // the message's position, which does not change
+	from, to Pos // old and new location of its record
 }
 
-// carrySparse lets go of sparse segments. If that does not work it looks less and less
-// often, since a look reads a good part of the index. REQUIRES mu.
-func (k *keeper) carrySparse() error {
-	if k.s.committer.lacks.Load() != nil {
-		return nil // it nudges when it goes on
+// carrySparse carries the messages out of sparse segments. It backs off when it makes no progress,
+// because a scan reads much of the index. The caller holds mu.
+func (k *compactor) carrySparse() error {
+	if k.s.committer.shortage.Load() != nil {
+		return nil // the committer wakes the compactor when it resumes
 	}
 	if wait := k.carryWait - time.Since(k.lastCarry); wait > 0 {
-		k.again(wait)
+		k.wakeAfter(wait)
 		return nil
 	}
 	k.lastCarry = time.Now()
@@ -74,7 +71,7 @@ func (k *keeper) carrySparse() error {
 		return nil
 	}
 	k.carryWait = min(2*k.carryWait, carryMaxPause)
-	k.again(k.carryWait)
+	k.wakeAfter(k.carryWait)
 	found, err := k.survivors(chosen)
 	if err != nil {
 		return err
@@ -91,8 +88,8 @@ func (k *keeper) carrySparse() error {
 	return nil
 }
 
-// sparseSegments returns some segments that are sparse and have been so since the last look.
-func (k *keeper) sparseSegments() []*segment {
+// sparseSegments returns up to carryAtOnce segments that have been sparse since the previous scan.
+func (k *compactor) sparseSegments() []*segment {
 	var gs []*segment
 	before := k.seen
 	k.seen = map[uint32]int{}
@@ -108,14 +105,14 @@ func (k *keeper) sparseSegments() []*segment {
 		return true
 	})
 	if len(k.seen) > 0 {
-		k.again(k.carryWait)
+		k.wakeAfter(k.carryWait)
 	}
 	return gs
 }
 
-// survivors reads the entries for the messages of the chosen segments, and of those that
-// have guests in them.
-func (k *keeper) survivors(chosen []*segment) (map[uint32]*survivors, error) {
+// survivors reads the live entries of the chosen segments, and of the segments whose messages were
+// carried into them.
+func (k *compactor) survivors(chosen []*segment) (map[uint32]*survivors, error) {
 	found := map[uint32]*survivors{}
 	oldest := uint32(math.MaxUint32)
 	add := func(g *segment) {
@@ -145,7 +142,7 @@ func (k *keeper) survivors(chosen []*segment) (map[uint32]*survivors, error) {
 	}
 	for _, r := range k.runs {
 		if r.last < oldest {
-			continue // what a message is enqueued in is never older than the message
+			continue // an entry is never in an older segment than its message
 		}
 		err := k.s.eachBlock(r, func(b runBlock, payload []byte) error { return k.s.eachLive(b, payload, note) })
 		if err != nil {
@@ -155,10 +152,10 @@ func (k *keeper) survivors(chosen []*segment) (map[uint32]*survivors, error) {
 	return found, nil
 }
 
-// carry appends what is live in the file of g to the log again and lets go of the file. A
-// message that cannot be read keeps it.
-func (k *keeper) carry(g *segment, found map[uint32]*survivors) error {
-	list := k.whatLives(g, found)
+// carry appends the live messages in g's file to the log and recycles the file. If a message cannot be
+// read, the file is kept.
+func (k *compactor) carry(g *segment, found map[uint32]*survivors) error {
+	list := k.liveMessages(g, found)
 	if err := k.copyCarried(g, list); err != nil {
 		g.stuck = true
 		return err
@@ -174,8 +171,8 @@ func (k *keeper) carry(g *segment, found map[uint32]*survivors) error {
 	return k.s.files.recycle(g, uint32(k.s.o.SegmentSize))
 }
 
-// copyCarried appends the messages in list, which lie in the file of g.
-func (k *keeper) copyCarried(g *segment, list []carried) error {
+// copyCarried reads the listed messages from g's file and appends them to the log.
+func (k *compactor) copyCarried(g *segment, list []carried) error {
 	r := k.s.NewReader()
 	defer r.Done()
 	for i := range list {
@@ -192,7 +189,7 @@ func (k *keeper) copyCarried(g *segment, list []carried) error {
 
 // readRecord reads a message that is to be carried from the file of g.
 func (r *Reader) readRecord(g *segment, c *carried) ([]byte, error) {
-	r.letGo()
+	r.release()
 	if c.pos == c.from {
 		return r.readAt(g, c.from.offset(), kindMessage)
 	}
@@ -207,9 +204,9 @@ func (r *Reader) readRecord(g *segment, c *carried) ([]byte, error) {
 	return message, nil
 }
 
-// whatLives lists the messages in the file of g that have to be carried, in file order: its
-// own, and its guests that are not known to be dead.
-func (k *keeper) whatLives(g *segment, found map[uint32]*survivors) []carried {
+// liveMessages lists, in file order, the messages that must be carried out of g's file: its own live
+// messages, and the carried-in messages that are not known to be dead.
+func (k *compactor) liveMessages(g *segment, found map[uint32]*survivors) []carried {
 	var list []carried
 	for _, v := range found {
 		slices.Sort(v.offsets)
@@ -217,7 +214,7 @@ func (k *keeper) whatLives(g *segment, found map[uint32]*survivors) []carried {
 		moved := v.g.moved.Load()
 		if v.g == g {
 			for _, off := range live {
-				if _, mended := moved.find(off); !mended {
+				if _, repaired := moved.find(off); !repaired {
 					list = append(list, carried{pos: makePos(g.id, off), from: makePos(g.id, off)})
 				}
 			}
@@ -238,9 +235,9 @@ func (k *keeper) whatLives(g *segment, found map[uint32]*survivors) []carried {
 	return list
 }
 
-// publishMoves makes the new places of carried messages known. All other messages in the
-// file of g were dead, and are forgotten.
-func (k *keeper) publishMoves(g *segment, list []carried, found map[uint32]*survivors) {
+// publishMoves records the new locations of the carried messages. All other messages in g's file are
+// dead and are dropped from the move tables.
+func (k *compactor) publishMoves(g *segment, list []carried, found map[uint32]*survivors) {
 	moved := map[uint32][]movedMessage{}
 	for id, v := range found {
 		old := v.g.moved.Load()
@@ -253,14 +250,14 @@ func (k *keeper) publishMoves(g *segment, list []carried, found map[uint32]*surv
 				moved[id] = append(moved[id], movedMessage{makePos(id, old.offsets[i]), now})
 			}
 		}
-		k.s.addGuests(old, -1)
+		k.s.addCarriedIn(old, -1)
 	}
 	for _, c := range list {
 		moved[c.pos.segment()] = append(moved[c.pos.segment()], movedMessage{c.pos, c.to})
 	}
 	for id, list := range moved {
 		fresh := newMoves(list)
-		k.s.addGuests(fresh, 1)
+		k.s.addCarriedIn(fresh, 1)
 		found[id].g.moved.Store(fresh)
 	}
 }

@@ -10,16 +10,16 @@ import (
 	"amqpd/disk"
 )
 
-// look makes the keeper work now, n times.
-func look(s *Store, n int) {
+// runCompactor runs n rounds of the compactor synchronously.
+func runCompactor(s *Store, n int) {
 	s.Wait(s.End())
 	for range n {
-		s.keeper.work()
+		s.compactor.work()
 		s.Wait(s.End())
 	}
 }
 
-// sparseStore fills segments and settles all but each nth message.
+// sparseStore fills several segments and settles all but every nth message.
 func sparseStore(t *testing.T, o Options, n int) (*Store, []Entry) {
 	s := openHurried(t, o)
 	var kept []Entry
@@ -39,15 +39,15 @@ func sparseStore(t *testing.T, o Options, n int) (*Store, []Entry) {
 	return s, kept
 }
 
-func TestSparseSegmentsAreLetGo(t *testing.T) {
+func TestSparseSegmentsAreReclaimed(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	o := crashOptions(t, drive, SyncAlways)
 	s, kept := sparseStore(t, o, 30)
-	look(s, 10)
+	runCompactor(s, 10)
 	verify(t, s)
 	st := s.Stats()
 	if st.Segments > 6 || st.Carried == 0 || st.Carried > 10*uint64(len(kept))*1000 {
-		t.Errorf("%d messages take %d segments, %d octets were carried", len(kept), st.Segments, st.Carried)
+		t.Errorf("%d messages take %d segments, %d bytes were carried", len(kept), st.Segments, st.Carried)
 	}
 	checkKept := func(s *Store) {
 		t.Helper()
@@ -75,22 +75,22 @@ func TestSparseSegmentsAreLetGo(t *testing.T) {
 			s.Settle(1, []Range{{e.Seq, e.Seq}})
 			s.Release(e.Pos)
 		}
-		look(s, 5)
+		runCompactor(s, 5)
 		verify(t, s)
 		closeStore(t, s)
 		if used := drive.Used(); used > 6*testSegmentSize {
-			t.Errorf("an empty store takes %d octets", used)
+			t.Errorf("an empty store takes %d bytes", used)
 		}
 	}
 }
 
-// TestCarriedAgain keeps a few messages while the segments that they were carried to get
-// sparse in turn.
+// TestCarriedAgain keeps a few messages alive while the segments they were carried to become sparse in
+// turn.
 func TestCarriedAgain(t *testing.T) {
 	s, kept := sparseStore(t, crashOptions(t, disk.NewMemoryFS(), SyncAlways), 200)
 	seq := uint64(2000)
 	for range 20 {
-		look(s, 3)
+		runCompactor(s, 3)
 		for range 200 {
 			p := s.PutDurable(make([]byte, 1000), nil, nil)
 			s.Enqueue(1, []Entry{{Seq: seq, Pos: p}})
@@ -101,42 +101,42 @@ func TestCarriedAgain(t *testing.T) {
 		verify(t, s)
 		for _, e := range kept {
 			if read(t, s, e.Pos) != string(body(int(e.Seq), 1000)) {
-				t.Fatalf("message %d is another", e.Seq)
+				t.Fatalf("message %d has the wrong body", e.Seq)
 			}
 		}
 	}
-	look(s, 5)
+	runCompactor(s, 5)
 	if st := s.Stats(); st.Segments > 8 {
 		t.Errorf("%d messages take %d segments", len(kept), st.Segments)
 	}
 }
 
-// TestUnknownHoldersStopCarrying: a reference that no entry stands for keeps its message
-// where it is.
+// TestUnknownHoldersStopCarrying checks that a reference without an entry keeps its message from being
+// carried.
 func TestUnknownHoldersStopCarrying(t *testing.T) {
 	s := openHurried(t, crashOptions(t, disk.NewMemoryFS(), SyncAlways))
 	var held []Pos
 	for i := range 1000 {
 		p := s.PutDurable(body(i, 1000), nil, nil)
-		if i%60 == 0 { // as if a queue that is not durable held it
+		if i%60 == 0 { // as if a non-durable queue held the message
 			held = append(held, p)
 			continue
 		}
 		s.Release(p)
 	}
-	look(s, 10)
+	runCompactor(s, 10)
 	if st := s.Stats(); st.Carried > 0 || st.Segments < 8 {
-		t.Errorf("%d octets carried, %d segments", st.Carried, st.Segments)
+		t.Errorf("%d bytes carried, %d segments", st.Carried, st.Segments)
 	}
 	for i, p := range held {
 		if read(t, s, p) != string(body(60*i, 1000)) {
-			t.Errorf("message %d is another", 60*i)
+			t.Errorf("message %d has the wrong body", 60*i)
 		}
 	}
 	verify(t, s)
 }
 
-// TestReadsWhileCarrying reads messages that move under the readers.
+// TestReadsWhileCarrying reads messages while they are being carried.
 func TestReadsWhileCarrying(t *testing.T) {
 	o := crashOptions(t, disk.NewMemoryFS(), SyncAlways)
 	o.TailMemory = 1
@@ -171,7 +171,7 @@ func TestReadsWhileCarrying(t *testing.T) {
 			s.Release(p)
 			seq++
 		}
-		look(s, 1)
+		runCompactor(s, 1)
 	}
 	close(stop)
 	wg.Wait()
@@ -180,9 +180,9 @@ func TestReadsWhileCarrying(t *testing.T) {
 	}
 }
 
-// TestCarryingSeesWhatWasSettled holds the committer while a message is settled and given
-// back, so that the index does not know it yet, and another of the same segment has no entry
-// in a run yet: as many entries as references, and not for the same messages.
+// TestCarryingSeesWhatWasSettled blocks the committer while one message is settled and released, so
+// that the index is stale, and while another message in the same segment has no entry in a run yet.
+// The entry and reference counts then match, but for different messages.
 func TestCarryingSeesWhatWasSettled(t *testing.T) {
 	var gate sync.RWMutex
 	fsys := &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
@@ -207,12 +207,12 @@ func TestCarryingSeesWhatWasSettled(t *testing.T) {
 		s.Settle(1, []Range{{seq, seq}})
 		s.Release(p)
 	}
-	look(s, 1)
-	s.keeper.mu.Lock()
-	if _, ok := s.keeper.seen[late.segment()]; !ok {
+	runCompactor(s, 1)
+	s.compactor.mu.Lock()
+	if _, ok := s.compactor.seen[late.segment()]; !ok {
 		t.Fatal("the segment is not sparse")
 	}
-	s.keeper.mu.Unlock()
+	s.compactor.mu.Unlock()
 	s.Enqueue(2, []Entry{{Pos: late}}) // in a segment that is not indexed
 	s.Wait(s.End())
 
@@ -221,14 +221,14 @@ func TestCarryingSeesWhatWasSettled(t *testing.T) {
 	s.Release(kept[0])
 	done := make(chan struct{})
 	go func() {
-		s.keeper.work()
+		s.compactor.work()
 		close(done)
 	}()
 	for s.committer.waiters.n.Load() == 0 {
 		select {
 		case <-done:
 			gate.Unlock()
-			t.Fatal("nothing was waited for")
+			t.Fatal("the compactor did not wait for the index")
 		case <-time.After(time.Millisecond):
 		}
 	}

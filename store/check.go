@@ -12,9 +12,9 @@ import (
 	"slices"
 )
 
-// Check verifies the data directory of a stopped node and prints to w what is wrong, a
-// line each, and a summary. It reads every byte from the disk and changes none. The error wraps
-// ErrCorrupt if there is damage.
+// Check verifies the data directory of a stopped node. It prints one line to w for each problem, then
+// a summary. It reads every byte from the disk and modifies nothing. The error wraps ErrCorrupt if
+// there is damage.
 func Check(dir string, w io.Writer) error { return checkDir(Options{Dir: dir}, w) }
 
 func checkDir(o Options, w io.Writer) error {
@@ -26,7 +26,7 @@ func checkDir(o Options, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("%s is not a data directory of amqpd: %w", o.Dir, err)
 	}
-	if err := own.known(o.Dir); err != nil {
+	if err := own.checkSupported(o.Dir); err != nil {
 		return err
 	}
 	lock, err := lockDir(o.FS, o.Dir)
@@ -38,28 +38,28 @@ func checkDir(o Options, w io.Writer) error {
 	return errors.Join(c.check(), lock.Close())
 }
 
-// checker holds what Check has found out.
+// checker holds the state of one Check.
 type checker struct {
 	w      io.Writer
 	s      *Store // not running
-	format int    // of the directory, which is not upgraded
-	folded LSN    // definitions up to here are in their table alone
+	format int    // the directory's format; Check does not upgrade it
+	folded LSN    // definitions up to this LSN exist only in the table
 	bad    int
 
 	places   map[uint32]*places // by segment
 	messages int
-	octets   uint64
+	bytes    uint64
 	entries  int
 	lost     map[lostPlace]*lostMessages
 }
 
-// places are the whole messages of a segment, where queues look for them.
+// places lists the offsets of the intact messages in a segment.
 type places struct {
 	messages []uint32 // offsets, ascending
 	carried  []uint32
 }
 
-// lostMessages are those of one queue that are not in a segment where they should be.
+// lostMessages summarizes the messages of one queue that are missing from one segment.
 type lostMessages struct {
 	n           int
 	first, last uint64 // sequence numbers
@@ -70,19 +70,18 @@ type lostPlace struct {
 	queue   uint64
 }
 
-// newChecker returns a checker of a directory whose lock is held.
+// newChecker returns a checker. The caller holds the directory's lock.
 func newChecker(o Options, w io.Writer) *checker {
 	o.Log = slog.New(slog.DiscardHandler)
 	c := &checker{w: w, format: formatVersion(), places: map[uint32]*places{}, lost: map[lostPlace]*lostMessages{}, s: newParts(o)}
-	c.s.damages.tell = func(d Damage) {
+	c.s.damages.report = func(d Damage) {
 		c.bad++
 		fmt.Fprintln(w, d)
 	}
 	return c
 }
 
-// fromDisk has every file read from the disk: what the system has of it in memory may be whole
-// where that is not.
+// fromDisk evicts every file from the page cache, which may be intact where the disk is not.
 func (c *checker) fromDisk() error {
 	dir := c.s.files.dir
 	names, err := c.s.o.FS.List(dir)
@@ -101,8 +100,8 @@ func (c *checker) fromDisk() error {
 	return nil
 }
 
-// check goes through definitions, checkpoint, log and runs. The error wraps ErrCorrupt if
-// anything is wrong.
+// check verifies the definitions, the checkpoint, the log and the runs. The error wraps ErrCorrupt if
+// it finds damage.
 func (c *checker) check() error {
 	if err := c.fromDisk(); err != nil {
 		return err
@@ -130,9 +129,9 @@ func (c *checker) check() error {
 	if err := c.indexed(r); err != nil {
 		return err
 	}
-	c.tellLost()
-	fmt.Fprintf(c.w, "%d segments, %d messages of %d octets, %d queues, %d entries: ",
-		len(r.logs), c.messages, c.octets, len(c.s.index.queues), c.entries)
+	c.reportLost()
+	fmt.Fprintf(c.w, "%d segments, %d messages of %d bytes, %d queues, %d entries: ",
+		len(r.logs), c.messages, c.bytes, len(c.s.index.queues), c.entries)
 	if c.bad == 0 {
 		fmt.Fprintln(c.w, "no damage")
 		return nil
@@ -141,7 +140,7 @@ func (c *checker) check() error {
 	return fmt.Errorf("%d places in %s are damaged: %w", c.bad, c.s.o.Dir, ErrCorrupt)
 }
 
-// root reads the checkpoint. Without one that is whole, everything else is looked at as
+// root reads the checkpoint. If there is no intact checkpoint, the check continues in rebuild mode, as
 // Repair would.
 func (c *checker) root(r *recovery) error {
 	err := r.readRoot()
@@ -152,12 +151,12 @@ func (c *checker) root(r *recovery) error {
 	return err
 }
 
-// definitions checks both files of the table of definitions.
+// definitions checks both files of the definitions table.
 func (c *checker) definitions(r *recovery) {
 	c.folded, r.folded = r.root.folded, r.root.folded
 	if c.format > 1 {
-		if r.openDefinitions() != nil { // it tells what is damaged
-			r.folded, r.from = 0, 0 // a repair takes what the log has
+		if r.openDefinitions() != nil { // openDefinitions reports the damage
+			r.folded, r.from = 0, 0 // a repair would replay the whole log
 		}
 		return
 	}
@@ -175,8 +174,8 @@ func (c *checker) definitions(r *recovery) {
 	}
 }
 
-// segment reads all records of a segment and notes where its messages are. Damage in what
-// recovery replays was told before, and is not told again.
+// segment reads all records of a segment and notes the offsets of its messages. Damage that the replay
+// has already reported is not reported again.
 func (c *checker) segment(f *logFile) error {
 	g := &segment{id: f.segment, size: f.size, base: f.base}
 	g.end.Store(f.end)
@@ -211,14 +210,14 @@ func (c *checker) note(p *places, rec record) {
 	case kindMessage:
 		p.messages = append(p.messages, rec.off)
 		c.messages++
-		c.octets += uint64(len(rec.payload))
+		c.bytes += uint64(len(rec.payload))
 	case kindCarried:
 		p.carried = append(p.carried, rec.off)
 	}
 }
 
-// indexed checks that the message of every live entry is there: of those in the runs, and
-// of those that the replayed segments enqueued.
+// indexed checks that every live entry has its message. It covers the entries in the runs and those in
+// the replayed segments.
 func (c *checker) indexed(r *recovery) error {
 	for _, run := range r.root.runs {
 		err := c.s.eachBlock(run, func(b runBlock, payload []byte) error {
@@ -236,19 +235,19 @@ func (c *checker) indexed(r *recovery) error {
 		if r.indexed(f.segment) {
 			continue
 		}
-		if err := c.s.keeper.gather(&g, c.s.segments.get(f.segment)); err != nil {
+		if err := c.s.compactor.gather(&g, c.s.segments.get(f.segment)); err != nil {
 			return err
 		}
 	}
 	for queue, some := range g.queues {
 		if err := some.each(func(e *Entry) { c.entry(queue, e) }); err != nil {
-			return fmt.Errorf("queue %d: %w", queue, err) // gathered a moment ago
+			return fmt.Errorf("queue %d: %w", queue, err) // not damage: it was just encoded
 		}
 	}
 	return nil
 }
 
-// entry checks that the message of an entry is whole.
+// entry checks that the message of e is intact.
 func (c *checker) entry(queue uint64, e *Entry) {
 	c.entries++
 	if g := c.s.segments.get(e.Pos.segment()); g != nil {
@@ -275,8 +274,8 @@ func (c *checker) entry(queue uint64, e *Entry) {
 	some.last = e.Seq
 }
 
-// tellLost tells which messages of queues are nowhere, by segment.
-func (c *checker) tellLost() {
+// reportLost reports the missing messages by segment and queue.
+func (c *checker) reportLost() {
 	places := slices.SortedFunc(maps.Keys(c.lost), func(a, b lostPlace) int {
 		return cmp.Or(cmp.Compare(a.segment, b.segment), cmp.Compare(a.queue, b.queue))
 	})

@@ -11,37 +11,37 @@ import (
 	"amqpd/disk"
 )
 
-// checkpoint is what the root file says: from which segment the log has to be replayed,
-// which runs hold the entries of the segments before, and the state of the queues, which
-// is at least as new as the place where the replay starts.
+// checkpoint is the content of the root file: the segment at which replay starts, the runs that hold
+// the entries of earlier segments, and the queue states. The queue states are at least as recent as
+// the start of the replay.
 type checkpoint struct {
 	replay uint32            // the first segment to replay
-	base   LSN               // its base, or less if it was not begun
-	clean  bool              // the store was closed; nothing is missing
-	serial uint64            // one more than that of the checkpoint before
-	folded LSN               // definitions up to here are in their table
-	ends   map[uint32]uint32 // where the segments before it end
+	base   LSN               // base LSN of that segment, or less if it was not started
+	clean  bool              // the store was closed cleanly
+	serial uint64            // incremented for each checkpoint
+	folded LSN               // definitions up to this LSN are in the table
+	ends   map[uint32]uint32 // end offsets of the segments before replay
 	runs   []*run
 	moved  []movedMessage
 }
 
-// movedMessage is a message that was carried to another place.
+// movedMessage maps the position of a carried message to its current location.
 type movedMessage struct{ pos, now Pos }
 
-// checkpointNames are the files of the checkpoint: two copies, written one after the other,
-// since without it every queue would be lost.
+// checkpointNames lists the checkpoint files. Two copies are written, one after the other, because
+// losing the checkpoint would lose every queue.
 var checkpointNames = []string{"checkpoint", "checkpoint.copy"}
 
 const (
-	// queuesAtOnce is how many queues are written under one hold of the index's lock.
+	// queuesAtOnce is the number of queues encoded per acquisition of the index lock.
 	queuesAtOnce = 512
 	rootVersion  = 1
 )
 
-// write replaces both copies of the checkpoint in dir. x must have seen everything before
-// c.replay. The file becomes the root only after approve, which waits until all that x had
-// seen is synced: a checkpoint must not know more than the log. It returns what it has written.
-func (c *checkpoint) write(fsys disk.FS, dir string, x *index, approve func() error) (octets uint64, err error) {
+// write replaces both copies of the checkpoint in dir and returns the number of bytes written. x must
+// include every record before c.replay. A file is renamed into place only after approve, which waits
+// until everything in x is synced: a checkpoint must never be ahead of the log.
+func (c *checkpoint) write(fsys disk.FS, dir string, x *index, approve func() error) (bytes uint64, err error) {
 	for _, name := range checkpointNames {
 		err := replaceFile(fsys, filepath.Join(dir, name), func(f disk.File) error {
 			w := newBlockWriter(f)
@@ -52,17 +52,17 @@ func (c *checkpoint) write(fsys disk.FS, dir string, x *index, approve func() er
 			writeDropped(w, x)
 			writeMoved(w, c.moved)
 			n, err := w.finish()
-			octets += uint64(n)
+			bytes += uint64(n)
 			if err != nil {
 				return err
 			}
 			return approve()
 		})
 		if err != nil {
-			return octets, err
+			return bytes, err
 		}
 	}
-	return octets, fsys.SyncDir(dir)
+	return bytes, fsys.SyncDir(dir)
 }
 
 func (c *checkpoint) writeRoot(w *blockWriter) {
@@ -89,15 +89,15 @@ func (c *checkpoint) writeSegments(w *blockWriter) {
 
 func (c *checkpoint) writeRuns(w *blockWriter) {
 	for _, r := range c.runs {
-		for _, v := range [...]uint64{uint64(r.number), uint64(r.first), uint64(r.last), uint64(r.octets), uint64(r.entries)} {
+		for _, v := range [...]uint64{uint64(r.number), uint64(r.first), uint64(r.last), uint64(r.bytes), uint64(r.entries)} {
 			w.p = binary.AppendUvarint(w.p, v)
 		}
 	}
 	w.flush(blockHeader{typ: blockRuns, count: uint32(len(c.runs))})
 }
 
-// writeQueues writes the states of the queues, giving the lock back in between. A queue
-// that appears meanwhile is in the part of the log that is replayed.
+// writeQueues writes the queue states, releasing the index lock between batches. A queue created in
+// the meantime is recovered by the replay.
 func writeQueues(w *blockWriter, x *index) {
 	x.mu.Lock()
 	ids := make([]uint64, 0, len(x.queues))
@@ -148,8 +148,8 @@ func writeMoved(w *blockWriter, moved []movedMessage) {
 	}
 }
 
-// readCheckpoint reads the newer copy of the root of dir into the index, or if one is damaged,
-// which is told, the other. Without any it returns nil.
+// readCheckpoint loads the newer copy of the checkpoint into the index. If one copy is damaged, it
+// reports the damage and uses the other. It returns nil if neither exists.
 func (s *Store) readCheckpoint() (*checkpoint, error) {
 	var newest *checkpoint
 	var err error
@@ -161,11 +161,11 @@ func (s *Store) readCheckpoint() (*checkpoint, error) {
 			s.index.queues, s.index.dropped = x.queues, x.dropped
 			newest = c
 		case failure == nil && newest.serial < c.serial:
-			s.damage(Damage{File: inLog(checkpointNames[0]), What: "older than its copy; nothing is lost by it", remedy: setAside})
+			s.damage(Damage{File: inLog(checkpointNames[0]), What: "older than its copy; no data is lost", remedy: setAside})
 			s.index.queues, s.index.dropped = x.queues, x.dropped
 			newest = c
 		case failure == nil:
-		case ofReading(failure):
+		case isReadError(failure):
 			s.damage(Damage{File: inLog(name), What: failure.Error(), remedy: setAside})
 			err = failure
 		case !errors.Is(failure, fs.ErrNotExist):
@@ -198,7 +198,7 @@ func readCheckpointFile(fsys disk.FS, path string, x *index) (*checkpoint, error
 	return c, nil
 }
 
-// readBlock takes what one block says. The first must be the root block.
+// readBlock decodes one block into c and x. The first block must be the root block.
 func (c *checkpoint) readBlock(h blockHeader, d *decoder, x *index, first bool) error {
 	if first != (h.typ == blockRoot) {
 		return errPayload
@@ -208,7 +208,7 @@ func (c *checkpoint) readBlock(h blockHeader, d *decoder, x *index, first bool) 
 		if d.uint32() != rootVersion {
 			return errPayload
 		}
-		c.replay, c.base, c.clean = d.uint32(), LSN(d.uint64()), d.octet() == 1
+		c.replay, c.base, c.clean = d.uint32(), LSN(d.uint64()), d.uint8() == 1
 		c.serial, c.folded = d.uint64(), LSN(d.uint64())
 	case blockSegments:
 		for n := h.count; n > 0 && !d.bad; n-- {
@@ -218,7 +218,7 @@ func (c *checkpoint) readBlock(h blockHeader, d *decoder, x *index, first bool) 
 	case blockRuns:
 		for n := h.count; n > 0 && !d.bad; n-- {
 			r := &run{number: uint32(d.uvarint()), first: uint32(d.uvarint()), last: uint32(d.uvarint())}
-			r.octets, r.entries = int64(d.uvarint()), int(d.uvarint())
+			r.bytes, r.entries = int64(d.uvarint()), int(d.uvarint())
 			c.runs = append(c.runs, r)
 		}
 	case blockQueues:

@@ -5,46 +5,47 @@ import (
 	"sync/atomic"
 )
 
-// chunk is a piece of memory that holds messages, one behind the other: a piece of the
-// log's tail, one transient segment, or what was read from a segment's file.
+// chunk is a buffer of consecutive messages: part of the log's tail, a transient segment, or data read
+// from a segment file.
 //
-// Life: a chunk is made with one hold, that of the segment, the transient allocator or the
-// cache. Readers take holds while they look at it, and every reference to a message in a
-// transient chunk is one too. Without holds its memory goes back to the pool; the chunk
-// itself is never reused, so a stale pointer to one finds no holds and nothing else.
+// A chunk is reference-counted with holds. It starts with one hold, owned by the segment, the
+// transient allocator or the cache. A reader takes a hold while it uses the chunk, and in a transient
+// chunk every message reference is also a hold. When the last hold is released, the memory returns to
+// the pool. The chunk struct is never reused, so a stale pointer only finds a chunk without holds.
 type chunk struct {
 	segment uint32
 	base    uint32 // offset in the segment of the first byte of mem
-	lengths uint8  // how far behind a message's offset its length stands
-	head    uint8  // how far behind a message's offset its payload starts
+	lengths uint8  // distance from a message's offset to its length field
+	head    uint8  // distance from a message's offset to its payload
 
-	// end is the offset behind the last message that can ever be in here: until the chunk
-	// is closed that is all of mem, and then what was used. Messages from there on are in
-	// other chunks.
+	// end is the segment offset at which the chunk ends. It covers all of mem while the chunk is open,
+	// and only the used part once it is closed. Messages at or beyond end are in other chunks.
 	end atomic.Uint32
 
-	// word is holds<<32 | reserved. reserved is used by transient chunks only: the bytes
-	// given to messages, or more than there are when the chunk is full.
+	// word is holds<<32 | reserved. Only transient chunks use reserved: it counts the bytes allocated
+	// to messages, and exceeds the capacity once the chunk is full.
 	word atomic.Uint64
 
 	mem *buffer
 
-	// disk is nil unless the chunk was read from a file; then its records may be cut off or
-	// damaged and are checked each time.
+	// disk is non-nil if the chunk was read from a file. Its records may then be truncated or damaged,
+	// and are verified on every read.
 	disk *diskRead
 
-	// For transient messages. used is how many bytes were given to messages, 0 until that is
-	// known; filled how many of them are there. A chunk that is spilled has out; its mem goes,
-	// once, when pins is 0: the readers that look at it, each of which has a hold too.
+	// These fields are for transient chunks. used is the number of bytes allocated to messages, or 0
+	// until that is final, and filled is the number copied in so far. out is set when the chunk is
+	// spilled. pins counts the active readers, each of which also has a hold; a spilled chunk's mem is
+	// freed, once, when pins is 0.
 	used, filled atomic.Uint32
 	pins         atomic.Int32
 	out          atomic.Pointer[spilled]
 	emptied      atomic.Bool
-	before, next *chunk // in the list of those in memory; guarded by transient.mu
+	before, next *chunk // list of resident chunks; guarded by transient.mu
 	listed       bool
 
-	// For the log, guarded by its lock: how much of the chunk the committer has taken, and how much
-	// are messages that other nodes serve.
+	// These fields are for log chunks and are guarded by the log's lock. taken is the number of bytes
+	// handed to the committer, and copied is the size of the replica messages, which other nodes
+	// deliver.
 	owner  *segment
 	taken  uint32
 	copied uint32
@@ -52,7 +53,7 @@ type chunk struct {
 
 const oneHold = 1 << 32
 
-// hold takes a hold on a chunk found without one; false: it is gone.
+// hold takes a hold on c. It returns false if c has already been freed.
 func (c *chunk) hold() bool {
 	for {
 		w := c.word.Load()
@@ -65,7 +66,7 @@ func (c *chunk) hold() bool {
 	}
 }
 
-// drop gives back n holds and reports whether they were the last.
+// drop releases n holds and reports whether they were the last.
 func (c *chunk) drop(n int) bool {
 	holds := c.word.Add(-uint64(n)*oneHold) >> 32
 	if int32(holds) < 0 {
@@ -74,10 +75,10 @@ func (c *chunk) drop(n int) bool {
 	return holds == 0
 }
 
-// contains reports whether a message at off lies in here. The caller holds the chunk.
+// contains reports whether the message at off is in c. The caller has a hold on c.
 func (c *chunk) contains(off uint32) bool { return off >= c.base && off < c.end.Load() }
 
-// payload returns the message at off as a view. The caller holds the chunk.
+// payload returns the message at off without copying it. The caller has a hold on c.
 func (c *chunk) payload(off uint32) []byte {
 	p := c.mem.b[off-c.base:]
 	n := int(binary.LittleEndian.Uint32(p[c.lengths:]))

@@ -10,23 +10,24 @@ import (
 	"amqpd/disk"
 )
 
-// clearName is the file that says that a directory is being cleared, and which folders of others
-// besides the log go with it.
+// clearName is the marker file of a Clear in progress. It lists the additional subdirectories to
+// delete.
 const clearName = "clear"
 
-// HistoryDir is the folder of a data directory for files that may be lost. The store does not read it.
+// HistoryDir is the subdirectory of a data directory for files that may be lost. The store does not
+// read it.
 const HistoryDir = "history"
 
-// Clear deletes all that a node has kept in its data directory, in the folders named too, so that
-// the next start is a first one. No process has the directory open meanwhile. After a crash in
-// the middle the next Open deletes the rest.
-func Clear(fsys disk.FS, dir string, folders ...string) error {
+// Clear deletes a node's data, including the named subdirectories, so that the next start is a first
+// start. No process may have the directory open. If Clear is interrupted by a crash, the next Open
+// completes it.
+func Clear(fsys disk.FS, dir string, subdirs ...string) error {
 	lock, err := lockDir(fsys, dir)
 	if err != nil {
 		return err
 	}
 	err = replaceFile(fsys, filepath.Join(dir, clearName), func(f disk.File) error {
-		if _, err := f.WriteAt([]byte(strings.Join(folders, "\n")), 0); err != nil {
+		if _, err := f.WriteAt([]byte(strings.Join(subdirs, "\n")), 0); err != nil {
 			return err
 		}
 		return f.Sync()
@@ -40,7 +41,7 @@ func Clear(fsys disk.FS, dir string, folders ...string) error {
 	return errors.Join(err, lock.Close())
 }
 
-// finishClear goes on where Clear has begun. It may be done again at any point.
+// finishClear completes a Clear in progress, if there is one. It is idempotent.
 func finishClear(fsys disk.FS, dir string) error {
 	f, err := fsys.Open(filepath.Join(dir, clearName))
 	if err != nil {
@@ -50,8 +51,8 @@ func finishClear(fsys disk.FS, dir string) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	for _, folder := range append(strings.Fields(string(text)), HistoryDir, logDirName) {
-		if err := clearFolder(fsys, filepath.Join(dir, folder)); err != nil {
+	for _, subdir := range append(strings.Fields(string(text)), HistoryDir, logDirName) {
+		if err := clearSubdir(fsys, filepath.Join(dir, subdir)); err != nil {
 			return err
 		}
 	}
@@ -66,21 +67,21 @@ func finishClear(fsys disk.FS, dir string) error {
 	return fsys.SyncDir(dir)
 }
 
-// clearFolder deletes the files of a folder, and the folder where nothing else is in it.
-func clearFolder(fsys disk.FS, folder string) error {
-	names, err := fsys.List(folder)
+// clearSubdir deletes the files in a directory and then the directory.
+func clearSubdir(fsys disk.FS, subdir string) error {
+	names, err := fsys.List(subdir)
 	if err != nil {
 		return ignoreMissing(err)
 	}
 	for _, name := range names {
-		if err := ignoreMissing(fsys.Remove(filepath.Join(folder, name))); err != nil {
+		if err := ignoreMissing(fsys.Remove(filepath.Join(subdir, name))); err != nil {
 			return err
 		}
 	}
-	if err := fsys.SyncDir(folder); err != nil {
+	if err := fsys.SyncDir(subdir); err != nil {
 		return err
 	}
-	if err := fsys.Remove(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := fsys.Remove(subdir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

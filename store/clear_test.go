@@ -7,10 +7,9 @@ import (
 	"amqpd/disk"
 )
 
-// Whatever a crash leaves of a directory that is being cleared, the next start finds all that
-// was there or nothing.
-func TestClear_IsWholeAfterACrash(t *testing.T) {
-	const dir, folder = "/data", "other"
+// After a crash at any point in Clear, the next start finds either all of the old data or none.
+func TestClear_IsAtomic(t *testing.T) {
+	const dir, subdir = "/data", "other"
 	errCrash := errors.New("crash")
 	for operation := 0; ; operation++ {
 		fsys := disk.NewMemoryFS()
@@ -19,8 +18,8 @@ func TestClear_IsWholeAfterACrash(t *testing.T) {
 		s := open(t, o)
 		before := s.Node()
 		closeStore(t, s)
-		other, err := fsys.Create(dir + "/" + folder + "/log")
-		if err := errors.Join(err, other.Sync(), fsys.SyncDir(dir+"/"+folder)); err != nil {
+		other, err := fsys.Create(dir + "/" + subdir + "/log")
+		if err := errors.Join(err, other.Sync(), fsys.SyncDir(dir+"/"+subdir)); err != nil {
 			t.Fatal(err)
 		}
 
@@ -32,15 +31,15 @@ func TestClear_IsWholeAfterACrash(t *testing.T) {
 				}
 			}
 			return nil
-		}}, dir, folder)
+		}}, dir, subdir)
 		for name, after := range map[string]*disk.MemoryFS{"killed": fsys.Kill(), "no power": fsys.Crash(func(int) int { return 0 })} {
 			o.FS = after
 			s := open(t, o)
 			cleared := s.Node() != before
 			closeStore(t, s)
-			names, _ := after.List(dir + "/" + folder)
+			names, _ := after.List(dir + "/" + subdir)
 			if kept := len(names) > 0; kept == cleared || err == nil && kept {
-				t.Errorf("%s at operation %d (%v): cleared %t, the other folder has %v", name, operation, err, cleared, names)
+				t.Errorf("%s at operation %d (%v): cleared %t, the other directory has %v", name, operation, err, cleared, names)
 			}
 		}
 		if err == nil {

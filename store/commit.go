@@ -13,50 +13,49 @@ import (
 )
 
 const (
-	// flushDelay is how long appended bytes wait for somebody to need them on disk.
+	// flushDelay is how long appended bytes stay unwritten if no caller is waiting for them.
 	flushDelay = 10 * time.Millisecond
 	// syncInterval is the time between two syncs in SyncInterval mode.
 	syncInterval = 10 * time.Millisecond
-	// fullRetry is how often a write is tried again while the disk is full.
+	// fullRetry is the interval between write attempts while the disk is full.
 	fullRetry = 250 * time.Millisecond
 )
 
-// errStopped: the committer was told to stop while it waited for space.
+// errStopped means that the committer was stopped while waiting for disk space.
 var errStopped = errors.New("stopped while the disk was full")
 
-// committer is the one goroutine that writes the log. It takes what was appended while
-// the last sync ran, adds the checksums, shows the records to the index, writes the
-// memory they lie in, syncs, and says how far the log is durable. The more is going on,
-// the more each sync carries; one lone message waits for one sync.
+// committer is the only goroutine that writes the log. It takes the records appended during the last
+// sync, adds their checksums, applies them to the index, writes their chunks, syncs, and publishes the
+// durable LSN. This is group commit: batches grow with the load, and a lone message waits for a single
+// sync.
 //
-// Order that recovery relies on: a segment is synced whole before the header of the next
-// one is written.
+// Recovery relies on a segment being fully synced before the header of the next one is written.
 type committer struct {
 	log       *appendLog
 	index     *index
 	files     *segmentFiles
 	mode      SyncMode
-	unchained bool         // guardChain is left out
-	budget    atomic.Int64 // bytes of the tail kept in memory; set by the keeper
+	unchained bool         // guardChain is disabled
+	budget    atomic.Int64 // bytes of the tail kept in memory; set by the compactor
 	logger    *slog.Logger
 
 	durableFunc func(LSN) // Options.Durable
 	fatal       func(error)
-	nudge       func() // makes the keeper look; must not block
+	nudge       func() // wakes the compactor; must not block
 
-	kicks chan struct{} // a token: somebody waits
-	syncs chan struct{} // a token: the keeper wants a sync, whatever the mode
-	space chan struct{} // a token: the keeper freed disk space
-	stop  chan struct{} // closed: flush and end
-	ended chan struct{} // closed when run returned
+	kicks chan struct{} // signals that a caller is waiting for a commit
+	syncs chan struct{} // signals that the compactor needs a sync, in any mode
+	space chan struct{} // signals that the compactor has freed disk space
+	stop  chan struct{} // closed to make the committer flush and exit
+	ended chan struct{} // closed when run returns
 
-	written atomic.Uint64         // LSN up to which the system has everything
-	synced  atomic.Uint64         // LSN up to which the disk has everything
-	durable atomic.Uint64         // written or synced, as the mode says
-	lacks   atomic.Pointer[error] // want of space or descriptors that a write waits for; nil: none
-	failing atomic.Bool           // fail was called
-	failed  atomic.Pointer[error]
-	over    atomic.Bool // run has returned
+	written  atomic.Uint64         // LSN written to the operating system
+	synced   atomic.Uint64         // LSN synced to disk
+	durable  atomic.Uint64         // written or synced, depending on mode
+	shortage atomic.Pointer[error] // the space or descriptor shortage blocking a write, or nil
+	failing  atomic.Bool           // fail was called
+	failed   atomic.Pointer[error]
+	over     atomic.Bool // run has returned
 
 	waiters struct {
 		sync.Mutex
@@ -64,22 +63,22 @@ type committer struct {
 		n    atomic.Int32
 	}
 
-	// The fields below belong to the goroutine.
+	// Only the committer goroutine uses the fields below.
 	spans       []span
 	unsynced    []span // written since the last sync of cur
 	copies      *copies
-	unsyncedEnd LSN // behind what was written
+	unsyncedEnd LSN // LSN of the end of the last write
 
 	cur       *segment    // the segment being written
-	file      disk.File   // its file
-	preparing uint32      // the segment for whose successor the keeper was asked
-	flush     *time.Timer // flushDelay after the first append that nobody waits for
-	syncTick  *time.Timer // the next sync in SyncInterval mode
+	file      disk.File   // cur's file
+	preparing uint32      // last segment whose successor was requested from the compactor
+	flush     *time.Timer // fires flushDelay after the first append that has no waiter
+	syncTick  *time.Timer // fires for the next sync in SyncInterval mode
 	lastSync  time.Time
 	stats     *commitStats
 }
 
-// kick makes the committer look. It never blocks.
+// kick wakes the committer. It never blocks.
 func (c *committer) kick() {
 	select {
 	case c.kicks <- struct{}{}:
@@ -87,7 +86,7 @@ func (c *committer) kick() {
 	}
 }
 
-// wantSync makes the committer sync. It never blocks.
+// wantSync asks the committer to sync. It never blocks.
 func (c *committer) wantSync() {
 	select {
 	case c.syncs <- struct{}{}:
@@ -123,8 +122,8 @@ func (c *committer) end() {
 	close(c.ended)
 }
 
-// step commits what is new, and syncs what is written if that is wanted. After a failure
-// it does nothing: what the disk has is unknown then, and trying again would hide it.
+// step commits the new records and, if sync is set, syncs. After a failure it does nothing, because
+// the state of the disk is unknown and a retry would hide that.
 func (c *committer) step(sync bool) {
 	if c.failed.Load() != nil {
 		return
@@ -175,35 +174,35 @@ func (c *committer) commit() error {
 	return nil
 }
 
-// write writes the spans in order, going over to the next segment where they do.
+// write writes the spans in order, switching segments as needed.
 func (c *committer) write(spans []span) error {
-	octets := 0
+	bytes := 0
 	for _, p := range spans {
 		if p.c.owner != c.cur {
 			if err := c.enter(p.c.owner); err != nil {
 				return err
 			}
 		}
-		if err := c.healing(func() error { return writeSpan(c.file, p) }); err != nil {
+		if err := c.retryShortage(func() error { return writeSpan(c.file, p) }); err != nil {
 			return fmt.Errorf("writing log segment %d: %w", c.cur.id, err)
 		}
 		c.unsyncedEnd = p.c.owner.base + LSN(p.to)
 		if c.mode != SyncOS {
 			c.unsynced = append(c.unsynced, p)
 		}
-		octets += int(p.to - p.from)
+		bytes += int(p.to - p.from)
 	}
-	c.stats.wrote(octets)
+	c.stats.wrote(bytes)
 	return nil
 }
 
 func writeSpan(f disk.File, p span) error {
-	_, err := f.WriteAt(p.octets(), int64(p.from))
+	_, err := f.WriteAt(p.bytes(), int64(p.from))
 	return err
 }
 
-// enter finishes the segment being written and goes over to g. It syncs in every mode:
-// recovery takes the header of g as the word that all before it is on disk.
+// enter finishes the current segment and switches to g. It syncs in every mode, because recovery
+// treats the header of g as proof that everything before it is on disk.
 func (c *committer) enter(g *segment) error {
 	if c.cur != nil {
 		if err := c.syncBefore(); err != nil {
@@ -212,10 +211,10 @@ func (c *committer) enter(g *segment) error {
 		c.files.written(c.cur)
 	}
 	c.nudge()
-	return c.healing(func() error {
+	return c.retryShortage(func() error {
 		f, err := c.files.create(g.id, g.size)
 		if err != nil {
-			return fmt.Errorf("making log segment %d: %w", g.id, err)
+			return fmt.Errorf("creating log segment %d: %w", g.id, err)
 		}
 		c.cur, c.file = g, f
 		g.file.Store(&segmentFile{File: f})
@@ -223,7 +222,7 @@ func (c *committer) enter(g *segment) error {
 	})
 }
 
-// syncBefore is syncCurrent before the next segment, see guardChain.
+// syncBefore syncs the current segment before the next one is started. See guardChain.
 func (c *committer) syncBefore() error {
 	if c.unchained {
 		return nil
@@ -231,16 +230,15 @@ func (c *committer) syncBefore() error {
 	return c.syncCurrent()
 }
 
-// syncCurrent makes all that was written durable. If the disk turns out to be full only now,
-// as one does that has promised more than it has, what was written is written again before the
-// next sync: the failed one has thrown it away.
+// syncCurrent syncs everything written so far. An overcommitted disk may report that it is full only
+// at this point. A failed sync discards the data, so the data is rewritten before the retry.
 func (c *committer) syncCurrent() error {
 	if uint64(c.unsyncedEnd) <= c.synced.Load() {
 		return nil
 	}
 	start := time.Now()
-	var failed error // of the last attempt
-	err := c.healing(func() error {
+	var failed error // error of the last attempt
+	err := c.retryShortage(func() error {
 		if failed != nil {
 			if err := c.writeAgain(); err != nil {
 				return err
@@ -260,9 +258,9 @@ func (c *committer) syncCurrent() error {
 	return nil
 }
 
-// writeAgain writes what a failed sync has thrown away.
+// writeAgain rewrites the data that a failed sync has discarded.
 func (c *committer) writeAgain() error {
-	if c.mode == SyncOS && len(c.unsynced) == 0 { // it may be out of our memory, not out of the system's
+	if c.mode == SyncOS && len(c.unsynced) == 0 { // the chunks may be evicted, but the page cache has the data
 		from := uint32(max(c.synced.Load(), uint64(c.cur.base)) - uint64(c.cur.base))
 		to := uint32(c.unsyncedEnd - c.cur.base)
 		p := make([]byte, to-from)
@@ -272,7 +270,7 @@ func (c *committer) writeAgain() error {
 		c.unsynced = append(c.unsynced, span{&chunk{base: from, mem: &buffer{b: p}}, from, to})
 	}
 	if err := c.file.Reload(); errors.Is(err, syscall.EBUSY) {
-		return fmt.Errorf("%w: somebody reads what has to be written again", syscall.ENOSPC)
+		return fmt.Errorf("%w: the data to rewrite is still being read", syscall.ENOSPC)
 	} else if err != nil {
 		return err
 	}
@@ -284,27 +282,27 @@ func (c *committer) writeAgain() error {
 	return nil
 }
 
-// hasNoSpace returns the error of a write that waits for disk space.
+// hasNoSpace returns the error of a write that is waiting for disk space, or nil.
 func (c *committer) hasNoSpace() error {
-	if err := c.lacks.Load(); err != nil && noSpace(*err) {
+	if err := c.shortage.Load(); err != nil && noSpace(*err) {
 		return *err
 	}
 	return nil
 }
 
-// healing calls f until it does not fail for want of space or file descriptors.
-func (c *committer) healing(f func() error) error {
+// retryShortage calls f until it no longer fails for lack of disk space or file descriptors.
+func (c *committer) retryShortage(f func() error) error {
 	for {
 		err := f()
-		if !passes(err) {
-			if c.lacks.Swap(nil) != nil {
-				c.logger.Info("the log goes on")
+		if !isShortage(err) {
+			if c.shortage.Swap(nil) != nil {
+				c.logger.Info("the message store is writing again")
 				c.nudge()
 			}
 			return err
 		}
-		if c.lacks.Swap(&err) == nil {
-			c.logger.Error(shortOf(err)+": nothing is confirmed until that has passed", "err", err)
+		if c.shortage.Swap(&err) == nil {
+			c.logger.Error(shortOf(err)+": publisher confirms are delayed until this is resolved", "err", err)
 			c.wakeWaiters()
 		}
 		c.nudge()
@@ -320,7 +318,7 @@ func (c *committer) healing(f func() error) error {
 	}
 }
 
-// announce tells everybody who waits how far the log is durable now.
+// announce publishes the durable LSN and wakes the waiters.
 func (c *committer) announce() {
 	durable := c.written.Load()
 	if c.mode == SyncAlways {
@@ -344,8 +342,8 @@ func (c *committer) wakeWaiters() {
 	c.waiters.Unlock()
 }
 
-// waitUntil blocks until done reports true or the committer has failed or ended. done is
-// asked after each commit.
+// waitUntil blocks until done returns true or the committer has failed or exited. done is evaluated
+// after each commit.
 func (c *committer) waitUntil(done func() bool) {
 	c.waiters.n.Add(1)
 	defer c.waiters.n.Add(-1)
@@ -356,14 +354,15 @@ func (c *committer) waitUntil(done func() bool) {
 	}
 }
 
-// fail ends the log. A disk that failed once is not trusted again. Waiting callers learn of it
-// only after fatal: where that ends the process, none goes on as if its bytes were durable.
+// fail stops the log permanently: a disk that has failed once is not trusted again. Waiters are woken
+// only after fatal returns, so that if fatal exits the process, none of them continues as if its data
+// were durable.
 func (c *committer) fail(err error) {
 	if !c.failing.CompareAndSwap(false, true) {
 		return
 	}
-	if !errors.Is(err, errStopped) { // that one Close reports
-		c.logger.Error("FATAL: the log cannot be written", "err", err)
+	if !errors.Is(err, errStopped) { // Close reports errStopped
+		c.logger.Error("FATAL: the message store cannot be written", "err", err)
 		c.fatal(err)
 	}
 	c.failed.Store(&err)

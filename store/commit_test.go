@@ -14,14 +14,14 @@ import (
 	"amqpd/disk"
 )
 
-// TestDurableMeansSynced holds the durable position against what a disk without anything
-// unsynced has, in the callback, where confirms leave.
+// TestDurableMeansSynced checks, inside the Durable callback from which confirms are sent, that
+// everything up to the durable LSN survives the loss of all unsynced data.
 func TestDurableMeansSynced(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	o := crashOptions(t, drive, SyncAlways)
 	var s *Store
 	var mu sync.Mutex
-	ends := []LSN{} // of enqueues, each of one entry
+	ends := []LSN{} // end LSN of each single-entry enqueue
 	last := LSN(0)
 	o.Durable = func(l LSN) {
 		if l <= last {
@@ -64,8 +64,8 @@ func TestDurableMeansSynced(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestUnaskedCommit: without anybody waiting, bytes reach the disk all the same.
-func TestUnaskedCommit(t *testing.T) {
+// TestCommitWithoutWaiter checks that appended bytes reach the disk even if no caller waits for them.
+func TestCommitWithoutWaiter(t *testing.T) {
 	for mode := SyncAlways; mode <= SyncOS; mode++ {
 		t.Run(mode.String(), func(t *testing.T) {
 			durable := make(chan LSN, 100)
@@ -80,8 +80,8 @@ func TestUnaskedCommit(t *testing.T) {
 	}
 }
 
-// TestFailedSyncIsFatal: the log stops for good, is not retried, and says so once, before
-// anybody goes on who waits for it.
+// TestFailedSyncIsFatal checks that a failed sync stops the log permanently, is not retried, and calls
+// Fatal once, before any waiter resumes.
 func TestFailedSyncIsFatal(t *testing.T) {
 	for _, kind := range []disk.OpKind{disk.OpSync, disk.OpWrite, disk.OpCreate} {
 		t.Run(fmt.Sprint(kind), func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 			var err error
 			o.Fatal = func(err error) {
 				if s.committer.failed.Load() != nil {
-					t.Error("who waits goes on before the process has ended")
+					t.Error("a waiter resumed before Fatal returned")
 				}
 				fatal <- err
 			}
@@ -128,14 +128,14 @@ func TestFailedSyncIsFatal(t *testing.T) {
 				t.Errorf("close: %v", err)
 			}
 			if kind != disk.OpCreate && calls.Load() != 1 || len(fatal) != 0 {
-				t.Errorf("failed %d times, told %d times more", calls.Load(), len(fatal))
+				t.Errorf("%d failed syncs, %d extra calls of Fatal", calls.Load(), len(fatal))
 			}
 		})
 	}
 }
 
-// TestFullDiskHeals: with the disk full nothing becomes durable; with space again
-// everything does, and nothing is lost.
+// TestFullDiskHeals checks that nothing becomes durable while the disk is full, and that everything
+// does once there is space.
 func TestFullDiskHeals(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
@@ -154,7 +154,7 @@ func TestFullDiskHeals(t *testing.T) {
 	}
 	drive.Limit(0)
 	s.Wait(s.End())
-	s.keeper.nudge()
+	s.compactor.nudge()
 	s.Throttle()
 	if s.Stats().DiskFull {
 		t.Error("still full")
@@ -166,8 +166,8 @@ func TestFullDiskHeals(t *testing.T) {
 	}
 }
 
-// TestFullDiskFoundBySync: a disk that has promised more space than it has says so when it is
-// synced, and has thrown away what was written. It is written again, in every mode.
+// TestFullDiskFoundBySync simulates an overcommitted disk that reports ENOSPC on sync and discards the
+// written data. The data must be rewritten in every sync mode.
 func TestFullDiskFoundBySync(t *testing.T) {
 	for _, mode := range []SyncMode{SyncAlways, SyncInterval, SyncOS} {
 		drive := disk.NewMemoryFS()
@@ -182,7 +182,7 @@ func TestFullDiskFoundBySync(t *testing.T) {
 		s.RecoveryDone()
 		s.Wait(s.End())
 		full.Store(2)
-		for i := range 20 { // more than a segment, so that it is synced in every mode
+		for i := range 20 { // more than a segment, to force a sync in every mode
 			s.Enqueue(1, []Entry{{Seq: uint64(i), Pos: s.PutDurable(body(i, testSegmentSize/10), nil, nil)}})
 		}
 		s.Wait(s.End())
@@ -203,7 +203,8 @@ func TestFullDiskFoundBySync(t *testing.T) {
 	}
 }
 
-// TestCloseOnAFullDisk does not hang, and says why it is not a clean stop.
+// TestCloseOnAFullDisk checks that Close does not hang, and returns the reason why the stop was not
+// clean.
 func TestCloseOnAFullDisk(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s, err := Open(crashOptions(t, drive, SyncAlways))
@@ -234,14 +235,14 @@ func TestSegmentsAreUsedAgain(t *testing.T) {
 		seq++
 	}
 	verify(t, s)
-	s.keeper.work() // its goroutine may not have had a turn
+	s.compactor.work() // the compactor goroutine may not have run yet
 	st := s.Stats()
 	if st.Reclaimed == 0 || st.Appended < 40*testSegmentSize {
-		t.Errorf("%d octets reclaimed of %d", st.Reclaimed, st.Appended)
+		t.Errorf("%d bytes reclaimed of %d", st.Reclaimed, st.Appended)
 	}
 	closeStore(t, s)
 	if used := drive.Used(); used > 8*testSegmentSize {
-		t.Errorf("an empty store takes %d octets", used)
+		t.Errorf("an empty store takes %d bytes", used)
 	}
 }
 
@@ -264,7 +265,7 @@ func TestLargeMessagesGetLargeSegments(t *testing.T) {
 		}
 		for i, e := range got {
 			if read(t, s, e.Pos) != string(body(i, int(e.Size))) {
-				t.Errorf("message %d is another", i)
+				t.Errorf("message %d has the wrong body", i)
 			}
 		}
 		s.RecoveryDone()
@@ -273,7 +274,7 @@ func TestLargeMessagesGetLargeSegments(t *testing.T) {
 	}
 }
 
-// TestThrottle blocks when too much waits for the disk, and not otherwise.
+// TestThrottle checks that Throttle blocks only when too much data is waiting for the disk.
 func TestThrottle(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	var stuck sync.Mutex
@@ -307,8 +308,8 @@ func TestThrottle(t *testing.T) {
 	<-done
 }
 
-// TestPreparingTooLate: the keeper may ask for the file of a segment that the committer has
-// begun meanwhile.
+// TestPreparingTooLate covers the compactor preparing a segment that the committer has already
+// started.
 func TestPreparingTooLate(t *testing.T) {
 	files := &segmentFiles{fs: disk.NewMemoryFS(), dir: "log", prepared: map[uint32]struct{}{}, open: map[uint32]*segment{}}
 	f, err := files.create(5, 100)

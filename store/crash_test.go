@@ -10,14 +10,15 @@ import (
 	"amqpd/disk"
 )
 
-// crashOptions are options for a store on fsys.
+// crashOptions returns the options for a store on fsys.
 func crashOptions(t testing.TB, fsys disk.FS, sync SyncMode) Options {
 	o := testOptions(t, "data")
 	o.FS, o.Sync = fsys, sync
 	return o
 }
 
-// chooser decides what of the unsynced data a crash leaves: nothing, all, or any of it.
+// chooser returns a function that decides which unsynced data survives a crash: none, all, or a random
+// part.
 func chooser(kind int, rnd *rand.Rand) func(int) int {
 	switch kind {
 	case 0:
@@ -28,9 +29,9 @@ func chooser(kind int, rnd *rand.Rand) func(int) int {
 	return rnd.IntN
 }
 
-// TestCrashAnywhere cuts the power before operations on the file system, with nothing, all
-// and parts of what was not synced on disk, and checks what recovery makes of it: a first
-// part of what was done, with all that was durable. Then it stops and starts again.
+// TestCrashAnywhere cuts the power before file system operations, keeping none, all or part of the
+// unsynced data. Recovery must yield a prefix of the operations that includes every durable one. The
+// test then closes and reopens the store.
 func TestCrashAnywhere(t *testing.T) {
 	for seed := range few(uint64(4), 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -44,7 +45,7 @@ func crashAnywhere(t *testing.T, seed uint64) {
 	drive := disk.NewMemoryFS()
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	every := 3 + int(seed)*2
-	var ledgers atomic.Pointer[ledger] // nil until there is one: the keeper works already
+	var ledgers atomic.Pointer[ledger] // nil at first; the compactor starts before the ledger exists
 	ops := 0
 	fsys := &disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
 		l := ledgers.Load()
@@ -88,14 +89,14 @@ func crashAnywhere(t *testing.T, seed uint64) {
 	t.Logf("%d operations on the file system", ops)
 }
 
-// hurry makes the keeper write a checkpoint and carry messages whenever it can.
+// hurry makes the compactor write checkpoints and carry messages as often as it can.
 func hurry(s *Store) {
-	s.keeper.mu.Lock()
-	defer s.keeper.mu.Unlock()
-	s.keeper.pause, s.keeper.carryEvery, s.keeper.carryWait = 0, 0, 0
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
+	s.compactor.pause, s.compactor.carryEvery, s.compactor.carryWait = 0, 0, 0
 }
 
-// openHurried opens a store that nothing is recovered from, and makes its keeper hurry.
+// openHurried opens a store without claiming any recovered data, and calls hurry.
 func openHurried(t testing.TB, o Options) *Store {
 	t.Helper()
 	s := open(t, o)
@@ -104,8 +105,8 @@ func openHurried(t testing.TB, o Options) *Store {
 	return s
 }
 
-// TestCrashAgainAndAgain kills the process or cuts the power many times, with a store that
-// goes on from what it recovered each time, in each sync mode.
+// TestCrashAgainAndAgain repeatedly kills the process or cuts the power, in each sync mode. Each time,
+// the store continues from the recovered state.
 func TestCrashAgainAndAgain(t *testing.T) {
 	for mode := SyncAlways; mode <= SyncOS; mode++ {
 		for seed := range few(uint64(8), 2) {
@@ -123,14 +124,14 @@ func crashAgain(t *testing.T, mode SyncMode, seed uint64) {
 	l := newLedger(t, nil, seed)
 	durable := LSN(0)
 	for range 12 {
-		// The store that was crashed before still runs, on its own disk, until the gate stops it.
+		// The crashed store keeps running on its own disk until the gate stops it.
 		gate := &gate{}
 		s, err := Open(crashOptions(t, &disk.FaultyFS{FS: drive, Before: gate.pass}, mode))
 		if err != nil {
 			t.Fatal(err)
 		}
 		hurry(s)
-		l.goOn(s, durable)
+		l.resume(s, durable)
 		if n := s.Stats().Damaged; n > 0 && mode == SyncAlways {
 			t.Errorf("%d places damaged", n)
 		}
@@ -160,7 +161,7 @@ func crashAgain(t *testing.T, mode SyncMode, seed uint64) {
 	}
 }
 
-// gate stops operations that change the disk once it is shut.
+// gate blocks disk modifications once it is shut.
 type gate struct {
 	mu   sync.RWMutex
 	down bool
@@ -170,7 +171,7 @@ func (g *gate) pass(op disk.Op) error {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.down {
-		select {} // the process is dead
+		select {} // simulate a dead process
 	}
 	return nil
 }
@@ -181,7 +182,7 @@ func (g *gate) shut() {
 	g.down = true
 }
 
-// checkImage opens what a crash left, twice.
+// checkImage opens and checks a crash image twice.
 func checkImage(t *testing.T, l *ledger, image *disk.MemoryFS, durable LSN) {
 	t.Helper()
 	var first string

@@ -9,11 +9,11 @@ import (
 	"sync"
 )
 
-// Damage is a place on disk that is not what was written there.
+// Damage describes data on disk that differs from what was written.
 type Damage struct {
-	File     string // path below the data directory
-	From, To int64  // bytes of the file; both 0 if the whole file is meant
-	What     string // what was found, and what is lost by it
+	File     string // path relative to the data directory
+	From, To int64  // byte range; both are 0 if the whole file is affected
+	What     string // describes the problem and the data lost
 
 	remedy remedy
 }
@@ -22,43 +22,43 @@ func (d Damage) String() string {
 	if d.To == 0 {
 		return fmt.Sprintf("%s: %s", d.File, d.What)
 	}
-	return fmt.Sprintf("%s, octets %d to %d: %s", d.File, d.From, d.To, d.What)
+	return fmt.Sprintf("%s, bytes %d to %d: %s", d.File, d.From, d.To, d.What)
 }
 
-// remedy is what Repair does about a Damage.
+// remedy is the action that Repair takes for a Damage.
 type remedy uint8
 
 const (
 	noRemedy       remedy = iota
-	blankOut              // the bytes are copied aside and become one record that says nothing
-	newHeader             // the same, and the header of the segment is made anew
-	setAside              // the file is moved aside
-	newDefinitions        // the table of definitions is moved aside and made of its copy
+	blankOut              // save the bytes and overwrite them with a blank record
+	newHeader             // save the bytes and rewrite the segment header
+	setAside              // move the file aside
+	newDefinitions        // move the definitions file aside and rebuild it from its copy
 )
 
-// inLog is the path of a file of the log below the data directory.
+// inLog returns the path of a log file relative to the data directory.
 func inLog(name string) string { return logDirName + "/" + name }
 
-// damageMax is how many places are remembered; all are logged.
+// damageMax is the maximum number of Damage reports kept. All of them are logged.
 const damageMax = 1000
 
-// damages are the places that were found damaged.
+// damages collects the damage found so far.
 type damages struct {
-	mu    sync.Mutex
-	count int
-	list  []Damage
-	tell  func(Damage) // instead of the log, if not nil; set before use
+	mu     sync.Mutex
+	count  int
+	list   []Damage
+	report func(Damage) // if not nil, called instead of logging; set before use
 }
 
-// Damage returns the damaged places found since Open began, at most a thousand. A node that
-// finds any has lost something that it had promised to keep.
+// Damage returns the damage found since Open was called, up to a thousand reports. Any damage means
+// that the node has lost data that it had promised to keep.
 func (s *Store) Damage() []Damage {
 	s.damages.mu.Lock()
 	defer s.damages.mu.Unlock()
 	return slices.Clone(s.damages.list)
 }
 
-// damage tells of a damaged place, once. The store goes on with the rest.
+// damage reports d unless it was reported before. The store keeps running.
 func (s *Store) damage(d Damage) {
 	s.damages.mu.Lock()
 	defer s.damages.mu.Unlock()
@@ -70,8 +70,8 @@ func (s *Store) damage(d Damage) {
 	if len(s.damages.list) < damageMax {
 		s.damages.list = append(s.damages.list, d)
 	}
-	if s.damages.tell != nil {
-		s.damages.tell(d)
+	if s.damages.report != nil {
+		s.damages.report(d)
 		return
 	}
 	s.logger.Error("damage", "file", d.File, "from", d.From, "to", d.To, "what", d.What)
@@ -83,8 +83,7 @@ func (s *Store) damageCount() int {
 	return s.damages.count
 }
 
-// skipDamage tells that sc met something that does not check out, and moves it to the
-// next whole record.
+// skipDamage reports the invalid data at sc's offset and advances sc to the next intact record.
 func (s *Store) skipDamage(sc *scanner) error {
 	from := sc.off
 	if err := sc.resync(); err != nil {
@@ -92,27 +91,27 @@ func (s *Store) skipDamage(sc *scanner) error {
 	}
 	s.damage(Damage{
 		File: inLog(segmentName(sc.segment)), From: int64(from), To: int64(sc.off),
-		What: heldThere(sc.f, sc.segment, from, sc.off), remedy: blankOut,
+		What: describeLoss(sc.f, sc.segment, from, sc.off), remedy: blankOut,
 	})
 	return nil
 }
 
-// kindLosses says what is lost with a record of each kind, if it has not been indexed.
+// kindLosses describes what is lost with a record of each kind, unless the record was already indexed.
 var kindLosses = [kindCount]string{
 	kindMessage:     "a message",
 	kindEnqueue:     "entries of a queue",
-	kindSettle:      "word that messages are settled, which may be back",
-	kindDelivered:   "word that messages were delivered",
-	kindDrop:        "word that a queue is deleted",
+	kindSettle:      "a record of settled messages, which may reappear",
+	kindDelivered:   "a record of deliveries",
+	kindDrop:        "a record of a queue deletion",
 	kindDefinitions: "changes of definitions",
 	kindMark:        "nothing",
 	kindCarried:     "a message",
 	kindBlank:       "nothing",
 }
 
-// heldThere says what the bytes from to to of a segment held before they were damaged, if
-// enough is left of the headers of the records.
-func heldThere(f io.ReaderAt, segment, from, to uint32) string {
+// describeLoss describes the records in a damaged byte range of a segment, as far as their headers are
+// still readable.
+func describeLoss(f io.ReaderAt, segment, from, to uint32) string {
 	var counts [kindCount]int
 	n := 0
 	p := make([]byte, recordHeaderSize)
@@ -122,7 +121,7 @@ func heldThere(f io.ReaderAt, segment, from, to uint32) string {
 		}
 		k, _, size, err := parseRecordHeader(p, segment, int(to-off)-recordHeaderSize)
 		if err != nil {
-			return "not what was written; what was there is lost"
+			return "corrupt; its contents are lost"
 		}
 		counts[k]++
 		off += recordHeaderSize + uint32(size)
@@ -136,5 +135,5 @@ func heldThere(f io.ReaderAt, segment, from, to uint32) string {
 			parts = append(parts, fmt.Sprintf("%d × %s", count, kindLosses[k]))
 		}
 	}
-	return "not what was written; lost: " + strings.Join(parts, ", ")
+	return "corrupt; lost: " + strings.Join(parts, ", ")
 }

@@ -15,14 +15,15 @@ import (
 	"amqpd/disk"
 )
 
-// damagedDisk is a store's disk after some work, clean or not, and what was in it.
+// damagedDisk is a store's disk after some work, with or without a clean stop, together with its
+// expected contents.
 type damagedDisk struct {
 	*disk.MemoryFS
 	queues uint64
 	want   ledgerState
-	bodies map[entryKey]string // of every entry there ever was
+	bodies map[entryKey]string // body of every entry ever enqueued
 
-	without guard // precautions that whoever opens it leaves out
+	without guard // guards disabled when the disk is opened
 }
 
 func newDamagedDisk(t *testing.T, seed uint64, clean bool) *damagedDisk {
@@ -42,7 +43,7 @@ func newDamagedDisk(t *testing.T, seed uint64, clean bool) *damagedDisk {
 		}
 	}
 	s.Wait(s.End())
-	s.PutDurable(nil, nil, nil) // with it goes a mark that says that all before is synced
+	s.PutDurable(nil, nil, nil) // forces a mark that says that everything earlier is synced
 	s.Wait(s.End())
 	if clean {
 		closeStore(t, s)
@@ -50,10 +51,10 @@ func newDamagedDisk(t *testing.T, seed uint64, clean bool) *damagedDisk {
 	return &damagedDisk{MemoryFS: drive, queues: l.last, want: l.state, bodies: bodies}
 }
 
-// image returns the disk as it is, to be damaged.
+// image returns a copy of the disk to damage.
 func (d *damagedDisk) image() *disk.MemoryFS { return d.Crash(chooser(1, nil)) }
 
-// files are the names of the files that matter, in order.
+// logFiles returns the sorted names of the files that hold data.
 func logFiles(m *disk.MemoryFS) []string {
 	var names []string
 	for _, name := range m.Names() {
@@ -64,9 +65,9 @@ func logFiles(m *disk.MemoryFS) []string {
 	return names
 }
 
-// TestDamageAnywhere flips bits, zeroes sectors, cuts and removes files. Whatever is
-// damaged, the store opens unless there is nothing to go by, no message comes back as
-// another, and nothing is lost without a word.
+// TestDamageAnywhere flips bits, zeroes sectors, and truncates and removes files. The store must open
+// unless nothing is left to recover from, must never return the wrong message, and must report every
+// loss.
 func TestDamageAnywhere(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		for seed := range uint64(2) {
@@ -97,16 +98,16 @@ func newestSegment(m *disk.MemoryFS) string {
 	return newest
 }
 
-// harm damages one file and tells how.
+// harm damages one file and returns a description of the damage.
 func harm(m *disk.MemoryFS, name string, rnd *rand.Rand) string {
 	at := rnd.IntN(len(m.Content(name)))
 	kind := rnd.IntN(10)
 	if kind < 2 && name == newestSegment(m) {
-		kind = 9 // what is missing looks as if it had never been there
+		kind = 9 // a missing part would look as if it had never been written
 	}
 	switch kind {
 	case 0:
-		_ = m.Remove(name) // it is there
+		_ = m.Remove(name) // the file exists
 		return "removal"
 	case 1:
 		m.Edit(name, func(data []byte) []byte { return data[:at] })
@@ -123,7 +124,7 @@ func harm(m *disk.MemoryFS, name string, rnd *rand.Rand) string {
 	return fmt.Sprintf("bit flipped at %d", at)
 }
 
-// flip damages bits of one byte.
+// flip flips bits in one byte of a file.
 func flip(m *disk.MemoryFS, name string, at int, bits byte) {
 	m.Edit(name, func(data []byte) []byte {
 		data[at] ^= bits
@@ -146,7 +147,7 @@ func (d *damagedDisk) check(t testing.TB, image *disk.MemoryFS, what string) {
 	complete := d.compare(t, s, what)
 	switch damaged := s.Stats().Damaged; {
 	case !complete && damaged == 0:
-		t.Errorf("%s: loss without a word", what)
+		t.Errorf("%s: unreported data loss", what)
 	case !complete && checked == nil:
 		t.Errorf("%s: the check finds nothing:\n%s", what, told.String())
 	case checked != nil && !errors.Is(checked, ErrCorrupt):
@@ -159,8 +160,8 @@ func (d *damagedDisk) check(t testing.TB, image *disk.MemoryFS, what string) {
 	d.compare(t, again, what+", opened again")
 }
 
-// compare reads everything and reports whether it is what was there. A message that
-// cannot be read counts as a word about its loss.
+// compare reads every entry and reports whether the contents are as expected. A read error counts as
+// reporting the loss of the message.
 func (d *damagedDisk) compare(t testing.TB, s *Store, what string) (complete bool) {
 	complete = true
 	r := s.NewReader()
@@ -185,8 +186,8 @@ func (d *damagedDisk) compare(t testing.TB, s *Store, what string) (complete boo
 	return complete
 }
 
-// TestDamageInTheLogIsNotItsEnd: behind damage in a part of the log that was synced,
-// everything is still there, and what was lost is told.
+// TestDamageInTheLogIsNotItsEnd checks that the records after damage in a synced part of the log are
+// recovered, and that the loss is reported.
 func TestDamageInTheLogIsNotItsEnd(t *testing.T) {
 	for _, sector := range []bool{false, true} {
 		drive := disk.NewMemoryFS()
@@ -220,9 +221,9 @@ func TestDamageInTheLogIsNotItsEnd(t *testing.T) {
 	}
 }
 
-// TestDamage_IsKnownBehindACrash: wherever the start ends that finds damage, the next one finds it too, or the
-// definition that tells of it.
-func TestDamage_IsKnownBehindACrash(t *testing.T) {
+// TestDamage_IsKnownAfterACrash crashes a start that has found damage, at every point. The next start
+// must find either the damage or the OnDamage definition.
+func TestDamage_IsKnownAfterACrash(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
 	s.RecoveryDone()
@@ -247,7 +248,7 @@ func TestDamage_IsKnownBehindACrash(t *testing.T) {
 				t.Error(err)
 			}
 			if n := next.Stats().Damaged; n == 0 && !tells {
-				t.Errorf("%s nobody knows of the damage", when)
+				t.Errorf("%s the damage is no longer reported", when)
 			} else if n == 0 {
 				late++
 			}
@@ -266,12 +267,12 @@ func TestDamage_IsKnownBehindACrash(t *testing.T) {
 	opening.Store(false)
 	check("when it is open")
 	if late == 0 {
-		t.Error("the damage is always found again: nothing was tried")
+		t.Error("the damage was always found again, so OnDamage was not tested")
 	}
 }
 
-// Somebody who takes log/ for a folder of text logs empties it. That is not a first start: the definitions
-// are still there.
+// An operator mistakes log/ for a directory of text logs and empties it. The definitions still exist,
+// so this must not look like a first start.
 func TestDamage_LogIsEmptied(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
@@ -289,12 +290,12 @@ func TestDamage_LogIsEmptied(t *testing.T) {
 	}
 	o := crashOptions(t, drive, SyncAlways)
 	if _, err := Open(o); !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("it opens with %v", err)
+		t.Fatalf("Open returned %v", err)
 	}
 	if err := repairDir(o, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	// The first start after a repair tells of the damage, and only that one.
+	// Only the first start after a repair reports the damage.
 	for _, key := range []string{"damaged", "again"} {
 		o.OnDamage = Change{Key: key, Value: []byte{1}}
 		s = open(t, o)
@@ -310,8 +311,8 @@ func TestDamage_LogIsEmptied(t *testing.T) {
 	}
 }
 
-// TestMarksAreNeeded: without them damage is taken for the end of the log, and what was
-// durable is lost without a word.
+// TestMarksAreNeeded checks that without marks, damage is mistaken for the end of the log and durable
+// data is lost silently.
 func TestMarksAreNeeded(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 6))
 	for seed := range uint64(10) {
@@ -320,18 +321,18 @@ func TestMarksAreNeeded(t *testing.T) {
 		for range 20 {
 			image := d.image()
 			name := newestSegment(image)
-			f := &finder{TB: t}
+			f := &failureRecorder{TB: t}
 			d.check(f, image, fmt.Sprintf("%s of %s", harm(image, name, rnd), name))
-			if strings.Contains(f.first(), "loss without a word") {
+			if strings.Contains(f.first(), "unreported data loss") {
 				t.Log(f.first())
 				return
 			}
 		}
 	}
-	t.Error("nothing is worse without them")
+	t.Error("disabling marks caused no failure")
 }
 
-// TestTornWriteIsTheEnd: what was being written and never synced is no damage.
+// TestTornWriteIsTheEnd checks that an unsynced, partial write is not reported as damage.
 func TestTornWriteIsTheEnd(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
@@ -340,7 +341,7 @@ func TestTornWriteIsTheEnd(t *testing.T) {
 		s.Enqueue(1, []Entry{{Seq: uint64(i), Pos: s.PutDurable(body(i, 700), nil, nil)}})
 	}
 	s.Wait(s.End())
-	s.log.mu.Lock() // the rest comes with one write
+	s.log.mu.Lock() // so that the rest goes out in one write
 	for i := 10; i < 20; i++ {
 		m := body(i, 700)
 		s.log.appendLocked(kindEnqueue, appendEnqueue(nil, 1, []Entry{{Seq: uint64(i), Pos: s.log.putLocked(m, nil, nil, len(m))}}))
@@ -349,7 +350,7 @@ func TestTornWriteIsTheEnd(t *testing.T) {
 	s.Wait(s.End())
 	end := uint32(s.End() - s.log.seg.base)
 	image := drive.Crash(chooser(0, nil))
-	flip(image, filepath.Join("data", logDirName, segmentName(s.log.seg.id)), int(end-5000), 1) // in the last write, which no later mark knows to be synced
+	flip(image, filepath.Join("data", logDirName, segmentName(s.log.seg.id)), int(end-5000), 1) // in the last write, which no later mark covers
 	back := open(t, crashOptions(t, image, SyncAlways))
 	es, _ := back.Recovered(1)
 	if n := len(es); n < 10 || n >= 20 || back.Stats().Damaged != 0 {
@@ -357,8 +358,8 @@ func TestTornWriteIsTheEnd(t *testing.T) {
 	}
 }
 
-// TestDamagedHeaderBeforeALargeMessage: a segment is not taken for an empty one because its
-// header is damaged and its first record is longer than what is searched for others.
+// TestDamagedHeaderBeforeALargeMessage checks that a segment is not mistaken for an unused file when
+// its header is damaged and its first record is longer than headerSearch.
 func TestDamagedHeaderBeforeALargeMessage(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	o := crashOptions(t, drive, SyncAlways)
@@ -376,12 +377,12 @@ func TestDamagedHeaderBeforeALargeMessage(t *testing.T) {
 		t.Errorf("%d messages are back", len(es))
 	}
 	if s.Stats().Damaged == 0 {
-		t.Error("nothing is told of the header")
+		t.Error("the damaged header was not reported")
 	}
 }
 
-// TestDamagedRunStopsNoCheckpoint: a run that cannot be merged with others does not keep the
-// segments that come after it.
+// TestDamagedRunStopsNoCheckpoint checks that a run that cannot be merged does not prevent later
+// segments from being reclaimed.
 func TestDamagedRunStopsNoCheckpoint(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s, err := Open(crashOptions(t, drive, SyncAlways))
@@ -396,14 +397,14 @@ func TestDamagedRunStopsNoCheckpoint(t *testing.T) {
 			s.Enqueue(1, []Entry{{Seq: seq, Pos: s.PutDurable(body(int(seq), 1000), nil, nil)}})
 			seq++
 		}
-		look(s, 1)
+		runCompactor(s, 1)
 	}
 	for s.Stats().IndexRuns == 0 {
 		round()
 	}
-	s.keeper.mu.Lock()
-	name := s.files.path(s.keeper.runs[0].name())
-	s.keeper.mu.Unlock()
+	s.compactor.mu.Lock()
+	name := s.files.path(s.compactor.runs[0].name())
+	s.compactor.mu.Unlock()
 	f, err := drive.Open(name)
 	if err != nil {
 		t.Fatal(err)
@@ -414,7 +415,7 @@ func TestDamagedRunStopsNoCheckpoint(t *testing.T) {
 	for range 10 {
 		round()
 	}
-	if n := s.Stats().IndexRuns; n < runsOfALevel {
+	if n := s.Stats().IndexRuns; n < runsPerLevel {
 		t.Fatalf("%d runs: none had to be merged", n)
 	}
 	before := s.Stats().Checkpoints
@@ -424,7 +425,7 @@ func TestDamagedRunStopsNoCheckpoint(t *testing.T) {
 	if n := s.Stats().Checkpoints - before; n == 0 {
 		t.Error("no more checkpoints are written")
 	}
-	// Whether the last checkpoint has to read the damaged run depends on the keeper's pace.
+	// Whether the last checkpoint reads the damaged run depends on the compactor's timing.
 	if err := s.Close(); err != nil && !errors.Is(err, ErrCorrupt) {
 		t.Errorf("close: %v", err)
 	}

@@ -2,8 +2,8 @@ package store
 
 import "encoding/binary"
 
-// decoder reads numbers from bytes that may be damaged. After the first one that does
-// not fit, bad is set and everything reads as zero, so callers check once at the end.
+// decoder reads values from possibly damaged bytes. After the first failure, bad is set and every read
+// returns zero, so callers check for errors once at the end.
 type decoder struct {
 	p   []byte
 	bad bool
@@ -20,7 +20,7 @@ func (d *decoder) uvarint() uint64 {
 		d.p = d.p[1:]
 		return v
 	}
-	if len(d.p) > 1 && d.p[1] < 0x80 { // and so is the way from one message to the next
+	if len(d.p) > 1 && d.p[1] < 0x80 { // the distance between two messages usually fits in two bytes
 		v := uint64(d.p[0]&0x7f) | uint64(d.p[1])<<7
 		d.p = d.p[2:]
 		return v
@@ -40,8 +40,8 @@ func (d *decoder) varint() int64 {
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-// count reads how many elements follow; each takes at least least bytes, so a damaged
-// count cannot ask for more memory than the input could fill.
+// count reads an element count. Each element takes at least least bytes, which keeps a damaged count
+// from causing an allocation larger than the input could fill.
 func (d *decoder) count(least int) int {
 	n := d.uvarint()
 	if n > uint64(len(d.p)/least) {
@@ -51,7 +51,7 @@ func (d *decoder) count(least int) int {
 	return int(n)
 }
 
-// bytes reads n bytes, borrowed from the input.
+// bytes reads n bytes. The result aliases the input.
 func (d *decoder) bytes(n uint64) []byte {
 	if n > uint64(len(d.p)) {
 		d.fail()
@@ -62,7 +62,7 @@ func (d *decoder) bytes(n uint64) []byte {
 	return b
 }
 
-func (d *decoder) octet() byte {
+func (d *decoder) uint8() byte {
 	if b := d.bytes(1); b != nil {
 		return b[0]
 	}
@@ -83,7 +83,7 @@ func (d *decoder) uint64() uint64 {
 	return 0
 }
 
-// done reports whether everything fitted and nothing is left.
+// done returns an error if a read failed or input remains.
 func (d *decoder) done() error {
 	if d.bad || len(d.p) != 0 {
 		return errPayload

@@ -8,36 +8,36 @@ import (
 	"sync"
 )
 
-// Change is one change of the definitions. A nil Value deletes the key.
+// Change is a change to one key of the definitions. A nil Value deletes the key.
 type Change struct {
 	Key   string
 	Value []byte
 }
 
-// definitions is the map of metadata. A change is a record of the log, so that it shares the
-// sync of everything else. Before a checkpoint lets go of the log, what is durable is folded
-// into a table with the LSN that it reaches.
+// definitions is the key-value store for metadata. A change is a log record, so it shares a sync with
+// other writes. Before a checkpoint releases part of the log, the durable changes are folded (merged)
+// into the table, along with the LSN that they cover.
 type definitions struct {
 	table definitionsTable // guarded by folding
 
-	mu      sync.Mutex // held around the append, so pending is in log order; before the log's lock
+	mu      sync.Mutex // held during the append to keep pending in log order; taken before the log's lock
 	pending []pendingChanges
-	octets  int        // of pending, about
-	folding sync.Mutex // one fold at a time; before mu
+	bytes   int        // approximate size of pending
+	folding sync.Mutex // serializes folds; taken before mu
 }
 
-// pendingChanges is one record that is not folded yet.
+// pendingChanges is a definitions record that has not been folded yet.
 type pendingChanges struct {
-	lsn     LSN // behind the record
+	lsn     LSN // end of the record
 	changes []Change
-	octets  int
+	bytes   int
 }
 
-// foldAt is how many bytes of changes may be pending between two checkpoints. It bounds what a
-// node that is given very many definitions at once has in memory, and what its stop has to write.
+// foldAt is the size of pending changes that triggers a fold between checkpoints. It bounds the memory
+// used by a bulk import, and the amount to write at shutdown.
 const foldAt = 8 << 20
 
-// write appends changes and returns the position behind them.
+// write appends cs to the log and returns the LSN of the end of the record.
 func (d *definitions) write(log *appendLog, cs []Change) LSN {
 	size := binary.MaxVarintLen32
 	for _, c := range cs {
@@ -52,28 +52,28 @@ func (d *definitions) write(log *appendLog, cs []Change) LSN {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	lsn := log.append(kindDefinitions, payload) // not beyond the record: see fold
-	d.add(pendingChanges{lsn: lsn, changes: kept, octets: size})
+	lsn := log.append(kindDefinitions, payload) // must be the exact end of the record; see fold
+	d.add(pendingChanges{lsn: lsn, changes: kept, bytes: size})
 	return lsn
 }
 
-// recovered takes changes that the log has and the table may not.
+// recovered queues changes that are in the log but may be missing from the table.
 func (d *definitions) recovered(lsn LSN, cs []Change) {
 	size := 0
 	for _, c := range cs {
 		size += len(c.Key) + len(c.Value)
 	}
-	d.add(pendingChanges{lsn: lsn, changes: cs, octets: size})
+	d.add(pendingChanges{lsn: lsn, changes: cs, bytes: size})
 }
 
 func (d *definitions) add(p pendingChanges) {
 	d.pending = append(d.pending, p)
-	d.octets += p.octets
+	d.bytes += p.bytes
 }
 
-// fold puts the pending changes up to durable into the table. Each is pending under the very
-// end of its record: a segment that is durable, and so not replayed once the checkpoint is
-// written, must have nothing left to fold.
+// fold writes the pending changes up to durable to the table. Each change is keyed by the exact end of
+// its record, because a durable segment is not replayed after the next checkpoint and so must have
+// nothing left to fold.
 func (d *definitions) fold(durable LSN) error {
 	d.folding.Lock()
 	defer d.folding.Unlock()
@@ -87,7 +87,7 @@ func (d *definitions) fold(durable LSN) error {
 	reach := d.table.position()
 	if n > 0 {
 		reach = part[n-1].lsn
-	} else if d.table.whole() {
+	} else if d.table.intact() {
 		return nil
 	}
 	if err := d.table.apply(latest(part), reach); err != nil {
@@ -96,17 +96,17 @@ func (d *definitions) fold(durable LSN) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, p := range part {
-		d.octets -= p.octets
+		d.bytes -= p.bytes
 	}
 	d.pending = slices.Delete(d.pending, 0, n)
 	return nil
 }
 
-// each calls f with all pairs that are folded, in the order of their keys. Folds may go on meanwhile: they
-// add to the file behind what is read here, or put another in its place.
+// each calls f with every folded pair, in key order. Concurrent folds are safe: they append beyond the
+// part being read, or replace the file.
 func (d *definitions) each(f func(key string, value []byte) error) error {
 	d.folding.Lock()
-	runs, done, err := d.table.open(d.table.sound())
+	runs, done, err := d.table.open(d.table.best())
 	d.folding.Unlock()
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (d *definitions) each(f func(key string, value []byte) error) error {
 	return runs.pairs(f)
 }
 
-// latest gives the last change of each key, in the order of keys.
+// latest returns the last change to each key, in key order.
 func latest(part []pendingChanges) []Change {
 	var cs []Change
 	for _, p := range part {
@@ -132,9 +132,9 @@ func latest(part []pendingChanges) []Change {
 	return cs[:n]
 }
 
-// waiting is how many records are not folded, and their bytes.
-func (d *definitions) waiting() (records, octets int) {
+// waiting returns the number and size of the records that have not been folded.
+func (d *definitions) waiting() (records, bytes int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.pending), d.octets
+	return len(d.pending), d.bytes
 }

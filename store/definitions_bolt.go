@@ -13,14 +13,14 @@ import (
 	"amqpd/kv"
 )
 
-// readBolt reads definitions.db of format 1, which was a file of bbolt beside a copy in blocks. It
-// returns the definitions in the order of their keys, and up to where in the log they reach.
+// readBolt reads the definitions.db of format 1, a bbolt file that had a block file as its copy. It
+// returns the definitions in key order and the LSN that they cover.
 func readBolt(fsys disk.FS, dir string) (definitions []kv.Pair, reach LSN, err error) {
 	path := filepath.Join(dir, definitionsName)
 	if err := fsys.Reload(path); err != nil {
 		return nil, 0, err
 	}
-	if _, system := fsys.(disk.SystemFS); !system { // bbolt can only map a file of the system
+	if _, system := fsys.(disk.SystemFS); !system { // bbolt can only mmap a real file
 		if path, err = temporaryCopy(fsys, path); err != nil {
 			return nil, 0, err
 		}
@@ -41,7 +41,7 @@ func readBolt(fsys disk.FS, dir string) (definitions []kv.Pair, reach LSN, err e
 	return buckets["definitions"], reach, err
 }
 
-// temporaryCopy copies a file of fsys to the system's folder for temporary files.
+// temporaryCopy copies a file from fsys to the system's temporary directory.
 func temporaryCopy(fsys disk.FS, path string) (string, error) {
 	from, err := fsys.Open(path)
 	if err != nil {
@@ -50,7 +50,7 @@ func temporaryCopy(fsys disk.FS, path string) (string, error) {
 	defer from.Close()
 	to, err := os.CreateTemp("", "amqpd-definitions-")
 	if err != nil {
-		return "", fmt.Errorf("%w %s: no temporary file: %s", errReading, path, err.Error()) // unwrapped, or path would count as missing
+		return "", fmt.Errorf("%w %s: no temporary file: %s", errReading, path, err.Error()) // not wrapped, or path would appear to be missing
 	}
 	_, err = io.Copy(to, io.NewSectionReader(from, 0, math.MaxInt64))
 	if err = errors.Join(err, to.Close()); err != nil {
@@ -59,14 +59,14 @@ func temporaryCopy(fsys disk.FS, path string) (string, error) {
 	return to.Name(), nil
 }
 
-// definitionsInBlocks is the upgrade to format 2. A checkpoint of format 1 came after a copy of the
-// definitions that reaches as far, so the copy and the log have everything, and the file of bbolt is
-// read only if the copy is missing or damaged. It can be done again.
+// definitionsInBlocks upgrades a directory to format 2. Format 1 brought the copy of the definitions
+// up to date before each checkpoint, so the copy and the log together are complete. The bbolt file is
+// read only if the copy is missing or damaged. The upgrade is idempotent.
 func definitionsInBlocks(fsys disk.FS, dir string) error {
 	t := newDefinitionsTable(fsys, dir)
 	own, copied := &t.files[0], &t.files[1]
 	if t.readRuns(own, everything) == nil && len(own.runs) > 0 {
-		return nil // done before a crash
+		return nil // already upgraded before a crash
 	}
 	own.runs = nil
 	if t.readRuns(copied, everything) == nil && len(copied.runs) > 0 {
@@ -76,11 +76,11 @@ func definitionsInBlocks(fsys disk.FS, dir string) error {
 	switch {
 	case errors.Is(err, ErrCorrupt):
 		return fmt.Errorf("%s is damaged and has no intact copy; nothing was changed. Take it from a backup, or run "+
-			"amqpd check --repair, which keeps only the definitions that the log still has: %w", definitionsName, err)
+			"amqpd check --repair, which keeps only the definitions still in the log: %w", definitionsName, err)
 	case err != nil:
 		return ignoreMissing(err)
 	case reach == 0:
-		return fsys.Remove(filepath.Join(dir, definitionsName)) // it is empty
+		return fsys.Remove(filepath.Join(dir, definitionsName)) // the file is empty
 	}
 	each := func(f func(key, value []byte) error) error {
 		for _, p := range definitions {

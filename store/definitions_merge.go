@@ -6,19 +6,19 @@ import (
 	"fmt"
 )
 
-// runReader reads definitions in the order of their keys: those of a run, or of a list in memory.
+// runReader reads definitions in key order, from a run or from a list in memory.
 type runReader struct {
-	b    *blockReader // at the run; nil: list
+	b    *blockReader // positioned at the run; nil when reading list
 	list []Change
-	age  int // 0 for the latest source
+	age  int // 0 for the newest source
 
-	left int // in the current block
+	left int // pairs left in the current block
 	d    decoder
 
 	key, value []byte // the current pair, valid until next; value is nil if the key is deleted
 }
 
-// next goes to the next pair and reports whether there is one.
+// next advances to the next pair and reports whether there is one.
 func (r *runReader) next() (bool, error) {
 	if r.b == nil {
 		if len(r.list) == 0 {
@@ -45,8 +45,7 @@ func (r *runReader) next() (bool, error) {
 	return true, nil
 }
 
-// mergedRuns are sources of definitions, as a heap: the lowest key first, of the same key the
-// latest.
+// mergedRuns is a heap of readers, ordered by key and then by age, newest first.
 type mergedRuns []*runReader
 
 func (m mergedRuns) Len() int { return len(m) }
@@ -69,8 +68,8 @@ func (m *mergedRuns) Pop() any {
 	return r
 }
 
-// each calls f with every key once, in order, and what the latest source says of it: nil if it
-// is deleted. Both are valid during the call.
+// each calls f once for every key, in order, with the value from the newest source, or nil if the key
+// is deleted. The arguments are valid only during the call.
 func (m mergedRuns) each(f func(key, value []byte) error) error {
 	some := m[:0]
 	for _, r := range m {
@@ -105,7 +104,7 @@ func (m mergedRuns) each(f func(key, value []byte) error) error {
 	return nil
 }
 
-// pairs calls f with every key that is not deleted, in order. The value is valid during the call.
+// pairs calls f with every key that is not deleted, in order. The value is valid only during the call.
 func (m mergedRuns) pairs(f func(key string, value []byte) error) error {
 	return m.each(func(key, value []byte) error {
 		if value == nil {

@@ -8,13 +8,13 @@ import (
 	"amqpd/disk"
 )
 
-// newDefinitions makes the damaged file of definitions anew, or both.
+// newDefinitions rebuilds one or both damaged definitions files.
 func (r *repairer) newDefinitions(c *checker) error {
 	t := &c.s.definitions.table
-	if t.whole() {
-		return nil // mended with the other one
+	if t.intact() {
+		return nil // already repaired along with the other file
 	}
-	lost := t.sound().damaged != nil
+	lost := t.best().damaged != nil
 	var cs []Change
 	var reach LSN
 	if lost {
@@ -31,16 +31,16 @@ func (r *repairer) newDefinitions(c *checker) error {
 		}
 	}
 	if !lost {
-		r.say("definitions: the damaged file is made of the other one")
+		r.say("definitions: rebuilt the damaged file from its copy")
 		return t.apply(nil, t.position())
 	}
-	r.say("definitions: %d are left", len(cs))
+	r.say("definitions: %d recovered", len(cs))
 	*t = newDefinitionsTable(r.o.FS, r.o.Dir)
 	return t.apply(cs, reach)
 }
 
-// salvage gathers the definitions that are whole in either file or in the log, the latest of each, and up to
-// where they reach.
+// salvage collects the latest intact value of each key from both files and the log. It also returns
+// the LSN that the values cover.
 func (r *repairer) salvage(c *checker) (cs []Change, reach LSN, err error) {
 	found := map[string]salvaged{}
 	reach = max(c.folded, 1)
@@ -53,7 +53,7 @@ func (r *repairer) salvage(c *checker) (cs []Change, reach LSN, err error) {
 	}
 	for _, p := range c.s.definitions.pending {
 		for _, change := range p.changes {
-			note(found, change.Key, salvaged{reach: p.lsn, at: -1, value: change.Value})
+			keepLatest(found, change.Key, salvaged{reach: p.lsn, at: -1, value: change.Value})
 		}
 	}
 	for key, s := range found {
@@ -65,15 +65,15 @@ func (r *repairer) salvage(c *checker) (cs []Change, reach LSN, err error) {
 	return cs, reach, nil
 }
 
-// salvaged is what a run or the log says of a key.
+// salvaged is a value found for a key in a run or in the log.
 type salvaged struct {
-	reach LSN // of the run, or behind the record; 0: damage hides it
-	at    int // in the file: what stands further behind is later. -1: in the log
+	reach LSN // LSN of the run or of the record's end; 0 if damage hides it
+	at    int // file offset, where higher is newer; -1 for the log
 	value []byte
 }
 
-// note keeps what is found of a key if nothing later was.
-func note(found map[string]salvaged, key string, s salvaged) {
+// keepLatest stores s in found unless a newer value for key is already there.
+func keepLatest(found map[string]salvaged, key string, s salvaged) {
 	known, ok := found[key]
 	later := s.at >= known.at
 	if s.reach != known.reach && s.reach != 0 && known.reach != 0 {
@@ -84,7 +84,7 @@ func note(found map[string]salvaged, key string, s salvaged) {
 	}
 }
 
-// salvageFile adds what the whole blocks of a file say, and returns the highest position in them.
+// salvageFile adds the pairs in a file's intact blocks to found, and returns the highest LSN in them.
 func salvageFile(fsys disk.FS, path string, found map[string]salvaged) (reach LSN, err error) {
 	f, err := fsys.Open(path)
 	if err != nil {
@@ -98,13 +98,13 @@ func salvageFile(fsys disk.FS, path string, found map[string]salvaged) (reach LS
 	p := make([]byte, size)
 	const step = 4 << 10
 	for off := int64(0); off < size; off += step {
-		_, _ = f.ReadAt(p[off:min(off+step, size)], off) // what the disk does not give is left zero
+		_, _ = f.ReadAt(p[off:min(off+step, size)], off) // unreadable ranges stay zero
 	}
-	run := LSN(0) // what the run at hand reaches; 0: the block that says so may be damaged
+	run := LSN(0) // LSN of the current run; 0 if its first block may be damaged
 	for at := 0; at+blockHeaderSize <= len(p); {
 		h, n := parseBlockHeader(p[at:])
 		end := at + blockHeaderSize + n
-		if h.typ < blockEnd || h.typ > blockDefinitions || n > blockMax || end > len(p) || !blockWhole(p[at:end]) {
+		if h.typ < blockEnd || h.typ > blockDefinitions || n > blockMax || end > len(p) || !blockIntact(p[at:end]) {
 			run = 0
 			at++
 			continue
@@ -120,7 +120,7 @@ func salvageFile(fsys disk.FS, path string, found map[string]salvaged) (reach LS
 				return 0, err
 			}
 			for _, c := range cs {
-				note(found, c.Key, salvaged{run, at, c.Value})
+				keepLatest(found, c.Key, salvaged{run, at, c.Value})
 			}
 		}
 		at = end

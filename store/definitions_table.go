@@ -11,10 +11,10 @@ import (
 	"amqpd/disk"
 )
 
-// The table of definitions is two files with the same pairs, so that no damaged place loses
-// any: the log does not keep what was folded. A file is a sequence of runs, each in the order of
-// its keys (format.go). A fold appends a run with what has changed, and costs as much as that; a
-// key counts as the last run that has it says. From time to time the runs are made one.
+// The definitions table is stored in two files with the same pairs. The log does not keep folded
+// changes, so a single damaged spot must not lose any. Each file is a sequence of runs sorted by key
+// (format.go). A fold appends a run with only the changed keys, and the last run that contains a key
+// wins. The runs are merged into one from time to time.
 
 const (
 	definitionsName = "definitions.db"
@@ -22,27 +22,27 @@ const (
 )
 
 const (
-	// runsMost is how many runs a file of definitions has before they are made one.
-	runsMost = 64
-	// runsSlack is how many bytes the runs behind the first may have more than that one.
+	// maxRuns is the number of runs in a definitions file that triggers a merge.
+	maxRuns = 64
+	// runsSlack is the number of bytes by which the later runs together may exceed the first.
 	runsSlack = 64 << 20
 )
 
-// definitionsRun is a stretch of a file of definitions.
+// definitionsRun is the byte range of one run in a definitions file.
 type definitionsRun struct {
 	from, to int64
-	reach    LSN // it has the changes up to here that the runs before do not have
+	reach    LSN // the run holds the changes from the previous run's LSN up to this one
 }
 
-// definitionsFile is one of the two files.
+// definitionsFile is one of the table's two files.
 type definitionsFile struct {
 	name    string
 	runs    []definitionsRun
-	torn    bool  // an append failed: memory may have what the disk does not have, see disk.File.Sync
-	damaged error // it does not have what it should: it is made anew of the other one
+	torn    bool  // an append failed, so the page cache may differ from the disk; see disk.File.Sync
+	damaged error // if not nil, the file must be rebuilt from the other one
 }
 
-// end is where the next run begins.
+// end returns the offset at which the next run begins.
 func (f *definitionsFile) end() int64 {
 	if n := len(f.runs); n > 0 {
 		return f.runs[n-1].to
@@ -50,7 +50,7 @@ func (f *definitionsFile) end() int64 {
 	return 0
 }
 
-// reach is up to where the file has all changes.
+// reach returns the LSN up to which the file has all changes.
 func (f *definitionsFile) reach() LSN {
 	if n := len(f.runs); n > 0 {
 		return f.runs[n-1].reach
@@ -58,19 +58,19 @@ func (f *definitionsFile) reach() LSN {
 	return 0
 }
 
-// full reports whether it is time to make one run of all.
+// full reports whether the runs should be merged into one.
 func (f *definitionsFile) full() bool {
-	return len(f.runs) == 0 || len(f.runs) >= runsMost || f.end()-f.runs[0].to > f.runs[0].to+runsSlack
+	return len(f.runs) == 0 || len(f.runs) >= maxRuns || f.end()-f.runs[0].to > f.runs[0].to+runsSlack
 }
 
-// definitionsTable is the two files.
+// definitionsTable stores the folded definitions in two redundant files.
 type definitionsTable struct {
 	fs    disk.FS
 	dir   string
 	files [2]definitionsFile
 
-	// complete is up to where both files had all changes after the last apply, or when they
-	// were read. One that has less cannot go on with what came since.
+	// complete is the LSN that both files covered after the last apply or read. A file that covers
+	// less has a gap and cannot be extended.
 	complete LSN
 }
 
@@ -78,13 +78,12 @@ func newDefinitionsTable(fsys disk.FS, dir string) definitionsTable {
 	return definitionsTable{fs: fsys, dir: dir, files: [2]definitionsFile{{name: definitionsName}, {name: definitionsCopy}}}
 }
 
-// everything is beyond all positions: there is no checkpoint that says what to read.
+// everything is greater than any real LSN. It is used when no checkpoint says how far to read.
 const everything = LSN(math.MaxInt64)
 
-// read finds the runs that reach upTo, which is what the checkpoint says. The bytes behind
-// them were not finished, or a failed sync may have left them in the system's memory alone; the
-// log has their contents. A file that does not reach so far is damaged. The error is that of
-// the better file.
+// read locates the runs up to upTo, the LSN from the checkpoint. Later bytes are ignored: they may be
+// incomplete or, after a failed sync, exist only in the page cache, and the log has their contents. A
+// file that ends before upTo is damaged. read returns the error of the better file.
 func (t *definitionsTable) read(upTo LSN) error {
 	for i := range t.files {
 		f := &t.files[i]
@@ -99,10 +98,10 @@ func (t *definitionsTable) read(upTo LSN) error {
 		}
 	}
 	t.complete = t.position()
-	return t.sound().damaged
+	return t.best().damaged
 }
 
-// readRuns finds the runs of a file up to the one that reaches upTo.
+// readRuns locates the runs of f, stopping after the run that covers upTo.
 func (t *definitionsTable) readRuns(f *definitionsFile, upTo LSN) error {
 	if upTo == 0 {
 		return nil
@@ -140,16 +139,16 @@ func (t *definitionsTable) readRuns(f *definitionsFile, upTo LSN) error {
 
 var errOlder = fmt.Errorf("%w: missing or older than the log", ErrCorrupt)
 
-// current reports whether a file can go on with changes since the last apply.
+// current reports whether f is up to date and can be extended.
 func (t *definitionsTable) current(f *definitionsFile) bool {
 	return f.damaged == nil && f.reach() >= t.complete
 }
 
-// whole reports whether both files have all there is.
-func (t *definitionsTable) whole() bool { return t.current(&t.files[0]) && t.current(&t.files[1]) }
+// intact reports whether both files are up to date.
+func (t *definitionsTable) intact() bool { return t.current(&t.files[0]) && t.current(&t.files[1]) }
 
-// sound is the file that has most, of those that are not damaged if there is one.
-func (t *definitionsTable) sound() *definitionsFile {
+// best returns the file that covers the most, preferring an undamaged one.
+func (t *definitionsTable) best() *definitionsFile {
 	a, b := &t.files[0], &t.files[1]
 	if (a.damaged == nil) == (b.damaged == nil) && b.reach() > a.reach() || a.damaged != nil && b.damaged == nil {
 		return b
@@ -157,23 +156,23 @@ func (t *definitionsTable) sound() *definitionsFile {
 	return a
 }
 
-// position is up to where the table has all changes.
-func (t *definitionsTable) position() LSN { return t.sound().reach() }
+// position returns the LSN up to which the table has all changes.
+func (t *definitionsTable) position() LSN { return t.best().reach() }
 
-// apply makes changes up to reach, in the order of their keys, durable in both files, one after
-// the other. After an error it can be called again with the same changes, and later ones.
+// apply makes cs durable in both files, one after the other. cs is sorted by key and covers the log up
+// to reach. After an error, apply can be retried with the same changes and any later ones.
 func (t *definitionsTable) apply(cs []Change, reach LSN) error {
 	for i := range t.files {
 		if f := &t.files[i]; t.current(f) {
 			err := t.extend(f, cs, reach)
-			if ofReading(err) {
-				f.damaged = err // the other one has it all
+			if isReadError(err) {
+				f.damaged = err // the other file is complete
 			} else if err != nil {
 				return err
 			}
 		}
 	}
-	best := t.sound()
+	best := t.best()
 	if best.damaged != nil {
 		return best.damaged
 	}
@@ -188,7 +187,7 @@ func (t *definitionsTable) apply(cs []Change, reach LSN) error {
 	return nil
 }
 
-// extend adds a run to a file, or makes it anew if it has too many.
+// extend appends a run to f, or rewrites f if it has too many runs.
 func (t *definitionsTable) extend(f *definitionsFile, cs []Change, reach LSN) error {
 	own := mergedRuns{{list: cs}}
 	if !f.full() && reach > f.reach() {
@@ -221,7 +220,7 @@ func (t *definitionsTable) append(f *definitionsFile, reach LSN, changes eachPai
 	return err
 }
 
-// copy makes a file anew of the other one.
+// copy rebuilds f from the other file.
 func (t *definitionsTable) copy(f, of *definitionsFile) error {
 	runs, done, err := t.open(of)
 	if err != nil {
@@ -231,7 +230,7 @@ func (t *definitionsTable) copy(f, of *definitionsFile) error {
 	return t.write(f, of.reach(), runs.each)
 }
 
-// write makes a file of one run, with what all puts.
+// write replaces f with a single run of the pairs that all yields.
 func (t *definitionsTable) write(f *definitionsFile, reach LSN, all eachPair) error {
 	var run definitionsRun
 	err := replaceFile(t.fs, filepath.Join(t.dir, f.name), func(file disk.File) (err error) {
@@ -247,7 +246,7 @@ func (t *definitionsTable) write(f *definitionsFile, reach LSN, all eachPair) er
 	return err
 }
 
-// open gives the runs of a file to read, until done is called.
+// open returns readers for the runs of f. They are valid until done is called.
 func (t *definitionsTable) open(f *definitionsFile) (runs mergedRuns, done func(), err error) {
 	if len(f.runs) == 0 {
 		return nil, func() {}, nil
@@ -264,12 +263,12 @@ func (t *definitionsTable) open(f *definitionsFile) (runs mergedRuns, done func(
 	return runs, func() { _ = file.Close() }, nil
 }
 
-// eachPair calls f with keys in their order, each with its value, or with nil if it is deleted.
-// Both are valid during the call.
+// eachPair calls f with keys in order, each with its value, or with nil if the key is deleted. The
+// arguments are valid only during the call.
 type eachPair func(f func(key, value []byte) error) error
 
-// writeRun writes a run that begins at at, and syncs it. Deleted keys are left out unless they
-// are to hide those of earlier runs.
+// writeRun writes a run at offset at and syncs it. Deleted keys are written only if deleted is set, to
+// mask the keys of earlier runs.
 func writeRun(file disk.File, at int64, reach LSN, deleted bool, all eachPair) (definitionsRun, error) {
 	w := newBlockWriter(file)
 	w.off = at

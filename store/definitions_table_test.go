@@ -14,7 +14,7 @@ import (
 	"amqpd/disk"
 )
 
-// pairsOf reads the table of a directory as a start does.
+// pairsOf reads a directory's definitions table the way Open does.
 func pairsOf(t testing.TB, fsys disk.FS, dir string, upTo LSN) (map[string]string, error) {
 	t.Helper()
 	d := definitions{table: newDefinitionsTable(fsys, dir)}
@@ -32,8 +32,8 @@ func pairsOf(t testing.TB, fsys disk.FS, dir string, upTo LSN) (map[string]strin
 	return pairs, err
 }
 
-// TestDefinitionsTable folds changes at random and reads the table again after each, from the file
-// that is left where the other one is damaged.
+// TestDefinitionsTable folds random changes and rereads the table after each fold, also with one of
+// the two files damaged.
 func TestDefinitionsTable(t *testing.T) {
 	fsys, rnd := disk.NewMemoryFS(), rand.New(rand.NewPCG(1, 2))
 	table := newDefinitionsTable(fsys, "data")
@@ -59,20 +59,20 @@ func TestDefinitionsTable(t *testing.T) {
 		if reach%10 == 0 {
 			name := table.files[rnd.IntN(2)].name
 			fsys.Edit(filepath.Join("data", name), func(p []byte) []byte { p[rnd.IntN(len(p))] ^= 1; return p })
-			if table = newDefinitionsTable(fsys, "data"); table.read(reach) != nil || table.whole() {
-				t.Fatalf("a changed octet in %s: %v", name, table.files)
+			if table = newDefinitionsTable(fsys, "data"); table.read(reach) != nil || table.intact() {
+				t.Fatalf("a changed byte in %s: %v", name, table.files)
 			}
 		}
 		if got, err := pairsOf(t, fsys, "data", reach); err != nil || !maps.Equal(got, want) {
 			t.Fatalf("up to %d: %d pairs, not %d: %v", reach, len(got), len(want), err)
 		}
 	}
-	if runs := len(table.files[0].runs); runs == 1 || runs > runsMost {
+	if runs := len(table.files[0].runs); runs == 1 || runs > maxRuns {
 		t.Errorf("%d runs", runs)
 	}
 }
 
-// TestRepairTakesBothTables: a definition is lost where both files are damaged, and only there.
+// TestRepairTakesBothTables checks that a definition is lost only if it is damaged in both files.
 func TestRepairTakesBothTables(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := open(t, o)
@@ -106,8 +106,8 @@ func TestRepairTakesBothTables(t *testing.T) {
 	}
 }
 
-// TestBoltIsReadOnce: definitions.db of format 1 gives what its copy has, and whatever is done to
-// it ends no process.
+// TestBoltIsReadOnce checks that a format 1 definitions.db yields the same pairs as its copy, and that
+// no damage to it crashes the process.
 func TestBoltIsReadOnce(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	for _, how := range []string{"stopped", "crashed"} {
@@ -157,12 +157,12 @@ func TestBoltIsReadOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		t.Logf("%s: %d of 100 damaged files had all the same", how, whole)
+		t.Logf("%s: %d of 100 damaged files still had every pair", how, whole)
 	}
 }
 
-// A damaged file of format 1 holds definitions: the start names it and leaves the directory as it
-// is, so that the file can come from a backup. Only a repair sets it aside.
+// If the definitions file of format 1 is damaged, Open names it and leaves the directory unchanged, so
+// that the file can be restored from a backup. Only Repair sets it aside.
 func TestDamagedBoltIsRefused(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	unpack(t, filepath.Join("testdata", "format-1-stopped.tar.gz"), o.Dir)
@@ -194,8 +194,8 @@ func TestDamagedBoltIsRefused(t *testing.T) {
 	open(t, o)
 }
 
-// TestRepairTakesTheLatest: where the latest of both files is damaged, and the log still has it, the log counts
-// and not what the files said before.
+// TestRepairTakesTheLatest damages the latest value in both files. Repair must take it from the log
+// rather than use the older value in the files.
 func TestRepairTakesTheLatest(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	for i, cs := range [][]Change{{{"changed", []byte("old")}, {"deleted", []byte("old")}}, {{"changed", []byte("new")}, {"deleted", nil}}} {
@@ -203,7 +203,7 @@ func TestRepairTakesTheLatest(t *testing.T) {
 		s.Recovered(1)
 		s.RecoveryDone()
 		s.WriteDefinitions(cs)
-		s.Enqueue(1, []Entry{{Seq: uint64(i), Pos: s.PutDurable(nil, nil, nil)}}) // keeps the segment
+		s.Enqueue(1, []Entry{{Seq: uint64(i), Pos: s.PutDurable(nil, nil, nil)}}) // keeps the segment from being reclaimed
 		closeStore(t, s)
 	}
 	for _, name := range []string{definitionsName, definitionsCopy} {
@@ -233,7 +233,8 @@ func TestRepairTakesTheLatest(t *testing.T) {
 	}
 }
 
-// TestSalvageTakesTheRunThatReachesFurther: in one file it may stand before what the other file has from earlier.
+// TestSalvageTakesTheRunThatReachesFurther checks that the run with the higher LSN wins, even if its
+// offset is lower than that of an older run in the other file.
 func TestSalvageTakesTheRunThatReachesFurther(t *testing.T) {
 	fsys := disk.NewMemoryFS()
 	write := func(name string, reach LSN, cs ...Change) {
@@ -256,6 +257,6 @@ func TestSalvageTakesTheRunThatReachesFurther(t *testing.T) {
 		}
 	}
 	if got := string(found["key"].value); got != "new" {
-		t.Errorf("it is %s", got)
+		t.Errorf("got %s", got)
 	}
 }

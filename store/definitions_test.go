@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-// TestDefinitionsArePendingUpToTheirRecord: the position under which changes wait to be folded
-// is the very end of their record, whatever others append at the time. If it were beyond, a
-// segment that ends with the record could leave the replay before the changes are folded.
+// TestDefinitionsArePendingUpToTheirRecord checks that pending changes are keyed by the exact end of
+// their record, despite concurrent appends. With a later LSN, a segment that ends with the record
+// could drop out of the replay before the changes are folded.
 func TestDefinitionsArePendingUpToTheirRecord(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	s.RecoveryDone()
-	var ends []LSN // of the records, as the committer sees them
+	var ends []LSN // end of each record, as seen by the committer
 	s.index.mu.Lock()
 	s.index.definitions = func(lsn LSN, _ []Change) { ends = append(ends, lsn) }
 	s.index.mu.Unlock()
@@ -47,17 +47,17 @@ func TestDefinitionsArePendingUpToTheirRecord(t *testing.T) {
 	}
 }
 
-// TestDefinitionsAreReadWhileTheyAreFolded reads all definitions, as a node does that joins a cluster, while
-// the keeper puts changes into the table.
+// TestDefinitionsAreReadWhileTheyAreFolded reads all definitions, as a node does when it joins a
+// cluster, while the compactor folds changes into the table.
 func TestDefinitionsAreReadWhileTheyAreFolded(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	s.RecoveryDone()
 	s.WriteDefinitions([]Change{{Key: "stays", Value: []byte("v")}})
 	var folding sync.WaitGroup
 	folding.Go(func() {
-		for i := range 3 * runsMost { // the runs are made one again and again
+		for i := range 3 * maxRuns { // enough to merge the runs several times
 			s.Wait(s.WriteDefinitions([]Change{{Key: "changes", Value: []byte{byte(i)}}}))
-			if err := s.definitions.fold(s.keeper.synced()); err != nil {
+			if err := s.definitions.fold(s.compactor.synced()); err != nil {
 				t.Error(err)
 			}
 		}

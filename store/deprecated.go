@@ -2,11 +2,12 @@ package store
 
 import "amqpd/disk"
 
-// Names that have moved to package disk. They stay for programs that were written against an earlier release.
+// These names have moved to package disk. The aliases keep programs written for earlier releases
+// compiling.
 type (
-	// Deprecated: Use [disk.FS], which has the method Reload besides.
+	// Deprecated: Use [disk.FS], which also has a Reload method.
 	FS = disk.FS
-	// Deprecated: Use [disk.File], which has the method Reload besides.
+	// Deprecated: Use [disk.File], which also has a Reload method.
 	File = disk.File
 	// Deprecated: Use [disk.LockedError].
 	LockedError = disk.LockedError
@@ -22,9 +23,9 @@ type (
 	OpKind = disk.OpKind
 )
 
-// The kinds of operations.
+// Operation kinds.
 //
-// Deprecated: Use those of package disk.
+// Deprecated: Use the constants in package disk.
 const (
 	OpCreate   = disk.OpCreate
 	OpOpen     = disk.OpOpen
@@ -38,7 +39,7 @@ const (
 	OpSync     = disk.OpSync
 )
 
-// NewMemoryFS returns an empty file system in memory.
+// NewMemoryFS returns an empty in-memory file system.
 //
 // Deprecated: Use [disk.NewMemoryFS].
 func NewMemoryFS() *MemoryFS { return disk.NewMemoryFS() }

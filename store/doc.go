@@ -1,24 +1,27 @@
-// Package store keeps the node's durable bytes: the payloads of messages, which queue
-// holds which of them, and the definitions. It knows no AMQP.
+// Package store is the node's message store. It persists message payloads, the entries that place
+// messages in queues, and the definitions. It knows nothing about AMQP.
 //
-// # Words
+// # Terms
 //
-//   - The log is everything that was ever appended, one byte behind the other; an LSN is a
-//     place in it. A record is what one append adds: a message, entries of a queue, ranges of
-//     entries that are gone, and so on (format.go draws them all).
-//   - A segment is a stretch of the log, a file of 64 MiB. Files are made ahead and used
-//     again under another name.
-//   - A chunk is a piece of memory with whole messages in it. The log's tail lies in chunks,
-//     which are what the committer writes; transient messages lie in chunks of their own.
-//     When these are too many the oldest go to a file, where they keep their position.
-//   - A position (Pos) says where a message lies. Everybody who keeps one holds a reference
-//     to its segment, which stays as long as it has any.
-//   - An entry is a message's place in a queue: sequence number, position, and what a queue
-//     must know without reading the message. Entries are settled when they are gone.
-//   - The index knows which entries are settled. A run is a file with the live entries of
-//     some segments; the checkpoint is the root that names the runs.
+//   - The log is the sequence of all bytes ever appended, and an LSN is an offset in it. A record is
+//     the unit of one append: a message, queue entries, ranges of settled entries, and so on.
+//     format.go shows every layout.
+//   - A segment is a 64 MiB part of the log, stored in one file. Segment files are preallocated, and
+//     recycled by renaming.
+//   - A chunk is a memory buffer that holds complete messages. The tail of the log is kept in chunks,
+//     which the committer writes to disk. Transient messages have separate chunks; when those exceed
+//     their budget, the oldest are spilled to a file without changing position.
+//   - A position (Pos) locates a message. Every holder of a position has a reference to its segment,
+//     and a segment is kept while it has references.
+//   - An entry places a message in a queue. It holds the sequence number, the position, and the fields
+//     that a queue needs without reading the message. An entry is settled when it leaves the queue,
+//     and live until then.
+//   - The index records which entries are settled. A run is a file with the live entries of a range of
+//     segments. The checkpoint, or root, is the file that lists the runs.
+//   - To carry a message is to append it to the log again, so that its mostly empty segment can be
+//     reclaimed.
 //
-// # Picture
+// # Overview
 //
 //	PutDurable, Enqueue, Settle, ...                      PutTransient
 //	      |  copied once, under the log's lock                  |  no lock
@@ -26,89 +29,88 @@
 //	+------------- chunks of the tail -------------+    +-- chunks --+
 //	| ... | ... | ... | ... | ... | ... | ... | .. |    | ... | ...  |
 //	+----------------------------------------------+    +------------+
-//	   |  committer: checksums, write, sync, tell  ^           ^
+//	   |  committer: checksum, write, sync, notify ^           ^
 //	   |         \                                  \          |
 //	   v          v                                  \---------+----- Reader
-//	segments    index: what is settled                        /
+//	segments    index: settled entries                        /
 //	   |          |                                          /
-//	   |          |           +--> cache of what was read --+
+//	   |          |           +--> read cache --------------+
 //	   +----------+-----------+
-//	   |  keeper: runs, checkpoint, files to come, segments given back
+//	   |  compactor: writes runs and checkpoints, preallocates and reclaims segments
 //	   v
-//	DIR/FORMAT                the version of all this, and the node's identity (version.go)
+//	DIR/FORMAT                the format version and the node's identity (version.go)
 //	DIR/LOCK                  held by the running node
-//	DIR/definitions.db        the definitions, and definitions.copy (definitions_table.go)
+//	DIR/definitions.db        the definitions, duplicated in definitions.copy (definitions_table.go)
 //	DIR/spill                 transient messages that do not fit into memory (spill.go)
-//	DIR/log/0000002a.log      a segment, by number in hexadecimal
+//	DIR/log/0000002a.log      a segment, named by its number in hexadecimal
 //	DIR/log/00000007.idx      a run
-//	DIR/log/checkpoint        the root, and checkpoint.copy
-//	DIR/log/spare-3           a segment's file to be used again
+//	DIR/log/checkpoint        the root, duplicated in checkpoint.copy
+//	DIR/log/spare-3           a segment file waiting to be reused
 //
-// # What is durable when
+// # Durability
 //
-// Appending makes nothing durable. The committer takes everything that was appended while its
-// last sync ran, writes it and syncs once; then Durable says so and Options.Durable is called.
-// Durable data survives a crash of the process, and in SyncAlways mode a power cut. After any
-// crash, in any mode, only the end of the appends can be missing: a message is never there
-// without everything that was appended before it, and a group is there whole or not at all.
+// An append is not durable when it returns. The committer takes everything that was appended during
+// its last sync, writes it and syncs once. It then advances Durable and calls Options.Durable. Durable
+// data survives a process crash and, in SyncAlways mode, a power cut. After any crash, in any mode,
+// only a suffix of the appends can be missing: a message is never recovered without everything
+// appended before it, and a group is recovered entirely or not at all.
 //
-// # Why not an index in memory
+// # Why the entries are not indexed in memory
 //
-// Ten million waiting messages are ten million entries, and their owner has them in memory
-// already. So the store keeps none: the entries are in the log until their segment is
-// sealed, then in a run, three bytes each. In memory are the sequence numbers that are
-// settled, which for a queue that is consumed in order is one number. The price: the store
-// knows which segments have live messages, but has to read runs to learn which messages those
-// are. It does so to give back segments that are almost empty (carry.go).
+// Ten million queued messages mean ten million entries, and the queue that owns them already has them
+// in memory. The store therefore keeps none. Entries stay in the log until their segment is sealed,
+// and then move to a run, at about three bytes each. Only the settled sequence numbers are in memory,
+// and for a queue that is consumed in order they reduce to one number. The cost is that the store
+// knows which segments have live messages but must read the runs to find out which messages those are.
+// It does so to reclaim almost empty segments (carry.go).
 //
-// # Why no database for the definitions
+// # Why the definitions are not in a database
 //
-// They are read once, at the start, in the order of their keys, and changes of them are in the
-// log. So a file of sorted runs does: a change costs one append, a million of them at once cost a
-// million times as much, and each block has a checksum. bbolt, which format 1 had, moves a whole
-// page for each pair that comes in one transaction, and a damaged file of it cannot be salvaged. It is
-// for what may be lost (package kv).
+// Definitions are read once, at startup, in key order, and changes to them go through the log. A file
+// of sorted runs is enough for that: a change costs one append, the cost of a large batch is linear,
+// and every block has a checksum. bbolt, used by format 1, moves a whole page for each pair in a
+// transaction, and a damaged bbolt file cannot be salvaged. It is used only for data that may be lost
+// (package kv).
 //
-// # What is assumed of disks
+// # Assumptions about disks
 //
-// A sector of 512 bytes is written whole or not; everything else that was not synced may be
-// there in any part and order after a power cut, but changes of names in the order they
-// were made. A sync that returned means what it says. A sync or write that failed means
-// that nothing is known, so it ends the process and is never tried again; want of space is
-// the exception (space.go). Disks also lie, so every record, block and header has a checksum.
-// One that is wrong is damage, and reported (damage.go). Marks in the log say how far it was
-// synced, which tells damage from a torn last write. Two kinds of damage cannot be seen: to
-// the very last write before a crash, and the loss of the whole last file. Both look like a
-// write that never happened.
+// A 512-byte sector is written atomically. After a power cut, any subset of the other unsynced writes
+// may be present, but directory changes are kept in order. A successful sync is trusted. After a
+// failed sync or write the state of the disk is unknown, so the process exits and the operation is
+// never retried; running out of space is the exception (space.go). Disks also corrupt data, so every
+// record, block and header has a checksum. A mismatch is reported as damage (damage.go). Mark records
+// say how far the log had been synced, which distinguishes damage from a torn final write. Two kinds
+// of damage cannot be detected, because both look like a write that never happened: damage to the very
+// last write before a crash, and the loss of the entire last file.
 //
-// After a sync that failed, the system shows what the disk does not have: it takes its pages
-// for clean. So a start that does not follow a clean stop believes nothing that the process
-// before wrote in place, which is the newest segment and definitions.db, until the system has
-// forgotten it and the disk has been asked (File.Reload in package disk). To write the same
-// bytes again would keep more and is not enough: on ext4, where the failed write was the first
-// to its blocks, they stay marked as never written, and read as zeros after the next mount
-// though a sync has succeeded. O_DIRECT is not there on every file system, and leaves the pages
-// that the next write would meet. All other files are synced under another name before they get
-// theirs. Names need no such care: a journal that cannot be written ends the file system until
-// it is mounted again. Newer kernels refuse to read a page of ext4 with a block whose write has failed;
-// disk.ReadAround gets the synced sectors in front of it.
+// After a failed sync the kernel marks the pages clean, so the page cache shows data that the disk
+// does not have. A start after an unclean stop therefore distrusts the files that are written in
+// place, the newest segment and definitions.db, until it has evicted them from the cache and read them
+// from the disk (File.Reload in package disk). Rewriting the cached bytes would save more data but is
+// not safe: on ext4, if the failed write was the first to its blocks, they stay marked as unwritten
+// and read as zeros after the next mount, even after a successful sync. O_DIRECT is not available on
+// every file system, and it leaves the stale pages for the next write to find. All other files are
+// synced under a temporary name and then renamed. Directory entries need no such care, because a
+// journal write failure stops the file system until it is remounted. Newer kernels refuse to read an
+// ext4 page that contains a block whose write failed; disk.ReadAround recovers the synced sectors
+// before that block.
 //
-// # Locks
+// # Lock order
 //
-// An arrow leads from a lock to one that may be taken while it is held.
+// An arrow leads from a lock to a lock that may be taken while the first is held.
 //
-//	recovered.mu ─► keeper.mu ─┬─► index.mu ─► damages.mu
-//	                           ├─► definitions.folding ─► definitions.mu ─┐
-//	                           └─► segmentFiles.mu ─► committer.waiters ──┴─► appendLog.mu ─► table.mu
+//	recovered.mu ─► compactor.mu ─┬─► index.mu ─► damages.mu
+//	                              ├─► definitions.folding ─► definitions.mu ─┐
+//	                              └─► segmentFiles.mu ─► committer.waiters ──┴─► appendLog.mu ─► table.mu
 //	spill.mu ─► transient.mu, spill.slots, diskCache.mu
 //
-// recovered.mu, keeper.mu, definitions.folding, segmentFiles.mu and spill.mu are held while the disk works, so
-// nobody takes them who appends, settles or releases. One who releases what was spilled takes spill.slots, and
-// waits until the system has the space of it.
+// recovered.mu, compactor.mu, definitions.folding, segmentFiles.mu and spill.mu are held during disk
+// I/O, so the append, settle and release paths never take them. Releasing a spilled message takes
+// spill.slots and waits for the file system to free the space.
 //
-// # What it does not do
+// # Out of scope
 //
-// It does not order, route, expire or limit: queues do. It does not know which references
-// should be given back: a forgotten one keeps the message until the next start. It never
-// blocks an append; callers that append a lot call Throttle first.
+// The store does not order, route, expire or limit messages; queues do. It cannot detect a leaked
+// reference, which keeps its message until the next start. It never blocks an append, so callers that
+// append a lot must call Throttle first.
 package store

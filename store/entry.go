@@ -4,23 +4,23 @@ import "encoding/binary"
 
 // Entry is one durable message in a queue.
 type Entry struct {
-	Seq        uint64 // place in the queue; ascends within a queue over its whole life
-	Pos        Pos    // where the payload lies
-	Expiry     int64  // when it expires, Unix milliseconds; 0: never
-	Size       uint32 // bytes of the message body, for the queue's accounts
-	Deliveries uint16 // how often it was delivered before this entry was written
+	Seq        uint64 // sequence number; increases over the lifetime of the queue
+	Pos        Pos    // position of the payload
+	Expiry     int64  // expiry time in Unix milliseconds; 0 means never
+	Size       uint32 // body size in bytes, for the queue's accounting
+	Deliveries uint16 // number of deliveries before this entry was written
 	Priority   uint8
-	Flags      uint8 // the owner's bits, and FlagRedelivered
+	Flags      uint8 // FlagRedelivered and caller-defined bits
 }
 
-// FlagRedelivered in Entry.Flags: the entry may have been delivered before.
+// FlagRedelivered is set in Entry.Flags if the entry may have been delivered before.
 const FlagRedelivered = 1
 
-// Range is a range of sequence numbers, both ends included.
+// Range is an inclusive range of sequence numbers.
 type Range struct{ From, To uint64 }
 
-// Entries, in enqueue records and in index runs, are written as differences to the entry
-// before, which is all zeros at the start of a record or block:
+// In enqueue records and index runs, each entry is delta-encoded against the previous one. The first
+// entry of a record or block is encoded against a zero Entry.
 //
 //	+------+-------------+---------------+--------+-----------+--------------+----------+-------+
 //	| bits | seq         | position      | size   | expiry    | deliveries   | priority | flags |
@@ -28,18 +28,18 @@ type Range struct{ From, To uint64 }
 //	+------+-------------+---------------+--------+-----------+--------------+----------+-------+
 //	       | entryNotNext|               |entrySize|entryExpiry|        entryExtra              |
 //
-// A field is there if its bit is set; without it seq is the next one, size and expiry are
-// those of the entry before, and the last three are zero. An entry of a steady stream
-// takes three or four bytes.
+// An optional field is present if its bit is set. By default seq is the previous seq plus one, size
+// and expiry are unchanged, and the last three fields are zero. In a steady stream an entry takes
+// three or four bytes.
 const (
-	entryNotNext = 1 << iota // seq is given as the difference
-	entrySize                // size is given
-	entryExpiry              // expiry is given as the difference
-	entryExtra               // deliveries, priority and flags are given
-	entryBits                // all bits from here on are zero
+	entryNotNext = 1 << iota // a seq delta is present
+	entrySize                // size is present
+	entryExpiry              // an expiry delta is present
+	entryExtra               // deliveries, priority and flags are present
+	entryBits                // this bit and all higher bits are zero
 )
 
-// appendEntry appends e as its difference to last.
+// appendEntry appends e, delta-encoded against last.
 func appendEntry(p []byte, last, e *Entry) []byte {
 	at := len(p)
 	p = append(p, 0)
@@ -66,9 +66,9 @@ func appendEntry(p []byte, last, e *Entry) []byte {
 	return p
 }
 
-// entry reads the entry that follows last into last.
+// entry decodes the entry that follows last and stores it in last.
 func (d *decoder) entry(last *Entry) {
-	bits := d.octet()
+	bits := d.uint8()
 	if bits >= entryBits {
 		d.fail()
 	}
@@ -87,7 +87,7 @@ func (d *decoder) entry(last *Entry) {
 	last.Deliveries, last.Priority, last.Flags = 0, 0, 0
 	if bits&entryExtra != 0 {
 		last.Deliveries = uint16(d.uvarint())
-		last.Priority, last.Flags = d.octet(), d.octet()
+		last.Priority, last.Flags = d.uint8(), d.uint8()
 	}
 }
 
@@ -103,11 +103,11 @@ func appendEnqueue(p []byte, queue uint64, entries []Entry) []byte {
 	return p
 }
 
-// entryReader reads the entries of a record or block one after the other.
+// entryReader iterates over the entries of a record or block.
 type entryReader struct {
 	decoder
 	left int
-	last Entry // the one read by next
+	last Entry // the entry most recently read by next
 }
 
 // next reads the next entry into last and reports whether there was one.
@@ -120,7 +120,8 @@ func (r *entryReader) next() bool {
 	return !r.bad
 }
 
-// readEntries reads n entries to the end of d, calling f with each; the argument is reused.
+// readEntries calls f with each of the n entries that make up the rest of d. The argument of f is
+// reused.
 func readEntries(d decoder, n int, f func(*Entry)) error {
 	r := entryReader{decoder: d, left: n}
 	for r.next() {

@@ -13,31 +13,31 @@ import (
 	"amqpd/disk"
 )
 
-// Crashes, enumerated
+// Crash enumeration
 //
-// A trace of operations runs over a disk in memory. Before each operation on the disk that
-// changes anything (so between any two writes, and before and after each sync) the power is
-// cut, in every way that images lists, and what is left is opened and held against the
-// ledger: what was durable is there, nothing else than what was done is, groups are whole.
-// At each sync it is also tried what a start makes of it if that fails.
+// A trace of operations runs on an in-memory disk. Before every disk modification, and so between any
+// two writes and around every sync, the test cuts the power in each of the ways that crashTrace.each
+// generates. It opens each resulting image and compares it with the ledger: durable data must be
+// present, nothing may appear that was not written, and groups must be atomic. At each sync it also
+// tests a restart after that sync has failed.
 
-// traceSteps is the number of operations of a trace.
+// traceSteps is the number of operations in a trace.
 const traceSteps = 200
 
-// imagesOf are the ways in which one point of a trace is looked at.
-type imagesOf struct {
-	each   int // prefixes, losses and survivals of single sectors looked at, at most
-	random int // random subsets of sectors
-	again  int // of every so many images the recovery is cut short as well
+// imageLimits says how many crash images are checked at each point of a trace.
+type imageLimits struct {
+	each   int // maximum number of prefixes, single lost sectors and single surviving sectors
+	random int // number of random sector subsets
+	again  int // every this many images, the recovery is crashed too
 }
 
-// crashTrace is a run of a trace and what was found.
+// crashTrace holds the state and results of one trace.
 type crashTrace struct {
-	t     testing.TB // gets the failures
+	t     testing.TB // receives the failures
 	o     Options
-	ways  imagesOf
-	limit int            // failures after which nothing more is looked at
-	leave func(*Options) // what the recoveries go without, nil: nothing
+	ways  imageLimits
+	limit int            // number of failures after which checking stops
+	leave func(*Options) // disables a precaution during recovery; may be nil
 
 	mu     sync.Mutex // held at each point of the trace
 	drive  *disk.MemoryFS
@@ -47,37 +47,37 @@ type crashTrace struct {
 	rnd    *rand.Rand
 	seed   maphash.Seed
 
-	checks  sync.WaitGroup // images that are being looked at, while the trace goes on
-	looking chan struct{}  // a token each, so that there are not too many
+	checks     sync.WaitGroup // image checks running concurrently with the trace
+	checkSlots chan struct{}  // semaphore that limits concurrent checks
 
 	seen struct {
 		sync.Mutex
 		keys  map[imageKey]struct{}
-		again int // images of recoveries
+		again int // number of images of crashed recoveries
 	}
 }
 
-// lookAtOnce is how many images are looked at at the same time.
-const lookAtOnce = 8
+// maxConcurrentChecks is the number of images checked concurrently.
+const maxConcurrentChecks = 8
 
-// imageKey tells whether an image was looked at before, with as much to be found.
+// imageKey identifies an image and its durable LSN, to skip duplicates.
 type imageKey struct {
 	content uint64
 	durable LSN
 }
 
-func newCrashTrace(t testing.TB, seed uint64, ways imagesOf) *crashTrace {
+func newCrashTrace(t testing.TB, seed uint64, ways imageLimits) *crashTrace {
 	c := &crashTrace{
 		t: t, ways: ways, drive: disk.NewMemoryFS(), rnd: rand.New(rand.NewPCG(seed, 5)),
-		seed: maphash.MakeSeed(), looking: make(chan struct{}, lookAtOnce),
+		seed: maphash.MakeSeed(), checkSlots: make(chan struct{}, maxConcurrentChecks),
 	}
 	c.seen.keys = map[imageKey]struct{}{}
 	c.o = c.options(&disk.FaultyFS{FS: c.drive, Before: c.before})
 	return c
 }
 
-// options are those of the trace: small segments, so that they are rolled, indexed, carried
-// and given back all the time.
+// options returns the trace's store options. Segments are small, so that they are constantly rolled,
+// indexed, carried and reclaimed.
 func (c *crashTrace) options(fsys disk.FS) Options {
 	o := crashOptions(c.t, fsys, SyncAlways)
 	o.SegmentSize = minSegmentSize
@@ -87,7 +87,7 @@ func (c *crashTrace) options(fsys disk.FS) Options {
 	return o
 }
 
-// run does the trace and returns the store's statistics at its end.
+// run executes the trace and returns the store's final statistics.
 func (c *crashTrace) run(seed uint64) Stats {
 	s := open(c.t, c.o)
 	hurry(s)
@@ -101,16 +101,16 @@ func (c *crashTrace) run(seed uint64) Stats {
 		l.step()
 		switch {
 		case i%20 == 19:
-			look(s, 2)
+			runCompactor(s, 2)
 		case i%20 == 13:
-			s.keeper.work() // in the middle of everything
+			s.compactor.work() // compact in the middle of the trace
 		case i%10 == 9:
 			s.Wait(s.End())
 		case i%3 == 2:
 			s.Kick()
 		}
 	}
-	look(s, 2)
+	runCompactor(s, 2)
 	verify(c.t, s)
 	c.mu.Lock()
 	c.l = nil
@@ -119,7 +119,7 @@ func (c *crashTrace) run(seed uint64) Stats {
 	return s.Stats()
 }
 
-// before is called before each operation on the disk.
+// before is called before each disk operation.
 func (c *crashTrace) before(op disk.Op) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,10 +134,10 @@ func (c *crashTrace) before(op disk.Op) error {
 	look := func(check func(p crashPoint)) {
 		c.images++
 		p := crashPoint{crashTrace: c, done: done, durable: durable, number: c.images}
-		c.looking <- struct{}{}
+		c.checkSlots <- struct{}{}
 		c.checks.Go(func() {
 			check(p)
-			<-c.looking
+			<-c.checkSlots
 		})
 	}
 	c.each(c.drive, c.ways, c.rnd, durable, func(image *disk.MemoryFS, way string) {
@@ -151,7 +151,7 @@ func (c *crashTrace) before(op disk.Op) error {
 	return nil
 }
 
-// failSync has the sync of a file fail.
+// failSync makes a sync of the named file fail.
 func failSync(t testing.TB, image *disk.MemoryFS, name string) {
 	failing := &disk.FaultyFS{FS: image, Before: func(op disk.Op) error {
 		if op.Kind == disk.OpSync {
@@ -169,8 +169,8 @@ func failSync(t testing.TB, image *disk.MemoryFS, name string) {
 	f.Close()
 }
 
-// checkFailed starts on a disk that has failed a sync, of which the system still has in memory
-// what the disk does not have, and cuts the power then. Whatever the start found has to be there.
+// checkFailed opens a disk after a failed sync, while the page cache still holds data that the disk
+// lacks, and then cuts the power. Everything that the first recovery found must survive.
 func (c *crashPoint) checkFailed(image *disk.MemoryFS, how string) {
 	s, err := Open(c.options(image))
 	if err != nil {
@@ -197,22 +197,22 @@ func (c *crashPoint) checkFailed(image *disk.MemoryFS, how string) {
 	}
 }
 
-// crashPoint is an image and what has to be in it.
+// crashPoint describes what a crash image must contain.
 type crashPoint struct {
 	*crashTrace
 	done    history
 	durable LSN
-	number  int // of the image
+	number  int // the image's number
 }
 
-// check opens an image and looks at what is in it. Of some the recovery is cut short too.
+// check opens an image and verifies its contents. For some images it also crashes the recovery.
 func (c *crashPoint) check(image *disk.MemoryFS, how string) {
 	var fsys disk.FS = image
 	if c.ways.again > 0 && c.number%c.ways.again == 0 {
 		rnd := rand.New(rand.NewPCG(uint64(c.number), 6))
 		fsys = &disk.FaultyFS{FS: image, Before: func(op disk.Op) error {
 			if op.Kind.Changes() {
-				few := imagesOf{random: 1}
+				few := imageLimits{random: 1}
 				c.each(image, few, rnd, c.durable, func(second *disk.MemoryFS, way string) {
 					c.seen.Lock()
 					c.seen.again++
@@ -226,7 +226,7 @@ func (c *crashPoint) check(image *disk.MemoryFS, how string) {
 	c.open(fsys, image, how)
 }
 
-// open opens an image over fsys, and once more after a clean stop if that is what is tested.
+// open opens an image through fsys and checks it. Some images are checked again after a clean stop.
 func (c *crashPoint) open(fsys disk.FS, image *disk.MemoryFS, how string) {
 	c.t.Helper()
 	defer func() {
@@ -241,7 +241,7 @@ func (c *crashPoint) open(fsys disk.FS, image *disk.MemoryFS, how string) {
 	}
 	state := recoveredState(c.t, s, c.done.last, nil)
 	c.done.mustBePrefix(c.t, state, c.durable)
-	if s.Began() < c.durable { // a cluster would take the directory for a backup
+	if s.Began() < c.durable { // a cluster would mistake the directory for a restored backup
 		c.t.Errorf("%s: the log ends at %d, and was durable up to %d", how, s.Began(), c.durable)
 	}
 	if n := s.Stats().Damaged; n > 0 {
@@ -263,7 +263,7 @@ func (c *crashPoint) open(fsys disk.FS, image *disk.MemoryFS, how string) {
 	closeStore(c.t, s)
 }
 
-// isNew notes an image and reports whether it was not looked at before.
+// isNew records an image and reports whether it has not been checked before.
 func (c *crashTrace) isNew(image *disk.MemoryFS, durable LSN) bool {
 	key := imageKey{hash(image, c.seed), durable}
 	c.seen.Lock()
@@ -273,9 +273,9 @@ func (c *crashTrace) isNew(image *disk.MemoryFS, durable LSN) bool {
 	return !known
 }
 
-// each calls f with images that a power cut may leave of m now, but not with one twice.
-func (c *crashTrace) each(m *disk.MemoryFS, ways imagesOf, rnd *rand.Rand, durable LSN, f func(image *disk.MemoryFS, way string)) {
-	var ns []int // how many possibilities each choice has
+// each calls f with the distinct images that a power cut could leave of m.
+func (c *crashTrace) each(m *disk.MemoryFS, ways imageLimits, rnd *rand.Rand, durable LSN, f func(image *disk.MemoryFS, way string)) {
+	var ns []int // number of alternatives for each choice
 	try := func(way string, choose func(i, n int) int) {
 		i := -1
 		image := m.Crash(func(n int) int {
@@ -288,7 +288,7 @@ func (c *crashTrace) each(m *disk.MemoryFS, ways imagesOf, rnd *rand.Rand, durab
 	}
 	try("all", func(_, n int) int { ns = append(ns, n); return n - 1 })
 	try("nothing", func(int, int) int { return 0 })
-	for at, n := range ns { // of the names, any first part
+	for at, n := range ns { // every prefix of the directory changes
 		for v := 1; n > 2 && v < n-1; v++ {
 			try(fmt.Sprintf("%d of %d names and all data", v, n-1), func(i, n int) int {
 				if i == at {
@@ -321,7 +321,7 @@ func when(yes bool, n int) int {
 	return 0
 }
 
-// spread yields at most most of the numbers below n, all if there are no more.
+// spread yields up to most numbers below n, or all of them if n is at most that.
 func spread(n, most int) func(func(int) bool) {
 	return func(yield func(int) bool) {
 		for i := range min(n, most) {
@@ -332,7 +332,7 @@ func spread(n, most int) func(func(int) bool) {
 	}
 }
 
-// hash tells disks apart.
+// hash returns a hash of the disk's contents.
 func hash(m *disk.MemoryFS, seed maphash.Seed) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)
@@ -345,12 +345,12 @@ func hash(m *disk.MemoryFS, seed maphash.Seed) uint64 {
 	return h.Sum64()
 }
 
-// TestCrashesEnumerated: see the top of this file. make enumerate looks at more seeds, and at
-// more images of each point.
+// TestCrashesEnumerated is described at the top of this file. "make enumerate" checks more seeds and
+// more images per point.
 func TestCrashesEnumerated(t *testing.T) {
-	seeds, ways := few(uint64(4), 1), imagesOf{each: few(6, 1), random: few(3, 1), again: 20}
+	seeds, ways := few(uint64(4), 1), imageLimits{each: few(6, 1), random: few(3, 1), again: 20}
 	if long() {
-		seeds, ways = 12, imagesOf{each: 24, random: 12, again: 5}
+		seeds, ways = 12, imageLimits{each: 24, random: 12, again: 5}
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -358,10 +358,10 @@ func TestCrashesEnumerated(t *testing.T) {
 			c := newCrashTrace(t, seed, ways)
 			c.limit = 1
 			st := c.run(seed)
-			t.Logf("%d points, %d images, %d of recoveries; %d checkpoints, %d octets carried, %d reclaimed of %d",
+			t.Logf("%d points, %d images, %d of recoveries; %d checkpoints, %d bytes carried, %d reclaimed of %d",
 				c.points, c.images, c.seen.again, st.Checkpoints, st.Carried, st.Reclaimed, st.Appended)
 			if st.Checkpoints < 5 || st.Carried == 0 || st.Reclaimed < 5*minSegmentSize || c.seen.again == 0 {
-				t.Errorf("the trace is too tame: %+v", st)
+				t.Errorf("the trace exercises too little: %+v", st)
 			}
 		})
 	}

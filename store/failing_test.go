@@ -11,14 +11,14 @@ import (
 	"amqpd/disk"
 )
 
-// long tells whether to look at everything (make enumerate) or at some of it.
+// long reports whether to check every case ("make enumerate") rather than a sample.
 func long() bool { return os.Getenv("AMQPD_LONG") != "" }
 
-// failures are the ways in which operations on the file system fail, one or some in a row.
+// failures lists the ways in which one or several consecutive file system operations fail.
 var failures = []struct {
 	err  error
 	row  int64
-	kind func(disk.OpKind) bool // nil: any
+	kind func(disk.OpKind) bool // nil matches every kind
 }{
 	{syscall.EIO, 1, nil},
 	{syscall.ENOSPC, 1, nil},
@@ -27,8 +27,8 @@ var failures = []struct {
 	{syscall.EMFILE, 4, func(k disk.OpKind) bool { return k == disk.OpOpen || k == disk.OpCreate }},
 }
 
-// eachFailure calls f with each way to fail, from operation n on, until there is no such
-// operation; in a short run with some of the operations.
+// eachFailure calls f for each failure mode and each starting operation, until f no longer reaches
+// that operation. A short run uses a sample of the operations.
 func eachFailure(t *testing.T, f func(t *testing.T, failing *failing) (reached bool)) {
 	for i, way := range failures {
 		t.Run(fmt.Sprintf("%v %d", way.err, way.row), func(t *testing.T) {
@@ -46,13 +46,13 @@ func eachFailure(t *testing.T, f func(t *testing.T, failing *failing) (reached b
 	}
 }
 
-// failing makes operations from one number to before another fail.
+// failing fails the operations numbered from from up to, but excluding, to.
 type failing struct {
 	err      error
 	from, to int64
 	kind     func(disk.OpKind) bool
 	ops      atomic.Int64
-	failed   atomic.Pointer[disk.Op] // the last
+	failed   atomic.Pointer[disk.Op] // the last failed operation
 }
 
 func (f *failing) before(op disk.Op) error {
@@ -66,12 +66,12 @@ func (f *failing) before(op disk.Op) error {
 	return fmt.Errorf("%d of %s: %w", op.Kind, op.Name, f.err)
 }
 
-// TestEveryOperationFails lets each operation on the file system fail in turn, for good or
-// for want of something. The store stops or goes on, whichever it is: what was durable is
-// there afterwards, and nothing that was not done.
+// TestEveryOperationFails fails each file system operation in turn, permanently or with a temporary
+// shortage. Whether the store stops or continues, durable data must survive and nothing may appear
+// that was not written.
 func TestEveryOperationFails(t *testing.T) { eachFailure(t, failAt) }
 
-// TestEveryOperationOfAStartFails does the same with what a start does after a crash.
+// TestEveryOperationOfAStartFails fails each operation of a recovery after a crash.
 func TestEveryOperationOfAStartFails(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := openHurried(t, crashOptions(t, drive, SyncAlways))
@@ -79,7 +79,7 @@ func TestEveryOperationOfAStartFails(t *testing.T) {
 	for i := range 300 {
 		l.step()
 		if i%25 == 24 {
-			look(s, 1)
+			runCompactor(s, 1)
 		}
 	}
 	s.Wait(s.End())
@@ -90,7 +90,7 @@ func TestEveryOperationOfAStartFails(t *testing.T) {
 		o.Fatal = func(error) {}
 		s, err := Open(o)
 		if err == nil {
-			_ = s.Close() // what it says depends on what failed
+			_ = s.Close() // the result depends on which operation failed
 		} else if !errors.Is(err, f.err) {
 			t.Errorf("open: %v", err)
 		}
@@ -103,7 +103,7 @@ func TestEveryOperationOfAStartFails(t *testing.T) {
 	})
 }
 
-// failAt fails operations of a store's life, and reports whether there were any.
+// failAt runs a store with the failures in f, and reports whether any of them was triggered.
 func failAt(t *testing.T, f *failing) (reached bool) {
 	drive := disk.NewMemoryFS()
 	fsys := &disk.FaultyFS{FS: drive, Before: f.before}
@@ -123,7 +123,7 @@ func failAt(t *testing.T, f *failing) (reached bool) {
 	for i := range 120 {
 		l.step()
 		if i%12 == 11 {
-			look(s, 1)
+			runCompactor(s, 1)
 		}
 	}
 	durable := s.Durable()
@@ -135,7 +135,7 @@ func failAt(t *testing.T, f *failing) (reached bool) {
 	}
 	select {
 	case err := <-fatal:
-		if !errors.Is(err, f.err) || passes(err) {
+		if !errors.Is(err, f.err) || isShortage(err) {
 			t.Errorf("fatal: %v", err)
 		}
 	default:
@@ -143,7 +143,7 @@ func failAt(t *testing.T, f *failing) (reached bool) {
 	for kind := range 2 {
 		checkImage(t, l, drive.Crash(chooser(kind, nil)), durable)
 	}
-	next := drive.Kill() // goes on without a power cut, which comes later
+	next := drive.Kill() // restart without a power cut, which comes later
 	checkImage(t, l, next, durable)
 	checkImage(t, l, next.Crash(chooser(0, nil)), durable)
 	if t.Failed() {
@@ -152,7 +152,7 @@ func failAt(t *testing.T, f *failing) (reached bool) {
 	return f.failed.Load() != nil
 }
 
-// TestCloseLeavesNothingOpen counts the files of the process.
+// TestCloseLeavesNothingOpen compares the process's open files before Open and after Close.
 func TestCloseLeavesNothingOpen(t *testing.T) {
 	count := func() int {
 		names, err := os.ReadDir("/dev/fd")
@@ -177,15 +177,16 @@ func TestCloseLeavesNothingOpen(t *testing.T) {
 				s.Release(p)
 			}
 		}
-		look(s, 3)
+		runCompactor(s, 3)
 		closeStore(t, s)
 	}
-	if after := count(); after > before+1 { // the runtime's own poller may have come
+	if after := count(); after > before+1 { // the runtime may have started its poller
 		t.Errorf("%d files are open, %d were", after, before)
 	}
 }
 
-// TestNumbersLeftOutCostNothing: a queue whose entries are not all durable.
+// TestNumbersLeftOutCostNothing checks that the sequence gaps left by non-durable entries use no
+// memory in the index.
 func TestNumbersLeftOutCostNothing(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	for seq := uint64(0); seq < 20000; seq += 2 {

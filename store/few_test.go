@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// few returns how many cases a test looks at: all, or under the race detector a few. There each
-// costs eight times as much, and the same code runs in the next case as in the first. `make unit`
-// runs the tests of this package without it too.
+// few returns the number of cases to test: all normally, and racing under the race detector. There a
+// case costs eight times as much, and further cases run the same code. `make unit` also runs this
+// package's tests without the race detector.
 func few[N int | int64 | uint64](all, racing N) N {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		return racing
@@ -16,8 +16,8 @@ func few[N int | int64 | uint64](all, racing N) N {
 	return all
 }
 
-// onlyOnce skips a test under the race detector that would tell it nothing.
-func onlyOnce(t *testing.T) {
+// skipUnderRace skips a test that gains nothing from the race detector.
+func skipUnderRace(t *testing.T) {
 	t.Helper()
 	if few(1, 0) == 0 {
 		t.Skip("runs without the race detector")

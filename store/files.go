@@ -14,11 +14,11 @@ import (
 const (
 	segmentSuffix = ".log"
 	runSuffix     = ".idx"
-	unfinished    = ".new" // files that are being written; removed at start
+	unfinished    = ".new" // suffix of files being written, which are removed at startup
 	sparePrefix   = "spare-"
-	reserveName   = "reserve" // disk space for checkpoints and starts, see space.go
+	reserveName   = "reserve" // disk space reserved for checkpoints and startup; see space.go
 
-	sparesMax    = 3  // recycled files kept for the segments to come
+	sparesMax    = 3  // recycled files kept for future segments
 	openFilesMax = 64 // segment files kept open for reading
 )
 
@@ -32,36 +32,35 @@ func parseSegmentName(name string) (id uint32, ok bool) {
 	return id, name == segmentName(id)
 }
 
-// segmentFile is an open segment file in the cache of open files.
+// segmentFile is an entry in the cache of open segment files.
 type segmentFile struct {
 	disk.File
-	used atomic.Bool // since the cache last looked for one to close
+	used atomic.Bool // used since the last eviction scan
 }
 
-// segmentFiles names, makes, recycles and opens the files of segments.
+// segmentFiles creates, names, recycles and opens segment files.
 //
-// A file gets the name of its segment, durably, before anything is written to it for
-// that segment; what it holds until then belongs to another segment and does not check
-// out under the new name.
+// A file is durably renamed for its segment before any of that segment's data is written. Its old
+// contents belong to another segment and are invalid under the new name.
 type segmentFiles struct {
 	fs   disk.FS
 	dir  string
-	full func(error) // told when there is no space for a segment that is to be written; must not block
+	full func(error) // called when there is no space for a new segment; must not block
 
-	mu       sync.Mutex
-	spares   []string            // names of files to be used again, all of the usual size
-	begun    uint32              // the highest segment whose file was made to be written
-	prepared map[uint32]struct{} // later ones whose file has its name and size already
-	open     map[uint32]*segment // those whose file field is set by openForRead
-	nextName int                 // for naming spares
-	reserved bool                // the reserve is there
-	moving   bool                // the file system writes what changes to another place
+	mu          sync.Mutex
+	spares      []string            // names of reusable files, all of the default size
+	begun       uint32              // highest segment whose file was opened for writing
+	prepared    map[uint32]struct{} // later segments whose files are already allocated
+	open        map[uint32]*segment // segments whose file was opened by openForRead
+	nextName    int                 // counter for naming spares
+	reserved    bool                // the reserve file exists
+	copyOnWrite bool                // the file system is copy-on-write
 }
 
 func (s *segmentFiles) path(name string) string { return filepath.Join(s.dir, name) }
 
-// prepare makes the file of a segment to come, if it is not there. The call may be late: a
-// segment that was begun meanwhile is left alone.
+// prepare preallocates the file of a future segment. It does nothing if the file exists or the segment
+// has been started in the meantime.
 func (s *segmentFiles) prepare(id, size uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,8 +75,8 @@ func (s *segmentFiles) prepare(id, size uint32) error {
 	return f.Close()
 }
 
-// create returns the file of a new segment, prepared or made now. If there is no space for
-// another it is the last spare, and without one it takes what space there is as it is written.
+// create returns the file for a new segment, allocating it unless it was prepared. If the disk is
+// full, it uses the last spare, or else a sparse file that takes space as it is written.
 func (s *segmentFiles) create(id, size uint32) (disk.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +87,7 @@ func (s *segmentFiles) create(id, size uint32) (disk.File, error) {
 	return f, err
 }
 
-// createLocked is create. REQUIRES mu.
+// createLocked implements create. The caller holds mu.
 func (s *segmentFiles) createLocked(id, size uint32) (disk.File, error) {
 	if _, ok := s.prepared[id]; !ok {
 		f, err := s.makeLocked(id, size, 1)
@@ -97,7 +96,7 @@ func (s *segmentFiles) createLocked(id, size uint32) (disk.File, error) {
 			f, err = s.makeLocked(id, size, 0)
 		}
 		if noSpace(err) {
-			f, err = s.makeHollow(id, size)
+			f, err = s.makeSparse(id, size)
 		}
 		return f, err
 	}
@@ -112,8 +111,8 @@ func (s *segmentFiles) createLocked(id, size uint32) (disk.File, error) {
 	return f, nil
 }
 
-// makeLocked gives a spare, if there are more than keep, or a new file the name and size of
-// a segment. REQUIRES mu.
+// makeLocked creates the file of segment id with the given size. It reuses a spare if there are more
+// than keep. The caller holds mu.
 func (s *segmentFiles) makeLocked(id, size uint32, keep int) (disk.File, error) {
 	path := s.path(segmentName(id))
 	var f disk.File
@@ -130,21 +129,22 @@ func (s *segmentFiles) makeLocked(id, size uint32, keep int) (disk.File, error) 
 	if err != nil {
 		return nil, err
 	}
-	return s.named(f, path, fit(f, size))
+	return s.syncName(f, path, fit(f, size))
 }
 
-// makeHollow makes a segment's file that has no space yet.
-func (s *segmentFiles) makeHollow(id, size uint32) (disk.File, error) {
+// makeSparse creates a segment file without allocating space for it.
+func (s *segmentFiles) makeSparse(id, size uint32) (disk.File, error) {
 	path := s.path(segmentName(id))
 	f, err := s.fs.Create(path)
 	if err != nil {
 		return nil, err
 	}
-	return s.named(f, path, f.Truncate(int64(size)))
+	return s.syncName(f, path, f.Truncate(int64(size)))
 }
 
-// named makes the name of a new file durable, unless it could not be made as it should be.
-func (s *segmentFiles) named(f disk.File, path string, err error) (disk.File, error) {
+// syncName makes the name of the new file f durable. If err is not nil or the sync fails, it removes
+// the file.
+func (s *segmentFiles) syncName(f disk.File, path string, err error) (disk.File, error) {
 	if err == nil {
 		err = s.fs.SyncDir(s.dir)
 	}
@@ -154,7 +154,7 @@ func (s *segmentFiles) named(f disk.File, path string, err error) (disk.File, er
 	return nil, errors.Join(err, f.Close(), s.fs.Remove(path))
 }
 
-// fit makes f size long, also if it was made when segments were larger.
+// fit grows or truncates f to size. A spare may date from a run with larger segments.
 func fit(f disk.File, size uint32) error {
 	have, err := f.Size()
 	switch {
@@ -168,8 +168,8 @@ func fit(f disk.File, size uint32) error {
 	return nil
 }
 
-// openForRead returns the file of g, opening it if need be. It may be closed any time,
-// which readers take as a reason to ask again. fs.ErrNotExist: the segment has no file.
+// openForRead returns g's file, opening it if necessary. The file may be closed at any time, and
+// readers then call openForRead again. The error is fs.ErrNotExist if the segment has no file.
 func (s *segmentFiles) openForRead(g *segment) (*segmentFile, error) {
 	if f := g.file.Load(); f != nil {
 		if !f.used.Load() {
@@ -186,7 +186,7 @@ func (s *segmentFiles) openForRead(g *segment) (*segmentFile, error) {
 		s.closeOneLocked()
 	}
 	f, err := s.fs.Open(s.path(segmentName(g.id)))
-	if err != nil && passes(err) && len(s.open) > 0 { // no more descriptors: use another's
+	if err != nil && isShortage(err) && len(s.open) > 0 { // out of descriptors: free one
 		s.closeOneLocked()
 		f, err = s.fs.Open(s.path(segmentName(g.id)))
 	}
@@ -199,7 +199,7 @@ func (s *segmentFiles) openForRead(g *segment) (*segmentFile, error) {
 	return file, nil
 }
 
-// closeOneLocked closes a file that was not used of late. REQUIRES mu.
+// closeOneLocked closes a file that was not used recently. The caller holds mu.
 func (s *segmentFiles) closeOneLocked() {
 	for range 2 {
 		for id, g := range s.open {
@@ -213,8 +213,8 @@ func (s *segmentFiles) closeOneLocked() {
 	}
 }
 
-// closeLocked closes the file of g. REQUIRES mu. Its bytes are synced already or
-// belong to nobody, so an error of closing says nothing.
+// closeLocked closes g's file. The data is either synced or no longer needed, so a close error is
+// ignored. The caller holds mu.
 func (s *segmentFiles) closeLocked(id uint32, g *segment) {
 	if f := g.file.Swap(nil); f != nil {
 		_ = f.Close()
@@ -222,7 +222,7 @@ func (s *segmentFiles) closeLocked(id uint32, g *segment) {
 	delete(s.open, id)
 }
 
-// written hands over the file that the committer is done with.
+// written adds a file that the committer has finished to the cache of open files.
 func (s *segmentFiles) written(g *segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,20 +232,20 @@ func (s *segmentFiles) written(g *segment) {
 	}
 }
 
-// recycle takes the file of a segment that nobody needs any more: it becomes a spare if it
-// has the usual size and there are not enough of them, and is removed otherwise.
+// recycle disposes of the file of an unneeded segment. The file becomes a spare if it has the default
+// size and more spares are wanted, and is removed otherwise.
 func (s *segmentFiles) recycle(g *segment, usual uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closeLocked(g.id, g)
 	path := s.path(segmentName(g.id))
-	if g.size != usual || len(s.spares) >= sparesMax || s.moving && len(s.spares) > 0 {
+	if g.size != usual || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
 		return ignoreMissing(s.fs.Remove(path))
 	}
 	return s.toSpareLocked(segmentName(g.id))
 }
 
-// cut gives back the disk space behind the end of a segment that is not full.
+// cut frees the disk space after the end of a partly filled segment.
 func (s *segmentFiles) cut(g *segment) error {
 	f, err := s.fs.Open(s.path(segmentName(g.id)))
 	if err != nil {
@@ -254,8 +254,8 @@ func (s *segmentFiles) cut(g *segment) error {
 	return errors.Join(f.Truncate(int64(g.end.Load())), f.Close())
 }
 
-// replaceFile makes a file anew, whole or not at all. write fills and syncs it. That it has its
-// name is durable after SyncDir.
+// replaceFile atomically creates or replaces a file. write must fill and sync it. The rename is
+// durable only after SyncDir.
 func replaceFile(fsys disk.FS, path string, write func(disk.File) error) error {
 	f, err := fsys.Create(path + unfinished)
 	if err != nil {
@@ -274,7 +274,7 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// adoptUnused makes a spare of a file that has the name of a segment and holds none.
+// adoptUnused turns a segment file that was never written into a spare.
 func (s *segmentFiles) adoptUnused(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -284,7 +284,7 @@ func (s *segmentFiles) adoptUnused(name string) error {
 	return s.toSpareLocked(name)
 }
 
-// toSpareLocked gives a file the name of a spare. REQUIRES mu.
+// toSpareLocked renames a file to make it a spare. The caller holds mu.
 func (s *segmentFiles) toSpareLocked(name string) error {
 	spare := s.spareName()
 	if err := s.fs.Rename(s.path(name), s.path(spare)); err != nil {
@@ -294,13 +294,13 @@ func (s *segmentFiles) toSpareLocked(name string) error {
 	return nil
 }
 
-// spareName returns a new name. REQUIRES mu.
+// spareName returns an unused name for a spare. The caller holds mu.
 func (s *segmentFiles) spareName() string {
 	s.nextName++
 	return fmt.Sprintf("%s%d", sparePrefix, s.nextName)
 }
 
-// adopt takes over the spares that a former run left behind.
+// adopt registers the spares left by the previous process.
 func (s *segmentFiles) adopt(names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

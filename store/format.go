@@ -7,25 +7,25 @@ import (
 	"hash/crc32"
 )
 
-// Every layout on disk is drawn in this file. All numbers are little endian; "varint" is
-// the base-128 form of encoding/binary, "zigzag" its signed form. All checksums are
-// CRC32C. A change of any layout is a new row in version.go.
+// This file documents every on-disk layout. All numbers are little endian. "varint" is the base-128
+// encoding of encoding/binary, and "zigzag" is its signed form. All checksums are CRC32C. Changing a
+// layout requires a new row in version.go.
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Segment files, log/NNNNNNNN.log with the segment number in hexadecimal:
+// Segment files are named log/NNNNNNNN.log, with the segment number in hexadecimal:
 //
 //	+--------+---------+---------+-----+---------+------------------------------+
-//	| header | record  | record  | ... | record  | nothing, zeros or a past life|
+//	| header | record  | record  | ... | record  | nothing, zeros or stale data |
 //	+--------+---------+---------+-----+---------+------------------------------+
-//	0        48                              end                        size
+//	0        48                                 end                          size
 //
-// Files are recycled: what lies behind the end may be records of the segment that the
-// file held before. They are told apart by the segment number in each record.
+// Files are recycled, so the bytes after the end may be records of an earlier segment. The segment
+// number in each record distinguishes them.
 //
-// The end of a segment stands in the header of the next one. That header is written only
-// after everything before the end is synced, so a record that does not check out before
-// the end of any segment but the last is damage and never a torn write.
+// A segment's end is stored in the header of the next segment. That header is written only after
+// everything before the end is synced. An invalid record before the end of any segment but the last is
+// therefore damage, never a torn write.
 //
 //	 0        8         12     16        24        28         32            44    48
 //	+--------+---------+------+---------+---------+----------+-------------+-----+
@@ -33,15 +33,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //	| 8      | u32     | u32  | LSN u64 | u32     | end u32  | 12          | u32 |
 //	+--------+---------+------+---------+---------+----------+-------------+-----+
 //
-// size is what the file is made for; base is the LSN of the first byte of the file, at
-// least the base of the previous plus its end; previous is 0 in the first segment. crc
-// covers the 44 bytes before it.
+// size is the capacity of the file. base is the LSN of its first byte, and is at least the previous
+// segment's base plus its end. previous is 0 in the first segment. crc covers the 44 bytes before it.
 const (
 	segmentMagic      = "amqdlog1"
 	segmentHeaderSize = 48
 )
 
-// segmentHeader is what the first bytes of a segment file say.
+// segmentHeader is the decoded header of a segment file.
 type segmentHeader struct {
 	segment  uint32
 	size     uint32
@@ -62,7 +61,7 @@ func (h segmentHeader) put(p []byte) {
 	binary.LittleEndian.PutUint32(p[44:], crc32.Checksum(p[:44], castagnoli))
 }
 
-// parseSegmentHeader reads a header; ok is false where none was written whole.
+// parseSegmentHeader decodes a header. ok is false if the header is missing or damaged.
 func parseSegmentHeader(p []byte) (h segmentHeader, ok bool) {
 	if len(p) < segmentHeaderSize || string(p[:8]) != segmentMagic ||
 		binary.LittleEndian.Uint32(p[44:]) != crc32.Checksum(p[:44], castagnoli) {
@@ -77,38 +76,38 @@ func parseSegmentHeader(p []byte) (h segmentHeader, ok bool) {
 	}, true
 }
 
-// Records, one behind the other without padding:
+// Records follow each other without padding:
 //
 //	 0     4        8      9         12
 //	+-----+--------+------+---------+----------------+
 //	| crc | length | kind | life    | payload        |
-//	| u32 | u32    | u8   | 3       | length bytes  |
+//	| u32 | u32    | u8   | 3       | length bytes   |
 //	+-----+--------+------+---------+----------------+
 //
-// crc covers all behind it and starts from the record's offset in the file, so a record
-// is valid only where it was written. life is the low three bytes of the segment number:
-// a record of the file's past life is not an error, it is the end. The top bit of kind is
-// set in every record of a group but the last: a group without its last record is none.
+// crc covers the rest of the record and is seeded with the record's file offset, so a record is valid
+// only where it was written. life is the low three bytes of the segment number: a stale record in a
+// recycled file marks the end and is not an error. The top bit of kind is set in every record of a
+// group except the last, and a group without its last record is discarded.
 const (
 	recordHeaderSize = 12
 	lifeMask         = 1<<24 - 1
 	groupBit         = 0x80
 )
 
-// kind says what a record's payload is.
+// kind is the type of a record.
 type kind uint8
 
-// The kinds of records. The numbers are on disk.
+// Record kinds. The values are stored on disk.
 const (
-	kindMessage     kind = 1 + iota // the bytes of a message
-	kindEnqueue                     // entries of a queue
-	kindSettle                      // ranges of entries that are gone
-	kindDelivered                   // entries below a number may have been delivered
-	kindDrop                        // the queue is deleted
-	kindDefinitions                 // changes of the definitions
-	kindMark                        // how far the log was synced when this was written
+	kindMessage     kind = 1 + iota // a message payload
+	kindEnqueue                     // queue entries
+	kindSettle                      // ranges of settled entries
+	kindDelivered                   // entries below a sequence number may have been delivered
+	kindDrop                        // a queue was deleted
+	kindDefinitions                 // changes to the definitions
+	kindMark                        // the synced LSN at the time of writing
 	kindCarried                     // a message moved here from another segment
-	kindBlank                       // nothing any more: what was here was damaged and is kept elsewhere
+	kindBlank                       // filler over damaged bytes, which Repair has saved elsewhere
 	kindCount
 )
 
@@ -123,34 +122,34 @@ func (k kind) String() string {
 }
 
 var (
-	// errEnd: nothing was written here in this life of the file.
+	// errEnd means that the current segment wrote nothing at this offset.
 	errEnd = errors.New("end of log")
-	// errBad: something was written here and it is not whole.
-	errBad = errors.New("record does not check out")
-	// errSum is errBad, found by the checksum.
-	errSum = fmt.Errorf("%w: its checksum does not fit", errBad)
-	// errShort: the bytes given end before the record does.
+	// errBad means that the record is damaged or incomplete.
+	errBad = errors.New("invalid record")
+	// errSum is an errBad caused by a checksum mismatch.
+	errSum = fmt.Errorf("%w: checksum mismatch", errBad)
+	// errShort means that the input ends before the record does.
 	errShort = errors.New("record cut short")
-	// errPayload: the record is whole and says nothing sensible.
+	// errPayload means that the record has a valid checksum but cannot be decoded.
 	errPayload = errors.New("malformed record")
 )
 
-// putRecordHeader writes everything of a header but the checksum, which the committer
-// adds in sealRecord: nobody waits for it under the log's lock.
+// putRecordHeader writes a record header without the checksum. The committer adds the checksum in
+// sealRecord, outside the log's lock.
 func putRecordHeader(p []byte, k kind, segment uint32, n int) {
 	binary.LittleEndian.PutUint32(p[4:], uint32(n))
 	binary.LittleEndian.PutUint32(p[8:], uint32(k)|segment&lifeMask<<8)
 }
 
-// recordLength is the payload length that the header at p says.
+// recordLength returns the payload length from the header at p.
 func recordLength(p []byte) int { return int(binary.LittleEndian.Uint32(p[4:])) }
 
-// sealRecord adds the checksum to a whole record that starts at off of its file.
+// sealRecord adds the checksum to the complete record p, which starts at file offset off.
 func sealRecord(p []byte, off uint32) {
 	binary.LittleEndian.PutUint32(p, crc32.Update(off, castagnoli, p[4:]))
 }
 
-// record is one parsed record. payload is borrowed from whoever parsed it.
+// record is a parsed record. payload aliases the parser's buffer.
 type record struct {
 	off     uint32
 	kind    kind
@@ -158,11 +157,11 @@ type record struct {
 	payload []byte
 }
 
-// size is what the record takes in the file.
+// size returns the record's size in the file.
 func (r record) size() int { return recordHeaderSize + len(r.payload) }
 
-// parseRecordHeader reads the header at p, which starts at off of a segment. max is how
-// many bytes a payload can have here. It checks everything but the checksum.
+// parseRecordHeader decodes the record header at p and validates everything except the checksum. max
+// is the largest payload that fits at this offset.
 func parseRecordHeader(p []byte, segment uint32, max int) (k kind, more bool, n int, err error) {
 	if len(p) < recordHeaderSize {
 		return 0, false, 0, errShort
@@ -179,8 +178,8 @@ func parseRecordHeader(p []byte, segment uint32, max int) (k kind, more bool, n 
 	return k, more, n, nil
 }
 
-// parseRecord reads the whole record at p, which starts at off of a segment file.
-// errShort means that p ends too early. With errSum comes what would be the record.
+// parseRecord decodes the record at p, which starts at offset off of a segment file. It returns
+// errShort if p ends too early. With errSum it also returns the unverified record.
 func parseRecord(p []byte, segment, off uint32, max int) (record, error) {
 	k, more, n, err := parseRecordHeader(p, segment, max)
 	if err != nil {
@@ -197,7 +196,7 @@ func parseRecord(p []byte, segment, off uint32, max int) (record, error) {
 	return r, nil
 }
 
-// Payloads of the kinds, but messages, which are what the caller gave:
+// A message's payload is the caller's bytes. The other kinds have these payloads:
 //
 //	enqueue      queue varint, count varint, count entries (entry.go)
 //	settle       queue varint, count varint, count × { from zigzag - previous to, to - from varint }
@@ -205,8 +204,8 @@ func parseRecord(p []byte, segment, off uint32, max int) (record, error) {
 //	drop         queue varint
 //	definitions  count × { key length varint, key, 0 to delete or 1 + value length varint, value }
 //	mark         synced LSN u64
-//	carried      the position the message keeps u64, the message
-//	blank        anything; only Repair writes it, over what was damaged
+//	carried      original position u64, the message
+//	blank        arbitrary bytes; only Repair writes it, over damaged data
 
 func appendSettle(p []byte, queue uint64, ranges []Range) []byte {
 	p = binary.AppendUvarint(p, queue)
@@ -220,7 +219,7 @@ func appendSettle(p []byte, queue uint64, ranges []Range) []byte {
 	return p
 }
 
-// eachSettled calls f with the ranges of a settle payload behind its queue number.
+// eachSettled calls f with each range of a settle payload. p starts after the queue number.
 func eachSettled(p []byte, f func(Range)) error {
 	d := decoder{p: p}
 	previous := uint64(0)
@@ -250,7 +249,7 @@ func appendDefinitions(p []byte, cs []Change) []byte {
 	return p
 }
 
-// appendDefinition appends a key with its value, or nil if it is deleted.
+// appendDefinition appends a key and its value. A nil value encodes a deletion.
 func appendDefinition[K string | []byte](p []byte, key K, value []byte) []byte {
 	p = binary.AppendUvarint(p, uint64(len(key)))
 	p = append(p, key...)
@@ -261,7 +260,7 @@ func appendDefinition[K string | []byte](p []byte, key K, value []byte) []byte {
 	return append(p, value...)
 }
 
-// definition reads what appendDefinition wrote, borrowed from the input.
+// definition decodes the output of appendDefinition. The results alias the input.
 func (d *decoder) definition() (key, value []byte) {
 	key = d.bytes(d.uvarint())
 	if size := d.uvarint(); size > 0 {
@@ -270,7 +269,7 @@ func (d *decoder) definition() (key, value []byte) {
 	return key, value
 }
 
-// parseDefinitions returns the changes of a definitions payload, copied.
+// parseDefinitions returns a copy of the changes in a definitions payload.
 func parseDefinitions(p []byte) ([]Change, error) {
 	d := decoder{p: p}
 	n := d.count(2)
@@ -286,8 +285,8 @@ func parseDefinitions(p []byte) ([]Change, error) {
 	return cs, d.done()
 }
 
-// Marks tell a torn write from damage: a record that does not check out before the
-// highest synced position that any later mark names was whole once.
+// markSize is the payload size of a mark. Marks distinguish a torn write from damage: an invalid
+// record below the synced LSN of any later mark was once intact.
 const markSize = 8
 
 func parseMark(p []byte) (LSN, error) {
@@ -297,7 +296,7 @@ func parseMark(p []byte) (LSN, error) {
 	return LSN(binary.LittleEndian.Uint64(p)), nil
 }
 
-// carriedHead is how many bytes stand before the message in a carried payload.
+// carriedHead is the number of bytes before the message in a carried payload.
 const carriedHead = 8
 
 func parseCarried(p []byte) (Pos, []byte, error) {
@@ -307,47 +306,48 @@ func parseCarried(p []byte) (Pos, []byte, error) {
 	return Pos(binary.LittleEndian.Uint64(p)), p[carriedHead:], nil
 }
 
-// Index runs (log/NNNNNNNN.idx) and the checkpoint (log/checkpoint and a copy) are sequences of blocks:
+// Index runs (log/NNNNNNNN.idx) and the checkpoint (log/checkpoint and its copy) are sequences of
+// blocks:
 //
 //	 0     4        8       12     16      24
 //	+-----+--------+-------+------+-------+----------------+
 //	| crc | length | count | type | queue | payload        |
-//	| u32 | u32    | u32   | u32  | u64   | length bytes  |
+//	| u32 | u32    | u32   | u32  | u64   | length bytes   |
 //	+-----+--------+-------+------+-------+----------------+
 //
-// crc covers all behind it. The last block is an end block, whose count is the number of
-// blocks before it: a file without it is not whole. queue is 0 but in entries blocks.
+// crc covers the rest of the block. The last block is an end block, whose count is the number of
+// blocks before it; a file without one is incomplete. queue is 0 except in entries blocks.
 //
-// A run holds the entries that the segments first to last enqueued and that were not
-// settled when it was written:
+// A run holds the entries that were enqueued in segments first to last and were still live when the
+// run was written:
 //
 //	run      first u32, last u32
-//	entries  count entries (entry.go) of queue; blocks ascend by queue, then by Seq
+//	entries  count entries (entry.go) of queue; blocks are sorted by queue, then by Seq
 //	end
 //
-// The checkpoint is the root: a run that it does not name does not exist.
+// The checkpoint is the root. A run that it does not list is ignored.
 //
-//	root     version u32, segment where the replay starts u32, its base LSN u64, clean u8,
-//	         serial u64, LSN that the table of definitions reaches u64
-//	segments count × { segment varint, its end varint }, of those before that
+//	root     version u32, first segment to replay u32, its base LSN u64, clean u8,
+//	         serial u64, LSN covered by the definitions table u64
+//	segments count × { segment varint, its end varint }, for the segments before the replay
 //	runs     count × { number varint, first varint, last varint, bytes varint, entries varint }
 //	queues   count × { queue varint - previous, next varint, delivered varint, settled set (settled.go) }
 //	dropped  count × { queue varint, segment varint }
-//	moved    count × { position zigzag - previous, where it is now zigzag - previous }
+//	moved    count × { position zigzag - previous, current location zigzag - previous }
 //	end
 //
-// The definitions (definitions.db and definitions.copy) are runs of such blocks, one behind the
-// other. The first run has all pairs; those behind it what was changed since.
+// The definitions files (definitions.db and definitions.copy) are sequences of runs made of the same
+// blocks. The first run has all pairs, and later runs have the changes since.
 //
-//	reach        LSN u64 up to which the run has everything
-//	definitions  as in a record, in the order of keys; count of them
+//	reach        LSN u64 covered by the run
+//	definitions  count pairs in key order, encoded as in a record
 //	end
 const (
 	blockHeaderSize = 24
-	blockMax        = 1 << 30 // a block longer than this is damage
+	blockMax        = 1 << 30 // a longer block is treated as damage
 )
 
-// The types of blocks. The numbers are on disk.
+// Block types. The values are stored on disk.
 const (
 	blockRun uint32 = 1 + iota
 	blockEntries
@@ -362,7 +362,7 @@ const (
 	blockDefinitions
 )
 
-// blockHeader is what stands before a block's payload.
+// blockHeader is the decoded header of a block.
 type blockHeader struct {
 	count uint32
 	typ   uint32
@@ -378,7 +378,7 @@ func sealBlock(block []byte, h blockHeader) {
 	binary.LittleEndian.PutUint32(block, crc32.Checksum(block[4:], castagnoli))
 }
 
-// parseBlockHeader reads a header and the payload length it says, unchecked.
+// parseBlockHeader decodes a header and its payload length without validating them.
 func parseBlockHeader(p []byte) (h blockHeader, n int) {
 	return blockHeader{
 		count: binary.LittleEndian.Uint32(p[8:]),
@@ -387,7 +387,7 @@ func parseBlockHeader(p []byte) (h blockHeader, n int) {
 	}, int(binary.LittleEndian.Uint32(p[4:]))
 }
 
-// blockWhole reports whether a block's checksum fits.
-func blockWhole(block []byte) bool {
+// blockIntact reports whether a block's checksum matches.
+func blockIntact(block []byte) bool {
 	return binary.LittleEndian.Uint32(block) == crc32.Checksum(block[4:], castagnoli)
 }

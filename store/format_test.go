@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// entryMax is how many bytes an entry takes at most.
+// entryMax is the maximum encoded size of an entry.
 const entryMax = 1 + 10 + 10 + 5 + 10 + 3 + 1 + 1
 
 func TestEntriesRoundTrip(t *testing.T) {
@@ -27,7 +27,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 		es := rapid.SliceOf(entry).Draw(t, "entries")
 		p := appendEnqueue(nil, 9, es)
 		if len(p) > 20+len(es)*entryMax {
-			t.Fatalf("%d entries take %d octets", len(es), len(p))
+			t.Fatalf("%d entries take %d bytes", len(es), len(p))
 		}
 		d := decoder{p: p}
 		if queue, n := d.uvarint(), d.count(2); queue != 9 || n != len(es) {
@@ -46,7 +46,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 	})
 }
 
-// TestSteadyEntriesAreSmall checks the size that backlogs are reckoned with.
+// TestSteadyEntriesAreSmall checks the entry size on which backlog estimates are based.
 func TestSteadyEntriesAreSmall(t *testing.T) {
 	var last Entry
 	var p []byte
@@ -56,7 +56,7 @@ func TestSteadyEntriesAreSmall(t *testing.T) {
 		last = e
 	}
 	if len(p) > 3100 {
-		t.Errorf("1000 entries take %d octets", len(p))
+		t.Errorf("1000 entries take %d bytes", len(p))
 	}
 }
 
@@ -73,7 +73,7 @@ func TestDefinitionsRoundTrip(t *testing.T) {
 	}
 }
 
-// newRecord makes the whole record at off of a segment.
+// newRecord builds a sealed record for offset off of a segment.
 func newRecord(k kind, segment, off uint32, payload []byte) []byte {
 	p := make([]byte, recordHeaderSize+len(payload))
 	putRecordHeader(p, k, segment, len(payload))
@@ -82,8 +82,8 @@ func newRecord(k kind, segment, off uint32, payload []byte) []byte {
 	return p
 }
 
-// TestRecordsBelongToTheirPlace: a record is not valid where it was not written, nor when
-// anything about it changed.
+// TestRecordsBelongToTheirPlace checks that a record is invalid at any other location, and after any
+// change to its bytes.
 func TestRecordsBelongToTheirPlace(t *testing.T) {
 	good := newRecord(kindMessage, 5, 100, []byte("payload"))
 	if r, err := parseRecord(good, 5, 100, 100); err != nil || string(r.payload) != "payload" || r.more {
@@ -100,7 +100,7 @@ func TestRecordsBelongToTheirPlace(t *testing.T) {
 			bad := bytes.Clone(good)
 			bad[i] ^= 1 << bit
 			if r, err := parseRecord(bad, 5, 100, 1<<20); err == nil {
-				t.Errorf("octet %d bit %d flipped: %+v", i, bit, r)
+				t.Errorf("byte %d bit %d flipped: %+v", i, bit, r)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func FuzzParseRecord(f *testing.F) {
 	f.Add(newRecord(kindDefinitions, 5, 48, appendDefinitions(nil, []Change{{"k", []byte("v")}, {"d", nil}})))
 	f.Add(newRecord(kindCarried, 5, 48, make([]byte, carriedHead+3)))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if len(p) >= recordHeaderSize { // let what is behind the checksum be tested too
+		if len(p) >= recordHeaderSize { // also exercise the code after the checksum test
 			putRecordHeader(p, kind(p[8]), 5, len(p)-recordHeaderSize)
 			sealRecord(p, 48)
 		}
@@ -177,7 +177,7 @@ func TestSegmentHeaderRoundTrip(t *testing.T) {
 	for i := range p {
 		p[i] ^= 1
 		if _, ok := parseSegmentHeader(p); ok {
-			t.Errorf("octet %d changed and nobody noticed", i)
+			t.Errorf("byte %d changed without being detected", i)
 		}
 		p[i] ^= 1
 	}

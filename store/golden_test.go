@@ -19,8 +19,8 @@ import (
 
 var update = flag.Bool("update", false, "write the data directory of the current format to testdata")
 
-// goldenState is what the directories in testdata hold: some work that uses every kind of
-// record, runs, a checkpoint and carried messages.
+// goldenState produces the contents of the directories in testdata. It uses every kind of record, as
+// well as runs, a checkpoint and carried messages.
 func goldenState(t *testing.T, s *Store) ledgerState {
 	s.RecoveryDone()
 	hurry(s)
@@ -28,10 +28,10 @@ func goldenState(t *testing.T, s *Store) ledgerState {
 	for i := range 500 {
 		l.step()
 		if i%40 == 0 {
-			look(s, 2)
+			runCompactor(s, 2)
 		}
 	}
-	look(s, 3)
+	runCompactor(s, 3)
 	for range 20 {
 		l.step()
 	}
@@ -39,8 +39,8 @@ func goldenState(t *testing.T, s *Store) ledgerState {
 	return l.state
 }
 
-// TestOldFormatsOpen opens a stopped and a crashed directory of each format there was. A
-// change of a layout that fails here needs a row in formats, and -update for that row.
+// TestOldFormatsOpen opens a cleanly stopped and a crashed directory of every format. A layout change
+// that fails here needs a new row in formats, and a run with -update for that row.
 func TestOldFormatsOpen(t *testing.T) {
 	for version := 1; version <= formatVersion(); version++ {
 		for _, how := range []string{"stopped", "crashed"} {
@@ -73,7 +73,7 @@ func TestOldFormatsOpen(t *testing.T) {
 	}
 }
 
-// writeGolden packs a new directory, and beside it what it holds.
+// writeGolden archives a new directory and writes its expected contents next to the archive.
 func writeGolden(t *testing.T, name string, stopped bool) {
 	o := testOptions(t, t.TempDir())
 	s := open(t, o)
@@ -81,8 +81,8 @@ func writeGolden(t *testing.T, name string, stopped bool) {
 	if stopped {
 		closeStore(t, s)
 	} else {
-		s.keeper.mu.Lock() // as it is, between two looks of the keeper
-		defer s.keeper.mu.Unlock()
+		s.compactor.mu.Lock() // archive the directory between two rounds of the compactor
+		defer s.compactor.mu.Unlock()
 	}
 	var packed bytes.Buffer
 	zipped := gzip.NewWriter(&packed)
@@ -106,7 +106,7 @@ func writeGolden(t *testing.T, name string, stopped bool) {
 	}
 }
 
-// unpack puts the files of an archive into dir.
+// unpack extracts an archive into dir.
 func unpack(t *testing.T, name, dir string) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -143,9 +143,9 @@ func unpack(t *testing.T, name, dir string) {
 	}
 }
 
-// TestUpgradeIsWhole cuts the power before each operation on the disk while a directory of an older
-// format is opened.
-func TestUpgradeIsWhole(t *testing.T) {
+// TestUpgradeIsAtomic cuts the power before each disk operation while a directory of an older format
+// is opened.
+func TestUpgradeIsAtomic(t *testing.T) {
 	for version := 1; version < formatVersion(); version++ {
 		for _, how := range []string{"stopped", "crashed"} {
 			name := filepath.Join("testdata", fmt.Sprintf("format-%d-%s.tar.gz", version, how))
@@ -185,7 +185,7 @@ func TestUpgradeIsWhole(t *testing.T) {
 	}
 }
 
-// loadInto copies the files of a directory to a disk in memory, synced.
+// loadInto copies the files of a directory to an in-memory disk and syncs them.
 func loadInto(t *testing.T, drive *disk.MemoryFS, from, to string) {
 	err := filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

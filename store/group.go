@@ -1,9 +1,9 @@
 package store
 
-// Group is a transaction: after a crash all of what was appended through it is there, or
-// nothing. It holds the log's lock until End, so whoever appends meanwhile waits: take all
-// other locks before Begin, have everything ready, and use no other method of the store
-// in between. A Group must not be used after End.
+// Group is a transaction: after a crash, either all of its records are recovered or none. A Group
+// holds the log's lock until End and blocks all other appends. Take any other locks before Begin,
+// prepare the data in advance, and call no Store method in between. A Group must not be used after
+// End.
 type Group struct{ s *Store }
 
 // Begin starts a group.
@@ -36,11 +36,11 @@ func (g *Group) Settle(queue uint64, ranges []Range) {
 	g.s.log.appendLocked(kindSettle, appendSettle(scratch[:0], queue, ranges))
 }
 
-// End ends the group and returns the position behind it.
+// End ends the group and returns the LSN of its end.
 func (g *Group) End() LSN {
 	l := &g.s.log
 	if l.last != nil {
-		l.last[8] &^= groupBit // the last record is the one that no other follows
+		l.last[8] &^= groupBit // marks the last record of the group
 	}
 	l.group, l.last = 0, nil
 	end := l.endLocked()

@@ -12,9 +12,9 @@ import (
 	"amqpd/disk"
 )
 
-// TestGroupsAreWholeOrNothing cuts the log at every byte of three transactions, each of
-// which moves a message and is spread over segments at some sizes.
-func TestGroupsAreWholeOrNothing(t *testing.T) {
+// TestGroupsAreAtomic truncates the log at every byte of three transactions. Each moves a message and,
+// at some sizes, spans segments.
+func TestGroupsAreAtomic(t *testing.T) {
 	for _, size := range []int{40, testSegmentSize / 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) { cutGroups(t, size) })
 	}
@@ -44,8 +44,8 @@ func cutGroups(t *testing.T, size int) {
 	if size > 1000 {
 		step = LSN(few(97, 970))
 	}
-	// One image for every cut: the store goes on, and what it tidies once it is quiet refers
-	// to the log as it is, not as it is cut here.
+	// Use one snapshot for all cuts. The store keeps running, and its later cleanup would refer to the
+	// full log rather than the truncated one.
 	drive = drive.Crash(chooser(0, nil))
 	for cut := start; cut <= end; cut += step {
 		image := drive.Crash(chooser(0, nil))
@@ -57,7 +57,7 @@ func cutGroups(t *testing.T, size int) {
 	}
 }
 
-// cutLog overwrites what lies behind cut with what a file may have held before.
+// cutLog overwrites the log after cut with data that a recycled file might contain.
 func cutLog(image *disk.MemoryFS, s *Store, cut LSN) {
 	s.segments.each(func(id uint32, g *segment) bool {
 		name := "data/log/" + segmentName(id)
@@ -78,7 +78,8 @@ func cutLog(image *disk.MemoryFS, s *Store, cut LSN) {
 	})
 }
 
-// checkMoved checks that the message is in exactly one queue, with all that came with it.
+// checkMoved checks that the message is in exactly one queue, together with the rest of its
+// transaction.
 func checkMoved(t *testing.T, image *disk.MemoryFS, cut LSN) {
 	t.Helper()
 	s, err := Open(crashOptions(t, image, SyncAlways))
@@ -106,7 +107,7 @@ func checkMoved(t *testing.T, image *disk.MemoryFS, cut LSN) {
 	verify(t, s)
 }
 
-// TestEmptyGroup appends nothing.
+// TestEmptyGroup checks that an empty group appends nothing.
 func TestEmptyGroup(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	s.Wait(s.End())
@@ -116,21 +117,21 @@ func TestEmptyGroup(t *testing.T) {
 	}
 }
 
-// writesNoRoot has s write no checkpoint, so that all there is would be replayed.
-func writesNoRoot(s *Store) {
-	s.keeper.mu.Lock()
-	defer s.keeper.mu.Unlock()
-	s.keeper.pause, s.keeper.last = time.Hour, time.Now()
+// disableCheckpoints stops s from writing checkpoints, so that the whole log would be replayed.
+func disableCheckpoints(s *Store) {
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
+	s.compactor.pause, s.compactor.last = time.Hour, time.Now()
 }
 
-// TestCutOffRecordsDoNotComeBack ends a start between the cut of a group that was not whole
-// and the checkpoint: nothing of the group may be in a file that the next start can use for a
-// segment of the same number.
+// TestCutOffRecordsDoNotComeBack crashes a start after it has cut off an incomplete group and before
+// its checkpoint. No record of the group may remain in a file that the next start could use for a
+// segment with the same number.
 func TestCutOffRecordsDoNotComeBack(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
 	s.RecoveryDone()
-	writesNoRoot(s)
+	disableCheckpoints(s)
 	g := s.Begin()
 	for range 5 {
 		g.PutDurable(body(1, testSegmentSize/3), nil, nil)
@@ -149,9 +150,9 @@ func TestCutOffRecordsDoNotComeBack(t *testing.T) {
 		t.Fatalf("open: %v", err)
 	}
 	s = open(t, crashOptions(t, image, SyncAlways))
-	s.Wait(s.End()) // the files stay as they are, as long as the keeper does nothing
-	s.keeper.mu.Lock()
-	defer s.keeper.mu.Unlock()
+	s.Wait(s.End()) // the files do not change while the compactor is idle
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
 	names, err := image.List("data/log")
 	if err != nil {
 		t.Fatal(err)
@@ -170,13 +171,13 @@ func TestCutOffRecordsDoNotComeBack(t *testing.T) {
 	}
 }
 
-// TestCutOffFilesGoFromTheEnd ends a start before each removal of a file that was cut off: the
-// next one finds no damage.
+// TestCutOffFilesGoFromTheEnd crashes a start before each removal of a cut-off file. The next start
+// must find no damage.
 func TestCutOffFilesGoFromTheEnd(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
 	s.RecoveryDone()
-	writesNoRoot(s)
+	disableCheckpoints(s)
 	s.Enqueue(1, []Entry{{Pos: s.PutDurable([]byte("before"), nil, nil)}})
 	g := s.Begin()
 	for range 10 {

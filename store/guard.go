@@ -1,28 +1,28 @@
 package store
 
-// guard is one of the precautions that make a crash harmless. Tests leave one out at a time,
-// through Options.without, to see that a crash then does harm and that they notice.
+// guard identifies one crash-safety precaution. Tests disable one at a time through Options.without,
+// to prove that it is needed and that the tests detect its absence.
 type guard uint8
 
 const (
-	// guardChecksum: a record whose checksum does not fit was never written whole.
+	// guardChecksum rejects a record whose checksum does not match.
 	guardChecksum guard = 1 << iota
-	// guardGroup: the records of a group count from its last one on, or not at all.
+	// guardGroup applies the records of a group only once its last record has been read.
 	guardGroup
-	// guardMark: the log is cut at a record that is not whole only if nothing says that it was
-	// synced; otherwise it is damage, and what is behind it counts.
+	// guardMark truncates the log at an invalid record only if no mark says that the record was
+	// synced. Otherwise the record is damage, and later records are kept.
 	guardMark
-	// guardChain: a segment is synced before the header of the next one is written.
+	// guardChain syncs a segment before the header of the next one is written.
 	guardChain
-	// guardSettled: a segment is given back after what settled its messages is synced.
+	// guardSettled reclaims a segment only after the records that settled its messages are synced.
 	guardSettled
-	// guardApproved: a checkpoint becomes the root after all that it knows of is synced.
+	// guardApproved installs a checkpoint only after every record that it reflects is synced.
 	guardApproved
-	// guardCaughtUp: the index knows what was settled before references are held against entries.
+	// guardCaughtUp brings the index up to date before references are compared with entries.
 	guardCaughtUp
-	// guardCarried: a file is used for something else after what was carried from it is synced.
+	// guardCarried recycles a file only after the messages carried out of it are synced.
 	guardCarried
 )
 
-// off reports whether g was left out.
+// off reports whether g is disabled.
 func (o *Options) off(g guard) bool { return o.without&g != 0 }

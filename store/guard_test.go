@@ -10,28 +10,28 @@ import (
 	"amqpd/disk"
 )
 
-// finder is a testing.TB that keeps failures instead of failing.
-type finder struct {
+// failureRecorder is a testing.TB that records failures instead of failing the test.
+type failureRecorder struct {
 	testing.TB
 
 	mu    sync.Mutex
 	found []string
 }
 
-func (f *finder) Error(args ...any) { f.Errorf("%s", fmt.Sprint(args...)) }
+func (f *failureRecorder) Error(args ...any) { f.Errorf("%s", fmt.Sprint(args...)) }
 
-func (f *finder) Errorf(format string, args ...any) {
+func (f *failureRecorder) Errorf(format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.found = append(f.found, fmt.Sprintf(format, args...))
 }
 
-func (f *finder) Fatal(args ...any) { f.TB.Fatal(args...) }
+func (f *failureRecorder) Fatal(args ...any) { f.TB.Fatal(args...) }
 
-func (f *finder) Failed() bool { return f.first() != "" }
+func (f *failureRecorder) Failed() bool { return f.first() != "" }
 
-// first returns the first failure, cut short.
-func (f *finder) first() string {
+// first returns the first failure, truncated.
+func (f *failureRecorder) first() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.found) == 0 {
@@ -40,7 +40,7 @@ func (f *finder) first() string {
 	return f.found[0][:min(len(f.found[0]), 300)]
 }
 
-// forgetfulFS leaves out syncs.
+// forgetfulFS skips selected syncs.
 type forgetfulFS struct {
 	disk.FS
 	forgets func(disk.Op) bool
@@ -74,7 +74,7 @@ func (f *forgetfulFile) Sync() error {
 	return f.File.Sync()
 }
 
-// forgetSync returns options that leave out the syncs of some files.
+// forgetSync returns an option that skips the syncs of matching files.
 func forgetSync(kind disk.OpKind, match func(base string) bool) func(*Options) {
 	return func(o *Options) {
 		o.FS = &forgetfulFS{FS: o.FS, forgets: func(op disk.Op) bool {
@@ -85,14 +85,14 @@ func forgetSync(kind disk.OpKind, match func(base string) bool) func(*Options) {
 
 func leaveOut(g guard) func(*Options) { return func(o *Options) { o.without |= g } }
 
-// TestEachPrecautionIsNeeded leaves out what crash safety rests on, one thing at a time: the
-// enumeration of crashes must find out.
+// TestEachPrecautionIsNeeded disables the crash-safety precautions one at a time. The crash
+// enumeration must detect each.
 func TestEachPrecautionIsNeeded(t *testing.T) {
-	onlyOnce(t)
+	skipUnderRace(t)
 	for _, c := range []struct {
 		name  string
-		leave func(*Options) // of the store that crashes
-		after bool           // it is missing in the recovery
+		leave func(*Options) // applied to the store that crashes
+		after bool           // the precaution is disabled during recovery
 	}{
 		{name: "checksums", leave: leaveOut(guardChecksum), after: true},
 		{name: "whole groups", leave: leaveOut(guardGroup), after: true},
@@ -108,8 +108,8 @@ func TestEachPrecautionIsNeeded(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(10) {
-				f := &finder{TB: t}
-				trace := newCrashTrace(f, seed, imagesOf{each: 12, random: 6})
+				f := &failureRecorder{TB: t}
+				trace := newCrashTrace(f, seed, imageLimits{each: 12, random: 6})
 				trace.limit = 1
 				if c.after {
 					trace.leave = c.leave
@@ -122,7 +122,7 @@ func TestEachPrecautionIsNeeded(t *testing.T) {
 					return
 				}
 			}
-			t.Error("nothing is worse without it")
+			t.Error("disabling the precaution caused no failure")
 		})
 	}
 }

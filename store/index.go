@@ -5,37 +5,36 @@ import (
 	"sync"
 )
 
-// index follows the log, record by record: which sequence numbers of each queue were
-// given out, which are settled, and how far deliveries may have gone. It does not hold
-// the entries: those are in the log, and later in index runs (run.go). So its size does
-// not depend on how many messages wait, only on how many queues there are and how far
-// out of order they are consumed.
+// index tracks, for each queue, which sequence numbers are used, which are settled, and how far
+// deliveries may have gone. It does not hold the entries, which are in the log and later in index runs
+// (run.go). Its size therefore depends on the number of queues and on how far out of order they are
+// consumed, not on the number of queued messages.
 //
-// The committer shows it each record before it is written; at start, recovery shows it
-// the records behind the checkpoint. Showing a record twice changes nothing, which is why
-// a checkpoint may be newer than the place where the replay starts.
+// The committer applies each record before writing it, and at startup recovery applies the records
+// after the checkpoint. Applying a record is idempotent, so a checkpoint may be more recent than the
+// start of the replay.
 type index struct {
 	mu      sync.Mutex
 	queues  map[uint64]*queueState
-	dropped map[uint64]uint32 // deleted queues, and the segment that says so
+	dropped map[uint64]uint32 // maps a deleted queue to the segment of its drop record
 
-	last   uint64 // the queue of the previous record, and its state: mostly the next one's too
+	last   uint64 // last and lastQ cache the previous record's queue
 	lastQ  *queueState
-	replay bool // records may be older than what is known
+	replay bool // set during replay, when records may already have been applied
 
-	d       decoder     // of the record being applied, here so that it is not allocated
-	entries entryReader // the same
+	d       decoder     // decodes the current record; a field to avoid an allocation
+	entries entryReader // likewise
 
-	// Where records that are not about queues go. carried gets the position that the message
-	// keeps and the one it has now.
+	// These callbacks receive the records that are not about queues. carried is called with a
+	// message's original position and its current location.
 	definitions func(lsn LSN, cs []Change)
 	carried     func(pos, now Pos)
 }
 
-// queueState is what is known of a queue.
+// queueState is the index's state for one queue.
 type queueState struct {
-	next      uint64 // above every sequence number the queue has used
-	delivered uint64 // entries below may have been delivered
+	next      uint64 // greater than every sequence number used so far
+	delivered uint64 // entries below this number may have been delivered
 	settled   settledSet
 }
 
@@ -43,7 +42,7 @@ func newIndex() *index {
 	return &index{queues: map[uint64]*queueState{}, dropped: map[uint64]uint32{}}
 }
 
-// queue returns the state of a queue, new if there is none. REQUIRES mu.
+// queue returns the state of a queue, creating it if necessary. The caller holds mu.
 func (x *index) queue(id uint64) *queueState {
 	if x.lastQ != nil && x.last == id {
 		return x.lastQ
@@ -57,13 +56,13 @@ func (x *index) queue(id uint64) *queueState {
 	return q
 }
 
-// seal adds the checksums to the records in spans and applies them. Only the committer
-// and recovery may look at those bytes until it returns.
+// seal adds checksums to the records in spans and applies them. Only the committer and recovery may
+// access those bytes until it returns.
 func (x *index) seal(spans []span) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, s := range spans {
-		p, off := s.octets(), s.from
+		p, off := s.bytes(), s.from
 		if off == 0 {
 			p, off = p[segmentHeaderSize:], segmentHeaderSize
 		}
@@ -82,7 +81,7 @@ func (x *index) seal(spans []span) {
 	}
 }
 
-// appliers says what each kind of record does to the index. Messages and marks do nothing.
+// appliers maps a record kind to its effect on the index. Messages and marks have none.
 var appliers = [kindCount]func(x *index, d *decoder, segment uint32) error{
 	kindEnqueue:   (*index).applyEnqueue,
 	kindSettle:    (*index).applySettle,
@@ -90,7 +89,7 @@ var appliers = [kindCount]func(x *index, d *decoder, segment uint32) error{
 	kindDrop:      (*index).applyDrop,
 }
 
-// apply shows a record that ends at lsn to the index. REQUIRES mu.
+// apply applies the record that ends at lsn to the index. The caller holds mu.
 func (x *index) apply(r record, segment uint32, lsn LSN) error {
 	switch {
 	case appliers[r.kind] != nil:
@@ -112,8 +111,8 @@ func (x *index) apply(r record, segment uint32, lsn LSN) error {
 	return nil
 }
 
-// applyEnqueue moves the queue's next number on. Numbers that were left out were given to
-// entries that are not durable: they are as good as settled.
+// applyEnqueue advances the queue's next sequence number. Skipped numbers belong to non-durable
+// entries and are treated as settled.
 func (x *index) applyEnqueue(d *decoder, _ uint32) error {
 	id := d.uvarint()
 	if _, gone := x.dropped[id]; gone {
@@ -136,7 +135,7 @@ func (x *index) applyEnqueue(d *decoder, _ uint32) error {
 	return x.entries.done()
 }
 
-// applySettle settles ranges. One that goes beyond what was enqueued uses the numbers up.
+// applySettle settles ranges. A range beyond the last enqueued entry uses up those sequence numbers.
 func (x *index) applySettle(d *decoder, _ uint32) error {
 	id := d.uvarint()
 	if _, gone := x.dropped[id]; gone {
@@ -173,8 +172,8 @@ func (x *index) applyDelivered(d *decoder, _ uint32) error {
 	return nil
 }
 
-// applyDrop forgets a queue. That it is gone has to be known until nothing older than
-// this record can be replayed or found in a run.
+// applyDrop deletes a queue's state. A tombstone stays in dropped until no older record can be
+// replayed or found in a run.
 func (x *index) applyDrop(d *decoder, segment uint32) error {
 	id := d.uvarint()
 	if err := d.done(); err != nil {
@@ -186,8 +185,8 @@ func (x *index) applyDrop(d *decoder, segment uint32) error {
 	return nil
 }
 
-// progress returns the next sequence number of a queue, and up to where its entries may
-// have been delivered.
+// progress returns a queue's next sequence number and the number below which its entries may have been
+// delivered.
 func (x *index) progress(queue uint64) (next, delivered uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -197,13 +196,13 @@ func (x *index) progress(queue uint64) (next, delivered uint64) {
 	return 0, 0
 }
 
-// liveFilter tells which entries of one queue are still there.
+// liveFilter selects the live entries of one queue.
 type liveFilter struct {
-	q    *queueState // nil: nothing was settled
+	q    *queueState // nil if nothing was settled
 	gone bool
 }
 
-// filter returns the filter of a queue. It is valid while mu is held. REQUIRES mu.
+// filter returns the filter for a queue. The caller holds mu for as long as it uses the filter.
 func (x *index) filter(queue uint64) liveFilter {
 	if _, gone := x.dropped[queue]; gone {
 		return liveFilter{gone: true}
@@ -221,7 +220,7 @@ func (x *index) verify() error {
 	defer x.mu.Unlock()
 	for id, q := range x.queues {
 		if !q.settled.verify() || q.settled.floor > q.next {
-			return fmt.Errorf("queue %d: settled numbers do not fit: next %d, floor %d", id, q.next, q.settled.floor)
+			return fmt.Errorf("queue %d: inconsistent settled set: next %d, floor %d", id, q.next, q.settled.floor)
 		}
 	}
 	return nil

@@ -10,18 +10,17 @@ import (
 	"testing"
 )
 
-// ledger drives a store with random operations and remembers what it did, so that what a
-// recovery finds can be held against it: the state after a recovery must be the state
-// after some first part of the operations, and that part must have everything that was
-// durable.
+// ledger drives a store with random operations and records them, so that a recovery can be verified.
+// The recovered state must equal the state after some prefix of the operations, and that prefix must
+// include every durable operation.
 type ledger struct {
 	t   testing.TB
 	rnd *rand.Rand
 	s   *Store
 
-	large int // bytes of the messages that do not fit into a segment
+	large int // size of the messages that exceed a segment
 
-	mu    sync.Mutex  // held while an operation is done and noted
+	mu    sync.Mutex  // held while an operation is performed and recorded
 	base  ledgerState // before all ops
 	ops   []ledgerOp
 	state ledgerState // after all ops
@@ -30,14 +29,14 @@ type ledger struct {
 	seqs  map[uint64]uint64
 }
 
-// ledgerOp is an operation: it is there whole if the log is kept up to end.
+// ledgerOp is one operation. It is recovered if the log survives up to end.
 type ledgerOp struct {
 	end   LSN
 	apply func(ledgerState)
 	what  string
 }
 
-// ledgerState is what a store should recover: queue → sequence number → what is known.
+// ledgerState is the state that a store should recover, by queue and sequence number.
 type ledgerState struct {
 	queues      map[uint64]map[uint64]ledgerEntry
 	delivered   map[uint64]uint64
@@ -67,7 +66,7 @@ func (s ledgerState) clone() ledgerState {
 	return c
 }
 
-// String tells states apart.
+// String returns a canonical form for comparing states.
 func (s ledgerState) String() string {
 	var b strings.Builder
 	for _, q := range slices.Sorted(maps.Keys(s.queues)) {
@@ -96,13 +95,13 @@ func newLedger(t testing.TB, s *Store, seed uint64) *ledger {
 	}
 }
 
-// note remembers an operation that was just done. REQUIRES mu.
+// note records an operation that was just performed. The caller holds mu.
 func (l *ledger) note(what string, end LSN, apply func(ledgerState)) {
 	l.ops = append(l.ops, ledgerOp{end, apply, what})
 	apply(l.state)
 }
 
-// step does one random operation.
+// step performs one random operation.
 func (l *ledger) step() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,7 +123,7 @@ func (l *ledger) step() {
 	}
 }
 
-// queue picks a queue, or a new one.
+// queue picks an existing queue or a new one.
 func (l *ledger) queue() uint64 {
 	if l.last == 0 || l.rnd.IntN(50) == 0 {
 		l.last++
@@ -133,11 +132,11 @@ func (l *ledger) queue() uint64 {
 	return l.last - uint64(l.rnd.IntN(int(min(4, l.last))))
 }
 
-// newEntry makes an entry with a new sequence number of a queue.
+// newEntry returns an entry with a new sequence number in queue.
 func (l *ledger) newEntry(queue uint64, p Pos, n int) Entry {
 	seq := l.seqs[queue]
 	if l.rnd.IntN(4) == 0 {
-		seq += uint64(l.rnd.IntN(3)) // as if transient ones had come between
+		seq += uint64(l.rnd.IntN(3)) // leave gaps, as transient messages do
 	}
 	l.seqs[queue] = seq + 1
 	e := Entry{Seq: seq, Pos: p, Size: uint32(n), Expiry: int64(l.rnd.IntN(2)) * 1e12}
@@ -174,7 +173,7 @@ func addEntry(s ledgerState, queue uint64, e Entry, body []byte) {
 	s.queues[queue][e.Seq] = ledgerEntry{body: string(body), expiry: e.Expiry, deliveries: e.Deliveries}
 }
 
-// enqueue puts a message into one or two queues, or a few into one.
+// enqueue puts one message into one or two queues, or several messages into one queue.
 func (l *ledger) enqueue() {
 	queue := l.queue()
 	if other := l.queue(); other != queue && l.rnd.IntN(3) == 0 {
@@ -203,8 +202,8 @@ func (l *ledger) enqueue() {
 	})
 }
 
-// some picks live entries of a queue, as ranges.
-func (l *ledger) some(queue uint64) []Range {
+// pickRanges picks random ranges of a queue's live entries.
+func (l *ledger) pickRanges(queue uint64) []Range {
 	seqs := slices.Sorted(maps.Keys(l.state.queues[queue]))
 	if len(seqs) == 0 {
 		return nil
@@ -226,7 +225,7 @@ func settled(queue uint64, ranges []Range) func(ledgerState) {
 	}
 }
 
-// release gives back the references of entries that are not in the state any more.
+// release releases the references of the entries that have left the state.
 func (l *ledger) release(queue uint64) {
 	var ps []Pos
 	for key, p := range l.refs {
@@ -240,17 +239,17 @@ func (l *ledger) release(queue uint64) {
 
 func (l *ledger) settle() {
 	queue := l.queue()
-	if ranges := l.some(queue); ranges != nil {
+	if ranges := l.pickRanges(queue); ranges != nil {
 		l.s.Settle(queue, ranges)
 		l.note("settle", l.s.End(), settled(queue, ranges))
 		l.release(queue)
 	}
 }
 
-// move gives messages of one queue to another, or new places in the same, where they lie.
+// move re-enqueues messages in another queue, or in the same one, without copying their payloads.
 func (l *ledger) move() {
 	from, to := l.queue(), l.queue()
-	for _, r := range l.some(from) {
+	for _, r := range l.pickRanges(from) {
 		var es []Entry
 		var bodies []string
 		for _, seq := range slices.Sorted(maps.Keys(l.state.queues[from])) {
@@ -287,7 +286,7 @@ func (l *ledger) delivered() {
 func (l *ledger) transaction() {
 	a, b := l.queue(), l.queue()
 	from := l.queue()
-	ranges := l.some(from)
+	ranges := l.pickRanges(from)
 	body1, body2 := l.body(), l.body()
 	g := l.s.Begin()
 	e1 := l.newEntry(a, g.PutDurable(body1, nil, nil), len(body1))
@@ -341,8 +340,8 @@ func (l *ledger) define() {
 	})
 }
 
-// goOn continues with a store that has recovered what l did.
-func (l *ledger) goOn(s *Store, durable LSN) {
+// resume continues the ledger on a store that has recovered its operations.
+func (l *ledger) resume(s *Store, durable LSN) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for queue := uint64(1); queue <= l.last; queue++ {
@@ -354,8 +353,8 @@ func (l *ledger) goOn(s *Store, durable LSN) {
 	l.s, l.base, l.state, l.ops = s, state, state.clone(), nil
 }
 
-// recoveredState takes over everything that a store has recovered. The positions go to
-// refs if that is not nil.
+// recoveredState claims everything that a store has recovered. If refs is not nil, it receives the
+// positions.
 func recoveredState(t testing.TB, s *Store, queues uint64, refs map[entryKey]Pos) ledgerState {
 	t.Helper()
 	state := newLedgerState()
@@ -391,24 +390,24 @@ func recoveredState(t testing.TB, s *Store, queues uint64, refs map[entryKey]Pos
 	return state
 }
 
-// mustBePrefix checks that what a recovery found is the state after some first part of the
-// operations which has all that end up to durable. REQUIRES mu.
+// mustBePrefix checks that got is the state after a prefix of the operations that includes all those
+// up to durable. The caller holds mu.
 func (l *ledger) mustBePrefix(t testing.TB, got ledgerState, durable LSN) {
 	t.Helper()
 	l.done().mustBePrefix(t, got, durable)
 }
 
-// history is what was done up to some moment. It does not change.
+// history is an immutable snapshot of the operations performed so far.
 type history struct {
 	base ledgerState
 	ops  []ledgerOp
 	last uint64 // number of the newest queue
 }
 
-// done returns what was done so far. REQUIRES mu.
+// done returns a snapshot of the operations. The caller holds mu.
 func (l *ledger) done() history { return history{l.base, l.ops[:len(l.ops):len(l.ops)], l.last} }
 
-// mustBePrefix is ledger.mustBePrefix.
+// mustBePrefix implements ledger.mustBePrefix.
 func (l history) mustBePrefix(t testing.TB, got ledgerState, durable LSN) {
 	t.Helper()
 	state, text := l.base.clone(), got.String()

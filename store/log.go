@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// copyOutside: longer messages are copied without the lock, which only reserves their place.
+	// copyOutside is the size above which a message is copied outside the lock, after its space has
+	// been reserved.
 	copyOutside = 4 << 10
-	// messageMax is the longest payload of a record. It keeps a segment's size in 32 bits.
+	// messageMax is the maximum payload size of a record. It keeps a segment's size within 32 bits.
 	messageMax = 1<<31 - 1
-	// kickSize: so many bytes are worth a commit even if nobody waits for them.
+	// kickSize is the number of appended bytes that triggers a commit even if no caller is waiting.
 	kickSize = 1 << 20
 )
 
-// appendLog is the end of the log where records are appended.
+// appendLog is the in-memory tail of the log, to which records are appended.
 //
-// Its lock is a leaf: callers hold the locks of queues. Under it a record's place is
-// reserved and small payloads are copied; checksums, writing and syncing are the
-// committer's. The memory that a record is copied into is what the committer writes to
-// the file and what readers look at.
+// Its lock is a leaf, because callers hold queue locks. The lock covers only reserving a record's
+// space and copying small payloads; the committer computes checksums, writes and syncs. A record is
+// copied once, into memory that the committer writes to the file and that readers read directly.
 //
 //	       taken by the committer                 taken at the next commit
 //	|------------------------------------|------------------------------------|.......|
@@ -30,33 +30,33 @@ type appendLog struct {
 	memory      *memory
 	segments    *table[segment]
 	segmentSize int
-	wake        func() // makes the committer look; called with mu held, so it must not block
-	arm         func() // has wake called in a while; the same
+	wake        func() // wakes the committer; called with mu held, so it must not block
+	arm         func() // schedules a delayed wake; must not block either
 
 	mu       sync.Mutex
-	seg      *segment // where appends go
+	seg      *segment // the segment being appended to
 	chunk    *chunk   // the last chunk of seg
-	free     []byte   // what is left of chunk and of seg
-	freeEnd  uint32   // the offset in seg behind free
+	free     []byte   // unused part of chunk, limited to seg's size
+	freeEnd  uint32   // offset in seg of the end of free
 	group    uint32   // groupBit while a group is open
 	last     []byte   // header of the last record of the open group
-	takenEnd LSN      // the committer has all before this
-	kicked   LSN      // wake was called for all before this
-	armed    bool     // arm was called since the committer last took something
-	waiting  []*chunk // chunks with bytes that the committer has not taken; chunk is the last
-	copies   *copies  // the copies running outside the lock since the last take
+	takenEnd LSN      // the committer has taken everything before this LSN
+	kicked   LSN      // wake has been called for everything before this LSN
+	armed    bool     // arm has been called since the last take
+	waiting  []*chunk // chunks with bytes not yet taken, ending with chunk
+	copies   *copies  // copies started outside the lock since the last take
 
-	resident struct { // chunks of the log in memory, oldest first
+	resident struct { // log chunks in memory, oldest first
 		chunks []*chunk
-		octets int
+		bytes  int
 	}
 }
 
-// copies counts the payloads that are being copied outside the log's lock. One is counted
-// for the committer, who waits until it is the last.
+// copies counts the payloads being copied outside the log's lock. The count includes one for the
+// committer, which releases it in wait.
 type copies struct {
 	running atomic.Int64
-	idle    chan struct{} // gets a token when running falls to zero
+	idle    chan struct{} // signalled when running drops to zero
 }
 
 func newCopies() *copies {
@@ -71,17 +71,17 @@ func (c *copies) done() {
 	}
 }
 
-// wait blocks until every copy is done and makes c new. Nobody may begin a copy with c.
+// wait blocks until every copy has finished and then resets c. No new copy may start on c meanwhile.
 func (c *copies) wait() {
 	c.done()
 	<-c.idle
 	c.running.Store(1)
 }
 
-// offset is where the next record goes. REQUIRES mu.
+// offset returns the segment offset of the next record. The caller holds mu.
 func (l *appendLog) offset() uint32 { return l.freeEnd - uint32(len(l.free)) }
 
-// endLocked is the LSN behind the last record. REQUIRES mu.
+// endLocked returns the LSN of the end of the last record. The caller holds mu.
 func (l *appendLog) endLocked() LSN { return l.seg.base + LSN(l.offset()) }
 
 func (l *appendLog) end() LSN {
@@ -90,8 +90,8 @@ func (l *appendLog) end() LSN {
 	return l.endLocked()
 }
 
-// record reserves a record and writes its header. It returns the record's offset in seg
-// and the n bytes of its payload, which the caller fills. REQUIRES mu.
+// record reserves a record and writes its header. It returns the record's offset in seg and the n
+// payload bytes for the caller to fill. The caller holds mu.
 func (l *appendLog) record(k kind, n int) (off uint32, payload []byte) {
 	size := recordHeaderSize + n
 	if size > len(l.free) {
@@ -111,15 +111,14 @@ func (l *appendLog) record(k kind, n int) (off uint32, payload []byte) {
 	return off, p[recordHeaderSize:]
 }
 
-// append appends a record other than a message and returns the position behind it. p is
-// copied.
+// append appends a non-message record with a copy of p, and returns the LSN of its end.
 func (l *appendLog) append(k kind, p []byte) LSN {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.appendLocked(k, p)
 }
 
-// appendLocked is append. REQUIRES mu.
+// appendLocked implements append. The caller holds mu.
 func (l *appendLog) appendLocked(k kind, p []byte) LSN {
 	_, payload := l.record(k, len(p))
 	copy(payload, p)
@@ -138,7 +137,7 @@ func (l *appendLog) put(a, b, c []byte) Pos {
 	return pos
 }
 
-// putCopy is put for a message that will hardly be read.
+// putCopy is like put, for a replica's message, which is unlikely to be read.
 func (l *appendLog) putCopy(message []byte) (pos Pos) {
 	large := len(message) > copyOutside
 	if large {
@@ -153,7 +152,7 @@ func (l *appendLog) putCopy(message []byte) (pos Pos) {
 	return pos
 }
 
-// putLocked appends a message and copies it. REQUIRES mu.
+// putLocked appends a copy of a message. The caller holds mu.
 func (l *appendLog) putLocked(a, b, c []byte, n int) Pos {
 	off, p := l.record(kindMessage, n)
 	p = p[copy(p, a):]
@@ -164,8 +163,8 @@ func (l *appendLog) putLocked(a, b, c []byte, n int) Pos {
 	return makePos(l.seg.id, off)
 }
 
-// putLarge appends a message and copies it after the lock is given back. The committer
-// waits for the copy before it reads the record; nobody else knows the position yet.
+// putLarge reserves a record and copies the message after releasing the lock. This is safe because the
+// committer waits for the copy, and no other goroutine knows the position yet.
 func (l *appendLog) putLarge(a, b, c []byte, n int) Pos {
 	if n > messageMax {
 		panic("BUG: message longer than the log can hold")
@@ -185,7 +184,8 @@ func (l *appendLog) putLarge(a, b, c []byte, n int) Pos {
 	return pos
 }
 
-// putCarried appends a message of another segment under the position that it keeps.
+// putCarried appends a message that is carried from position pos, and returns the location of the new
+// record.
 func (l *appendLog) putCarried(pos Pos, message []byte) Pos {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -196,7 +196,7 @@ func (l *appendLog) putCarried(pos Pos, message []byte) Pos {
 	return makePos(l.seg.id, off)
 }
 
-// extend makes room for size bytes in one piece. REQUIRES mu.
+// extend makes room for size contiguous bytes. The caller holds mu.
 func (l *appendLog) extend(size int) {
 	if int(l.offset())+size > int(l.seg.size) {
 		l.roll(max(l.segmentSize, segmentHeaderSize+size))
@@ -210,7 +210,7 @@ func (l *appendLog) extend(size int) {
 	}
 }
 
-// roll seals the segment and starts the next one. REQUIRES mu.
+// roll seals the current segment and starts the next. The caller holds mu.
 func (l *appendLog) roll(size int) {
 	old, end := l.seg, l.offset()
 	l.startSegment(segmentHeader{
@@ -223,8 +223,8 @@ func (l *appendLog) roll(size int) {
 	old.seal(end)
 }
 
-// startSegment makes the segment that h describes the one appended to. The file comes
-// when the committer gets there. REQUIRES mu.
+// startSegment directs appends to the segment that h describes. The committer creates the file when it
+// reaches the segment. The caller holds mu.
 func (l *appendLog) startSegment(h segmentHeader) {
 	if h.segment >= transientSegment {
 		panic("FATAL: the log has used up its segment numbers")
@@ -241,7 +241,7 @@ func (l *appendLog) startSegment(h segmentHeader) {
 	l.free = l.free[segmentHeaderSize:]
 }
 
-// newChunk closes the current chunk and starts the next where it ended. REQUIRES mu.
+// newChunk closes the current chunk and starts a new one at its end. The caller holds mu.
 func (l *appendLog) newChunk(size int) {
 	off := l.offset()
 	if l.chunk != nil {
@@ -262,21 +262,21 @@ func (l *appendLog) newChunk(size int) {
 	l.waiting = append(l.waiting, c)
 	l.seg.addChunk(c)
 	l.resident.chunks = append(l.resident.chunks, c)
-	l.resident.octets += len(c.mem.b)
+	l.resident.bytes += len(c.mem.b)
 }
 
-// span is a piece of a chunk that is to be written to the chunk's segment.
+// span is a part of a chunk that is to be written to the chunk's segment.
 type span struct {
 	c        *chunk
 	from, to uint32 // offsets in the segment
 }
 
 // bytes returns the memory of the span.
-func (p span) octets() []byte { return p.c.mem.b[p.from-p.c.base : p.to-p.c.base] }
+func (p span) bytes() []byte { return p.c.mem.b[p.from-p.c.base : p.to-p.c.base] }
 
-// take appends a mark and hands the committer everything that it does not have yet, in
-// order, with the position behind it. spans is reused. The committer must wait for the
-// copies before it looks at the bytes. Without anything new it returns no spans.
+// take appends a mark and returns, in order, the spans that the committer has not taken yet, along
+// with the LSN of their end. It reuses spans, and returns none if nothing is new. The committer must
+// wait for the returned copies before it reads the bytes.
 func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, *copies) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -306,15 +306,15 @@ func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, 
 	return spans, l.takenEnd, running
 }
 
-// halfFull reports whether g is appended to and has less room than bytes.
+// halfFull reports whether g is the current segment and is more than half full.
 func (l *appendLog) halfFull(g *segment) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.seg == g && l.offset() > g.size/2
 }
 
-// finish seals the segment appended to where the committer has written it to, and returns
-// it. The committer has ended.
+// finish seals the current segment at the end of the committer's last write and returns it. The
+// committer must have exited.
 func (l *appendLog) finish() *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -322,18 +322,18 @@ func (l *appendLog) finish() *segment {
 	return l.seg
 }
 
-// evict forgets the oldest chunks that are synced until those in memory fit into budget, and
-// those that have little but what another node serves. Their messages are read from the file from then on.
+// evict frees the oldest synced chunks until the rest fit into budget. It also frees chunks that hold
+// mostly replica messages. Evicted messages are read from the file.
 func (l *appendLog) evict(budget int, synced LSN) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := 0
 	for ; n < len(l.resident.chunks); n++ {
 		c := l.resident.chunks[n]
-		if l.resident.octets <= budget && c.copied < (c.end.Load()-c.base)/2 || c == l.chunk || c.owner.base+LSN(c.end.Load()) > synced {
+		if l.resident.bytes <= budget && c.copied < (c.end.Load()-c.base)/2 || c == l.chunk || c.owner.base+LSN(c.end.Load()) > synced {
 			break
 		}
-		l.resident.octets -= len(c.mem.b)
+		l.resident.bytes -= len(c.mem.b)
 		c.owner.removeFirstChunk()
 		l.dropChunk(c)
 	}
@@ -342,7 +342,7 @@ func (l *appendLog) evict(budget int, synced LSN) {
 	}
 }
 
-// dropChunk gives back a hold on a chunk, and the memory with the last.
+// dropChunk releases a hold on c, and frees its memory if that was the last hold.
 func (l *appendLog) dropChunk(c *chunk) {
 	if c.drop(1) {
 		l.memory.put(c.mem)

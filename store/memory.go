@@ -7,38 +7,38 @@ import (
 	"sync/atomic"
 )
 
-// chunkSize is the usual size of a piece of memory that messages lie in. Messages that do
-// not fit get a chunk of their own, rounded up to a power of two so that it can be reused.
+// chunkSize is the default size of a chunk. A larger message gets its own chunk, rounded up to a power
+// of two so that the buffer can be reused.
 const (
 	chunkSize    = 256 << 10
-	chunkClasses = 7 // 256 KiB to 16 MiB are pooled, larger ones are left to the collector
+	chunkClasses = 7 // 256 KiB to 16 MiB are pooled; larger buffers are garbage-collected
 )
 
-// memory hands out and takes back the buffers of chunks.
+// memory allocates and frees chunk buffers.
 //
-// The pools are those of the process. They are emptied by the garbage collector, so memory
-// that a burst needed goes away by itself.
+// The pools are process-wide. The garbage collector empties them, so the memory used by a burst is
+// released automatically.
 type memory struct {
-	inUse atomic.Int64 // bytes handed out
+	inUse atomic.Int64 // bytes currently allocated
 
-	// mangle, set by tests before use, overwrites buffers that come back, so that whoever
-	// reads one without holding it is found out.
+	// mangle makes put overwrite freed buffers, which exposes a use after free. Tests set it before
+	// use.
 	mangle bool
 }
 
-// memoryPools are of *buffer.
+// memoryPools holds a pool of *buffer for each size class.
 var memoryPools [chunkClasses]sync.Pool
 
-// buffer is one piece of memory. It is owned by one chunk at a time.
+// buffer is a block of memory, owned by one chunk at a time.
 type buffer struct {
 	b     []byte
-	class int8 // index into memoryPools; -1: not pooled
+	class int8 // index into memoryPools, or -1 if not pooled
 }
 
-// mangled is what buffers that came back are overwritten with.
+// mangled is the pattern that overwrites freed buffers.
 var mangled = bytes.Repeat([]byte{0xdb}, 4096)
 
-// chunkClass returns the pool for n bytes, or -1.
+// chunkClass returns the size class for n bytes, or -1 if n is too large to pool.
 func chunkClass(n int) int {
 	c := max(bits.Len(uint(n-1)), bits.Len(chunkSize-1)) - bits.Len(chunkSize-1)
 	if c >= chunkClasses {
@@ -47,7 +47,7 @@ func chunkClass(n int) int {
 	return c
 }
 
-// get returns a buffer of at least n bytes, whose content is whatever was there.
+// get returns a buffer of at least n bytes. The buffer is not zeroed.
 func (m *memory) get(n int) *buffer {
 	class := chunkClass(n)
 	if class >= 0 {
@@ -63,7 +63,7 @@ func (m *memory) get(n int) *buffer {
 	return &buffer{b: make([]byte, n), class: int8(class)}
 }
 
-// put takes a buffer back. Nobody may read it any more.
+// put frees b, which must not be used afterwards.
 func (m *memory) put(b *buffer) {
 	m.inUse.Add(-int64(len(b.b)))
 	if m.mangle {

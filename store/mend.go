@@ -1,10 +1,11 @@
 package store
 
-// Mend puts back a message that is damaged on disk, as somebody else had it, under the position that it
-// has. The caller holds a reference. It may wait for the keeper. Nothing is promised: what is not on disk
-// when the power goes is damaged as before.
+// Mend repairs the damaged message at p with an intact copy, such as one from another replica. The
+// position stays the same. The caller must hold a reference to p. Mend may block on the compactor. The
+// repair is best effort: after a power cut, a copy that had not reached the disk is lost and the
+// message is damaged again.
 func (s *Store) Mend(p Pos, message []byte) {
-	k := s.keeper
+	k := s.compactor
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	g := s.segments.get(p.segment())
@@ -16,10 +17,10 @@ func (s *Store) Mend(p Pos, message []byte) {
 		for i, off := range old.offsets {
 			list = append(list, movedMessage{makePos(g.id, off), old.now[i]})
 		}
-		s.addGuests(old, -1)
+		s.addCarriedIn(old, -1)
 	}
 	fresh := newMoves(append(list, movedMessage{p, s.log.putCarried(p, message)}))
-	s.addGuests(fresh, 1)
+	s.addCarriedIn(fresh, 1)
 	g.moved.Store(fresh)
-	g.stuck = false // its messages may all be whole now
+	g.stuck = false // all of the segment's messages may be readable now
 }

@@ -7,8 +7,8 @@ import (
 	"amqpd/disk"
 )
 
-// A message that is damaged and mended is there as if nothing had been: now, after a start, and when its
-// segment is let go because little of it is wanted.
+// A repaired message is readable immediately, after a restart, and after its sparse segment has been
+// reclaimed.
 func TestMend(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
@@ -54,9 +54,9 @@ func TestMend(t *testing.T) {
 	s.Settle(1, []Range{{From: 10, To: messages - 1}})
 	s.ReleaseAll(at[10:])
 	hurry(s)
-	look(s, 10)
+	runCompactor(s, 10)
 	if g := s.segments.get(at[0].segment()); !g.gone.Load() {
-		t.Error("the segment is kept for a few messages")
+		t.Error("the sparse segment was not reclaimed")
 	}
 	whole("carried")
 	closeStore(t, s)

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// moves tells where messages of one segment are that were carried to other segments, or mended. It
-// is replaced as a whole, never changed.
+// moves maps the carried or repaired messages of one segment to their current locations. It is
+// immutable; an update replaces the whole value.
 type moves struct {
 	offsets []uint32 // ascending
-	now     []Pos    // where the carried record of each is
+	now     []Pos    // location of the carried record for each offset
 }
 
-// find returns where the message at off is; ok is false if it was not carried.
+// find returns the current location of the message at off. ok is false if the message was not carried.
 func (m *moves) find(off uint32) (now Pos, ok bool) {
 	if m == nil {
 		return 0, false
@@ -24,8 +24,8 @@ func (m *moves) find(off uint32) (now Pos, ok bool) {
 	return m.now[i], true
 }
 
-// newMoves sorts out messages that were all carried from one segment. Where a message was
-// carried more than once the last in the list counts.
+// newMoves builds the table for messages that were all carried from one segment. If a message was
+// carried more than once, the last element for it wins.
 func newMoves(list []movedMessage) *moves {
 	slices.SortStableFunc(list, func(a, b movedMessage) int { return cmp.Compare(a.pos, b.pos) })
 	m := &moves{}
@@ -39,8 +39,8 @@ func newMoves(list []movedMessage) *moves {
 	return m
 }
 
-// restoreMoves makes the messages that were carried findable, at start. Those whose new
-// place is gone are left out.
+// restoreMoves rebuilds the move tables at startup. It skips messages whose new segment no longer
+// exists.
 func (s *Store) restoreMoves(list []movedMessage) {
 	bySegment := map[uint32][]movedMessage{}
 	for _, m := range list {
@@ -60,7 +60,7 @@ func (s *Store) restoreMoves(list []movedMessage) {
 	}
 }
 
-// settleMoves counts the guests of each segment, at start when the references are known.
+// settleMoves computes each segment's carriedIn at startup, once the references have been counted.
 func (s *Store) settleMoves() {
 	s.segments.each(func(_ uint32, g *segment) bool {
 		moved := g.moved.Load()
@@ -71,34 +71,34 @@ func (s *Store) settleMoves() {
 		case g.idle():
 			g.moved.Store(nil)
 		default:
-			s.addGuests(moved, 1)
+			s.addCarriedIn(moved, 1)
 		}
 		return true
 	})
 }
 
-// addGuests adds n to the guests of every segment that a message of moved is in. REQUIRES
-// keeper.mu.
-func (s *Store) addGuests(moved *moves, n int) {
+// addCarriedIn adds n to the carriedIn count of the segment that hosts each message in moved. The
+// caller holds compactor.mu.
+func (s *Store) addCarriedIn(moved *moves, n int) {
 	for _, now := range moved.now {
 		if host := s.segments.get(now.segment()); host != nil {
-			host.guests.Add(int32(n))
+			host.carriedIn.Add(int32(n))
 		}
 	}
 }
 
-// forgetMoves lets go of the places where messages of g were carried and reports whether
-// there were any. REQUIRES mu.
-func (k *keeper) forgetMoves(g *segment) bool {
+// forgetMoves discards g's move table, releasing the host segments, and reports whether there was one.
+// The caller holds mu.
+func (k *compactor) forgetMoves(g *segment) bool {
 	moved := g.moved.Swap(nil)
 	if moved == nil {
 		return false
 	}
-	k.s.addGuests(moved, -1)
+	k.s.addCarriedIn(moved, -1)
 	return true
 }
 
-// movedMessages lists all messages that were carried, ascending.
+// movedMessages lists all carried messages in position order.
 func (s *Store) movedMessages() []movedMessage {
 	var list []movedMessage
 	s.segments.each(func(id uint32, g *segment) bool {

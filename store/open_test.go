@@ -9,7 +9,7 @@ import (
 	"amqpd/disk"
 )
 
-// TestOpenRefuses lists what a user can get wrong, and the sentence that says what to do.
+// TestOpenRefuses covers user mistakes and the error messages that explain how to fix them.
 func TestOpenRefuses(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -48,8 +48,8 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// TestLockIsGivenBack after a close and after a failed open.
-func TestLockIsGivenBack(t *testing.T) {
+// TestLockIsReleased checks that the directory lock is released by Close and by a failed Open.
+func TestLockIsReleased(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	closeStore(t, open(t, o))
 	path := filepath.Join(o.Dir, formatName)
@@ -69,7 +69,8 @@ func TestLockIsGivenBack(t *testing.T) {
 	closeStore(t, open(t, o))
 }
 
-// TestUnclaimedQueuesAreDropped: what nobody asks for at start goes, with its messages.
+// TestUnclaimedQueuesAreDropped checks that queues not claimed at startup are dropped with their
+// messages.
 func TestUnclaimedQueuesAreDropped(t *testing.T) {
 	o := crashOptions(t, disk.NewMemoryFS(), SyncAlways)
 	s := open(t, o)
@@ -98,8 +99,9 @@ func TestUnclaimedQueuesAreDropped(t *testing.T) {
 	}
 }
 
-// A start after a crash that ended before anybody took over what there was leaves the same to the next.
-func TestUncleanUntilTakenOver(t *testing.T) {
+// After a crash, a start that ends before RecoveryDone leaves the directory unclean for the next
+// start.
+func TestUncleanUntilRecoveryDone(t *testing.T) {
 	fs := disk.NewMemoryFS()
 	o := testOptions(t, "/d")
 	o.FS = fs
@@ -113,7 +115,7 @@ func TestUncleanUntilTakenOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !s.Unclean() {
-			t.Error("the start after a crash takes it for a clean stop")
+			t.Error("a crash was reported as a clean stop")
 		}
 		if takesOver {
 			s.RecoveryDone()
@@ -121,6 +123,6 @@ func TestUncleanUntilTakenOver(t *testing.T) {
 		closeStore(t, s)
 	}
 	if s = open(t, o); s.Unclean() {
-		t.Error("the start after a clean stop takes it for a crash")
+		t.Error("a clean stop was reported as a crash")
 	}
 }

@@ -9,19 +9,19 @@ import (
 	"amqpd/disk"
 )
 
-// SyncMode says when appended bytes count as durable.
+// SyncMode determines when appended bytes count as durable.
 type SyncMode uint8
 
-// The sync modes. A crash of the process alone loses nothing that was durable in any of
-// them; they differ in what a crash of the system, or a power cut, can take.
+// The sync modes differ in what a system crash or a power cut can lose. In every mode, durable data
+// survives a crash of the process alone.
 const (
-	// SyncAlways: durable means synced to disk. Nothing durable is lost.
+	// SyncAlways treats data as durable once it is synced to disk. No durable data can be lost.
 	SyncAlways SyncMode = iota
-	// SyncInterval: durable means given to the system, which is told to sync every 10 ms.
-	// The last 10 ms can be lost.
+	// SyncInterval treats data as durable once it is written to the operating system, and syncs every
+	// 10 ms. The last 10 ms of writes can be lost.
 	SyncInterval
-	// SyncOS: durable means given to the system, which syncs when it likes. As much as the
-	// log took in the last half minute can be lost.
+	// SyncOS treats data as durable once it is written to the operating system, which decides when to
+	// sync. About the last 30 seconds of writes can be lost.
 	SyncOS
 )
 
@@ -34,44 +34,46 @@ func (m SyncMode) String() string {
 	return syncModeNames[m]
 }
 
-// Options configure a store. The zero value of each field but Dir means its default.
+// Options configures a store. Dir is required; in every other field the zero value selects the
+// default.
 type Options struct {
-	Dir  string // the data directory, made if it does not exist
+	Dir  string // the data directory, created if it does not exist
 	Sync SyncMode
 
-	SegmentSize int // bytes of a log segment; default 64 MiB, at least 4 KiB, at most 1 GiB
+	SegmentSize int // segment size in bytes, from 4 KiB to 1 GiB; default 64 MiB
 	TailMemory  int // bytes of the log's tail kept in memory for reading; default 56 MiB
 
-	// TransientMemory is how many bytes of transient messages stay in memory. The oldest
-	// beyond that are written to a file by whoever calls Throttle; 0: all stay.
+	// TransientMemory is the memory budget for transient messages, in bytes. Callers of Throttle spill
+	// the oldest messages beyond it to a file. 0 means no limit.
 	TransientMemory int
 
-	// DiskLeft is how many bytes of the disk are not taken for that file.
+	// DiskLeft is the free disk space, in bytes, that the spill file must leave untouched.
 	DiskLeft uint64
 
 	Log *slog.Logger // default slog.Default()
 
-	// OnDamage is a definition that Open makes if it finds damage, or Repair has. It is durable before anything is that the
-	// next start would go by instead of the damaged part, and so would not find the damage.
+	// OnDamage is a change to the definitions that Open applies if it finds damage or if Repair has
+	// found any. The change is made durable before the checkpoint that hides the damage from the next
+	// start.
 	OnDamage Change
 
-	// Durable is called with the new durable position after each commit, by the committer:
-	// until it returns nothing else is committed.
+	// Durable is called by the committer after each commit, with the new durable LSN. Commits are
+	// blocked until it returns.
 	Durable func(LSN)
 
-	// Space is called when Full changes, by who must not wait.
+	// Space is called when the result of Full changes. It must not block.
 	Space func()
 
-	// Fatal is called once when the log cannot be written any more. The store takes nothing
-	// from then on: appended bytes stay in memory and Durable() stays where it is. The
-	// default prints "FATAL: ..." to standard error and exits with status 1, which is what
-	// a node should do: only a restart finds out what the disk has.
+	// Fatal is called once when the log can no longer be written. From then on, appended bytes stay in
+	// memory and Durable() does not advance. The default prints "FATAL: ..." to standard error and
+	// exits with status 1. A node should do just that, because only a restart can determine what is on
+	// the disk.
 	Fatal func(error)
 
 	FS disk.FS // default disk.SystemFS
 
-	without guard // precautions that a test leaves out
-	rebuild bool  // go on without a checkpoint, see rebuild.go
+	without guard // precautions disabled by a test
+	rebuild bool  // allow opening without a checkpoint; see rebuild.go
 }
 
 const (
@@ -81,8 +83,7 @@ const (
 	defaultTailMemory  = 56 << 20
 )
 
-// withDefaults returns o with its defaults filled in, and an error in words for the user
-// if it makes no sense.
+// withDefaults returns o with its defaults filled in, or a user-facing error if o is invalid.
 func (o Options) withDefaults() (Options, error) {
 	if o.Dir == "" {
 		return o, errors.New("no data directory is given: set --data-dir")

@@ -5,37 +5,37 @@ import (
 	"time"
 )
 
-// progressEvery is how long a start is silent about itself.
+// progressEvery is the minimum interval between progress messages, and the delay before the first.
 const progressEvery = 3 * time.Second
 
-// Progress logs how far a long start has come, and when it will be over. A short one logs
-// nothing. It is for one goroutine.
+// Progress logs the progress and estimated remaining time of a slow startup. A fast startup logs
+// nothing. Progress is not safe for concurrent use.
 type Progress struct {
-	log         *slog.Logger
-	step        string
-	begun, told time.Time
+	log           *slog.Logger
+	step          string
+	begun, logged time.Time
 }
 
-// Count is how many things of a kind are done, and how many there are.
+// Count is the progress on one kind of item.
 type Count struct {
-	Of          string // what is counted, a plural that can be the key of an attribute
+	Of          string // plural name of the items, used as a log key
 	Done, Total int
 }
 
-// NewProgress begins a step of a start.
+// NewProgress begins tracking one step of startup.
 func NewProgress(log *slog.Logger, step string) *Progress {
 	now := time.Now()
-	return &Progress{log: log, step: step, begun: now, told: now}
+	return &Progress{log: log, step: step, begun: now, logged: now}
 }
 
-// Tell writes a line if the last one was a while ago. The time left supposes that one thing
-// takes as long as another, whatever its kind.
+// Tell logs the counts unless it has logged recently. The estimate of the remaining time assumes that
+// all items take equally long, whatever their kind.
 func (p *Progress) Tell(counts ...Count) {
 	now := time.Now()
-	if now.Sub(p.told) < progressEvery {
+	if now.Sub(p.logged) < progressEvery {
 		return
 	}
-	p.told = now
+	p.logged = now
 	attrs := []any{"step", p.step}
 	done, total := 0, 0
 	for _, c := range counts {

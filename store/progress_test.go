@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestProgressIsTold has a step of twenty seconds, and one that is over soon.
-func TestProgressIsTold(t *testing.T) {
+// TestProgressIsLogged checks that a twenty-second step is logged and a short one is not.
+func TestProgressIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var said lines
 		log := slog.New(slog.NewTextHandler(&said, nil))
@@ -30,7 +30,7 @@ func TestProgressIsTold(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		p.Tell(Count{"segments", 5, 5})
 		if said.b.Len() != before {
-			t.Error("a short step is told")
+			t.Error("a short step was logged")
 		}
 		time.Sleep(2 * time.Second)
 		p.Tell(Count{"segments", 0, 5})

@@ -8,15 +8,15 @@ import (
 	"amqpd/disk"
 )
 
-// TestQuietLogGivesSpaceBack lets a log of some segments be consumed but for one message
-// and go quiet: what is left is the current segment, the next one and the reserve. A log that
-// moves again has a spare again.
-func TestQuietLogGivesSpaceBack(t *testing.T) {
+// TestQuietLogFreesSpace consumes all but one message of a multi-segment log and lets the log go
+// quiet. Only the current segment, the next one and the reserve may remain. A spare is created again
+// when appends resume.
+func TestQuietLogFreesSpace(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := openHurried(t, crashOptions(t, drive, SyncAlways))
-	s.keeper.mu.Lock()
-	s.keeper.quietAfter = 0
-	s.keeper.mu.Unlock()
+	s.compactor.mu.Lock()
+	s.compactor.quietAfter = 0
+	s.compactor.mu.Unlock()
 	const n = 300
 	var ps []Pos
 	for i := range uint64(n) {
@@ -27,28 +27,28 @@ func TestQuietLogGivesSpaceBack(t *testing.T) {
 	s.Wait(s.End())
 	s.Settle(1, []Range{{1, n - 1}})
 	s.ReleaseAll(ps[1:])
-	for end := time.Now().Add(20 * time.Second); ; s.keeper.work() {
+	for end := time.Now().Add(20 * time.Second); ; s.compactor.work() {
 		if st := s.Stats(); st.Segments == 1 && drive.Used() < 5*testSegmentSize/2 {
 			break
 		} else if time.Now().After(end) {
-			t.Fatalf("%d segments and %d spares are kept, %d octets", st.Segments, st.Spares, drive.Used())
+			t.Fatalf("%d segments and %d spares are kept, %d bytes", st.Segments, st.Spares, drive.Used())
 		}
 	}
-	s.keeper.mu.Lock()
-	s.keeper.quietAfter = time.Hour
-	s.keeper.mu.Unlock()
+	s.compactor.mu.Lock()
+	s.compactor.quietAfter = time.Hour
+	s.compactor.mu.Unlock()
 	s.Release(s.PutDurable(make([]byte, testSegmentSize*2/3), nil, nil))
-	s.keeper.work()
+	s.compactor.work()
 	if st := s.Stats(); st.Spares != 1 {
-		t.Errorf("%d spares while the log moves", st.Spares)
+		t.Errorf("%d spares while the log is active", st.Spares)
 	}
 	if got := read(t, s, ps[0]); got != string(body(0, 2000)) {
-		t.Error("the message that stays is another one")
+		t.Error("the remaining message has the wrong body")
 	}
 }
 
-// TestQuietLogIsConsumed consumes a log of a few segments, but for some messages, while it is quiet or just
-// before. Nothing else tells the keeper that there is something to do.
+// TestQuietLogIsConsumed consumes most of a multi-segment log while it is quiet or just before. No
+// other event wakes the compactor.
 func TestQuietLogIsConsumed(t *testing.T) {
 	for full := 1; full <= 4; full++ {
 		for stay, stays := range map[string]func(segment, last uint32) bool{
@@ -77,7 +77,7 @@ func TestQuietLogIsConsumed(t *testing.T) {
 					s.ReleaseAll(gone)
 					time.Sleep(time.Minute)
 					if st, used := s.Stats(), drive.Used(); st.Segments != 1 || st.Spares > 0 || used >= 5*testSegmentSize/2 {
-						t.Errorf("of %d segments, consumed %v after they were written but for %s, %d and %d spares are kept, %d octets",
+						t.Errorf("of %d segments, consumed %v after they were written but for %s, %d and %d spares are kept, %d bytes",
 							full+1, before, stay, st.Segments, st.Spares, used)
 					}
 				})
@@ -86,9 +86,9 @@ func TestQuietLogIsConsumed(t *testing.T) {
 	}
 }
 
-// TestQuietLogIsLookedAtAgain has a segment that cannot be carried yet, and the keeper woken for something
-// else before it is to look again.
-func TestQuietLogIsLookedAtAgain(t *testing.T) {
+// TestQuietLogIsScannedAgain checks that a segment that cannot be carried yet is scanned again, even
+// if the compactor is woken for other work before that scan is due.
+func TestQuietLogIsScannedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, crashOptions(t, disk.NewMemoryFS(), SyncAlways))
 		defer closeStore(t, s)
@@ -99,9 +99,9 @@ func TestQuietLogIsLookedAtAgain(t *testing.T) {
 			s.Release(s.PutDurable(body(1, 2000), nil, nil))
 			s.Wait(s.End())
 		}
-		s.Retain(first, 1) // as one has who copies the message to another queue
+		s.Retain(first, 1) // as when the message is being copied to another queue
 		time.Sleep(time.Minute)
-		s.keeper.nudge()
+		s.compactor.nudge()
 		synctest.Wait()
 		s.Release(first)
 		time.Sleep(2 * carryMaxPause)

@@ -9,15 +9,15 @@ import (
 	"amqpd/disk"
 )
 
-// Reader reads messages. While it is in use it has a hold on the piece of memory that it
-// read from last, be it of the log's tail, of transient messages or of what was read from
-// a file, so that the next message of the same queue mostly costs a comparison.
+// Reader reads messages. It keeps a hold on the chunk it last read from, whether that is part of the
+// log's tail, a transient chunk or cached file data. Reading the next message of the same queue then
+// usually costs one comparison.
 //
 // A Reader is not safe for concurrent use. The zero Reader is usable after Init.
 type Reader struct {
 	s *Store
-	c *chunk // held; nil if there is none
-	k *chunk // the transient chunk that c was read back of, held; else nil
+	c *chunk // the held chunk, or nil
+	k *chunk // if c was read from the spill file, the held original; else nil
 }
 
 // NewReader returns a reader, which holds no memory until it is used.
@@ -26,24 +26,24 @@ func (s *Store) NewReader() *Reader { return &Reader{s: s} }
 // Init makes a zero Reader read from s.
 func (r *Reader) Init(s *Store) { r.s = s }
 
-// Read returns the payload at p, to which the caller must hold a reference. The bytes are
-// the store's: they are valid until the next Read or Done, even if the reference is given
-// back before, and must not be changed.
+// Read returns the payload at p, to which the caller must hold a reference. The bytes belong to the
+// store and must not be modified. They stay valid until the next Read or Done, even if the reference
+// is released earlier.
 //
-// The error wraps ErrCorrupt if the message is damaged on disk, ErrGone if it was lost to
-// damage before; Lost tells both from an error of the disk.
+// The error wraps ErrCorrupt if the message is damaged on disk, or ErrGone if it was lost to earlier
+// damage. Lost distinguishes these two from I/O errors.
 func (r *Reader) Read(p Pos) ([]byte, error) {
 	if c := r.c; c != nil && c.disk == nil && c.segment == p.segment() && c.contains(p.offset()) {
 		return c.payload(p.offset()), nil
 	}
-	return r.readElsewhere(p)
+	return r.readSlow(p)
 }
 
-// Done gives back what the reader holds. The reader can be used again.
-func (r *Reader) Done() { r.letGo() }
+// Done releases the memory that the reader holds. The reader remains usable.
+func (r *Reader) Done() { r.release() }
 
-// letGo gives back the hold on a chunk.
-func (r *Reader) letGo() {
+// release releases the reader's holds.
+func (r *Reader) release() {
 	if c := r.c; c != nil {
 		if c.segment&transientSegment != 0 && c.disk == nil {
 			r.s.transient.unpin(c)
@@ -58,44 +58,44 @@ func (r *Reader) letGo() {
 	}
 }
 
-// readTransient reads a message that is not in the chunk read from last, unless that was
-// read back.
+// readTransient reads a transient message that missed the fast path in Read, because it is in another
+// chunk or has been spilled.
 func (r *Reader) readTransient(p Pos) ([]byte, error) {
 	off := p.offset()
-	if c := r.c; c != nil && c.segment == p.segment() && c.contains(off) { // r.k keeps it that segment
-		if payload, _ := c.whole(off); payload != nil {
+	if c := r.c; c != nil && c.segment == p.segment() && c.contains(off) { // the hold on r.k prevents reuse of the segment number
+		if payload, _ := c.spilledPayload(off); payload != nil {
 			return payload, nil
 		}
 	}
-	r.letGo()
+	r.release()
 	k := r.s.transient.at(p.segment())
 	if r.s.transient.pin(k) {
 		r.c = k
 		return k.payload(off), nil
 	}
-	k.hold() // which cannot fail: the caller has a reference
+	k.hold() // cannot fail, because the caller has a reference
 	r.k = k
 	c, want := r.s.cache.get(k.segment, off)
 	if c != nil {
 		r.c = c
-		if payload, _ := c.whole(off); payload != nil {
+		if payload, _ := c.spilledPayload(off); payload != nil {
 			return payload, nil
 		}
 		if c.drop(1) {
 			r.s.memory.put(c.mem)
 		}
-		r.c, want = nil, readMost
+		r.c, want = nil, readMax
 	}
 	c, err := r.s.readSpilled(k, off, want)
 	if err != nil {
-		r.letGo()
+		r.release()
 		return nil, err
 	}
 	r.c = c
 	return c.payload(off), nil
 }
 
-func (r *Reader) readElsewhere(p Pos) ([]byte, error) {
+func (r *Reader) readSlow(p Pos) ([]byte, error) {
 	if p.Transient() {
 		return r.readTransient(p)
 	}
@@ -106,15 +106,15 @@ func (r *Reader) readElsewhere(p Pos) ([]byte, error) {
 	for {
 		moved := g.moved.Load()
 		payload, err := r.readFrom(g, moved, p)
-		// A carried message may have been carried on, and its old place be in use for
-		// something else by now.
+		// Retry if the message was carried again during the read, since its old file may have been
+		// recycled.
 		if err == nil || moved == g.moved.Load() && !errors.Is(err, fs.ErrClosed) {
 			return payload, err
 		}
 	}
 }
 
-// readFrom reads the message p of segment g, of which moved was current a moment ago.
+// readFrom reads message p of segment g. moved is a recent snapshot of g's move table.
 func (r *Reader) readFrom(g *segment, moved *moves, p Pos) ([]byte, error) {
 	now, carried := moved.find(p.offset())
 	if !carried {
@@ -135,15 +135,15 @@ func (r *Reader) readFrom(g *segment, moved *moves, p Pos) ([]byte, error) {
 	return payload, nil
 }
 
-// readAt returns the payload of the record at off of g: from what is held, from the tail in
-// memory, from what somebody has read before, or from the file.
+// readAt returns the payload of the record at off in g. It tries the held chunk, the in-memory tail,
+// the read cache and the file, in that order.
 func (r *Reader) readAt(g *segment, off uint32, k kind) ([]byte, error) {
 	if c := r.c; c != nil && c.segment == g.id && c.contains(off) {
 		if payload, ok := c.checked(off, k); ok {
 			return payload, nil
 		}
 	}
-	r.letGo()
+	r.release()
 	if c := g.chunkAt(off); c != nil {
 		r.c = c
 		return c.payload(off), nil
@@ -154,8 +154,8 @@ func (r *Reader) readAt(g *segment, off uint32, k kind) ([]byte, error) {
 		if payload, ok := c.checked(off, k); ok {
 			return payload, nil
 		}
-		r.letGo() // cut off, or from a time before the record was written
-		want = readMost
+		r.release() // truncated, or cached before the record was written
+		want = readMax
 	}
 	c, err := r.s.readChunk(g, off, want)
 	if err != nil {
@@ -166,12 +166,12 @@ func (r *Reader) readAt(g *segment, off uint32, k kind) ([]byte, error) {
 		return payload, nil
 	}
 	r.s.damage(Damage{File: inLog(segmentName(g.id)), From: int64(off), To: int64(off + recordHeaderSize),
-		What: "a message that is wanted is not what was written"})
+		What: "a requested message is corrupt"})
 	return nil, fmt.Errorf("message %v: %w", makePos(g.id, off), ErrCorrupt)
 }
 
-// checked returns the payload of the record at off if that is whole and of kind k. The
-// caller holds the chunk, which contains off.
+// checked returns the payload of the record at off if the record is intact and of kind k. The caller
+// has a hold on c, which contains off.
 func (c *chunk) checked(off uint32, k kind) ([]byte, bool) {
 	if c.disk == nil {
 		return c.payload(off), true
@@ -188,12 +188,12 @@ func (c *chunk) checked(off uint32, k kind) ([]byte, bool) {
 	return rec.payload, true
 }
 
-// aheadOf is how much of a file that is read from one end to the other the system reads
-// ahead: what is delivered while the disk reads. By itself it reads half of what we do.
-const aheadOf = 1 << 20
+// readAheadSize is the read-ahead requested for sequential reads, enough to keep deliveries going
+// while the disk works. By default the kernel reads ahead only half of one of our reads.
+const readAheadSize = 1 << 20
 
-// readChunk reads want bytes from off of the file of g, and more if the record there is
-// longer. The chunk is held for the caller, and by the cache if it is of usual size.
+// readChunk reads want bytes at off from g's file, or more if the record there is longer. The caller
+// gets a hold on the chunk, which is also cached unless it is oversized.
 func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	f, err := s.files.openForRead(g)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -205,8 +205,8 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	c := &chunk{segment: g.id, base: off, lengths: 4, head: recordHeaderSize, mem: s.memory.get(want), disk: &diskRead{}}
 	c.word.Store(oneHold)
 	n, err := s.readInto(c.mem.b, f.File, off, min(want, int(g.size-off)))
-	if ahead, ok := f.File.(disk.AheadReader); ok && want == readMost {
-		ahead.ReadAhead(int64(off)+int64(n), aheadOf)
+	if ahead, ok := f.File.(disk.AheadReader); ok && want == readMax {
+		ahead.ReadAhead(int64(off)+int64(n), readAheadSize)
 	}
 	if err == nil {
 		_, _, length, bad := parseRecordHeader(c.mem.b[:n], g.id, int(g.size-off))
@@ -221,13 +221,13 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 		return nil, err
 	}
 	c.end.Store(off + uint32(n))
-	if len(c.mem.b) <= readMost {
+	if len(c.mem.b) <= readMax {
 		s.cache.put(c)
 	}
 	return c, nil
 }
 
-// readInto reads n bytes, or as many as there are, from off of f.
+// readInto reads up to n bytes at off from f. A short read at the end of the file is not an error.
 func (s *Store) readInto(p []byte, f disk.File, off uint32, n int) (int, error) {
 	got, err := disk.ReadAround(f, p[:n], int64(off))
 	s.stats.diskReads.Add(1)

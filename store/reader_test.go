@@ -12,8 +12,8 @@ import (
 	"amqpd/disk"
 )
 
-// TestReadsWhileAppendingAndEvicting lets publishers and readers go at the same messages
-// from memory and from disk, with memory that was given back overwritten.
+// TestReadsWhileAppendingAndEvicting publishes and reads messages concurrently, from memory and from
+// disk, with freed memory overwritten.
 func TestReadsWhileAppendingAndEvicting(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	o.TailMemory = 2 * chunkSize
@@ -48,9 +48,9 @@ func TestReadsWhileAppendingAndEvicting(t *testing.T) {
 				s.Retain(p, 2)
 				want := body(i, size(i))
 				got, err := r.Read(p)
-				s.ReleaseAll([]Pos{p, p, p}) // the view stays
+				s.ReleaseAll([]Pos{p, p, p}) // the returned bytes stay valid
 				if err != nil || !bytes.Equal(got, want) {
-					t.Errorf("publisher %d message %d at %v: %v, %d of %d octets", n, i, p, err, len(got), len(want))
+					t.Errorf("publisher %d message %d at %v: %v, %d of %d bytes", n, i, p, err, len(got), len(want))
 				}
 				s.Settle(uint64(n), []Range{{uint64(i), uint64(i)}})
 				if i++; i%100 == 0 {
@@ -67,9 +67,9 @@ func TestReadsWhileAppendingAndEvicting(t *testing.T) {
 	}
 }
 
-// TestCopiesDoNotStay: what another node serves leaves the memory when it is on disk, and what
-// clients of this one have published stays for their consumers.
-func TestCopiesDoNotStay(t *testing.T) {
+// TestReplicaMessagesAreEvicted checks that replica messages leave memory once they are on disk, while
+// locally published messages stay for their consumers.
+func TestReplicaMessagesAreEvicted(t *testing.T) {
 	for _, copies := range []bool{true, false} {
 		o := testOptions(t, t.TempDir())
 		o.TailMemory, o.SegmentSize = 64*chunkSize, 64*chunkSize
@@ -85,10 +85,10 @@ func TestCopiesDoNotStay(t *testing.T) {
 		}
 		s.Enqueue(1, []Entry{{Seq: messages + 1, Pos: put(body(messages, 2*copyOutside))}})
 		s.Wait(s.End())
-		s.Enqueue(1, []Entry{{Seq: messages + 2, Pos: put(body(0, 1))}}) // the next commit looks again
+		s.Enqueue(1, []Entry{{Seq: messages + 2, Pos: put(body(0, 1))}}) // the next commit evicts again
 		s.Wait(s.End())
 		if n := s.Stats().Memory; (n < messages*size/2) != copies {
-			t.Errorf("%d octets are in memory, copies: %t", n, copies)
+			t.Errorf("%d bytes are in memory, copies: %t", n, copies)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestReadersShareNothing(t *testing.T) {
 		ps[i] = s.PutDurable(body(i, 700+i%13), nil, nil)
 	}
 	ps = append(ps, s.PutDurable(body(3000, 2*chunkSize), nil, nil)) // does not fit into a block
-	evicted(s)
+	awaitEviction(s)
 	r := s.NewReader()
 	for _, p := range ps {
 		if _, err := r.Read(p); err != nil {
@@ -143,10 +143,10 @@ func TestReadersShareNothing(t *testing.T) {
 	wg.Wait()
 }
 
-// evicted waits until the messages put so far are gone from a memory that holds none.
-func evicted(s *Store) {
+// awaitEviction waits until a store without tail memory has evicted the messages put so far.
+func awaitEviction(s *Store) {
 	s.Wait(s.End())
-	s.PutDurable(nil, nil, nil) // the next commit comes after the eviction of the last
+	s.PutDurable(nil, nil, nil) // the next commit follows the previous commit's eviction
 	s.Wait(s.End())
 }
 
@@ -159,7 +159,7 @@ func TestDamagedMessageIsNotDelivered(t *testing.T) {
 	for i := range 700 {
 		ps = append(ps, s.PutDurable(body(i, 1000), nil, nil))
 	}
-	evicted(s)
+	awaitEviction(s)
 	p := ps[10]
 	f, err := disk.SystemFS{}.Open(filepath.Join(logDir(o.Dir), segmentName(p.segment())))
 	if err != nil {
@@ -182,7 +182,7 @@ func TestDamagedMessageIsNotDelivered(t *testing.T) {
 	}
 }
 
-// TestZeroReader is usable after Init, and again after Done.
+// TestZeroReader checks that a zero Reader is usable after Init, and again after Done.
 func TestZeroReader(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	var r Reader
@@ -198,8 +198,8 @@ func TestZeroReader(t *testing.T) {
 	r.Done()
 }
 
-// TestTransientMemoryComesBack counts what is in memory while messages come and go.
-func TestTransientMemoryComesBack(t *testing.T) {
+// TestTransientMemoryIsFreed checks the memory in use as messages are stored and released.
+func TestTransientMemoryIsFreed(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	before := s.Stats().Memory
 	var ps []Pos
@@ -208,7 +208,7 @@ func TestTransientMemoryComesBack(t *testing.T) {
 	}
 	large := s.PutTransient(make([]byte, 5<<20), nil, nil)
 	if in := s.Stats().Memory - before; in < 5<<20+5000*1000 {
-		t.Errorf("%d octets hold 10 MB", in)
+		t.Errorf("%d bytes hold 10 MB", in)
 	}
 	for i, p := range ps {
 		if got := read(t, s, p); got != string(body(i, i%2000)) {
@@ -218,11 +218,11 @@ func TestTransientMemoryComesBack(t *testing.T) {
 	s.ReleaseAll(ps)
 	s.Release(large)
 	if left := s.Stats().Memory - before; left > chunkSize {
-		t.Errorf("%d octets are left", left)
+		t.Errorf("%d bytes are left", left)
 	}
 }
 
-// TestTransientReserveRaces hammers the place where chunks are replaced.
+// TestTransientReserveRaces stresses the replacement of the current chunk.
 func TestTransientReserveRaces(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	var wg sync.WaitGroup
@@ -263,7 +263,7 @@ func TestReleasingTooOftenIsABug(t *testing.T) {
 			}
 		}()
 		if !p.Transient() {
-			s.Retain(p, 1<<20) // so that closing does not find it below zero
+			s.Retain(p, 1<<20) // so that Close does not find a negative count
 		}
 	}
 }

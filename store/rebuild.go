@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// Without a checkpoint
+// Recovery without a checkpoint
 //
-// The checkpoint is the root of everything, so a start without it is refused. Repair may go
-// on without: Options.rebuild makes recovery replay every segment there is, and take what
-// index runs there are as they are. It cannot know which entries were settled by records in
-// segments that have been given back: such messages may come back. None is lost.
+// Everything is reached from the checkpoint, so Open fails without one. Repair can continue:
+// Options.rebuild makes recovery replay every segment and accept the index runs that it finds. Settle
+// records in reclaimed segments are lost, so settled messages may reappear, but no live message is
+// lost.
 
-// readRoot reads the checkpoint, or makes one of what there is if that is allowed.
+// readRoot reads the checkpoint or, in rebuild mode, reconstructs a missing or damaged one.
 func (r *recovery) readRoot() (err error) {
 	s := r.s
 	r.root, err = s.readCheckpoint()
@@ -39,7 +39,7 @@ func (r *recovery) readRoot() (err error) {
 	}
 	s.unclean = !r.root.clean
 	r.moved = r.root.moved
-	k := s.keeper
+	k := s.compactor
 	k.runs, k.replay, k.serial = r.root.runs, r.root.replay, r.root.serial
 	for _, run := range k.runs {
 		k.nextRun = max(k.nextRun, run.number+1)
@@ -47,15 +47,15 @@ func (r *recovery) readRoot() (err error) {
 	return nil
 }
 
-// mustBeNewest refuses a checkpoint from before the one that was written last. A run that it
-// names is removed only after the next checkpoint, which names those that took its place.
+// mustBeNewest rejects a stale checkpoint. A run is removed only after a newer checkpoint lists its
+// replacements, so a missing run together with an unlisted one proves that a newer checkpoint existed.
 func (r *recovery) mustBeNewest() error {
 	files := r.s.files
 	names, err := files.fs.List(files.dir)
 	if err != nil {
 		return err
 	}
-	others := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, runSuffix) && !r.named(name) })
+	others := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, runSuffix) && !r.listed(name) })
 	missing := slices.ContainsFunc(r.root.runs, func(o *run) bool { return !slices.Contains(names, o.name()) })
 	if !others || !missing {
 		return nil
@@ -66,7 +66,8 @@ func (r *recovery) mustBeNewest() error {
 		"or run amqpd check --repair", ErrCorrupt, checkpointNames[0])
 }
 
-// mustBeFresh refuses a log without a checkpoint: before the first one is written nothing is.
+// mustBeFresh rejects a used directory that has no checkpoint. The first checkpoint is written before
+// any other data.
 func (r *recovery) mustBeFresh(runs int) error {
 	if r.fresh && !r.s.o.rebuild && r.used(runs) {
 		return fmt.Errorf("%w: log/%s is missing: restore the directory from a backup, "+
@@ -75,19 +76,19 @@ func (r *recovery) mustBeFresh(runs int) error {
 	return nil
 }
 
-// used tells whether the directory has had a checkpoint. Only the definitions say so where somebody has taken
-// the files of the log for text, and deleted all.
+// used reports whether the directory has ever had a checkpoint. If an operator mistook the segments
+// for text logs and deleted them all, the definitions are the only evidence.
 func (r *recovery) used(runs int) bool {
 	t := newDefinitionsTable(r.s.o.FS, r.s.o.Dir)
 	if len(r.logs) == 0 && runs == 0 {
-		_ = t.read(everything) // any whole run is proof
+		_ = t.read(everything) // any intact run is proof
 	}
 	return len(r.logs) > 0 || runs > 0 || t.files[0].reach() > 0 || t.files[1].reach() > 0
 }
 
-// rootFromRuns makes a checkpoint of the index runs that are whole. Where two are about the
-// same segments the newer one counts, of which the older one was a source. Others are put
-// aside with what is damaged.
+// rootFromRuns builds a checkpoint from the intact index runs. If two runs cover the same segments,
+// the newer one wins, because the older one was merged into it. The other runs are set aside like
+// damaged files.
 func (r *recovery) rootFromRuns() (*checkpoint, error) {
 	files := r.s.files
 	names, err := files.fs.List(files.dir)
@@ -101,12 +102,12 @@ func (r *recovery) rootFromRuns() (*checkpoint, error) {
 		if !strings.HasSuffix(name, runSuffix) {
 			continue
 		}
-		found, err := r.wholeRun(name)
+		found, err := r.scanRun(name)
 		if errors.Is(err, errReading) {
 			return nil, err
 		}
 		if err == nil && slices.ContainsFunc(root.runs, func(o *run) bool { return o.first <= found.last && found.first <= o.last }) {
-			err = errors.New("a newer one has the same segments")
+			err = errors.New("a newer run covers the same segments")
 		}
 		if err != nil {
 			r.s.damage(Damage{File: inLog(name), What: err.Error(), remedy: setAside})
@@ -123,9 +124,9 @@ func sortRuns(runs []*run) {
 	slices.SortFunc(runs, func(a, b *run) int { return cmp.Compare(a.first, b.first) })
 }
 
-// wholeRun reads a run that no checkpoint names, and notes the queues in it: every number up
-// to that of its last entry is used up.
-func (r *recovery) wholeRun(name string) (*run, error) {
+// scanRun reads a run that no checkpoint lists and adds its queues to the index. Every sequence number
+// up to a queue's last entry counts as used.
+func (r *recovery) scanRun(name string) (*run, error) {
 	found := &run{}
 	if _, err := fmt.Sscanf(name, "%08x"+runSuffix, &found.number); err != nil || name != found.name() {
 		return nil, errors.New("not the name of an index run")
@@ -135,7 +136,7 @@ func (r *recovery) wholeRun(name string) (*run, error) {
 		return nil, fmt.Errorf("%w: %w", errReading, err)
 	}
 	defer f.Close()
-	found.octets = b.size
+	found.bytes = b.size
 	if ok, err := b.next(); err != nil || !ok || b.typ != blockRun {
 		return nil, orCorrupt(err)
 	}
@@ -161,7 +162,7 @@ func (r *recovery) wholeRun(name string) (*run, error) {
 	return found, nil
 }
 
-// indexed reports whether the entries that a segment enqueued are in a run or settled.
+// indexed reports whether every entry enqueued in a segment is either in a run or settled.
 func (r *recovery) indexed(segment uint32) bool {
 	if !r.scanned {
 		return segment < r.root.replay
@@ -169,11 +170,11 @@ func (r *recovery) indexed(segment uint32) bool {
 	return slices.ContainsFunc(r.root.runs, func(o *run) bool { return o.first <= segment && segment <= o.last })
 }
 
-// indexGaps makes runs of the segments between those that have some.
+// indexGaps indexes the segments that lie between existing runs.
 func (r *recovery) indexGaps() error {
-	k := r.s.keeper
+	k := r.s.compactor
 	known := slices.Clone(k.runs)
-	next := func(id uint32) int { // the known run behind a segment
+	next := func(id uint32) int { // index of the first known run after segment id
 		return slices.IndexFunc(known, func(o *run) bool { return o.first > id })
 	}
 	gs := k.sealed()
@@ -191,8 +192,8 @@ func (r *recovery) indexGaps() error {
 	return nil
 }
 
-// restHoldsNothing reports whether nothing of its own follows in a segment whose successor is
-// not there any more to say where it ended. It leaves sc where it was.
+// restHoldsNothing reports whether the segment has no more records after sc's offset. It is used when
+// the next segment, whose header gave the end, no longer exists. It does not move sc.
 func (r *recovery) restHoldsNothing(sc *scanner) (bool, error) {
 	at := sc.off
 	err := sc.resync()

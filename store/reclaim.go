@@ -2,18 +2,19 @@ package store
 
 import "fmt"
 
-// When may a sealed segment go? Its messages have no references, or were carried; it has
-// no guests; its live entries are in a run; and whatever settled the last of its messages
-// is durable, or a crash would bring back entries whose messages are gone.
+// A sealed segment can be reclaimed when all of these hold: its messages are unreferenced or have been
+// carried, it hosts no carried-in messages, its live entries are in a run, and the record that settled
+// its last message is durable. Without the last condition, a crash could restore entries whose
+// messages no longer exist.
 
-// reclaim gives back the segments that nobody needs. REQUIRES mu.
+// reclaim frees the segments that are no longer needed. The caller holds mu.
 //
-// A reference is given back after the record that settled its entry was appended, so what
-// was found idle may go when everything appended until after that is synced.
-func (k *keeper) reclaim() error {
+// A reference is released only after its settle record is appended. A segment that is seen idle can
+// therefore be freed once the log is synced up to the end it had at that moment.
+func (k *compactor) reclaim() error {
 	var idle []*segment
 	k.s.segments.each(func(id uint32, g *segment) bool {
-		if id < k.rooted && g.guests.Load() == 0 && g.idle() {
+		if id < k.rooted && g.carriedIn.Load() == 0 && g.idle() {
 			idle = append(idle, g)
 		}
 		return true
@@ -27,17 +28,17 @@ func (k *keeper) reclaim() error {
 			left++
 			continue
 		}
-		if err := k.giveBack(g); err != nil {
+		if err := k.freeSegment(g); err != nil {
 			return fmt.Errorf("reusing log segment %d: %w", g.id, err)
 		}
 	}
 	if left > 0 {
 		k.s.committer.wantSync()
-		k.again(flushDelay)
+		k.wakeAfter(flushDelay)
 	}
 	if left < len(idle) {
 		if k.low.Load() || k.quiet {
-			k.nudge() // there may be room now, or more than a quiet log needs
+			k.nudge() // there may be room now, or spares to trim
 		}
 		select {
 		case k.s.committer.space <- struct{}{}:
@@ -47,11 +48,11 @@ func (k *keeper) reclaim() error {
 	return nil
 }
 
-// giveBack forgets a segment and recycles its file.
-func (k *keeper) giveBack(g *segment) error {
+// freeSegment removes g from the segment table and recycles its file.
+func (k *compactor) freeSegment(g *segment) error {
 	k.s.segments.set(g.id, nil)
 	if k.forgetMoves(g) {
-		k.nudge() // others may have lost their last guest
+		k.nudge() // host segments may have lost their last carried-in message
 	}
 	if g.gone.Load() {
 		return nil

@@ -14,24 +14,22 @@ import (
 
 func logDir(dir string) string { return filepath.Join(dir, logDirName) }
 
-// Open opens the data directory, making it if need be, and recovers what it holds. The
-// caller then takes what it knows of with Definitions and Recovered, and calls
-// RecoveryDone.
+// Open opens the data directory, creating it if necessary, and recovers its contents. The caller then
+// reads Definitions, claims its queues with Recovered, and calls RecoveryDone.
 //
-// Recovery, in order:
+// Recovery has these steps:
 //
-//  1. The directory is locked, its format checked.
-//  2. The checkpoint gives the states of the queues and the index runs.
-//  3. The log behind the checkpoint is replayed: whole records, whole groups, as the disk has
-//     them and not the system's memory, since from now on others build on it. Where the
-//     last segment ends in a torn write the log ends; anything else that does not check out
-//     is damage, which is told and skipped.
-//  4. The log goes on in a new segment, whose header will say where the one before ends.
-//     Nothing is ever written behind a torn write.
-//  5. The entries of the replayed segments go into a run, the references to messages are
-//     counted, and a new checkpoint is written.
+//  1. The directory is locked and its format is checked.
+//  2. The queue states and the list of index runs are loaded from the checkpoint.
+//  3. The log after the checkpoint is replayed. Only complete records and groups count. They are read
+//     from the disk, not the page cache, because new data will depend on them. A torn write in the
+//     last segment ends the log. Any other invalid data is damage, which is reported and skipped.
+//  4. The log continues in a new segment, whose header records the end of the previous one. Nothing is
+//     ever appended after a torn write.
+//  5. The entries of the replayed segments are written to a run, message references are counted, and a
+//     new checkpoint is written.
 //
-// Errors are whole sentences where the user can do something about them.
+// Errors that the user can fix are worded as complete sentences.
 func Open(o Options) (*Store, error) {
 	start := time.Now()
 	o, err := o.withDefaults()
@@ -56,46 +54,46 @@ func Open(o Options) (*Store, error) {
 	}
 	s.stats.recovery = time.Since(start)
 	go s.committer.run()
-	go s.keeper.run()
-	s.committer.kick() // the header of the new segment
+	go s.compactor.run()
+	s.committer.kick() // write the header of the new segment
 	return s, nil
 }
 
-// recovery is what Open knows while it works.
+// recovery holds the state of Open while it runs.
 type recovery struct {
 	s    *Store
 	root *checkpoint
-	logs []*logFile // ascending
+	logs []*logFile // in segment order
 
-	folded  LSN             // definitions up to here are in the table
-	moved   []movedMessage  // messages that were carried, in the order they were
-	group   groupStart      // the group whose end was not seen yet
-	pending []pendingRecord // its records
+	folded  LSN             // definitions up to this LSN are in the table
+	moved   []movedMessage  // carried messages, in log order
+	group   groupStart      // start of the unfinished group
+	pending []pendingRecord // records of the unfinished group
 	highest uint32          // the highest segment number seen
-	synced  LSN             // up to where marks say that the log was synced
+	synced  LSN             // highest synced LSN found in a mark
 
 	from    uint32 // the first segment that is replayed
 	fresh   bool   // there is no checkpoint
-	scanned bool   // the checkpoint was made of the runs that are there, see rebuild.go
+	scanned bool   // the checkpoint was reconstructed from the runs; see rebuild.go
 
-	unused []string // files with the name of a segment that they do not hold
-	cutOff []string // files of segments behind the end of the log, with records of theirs
-	spares []string // files to be used again
-	litter []string // files that a crash left behind
+	unused    []string // files that are named for a segment but hold none of its data
+	cutOff    []string // segment files with records after the end of the log
+	spares    []string // reusable files
+	leftovers []string // leftovers from a crash
 }
 
-// logFile is a segment file that recovery found.
+// logFile is a segment file found during recovery.
 type logFile struct {
 	segmentHeader
-	length int64 // of the file
+	length int64 // file size
 	end    uint32
-	bad    bool // the header is damaged; only segment is known
+	bad    bool // the header is damaged, so only segment is known
 }
 
-// groupStart is where a group starts; zero: there is none.
+// groupStart is the location of a group's first record. The zero value means no group.
 type groupStart struct{ segment, off uint32 }
 
-// recover does all of Open but locking and starting the goroutines.
+// recover implements Open, except for locking the directory and starting the goroutines.
 func (s *Store) recover() error {
 	r := &recovery{s: s}
 	steps := []func() error{
@@ -110,8 +108,8 @@ func (s *Store) recover() error {
 	return nil
 }
 
-// openDefinitions finds what the checkpoint says that the table of definitions has. One file of
-// the two is enough.
+// openDefinitions reads the definitions table up to the LSN in the checkpoint. One intact file of the
+// two is enough.
 func (r *recovery) openDefinitions() error {
 	t := &r.s.definitions.table
 	upTo := r.root.folded
@@ -128,20 +126,20 @@ func (r *recovery) openDefinitions() error {
 		if f := &t.files[i]; f.damaged != nil {
 			what := f.damaged.Error()
 			if err == nil {
-				what += "; the other file of definitions has everything"
+				what += "; the other definitions file is intact"
 			}
 			r.s.damage(Damage{File: f.name, What: what, remedy: newDefinitions})
 		}
 	}
 	if r.folded = t.position(); err != nil {
-		return fmt.Errorf("%s and %s are damaged, missing or older than the log: take them from the backup that the rest "+
-			"is from, or run amqpd check --repair: %w", definitionsName, definitionsCopy, err)
+		return fmt.Errorf("%s and %s are damaged, missing or older than the log: restore them from the same backup as the rest "+
+			"of the directory, or run amqpd check --repair: %w", definitionsName, definitionsCopy, err)
 	}
 	return nil
 }
 
-// findFiles sorts out what is in the log directory: segments that hold something, files
-// that were prepared and not used, spares, runs, and what a crash left unfinished.
+// findFiles classifies the files in the log directory: segments with data, preallocated but unused
+// segments, spares, runs, and leftovers from a crash.
 func (r *recovery) findFiles() error {
 	files := r.s.files
 	names, err := files.fs.List(files.dir)
@@ -165,7 +163,7 @@ func (r *recovery) findFiles() error {
 			if err != nil {
 				return err
 			}
-			r.highest = max(r.highest, id) // never used again: records may be left of it
+			r.highest = max(r.highest, id) // never reuse the number: stale records may carry it
 			if f == nil {
 				r.unused = append(r.unused, name)
 				continue
@@ -176,21 +174,20 @@ func (r *recovery) findFiles() error {
 			files.reserved = true
 		case strings.HasPrefix(name, sparePrefix):
 			r.spares = append(r.spares, name)
-		case strings.HasSuffix(name, unfinished), strings.HasSuffix(name, runSuffix) && !r.named(name):
-			r.litter = append(r.litter, name)
+		case strings.HasSuffix(name, unfinished), strings.HasSuffix(name, runSuffix) && !r.listed(name):
+			r.leftovers = append(r.leftovers, name)
 		}
 	}
 	slices.Reverse(r.logs)
-	r.strangers()
-	return errors.Join(r.mustBeFresh(runs), r.judgeHeaders())
+	r.reportMisnamed()
+	return errors.Join(r.mustBeFresh(runs), r.checkHeaders())
 }
 
-// reload has a file read from the disk that the process before was writing to when it ended. If
-// it ended because a sync failed, the system has in memory what the disk does not have.
+// reload evicts a file from the page cache after an unclean stop. If the previous process exited
+// because a sync failed, the cache holds data that the disk does not.
 //
-// Two kinds of files are written in place: those of definitions, and segments, of which
-// each is synced before the header of the next one is written. So it is the newest that counts,
-// and those that were made for later.
+// Only definitions files and segments are written in place. Each segment is synced before the next
+// header is written, so only the newest segment and the preallocated ones after it need reloading.
 func (r *recovery) reload(path string) error {
 	if !r.s.unclean {
 		return nil
@@ -198,23 +195,23 @@ func (r *recovery) reload(path string) error {
 	return ignoreMissing(r.s.o.FS.Reload(path))
 }
 
-// strangers tells which files do not hold the segment that they are named for although a
-// later one was begun. They are left alone: only files of segments to come are ours to use.
-func (r *recovery) strangers() {
+// reportMisnamed reports the files that do not hold the segment they are named for, although a later
+// segment was started. Such files are left alone; only the files of future segments may be reused.
+func (r *recovery) reportMisnamed() {
 	r.unused = slices.DeleteFunc(r.unused, func(name string) bool {
 		id, _ := parseSegmentName(name)
 		if len(r.logs) == 0 || id > r.logs[len(r.logs)-1].segment {
 			return false
 		}
-		r.s.damage(Damage{File: inLog(name), What: "not the segment that it is named for, which is lost", remedy: setAside})
+		r.s.damage(Damage{File: inLog(name), What: "holds the wrong segment; the original is lost", remedy: setAside})
 		return true
 	})
 }
 
-// judgeHeaders tells which headers are damaged. That of the newest segment may not have
-// been written when the power went, although some of what follows it was: then nothing in
-// the segment was ever synced, and it holds nothing.
-func (r *recovery) judgeHeaders() error {
+// checkHeaders reports damaged segment headers. A power cut may lose the header of the newest segment
+// while keeping some later bytes. In that case nothing in the segment was ever synced, and the segment
+// is discarded.
+func (r *recovery) checkHeaders() error {
 	for i, f := range r.logs {
 		if !f.bad {
 			continue
@@ -231,17 +228,17 @@ func (r *recovery) judgeHeaders() error {
 			}
 		}
 		r.s.damage(Damage{File: inLog(segmentName(f.segment)), To: segmentHeaderSize,
-			What: "the header of the segment; nothing is lost by it", remedy: newHeader})
+			What: "damaged segment header; no data is lost", remedy: newHeader})
 		if i > 0 {
 			before := r.logs[i-1]
-			f.base = before.base + LSN(before.size) // not less than it was, which is what counts
+			f.base = before.base + LSN(before.size) // an upper bound, which is sufficient
 		}
 	}
 	return nil
 }
 
-// everSynced reports whether the marks in a segment without a header say that some of it
-// was synced: all those that are written before the first sync say the same.
+// everSynced reports whether the marks in a headerless segment show that part of it was synced. All
+// marks written before the segment's first sync have the same value.
 func (r *recovery) everSynced(f *logFile) (bool, error) {
 	file, err := r.s.o.FS.Open(r.s.files.path(segmentName(f.segment)))
 	if err != nil {
@@ -254,15 +251,15 @@ func (r *recovery) everSynced(f *logFile) (bool, error) {
 	return lowest != highest, err
 }
 
-// tidy does something about the files that hold nothing. Those that were cut off are removed
-// and not used again: if this start ends before its checkpoint is written, the next one may
-// give their numbers to other segments, and must not take for theirs what they held. The last
-// one goes first, or a start that ends in between would leave one behind a gap.
+// tidy removes or recycles the files that hold no data. Files that were cut off are removed, not
+// recycled: if this start crashes before writing its checkpoint, the next start may reuse their
+// numbers and must not mistake their records for its own. They are removed from last to first, so that
+// a crash in between leaves no gap.
 func (r *recovery) tidy() error {
 	files := r.s.files
 	slices.Sort(r.cutOff)
 	slices.Reverse(r.cutOff)
-	for _, name := range slices.Concat(r.litter, r.cutOff) {
+	for _, name := range slices.Concat(r.leftovers, r.cutOff) {
 		if err := files.fs.Remove(files.path(name)); err != nil {
 			return err
 		}
@@ -276,13 +273,13 @@ func (r *recovery) tidy() error {
 	return nil
 }
 
-// named reports whether the root names a run.
-func (r *recovery) named(name string) bool {
+// listed reports whether the root lists the run file name.
+func (r *recovery) listed(name string) bool {
 	return slices.ContainsFunc(r.root.runs, func(run *run) bool { return run.name() == name })
 }
 
-// readHeader returns what a segment file says it is, nil if nothing was written to it
-// since it got its name.
+// readHeader reads the header of a segment file. It returns nil if nothing was written to the file
+// since it was renamed.
 func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
 	f, err := r.s.o.FS.Open(r.s.files.path(name))
 	if err != nil {
@@ -305,7 +302,7 @@ func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
 	if err := sc.resync(); err != nil {
 		return nil, err
 	}
-	if sc.off == sc.end && !r.s.scan(f, id, uint32(min(length, maxSegmentLength))).wholeHere() {
+	if sc.off == sc.end && !r.s.scan(f, id, uint32(min(length, maxSegmentLength))).atIntactRecord() {
 		return nil, nil
 	}
 	return &logFile{
@@ -316,15 +313,15 @@ func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
 }
 
 const (
-	// headerSearch is how far into a file without a header is looked for records of its
-	// segment, which tell a damaged header from a file that was never written. One that is
-	// longer stands right behind the header.
+	// headerSearch is how far a file without a header is searched for records of its segment. Finding
+	// one distinguishes a damaged header from an unused file. A longer record would start directly
+	// after the header, which is checked separately.
 	headerSearch = 4 << 20
-	// maxSegmentLength bounds what is looked at of a file: offsets have 32 bits.
+	// maxSegmentLength limits how much of a file is read, because offsets have 32 bits.
 	maxSegmentLength = 1<<32 - 1
 )
 
-// replay shows the records behind the checkpoint to the index, and makes the segments.
+// replay applies the records after the checkpoint to the index and finds the end of each segment.
 func (r *recovery) replay() error {
 	x := r.s.index
 	x.mu.Lock()
@@ -355,7 +352,7 @@ func (r *recovery) replay() error {
 	return nil
 }
 
-// checkChain tells which segments are missing between those that have to be replayed.
+// checkChain reports gaps in the sequence of segments to replay.
 func (r *recovery) checkChain() {
 	previous := uint32(0)
 	for _, f := range r.logs {
@@ -364,13 +361,13 @@ func (r *recovery) checkChain() {
 			continue
 		}
 		if f.previous >= max(r.root.replay, 1) && f.previous != previous && !f.bad {
-			r.s.damage(Damage{File: inLog(segmentName(f.previous)), What: "missing, with what was enqueued and settled in it"})
+			r.s.damage(Damage{File: inLog(segmentName(f.previous)), What: "missing, along with its enqueue and settle records"})
 		}
 		previous = f.segment
 	}
 }
 
-// endOfIndexed returns where segment i, which is not replayed, ends.
+// endOfIndexed returns the end offset of r.logs[i], a segment that is not replayed.
 func (r *recovery) endOfIndexed(i int) uint32 {
 	f := r.logs[i]
 	if end, ok := r.root.ends[f.segment]; ok {

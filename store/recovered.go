@@ -11,17 +11,17 @@ import (
 	"amqpd/disk"
 )
 
-// recovered is what Open found and nobody has taken yet. The entries stay in the runs
-// until they are asked for.
+// recovered tracks the queues that Open found until the caller claims them. Their entries stay in the
+// runs until then.
 type recovered struct {
 	mu    sync.Mutex
-	known []uint64             // queues there were; set by Open
-	taken map[uint64]struct{}  // those that were asked for
-	files map[uint32]disk.File // open runs, by number
+	known []uint64             // queues found by Open
+	taken map[uint64]struct{}  // queues that have been claimed
+	files map[uint32]disk.File // open run files, by run number
 }
 
-// countRun notes where each queue's entries are in a run, and counts the references that
-// the live ones hold.
+// countRun records the location of each queue's blocks in r and counts the references held by live
+// entries.
 func (s *Store) countRun(r *run) error {
 	c := refCounter{s: s, counts: map[*segment]refCount{}, lost: map[uint32]int{}}
 	var blocks []runBlock
@@ -34,28 +34,29 @@ func (s *Store) countRun(r *run) error {
 	}
 	r.blocks = blocks
 	c.apply()
-	r.weight = s.keeper.weigh(r)
+	r.weight = s.compactor.weigh(r)
 	for segment, n := range c.lost {
-		s.damage(Damage{File: inLog(segmentName(segment)), What: fmt.Sprintf("missing, with %d messages that queues hold", n)})
+		s.damage(Damage{File: inLog(segmentName(segment)), What: fmt.Sprintf("missing, along with %d queued messages", n)})
 	}
 	return nil
 }
 
-// messageOverhead is about what a message takes in the log besides its body.
+// messageOverhead is the approximate size of a message in the log, excluding its body.
 const messageOverhead = 64
 
 // refCounter counts references to segments.
 type refCounter struct {
 	s      *Store
 	counts map[*segment]refCount
-	lost   map[uint32]int // by segment: entries whose message is nowhere
+	lost   map[uint32]int // number of entries with a missing message, by segment
 
-	g     *segment // of the last entry, and its count so far
+	g     *segment // segment of the last entry; count is its running total
 	id    uint32
 	count refCount
 }
 
-// refCount is the references to a segment, and about how many bytes they keep.
+// refCount is the number of references to a segment and the approximate size of the referenced
+// messages.
 type refCount struct {
 	n    int
 	size uint64
@@ -74,7 +75,7 @@ func (c *refCounter) add(e *Entry) {
 	c.count.size += uint64(e.Size) + messageOverhead
 }
 
-// flush puts the count of the last segment to the others.
+// flush adds the running total for the last segment to counts.
 func (c *refCounter) flush() {
 	if c.count.n > 0 {
 		sum := c.counts[c.g]
@@ -83,7 +84,7 @@ func (c *refCounter) flush() {
 	c.count = refCount{}
 }
 
-// apply gives the segments the references that were counted.
+// apply adds the counted references to the segments.
 func (c *refCounter) apply() {
 	c.flush()
 	for g, count := range c.counts {
@@ -92,20 +93,19 @@ func (c *refCounter) apply() {
 	}
 }
 
-// Unclean says that the process that used the directory before ended without Close.
-// Records of its last moments, marks of deliveries among them, may be missing.
+// Unclean reports whether the previous process exited without calling Close. If so, its last records
+// may be missing, including delivery records.
 func (s *Store) Unclean() bool { return s.unclean }
 
-// Began is where Open found the log to end.
+// Began returns the end of the log as recovered by Open.
 func (s *Store) Began() LSN { return s.began }
 
-// Recovered hands over the live entries of a queue, in Seq order, and the lowest sequence
-// number that it has not used. The references of the entries are the caller's from then
-// on. It is for the time between Open and RecoveryDone. Who takes a queue twice has the
-// references once.
+// Recovered returns the live entries of a queue in Seq order, and the lowest unused sequence number.
+// The caller takes ownership of the entries' references; a second call for the same queue adds no
+// references. Recovered may be called only between Open and RecoveryDone.
 func (s *Store) Recovered(queue uint64) (entries []Entry, next uint64) {
 	n := 0
-	for _, r := range s.keeper.startRuns() {
+	for _, r := range s.compactor.startRuns() {
 		for _, b := range r.find(queue) {
 			n += int(b.n)
 		}
@@ -117,8 +117,8 @@ func (s *Store) Recovered(queue uint64) (entries []Entry, next uint64) {
 	return entries, next
 }
 
-// RecoveredEach is Recovered for queues with more entries than should be in memory twice:
-// it calls f with some thousand entries at a time. The slice is reused.
+// RecoveredEach is like Recovered, for queues that are too large to hold in memory twice. It calls f
+// with a few thousand entries at a time and reuses the slice.
 func (s *Store) RecoveredEach(queue uint64, f func([]Entry)) (next uint64) {
 	s.recovered.mu.Lock()
 	defer s.recovered.mu.Unlock()
@@ -127,7 +127,7 @@ func (s *Store) RecoveredEach(queue uint64, f func([]Entry)) (next uint64) {
 	}
 	s.recovered.taken[queue] = struct{}{}
 	h := handover{s: s, queue: queue, f: f}
-	for _, r := range s.keeper.startRuns() {
+	for _, r := range s.compactor.startRuns() {
 		for _, b := range r.find(queue) {
 			if err := h.block(r, b); err != nil {
 				s.damage(Damage{File: inLog(r.name()), From: b.off, To: b.off + int64(b.size),
@@ -142,24 +142,24 @@ func (s *Store) RecoveredEach(queue uint64, f func([]Entry)) (next uint64) {
 	return next
 }
 
-// DeliveredUpTo returns how far entries of a queue may have been delivered, as Delivered has said.
+// DeliveredUpTo returns the highest value passed to Delivered for a queue.
 func (s *Store) DeliveredUpTo(queue uint64) uint64 {
 	_, delivered := s.index.progress(queue)
 	return delivered
 }
 
-// handover is one queue on its way to its owner.
+// handover passes the recovered entries of one queue to its owner.
 type handover struct {
 	s         *Store
 	queue     uint64
 	f         func([]Entry)
 	delivered uint64
 	some      []Entry
-	lost      []Range // entries whose messages are gone
+	lost      []Range // entries whose messages are missing
 	buf       []byte
 }
 
-// block hands over the live entries of one block.
+// block passes the live entries of one block to f.
 func (h *handover) block(r *run, b runBlock) error {
 	file, err := h.s.recovered.open(h.s, r)
 	if err != nil {
@@ -169,7 +169,7 @@ func (h *handover) block(r *run, b runBlock) error {
 	if _, err := disk.ReadAround(file, h.buf, b.off); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w %s: %w", errReading, r.name(), err)
 	}
-	if !blockWhole(h.buf) {
+	if !blockIntact(h.buf) {
 		return fmt.Errorf("%s at %d: %w", r.name(), b.off, ErrCorrupt)
 	}
 	h.some = h.some[:0]
@@ -192,7 +192,7 @@ func (h *handover) add(e *Entry) {
 	}
 }
 
-// open returns the open file of a run. REQUIRES mu.
+// open returns the file of a run, opening it if necessary. The caller holds mu.
 func (r *recovered) open(s *Store, of *run) (disk.File, error) {
 	if f := r.files[of.number]; f != nil {
 		return f, nil
@@ -208,14 +208,14 @@ func (r *recovered) open(s *Store, of *run) (disk.File, error) {
 	return f, nil
 }
 
-// startRuns returns the runs as they were at the start. They stay until RecoveryDone.
-func (k *keeper) startRuns() []*run {
+// startRuns returns the runs found at startup, which are kept until RecoveryDone.
+func (k *compactor) startRuns() []*run {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.runs
 }
 
-// Found lists the queues that the log knows and has not dropped. It is for the time before
+// Found lists the queues in the log that have not been dropped. It may be called only before
 // RecoveryDone.
 func (s *Store) Found() []uint64 {
 	s.recovered.mu.Lock()
@@ -223,16 +223,16 @@ func (s *Store) Found() []uint64 {
 	return slices.Clone(s.recovered.known)
 }
 
-// Dropped lists queues that were deleted: the log ignores records for their numbers. It is for
-// the time before RecoveryDone.
+// Dropped lists the deleted queues, whose records the log ignores. It may be called only before
+// RecoveryDone.
 func (s *Store) Dropped() []uint64 {
 	s.index.mu.Lock()
 	defer s.index.mu.Unlock()
 	return slices.Collect(maps.Keys(s.index.dropped))
 }
 
-// RecoveryDone ends the recovery: queues that nobody has asked for are dropped with their
-// entries, and from now on the store tidies up what the start needed.
+// RecoveryDone ends recovery. It drops the unclaimed queues with their entries, and lets the compactor
+// clean up the files that were kept for recovery.
 func (s *Store) RecoveryDone() {
 	for _, queue := range s.unclaimed() {
 		var ps []Pos
@@ -241,17 +241,17 @@ func (s *Store) RecoveryDone() {
 				ps = append(ps, some[i].Pos)
 			}
 		})
-		s.logger.Warn("dropping a queue that nothing refers to", "queue", queue, "messages", len(ps))
+		s.logger.Warn("dropping a queue that no definition refers to", "queue", queue, "messages", len(ps))
 		s.DropQueue(queue)
 		s.ReleaseAll(ps)
 	}
 	s.recovered.mu.Lock()
 	for _, f := range s.recovered.files {
-		_ = f.Close() // only read
+		_ = f.Close() // the file was only read
 	}
 	s.recovered.files, s.recovered.taken, s.recovered.known = nil, nil, nil
 	s.recovered.mu.Unlock()
-	k := s.keeper
+	k := s.compactor
 	k.mu.Lock()
 	for _, r := range k.runs {
 		r.blocks = nil
@@ -261,7 +261,7 @@ func (s *Store) RecoveryDone() {
 	k.nudge()
 }
 
-// unclaimed returns the queues of the start that were not asked for.
+// unclaimed returns the recovered queues that the caller has not claimed.
 func (s *Store) unclaimed() []uint64 {
 	s.recovered.mu.Lock()
 	defer s.recovered.mu.Unlock()
@@ -278,10 +278,10 @@ func (s *Store) unclaimed() []uint64 {
 	return ids
 }
 
-// noteQueues remembers which queues there are at the end of recovery.
+// noteQueues records which queues exist at the end of recovery.
 func (s *Store) noteQueues() {
 	known := map[uint64]struct{}{}
-	for _, r := range s.keeper.runs {
+	for _, r := range s.compactor.runs {
 		for _, b := range r.blocks {
 			known[b.queue] = struct{}{}
 		}

@@ -13,27 +13,28 @@ import (
 	"amqpd/disk"
 )
 
-// DamagedDir is where Repair keeps what it takes away, below the data directory.
+// DamagedDir is the subdirectory of the data directory in which Repair saves the data that it removes.
 const DamagedDir = "damaged"
 
-// repairedName is a file that says that Repair has found damage, which no start can see any more. The next start
-// takes it for damage that it has found itself (Options.OnDamage), and removes it.
+// repairedName is a marker file that says that Repair found damage, which Open can no longer detect.
+// The next Open applies Options.OnDamage as if it had found the damage itself, and removes the file.
 const repairedName = "REPAIRED"
 
-// repairRounds: mending one thing can uncover another.
+// repairRounds limits the number of passes. One repair can uncover more damage.
 const repairRounds = 4
 
-// Repair makes the directory of a stopped node usable again after damage. It prints what
-// Check would, and what it does about it. Nothing is deleted: damaged files, and damaged
-// bytes of files that are otherwise whole, are first copied or moved to DIR/damaged/TIME.
+// Repair makes the damaged directory of a stopped node usable again. It prints the same report as
+// Check, and the actions it takes. Nothing is deleted: damaged files and damaged byte ranges are first
+// moved or copied to DIR/damaged/TIME.
 //
-//   - Damaged bytes of the log become a blank record, so that the log around them is whole.
-//   - Damaged index runs and checkpoints are made anew of the log, see rebuild.go.
-//   - A damaged file of definitions is made anew of the other one, or if both are damaged of
-//     what is whole in either and of the log.
-//   - Messages that cannot be read are settled, so that no queue waits for them.
+//   - Damaged bytes in the log are replaced with a blank record, so that the records around them can
+//     be read.
+//   - Damaged index runs and checkpoints are rebuilt from the log; see rebuild.go.
+//   - A damaged definitions file is rebuilt from the other one. If both are damaged, they are rebuilt
+//     from their intact blocks and the log.
+//   - Unreadable messages are settled, so that no queue waits for them.
 //
-// The error is nil if the directory is whole afterwards.
+// The error is nil if the directory is intact afterwards.
 func Repair(dir string, w io.Writer) error { return repairDir(Options{Dir: dir}, w) }
 
 func repairDir(o Options, w io.Writer) error {
@@ -59,14 +60,14 @@ func repairDir(o Options, w io.Writer) error {
 type repairer struct {
 	o     Options
 	w     io.Writer
-	aside string // where to put things
-	made  bool   // it is there
+	aside string // directory for damaged data
+	made  bool   // aside has been created
 }
 
 func (r *repairer) say(format string, args ...any) { fmt.Fprintf(r.w, format+"\n", args...) }
 
-// repairFiles checks and mends until nothing is found that can be mended. It reports whether
-// anything was damaged.
+// repairFiles checks and repairs the files until no repairable damage remains. It reports whether it
+// found any damage.
 func (r *repairer) repairFiles() (damaged bool, err error) {
 	lock, _, err := prepareDir(r.o.FS, r.o.Dir, true)
 	if err != nil {
@@ -76,10 +77,10 @@ func (r *repairer) repairFiles() (damaged bool, err error) {
 	for range repairRounds {
 		var found []Damage
 		c := newChecker(r.o, r.w)
-		tell := c.s.damages.tell
-		c.s.damages.tell = func(d Damage) {
+		report := c.s.damages.report
+		c.s.damages.report = func(d Damage) {
 			found = append(found, d)
-			tell(d)
+			report(d)
 		}
 		err := c.check()
 		if err == nil {
@@ -92,24 +93,24 @@ func (r *repairer) repairFiles() (damaged bool, err error) {
 		if err := r.noteRepair(); err != nil {
 			return true, err
 		}
-		mended := 0
+		repaired := 0
 		for _, d := range found {
 			if d.remedy == noRemedy {
 				continue
 			}
-			mended++
+			repaired++
 			if err := r.repair(c, d); err != nil {
 				return true, fmt.Errorf("repairing %s: %w", d.File, err)
 			}
 		}
-		if mended == 0 {
+		if repaired == 0 {
 			break
 		}
 	}
 	return damaged, nil
 }
 
-// noteRepair makes the file repairedName.
+// noteRepair creates the repairedName marker.
 func (r *repairer) noteRepair() error {
 	if err := replaceFile(r.o.FS, filepath.Join(r.o.Dir, repairedName), disk.File.Sync); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (r *repairer) noteRepair() error {
 	return r.o.FS.SyncDir(r.o.Dir)
 }
 
-// repair does what is to be done about one damage.
+// repair applies the remedy for d.
 func (r *repairer) repair(c *checker, d Damage) error {
 	switch d.remedy {
 	case setAside:
@@ -132,7 +133,7 @@ func (r *repairer) repair(c *checker, d Damage) error {
 	return nil
 }
 
-// path is where something goes that was named name, below the directory.
+// path returns the path under which the file name is saved, creating the directory if necessary.
 func (r *repairer) path(name string) (string, error) {
 	if !r.made {
 		if err := r.o.FS.MkdirAll(r.aside); err != nil {
@@ -143,7 +144,7 @@ func (r *repairer) path(name string) (string, error) {
 	return filepath.Join(r.aside, strings.ReplaceAll(name, "/", "-")), nil
 }
 
-// putAside moves a file away.
+// putAside moves a file into the directory for damaged data.
 func (r *repairer) putAside(file string) error {
 	to, err := r.path(file)
 	if err != nil {
@@ -157,12 +158,13 @@ func (r *repairer) putAside(file string) error {
 	return errors.Join(r.o.FS.SyncDir(r.aside), r.o.FS.SyncDir(filepath.Dir(from)))
 }
 
-// keep copies bytes of a file away, and returns them. Bytes behind the file's end are zeros.
-func (r *repairer) keep(f disk.File, d Damage) ([]byte, error) {
+// saveRange saves a copy of the damaged byte range and returns the bytes. Bytes beyond the end of the
+// file are zero.
+func (r *repairer) saveRange(f disk.File, d Damage) ([]byte, error) {
 	p := make([]byte, d.To-d.From)
 	n, err := disk.ReadAround(f, p, d.From)
 	if err != nil && !errors.Is(err, io.EOF) {
-		n = 0 // a disk that does not read it
+		n = 0 // the range is unreadable
 	}
 	path, err := r.path(fmt.Sprintf("%s-%d-%d", d.File, d.From, d.To))
 	if err != nil {
@@ -179,11 +181,11 @@ func (r *repairer) keep(f disk.File, d Damage) ([]byte, error) {
 	if err = errors.Join(err, to.Close()); err != nil {
 		return nil, err
 	}
-	r.say("%s: octets %d to %d are kept in %s", d.File, d.From, d.To, path)
+	r.say("%s: bytes %d to %d saved in %s", d.File, d.From, d.To, path)
 	return p, r.o.FS.SyncDir(r.aside)
 }
 
-// blank copies damaged bytes of a segment away and makes one record of the place.
+// blank saves the damaged bytes of a segment and replaces them with one blank record.
 func (r *repairer) blank(d Damage) error {
 	id, ok := parseSegmentName(filepath.Base(d.File))
 	if !ok || d.To-d.From < recordHeaderSize {
@@ -195,13 +197,13 @@ func (r *repairer) blank(d Damage) error {
 	})
 }
 
-// rewrite keeps the bytes of d, and writes what change makes of them.
+// rewrite saves the byte range of d, modifies it with change, and writes it back.
 func (r *repairer) rewrite(d Damage, change func([]byte)) error {
 	f, err := r.o.FS.Open(filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
 	if err != nil {
 		return err
 	}
-	p, err := r.keep(f, d)
+	p, err := r.saveRange(f, d)
 	if err == nil {
 		change(p)
 		err = disk.WriteOver(f, p, d.From)
@@ -212,7 +214,7 @@ func (r *repairer) rewrite(d Damage, change func([]byte)) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeHeader makes the header of a segment anew, of what the ones beside it say.
+// writeHeader reconstructs a segment's header from the previous segment.
 func (r *repairer) writeHeader(d Damage) error {
 	id, _ := parseSegmentName(filepath.Base(d.File))
 	f, err := r.o.FS.Open(filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
@@ -234,7 +236,7 @@ func (r *repairer) writeHeader(d Damage) error {
 	return r.rewrite(d, func(p []byte) { h.put(p) })
 }
 
-// segmentEnd returns the header of a segment and the end of the last whole record in it.
+// segmentEnd returns the header of a segment and the end of its last intact record.
 func (r *repairer) segmentEnd(id uint32) (h segmentHeader, end uint32, err error) {
 	f, err := r.o.FS.Open(filepath.Join(logDir(r.o.Dir), segmentName(id)))
 	if err != nil {
@@ -262,13 +264,13 @@ func (r *repairer) segmentEnd(id uint32) (h segmentHeader, end uint32, err error
 	return h, end, nil
 }
 
-// settleLost opens the directory, going on without a checkpoint if need be, and settles the
-// entries of messages that cannot be read.
+// settleLost opens the directory, without a checkpoint if necessary, and settles the entries whose
+// messages cannot be read.
 func (r *repairer) settleLost() error {
 	o := r.o
 	o.rebuild = true
 	o.Log = slog.New(slog.DiscardHandler)
-	o.Fatal = func(error) {} // Close returns it
+	o.Fatal = func(error) {} // Close returns the error
 	s, err := Open(o)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"amqpd/disk"
 )
 
-// replaySegment shows the records of one segment to the index and finds its end.
+// replaySegment applies the records of one segment to the index and finds the segment's end.
 func (r *recovery) replaySegment(f *logFile, last bool) error {
 	r.s.stats.segments++
 	file, err := r.s.o.FS.Open(r.s.files.path(segmentName(f.segment)))
@@ -52,15 +52,15 @@ func (r *recovery) replaySegment(f *logFile, last bool) error {
 				return nil
 			}
 		}
-		r.giveUpGroup()
+		r.applyGroup()
 		if err := r.s.skipDamage(sc); err != nil {
 			return err
 		}
 	}
 }
 
-// checkLength tells if the last segment's file is shorter than it was made: its length is
-// synced with the first records.
+// checkLength reports damage if the last segment's file is shorter than its allocated size. The size
+// is synced with the first records.
 func (r *recovery) checkLength(f *logFile) {
 	if f.length < int64(f.size) && r.synced > f.base {
 		r.s.damage(Damage{File: inLog(segmentName(f.segment)), From: f.length, To: int64(f.size),
@@ -68,16 +68,16 @@ func (r *recovery) checkLength(f *logFile) {
 	}
 }
 
-// checkIndexed tells if the file of a segment that is not replayed ends before its records do.
+// checkIndexed reports damage if the file of an already indexed segment is truncated.
 func (r *recovery) checkIndexed(f *logFile) {
 	if _, known := r.knownEnd(f); known && f.length < int64(f.end) {
 		r.s.damage(Damage{File: inLog(segmentName(f.segment)), From: f.length, To: int64(f.end),
-			What: "the end of the file is missing, with the messages there", remedy: blankOut})
+			What: "the end of the file is missing, along with its messages", remedy: blankOut})
 	}
 }
 
-// knownEnd returns where the records of f end, if the next segment or the root says so, and
-// the end of the file otherwise.
+// knownEnd returns the end of f's records if the next segment's header or the root records it.
+// Otherwise it returns the end of the file.
 func (r *recovery) knownEnd(f *logFile) (end uint32, known bool) {
 	for _, next := range r.logs {
 		if next.previous == f.segment && !next.bad {
@@ -90,9 +90,9 @@ func (r *recovery) knownEnd(f *logFile) (end uint32, known bool) {
 	return uint32(min(f.length, int64(f.size))), false
 }
 
-// torn reports whether the log simply ends at off of its last segment: what is there was
-// being written when the process or the system stopped, and was never synced. If anything
-// written later says that it was, it is damage.
+// torn reports whether the invalid data at off in the last segment is a torn write, one that was in
+// progress at the crash and never synced. If a later mark says that it was synced, it is damage
+// instead.
 func (r *recovery) torn(file disk.File, f *logFile, off uint32) (bool, error) {
 	sc := r.s.scan(file, f.segment, uint32(min(f.length, int64(f.size))))
 	sc.off = off
@@ -100,7 +100,7 @@ func (r *recovery) torn(file disk.File, f *logFile, off uint32) (bool, error) {
 	return f.base+LSN(off) >= synced || r.s.o.off(guardMark), err
 }
 
-// take shows a record to the index, or keeps it until the end of its group has been seen.
+// take applies a record to the index, or buffers it until the end of its group.
 func (r *recovery) take(f *logFile, rec record) {
 	r.s.stats.records++
 	if rec.more && r.group == (groupStart{}) && !r.s.o.off(guardGroup) {
@@ -117,20 +117,20 @@ func (r *recovery) take(f *logFile, rec record) {
 	}
 	r.pending = append(r.pending, pendingRecord{rec, f.segment, f.base})
 	if !rec.more {
-		r.giveUpGroup()
+		r.applyGroup()
 	}
 }
 
-// pendingRecord is a record and where it is from.
+// pendingRecord is a buffered record and its segment.
 type pendingRecord struct {
 	record
 	segment uint32
 	base    LSN
 }
 
-// giveUpGroup applies the records of a group: all of them are there, or there is damage and
-// to keep as much as possible is better than to keep groups whole.
-func (r *recovery) giveUpGroup() {
+// applyGroup applies the buffered records of a group. It is called when the group is complete, and
+// also after damage, where keeping as much data as possible matters more than atomicity.
+func (r *recovery) applyGroup() {
 	for _, p := range r.pending {
 		r.apply(p)
 	}
@@ -151,8 +151,8 @@ func (r *recovery) apply(p pendingRecord) {
 	}
 }
 
-// dropTail cuts the log where a group begins whose end was never written. The files behind
-// that place hold nothing else.
+// dropTail truncates the log at the start of an unfinished group. Later files hold only records of
+// that group.
 func (r *recovery) dropTail() {
 	for i, f := range r.logs {
 		r.highest = max(r.highest, f.segment)
@@ -168,7 +168,7 @@ func (r *recovery) dropTail() {
 	r.pending, r.group = nil, groupStart{}
 }
 
-// startLog makes the segments known and starts a new one behind them.
+// startLog registers the recovered segments and starts a new segment after them.
 func (r *recovery) startLog() error {
 	s := r.s
 	next := segmentHeader{segment: 1, size: uint32(s.o.SegmentSize), base: max(r.root.base, r.folded)}
@@ -183,7 +183,7 @@ func (r *recovery) startLog() error {
 	next.segment = max(next.segment, r.highest+1, r.root.replay)
 	size, err := s.files.claim(next.segment, next.size)
 	if err != nil {
-		return fmt.Errorf("making log segment %d: %w", next.segment, err)
+		return fmt.Errorf("creating log segment %d: %w", next.segment, err)
 	}
 	next.size = size
 	s.log.mu.Lock()
@@ -196,9 +196,9 @@ func (r *recovery) startLog() error {
 	return nil
 }
 
-// indexReplayed puts the entries of the replayed segments into runs.
+// indexReplayed writes the entries of the replayed segments to runs.
 func (r *recovery) indexReplayed() error {
-	k := r.s.keeper
+	k := r.s.compactor
 	if r.scanned {
 		if err := r.indexGaps(); err != nil {
 			return err
@@ -213,21 +213,20 @@ func (r *recovery) indexReplayed() error {
 	return nil
 }
 
-// count reads every run: it notes where each queue's entries are, and counts the references
-// that they hold.
+// count reads every run, to locate each queue's entries and count the references that they hold.
 func (r *recovery) count() error {
 	r.s.restoreMoves(r.moved)
 	progress := NewProgress(r.s.logger, "index")
 	done := 0
-	for i := 0; i < len(r.s.keeper.runs); i++ {
-		run := r.s.keeper.runs[i]
-		progress.Tell(Count{"entries", done, r.s.keeper.entries()})
+	for i := 0; i < len(r.s.compactor.runs); i++ {
+		run := r.s.compactor.runs[i]
+		progress.Tell(Count{"entries", done, r.s.compactor.entries()})
 		err := r.s.countRun(run)
 		if errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
 			r.s.damage(Damage{File: inLog(run.name()), remedy: setAside,
-				What: fmt.Sprintf("%v; what the log still has of it is read from there", err)})
+				What: fmt.Sprintf("%v; rebuilding it from the remaining segments", err)})
 			if err = r.rebuild(i); err == nil {
-				i-- // count what took its place
+				i-- // count the replacement run
 				continue
 			}
 		}
@@ -241,18 +240,18 @@ func (r *recovery) count() error {
 	return nil
 }
 
-// entries is how many entries the runs have, live or not.
-func (k *keeper) entries() (n int) {
+// entries returns the number of entries in all runs, including settled ones.
+func (k *compactor) entries() (n int) {
 	for _, r := range k.runs {
 		n += r.entries
 	}
 	return n
 }
 
-// rebuild replaces run i, which is damaged, by one made of its segments as far as they are
-// there. Those that are not had no live messages of their own.
+// rebuild replaces the damaged run i with a run built from its remaining segments. The segments that
+// no longer exist had no live messages of their own.
 func (r *recovery) rebuild(i int) error {
-	k := r.s.keeper
+	k := r.s.compactor
 	bad := k.runs[i]
 	var gs []*segment
 	r.s.segments.each(func(id uint32, g *segment) bool {
@@ -271,19 +270,18 @@ func (r *recovery) rebuild(i int) error {
 	return nil
 }
 
-// finish writes the checkpoint that makes this start the base of the next, and gives back
-// what turned out to be dead.
+// finish writes the checkpoint from which the next start will recover, and reclaims the dead segments.
 func (r *recovery) finish() error {
-	k := r.s.keeper
+	k := r.s.compactor
 	c := &checkpoint{replay: k.replay, base: r.s.log.seg.base}
 	names, err := r.s.o.FS.List(r.s.o.Dir)
 	if err != nil {
 		return err
 	}
-	told := r.s.o.OnDamage
-	repaired := told.Key != "" && slices.Contains(names, repairedName)
-	if repaired || told.Key != "" && r.s.damageCount() > 0 {
-		r.s.definitions.recovered(c.base, []Change{told}) // folded before the checkpoint is written
+	onDamage := r.s.o.OnDamage
+	repaired := onDamage.Key != "" && slices.Contains(names, repairedName)
+	if repaired || onDamage.Key != "" && r.s.damageCount() > 0 {
+		r.s.definitions.recovered(c.base, []Change{onDamage}) // folded before the checkpoint is written
 	}
 	if err := k.withSpace(func() error { return k.writeRoot(c) }); err != nil {
 		return err

@@ -10,44 +10,43 @@ import (
 	"amqpd/disk"
 )
 
-// run is a file of entries: those that a range of segments enqueued and that were live
-// when it was written. Runs do not change. New ones are made from sealed segments, and
-// runs of like size are merged, so that there are few of them and each entry is written
-// a few times, not once for every checkpoint.
+// run is an immutable file of the entries that were enqueued in a range of segments and were live when
+// it was written. New runs are built from sealed segments, and runs of similar size are merged. This
+// keeps the number of runs low and writes each entry a few times, rather than once per checkpoint.
 type run struct {
 	number      uint32
-	first, last uint32 // segments
-	octets      int64
+	first, last uint32 // range of segments covered
+	bytes       int64
 	entries     int
 
-	// weight is how many references the segments had when the run was written. When few of
-	// them are left most entries are settled, and the run is written anew.
+	// weight is the segments' reference count when the run was written. When few of those references
+	// remain, most entries are settled and the run is rewritten.
 	weight int
 
-	// blocks tells where each queue's entries are, ascending by queue, then by offset. Only
-	// between Open and RecoveryDone.
+	// blocks locates each queue's entries, sorted by queue and then by offset. It is set only between
+	// Open and RecoveryDone.
 	blocks []runBlock
 }
 
-// runBlock is where a block of a queue's entries is.
+// runBlock locates one block of a queue's entries in a run.
 type runBlock struct {
 	queue uint64
 	off   int64
-	size  uint32 // bytes with the header
-	n     uint32 // entries
+	size  uint32 // in bytes, including the header
+	n     uint32 // number of entries
 }
 
 func (r *run) name() string { return fmt.Sprintf("%08x%s", r.number, runSuffix) }
 
-// gathered is the entries of one queue on their way into a run, encoded.
+// gathered holds the encoded entries of one queue for a new run.
 type gathered struct {
 	p    []byte
 	last Entry
 	n    int
-	cuts []blockCut // ends of the blocks before the last
+	cuts []blockCut // end of each block except the last
 }
 
-// blockCut is where a block ends: n entries in end bytes, both from the queue's start.
+// blockCut is the end of a block, as byte and entry counts from the start of the queue.
 type blockCut struct{ end, n int }
 
 // add appends an entry.
@@ -88,16 +87,16 @@ func (g *gathered) each(f func(*Entry)) error {
 	return nil
 }
 
-// gatherer collects the live entries that segments enqueued.
+// gatherer collects the live entries from the enqueue records of segments.
 type gatherer struct {
 	index  *index
 	queues map[uint64]*gathered
 	n      int
 
-	entries entryReader // of the record at hand, here so that it is not allocated
+	entries entryReader // reads the current record; a field to avoid an allocation
 }
 
-// enqueue takes the live entries of an enqueue record.
+// enqueue collects the live entries of an enqueue record.
 func (g *gatherer) enqueue(payload []byte) error {
 	d := decoder{p: payload}
 	queue := d.uvarint()
@@ -123,7 +122,7 @@ func (g *gatherer) enqueue(payload []byte) error {
 	return r.done()
 }
 
-// queue returns what was gathered for a queue.
+// queue returns the entries collected for a queue, creating the buffer if necessary.
 func (g *gatherer) queue(id uint64) *gathered {
 	to := g.queues[id]
 	if to == nil {
@@ -133,7 +132,7 @@ func (g *gatherer) queue(id uint64) *gathered {
 	return to
 }
 
-// write makes a run of what was gathered.
+// write writes the collected entries to f as run r.
 func (g *gatherer) write(f disk.File, r *run) error {
 	w := newBlockWriter(f)
 	writeRunHeader(w, r)
@@ -142,7 +141,7 @@ func (g *gatherer) write(f disk.File, r *run) error {
 	}
 	r.entries = g.n
 	var err error
-	r.octets, err = w.finish()
+	r.bytes, err = w.finish()
 	return err
 }
 
@@ -152,20 +151,20 @@ func writeRunHeader(w *blockWriter, r *run) {
 	w.flush(blockHeader{typ: blockRun})
 }
 
-// openRun reads the first block of a run and checks that it is the one r describes.
+// openRun reads the first block of a run file and checks that it matches r.
 func openRun(f disk.File, r *run) (*blockReader, error) {
-	b := newBlockReader(f, r.name(), r.octets)
+	b := newBlockReader(f, r.name(), r.bytes)
 	if ok, err := b.next(); err != nil || !ok {
 		return nil, fmt.Errorf("%s: %w", r.name(), orCorrupt(err))
 	}
 	d := decoder{p: b.payload}
 	if b.typ != blockRun || d.uint32() != r.first || d.uint32() != r.last || d.done() != nil {
-		return nil, fmt.Errorf("%s is another run: %w", r.name(), ErrCorrupt)
+		return nil, fmt.Errorf("%s holds a different run: %w", r.name(), ErrCorrupt)
 	}
 	return b, nil
 }
 
-// eachBlock calls f with every block of a run. The payload is valid during the call.
+// eachBlock calls f with every block of a run. The payload is valid only during the call.
 func (s *Store) eachBlock(r *run, f func(b runBlock, payload []byte) error) error {
 	file, err := s.o.FS.Open(s.files.path(r.name()))
 	if err != nil {
@@ -205,7 +204,8 @@ func orCorrupt(err error) error {
 	return err
 }
 
-// mergeRuns writes the live entries of sources, which are neighbours and ascend, into f.
+// mergeRuns writes the live entries of sources to f. The sources must be adjacent runs in segment
+// order.
 func mergeRuns(x *index, sources []*blockReader, f disk.File, into *run) error {
 	w := newBlockWriter(f)
 	writeRunHeader(w, into)
@@ -229,7 +229,7 @@ func mergeRuns(x *index, sources []*blockReader, f disk.File, into *run) error {
 	}
 	into.entries = m.n
 	var err error
-	into.octets, err = w.finish()
+	into.bytes, err = w.finish()
 	return err
 }
 
@@ -237,12 +237,12 @@ func mergeRuns(x *index, sources []*blockReader, f disk.File, into *run) error {
 type merger struct {
 	index *index
 	w     *blockWriter
-	last  Entry // of the current block
+	last  Entry // last entry of the current block
 	count int   // entries in the current block
-	n     int   // entries in all
+	n     int   // total entries
 }
 
-// advance goes to the next block of source i; a source at its end becomes nil.
+// advance moves source i to its next block, and sets it to nil at its end.
 func (m *merger) advance(sources []*blockReader, i int) error {
 	ok, err := sources[i].next()
 	if err == nil && ok && sources[i].typ != blockEntries {
@@ -254,7 +254,7 @@ func (m *merger) advance(sources []*blockReader, i int) error {
 	return err
 }
 
-// lowestQueue returns the lowest queue that any source is at.
+// lowestQueue returns the lowest queue number among the sources' current blocks.
 func lowestQueue(sources []*blockReader) (queue uint64, ok bool) {
 	for _, s := range sources {
 		if s != nil && (!ok || s.queue < queue) {
@@ -264,7 +264,7 @@ func lowestQueue(sources []*blockReader) (queue uint64, ok bool) {
 	return queue, ok
 }
 
-// copyQueue copies what source i has of queue.
+// copyQueue copies the entries of queue from source i.
 func (m *merger) copyQueue(sources []*blockReader, i int, queue uint64) error {
 	for sources[i] != nil && sources[i].queue == queue {
 		if err := m.copyBlock(sources[i]); err != nil {
@@ -299,7 +299,7 @@ func (m *merger) copyBlock(s *blockReader) error {
 	})
 }
 
-// endBlock ends the current block if there is anything in it.
+// endBlock ends the current block unless it is empty.
 func (m *merger) endBlock(queue uint64) {
 	if m.count > 0 {
 		m.w.flush(blockHeader{count: uint32(m.count), typ: blockEntries, queue: queue})

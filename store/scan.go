@@ -9,39 +9,39 @@ import (
 	"amqpd/disk"
 )
 
-// scanBuffer is how much of a file a scanner reads at once.
+// scanBuffer is a scanner's read size.
 const scanBuffer = 1 << 20
 
-// scanner reads the records of a segment file one after the other.
+// scanner reads the records of a segment file in order.
 type scanner struct {
 	f       io.ReaderAt
 	segment uint32
-	off     uint32 // where the next record starts
-	end     uint32 // where the records end, or the size of the file if nobody knows
+	off     uint32 // offset of the next record
+	end     uint32 // end of the records, or the file size if the end is unknown
 
-	// skipMessages leaves messages unread: their checksums are tested when somebody reads
-	// them, and what follows is not believed if a length was wrong.
+	// skipMessages skips message payloads. Their checksums are verified when they are read, and a
+	// wrong length makes the next record invalid.
 	skipMessages bool
 
-	trusting bool // takes records whose checksum does not fit, see guardChecksum
+	trusting bool // accept records with a bad checksum; see guardChecksum
 
-	buf   []byte // the bytes of the file from start on
+	buf   []byte // buffered file contents, beginning at start
 	start uint32
-	mem   []byte // what buf is part of; grown for large records
+	mem   []byte // backing array of buf; grown for large records
 }
 
 func newScanner(f io.ReaderAt, segment, end uint32) *scanner {
 	return &scanner{f: f, segment: segment, off: segmentHeaderSize, end: end}
 }
 
-// scan is newScanner with the precautions of s.
+// scan returns a scanner that honours the store's guard settings.
 func (s *Store) scan(f io.ReaderAt, segment, end uint32) *scanner {
 	sc := newScanner(f, segment, end)
 	sc.trusting = s.o.off(guardChecksum)
 	return sc
 }
 
-// need makes buf start at off and hold n bytes, or as many as there are before end.
+// need fills buf with n bytes starting at off, or with as many as remain before end.
 func (s *scanner) need(n int) error {
 	if s.off >= s.start && int(s.off-s.start) <= len(s.buf) {
 		s.buf = s.buf[s.off-s.start:]
@@ -64,14 +64,14 @@ func (s *scanner) need(n int) error {
 	got, err := disk.ReadAround(s.f, s.mem[len(s.buf):want], int64(s.off)+int64(len(s.buf)))
 	s.buf = s.mem[:len(s.buf)+got]
 	if err == nil || errors.Is(err, io.EOF) {
-		return nil // a file may be shorter than it was made for
+		return nil // the file may be shorter than its allocated size
 	}
 	return fmt.Errorf("%w log segment %d: %w", errReading, s.segment, err)
 }
 
-// next returns the record at off and moves behind it. The payload is valid until the next
-// call. errEnd, errBad and errShort tell that there is none and leave off where it was;
-// errShort is a record that goes beyond end.
+// next returns the record at off and advances past it. The payload is valid until the next call. If
+// there is no valid record, next leaves off unchanged and returns errEnd, errBad or, for a record that
+// extends beyond end, errShort.
 func (s *scanner) next() (record, error) {
 	if err := s.need(recordHeaderSize); err != nil {
 		return record{}, err
@@ -99,7 +99,7 @@ func (s *scanner) next() (record, error) {
 	return r, nil
 }
 
-// resync moves off to the next whole record behind off, or to end if there is none.
+// resync advances off to the next intact record, or to end if there is none.
 func (s *scanner) resync() error {
 	life := []byte{byte(s.segment), byte(s.segment >> 8), byte(s.segment >> 16)}
 	for s.off++; s.off < s.end; {
@@ -109,14 +109,15 @@ func (s *scanner) resync() error {
 		if len(s.buf) < recordHeaderSize {
 			break
 		}
-		// The life stands at the end of a header, so look for it where one could end.
+		// The life field is the last part of a header, so search for it from the first offset at which
+		// a header could end.
 		i := bytes.Index(s.buf[recordHeaderSize-len(life):], life)
 		if i < 0 {
 			s.off += uint32(len(s.buf) - recordHeaderSize + 1)
 			continue
 		}
 		s.off += uint32(i)
-		if s.wholeHere() {
+		if s.atIntactRecord() {
 			return nil
 		}
 		s.off++
@@ -125,8 +126,8 @@ func (s *scanner) resync() error {
 	return nil
 }
 
-// wholeHere reports whether a whole record starts at off.
-func (s *scanner) wholeHere() bool {
+// atIntactRecord reports whether an intact record starts at off.
+func (s *scanner) atIntactRecord() bool {
 	if s.need(recordHeaderSize) != nil {
 		return false
 	}
@@ -138,8 +139,8 @@ func (s *scanner) wholeHere() bool {
 	return err == nil
 }
 
-// marksLater returns the lowest and the highest synced position that marks behind off
-// name; both are 0 if there are none. It moves off to the end.
+// marksLater returns the lowest and highest synced LSN in the marks after off, or zeros if there are
+// none. It advances off to the end.
 func (s *scanner) marksLater() (lowest, highest LSN, err error) {
 	found := false
 	for {

@@ -6,66 +6,68 @@ import (
 	"sync/atomic"
 )
 
-// segment is one stretch of the log, and what its file is known to hold. Positions name
-// segments by number, so a segment stays in the table as long as anybody refers to one of
-// its messages, even when its live messages have been carried to other segments and its
-// file was reused.
+// segment is one part of the log and the state of its file. Positions refer to segments by number, so
+// a segment stays in the table while any of its messages is referenced, even after they have been
+// carried elsewhere and its file has been recycled.
 type segment struct {
 	id   uint32
-	size uint32 // what the file is made for; nothing is written behind it
+	size uint32 // capacity of the file
 	base LSN    // LSN of offset 0
 
-	// refs is changes<<32 | references to messages of this segment. Every change of the
-	// references counts as a change, so two equal readings mean that nothing moved.
+	// refs is changes<<32 | references, where references counts the references to this segment's
+	// messages. Every update increments changes, so two equal readings prove that nothing changed in
+	// between.
 	refs atomic.Uint64
 
-	// messages counts those that were put, guarded by the log's lock; average is about what
-	// one of them takes in the file, set when the segment is sealed or recovered.
+	// messages counts the appended messages and is guarded by the log's lock. average is their
+	// approximate mean size in the file, set when the segment is sealed or recovered.
 	messages int
 	average  atomic.Uint32
 
-	// sealed is set when nothing is appended any more; end is final then.
+	// sealed is set when the segment takes no more appends. end is then final.
 	sealed atomic.Bool
 	end    atomic.Uint32
 
-	// chunks are the pieces of the segment in memory, by base. The slice is replaced under
-	// the log's lock and never changed within its length; chunks at the front go first.
+	// chunks lists the parts of the segment that are in memory, sorted by base. The slice is replaced
+	// under the log's lock, and existing elements are never modified. Chunks are evicted from the
+	// front.
 	chunks atomic.Pointer[[]*chunk]
 
-	// moved tells where the messages are that were carried to other segments; nil: none were.
+	// moved locates the messages that were carried to other segments. It is nil if there are none.
 	moved atomic.Pointer[moves]
 
-	// file is the open file, nil while it is not open. gone: the file was reused, only the
-	// messages in moved are left.
+	// file is the open file, or nil. gone is set once the file has been recycled and only the messages
+	// in moved remain.
 	file atomic.Pointer[segmentFile]
 	gone atomic.Bool
 
-	// guests counts the messages of other segments that were carried into this one and are
-	// still wanted here. It changes under keeper.mu.
-	guests atomic.Int32
+	// carriedIn counts the messages that were carried into this segment and are still needed. It is
+	// modified under compactor.mu.
+	carriedIn atomic.Int32
 
-	// stuck: its messages cannot be carried, one of them is damaged. Guarded by keeper.mu.
+	// stuck is set if the segment cannot be carried because a message is damaged. Guarded by
+	// compactor.mu.
 	stuck bool
 
-	// idleAt is the end of the log after the keeper found the segment idle, 0 if it did not.
-	// Guarded by keeper.mu.
+	// idleAt is the end of the log when the compactor found the segment idle, or 0. Guarded by
+	// compactor.mu.
 	idleAt LSN
 
-	// indexed: the index runs hold this segment's live entries. Guarded by keeper.mu.
+	// indexed is set once the segment's live entries are in the index runs. Guarded by compactor.mu.
 	indexed bool
 }
 
-// refsDelta is what refs moves by when n references come or, with n < 0, go.
+// refsDelta returns the amount to add to refs for n more references. n may be negative.
 func refsDelta(n int) uint64 { return 1<<32 + uint64(int64(n)) }
 
-// references is the number of references in a reading of refs.
+// references extracts the reference count from a value of refs.
 func references(refs uint64) int { return int(uint32(refs)) }
 
 // retain adds n references.
 func (g *segment) retain(n int) { g.refs.Add(refsDelta(n)) }
 
-// release gives back n references and reports whether the keeper has something to do now:
-// none are left, or the segment has become sparse.
+// release releases n references. It reports whether the compactor has work as a result, because the
+// segment has become idle or sparse.
 func (g *segment) release(n int) bool {
 	left := int(int32(uint32(g.refs.Add(refsDelta(-n)))))
 	if left < 0 {
@@ -74,18 +76,18 @@ func (g *segment) release(n int) bool {
 	return g.sealed.Load() && (left == 0 || g.isSparse(g.liveWith(left)) && !g.isSparse(g.liveWith(left+n)))
 }
 
-// idle reports whether nobody refers to a message of the segment.
+// idle reports whether the segment has no references.
 func (g *segment) idle() bool { return references(g.refs.Load()) == 0 }
 
-// seal marks the segment as finished at end. REQUIRES the log's lock.
+// seal marks the segment as finished at end. The caller holds the log's lock.
 func (g *segment) seal(end uint32) {
 	g.average.Store(end / uint32(max(g.messages, 1)))
 	g.end.Store(end)
 	g.sealed.Store(true)
 }
 
-// live estimates how many bytes of the sealed segment are messages that somebody refers
-// to, its own and those carried into it. REQUIRES keeper.mu.
+// live estimates the size of the referenced messages in a sealed segment, including carried-in
+// messages. The caller holds compactor.mu.
 func (g *segment) live() int {
 	if g.gone.Load() {
 		return g.liveWith(0)
@@ -93,15 +95,15 @@ func (g *segment) live() int {
 	return g.liveWith(references(g.refs.Load()))
 }
 
-// liveWith is live if there are so many references.
+// liveWith returns the estimate of live for the given reference count.
 func (g *segment) liveWith(references int) int {
-	return min((int(g.guests.Load())+references)*int(g.average.Load()), int(g.end.Load()))
+	return min((int(g.carriedIn.Load())+references)*int(g.average.Load()), int(g.end.Load()))
 }
 
-// isSparse reports whether the messages of a segment with so many live bytes are to be carried.
+// isSparse reports whether a segment with the given number of live bytes should be carried.
 func (g *segment) isSparse(live int) bool { return float64(live) <= sparse*float64(g.end.Load()) }
 
-// has reports whether the message at off can be read from somewhere.
+// has reports whether the message at off still exists, in g's file or in another segment.
 func (g *segment) has(off uint32) bool {
 	if !g.gone.Load() {
 		return true
@@ -110,8 +112,8 @@ func (g *segment) has(off uint32) bool {
 	return carried
 }
 
-// chunkAt returns the chunk that holds the message at off with a hold on it, nil if that
-// is not in memory.
+// chunkAt returns the chunk that contains the message at off, with a hold for the caller. It returns
+// nil if the message is not in memory.
 func (g *segment) chunkAt(off uint32) *chunk {
 	list := g.chunks.Load()
 	if list == nil {
@@ -125,7 +127,7 @@ func (g *segment) chunkAt(off uint32) *chunk {
 	return cs[i]
 }
 
-// addChunk publishes the next chunk. REQUIRES the log's lock.
+// addChunk publishes the next chunk. The caller holds the log's lock.
 func (g *segment) addChunk(c *chunk) {
 	var cs []*chunk
 	if old := g.chunks.Load(); old != nil {
@@ -135,9 +137,10 @@ func (g *segment) addChunk(c *chunk) {
 	g.chunks.Store(&cs)
 }
 
-// removeFirstChunk unpublishes the oldest chunk; holds on it stay. REQUIRES the log's lock.
+// removeFirstChunk unpublishes the oldest chunk without releasing any holds. The caller holds the
+// log's lock.
 func (g *segment) removeFirstChunk() {
-	cs := slices.Clone((*g.chunks.Load())[1:]) // the old array would keep the chunk's memory
+	cs := slices.Clone((*g.chunks.Load())[1:]) // reslicing would keep the chunk's memory reachable
 	if len(cs) == 0 {
 		g.chunks.Store(nil)
 		return

@@ -6,26 +6,25 @@ import (
 	"slices"
 )
 
-// settledSet says which sequence numbers of a queue are gone: everything below floor, and
-// what the blocks above it say. A queue that is consumed in order needs no blocks; one
-// that is not needs at most a bit for each number between its oldest entry and the last
-// one that was settled out of order.
+// settledSet is the set of a queue's settled sequence numbers: all numbers below floor, plus those in
+// blocks. A queue that is consumed in order needs no blocks. Otherwise the set needs at most one bit
+// per number between the oldest live entry and the last entry settled out of order.
 type settledSet struct {
 	floor  uint64         // the lowest number that is not in the set
-	blocks []settledBlock // ascending, not overlapping, none wholly below floor
+	blocks []settledBlock // sorted and disjoint; none is entirely below floor
 }
 
 const (
 	blockBits = 1024
-	// seqMax is above every sequence number, so that arithmetic on them cannot overflow.
+	// seqMax is greater than every sequence number, so that arithmetic on them cannot overflow.
 	seqMax = 1 << 62
 )
 
-// settledBlock is about the numbers from base*blockBits to (base+count)*blockBits - 1.
+// settledBlock covers the numbers from base*blockBits to (base+count)*blockBits - 1.
 type settledBlock struct {
 	base  uint64
-	count uint64       // 1 if there are bits
-	bits  *settledBits // which of them are in the set; nil: all
+	count uint64       // 1 if bits is not nil
+	bits  *settledBits // the numbers that are in the set; nil means all
 }
 
 type settledBits [blockBits / 64]uint64
@@ -44,10 +43,10 @@ func (s *settledSet) has(seq uint64) bool {
 	return b == nil || b[seq%blockBits/64]>>(seq%64)&1 != 0
 }
 
-// find returns the index of the first block that ends behind base.
+// find returns the index of the first block that ends after base.
 func (s *settledSet) find(base uint64) int {
 	lo, hi := 0, len(s.blocks)
-	if hi > 0 { // mostly it is the last one
+	if hi > 0 { // fast path: usually the last block
 		if b := &s.blocks[hi-1]; b.base+b.count <= base {
 			return hi
 		} else if b.base <= base {
@@ -65,20 +64,20 @@ func (s *settledSet) find(base uint64) int {
 	return lo
 }
 
-// add puts the numbers from to to, which is below seqMax, into the set.
+// add adds the inclusive range [from, to] to the set. to must be below seqMax.
 func (s *settledSet) add(from, to uint64) {
 	switch {
 	case to < s.floor:
 	case from <= s.floor:
 		s.floor = to + 1
-		s.raise()
+		s.advanceFloor()
 	default:
 		s.mark(from, to)
 	}
 }
 
-// raise moves the floor over what the blocks have right above it.
-func (s *settledSet) raise() {
+// advanceFloor moves the floor past the settled numbers directly above it.
+func (s *settledSet) advanceFloor() {
 	n := 0
 	for ; n < len(s.blocks); n++ {
 		b := &s.blocks[n]
@@ -106,7 +105,7 @@ func (s *settledSet) raise() {
 	}
 }
 
-// firstClear returns the first number from i on that is not set, or blockBits.
+// firstClear returns the first clear bit at or after i, or blockBits if there is none.
 func (b *settledBits) firstClear(i uint64) uint64 {
 	for i < blockBits {
 		if free := ^b[i/64] >> (i % 64); free != 0 {
@@ -117,7 +116,7 @@ func (b *settledBits) firstClear(i uint64) uint64 {
 	return blockBits
 }
 
-// any reports whether a number from i on is set.
+// any reports whether any bit at or after i is set.
 func (b *settledBits) any(i uint64) bool {
 	if b[i/64]>>(i%64) != 0 {
 		return true
@@ -130,7 +129,7 @@ func (b *settledBits) any(i uint64) bool {
 	return false
 }
 
-// mark puts the numbers from to to, all above the floor, into the blocks.
+// mark adds the range [from, to], which lies above the floor, to the blocks.
 func (s *settledSet) mark(from, to uint64) {
 	first, last := from/blockBits, to/blockBits
 	if first == last {
@@ -150,7 +149,7 @@ func (s *settledSet) mark(from, to uint64) {
 	}
 }
 
-// markBits puts the numbers lo to hi of block base into the set.
+// markBits sets bits lo to hi of block base.
 func (s *settledSet) markBits(base, lo, hi uint64) {
 	i := s.find(base)
 	if i == len(s.blocks) || s.blocks[i].base > base {
@@ -175,7 +174,7 @@ func (s *settledSet) markBits(base, lo, hi uint64) {
 	}
 }
 
-// markWhole puts count blocks from base on into the set, joined with whole neighbours.
+// markWhole adds count full blocks starting at base, and merges them with full neighbours.
 func (s *settledSet) markWhole(base, count uint64) {
 	end := base + count
 	i := s.find(base)
@@ -195,8 +194,8 @@ func (s *settledSet) markWhole(base, count uint64) {
 	s.blocks = slices.Replace(s.blocks, i, j, settledBlock{base: base, count: end - base})
 }
 
-// On disk: floor varint, count varint, count × { base - end of the previous varint, count
-// varint, and where the count is 0 the bits of one block as 16 words }.
+// append encodes the set: floor varint, count varint, count × { base - previous end varint, count
+// varint }. A block with count 0 is followed by its bitmap, as 16 words.
 
 func (s *settledSet) append(p []byte) []byte {
 	p = binary.AppendUvarint(p, s.floor)
@@ -217,7 +216,7 @@ func (s *settledSet) append(p []byte) []byte {
 	return p
 }
 
-// settled reads what append wrote.
+// settled decodes the output of settledSet.append.
 func (d *decoder) settled() settledSet {
 	s := settledSet{floor: d.uvarint()}
 	n := d.count(2)
@@ -242,7 +241,7 @@ func (d *decoder) settled() settledSet {
 	return s
 }
 
-// verify checks what the methods rely on.
+// verify checks the set's invariants.
 func (s *settledSet) verify() bool {
 	end := s.floor / blockBits
 	for _, b := range s.blocks {

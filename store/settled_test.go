@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestSettledSetIsASet holds a settledSet against a map, and its form on disk against itself.
+// TestSettledSetIsASet compares a settledSet, and its encoded round trip, with a map.
 func TestSettledSetIsASet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s settledSet
@@ -40,7 +40,7 @@ func TestSettledSetIsASet(t *testing.T) {
 	})
 }
 
-// TestSettledSetIsSmall checks what the memory of queues rests upon.
+// TestSettledSetIsSmall checks the size bounds on which the memory use per queue depends.
 func TestSettledSetIsSmall(t *testing.T) {
 	var s settledSet
 	for i := range uint64(1 << 20) {
@@ -49,7 +49,7 @@ func TestSettledSetIsSmall(t *testing.T) {
 	if s.blocks != nil || s.floor != 1<<20 {
 		t.Errorf("consumed in order: floor %d, %d blocks", s.floor, len(s.blocks))
 	}
-	s.add(1<<20+1, 1<<40) // one entry stays, and then everything is purged
+	s.add(1<<20+1, 1<<40) // purge everything except one entry
 	if len(s.blocks) > 3 {
 		t.Errorf("a purge takes %d blocks", len(s.blocks))
 	}

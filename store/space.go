@@ -9,43 +9,42 @@ import (
 	"amqpd/disk"
 )
 
-// When the disk is full
+// Handling a full disk
 //
-// Acknowledging messages frees space, and needs some first: for the records that
-// settle entries, and for the checkpoint that lets segments go. So room is kept for them.
+// Acknowledging messages frees space, but first needs some: for the settle records, and for the
+// checkpoint that allows segments to be reclaimed. The store sets space aside for both.
 //
-//   - The file of the next segment is made when the current one is half full, and one more is
-//     kept among the spares. Log records use these, and nothing else. While the log is quiet the
-//     next one is enough, and spares are given back: a node with little in it takes little room.
-//   - The reserve is a file that nobody writes. It is given up for a checkpoint that finds no
-//     space, and for a start. The segments that the checkpoint lets go are the next reserve.
-//   - If any of these cannot be made, or the log is there before them and finds no space, the store is
-//     low on space: Throttle holds publishers back, and what there is is for the rest.
-//   - A start that finds no space for a segment makes do with half of a spare, or of the reserve.
-//   - Without any of these the log goes on in a file that takes space as it is written.
-//   - Segments are smaller than they should be where the disk has no space for eight of them: the
-//     current one, the next, a spare, the reserve, and some with messages.
+//   - The next segment's file is preallocated when the current one is half full, and one spare is kept
+//     as well. Only log records use these. While the log is quiet, the spares are removed, so that a
+//     nearly empty node takes little disk space.
+//   - The reserve is a file that is never written. It is deleted when a checkpoint or a start runs out
+//     of space. The segments freed by that checkpoint make room for a new reserve.
+//   - If one of these files cannot be created, or the log needs a segment first and finds no space,
+//     the store is low on space. Throttle then blocks publishers, leaving the remaining space for
+//     other records.
+//   - A start that has no space for a segment uses half of a spare or of the reserve.
+//   - As a last resort, the log continues in a sparse file that takes space as it is written.
+//   - Segments are made smaller if the disk cannot hold eight of them: the current one, the next, a
+//     spare, the reserve, and a few with messages.
 //
-// Some file systems write what changes to another place (btrfs, ZFS): there a file that has its
-// space needs more to be written. So on those the store is also low on space while less than
-// looseSpace is free, a segment that goes is removed and not used again, and a write of the log
-// that finds no space gives up spares.
+// On copy-on-write file systems (btrfs, ZFS), overwriting an allocated file needs new space. There the
+// store is also low on space while less than cowHeadroom is free, reclaimed segments are removed
+// rather than recycled, and a log write that runs out of space deletes spares.
 //
-// A write that finds no space all the same is tried again until there is some, see
-// committer.healing.
+// A write that still runs out of space is retried until it succeeds; see committer.retryShortage.
 
-// segmentsAtLeast is how many segments a disk has to have space for.
-const segmentsAtLeast = 8
+// minSegments is the number of segments that must fit on the disk.
+const minSegments = 8
 
-// fitSegments makes segments smaller, down to a megabyte, until the disk has space for enough of
-// them: free, or taken by the log.
+// fitSegments halves the segment size, down to one megabyte, until minSegments fit into the free space
+// plus the space that the log already uses.
 func (o *Options) fitSegments() error {
-	teller, ok := o.FS.(disk.FreeTeller)
+	freeSpace, ok := o.FS.(disk.FreeTeller)
 	if !ok {
 		return nil
 	}
-	space, err := teller.Free(o.Dir)
-	if err != nil || space >= uint64(segmentsAtLeast*o.SegmentSize) {
+	space, err := freeSpace.Free(o.Dir)
+	if err != nil || space >= uint64(minSegments*o.SegmentSize) {
 		return err
 	}
 	names, err := o.FS.List(logDir(o.Dir))
@@ -64,30 +63,30 @@ func (o *Options) fitSegments() error {
 		space += uint64(size)
 	}
 	wanted := o.SegmentSize
-	for o.SegmentSize >= 2<<20 && uint64(segmentsAtLeast*o.SegmentSize) > space {
+	for o.SegmentSize >= 2<<20 && uint64(minSegments*o.SegmentSize) > space {
 		o.SegmentSize /= 2
 	}
 	if o.SegmentSize < wanted {
-		o.Log.Warn("small disk: the files of the log are smaller than they should be", "octets", o.SegmentSize, "should", wanted,
-			"space", space, "needed", segmentsAtLeast*wanted)
+		o.Log.Warn("small disk: using smaller message store segments than configured", "octets", o.SegmentSize, "should", wanted,
+			"space", space, "needed", minSegments*wanted)
 	}
 	return nil
 }
 
-// looseSpace is how much has to be free where written files need more [bytes]: what publishers
-// may have appended before they are held back, or a few segments if these are small.
-func looseSpace(segmentSize int) uint64 { return uint64(min(throttleSize, 4*segmentSize)) }
+// cowHeadroom returns the free bytes required on a copy-on-write file system: the amount that
+// publishers can append before they are throttled, or four segments if that is less.
+func cowHeadroom(segmentSize int) uint64 { return uint64(min(throttleSize, 4*segmentSize)) }
 
-// noSpace reports whether an error is want of disk space, which passes when some is freed.
+// noSpace reports whether err means that the disk or the quota is full.
 func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// passes reports whether an error says nothing about the disk and may be gone the next time:
-// want of space, or of file descriptors, of which connections can take all there are.
-func passes(err error) bool {
+// isShortage reports whether err is a temporary lack of disk space or file descriptors, rather than a
+// disk fault. Client connections can use up all descriptors.
+func isShortage(err error) bool {
 	return noSpace(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// shortOf names what an error that passes is want of, for the log.
+// shortOf names the shortage behind err, for log messages.
 func shortOf(err error) string {
 	if noSpace(err) {
 		return "disk full"
@@ -95,16 +94,16 @@ func shortOf(err error) string {
 	return "no file descriptors left"
 }
 
-// makeRoom makes the files of segments to come, and notes whether there was space for them.
-func (k *keeper) makeRoom() error {
+// makeRoom preallocates the files of future segments and updates the low-space state.
+func (k *compactor) makeRoom() error {
 	l := &k.s.log
 	l.mu.Lock()
 	id, due := l.seg.id+1, l.offset() > l.seg.size/2 || k.low.Load()
 	l.mu.Unlock()
 	size, files := uint32(l.segmentSize), k.s.files
-	err := k.s.committer.hasNoSpace() // then what there is is for what waits to be written
+	err := k.s.committer.hasNoSpace() // a blocked log write gets any free space first
 	if err == nil {
-		err = files.mustBeLoose(looseSpace(l.segmentSize))
+		err = files.checkHeadroom(cowHeadroom(l.segmentSize))
 	}
 	if err == nil && due {
 		err = files.keepReserve(size)
@@ -124,32 +123,32 @@ func (k *keeper) makeRoom() error {
 		return nil
 	}
 	if err == nil && k.low.CompareAndSwap(true, false) {
-		k.s.logger.Info("disk has space again: publishers go on")
+		k.s.logger.Info("disk has space again: publishers are no longer throttled")
 		k.s.committer.wakeWaiters()
 		k.s.o.Space()
 	}
 	return err
 }
 
-// holdBack notes that the store is low on space, and has the keeper look again. REQUIRES mu.
-func (k *keeper) holdBack(err error) {
-	k.isLow(err)
-	k.again(retryPause)
+// holdBack marks the store as low on space and schedules a retry. The caller holds mu.
+func (k *compactor) holdBack(err error) {
+	k.markLow(err)
+	k.wakeAfter(retryPause)
 }
 
-// isLow notes that the store is low on space. The committer may find that out before the keeper does,
-// which is slow where the disk is.
-func (k *keeper) isLow(err error) {
+// markLow marks the store as low on space. On a slow disk, the committer may run out of space before
+// the compactor does.
+func (k *compactor) markLow(err error) {
 	if k.low.CompareAndSwap(false, true) {
-		k.s.logger.Error("disk almost full: publishers are held back until there is space", "err", err)
+		k.s.logger.Error("disk almost full: publishers are throttled until space is freed", "err", err)
 		k.s.committer.wakeWaiters()
 		k.s.o.Space()
 		k.nudge()
 	}
 }
 
-// withSpace calls f, giving up reserves as long as it finds no space.
-func (k *keeper) withSpace(f func() error) error {
+// withSpace calls f and, while f runs out of space, deletes a reserve or spare file and retries.
+func (k *compactor) withSpace(f func() error) error {
 	err := f()
 	for noSpace(err) && k.s.files.dropReserve() {
 		k.holdBack(err)
@@ -158,29 +157,30 @@ func (k *keeper) withSpace(f func() error) error {
 	return err
 }
 
-// mustBeLoose returns ENOSPC if files that have their space may find none when they are written.
-func (s *segmentFiles) mustBeLoose(least uint64) error {
-	if !s.moving {
+// checkHeadroom returns ENOSPC if the file system is copy-on-write and has fewer than least bytes
+// free.
+func (s *segmentFiles) checkHeadroom(least uint64) error {
+	if !s.copyOnWrite {
 		return nil
 	}
-	teller, ok := s.fs.(disk.FreeTeller)
+	freeSpace, ok := s.fs.(disk.FreeTeller)
 	if !ok {
 		return nil
 	}
-	free, err := teller.Free(s.dir)
+	free, err := freeSpace.Free(s.dir)
 	if settler, ok := s.fs.(disk.Settler); ok && err == nil && free < least {
 		if err = settler.Settle(s.dir); err == nil {
-			free, err = teller.Free(s.dir)
+			free, err = freeSpace.Free(s.dir)
 		}
 	}
 	if err == nil && free < least {
-		err = fmt.Errorf("%d octets are free: %w", free, syscall.ENOSPC)
+		err = fmt.Errorf("only %d bytes are free: %w", free, syscall.ENOSPC)
 	}
 	return err
 }
 
-// keepReserve makes the reserve if it is not there. A quarter of a segment is enough for the index
-// of what waits in a dozen of them.
+// keepReserve creates the reserve if it is missing. A quarter of a segment is enough to index the
+// backlog in a dozen segments.
 func (s *segmentFiles) keepReserve(segmentSize uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,14 +192,14 @@ func (s *segmentFiles) keepReserve(segmentSize uint32) error {
 	return err
 }
 
-// hasReserve reports whether the log has been so far that a reserve was made.
+// hasReserve reports whether the reserve exists. It is first created when a segment is half full.
 func (s *segmentFiles) hasReserve() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reserved
 }
 
-// keepSpare makes a spare if there is none.
+// keepSpare creates a spare if there is none.
 func (s *segmentFiles) keepSpare(size uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +214,7 @@ func (s *segmentFiles) keepSpare(size uint32) error {
 	return err
 }
 
-// makeUnused makes a file that only takes space.
+// makeUnused creates a placeholder file of the given size.
 func (s *segmentFiles) makeUnused(name string, size uint32) error {
 	f, err := s.fs.Create(s.path(name))
 	if err != nil {
@@ -240,10 +240,9 @@ func (s *segmentFiles) trimSpares() error {
 	return nil
 }
 
-// claim makes the file of the segment that a start goes on in, and returns how large it is.
-// Without space for another file it is half of the last spare, or of the reserve: the rest is for
-// the checkpoint of the start, and what is acknowledged from then on makes room again. Without
-// either the committer waits for space.
+// claim creates the first segment file after a start and returns its size. If the disk is full, it
+// uses half of the last spare or of the reserve. The other half is for the startup checkpoint, and
+// later acknowledgements free more space. If neither file exists, the committer waits for space.
 func (s *segmentFiles) claim(id, size uint32) (uint32, error) {
 	err := s.prepare(id, size)
 	if !noSpace(err) {
@@ -284,7 +283,7 @@ func (s *segmentFiles) claim(id, size uint32) (uint32, error) {
 	return half, nil
 }
 
-// dropReserve gives up the reserve or, without one, a spare, and reports whether there was any.
+// dropReserve removes the reserve, or else a spare, and reports whether it removed a file.
 func (s *segmentFiles) dropReserve() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -302,7 +301,7 @@ func (s *segmentFiles) dropSpare() bool {
 	return s.dropSpareLocked()
 }
 
-// dropSpareLocked is dropSpare. REQUIRES mu.
+// dropSpareLocked implements dropSpare. The caller holds mu.
 func (s *segmentFiles) dropSpareLocked() bool {
 	n := len(s.spares)
 	if n == 0 {

@@ -10,33 +10,33 @@ import (
 	"amqpd/disk"
 )
 
-// fillUp publishes like an owner who asks before each message, until it is held back.
+// fillUp publishes until the store is full, checking before each message.
 func fillUp(s *Store, queue uint64) []Entry {
 	var es []Entry
-	for !s.keeper.low.Load() {
+	for !s.compactor.low.Load() {
 		e := Entry{Seq: uint64(len(es)), Pos: s.PutDurable(body(len(es), 2000), nil, nil), Size: 2000}
 		s.Enqueue(queue, []Entry{e})
 		es = append(es, e)
 		if len(es)%8 == 0 {
 			s.Wait(s.End())
-			s.keeper.work()
+			s.compactor.work()
 		}
 	}
 	s.Wait(s.End())
 	return es
 }
 
-// TestFullDiskIsEmptied fills a disk, also over a stop or a crash, and empties it again by
-// nothing but acknowledging. A log that is quiet until then has no spares.
+// TestFullDiskIsEmptied fills a disk, optionally stops or crashes, and then frees the space only by
+// acknowledging. A log that was quiet until then has no spares.
 func TestFullDiskIsEmptied(t *testing.T) {
 	for _, end := range []string{"", "quiet", "stop", "crash"} {
 		drive := disk.NewMemoryFS()
 		o := crashOptions(t, drive, SyncAlways)
 		s := openHurried(t, o)
 		if end == "quiet" {
-			s.keeper.mu.Lock()
-			s.keeper.quietAfter = 0
-			s.keeper.mu.Unlock()
+			s.compactor.mu.Lock()
+			s.compactor.quietAfter = 0
+			s.compactor.mu.Unlock()
 		}
 		drive.Limit(12 * testSegmentSize)
 		es := fillUp(s, 1)
@@ -66,22 +66,22 @@ func TestFullDiskIsEmptied(t *testing.T) {
 				s.Wait(s.End())
 			}
 		}
-		s.keeper.nudge()
+		s.compactor.nudge()
 		s.Throttle()
-		look(s, 3)
+		runCompactor(s, 3)
 		if s.Stats().DiskFull {
-			t.Error("full though it is empty")
+			t.Error("the emptied store still reports a full disk")
 		}
 		verify(t, s)
 		closeStore(t, s)
 	}
 }
 
-// TestFailedCheckpointFreesNothing: what only a checkpoint that was not written knows of
-// must stay, or a crash would miss it.
+// TestFailedCheckpointFreesNothing checks that no file is freed on the strength of a checkpoint that
+// was not written. Recovery after a crash would need it.
 func TestFailedCheckpointFreesNothing(t *testing.T) {
 	drive := disk.NewMemoryFS()
-	fail := false // guarded by keeper.mu: checkpoints are the keeper's
+	fail := false // guarded by compactor.mu, under which checkpoints are written
 	fsys := &disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
 		if op.Kind == disk.OpRename && filepath.Base(op.Name) == checkpointNames[0] && fail {
 			return syscall.ENOSPC
@@ -89,27 +89,28 @@ func TestFailedCheckpointFreesNothing(t *testing.T) {
 		return nil
 	}}
 	s := openHurried(t, crashOptions(t, fsys, SyncAlways))
-	s.keeper.mu.Lock()
+	s.compactor.mu.Lock()
 	fail = true
-	s.keeper.mu.Unlock()
+	s.compactor.mu.Unlock()
 	l := newLedger(t, s, 1)
 	for i := range 300 {
 		l.step()
 		if i%20 == 0 {
-			look(s, 1)
+			runCompactor(s, 1)
 		}
 	}
-	look(s, 3)
+	runCompactor(s, 3)
 	durable := s.Durable()
 	checkImage(t, l, drive.Crash(chooser(2, rand.New(rand.NewPCG(1, 1)))), durable)
-	s.keeper.mu.Lock()
+	s.compactor.mu.Lock()
 	fail = false
-	s.keeper.mu.Unlock()
-	look(s, 3)
+	s.compactor.mu.Unlock()
+	runCompactor(s, 3)
 	checkImage(t, l, drive.Crash(chooser(0, nil)), durable)
 }
 
-// TestThrottleOnAFullDisk lets go when there is space, and when the store is closed.
+// TestThrottleOnAFullDisk checks that Throttle returns when space is freed, and when the store is
+// closed.
 func TestThrottleOnAFullDisk(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
@@ -128,7 +129,7 @@ func TestThrottleOnAFullDisk(t *testing.T) {
 	case <-time.After(10 * time.Millisecond):
 	}
 	drive.Limit(0)
-	s.keeper.nudge()
+	s.compactor.nudge()
 	<-done
 	drive.Limit(drive.Used())
 	fillUp(s, 2)
@@ -138,9 +139,9 @@ func TestThrottleOnAFullDisk(t *testing.T) {
 	<-done
 }
 
-// TestLogGoesOnInWhatThereIs: there is no space for the file of another segment, nor anything kept for
-// it. What is appended becomes durable as long as there is any, and a power cut then loses nothing.
-func TestLogGoesOnInWhatThereIs(t *testing.T) {
+// TestLogContinuesInRemainingSpace leaves no room for another segment, and no spare or reserve.
+// Appends must become durable while any space remains, and must survive a power cut.
+func TestLogContinuesInRemainingSpace(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	o := crashOptions(t, drive, SyncAlways)
 	s := open(t, o)
@@ -161,9 +162,9 @@ func TestLogGoesOnInWhatThereIs(t *testing.T) {
 	}
 }
 
-// TestKeeperIsLate fills a disk while the keeper stands still. Publishers are held back all the same as
-// long as there is a file for what empties the disk.
-func TestKeeperIsLate(t *testing.T) {
+// TestCompactorIsLate fills the disk while the compactor is stalled. Publishers must still be
+// throttled while a file remains for the records that free the disk.
+func TestCompactorIsLate(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
 	defer closeStore(t, s)
@@ -175,13 +176,13 @@ func TestKeeperIsLate(t *testing.T) {
 	}
 	for s.Stats().Spares == 0 {
 		put()
-		s.keeper.work()
+		s.compactor.work()
 	}
-	s.keeper.mu.Lock()
-	defer s.keeper.mu.Unlock()
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
 	drive.Limit(drive.Used())
 	defer drive.Limit(0)
-	for !s.keeper.low.Load() {
+	for !s.compactor.low.Load() {
 		put()
 		if err := s.committer.hasNoSpace(); err != nil {
 			t.Fatal(err)

@@ -12,34 +12,33 @@ import (
 
 // Spilling
 //
-// Transient messages lie in memory until there are more of them than Options.TransientMemory.
-// Then the oldest chunks that are full are written to a file, unsynced, and their memory
-// goes. The newest messages stay, so those that are consumed soon are never written; a chunk
-// is written once at most.
+// Transient messages stay in memory until they exceed Options.TransientMemory. The oldest full chunks
+// are then written to the spill file, without a sync, and their memory is freed. The newest messages
+// stay in memory, so messages that are consumed promptly are never written. A chunk is written at most
+// once.
 //
 //	chunks by age   [ 17 ] [ 18 ] [ 19 ] [ 20 ] [ 21 ] [ 22 ]      current
 //	                 in the file         |<-- in memory -->|
-//	DIR/spill       | 17 | 18 |    | 19 | 19 |    slots of 256 KiB, used again
+//	DIR/spill       | 17 | 18 |    | 19 | 19 |    reusable slots of 256 KiB
 //
-// Publishers do the writing, in Throttle: one that brings more than fits into memory waits
-// for the system to take it. The chunk itself stays, with its references; its number, and
-// so the positions, mean what they did. Messages come back in blocks, as many at a time as
-// were of use the last time, which are kept with what was read from the log.
+// Publishers do the writing, in Throttle, so a publisher that exceeds the budget waits for the write.
+// The chunk struct keeps its references and its number, so positions stay valid. Messages are read
+// back in blocks and share the log's read cache. The read size adapts to how much of the previous read
+// was used.
 //
-// The file is nothing that a start would look at: it is removed then, and when the store
-// is closed.
+// Recovery ignores the spill file. It is removed at startup and by Close.
 
-// spillBlock is what has a checksum of its own, and so the least that is read.
+// spillBlock is the unit of checksumming, and therefore the minimum read size.
 const spillBlock = readFirst
 
-// spilled is where a chunk is in the file.
+// spilled is the location of a chunk in the spill file.
 type spilled struct {
-	slot, n int      // n slots
-	octets  int      // that were used of it
-	sums    []uint32 // checksums of their blocks
+	slot, n int      // first slot and number of slots
+	bytes   int      // used size of the chunk
+	sums    []uint32 // checksum of each block
 }
 
-// checksums returns those of the blocks of p.
+// checksums returns the checksum of each spillBlock of p.
 func checksums(p []byte) (sums []uint32) {
 	for block := range slices.Chunk(p, spillBlock) {
 		sums = append(sums, crc32.Checksum(block, castagnoli))
@@ -56,8 +55,8 @@ func (s *Store) SetLimits(transientMemory int, diskLeft uint64) {
 	sp.left, sp.room, sp.failing = diskLeft, 0, false
 }
 
-// relieve spills until what is in memory fits, or nothing is left that could go. Where the
-// disk does not take it, it stays in memory, and the next attempt is after a pause.
+// relieve spills chunks until the rest fit the budget or none can be spilled. If a write fails, the
+// chunks stay in memory and spilling pauses for spillPause.
 func (t *transient) relieve() {
 	budget := t.spill.budget.Load()
 	if budget == 0 || t.resident.Load() <= budget {
@@ -82,8 +81,8 @@ func (t *transient) relieve() {
 	}
 }
 
-// oldest returns the oldest chunk in memory of which all that is used is filled, with a
-// hold on it; nil if there is none.
+// oldest returns the oldest resident chunk that is closed and completely filled, with a hold for the
+// caller. It returns nil if there is none.
 func (t *transient) oldest() *chunk {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,11 +94,11 @@ func (t *transient) oldest() *chunk {
 	return nil
 }
 
-// spillChunk writes k to the file and lets its memory go when nobody reads it any more. The
-// caller has a hold on it.
+// spillChunk writes k to the spill file. Its memory is freed once no reader has it pinned. The caller
+// has a hold on k.
 func (t *transient) spillChunk(k *chunk) error {
 	p := k.mem.b[:k.used.Load()]
-	to := &spilled{n: (len(p) + chunkSize - 1) / chunkSize, octets: len(p), sums: checksums(p)}
+	to := &spilled{n: (len(p) + chunkSize - 1) / chunkSize, bytes: len(p), sums: checksums(p)}
 	if err := t.spill.makeRoom(len(p)); err != nil {
 		return err
 	}
@@ -108,12 +107,12 @@ func (t *transient) spillChunk(k *chunk) error {
 		return err
 	}
 	if _, err := f.WriteAt(p, int64(slot)*chunkSize); err != nil {
-		t.spill.give(slot, to.n)
+		t.spill.free(slot, to.n)
 		return err
 	}
 	to.slot = slot
 	t.spill.written.Add(uint64(len(p)))
-	t.spill.octets.Add(int64(len(p)))
+	t.spill.bytes.Add(int64(len(p)))
 	t.unlist(k)
 	k.out.Store(to)
 	if k.pins.Load() == 0 {
@@ -122,14 +121,14 @@ func (t *transient) spillChunk(k *chunk) error {
 	return nil
 }
 
-// readSpilled reads want bytes of the chunk k from the block of off on, and more if the
-// message there is longer. The caller has a reference to that. The block is held for the
-// caller, and by the cache if it is of usual size.
+// readSpilled reads want bytes of the spilled chunk k, starting at the block that contains off, or
+// more if the message at off is longer. The caller has a reference to that message and gets a hold on
+// the result, which is also cached unless it is oversized.
 func (s *Store) readSpilled(k *chunk, off uint32, want int) (*chunk, error) {
 	to := k.out.Load()
 	from := int(off) / spillBlock
 	for {
-		n := min((want+spillBlock-1)/spillBlock*spillBlock, to.octets-from*spillBlock)
+		n := min((want+spillBlock-1)/spillBlock*spillBlock, to.bytes-from*spillBlock)
 		c := &chunk{segment: k.segment, base: uint32(from * spillBlock), head: transientHead, mem: s.memory.get(n), disk: &diskRead{}}
 		c.word.Store(oneHold)
 		c.end.Store(c.base + uint32(n))
@@ -137,28 +136,28 @@ func (s *Store) readSpilled(k *chunk, off uint32, want int) (*chunk, error) {
 			s.memory.put(c.mem)
 			return nil, err
 		}
-		if _, want = c.whole(off); want > n {
+		if _, want = c.spilledPayload(off); want > n {
 			s.memory.put(c.mem)
 			continue
 		}
-		if len(c.mem.b) <= readMost {
+		if len(c.mem.b) <= readMax {
 			s.cache.put(c)
 		}
 		return c, nil
 	}
 }
 
-// readBlocks fills p with the blocks of a spilled chunk from one on.
+// readBlocks fills p from a spilled chunk, starting at block from.
 func (s *Store) readBlocks(p []byte, to *spilled, from int) error {
 	f, off := s.transient.spill.file(), int64(to.slot)*chunkSize+int64(from)*spillBlock
-	if f == nil { // a consumer was at it when the store was closed
+	if f == nil { // the store was closed during the read
 		return ErrClosed
 	}
 	got, err := f.ReadAt(p, off)
 	s.stats.diskReads.Add(1)
 	s.stats.diskRead.Add(uint64(got))
-	if ahead, ok := f.(disk.AheadReader); ok && len(p) > readMost/2 {
-		ahead.ReadAhead(off+int64(got), aheadOf)
+	if ahead, ok := f.(disk.AheadReader); ok && len(p) > readMax/2 {
+		ahead.ReadAhead(off+int64(got), readAheadSize)
 	}
 	if got == len(p) {
 		err = nil
@@ -172,9 +171,10 @@ func (s *Store) readBlocks(p []byte, to *spilled, from int) error {
 	return nil
 }
 
-// whole returns the message at off of what was read back, and how much has to be read from
-// base on to have all of it; nil if that is more.
-func (c *chunk) whole(off uint32) (payload []byte, need int) {
+// spilledPayload returns the message at off from a chunk that was read back from the spill file. need
+// is the number of bytes from base to the end of the message. If c is shorter than that, payload is
+// nil.
+func (c *chunk) spilledPayload(off uint32) (payload []byte, need int) {
 	at, end := int(off-c.base), int(c.end.Load()-c.base)
 	if at+transientHead > end {
 		return nil, at + transientHead

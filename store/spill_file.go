@@ -15,56 +15,57 @@ import (
 
 const (
 	spillName = "spill"
-	// spillLook is how much is written between two looks at the disk's free space.
-	spillLook = 4 << 20
-	// spillPause is how long nothing is spilled after that failed.
+	// spillCheckBytes is the number of bytes written between checks of the free disk space.
+	spillCheckBytes = 4 << 20
+	// spillPause is how long spilling pauses after a failure.
 	spillPause = time.Second
 )
 
-// spill is the file and what of it is in use.
+// spill manages the spill file and its slots.
 type spill struct {
 	fs   disk.FS
 	path string
 	log  *slog.Logger
 
-	budget  atomic.Int64  // bytes of memory; 0: nothing is spilled
-	written atomic.Uint64 // bytes ever
-	octets  atomic.Int64  // in the file now
+	budget  atomic.Int64  // memory budget in bytes; 0 disables spilling
+	written atomic.Uint64 // total bytes written
+	bytes   atomic.Int64  // bytes currently in the file
 
 	mu      sync.Mutex // held while chunks are spilled
-	failed  time.Time  // when that last did not work
-	failing bool       // it did not work the last time
-	left    uint64     // bytes of the disk that are for others
-	room    int64      // what may be written before the disk's free space is looked at again
+	failed  time.Time  // time of the last failure
+	failing bool       // the last attempt failed
+	left    uint64     // free disk space to leave untouched
+	room    int64      // bytes that may be written before free space is checked again
 
 	slots struct {
 		sync.Mutex
-		file disk.File // nil: there is none yet
-		used []uint64  // a bit for each slot
-		from int       // words of used before this one are full
+		file disk.File // nil until first used
+		used []uint64  // bitmap of used slots
+		from int       // the words of used before this index are full
 	}
 }
 
-// makeRoom returns ENOSPC if n bytes more would take of the disk what is for others: the
-// log needs it, and an alarm that is read once a second comes too late. REQUIRES mu.
+// makeRoom returns ENOSPC if writing n more bytes would leave less than sp.left free. The log needs
+// that space, and the disk alarm, which is checked once a second, would react too late. The caller
+// holds mu.
 func (sp *spill) makeRoom(n int) error {
-	teller, ok := sp.fs.(disk.FreeTeller)
+	freeSpace, ok := sp.fs.(disk.FreeTeller)
 	if !ok || sp.room >= int64(n) {
 		sp.room -= int64(n)
 		return nil
 	}
-	free, err := teller.Free(filepath.Dir(sp.path))
+	free, err := freeSpace.Free(filepath.Dir(sp.path))
 	if err != nil {
 		return err
 	}
 	if free < sp.left+uint64(n) {
-		return fmt.Errorf("%d octets are free, and %d have to be: %w", free, sp.left, syscall.ENOSPC)
+		return fmt.Errorf("%d bytes are free, and %d must stay free: %w", free, sp.left, syscall.ENOSPC)
 	}
-	sp.room = min(int64(free-sp.left), spillLook) - int64(n)
+	sp.room = min(int64(free-sp.left), spillCheckBytes) - int64(n)
 	return nil
 }
 
-// take finds n free slots, one behind the other, and opens the file if need be.
+// take allocates n consecutive slots, creating the file if necessary.
 func (sp *spill) take(n int) (slot int, f disk.File, err error) {
 	s := &sp.slots
 	s.Lock()
@@ -85,7 +86,7 @@ func (sp *spill) take(n int) (slot int, f disk.File, err error) {
 	return slot, s.file, nil
 }
 
-// find returns the first of n free slots. REQUIRES slots.
+// find returns the first of n consecutive free slots. The caller holds the slots lock.
 func (sp *spill) find(n int) int {
 	used := sp.slots.used
 	slot, free := 64*sp.slots.from, 0
@@ -102,7 +103,7 @@ func (sp *spill) find(n int) int {
 	return slot - free
 }
 
-// mark sets or clears n slots. REQUIRES slots.
+// mark marks n slots as used or free. The caller holds the slots lock.
 func (sp *spill) mark(slot, n int, used bool) {
 	for i := slot; i < slot+n; i++ {
 		if used {
@@ -113,9 +114,9 @@ func (sp *spill) mark(slot, n int, used bool) {
 	}
 }
 
-// give takes slots back, and gives their disk space to the system. An error of that says
-// only that the file stays larger than it need be.
-func (sp *spill) give(slot, n int) {
+// free frees slots and returns their disk space to the file system. Errors are ignored, since they
+// only leave the file larger than necessary.
+func (sp *spill) free(slot, n int) {
 	s := &sp.slots
 	s.Lock()
 	defer s.Unlock()
@@ -137,7 +138,7 @@ func (sp *spill) give(slot, n int) {
 	}
 }
 
-// file is the open file.
+// file returns the open spill file, or nil.
 func (sp *spill) file() disk.File {
 	sp.slots.Lock()
 	defer sp.slots.Unlock()
@@ -156,12 +157,13 @@ func (sp *spill) close() error {
 	return err
 }
 
-// removeSpill removes what the process before has left of its transient messages.
+// removeSpill removes the spill file left by the previous process.
 func removeSpill(fsys disk.FS, dir string) error {
 	return ignoreMissing(fsys.Remove(filepath.Join(dir, spillName)))
 }
 
-// outcome notes whether spilling works, and tells when that changes. REQUIRES mu.
+// outcome records the result of a spill, and logs when spilling starts or stops failing. The caller
+// holds mu.
 func (sp *spill) outcome(err error) {
 	switch {
 	case err != nil && !sp.failing:

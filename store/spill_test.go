@@ -16,14 +16,14 @@ import (
 	"amqpd/disk"
 )
 
-// spilling is a store that keeps little of the transient messages in memory.
+// spilling opens a store with a small memory budget for transient messages.
 func spilling(t testing.TB, fsys disk.FS, dir string) *Store {
 	o := testOptions(t, dir)
 	o.FS, o.TransientMemory = fsys, 4*chunkSize
 	return open(t, o)
 }
 
-// putTransients puts n messages as a publisher does.
+// putTransients stores n transient messages the way a publisher does.
 func putTransients(s *Store, n, size int) (ps []Pos) {
 	for i := range n {
 		s.Throttle()
@@ -48,9 +48,10 @@ func checkTransients(t testing.TB, s *Store, ps []Pos, size int) {
 	}
 }
 
-// TestTransientMessagesSpill puts far more than fits, of all sizes, and reads it back.
+// TestTransientMessagesSpill stores far more messages than fit into memory, of all sizes, and reads
+// them back.
 func TestTransientMessagesSpill(t *testing.T) {
-	onlyOnce(t)
+	skipUnderRace(t)
 	for _, c := range []struct{ n, size int }{{200_000, 60}, {20_000, 1000}, {300, 100_000}, {40, 700_000}, {2, 20 << 20}} {
 		dir := t.TempDir()
 		s := spilling(t, disk.SystemFS{}, dir)
@@ -59,18 +60,18 @@ func TestTransientMessagesSpill(t *testing.T) {
 		s.Throttle()
 		st := s.Stats()
 		if most := int64(6*chunkSize + 2*c.size); st.Memory > most+int64(s.o.TailMemory) || s.transient.resident.Load() > most {
-			t.Errorf("%d octets are in memory, %d of transient messages", st.Memory, s.transient.resident.Load())
+			t.Errorf("%d bytes are in memory, %d of transient messages", st.Memory, s.transient.resident.Load())
 		}
 		if least := int64(c.n-1)*int64(c.size) - 6*chunkSize - int64(c.size); st.Spilled < least {
-			t.Errorf("%d octets are on disk, want %d", st.Spilled, least)
+			t.Errorf("%d bytes are on disk, want %d", st.Spilled, least)
 		}
 		checkTransients(t, s, ps, c.size)
 		s.ReleaseAll(ps)
 		if n := s.transient.spill.slotsUsed(); n != 0 || s.Stats().Spilled != 0 {
-			t.Errorf("%d slots are in use, %d octets", n, s.Stats().Spilled)
+			t.Errorf("%d slots are in use, %d bytes", n, s.Stats().Spilled)
 		}
 		if left := s.transient.resident.Load(); left > chunkSize {
-			t.Errorf("%d octets are kept in memory of nothing", left)
+			t.Errorf("%d bytes are in memory without any messages", left)
 		}
 		closeStore(t, s)
 		if _, err := (disk.SystemFS{}).Open(filepath.Join(dir, spillName)); !isMissing(err) {
@@ -81,10 +82,10 @@ func TestTransientMessagesSpill(t *testing.T) {
 
 func isMissing(err error) bool { return err != nil && ignoreMissing(err) == nil }
 
-// TestSpilledNumbersAreUsedAgain frees spilled chunks and uses their numbers and slots
-// again, while the old bytes are still in the cache.
+// TestSpilledNumbersAreUsedAgain frees spilled chunks and reuses their numbers and slots while the old
+// bytes are still cached.
 func TestSpilledNumbersAreUsedAgain(t *testing.T) {
-	onlyOnce(t)
+	skipUnderRace(t)
 	s := spilling(t, disk.NewMemoryFS(), "/data")
 	for size := range 5 {
 		ps := putTransients(s, 5000, 1000+size)
@@ -96,7 +97,7 @@ func TestSpilledNumbersAreUsedAgain(t *testing.T) {
 	}
 }
 
-// TestSpillIsRemovedAtStart starts on a directory whose process was killed.
+// TestSpillIsRemovedAtStart checks that Open removes the spill file of a killed process.
 func TestSpillIsRemovedAtStart(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := spilling(t, drive, "/data")
@@ -116,15 +117,16 @@ func TestSpillIsRemovedAtStart(t *testing.T) {
 	}
 }
 
-// TestFullDiskKeepsTransientMessages has no space for them.
+// TestFullDiskKeepsTransientMessages checks that transient messages stay in memory when the disk is
+// full.
 func TestFullDiskKeepsTransientMessages(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := spilling(t, drive, "/data")
-	s.Wait(s.End()) // the log has its file
+	s.Wait(s.End()) // make sure that the log's file exists
 	drive.Limit(drive.Used() + 3*chunkSize)
 	ps := putTransients(s, 5000, 1000)
 	if s.transient.resident.Load() < 8*chunkSize {
-		t.Errorf("%d octets are in memory, and there is no other place", s.transient.resident.Load())
+		t.Errorf("%d bytes are in memory, want all of them", s.transient.resident.Load())
 	}
 	checkTransients(t, s, ps, 1000)
 	drive.Limit(1 << 40)
@@ -133,13 +135,13 @@ func TestFullDiskKeepsTransientMessages(t *testing.T) {
 	s.transient.spill.mu.Unlock()
 	s.Throttle()
 	if left := s.transient.resident.Load(); left > 5*chunkSize {
-		t.Errorf("%d octets are still in memory", left)
+		t.Errorf("%d bytes are still in memory", left)
 	}
 	checkTransients(t, s, ps, 1000)
 	s.ReleaseAll(ps)
 }
 
-// TestClosedSpillIsAnError reads and releases when the file is gone.
+// TestClosedSpillIsAnError reads and releases messages after the spill file has been closed.
 func TestClosedSpillIsAnError(t *testing.T) {
 	s := spilling(t, disk.NewMemoryFS(), "/data")
 	ps := putTransients(s, 3000, 1000)
@@ -152,7 +154,7 @@ func TestClosedSpillIsAnError(t *testing.T) {
 	s.ReleaseAll(ps)
 }
 
-// TestSpillLeavesSpace has a disk that is not for transient messages alone.
+// TestSpillLeavesSpace checks that spilling leaves Options.DiskLeft bytes free.
 func TestSpillLeavesSpace(t *testing.T) {
 	const left, space = 3 << 20, 12 << 20
 	drive := disk.NewMemoryFS()
@@ -163,16 +165,16 @@ func TestSpillLeavesSpace(t *testing.T) {
 	drive.Limit(drive.Used() + space)
 	ps := putTransients(s, 16_000, 1000)
 	if free, _ := drive.Free("/data"); free < left {
-		t.Errorf("%d octets are free, %d are not to be taken", free, left)
+		t.Errorf("%d bytes are free, want at least %d", free, left)
 	}
 	if st := s.Stats(); st.Spilled < space-left-2*chunkSize {
-		t.Errorf("%d octets are on disk, and there is space for %d", st.Spilled, space-left)
+		t.Errorf("%d bytes are on disk, and there is space for %d", st.Spilled, space-left)
 	}
 	checkTransients(t, s, ps, 1000)
 	s.ReleaseAll(ps)
 }
 
-// TestDiskErrorsKeepTransientMessages has the file fail in each way, then work again.
+// TestDiskErrorsKeepTransientMessages makes each operation on the spill file fail and then recover.
 func TestDiskErrorsKeepTransientMessages(t *testing.T) {
 	for _, kind := range []disk.OpKind{disk.OpCreate, disk.OpWrite} {
 		var broken atomic.Bool
@@ -189,7 +191,7 @@ func TestDiskErrorsKeepTransientMessages(t *testing.T) {
 		broken.Store(true)
 		ps := putTransients(s, 3000, 1000)
 		if st := s.Stats(); st.Spilled != 0 {
-			t.Errorf("%v: %d octets are said to be on disk", kind, st.Spilled)
+			t.Errorf("%v: %d bytes are said to be on disk", kind, st.Spilled)
 		}
 		checkTransients(t, s, ps, 1000)
 		broken.Store(false)
@@ -198,7 +200,7 @@ func TestDiskErrorsKeepTransientMessages(t *testing.T) {
 		s.transient.spill.mu.Unlock()
 		s.Throttle()
 		if left := s.transient.resident.Load(); left > 5*chunkSize {
-			t.Errorf("%v: %d octets are still in memory", kind, left)
+			t.Errorf("%v: %d bytes are still in memory", kind, left)
 		}
 		checkTransients(t, s, ps, 1000)
 		s.ReleaseAll(ps)
@@ -210,7 +212,7 @@ func TestDiskErrorsKeepTransientMessages(t *testing.T) {
 	}
 }
 
-// lines is a log that can be searched.
+// lines is a searchable buffer of log output.
 type lines struct {
 	mu sync.Mutex
 	b  strings.Builder
@@ -228,11 +230,10 @@ func (l *lines) count(what string) int {
 	return strings.Count(l.b.String(), what)
 }
 
-// TestSpilledBlocksAreRead reads what was spilled from end to end, in few large reads, and
-// as queues that were filled side by side are drained one by one, without reading much of
-// what the others have.
+// TestSpilledBlocksAreRead checks that a sequential read of spilled messages takes few, large reads.
+// It also checks that draining interleaved queues one by one reads little of the other queues' data.
 func TestSpilledBlocksAreRead(t *testing.T) {
-	onlyOnce(t)
+	skipUnderRace(t)
 	const queues, size = 400, 1000
 	s := spilling(t, disk.NewMemoryFS(), "/data")
 	ps := putTransients(s, 40*queues, size)
@@ -244,7 +245,7 @@ func TestSpilledBlocksAreRead(t *testing.T) {
 	}
 	r := s.NewReader()
 	for i := range ps {
-		at := i/40 + i%40*queues // a message of each queue in turn was published
+		at := i/40 + i%40*queues // the queues were published to in round-robin order
 		b, err := r.Read(ps[at])
 		if err != nil || string(b) != string(body(at, size)) {
 			t.Fatalf("message %d: %.20q, %v", at, b, err)
@@ -255,13 +256,13 @@ func TestSpilledBlocksAreRead(t *testing.T) {
 	}
 	n := float64(s.Stats().DiskRead-st.DiskRead) / float64(len(ps))
 	if n > 1.5*spillBlock {
-		t.Errorf("%.0f octets are read for a message", n)
+		t.Errorf("%.0f bytes are read for a message", n)
 	}
 	s.ReleaseAll(ps)
 }
 
-// TestDamagedSpillIsTold damages what was spilled.
-func TestDamagedSpillIsTold(t *testing.T) {
+// TestDamagedSpillIsReported checks that reading a damaged part of the spill file fails.
+func TestDamagedSpillIsReported(t *testing.T) {
 	s := spilling(t, disk.NewMemoryFS(), "/data")
 	ps := putTransients(s, 5000, 1000)
 	if _, err := s.transient.spill.file().WriteAt([]byte{1}, 100); err != nil {
@@ -278,7 +279,7 @@ func TestDamagedSpillIsTold(t *testing.T) {
 	s.ReleaseAll(ps)
 }
 
-// TestSpillUnderLoad publishes, reads, shares and releases at the same time.
+// TestSpillUnderLoad publishes, reads, retains and releases concurrently.
 func TestSpillUnderLoad(t *testing.T) {
 	s := spilling(t, disk.NewMemoryFS(), "/data")
 	var all sync.WaitGroup
@@ -340,7 +341,7 @@ func TestSpillUnderLoad(t *testing.T) {
 	}
 	all.Wait()
 	if n := s.transient.spill.slotsUsed(); n != 0 {
-		t.Errorf("%d slots are in use of nothing", n)
+		t.Errorf("%d slots are in use without any messages", n)
 	}
 	if s.Stats().SpillOctets == 0 {
 		t.Error("nothing was spilled")

@@ -5,69 +5,68 @@ import (
 	"time"
 )
 
-// SyncBounds are the upper bounds of the buckets of Stats.SyncHistogram; the last bucket
-// has none.
+// SyncBounds are the upper bounds of the buckets of Stats.SyncHistogram. The last bucket is unbounded.
 var SyncBounds = [...]time.Duration{
 	100 * time.Microsecond, 200 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2 * time.Millisecond, 5 * time.Millisecond,
 	10 * time.Millisecond, 50 * time.Millisecond, 200 * time.Millisecond, time.Second,
 }
 
-// BatchBounds are the upper bounds of the buckets of Stats.BatchHistogram, in bytes; the last
-// bucket has none.
+// BatchBounds are the upper bounds of the buckets of Stats.BatchHistogram, in bytes. The last bucket
+// is unbounded.
 var BatchBounds = [...]uint64{256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20}
 
-// LiveShares is how many classes of segments Stats.LiveShares has, by how much of them somebody
-// refers to: up to a quarter, a half, three quarters, all.
+// LiveShares is the number of buckets in Stats.LiveShares. Segments are grouped by their live
+// fraction: up to a quarter, a half, three quarters, or all.
 const LiveShares = 4
 
-// Stats are the store's counters since Open, and its sizes now.
+// Stats holds the store's counters since Open and its current sizes.
 type Stats struct {
-	// Committing.
-	Syncs          uint64        // syncs of the log
-	SyncTime       time.Duration // time spent in them
-	LastSync       time.Duration // time the last one took
+	// Commits.
+	Syncs          uint64        // number of log syncs
+	SyncTime       time.Duration // total time spent syncing
+	LastSync       time.Duration // duration of the last sync
 	SyncHistogram  [len(SyncBounds) + 1]uint64
-	Batches        uint64 // writes of what had gathered; Written / Batches is the mean batch
-	LargestBatch   uint64 // bytes
+	Batches        uint64 // batches written; Written / Batches is the mean size
+	LargestBatch   uint64 // in bytes
 	BatchHistogram [len(BatchBounds) + 1]uint64
-	Throttling     int           // publishers that Throttle holds now
-	Throttled      time.Duration // that it held publishers, all together
-	DiskFull       bool          // the log waits for disk space, or for file descriptors
+	Throttling     int           // publishers currently blocked in Throttle
+	Throttled      time.Duration // total time that publishers were blocked
+	DiskFull       bool          // the log is waiting for disk space or file descriptors
 
-	// Octets.
-	Appended    uint64 // LSN: appended to the log ever, and how much of it is durable
+	// I/O, in bytes unless noted.
+	Appended    uint64 // LSN of the end of the log; Durable is the durable LSN
 	Durable     uint64
-	Written     uint64 // to the log, since Open
-	DiskRead    uint64 // read back for messages, since Open
-	DiskReads   uint64 // reads that took
-	Reclaimed   uint64 // of the log given back, since Open
-	Carried     uint64 // copied to let go of a sparse segment, since Open
-	Indexed     uint64 // written to index runs and checkpoints, since Open
-	CacheHits   uint64 // messages not in the tail that somebody else's reading had brought to memory
-	CacheMisses uint64 // those that had to be read
+	Written     uint64 // written to the log since Open
+	DiskRead    uint64 // read from disk for messages since Open
+	DiskReads   uint64 // number of reads behind DiskRead
+	Reclaimed   uint64 // log space reclaimed since Open
+	Carried     uint64 // copied out of sparse segments since Open
+	Indexed     uint64 // written to index runs and checkpoints since Open
+	CacheHits   uint64 // number of read cache hits
+	CacheMisses uint64 // number of read cache misses
 
 	// Sizes.
 	Segments    int             // log segments with a file
-	Spares      int             // files waiting to be used again
-	LogOctets   uint64          // size of the segments
-	LiveShares  [LiveShares]int // sealed segments by the share of them that is live, as the keeper last saw them
-	References  int             // to durable messages
+	Spares      int             // files waiting to be reused
+	LogOctets   uint64          // total size of the segments in bytes
+	LiveShares  [LiveShares]int // sealed segments by live fraction, as of the compactor's last round
+	References  int             // references to durable messages
 	Memory      int64           // bytes of chunks and read buffers in memory
-	Spilled     int64           // bytes of transient messages that are on disk for want of memory
-	SpillOctets uint64          // bytes that were put there since Open
+	Spilled     int64           // bytes of transient messages now in the spill file
+	SpillOctets uint64          // bytes spilled since Open
 	IndexRuns   int
-	IndexOctets uint64 // size of the runs
-	Checkpoints uint64 // written since Open
-	Queues      int    // queues that the index knows
+	IndexOctets uint64 // total size of the runs in bytes
+	Checkpoints uint64 // checkpoints written since Open
+	Queues      int    // queues in the index
 
 	Recovery         time.Duration // how long Open took
-	ReplayedSegments int           // segments of the log that it replayed
-	ReplayedRecords  int           // and the records in them
-	Damaged          int           // places found damaged since Open began
+	ReplayedSegments int           // segments replayed by Open
+	ReplayedRecords  int           // records replayed by Open
+	Damaged          int           // damage reports since Open was called
 }
 
-// counters are the Stats that are counted as things happen.
+// counters holds the statistics that are updated as events occur.
 type counters struct {
 	commit            commitStats
 	diskReads         atomic.Uint64
@@ -76,29 +75,29 @@ type counters struct {
 	carried           atomic.Uint64
 	checkpoints       atomic.Uint64
 	indexed           atomic.Uint64
-	live              [LiveShares]atomic.Int64 // by the keeper
-	recovery          time.Duration            // set before Open returns, as the next two
-	segments, records int                      // replayed
+	live              [LiveShares]atomic.Int64 // set by the compactor
+	recovery          time.Duration            // set before Open returns, as are segments and records
+	segments, records int                      // replayed by Open
 	throttled         atomic.Uint64            // nanoseconds
-	throttling        atomic.Int64             // who is in Throttle now
+	throttling        atomic.Int64             // callers currently blocked in Throttle
 }
 
-// commitStats are written by the committer alone.
+// commitStats holds the statistics that only the committer writes.
 type commitStats struct {
 	syncs, syncTime, lastSync atomic.Uint64
 	histogram                 [len(SyncBounds) + 1]atomic.Uint64
-	batches, octets, largest  atomic.Uint64
+	batches, bytes, largest   atomic.Uint64
 	sizes                     [len(BatchBounds) + 1]atomic.Uint64
 }
 
-func (c *commitStats) wrote(octets int) {
+func (c *commitStats) wrote(bytes int) {
 	c.batches.Add(1)
-	c.octets.Add(uint64(octets))
-	if uint64(octets) > c.largest.Load() {
-		c.largest.Store(uint64(octets))
+	c.bytes.Add(uint64(bytes))
+	if uint64(bytes) > c.largest.Load() {
+		c.largest.Store(uint64(bytes))
 	}
 	i := 0
-	for i < len(BatchBounds) && uint64(octets) > BatchBounds[i] {
+	for i < len(BatchBounds) && uint64(bytes) > BatchBounds[i] {
 		i++
 	}
 	c.sizes[i].Add(1)
@@ -115,7 +114,7 @@ func (c *commitStats) synced(took time.Duration) {
 	c.histogram[i].Add(1)
 }
 
-// Stats returns the counters and sizes now.
+// Stats returns the current counters and sizes.
 func (s *Store) Stats() Stats {
 	c := &s.stats.commit
 	st := Stats{
@@ -124,10 +123,10 @@ func (s *Store) Stats() Stats {
 		LastSync:         time.Duration(c.lastSync.Load()),
 		Batches:          c.batches.Load(),
 		LargestBatch:     c.largest.Load(),
-		DiskFull:         s.committer.lacks.Load() != nil || s.keeper.low.Load(),
+		DiskFull:         s.committer.shortage.Load() != nil || s.compactor.low.Load(),
 		Appended:         uint64(s.log.end()),
 		Durable:          s.committer.durable.Load(),
-		Written:          c.octets.Load(),
+		Written:          c.bytes.Load(),
 		DiskRead:         s.stats.diskRead.Load(),
 		DiskReads:        s.stats.diskReads.Load(),
 		Reclaimed:        s.stats.reclaimed.Load(),
@@ -140,7 +139,7 @@ func (s *Store) Stats() Stats {
 		ReplayedSegments: s.stats.segments,
 		ReplayedRecords:  s.stats.records,
 		Memory:           s.memory.inUse.Load(),
-		Spilled:          s.transient.spill.octets.Load(),
+		Spilled:          s.transient.spill.bytes.Load(),
 		SpillOctets:      s.transient.spill.written.Load(),
 		Checkpoints:      s.stats.checkpoints.Load(),
 		Recovery:         s.stats.recovery,
@@ -164,16 +163,17 @@ func (s *Store) Stats() Stats {
 		return true
 	})
 	st.Spares = s.files.spareCount()
-	view := s.keeper.view.Load()
-	st.IndexRuns, st.IndexOctets = view.runs, view.octets
+	view := s.compactor.view.Load()
+	st.IndexRuns, st.IndexOctets = view.runs, view.bytes
 	s.index.mu.Lock()
 	st.Queues = len(s.index.queues)
 	s.index.mu.Unlock()
 	return st
 }
 
-// Amplification is how many bytes were written for each byte that came in, since Open: what
-// was carried, index runs and checkpoints come on top of the log. 0: nothing came in.
+// Amplification returns the write amplification since Open: the bytes written, including carried
+// messages, index runs and checkpoints, per byte appended by callers. It returns 0 if nothing was
+// appended.
 func (st Stats) Amplification() float64 {
 	if st.Written <= st.Carried {
 		return 0

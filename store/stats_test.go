@@ -13,7 +13,7 @@ func TestStatsAddUp(t *testing.T) {
 	o := crashOptions(t, drive, SyncAlways)
 	o.TailMemory = 1
 	s, kept := sparseStore(t, o, 30)
-	look(s, 10)
+	runCompactor(s, 10)
 	r := s.NewReader()
 	for range 2 {
 		for _, e := range kept {
@@ -44,7 +44,7 @@ func TestStatsAddUp(t *testing.T) {
 	case st.CacheHits == 0 || st.CacheMisses == 0 || st.CacheMisses > st.DiskReads:
 		t.Errorf("%d hits and %d misses, %d reads", st.CacheHits, st.CacheMisses, st.DiskReads)
 	case st.Indexed == 0 || st.Amplification() <= 1 || st.Amplification() > 3:
-		t.Errorf("%.2f octets written for one, %d to the index", st.Amplification(), st.Indexed)
+		t.Errorf("%.2f bytes written for one, %d to the index", st.Amplification(), st.Indexed)
 	case st.ReplayedSegments != 0 || st.Throttled != 0:
 		t.Errorf("%d segments replayed, %v throttled", st.ReplayedSegments, st.Throttled)
 	}
@@ -54,7 +54,7 @@ func TestStatsAddUp(t *testing.T) {
 	}
 }
 
-// TestThrottledTimeIsCounted holds a publisher on a full disk.
+// TestThrottledTimeIsCounted blocks a publisher on a full disk and checks the throttling statistics.
 func TestThrottledTimeIsCounted(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
@@ -70,18 +70,18 @@ func TestThrottledTimeIsCounted(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	if s.Stats().Throttling != 1 {
-		t.Fatal("nobody is held")
+		t.Fatal("no publisher is throttled")
 	}
 	s.Unthrottle()
 	<-done
 	if st := s.Stats(); st.Throttling != 0 || st.Throttled == 0 {
-		t.Errorf("%d are held, for %v", st.Throttling, st.Throttled)
+		t.Errorf("%d publishers throttled, for %v", st.Throttling, st.Throttled)
 	}
 	drive.Limit(0)
 }
 
-// TestInterruptLetsGo: who waits for a log that does not go on can be let go.
-func TestInterruptLetsGo(t *testing.T) {
+// TestInterruptReleasesWaiters checks that Interrupt unblocks a Wait on a stalled log.
+func TestInterruptReleasesWaiters(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := open(t, crashOptions(t, drive, SyncAlways))
 	s.RecoveryDone()

@@ -25,16 +25,16 @@ type Store struct {
 	files       *segmentFiles
 	cache       diskCache
 	committer   *committer
-	keeper      *keeper
+	compactor   *compactor
 	definitions definitions
-	group       Group // the one that Begin hands out; used by who holds the log's lock
+	group       Group // returned by Begin; guarded by the log's lock
 	stats       counters
 	recovered   recovered
 	damages     damages
 
 	node      string // the directory's identity
-	unclean   bool   // set by recovery: the last stop was not Close
-	began     LSN    // set by recovery: where the log ended
+	unclean   bool   // set by recovery if the last stop was not a Close
+	began     LSN    // end of the log as found by recovery
 	lock      io.Closer
 	closeOnce sync.Once
 	closeErr  error
@@ -43,23 +43,24 @@ type Store struct {
 	interrupted atomic.Bool
 }
 
-// Node is the identity of the data directory: random, made with it, and the same until RenewNode.
+// Node returns the identity of the data directory. It is generated randomly when the directory is
+// created, and only RenewNode changes it.
 func (s *Store) Node() string { return s.node }
 
-// PutTransient keeps a payload, a, b and c one after the other, in memory only. The bytes
-// are copied before it returns. One reference belongs to the caller.
+// PutTransient stores the concatenation of a, b and c as a message that does not survive a restart. It
+// copies the bytes before returning, and gives the caller one reference.
 func (s *Store) PutTransient(a, b, c []byte) Pos { return s.transient.put(a, b, c) }
 
-// PutDurable appends a payload, a, b and c one after the other, to the log. The bytes are
-// copied before it returns; they are durable once Durable() >= End(). One reference
-// belongs to the caller. A message that no queue has an entry of does not survive a restart.
+// PutDurable appends the concatenation of a, b and c to the log as a message. It copies the bytes
+// before returning, and gives the caller one reference. The message is durable once Durable() >=
+// End(), but survives a restart only if a queue has an entry for it.
 func (s *Store) PutDurable(a, b, c []byte) Pos { return s.log.put(a, b, c) }
 
-// PutCopy is PutDurable for a message that another node serves: it will hardly be read here, and
-// does not stay in memory.
+// PutCopy is like PutDurable, for a replica of a message that another node delivers. Such a message is
+// rarely read, so it is not kept in memory.
 func (s *Store) PutCopy(message []byte) Pos { return s.log.putCopy(message) }
 
-// Retain adds n references to p, to which the caller holds one already.
+// Retain adds n references to p. The caller must already hold one.
 func (s *Store) Retain(p Pos, n int) {
 	if p.Transient() {
 		s.transient.retain(p.segment(), n)
@@ -68,8 +69,8 @@ func (s *Store) Retain(p Pos, n int) {
 	s.segmentOf(p).retain(n)
 }
 
-// RetainAll adds one reference to each of ps, to which the caller holds one already.
-// Neighbours in one segment cost one operation together.
+// RetainAll adds one reference to each position in ps. The caller must already hold one to each.
+// Adjacent positions in the same segment are retained in one operation.
 func (s *Store) RetainAll(ps []Pos) {
 	for i := 0; i < len(ps); {
 		n := 1
@@ -81,12 +82,12 @@ func (s *Store) RetainAll(ps []Pos) {
 	}
 }
 
-// Release gives back one reference to p. The entry that it was for, if any, must have been
-// settled before: while an entry is live it has a reference of its own.
+// Release releases one reference to p. If the reference belongs to an entry, the entry must be settled
+// first, because every live entry needs its own reference.
 func (s *Store) Release(p Pos) { s.release(p.segment(), 1) }
 
-// ReleaseAll gives back one reference to each of ps. Neighbours in one segment cost one
-// operation together, so ps are best in the order they were put.
+// ReleaseAll releases one reference to each position in ps. Adjacent positions in the same segment are
+// released in one operation, so it is fastest if ps is in append order.
 func (s *Store) ReleaseAll(ps []Pos) {
 	for i := 0; i < len(ps); {
 		segment, n := ps[i].segment(), 1
@@ -98,14 +99,14 @@ func (s *Store) ReleaseAll(ps []Pos) {
 	}
 }
 
-// release gives back n references to messages of one segment.
+// release releases n references to messages of one segment.
 func (s *Store) release(segment uint32, n int) {
 	if segment&transientSegment != 0 {
 		s.transient.release(segment, n)
 		return
 	}
 	if s.segmentOf(makePos(segment, 0)).release(n) {
-		s.keeper.nudge()
+		s.compactor.nudge()
 	}
 }
 
@@ -118,53 +119,53 @@ func (s *Store) segmentOf(p Pos) *segment {
 	return g
 }
 
-// scratchSize is enough for the records of small batches, which are put together on the
-// stack.
+// scratchSize is the size of the stack buffer in which small records are encoded.
 const scratchSize = 512
 
-// Enqueue logs that a queue holds entries, in one record. Sequence numbers ascend within a
-// queue over its whole life, and are below 1<<62; numbers may be left out. Each entry must
-// have a reference to its message of its own, which stays when the entry is logged.
+// Enqueue adds entries to a queue, in one record. Sequence numbers must increase over the lifetime of
+// the queue and stay below 1<<62; gaps are allowed. Each entry must have its own reference to its
+// message, which the caller keeps.
 func (s *Store) Enqueue(queue uint64, entries []Entry) {
 	var scratch [scratchSize]byte
 	s.log.append(kindEnqueue, appendEnqueue(scratch[:0], queue, entries))
 }
 
-// Settle logs that the entries in ranges are gone: acknowledged, dropped, expired, purged
-// or moved. It asks for no sync: after a crash the last ones may be back, then they are
-// told as redelivered if Delivered said so. Numbers without an entry may be in a range.
+// Settle records that the entries in ranges have left the queue: they were acknowledged, dropped,
+// expired, purged or moved. It does not request a sync, so after a crash the most recently settled
+// entries may reappear, flagged as redelivered if Delivered covered them. A range may include numbers
+// that have no entry.
 func (s *Store) Settle(queue uint64, ranges []Range) {
 	var scratch [scratchSize]byte
 	s.log.append(kindSettle, appendSettle(scratch[:0], queue, ranges))
 }
 
-// Delivered logs that entries with Seq < upTo may have been delivered: after a crash they
-// come with FlagRedelivered. It is cheap; call it when a consumer attaches and then in
-// steps ahead of the deliveries.
+// Delivered records that entries with Seq < upTo may have been delivered, so that after a crash they
+// are recovered with FlagRedelivered. It is cheap. Call it when a consumer attaches, and then in steps
+// ahead of the deliveries.
 func (s *Store) Delivered(queue uint64, upTo uint64) {
 	var scratch [32]byte
 	s.log.append(kindDelivered, appendDelivered(scratch[:0], queue, upTo))
 }
 
-// DropQueue logs that a queue is deleted and all its entries are gone. The caller releases
-// the references of the entries after it. The queue's number is never used again.
+// DropQueue records that a queue is deleted with all its entries. The caller releases the entries'
+// references afterwards. The queue number must never be reused.
 func (s *Store) DropQueue(queue uint64) {
 	var scratch [16]byte
 	s.log.append(kindDrop, appendDrop(scratch[:0], queue))
 }
 
-// End returns the position behind everything appended so far.
+// End returns the LSN of the end of the log.
 func (s *Store) End() LSN { return s.log.end() }
 
-// Durable returns up to where the log is durable, in the sense of Options.Sync.
+// Durable returns the LSN up to which the log is durable, as defined by Options.Sync.
 func (s *Store) Durable() LSN { return LSN(s.committer.durable.Load()) }
 
-// Kick tells the committer that somebody waits for what was appended. Call it once per
-// batch. Without it bytes reach the disk some 10 ms later.
+// Kick asks the committer to commit now, because the caller is waiting. Call it once per batch.
+// Without it, appended bytes are written after about 10 ms.
 func (s *Store) Kick() { s.committer.kick() }
 
-// Wait blocks until l is durable. It returns early only if the log has failed, the store was
-// closed or Interrupt called; Durable tells.
+// Wait blocks until l is durable. It returns early only if the log has failed, the store is closed or
+// Interrupt was called; check Durable to detect that.
 func (s *Store) Wait(l LSN) {
 	if s.Durable() >= l {
 		return
@@ -173,28 +174,27 @@ func (s *Store) Wait(l LSN) {
 	s.committer.waitUntil(func() bool { return s.Durable() >= l || s.interrupted.Load() })
 }
 
-// throttleSize is how many bytes may wait to be written before Throttle blocks, or a segment if
-// these are smaller: what space is kept is counted in segments.
+// throttleSize is the number of unwritten bytes at which Throttle blocks. The limit is one segment if
+// that is smaller, because disk space is reserved in segments.
 const throttleSize = 32 << 20
 
-// Full reports whether the disk is almost full, so that publishers are held back.
-func (s *Store) Full() bool { return s.keeper.low.Load() }
+// Full reports whether the disk is almost full, so that publishers are throttled.
+func (s *Store) Full() bool { return s.compactor.low.Load() }
 
-// Throttle writes transient messages to disk while there are more of them in memory than
-// Options.TransientMemory. Then it blocks while more has been appended than the disk can
-// take for a while, or the disk is almost full. Call it before a batch of publishes, holding
-// no locks: the append calls never block, so that acknowledgements, which free space, always
-// go through.
+// Throttle applies back pressure to publishers. It first spills transient messages while they exceed
+// Options.TransientMemory. It then blocks while the disk is too far behind the appends or is almost
+// full. Call it before a batch of publishes, with no locks held. The append methods themselves never
+// block, so that acknowledgements, which free space, always get through.
 func (s *Store) Throttle() { s.ThrottleTelling(func() {}) }
 
-// ThrottleTelling is Throttle that calls full, once, when it has to wait for disk space.
+// ThrottleTelling is like Throttle, but calls full once if it has to wait for disk space.
 func (s *Store) ThrottleTelling(full func()) {
-	if !s.keeper.low.Load() { // what space is left is for the log
+	if !s.compactor.low.Load() { // keep the remaining space for the log
 		s.transient.relieve()
 	}
 	most := uint64(min(throttleSize, s.o.SegmentSize))
 	room := func() bool {
-		return !s.keeper.low.Load() && uint64(s.log.end())-s.committer.written.Load() < most || s.unthrottled.Load()
+		return !s.compactor.low.Load() && uint64(s.log.end())-s.committer.written.Load() < most || s.unthrottled.Load()
 	}
 	if room() {
 		return
@@ -211,56 +211,55 @@ func (s *Store) ThrottleTelling(full func()) {
 	s.stats.throttled.Add(uint64(time.Since(start)))
 }
 
-// Unthrottle makes Throttle return at once from now on, for a node that stops: who is to
-// end must not wait for a disk to have space.
+// Unthrottle makes all current and future calls of Throttle return immediately. It is for shutdown,
+// when goroutines must not wait for disk space.
 func (s *Store) Unthrottle() {
 	s.unthrottled.Store(true)
 	s.committer.wakeWaiters()
 }
 
-// Interrupt makes Wait return at once from now on, though nothing may be durable: whoever
-// calls it makes sure first that nobody is told that it was.
+// Interrupt makes all current and future calls of Wait return immediately, even if the data is not
+// durable. The caller must first ensure that no client will be told that it is.
 func (s *Store) Interrupt() {
 	s.interrupted.Store(true)
 	s.committer.wakeWaiters()
 }
 
-// WriteDefinitions appends changes of the definitions, all of which are recovered or none,
-// and returns the position behind them, for Wait. Keys are 1 to 32,768 bytes long. The
-// values are copied.
+// WriteDefinitions appends changes to the definitions atomically and returns an LSN to pass to Wait.
+// Keys must be 1 to 32,768 bytes long. The values are copied.
 func (s *Store) WriteDefinitions(cs []Change) LSN { return s.definitions.write(&s.log, cs) }
 
-// Definitions calls f with all pairs in key order, those included that were not durable when it
-// was called. Values are valid during the call of f, whose error ends it and is returned. It is
-// meant for the start.
+// Definitions calls f with every pair in key order, including pairs that were not yet durable. A value
+// is valid only during the call of f. If f returns an error, Definitions stops and returns it.
+// Definitions is intended for use at startup.
 func (s *Store) Definitions(f func(key string, value []byte) error) error {
 	if records, _ := s.definitions.waiting(); records > 0 {
-		if err := s.keeper.catchUp(); err != nil {
+		if err := s.compactor.catchUp(); err != nil {
 			return err
 		}
 	}
-	if err := s.definitions.fold(s.keeper.synced()); err != nil {
+	if err := s.definitions.fold(s.compactor.synced()); err != nil {
 		return err
 	}
 	return s.definitions.each(f)
 }
 
-// Close stops cleanly: everything is synced, the index covers all of it, and the next Open
-// has nothing to replay. Nobody may use the store any more.
+// Close shuts the store down cleanly. It syncs and indexes everything, so that the next Open has
+// nothing to replay. The store must not be used afterwards.
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() { s.closeErr = s.close() })
 	return s.closeErr
 }
 
 func (s *Store) close() error {
-	s.keeper.halt() // first: it waits for the committer
+	s.compactor.halt() // first, because the compactor waits for the committer
 	close(s.committer.stop)
 	<-s.committer.ended
 	var err error
 	if failure := s.committer.failed.Load(); failure != nil {
 		err = *failure
 	} else {
-		err = s.keeper.finish()
+		err = s.compactor.finish()
 	}
 	if s.committer.cur != nil {
 		s.files.written(s.committer.cur)
@@ -270,7 +269,7 @@ func (s *Store) close() error {
 	return errors.Join(err, s.transient.spill.close(), s.lock.Close())
 }
 
-// newParts makes what a store consists of, not running yet.
+// newParts builds a Store without starting its goroutines.
 func newParts(o Options) *Store {
 	s := &Store{o: o, logger: o.Log, index: newIndex()}
 	s.definitions.table = newDefinitionsTable(o.FS, o.Dir)
@@ -287,10 +286,10 @@ func newParts(o Options) *Store {
 		open:     map[uint32]*segment{},
 	}
 	if place, ok := o.FS.(disk.PlaceKeeper); ok {
-		s.files.moving = !place.KeepsPlace(o.Dir)
+		s.files.copyOnWrite = !place.KeepsPlace(o.Dir)
 	}
-	s.keeper = newKeeper(s)
-	s.files.full = s.keeper.isLow
+	s.compactor = newCompactor(s)
+	s.files.full = s.compactor.markLow
 	s.committer = newCommitter(s)
 	s.log = appendLog{
 		memory:      &s.memory,
@@ -313,7 +312,7 @@ func newCommitter(s *Store) *committer {
 		logger:      s.logger,
 		durableFunc: s.o.Durable,
 		fatal:       s.o.Fatal,
-		nudge:       s.keeper.nudge,
+		nudge:       s.compactor.nudge,
 		kicks:       make(chan struct{}, 1),
 		syncs:       make(chan struct{}, 1),
 		space:       make(chan struct{}, 1),

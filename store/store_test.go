@@ -8,10 +8,11 @@ import (
 	"testing"
 )
 
-// testSegmentSize is that of most tests: segments fill up quickly, and hold some messages.
+// testSegmentSize is the segment size for most tests. Segments fill quickly but hold several messages.
 const testSegmentSize = 64 << 10
 
-// testOptions are options for a store in dir with small segments, which must not fail.
+// testOptions returns options for a store in dir with small segments. A fatal store error fails the
+// test.
 func testOptions(t testing.TB, dir string) Options {
 	return Options{
 		Dir:         dir,
@@ -22,7 +23,7 @@ func testOptions(t testing.TB, dir string) Options {
 	}
 }
 
-// open opens a store and closes it with the test.
+// open opens a store and closes it when the test ends.
 func open(t testing.TB, o Options) *Store {
 	t.Helper()
 	s, err := Open(o)
@@ -60,7 +61,7 @@ func verify(t testing.TB, s *Store) {
 	}
 }
 
-// body makes a payload of n bytes that tells which one it is.
+// body returns an n-byte payload that identifies message i.
 func body(i, n int) []byte {
 	b := bytes.Repeat([]byte{byte('a' + i%26)}, n)
 	copy(b, fmt.Sprintf("<%d>", i))
@@ -78,7 +79,7 @@ func TestMessagesAreReadBack(t *testing.T) {
 			s.PutDurable(b[:third], b[third:2*third], b[2*third:]),
 		} {
 			if got := read(t, s, p); got != string(b) {
-				t.Errorf("%v: %d octets came back as %d", p, n, len(got))
+				t.Errorf("%v: %d bytes came back as %d", p, n, len(got))
 			}
 			s.Release(p)
 		}

@@ -7,19 +7,19 @@ import (
 
 const pageSize = 256
 
-// table maps small numbers to pointers. Reading takes no lock and never waits.
+// table maps small numbers to pointers. Reads are lock-free and never wait.
 type table[T any] struct {
-	pages atomic.Pointer[[]*page[T]] // replaced, never changed
+	pages atomic.Pointer[[]*page[T]] // copy-on-write
 	mu    sync.Mutex                 // serialises set
 }
 
-// page is a run of slots. A page without anything in it is dropped.
+// page is a fixed-size group of slots. An empty page is dropped.
 type page[T any] struct {
 	slots [pageSize]atomic.Pointer[T]
 	used  int // guarded by table.mu
 }
 
-// get returns what is at i, nil if nothing.
+// get returns the value at i, or nil.
 func (t *table[T]) get(i uint32) *T {
 	pages := t.pages.Load()
 	if pages == nil || int(i/pageSize) >= len(*pages) {
@@ -32,7 +32,7 @@ func (t *table[T]) get(i uint32) *T {
 	return p.slots[i%pageSize].Load()
 }
 
-// set puts v at i; nil empties it.
+// set stores v at i. A nil v clears the slot.
 func (t *table[T]) set(i uint32, v *T) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -52,7 +52,7 @@ func (t *table[T]) set(i uint32, v *T) {
 	}
 }
 
-// page returns page n, making it if it is missing and wanted. REQUIRES mu.
+// page returns page n. If the page is missing, it is created if create is set. The caller holds mu.
 func (t *table[T]) page(n int, create bool) *page[T] {
 	if pages := t.pages.Load(); pages != nil && n < len(*pages) && (*pages)[n] != nil {
 		return (*pages)[n]
@@ -65,7 +65,7 @@ func (t *table[T]) page(n int, create bool) *page[T] {
 	return p
 }
 
-// replace publishes a directory with p as page n. REQUIRES mu.
+// replace publishes a new page list with p as page n. The caller holds mu.
 func (t *table[T]) replace(n int, p *page[T]) {
 	var old []*page[T]
 	if pages := t.pages.Load(); pages != nil {
@@ -77,8 +77,8 @@ func (t *table[T]) replace(n int, p *page[T]) {
 	t.pages.Store(&pages)
 }
 
-// each calls f with everything in the table, ascending, until it returns false. Values
-// that are set meanwhile may or may not be seen.
+// each calls f with every value in ascending order, until f returns false. It may or may not see
+// values that are set concurrently.
 func (t *table[T]) each(f func(i uint32, v *T) bool) {
 	pages := t.pages.Load()
 	if pages == nil {

@@ -6,35 +6,35 @@ import (
 	"sync/atomic"
 )
 
-// transient keeps messages that need not survive: chunks in memory, each a segment of its
-// own. A chunk goes back to the pool when its last message is released, or when it is
-// spilled (spill.go).
+// transient stores the messages that need not survive a restart. Each chunk is its own segment. A
+// chunk's memory returns to the pool when its last message is released or when it is spilled
+// (spill.go).
 //
-// Putting a message takes no lock. One change of the current chunk's word both reserves
-// the bytes and takes the hold; the bytes are then copied while others reserve behind
-// them. A goroutine that finds the chunk full replaces it under mu.
+// Storing a message takes no lock. One atomic update of the current chunk's word reserves the bytes
+// and takes the hold, and the bytes are then copied while other goroutines reserve theirs. A goroutine
+// that finds the chunk full replaces it under mu.
 type transient struct {
 	memory *memory
-	chunks table[chunk]          // by segment number without transientSegment
-	cur    atomic.Pointer[chunk] // where messages go; holds one hold on it
+	chunks table[chunk]          // indexed by segment number without the transientSegment bit
+	cur    atomic.Pointer[chunk] // the chunk being filled, on which transient has one hold
 	spill  spill
 	cache  *diskCache
 
-	resident atomic.Int64 // bytes of the chunks in memory
+	resident atomic.Int64 // total size of the chunks in memory
 
 	mu struct {
 		sync.Mutex
-		slots    uint32       // numbers ever used
-		free     []uint32     // those of them that are free again
-		resident residentEnds // the chunks in memory, the oldest first
+		slots    uint32       // count of segment numbers ever allocated
+		free     []uint32     // segment numbers available for reuse
+		resident residentEnds // the chunks in memory, oldest first
 	}
 }
 
-// residentEnds is the ends of the list of chunks in memory.
+// residentEnds holds the ends of the linked list of chunks in memory.
 type residentEnds struct{ first, last *chunk }
 
 const (
-	transientHead = 4              // a message's length stands before it
+	transientHead = 4              // size of the length prefix
 	transientMax  = chunkSize >> 2 // larger messages get a chunk of their own
 )
 
@@ -69,10 +69,10 @@ func fillTransient(p, a, b, c []byte) {
 	copy(p, c)
 }
 
-// reserve takes n bytes of k and a hold on it, if there are so many.
+// reserve allocates n bytes in k and takes a hold on it. It fails if the bytes do not fit.
 //
-// k may have been replaced, emptied and given back since the caller loaded it. Then it is
-// full and stays so: no hold is ever taken on it again.
+// k may have been replaced and freed since the caller loaded it. It is then permanently full, so no
+// new hold can be taken.
 func (t *transient) reserve(k *chunk, n int) (off uint32, ok bool) {
 	for {
 		w := k.word.Load()
@@ -86,7 +86,7 @@ func (t *transient) reserve(k *chunk, n int) (off uint32, ok bool) {
 	}
 }
 
-// replace makes a new current chunk unless somebody has replaced k already.
+// replace installs a new current chunk, unless another goroutine has already replaced k.
 func (t *transient) replace(k *chunk) {
 	next := t.open(chunkSize)
 	if !t.cur.CompareAndSwap(k, next) {
@@ -94,12 +94,12 @@ func (t *transient) replace(k *chunk) {
 		return
 	}
 	if k != nil {
-		k.used.Store(uint32(k.word.Add(chunkSize)) - chunkSize) // full, whatever was left
+		k.used.Store(uint32(k.word.Add(chunkSize)) - chunkSize) // mark k as full
 		t.drop(k, 1)
 	}
 }
 
-// open makes a chunk for n bytes with one hold.
+// open creates a chunk for n bytes, with one hold.
 func (t *transient) open(n int) *chunk {
 	k := &chunk{lengths: 0, head: transientHead, mem: t.memory.get(n)}
 	k.end.Store(uint32(len(k.mem.b)))
@@ -119,7 +119,7 @@ func (t *transient) open(n int) *chunk {
 	return k
 }
 
-// list puts k behind the chunks in memory. REQUIRES mu.
+// list appends k to the list of chunks in memory. The caller holds mu.
 func (t *transient) list(k *chunk) {
 	k.listed = true
 	if k.before = t.mu.resident.last; k.before == nil {
@@ -130,7 +130,7 @@ func (t *transient) list(k *chunk) {
 	t.mu.resident.last = k
 }
 
-// unlist takes k out of the chunks in memory, if it is one of them.
+// unlist removes k from the list of chunks in memory, if it is listed.
 func (t *transient) unlist(k *chunk) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,14 +159,14 @@ func (t *transient) at(segment uint32) *chunk {
 	return k
 }
 
-// retain adds n references; the caller holds one.
+// retain adds n references. The caller already holds one.
 func (t *transient) retain(segment uint32, n int) { t.at(segment).word.Add(uint64(n) * oneHold) }
 
-// release gives back n references to messages of one segment.
+// release releases n references to messages of one segment.
 func (t *transient) release(segment uint32, n int) { t.drop(t.at(segment), n) }
 
-// pin takes a hold on k for a reader and reports true, or reports false if its memory is
-// gone or going: then it was spilled. The caller has a reference.
+// pin takes a hold on k and keeps its memory for a reader. It returns false, without a hold, if k has
+// been spilled. The caller has a reference.
 func (t *transient) pin(k *chunk) bool {
 	if !k.hold() {
 		panic("BUG: message in memory read after it was released")
@@ -179,7 +179,7 @@ func (t *transient) pin(k *chunk) bool {
 	return false
 }
 
-// unpin gives back what pin took.
+// unpin undoes pin.
 func (t *transient) unpin(k *chunk) {
 	if k.pins.Add(-1) == 0 && k.out.Load() != nil {
 		t.empty(k)
@@ -187,7 +187,7 @@ func (t *transient) unpin(k *chunk) {
 	t.drop(k, 1)
 }
 
-// empty gives the memory of k back, once. Nobody reads it any more.
+// empty frees k's memory, at most once. No reader may be using it.
 func (t *transient) empty(k *chunk) {
 	if !k.emptied.CompareAndSwap(false, true) {
 		return
@@ -198,7 +198,7 @@ func (t *transient) empty(k *chunk) {
 	t.memory.put(m)
 }
 
-// drop gives back n holds, and the memory, or what was spilled, with the last.
+// drop releases n holds. The last one frees the chunk's memory or its slots in the spill file.
 func (t *transient) drop(k *chunk, n int) {
 	if !k.drop(n) {
 		return
@@ -209,8 +209,8 @@ func (t *transient) drop(k *chunk, n int) {
 	t.empty(k)
 	if out := k.out.Load(); out != nil {
 		t.cache.forgetSegment(k.segment)
-		t.spill.octets.Add(-int64(out.octets))
-		t.spill.give(out.slot, out.n)
+		t.spill.bytes.Add(-int64(out.bytes))
+		t.spill.free(out.slot, out.n)
 	}
 	t.mu.Lock()
 	t.mu.free = append(t.mu.free, slot)

@@ -13,9 +13,9 @@ import (
 	"amqpd/disk"
 )
 
-// formats lists every version of the data directory, oldest first; a directory says in
-// its FORMAT file which one it is. Opening an older one upgrades it, which cannot be
-// undone; a newer one is refused. upgrade turns the version before into this one.
+// formats lists every version of the data directory, oldest first. A directory's FORMAT file names its
+// version. Opening an older directory upgrades it irreversibly, and a newer one is rejected. upgrade
+// converts the previous version to this one.
 var formats = []struct {
 	what    string
 	upgrade func(fsys disk.FS, dir string) error
@@ -24,7 +24,7 @@ var formats = []struct {
 	{what: "definitions in blocks, the node has an identity", upgrade: definitionsInBlocks}, // 2
 }
 
-// formatVersion is what this program writes.
+// formatVersion returns the version that this program writes.
 func formatVersion() int { return len(formats) }
 
 const (
@@ -35,16 +35,16 @@ const (
 	logDirName = "log"
 )
 
-// identity is what a data directory says of itself, in FORMAT.
+// identity is the content of the FORMAT file.
 type identity struct {
 	format int
-	// node is made with the directory and stays the same, whatever the node is called later.
-	// Format 1 had none.
+	// node is generated with the directory and does not change when the node is renamed. Format 1 has
+	// none.
 	node string
 }
 
-// prepareDir makes the data directory, locks it, and checks or writes its format. Errors
-// are whole sentences for the user. Damage that an upgrade finds is one, unless repairing.
+// prepareDir creates and locks the data directory, and checks or writes its format. Errors are
+// complete sentences for the user. Damage found during an upgrade is an error unless repairing is set.
 func prepareDir(fsys disk.FS, dir string, repairing bool) (lock io.Closer, node string, err error) {
 	if err := fsys.MkdirAll(dir); err != nil {
 		return nil, "", notWritable(dir, err)
@@ -83,9 +83,8 @@ func notWritable(dir string, err error) error {
 		"change its owner and permissions or choose another --data-dir", dir, err)
 }
 
-// checkFormat refuses what is newer than this program, upgrades what is older, and marks
-// a new directory. Each step of an upgrade can be done again after a crash: FORMAT is written
-// behind it.
+// checkFormat rejects a newer directory, upgrades an older one, and writes FORMAT in a new one. FORMAT
+// is written after each upgrade step, so a step that is interrupted by a crash runs again.
 func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	own, err := readFormat(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -95,12 +94,12 @@ func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	if err != nil {
 		return own, err
 	}
-	if err := own.known(dir); err != nil {
+	if err := own.checkSupported(dir); err != nil {
 		return own, err
 	}
 	if own.node == "" {
 		own.node = rand.Text()
-		if own.format == formatVersion() { // somebody has edited it
+		if own.format == formatVersion() { // the file was edited by hand
 			return own, writeFormat(fsys, dir, own)
 		}
 	}
@@ -116,8 +115,8 @@ func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	return own, nil
 }
 
-// RenewNode gives the data directory another identity than its copies have. It is for the start: nobody may call
-// Node meanwhile.
+// RenewNode gives the data directory a new identity, to distinguish it from its clones. Call it only
+// at startup, and not concurrently with Node.
 func (s *Store) RenewNode() error {
 	own := identity{format: formatVersion(), node: rand.Text()}
 	if err := writeFormat(s.o.FS, s.o.Dir, own); err != nil {
@@ -127,8 +126,8 @@ func (s *Store) RenewNode() error {
 	return nil
 }
 
-// known refuses what is newer than this program.
-func (own identity) known(dir string) error {
+// checkSupported returns an error if the format is newer than this program.
+func (own identity) checkSupported(dir string) error {
 	if own.format > formatVersion() {
 		return fmt.Errorf("data directory %s was written by a newer amqpd (format %d, this one knows up to %d): "+
 			"use that version or choose another --data-dir", dir, own.format, formatVersion())

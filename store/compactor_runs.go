@@ -9,14 +9,13 @@ import (
 	"amqpd/disk"
 )
 
-// runsOfALevel is how many runs of about the same size there may be before they are merged.
-// Levels are powers of four, so an entry that stays is written again once for each time
-// the backlog has grown fourfold since.
-const runsOfALevel = 4
+// runsPerLevel is the number of similarly sized runs that triggers a merge. Levels are powers of four,
+// so a long-lived entry is rewritten once each time the backlog quadruples.
+const runsPerLevel = 4
 
-// indexSegments writes the live entries that gs enqueued into a new run, if there are any.
-// Damage that it meets is told and skipped. REQUIRES mu.
-func (k *keeper) indexSegments(gs []*segment) error {
+// indexSegments writes the live entries enqueued in gs, if any, to a new run. Damage is reported and
+// skipped. The caller holds mu.
+func (k *compactor) indexSegments(gs []*segment) error {
 	if len(gs) == 0 {
 		return nil
 	}
@@ -39,8 +38,8 @@ func (k *keeper) indexSegments(gs []*segment) error {
 	return nil
 }
 
-// gather adds the live entries that seg enqueued.
-func (k *keeper) gather(g *gatherer, seg *segment) error {
+// gather adds the live entries enqueued in seg to g.
+func (k *compactor) gather(g *gatherer, seg *segment) error {
 	f, err := k.s.o.FS.Open(k.s.files.path(segmentName(seg.id)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
@@ -67,14 +66,14 @@ func (k *keeper) gather(g *gatherer, seg *segment) error {
 	}
 }
 
-// writeRun makes the file of r, which has the next number, durable with what write puts
-// into it.
-func (k *keeper) writeRun(r *run, write func(disk.File) error) error {
+// writeRun creates the file of r, fills it by calling write, and makes it durable. r must have the
+// next run number.
+func (k *compactor) writeRun(r *run, write func(disk.File) error) error {
 	k.nextRun++
 	path := k.s.files.path(r.name())
 	f, err := k.s.o.FS.Create(path)
 	if err != nil {
-		return fmt.Errorf("making index run: %w", err)
+		return fmt.Errorf("creating index run: %w", err)
 	}
 	err = errors.Join(write(f), f.Close())
 	if err == nil {
@@ -83,13 +82,13 @@ func (k *keeper) writeRun(r *run, write func(disk.File) error) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("writing index run %d: %w", r.number, err), k.s.o.FS.Remove(path))
 	}
-	k.s.stats.indexed.Add(uint64(r.octets))
+	k.s.stats.indexed.Add(uint64(r.bytes))
 	r.weight = k.weigh(r)
 	return nil
 }
 
 // weigh counts the references to messages in the segments of a run.
-func (k *keeper) weigh(r *run) int {
+func (k *compactor) weigh(r *run) int {
 	n := 0
 	k.s.segments.each(func(id uint32, g *segment) bool {
 		if id >= r.first && id <= r.last {
@@ -100,9 +99,9 @@ func (k *keeper) weigh(r *run) int {
 	return n
 }
 
-// compact merges runs of like size and writes those anew of whose entries few are left.
-// REQUIRES mu.
-func (k *keeper) compact() error {
+// compact merges runs of similar size and rewrites runs that have few live entries left. The caller
+// holds mu.
+func (k *compactor) compact() error {
 	for !k.pinned {
 		from, to := k.chooseRuns()
 		if from == to {
@@ -123,9 +122,9 @@ func (k *keeper) compact() error {
 	return nil
 }
 
-// chooseRuns returns the range of runs to merge, which may be one to write anew; from == to:
-// none.
-func (k *keeper) chooseRuns() (from, to int) {
+// chooseRuns returns the range of runs to merge. A range of one run means a rewrite, and an empty
+// range means that there is nothing to do.
+func (k *compactor) chooseRuns() (from, to int) {
 	for i, r := range k.runs {
 		if k.weigh(r) < r.weight/2 || r.weight == 1 && k.weigh(r) == 0 {
 			return i, i + 1
@@ -141,7 +140,7 @@ func (k *keeper) chooseRuns() (from, to int) {
 				n++
 			}
 		}
-		if n >= runsOfALevel {
+		if n >= runsPerLevel {
 			return i, len(k.runs)
 		}
 	}
@@ -149,7 +148,7 @@ func (k *keeper) chooseRuns() (from, to int) {
 }
 
 // mergeRuns writes the live entries of neighbouring runs into a new one.
-func (k *keeper) mergeRuns(runs []*run) (*run, error) {
+func (k *compactor) mergeRuns(runs []*run) (*run, error) {
 	sources := make([]*blockReader, 0, len(runs))
 	for _, r := range runs {
 		f, err := k.s.o.FS.Open(k.s.files.path(r.name()))
@@ -168,8 +167,8 @@ func (k *keeper) mergeRuns(runs []*run) (*run, error) {
 	return into, err
 }
 
-// removeRuns removes the runs that the root does not name any more. REQUIRES mu.
-func (k *keeper) removeRuns() error {
+// removeRuns removes the runs that the root no longer lists. The caller holds mu.
+func (k *compactor) removeRuns() error {
 	for len(k.garbage) > 0 {
 		err := k.s.o.FS.Remove(k.s.files.path(k.garbage[0].name()))
 		if ignoreMissing(err) != nil {
@@ -180,8 +179,8 @@ func (k *keeper) removeRuns() error {
 	return nil
 }
 
-// pruneDropped forgets deleted queues that nothing can bring back: no run has entries of
-// the segments up to the record that dropped them, and they are not replayed.
+// pruneDropped removes the tombstones of deleted queues that can no longer reappear, because the
+// segments up to the drop record are neither in a run nor replayed.
 func (x *index) pruneDropped(runs []*run, replay uint32) {
 	oldest := replay
 	for _, r := range runs {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// When the keeper writes a checkpoint, and what goes into it.
+// This file decides when the compactor writes a checkpoint and what the checkpoint contains.
 
-// sealed returns the segments that can be indexed: sealed, synced, not indexed yet. The
-// records of synced bytes have been shown to the index. REQUIRES mu.
-func (k *keeper) sealed() []*segment {
+// sealed returns the segments that are ready for indexing: sealed, synced and not yet indexed. Synced
+// records have already been applied to the index. The caller holds mu.
+func (k *compactor) sealed() []*segment {
 	var gs []*segment
 	synced := k.synced()
 	k.s.segments.each(func(_ uint32, g *segment) bool {
@@ -23,21 +23,22 @@ func (k *keeper) sealed() []*segment {
 	return gs
 }
 
-// checkpointDue reports whether enough has gathered, or space is wanted. REQUIRES mu.
-func (k *keeper) checkpointDue() bool {
+// checkpointDue reports whether it is time for a checkpoint, because enough segments are sealed, space
+// is low or the log is quiet. The caller holds mu.
+func (k *compactor) checkpointDue() bool {
 	if n := len(k.sealed()); n == 0 || n < indexAfter && !k.low.Load() && !k.quiet {
 		return false
 	}
 	if wait := k.pause - time.Since(k.last); wait > 0 {
-		k.again(wait)
+		k.wakeAfter(wait)
 		return false
 	}
 	return true
 }
 
-// checkpoint indexes the sealed segments and writes a new root, also where a run cannot be
-// read to be merged: that must not keep every segment from now on. REQUIRES mu.
-func (k *keeper) checkpoint(clean bool) error {
+// checkpoint indexes the sealed segments and writes a new root. It does so even if a run cannot be
+// read for merging, since otherwise no segment could ever be reclaimed again. The caller holds mu.
+func (k *compactor) checkpoint(clean bool) error {
 	for some := range slices.Chunk(k.sealed(), indexAtOnce) {
 		if err := k.indexSegments(some); err != nil {
 			return err
@@ -45,7 +46,7 @@ func (k *keeper) checkpoint(clean bool) error {
 		k.replay = some[len(some)-1].id + 1
 	}
 	unread := k.compact()
-	if unread != nil && !ofReading(unread) {
+	if unread != nil && !isReadError(unread) {
 		return unread
 	}
 	if err := k.writeRoot(&checkpoint{replay: k.replay, base: k.baseOf(k.replay), clean: clean}); err != nil {
@@ -55,16 +56,17 @@ func (k *keeper) checkpoint(clean bool) error {
 	return errors.Join(unread, k.removeRuns())
 }
 
-// baseOf returns the base of a segment that was begun.
-func (k *keeper) baseOf(id uint32) LSN {
+// baseOf returns the base LSN of segment id, or the end of the log if the segment has not been
+// started.
+func (k *compactor) baseOf(id uint32) LSN {
 	if g := k.s.segments.get(id); g != nil {
 		return g.base
 	}
 	return k.s.log.end()
 }
 
-// writeRoot writes c as the new root, with the runs and everything else there is.
-func (k *keeper) writeRoot(c *checkpoint) error {
+// writeRoot fills in c from the current state and writes it as the new root.
+func (k *compactor) writeRoot(c *checkpoint) error {
 	err := k.s.definitions.fold(k.synced())
 	if err != nil {
 		return err
@@ -81,8 +83,8 @@ func (k *keeper) writeRoot(c *checkpoint) error {
 		return true
 	})
 	c.moved = k.s.movedMessages()
-	octets, err := c.write(k.s.o.FS, k.s.files.dir, k.s.index, k.settle)
-	k.s.stats.indexed.Add(octets)
+	bytes, err := c.write(k.s.o.FS, k.s.files.dir, k.s.index, k.approveRoot)
+	k.s.stats.indexed.Add(bytes)
 	if err != nil {
 		return fmt.Errorf("writing checkpoint: %w", err)
 	}
@@ -93,18 +95,19 @@ func (k *keeper) writeRoot(c *checkpoint) error {
 	return nil
 }
 
-// settle is catchUp before a checkpoint becomes the root, see guardApproved.
-func (k *keeper) settle() error {
+// approveRoot calls catchUp before a checkpoint is installed. See guardApproved.
+func (k *compactor) approveRoot() error {
 	if k.s.o.off(guardApproved) {
 		return nil
 	}
 	return k.catchUp()
 }
 
-// finish is the clean end: it indexes all there is, so that nothing is left to replay, and
-// marks the root as clean. The committer has ended, so nothing changes any more. After a crash it is
-// clean when somebody has taken over what there was: before, nobody has seen to what may be missing.
-func (k *keeper) finish() error {
+// finish shuts down cleanly: it indexes everything, so that nothing is left to replay, and marks the
+// root as clean. The committer has exited, so the log no longer changes. After a crash the root stays
+// unclean until RecoveryDone has been called, because until then the caller has not dealt with the
+// records that may be missing.
+func (k *compactor) finish() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := k.s.log.finish()

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// Damage, file by file, on real files: each row of the table in docs/operations.md.
+// These tests damage real files, one case for each row of the table in docs/operations.md.
 
-// worn is a data directory after some work, and what is in it.
-type worn struct {
+// usedDir is a data directory after some work, together with its expected contents.
+type usedDir struct {
 	dir    string
 	queues uint64
 	want   ledgerState
@@ -22,16 +22,16 @@ type worn struct {
 	runs   []*run
 	replay uint32 // the first segment to be replayed
 
-	oldRoot []byte // a checkpoint from a while before
+	oldRoot []byte // an older checkpoint
 }
 
-// newWorn makes a directory as a crash leaves it. Everything is synced; the last operations
-// are in the part of the log that is replayed.
-func newWorn(t *testing.T) *worn {
+// newUsedDir creates a directory as a crash would leave it. Everything is synced, and the last
+// operations are in the part of the log that is replayed.
+func newUsedDir(t *testing.T) *usedDir {
 	o := testOptions(t, t.TempDir())
 	s := openHurried(t, o)
 	l := newLedger(t, s, 21)
-	d := &worn{dir: filepath.Join(t.TempDir(), "data"), bodies: map[entryKey]string{}}
+	d := &usedDir{dir: filepath.Join(t.TempDir(), "data"), bodies: map[entryKey]string{}}
 	step := func() {
 		l.step()
 		for queue, entries := range l.state.queues {
@@ -43,7 +43,7 @@ func newWorn(t *testing.T) *worn {
 	for i := range 400 {
 		step()
 		if i%20 == 0 {
-			look(s, 2)
+			runCompactor(s, 2)
 		}
 	}
 	var err error
@@ -53,25 +53,25 @@ func newWorn(t *testing.T) *worn {
 	for range 100 {
 		step()
 	}
-	look(s, 2)
-	s.keeper.mu.Lock()
-	s.keeper.pause = time.Hour
-	s.keeper.mu.Unlock()
+	runCompactor(s, 2)
+	s.compactor.mu.Lock()
+	s.compactor.pause = time.Hour
+	s.compactor.mu.Unlock()
 	for range 80 {
 		step()
 		s.Wait(s.End())
 	}
-	s.keeper.mu.Lock()
-	defer s.keeper.mu.Unlock()
-	d.queues, d.want, d.runs, d.replay = l.last, l.state.clone(), s.keeper.runs, s.keeper.replay
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
+	d.queues, d.want, d.runs, d.replay = l.last, l.state.clone(), s.compactor.runs, s.compactor.replay
 	if err := os.CopyFS(d.dir, os.DirFS(o.Dir)); err != nil {
 		t.Fatal(err)
 	}
 	return d
 }
 
-// copy returns another directory with the same.
-func (d *worn) copy(t *testing.T) *worn {
+// copy returns a copy of the directory.
+func (d *usedDir) copy(t *testing.T) *usedDir {
 	c := *d
 	c.dir = filepath.Join(t.TempDir(), "data")
 	if err := os.CopyFS(c.dir, os.DirFS(d.dir)); err != nil {
@@ -80,12 +80,12 @@ func (d *worn) copy(t *testing.T) *worn {
 	return &c
 }
 
-func (d *worn) options(t testing.TB) Options { return testOptions(t, d.dir) }
+func (d *usedDir) options(t testing.TB) Options { return testOptions(t, d.dir) }
 
-func (d *worn) path(file string) string { return filepath.Join(d.dir, filepath.FromSlash(file)) }
+func (d *usedDir) path(file string) string { return filepath.Join(d.dir, filepath.FromSlash(file)) }
 
-// change changes the content of a file.
-func (d *worn) change(t *testing.T, file string, how func([]byte) []byte) string {
+// change rewrites the contents of a file.
+func (d *usedDir) change(t *testing.T, file string, how func([]byte) []byte) string {
 	t.Helper()
 	p, err := os.ReadFile(d.path(file))
 	if err != nil {
@@ -97,8 +97,8 @@ func (d *worn) change(t *testing.T, file string, how func([]byte) []byte) string
 	return file
 }
 
-// segments lists the segment files in the log that hold something.
-func (d *worn) segments(t *testing.T) []uint32 {
+// segments lists the segment files that hold data.
+func (d *usedDir) segments(t *testing.T) []uint32 {
 	t.Helper()
 	names, err := os.ReadDir(filepath.Join(d.dir, logDirName))
 	if err != nil {
@@ -121,9 +121,9 @@ func (d *worn) segments(t *testing.T) []uint32 {
 	return ids
 }
 
-// flip flips a bit of one of the records of a kind, in the middle of those that are, or are
-// not, in the part that is replayed. Messages are those that a queue holds.
-func (d *worn) flip(t *testing.T, k kind, replayed bool) string {
+// flip flips a bit in the middle record of kind k, among the records inside or outside the replayed
+// part of the log. Only messages that a queue holds are considered.
+func (d *usedDir) flip(t *testing.T, k kind, replayed bool) string {
 	t.Helper()
 	live := map[string]bool{}
 	for _, entries := range d.want.queues {
@@ -167,9 +167,9 @@ func (d *worn) flip(t *testing.T, k kind, replayed bool) string {
 	return d.change(t, one.file, func(p []byte) []byte { p[one.at] ^= 4; return p })
 }
 
-// content is what a start finds: how many entries are not there or cannot be read, and how
-// many are there that were settled.
-func (d *worn) content(t *testing.T, s *Store) (lost, back int) {
+// content counts the entries in s that are missing or unreadable, and the settled entries that have
+// reappeared.
+func (d *usedDir) content(t *testing.T, s *Store) (lost, back int) {
 	t.Helper()
 	r := s.NewReader()
 	defer r.Done()
@@ -200,8 +200,8 @@ func (d *worn) content(t *testing.T, s *Store) (lost, back int) {
 	return lost, back
 }
 
-// wrongDefinitions counts the definitions that are not what they were.
-func (d *worn) wrongDefinitions(t *testing.T, s *Store) int {
+// wrongDefinitions counts the definitions that differ from the expected ones.
+func (d *usedDir) wrongDefinitions(t *testing.T, s *Store) int {
 	got := map[string]string{}
 	err := s.Definitions(func(k string, v []byte) error { got[k] = string(v); return nil })
 	if err != nil {
@@ -217,14 +217,14 @@ func (d *worn) wrongDefinitions(t *testing.T, s *Store) int {
 	return wrong
 }
 
-// harms are the ways in which a directory is damaged, and what comes of it.
-var harms = []struct {
+// damageCases lists the ways to damage a directory and the expected outcome of each.
+var damageCases = []struct {
 	name   string
-	harm   func(t *testing.T, d *worn) string // does it, and returns what has to be told of
-	refuse string                             // words of the error that Open returns
-	lose   int                                // messages that may be lost
-	back   int                                // settled messages that may be back
-	wrong  int                                // definitions that may be wrong
+	harm   func(t *testing.T, d *usedDir) string // does the damage and returns the file that must be reported
+	refuse string                                // substring of the error that Open returns
+	lose   int                                   // messages that may be lost
+	back   int                                   // settled messages that may reappear
+	wrong  int                                   // definitions that may be wrong
 }{
 	{name: "message in an old segment", harm: flipped(kindMessage, false), lose: 2},
 	{name: "message", harm: flipped(kindMessage, true), lose: 2},
@@ -238,24 +238,24 @@ var harms = []struct {
 	{name: "definitions", harm: flipped(kindDefinitions, true), wrong: 3},
 	{name: "mark in an old segment", harm: flipped(kindMark, false)},
 	{name: "mark", harm: flipped(kindMark, true)},
-	{name: "header of an old segment", harm: func(t *testing.T, d *worn) string {
+	{name: "header of an old segment", harm: func(t *testing.T, d *usedDir) string {
 		return d.change(t, inLog(segmentName(d.segments(t)[1])), func(p []byte) []byte { p[20] ^= 1; return p })
 	}},
-	{name: "header of the last segment", harm: func(t *testing.T, d *worn) string {
+	{name: "header of the last segment", harm: func(t *testing.T, d *usedDir) string {
 		ids := d.segments(t)
 		return d.change(t, inLog(segmentName(ids[len(ids)-1])), func(p []byte) []byte { p[20] ^= 1; return p })
 	}},
-	{name: "old segment cut short", harm: func(t *testing.T, d *worn) string {
+	{name: "old segment cut short", harm: func(t *testing.T, d *usedDir) string {
 		return d.change(t, inLog(segmentName(d.segments(t)[0])), func(p []byte) []byte { return p[:2000] })
 	}, lose: 50},
-	{name: "segment missing", harm: func(t *testing.T, d *worn) string {
+	{name: "segment missing", harm: func(t *testing.T, d *usedDir) string {
 		file := inLog(segmentName(d.segments(t)[0]))
 		if err := os.Remove(d.path(file)); err != nil {
 			t.Fatal(err)
 		}
 		return file
 	}, lose: 50},
-	{name: "segment of another name", harm: func(t *testing.T, d *worn) string {
+	{name: "segment of another name", harm: func(t *testing.T, d *usedDir) string {
 		ids := d.segments(t)
 		other, err := os.ReadFile(d.path(inLog(segmentName(ids[1]))))
 		if err != nil {
@@ -263,16 +263,16 @@ var harms = []struct {
 		}
 		return d.change(t, inLog(segmentName(ids[0])), func([]byte) []byte { return other })
 	}, lose: 50},
-	{name: "older copy of a segment", harm: func(t *testing.T, d *worn) string {
+	{name: "older copy of a segment", harm: func(t *testing.T, d *usedDir) string {
 		return d.change(t, inLog(segmentName(d.segments(t)[0])), func(p []byte) []byte { clear(p[3000:]); return p })
 	}, lose: 50},
 	{name: "checkpoint", harm: damagedFile(inLog("checkpoint"))},
 	{name: "copy of the checkpoint", harm: damagedFile(inLog("checkpoint.copy"))},
-	{name: "both checkpoints", harm: func(t *testing.T, d *worn) string {
+	{name: "both checkpoints", harm: func(t *testing.T, d *usedDir) string {
 		damagedFile(inLog("checkpoint"))(t, d)
 		return damagedFile(inLog("checkpoint.copy"))(t, d)
 	}, refuse: "amqpd check --repair", back: 1000},
-	{name: "checkpoints missing", harm: func(t *testing.T, d *worn) string {
+	{name: "checkpoints missing", harm: func(t *testing.T, d *usedDir) string {
 		for _, name := range checkpointNames {
 			if err := os.Remove(d.path(inLog(name))); err != nil {
 				t.Fatal(err)
@@ -280,36 +280,36 @@ var harms = []struct {
 		}
 		return inLog("checkpoint: missing")
 	}, refuse: "amqpd check --repair", back: 1000},
-	{name: "older checkpoint", harm: func(t *testing.T, d *worn) string {
+	{name: "older checkpoint", harm: func(t *testing.T, d *usedDir) string {
 		return d.change(t, inLog("checkpoint"), func([]byte) []byte { return d.oldRoot })
 	}},
-	{name: "both checkpoints older", harm: func(t *testing.T, d *worn) string {
+	{name: "both checkpoints older", harm: func(t *testing.T, d *usedDir) string {
 		d.change(t, inLog("checkpoint"), func([]byte) []byte { return d.oldRoot })
 		d.change(t, inLog("checkpoint.copy"), func([]byte) []byte { return d.oldRoot })
 		return "older than the rest"
 	}, refuse: "amqpd check --repair", lose: 0, back: 50},
-	{name: "index run", harm: func(t *testing.T, d *worn) string {
+	{name: "index run", harm: func(t *testing.T, d *usedDir) string {
 		return damagedFile(inLog(d.runs[len(d.runs)-1].name()))(t, d)
 	}, lose: 100},
 	{name: "table of definitions", harm: damagedFile(definitionsName)},
 	{name: "copy of the definitions", harm: damagedFile(definitionsCopy)},
-	{name: "table of definitions cut short", harm: func(t *testing.T, d *worn) string {
+	{name: "table of definitions cut short", harm: func(t *testing.T, d *usedDir) string {
 		return d.change(t, definitionsName, func(p []byte) []byte { return p[:len(p)/2] })
 	}},
 	{name: "table of definitions missing", harm: removed(definitionsName)},
-	{name: "both tables of definitions", harm: func(t *testing.T, d *worn) string {
+	{name: "both tables of definitions", harm: func(t *testing.T, d *usedDir) string {
 		damagedFile(definitionsName)(t, d)
 		return damagedFile(definitionsCopy)(t, d)
 	}, refuse: "amqpd check --repair", wrong: 10},
-	{name: "both tables of definitions missing", harm: func(t *testing.T, d *worn) string {
+	{name: "both tables of definitions missing", harm: func(t *testing.T, d *usedDir) string {
 		removed(definitionsName)(t, d)
 		return removed(definitionsCopy)(t, d)
 	}, refuse: "amqpd check --repair", wrong: 10},
 }
 
-// removed removes a file.
-func removed(file string) func(*testing.T, *worn) string {
-	return func(t *testing.T, d *worn) string {
+// removed returns a function that removes a file.
+func removed(file string) func(*testing.T, *usedDir) string {
+	return func(t *testing.T, d *usedDir) string {
 		if err := os.Remove(d.path(file)); err != nil {
 			t.Fatal(err)
 		}
@@ -317,37 +317,37 @@ func removed(file string) func(*testing.T, *worn) string {
 	}
 }
 
-func flipped(k kind, replayed bool) func(*testing.T, *worn) string {
-	return func(t *testing.T, d *worn) string { return d.flip(t, k, replayed) }
+func flipped(k kind, replayed bool) func(*testing.T, *usedDir) string {
+	return func(t *testing.T, d *usedDir) string { return d.flip(t, k, replayed) }
 }
 
-// damagedFile writes something else over a file.
-func damagedFile(file string) func(*testing.T, *worn) string {
-	return func(t *testing.T, d *worn) string {
+// damagedFile returns a function that overwrites a file with other data.
+func damagedFile(file string) func(*testing.T, *usedDir) string {
+	return func(t *testing.T, d *usedDir) string {
 		return d.change(t, file, func(p []byte) []byte { copy(p, bytes.Repeat([]byte{0xa5}, 9000)); return p })
 	}
 }
 
-// TestEachDamage damages a directory in each way: the check tells, the start does what is
-// said, and after a repair the check finds nothing and everything that was left is there.
+// TestEachDamage runs every case in damageCases. Check must report the damage, and Open must behave as
+// documented. After Repair, Check must find nothing and all surviving data must be present.
 func TestEachDamage(t *testing.T) {
-	whole := newWorn(t)
+	whole := newUsedDir(t)
 	if err := Check(whole.copy(t).dir, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range harms[:few(len(harms), 3)] {
+	for _, c := range damageCases[:few(len(damageCases), 3)] {
 		t.Run(c.name, func(t *testing.T) {
 			d := whole.copy(t)
 			file := c.harm(t, d)
 			var told strings.Builder
 			if err := Check(d.dir, &told); !errors.Is(err, ErrCorrupt) || !strings.Contains(told.String(), file) {
-				t.Errorf("check: %v, told of %s:\n%s", err, file, told.String())
+				t.Errorf("check: %v, should report %s:\n%s", err, file, told.String())
 			}
 			limits := func(s *Store) {
 				lost, back := d.content(t, s)
 				wrong := d.wrongDefinitions(t, s)
 				if lost > c.lose || back > c.back || wrong > c.wrong {
-					t.Errorf("%d messages lost, %d back, %d definitions wrong; told:\n%s", lost, back, wrong, told.String())
+					t.Errorf("%d messages lost, %d back, %d definitions wrong; output:\n%s", lost, back, wrong, told.String())
 				}
 				t.Logf("%d messages lost, %d back, %d definitions wrong", lost, back, wrong)
 			}
@@ -373,15 +373,15 @@ func TestEachDamage(t *testing.T) {
 			verify(t, s)
 			closeStore(t, s)
 			if t.Failed() {
-				t.Logf("told by the repair:\n%s", told.String())
+				t.Logf("repair output:\n%s", told.String())
 			}
 		})
 	}
 }
 
-// TestRepairDeletesNothing: what was damaged is kept to the byte.
+// TestRepairDeletesNothing checks that the damaged data is saved byte for byte.
 func TestRepairDeletesNothing(t *testing.T) {
-	d := newWorn(t)
+	d := newUsedDir(t)
 	file := d.flip(t, kindMessage, false)
 	before, err := os.ReadFile(d.path(file))
 	if err != nil {
@@ -398,7 +398,7 @@ func TestRepairDeletesNothing(t *testing.T) {
 		kept++
 		p, err := os.ReadFile(path)
 		if !bytes.Contains(before, p) || len(p) < recordHeaderSize {
-			t.Errorf("%s has %d octets that the segment had not", path, len(p))
+			t.Errorf("%s has %d bytes that were not in the segment", path, len(p))
 		}
 		return err
 	})
