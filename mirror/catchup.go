@@ -6,34 +6,36 @@ import (
 	"amqpd/store"
 )
 
-// A mirror that is not in sync catches up by itself. Where the operator does not want that, it
-// gets what comes from now on, and has a gap: entries that it was not sent. It answers for
-// nothing until the queue has none of them any more, or until it is to catch up after all. That
-// takes a second copy, because the log takes numbers only in ascending order.
+// An out-of-sync mirror normally catches up automatically. If the operator disables that, the mirror
+// receives only new entries and has a gap: older entries that it was not sent. Its acknowledgements do
+// not count until the queue no longer holds any of those entries, or until it is told to catch up.
+// Catching up then requires a rebuild, because the store accepts sequence numbers only in ascending
+// order.
 
-// gap are entries that a mirror was not sent.
+// gap is a range of entries that were not sent to a mirror.
 type gap struct {
-	first uint64 // of them; 0: there is none yet
-	end   uint64 // numbers before it are not sent; 0: all are
-	mixed bool   // but some between the two were
+	first uint64 // first skipped entry; 0 if none has been skipped yet
+	end   uint64 // entries below this are skipped; 0 means no gap
+	mixed bool   // some entries between first and end were sent
 }
 
-// SetSync says what the policy wants: whether new mirrors get only what comes from now on, and
-// how many entries at a time one gets that catches up, 0 for any number.
+// SetSync applies the policy's sync settings. If manual is set, new mirrors receive only new entries.
+// batch limits the entries sent at a time to a mirror that is catching up; 0 means no limit.
 func (l *Leader) SetSync(manual bool, batch int, fx *Effects) {
 	l.manual, l.batch = manual, batch
 	l.steer(fx)
 }
 
-// staysBehind says that a mirror is not to catch up: an operator has decided that, else the policy.
+// staysBehind reports whether a mirror should not catch up. An operator's override takes precedence
+// over the policy.
 func (l *Leader) staysBehind(node uint8) bool {
-	return l.at.StayBehind.Has(node) || l.manual && !l.at.CatchUp.Has(node)
+	return l.placement.StayBehind.Has(node) || l.manual && !l.placement.CatchUp.Has(node)
 }
 
-// Steered says that an operator has decided about mirrors in place of the policy.
-func (l *Leader) Steered() bool { return l.at.CatchUp|l.at.StayBehind != 0 }
+// Steered reports whether an operator has overridden the sync policy for any mirror.
+func (l *Leader) Steered() bool { return l.placement.CatchUp|l.placement.StayBehind != 0 }
 
-// steer sends mirrors what was held back, or ends that they catch up.
+// steer starts or stops each mirror's catch-up to match the policy and overrides.
 func (l *Leader) steer(fx *Effects) {
 	for i := range l.followers {
 		if f := &l.followers[i]; l.staysBehind(f.node) {
@@ -45,10 +47,10 @@ func (l *Leader) steer(fx *Effects) {
 	l.wake(fx)
 }
 
-// cut has a mirror that is far behind get what comes from now on, if an operator wants that. The
-// policy speaks of new mirrors only.
+// cut stops the catch-up of a lagging mirror if an operator has cancelled it. The mirror then receives
+// only new entries. The policy alone affects only new mirrors.
 func (l *Leader) cut(f *follower) {
-	if !l.at.StayBehind.Has(f.node) {
+	if !l.placement.StayBehind.Has(f.node) {
 		return
 	}
 	if f.again = false; l.catchesUp(f) {
@@ -56,10 +58,10 @@ func (l *Leader) cut(f *follower) {
 	}
 }
 
-// Unsent says that an entry of a part could not be sent, because its message cannot be read now and
-// may be whole elsewhere. So the mirror has a gap, and is sent the entry again some time. Nothing counts
-// that it says of the part. The mirror may have the very message under a number that it had before it
-// moved, so until the gap is closed it is not told what is gone by now.
+// Unsent records that entry seq of part p could not be sent, because its message is unreadable here
+// but may be intact on another node. The mirror now has a gap, and the entry is retried later. The
+// mirror's acknowledgement of p does not count. Settlements are withheld until the gap is closed,
+// because the mirror may hold the same message under an earlier sequence number.
 func (l *Leader) Unsent(now int64, node uint8, p *Part, seq uint64) {
 	f := l.follower(node)
 	if f == nil || f.join != p.Join {
@@ -70,18 +72,18 @@ func (l *Leader) Unsent(now int64, node uint8, p *Part, seq uint64) {
 		f.gap.first = seq
 	}
 	f.gap.end = max(f.gap.end, seq+1)
-	f.later = now + unreadable
+	f.later = now + unreadableRetry
 	for _, gone := range []*Numbers{&p.Gone, &f.due.gone, &f.gone} {
 		f.kept.AddAll(gone)
 		*gone = Numbers{}
 	}
-	if p.Anew && p.Level && l.at.InSync.Has(node) { // the second copy stays the second, see partial
-		p.Level, f.anew, f.sent.Changes = false, true, 0
+	if p.Anew && p.Level && l.placement.InSync.Has(node) { // the rebuilt replica must not replace the old one yet; see partial
+		p.Level, f.rebuilding, f.sent.Changes = false, true, 0
 	}
 }
 
-// close ends a gap. The mirror is told what it was not told, behind all entries that there are by now, and
-// by a notice of its own if another one is due.
+// close ends a gap. The withheld settlements are sent after all current entries, in a separate notice
+// if one is already pending.
 func (f *follower) close() {
 	f.gap = gap{}
 	if !f.kept.Empty() {
@@ -95,21 +97,22 @@ func (l *Leader) fillGap(f *follower) {
 	switch {
 	case !l.gapped(f):
 		f.close()
-	case f.sent.Next <= f.gap.end && f.end <= f.gap.first && !f.gap.mixed && !f.anew: // nothing came behind the gap yet
+	case f.sent.Next <= f.gap.end && f.end <= f.gap.first && !f.gap.mixed && !f.rebuilding: // nothing after the gap has been sent yet
 		f.sent.Next = f.gap.first
 		f.close()
 	case l.partial(f):
 		f.sent, f.due, f.gone, f.kept, f.gap, f.first = Place{}, notice{}, Numbers{}, Numbers{}, gap{}, true
-	case f.anew: // the second copy has a gap, too, and has to be whole before there is a third one
+	case f.rebuilding: // the rebuild has a gap too, and must finish before another starts
 		f.again = true
 	default:
 		f.restart()
 	}
 }
 
-// restart has the walk begin anew, for a second copy. The mirror has all that it was sent.
+// restart starts sending from the beginning, for a rebuild. The mirror keeps the entries that it was
+// already sent.
 func (f *follower) restart() {
-	f.held, f.end, f.anew = Numbers{}, f.sent.Next, true
+	f.held, f.end, f.rebuilding = Numbers{}, f.sent.Next, true
 	f.held.Add(store.Range{From: 0, To: f.gap.first - 1})
 	if f.gap.end < f.end {
 		f.held.Add(store.Range{From: f.gap.end, To: f.end - 1})
@@ -117,14 +120,14 @@ func (f *follower) restart() {
 	f.sent, f.due, f.gone, f.kept, f.gap = Place{}, notice{}, Numbers{}, Numbers{}, gap{}
 }
 
-// holdBack says what a mirror is not sent that joins now and is not in sync. lacks tells that it
-// lacks entries before those that it had last.
+// holdBack sets the gap for an out-of-sync mirror that is joining, and reports whether it stays
+// behind. lacks is set if the mirror is missing entries below its highest sequence number.
 func (l *Leader) holdBack(f *follower, lacks bool) (held bool) {
 	if !l.staysBehind(f.node) {
 		return false
 	}
-	switch first := f.end <= 1; { // it is its first copy
-	case l.at.StayBehind.Has(f.node) && l.core.Since(f.end) > near, first:
+	switch first := f.end <= 1; { // the mirror's replica is new
+	case l.placement.StayBehind.Has(f.node) && l.core.Since(f.end) > maxLag, first:
 		f.gap.end = l.core.NextSeq()
 	case lacks:
 		f.gap.end = f.end
@@ -132,14 +135,15 @@ func (l *Leader) holdBack(f *follower, lacks bool) (held bool) {
 	return true
 }
 
-// partial says that the second copy of a mirror must not take the place of the first, because it has a gap.
-// The first may have the message that is missing, under a number that the queue does not have any more. Only
-// a mirror in sync is relied on for that.
+// partial reports whether a mirror's rebuilt replica has a gap, and so must not replace the old one.
+// The old replica may hold the missing message under a sequence number that the queue no longer uses.
+// Only in-sync mirrors are relied on for that.
 func (l *Leader) partial(f *follower) bool {
-	return f.anew && l.at.InSync.Has(f.node) && l.gapped(f)
+	return f.rebuilding && l.placement.InSync.Has(f.node) && l.gapped(f)
 }
 
-// pass takes out of the entries of a word that a mirror lacks those that it is not sent.
+// pass removes the entries in the gap from lacks, the bitmap of the entries that a mirror is missing
+// in one word.
 func (g *gap) pass(word, lacks uint64) (left uint64) {
 	if word<<wordBits >= g.end {
 		return lacks
@@ -151,7 +155,7 @@ func (g *gap) pass(word, lacks uint64) (left uint64) {
 	return lacks &^ passed
 }
 
-// gapped says that the queue has entries that a mirror was not sent.
+// gapped reports whether the queue still holds entries in the mirror's gap. If not, it closes the gap.
 func (l *Leader) gapped(f *follower) bool {
 	if f.gap.first == 0 {
 		return false
@@ -168,16 +172,16 @@ func (l *Leader) gapped(f *follower) bool {
 	return false
 }
 
-// heldBack says that a mirror has a gap, or is about to.
+// heldBack reports whether a mirror has a gap or is about to have one.
 func (l *Leader) heldBack(f *follower) bool { return f.gap.end > f.sent.Next || l.gapped(f) }
 
-// catchesUp says that a mirror is far behind and gets what it lacks, and that nobody waits for it.
+// catchesUp reports whether a mirror is far behind, is catching up, and is not awaited.
 func (l *Leader) catchesUp(f *follower) bool {
-	return !l.awaited().Has(f.node) && !l.heldBack(f) && l.core.Since(f.sent.Next) > near
+	return !l.awaited().Has(f.node) && !l.heldBack(f) && l.core.Since(f.sent.Next) > maxLag
 }
 
-// CatchesUp says that a mirror is far behind and nobody waits for it, so that it may be sent
-// what it lacks when there is time for that: most entries at a time, 0 for any number.
+// CatchesUp reports whether a mirror is far behind and not awaited, so that it can be served at low
+// priority. most is the number of entries to send at a time; 0 means no limit.
 func (l *Leader) CatchesUp(node uint8) (most int, does bool) {
 	f := l.follower(node)
 	return l.batch, f != nil && l.catchesUp(f)

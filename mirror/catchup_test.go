@@ -8,18 +8,19 @@ import (
 	"amqpd/store"
 )
 
-// A long queue gets a mirror, which is stopped from catching up, also by the next leader, and has all
-// in the end.
+// A long queue gets a new mirror whose catch-up is cancelled. The cancellation survives a leader
+// change, and the mirror finally catches up when told to.
 func TestCancelSync(t *testing.T) {
 	const many, all = 20_000, 1000
-	b := newBook(policy.Classic, meta.Nodes(1), many)
+	b := newLeaderFixture(policy.Classic, meta.Nodes(1), many)
 	order := func(catchUp, stayBehind meta.NodeSet) {
 		b.at.Version++
 		b.at.CatchUp, b.at.StayBehind = catchUp, stayBehind
 		b.Placed(0, &b.at, &b.fx)
 	}
 	var anew bool
-	// send has the mirror take parts, and counts entries that are new to it and that it had.
+	// send delivers parts to the mirror, and counts the entries sent and those kept from its old
+	// replica.
 	send := func(parts int) (sent, kept uint64) {
 		var p Part
 		for ; parts > 0 && b.Behind(2); parts-- {
@@ -38,17 +39,17 @@ func TestCancelSync(t *testing.T) {
 	}
 	b.follow(t, 1)
 	if sent, _ := send(2); sent != 1000 {
-		t.Errorf("%d entries came", sent)
+		t.Errorf("%d entries were sent", sent)
 	}
 	shows(many-1000, true)
 	order(0, meta.Nodes(2))
 	b.publish(10)
 	if sent, _ := send(all); sent != 10 {
-		t.Errorf("%d entries came after the end, 10 of them new", sent)
+		t.Errorf("%d entries were sent after the cancellation, 10 of them new", sent)
 	}
 	shows(many-1000, false)
 	if b.candidate != 0 || b.follower(2).has.Next > 1000+FirstNumber(1) {
-		t.Error("the mirror answers for what it lacks")
+		t.Error("the mirror's acknowledgement counts despite its gap")
 	}
 	has := Want{Queue: 1, Epoch: 2, Version: 9, Join: 1, End: b.core.NextSeq()}
 	has.Has.Add(store.Range{From: FirstNumber(1), To: FirstNumber(1) + 999})
@@ -58,26 +59,26 @@ func TestCancelSync(t *testing.T) {
 		t.Fatal("the mirror cannot join again")
 	}
 	if sent, _ := send(all); sent != 0 {
-		t.Errorf("%d entries came from the next leader", sent)
+		t.Errorf("%d entries were sent from the next leader", sent)
 	}
 	if b.Progress()[0].Syncing {
 		t.Error("the mirror catches up with the next leader")
 	}
 	order(meta.Nodes(2), 0)
 	if sent, kept := send(all); sent != many+10-1000 || kept != 1000 || !anew {
-		t.Errorf("%d entries came, and %d were kept", sent, kept)
+		t.Errorf("%d entries were sent, and %d were kept", sent, kept)
 	}
 	shows(0, false)
 	b.Tick(0, &b.fx)
-	if b.wish != meta.Nodes(1, 2) {
-		t.Error("the mirror is not to be in sync")
+	if b.proposed != meta.Nodes(1, 2) {
+		t.Error("the mirror was not proposed for the in-sync set")
 	}
 }
 
-// A message of a quorum queue moves to a new number, and cannot be read when that is sent. The mirror
-// keeps it under the old number until it has the new one.
+// A quorum queue renumbers a message, which is then unreadable when it is sent. The mirror keeps it
+// under the old number until it has the new one.
 func TestUnsent_KeepsTheMessageThatMoved(t *testing.T) {
-	b := newBook(policy.Quorum, meta.Nodes(1, 2), 0)
+	b := newLeaderFixture(policy.Quorum, meta.Nodes(1, 2), 0)
 	b.follow(t, 1)
 	b.publish(1)
 	gone := func(unreadable bool) (gone uint64) {
@@ -94,26 +95,27 @@ func TestUnsent_KeepsTheMessageThatMoved(t *testing.T) {
 		return gone
 	}
 	if n := gone(false); n != 0 {
-		t.Errorf("%d are gone at first", n)
+		t.Errorf("%d entries were settled initially", n)
 	}
 	b.requeue(t, 1)
 	if n := gone(true); n != 0 {
-		t.Errorf("the mirror gives %d up and was not sent it", n)
+		t.Errorf("the mirror dropped %d entries without receiving their replacement", n)
 	}
 	b.fillGap(b.follower(2))
 	b.wake(&b.fx)
 	if n := gone(false); n != 1 {
-		t.Errorf("%d are gone when the message has come, want 1", n)
+		t.Errorf("%d entries were settled after the message arrived, want 1", n)
 	}
 }
 
-// A mirror in sync builds a second copy, of which a message cannot be read. The first copy is not given up
-// before that has come, or the mirror is not relied on any more.
+// An in-sync mirror is rebuilding, and one message is unreadable. The old replica is kept until that
+// message arrives or the mirror leaves the in-sync set.
 func TestUnsent_KeepsTheFirstCopy(t *testing.T) {
-	for _, most := range []int{1, 100} { // entries in a part
-		b := newBook(policy.Classic, meta.Nodes(1, 2), 3)
+	for _, most := range []int{1, 100} { // entries per part
+		b := newLeaderFixture(policy.Classic, meta.Nodes(1, 2), 3)
 		b.follow(t, FirstNumber(1)+2)
-		// level has the mirror take all that there is, and tells whether the second copy takes the first one's place.
+		// level delivers all pending parts, and reports whether the rebuilt replica replaced the old
+		// one.
 		level := func(unreadable uint64) (level bool) {
 			for range 100 {
 				if !b.Behind(2) {
@@ -130,16 +132,16 @@ func TestUnsent_KeepsTheFirstCopy(t *testing.T) {
 				level = level || p.Anew && p.Level
 				b.Synced(0, 2, 1, at, &b.fx)
 			}
-			t.Error("there is always more")
+			t.Error("the leader never runs out of parts")
 			return level
 		}
 		if level(FirstNumber(1)) {
-			t.Error("the first copy is given up, and the second lacks a message")
+			t.Error("an incomplete rebuild replaced the old replica")
 		}
 		b.fillGap(b.follower(2))
 		b.wake(&b.fx)
 		if !level(0) {
-			t.Error("the second copy has everything, and does not take the place of the first")
+			t.Error("a complete rebuild did not replace the old replica")
 		}
 	}
 }

@@ -8,80 +8,81 @@ import (
 	"amqpd/store"
 )
 
-// Want is what a mirror says to the leader of a queue: I follow you, and this is what I
-// have. It need not be on disk yet.
+// Want is a mirror's request to follow the leader of a queue. It lists the entries that the mirror
+// has, which need not be on disk yet.
 type Want struct {
 	Queue   uint64
 	Epoch   uint32
-	Version uint64  // of the placement that the mirror knows: a leader with an older one waits
-	Join    uint32  // names this Want: what the leader sends because of it carries it too
-	Has     Numbers // entries of the copy
-	End     uint64  // above every number that the copy ever had
+	Version uint64  // the mirror's placement version; a leader with an older one defers the Want
+	Join    uint32  // identifies this Want; the parts sent in response repeat it
+	Has     Numbers // the replica's live entries
+	End     uint64  // greater than every sequence number that the replica ever had
 }
 
-// Batch is what a leader's node sends to a mirror's node at a time, of any number of
-// queues. A message is in it once, whatever number of queues has it.
+// Batch is one transmission from a leader's node to a mirror's node, for any number of queues. Each
+// message body appears once, however many queues refer to it.
 type Batch struct {
-	N      uint64 // counted from 1 for each connection
+	N      uint64 // batch number, starting at 1 on each connection
 	Bodies [][]byte
 	Parts  []Part
 }
 
-// Part is what a batch says of one queue, in the order in which the mirror has to log it.
+// Part is the portion of a batch for one queue. Its fields are in the order in which the mirror must
+// log them.
 type Part struct {
 	Queue   uint64
 	Epoch   uint32
 	Join    uint32
-	Horizon uint64  // entries before it may have been delivered; the mirror logs that first
-	Anew    bool    // the entries are for a second copy, which takes the place of the first with Level
-	First   bool    // with Anew: of the second copy nothing counts that came before
-	Keep    Numbers // with Anew: entries that are to be taken over from the first copy
-	Entries []Entry // in the order of their numbers
-	Level   bool    // what follows is behind everything that came before it
-	Gone    Numbers // entries that the mirror has and the leader has not
-	Delete  bool    // give up your copy
+	Horizon uint64  // entries below this may have been delivered; logged first
+	Anew    bool    // the entries are for a rebuilt replica, which replaces the old one at Level
+	First   bool    // with Anew: discard any earlier partial rebuild
+	Keep    Numbers // with Anew: entries to copy from the old replica
+	Entries []Entry // in sequence order
+	Level   bool    // all entries that precede the settlements in Gone have been sent
+	Gone    Numbers // entries that the mirror has and the leader no longer has
+	Delete  bool    // the mirror must delete its replica
 }
 
-// Entry is an entry of a queue, with its message at Bodies[Body] instead of Pos.
+// Entry is a queue entry whose message is at Bodies[Body] instead of at Pos.
 type Entry struct {
 	store.Entry
 	Body int
 }
 
-// Synced says that all batches up to N are on the mirror's disk, but for the parts with a
-// Join of Refused.
+// Synced acknowledges that all batches up to N are on the mirror's disk, except for the parts listed
+// in Refused.
 type Synced struct {
 	N       uint64
 	Refused []Refusal
 }
 
-// Refusal names parts that a mirror has not taken: those of a Want that holds no more.
+// Refusal identifies parts that a mirror discarded because they answer an outdated Want.
 type Refusal struct {
 	Queue uint64
 	Join  uint32
 }
 
-// ErrDecode says that bytes are no message of the other node.
-var ErrDecode = errors.New("a message between nodes cannot be read")
+// ErrDecode means that the bytes from the other node are not a valid message.
+var ErrDecode = errors.New("malformed replication message")
 
-// The kinds of messages. Each stands behind its length.
+// Message kinds. The kind byte follows the message's length.
 const (
 	kindWant byte = 1 + iota
 	kindBatch
 	kindSynced
 )
 
-// Bits of the byte before each entry of a part: which fields follow.
+// Flags in the byte before each entry of a part, which say which fields follow.
 const (
 	entryExpiry byte = 1 << iota
 	entryDeliveries
 	entryPriority
 	entryRedelivered
-	entryNextBody // the message behind the one before
-	entryNextSeq  // the number behind the one before
+	entryNextBody // Body is the previous entry's plus one
+	entryNextSeq  // Seq is the previous entry's plus one
 )
 
-// Bits of the byte before each part.
+// Flags in the header of each part.
 const (
 	partAnew byte = 1 << iota
 	partLevel
@@ -89,7 +90,7 @@ const (
 	partFirst
 )
 
-// Append writes w as a message.
+// Append appends the encoding of w to p.
 func (w *Want) Append(p []byte) []byte {
 	return frame(p, kindWant, func(p []byte) []byte {
 		p = binary.AppendUvarint(p, w.Queue)
@@ -101,7 +102,7 @@ func (w *Want) Append(p []byte) []byte {
 	})
 }
 
-// Append writes s as a message.
+// Append appends the encoding of s to p.
 func (s *Synced) Append(p []byte) []byte {
 	return frame(p, kindSynced, func(p []byte) []byte {
 		p = binary.AppendUvarint(p, s.N)
@@ -114,7 +115,7 @@ func (s *Synced) Append(p []byte) []byte {
 	})
 }
 
-// Append writes b as a message.
+// Append appends the encoding of b to p.
 func (b *Batch) Append(p []byte) []byte {
 	k := Packer{p: p}
 	k.begin(b.N)
@@ -127,7 +128,7 @@ func (b *Batch) Append(p []byte) []byte {
 	return k.End()
 }
 
-// frameHead is a message's length, without these four bytes, and its kind.
+// frameHead is the size of a message header: a four-byte length, which excludes itself, and the kind.
 const frameHead = 5
 
 func frame(p []byte, kind byte, fill func([]byte) []byte) []byte {
@@ -184,10 +185,10 @@ func bit(set bool, b byte) byte {
 	return 0
 }
 
-// Message is one of *Want, *Batch and *Synced.
+// Message is a *Want, a *Batch or a *Synced.
 type Message interface{ Append(p []byte) []byte }
 
-// Size is how many bytes the message takes that p begins with, 0 if p is too short to tell.
+// Size returns the encoded size of the message at the start of p, or 0 if p is too short to tell.
 func Size(p []byte) int {
 	if len(p) < frameHead {
 		return 0
@@ -195,15 +196,15 @@ func Size(p []byte) int {
 	return 4 + int(binary.LittleEndian.Uint32(p))
 }
 
-// Parse reads the message that p begins with, and returns the bytes behind it. The bytes
-// of a Batch lie in p. Without an error and without a message p ends too early.
+// Parse decodes the message at the start of p and returns the remaining bytes. The bodies of a Batch
+// alias p. If p holds an incomplete message, both m and err are nil.
 func Parse(p []byte) (m Message, rest []byte, err error) {
 	if len(p) < frameHead {
 		return nil, p, nil
 	}
 	n := uint64(binary.LittleEndian.Uint32(p))
 	if n == 0 || n > maxMessage {
-		return nil, p, fmt.Errorf("%w: it says that it has %d octets", ErrDecode, n)
+		return nil, p, fmt.Errorf("%w: invalid length %d", ErrDecode, n)
 	}
 	if uint64(len(p)) < 4+n {
 		return nil, p, nil
@@ -225,12 +226,12 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 	return m, p[4+n:], nil
 }
 
-// maxMessage is how many bytes a message may have. A batch goes on as long as it is
-// smaller than its limit, so the largest message of a client comes on top.
+// maxMessage is the maximum size of a message in bytes. A batch grows while it is below its size
+// limit, so it can exceed the limit by the largest client message.
 const maxMessage = 3 << 30
 
-// decoder reads fields from the start of p. After the first that is not there, bad is set
-// and everything reads as zero.
+// decoder reads fields from the start of p. After the first failure, bad is set and every read returns
+// zero.
 type decoder struct {
 	p   []byte
 	bad bool
@@ -246,8 +247,8 @@ func (d *decoder) uvarint() uint64 {
 	return v
 }
 
-// small is a uvarint of at most 32 bits.
-func (d *decoder) small() uint32 {
+// uvarint32 reads a uvarint of at most 32 bits.
+func (d *decoder) uvarint32() uint32 {
 	v := d.uvarint()
 	d.bad = d.bad || v>>32 != 0
 	return uint32(v)
@@ -263,7 +264,7 @@ func (d *decoder) varint() int64 {
 	return v
 }
 
-func (d *decoder) octets(n uint64) []byte {
+func (d *decoder) bytes(n uint64) []byte {
 	if n > uint64(len(d.p)) {
 		d.bad, d.p = true, nil
 		return nil
@@ -273,28 +274,28 @@ func (d *decoder) octets(n uint64) []byte {
 	return p
 }
 
-func (d *decoder) octet() byte {
-	if p := d.octets(1); p != nil {
+func (d *decoder) uint8() byte {
+	if p := d.bytes(1); p != nil {
 		return p[0]
 	}
 	return 0
 }
 
 func (d *decoder) uint32() uint32 {
-	if p := d.octets(4); p != nil {
+	if p := d.bytes(4); p != nil {
 		return binary.LittleEndian.Uint32(p)
 	}
 	return 0
 }
 
 func (d *decoder) uint64() uint64 {
-	if p := d.octets(8); p != nil {
+	if p := d.bytes(8); p != nil {
 		return binary.LittleEndian.Uint64(p)
 	}
 	return 0
 }
 
-// count is the length of a list whose items take at least size bytes each.
+// count reads the length of a list whose items take at least size bytes each.
 func (d *decoder) count(size int) int {
 	n := d.uvarint()
 	if n > uint64(len(d.p)/size) {
@@ -305,10 +306,10 @@ func (d *decoder) count(size int) int {
 }
 
 func (d *decoder) want() *Want {
-	return &Want{Queue: d.uvarint(), Epoch: d.small(), Version: d.uvarint(), Join: d.small(), End: d.number(), Has: d.numbers()}
+	return &Want{Queue: d.uvarint(), Epoch: d.uvarint32(), Version: d.uvarint(), Join: d.uvarint32(), End: d.number(), Has: d.numbers()}
 }
 
-// number is a sequence number, or the one behind the last.
+// number reads a sequence number, or the exclusive end of a range of them.
 func (d *decoder) number() uint64 {
 	n := d.uvarint()
 	d.bad = d.bad || n > maxNumber
@@ -318,7 +319,7 @@ func (d *decoder) number() uint64 {
 func (d *decoder) synced() *Synced {
 	s := &Synced{N: d.uvarint()}
 	for n := d.count(2); n > 0 && !d.bad; n-- {
-		s.Refused = append(s.Refused, Refusal{Queue: d.uvarint(), Join: d.small()})
+		s.Refused = append(s.Refused, Refusal{Queue: d.uvarint(), Join: d.uvarint32()})
 	}
 	return s
 }
@@ -326,13 +327,13 @@ func (d *decoder) synced() *Synced {
 func (d *decoder) batch() *Batch {
 	b := &Batch{N: d.uint64()}
 	bodies, parts := int(d.uint32()), int(d.uint32())
-	if bodies+parts*partLeast > len(d.p) {
+	if bodies+parts*minPartSize > len(d.p) {
 		d.bad = true
 		return b
 	}
 	b.Bodies = make([][]byte, 0, bodies)
 	for ; bodies > 0 && !d.bad; bodies-- {
-		b.Bodies = append(b.Bodies, d.octets(d.uvarint()))
+		b.Bodies = append(b.Bodies, d.bytes(d.uvarint()))
 	}
 	b.Parts = make([]Part, 0, parts)
 	for ; parts > 0 && !d.bad; parts-- {
@@ -341,15 +342,15 @@ func (d *decoder) batch() *Batch {
 	return b
 }
 
-// partLeast is how many bytes a part has at least, and entryLeast an entry.
+// The minimum encoded sizes of a part and of an entry, in bytes.
 const (
-	partLeast  = 6
-	entryLeast = 2
+	minPartSize  = 6
+	minEntrySize = 2
 )
 
 func (d *decoder) part(bodies int) Part {
-	q := Part{Queue: d.uvarint(), Epoch: d.small(), Join: d.small(), Horizon: d.number()}
-	flags := d.octet()
+	q := Part{Queue: d.uvarint(), Epoch: d.uvarint32(), Join: d.uvarint32(), Horizon: d.number()}
+	flags := d.uint8()
 	q.Anew, q.Level, q.Delete, q.First = flags&partAnew != 0, flags&partLevel != 0, flags&partDelete != 0, flags&partFirst != 0
 	if q.Anew {
 		q.Keep = d.numbers()
@@ -357,14 +358,14 @@ func (d *decoder) part(bodies int) Part {
 	if q.Level {
 		q.Gone = d.numbers()
 	}
-	n := d.count(entryLeast)
+	n := d.count(minEntrySize)
 	if n > 0 {
 		q.Entries = make([]Entry, n)
 	}
 	seq, body := uint64(0), -1
 	for i := range q.Entries {
 		e := &q.Entries[i]
-		flags := d.octet()
+		flags := d.uint8()
 		seq, body = seq+1, body+1
 		if flags&entryNextSeq == 0 {
 			more := d.uvarint()
@@ -372,9 +373,9 @@ func (d *decoder) part(bodies int) Part {
 			seq += more - 1
 		}
 		if flags&entryNextBody == 0 {
-			body = int(d.small())
+			body = int(d.uvarint32())
 		}
-		e.Seq, e.Body, e.Size = seq, body, d.small()
+		e.Seq, e.Body, e.Size = seq, body, d.uvarint32()
 		if flags&entryExpiry != 0 {
 			e.Expiry = d.varint()
 		}
@@ -384,7 +385,7 @@ func (d *decoder) part(bodies int) Part {
 			e.Deliveries = uint16(deliveries)
 		}
 		if flags&entryPriority != 0 {
-			e.Priority = d.octet()
+			e.Priority = d.uint8()
 		}
 		if flags&entryRedelivered != 0 {
 			e.Flags = store.FlagRedelivered

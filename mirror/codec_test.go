@@ -16,7 +16,7 @@ func set(rs ...store.Range) (s Numbers) {
 	return s
 }
 
-// messages has one of each kind with every field set.
+// messages has one message of each kind, with every field set.
 var messages = []Message{
 	&Want{Queue: 300, Epoch: 7, Version: 130, Join: 2, Has: set(store.Range{From: 1, To: 5000}, store.Range{From: 1 << 40, To: 1<<40 + 3}), End: 1<<40 + 9},
 	&Batch{
@@ -34,7 +34,7 @@ var messages = []Message{
 	&Synced{N: 12, Refused: []Refusal{{300, 2}, {1, 1}}},
 }
 
-func TestMessagesComeBack(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	for _, m := range messages {
 		p := m.Append([]byte("x"))[1:]
 		got, rest, err := Parse(append(p, 1, 2, 3))
@@ -43,14 +43,14 @@ func TestMessagesComeBack(t *testing.T) {
 		}
 		for n := range p {
 			if got, _, err := Parse(p[:n]); got != nil || err != nil {
-				t.Errorf("%T: %d octets of %d: %v, %v", m, n, len(p), got, err)
+				t.Errorf("%T: %d bytes of %d: %v, %v", m, n, len(p), got, err)
 			}
 		}
-		for n := 1; n < len(p)-frameHead; n++ { // cut off, and it does not know
+		for n := 1; n < len(p)-frameHead; n++ { // truncated, with a length that matches
 			short := append([]byte{}, p[:len(p)-n]...)
 			short[0] -= byte(n)
 			if _, _, err := Parse(short); len(p) < 256 && !errors.Is(err, ErrDecode) {
-				t.Errorf("%T without its last %d octets: %v", m, n, err)
+				t.Errorf("%T without its last %d bytes: %v", m, n, err)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"amqpd/store"
 )
 
-// Log is where copies are kept. A *store.Store is one.
+// Log is the storage for replicas. *store.Store implements it.
 type Log interface {
 	PutDurable(a, b, c []byte) store.Pos
 	RetainAll(ps []store.Pos)
@@ -26,21 +26,22 @@ type Log interface {
 	End() store.LSN
 }
 
-// Copy is the copy of a queue on a node that follows: the queue itself, without consumers
-// and without a clock. When the node gets the lead, Core goes on as the leader's.
+// Copy is the replica of a queue on a mirror: a queue without consumers or timers. When the node
+// becomes the leader, Core becomes the live queue.
 type Copy struct {
 	Queue  uint64       // meta.Queue.ID
-	Number uint64       // under which the log knows the copy; 0: it was given up
-	Core   *queue.Queue // with all that is in the log, also what is not on disk yet
-	// Horizon says that entries before it may have been delivered.
+	Number uint64       // the replica's queue number in the store; 0 after Delete
+	Core   *queue.Queue // holds everything that was logged, even if not yet on disk
+	// Horizon is the sequence number below which entries may have been delivered.
 	Horizon uint64
 
-	epoch  uint32
-	join   uint32 // the Want that holds
-	second *second
+	epoch   uint32
+	join    uint32 // ID of the current Want
+	rebuild *rebuild
 }
 
-// scratch is the working memory of Take. There may be many copies, of which few are busy.
+// scratch is Take's working memory. It is pooled because a node may have many replicas, few of which
+// are busy.
 type scratch struct {
 	fx      queue.Effects
 	entries []store.Entry
@@ -49,29 +50,29 @@ type scratch struct {
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
-// second is a copy that is built beside the first one, because that cannot take back a
-// number that it has given up.
-type second struct {
+// rebuild is a new replica that is built next to the old one, because the old one cannot accept a
+// sequence number below its end.
+type rebuild struct {
 	number  uint64
 	core    *queue.Queue
-	horizon uint64 // as the log has it for this one
+	horizon uint64 // the horizon as logged for the new replica
 }
 
-// Copies is what the copies of a node have in common.
+// Copies holds the dependencies shared by all replicas on a node.
 type Copies struct {
 	Log Log
-	// Number gives out a number that the log has never known a queue under.
+	// Number returns a queue number that the store has never used.
 	Number func() uint64
-	// New makes an empty queue of the kind and with the arguments that the copy's has.
+	// New returns an empty queue with the type and arguments of queue id.
 	New func(id, number uint64) *queue.Queue
 
-	joins atomic.Uint32 // Wants so far
+	joins atomic.Uint32 // number of Wants sent so far
 }
 
-// Follow begins to follow the leader that a placement names, and says what the copy has. Parts
-// that were sent because of an earlier Want are refused.
+// Follow starts following the leader named in p, and returns the Want to send to it. Parts that answer
+// an earlier Want are refused from then on.
 func (c *Copy) Follow(p *meta.Placement, in *Copies) *Want {
-	c.giveUp(in)
+	c.abortRebuild(in)
 	c.epoch, c.join = p.Epoch, in.joins.Add(1)
 	w := &Want{Queue: c.Queue, Epoch: p.Epoch, Version: p.Version, Join: c.join, End: c.Core.NextSeq()}
 	for word, set := range c.Core.Live(0) {
@@ -80,22 +81,22 @@ func (c *Copy) Follow(p *meta.Placement, in *Copies) *Want {
 	return w
 }
 
-// Lead ends following, for a node that leads now.
+// Lead stops following, because this node has become the leader.
 func (c *Copy) Lead(in *Copies) {
-	c.giveUp(in)
+	c.abortRebuild(in)
 	c.join = 0
 }
 
-// giveUp drops a second copy that is not whole.
-func (c *Copy) giveUp(in *Copies) {
-	if c.second == nil {
+// abortRebuild discards an unfinished rebuild.
+func (c *Copy) abortRebuild(in *Copies) {
+	if c.rebuild == nil {
 		return
 	}
-	drop(c.second.number, c.second.core, in)
-	c.second = nil
+	drop(c.rebuild.number, c.rebuild.core, in)
+	c.rebuild = nil
 }
 
-// drop ends a copy: first in the log, then its references.
+// drop deletes a replica from the log and then releases its references.
 func drop(number uint64, core *queue.Queue, in *Copies) {
 	in.Log.DropQueue(number)
 	var fx queue.Effects
@@ -103,36 +104,36 @@ func drop(number uint64, core *queue.Queue, in *Copies) {
 	in.Log.ReleaseAll(fx.Release)
 }
 
-// Holds says that a part was sent because of the last Want.
+// Holds reports whether p answers the replica's current Want.
 func (c *Copy) Holds(p *Part) bool { return p.Join == c.join && p.Epoch == c.epoch && c.join != 0 }
 
-// ErrOrder says that a leader has sent what a copy cannot take. Its connection has to end.
-var ErrOrder = errors.New("entries came that the copy cannot take")
+// ErrOrder means that a leader sent entries out of order. The caller must close the connection.
+var ErrOrder = errors.New("the replica received entries out of order")
 
-// Take adds a part to the copy and logs it. Messages are at bodies, each with a reference
-// that belongs to the batch. It reports false if the part is not for the Want that holds;
-// then nothing of it was taken.
+// Take logs a part and applies it to the replica. bodies holds the positions of the batch's messages,
+// each with a reference that the batch owns. If the part does not answer the current Want, Take does
+// nothing and returns false.
 func (c *Copy) Take(p *Part, bodies []store.Pos, in *Copies) (taken bool, err error) {
 	if !c.Holds(p) {
 		return false, nil
 	}
 	if p.Anew && p.First {
-		c.giveUp(in)
+		c.abortRebuild(in)
 	}
-	if p.Anew && c.second == nil {
+	if p.Anew && c.rebuild == nil {
 		number := in.Number()
-		c.second = &second{number: number, core: in.New(c.Queue, number)}
+		c.rebuild = &rebuild{number: number, core: in.New(c.Queue, number)}
 	}
 	number, core := c.Number, c.Core
 	if p.Anew {
-		number, core = c.second.number, c.second.core
+		number, core = c.rebuild.number, c.rebuild.core
 	}
-	if p.Horizon > c.Horizon { // before the entries: they may have been delivered
+	if p.Horizon > c.Horizon { // log it before the entries, which may already have been delivered
 		c.Horizon = p.Horizon
 		in.Log.Delivered(c.Number, c.Horizon)
 	}
-	if p.Anew && c.second.horizon < c.Horizon { // the first copy may still go on
-		c.second.horizon = c.Horizon
+	if p.Anew && c.rebuild.horizon < c.Horizon { // the old replica may still end up being used
+		c.rebuild.horizon = c.Horizon
 		in.Log.Delivered(number, c.Horizon)
 	}
 	with := scratches.Get().(*scratch)
@@ -163,7 +164,7 @@ func (c *Copy) Take(p *Part, bodies []store.Pos, in *Copies) (taken bool, err er
 	return true, nil
 }
 
-// keep adds the entries of the first copy that the second is to take over.
+// keep adds the entries that a rebuild takes over from the old replica.
 func (c *Copy) keep(numbers *Numbers, entries []store.Entry) []store.Entry {
 	if numbers.Empty() {
 		return entries
@@ -187,7 +188,8 @@ func ascend(next uint64, entries []store.Entry) error {
 	return nil
 }
 
-// settle takes in what is said behind the entries, which makes a second copy the first.
+// settle applies the settlements of a Level part. During a rebuild, it then replaces the old replica
+// with the new one.
 func (c *Copy) settle(core *queue.Queue, number uint64, p *Part, fx *queue.Effects, in *Copies) {
 	if !p.Gone.Empty() {
 		fx.Reset()
@@ -201,16 +203,16 @@ func (c *Copy) settle(core *queue.Queue, number uint64, p *Part, fx *queue.Effec
 		return
 	}
 	old, first := c.Number, c.Core
-	c.Number, c.Core, c.second = number, core, nil
+	c.Number, c.Core, c.rebuild = number, core, nil
 	in.Log.WriteDefinitions([]store.Change{NumberOf(c.Queue, number)})
 	drop(old, first, in)
 }
 
-// Delete gives the copy up, because its leader said so (Part.Delete) or because the queue is
-// deleted. The next copy of the queue on this node needs another number. If the placement
-// that this node knows wants a copy here, that follows at once.
+// Delete deletes the replica, because the leader asked for that (Part.Delete) or the queue was
+// deleted. The next replica of the queue on this node needs a new number. If this node's placement
+// still lists it as a target, the caller creates that replica immediately.
 func (c *Copy) Delete(in *Copies) {
-	c.giveUp(in)
+	c.abortRebuild(in)
 	in.Log.WriteDefinitions([]store.Change{NumberOf(c.Queue, 0)})
 	drop(c.Number, c.Core, in)
 	c.Number, c.join = 0, 0

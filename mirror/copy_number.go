@@ -8,27 +8,27 @@ import (
 	"amqpd/store"
 )
 
-// The log knows a queue under a number, mostly the queue's ID. It never takes a number
-// again that was dropped, so a copy that comes after another one has a number of its own.
-// A definition says which: the key is prefix and ID, the value the number, or 0 when there
-// is no copy and the ID is used up. These definitions are the node's own and not agreed on.
+// The store identifies a queue by a number, usually the queue's ID. A dropped number cannot be reused,
+// so a later replica of the same queue needs a new one. A definition records the mapping: its key is
+// the prefix plus the ID, and its value is the number, or 0 if there is no replica and the ID is used
+// up. These definitions are local to the node and are not replicated through Raft.
 
-// DefinitionPrefix begins the keys of definitions that are about copies.
+// DefinitionPrefix is the key prefix of the definitions that map queues to replica numbers.
 const DefinitionPrefix = "copy/"
 
-// NumberOf is the definition that says under which number the log has the copy of a queue.
+// NumberOf returns the definition that records the store's number for a queue's replica.
 func NumberOf(queue, number uint64) store.Change {
 	return store.Change{Key: DefinitionPrefix + strconv.FormatUint(queue, 10), Value: binary.AppendUvarint(nil, number)}
 }
 
-// ForgetNumber is the change that removes what the store has about the copies of a queue,
-// when that is deleted everywhere.
+// ForgetNumber returns the change that deletes a queue's replica number, for use when the queue is
+// deleted cluster-wide.
 func ForgetNumber(queue uint64) store.Change {
 	return store.Change{Key: DefinitionPrefix + strconv.FormatUint(queue, 10)}
 }
 
-// ParseNumber reads a definition: under which number the log has the copy of a queue, 0 for
-// none. ok is false for one that is about something else.
+// ParseNumber decodes a definition written by NumberOf. number is 0 if the queue has no replica. ok is
+// false for any other definition.
 func ParseNumber(key string, value []byte) (queue, number uint64, ok bool) {
 	id, ours := strings.CutPrefix(key, DefinitionPrefix)
 	queue, err := strconv.ParseUint(id, 10, 64)

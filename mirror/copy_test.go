@@ -10,7 +10,7 @@ import (
 	"amqpd/store"
 )
 
-// newTestCopy makes a copy of queue 1 on a disk in memory.
+// newTestCopy returns a replica of queue 1 on a simulated disk.
 func newTestCopy() (*Copy, *Copies, *simDisk) {
 	disk := newSimDisk()
 	disk.appends, disk.moved = func(uint64, []store.Entry) {}, func() {}
@@ -24,8 +24,8 @@ func newTestCopy() (*Copy, *Copies, *simDisk) {
 	return &Copy{Queue: 1, Number: 1, Core: in.New(1, 1)}, in, disk
 }
 
-// A copy that was to be built anew goes on as it is, because its connection ended. The log knows
-// for it how far deliveries may have gone, as far as the leader was told that.
+// If the connection ends during a rebuild, the old replica stays in use. Its logged horizon must be
+// the one that was acknowledged to the leader.
 func TestHorizonOfTheFirstCopy(t *testing.T) {
 	c, in, disk := newTestCopy()
 	at := &meta.Placement{Queue: 1, Epoch: 1, Version: 1}
@@ -45,7 +45,7 @@ func TestHorizonOfTheFirstCopy(t *testing.T) {
 	}
 }
 
-// A mirror gets two messages later than one between them.
+// Two messages are sent to a mirror later than the one between them.
 func TestUnsentOnBothSides(t *testing.T) {
 	c, in, disk := newTestCopy()
 	l, at := testLead(3)
@@ -71,7 +71,7 @@ func TestUnsentOnBothSides(t *testing.T) {
 		l.Synced(0, 2, p.Join, place, &fx)
 	}
 	send(0, 2)
-	l.Tick(unreadable, &fx)
+	l.Tick(unreadableRetry, &fx)
 	for l.Behind(2) {
 		send()
 	}

@@ -1,57 +1,57 @@
-// Package mirror keeps copies of queues on several nodes, by the protocol of
-// docs/replication.md: a message is confirmed when every node in sync has it on its disk,
-// and only those nodes lead.
+// Package mirror replicates queues across nodes, using the protocol in docs/replication.md. A message
+// is confirmed once every in-sync node has it on disk, and only an in-sync node can become the leader.
 //
-// # Picture
+// # Overview
 //
-//	publish, ack ... ─► queue.Queue ─► Effects ─► log of this node
+//	publish, ack ... ─► queue.Queue ─► Effects ─► local message store
 //	                        ▲                │
 //	     Apply: ceiling,    │                ▼ Performed
-//	     marks              └─────────── Leader ◄─── Join, Synced ◄──────────┐
+//	     redelivered flags  └─────────── Leader ◄─── Join, Synced ◄─────────┐
 //	                                       │ Part                           │
-//	                 who waits ◄─ Done ────┤                                │
+//	                   waiters ◄─ Done ────┤                                │
 //	                controller ◄─ InSync ──┘                                │
 //	                                       ▼                                │
 //	                              Flight, Batch ═══ connection ═══► Intake ─┤ Synced
 //	                                                                │       │
 //	                                                        Copy.Take       │ Want
 //	                                                                ▼       │
-//	                                   queue.Queue, without consumers; log of the mirror
+//	                                   queue.Queue without consumers; the mirror's store
 //
-// # Words
+// # Terms
 //
-//   - The leader of a queue serves it; its mirrors follow. The controller (cluster/meta) says
-//     who leads, in which epoch, and which nodes are in sync.
-//   - A [Leader] is what a leader keeps beside the queue: how far each mirror is, who
-//     waits for that, how far deliveries may go.
-//   - A [Copy] is the copy of a queue on a mirror's node.
-//   - A [Place] is how far a copy is.
-//   - A [Want] says that a mirror follows, and what it has. A [Part] brings it what it lacks
-//     and tells what is gone; parts of many queues travel in one [Batch]. [Synced] answers
-//     for all of them at once.
+//   - A queue's leader serves it, and its mirrors follow the leader. The controller (cluster/meta)
+//     decides the leader, the epoch and the in-sync set.
+//   - A [Leader] is the replication state kept next to the queue on its leader: each mirror's
+//     progress, the callers waiting for it, and the delivery horizon.
+//   - A [Copy] is the replica of a queue on a mirror.
+//   - A [Place] is a replica's position in the replication stream.
+//   - A [Want] is a mirror's request to follow, listing the entries that it has. A [Part] sends it the
+//     missing entries and the settlements. A [Batch] carries the parts of many queues, and one
+//     [Synced] acknowledges them all.
+//   - A replica is rebuilt ([Part].Anew) if it lacks an entry below its highest sequence number,
+//     because the store accepts only ascending numbers.
 //
-// # Use
+// # Usage
 //
-// Leader, Copy, Flight and Intake are state machines: they have no goroutine, no clock, no
-// connection and no lock. The caller guards a Leader and a Copy as it does the queue, and
-// performs what they ask for. For a queue that this node leads:
+// Leader, Copy, Flight and Intake are pure state machines, without goroutines, clocks, connections or
+// locks. The caller protects a Leader or Copy with the queue's lock, and performs the effects that
+// they request. For a queue that this node leads:
 //
-//	l := mirror.Lead(core, self, placement, copy.Horizon)  // when a placement says so
-//	l.Placed(now, placement, fx)                           // and with each newer one
+//	l := mirror.Lead(core, self, placement, copy.Horizon)  // when a placement names this node
+//	l.Placed(now, placement, fx)                           // for each newer placement
 //
 //	outcome := core.Publish(...)                           // any operation on the queue
 //	log everything that queue.Effects asks for
 //	l.Performed(now, queueEffects, fx)                     // before the effects are reset
-//	if l.AwaitPublished(now, ticket) { ... }               // confirmed when fx.Done has it
-//	l.Apply(now, queueEffects)                             // may deliver: begin again, until
-//	                                                       // there is nothing to perform
+//	if l.AwaitPublished(now, ticket) { ... }               // confirm when it appears in fx.Done
+//	l.Apply(now, queueEffects)                             // may deliver: repeat until there
+//	                                                       // are no more effects
 //
-// What the simulator's node does in sim_node_test.go is what a broker has to do.
+// The simulated node in sim_node_test.go shows everything that a broker must do. Package link provides
+// the connections between real nodes.
 //
-// Package link has the connections between real nodes.
+// # Out of scope
 //
-// # What it does not do
-//
-// It decides neither who leads nor who is in sync, it knows no client, and it does not keep
-// definitions but for the numbers of copies in the log (copy_number.go).
+// The package does not choose the leader or the in-sync set, and knows nothing about clients. The only
+// definitions that it stores are the replicas' queue numbers in the store (copy_number.go).
 package mirror

@@ -2,26 +2,26 @@ package mirror
 
 import "amqpd/cluster/meta"
 
-// Waiter is somebody who waits until copies have something. It is the caller's own.
+// Waiter is an opaque value that identifies a caller waiting for replication.
 type Waiter any
 
-// Effects is what a Leader asks its caller to do. Operations add to it; Reset makes it
-// empty again.
+// Effects lists the actions that a Leader requests from its caller. Operations append to it, and Reset
+// clears it.
 type Effects struct {
-	// Done lists those who waited for what the copies have now.
+	// Done lists the waiters whose data is now replicated.
 	Done []Waiter
-	// Wake are the nodes for which Part has something, Urgent those of them for which it is
-	// more than settlements: these may wait for more.
+	// Wake is the set of nodes for which Part has data. Urgent is the subset with more than
+	// settlements, which alone may be delayed for batching.
 	Wake, Urgent meta.NodeSet
-	// Horizon, if not 0, is to be logged for the queue: Store.Delivered.
+	// Horizon, if not 0, must be logged for the queue with Store.Delivered.
 	Horizon uint64
-	// InSync lists changes to ask the controller for, Moves new leaders. Both are asked for
-	// again until the placement has another version.
+	// InSync and Moves list the in-sync changes and leader moves to propose to the controller. The
+	// Leader repeats them until the placement's version changes.
 	InSync []meta.InSyncChange
 	Moves  []meta.LeadMove
 }
 
-// Reset empties f and keeps its memory.
+// Reset clears f and keeps its memory.
 func (f *Effects) Reset() {
 	clear(f.Done)
 	*f = Effects{Done: f.Done[:0], InSync: f.InSync[:0], Moves: f.Moves[:0]}

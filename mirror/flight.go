@@ -6,11 +6,11 @@ import (
 	"amqpd/store"
 )
 
-// Flight is what a leader's node remembers of the batches that it has sent on a connection
-// and that the mirror's node has not answered yet.
+// Flight tracks, on the leader's node, the batches that were sent on a connection and are not
+// acknowledged yet.
 type Flight struct {
 	last uint64
-	sent []sentPart // by n
+	sent []sentPart // in batch order
 }
 
 type sentPart struct {
@@ -19,18 +19,18 @@ type sentPart struct {
 	at       Place
 }
 
-// Next begins a batch and returns its number.
+// Next starts a batch and returns its number.
 func (f *Flight) Next() uint64 {
 	f.last++
 	return f.last
 }
 
-// Note adds a part to the batch begun last, with the place that Leader.Part gave.
+// Note adds a part to the current batch, with the place returned by Leader.Part.
 func (f *Flight) Note(p *Part, at Place) {
 	f.sent = append(f.sent, sentPart{f.last, p.Queue, p.Join, at})
 }
 
-// Synced calls synced for each part that a mirror has on disk now.
+// Synced calls synced for each part that s acknowledges.
 func (f *Flight) Synced(s *Synced, synced func(queue uint64, join uint32, at Place)) {
 	n := 0
 	for ; n < len(f.sent) && f.sent[n].n <= s.N; n++ {
@@ -41,8 +41,8 @@ func (f *Flight) Synced(s *Synced, synced func(queue uint64, join uint32, at Pla
 	f.sent = slices.Delete(f.sent, 0, n)
 }
 
-// Intake is what a mirror's node remembers of the batches of a connection that are logged
-// and not on disk yet.
+// Intake tracks, on the mirror's node, the batches of a connection that are logged but not yet
+// durable.
 type Intake struct{ noted []intake }
 
 type intake struct {
@@ -51,13 +51,13 @@ type intake struct {
 	refused []Refusal
 }
 
-// Note says that a batch was logged, before end, but for the parts that were refused.
+// Note records that batch n, except for the refused parts, was logged before LSN end.
 func (i *Intake) Note(n uint64, end store.LSN, refused []Refusal) {
 	i.noted = append(i.noted, intake{n, end, refused})
 }
 
-// Synced gives what the leader's node is to be told when the log is durable up to a
-// position; false: nothing.
+// Synced returns the acknowledgement to send now that the log is durable up to durable. some is false
+// if there is nothing to acknowledge.
 func (i *Intake) Synced(durable store.LSN) (s Synced, some bool) {
 	n := 0
 	for ; n < len(i.noted) && i.noted[n].end <= durable; n++ {

@@ -2,52 +2,56 @@ package mirror
 
 import "amqpd/queue"
 
-// The horizon: entries with lower numbers may have been delivered. The mirrors know it before the consumers
-// get anything, so that the next leader marks what is delivered again. A message that is delivered as it is
-// published need not wait for that: the horizon rises in the same step, and goes with each part.
+// The horizon is the sequence number below which entries may have been delivered. Mirrors learn it
+// before consumers receive those entries, so that the next leader can set the redelivered flag on
+// them. A message that is delivered as it is published need not wait, because the horizon advances in
+// the same step and is sent with every part.
 
 const (
-	// horizonStep is how far beyond the head deliveries are announced, and announced again
-	// when half of it is used.
+	// horizonStep is how far beyond the head of the queue the horizon is set. It advances again when
+	// half of the step is used.
 	horizonStep = 4096
-	// departureStep is the same for entries that go to other queues.
+	// departureStep is the step for entries that move to other queues.
 	departureStep = 256
-	// horizonPatience is how long consumers wait for a horizon before deliveries go on, marked.
-	horizonPatience = 1000
+	// horizonTimeout is how long, in milliseconds, deliveries wait for the horizon before they
+	// continue with the redelivered flag.
+	horizonTimeout = 1000
 )
 
-// Horizon says that entries before it may have been delivered, for the Copy that goes on
-// where this lead ends.
+// Horizon returns the sequence number below which entries may have been delivered. It initializes the
+// Copy when this node stops being the leader.
 func (l *Leader) Horizon() uint64 { return max(l.horizon, l.core.Delivered()) }
 
-// Get is called when a basic.get has found nothing because the queue is Held.
-func (l *Leader) Get(now int64, fx *Effects) { l.raise(now, fx) }
+// Get advances the horizon after a basic.get has found nothing because the queue is Held.
+func (l *Leader) Get(now int64, fx *Effects) { l.advanceHorizon(now, fx) }
 
-// raise announces deliveries ahead of them, if there is somebody to announce them to.
-func (l *Leader) raise(now int64, fx *Effects) {
+// advanceHorizon moves the horizon ahead of the deliveries, if the queue has mirrors.
+func (l *Leader) advanceHorizon(now int64, fx *Effects) {
 	head := l.core.Head()
-	if l.awaited() == 0 || l.core.Delivered() > l.horizon { // deliveries go on ahead of the horizon
+	if l.awaited() == 0 || l.core.Delivered() > l.horizon { // deliveries have passed the horizon
 		head = max(head, l.core.Delivered())
 	}
-	l.ahead(now, head, horizonStep, fx)
+	l.extendHorizon(now, head, horizonStep, fx)
 }
 
-// ahead announces what leaves the queue up to a number, and a step more.
-func (l *Leader) ahead(now int64, number, step uint64, fx *Effects) {
+// extendHorizon announces a horizon of number plus step, unless the current one is at least half a
+// step ahead of number.
+func (l *Leader) extendHorizon(now int64, number, step uint64, fx *Effects) {
 	if len(l.followers)+l.awaited().Len() > 0 && number+step/2 > l.horizon {
 		l.announce(now, number+step, fx)
 	}
 }
 
-// Known says that all copies know that an entry may have left the queue, so that who leads next marks it.
+// Known reports whether all awaited replicas know that entry seq may have left the queue, so that the
+// next leader would flag it as redelivered.
 func (l *Leader) Known(seq uint64) bool { return l.awaited() == 0 || l.floor().Horizon > seq }
 
-// waits says that something is not delivered, or does not go to another queue, because of the horizon.
-func (l *Leader) waits() bool {
+// blocked reports whether a delivery, or a move to another queue, is waiting for the horizon.
+func (l *Leader) blocked() bool {
 	return l.core.Held() || l.departed > 0 && !l.Known(l.departed-1)
 }
 
-// announce tells the mirrors that entries before horizon may be delivered.
+// announce sets a new horizon and schedules it to be logged and sent to the mirrors.
 func (l *Leader) announce(now int64, horizon uint64, fx *Effects) {
 	l.horizon, l.held = horizon, now
 	l.changes++
@@ -55,38 +59,39 @@ func (l *Leader) announce(now int64, horizon uint64, fx *Effects) {
 	l.wake(fx)
 }
 
-// Ceiling is where deliveries have to stop now, see queue.SetCeiling.
+// Ceiling returns the sequence number at which deliveries must currently stop. See queue.SetCeiling.
 func (l *Leader) Ceiling() uint64 {
 	switch {
 	case l.moving != 0:
 		return 0
-	case l.loose || l.awaited() == 0:
+	case l.stalled || l.awaited() == 0:
 		return queue.NoCeiling
 	}
 	return l.floor().Horizon
 }
 
-// Seen is before which number entries are marked as redelivered now, see queue.SetSeen.
+// Seen returns the sequence number below which deliveries currently get the redelivered flag. See
+// queue.SetSeen.
 func (l *Leader) Seen() uint64 {
-	if l.loose {
+	if l.stalled {
 		return ^uint64(0)
 	}
-	return l.took
+	return l.inherited
 }
 
-// Apply has the queue deliver what may be delivered now.
+// Apply passes Seen and Ceiling to the queue, which may then deliver.
 func (l *Leader) Apply(now int64, fx *queue.Effects) {
 	l.core.SetSeen(l.Seen())
 	if ceiling := l.Ceiling(); ceiling != l.core.Ceiling() {
 		l.core.SetCeiling(now, ceiling, fx)
 	}
-	l.hold(now)
+	l.updateHeld(now)
 }
 
-// hold notes whether deliveries wait for mirrors to know the horizon.
-func (l *Leader) hold(now int64) {
+// updateHeld records whether deliveries are waiting for mirrors to acknowledge the horizon.
+func (l *Leader) updateHeld(now int64) {
 	switch {
-	case !l.loose && !l.waits() || !l.behind():
+	case !l.stalled && !l.blocked() || !l.horizonUnacked():
 		l.held = 0
 	case l.held == 0:
 		l.held = now

@@ -2,28 +2,27 @@ package mirror
 
 import "amqpd/cluster/meta"
 
-// The controller says which nodes are in sync, and which one leads. A leader asks it to
-// take out a node that does not answer while somebody waits, and to take in one that has
-// everything. From the moment that it considers a mirror until that is decided, it answers
-// nobody without it.
+// The controller decides the in-sync set and the leader. A leader proposes removing a mirror that does
+// not acknowledge while a caller is waiting, and adding a mirror that has caught up. From the moment a
+// mirror becomes a candidate until the controller has decided, the leader confirms nothing without it.
 
-// consider looks whether there is something to ask the controller for.
+// consider checks whether there is a change to propose to the controller.
 func (l *Leader) consider(now int64, fx *Effects) {
-	l.looked = now
-	l.hold(now)
-	l.loose = l.held != 0 && (l.loose || now-l.held >= horizonPatience)
+	l.checked = now
+	l.updateHeld(now)
+	l.stalled = l.held != 0 && (l.stalled || now-l.held >= horizonTimeout)
 	switch {
 	case l.moving != 0:
 		l.askMove(now, fx)
-	case l.wish != 0:
-		if now-l.asked >= askAgain {
+	case l.proposed != 0:
+		if now-l.asked >= proposalRetry {
 			l.ask(now, fx)
 		}
 	case l.shrink(now, fx):
 	case l.candidate != 0:
 		if l.follower(l.candidate).has.covers(l.goal) {
 			l.added = l.follower(l.candidate).process
-			l.wish, l.candidate = l.at.InSync|meta.Nodes(l.candidate), 0
+			l.proposed, l.candidate = l.placement.InSync|meta.Nodes(l.candidate), 0
 			l.ask(now, fx)
 		}
 	case l.nominate(now, fx):
@@ -32,46 +31,46 @@ func (l *Leader) consider(now int64, fx *Effects) {
 	}
 }
 
-// behind says that an awaited mirror does not know the horizon.
-func (l *Leader) behind() bool { return l.awaited() != 0 && l.floor().Horizon < l.horizon }
+// horizonUnacked reports whether an awaited mirror has not acknowledged the horizon.
+func (l *Leader) horizonUnacked() bool { return l.awaited() != 0 && l.floor().Horizon < l.horizon }
 
-// decided looks what became of a wish. One that was refused is not repeated at once.
+// decided handles the outcome of a proposal. A refused proposal is not repeated immediately.
 func (l *Leader) decided(now int64, p *meta.Placement) {
 	if l.moving != 0 {
-		l.stay = now + patience
+		l.stay = now + mirrorTimeout
 	}
-	for node := range (l.wish &^ p.InSync).All() {
+	for node := range (l.proposed &^ p.InSync).All() {
 		if f := l.follower(node); f != nil {
-			f.later = now + patience
+			f.later = now + mirrorTimeout
 		}
 	}
 }
 
-// endCandidacy lets a candidate go that is away, not wanted any more, or too slow.
+// endCandidacy drops a candidate that has disconnected, is no longer a target, or is too slow.
 func (l *Leader) endCandidacy(now int64) {
 	if l.candidate == 0 {
 		return
 	}
 	f := l.follower(l.candidate)
 	switch {
-	case f == nil || !l.at.Target.Has(l.candidate) || l.moving != 0:
+	case f == nil || !l.placement.Target.Has(l.candidate) || l.moving != 0:
 		l.candidate = 0
-	case now-l.since >= patience && !f.has.covers(l.goal):
-		f.later = now + patience
+	case now-l.since >= mirrorTimeout && !f.has.covers(l.goal):
+		f.later = now + mirrorTimeout
 		l.candidate = 0
 	}
 }
 
-// nominate makes a mirror a candidate that is wanted and almost there.
+// nominate makes a nearly caught-up target mirror the candidate for the in-sync set.
 func (l *Leader) nominate(now int64, fx *Effects) bool {
 	for i := range l.followers {
 		f := &l.followers[i]
-		wanted := l.at.Target.Has(f.node) && !l.at.InSync.Has(f.node)
+		wanted := l.placement.Target.Has(f.node) && !l.placement.InSync.Has(f.node)
 		if f.gap.end != 0 && f.later != 0 && now >= f.later && !l.staysBehind(f.node) {
 			l.fillGap(f)
 			l.wake(fx)
 		}
-		if !wanted || f.anew || l.heldBack(f) || !f.greeted || now < f.later || f.sent.Next+uint64(near) < l.core.NextSeq() {
+		if !wanted || f.rebuilding || l.heldBack(f) || !f.greeted || now < f.later || f.sent.Next+uint64(maxLag) < l.core.NextSeq() {
 			continue
 		}
 		l.candidate, l.since = f.node, now
@@ -84,53 +83,53 @@ func (l *Leader) nominate(now int64, fx *Effects) bool {
 	return false
 }
 
-// shrink asks to take out who is not wanted, and who keeps others waiting, as long as enough
-// remain.
+// shrink proposes removing the mirrors that are no longer targets or that are stalling, as long as Min
+// members remain.
 func (l *Leader) shrink(now int64, fx *Effects) bool {
-	less := l.at.InSync
-	for node := range (l.at.InSync &^ meta.Nodes(l.self)).All() {
+	less := l.placement.InSync
+	for node := range (l.placement.InSync &^ meta.Nodes(l.self)).All() {
 		without := less &^ meta.Nodes(node)
-		if without.Len() >= int(l.at.Min) && (!l.at.Target.Has(node) || l.stalls(now, node)) {
+		if without.Len() >= int(l.placement.Min) && (!l.placement.Target.Has(node) || l.stalls(now, node)) {
 			less = without
 		}
 	}
-	if less == l.at.InSync {
+	if less == l.placement.InSync {
 		return false
 	}
-	l.wish = less
+	l.proposed = less
 	l.ask(now, fx)
 	return true
 }
 
-// stalls says that somebody has waited too long for a mirror.
+// stalls reports whether a waiter or a delivery has waited too long for a mirror.
 func (l *Leader) stalls(now int64, node uint8) bool {
 	has := Place{}
 	if f := l.follower(node); f != nil {
 		has = f.has
 	}
 	late := func(list []waiting, has uint64) bool {
-		return len(list) > 0 && list[0].need > has && now-list[0].at >= patience
+		return len(list) > 0 && list[0].need > has && now-list[0].at >= mirrorTimeout
 	}
 	return late(l.published, has.Next) || late(l.changed, has.Changes) ||
-		has.Horizon < l.horizon && l.held != 0 && now-l.held >= patience // consumers
+		has.Horizon < l.horizon && l.held != 0 && now-l.held >= mirrorTimeout // deliveries are waiting
 }
 
-// moveAway gives the lead to a wanted node, if this one is not.
+// moveAway transfers leadership to a target node if this node is no longer a target.
 func (l *Leader) moveAway(now int64, fx *Effects) {
-	if l.at.Target.Has(l.self) || !l.answers() || now < l.stay {
+	if l.placement.Target.Has(l.self) || !l.enoughInSync() || now < l.stay {
 		return
 	}
 	for i := range l.followers {
-		if f := &l.followers[i]; (l.at.InSync & l.at.Target).Has(f.node) && f.greeted {
+		if f := &l.followers[i]; (l.placement.InSync & l.placement.Target).Has(f.node) && f.greeted {
 			l.Move(now, f.node, fx)
 			return
 		}
 	}
 }
 
-// Move has a node in sync lead in place of this one. Until that is decided the queue is
-// Closed. Everybody who waits is answered first, and the other node learns what is settled,
-// so that this does not come again; if that takes too long, the move is given up.
+// Move transfers leadership to the in-sync node to. The queue is Closed until the controller has
+// decided. First all waiters are answered and the new leader receives the settlements, so that settled
+// messages are not redelivered. If that takes too long, the move is abandoned.
 func (l *Leader) Move(now int64, to uint8, fx *Effects) {
 	l.moving, l.since, l.asked, l.candidate = to, now, 0, 0
 	l.goal = Place{Changes: l.changes}
@@ -142,37 +141,38 @@ func (l *Leader) Move(now int64, to uint8, fx *Effects) {
 
 func (l *Leader) askMove(now int64, fx *Effects) {
 	switch {
-	case len(l.published)+len(l.changed) == 0 && (l.asked != 0 || l.knows(l.moving)):
-		if l.asked == 0 || now-l.asked >= askAgain {
+	case len(l.published)+len(l.changed) == 0 && (l.asked != 0 || l.hasSettlements(l.moving)):
+		if l.asked == 0 || now-l.asked >= proposalRetry {
 			l.asked = now
-			fx.Moves = append(fx.Moves, meta.LeadMove{Queue: l.at.Queue, Epoch: l.at.Epoch, Version: l.at.Version, To: l.moving})
+			fx.Moves = append(fx.Moves, meta.LeadMove{Queue: l.placement.Queue, Epoch: l.placement.Epoch, Version: l.placement.Version, To: l.moving})
 		}
-	case l.asked == 0 && now-l.since >= patience:
-		l.moving, l.stay = 0, now+patience
+	case l.asked == 0 && now-l.since >= mirrorTimeout:
+		l.moving, l.stay = 0, now+mirrorTimeout
 	}
 }
 
-// knows says that a node has learnt what was settled when it was chosen to lead.
-func (l *Leader) knows(node uint8) bool {
+// hasSettlements reports whether a node has acknowledged the settlements made before it was chosen as
+// the next leader.
+func (l *Leader) hasSettlements(node uint8) bool {
 	f := l.follower(node)
 	return f != nil && f.has.Changes >= l.goal.Changes
 }
 
-// ask asks the controller for the set in sync that is wished.
+// ask proposes the new in-sync set to the controller.
 func (l *Leader) ask(now int64, fx *Effects) {
-	at := &l.at
+	at := &l.placement
 	l.asked = now
-	change := meta.InSyncChange{Queue: at.Queue, Epoch: at.Epoch, Version: at.Version, InSync: l.wish}
-	if l.wish&^at.InSync != 0 {
+	change := meta.InSyncChange{Queue: at.Queue, Epoch: at.Epoch, Version: at.Version, InSync: l.proposed}
+	if l.proposed&^at.InSync != 0 {
 		change.Added = l.added
 	}
 	fx.InSync = append(fx.InSync, change)
 }
 
-// Tick looks again at what depends on the time. It is to be called at Deadline.
-func (l *Leader) Tick(now int64, fx *Effects) { l.look(now, fx) }
+// Tick handles timeouts. Call it at the time returned by Deadline.
+func (l *Leader) Tick(now int64, fx *Effects) { l.update(now, fx) }
 
-// Deadline is when Tick must run next; 0: not until something else happens.
+// Deadline returns when Tick must next be called, or 0 if no timeout is pending.
 func (l *Leader) Deadline() int64 {
 	due := int64(0)
 	at := func(when int64) {
@@ -182,32 +182,32 @@ func (l *Leader) Deadline() int64 {
 	}
 	for _, list := range [][]waiting{l.published, l.changed} {
 		if len(list) > 0 {
-			at(list[0].at + patience)
+			at(list[0].at + mirrorTimeout)
 		}
 	}
 	switch {
-	case l.wish != 0 || l.moving != 0 && l.asked != 0:
-		at(l.asked + askAgain)
+	case l.proposed != 0 || l.moving != 0 && l.asked != 0:
+		at(l.asked + proposalRetry)
 	case l.candidate != 0 || l.moving != 0:
-		at(l.since + patience)
+		at(l.since + mirrorTimeout)
 	}
-	if l.held != 0 && !l.loose {
-		at(l.held + horizonPatience)
+	if l.held != 0 && !l.stalled {
+		at(l.held + horizonTimeout)
 	}
 	for i := range l.followers {
-		if f := &l.followers[i]; f.later > l.looked && !l.at.InSync.Has(f.node) {
+		if f := &l.followers[i]; f.later > l.checked && !l.placement.InSync.Has(f.node) {
 			at(f.later)
 		}
 	}
-	if l.stay > l.looked && !l.at.Target.Has(l.self) {
+	if l.stay > l.checked && !l.placement.Target.Has(l.self) {
 		at(l.stay)
 	}
-	if due != 0 && due <= l.looked { // nothing could be done then
-		due = l.looked + lookAgain
+	if due != 0 && due <= l.checked { // the last check could not act on this timeout
+		due = l.checked + recheckDelay
 	}
 	return due
 }
 
-// Closed says that the lead is about to move: the queue takes nothing and delivers nothing
-// until that is decided.
+// Closed reports whether a leadership transfer is in progress. Until it is decided, the queue accepts
+// and delivers nothing.
 func (l *Leader) Closed() bool { return l.moving != 0 }

@@ -9,50 +9,50 @@ import (
 	"amqpd/store"
 )
 
-// testLead makes the book of a queue with some messages that node 1 leads, and 2 is to have.
+// testLead returns the Leader of a non-empty queue that node 1 leads and that has node 2 as a target.
 func testLead(messages int) (l *Leader, at *meta.Placement) {
-	b := newBook(policy.Classic, meta.Nodes(1), messages)
+	b := newLeaderFixture(policy.Classic, meta.Nodes(1), messages)
 	return b.Leader, &b.at
 }
 
-// book is a leader's, of a queue of node 1 that 2 is to have, too.
-type book struct {
+// leaderFixture is a queue and its Leader on node 1, with node 2 as a target.
+type leaderFixture struct {
 	*Leader
 	at   meta.Placement
 	fx   Effects
 	done queue.Effects
 }
 
-func newBook(kind policy.Kind, inSync meta.NodeSet, messages int) *book {
-	b := &book{at: meta.Placement{Queue: 1, Version: 1, Epoch: 1, Leader: 1, InSync: inSync, Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}}
+func newLeaderFixture(kind policy.Kind, inSync meta.NodeSet, messages int) *leaderFixture {
+	b := &leaderFixture{at: meta.Placement{Queue: 1, Version: 1, Epoch: 1, Leader: 1, InSync: inSync, Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}}
 	b.Leader = Lead(queue.New(1, true, policy.NewSettings(kind)), 1, &b.at, 0)
 	b.publish(messages)
 	return b
 }
 
-func (b *book) publish(messages int) {
+func (b *leaderFixture) publish(messages int) {
 	for range messages {
 		b.core.Publish(0, queue.Message{Pos: 1, TTL: -1, Size: 1}, &b.done)
 	}
 	b.perform()
 }
 
-// perform tells the leader what was done to the queue.
-func (b *book) perform() {
+// perform passes the queue's effects to the leader.
+func (b *leaderFixture) perform() {
 	b.Performed(0, &b.done, &b.fx)
 	b.done.Reset()
 }
 
-// follow has node 2 join, which has nothing, and had numbers before end.
-func (b *book) follow(t *testing.T, end uint64) {
+// follow joins node 2 with an empty replica whose sequence numbers ended at end.
+func (b *leaderFixture) follow(t *testing.T, end uint64) {
 	t.Helper()
 	if !b.Join(0, 2, 1, &Want{Queue: 1, Epoch: 1, Version: 1, Join: 1, End: end}, &b.fx) {
 		t.Fatal("the mirror cannot join")
 	}
 }
 
-// requeue has somebody take the first messages and give them back.
-func (b *book) requeue(t *testing.T, messages uint64) {
+// requeue fetches the first messages and requeues them.
+func (b *leaderFixture) requeue(t *testing.T, messages uint64) {
 	t.Helper()
 	b.core.SetCeiling(0, queue.NoCeiling, &b.done)
 	for range messages {
@@ -65,7 +65,7 @@ func (b *book) requeue(t *testing.T, messages uint64) {
 	b.perform()
 }
 
-// answer has node 2 take all that there is for it.
+// answer makes node 2 receive and acknowledge all pending parts.
 func answer(l *Leader, now int64, join uint32, fx *Effects) {
 	var p Part
 	for l.Behind(2) {
@@ -74,8 +74,8 @@ func answer(l *Leader, now int64, join uint32, fx *Effects) {
 	}
 }
 
-// A mirror has everything and is to be in sync, and the controller does not answer. Its next process
-// may have lost what this one had, so it is not asked for in its place.
+// A mirror has caught up and is proposed for the in-sync set, but the controller does not answer. The
+// mirror's next process may have lost data, so the repeated proposal must still name the old process.
 func TestNextProcessIsNotAskedFor(t *testing.T) {
 	l, _ := testLead(10)
 	var fx Effects
@@ -94,23 +94,24 @@ func TestNextProcessIsNotAskedFor(t *testing.T) {
 	fx.Reset()
 	l.Leave(0, 2, &fx)
 	join(8, 2)
-	l.Tick(askAgain, &fx)
+	l.Tick(proposalRetry, &fx)
 	if len(fx.InSync) != 1 || fx.InSync[0].Added != 7 {
 		t.Errorf("then asked for %+v, want process 7 again", fx.InSync)
 	}
 }
 
-// A message moves to a new number while a mirror is about to be in sync. The mirror has to have it there first.
+// A message is renumbered while a mirror is a candidate. The mirror must have it under the new number
+// before it joins the in-sync set.
 func TestCandidate_NeedsWhatMoves(t *testing.T) {
-	b := newBook(policy.Quorum, meta.Nodes(1), 0)
+	b := newLeaderFixture(policy.Quorum, meta.Nodes(1), 0)
 	b.follow(t, 1)
-	// send has the mirror take one entry.
+	// send delivers one entry to the mirror.
 	send := func(now int64) {
 		var p Part
 		at, _ := b.Part(2, 1, 1<<20, &p)
 		b.Synced(now, 2, 1, at, &b.fx)
 	}
-	const later = 10 // then it may be a candidate
+	const later = 10 // by then the mirror may be a candidate
 	b.follower(2).later = later
 	send(0)
 	b.publish(2)
@@ -120,22 +121,22 @@ func TestCandidate_NeedsWhatMoves(t *testing.T) {
 	}
 	b.requeue(t, 2)
 	send(later)
-	if b.wish != 0 {
-		t.Error("the mirror is to be in sync without a message that moved")
+	if b.proposed != 0 {
+		t.Error("the mirror was proposed without the renumbered message")
 	}
 	send(later)
 	send(later)
-	if !b.wish.Has(2) {
-		t.Error("the mirror has everything and is not to be in sync")
+	if !b.proposed.Has(2) {
+		t.Error("the mirror has caught up but was not proposed")
 	}
 }
 
-// A mirror that is not connected, while messages wait to be delivered, has some time to come back before it is
-// to leave the nodes in sync: behind a change of the leader, and when nothing has been delivered for an hour.
+// A disconnected mirror gets time to reconnect before it is removed from the in-sync set, even if
+// deliveries are waiting. This holds after a leader change and after an idle hour.
 func TestMirrorHasTimeToComeBack(t *testing.T) {
 	const began, hour = 1 << 40, 3_600_000
 	at := meta.Placement{Queue: 1, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1, 2), Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}
-	b := &book{at: at, Leader: Lead(queue.New(1, true, policy.NewSettings(policy.Classic)), 1, &at, FirstNumber(1)+5)}
+	b := &leaderFixture{at: at, Leader: Lead(queue.New(1, true, policy.NewSettings(policy.Classic)), 1, &at, FirstNumber(1)+5)}
 	b.publish(10)
 	away := func(when string, since int64) {
 		t.Helper()
@@ -143,11 +144,11 @@ func TestMirrorHasTimeToComeBack(t *testing.T) {
 		for _, c := range []struct {
 			after int64
 			leave bool
-		}{{0, false}, {horizonPatience, false}, {patience - 1, false}, {patience, true}} {
+		}{{0, false}, {horizonTimeout, false}, {mirrorTimeout - 1, false}, {mirrorTimeout, true}} {
 			b.Tick(since+c.after, &b.fx)
 			b.Apply(since+c.after, &b.done)
 			if leave := len(b.fx.InSync) > 0; leave != c.leave {
-				t.Fatalf("%s, after %d ms: the mirror is to leave: %t", when, c.after, leave)
+				t.Fatalf("%s, after %d ms: removal proposed: %t", when, c.after, leave)
 			}
 		}
 		b.fx.Reset()
@@ -155,7 +156,7 @@ func TestMirrorHasTimeToComeBack(t *testing.T) {
 	b.Placed(began, &b.at, &b.fx)
 	away("behind a change of the leader", began)
 
-	b.at.Version++ // the controller has refused that
+	b.at.Version++ // the controller has refused the proposal
 	b.Placed(began, &b.at, &b.fx)
 	b.follow(t, 1)
 	answer(b.Leader, began, 1, &b.fx)
@@ -165,15 +166,15 @@ func TestMirrorHasTimeToComeBack(t *testing.T) {
 	away("an hour later", began+hour)
 }
 
-// A dead letter that goes to other queues is announced like a delivery. It waits until the mirror knows of it,
-// or for a second if that is silent.
+// A dead-lettered message is covered by the horizon like a delivery. It waits for the mirror's
+// acknowledgement, or for one second if the mirror is silent.
 func TestDeparture(t *testing.T) {
-	b := newBook(policy.Classic, meta.Nodes(1, 2), 1)
+	b := newLeaderFixture(policy.Classic, meta.Nodes(1, 2), 1)
 	b.follow(t, 0)
 	answer(b.Leader, 0, 1, &b.fx)
 	first := FirstNumber(1)
 	if b.Known(first) {
-		t.Error("known before it dies")
+		t.Error("Known is true before the message is dead-lettered")
 	}
 	b.core.KeepLetters()
 	dies := policy.NewSettings(policy.Classic)
@@ -187,10 +188,10 @@ func TestDeparture(t *testing.T) {
 		t.Errorf("not announced: known %t, horizon %d", b.Known(first), b.fx.Horizon)
 	}
 	b.Tick(1, &b.fx)
-	if b.Tick(1+horizonPatience, &b.fx); b.Ceiling() != queue.NoCeiling {
-		t.Error("it waits for ever")
+	if b.Tick(1+horizonTimeout, &b.fx); b.Ceiling() != queue.NoCeiling {
+		t.Error("the dead-lettered message waits forever")
 	}
-	if answer(b.Leader, 1+horizonPatience, 1, &b.fx); !b.Known(first) || b.Ceiling() == queue.NoCeiling {
-		t.Error("the mirror knows, and it is not seen")
+	if answer(b.Leader, 1+horizonTimeout, 1, &b.fx); !b.Known(first) || b.Ceiling() == queue.NoCeiling {
+		t.Error("Known is false after the mirror's acknowledgement")
 	}
 }

@@ -8,155 +8,157 @@ import (
 	"amqpd/store"
 )
 
-// Leader is what the leader of a queue knows of its copies. It lies beside the queue and
-// is guarded as that is. Times are in milliseconds.
+// Leader is the replication state of a queue on its leader. It is protected by the queue's lock. Times
+// are in milliseconds.
 //
-// After each operation on the queue, Performed; after each call that may have changed
-// Ceiling or Seen, Apply.
+// Call Performed after each operation on the queue, and Apply after each call that may have changed
+// Ceiling or Seen.
 type Leader struct {
-	core *queue.Queue
-	self uint8
-	at   meta.Placement // as far as this node knows
+	core      *queue.Queue
+	self      uint8
+	placement meta.Placement // the latest placement that this node knows
 
-	// took says that entries before it may have been delivered by those who led before.
-	// horizon is how far this leader's own deliveries may go when all awaited know it.
-	took, horizon uint64
-	held          int64  // since when deliveries wait for mirrors to know horizon as it is; 0: they do not
-	departed      uint64 // core.Departed when it was looked at last
+	// inherited is the horizon taken over from earlier leaders. horizon is the limit for this leader's
+	// deliveries, once all awaited mirrors have acknowledged it.
+	inherited, horizon uint64
+	held               int64  // when deliveries began to wait for the current horizon; 0 if they are not waiting
+	departed           uint64 // core.Departed at the last check
 
-	// changes counts settlements and horizons. The first one stands for all that was before
-	// this epoch: who knows of it has nothing that the leader had not when the epoch began.
+	// changes counts settlements and horizon updates. Change 1 represents everything before this
+	// epoch: a mirror that has acknowledged it holds no entry that the leader lacked when the epoch
+	// began.
 	changes   uint64
 	followers []follower
-	published []waiting // by Place.Next
-	changed   []waiting // by Place.Changes
+	published []waiting // waiters on Place.Next
+	changed   []waiting // waiters on Place.Changes
 
-	// What the controller is asked for: another set in sync, or another leader.
-	wish   meta.NodeSet // 0: no other set
-	added  uint64       // process of the node that comes with it: the next one may have lost what that had
-	moving uint8        // the node that is to lead; 0: none
-	asked  int64        // when the controller was asked last; 0: not yet
-	stay   int64        // the lead does not move by itself before
+	// The pending proposal to the controller: a new in-sync set or a new leader.
+	proposed meta.NodeSet // the proposed in-sync set; 0 if none
+	added    uint64       // process of the node being added; its next process may have lost data
+	moving   uint8        // the proposed leader; 0 if none
+	asked    int64        // when the proposal was last sent; 0 if not yet
+	stay     int64        // no automatic leadership transfer before this time
 
-	// The mirror that the controller is asked to add when it has goal. It is awaited already.
-	candidate uint8 // 0: none
-	goal      Place // or what the node that is to lead has to know first
-	since     int64 // when candidate or moving became what it is
+	// The candidate is proposed for the in-sync set once it reaches goal. It is already awaited.
+	candidate uint8 // 0 if none
+	goal      Place // during a move, what the next leader must acknowledge first
+	since     int64 // when candidate or moving was set
 
-	looked int64 // when consider was called last
+	checked int64 // when consider was last called
 
-	manual bool // the policy wants new mirrors to get only what comes from now on
-	batch  int  // entries that one that catches up gets at a time, at most; 0: any number
+	manual bool // the policy sends new mirrors only new entries
+	batch  int  // maximum entries sent at a time to a mirror that is catching up; 0 for no limit
 
-	loose bool // the horizon cannot rise: deliveries go on, marked
+	stalled bool // the horizon timed out, so deliveries continue with the redelivered flag
 
 	scratch []store.Entry
 }
 
-// follower is a mirror as its leader sees it.
+// follower is the leader's view of a mirror.
 type follower struct {
 	node    uint8
 	process uint64
-	join    uint32 // the Want that holds; 0: none does
-	greeted bool   // it was sent something since
-	awake   bool   // Effects.Wake named it, and Behind has not said no since
-	urgent  bool   // the same of Effects.Urgent
+	join    uint32 // ID of the current Want; 0 if none
+	greeted bool   // a part has been sent since that Want
+	awake   bool   // listed in Effects.Wake, and Behind has not returned false since
+	urgent  bool   // likewise for Effects.Urgent
 
-	sent  Place // when it has all that was sent
-	has   Place // what it has said to have on disk
-	held  Numbers
-	end   uint64 // held are the numbers below that it had when it joined
-	anew  bool   // it builds a second copy, because it lacks a number below end
-	first bool   // of that one nothing counts that was sent before
+	sent       Place // the mirror's place once it has everything sent so far
+	has        Place // the place that the mirror has acknowledged
+	held       Numbers
+	end        uint64 // Want.End; held lists the entries below it that the mirror had when it joined
+	rebuilding bool   // the mirror is rebuilding because it lacks an entry below end
+	first      bool   // the next part restarts the rebuild
 
 	gap   gap
-	again bool // it is to build another copy behind this one, without a gap
+	again bool // another rebuild, without a gap, must follow this one
 
-	gone  Numbers // settled since due was closed, and perhaps there
-	kept  Numbers // gone, too, and not told before the gap is closed
+	gone  Numbers // settled since due was created, and possibly on the mirror
+	kept  Numbers // settled, but withheld until the gap is closed
 	due   notice
-	later int64 // it is not to be a candidate before
+	later int64 // not to be a candidate before this time
 }
 
-// notice is what is to be told behind all entries before mark.
+// notice is a set of settlements to send once all entries below mark have been sent.
 type notice struct {
-	mark    uint64 // 0: there is none
+	mark    uint64 // 0 if no notice is pending
 	gone    Numbers
 	changes uint64
 }
 
 const (
-	// patience is how long somebody may wait for a mirror before it is to leave the nodes in
-	// sync, and how long a candidate may take.
-	patience = 1500
-	// askAgain is after how long the controller is asked once more.
-	askAgain = 2000
-	// unreadable is after how long a mirror is sent again what could not be read.
-	unreadable = 60_000
-	// lookAgain is after how long something is looked at again that could not be helped.
-	lookAgain = 250
+	// mirrorTimeout is how long a waiter may wait for a mirror before the leader proposes removing it
+	// from the in-sync set. It also limits how long a candidate may take to catch up.
+	mirrorTimeout = 1500
+	// proposalRetry is the interval at which a proposal to the controller is repeated.
+	proposalRetry = 2000
+	// unreadableRetry is the delay before an unreadable message is sent again.
+	unreadableRetry = 60_000
+	// recheckDelay is the delay before retrying an expired timeout that could not be acted on.
+	recheckDelay = 250
 )
 
-// near is how far behind a candidate may be at the start, in entries. The simulator has less, because its queues
-// are short.
-var near = 4096
+// maxLag is the number of entries by which a mirror may lag when it becomes a candidate. The simulator
+// lowers it, because its queues are short.
+var maxLag = 4096
 
-// Lead makes the Leader of a queue that this node leads now, as p says. Entries before took
-// may have been delivered by others. The queue goes on with numbers of the new epoch.
+// Lead returns the Leader for a queue that this node now leads according to p. Entries below took may
+// have been delivered by earlier leaders. The queue continues with the sequence numbers of the new
+// epoch.
 func Lead(core *queue.Queue, self uint8, p *meta.Placement, took uint64) *Leader {
-	l := &Leader{core: core, self: self, took: took, horizon: took}
+	l := &Leader{core: core, self: self, inherited: took, horizon: took}
 	l.begin(p)
 	return l
 }
 
 // begin starts an epoch.
 func (l *Leader) begin(p *meta.Placement) {
-	l.at, l.changes, l.followers = *p, 1, nil
-	l.wish, l.moving, l.candidate, l.held = 0, 0, 0, 0
-	for i := range l.changed { // whoever follows from now on learns of it first thing
+	l.placement, l.changes, l.followers = *p, 1, nil
+	l.proposed, l.moving, l.candidate, l.held = 0, 0, 0, 0
+	for i := range l.changed { // every mirror that joins from now on learns of these with change 1
 		l.changed[i].need = 1
 	}
-	// In one epoch a Leader may be the second of this node: its numbers go on.
+	// A node can create a second Leader in the same epoch, so never move the sequence numbers back.
 	l.core.Lead(max(FirstNumber(p.Epoch), l.core.NextSeq()), l.Seen())
 	l.core.LogAll(true)
 }
 
-// FirstNumber is where the sequence numbers of an epoch begin.
+// FirstNumber returns the first sequence number of an epoch.
 func FirstNumber(epoch uint32) uint64 { return uint64(epoch)<<40 | 1 }
 
-// Placed takes a placement, which has this node as the leader and is newer, or the same. In another
-// epoch than before it goes on as it is, and the mirrors join anew.
+// Placed applies a placement that names this node as the leader and is not older than the last one. If
+// the epoch has changed, the queue continues unchanged and the mirrors must join again.
 func (l *Leader) Placed(now int64, p *meta.Placement, fx *Effects) {
 	switch {
-	case p.Epoch != l.at.Epoch:
+	case p.Epoch != l.placement.Epoch:
 		l.begin(p)
-	case p.Version != l.at.Version: // else what was asked for may still be taken
+	case p.Version != l.placement.Version: // with the same version, the proposal may still be accepted
 		l.decided(now, p)
-		l.at, l.wish, l.moving = *p, 0, 0
+		l.placement, l.proposed, l.moving = *p, 0, 0
 	}
 	l.steer(fx)
-	for i := range l.followers { // who is not wanted any more is told
+	for i := range l.followers { // wake the mirrors that must delete their replica
 		if f := &l.followers[i]; !l.keeps(f.node) {
 			f.wake(true, fx)
 		}
 	}
-	l.look(now, fx)
+	l.update(now, fx)
 }
 
-// awaited are the mirrors without which nothing is answered.
+// awaited returns the mirrors whose acknowledgements are required.
 func (l *Leader) awaited() meta.NodeSet {
-	return (l.at.InSync | l.wish | meta.Nodes(l.candidate)) &^ meta.Nodes(l.self)
+	return (l.placement.InSync | l.proposed | meta.Nodes(l.candidate)) &^ meta.Nodes(l.self)
 }
 
-// floor is the place that all awaited mirrors have.
+// floor returns the place that all awaited mirrors have reached.
 func (l *Leader) floor() Place {
-	floor := everywhere
+	floor := maxPlace
 	for node := range l.awaited().All() {
 		has := Place{}
 		if f := l.follower(node); f != nil {
 			has = f.has
 		}
-		floor = floor.least(has)
+		floor = floor.min(has)
 	}
 	return floor
 }
@@ -169,37 +171,36 @@ func (l *Leader) follower(node uint8) *follower {
 	return &l.followers[i]
 }
 
-// Join takes in what a mirror says to have. It reports false if the mirror speaks of another
-// epoch, or knows a later version of the placement: then Join is to be called again when that
-// is known here. Parts for the mirror go to the connection that this came on, and what it said
-// on an older one does not count.
+// Join adds a mirror that has sent w. It returns false if w is for another epoch or a newer placement
+// version; call Join again once this node knows that placement. Parts for the mirror must go to the
+// connection on which w arrived, and acknowledgements from older connections no longer count.
 func (l *Leader) Join(now int64, node uint8, process uint64, w *Want, fx *Effects) bool {
-	if w.Epoch != l.at.Epoch || w.Version > l.at.Version || node == l.self {
+	if w.Epoch != l.placement.Epoch || w.Version > l.placement.Version || node == l.self {
 		return false
 	}
 	l.unfollow(node)
 	f := follower{node: node, process: process, join: w.Join, held: w.Has, end: w.End}
 	for word, set := range l.core.Live(0) {
-		if f.anew || word<<wordBits >= w.End {
+		if f.rebuilding || word<<wordBits >= w.End {
 			break
 		}
-		f.anew = set&below(word, w.End)&^w.Has.Word(word) != 0
+		f.rebuilding = set&below(word, w.End)&^w.Has.Word(word) != 0
 	}
-	if !l.at.InSync.Has(node) && l.holdBack(&f, f.anew) {
-		f.anew = false
+	if !l.placement.InSync.Has(node) && l.holdBack(&f, f.rebuilding) {
+		f.rebuilding = false
 	}
-	if !f.anew {
+	if !f.rebuilding {
 		for word, set := range w.Has.Words() {
 			f.gone.AddWord(word, set&^l.core.LiveAt(word))
 		}
 	}
 	l.followers = append(l.followers, f)
 	l.wake(fx)
-	l.look(now, fx)
+	l.update(now, fx)
 	return true
 }
 
-// below is the part of a word that lies before a number.
+// below returns the mask of the bits in a word that stand for sequence numbers below end.
 func below(word, end uint64) uint64 {
 	switch last := end >> wordBits; {
 	case word < last:
@@ -210,21 +211,21 @@ func below(word, end uint64) uint64 {
 	return 1<<(end&wordMask) - 1
 }
 
-// Leave says that the connection to a mirror has ended: what it said does not count any more.
+// Leave removes a mirror whose connection has closed. Its acknowledgements no longer count.
 func (l *Leader) Leave(now int64, node uint8, fx *Effects) {
 	l.unfollow(node)
-	l.look(now, fx)
+	l.update(now, fx)
 }
 
-// Refused says that a mirror has not taken what it was sent because of a Want. If that is the
-// last one, the mirror does not follow any more.
+// Refused records that a mirror discarded the parts sent for Want join. If that is its current Want,
+// the mirror is removed.
 func (l *Leader) Refused(now int64, node uint8, join uint32, fx *Effects) {
 	if f := l.follower(node); f != nil && f.join == join {
 		l.Leave(now, node, fx)
 	}
 }
 
-// Performed is called when the effects of an operation on the queue are logged.
+// Performed must be called after the effects of an operation on the queue have been logged.
 func (l *Leader) Performed(now int64, done *queue.Effects, fx *Effects) {
 	if len(done.Settled) > 0 {
 		l.changes++
@@ -236,26 +237,26 @@ func (l *Leader) Performed(now int64, done *queue.Effects, fx *Effects) {
 			f.forget(done.Settled)
 		}
 	}
-	if done.Moved { // among them may be what somebody waits for, and what a candidate has not got yet
+	if done.Moved { // the renumbered entries may include some that a waiter or the candidate needs
 		for i := range l.published {
 			l.published[i].need = l.core.NextSeq()
 		}
 		l.goal.Next = l.core.NextSeq()
 	}
 	if l.core.Consumers() > 0 {
-		l.raise(now, fx)
+		l.advanceHorizon(now, fx)
 	}
 	if departed := l.core.Departed(); departed != l.departed {
 		l.departed = departed
-		l.ahead(now, departed, departureStep, fx)
+		l.extendHorizon(now, departed, departureStep, fx)
 	}
 	l.wake(fx)
 }
 
-// forget notes what is gone, as far as the follower may have it.
+// forget records the settled entries that the mirror may have.
 func (f *follower) forget(gone []store.Range) {
 	end := f.sent.Next
-	if !f.anew {
+	if !f.rebuilding {
 		end = max(end, f.end)
 	}
 	for _, r := range gone {
@@ -265,23 +266,23 @@ func (f *follower) forget(gone []store.Range) {
 	}
 }
 
-// unsent says that some of these entries were to be sent before the notice that is due. If they go
-// on under other numbers, so has the notice to wait: what it ends may be the same messages, under
-// the numbers that they had before.
+// unsent reports whether any entry in rs still had to be sent before the pending notice. If such
+// entries are renumbered, the notice must wait for the new numbers too, because it may settle the same
+// messages under their old numbers.
 func (f *follower) unsent(rs []store.Range) bool {
 	return slices.ContainsFunc(rs, func(r store.Range) bool { return r.To >= f.sent.Next && r.From < f.due.mark })
 }
 
-// wake names the mirrors that there is something to send to.
+// wake adds the mirrors that have data pending to fx.
 func (l *Leader) wake(fx *Effects) {
 	for i := range l.followers {
-		if f := &l.followers[i]; l.owes(f) {
+		if f := &l.followers[i]; l.hasPending(f) {
 			f.wake(!f.greeted || f.sent.Next != l.core.NextSeq() || f.sent.Horizon != l.horizon, fx)
 		}
 	}
 }
 
-// wake names the mirror in the effects, where it was not.
+// wake adds the mirror to fx, unless it is already awake.
 func (f *follower) wake(urgent bool, fx *Effects) {
 	if !f.awake {
 		f.awake = true
@@ -293,41 +294,42 @@ func (f *follower) wake(urgent bool, fx *Effects) {
 	}
 }
 
-// owes says that Part has something for a mirror.
-func (l *Leader) owes(f *follower) bool {
-	return !f.greeted || f.sent.Next != l.core.NextSeq() || f.sent.Changes != l.changes && !l.partial(f) || f.again && !f.anew
+// hasPending reports whether Part has data for a mirror.
+func (l *Leader) hasPending(f *follower) bool {
+	return !f.greeted || f.sent.Next != l.core.NextSeq() || f.sent.Changes != l.changes && !l.partial(f) || f.again && !f.rebuilding
 }
 
-// Behind says whether Part has more for a mirror. If not, Effects.Wake will name it again.
+// Behind reports whether Part has more data for a mirror. After it returns false, Effects.Wake signals
+// new data.
 func (l *Leader) Behind(node uint8) bool {
 	f := l.follower(node)
 	if f == nil {
 		return false
 	}
-	f.awake = l.owes(f) || !l.keeps(node)
-	f.urgent = f.awake // it is sent now
+	f.awake = l.hasPending(f) || !l.keeps(node)
+	f.urgent = f.awake // the sender is already sending
 	return f.awake
 }
 
-// keeps says that a mirror is to have its copy.
-func (l *Leader) keeps(node uint8) bool { return (l.awaited() | l.at.Target).Has(node) }
+// keeps reports whether a mirror should keep its replica.
+func (l *Leader) keeps(node uint8) bool { return (l.awaited() | l.placement.Target).Has(node) }
 
-// Synced says that a mirror has on disk what it was sent up to a place. Join is the Want
-// because of which it was sent.
+// Synced records that a mirror has everything up to place at on disk. join identifies the Want that
+// the data answered.
 func (l *Leader) Synced(now int64, node uint8, join uint32, at Place, fx *Effects) {
 	f := l.follower(node)
 	if f == nil || f.join != join {
 		return
 	}
 	f.has = Place{max(f.has.Next, at.Next), max(f.has.Changes, at.Changes), max(f.has.Horizon, at.Horizon)}
-	l.look(now, fx)
+	l.update(now, fx)
 }
 
-// look answers whoever waits for what the copies have by now, and looks whether others
-// should be in sync.
-func (l *Leader) look(now int64, fx *Effects) {
+// update completes the waiters whose data is now replicated, and checks whether the in-sync set should
+// change.
+func (l *Leader) update(now int64, fx *Effects) {
 	l.endCandidacy(now)
-	if l.answers() {
+	if l.enoughInSync() {
 		floor := l.floor()
 		l.published = answered(l.published, floor.Next, fx)
 		l.changed = answered(l.changed, floor.Changes, fx)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// mutant is a rule left out of the code: what stands where it is held.
+// mutant is a set of source edits that removes one protocol rule.
 type mutant struct {
 	name  string
 	edits []edit
@@ -42,8 +42,8 @@ func mutants(t *testing.T) (list []mutant) {
 	return list
 }
 
-// without writes the files without the rule to a folder, and returns for the -overlay of go test where
-// they are.
+// without writes the mutated files to dir, and returns the path of an overlay file for go test
+// -overlay.
 func (m *mutant) without(t *testing.T, dir string) (overlay string) {
 	replace := map[string]string{}
 	for i, e := range m.edits {
@@ -52,7 +52,7 @@ func (m *mutant) without(t *testing.T, dir string) (overlay string) {
 			t.Fatal(err)
 		}
 		if n := strings.Count(string(text), e.from); n != 1 {
-			t.Errorf("%s: %s has %q %d times: the list has to follow the code", m.name, e.file, e.from, n)
+			t.Errorf("%s: %s has %q %d times: update testdata/mutants.txt to match the code", m.name, e.file, e.from, n)
 		}
 		path, err := filepath.Abs(e.file)
 		if err != nil {
@@ -74,8 +74,8 @@ func (m *mutant) without(t *testing.T, dir string) (overlay string) {
 	return overlay
 }
 
-// TestMutants has the simulator run without each rule. It takes ten minutes of CPU time,
-// so usually it only looks whether the rules are still where the list has them.
+// TestMutants runs the simulator without each rule in turn. That takes ten minutes of CPU time, so by
+// default it only checks that the edits still match the source.
 func TestMutants(t *testing.T) {
 	long := os.Getenv("AMQPD_LONG") != ""
 	for _, m := range mutants(t) {
@@ -86,7 +86,7 @@ func TestMutants(t *testing.T) {
 		out, err := exec.Command("go", "test", "-overlay", overlay, "-timeout", "4h", "-run", "Simulation", "-sim.seeds=100000", ".").CombinedOutput()
 		at := strings.Index(string(out), "seed ")
 		if err == nil || at < 0 {
-			t.Errorf("%s is not missed: %v\n%s", m.name, err, out)
+			t.Errorf("the simulator did not detect mutant %s: %v\n%s", m.name, err, out)
 			continue
 		}
 		why, _, _ := strings.Cut(string(out)[at:], "\n")

@@ -10,12 +10,12 @@ import (
 	"amqpd/store"
 )
 
-// Numbers is a set of sequence numbers. Neighbours take little memory: a queue
-// without gaps is one run, whatever its length.
+// Numbers is a run-length encoded set of sequence numbers. A queue without gaps takes a single run,
+// whatever its length.
 type Numbers struct{ runs []run }
 
-// run is count words of 64 numbers each, from word on, in which those of set are there.
-// Only full words come together: count is 1 unless set has all bits.
+// run covers count words of 64 numbers each, starting at word, and set is the bitmap of each. Only
+// full words are merged, so count is 1 unless set is all ones.
 type run struct{ word, count, set uint64 }
 
 func (r *run) end() uint64 { return r.word + r.count }
@@ -26,19 +26,19 @@ const (
 	full     = ^uint64(0)
 )
 
-// Empty says that there is no number in the set.
+// Empty reports whether the set is empty.
 func (s *Numbers) Empty() bool { return len(s.runs) == 0 }
 
-// seek returns the place of the first run that ends behind word.
+// seek returns the index of the first run that ends after word.
 func (s *Numbers) seek(word uint64) int {
 	n := len(s.runs)
-	if n == 0 || s.runs[n-1].end() <= word { // mostly numbers come in order
+	if n == 0 || s.runs[n-1].end() <= word { // fast path: numbers usually arrive in order
 		return n
 	}
 	return sort.Search(n, func(i int) bool { return s.runs[i].end() > word })
 }
 
-// Word returns which of the 64 numbers from word*64 on are in the set.
+// Word returns the bitmap of the 64 numbers starting at word*64.
 func (s *Numbers) Word(word uint64) uint64 {
 	if i := s.seek(word); i < len(s.runs) && s.runs[i].word <= word {
 		return s.runs[i].set
@@ -46,7 +46,7 @@ func (s *Numbers) Word(word uint64) uint64 {
 	return 0
 }
 
-// AddWord adds those of the 64 numbers from word*64 on that are in set.
+// AddWord adds the numbers in set, a bitmap of the 64 numbers starting at word*64.
 func (s *Numbers) AddWord(word, set uint64) {
 	if set == 0 {
 		return
@@ -72,7 +72,7 @@ func (s *Numbers) AddAll(more *Numbers) {
 	}
 }
 
-// join makes one run of the full run i and its full neighbours.
+// join merges the full run i with its full neighbours.
 func (s *Numbers) join(i int) {
 	first, last := i, i
 	if i > 0 && s.runs[i-1].set == full && s.runs[i-1].end() == s.runs[i].word {
@@ -100,16 +100,16 @@ func (s *Numbers) Add(r store.Range) {
 	s.AddWord(last, tail)
 }
 
-// addFull adds all numbers of the words from first to before end.
+// addFull adds all numbers in the words from first up to, but excluding, end.
 func (s *Numbers) addFull(first, end uint64) {
 	if first >= end {
 		return
 	}
 	i, j := s.seek(first), s.seek(end)
-	if i < len(s.runs) && s.runs[i].word < first { // a full run that reaches in
+	if i < len(s.runs) && s.runs[i].word < first { // a full run overlaps the start
 		first = s.runs[i].word
 	}
-	if j < len(s.runs) && s.runs[j].word < end { // and out
+	if j < len(s.runs) && s.runs[j].word < end { // a full run overlaps the end
 		end = s.runs[j].end()
 		j++
 	}
@@ -117,7 +117,7 @@ func (s *Numbers) addFull(first, end uint64) {
 	s.join(i)
 }
 
-// Words yields the words that have a number in the set, in order, with their sets.
+// Words yields each non-empty word and its bitmap, in order.
 func (s *Numbers) Words() iter.Seq2[uint64, uint64] {
 	return func(yield func(word, set uint64) bool) {
 		for _, r := range s.runs {
@@ -133,7 +133,7 @@ func (s *Numbers) Words() iter.Seq2[uint64, uint64] {
 // Ranges yields the numbers as ranges, in order.
 func (s *Numbers) Ranges() iter.Seq[store.Range] {
 	return func(yield func(store.Range) bool) {
-		var open store.Range // not yielded yet; To is behind it
+		var open store.Range // the range being built; To is exclusive
 		for _, r := range s.runs {
 			for set := r.set; set != 0; {
 				from := uint64(bits.TrailingZeros64(set))
@@ -162,8 +162,8 @@ func (s *Numbers) Ranges() iter.Seq[store.Range] {
 	}
 }
 
-// On the wire: count varint, count × { word - end of the previous varint, count varint,
-// and where that is 0 the set of one word }.
+// append encodes the set: count varint, count × { word - previous end varint, count varint }. A run
+// with count 0 is followed by the bitmap of one word.
 
 func (s *Numbers) append(p []byte) []byte {
 	p = binary.AppendUvarint(p, uint64(len(s.runs)))
@@ -181,7 +181,7 @@ func (s *Numbers) append(p []byte) []byte {
 	return p
 }
 
-// numbers reads what append wrote.
+// numbers decodes the output of Numbers.append.
 func (d *decoder) numbers() (s Numbers) {
 	n := d.count(2)
 	if n > 0 {
@@ -202,5 +202,5 @@ func (d *decoder) numbers() (s Numbers) {
 	return s
 }
 
-// maxNumber is above every sequence number: the store takes none beyond.
+// maxNumber is greater than every sequence number, matching the store's limit.
 const maxNumber = 1 << 62

@@ -7,18 +7,18 @@ import (
 	"amqpd/store"
 )
 
-// Packer writes a Batch piece by piece, each message once. The zero value is ready; what it
-// returns is valid until the next Begin.
+// Packer encodes a Batch incrementally, including each message body once. The zero value is ready to
+// use. The bytes that it returns are valid until the next Begin.
 //
-//	length u32, kind u8, N u64, number of messages u32, of parts u32, messages, parts
+//	length u32, kind u8, N u64, message count u32, part count u32, messages, parts
 type Packer struct {
-	p              []byte
-	start          int
-	messages, many uint32 // bodies and parts so far
-	parts          []byte // they come behind the messages
+	p                   []byte
+	start               int
+	messages, partCount uint32 // numbers of bodies and parts so far
+	parts               []byte // encoded parts, which End appends after the messages
 
-	// where finds a message by its position: an open table, in which only places with this
-	// round count.
+	// where is an open-addressing hash table from a position to its body. Only slots of the current
+	// round are valid.
 	where []packed
 	round uint32
 }
@@ -42,33 +42,33 @@ func (k *Packer) Begin(n uint64) {
 }
 
 func (k *Packer) begin(n uint64) {
-	k.start, k.messages, k.many, k.parts = len(k.p), 0, 0, k.parts[:0]
+	k.start, k.messages, k.partCount, k.parts = len(k.p), 0, 0, k.parts[:0]
 	k.p = append(k.p, make([]byte, batchHead)...)
 	k.p[k.start+4] = kindBatch
 	binary.LittleEndian.PutUint64(k.p[k.start+frameHead:], n)
 }
 
-// Size is how many bytes the batch has so far.
+// Size returns the size of the batch so far, in bytes.
 func (k *Packer) Size() int { return len(k.p) - k.start + len(k.parts) }
 
-// Empty says that there is no part.
-func (k *Packer) Empty() bool { return k.many == 0 }
+// Empty reports whether the batch has no parts.
+func (k *Packer) Empty() bool { return k.partCount == 0 }
 
-// Message finds the message at a position of the leader's store among those in the batch, or
-// reads and adds it. It returns what Entry.Body is to be.
+// Message returns the Entry.Body index for the message at pos in the leader's store. If the batch does
+// not have the message yet, Message reads and adds it.
 func (k *Packer) Message(pos store.Pos, read func(store.Pos) ([]byte, error)) (body int, err error) {
 	if uint32(len(k.where)) <= 2*k.messages {
 		k.grow()
 	}
-	for i := k.place(pos); ; i = (i + 1) & uint64(len(k.where)-1) {
+	for i := k.slot(pos); ; i = (i + 1) & uint64(len(k.where)-1) {
 		switch at := &k.where[i]; {
 		case at.round != k.round:
-			octets, err := read(pos)
+			bytes, err := read(pos)
 			if err != nil {
 				return 0, err
 			}
 			*at = packed{pos, k.messages, k.round}
-			k.body(octets)
+			k.body(bytes)
 			return int(at.body), nil
 		case at.pos == pos:
 			return int(at.body), nil
@@ -76,8 +76,8 @@ func (k *Packer) Message(pos store.Pos, read func(store.Pos) ([]byte, error)) (b
 	}
 }
 
-// place is where a position is looked for first.
-func (k *Packer) place(pos store.Pos) uint64 {
+// slot returns the first slot to probe for pos.
+func (k *Packer) slot(pos store.Pos) uint64 {
 	return uint64(pos) * 0x9E3779B97F4A7C15 >> (64 - bits.TrailingZeros(uint(len(k.where))))
 }
 
@@ -86,7 +86,7 @@ func (k *Packer) grow() {
 	k.where = make([]packed, max(256, 2*len(old)))
 	for _, at := range old {
 		if at.round == k.round {
-			i := k.place(at.pos)
+			i := k.slot(at.pos)
 			for k.where[i].round == k.round {
 				i = (i + 1) & uint64(len(k.where)-1)
 			}
@@ -95,24 +95,24 @@ func (k *Packer) grow() {
 	}
 }
 
-func (k *Packer) body(octets []byte) {
-	k.p = binary.AppendUvarint(k.p, uint64(len(octets)))
-	k.p = append(k.p, octets...)
+func (k *Packer) body(bytes []byte) {
+	k.p = binary.AppendUvarint(k.p, uint64(len(bytes)))
+	k.p = append(k.p, bytes...)
 	k.messages++
 }
 
-// Part adds a part, whose entries name messages by what Message has returned.
+// Part adds a part whose entries refer to bodies by the indexes from Message.
 func (k *Packer) Part(q *Part) {
 	k.parts = q.append(k.parts)
-	k.many++
+	k.partCount++
 }
 
-// End returns the batch as a message.
+// End returns the encoded batch.
 func (k *Packer) End() []byte {
 	k.p = append(k.p, k.parts...)
 	head := k.p[k.start:]
 	binary.LittleEndian.PutUint32(head, uint32(len(head)-4))
 	binary.LittleEndian.PutUint32(head[frameHead+8:], k.messages)
-	binary.LittleEndian.PutUint32(head[frameHead+12:], k.many)
+	binary.LittleEndian.PutUint32(head[frameHead+12:], k.partCount)
 	return k.p
 }

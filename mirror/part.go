@@ -5,20 +5,19 @@ import (
 	"slices"
 )
 
-// Part fills in p with what is next for a mirror: most entries that it lacks, or fewer with
-// bodies of about bytes, and behind these what was settled. It reports false if there is
-// nothing. Positions in p.Entries are the leader's, which must take a reference to each before
-// the queue is unlocked. The place is what Synced is to be called with when the mirror has the
-// part on disk.
-func (l *Leader) Part(node uint8, most, octets int, p *Part) (at Place, some bool) {
+// Part fills in p with the next data for a mirror: up to most entries that it lacks, with bodies
+// totalling about bytes, followed by the settlements. some is false if there is nothing to send. The
+// positions in p.Entries refer to the leader's store, and the caller must retain them before unlocking
+// the queue. Pass at to Synced once the mirror has the part on disk.
+func (l *Leader) Part(node uint8, most, bytes int, p *Part) (at Place, some bool) {
 	f := l.follower(node)
 	if f == nil {
 		return at, false
 	}
-	if f.again && !f.anew { // only now: what the last part left out is known
+	if f.again && !f.rebuilding { // only now is it known what the last part left out
 		l.fillGap(f)
 	}
-	*p = Part{Queue: l.at.Queue, Epoch: l.at.Epoch, Join: f.join, Horizon: l.horizon, Anew: f.anew, First: f.first, Entries: p.Entries[:0]}
+	*p = Part{Queue: l.placement.Queue, Epoch: l.placement.Epoch, Join: f.join, Horizon: l.horizon, Anew: f.rebuilding, First: f.first, Entries: p.Entries[:0]}
 	if !l.keeps(node) {
 		p.Delete = true
 		l.unfollow(node)
@@ -30,13 +29,13 @@ func (l *Leader) Part(node uint8, most, octets int, p *Part) (at Place, some boo
 	}
 	f.greeted = true
 	l.cut(f)
-	l.walk(f, most, octets, p)
+	l.walk(f, most, bytes, p)
 	if f.due.mark != 0 && f.sent.Next >= f.due.mark && !l.partial(f) {
 		p.Level, p.Gone, f.sent.Changes = true, f.due.gone, f.due.changes
-		f.due, f.anew = notice{}, false
+		f.due, f.rebuilding = notice{}, false
 	}
 	f.sent.Horizon = l.horizon
-	if !f.anew && !l.heldBack(f) { // until a second copy is whole, the first one counts
+	if !f.rebuilding && !l.heldBack(f) { // the old replica counts until the rebuild is complete
 		at = f.sent
 	}
 	some = p.Level || len(p.Entries) > 0 || !p.Keep.Empty()
@@ -44,17 +43,17 @@ func (l *Leader) Part(node uint8, most, octets int, p *Part) (at Place, some boo
 	return at, some
 }
 
-// unfollow forgets a mirror.
+// unfollow removes a mirror.
 func (l *Leader) unfollow(node uint8) {
 	l.followers = slices.DeleteFunc(l.followers, func(f follower) bool { return f.node == node })
 }
 
-// keepMost is how many entries a mirror takes over from its first copy at a time, for each
-// one that may be new.
-const keepMost = 16
+// keepFactor is how many entries a part may take over from the old replica for each new entry that it
+// may carry.
+const keepFactor = 16
 
-// walk passes over what the mirror has and gathers what it lacks.
-func (l *Leader) walk(f *follower, most, octets int, p *Part) {
+// walk skips the entries that the mirror has and adds those that it lacks to p.
+func (l *Leader) walk(f *follower, most, bytes int, p *Part) {
 	next, kept := l.core.NextSeq(), 0
 	for word, set := range l.core.Live(f.sent.Next) {
 		set &^= below(word, f.sent.Next)
@@ -64,32 +63,32 @@ func (l *Leader) walk(f *follower, most, octets int, p *Part) {
 		}
 		end := (word + 1) << wordBits
 		if lacks := f.gap.pass(word, set&^has); lacks != 0 {
-			end = min(end, l.gather(word, lacks, most, &octets, p))
+			end = min(end, l.gather(word, lacks, most, &bytes, p))
 		}
-		if has &= set & below(word, end); f.anew && has != 0 {
+		if has &= set & below(word, end); f.rebuilding && has != 0 {
 			p.Keep.AddWord(word, has)
 			kept += bits.OnesCount64(has)
 		}
-		if len(p.Entries) >= most || octets <= 0 || kept >= most*keepMost {
+		if len(p.Entries) >= most || bytes <= 0 || kept >= most*keepFactor {
 			next = min(next, end)
 			break
 		}
 	}
-	if f.sent.Next = next; next >= f.end && !f.anew {
+	if f.sent.Next = next; next >= f.end && !f.rebuilding {
 		f.held = Numbers{}
 	}
 }
 
-// gather adds entries of a word until there are most of them or bytes are used up, and returns
-// the number of the first that is left.
-func (l *Leader) gather(word, set uint64, most int, octets *int, p *Part) (left uint64) {
+// gather adds the entries of one word to p until it has most entries or bytes is used up. It returns
+// the sequence number of the first entry not added.
+func (l *Leader) gather(word, set uint64, most int, bytes *int, p *Part) (left uint64) {
 	l.scratch = l.core.AppendEntries(l.scratch[:0], word, set)
 	for i := range l.scratch {
-		if *octets <= 0 || len(p.Entries) >= most {
+		if *bytes <= 0 || len(p.Entries) >= most {
 			return l.scratch[i].Seq
 		}
 		p.Entries = append(p.Entries, Entry{Entry: l.scratch[i]})
-		*octets -= int(l.scratch[i].Size)
+		*bytes -= int(l.scratch[i].Size)
 	}
 	return (word + 1) << wordBits
 }

@@ -1,13 +1,13 @@
 package mirror
 
-// Progress is how far a mirror is, for people.
+// Progress describes a mirror's lag, for display.
 type Progress struct {
 	Node    uint8 // meta.Node.Number
-	Behind  int   // entries that it does not have on its disk yet, about
-	Syncing bool  // it is far behind, and gets what it lacks
+	Behind  int   // approximate number of entries not yet on its disk
+	Syncing bool  // the mirror is far behind and catching up
 }
 
-// Progress tells how far each mirror is that follows.
+// Progress returns the progress of each connected mirror.
 func (l *Leader) Progress() (list []Progress) {
 	for i := range l.followers {
 		f := &l.followers[i]
@@ -15,7 +15,7 @@ func (l *Leader) Progress() (list []Progress) {
 			continue
 		}
 		p := Progress{Node: f.node, Behind: l.core.Since(f.has.Next), Syncing: l.catchesUp(f)}
-		if f.anew || l.heldBack(f) { // what it says to have does not count yet
+		if f.rebuilding || l.heldBack(f) { // its acknowledgements do not count yet
 			p.Behind = l.core.Since(max(f.sent.Next, f.gap.end)) + l.core.Since(f.gap.first) - l.core.Since(f.gap.end)
 		}
 		list = append(list, p)

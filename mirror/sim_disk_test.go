@@ -8,31 +8,31 @@ import (
 	"amqpd/store"
 )
 
-// simDisk is a log that keeps what package store promises: appended is not synced, and a
-// crash leaves some first part of what was appended that has all that was synced.
+// simDisk is a log with the guarantees of package store: an append is not durable until a sync, and a
+// crash keeps a prefix of the appends that includes everything synced.
 type simDisk struct {
-	records []simRecord // since the last sync
-	end     store.LSN   // behind the last record
+	records []simRecord // records appended since the last sync
+	end     store.LSN   // end of the last record
 	synced  store.LSN
-	live    simState // after all records
-	durable simState // after those that are synced
+	live    simState // the state after all records
+	durable simState // the state after the synced records
 	last    store.Pos
 	refs    map[store.Pos]int
-	appends func(number uint64, entries []store.Entry) // told of each Enqueue
-	moved   func()                                     // and that something changed
+	appends func(number uint64, entries []store.Entry) // called for each Enqueue
+	moved   func()                                     // called after any change
 }
 
-// simRecord changes a state.
+// simRecord is a log record, expressed as its effect on the state.
 type simRecord func(*simState)
 
 type simState struct {
-	bodies      map[store.Pos]int // the value of a message
+	bodies      map[store.Pos]int // the value that identifies each message
 	queues      map[uint64]*simCopy
 	dropped     map[uint64]bool
 	definitions map[string][]byte
 }
 
-// simCopy is what a log knows under a number.
+// simCopy is the log's state for one queue number.
 type simCopy struct {
 	next, delivered uint64
 	entries         map[uint64]store.Entry
@@ -60,14 +60,14 @@ func (s *simState) queue(number uint64) *simCopy {
 	q := s.queues[number]
 	if q == nil {
 		q = &simCopy{entries: map[uint64]store.Entry{}}
-		if !s.dropped[number] { // else what is logged is lost
+		if !s.dropped[number] { // records for a dropped number are ignored
 			s.queues[number] = q
 		}
 	}
 	return q
 }
 
-// append appends a record, which changes both states, sooner and later.
+// append applies a record to the live state now, and to the durable state at the next sync.
 func (d *simDisk) append(r simRecord) store.LSN {
 	r(&d.live)
 	d.moved()
@@ -87,7 +87,7 @@ func (d *simDisk) sync() {
 	d.records, d.synced = nil, d.end
 }
 
-// crash keeps the first kept records that were not synced.
+// crash discards all but the first kept unsynced records.
 func (d *simDisk) crash(kept int) {
 	d.moved()
 	for _, r := range d.records[:kept] {
@@ -115,7 +115,7 @@ func (d *simDisk) PutDurable(a, b, c []byte) store.Pos {
 	return pos
 }
 
-// body is what a reader gets.
+// body returns the payload at pos.
 func (d *simDisk) body(pos store.Pos) []byte {
 	if d.refs[pos] <= 0 {
 		panic(fmt.Sprintf("BUG: message %d is read without a reference", pos))
@@ -188,7 +188,7 @@ func (d *simDisk) WriteDefinitions(cs []store.Change) store.LSN {
 
 func (d *simDisk) End() store.LSN { return d.end }
 
-// number is under which number a state has the copy of a queue; 0: it has none.
+// number returns the number of a queue's replica in this state, or 0 if there is none.
 func (s *simState) number(queue uint64) uint64 {
 	if len(s.definitions) == 0 {
 		return queue
@@ -201,7 +201,7 @@ func (s *simState) number(queue uint64) uint64 {
 	return queue
 }
 
-// values marks what a state has of a queue, by value.
+// values sets has[v] for each message value v in a queue's replica.
 func (s *simState) values(queue uint64, has []bool) {
 	clear(has)
 	if q := s.queues[s.number(queue)]; q != nil {
@@ -211,7 +211,7 @@ func (s *simState) values(queue uint64, has []bool) {
 	}
 }
 
-// has says whether a state has a number of a queue.
+// has reports whether the state has the entry at, given as queue and sequence number.
 func (s *simState) has(at [2]uint64) bool {
 	q := s.queues[s.number(at[0])]
 	if q == nil {
@@ -221,7 +221,7 @@ func (s *simState) has(at [2]uint64) bool {
 	return ok
 }
 
-// verify checks that each message has a reference for each entry, and no other.
+// verify checks that each message has exactly one reference per entry.
 func (d *simDisk) verify(s *sim) {
 	refs := map[store.Pos]int{}
 	for _, q := range d.live.queues {

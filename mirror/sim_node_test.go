@@ -9,19 +9,19 @@ import (
 	"amqpd/store"
 )
 
-// simNode does what a broker does with the state machines of this package: it applies what
-// the controller has agreed on, has each queue lead or follow, and performs effects.
+// simNode drives this package's state machines as a broker does. It applies the controller's
+// decisions, makes each queue lead or follow, and performs the effects.
 type simNode struct {
 	s       *sim
 	name    string
 	disk    *simDisk
 	up      bool
-	clean   bool // the last stop was one
-	wiped   bool // the disk was lost, and that is not said yet
+	clean   bool // the last stop was clean
+	wiped   bool // the disk was lost, and the node has not reported that yet
 	process uint64
-	gate    bool // this process's registration is applied
-	lease   bool // the controller hears it
-	leased  bool // and it knows all that it has missed: else another node may lead already
+	gate    bool // this process's registration has been applied
+	lease   bool // the controller receives its heartbeats
+	leased  bool // it has also applied all it missed; otherwise another node may be the leader
 
 	state   *meta.State
 	applied int
@@ -30,15 +30,15 @@ type simNode struct {
 	queues  map[uint64]*replica
 	in      Copies
 	numbers uint64
-	waiting map[uint64]map[uint8]*simWant // for an epoch that is not known here yet
+	waiting map[uint64]map[uint8]*simWant // Wants for epochs that this node does not know yet
 }
 
 // replica is one queue on one node.
 type replica struct {
 	n      *simNode
 	id     uint64
-	copy   *Copy   // follows; nil while it leads
-	leader *Leader // nil while it follows
+	copy   *Copy   // nil while the node leads
+	leader *Leader // nil while the node follows
 	core   *queue.Queue
 	number uint64
 
@@ -53,33 +53,33 @@ type simWant struct {
 	w *Want
 }
 
-// simConn is a connection from a leader's node to a mirror's.
+// simConn is a connection from a leader's node to a mirror's node.
 type simConn struct {
 	leader, mirror     *simNode
-	process            uint64 // of the mirror's node
+	process            uint64 // process of the mirror's node
 	toMirror, toLeader [][]byte
-	met                bool // the leader's node knows of it
+	met                bool // the leader's node has accepted the connection
 	cut                bool
 	flight             Flight
 	intake             Intake
 }
 
-// ticket is somebody who is to be told when a leader and its copies have something.
+// ticket is a waiter that completes when the leader and its replicas have the data.
 type ticket struct {
-	lsn    store.LSN // on the leader's own disk
+	lsn    store.LSN // the position that the leader's own disk must reach
 	copied bool
 	done   func()
 }
 
 func (n *simNode) String() string { return n.name }
 
-// What the broker has to do and this node leaves out for a test of the simulator.
+// Rules that a broker must follow, which mutants turn off to test the simulator.
 const (
-	gated      = true // it does nothing before its own registration is applied
-	toldToDrop = true // it deletes a copy when its leader says so
+	gated      = true // do nothing before the process's own registration is applied
+	toldToDrop = true // delete a replica only when its leader says so
 )
 
-// boot makes a process of what the disk has.
+// boot starts a process from the contents of the disk.
 func (n *simNode) boot() {
 	n.up, n.gate, n.lease, n.leased = true, false, true, true
 	n.process++
@@ -97,7 +97,7 @@ func (n *simNode) boot() {
 	}
 }
 
-// open begins with what this process knows of the queues.
+// open sets up the queues that this process knows of.
 func (n *simNode) open() {
 	n.gate, n.wiped = true, false
 	for p := range n.state.View().Placements() {
@@ -105,7 +105,7 @@ func (n *simNode) open() {
 	}
 }
 
-// recover takes the copy of a queue from the disk, if there is one.
+// recover loads a queue's replica from the disk, if there is one.
 func (n *simNode) recover(id uint64) *Copy {
 	number := n.disk.live.number(id)
 	c := &Copy{Queue: id, Number: number, Core: n.in.New(id, number)}
@@ -117,19 +117,19 @@ func (n *simNode) recover(id uint64) *Copy {
 		slices.SortFunc(entries, func(a, b store.Entry) int { return int(int64(a.Seq - b.Seq)) })
 		c.Core.Restore(entries, q.next)
 		c.Horizon = q.delivered
-		if !n.clean { // the marks of the last deliveries may be missing
+		if !n.clean { // the last delivery records may be missing
 			c.Horizon = max(c.Horizon, c.Core.NextSeq())
 			n.disk.Delivered(number, c.Horizon)
 		}
 		return c
 	}
 	if number != 0 && !n.disk.live.dropped[number] {
-		return c // nothing was ever logged under its own number
+		return c // nothing was ever logged under the queue's own ID
 	}
 	return nil
 }
 
-// crash ends the process. The disk keeps what was synced and perhaps some more.
+// crash kills the process. The disk keeps the synced records and possibly some more.
 func (n *simNode) crash(kept int, wipe bool) {
 	for _, r := range n.queues {
 		n.s.lostLeader(r)
@@ -148,8 +148,8 @@ func (n *simNode) crash(kept int, wipe bool) {
 	}
 }
 
-// stop ends the process as an operator does: everything is on the disk. After a crash that counts when
-// it had taken over what there was.
+// stop shuts the process down cleanly, syncing everything. After a crash, the stop counts as clean
+// only if the process had finished its recovery.
 func (n *simNode) stop() {
 	clean := n.clean || n.gate
 	n.disk.sync()
@@ -157,7 +157,7 @@ func (n *simNode) stop() {
 	n.clean = clean
 }
 
-// learn applies what the controller has decided next.
+// learn applies the controller's next decision.
 func (n *simNode) learn() {
 	entry := n.s.log[n.applied]
 	n.applied++
@@ -176,7 +176,7 @@ func (n *simNode) learn() {
 		return
 	}
 	if r, ok := command.(meta.RegisterNode); ok && r.ID == n.name {
-		defer func() { n.leased = n.lease }() // what happened while it was fenced is known now
+		defer func() { n.leased = n.lease }() // it has now caught up on what happened while it was fenced
 	}
 	for _, p := range result.Placed {
 		if now, ok := n.state.View().Placement(p.Queue); ok && now.Version == p.Version {
@@ -185,8 +185,7 @@ func (n *simNode) learn() {
 	}
 }
 
-// hear says whether the controller and this node hear of each other. A fenced process
-// registers again.
+// hear connects this node to the controller or disconnects it. A fenced process registers again.
 func (n *simNode) hear(heard bool) {
 	n.lease = heard
 	at, ok := n.s.state.View().Node(n.name)
@@ -198,7 +197,7 @@ func (n *simNode) hear(heard bool) {
 	}
 }
 
-// placed has a queue lead or follow, as a placement says.
+// placed makes a queue lead or follow according to p.
 func (n *simNode) placed(p *meta.Placement) {
 	r := n.queues[p.Queue]
 	if r == nil {
@@ -250,12 +249,12 @@ func (n *simNode) placed(p *meta.Placement) {
 	}
 }
 
-// want follows the leader at the other end of a connection.
+// want starts following the leader at the other end of c.
 func (n *simNode) want(c *simConn, r *replica, p *meta.Placement) {
 	c.toLeader = append(c.toLeader, r.copy.Follow(p, &n.in).Append(nil))
 }
 
-// wanted takes a Want, or keeps it until its epoch is known here.
+// wanted handles a Want, or defers it until this node knows its epoch.
 func (n *simNode) wanted(c *simConn, w *Want) {
 	r := n.queues[w.Queue]
 	var fx Effects
@@ -271,9 +270,9 @@ func (n *simNode) wanted(c *simConn, w *Want) {
 	}
 }
 
-// react performs what the state machines ask for, until they ask for nothing.
+// react performs the state machines' effects until there are none left.
 func (r *replica) react(fx *Effects) {
-	if r.leader.loose {
+	if r.leader.stalled {
 		r.n.s.seen["loose"]++
 	}
 	for {
@@ -288,8 +287,8 @@ func (r *replica) react(fx *Effects) {
 
 func (r *replica) performLeader(fx *Effects) {
 	if len(fx.Done) > 0 {
-		at := &r.leader.at
-		r.n.s.check(at.InSync.Len() >= int(at.Min), "%s answers for queue %d with fewer copies than wanted", r.n, r.id)
+		at := &r.leader.placement
+		r.n.s.check(at.InSync.Len() >= int(at.Min), "%s confirms for queue %d with too few in-sync replicas", r.n, r.id)
 	}
 	for _, w := range fx.Done {
 		w.(*ticket).copied = true
@@ -308,11 +307,11 @@ func (r *replica) performLeader(fx *Effects) {
 	fx.Reset()
 }
 
-// perform does what the queue asks for.
+// perform performs the queue's effects.
 func (r *replica) perform(told *Effects) {
 	fx, disk := &r.fx, r.n.disk
 	for _, d := range fx.Deliver {
-		if d.Stays { // it is written
+		if d.Stays { // the message was written to the consumer
 			r.core.Remove([]store.Range{{From: d.Seq, To: d.Seq}}, fx)
 		}
 	}
@@ -339,7 +338,7 @@ func (r *replica) perform(told *Effects) {
 	fx.Reset()
 }
 
-// send makes the next batch for a mirror.
+// send builds the next batch for a mirror.
 func (n *simNode) send(c *simConn) {
 	b := &Batch{N: c.flight.Next()}
 	for _, id := range n.s.ids {
@@ -377,7 +376,7 @@ func (n *simNode) send(c *simConn) {
 	}
 }
 
-// receive takes a batch.
+// receive applies a batch.
 func (n *simNode) receive(c *simConn, b *Batch) {
 	bodies := make([]store.Pos, len(b.Bodies))
 	for i, body := range b.Bodies {
@@ -415,7 +414,7 @@ func (n *simNode) receive(c *simConn, b *Batch) {
 	n.answer(c)
 }
 
-// answer tells the leader's node what is on disk.
+// answer acknowledges the durable batches to the leader's node.
 func (n *simNode) answer(c *simConn) {
 	if s, some := c.intake.Synced(n.disk.synced); some {
 		c.toLeader = append(c.toLeader, s.Append(nil))
@@ -439,7 +438,8 @@ func (p *Part) String() string {
 	return text
 }
 
-// synced is called after a sync: mirrors say so, and who waits for the disk goes on.
+// synced runs after a sync. It sends acknowledgements and completes the tickets that were waiting for
+// the disk.
 func (n *simNode) synced() {
 	n.disk.sync()
 	for _, c := range n.s.conns {
@@ -450,9 +450,9 @@ func (n *simNode) synced() {
 	n.s.settleTickets(n)
 }
 
-// heard takes a message of a mirror's node.
-func (n *simNode) heard(c *simConn, octets []byte) {
-	if !c.met { // it ends the older one
+// heard handles a message from a mirror's node.
+func (n *simNode) heard(c *simConn, bytes []byte) {
+	if !c.met { // a new connection ends the older one
 		c.met = true
 		for _, old := range n.s.conns {
 			if old != c && old.leader == n && old.mirror == c.mirror && old.met {
@@ -460,7 +460,7 @@ func (n *simNode) heard(c *simConn, octets []byte) {
 			}
 		}
 	}
-	m, _, err := Parse(octets)
+	m, _, err := Parse(bytes)
 	if err != nil {
 		panic(err)
 	}
@@ -478,7 +478,7 @@ func (n *simNode) heard(c *simConn, octets []byte) {
 	}
 }
 
-// ended forgets what was said on a connection.
+// ended discards the acknowledgements from a closed connection.
 func (n *simNode) ended(c *simConn) {
 	c.met, c.cut = false, true
 	for _, id := range n.s.ids {
@@ -487,7 +487,7 @@ func (n *simNode) ended(c *simConn) {
 	}
 }
 
-// each calls f for a queue that the node leads.
+// each calls f for queue id if this node leads it.
 func (n *simNode) each(id uint64, f func(*Leader, *Effects)) {
 	if r := n.queues[id]; r != nil && r.leader != nil {
 		var fx Effects

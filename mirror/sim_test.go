@@ -22,54 +22,54 @@ var (
 	simSteps = flag.Int("sim.steps", 1000, "how many steps each takes")
 )
 
-// sim is a cluster that does one thing at a time, each chosen by chance: the state machines
-// are those of the broker, disks, connections, the controller's log and clients are not. A
-// seed gives the same run again.
+// sim is a deterministic cluster simulation that performs one random step at a time. The state
+// machines are the broker's real ones; disks, connections, the controller's log and clients are
+// simulated. The same seed reproduces the same run.
 type sim struct {
 	rnd   *rand.Rand
 	now   int64
 	tell  func(format string, args ...any)
-	state *meta.State // what the controller has decided
-	log   [][]byte    // the same as entries, which nodes learn one by one
-	late  [][]byte    // proposals on their way
+	state *meta.State // the controller's state
+	log   [][]byte    // the controller's log, which nodes apply entry by entry
+	late  [][]byte    // proposals in transit
 	nodes []*simNode
 	conns []*simConn
 	apart map[[2]int]bool // pairs of nodes that cannot reach each other
-	calm  bool            // nothing bad happens any more
-	harms int             // of a thousand steps, those that do something bad
-	kinds uint64          // of these: a run with few kinds shows what many would hide
+	calm  bool            // no more faults are injected
+	harms int             // faults per thousand steps
+	kinds uint64          // enabled fault kinds; a run with few kinds exposes bugs that many would mask
 	slow  int             // how slowly the controller decides
-	quiet bool            // nothing bad happens for a while, and publishers do less
-	moved bool            // something has changed that verify looks at
+	quiet bool            // a temporary period without faults and with fewer publishes
+	moved bool            // state that verify checks has changed
 
-	ids      []uint64 // of queues
+	ids      []uint64 // queue IDs
 	messages []*simMessage
 	senders  []*sender
 	tickets  []*openTicket
-	named    map[[2]uint64]int  // (queue, number): the value that it names
-	ended    map[[2]uint64]bool // numbers whose settlement was answered
-	seen     map[string]int     // what has happened, to know that it was worth it
+	named    map[[2]uint64]int  // maps (queue, sequence number) to the message value
+	ended    map[[2]uint64]bool // entries whose settlement was acknowledged to a client
+	seen     map[string]int     // event counts, to prove that the run exercised something
 }
 
-// simMessage is what clients know of a message. Its value is its place in sim.messages.
+// simMessage is the clients' view of a message. Its value is its index in sim.messages.
 type simMessage struct {
 	queue     uint64
 	confirmed bool
-	settled   bool // a consumer has acknowledged it
+	settled   bool // a consumer has acknowledged the message
 	delivered int
-	loose     bool // once without a lease, or while the horizon could not rise
-	fresh     int  // deliveries without the mark
+	loose     bool // delivered without a lease, or after the horizon timed out
+	fresh     int  // deliveries without the redelivered flag
 }
 
-// sender publishes to one queue through whoever leads it, and says again, in order, what was
-// not answered when that changes.
+// sender publishes to one queue through its current leader. After a leader change it resends the
+// unconfirmed messages in order.
 type sender struct {
 	queue uint64
 	to    *Leader
 	open  []int
 }
 
-// openTicket waits on a leader's disk as well.
+// openTicket is a ticket that is still waiting for the leader's disk.
 type openTicket struct {
 	*ticket
 	r *replica
@@ -81,11 +81,11 @@ func newSim(seed uint64, tell func(string, ...any)) *sim {
 		rnd: rand.New(rand.NewPCG(seed, 1)), harms: 4 << (seed % 5), now: 1_000_000, tell: tell, state: meta.New(), apart: map[[2]int]bool{},
 		named: map[[2]uint64]int{}, ended: map[[2]uint64]bool{}, seen: map[string]int{},
 	}
-	if s.kinds = s.rnd.Uint64() | 7<<3; seed%3 == 0 { // whoever crashes starts again
+	if s.kinds = s.rnd.Uint64() | 7<<3; seed%3 == 0 { // crashed nodes always restart
 		s.kinds = ^uint64(0)
 	}
 	s.slow = 1 << s.rnd.IntN(6)
-	near = 1 << (seed % 4)
+	maxLag = 1 << (seed % 4)
 	s.propose(meta.PutVhost{Vhost: meta.Vhost{Name: "/"}})
 	s.propose(s.policy())
 	for i := range 3 + s.rnd.IntN(3) {
@@ -112,7 +112,7 @@ func (s *sim) settings(id uint64) policy.Settings {
 	return settings
 }
 
-// policy draws one for the classic queue.
+// policy returns a random policy for the classic queue.
 func (s *sim) policy() meta.Command {
 	d := policy.Definition{"ha-mode": "all"}
 	if n := s.rnd.IntN(5); n > 1 {
@@ -124,16 +124,16 @@ func (s *sim) policy() meta.Command {
 	return meta.PutPolicy{Policy: meta.Policy{Vhost: "/", Name: "p", Pattern: "^m", ApplyTo: "all", Definition: d}}
 }
 
-// find gives the policies of a queue.
+// find returns the policies of a queue.
 func (s *sim) find(q *meta.Queue) (ordinary, operator *meta.Policy) {
 	kind, _ := policy.ParseKind(q.Kind)
 	return policy.NewMatcher(s.state.View().Policies("/")).Match(q.Name, kind.Target()), nil
 }
 
-// propose has the controller decide at once.
+// propose applies a command on the controller immediately.
 func (s *sim) propose(c meta.Command) meta.Result {
-	octets := meta.Encode(c)
-	decoded, _ := meta.Decode(octets)
+	bytes := meta.Encode(c)
+	decoded, _ := meta.Decode(bytes)
 	before := map[uint64]int{}
 	for _, id := range s.ids {
 		p, _ := s.state.View().Placement(id)
@@ -143,7 +143,7 @@ func (s *sim) propose(c meta.Command) meta.Result {
 	r, err := s.state.Apply(decoded)
 	s.tell("controller: %+v: %v", c, err)
 	s.moved = true
-	s.log = append(s.log, octets)
+	s.log = append(s.log, bytes)
 	for _, p := range r.Placed {
 		s.tell("    queue %d: epoch %d version %d, %d leads, in sync %b of %b, min %d", p.Queue, p.Epoch, p.Version, p.Leader, p.InSync, p.Target, p.Min)
 		s.check(register.Lost || p.InSync.Len() >= min(before[p.Queue], int(p.Min)), "%d nodes are in sync with queue %d, and %d are wanted", p.InSync.Len(), p.Queue, p.Min)
@@ -156,7 +156,7 @@ func (s *sim) propose(c meta.Command) meta.Result {
 	return r
 }
 
-// proposeLate sends a proposal, which may arrive late, more than once or never.
+// proposeLate sends a proposal that may arrive late, more than once or never.
 func (s *sim) proposeLate(c meta.Command) {
 	s.late = append(s.late, meta.Encode(c))
 	if s.rnd.IntN(8) == 0 && !s.calm {
@@ -164,8 +164,7 @@ func (s *sim) proposeLate(c meta.Command) {
 	}
 }
 
-// connTo is the newest connection by which a node follows the one with a number; nil if there
-// is none.
+// connTo returns the newest connection from mirror to the given leader, or nil.
 func (s *sim) connTo(leader uint8, mirror *simNode) *simConn {
 	for _, c := range slices.Backward(s.conns) {
 		if c.mirror == mirror && c.leader.number == leader && !c.cut {
@@ -175,7 +174,7 @@ func (s *sim) connTo(leader uint8, mirror *simNode) *simConn {
 	return nil
 }
 
-// fail ends a run with what is wrong.
+// fail is the panic value that ends a run with a violation.
 type fail string
 
 func (s *sim) check(ok bool, format string, args ...any) {
@@ -184,11 +183,11 @@ func (s *sim) check(ok bool, format string, args ...any) {
 	}
 }
 
-// logged notes what numbers name.
+// logged records which message each sequence number stands for.
 func (n *simNode) logged(number uint64, entries []store.Entry) {
 	id := number
 	for queue, r := range n.queues {
-		if r.copy != nil && (r.copy.Number == number || r.copy.second != nil && r.copy.second.number == number) || r.leader != nil && r.number == number {
+		if r.copy != nil && (r.copy.Number == number || r.copy.rebuild != nil && r.copy.rebuild.number == number) || r.leader != nil && r.number == number {
 			id = queue
 		}
 	}
@@ -200,7 +199,7 @@ func (n *simNode) logged(number uint64, entries []store.Entry) {
 	}
 }
 
-// delivered notes that a consumer gets a message.
+// delivered records a delivery to a consumer.
 func (s *sim) delivered(r *replica, d queue.Delivery) {
 	value := r.n.disk.live.bodies[d.Pos]
 	m := s.messages[value]
@@ -208,22 +207,22 @@ func (s *sim) delivered(r *replica, d queue.Delivery) {
 	s.tell("%s delivers %d of queue %d, redelivered=%t", r.n, value, r.id, d.Redelivered)
 	if !d.Redelivered {
 		m.fresh++
-		s.check(m.fresh == 1, "message %d was delivered twice without the mark", value)
-		s.check(m.delivered == 0 || m.loose, "message %d was delivered without the mark, and not for the first time", value)
+		s.check(m.fresh == 1, "message %d was delivered twice without the redelivered flag", value)
+		s.check(m.delivered == 0 || m.loose, "message %d was delivered without the redelivered flag, and not for the first time", value)
 	}
-	m.loose = m.loose || r.leader.loose || !r.n.leased
+	m.loose = m.loose || r.leader.stalled || !r.n.leased
 	m.delivered++
 	m.settled = m.settled || d.Consumer != nil && d.Consumer.NoAck
 	s.seen["delivered"]++
 }
 
-// answer tells who waits if the leader's own disk has it, too.
+// answer completes a ticket once the leader's own disk also has the data.
 func (s *sim) answer(r *replica, t *ticket) {
 	s.tickets = append(s.tickets, &openTicket{t, r, r.leader})
 	s.settleTickets(r.n)
 }
 
-// settleTickets answers those that a node's disk was the last to wait for.
+// settleTickets completes the tickets that were waiting only for n's disk.
 func (s *sim) settleTickets(n *simNode) {
 	all := s.tickets
 	s.tickets = nil
@@ -236,14 +235,14 @@ func (s *sim) settleTickets(n *simNode) {
 	}
 }
 
-// lostLeader is called when a node stops leading, or stops. Those who wait learn nothing.
+// lostLeader is called when a node loses leadership or stops. Its waiters get no answer.
 func (s *sim) lostLeader(r *replica) {
 	if r.leader != nil {
 		r.leader.Abandon()
 	}
 }
 
-// publish has a sender say something new, and before that again what was not answered.
+// publish resends a sender's unconfirmed messages if necessary, and then publishes a new one.
 func (s *sim) publish(p *sender) {
 	view := s.nodes[s.rnd.IntN(len(s.nodes))]
 	at, ok := view.state.View().Placement(p.queue)
@@ -255,7 +254,7 @@ func (s *sim) publish(p *sender) {
 		return
 	}
 	if p.to != r.leader {
-		if len(p.open) > 0 && !r.n.leased { // it has to know first who led meanwhile
+		if len(p.open) > 0 && !r.n.leased { // the node must first learn of any leader in between
 			return
 		}
 		for _, value := range p.open {
@@ -273,7 +272,7 @@ func (s *sim) publish(p *sender) {
 	}
 }
 
-// leading is the queue on the node that takes itself for its leader.
+// leading returns queue id on the given node, if that node believes it is the leader.
 func (s *sim) leading(number uint8, id uint64) *replica {
 	for _, n := range s.nodes {
 		if n.number == number && n.gate {
@@ -292,7 +291,7 @@ func (s *sim) enqueue(r *replica, p *sender, value int, again bool) {
 	to := r.leader
 	s.wait(r, r.leader.AwaitPublished, func() {
 		i := slices.Index(p.open, value)
-		if p.to != to || i < 0 || !s.calm && s.rnd.IntN(20) == 0 { // the answer is lost
+		if p.to != to || i < 0 || !s.calm && s.rnd.IntN(20) == 0 { // the confirm is lost
 			p.to = nil
 			return
 		}
@@ -303,7 +302,7 @@ func (s *sim) enqueue(r *replica, p *sender, value int, again bool) {
 	})
 }
 
-// wait performs an operation and has done called when the leader and its copies have it.
+// wait performs an operation and calls done when the leader and its replicas have the result.
 func (s *sim) wait(r *replica, await func(int64, Waiter) bool, done func()) {
 	var fx Effects
 	r.perform(&fx)
@@ -315,7 +314,7 @@ func (s *sim) wait(r *replica, await func(int64, Waiter) bool, done func()) {
 	r.react(&fx)
 }
 
-// consume lets a consumer do something.
+// consume performs a random consumer action.
 func (s *sim) consume() {
 	id := s.ids[s.rnd.IntN(len(s.ids))]
 	r := s.leading(uint8(1+s.rnd.IntN(len(s.nodes))), id)
@@ -333,7 +332,7 @@ func (s *sim) consume() {
 		return
 	}
 	switch action := s.rnd.IntN(12); {
-	case action == 0: // it goes
+	case action == 0: // the consumer leaves
 		r.core.Leave(s.now, queue.Leaving{Consumers: []*queue.Consumer{r.consumer}, Held: ranges(r.out)}, &r.fx)
 		r.consumer, r.out = nil, nil
 	case action == 1:
@@ -362,7 +361,7 @@ func (s *sim) consume() {
 	s.each(r)
 }
 
-// get takes one message with basic.get and acknowledges it.
+// get fetches one message with basic.get and acknowledges it.
 func (s *sim) get(r *replica) {
 	d, ok := r.core.Get(s.now, false, &r.fx)
 	if ok {
@@ -380,14 +379,14 @@ func (s *sim) get(r *replica) {
 	r.react(&fx)
 }
 
-// each performs what an operation on a queue asks for.
+// each performs the effects of an operation on a queue.
 func (s *sim) each(r *replica) {
 	var fx Effects
 	r.perform(&fx)
 	r.react(&fx)
 }
 
-// some takes a part of what the consumer has.
+// some takes a random subset of the consumer's unacknowledged deliveries.
 func (s *sim) some(r *replica) []queue.Delivery {
 	n := 1 + s.rnd.IntN(len(r.out))
 	some := slices.Clone(r.out[:n])
@@ -403,7 +402,7 @@ func ranges(out []queue.Delivery) (rs []store.Range) {
 	return rs
 }
 
-// settled notes what clients have settled, or what is elsewhere now.
+// settled records the messages that clients have settled or that have moved elsewhere.
 func (s *sim) settled(r *replica, rs []store.Range) {
 	for _, x := range rs {
 		value := s.named[[2]uint64{r.id, x.From}]
@@ -433,15 +432,15 @@ func (s *sim) purge(r *replica) {
 	s.wait(r, r.leader.AwaitChanges, func() { s.commit(r.id, rs) })
 }
 
-// run plays steps, then lets everything heal and looks what is left. Between the steps are quiet times,
-// because mirrors come to be in sync only then, and that is to be disturbed, too.
+// run performs random steps, then heals the cluster and checks the final state. It includes quiet
+// periods, because mirrors join the in-sync set only then, and that process must be disrupted too.
 func (s *sim) run(steps int) {
 	harms := s.harms
 	for left := steps/4 + s.rnd.IntN(steps); left > 0; {
 		s.quiet = !s.quiet && s.rnd.IntN(3) > 0
 		if s.harms = harms; s.quiet {
 			s.harms = 0
-			s.mend()
+			s.restore()
 		}
 		for range min(left, 50+s.rnd.IntN(250)) {
 			left--
@@ -452,8 +451,8 @@ func (s *sim) run(steps int) {
 	s.heal()
 }
 
-// mend has all nodes run and hear of each other.
-func (s *sim) mend() {
+// restore starts all nodes and reconnects them.
+func (s *sim) restore() {
 	clear(s.apart)
 	for _, n := range s.nodes {
 		if !n.up {
@@ -479,7 +478,7 @@ func (s *sim) step() {
 	case action < 32:
 		s.consume()
 	case action < 45:
-		if n.up && n.applied < len(s.log) && (n.lease || !n.gate) { // without a lease it hears nothing
+		if n.up && n.applied < len(s.log) && (n.lease || !n.gate) { // without a lease the node receives no decisions
 			n.learn()
 		}
 	case action < 55:
@@ -505,7 +504,7 @@ func (s *sim) step() {
 	}
 }
 
-// transfer moves something on the connections of a node.
+// transfer moves some data over a node's connections.
 func (s *sim) transfer(n *simNode) {
 	if len(s.conns) == 0 {
 		return
@@ -516,20 +515,20 @@ func (s *sim) transfer(n *simNode) {
 	}
 	switch {
 	case len(c.toLeader) > 0 && c.leader.gate && s.rnd.IntN(2) == 0:
-		octets := c.toLeader[0]
+		bytes := c.toLeader[0]
 		c.toLeader = c.toLeader[1:]
 		if !c.cut || c.met {
-			c.leader.heard(c, octets)
+			c.leader.heard(c, bytes)
 		}
 	case len(c.toMirror) > 0 && !c.cut:
-		octets := c.toMirror[0]
+		bytes := c.toMirror[0]
 		c.toMirror = c.toMirror[1:]
-		m, _, err := Parse(octets)
+		m, _, err := Parse(bytes)
 		if err != nil {
 			panic(err)
 		}
 		c.mirror.receive(c, m.(*Batch))
-	case c.met && c.cut: // the leader's node notices
+	case c.met && c.cut: // the leader's node notices the broken connection
 		c.leader.ended(c)
 	case c.met && len(c.toMirror) < 3:
 		c.leader.send(c)
@@ -543,13 +542,13 @@ func (s *sim) tick(n *simNode) {
 				n.each(id, func(l *Leader, fx *Effects) { l.Tick(s.now, fx) })
 			}
 			if p, ok := n.state.View().Placement(id); ok && s.rnd.IntN(4) == 0 {
-				n.placed(p) // once more: it may have changed twice at a time
+				n.placed(p) // apply again: the placement may have changed twice in one step
 			}
 		}
 	}
 }
 
-// decide lets a proposal reach the controller.
+// decide delivers a proposal to the controller.
 func (s *sim) decide() {
 	if len(s.late) == 0 || !s.calm && s.rnd.IntN(s.slow) > 0 {
 		return
@@ -564,7 +563,7 @@ func (s *sim) decide() {
 	s.seen["proposals"]++
 }
 
-// connect has a node follow whoever leads its queues.
+// connect makes a node follow the leaders of its queues.
 func (s *sim) connect(n *simNode) {
 	if !n.gate {
 		return
@@ -587,7 +586,7 @@ func (s *sim) connect(n *simNode) {
 	s.conns = slices.DeleteFunc(s.conns, func(c *simConn) bool { return c.cut && !c.met && len(c.toMirror)+len(c.toLeader) == 0 })
 }
 
-// harm does something bad, or something that operators do.
+// harm injects a fault or performs an operator action.
 func (s *sim) harm(n *simNode, what int) {
 	other := s.nodes[s.rnd.IntN(len(s.nodes))]
 	i, j := slices.Index(s.nodes, n), slices.Index(s.nodes, other)
@@ -598,18 +597,18 @@ func (s *sim) harm(n *simNode, what int) {
 		n.stop()
 		s.seen["stops"]++
 	case what < 3 && n.up:
-		wipe := s.rnd.IntN(6) == 0 && s.spare(n)
+		wipe := s.rnd.IntN(6) == 0 && s.canLoseDisk(n)
 		s.tell("%s crashes, disk lost: %t", n, wipe)
 		n.crash(s.rnd.IntN(len(n.disk.records)+1), wipe)
 		s.seen["crashes"]++
-		if s.rnd.IntN(2) == 0 { // whatever watches over it starts it at once
+		if s.rnd.IntN(2) == 0 { // a supervisor restarts it immediately
 			s.tell("%s starts", n)
 			n.boot()
 		}
 	case what < 6 && !n.up:
 		s.tell("%s starts", n)
 		n.boot()
-	case what < 9: // taken for dead, rightly or not; by then it has known for a while that it may be
+	case what < 9: // fence the node, rightly or not; its lease has already expired
 		if at, ok := s.state.View().Node(n.name); ok && at.Alive {
 			if n.up {
 				n.hear(false)
@@ -628,7 +627,7 @@ func (s *sim) harm(n *simNode, what int) {
 		}
 	case what < 13 && len(s.conns) > 0:
 		s.conns[s.rnd.IntN(len(s.conns))].cut = true
-	case what < 15 && s.lacking(): // fewer copies would do now, and they might be the lost ones
+	case what < 15 && s.lacking(): // a lower replica count could leave only the lost replicas
 	case what < 14:
 		s.propose(s.policy())
 	case what < 15:
@@ -642,7 +641,7 @@ func (s *sim) harm(n *simNode, what int) {
 	}
 }
 
-// steer has mirrors catch up or not, by order or as a policy says.
+// steer starts or stops catch-up, through an operator command or a policy.
 func (s *sim) steer(n *simNode, id uint64, what int) {
 	if q, _ := s.state.View().QueueByID(id); what < 2 {
 		found := meta.Found{Policies: s.state.View().PoliciesSum("/")}
@@ -656,8 +655,8 @@ func (s *sim) steer(n *simNode, id uint64, what int) {
 	n.each(id, func(l *Leader, fx *Effects) { l.SetSync(what == 2, 0, fx) })
 }
 
-// spare says that the disk of a node may be lost: Min-1 of those in sync can be.
-func (s *sim) spare(n *simNode) bool {
+// canLoseDisk reports whether a node's disk may be lost. Up to Min-1 of the in-sync disks may be.
+func (s *sim) canLoseDisk(n *simNode) bool {
 	for p := range s.state.View().Placements() {
 		lost := 0
 		for _, m := range s.nodes {
@@ -672,12 +671,12 @@ func (s *sim) spare(n *simNode) bool {
 	return true
 }
 
-// lacking says that a disk was lost of which the controller does not know.
+// lacking reports whether a disk was lost without the controller knowing.
 func (s *sim) lacking() bool {
 	return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.wiped })
 }
 
-// verify checks what has to hold at any time.
+// verify checks the invariants that must hold at all times.
 func (s *sim) verify() {
 	if !s.moved {
 		return
@@ -695,7 +694,7 @@ func (s *sim) verify() {
 			for value, m := range s.messages {
 				if m.queue == id && m.confirmed && !m.settled && !(live[value] && durable[value]) {
 					s.check(durable[value], "message %d was confirmed and is not on the disk of %s, which is in sync", value, n)
-					s.check(live[value], "message %d was confirmed and given up by %s, which is in sync", value, n)
+					s.check(live[value], "message %d was confirmed but dropped by %s, which is in sync", value, n)
 				}
 			}
 			for at := range s.ended {
@@ -705,8 +704,8 @@ func (s *sim) verify() {
 	}
 }
 
-// heal ends all faults and lets the cluster come to rest. Then everybody is answered, and the
-// copies are equal.
+// heal stops all faults and lets the cluster settle. Every waiter must then be answered, and all
+// replicas must be equal.
 func (s *sim) heal() {
 	s.calm = true
 	s.tell("from now on all is well")
@@ -720,9 +719,9 @@ func (s *sim) heal() {
 				}
 			}
 		}
-		s.check(round < 400, "the cluster does not come to rest: %s", s.unrest())
-		s.mend()
-		for _, id := range s.ids { // once for each copy: that holds
+		s.check(round < 400, "the cluster does not settle: %s", s.unsettled())
+		s.restore()
+		for _, id := range s.ids { // once per replica is enough, because the override persists
 			if p, _ := s.state.View().Placement(id); p.CatchUp != p.Target&^p.InSync {
 				s.steer(nil, id, 0)
 			}
@@ -734,15 +733,15 @@ func (s *sim) heal() {
 		for _, p := range s.senders {
 			s.publish(p)
 		}
-		done = s.unrest() == ""
+		done = s.unsettled() == ""
 	}
 	s.verify()
 }
 
-// unrest tells what is not as it has to be in the end.
-func (s *sim) unrest() string {
+// unsettled describes how the cluster differs from the expected final state, or returns "".
+func (s *sim) unsettled() string {
 	if len(s.late) > 0 {
-		return "proposals are on their way"
+		return "proposals are in transit"
 	}
 	for i, id := range s.ids {
 		p, _ := s.state.View().Placement(id)
@@ -754,7 +753,7 @@ func (s *sim) unrest() string {
 		}
 		r := s.leading(p.Leader, id)
 		if r == nil {
-			return "nobody leads"
+			return "there is no leader"
 		}
 		var want []uint64
 		for e := range r.core.Entries() {
@@ -783,7 +782,7 @@ func (s *sim) unrest() string {
 	return ""
 }
 
-// play runs one seed and returns what went wrong, "" if nothing did.
+// play runs one seed and returns the violation, or "" if there is none.
 func play(seed uint64, steps int, tell func(string, ...any)) (s *sim, wrong string) {
 	defer func() {
 		if f, ok := recover().(fail); ok {
@@ -812,7 +811,7 @@ func TestSimulation(t *testing.T) {
 	}
 	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences proposals anew moves loose got gaps unreadable") {
 		if seen[what] == 0 {
-			t.Errorf("nothing was %s: the runs showed nothing", what)
+			t.Errorf("no run had a %q event", what)
 		}
 	}
 	t.Log(seen)

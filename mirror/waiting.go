@@ -2,42 +2,42 @@ package mirror
 
 import "slices"
 
-// waiting is a waiter with what it waits for. Lists of them are in the order of need.
+// waiting is a waiter and its condition. Lists of them are sorted by need.
 type waiting struct {
-	need uint64 // Place.Next or Place.Changes that all awaited mirrors have to reach
-	at   int64  // since when
-	who  Waiter
+	need   uint64 // the Place.Next or Place.Changes that all awaited mirrors must reach
+	at     int64  // when the wait began
+	waiter Waiter
 }
 
-// AwaitPublished has w among Effects.Done when all copies have every entry that there is
-// now. It reports false if they have already.
+// AwaitPublished adds w to Effects.Done once all awaited replicas have every current entry. If they
+// already do, it returns false instead.
 func (l *Leader) AwaitPublished(now int64, w Waiter) bool {
 	need := l.core.NextSeq()
-	if l.answers() && len(l.published) == 0 && l.floor().Next >= need {
+	if l.enoughInSync() && len(l.published) == 0 && l.floor().Next >= need {
 		return false
 	}
 	l.published = append(l.published, waiting{need, now, w})
 	return true
 }
 
-// AwaitChanges has w among Effects.Done when all copies know what is settled by now, and how
-// far deliveries may go. It reports false if they do already.
+// AwaitChanges adds w to Effects.Done once all awaited replicas have the current settlements and
+// horizon. If they already do, it returns false instead.
 func (l *Leader) AwaitChanges(now int64, w Waiter) bool {
-	if l.answers() && len(l.changed) == 0 && l.floor().Changes >= l.changes {
+	if l.enoughInSync() && len(l.changed) == 0 && l.floor().Changes >= l.changes {
 		return false
 	}
 	l.changed = append(l.changed, waiting{l.changes, now, w})
 	return true
 }
 
-// answers says that there are enough copies to answer for anything.
-func (l *Leader) answers() bool { return l.at.InSync.Len() >= int(l.at.Min) }
+// enoughInSync reports whether the in-sync set is large enough to confirm anything.
+func (l *Leader) enoughInSync() bool { return l.placement.InSync.Len() >= int(l.placement.Min) }
 
-// answered adds those whose wait is over to fx.Done, and returns the others.
+// answered adds the satisfied waiters to fx.Done and returns the rest.
 func answered(list []waiting, has uint64, fx *Effects) []waiting {
 	n := 0
 	for n < len(list) && list[n].need <= has {
-		fx.Done = append(fx.Done, list[n].who)
+		fx.Done = append(fx.Done, list[n].waiter)
 		n++
 	}
 	if n == 0 {
@@ -46,22 +46,21 @@ func answered(list []waiting, has uint64, fx *Effects) []waiting {
 	return slices.Delete(list, 0, n)
 }
 
-// Overdue takes out those who have waited for an entry since before a time, and will be told that
-// nobody knows.
+// Overdue removes and returns the publish waiters that began to wait before the given time. Their
+// outcome is unknown.
 func (l *Leader) Overdue(before int64) (left []Waiter) {
 	n := 0
 	for ; n < len(l.published) && l.published[n].at < before; n++ {
-		left = append(left, l.published[n].who)
+		left = append(left, l.published[n].waiter)
 	}
 	l.published = slices.Delete(l.published, 0, n)
 	return left
 }
 
-// Abandon ends the lead and returns those who still wait: nobody will know what became of
-// what they wait for.
+// Abandon ends this node's leadership and returns the remaining waiters. Their outcome is unknown.
 func (l *Leader) Abandon() (left []Waiter) {
 	for _, w := range slices.Concat(l.published, l.changed) {
-		left = append(left, w.who)
+		left = append(left, w.waiter)
 	}
 	l.published, l.changed, l.followers = nil, nil, nil
 	return left

@@ -8,8 +8,8 @@ import (
 	"amqpd/policy"
 )
 
-// crowd makes a state of n durable queues, each bound to one of 100 exchanges.
-func crowd(b *testing.B, n int) *State {
+// largeState returns a state with n durable queues, each bound to one of 100 exchanges.
+func largeState(b *testing.B, n int) *State {
 	b.Helper()
 	s := New()
 	apply(b, s, PutVhost{Vhost{Name: "/"}})
@@ -26,7 +26,7 @@ func crowd(b *testing.B, n int) *State {
 const many = 50_000
 
 func BenchmarkDeclare(b *testing.B) {
-	s := crowd(b, many)
+	s := largeState(b, many)
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {
@@ -36,7 +36,7 @@ func BenchmarkDeclare(b *testing.B) {
 }
 
 func BenchmarkDeclareAndDelete(b *testing.B) {
-	s := crowd(b, many)
+	s := largeState(b, many)
 	b.ReportAllocs()
 	for b.Loop() {
 		apply(b, s, PutQueue{Queue: Queue{Vhost: "/", Name: "one", Kind: "classic"}})
@@ -45,7 +45,7 @@ func BenchmarkDeclareAndDelete(b *testing.B) {
 }
 
 func BenchmarkBind(b *testing.B) {
-	s := crowd(b, many)
+	s := largeState(b, many)
 	b.ReportAllocs()
 	i := 0
 	for b.Loop() {
@@ -57,7 +57,7 @@ func BenchmarkBind(b *testing.B) {
 }
 
 func BenchmarkLookup(b *testing.B) {
-	s := crowd(b, many)
+	s := largeState(b, many)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, ok := s.Queue("/", "queue-31415"); !ok {
@@ -68,7 +68,7 @@ func BenchmarkLookup(b *testing.B) {
 
 func BenchmarkLoad(b *testing.B) {
 	var pairs []Change
-	crowd(b, many).Dump(func(c Change) error { pairs = append(pairs, c); return nil })
+	largeState(b, many).Dump(func(c Change) error { pairs = append(pairs, c); return nil })
 	b.ReportAllocs()
 	for b.Loop() {
 		s := New()
@@ -94,10 +94,10 @@ func BenchmarkEncodeDecode(b *testing.B) {
 	}
 }
 
-// BenchmarkNodes has three nodes with fifty thousand mirrored queues: what each node
-// does while nothing else can be agreed on.
+// BenchmarkNodes measures node commands on three nodes with 50,000 mirrored queues. No other command
+// can be applied while one of these runs.
 func BenchmarkNodes(b *testing.B) {
-	s := crowd(b, many)
+	s := largeState(b, many)
 	apply(b, s, mirror("^queue", policy.Definition{"ha-mode": "all"}))
 	for _, name := range []string{"a", "b", "c"} {
 		apply(b, s, register(name, 1))
@@ -132,7 +132,7 @@ func BenchmarkNodes(b *testing.B) {
 			aims(s.View(), 1000)
 		}
 	})
-	b.Run("AimQueues", func(b *testing.B) { // all of them, though others come between
+	b.Run("AimQueues", func(b *testing.B) { // all batches, although other commands can run between them
 		b.ReportAllocs()
 		for b.Loop() {
 			t := begin(s.View())

@@ -8,16 +8,16 @@ import (
 	"amqpd/amqp"
 )
 
-// The kinds of things that a binding may lead to.
+// Destination types of a binding.
 const (
 	destinationQueue    = "queue"
 	destinationExchange = "exchange"
 )
 
-// Binding leads from an exchange to a queue or another exchange. Two bindings
-// are the same when source, destination, key and arguments are; the arguments'
-// order does not count, their types do (amqp-behaviour §3.4). The implicit
-// bindings of the default exchange are no objects of the state.
+// Binding routes from an exchange to a queue or another exchange. Two bindings are equal if their
+// source, destination, key and arguments are. The order of the arguments is ignored, but their types
+// matter (amqp-behaviour §3.4). The state does not contain the implicit bindings of the default
+// exchange.
 type Binding struct {
 	Vhost, Source, Destination string
 	DestinationType            string // "queue" or "exchange"
@@ -25,11 +25,11 @@ type Binding struct {
 	Arguments                  amqp.Table
 
 	arguments string // Arguments.Canonical(), part of the identity
-	durable   bool   // both ends are
+	durable   bool   // both ends are durable
 }
 
-// Durable says whether the binding survives a restart: both its ends do. It is
-// known for bindings that came out of a State only.
+// Durable reports whether the binding survives a restart, which requires both ends to be durable. It
+// is valid only for bindings obtained from a State.
 func (b *Binding) Durable() bool { return b.durable }
 
 func (b *Binding) code(c *coder) {
@@ -41,8 +41,7 @@ func (b *Binding) code(c *coder) {
 	c.table(&b.Arguments)
 }
 
-// lessBySource sorts the bindings of one virtual host so that those from one
-// exchange stand together.
+// lessBySource orders the bindings of a virtual host by source exchange first.
 func lessBySource(a, b *Binding) bool {
 	if a.Source != b.Source {
 		return a.Source < b.Source
@@ -56,8 +55,7 @@ func lessBySource(a, b *Binding) bool {
 	return lessByKey(a, b)
 }
 
-// lessByDestination sorts the bindings of one virtual host so that those to one
-// queue or exchange stand together.
+// lessByDestination orders the bindings of a virtual host by destination first.
 func lessByDestination(a, b *Binding) bool {
 	if a.Destination != b.Destination {
 		return a.Destination < b.Destination
@@ -78,19 +76,18 @@ func lessByKey(a, b *Binding) bool {
 	return a.arguments < b.arguments
 }
 
-// NullKey is the routing key of a binding that was made over HTTP with null for one, which
-// RabbitMQ keeps apart from "null" and shows as null. No message has it: it is not UTF-8.
+// NullKey is the routing key of a binding created over HTTP with a null key. RabbitMQ distinguishes
+// that from "null" and displays it as null. NullKey is not valid UTF-8, so it matches no message.
 const NullKey = "\xffnull"
 
-// Bind adds a binding; one that exists is left alone and is no error.
-// ErrNotFound for the virtual host, the source, the destination, in this order;
-// ErrReserved when an end is the default exchange; ErrInvalid for another
-// destination type.
+// Bind adds a binding. Adding an existing binding does nothing and is not an error. It fails with
+// ErrNotFound if the virtual host, source or destination is missing (checked in that order),
+// ErrReserved if either end is the default exchange, and ErrInvalid for an unknown destination type.
 type Bind struct{ Binding Binding }
 
-// Unbind removes a binding, and the auto-delete exchanges that thereby lost
-// their last, and so on. ErrNotFound for the virtual host, the ends, the
-// binding; ErrReserved when an end is the default exchange.
+// Unbind removes a binding and, recursively, any auto-delete exchange that loses its last binding. It
+// fails with ErrNotFound if the virtual host, an end or the binding is missing, and ErrReserved if
+// either end is the default exchange.
 type Unbind struct{ Binding Binding }
 
 func (c Bind) code(k *coder) Command   { c.Binding.code(k); return c }
@@ -146,9 +143,8 @@ func (t *txn) resolve(b *Binding) (*vhostState, error) {
 	return v, v.resolve(b)
 }
 
-// resolve fills in what follows from the two ends of a binding, and checks that
-// they exist. Names come to share the text of the ends, which a million
-// bindings are glad of.
+// resolve checks that both ends of b exist and fills in its derived fields. It makes b share the ends'
+// name strings, which saves memory with many bindings.
 func (v *vhostState) resolve(b *Binding) error {
 	toExchange := b.DestinationType == destinationExchange
 	switch {
@@ -192,8 +188,8 @@ func (t *txn) dropBindings(v *vhostState, gone []*Binding) {
 	t.result.Removed.Bindings = append(t.result.Removed.Bindings, gone...)
 }
 
-// bindingsFrom walks the bindings from an exchange by destination type,
-// destination, key.
+// bindingsFrom iterates over the bindings from an exchange, ordered by destination type, destination
+// and key.
 func (v *vhostState) bindingsFrom(source string) iter.Seq[*Binding] {
 	return func(yield func(*Binding) bool) {
 		for b := range v.bySource.from(&Binding{Source: source}) {
@@ -204,7 +200,7 @@ func (v *vhostState) bindingsFrom(source string) iter.Seq[*Binding] {
 	}
 }
 
-// bindingsTo walks the bindings to a queue or exchange by source, key.
+// bindingsTo iterates over the bindings to a queue or exchange, ordered by source and key.
 func (v *vhostState) bindingsTo(kind, destination string) iter.Seq[*Binding] {
 	return func(yield func(*Binding) bool) {
 		for b := range v.byDestination.from(&Binding{DestinationType: kind, Destination: destination}) {
@@ -215,7 +211,7 @@ func (v *vhostState) bindingsTo(kind, destination string) iter.Seq[*Binding] {
 	}
 }
 
-// isSource says whether an exchange is the source of a binding.
+// isSource reports whether an exchange is the source of a binding.
 func (v *vhostState) isSource(exchange string) bool {
 	for range v.bindingsFrom(exchange) {
 		return true
@@ -223,5 +219,5 @@ func (v *vhostState) isSource(exchange string) bool {
 	return false
 }
 
-// collect gathers bindings before the tree that they come from is changed.
+// collect copies bindings into a slice, so that their tree can be modified.
 func collect(bindings iter.Seq[*Binding]) []*Binding { return slices.Collect(bindings) }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// built makes a state out of words, all in the virtual host "/":
+// built builds a state in the virtual host "/" from a compact notation:
 //
 //	x1        durable exchange          q1    durable queue
 //	x1!       the same, auto-delete     q1~   transient queue
@@ -41,10 +41,11 @@ func arrow(source, destination string) Binding {
 	return b
 }
 
-// apply does what a proposer does: it finds policies before, and has placements follow them.
+// apply acts like a proposer: it matches policies before the command and updates the placements after
+// it.
 func apply(t testing.TB, s *State, c Command) Result {
 	t.Helper()
-	r, err := s.Apply(informed(s.View(), c))
+	r, err := s.Apply(withFound(s.View(), c))
 	if err != nil {
 		t.Fatalf("%T %+v: %v", c, c, err)
 	}
@@ -58,7 +59,7 @@ func apply(t testing.TB, s *State, c Command) Result {
 	return r
 }
 
-// words tells objects in the language of built.
+// words formats objects in the notation of built.
 func words(o Objects) string {
 	var list []string
 	for _, b := range o.Bindings {
@@ -142,7 +143,7 @@ func TestChangesOfDurableObjectsOnly(t *testing.T) {
 	s := built(t, "x1 x2~ x3! q1 q2~")
 	for _, test := range []struct {
 		command Command
-		keys    string // with a minus for those that go
+		keys    string // deleted keys have a leading minus
 	}{
 		{Bind{arrow("x1", "q1")}, "binding/%2F/x1/q/q1/"},
 		{Bind{arrow("x1", "q1")}, ""},
@@ -222,7 +223,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestQueueIdentityNeverComesBack(t *testing.T) {
+func TestQueueIDsAreNotReused(t *testing.T) {
 	s := built(t, "")
 	put := func(durable bool) (uint64, Result) {
 		r := apply(t, s, PutQueue{Queue: Queue{Vhost: "/", Name: "q", Durable: durable}})
@@ -233,7 +234,7 @@ func TestQueueIdentityNeverComesBack(t *testing.T) {
 	for i := range 3 * idBlock {
 		id, r := put(i%2 == 0)
 		if seen[id] || id == 0 {
-			t.Fatalf("identity %d came again", id)
+			t.Fatalf("ID %d was reused", id)
 		}
 		seen[id] = true
 		for _, c := range r.Changes {
@@ -251,7 +252,7 @@ func TestQueueIdentityNeverComesBack(t *testing.T) {
 	}
 	s = reload(t, s, (*View).Dump)
 	if id, _ := put(false); seen[id] {
-		t.Errorf("identity %d came again after a restart", id)
+		t.Errorf("ID %d was reused after a restart", id)
 	}
 }
 
@@ -268,7 +269,7 @@ func reload(t *testing.T, s *State, how func(*View, func(Change) error) error) *
 	return again
 }
 
-// TestViewStays holds a view while everything is removed.
+// TestViewStays checks that an old view is unaffected when everything is removed.
 func TestViewStays(t *testing.T) {
 	s := New()
 	apply(t, s, PutVhost{Vhost{Name: "/"}})
@@ -279,7 +280,7 @@ func TestViewStays(t *testing.T) {
 		apply(t, s, Bind{arrow("x1", name)})
 	}
 	old := s.View()
-	want, err := old.picture()
+	want, err := old.listing()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +288,7 @@ func TestViewStays(t *testing.T) {
 		apply(t, s, DeleteQueue{Vhost: "/", Name: fmt.Sprintf("q%03d", i)})
 	}
 	apply(t, s, DeleteVhost{"/"})
-	got, err := old.picture()
+	got, err := old.listing()
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("the old view changed: %v", err)
 	}

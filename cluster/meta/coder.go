@@ -10,9 +10,8 @@ import (
 	"amqpd/policy"
 )
 
-// coder walks the fields of a command or record in one fixed order, either
-// writing them to buf or reading them from it. A type states its fields once,
-// in its code method, so its two directions cannot differ.
+// coder encodes the fields of a command or record to buf, or decodes them from it. Each type lists its
+// fields once, in its code method, so encoding and decoding cannot diverge.
 //
 //	string, bytes   uvarint length, bytes
 //	bool            one byte, 0 or 1
@@ -22,14 +21,14 @@ import (
 //	table           uvarint length, the fields as on the wire
 //	definition      uvarint count, (key, value) sorted by key; value: see tag*
 //
-// While it writes it changes no field: others read the same objects meanwhile.
+// Encoding must not modify any field, because other goroutines read the same objects concurrently.
 type coder struct {
-	buf     []byte // written so far, or left to read
+	buf     []byte // the output so far, or the remaining input
 	reading bool
-	err     error // the first while reading; from then on everything reads as zero
+	err     error // first decoding error; later reads return zero values
 
-	// names holds one copy of each text that name has read, or is nil for no
-	// sharing. Loading a million bindings needs it.
+	// names interns the strings decoded by name, which matters when loading a million bindings. If it
+	// is nil, strings are not shared.
 	names map[string]string
 }
 
@@ -40,15 +39,15 @@ func (c *coder) fail(what string) {
 	c.buf = nil
 }
 
-// end is the error of a reading that should have come to its end.
+// end returns the decoding error, which includes leftover input.
 func (c *coder) end() error {
 	if c.err == nil && len(c.buf) > 0 {
-		c.fail("octets left over")
+		c.fail("trailing bytes")
 	}
 	return c.err
 }
 
-func (c *coder) octet(b *byte) {
+func (c *coder) uint8(b *byte) {
 	if !c.reading {
 		c.buf = append(c.buf, *b)
 		return
@@ -71,7 +70,7 @@ func (c *coder) boolean(b *bool) {
 		return
 	}
 	var octet byte
-	c.octet(&octet)
+	c.uint8(&octet)
 	if octet > 1 {
 		c.fail("bool")
 	}
@@ -116,8 +115,8 @@ func (c *coder) int(n *int) {
 	}
 }
 
-// count is the length of a list. Each item takes at least one byte, so a count
-// beyond what is left is refused before anything is allocated for it.
+// count codes the length of a list. Each item takes at least one byte, so a count larger than the
+// remaining input is rejected before anything is allocated.
 func (c *coder) count(n int) int {
 	wide := uint64(n)
 	c.uint64(&wide)
@@ -128,8 +127,8 @@ func (c *coder) count(n int) int {
 	return int(wide)
 }
 
-// listLength writes the length of a list, or makes one of the length read; an
-// empty one is nil.
+// listLength encodes the length of a list, or decodes it and allocates the list. An empty list decodes
+// as nil.
 func listLength[T any](c *coder, list *[]T) {
 	n := c.count(len(*list))
 	if !c.reading {
@@ -141,7 +140,7 @@ func listLength[T any](c *coder, list *[]T) {
 	}
 }
 
-// take reads a length and that many bytes, which stay part of the buffer.
+// take reads a length-prefixed byte string. The result aliases the buffer.
 func (c *coder) take() []byte {
 	n := c.count(0)
 	taken := c.buf[:n]
@@ -158,7 +157,7 @@ func (c *coder) str(s *string) {
 	c.buf = append(c.buf, *s...)
 }
 
-// name is str for texts that occur again and again.
+// name is like str, for strings that repeat often.
 func (c *coder) name(s *string) {
 	if !c.reading || c.names == nil {
 		c.str(s)
@@ -213,10 +212,10 @@ func (c *coder) table(t *amqp.Table) {
 	c.bytes(&raw)
 }
 
-// tableLength is how many bytes of length a table has in front on the wire.
+// tableLength is the size of a table's length prefix on the wire.
 const tableLength = 4
 
-// Tags of the values in a policy's definition.
+// Type tags for the values in a policy definition.
 const (
 	tagNull byte = iota
 	tagFalse
@@ -228,8 +227,8 @@ const (
 	tagObject  // definition
 )
 
-// maxDepth bounds how deeply a definition that is read may be nested. JSON that
-// Go reads is nested no deeper, so whatever was written can be read.
+// maxDepth limits the nesting of a decoded definition. encoding/json has the same limit, so every
+// encoded definition can be decoded.
 const maxDepth = 10_000
 
 func (c *coder) definition(d *policy.Definition) {
@@ -261,7 +260,7 @@ func (c *coder) object(o *map[string]any, depth int) {
 	}
 }
 
-// writeValue writes one of the types that policy.Definition lists.
+// writeValue encodes a value of one of the types allowed in a policy.Definition.
 func (c *coder) writeValue(value any, depth int) {
 	tag := func(b byte) { c.buf = append(c.buf, b) }
 	switch v := value.(type) {
@@ -302,7 +301,7 @@ func (c *coder) readValue(depth int) any {
 		c.fail("definition nested too deeply")
 	}
 	var tag byte
-	c.octet(&tag)
+	c.uint8(&tag)
 	switch tag {
 	case tagNull:
 		return nil

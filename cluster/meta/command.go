@@ -6,22 +6,22 @@ import (
 	"reflect"
 )
 
-// Command is one wish to change the state: a value (not a pointer) of one of
-// the types in the table below. The types are this package's own.
+// Command is a requested change to the state. It is a value, not a pointer, of one of this package's
+// command types.
 type Command interface {
-	// apply changes t. It returns an error before it has changed anything.
+	// apply applies the command to t. If it returns an error, it has changed nothing.
 	apply(t *txn) error
 
-	// code writes the receiver's fields, or reads them into a copy of the
-	// receiver. It returns the copy.
+	// code encodes the receiver's fields, or decodes them into a copy of the receiver. It returns the
+	// copy.
 	code(c *coder) Command
 
-	// describe tells the audit log what is wanted, without secrets.
+	// describe describes the command for the audit log, without secrets.
 	describe() Description
 }
 
-// commandVersion is the first byte of every encoded command, the row of the
-// following table the second. A row is never moved or reused.
+// commandVersion is the first byte of every encoded command. The second is the command's index in the
+// table below; indexes are never changed or reused.
 const commandVersion = 1
 
 var commands = [...]Command{
@@ -81,7 +81,7 @@ var commandKinds = func() map[reflect.Type]byte {
 	return kinds
 }()
 
-// Encode gives the bytes that Decode turns into c again.
+// Encode returns the encoding of c, which Decode reads.
 func Encode(c Command) []byte {
 	k := &coder{buf: make([]byte, 0, 128)}
 	k.buf = append(k.buf, commandVersion)
@@ -89,12 +89,11 @@ func Encode(c Command) []byte {
 	return k.buf
 }
 
-// Decode reads what Encode wrote. The command shares nothing with b. Its error
-// is ErrDecode with a reason.
+// Decode decodes the output of Encode. The command shares no memory with b. Errors wrap ErrDecode.
 func Decode(b []byte) (Command, error) {
 	k := &coder{buf: b, reading: true}
 	var version byte
-	k.octet(&version)
+	k.uint8(&version)
 	if k.err == nil && version != commandVersion {
 		k.fail(fmt.Sprintf("command of version %d", version))
 	}
@@ -112,9 +111,9 @@ func (c *coder) command(command *Command) {
 	}
 	kind := commandKinds[reflect.TypeOf(*command)]
 	if kind == 0 && !c.reading {
-		panic(fmt.Sprintf("BUG: meta: %T is no command", *command))
+		panic(fmt.Sprintf("BUG: meta: %T is not a command", *command))
 	}
-	c.octet(&kind)
+	c.uint8(&kind)
 	if int(kind) >= len(commands) || commands[kind] == nil {
 		c.fail(fmt.Sprintf("command of kind %d", kind))
 		return
@@ -125,28 +124,28 @@ func (c *coder) command(command *Command) {
 	*command = (*command).code(c)
 }
 
-// Batch carries out commands one after the other, all or none. Its Result joins
-// theirs; QueueID and Created are those of the last command. It stops at the
-// first error, which is a *[BatchError]. A batch in a batch is ErrInvalid.
+// Batch applies commands in order, atomically. Its Result combines theirs; QueueID and Created come
+// from the last command. It stops at the first error, which it returns as a *[BatchError]. A nested
+// batch fails with ErrInvalid.
 type Batch struct{ Commands []Command }
 
-// Merge is a Batch that adds definitions to those that are there, as RabbitMQ's
-// import does: it passes over queues and exchanges that exist, whatever they are
-// like, and over bindings between what is missing. Result.Passed lists those.
+// Merge is a Batch that adds definitions the way RabbitMQ's import does. It skips existing queues and
+// exchanges, even if they differ, and bindings with a missing end. Result.Passed lists the skipped
+// commands.
 type Merge struct{ Commands []Command }
 
 // BatchError says which command of a batch was refused, and why.
 type BatchError struct {
-	Index int // in Batch.Commands
+	Index int // index in Batch.Commands
 	Err   error
 }
 
-// Error names the command by its place.
+// Error identifies the command by its index.
 func (e *BatchError) Error() string {
 	return fmt.Sprintf("command %d of the batch: %v", e.Index, e.Err)
 }
 
-// Unwrap gives the reason.
+// Unwrap returns the underlying error.
 func (e *BatchError) Unwrap() error { return e.Err }
 
 var errNested = fmt.Errorf("%w: batch in a batch", ErrInvalid)
@@ -163,10 +162,10 @@ func (c Batch) apply(t *txn) error {
 	return t.all(c.Commands, func(Command, error) bool { return false })
 }
 
-func (c Merge) apply(t *txn) error { return t.all(c.Commands, passedOver) }
+func (c Merge) apply(t *txn) error { return t.all(c.Commands, importSkips) }
 
-// all carries out commands up to the first error that may not be passed over.
-func (t *txn) all(commands []Command, mayPass func(Command, error) bool) error {
+// all applies commands until one fails with an error that maySkip does not accept.
+func (t *txn) all(commands []Command, maySkip func(Command, error) bool) error {
 	for i, c := range commands {
 		err := errNested
 		if !nested(c) {
@@ -175,7 +174,7 @@ func (t *txn) all(commands []Command, mayPass func(Command, error) bool) error {
 		}
 		switch {
 		case err == nil:
-		case mayPass(c, err):
+		case maySkip(c, err):
 			t.result.Passed = append(t.result.Passed, i)
 		default:
 			return &BatchError{Index: i, Err: err}
@@ -184,8 +183,8 @@ func (t *txn) all(commands []Command, mayPass func(Command, error) bool) error {
 	return nil
 }
 
-// passedOver says whether an import of definitions goes on after an error.
-func passedOver(c Command, err error) bool {
+// importSkips reports whether an import of definitions ignores err.
+func importSkips(c Command, err error) bool {
 	switch c.(type) {
 	case PutQueue, PutExchange:
 		return errors.Is(err, ErrExists)

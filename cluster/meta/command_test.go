@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write testdata/formats.txt anew")
 
-// samples has one command of each kind with every field set.
+// samples has one command of each kind, with every field set.
 var samples = []Command{
 	PutVhost{Vhost{Name: "v", Description: "d", Tags: []string{"t1", "t2"}, DefaultQueueType: "quorum", Tracing: true}},
 	DeleteVhost{"v"},
@@ -79,8 +79,8 @@ var samples = []Command{
 	RecoverQueues{"v", "n@h", []uint64{300, 301}, 302},
 }
 
-func TestCommandsComeBack(t *testing.T) {
-	kinds := []string{"meta.replaceArguments"} // has a test of its own
+func TestCommandsRoundTrip(t *testing.T) {
+	kinds := []string{"meta.replaceArguments"} // tested separately
 	for _, c := range samples {
 		kinds = append(kinds, fmt.Sprintf("%T", c))
 		got, err := Decode(Encode(c))
@@ -97,13 +97,13 @@ func TestCommandsComeBack(t *testing.T) {
 	}
 }
 
-// applySamples makes one object of each kind.
+// applySamples creates one object of each kind.
 func applySamples(t *testing.T, s *State) {
 	t.Helper()
 	for _, c := range samples {
 		if name := fmt.Sprintf("%T", c); strings.Contains(name, ".Put") || strings.HasSuffix(name, ".Bind") {
 			if q, ok := c.(PutQueue); ok {
-				q.Queue.Exclusive = false // or it would not be stored
+				q.Queue.Exclusive = false // an exclusive queue would not be stored
 				c = q
 			}
 			if _, err := s.Apply(c); err != nil && !errors.Is(err, ErrLimit) {
@@ -113,8 +113,8 @@ func applySamples(t *testing.T, s *State) {
 	}
 }
 
-// TestFormats compares the bytes of commands and records with those that this
-// version has always written: logs and stores hold them.
+// TestFormats compares the encoding of commands and records with a golden file, because existing logs
+// and stores depend on it.
 func TestFormats(t *testing.T) {
 	var b strings.Builder
 	for _, c := range samples {
@@ -172,7 +172,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 	for i := range good {
 		if c, err := Decode(good[:i]); !errors.Is(err, ErrDecode) {
-			t.Errorf("%d octets of %d: %+v, %v", i, len(good), c, err)
+			t.Errorf("%d bytes of %d: %+v, %v", i, len(good), c, err)
 		}
 	}
 }

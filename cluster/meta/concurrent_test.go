@@ -9,8 +9,8 @@ import (
 	"amqpd/policy"
 )
 
-// TestReadersBesideAWriter lets the race detector watch, and readers check that
-// each view is consistent: every queue of it is bound.
+// TestReadersBesideAWriter runs readers concurrently with a writer, for the race detector. The readers
+// check that each view is consistent: every queue in it is bound.
 func TestReadersBesideAWriter(t *testing.T) {
 	s := New()
 	apply(t, s, PutVhost{Vhost{Name: "/"}})
@@ -49,8 +49,7 @@ func TestReadersBesideAWriter(t *testing.T) {
 	readers.Wait()
 }
 
-// Definitions are tried on copies of views, by several at a time and beside the
-// one who changes the state.
+// Several imports run on copies of views, concurrently with each other and with the writer.
 func TestImportersBesideAWriter(t *testing.T) {
 	s := New()
 	apply(t, s, RegisterNode{ID: "i", Name: "n@h", Process: 300})
@@ -79,7 +78,7 @@ func TestImportersBesideAWriter(t *testing.T) {
 	}
 }
 
-// Snapshots are written while others read the same objects.
+// Several snapshots of the same objects are written concurrently.
 func TestSnapshotsBesideEachOther(t *testing.T) {
 	s := New()
 	apply(t, s, RegisterNode{ID: "i", Name: "n@h", Process: 300})

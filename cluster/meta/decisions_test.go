@@ -14,13 +14,13 @@ import (
 	"pgregory.net/rapid"
 )
 
-// decisions has commands, each with a sum of the state that it leads to.
+// decisions is the golden file of commands, each with a checksum of the resulting state.
 const decisions = "testdata/decisions.txt"
 
-// TestDecisions applies commands that an earlier release was given, too. While the nodes of a cluster are
-// upgraded one by one they run two releases, and both have to decide the same: what should be decided
-// otherwise is another command, used when all nodes know it. It may be written anew, with -update, as long as
-// no release has the old decision.
+// TestDecisions replays commands that an earlier release also applied. During a rolling upgrade two
+// releases run at once, and both must reach the same state. A change in behaviour therefore needs a
+// new command, used once all nodes support it. The file may be regenerated with -update only if no
+// release has the old behaviour.
 func TestDecisions(t *testing.T) {
 	if *update {
 		writeDecisions(t)
@@ -31,8 +31,8 @@ func TestDecisions(t *testing.T) {
 	}
 	s := New()
 	for i, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
-		octets, want, _ := strings.Cut(line, " ")
-		b, err := hex.DecodeString(octets)
+		encoded, want, _ := strings.Cut(line, " ")
+		b, err := hex.DecodeString(encoded)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,13 +43,13 @@ func TestDecisions(t *testing.T) {
 		before := s.View()
 		_, refused := s.Apply(c)
 		if got := sumOf(t, s); got != want {
-			t.Fatalf("line %d: %+v is decided otherwise (%v)\nbefore: %q\n after: %q", i+1, c, refused,
+			t.Fatalf("line %d: %+v has a different outcome (%v)\nbefore: %q\n after: %q", i+1, c, refused,
 				dump(t, s, func(_ *View, f func(Change) error) error { return before.DumpAll(f) }), dump(t, s, (*View).DumpAll))
 		}
 	}
 }
 
-// What is too long or too large for one node must be so for all.
+// The size limits must be the same on all nodes, and so in all releases.
 func TestDecisions_Bounds(t *testing.T) {
 	got := [...]int{policy.MaxName, policy.MaxDepth, policy.MaxArguments, policy.MaxBody, policy.MaxRules, MaxNodes}
 	if want := [...]int{255, 200, 120 << 10, 1 << 20, 64 << 20, 63}; got != want {
@@ -57,19 +57,19 @@ func TestDecisions_Bounds(t *testing.T) {
 	}
 }
 
-// sumOf is a number that stands for all of a state.
+// sumOf returns a checksum of the entire state.
 func sumOf(t fataler, s *State) string {
 	sum := sha256.Sum256([]byte(strings.Join(dump(t, s, (*View).DumpAll), "\n")))
 	return hex.EncodeToString(sum[:4])
 }
 
-// writeDecisions draws commands of all kinds, most of them about nodes and placements: these follow from more
-// than one command.
+// writeDecisions generates random commands of all kinds. Most concern nodes and placements, whose
+// outcome depends on earlier commands.
 func writeDecisions(t *testing.T) {
 	var b strings.Builder
 	s := New()
 	add := func(c Command) {
-		_, _ = s.Apply(c) // that it is refused is a decision as well
+		_, _ = s.Apply(c) // a refusal is an outcome too
 		fmt.Fprintf(&b, "%s %s\n", hex.EncodeToString(Encode(c)), sumOf(t, s))
 	}
 	for _, c := range append(First("c", "id", "", HashSHA256), populated...) {
@@ -81,7 +81,7 @@ func writeDecisions(t *testing.T) {
 		if len(due) > 0 && rnd.IntN(2) == 0 {
 			add(due[0])
 		}
-		add(informed(s.View(), drawPlaced(rnd, s.View())))
+		add(withFound(s.View(), drawPlaced(rnd, s.View())))
 	}
 	drawn := rapid.Custom(func(t *rapid.T) Command { return anyCommand(t, allRows) })
 	for seed := range 200 {
@@ -92,7 +92,7 @@ func writeDecisions(t *testing.T) {
 	}
 }
 
-// drawPlaced draws a command about queues with copies, or about their nodes.
+// drawPlaced generates a random command about replicated queues or their nodes.
 func drawPlaced(rnd *rand.Rand, v *View) Command {
 	name := string(rune('a' + rnd.IntN(5)))
 	queue := "m" + string(rune('0'+rnd.IntN(6)))

@@ -23,31 +23,30 @@ const (
 	sectionBindings         = "bindings"
 )
 
-// RabbitMQVersion is the version whose definitions Export writes, and the value
-// of rabbit_version in them.
+// RabbitMQVersion is the version whose format Export writes, and the value of its rabbit_version
+// field.
 const RabbitMQVersion = "3.10.8"
 
-// ErrNotJSON says that definitions are not one JSON object.
+// ErrNotJSON means that the definitions are not a single JSON object.
 var ErrNotJSON = errors.New("definitions are not a JSON object")
 
-// ImportError says what is wrong with definitions, and where.
+// ImportError describes an error in a definitions file and its location.
 type ImportError struct {
 	Section string // "queues", "users", ...
-	Index   int    // of the item in its section; -1 for the section itself
-	Object  string // what the item says it is, such as "queue 'q1' in vhost '/'"; "" when that is not known
-	Field   string // "" when the fault is not in one field
+	Index   int    // index of the item in its section; -1 for the section itself
+	Object  string // describes the item, such as "queue 'q1' in vhost '/'"; "" if unknown
+	Field   string // "" if the error is not about a single field
 
-	// Err is the reason. It may be a *policy.InvalidError, a
-	// *policy.ArgumentError or an *Error; an *Error of Kind "vhost" with
-	// ErrNotFound is RabbitMQ's no_such_vhost.
+	// Err is the cause. It may be a *policy.InvalidError, a *policy.ArgumentError or an *Error. An
+	// *Error with Kind "vhost" and ErrNotFound corresponds to RabbitMQ's no_such_vhost.
 	Err error
 }
 
-// maxObject is how much of an item's name an error tells, bytes.
+// maxObject is the maximum length of Object in an error message, in bytes.
 const maxObject = 512
 
-// Error reads like
-// `definitions: queues[3], queue 'q1' in vhost '/', field "durable": missing`.
+// Error returns a message such as `definitions: queues[3], queue 'q1' in vhost '/', field "durable":
+// missing`.
 func (e *ImportError) Error() string {
 	text := "definitions: " + e.Section
 	if e.Index >= 0 {
@@ -62,16 +61,14 @@ func (e *ImportError) Error() string {
 	return text + ": " + e.Err.Error()
 }
 
-// Unwrap gives the reason.
+// Unwrap returns the underlying error.
 func (e *ImportError) Unwrap() error { return e.Err }
 
-// LimitsParameterName is the name of the one parameter of the component
-// ComponentVhostLimits.
+// LimitsParameterName is the name of the only parameter of the component ComponentVhostLimits.
 const LimitsParameterName = "limits"
 
-// RuntimeParameters walks the parameters of a virtual host as RabbitMQ shows
-// them: those of Parameters, and after them the operator policies and the
-// limits, which are parameters there.
+// RuntimeParameters iterates over the parameters of a virtual host as RabbitMQ lists them: those from
+// Parameters, followed by the operator policies and the limits, which RabbitMQ treats as parameters.
 func (v *View) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	return func(yield func(*Parameter) bool) {
 		for p := range v.Parameters(vhost) {
@@ -91,7 +88,7 @@ func (v *View) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	}
 }
 
-// RuntimeParameters is [View.RuntimeParameters] now.
+// RuntimeParameters calls [View.RuntimeParameters] on the current view.
 func (s *State) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	return s.View().RuntimeParameters(vhost)
 }
@@ -105,7 +102,7 @@ func operatorPolicyParameter(p Policy) *Parameter {
 	}{p.ApplyTo, definitionJSON(p.Definition), p.Pattern, p.Priority})}
 }
 
-// mustJSON writes what is made of texts, numbers and valid JSON only.
+// mustJSON marshals a value that consists only of strings, numbers and valid JSON.
 func mustJSON(value any) json.RawMessage {
 	text, err := json.Marshal(value)
 	if err != nil {

@@ -13,28 +13,26 @@ import (
 	"amqpd/policy"
 )
 
-// ExportOptions say what ExportWith writes.
+// ExportOptions configures ExportWith.
 type ExportOptions struct {
-	// PerVhost writes Vhost alone, in the form that leaves its name out of
-	// queues, exchanges and bindings and has no users and permissions.
+	// PerVhost exports only Vhost, in the format that has no users or permissions and omits the
+	// virtual host name from queues, exchanges and bindings.
 	PerVhost bool
 	Vhost    string
 
-	// Product and ProductVersion become product_name and product_version; both
-	// are RabbitMQ's when Product is "".
+	// Product and ProductVersion are written as product_name and product_version. If Product is "",
+	// RabbitMQ's values are used.
 	Product, ProductVersion string
 }
 
-// Export writes the definitions of the whole state as RabbitMQ 3.10 does
-// (management-api §13.1). Left out are predeclared and all other amq.*
-// exchanges, the default exchange's bindings, and exclusive queues with the
-// bindings to them; transient objects are written. Importing what was written
-// into an empty state gives the same state, as far as JSON can hold it: the
-// widths of integers in arguments become 64 bits, times become integers.
+// Export writes all definitions in RabbitMQ 3.10's format (management-api §13.1). It omits all amq.*
+// exchanges, the default exchange's bindings, and exclusive queues with their bindings. Transient
+// objects are included. Importing the output into an empty state reproduces the state, within the
+// limits of JSON: integer arguments become 64 bits wide, and timestamps become integers.
 func Export(s *State, w io.Writer) error { return ExportWith(s.View(), w, ExportOptions{}) }
 
-// ExportWith is Export of a view with options. It fails with ErrNotFound when
-// the one virtual host to write is not there, and with the error of w.
+// ExportWith is like Export, for a view and with options. It returns ErrNotFound if the requested
+// virtual host does not exist, or the error from w.
 func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 	if o.Product == "" {
 		o.Product, o.ProductVersion = "RabbitMQ", RabbitMQVersion
@@ -51,12 +49,12 @@ func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 	return x.end()
 }
 
-// exporter writes one JSON object, one list item a line. Memory does not grow
-// with the state.
+// exporter streams one JSON object, with one list item per line. Its memory use does not depend on the
+// size of the state.
 type exporter struct {
 	out   *bufio.Writer
 	json  *json.Encoder
-	comma bool // something is before in the object
+	comma bool // the object already has a field
 	err   error
 }
 
@@ -104,7 +102,7 @@ func (x *exporter) field(name, value string) {
 	x.value(value)
 }
 
-// section writes a list, up to the first error.
+// section writes a named list, stopping at the first error.
 func section[T any](x *exporter, name string, items iter.Seq[T]) {
 	if x.err != nil {
 		return
@@ -125,7 +123,7 @@ func section[T any](x *exporter, name string, items iter.Seq[T]) {
 	x.text("]")
 }
 
-// everything writes the form for the whole node.
+// everything writes the format for all virtual hosts.
 func (x *exporter) everything(v *View, o ExportOptions) {
 	x.field("rabbit_version", RabbitMQVersion)
 	x.field("rabbitmq_version", RabbitMQVersion)
@@ -146,14 +144,14 @@ func (x *exporter) everything(v *View, o ExportOptions) {
 	}, true)
 }
 
-// vhost writes the form for one virtual host.
+// vhost writes the format for a single virtual host.
 func (x *exporter) vhost(v *View, vhost string) {
 	x.field("rabbit_version", RabbitMQVersion)
 	section(x, sectionParameters, each(v.RuntimeParameters(vhost), exportParameter))
 	x.objects(v, func(yield func(string) bool) { yield(vhost) }, false)
 }
 
-// objects writes the last sections, which both forms have.
+// objects writes the final sections, which both formats share.
 func (x *exporter) objects(v *View, vhosts iter.Seq[string], named bool) {
 	section(x, sectionPolicies, flat(vhosts, func(vhost string) iter.Seq[any] {
 		return func(yield func(any) bool) {
@@ -175,11 +173,11 @@ func (x *exporter) objects(v *View, vhosts iter.Seq[string], named bool) {
 	}))
 }
 
-// each turns items into what JSON is made of, without those that become nil.
+// each maps items through export and skips the nil results.
 func each[T any](items iter.Seq[T], export func(T) any) iter.Seq[any] {
 	return func(yield func(any) bool) {
 		for item := range items {
-			if written := export(item); written != nil && !yield(written) {
+			if lenientTable := export(item); lenientTable != nil && !yield(lenientTable) {
 				return
 			}
 		}
@@ -220,8 +218,8 @@ func exportUser(u *User) any {
 	}{u.Name, u.PasswordHash, u.HashingAlgorithm, append([]string{}, u.Tags...), limitsJSON(u.Limits)}
 }
 
-// exportVhost writes the name alone, as 3.10 does, unless there is more to say.
-// Limits are in the parameters.
+// exportVhost writes only the name, as 3.10 does, plus any fields that are set. Limits are exported as
+// parameters.
 func exportVhost(v *Vhost) any {
 	return struct {
 		Name             string   `json:"name"`
@@ -279,7 +277,7 @@ func exportPolicy(p Policy) any {
 	}{p.Vhost, p.Name, p.Pattern, p.ApplyTo, definitionJSON(p.Definition), p.Priority}
 }
 
-// vhostField is the vhost of an object, nil where the form leaves it out.
+// vhostField returns an object's vhost field, or nil if the format omits it.
 func vhostField(vhost string, named bool) *string {
 	if named {
 		return &vhost
@@ -291,8 +289,8 @@ func exportQueue(v *View, q *Queue, named bool) any {
 	if q.Exclusive {
 		return nil
 	}
-	// A queue that is older than the default type of its virtual host says that it is
-	// classic, or an import would give it that default.
+	// A queue that predates its virtual host's default type is marked as classic. Otherwise an import
+	// would give it the default type.
 	kind := ""
 	if vhost, exists := v.Vhost(q.Vhost); exists && vhost.DefaultQueueType != "" && vhost.DefaultQueueType != q.Kind {
 		if _, typed := q.Arguments.Get(queueTypeArgument); !typed {
@@ -300,13 +298,13 @@ func exportQueue(v *View, q *Queue, named bool) any {
 		}
 	}
 	return struct {
-		Name       string  `json:"name"`
-		Vhost      *string `json:"vhost,omitempty"`
-		Type       string  `json:"type,omitempty"`
-		Durable    bool    `json:"durable"`
-		AutoDelete bool    `json:"auto_delete"`
-		Arguments  written `json:"arguments"`
-	}{q.Name, vhostField(q.Vhost, named), kind, q.Durable, q.AutoDelete, written(q.Arguments)}
+		Name       string       `json:"name"`
+		Vhost      *string      `json:"vhost,omitempty"`
+		Type       string       `json:"type,omitempty"`
+		Durable    bool         `json:"durable"`
+		AutoDelete bool         `json:"auto_delete"`
+		Arguments  lenientTable `json:"arguments"`
+	}{q.Name, vhostField(q.Vhost, named), kind, q.Durable, q.AutoDelete, lenientTable(q.Arguments)}
 }
 
 func exportExchange(e *Exchange, named bool) any {
@@ -314,25 +312,25 @@ func exportExchange(e *Exchange, named bool) any {
 		return nil
 	}
 	return struct {
-		Name       string  `json:"name"`
-		Vhost      *string `json:"vhost,omitempty"`
-		Type       string  `json:"type"`
-		Durable    bool    `json:"durable"`
-		AutoDelete bool    `json:"auto_delete"`
-		Internal   bool    `json:"internal"`
-		Arguments  written `json:"arguments"`
-	}{e.Name, vhostField(e.Vhost, named), e.Type, e.Durable, e.AutoDelete, e.Internal, written(e.Arguments)}
+		Name       string       `json:"name"`
+		Vhost      *string      `json:"vhost,omitempty"`
+		Type       string       `json:"type"`
+		Durable    bool         `json:"durable"`
+		AutoDelete bool         `json:"auto_delete"`
+		Internal   bool         `json:"internal"`
+		Arguments  lenientTable `json:"arguments"`
+	}{e.Name, vhostField(e.Vhost, named), e.Type, e.Durable, e.AutoDelete, e.Internal, lenientTable(e.Arguments)}
 }
 
-// written is a table that can always be written. An older version may have kept one
-// that nests too deep, and the others are to be had all the same.
-type written amqp.Table
+// lenientTable is a table whose marshalling never fails. An older version may have stored a table that
+// is nested too deeply, and that must not prevent the export.
+type lenientTable amqp.Table
 
 // MarshalJSON implements json.Marshaler.
-func (t written) MarshalJSON() ([]byte, error) { return amqp.Table(t).AppendJSON(nil), nil }
+func (t lenientTable) MarshalJSON() ([]byte, error) { return amqp.Table(t).AppendJSON(nil), nil }
 
-// isSystemName says whether an exchange or queue of that name is passed over in
-// imports. Exports leave out such exchanges, as RabbitMQ's do.
+// isSystemName reports whether imports skip an exchange or queue with this name. Exports omit such
+// exchanges, as RabbitMQ does.
 func isSystemName(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
 
 func exportBinding(v *View, b *Binding, named bool) any {
@@ -346,13 +344,13 @@ func exportBinding(v *View, b *Binding, named bool) any {
 		key = nil
 	}
 	return struct {
-		Source          string  `json:"source"`
-		Vhost           *string `json:"vhost,omitempty"`
-		Destination     string  `json:"destination"`
-		DestinationType string  `json:"destination_type"`
-		RoutingKey      *string `json:"routing_key"`
-		Arguments       written `json:"arguments"`
-	}{b.Source, vhostField(b.Vhost, named), b.Destination, b.DestinationType, key, written(b.Arguments)}
+		Source          string       `json:"source"`
+		Vhost           *string      `json:"vhost,omitempty"`
+		Destination     string       `json:"destination"`
+		DestinationType string       `json:"destination_type"`
+		RoutingKey      *string      `json:"routing_key"`
+		Arguments       lenientTable `json:"arguments"`
+	}{b.Source, vhostField(b.Vhost, named), b.Destination, b.DestinationType, key, lenientTable(b.Arguments)}
 }
 
 func limitsJSON(limits []Limit) map[string]int64 {
@@ -363,8 +361,8 @@ func limitsJSON(limits []Limit) map[string]int64 {
 	return m
 }
 
-// definitionJSON writes a policy's definition so that it reads back with the
-// same types: a float64 without fraction keeps a ".0".
+// definitionJSON encodes a policy definition so that it decodes with the same types: a whole float64
+// keeps its ".0".
 func definitionJSON(d policy.Definition) json.RawMessage {
 	if d == nil {
 		d = policy.Definition{}
@@ -372,7 +370,7 @@ func definitionJSON(d policy.Definition) json.RawMessage {
 	return mustJSON(keepFloats(map[string]any(d)))
 }
 
-// keepFloats is a copy of value with float64 written as what they are.
+// keepFloats returns a copy of value in which every float64 marshals as a float.
 func keepFloats(value any) any {
 	switch v := value.(type) {
 	case float64:

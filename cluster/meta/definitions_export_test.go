@@ -25,8 +25,8 @@ func exported(t fataler, s *State) string {
 	return b.String()
 }
 
-// TestExportIsWhatWasImported compares JSON values, lists of objects in any
-// order.
+// TestExportIsWhatWasImported compares an export with the imported file as JSON values, ignoring the
+// order of objects in lists.
 func TestExportIsWhatWasImported(t *testing.T) {
 	file := testFile(t)
 	s := imported(t, New(), string(file))
@@ -60,7 +60,7 @@ func sections(t *testing.T, text []byte) map[string]any {
 	return all
 }
 
-// TestExportOrder holds the order of keys of management-api §13.1.
+// TestExportOrder checks the key order against management-api §13.1.
 func TestExportOrder(t *testing.T) {
 	s := imported(t, New(), string(testFile(t)))
 	at := 0
@@ -85,7 +85,7 @@ func TestExportOrder(t *testing.T) {
 	}
 }
 
-// TestExportLeavesOut has one of each thing that is not written.
+// TestExportLeavesOut covers each kind of object that is not exported.
 func TestExportLeavesOut(t *testing.T) {
 	s := New()
 	for _, c := range []Command{
@@ -113,19 +113,19 @@ func (f *failing) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestExportTellsOfTheWriter(t *testing.T) {
+func TestExportReturnsWriteErrors(t *testing.T) {
 	s := imported(t, New(), string(testFile(t)))
 	for i := range 20000 {
 		apply(t, s, Bind{Binding{Vhost: "/", Source: "events", Destination: "orders", DestinationType: "queue", Key: strings.Repeat("k", i%200) + string(rune('a'+i/200%26))}})
 	}
 	for _, after := range []int{0, 100_000} {
 		if err := Export(s, &failing{after}); !errors.Is(err, errFull) {
-			t.Errorf("after %d octets: %v", after, err)
+			t.Errorf("after %d bytes: %v", after, err)
 		}
 	}
 }
 
-// jsonable says whether definitions can hold what a random command makes.
+// jsonable reports whether a definitions file can represent the result of a random command.
 func jsonable(c Command) bool {
 	switch c := c.(type) {
 	case PutQueue:
@@ -154,7 +154,7 @@ func wide(t amqp.Table) bool {
 	return !ok || v.Kind() == amqp.KindLong
 }
 
-// TestRandomExports: what was exported imports as the same state.
+// TestRandomExports checks that importing an export reproduces the state.
 func TestRandomExports(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
@@ -185,7 +185,7 @@ func TestRandomExports(t *testing.T) {
 	})
 }
 
-// exportable is the picture of a state without what definitions leave out.
+// exportable returns the listing of a state without the objects that an export omits.
 func exportable(s *State) []string {
 	var lines []string
 	for vhost := range s.Vhosts() {
@@ -206,23 +206,22 @@ func exportable(s *State) []string {
 	return lines
 }
 
-// anyOctets are names as no sensible user gives them: around the longest one, and of
-// any bytes.
-var anyOctets = rapid.Custom(func(t *rapid.T) string {
+// anyBytes generates hostile names: arbitrary bytes, with lengths around the limit.
+var anyBytes = rapid.Custom(func(t *rapid.T) string {
 	switch rapid.IntRange(0, 3).Draw(t, "kind") {
 	case 0:
-		return strings.Repeat("x", rapid.IntRange(254, 257).Draw(t, "octets"))
+		return strings.Repeat("x", rapid.IntRange(254, 257).Draw(t, "bytes"))
 	case 1:
 		return strings.Repeat("é", rapid.IntRange(126, 129).Draw(t, "characters"))
 	case 2:
-		return string(rapid.SliceOfN(rapid.Byte(), 1, 300).Draw(t, "octets"))
+		return string(rapid.SliceOfN(rapid.Byte(), 1, 300).Draw(t, "bytes"))
 	}
 	return rapid.StringN(1, 20, -1).Draw(t, "text")
 })
 
-// nestedTable nests a table so deep, under a name of any bytes.
+// nestedTable generates a table of random depth with an arbitrary key.
 func nestedTable(t *rapid.T) amqp.Table {
-	key, _, _ := strings.Cut(anyOctets.Draw(t, "key"), "\x00")
+	key, _, _ := strings.Cut(anyBytes.Draw(t, "key"), "\x00")
 	table := amqp.Table{{Key: key[:min(len(key), amqp.MaxShortString)], Value: amqp.Timestamp(rapid.Uint64().Draw(t, "time"))}}
 	for range rapid.SampledFrom([]int{0, 1, amqp.MaxDepth - 2, amqp.MaxDepth - 1, amqp.MaxDepth, amqp.MaxDepth + 50}).Draw(t, "depth") {
 		table = amqp.Table{{Key: "a", Value: amqp.TableOf(table)}}
@@ -235,16 +234,16 @@ func nestedJSON(t *rapid.T) json.RawMessage {
 	return json.RawMessage(strings.Repeat("[", depth) + `"[\"["` + strings.Repeat("]", depth))
 }
 
-// TestWhatIsStoredCanBeExported: whatever the state takes, of any name and depth, is
-// there again when its export is imported.
+// TestWhatIsStoredCanBeExported checks that everything the state accepts, with any name and depth,
+// survives an export and import.
 func TestWhatIsStoredCanBeExported(t *testing.T) {
-	stored := map[string]int{} // that the test is about something
+	stored := map[string]int{} // proves that some commands were accepted
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
 		for _, c := range First("c", "id", "", HashSHA256) {
 			s.Apply(c)
 		}
-		vhost, user, from, to := anyOctets.Draw(t, "vhost"), anyOctets.Draw(t, "user"), anyOctets.Draw(t, "exchange"), anyOctets.Draw(t, "queue")
+		vhost, user, from, to := anyBytes.Draw(t, "vhost"), anyBytes.Draw(t, "user"), anyBytes.Draw(t, "exchange"), anyBytes.Draw(t, "queue")
 		had := nestedTable(t)
 		for _, c := range []Command{
 			PutVhost{Vhost{Name: vhost, Description: "d", Tags: []string{"t"}}},
@@ -254,16 +253,16 @@ func TestWhatIsStoredCanBeExported(t *testing.T) {
 			PutExchange{Exchange: Exchange{Vhost: "/", Name: from, Type: "topic", Durable: true, Arguments: nestedTable(t)}},
 			PutQueue{Queue: Queue{Vhost: "/", Name: to, Durable: true, Kind: "classic", Arguments: had}},
 			SetQueueArguments{Vhost: "/", Name: to, Had: had, Set: nestedTable(t)},
-			Bind{Binding{Vhost: "/", Source: from, Destination: to, DestinationType: "queue", Key: anyOctets.Draw(t, "key"), Arguments: nestedTable(t)}},
-			PutPolicy{Policy: Policy{Vhost: "/", Name: anyOctets.Draw(t, "policy"), ApplyTo: "all", Definition: policy.Definition{"max-length": int64(1)}}},
-			PutPolicy{Policy: Policy{Vhost: "/", Name: anyOctets.Draw(t, "policy"), ApplyTo: "queues", Definition: policy.Definition{"max-length": int64(1)}}, Operator: true},
-			PutParameter{Parameter{Vhost: "/", Component: anyOctets.Draw(t, "component"), Name: anyOctets.Draw(t, "parameter"), Value: nestedJSON(t)}},
-			PutGlobalParameter{GlobalParameter{Name: anyOctets.Draw(t, "parameter"), Value: nestedJSON(t)}},
+			Bind{Binding{Vhost: "/", Source: from, Destination: to, DestinationType: "queue", Key: anyBytes.Draw(t, "key"), Arguments: nestedTable(t)}},
+			PutPolicy{Policy: Policy{Vhost: "/", Name: anyBytes.Draw(t, "policy"), ApplyTo: "all", Definition: policy.Definition{"max-length": int64(1)}}},
+			PutPolicy{Policy: Policy{Vhost: "/", Name: anyBytes.Draw(t, "policy"), ApplyTo: "queues", Definition: policy.Definition{"max-length": int64(1)}}, Operator: true},
+			PutParameter{Parameter{Vhost: "/", Component: anyBytes.Draw(t, "component"), Name: anyBytes.Draw(t, "parameter"), Value: nestedJSON(t)}},
+			PutGlobalParameter{GlobalParameter{Name: anyBytes.Draw(t, "parameter"), Value: nestedJSON(t)}},
 		} {
 			if _, err := s.Apply(c); err == nil {
 				stored[fmt.Sprintf("%T", c)]++
 			} else if len(err.Error()) > 2000 {
-				t.Fatalf("a refusal of %d octets", len(err.Error()))
+				t.Fatalf("an error message of %d bytes", len(err.Error()))
 			}
 		}
 		text, copied := exported(t, s), New()
@@ -282,7 +281,7 @@ func TestWhatIsStoredCanBeExported(t *testing.T) {
 		name := fmt.Sprintf("%T", c)
 		_, isLimit := c.(PutUserLimit)
 		if _, of := c.(PutVhostLimit); strings.HasPrefix(name, "meta.Put") && !isLimit && !of && stored[name] == 0 {
-			t.Errorf("%s was never taken", name)
+			t.Errorf("%s was never accepted", name)
 		}
 	}
 }

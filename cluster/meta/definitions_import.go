@@ -10,64 +10,62 @@ import (
 	"amqpd/policy"
 )
 
-// ImportOptions say how ImportWith reads.
+// ImportOptions configures ImportWith.
 type ImportOptions struct {
-	// PerVhost puts everything into Vhost, whatever the items say about theirs;
-	// users, permissions and global parameters are passed over.
+	// PerVhost imports everything into Vhost, ignoring the items' own vhost fields. Users, permissions
+	// and global parameters are skipped.
 	PerVhost bool
 	Vhost    string
 
-	// Home becomes that of the queues.
+	// Home is the Home of the imported queues.
 	Home string
 
-	// ExchangeType, unless nil, says whether there are exchanges of a type. Others
-	// are kept and lead nowhere.
+	// ExchangeType, if not nil, reports whether an exchange type is supported. Exchanges of other
+	// types are imported but route nothing.
 	ExchangeType func(name string) bool
 
-	// QueueType, unless nil, says whether there are queues of a kind. Others cannot
-	// be kept: their messages would be lost.
+	// QueueType, if not nil, reports whether a queue type is supported. Queues of other types are
+	// rejected, because their messages would be lost.
 	QueueType func(policy.Kind) bool
 
-	// DefaultQueueType is the type of durable queues that name none, in virtual hosts
-	// without a default of their own; "" is classic.
+	// DefaultQueueType is the type of durable queues that specify none, in virtual hosts without their
+	// own default. "" means classic.
 	DefaultQueueType string
 
-	// WithoutEffect, unless nil, is told of what is kept and does nothing here, such
-	// as a policy key that nobody knows.
+	// WithoutEffect, if not nil, is called for each setting that is imported but has no effect in
+	// amqpd, such as an unknown policy key.
 	WithoutEffect func(object, why string)
 
-	// LeaveOut, unless nil, is told of each item that cannot be, which is then left
-	// out. Without it one such item is an error, and nothing is imported.
+	// LeaveOut, if not nil, is called for each invalid item, which is then skipped. If it is nil, an
+	// invalid item fails the entire import.
 	LeaveOut func(*ImportError)
 
-	// HashPassword makes the password_hash of a password in clear text, with the
-	// algorithm named or, where that is "", one of its choice, and says which. When
-	// it is nil, such a password is an error.
+	// HashPassword hashes a clear-text password with the given algorithm, or with its default if
+	// algorithm is "", and returns the algorithm used. If HashPassword is nil, a clear-text password
+	// is an error.
 	HashPassword func(algorithm, password string) (used, hash string, err error)
 
-	// Passwords, unless nil, is told before how many HashPassword will get at the most.
+	// Passwords, if not nil, is called first with an upper bound on the number of HashPassword calls.
 	Passwords func(n int)
 }
 
-// Import reads RabbitMQ's definitions JSON (management-api §13), of any version
-// from 3.0 on, and returns the commands that add what it says to current, in
-// RabbitMQ's order: all of them succeed when they are applied to current one
-// after the other or as a Batch. A state that others change meanwhile takes them
-// by a Merge. It changes nothing itself. On an error, which
-// is ErrNotJSON, an *ImportError or that of r, nothing is to be applied.
+// Import reads RabbitMQ's definitions JSON (management-api §13), from version 3.0 on, and returns the
+// commands that add the definitions to current, in RabbitMQ's order. It does not modify the state. The
+// commands all succeed if applied to current in order or as a Batch; use a Merge if the state may
+// change in the meantime. The error is ErrNotJSON, an *ImportError or the error from r, and nothing
+// must be applied after one.
 //
-// As RabbitMQ does it passes over queues and exchanges that are there already,
-// whatever they are like, over amq.* exchanges, and over bindings between what
-// is missing; it replaces users, permissions, policies and parameters, and
-// removes nothing. Unknown fields are ignored. Passwords in clear text are
-// hashed with fresh salt, so reading a file twice may give different commands.
+// Like RabbitMQ, Import skips existing queues and exchanges even if they differ, amq.* exchanges, and
+// bindings with a missing end. It replaces users, permissions, policies and parameters, and removes
+// nothing. Unknown fields are ignored. Clear-text passwords are hashed with a fresh salt, so importing
+// a file twice may produce different commands.
 //
-// The queues of the commands have no Home; ImportWith can fill it in.
+// The imported queues have no Home; use ImportWith to set one.
 func Import(r io.Reader, current *State) ([]Command, error) {
 	return ImportWith(r, current.View(), ImportOptions{})
 }
 
-// ImportWith is Import into a view, with options.
+// ImportWith is like Import, for a view and with options.
 func ImportWith(r io.Reader, current *View, o ImportOptions) ([]Command, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
@@ -104,12 +102,12 @@ func topLevel(text []byte) (file map[string]json.RawMessage, err error) {
 	}
 }
 
-// importOrder is RabbitMQ's: what is referred to comes first, except that a
-// global parameter and a policy may come anywhere after the virtual hosts.
+// importOrder is RabbitMQ's import order. Objects come before those that refer to them; global
+// parameters and policies may come anywhere after the virtual hosts.
 var importOrder = [...]struct {
 	name     string
 	read     func(im *importer, it *item) []Command
-	perVhost bool // the section counts in the form for one virtual host
+	perVhost bool // the section is also part of the per-vhost format
 }{
 	{sectionUsers, (*importer).user, false},
 	{sectionVhosts, (*importer).vhost, false},
@@ -123,14 +121,14 @@ var importOrder = [...]struct {
 	{sectionBindings, (*importer).binding, true},
 }
 
-// importer turns definitions into commands and tries each on a copy of the
-// state that is thrown away at the end. So whatever Apply would refuse is found
-// before anything is applied, and is told with its place in the file.
+// importer converts definitions into commands and tries each on a scratch copy of the state. Anything
+// that Apply would refuse is thus found before any change is made, and is reported with its location
+// in the file.
 type importer struct {
 	options     ImportOptions
 	trial       *txn
 	commands    []Command
-	defaultHash string // hashing algorithm of users that do not say
+	defaultHash string // hashing algorithm for users that specify none
 }
 
 func (im *importer) section(name string, text json.RawMessage, read func(*importer, *item) []Command) error {
@@ -171,19 +169,19 @@ func (im *importer) item(it *item, text json.RawMessage, read func(*importer, *i
 	return nil
 }
 
-// withoutEffect notes that what an item says is kept and does nothing here.
+// withoutEffect reports a setting that is imported but has no effect.
 func (im *importer) withoutEffect(it *item, format string, args ...any) {
 	if im.options.WithoutEffect != nil {
 		im.options.WithoutEffect(it.object, fmt.Sprintf(format, args...))
 	}
 }
 
-// try keeps a command if it works, or drops it if RabbitMQ would ignore that it
-// does not.
+// try applies c to the scratch state and keeps it if it succeeds. It drops c without an error if
+// RabbitMQ would ignore the failure.
 func (im *importer) try(c Command) error {
 	im.trial.result = Result{}
 	err := c.apply(im.trial)
-	if err != nil && passedOver(c, err) {
+	if err != nil && importSkips(c, err) {
 		return nil
 	}
 	if err == nil {
@@ -192,8 +190,8 @@ func (im *importer) try(c Command) error {
 	return err
 }
 
-// defaultHash is the hashing algorithm that a file implies for users who do not
-// name theirs: RabbitMQ before 3.6 knew MD5 only (management-api §12).
+// defaultHash returns the hashing algorithm that the file's version implies for users that specify
+// none. RabbitMQ before 3.6 supported only MD5 (management-api §12).
 func defaultHash(rabbitVersion json.RawMessage) string {
 	var version string
 	if json.Unmarshal(rabbitVersion, &version) != nil {

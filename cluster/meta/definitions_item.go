@@ -10,13 +10,12 @@ import (
 	"amqpd/amqp"
 )
 
-// item is one object of a list in definitions. Its methods read one field each;
-// the first fault is kept in err, and what they return after it is not to be
-// used.
+// item is one object in a section of a definitions file. Each method reads one field. The first error
+// is kept in err, and results after it are meaningless.
 type item struct {
 	section string
 	index   int
-	object  string // what it is about, as soon as that is known
+	object  string // describes the item for errors, once known
 	fields  map[string]json.RawMessage
 	err     *ImportError
 }
@@ -37,13 +36,13 @@ var (
 	errNotUTF8 = errors.New("not UTF-8")
 )
 
-// has says whether a field is there and not null.
+// has reports whether a field is present and not null.
 func (it *item) has(field string) bool {
 	text, ok := it.fields[field]
 	return ok && string(text) != "null"
 }
 
-// need gives a field that must be there.
+// need returns a required field.
 func (it *item) need(field string) json.RawMessage {
 	text, ok := it.fields[field]
 	if !ok {
@@ -72,7 +71,7 @@ func (it *item) textOf(field string, text json.RawMessage, s *string) {
 	}
 }
 
-// ownName is the field name, which must not be empty.
+// ownName returns the "name" field, which must not be empty.
 func (it *item) ownName() string {
 	name := it.text("name")
 	if name == "" {
@@ -81,7 +80,7 @@ func (it *item) ownName() string {
 	return name
 }
 
-// boolean takes true, false and the same as strings (management-api §2.2).
+// boolean reads true or false, either as a JSON boolean or as a string (management-api §2.2).
 func (it *item) boolean(field string) bool {
 	switch text := it.need(field); string(text) {
 	case `true`, `"true"`:
@@ -93,7 +92,7 @@ func (it *item) boolean(field string) bool {
 	return false
 }
 
-// booleanOr is boolean for a field that may be left out.
+// booleanOr is like boolean, for an optional field.
 func (it *item) booleanOr(field string, otherwise bool) bool {
 	if !it.has(field) {
 		return otherwise
@@ -112,8 +111,8 @@ func (it *item) table(field string) amqp.Table {
 	return t
 }
 
-// objectOf reads a JSON object with numbers kept as written. An empty list stands
-// for an empty object, as RabbitMQ writes it.
+// objectOf reads a JSON object, keeping numbers as json.Number. It accepts an empty list, which
+// RabbitMQ writes for an empty object.
 func (it *item) objectOf(field string, text json.RawMessage) map[string]any {
 	var list []any
 	if json.Unmarshal(text, &list) == nil && len(list) == 0 {
@@ -126,15 +125,15 @@ func (it *item) objectOf(field string, text json.RawMessage) map[string]any {
 	return object
 }
 
-// unmarshalNumbers is json.Unmarshal with numbers kept as written. The text has
-// been found to be valid before.
+// unmarshalNumbers is like json.Unmarshal, but keeps numbers as json.Number. text has already been
+// validated.
 func unmarshalNumbers(text json.RawMessage, value any) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	return decoder.Decode(value)
 }
 
-// tags takes a list of strings and, from 3.8 and older, one string with commas.
+// tags reads a list of strings, or the comma-separated string used up to RabbitMQ 3.8.
 func (it *item) tags(field string) []string {
 	if !it.has(field) {
 		return nil
@@ -156,7 +155,7 @@ func (it *item) tags(field string) []string {
 	return tags
 }
 
-// any gives a JSON value as it is, without white space.
+// any returns a field's JSON value with the white space removed.
 func (it *item) any(field string) json.RawMessage {
 	text := it.need(field)
 	if it.err != nil {

@@ -12,9 +12,8 @@ import (
 	"amqpd/policy"
 )
 
-// The functions of this file read one item each, of the section that they are
-// named after, and give the commands that it asks for. Fields come in the order
-// of management-api §13.1.
+// Each importer method in this file reads one item of the section that it is named after, and returns
+// the corresponding commands. Fields are read in the order of management-api §13.1.
 
 func (im *importer) user(it *item) []Command {
 	u := User{Name: it.ownName()}
@@ -29,18 +28,18 @@ func (im *importer) user(it *item) []Command {
 	return commands
 }
 
-// saltedMD5 is how long a hash of RabbitMQ before 3.6 is, bytes.
+// saltedMD5 is the size in bytes of a password hash from RabbitMQ before 3.6.
 const saltedMD5 = 4 + 16
 
-// passwordHash reads password_hash or makes one of password. Neither is a user
-// who cannot log in with a password.
+// passwordHash reads password_hash, or hashes password. A user with neither cannot log in with a
+// password.
 func (im *importer) passwordHash(it *item, u *User) string {
 	switch {
 	case it.has("password") && it.has("password_hash"):
 		it.fail("password", errors.New("both_password_and_password_hash_are_provided"))
 	case it.has("password"):
 		if im.options.HashPassword == nil {
-			it.fail("password", errors.New("a password in clear text cannot be taken here"))
+			it.fail("password", errors.New("a clear-text password is not accepted here"))
 			return ""
 		}
 		algorithm, hash, err := im.options.HashPassword(it.textOr("hashing_algorithm", ""), it.text("password"))
@@ -51,11 +50,11 @@ func (im *importer) passwordHash(it *item, u *User) string {
 		return hash
 	case it.has("password_hash"):
 		hash := it.text("password_hash")
-		octets, err := base64.StdEncoding.DecodeString(hash)
+		decoded, err := base64.StdEncoding.DecodeString(hash)
 		if err != nil {
 			it.fail("password_hash", errors.New("not base64"))
 		}
-		if len(octets) == saltedMD5 && !it.has("hashing_algorithm") { // whatever release the file names, or none
+		if len(decoded) == saltedMD5 && !it.has("hashing_algorithm") { // regardless of the version that the file claims
 			u.HashingAlgorithm = HashMD5
 		}
 		return hash
@@ -63,7 +62,7 @@ func (im *importer) passwordHash(it *item, u *User) string {
 	return ""
 }
 
-// limits reads an object of limits, in the order of their names.
+// limits reads an object of limits and returns them sorted by name.
 func (it *item) limits(field string, scope policy.LimitScope) []Limit {
 	if !it.has(field) {
 		return nil
@@ -81,8 +80,8 @@ func (it *item) limits(field string, scope policy.LimitScope) []Limit {
 	return limits
 }
 
-// vhost changes of a virtual host that is there only what the item says, so
-// that a list of names, all that 3.10 writes, leaves descriptions alone.
+// vhost updates only the fields that the item contains. A plain list of names, which is all that 3.10
+// exports, therefore keeps existing descriptions.
 func (im *importer) vhost(it *item) []Command {
 	info := Vhost{Name: it.ownName()}
 	it.object = fmt.Sprintf("vhost '%s'", info.Name)
@@ -91,7 +90,7 @@ func (im *importer) vhost(it *item) []Command {
 		info = *old
 	}
 	details := []*item{it}
-	if it.has("metadata") { // 3.8 and later repeat there what older ones lack
+	if it.has("metadata") { // 3.8 and later put the newer fields here as well
 		metadata := *it
 		metadata.fields = nil
 		if text := it.fields["metadata"]; json.Unmarshal(text, &metadata.fields) != nil {
@@ -129,7 +128,7 @@ func (it *item) vhostDetails(info *Vhost) {
 		return
 	}
 	switch kind := it.text("default_queue_type"); kind {
-	case "undefined", "": // what RabbitMQ writes for none
+	case "undefined", "": // RabbitMQ's spelling of "not set"
 		info.DefaultQueueType = ""
 	default:
 		if _, ok := policy.ParseKind(kind); !ok {
@@ -156,8 +155,8 @@ func (im *importer) topicPermission(it *item) []Command {
 	return []Command{PutTopicPermission{p}}
 }
 
-// pattern reads a regular expression. One that is too large, which earlier releases
-// took, matches nothing.
+// pattern reads a regular expression. An oversized one, which earlier releases accepted, is imported
+// but matches nothing.
 func (im *importer) pattern(it *item, field string) string {
 	pattern := it.text(field)
 	switch err := policy.CheckPattern(pattern); {
@@ -169,8 +168,8 @@ func (im *importer) pattern(it *item, field string) string {
 	return pattern
 }
 
-// place reads the virtual host of an item, or takes the one that all go to.
-func (im *importer) place(it *item) string {
+// vhostOf returns the virtual host that an item is imported into.
+func (im *importer) vhostOf(it *item) string {
 	if im.options.PerVhost {
 		return im.options.Vhost
 	}
@@ -182,7 +181,7 @@ func resource(kind, vhost, name string) string {
 }
 
 func (im *importer) parameter(it *item) []Command {
-	p := Parameter{Vhost: im.place(it), Component: it.text("component"), Name: it.text("name")}
+	p := Parameter{Vhost: im.vhostOf(it), Component: it.text("component"), Name: it.text("name")}
 	it.object = resource("parameter '"+p.Component+"'", p.Vhost, p.Name)
 	p.Value = it.any("value")
 	if it.err != nil {
@@ -209,13 +208,13 @@ func (im *importer) globalParameter(it *item) []Command {
 	it.object = fmt.Sprintf("global parameter '%s'", p.Name)
 	p.Value = it.any("value")
 	if p.Name == ClusterName || p.Name == InternalClusterID {
-		it.text("value") // must be one
+		it.text("value") // must be a string
 	}
 	return []Command{PutGlobalParameter{p}}
 }
 
 func (im *importer) policy(it *item) []Command {
-	vhost, name := im.place(it), it.ownName()
+	vhost, name := im.vhostOf(it), it.ownName()
 	it.object = resource("policy", vhost, name)
 	raw := make(map[string]any, len(it.fields))
 	for field, text := range it.fields {
@@ -243,8 +242,8 @@ func (im *importer) policyOf(it *item, field, vhost, name string, raw map[string
 }
 
 func (im *importer) queue(it *item) []Command {
-	q := Queue{Vhost: im.place(it), Name: it.ownName(), Home: im.options.Home}
-	if isSystemName(q.Name) { // the server named it: no client can declare it again
+	q := Queue{Vhost: im.vhostOf(it), Name: it.ownName(), Home: im.options.Home}
+	if isSystemName(q.Name) { // a server-named queue, which no client can redeclare
 		return nil
 	}
 	it.object = resource("queue", q.Vhost, q.Name)
@@ -267,8 +266,8 @@ func (im *importer) queue(it *item) []Command {
 
 const queueTypeArgument = "x-queue-type"
 
-// applyDefaultType gives a queue without a type the default one, as a declare would. A queue
-// that cannot be of that type, such as one with priorities, stays classic.
+// applyDefaultType gives a queue without a type the default type, as a declaration would. A queue that
+// is incompatible with that type, such as a priority queue, stays classic.
 func (im *importer) applyDefaultType(q *Queue) {
 	name := im.options.DefaultQueueType
 	if v, exists := im.trial.next.Vhost(q.Vhost); exists && v.DefaultQueueType != "" {
@@ -284,8 +283,8 @@ func (im *importer) applyDefaultType(q *Queue) {
 	}
 }
 
-// checkKind checks a queue's arguments and properties as a declaration does
-// (amqp-behaviour §4.1, §4.4), and notes its kind.
+// checkKind validates a queue's arguments and properties as a declaration does (amqp-behaviour §4.1,
+// §4.4), and sets its Kind.
 func (it *item) checkKind(q *Queue, known func(policy.Kind) bool) {
 	kind, wrong := policy.KindOf(q.Arguments)
 	if bad := policy.CheckArguments(kind, q.Arguments); bad != nil {
@@ -305,7 +304,7 @@ func (it *item) checkKind(q *Queue, known func(policy.Kind) bool) {
 }
 
 func (im *importer) exchange(it *item) []Command {
-	x := Exchange{Vhost: im.place(it), Name: it.text("name")}
+	x := Exchange{Vhost: im.vhostOf(it), Name: it.text("name")}
 	if isSystemName(x.Name) {
 		return nil
 	}
@@ -325,7 +324,7 @@ func (im *importer) exchange(it *item) []Command {
 }
 
 func (im *importer) binding(it *item) []Command {
-	b := Binding{Source: it.text("source"), Vhost: im.place(it), Destination: it.text("destination")}
+	b := Binding{Source: it.text("source"), Vhost: im.vhostOf(it), Destination: it.text("destination")}
 	it.object = fmt.Sprintf("binding from '%s' to '%s' in vhost '%s'", b.Source, b.Destination, b.Vhost)
 	b.DestinationType = it.textOr("destination_type", destinationQueue)
 	if b.DestinationType != destinationQueue && b.DestinationType != destinationExchange {

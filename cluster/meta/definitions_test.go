@@ -23,7 +23,7 @@ func testFile(t testing.TB) []byte {
 	return text
 }
 
-// imported applies the commands of definitions as one batch.
+// imported imports definitions into s as one batch.
 func imported(t testing.TB, s *State, text string) *State {
 	t.Helper()
 	commands, err := Import(strings.NewReader(text), s)
@@ -126,8 +126,7 @@ func TestPerVhost(t *testing.T) {
 	}
 }
 
-// inVhost wraps items of one section so that the virtual host "/" and the user
-// guest are there.
+// inVhost builds a file with the given section items, plus the virtual host "/" and the user guest.
 func inVhost(section, items string) string {
 	return `{"vhosts":[{"name":"/"}],"users":[{"name":"guest"}],"` + section + `":[` + items + `]}`
 }
@@ -150,7 +149,7 @@ func TestImportFaults(t *testing.T) {
 		{`{"users":[{"name":"u","password_hash":"","password":"p"}]}`,
 			`definitions: users[0], user 'u', field "password": both_password_and_password_hash_are_provided`},
 		{`{"users":[{"name":"u","password":"p","hashing_algorithm":"rot13"}]}`,
-			`definitions: users[0], user 'u', field "password": a password in clear text cannot be taken here`},
+			`definitions: users[0], user 'u', field "password": a clear-text password is not accepted here`},
 		{`{"users":[{"name":"u","limits":{"max-queues":1}}]}`,
 			`definitions: users[0], user 'u', field "limits": Unrecognised terms [{<<"max-queues">>,1}] in user-limits`},
 		{`{"users":[{"name":"u","limits":{"max-channels":"x"}}]}`,
@@ -219,7 +218,7 @@ func TestImportFaults(t *testing.T) {
 	}
 }
 
-// TestImportForms has what older, later and hand-made files do differently.
+// TestImportForms covers the variations in older, newer and hand-written files.
 func TestImportForms(t *testing.T) {
 	user := func(s *State) string {
 		u, _ := s.User("u")
@@ -281,7 +280,7 @@ func TestImportForms(t *testing.T) {
 	}
 }
 
-// What nobody here knows is kept, and told of.
+// Unsupported settings are imported and reported.
 func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 	const text = `{"vhosts":[{"name":"/"}],
 		"exchanges":[{"name":"x","vhost":"/","type":"round"},{"name":"y","vhost":"/"}],
@@ -298,7 +297,7 @@ func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 	apply(t, s, Batch{commands})
 	want := []string{"exchange 'x' in vhost '/': type round", "policy 'p' in vhost '/': keys federation-upstream-set, zeal"}
 	if !slices.Equal(told, want) {
-		t.Errorf("told of %q", told)
+		t.Errorf("reported %q", told)
 	}
 	for _, part := range []string{`"type":"round"`, `"federation-upstream-set":"all"`, `"zeal":1`} {
 		if file := exported(t, s); !strings.Contains(file, part) {
@@ -307,7 +306,7 @@ func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 	}
 }
 
-// Where it is asked for, what cannot be is left out, with what needs it.
+// With LeaveOut, invalid items are skipped, along with the items that depend on them.
 func TestImportLeavesOut(t *testing.T) {
 	const text = `{"vhosts":[{"name":"/"},5],
 		"queues":[{"name":"a","vhost":"/"},{"name":"b","vhost":"/","type":"stream"},{"name":"c","vhost":"/"}],
@@ -360,7 +359,7 @@ func TestImportKeepsWhatIsThere(t *testing.T) {
 func TestImportHashesPasswords(t *testing.T) {
 	const text = `{"users":[{"name":"u","password":"secret"}]}`
 	if _, err := Import(strings.NewReader(text), New()); err == nil {
-		t.Error("a password in clear text was taken with nobody to hash it")
+		t.Error("a password in clear text was accepted without HashPassword")
 	}
 	for text, want := range map[string]string{
 		text: "chosen secret",
@@ -389,7 +388,7 @@ func FuzzImport(f *testing.F) {
 	f.Add([]byte(inVhost("queues", `{"name":"q","vhost":"/","durable":true,"auto_delete":false,"arguments":{"a":[1.0e5,{"b":null}]}}`)))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if bytes.Contains(text, []byte(`"password"`)) {
-			return // has another salt each time
+			return // the salt differs on each import
 		}
 		s := New()
 		commands, err := Import(bytes.NewReader(text), s)

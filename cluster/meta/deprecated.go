@@ -2,9 +2,9 @@ package meta
 
 import "amqpd/amqp"
 
-// replaceArguments is how a SetQueueArguments with the deprecated field Arguments is encoded: under
-// the row and in the layout of the first release, so that the current layout stays as it is. A node
-// of the second release cannot decode it, and amqpd itself never proposes it.
+// replaceArguments encodes a SetQueueArguments that uses the deprecated Arguments field. It keeps the
+// first release's command index and layout, so that the current layout need not change. Nodes of the
+// second release cannot decode it, but amqpd itself never proposes it.
 type replaceArguments struct{ SetQueueArguments }
 
 func (c replaceArguments) code(k *coder) Command {
@@ -12,7 +12,7 @@ func (c replaceArguments) code(k *coder) Command {
 	k.str(&c.Name)
 	k.uint64(&c.ID)
 	if k.table(&c.Arguments); c.Arguments == nil {
-		c.Arguments = amqp.Table{} // nil would mean that Had, Set and Remove count
+		c.Arguments = amqp.Table{} // nil would select Had, Set and Remove
 	}
 	return c.SetQueueArguments
 }

@@ -6,18 +6,17 @@ import (
 	"strings"
 )
 
-// Description says in words what a command wants: for the audit log. It holds
-// no secret: neither passwords nor their hashes, nor the values of parameters,
-// which may be addresses with passwords in them.
+// Description describes a command for the audit log. It contains no secrets: no passwords, no password
+// hashes, and no parameter values, which may be URIs with passwords.
 type Description struct {
-	Action string // "queue.put", "user.delete", ...: what kind of thing, and what happens to it
-	Vhost  string // "" where the thing is in none
-	Object string // its name; of a permission the user
-	Detail string // what else matters, "key=value" separated by spaces; "" nothing
+	Action string // object kind and operation: "queue.put", "user.delete", ...
+	Vhost  string // "" if the object is not in a virtual host
+	Object string // the object's name; for a permission, the user
+	Detail string // space-separated "key=value" pairs; may be empty
 }
 
-// Describe describes a command. For a Batch or Merge it gives the number of
-// commands; describe those one by one.
+// Describe describes a command. For a Batch or Merge it gives only the number of commands, so describe
+// those individually.
 func Describe(c Command) Description { return c.describe() }
 
 func (c PutVhost) describe() Description {
@@ -101,7 +100,7 @@ func (b *Binding) describe(action string) Description {
 	return Description{action, b.Vhost, b.Source, fmt.Sprintf("%s=%q key=%q", b.DestinationType, b.Destination, b.Key)}
 }
 
-// policyKinds names policies and operator policies apart.
+// policyKinds maps the Operator flag to the kind's name.
 var policyKinds = map[bool]string{false: "policy", true: "operator-policy"}
 
 func (c PutPolicy) describe() Description {

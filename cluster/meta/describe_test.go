@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-// secret marks what must not be told.
+// secret is a marker that must not appear in any description.
 const secret = "MARKED-SECRET"
 
-// secretFields are the fields of definitions that hold passwords, or may.
+// secretFields lists the fields that may contain passwords.
 var secretFields = map[string]bool{
 	"User.PasswordHash": true, "User.HashingAlgorithm": true,
 	"Parameter.Value": true, "GlobalParameter.Value": true,
 }
 
-// mark fills every secret field in v with the mark.
+// mark sets every secret field in v to the marker.
 func mark(v reflect.Value) (marked int) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -53,7 +53,7 @@ func TestDescribe_NoSecretAndEveryCommand(t *testing.T) {
 			t.Errorf("%T has no action", c)
 		}
 		if text := fmt.Sprintf("%+v", d); strings.Contains(text, secret) {
-			t.Errorf("%T tells a secret: %s", c, text)
+			t.Errorf("%T reveals a secret: %s", c, text)
 		}
 	}
 	if want := 4; total != want {

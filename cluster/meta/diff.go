@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// Diff tells what leads from one view to another, as the Result of one command that
-// does all of it: for a node that takes over a snapshot while it runs. It has no
-// Changes, because nothing is to be stored. A thing that went and came again as it was
-// is not in it.
+// Diff returns the Result of a single command that would turn old into now. It is for a running node
+// that installs a snapshot. The Result has no Changes, because nothing needs to be stored. It omits
+// objects that were removed and re-created identically.
 func Diff(old, now *View) Result {
 	d := &comparison{old: old, now: now}
 	for info := range now.Vhosts() {
@@ -33,14 +32,15 @@ func Diff(old, now *View) Result {
 	return d.Result
 }
 
-// comparison is a Diff under way.
+// comparison holds the state of one Diff.
 type comparison struct {
 	Result
 	old, now *View
 }
 
-// sift lists what only one of two trees has, and what both have where same says no.
-func sift[T any](old, now tree[T], same func(a, b T) bool) (gone, come []T) {
+// diffTrees returns the items that are only in old and those that are only in now. Items for which
+// same returns false are in both lists.
+func diffTrees[T any](old, now tree[T], same func(a, b T) bool) (gone, come []T) {
 	for a := range old.all() {
 		if b, ok := now.items.Get(a); !ok || !same(a, b) {
 			gone = append(gone, a)
@@ -58,7 +58,7 @@ func sameRecord(a, b record) bool { return bytes.Equal(encodeRecord(a), encodeRe
 
 // settings compares two trees of settings.
 func settings[T any](d *comparison, old, now tree[T], of func(T) (record, Setting)) {
-	gone, come := sift(old, now, func(a, b T) bool {
+	gone, come := diffTrees(old, now, func(a, b T) bool {
 		x, _ := of(a)
 		y, _ := of(b)
 		return sameRecord(x, y)
@@ -76,7 +76,7 @@ func settings[T any](d *comparison, old, now tree[T], of func(T) (record, Settin
 	}
 }
 
-// setting notes a setting, once where several differ in what it does not name.
+// setting records a changed setting, merging consecutive duplicates.
 func (d *comparison) setting(s Setting) {
 	if n := len(d.Settings); n == 0 || d.Settings[n-1] != s {
 		d.Settings = append(d.Settings, s)
@@ -109,14 +109,14 @@ func (d *comparison) users() {
 	}
 }
 
-// unlimited is the user without limits.
+// unlimited returns a copy of the user without limits.
 func (u *User) unlimited() *User {
 	plain := *u
 	plain.Limits = nil
 	return &plain
 }
 
-// vhost compares a virtual host that is there now with what it was, if it was there.
+// vhost compares a virtual host in the new view with its old state, if it had one.
 func (d *comparison) vhost(info *Vhost) {
 	now, _ := d.now.vhosts.get(info.Name)
 	old, stays := d.old.vhosts.get(info.Name)
@@ -132,7 +132,7 @@ func (d *comparison) vhost(info *Vhost) {
 	d.rules(old, now)
 }
 
-// unlimited is the virtual host without limits.
+// unlimited returns a copy of the virtual host without limits.
 func (v *Vhost) unlimited() *Vhost {
 	plain := *v
 	plain.Limits = nil
@@ -174,12 +174,12 @@ func byName(list []Policy) tree[entry[*Policy]] {
 	return x.tree
 }
 
-// objects compares exchanges, queues and bindings. A binding does not outlive its ends:
-// where one of them is another now, the binding has gone and come.
+// objects compares exchanges, queues and bindings. A binding does not outlive its ends, so if an end
+// was replaced, the binding counts as removed and added.
 func (d *comparison) objects(old, now *vhostState) {
 	type end struct{ kind, name string }
 	replaced := map[end]bool{}
-	exchangesGone, exchanges := sift(old.exchanges.tree, now.exchanges.tree, func(a, b entry[*Exchange]) bool {
+	exchangesGone, exchanges := diffTrees(old.exchanges.tree, now.exchanges.tree, func(a, b entry[*Exchange]) bool {
 		return sameRecord(a.value, b.value)
 	})
 	for _, e := range exchangesGone {
@@ -189,7 +189,7 @@ func (d *comparison) objects(old, now *vhostState) {
 	for _, e := range exchanges {
 		d.Added.Exchanges = append(d.Added.Exchanges, e.value)
 	}
-	queuesGone, queues := sift(old.queues.tree, now.queues.tree, func(a, b entry[*Queue]) bool { return a.value.ID == b.value.ID })
+	queuesGone, queues := diffTrees(old.queues.tree, now.queues.tree, func(a, b entry[*Queue]) bool { return a.value.ID == b.value.ID })
 	for _, e := range queuesGone {
 		d.Removed.Queues = append(d.Removed.Queues, e.value)
 		replaced[end{destinationQueue, e.key}] = true
@@ -202,7 +202,7 @@ func (d *comparison) objects(old, now *vhostState) {
 			d.Redefined = append(d.Redefined, q)
 		}
 	}
-	bindingsGone, bindings := sift(old.bySource, now.bySource, func(b, _ *Binding) bool {
+	bindingsGone, bindings := diffTrees(old.bySource, now.bySource, func(b, _ *Binding) bool {
 		return !replaced[end{destinationExchange, b.Source}] && !replaced[end{b.DestinationType, b.Destination}]
 	})
 	d.Removed.Bindings = append(d.Removed.Bindings, bindingsGone...)

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// checkDiff holds Diff against the result of the command that made one view of the
-// other. A command may say more: it does not look whether it sets what was set before.
+// checkDiff compares Diff with the result of the command that led from before to after. The command
+// may report more, because it also lists settings that it rewrote unchanged.
 func checkDiff(t fataler, before, after *View, r *Result, c Command) {
 	d := Diff(before, after)
 	net := func(r *Result) (added, removed []string) {
@@ -66,7 +66,7 @@ func same[T any](t fataler, c Command, what string, got, want []T) {
 	}
 }
 
-// settingsBetween finds by their records what was set or cleared.
+// settingsBetween compares records to find the settings that were set or cleared.
 func settingsBetween(before, after *View) (list []Setting) {
 	records := func(v *View) map[string]string {
 		pairs := map[string]string{}
@@ -134,7 +134,7 @@ func merged(a, b map[string]string) map[string]string {
 	return both
 }
 
-// pairs is a dump as Replace takes it, ending with err.
+// pairs returns a dump in the form that Replace takes, followed by err.
 func pairs(v *View, err error) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		if v.DumpAll(func(c Change) error {
@@ -148,8 +148,7 @@ func pairs(v *View, err error) iter.Seq2[Change, error] {
 	}
 }
 
-// A state that another takes the place of says what both are; a broken one leaves it
-// as it is.
+// Replace returns the old and new views, and leaves the state unchanged if the input is invalid.
 func TestReplace(t *testing.T) {
 	s, other := built(t, "x1 q1 x1>q1"), built(t, "x2 q1 q2 x2>q2")
 	before := s.View()
@@ -175,7 +174,7 @@ func TestReplace(t *testing.T) {
 	apply(t, s, PutQueue{Queue: Queue{Vhost: "/", Name: "q3", Kind: "classic"}})
 }
 
-// A thing that was replaced by another of its name takes its bindings with it.
+// When an object is replaced by another with the same name, its bindings count as replaced too.
 func TestDiff_ReplacedEnds(t *testing.T) {
 	s := built(t, "x1 x2 q1 x1>q1 x2>q1")
 	before := s.View()

@@ -1,40 +1,35 @@
-// Package meta is the agreed state of a node or cluster as a deterministic
-// machine: virtual hosts, users, permissions, exchanges, queues, bindings,
-// policies, parameters and limits.
+// Package meta is the deterministic state machine for the definitions of a node or cluster: virtual
+// hosts, users, permissions, exchanges, queues, bindings, policies, parameters and limits.
 //
-// Words:
+// # Terms
 //
-//	command   one wish to change something ([PutQueue], [Bind], ...). It can be
-//	          encoded, so that it may travel and be logged.
-//	apply     carry a command out. The outcome depends on the state and the
-//	          command alone: no clock, no chance, no I/O, no iteration in an
-//	          order that differs between runs. Machines that apply the same
-//	          commands in the same order are equal.
-//	change    one key with its new value, or with none when it goes. The
-//	          changes of a command are what a durable store has to write to
-//	          find the same state again.
-//	record    a stored value: the encoded object behind a key.
-//	view      everything at one moment, immutable.
-//	durable   survives a restart: durable exchanges and queues, bindings
-//	          between two durable ends, and everything that is neither a
-//	          queue, an exchange nor a binding. Only durable things make
-//	          changes.
-//	node      a member of a cluster, known by its disk. It is alive as long as
-//	          its process is heard ([RegisterNode], [FenceNode]).
-//	placement which nodes have a queue, which of them are in sync, and who
-//	          leads. Policies and arguments say how many copies are wanted.
+//   - A command is one requested change ([PutQueue], [Bind], ...). Commands can be encoded, for
+//     sending and logging.
+//   - To apply a command is to execute it. The outcome depends only on the state and the command:
+//     there is no clock, randomness, I/O or unordered iteration. Machines that apply the same commands
+//     in the same order are equal.
+//   - A change is one key with its new value, or with no value for a deletion. A command's changes are
+//     what a durable store must write to recover the same state.
+//   - A record is the encoded object stored under a key.
+//   - A view is an immutable snapshot of the entire state.
+//   - Durable objects survive a restart. They are the durable exchanges and queues, the bindings
+//     between two durable ends, and all objects of other kinds. Only durable objects produce changes.
+//   - A node is a cluster member, identified by its disk. It is alive between [RegisterNode] and
+//     [FenceNode].
+//   - A placement says which nodes hold replicas of a queue, which of them are in sync, and which is
+//     the leader. Policies and queue arguments determine the number of replicas.
 //
-// A node that runs alone has neither nodes nor placements; the first RegisterNode
-// gives each queue its placement. Both are in DumpAll, not in Dump, and make no
-// changes: a cluster's log keeps them, not a node's store.
+// A standalone node has no nodes or placements in its state; the first RegisterNode gives every queue
+// a placement. Nodes and placements appear in DumpAll but not in Dump, and produce no changes, because
+// the Raft log stores them rather than the node's message store.
 //
-// The picture:
+// # Overview
 //
 //	command ── Encode ──▶ bytes ── (a log, other nodes) ── Decode ──▶ command
 //	                                                                    │
 //	                                                               State.Apply
 //	                                                                    │
-//	          old View ◀── readers keep it as long as they like         ├─▶ new View
+//	          old View ◀── readers may keep it indefinitely             ├─▶ new View
 //	                                                                    │
 //	key/value store ◀── Result.Changes ─────────────────────────────────┤
 //	brokers' queues and routers ◀── Result.Added, Result.Removed ───────┘
@@ -42,26 +37,27 @@
 //	restart:  store ── State.Load(key, value) for each ──▶ State.Loaded
 //	snapshot: View.Dump (durable only) or View.DumpAll ──▶ the same pairs
 //
-// A View is a handful of persistent B-trees. Applying a command copies the few
-// tree nodes on the way to what it changes, O(log n), and publishes the new
-// roots with one atomic store. Reading takes no lock and never waits, even
-// while a million bindings are walked; what a reader holds simply stays what it
-// was.
+// A View consists of a few persistent B-trees. Applying a command copies the O(log n) tree nodes on
+// the path to each change, and publishes the new roots with one atomic store. Readers take no lock and
+// never wait, and their view stays unchanged even while they iterate over a million bindings.
 //
-// No pattern of a policy is tried here, because all changes of definitions wait for the one
-// that is applied, on every node and again when a log is read, and a pattern may take
-// milliseconds for each of thousands of names. So a command that declares something brings the
-// policies that its proposer has [Found], and what they say about copies stays in the placement
-// as a [Wish], for when nodes come and go. A change of policies changes the policies alone.
-// [AimQueues] follows, in pieces, until [View.Aims] finds nothing more to do. Both name the
-// policies that were tried by their sum. If others are in force by then, a queue begins as if it
-// had none, and AimQueues is refused: somebody has to look again. To refuse the declare, too,
-// would keep clients waiting for as long as somebody changes policies.
+// # Policies
 //
-// [Import] and [Export] translate between the state and RabbitMQ's definitions
-// JSON.
+// This package never matches policy patterns. A pattern can take milliseconds for each of thousands of
+// names, and commands are applied serially, on every node and again during log replay. Instead, a
+// declaring command carries the policies that its proposer has matched ([Found]). Their replication
+// settings are kept in the placement as a [Wish], for use when nodes join and leave.
 //
-// What the package does not do: it keeps no messages, checks no permission of the one who
-// asks and no argument against its table, and knows neither disk nor network. It does
-// refuse whatever would leave the state inconsistent.
+// A policy command changes only the policy. The proposer then sends [AimQueues] in batches until
+// [View.Aims] finds nothing more to do. Found and AimQueues both carry a checksum of the policies that
+// were matched. If the policies have changed since, a new queue starts without a policy, and AimQueues
+// is refused and must be recomputed. Refusing the declaration as well would block clients for as long
+// as policies keep changing.
+//
+// # Scope
+//
+// [Import] and [Export] convert between the state and RabbitMQ's definitions JSON.
+//
+// The package stores no messages, does not check the caller's permissions or validate queue arguments,
+// and does no disk or network I/O. It does refuse any command that would leave the state inconsistent.
 package meta

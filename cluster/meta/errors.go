@@ -6,42 +6,39 @@ import (
 	"slices"
 )
 
-// The reasons for which Apply refuses a command. They come wrapped in an
-// [*Error] that names the object; test for them with errors.Is.
+// These errors are the reasons for which Apply refuses a command. They are wrapped in an [*Error] that
+// names the object, so test for them with errors.Is.
 var (
-	// ErrNotFound says that the object to remove, or one that the command
-	// refers to, is not there.
+	// ErrNotFound means that the object to remove, or an object that the command refers to, does not
+	// exist.
 	ErrNotFound = reason("not found")
 
-	// ErrExists says that a queue or exchange of that name is there already.
-	// Whether it is equivalent to the one asked for is the caller's to judge
-	// (amqp-behaviour §3.2, §4.2).
+	// ErrExists means that a queue or exchange with that name already exists. The caller decides
+	// whether it is equivalent to the requested one (amqp-behaviour §3.2, §4.2).
 	ErrExists = reason("already exists")
 
-	// ErrInUse says that an exchange to be deleted if unused is the source of
-	// a binding (amqp-behaviour §3.3).
+	// ErrInUse means that an exchange deleted with if-unused is the source of a binding
+	// (amqp-behaviour §3.3).
 	ErrInUse = reason("in use")
 
-	// ErrReserved says that the command would bind, replace or delete what
-	// every virtual host has by itself: the default exchange may not be bound,
-	// predeclared exchanges may not be deleted.
+	// ErrReserved means that the command would bind, replace or delete a built-in object. The default
+	// exchange cannot be bound, and predeclared exchanges cannot be deleted.
 	ErrReserved = reason("reserved")
 
-	// ErrLimit says that a limit of the virtual host is reached, at present
-	// max-queues (amqp-behaviour §4.1).
+	// ErrLimit means that a limit of the virtual host, currently only max-queues, has been reached
+	// (amqp-behaviour §4.1).
 	ErrLimit = reason("limit reached")
 
-	// ErrInvalid says that the command makes no sense in any state: an unknown
-	// destination type, a batch inside a batch.
+	// ErrInvalid means that the command is invalid in any state, for example because of an unknown
+	// destination type or a nested batch.
 	ErrInvalid = reason("invalid command")
 
-	// ErrChanged says that something is not any more as it was when the command was
-	// judged. Judge it again.
+	// ErrChanged means that the state has changed since the caller validated the command. The caller
+	// should validate it again and retry.
 	ErrChanged = reason("changed meanwhile")
 
-	// ErrDecode says that bytes are no command or record of a known version.
-	// A record that comes from a store with a checksum and gives this error
-	// was written by a later version.
+	// ErrDecode means that the input is not a command or record of a known version. If the record came
+	// from a checksummed store, a newer version wrote it.
 	ErrDecode = reason("cannot decode")
 )
 
@@ -54,22 +51,21 @@ func reason(text string) error {
 	return err
 }
 
-// Reasons lists all of the errors above. Callers that answer clients need an
-// answer to each, because a thing that they looked up before the command may
-// have changed since.
+// Reasons lists all of the errors above. A caller that answers clients must handle each of them,
+// because the state may change between its own checks and the command.
 func Reasons() []error { return slices.Clone(reasons) }
 
-// Error is a refusal together with the object that it is about.
+// Error is a refusal together with the object that it concerns.
 type Error struct {
-	Err   error  // one of the sentinels of this package
+	Err   error  // one of this package's sentinel errors
 	Kind  string // "vhost", "user", "permission", "topic permission", "exchange", "queue", "binding", "policy", "operator policy", "parameter", "global parameter", "limit"
-	Vhost string // "" for what lives in no virtual host
+	Vhost string // "" for objects outside any virtual host
 	Name  string
-	Why   string // the whole text, where the sentinel says too little; "" otherwise
-	Limit int64  // the limit that is reached, with ErrLimit
+	Why   string // if set, the complete error message
+	Limit int64  // the limit that was reached, with ErrLimit
 }
 
-// Error reads like "queue 'q1' in vhost '/': not found".
+// Error returns a message such as "queue 'q1' in vhost '/': not found".
 func (e *Error) Error() string {
 	if e.Why != "" {
 		return e.Why
@@ -77,7 +73,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s: %v", e.Object(), e.Err)
 }
 
-// Object names what the refusal is about, like "queue 'q1' in vhost '/'".
+// Object describes the object, for example "queue 'q1' in vhost '/'".
 func (e *Error) Object() string {
 	if e.Vhost == "" {
 		return fmt.Sprintf("%s '%s'", e.Kind, e.Name)
@@ -85,5 +81,5 @@ func (e *Error) Object() string {
 	return resource(e.Kind, e.Vhost, e.Name)
 }
 
-// Unwrap gives the sentinel.
+// Unwrap returns the sentinel error.
 func (e *Error) Unwrap() error { return e.Err }

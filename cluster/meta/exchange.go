@@ -7,19 +7,19 @@ import (
 	"amqpd/amqp"
 )
 
-// Exchange is an exchange as it was declared.
+// Exchange is the definition of an exchange.
 type Exchange struct {
 	Vhost, Name, Type             string
 	Durable, AutoDelete, Internal bool
 	Arguments                     amqp.Table
 
-	// ID is the number under which an exchange that keeps messages itself has
-	// them in the log: never given to another exchange or queue, not even to one
-	// of the same name later. The machine assigns it; 0 for all other types.
+	// ID identifies an exchange that stores messages itself in the message store, and is 0 for all
+	// other types. The state machine assigns it and never reuses it for another exchange or queue,
+	// even one with the same name.
 	ID uint64
 }
 
-// delayedMessage is the type of exchange that keeps messages itself.
+// delayedMessage is the exchange type that stores messages itself.
 const delayedMessage = "x-delayed-message"
 
 func (x *Exchange) code(c *coder) {
@@ -35,19 +35,18 @@ func (x *Exchange) code(c *coder) {
 	}
 }
 
-// PutExchange declares an exchange. The machine assigns the ID, whatever the
-// command says. ErrNotFound for the virtual host, ErrExists
-// for a name that is taken. Names with the prefix "amq." are the broker's to
-// refuse.
+// PutExchange declares an exchange. The ID in the command is ignored and assigned by the state
+// machine. It fails with ErrNotFound if the virtual host is missing, and ErrExists if the name is
+// taken. Rejecting names with the prefix "amq." is left to the broker.
 type PutExchange struct {
 	Exchange Exchange
-	Found    Found // of interest to those who route
+	Found    Found // the matched policies, for the routers
 }
 
-// DeleteExchange removes an exchange, the bindings from and to it, and the
-// auto-delete exchanges that thereby lost their last binding, and so on
-// (amqp-behaviour §3.3). ErrNotFound; ErrReserved for a predeclared one;
-// ErrInUse with IfUnused, when it is the source of a binding.
+// DeleteExchange removes an exchange, the bindings from and to it and, recursively, any auto-delete
+// exchange that loses its last binding (amqp-behaviour §3.3). It fails with ErrNotFound, with
+// ErrReserved for a predeclared exchange, and with ErrInUse if IfUnused is set and the exchange is the
+// source of a binding.
 type DeleteExchange struct {
 	Vhost, Name string
 	IfUnused    bool
@@ -74,7 +73,7 @@ func (c PutExchange) apply(t *txn) error {
 	if err := cmp.Or(nameFits("exchange", x.Vhost, x.Name), argumentsFit("exchange", x.Vhost, x.Name, x.Arguments)); err != nil {
 		return err
 	}
-	x.Vhost = v.info.Name // shares the text
+	x.Vhost = v.info.Name // share the string
 	x.ID = 0
 	if x.Type == delayedMessage {
 		x.ID = t.newID()
@@ -106,12 +105,11 @@ func (c DeleteExchange) apply(t *txn) error {
 	return nil
 }
 
-// dropExchanges removes an exchange with its bindings in both directions, then
-// the auto-delete exchanges that were bound to it and to nothing else, until
-// none is left.
+// dropExchanges removes an exchange and its bindings in both directions. It then does the same for
+// each auto-delete exchange that has lost its last binding.
 func (t *txn) dropExchanges(v *vhostState, x *Exchange) {
-	for doomed := []*Exchange{x}; len(doomed) > 0; doomed = doomed[1:] {
-		x := doomed[0]
+	for toDelete := []*Exchange{x}; len(toDelete) > 0; toDelete = toDelete[1:] {
+		x := toDelete[0]
 		v.exchanges.remove(t.owner, x.Name)
 		t.result.Removed.Exchanges = append(t.result.Removed.Exchanges, x)
 		if x.Durable {
@@ -120,28 +118,25 @@ func (t *txn) dropExchanges(v *vhostState, x *Exchange) {
 		t.dropBindings(v, collect(v.bindingsFrom(x.Name)))
 		to := collect(v.bindingsTo(destinationExchange, x.Name))
 		t.dropBindings(v, to)
-		doomed = append(doomed, v.orphans(to)...)
+		toDelete = append(toDelete, v.orphans(to)...)
 	}
 }
 
-// dropOrphans removes the auto-delete exchanges among the sources of bindings
-// that have just gone, when those were their last.
+// dropOrphans removes the auto-delete exchanges whose last bindings were among gone.
 func (t *txn) dropOrphans(v *vhostState, gone []*Binding) {
 	for _, x := range v.orphans(gone) {
 		t.dropExchanges(v, x)
 	}
 }
 
-// orphans are the auto-delete exchanges among the sources of bindings that have
-// just gone that are the source of no other, without duplicates.
+// orphans returns, without duplicates, the auto-delete exchanges whose last bindings were among gone.
 //
-// Invariant: an exchange can be an orphan of two sets of bindings only if it is
-// dropped in between, and then it is no longer found. So no exchange is dropped
-// twice.
+// No exchange is dropped twice. An exchange can be an orphan of two sets of bindings only if it is
+// dropped in between, and then the lookup no longer finds it.
 func (v *vhostState) orphans(gone []*Binding) []*Exchange {
 	var orphans []*Exchange
 	last := ""
-	for _, b := range gone { // sorted by source within one destination
+	for _, b := range gone { // sorted by source for each destination
 		if b.Source == last {
 			continue
 		}
@@ -158,9 +153,8 @@ func noExchange(vhost, name string) error {
 	return &Error{Err: ErrNotFound, Kind: "exchange", Vhost: vhost, Name: name}
 }
 
-// predeclared are the exchanges that every virtual host has from its making
-// on, all durable (amqp-behaviour §3.1). They are never stored: the record of
-// the virtual host stands for them.
+// predeclared lists the durable exchanges that every virtual host is created with (amqp-behaviour
+// §3.1). They are never stored, because the virtual host's record implies them.
 var predeclared = [...]Exchange{
 	{Name: "", Type: "direct"},
 	{Name: "amq.direct", Type: "direct"},
@@ -183,7 +177,7 @@ func isPredeclared(exchange string) bool {
 	return false
 }
 
-// predeclare gives a virtual host the exchanges that it has by itself.
+// predeclare adds the predeclared exchanges to a virtual host.
 func (v *vhostState) predeclare(o *owner) []*Exchange {
 	made := make([]*Exchange, 0, len(predeclared))
 	for _, x := range predeclared {

@@ -2,10 +2,9 @@ package meta
 
 import "encoding/json"
 
-// First gives the commands of a first start: the virtual host "/", the user
-// guest with all permissions there and the tag administrator, the name of the
-// cluster and its internal identity. guestHash is the password_hash of
-// guest's password by that algorithm.
+// First returns the commands for a first start. They create the virtual host "/" and the administrator
+// guest with full permissions on it, and set the cluster's name and internal ID. guestHash is guest's
+// password_hash under the given algorithm.
 func First(clusterName, clusterID, guestHash, algorithm string) []Command {
 	const vhost, guest, all = "/", "guest", ".*"
 	text := func(s string) json.RawMessage {

@@ -5,38 +5,38 @@ import (
 	"slices"
 )
 
-// Limit bounds what a virtual host or a user may have.
+// Limit is a resource limit of a virtual host or user.
 type Limit struct {
 	Name  string // one of the names below
-	Value int64  // negative: no limit
+	Value int64  // negative means no limit
 }
 
 // Names of limits (management-api §15).
 const (
-	MaxConnections = "max-connections" // of a virtual host or a user
-	MaxQueues      = "max-queues"      // of a virtual host; the machine holds to it
-	MaxChannels    = "max-channels"    // of a user
+	MaxConnections = "max-connections" // for a virtual host or a user
+	MaxQueues      = "max-queues"      // for a virtual host; enforced by this package
+	MaxChannels    = "max-channels"    // for a user
 )
 
-// PutVhostLimit sets one limit of a virtual host. ErrNotFound. A max-queues
-// below the number of queues there are removes none.
+// PutVhostLimit sets one limit of a virtual host, or fails with ErrNotFound. Lowering max-queues below
+// the current number of queues removes none.
 type PutVhostLimit struct {
 	Vhost string
 	Limit Limit
 }
 
-// DeleteVhostLimit clears one limit of a virtual host, or with Name "" all of
-// them. ErrNotFound for the virtual host; a limit that was not set is no error.
+// DeleteVhostLimit clears one limit of a virtual host, or all of them if Name is "". It fails with
+// ErrNotFound if the virtual host is missing. Clearing an unset limit is not an error.
 type DeleteVhostLimit struct{ Vhost, Name string }
 
-// PutUserLimit sets one limit of a user. ErrNotFound.
+// PutUserLimit sets one limit of a user, or fails with ErrNotFound.
 type PutUserLimit struct {
 	User  string
 	Limit Limit
 }
 
-// DeleteUserLimit clears one limit of a user, or with Name "" all of them.
-// ErrNotFound for the user; a limit that was not set is no error.
+// DeleteUserLimit clears one limit of a user, or all of them if Name is "". It fails with ErrNotFound
+// if the user is missing. Clearing an unset limit is not an error.
 type DeleteUserLimit struct{ User, Name string }
 
 func (l *Limit) code(c *coder) {
@@ -118,14 +118,14 @@ func limitInForce(limits []Limit, name string) (int64, bool) {
 	return 0, false
 }
 
-// withLimit is a copy of limits with l in it, in the order of names.
+// withLimit returns a copy of limits that includes l, sorted by name.
 func withLimit(limits []Limit, l Limit) []Limit {
 	with := withoutLimit(limits, l.Name)
 	at, _ := slices.BinarySearchFunc(with, l, func(a, b Limit) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.Insert(with, at, l)
 }
 
-// withoutLimit is a copy of limits without the one of that name, or nil for "".
+// withoutLimit returns a copy of limits without the named limit, or nil if name is "".
 func withoutLimit(limits []Limit, name string) []Limit {
 	if name == "" {
 		return nil

@@ -5,20 +5,19 @@ import (
 	"strings"
 )
 
-// load rebuilds a state from stored pairs. They come in any order, so a virtual
-// host may have a queue before it has a name; finish looks whether everything
-// fell into place.
+// load rebuilds a state from stored pairs. The pairs arrive in any order, so a queue may come before
+// its virtual host; finish checks the references.
 type load struct {
 	txn   *txn
-	coder coder // keeps the shared names from pair to pair
+	coder coder // keeps the interned names across pairs
 }
 
 func newLoad(base *View) *load {
 	return &load{txn: begin(base), coder: coder{names: map[string]string{}}}
 }
 
-// loaders has for each prefix of a key what takes in its records. They return
-// the key that the record should have.
+// loaders maps a key prefix to the function that loads its records. Each function returns the key that
+// the record should have.
 var loaders = map[string]func(l *load, value []byte) (key string, err error){
 	"counter":          (*load).counter,
 	"node":             (*load).node,
@@ -44,7 +43,7 @@ func (l *load) pair(key string, value []byte) error {
 	}
 	own, err := loader(l, value)
 	if err == nil && own != key {
-		err = fmt.Errorf("%w: it is the record of %q", ErrDecode, own)
+		err = fmt.Errorf("%w: the record belongs to key %q", ErrDecode, own)
 	}
 	if err != nil {
 		return fmt.Errorf("record %q: %w", key, err)
@@ -54,7 +53,7 @@ func (l *load) pair(key string, value []byte) error {
 
 func (l *load) decode(value []byte, r record) error { return decodeRecord(&l.coder, value, r) }
 
-// in gives a virtual host, making one without a name when it is not there yet.
+// in returns the state of a virtual host, creating a placeholder if it has not been loaded yet.
 func (l *load) in(vhost string) *vhostState {
 	if v, ok := l.txn.next.vhosts.get(vhost); ok {
 		return v
@@ -82,7 +81,7 @@ func (l *load) node(value []byte) (string, error) {
 func (l *load) placement(value []byte) (string, error) {
 	p := &Placement{}
 	err := l.decode(value, p)
-	l.txn.agreed().placements.put(l.txn.owner, p)
+	l.txn.ownCluster().placements.put(l.txn.owner, p)
 	return placementKey(p), err
 }
 
@@ -148,7 +147,7 @@ func (l *load) queue(value []byte) (string, error) {
 	err := l.decode(value, q)
 	l.in(q.Vhost).queues.put(l.txn.owner, q.Name, q)
 	if err == nil && l.txn.next.queuesByID.put(l.txn.owner, byID(q)) {
-		err = fmt.Errorf("%w: two queues have the identity %d", ErrDecode, q.ID)
+		err = fmt.Errorf("%w: two queues have the ID %d", ErrDecode, q.ID)
 	}
 	return queueKey(q), err
 }
@@ -163,7 +162,7 @@ func (l *load) binding(value []byte) (string, error) {
 	return bindingKey(b), err
 }
 
-// finish adds what is never stored and checks all references.
+// finish adds the objects that are never stored and checks all references.
 func (l *load) finish() (*View, error) {
 	next := &l.txn.next
 	for e := range next.vhosts.tree.all() {
@@ -172,7 +171,7 @@ func (l *load) finish() (*View, error) {
 			return nil, fmt.Errorf("records refer to it: %w", noVhost(e.key))
 		}
 		v.predeclare(l.txn.owner)
-		v.policiesSum, v.ruleOctets = v.sumPolicies(), v.countRules()
+		v.policiesSum, v.ruleBytes = v.sumPolicies(), v.countRules()
 		if err := l.checkPermissions(v); err != nil {
 			return nil, err
 		}
@@ -183,7 +182,7 @@ func (l *load) finish() (*View, error) {
 		}
 	}
 	for p := range next.globals.all() {
-		next.octets += len(p.Value)
+		next.globalBytes += len(p.Value)
 	}
 	if err := l.checkPlacements(); err != nil {
 		return nil, err
@@ -192,14 +191,14 @@ func (l *load) finish() (*View, error) {
 		return nil, fmt.Errorf("record %q: %w: %d of %d", queueIDsKey, ErrDecode, n.last, n.reserved)
 	}
 	if newest, ok := next.queuesByID.items.Max(); ok && newest.id > next.queueIDs.last {
-		return nil, fmt.Errorf("record %q: %w: queue '%s' has a higher identity (%d) than was given (%d)",
+		return nil, fmt.Errorf("record %q: %w: queue '%s' has an ID (%d) above the last assigned one (%d)",
 			queueIDsKey, ErrDecode, newest.queue.Name, newest.id, next.queueIDs.last)
 	}
 	return l.txn.end(), nil
 }
 
-// checkPlacements looks whether each queue of a cluster has its placement, on nodes
-// that are there, and counts them.
+// checkPlacements checks that every queue in a cluster has a placement on known nodes, and computes
+// the per-node counts.
 func (l *load) checkPlacements() error {
 	next := &l.txn.next
 	if next.cluster == nil {
@@ -209,7 +208,7 @@ func (l *load) checkPlacements() error {
 	for p := range next.Placements() {
 		_, ok := next.QueueByID(p.Queue)
 		if !ok || (p.InSync|p.Target)&^known != 0 || p.InSync == 0 || Nodes(p.Leader)&^p.InSync != 0 {
-			return fmt.Errorf("record %q: %w: its queue or its nodes are not there", placementKey(p), ErrDecode)
+			return fmt.Errorf("record %q: %w: its queue or nodes are missing", placementKey(p), ErrDecode)
 		}
 		next.cluster.count(p, 1)
 	}

@@ -34,7 +34,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// stored is a small state as pairs.
+// stored returns the pairs of a small state.
 func stored(t *testing.T) map[string][]byte {
 	s := built(t, "x1 q1 x1>q1")
 	for _, c := range []Command{
@@ -49,7 +49,7 @@ func stored(t *testing.T) map[string][]byte {
 	return pairs
 }
 
-// loaded is a state of what was stored.
+// loaded loads a state from pairs.
 func loaded(pairs []Change) (*State, error) {
 	s := New()
 	for _, c := range pairs {
@@ -60,7 +60,7 @@ func loaded(pairs []Change) (*State, error) {
 	return s, s.Loaded()
 }
 
-// listed is a map of pairs in the order of their keys.
+// listed returns the pairs in key order.
 func listed(pairs map[string][]byte) (list []Change) {
 	for _, key := range slices.Sorted(maps.Keys(pairs)) {
 		list = append(list, Change{key, pairs[key]})
@@ -74,7 +74,7 @@ func TestLoadFindsWhatIsMissing(t *testing.T) {
 		{"exchange/%2F/x1", `record "binding/%2F/x1/q/q1/": exchange 'x1' in vhost '/': not found`},
 		{"queue/%2F/q1", `record "binding/%2F/x1/q/q1/": queue 'q1' in vhost '/': not found`},
 		{"user/u", `record "permission/%2F/u": user 'u': not found`},
-		{queueIDsKey, `record "counter/queue-id": cannot decode: queue 'q1' has a higher identity (1) than was given (0)`},
+		{queueIDsKey, `record "counter/queue-id": cannot decode: queue 'q1' has an ID (1) above the last assigned one (0)`},
 		{"", "<nil>"},
 	} {
 		pairs := stored(t)
@@ -154,9 +154,9 @@ func TestReadersSeeNothingOfALoad(t *testing.T) {
 	}
 }
 
-// An exchange that keeps messages has a number of its own, which a restart
-// keeps and which no later exchange or queue gets.
-func TestNumberOfAnExchangeThatKeepsMessages(t *testing.T) {
+// An exchange that stores messages has its own ID, which survives a restart and is never given to a
+// later exchange or queue.
+func TestDelayedExchangeID(t *testing.T) {
 	stored := map[string][]byte{}
 	put := func(s *State, c Command) Result {
 		r := apply(t, s, c)

@@ -9,8 +9,8 @@ import (
 	"amqpd/amqp"
 )
 
-// model is the state as simply as it can be written: lists that are searched
-// from end to end. It is what State is compared with.
+// model is the simplest possible implementation of the state, using linear searches. State is compared
+// with it.
 type model struct {
 	vhosts    []Vhost
 	users     []User
@@ -26,25 +26,24 @@ type model struct {
 	lastID    uint64
 
 	clustered bool
-	living    []string // IDs of nodes that are alive
+	alive     []string // IDs of the live nodes
 }
 
-// follow takes over what a command about nodes did. Whether that is right is for
-// checkPlacements to say.
+// follow copies the effects of a node command into the model. checkPlacements verifies those effects.
 func (m *model) follow(v *View, r *Result) {
 	for _, q := range r.Removed.Queues {
 		m.dropQueue(q.Vhost, q.Name)
 	}
-	m.living = nil
+	m.alive = nil
 	for n := range v.Nodes() {
 		m.clustered = true
 		if n.Alive {
-			m.living = append(m.living, n.ID)
+			m.alive = append(m.alive, n.ID)
 		}
 	}
 }
 
-// at finds the item that f picks, or -1.
+// at returns the index of the item that matches f, or -1.
 func at[T any](list []T, f func(*T) bool) int {
 	for i := range list {
 		if f(&list[i]) {
@@ -64,7 +63,7 @@ func without[T any](list []T, f func(*T) bool) []T {
 	return kept
 }
 
-// set replaces the item that f picks, or appends.
+// set replaces the item that matches f, or appends item.
 func set[T any](list []T, item T, f func(*T) bool) []T {
 	if i := at(list, f); i >= 0 {
 		list = slices.Clone(list)
@@ -105,7 +104,7 @@ func sortedArguments(t amqp.Table) string {
 	return strings.Join(fields, ",")
 }
 
-// apply is State.Apply without the result.
+// apply is like State.Apply, without the Result.
 func (m *model) apply(c Command) error {
 	before := *m
 	err := m.change(c)
@@ -148,7 +147,7 @@ func (m *model) change(c Command) error {
 	return nil
 }
 
-// importPasses says whether an import ignores what is refused.
+// importPasses reports whether an import ignores err.
 func (m *model) importPasses(c Command, err error) bool {
 	if b, ok := c.(Bind); ok {
 		return m.vhost(b.Binding.Vhost) >= 0 && err != ErrInvalid
@@ -355,7 +354,7 @@ func (m *model) setArguments(c SetQueueArguments) error {
 	case !m.queues[i].Arguments.Equal(c.Had):
 		return ErrChanged
 	}
-	m.queues = slices.Clone(m.queues) // a batch that fails goes back to what it was
+	m.queues = slices.Clone(m.queues) // so that a failed batch can roll back
 	m.queues[i].Arguments = c.Changed()
 	return nil
 }
@@ -374,7 +373,7 @@ func (m *model) putQueue(q Queue) error {
 			return ErrLimit
 		}
 	}
-	if q.Exclusive && m.clustered && !slices.Contains(m.living, q.Home) {
+	if q.Exclusive && m.clustered && !slices.Contains(m.alive, q.Home) {
 		return ErrNotFound
 	}
 	m.lastID++
@@ -400,8 +399,7 @@ func (m *model) dropExchange(vhost, name string) {
 	})
 }
 
-// dropBindings removes bindings, then the auto-delete exchanges that they were
-// the last of.
+// dropBindings removes bindings, and then the auto-delete exchanges that lost their last binding.
 func (m *model) dropBindings(picked func(*Binding) bool) {
 	var gone []Binding
 	for _, b := range m.bindings {

@@ -6,48 +6,47 @@ import (
 	"slices"
 )
 
-// Node is a member of the cluster. A node that runs alone has no members and no
-// placements.
+// Node is a member of the cluster. A standalone node has no members and no placements.
 type Node struct {
-	ID   string // made with the data directory: another disk is another node
-	Name string // as users know it; "" when a new node has taken it over
+	ID   string // generated with the data directory, so a new disk is a new node
+	Name string // the user-visible name; "" once a new node has taken it over
 
-	// Number stands for the node in a NodeSet, from 1. The machine gives it out.
-	// It is free again when the node is forgotten.
+	// Number identifies the node in a NodeSet, starting at 1. The state machine assigns it, and may
+	// reuse it after the node is forgotten.
 	Number uint8
 
-	Process uint64 // higher after each start
-	Alive   bool   // registered, and not fenced since
-	Witness bool   // it votes and holds no queues
+	Process uint64 // increases with each start
+	Alive   bool   // registered and not fenced since
+	Witness bool   // votes but holds no queues
 
-	Draining bool // it gets no new leads and copies
-	Leaving  bool // and what it has is to go elsewhere
-	Replaced bool // it is down for long: who wants so many copies takes other nodes
+	Draining bool // gets no new leaders or replicas
+	Leaving  bool // its replicas are also to be moved elsewhere
+	Replaced bool // down for so long that its replicas are re-created on other nodes
 }
 
 func (n *Node) code(c *coder) {
 	c.str(&n.ID)
 	c.str(&n.Name)
-	c.octet(&n.Number)
+	c.uint8(&n.Number)
 	c.uint64(&n.Process)
 	for _, b := range []*bool{&n.Alive, &n.Witness, &n.Draining, &n.Leaving, &n.Replaced} {
 		c.boolean(b)
 	}
 }
 
-// fit tells whether the node is for queues, if it is alive or not.
-func (n *Node) fit() bool { return n.Name != "" && !n.Witness && !n.Leaving }
+// eligible reports whether the node may hold queues, whether or not it is alive.
+func (n *Node) eligible() bool { return n.Name != "" && !n.Witness && !n.Leaving }
 
-// takes tells whether new copies and leads may go to the node now.
-func (n *Node) takes() bool { return n.fit() && n.Alive && !n.Draining }
+// accepting reports whether the node can take new replicas and leaders now.
+func (n *Node) accepting() bool { return n.eligible() && n.Alive && !n.Draining }
 
-// MaxNodes is how many nodes a cluster can have.
+// MaxNodes is the maximum number of nodes in a cluster.
 const MaxNodes = 63
 
-// NodeSet is a set of nodes by their numbers.
+// NodeSet is a bit set of node numbers.
 type NodeSet uint64
 
-// Nodes makes a set. The number 0, which is no node, adds nothing.
+// Nodes returns the set of the given node numbers. It ignores 0, which means no node.
 func Nodes(numbers ...uint8) (s NodeSet) {
 	for _, n := range numbers {
 		s |= 1 << n
@@ -55,13 +54,13 @@ func Nodes(numbers ...uint8) (s NodeSet) {
 	return s &^ 1
 }
 
-// Has tells whether the node of that number is in s.
+// Has reports whether s contains the node with the given number.
 func (s NodeSet) Has(number uint8) bool { return s&Nodes(number) != 0 }
 
-// Len counts the nodes.
+// Len returns the number of nodes in s.
 func (s NodeSet) Len() int { return bits.OnesCount64(uint64(s)) }
 
-// All walks the numbers, the lowest first.
+// All iterates over the node numbers in ascending order.
 func (s NodeSet) All() iter.Seq[uint8] {
 	return func(yield func(uint8) bool) {
 		for ; s != 0; s &= s - 1 {
@@ -72,12 +71,11 @@ func (s NodeSet) All() iter.Seq[uint8] {
 	}
 }
 
-// RegisterNode says that a process runs on a node. If that process is new, its
-// queues that are not durable are gone, and what the one before it led gets a
-// new epoch. Lost says that the disk does not have all that was confirmed on it:
-// then the node leaves each set in sync in which another member remains. A new
-// ID under a known name takes the name over, and the old node leaves likewise.
-// ErrInUse while a living node has the name; ErrLimit beyond MaxNodes.
+// RegisterNode records that a process is running on a node. If the process is new, the node's
+// non-durable queues are gone, and the queues that the previous process led get a new epoch. Lost
+// means that the disk lacks confirmed data; the node then leaves every in-sync set that has another
+// member. A new ID with a known name takes over the name, and the old node leaves the in-sync sets in
+// the same way. It fails with ErrInUse if a live node has the name, and ErrLimit beyond MaxNodes.
 type RegisterNode struct {
 	ID, Name string
 	Process  uint64
@@ -85,31 +83,30 @@ type RegisterNode struct {
 	Lost     bool
 }
 
-// FenceNode says that a process has not been heard of for too long. It leaves
-// each set in sync that keeps a living member and at least Min members. The
-// queues that it led get another leader, or none. Queues that live as long as a
-// process are deleted, if no other node has them. Nothing happens if the node has
-// another process by now.
+// FenceNode records that a process has timed out. The node leaves every in-sync set that keeps a live
+// member and at least Min members. The queues that it led get a new leader, or none. Non-durable
+// queues are deleted unless another node has them. The command does nothing if the node has a newer
+// process.
 type FenceNode struct {
 	ID      string
 	Process uint64
 }
 
-// ReplaceNode says that a node has been down for long. Queues whose policy wants
-// so many copies get another one elsewhere. Nothing happens if the node is alive.
+// ReplaceNode records that a node has been down for a long time. Queues whose policy asks for a number
+// of replicas get a replacement on another node. The command does nothing if the node is alive.
 type ReplaceNode struct{ ID string }
 
-// DrainNode keeps new leads and copies from a node, or with neither flag takes
-// that back. Leaving has its copies go elsewhere too. A restart of the node ends
-// Draining. ErrNotFound.
+// DrainNode sets a node's Draining and Leaving flags. Draining keeps new leaders and replicas off the
+// node and is cleared by a restart. Leaving also moves its replicas elsewhere. It fails with
+// ErrNotFound for an unknown node.
 type DrainNode struct {
 	ID                string
 	Draining, Leaving bool
 }
 
-// ForgetNode removes a node for ever. ErrNotFound; ErrInUse while it is alive, or
-// is the last one that has everything of some queue. With Queues those queues are
-// deleted.
+// ForgetNode removes a node permanently. It fails with ErrNotFound for an unknown node, and with
+// ErrInUse if the node is alive or has the only in-sync replica of a queue. If Queues is set, such
+// queues are deleted instead.
 type ForgetNode struct {
 	ID     string
 	Queues bool
@@ -173,7 +170,7 @@ func (c RegisterNode) apply(t *txn) error {
 	}
 	restarted := known && old.Process != c.Process
 	for _, p := range t.everyPlacement() {
-		t.change(p, func(p *Placement) bool { return t.arrive(p, &n, restarted, c.Lost) })
+		t.change(p, func(p *Placement) bool { return t.onRegister(p, &n, restarted, c.Lost) })
 	}
 	if first {
 		t.placeAll(&n)
@@ -184,9 +181,9 @@ func (c RegisterNode) apply(t *txn) error {
 	return nil
 }
 
-// arrive is what a registration means for one queue. It reports false if the
-// queue is gone.
-func (t *txn) arrive(p *Placement, n *Node, restarted, lost bool) bool {
+// onRegister updates one queue's placement for a node's registration. It returns false if the queue
+// must be deleted.
+func (t *txn) onRegister(p *Placement, n *Node, restarted, lost bool) bool {
 	if !p.InSync.Has(n.Number) {
 		return true
 	}
@@ -194,7 +191,7 @@ func (t *txn) arrive(p *Placement, n *Node, restarted, lost bool) bool {
 	if restarted {
 		q, _ := t.next.QueueByID(p.Queue)
 		switch {
-		case !q.Durable && others&t.living() == 0:
+		case !q.Durable && others&t.alive() == 0:
 			return false
 		case !q.Durable, lost && others != 0:
 			p.InSync = others
@@ -206,8 +203,8 @@ func (t *txn) arrive(p *Placement, n *Node, restarted, lost bool) bool {
 	return true
 }
 
-// takeName takes the name from a node that is gone for good. Its number goes too,
-// unless it is the last one that has everything of some queue.
+// takeName removes the name from a node that has been replaced permanently. It also removes the node,
+// unless it has the only in-sync replica of a queue.
 func (t *txn) takeName(n *Node) {
 	gone := *n
 	gone.Name, gone.Replaced = "", true
@@ -217,9 +214,8 @@ func (t *txn) takeName(n *Node) {
 	}
 }
 
-// leaveAll takes a node that does not come back out of each set in sync in which
-// another member remains. It returns the first of the queues of which it is the
-// last one.
+// leaveAll removes a node that will not return from every in-sync set that has another member. It
+// returns the first queue for which the node is the only member, if any.
 func (t *txn) leaveAll(n *Node) (last *Queue) {
 	for _, p := range t.everyPlacement() {
 		others := p.InSync &^ Nodes(n.Number)
@@ -254,12 +250,12 @@ func (c FenceNode) apply(t *txn) error {
 		}
 		t.change(p, func(p *Placement) bool {
 			others := p.InSync &^ Nodes(n.Number)
-			living := others & t.living()
+			alive := others & t.alive()
 			q, _ := t.next.QueueByID(p.Queue)
-			if !q.Durable && living == 0 {
+			if !q.Durable && alive == 0 {
 				return false
 			}
-			if living != 0 && others.Len() >= int(p.Min) {
+			if alive != 0 && others.Len() >= int(p.Min) {
 				p.InSync = others
 			}
 			if p.Leader == n.Number {
@@ -326,7 +322,7 @@ func (c ForgetNode) apply(t *txn) error {
 
 func noNode(id string) error { return &Error{Err: ErrNotFound, Kind: "node", Name: id} }
 
-// Nodes walks the members of the cluster by their numbers.
+// Nodes iterates over the cluster members in number order.
 func (v *View) Nodes() iter.Seq[*Node] {
 	return func(yield func(*Node) bool) {
 		for _, m := range v.members() {
@@ -337,22 +333,22 @@ func (v *View) Nodes() iter.Seq[*Node] {
 	}
 }
 
-// Node gives the node with an ID, and whether it is a member.
+// Node looks up a member by ID.
 func (v *View) Node(id string) (*Node, bool) {
 	return v.findNode(func(n *Node) bool { return n.ID == id })
 }
 
-// NodeNamed gives the node with a name, and whether there is one.
+// NodeNamed looks up a member by name.
 func (v *View) NodeNamed(name string) (*Node, bool) {
 	return v.findNode(func(n *Node) bool { return n.Name == name && name != "" })
 }
 
-// NodeNumbered gives the node with a number, and whether there is one.
+// NodeNumbered looks up a member by number.
 func (v *View) NodeNumbered(number uint8) (*Node, bool) {
 	return v.findNode(func(n *Node) bool { return n.Number == number })
 }
 
-// freeNumber gives the lowest number that no node has.
+// freeNumber returns the lowest unused node number.
 func (v *View) freeNumber() int {
 	for i, m := range v.members() {
 		if m.node == nil {

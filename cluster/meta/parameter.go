@@ -5,12 +5,11 @@ import (
 	"encoding/json"
 )
 
-// Parameter is a runtime parameter of a virtual host: the configuration of some
-// component that is not a policy, operator policy or limit, which have their
-// own commands.
+// Parameter is a runtime parameter that configures a component in a virtual host. Policies, operator
+// policies and limits have their own commands instead.
 type Parameter struct {
 	Vhost, Component, Name string
-	Value                  json.RawMessage // valid JSON; the proposer checks
+	Value                  json.RawMessage // must be valid JSON; the proposer checks this
 }
 
 func (p *Parameter) code(c *coder) {
@@ -27,10 +26,10 @@ func lessParameter(a, b *Parameter) bool {
 	return a.Name < b.Name
 }
 
-// GlobalParameter is a runtime parameter of the whole cluster.
+// GlobalParameter is a cluster-wide runtime parameter.
 type GlobalParameter struct {
 	Name  string
-	Value json.RawMessage // valid JSON; the proposer checks
+	Value json.RawMessage // must be valid JSON; the proposer checks this
 }
 
 func (p *GlobalParameter) code(c *coder) {
@@ -44,25 +43,25 @@ const (
 	InternalClusterID = "internal_cluster_id"
 )
 
-// Components of parameters that the state keeps as something else. RabbitMQ
-// shows and takes those things as parameters too.
+// Components that RabbitMQ lists and accepts as parameters, but that the state stores as other
+// objects.
 const (
 	ComponentOperatorPolicy = "operator_policy" // PutPolicy with Operator
 	ComponentPolicy         = "policy"          // PutPolicy
 	ComponentVhostLimits    = "vhost-limits"    // PutVhostLimit
 )
 
-// PutParameter sets a parameter. ErrNotFound for the virtual host; ErrReserved
-// for the three components above.
+// PutParameter sets a parameter. It fails with ErrNotFound if the virtual host is missing, and
+// ErrReserved for the three components above.
 type PutParameter struct{ Parameter Parameter }
 
-// DeleteParameter clears a parameter. ErrNotFound.
+// DeleteParameter clears a parameter, or fails with ErrNotFound.
 type DeleteParameter struct{ Vhost, Component, Name string }
 
 // PutGlobalParameter sets a global parameter.
 type PutGlobalParameter struct{ Parameter GlobalParameter }
 
-// DeleteGlobalParameter clears a global parameter. ErrNotFound.
+// DeleteGlobalParameter clears a global parameter, or fails with ErrNotFound.
 type DeleteGlobalParameter struct{ Name string }
 
 func (c PutParameter) code(k *coder) Command          { c.Parameter.code(k); return c }
@@ -95,7 +94,7 @@ func (c PutParameter) apply(t *txn) error {
 	if err := valueFits("parameter", p.Vhost, p.Name, p.Value, had); err != nil {
 		return err
 	}
-	if err := rulesFit(&v.ruleOctets, "parameter", p.Vhost, p.Name, len(had), len(p.Value)); err != nil {
+	if err := rulesFit(&v.ruleBytes, "parameter", p.Vhost, p.Name, len(had), len(p.Value)); err != nil {
 		return err
 	}
 	t.result.Created = !v.parameters.put(t.owner, &p)
@@ -114,7 +113,7 @@ func (c DeleteParameter) apply(t *txn) error {
 		return &Error{Err: ErrNotFound, Kind: "parameter", Vhost: c.Vhost, Name: c.Name}
 	}
 	v.parameters.remove(t.owner, p)
-	v.ruleOctets -= len(p.Value)
+	v.ruleBytes -= len(p.Value)
 	t.forget(parameterKey(p))
 	t.cleared("parameter", p.Vhost, p.Name)
 	return nil
@@ -131,7 +130,7 @@ func (c PutGlobalParameter) apply(t *txn) error {
 	if err := valueFits("global parameter", "", p.Name, p.Value, had); err != nil {
 		return err
 	}
-	if err := rulesFit(&t.next.octets, "global parameter", "", p.Name, len(had), len(p.Value)); err != nil {
+	if err := rulesFit(&t.next.globalBytes, "global parameter", "", p.Name, len(had), len(p.Value)); err != nil {
 		return err
 	}
 	t.result.Created = !t.next.globals.put(t.owner, p.Name, &p)
@@ -146,7 +145,7 @@ func (c DeleteGlobalParameter) apply(t *txn) error {
 		return &Error{Err: ErrNotFound, Kind: "global parameter", Name: c.Name}
 	}
 	t.next.globals.remove(t.owner, c.Name)
-	t.next.octets -= len(p.Value)
+	t.next.globalBytes -= len(p.Value)
 	t.forget(globalParameterKey(p))
 	t.cleared("global-parameter", "", p.Name)
 	return nil

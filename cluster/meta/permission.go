@@ -1,7 +1,7 @@
 package meta
 
-// Permission is what a user may do in a virtual host: three patterns for the
-// names of queues and exchanges (amqp-behaviour §8).
+// Permission is a user's access to a virtual host, as three patterns for queue and exchange names
+// (amqp-behaviour §8).
 type Permission struct {
 	User, Vhost            string
 	Configure, Write, Read string
@@ -15,9 +15,8 @@ func (p *Permission) code(c *coder) {
 	c.str(&p.Read)
 }
 
-// TopicPermission narrows what a user may do with one topic exchange: two
-// patterns for routing and binding keys (amqp-behaviour §8). The exchange need
-// not exist.
+// TopicPermission restricts a user's access to one topic exchange, with two patterns for routing and
+// binding keys (amqp-behaviour §8). The exchange need not exist.
 type TopicPermission struct {
 	User, Vhost, Exchange string
 	Write, Read           string
@@ -38,20 +37,19 @@ func lessTopicPermission(a, b *TopicPermission) bool {
 	return a.Exchange < b.Exchange
 }
 
-// PutPermission grants or replaces. ErrNotFound for the virtual host or the
-// user, in this order.
+// PutPermission grants or replaces a permission. It fails with ErrNotFound if the virtual host or the
+// user is missing, checked in that order.
 type PutPermission struct{ Permission Permission }
 
-// DeletePermission revokes. ErrNotFound. Topic permissions stay.
+// DeletePermission revokes a permission, or fails with ErrNotFound. Topic permissions are kept.
 type DeletePermission struct{ User, Vhost string }
 
-// PutTopicPermission grants or replaces. ErrNotFound for the virtual host or
-// the user, in this order.
+// PutTopicPermission grants or replaces a topic permission. It fails with ErrNotFound if the virtual
+// host or the user is missing, checked in that order.
 type PutTopicPermission struct{ Permission TopicPermission }
 
-// DeleteTopicPermission revokes the topic permission of a user for one
-// exchange, or with All for every exchange of the virtual host. ErrNotFound
-// when there was none.
+// DeleteTopicPermission revokes a user's topic permission for one exchange or, if All is set, for
+// every exchange in the virtual host. It fails with ErrNotFound if there was none.
 type DeleteTopicPermission struct {
 	User, Vhost, Exchange string
 	All                   bool
@@ -144,8 +142,8 @@ func (t *txn) dropTopicPermissions(v *vhostState, gone []*TopicPermission) {
 	}
 }
 
-// concerns says whether the virtual host holds permissions of a user.
-func (v *vhostState) concerns(user string) bool {
+// hasPermissions reports whether the virtual host has any permissions for user.
+func (v *vhostState) hasPermissions(user string) bool {
 	if _, ok := v.permissions.get(user); ok {
 		return true
 	}

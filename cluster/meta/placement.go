@@ -7,35 +7,35 @@ import (
 	"amqpd/policy"
 )
 
-// Placement says which nodes have a queue. Each queue of a cluster has one, also
-// those with a single copy.
+// Placement says which nodes hold a queue. In a cluster every queue has one, even if it is not
+// replicated.
 type Placement struct {
 	Queue   uint64 // Queue.ID
-	Version uint64 // one more with each change of the placement
+	Version uint64 // incremented with each change of the placement
 
-	// InSync are the nodes whose disks have every confirmed message. It is never
-	// empty, and only its members lead.
+	// InSync is the in-sync set: the nodes whose disks have every confirmed message. It is never
+	// empty, and only its members can be the leader.
 	InSync NodeSet
-	Target NodeSet // the nodes that are to have a copy
+	Target NodeSet // the nodes that should have a replica
 
-	Epoch  uint32 // one more with each leader, and when the leader's process restarts
-	Leader uint8  // number of the node; 0: no member of InSync is alive
+	Epoch  uint32 // incremented for each new leader, and when the leader's process restarts
+	Leader uint8  // the leader's node number; 0 if no member of InSync is alive
 
-	// Min is how small InSync may get, and nothing is confirmed while it is smaller.
-	// A queue that gets more copies goes on meanwhile: Min follows InSync up to MinWanted.
+	// Min is the minimum size of InSync, below which no publish is confirmed. A queue stays available
+	// while it gains replicas, because Min rises with InSync up to MinWanted.
 	Min, MinWanted uint8
 
-	Copies uint8 // of a quorum queue: what PlaceQueue has made of its group size, or 0
+	Copies uint8 // a quorum queue's group size as set by PlaceQueue, or 0
 
-	// CatchUp and StayBehind are nodes of Target that are not in sync, for which SyncQueue has
-	// decided in place of the policy.
+	// CatchUp and StayBehind are out-of-sync nodes of Target for which SyncQueue has overridden the
+	// policy.
 	CatchUp, StayBehind NodeSet
-	Ordered             uint64 // queuePolicies when it did: it ends with them
+	Ordered             uint64 // queuePolicies at the time of the override, which ends when they change
 
-	Wish Wish // what policies said when they were looked at last
+	Wish Wish // the replication settings from the last policy match
 }
 
-// MaxEpoch is the last epoch of a queue: sequence numbers have 22 bits for it.
+// MaxEpoch is the highest epoch of a queue, because sequence numbers have 22 bits for it.
 const MaxEpoch = 1<<22 - 1
 
 func (p *Placement) code(c *coder) {
@@ -44,7 +44,7 @@ func (p *Placement) code(c *coder) {
 	}
 	c.uint32(&p.Epoch)
 	for _, b := range []*uint8{&p.Leader, &p.Min, &p.MinWanted, &p.Copies} {
-		c.octet(b)
+		c.uint8(b)
 	}
 	c.uint64((*uint64)(&p.CatchUp))
 	c.uint64((*uint64)(&p.StayBehind))
@@ -52,31 +52,30 @@ func (p *Placement) code(c *coder) {
 	p.Wish.code(c)
 }
 
-// raiseMin has Min follow InSync. It falls at once with what is wanted.
-func (p *Placement) raiseMin() { p.Min = min(p.MinWanted, max(p.Min, uint8(p.InSync.Len()))) }
+// updateMin raises Min towards the size of InSync, and caps it at MinWanted.
+func (p *Placement) updateMin() { p.Min = min(p.MinWanted, max(p.Min, uint8(p.InSync.Len()))) }
 
-// SetInSync changes who is in sync. The leaders ask for it.
+// SetInSync changes in-sync sets. Queue leaders propose it.
 type SetInSync struct{ Changes []InSyncChange }
 
-// InSyncChange is taken if Epoch and Version are those of the placement, the
-// leader stays, at least Min members do or as many as there were, and the one
-// that comes, if any, is a living node of Target that runs the process Added. If
-// only the version was right the placement gets another one, as it is: who asked
-// learns that it is decided, and what was asked twice is refused twice.
+// InSyncChange is accepted if Epoch and Version match the placement, the leader stays in the set, the
+// set keeps at least Min members or does not shrink, and any new member is a live node in Target that
+// runs process Added. If the version matches but the change is refused, the version is still
+// incremented. The proposer thereby learns the outcome, and a duplicate is refused as well.
 type InSyncChange struct {
 	Queue   uint64
 	Epoch   uint32
 	Version uint64
 	InSync  NodeSet
-	Added   uint64 // Node.Process of the new member; 0: there is none
+	Added   uint64 // Node.Process of the new member; 0 if there is none
 }
 
-// MoveLead gives queues another leader, or the same one in a new epoch. The
-// leaders ask for it, when they have answered everything that they have taken.
+// MoveLead gives queues a new leader, or the same leader in a new epoch. A leader proposes it once it
+// has answered every request that it accepted.
 type MoveLead struct{ Moves []LeadMove }
 
-// LeadMove is taken if Epoch and Version are those of the placement, and To is a
-// living node in sync. It is refused as an InSyncChange is.
+// LeadMove is accepted if Epoch and Version match the placement and To is a live in-sync node. A
+// refusal is handled as for an InSyncChange.
 type LeadMove struct {
 	Queue   uint64
 	Epoch   uint32
@@ -84,21 +83,21 @@ type LeadMove struct {
 	To      uint8 // Node.Number
 }
 
-// ForceLead makes a node the leader and the only one in sync, whatever it has.
-// Messages that it does not have are lost. ErrNotFound for the queue, and when no
-// living node has the name; ErrInUse while a node in sync is alive and To is none.
+// ForceLead makes a node the leader and the only in-sync member, whatever data it has. Messages that
+// it lacks are lost. It fails with ErrNotFound if the queue is missing or no live node has the name,
+// and with ErrInUse if an in-sync node is alive and To is not in sync.
 type ForceLead struct {
 	Vhost, Name string
-	ID          uint64 // of the queue; 0: whichever has the name
+	ID          uint64 // the queue's ID; 0 matches any queue with the name
 	To          string // Node.Name
 }
 
-// PlaceQueue says which nodes are to have a copy of a queue: as many as its policy
-// wants, of a quorum queue any number. ErrNotFound for the queue and for each node;
-// ErrInvalid if the policy wants other copies.
+// PlaceQueue sets the nodes that should hold a queue's replicas. Their number must match the policy,
+// except for a quorum queue. It fails with ErrNotFound for a missing queue or node, and ErrInvalid if
+// the policy requires different replicas.
 type PlaceQueue struct {
 	Vhost, Name string
-	ID          uint64   // of the queue; 0: whichever has the name
+	ID          uint64   // the queue's ID; 0 matches any queue with the name
 	Target      []string // Node.Name
 }
 
@@ -118,12 +117,12 @@ func (c MoveLead) code(k *coder) Command {
 	for i := range c.Moves {
 		x := &c.Moves[i]
 		k.version(&x.Queue, &x.Epoch, &x.Version)
-		k.octet(&x.To)
+		k.uint8(&x.To)
 	}
 	return c
 }
 
-// version codes what names a version of a placement.
+// version codes the fields that identify a version of a placement.
 func (c *coder) version(queue *uint64, epoch *uint32, version *uint64) {
 	c.uint64(queue)
 	c.uint32(epoch)
@@ -151,7 +150,7 @@ func (c SetInSync) apply(t *txn) error {
 		if p, ok := t.current(x.Queue, x.Epoch, x.Version); ok {
 			t.decide(p, t.allows(p, &x), func(p *Placement) {
 				p.InSync = x.InSync
-				p.raiseMin()
+				p.updateMin()
 			})
 		}
 	}
@@ -179,7 +178,7 @@ func (t *txn) allows(p *Placement, x *InSyncChange) bool {
 func (c MoveLead) apply(t *txn) error {
 	for _, x := range c.Moves {
 		if p, ok := t.current(x.Queue, x.Epoch, x.Version); ok {
-			t.decide(p, (p.InSync&t.living()).Has(x.To) && p.Epoch < MaxEpoch, func(p *Placement) {
+			t.decide(p, (p.InSync&t.alive()).Has(x.To) && p.Epoch < MaxEpoch, func(p *Placement) {
 				p.Leader = x.To
 				p.Epoch++
 			})
@@ -188,17 +187,17 @@ func (c MoveLead) apply(t *txn) error {
 	return nil
 }
 
-// current gives the placement of a queue if it is that version.
+// current returns a queue's placement, and whether it has the given epoch and version.
 func (t *txn) current(queue uint64, epoch uint32, version uint64) (*Placement, bool) {
 	p, ok := t.next.Placement(queue)
 	return p, ok && p.Epoch == epoch && p.Version == version
 }
 
-// decide changes a placement as its leader has asked, or refuses that. Either way it
-// has a new version.
-func (t *txn) decide(old *Placement, taken bool, f func(*Placement)) {
+// decide applies a leader's requested change if accepted is set. The placement gets a new version
+// either way.
+func (t *txn) decide(old *Placement, accepted bool, f func(*Placement)) {
 	p := *old
-	if p.Version++; taken {
+	if p.Version++; accepted {
 		f(&p)
 	}
 	t.putPlacement(old, &p)
@@ -214,8 +213,8 @@ func (c ForceLead) apply(t *txn) error {
 	if !ok || !n.Alive || n.Witness {
 		return noNode(c.To)
 	}
-	p, _ := t.next.Placement(q.ID) // there is one, because there is a node
-	if living := p.InSync & t.living(); living != 0 && !living.Has(n.Number) {
+	p, _ := t.next.Placement(q.ID) // the state has nodes, so every queue has a placement
+	if alive := p.InSync & t.alive(); alive != 0 && !alive.Has(n.Number) {
 		return &Error{Err: ErrInUse, Kind: "queue", Vhost: c.Vhost, Name: c.Name}
 	}
 	t.change(p, func(p *Placement) bool {
@@ -256,28 +255,28 @@ func (c PlaceQueue) apply(t *txn) error {
 	return &Error{Err: ErrInvalid, Kind: "queue", Vhost: c.Vhost, Name: c.Name}
 }
 
-// elect begins an epoch. The leader stays if it can; else it is the living member
-// of InSync that leads the fewest queues, one that is to keep its copy first.
+// elect starts a new epoch. The leader stays if it can. Otherwise the live in-sync member that leads
+// the fewest queues is chosen, preferring nodes that will keep their replica.
 func (t *txn) elect(p *Placement) {
-	living := p.InSync & t.living() // any of them will do
+	alive := p.InSync & t.alive() // any of these is a safe choice
 	if p.Epoch >= MaxEpoch {
-		living = 0
+		alive = 0
 	} else {
 		p.Epoch++
 	}
-	if living.Has(p.Leader) {
+	if alive.Has(p.Leader) {
 		return
 	}
-	p.Leader = t.best(living, func(m *member) rank {
-		return rank{no(p.Target.Has(m.node.Number)), no(m.node.takes()), m.leads}
+	p.Leader = t.best(alive, func(m *member) rank {
+		return rank{no(p.Target.Has(m.node.Number)), no(m.node.accepting()), m.leads}
 	})
 }
 
-// rank orders nodes for a purpose: the lowest one comes first.
+// rank is a sort key for choosing a node. Lower ranks are preferred.
 type rank [6]int
 
-// best gives the node whose rank comes first, 0 for none. Of equals it is the one
-// with the lower number.
+// best returns the node with the lowest rank, or 0 if among is empty. Ties go to the lower node
+// number.
 func (t *txn) best(among NodeSet, rankOf func(*member) rank) (best uint8) {
 	var least rank
 	for number := range among.All() {
@@ -289,7 +288,7 @@ func (t *txn) best(among NodeSet, rankOf func(*member) rank) (best uint8) {
 	return best
 }
 
-// no is 1 for false, so that true comes first.
+// no returns 0 for true and 1 for false, so that true ranks first.
 func no(b bool) int {
 	if b {
 		return 0
@@ -297,26 +296,25 @@ func no(b bool) int {
 	return 1
 }
 
-// cluster is what nodes agree on about themselves. It is no part of what a single
-// node stores: a snapshot of the cluster's log has it.
+// cluster holds the nodes and placements. It is stored in Raft snapshots, not in a node's message
+// store.
 type cluster struct {
-	owner      *owner           // the transaction that may change it in place
-	members    []member         // the node with number n at n-1
-	placements tree[*Placement] // by queue
+	owner      *owner           // the transaction that may modify this struct in place
+	members    []member         // node number n is at index n-1
+	placements tree[*Placement] // ordered by queue ID
 }
 
-// member is a node, with how much it has.
+// member is a node with its queue counts.
 type member struct {
-	node   *Node // nil: the number is free
-	leads  int   // queues that it leads
-	copies int   // queues that are to have a copy there
+	node     *Node // nil if the number is free
+	leads    int   // number of queues that the node leads
+	replicas int   // number of queues with the node in Target
 }
 
 func lessPlacement(a, b *Placement) bool { return a.Queue < b.Queue }
 
-// agreed gives the cluster for the transaction to change, a new one if there is
-// none.
-func (t *txn) agreed() *cluster {
+// ownCluster returns the cluster state for modification by t, creating it if necessary.
+func (t *txn) ownCluster() *cluster {
 	c := t.next.cluster
 	if c != nil && c.owner == t.owner {
 		return c
@@ -332,7 +330,7 @@ func (t *txn) agreed() *cluster {
 }
 
 func (t *txn) putNode(n *Node) {
-	c := t.agreed()
+	c := t.ownCluster()
 	if missing := int(n.Number) - len(c.members); missing > 0 {
 		c.members = append(c.members, make([]member, missing)...)
 	}
@@ -340,9 +338,9 @@ func (t *txn) putNode(n *Node) {
 	t.nodeChanged(n.ID)
 }
 
-// dropNode forgets a node that is in no set in sync.
+// dropNode removes a node, which must not be in any in-sync set.
 func (t *txn) dropNode(n *Node) {
-	t.agreed().members[n.Number-1].node = nil
+	t.ownCluster().members[n.Number-1].node = nil
 	t.nodeChanged(n.ID)
 	t.aimAll()
 }
@@ -353,7 +351,7 @@ func (t *txn) nodeChanged(id string) {
 	}
 }
 
-// nodes is the set of nodes that f picks.
+// nodes returns the set of nodes for which f returns true.
 func (t *txn) nodes(f func(*Node) bool) (s NodeSet) {
 	for n := range t.next.Nodes() {
 		if f(n) {
@@ -363,10 +361,10 @@ func (t *txn) nodes(f func(*Node) bool) (s NodeSet) {
 	return s
 }
 
-func (t *txn) living() NodeSet { return t.nodes(func(n *Node) bool { return n.Alive }) }
+func (t *txn) alive() NodeSet { return t.nodes(func(n *Node) bool { return n.Alive }) }
 
-// change puts what f makes of a placement in its place, under a new version. If f
-// reports false the queue is deleted.
+// change modifies a copy of a placement with f, and stores it under a new version if it differs. If f
+// returns false, the queue is deleted.
 func (t *txn) change(old *Placement, f func(*Placement) bool) {
 	p := *old
 	if !f(&p) {
@@ -382,11 +380,11 @@ func (t *txn) change(old *Placement, f func(*Placement) bool) {
 	}
 }
 
-// putPlacement replaces old by p, either of which may be nil.
+// putPlacement replaces old with p. Either may be nil.
 func (t *txn) putPlacement(old, p *Placement) {
-	c := t.agreed()
+	c := t.ownCluster()
 	if p != nil {
-		p.endOrders()
+		p.pruneOverrides()
 	}
 	c.count(old, -1)
 	c.count(p, 1)
@@ -397,7 +395,7 @@ func (t *txn) putPlacement(old, p *Placement) {
 	}
 }
 
-// count adds by to the counts of the nodes in p.
+// count adds by to the queue counts of the nodes in p.
 func (c *cluster) count(p *Placement, by int) {
 	if p == nil {
 		return
@@ -406,19 +404,19 @@ func (c *cluster) count(p *Placement, by int) {
 		c.members[p.Leader-1].leads += by
 	}
 	for n := range p.Target.All() {
-		c.members[n-1].copies += by
+		c.members[n-1].replicas += by
 	}
 }
 
-// unplace is called for a queue that goes.
+// unplace removes the placement of a deleted queue.
 func (t *txn) unplace(q *Queue) {
 	if p, ok := t.next.Placement(q.ID); ok {
 		t.putPlacement(p, nil)
 	}
 }
 
-// everyPlacement lists the placements as they are, so that they can be changed on
-// the way.
+// everyPlacement returns the placements as a slice, so that the caller can modify them while
+// iterating.
 func (t *txn) everyPlacement() []*Placement { return slices.Collect(t.next.Placements()) }
 
 func (v *View) members() []member {
@@ -428,8 +426,7 @@ func (v *View) members() []member {
 	return v.cluster.members
 }
 
-// Placement gives the placement of a queue. There is none on a node that runs
-// alone.
+// Placement looks up the placement of a queue. A standalone node has none.
 func (v *View) Placement(queue uint64) (*Placement, bool) {
 	if v.cluster == nil {
 		return nil, false
@@ -437,8 +434,8 @@ func (v *View) Placement(queue uint64) (*Placement, bool) {
 	return v.cluster.placements.items.Get(&Placement{Queue: queue})
 }
 
-// HomeOf finds the node that leads a queue, or will when it is back. placed is false on a
-// node that runs alone.
+// HomeOf returns a queue's leader. If the queue has none, led is false and n is a node that will lead
+// it on its return. placed is false on a standalone node.
 func (v *View) HomeOf(queue uint64) (n *Node, led, placed bool) {
 	p, placed := v.Placement(queue)
 	if !placed {
@@ -454,8 +451,7 @@ func (v *View) HomeOf(queue uint64) (n *Node, led, placed bool) {
 	return n, p.Leader != 0, true
 }
 
-// Minority tells whether too few of a queue's several copies are in sync, on nodes that are there, for a
-// message to be confirmed.
+// Minority reports whether a replicated queue has too few live in-sync replicas to confirm a message.
 func (v *View) Minority(queue uint64) bool {
 	p, placed := v.Placement(queue)
 	if !placed || (p.InSync|p.Target).Len() < 2 {
@@ -470,8 +466,7 @@ func (v *View) Minority(queue uint64) bool {
 	return ready < int(p.Min)
 }
 
-// Placements walks the placements of all queues in the order in which these were
-// declared.
+// Placements iterates over the placements of all queues in declaration order.
 func (v *View) Placements() iter.Seq[*Placement] {
 	if v.cluster == nil {
 		return func(func(*Placement) bool) {}

@@ -12,8 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// clustered is a state with the virtual host "/" and nodes named a, b, c ..., each
-// running process 1.
+// clustered returns a state with the virtual host "/" and nodes a, b, c, ..., each running process 1.
 func clustered(t testing.TB, nodes string) *State {
 	t.Helper()
 	s := New()
@@ -30,8 +29,8 @@ func register(name string, process uint64) RegisterNode {
 
 func fence(name string, process uint64) FenceNode { return FenceNode{name + "-id", process} }
 
-// declare puts a queue. Its options are separated by spaces: transient, exclusive,
-// quorum, at=NODE, and arguments as KEY=VALUE.
+// declare declares a queue. options is a space-separated list of transient, exclusive, quorum,
+// at=NODE, and arguments as KEY=VALUE.
 func declare(t testing.TB, s *State, name, options string) {
 	t.Helper()
 	q := Queue{Vhost: "/", Name: name, Durable: true, Kind: "classic", Home: "a-id"}
@@ -47,7 +46,7 @@ func declare(t testing.TB, s *State, name, options string) {
 		case "at":
 			q.Home = value + "-id"
 		case "x-quorum-initial-group-size":
-			q.Arguments = q.Arguments.With(key, amqp.Long(int64(len(value)))) // as many as there are letters
+			q.Arguments = q.Arguments.With(key, amqp.Long(int64(len(value)))) // the value is the number of letters
 		default:
 			q.Arguments = q.Arguments.With(key, amqp.LongStr(value))
 		}
@@ -59,8 +58,8 @@ func mirror(pattern string, definition policy.Definition) PutPolicy {
 	return PutPolicy{Policy: Policy{Vhost: "/", Name: "p", Pattern: pattern, ApplyTo: "all", Definition: definition}}
 }
 
-// where tells the placement of a queue: its epoch, its leader, who is in sync, who
-// is to have a copy, and Min. "1 a ab abc 2" is epoch 1 led by a.
+// where formats a queue's placement as epoch, leader, in-sync set, target and Min. For example, "1 a
+// ab abc 2" is epoch 1, led by a.
 func where(s *State, name string) string {
 	v := s.View()
 	q, ok := v.Queue("/", name)
@@ -90,8 +89,7 @@ func names(v *View, set NodeSet) string {
 	return strings.Join(list, "")
 }
 
-// agree lets the leader of a queue ask for another set in sync, and reports whether
-// that was taken.
+// agree proposes a new in-sync set as the queue's leader, and reports whether it was accepted.
 func agree(t testing.TB, s *State, name, inSync string, process uint64) bool {
 	t.Helper()
 	v := s.View()
@@ -137,10 +135,10 @@ func TestPlacementOfNewQueues(t *testing.T) {
 		{mirror("^m", policy.Definition{"ha-mode": "all", "ha-min-in-sync": int64(9)}), "m", "", "1 a abcd abcd 4"},
 		{mirror("^m", policy.Definition{"ha-mode": "all", "ha-min-in-sync": int64(2)}), "m", "", "1 a abcd abcd 2"},
 		{mirror("^m", policy.Definition{"ha-mode": "exactly", "ha-params": int64(2), "ha-min-in-sync": "majority"}), "m", "", "1 a ab ab 2"},
-		{all, "q", "x-queue-master-locator=min-masters", "1 b b b 1"}, // a leads one already
+		{all, "q", "x-queue-master-locator=min-masters", "1 b b b 1"}, // a already leads a queue
 		{mirror("^m", policy.Definition{"queue-master-locator": "min-masters"}), "m", "", "1 b b b 1"},
 		{mirror("^m", policy.Definition{"queue-leader-locator": "balanced"}), "m", "quorum", "1 b bcd bcd 2"},
-		{all, "m", "quorum", "1 a abc abc 2"}, // ha-* keys are not for quorum queues
+		{all, "m", "quorum", "1 a abc abc 2"}, // ha-* keys do not apply to quorum queues
 		{all, "m", "quorum x-quorum-initial-group-size=II", "1 a ab ab 2"},
 		{all, "m", "quorum x-queue-leader-locator=balanced", "1 b bcd bcd 2"},
 	} {
@@ -153,8 +151,8 @@ func TestPlacementOfNewQueues(t *testing.T) {
 	}
 }
 
-// TestPlacementStories tells in each line a command and where queue m, or the one
-// named, is afterwards.
+// TestPlacementStories runs scenarios in which each step is a command, a queue and that queue's
+// expected placement.
 func TestPlacementStories(t *testing.T) {
 	type step struct {
 		do    func(t testing.TB, s *State)
@@ -184,21 +182,21 @@ func TestPlacementStories(t *testing.T) {
 		{"a mirrored queue's leader dies", "abc", []step{
 			{all, "m", "gone"},
 			{put("m", ""), "m", "1 a abc abc 2"},
-			{run(fence("a", 7)), "m", "1 a abc abc 2"}, // another process
+			{run(fence("a", 7)), "m", "1 a abc abc 2"}, // a different process
 			{run(fence("a", 1)), "m", "2 b bc abc 2"},
 			{run(register("a", 2)), "m", "2 b bc abc 2"},
-			{ask("m", "abc", 1, false), "m", "2 b bc abc 2"}, // said by the process before
+			{ask("m", "abc", 1, false), "m", "2 b bc abc 2"}, // refers to the previous process
 			{ask("m", "abc", 2, true), "m", "2 b abc abc 2"},
 			{run(fence("c", 1)), "m", "2 b ab abc 2"},
 			{run(fence("b", 1)), "m", "3 a ab abc 2"}, // Min keeps b in sync
 			{run(fence("a", 2)), "m", "4 - ab abc 2"},
-			{run(register("c", 2)), "m", "4 - ab abc 2"}, // it does not have everything
+			{run(register("c", 2)), "m", "4 - ab abc 2"}, // c is not in sync
 			{run(register("b", 1)), "m", "5 b ab abc 2"},
 		}},
 		{"a leader restarts before it is fenced", "ab", []step{
 			{all, "m", "gone"},
 			{put("m", ""), "m", "1 a ab ab 1"},
-			{run(register("a", 1)), "m", "1 a ab ab 1"}, // said twice
+			{run(register("a", 1)), "m", "1 a ab ab 1"}, // a duplicate registration
 			{run(register("a", 2)), "m", "2 a ab ab 1"},
 			{run(lost), "m", "2 a ab ab 1"}, // the same process again
 		}},
@@ -215,9 +213,9 @@ func TestPlacementStories(t *testing.T) {
 			{put("q", ""), "q", "1 a a a 1"},
 			{run(fence("a", 1)), "m", "2 b bc abc 2"},
 			{run(wiped), "m", "2 b bc abc 2"},
-			{nil, "q", "2 - ? b 1"},                              // the messages are gone with the disk: somebody has to say so
-			{run(ForceLead{"/", "q", 0, "a"}), "q", "3 a a a 1"}, // loses them
-			{run(ForgetNode{ID: "a-id"}), "m", "2 b bc abc 2"},   // nothing needs it any more
+			{nil, "q", "2 - ? b 1"},                              // the messages were lost with the disk; an operator must accept that
+			{run(ForceLead{"/", "q", 0, "a"}), "q", "3 a a a 1"}, // accepts the loss
+			{run(ForgetNode{ID: "a-id"}), "m", "2 b bc abc 2"},   // no queue depends on the node any more
 			{run(RegisterNode{ID: "d-id", Name: "d"}), "m", "2 b bc abcd 2"},
 		}},
 		{"queues that live as long as a process", "ab", []step{
@@ -240,15 +238,15 @@ func TestPlacementStories(t *testing.T) {
 		}},
 		{"a policy comes, changes and goes", "abcd", []step{
 			{put("m", ""), "m", "1 a a a 1"},
-			{all, "m", "1 a a abcd 1"}, // it goes on while it gets its copies
+			{all, "m", "1 a a abcd 1"}, // the queue stays available while it gains replicas
 			{ask("m", "ac", 1, true), "m", "1 a ac abcd 2"},
 			{ask("m", "a", 0, false), "m", "1 a ac abcd 2"},
 			{ask("m", "abc", 1, true), "m", "1 a abc abcd 3"},
 			{ask("m", "ac", 0, false), "m", "1 a abc abcd 3"},
-			{ask("m", "acd", 1, true), "m", "1 a acd abcd 3"}, // d in place of b
+			{ask("m", "acd", 1, true), "m", "1 a acd abcd 3"}, // d replaces b
 			{two, "m", "1 a acd ac 1"},
 			{ask("m", "ac", 0, true), "m", "1 a ac ac 1"},
-			{run(ReplaceNode{"c-id"}), "m", "1 a ac ac 1"}, // it is alive
+			{run(ReplaceNode{"c-id"}), "m", "1 a ac ac 1"}, // c is alive
 			{run(fence("c", 1)), "m", "1 a a ac 1"},
 			{run(ReplaceNode{"c-id"}), "m", "1 a a ab 1"},
 			{run(register("c", 2)), "m", "1 a a ab 1"},
@@ -312,11 +310,11 @@ func TestPlacementStories(t *testing.T) {
 	}
 }
 
-// TestFirstNodeOfACluster registers the node that has run alone.
+// TestFirstNodeOfACluster registers a standalone node as the first member.
 func TestFirstNodeOfACluster(t *testing.T) {
 	s := built(t, "x1 q1 q2~ x1>q1")
 	if _, ok := s.View().Placement(1); ok {
-		t.Fatal("a node that runs alone has a placement")
+		t.Fatal("a standalone node has a placement")
 	}
 	r := apply(t, s, register("a", 1))
 	if len(r.Changes) != 0 {
@@ -332,7 +330,7 @@ func TestFirstNodeOfACluster(t *testing.T) {
 	}
 }
 
-// checkPlacements holds every step to what the replication of queues rests on.
+// checkPlacements checks that a step preserves the invariants on which queue replication relies.
 func checkPlacements(t *rapid.T, before, after *View, r *Result, c Command) {
 	fail := func(format string, args ...any) {
 		t.Helper()
@@ -351,7 +349,7 @@ func checkPlacements(t *rapid.T, before, after *View, r *Result, c Command) {
 			continue
 		}
 		if told[p.Queue] != p {
-			fail("queue %d changed from %+v to %+v, told is %+v", p.Queue, old, p, told[p.Queue])
+			fail("queue %d changed from %+v to %+v, reported as %+v", p.Queue, old, p, told[p.Queue])
 		}
 		if !ok {
 			continue
@@ -370,7 +368,7 @@ func checkPlacements(t *rapid.T, before, after *View, r *Result, c Command) {
 	}
 }
 
-// losesDisk tells whether a command says that a node's copy of a queue is lost.
+// losesDisk reports whether a command declares a node's replica of a queue lost.
 func losesDisk(before *View, c Command, p *Placement) bool {
 	q, _ := before.QueueByID(p.Queue)
 	switch c := c.(type) {
@@ -383,14 +381,14 @@ func losesDisk(before *View, c Command, p *Placement) bool {
 	return false
 }
 
-// verifyPlacements checks what holds in every state of a cluster.
+// verifyPlacements checks the invariants that hold in every cluster state.
 func (v *View) verifyPlacements() error {
-	var living, known NodeSet
+	var alive, known NodeSet
 	nodes := map[string]bool{}
 	for n := range v.Nodes() {
 		known |= Nodes(n.Number)
 		if n.Alive {
-			living |= Nodes(n.Number)
+			alive |= Nodes(n.Number)
 		}
 		if nodes[n.Name] && n.Name != "" {
 			return fmt.Errorf("two nodes are called %s", n.Name)
@@ -404,15 +402,15 @@ func (v *View) verifyPlacements() error {
 	for p := range v.Placements() {
 		if orders := p.CatchUp | p.StayBehind; orders != 0 {
 			if orders&^(p.Target&^p.InSync) != 0 || p.CatchUp&p.StayBehind != 0 {
-				return fmt.Errorf("%+v has an order for others than those that are not in sync", p)
+				return fmt.Errorf("%+v has a sync override for an in-sync replica", p)
 			}
 		}
 		led := Nodes(p.Leader)
 		if p.InSync == 0 || p.Target == 0 || (p.InSync|p.Target)&^known != 0 || p.Min == 0 || p.Min > p.MinWanted || int(p.MinWanted) > p.Target.Len() {
 			return fmt.Errorf("%+v makes no sense", p)
 		}
-		if led&^(p.InSync&living) != 0 || led == 0 && p.InSync&living != 0 {
-			return fmt.Errorf("%+v has the wrong leader; alive are %b", p, living)
+		if led&^(p.InSync&alive) != 0 || led == 0 && p.InSync&alive != 0 {
+			return fmt.Errorf("%+v has the wrong leader; alive are %b", p, alive)
 		}
 		leads[p.Leader]++
 		for n := range p.Target.All() {
@@ -420,8 +418,8 @@ func (v *View) verifyPlacements() error {
 		}
 	}
 	for i, m := range v.members() {
-		if n := uint8(i + 1); m.leads != leads[n] || m.copies != copies[n] {
-			return fmt.Errorf("node %d leads %d and has %d, counted as %d and %d", n, leads[n], copies[n], m.leads, m.copies)
+		if n := uint8(i + 1); m.leads != leads[n] || m.replicas != copies[n] {
+			return fmt.Errorf("node %d leads %d and has %d, counted as %d and %d", n, leads[n], copies[n], m.leads, m.replicas)
 		}
 	}
 	return nil

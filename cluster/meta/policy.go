@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// PutPolicy sets a policy, or with Operator an operator policy. ErrNotFound for
-// the virtual host. Whether pattern and definition make sense is package
-// policy's to say, before.
+// PutPolicy sets a policy, or an operator policy if Operator is set. It fails with ErrNotFound if the
+// virtual host is missing. The proposer must first validate the pattern and definition with package
+// policy.
 type PutPolicy struct {
 	Policy   Policy
 	Operator bool
 }
 
-// DeletePolicy clears a policy, or with Operator an operator policy.
-// ErrNotFound.
+// DeletePolicy clears a policy, or an operator policy if Operator is set. It fails with ErrNotFound if
+// there is none.
 type DeletePolicy struct {
 	Vhost, Name string
 	Operator    bool
@@ -33,7 +33,7 @@ func (c DeletePolicy) code(k *coder) Command {
 	return c
 }
 
-// policyRecord gives a policy its encoding.
+// policyRecord adds the record encoding to a Policy.
 type policyRecord struct{ *Policy }
 
 func (p policyRecord) code(c *coder) {
@@ -45,8 +45,8 @@ func (p policyRecord) code(c *coder) {
 	c.definition(&p.Definition)
 }
 
-// comparePolicies puts the policy that wins first: the one of higher priority,
-// of equals the one whose name comes later (amqp-behaviour §9.1).
+// comparePolicies sorts the winning policy first: by descending priority, then by descending name
+// (amqp-behaviour §9.1).
 func comparePolicies(a, b Policy) int {
 	if byPriority := cmp.Compare(b.Priority, a.Priority); byPriority != 0 {
 		return byPriority
@@ -54,16 +54,14 @@ func comparePolicies(a, b Policy) int {
 	return cmp.Compare(b.Name, a.Name)
 }
 
-// withPolicy is a copy of list with p in it, in order, in the place of the one
-// of its name, if any.
+// withPolicy returns a sorted copy of list that includes p, replacing any policy with the same name.
 func withPolicy(list []Policy, p Policy) (with []Policy, replaced bool) {
 	with = withoutPolicy(list, p.Name)
 	at, _ := slices.BinarySearchFunc(with, p, comparePolicies)
 	return slices.Insert(with, at, p), len(with) < len(list)
 }
 
-// withoutPolicy is a copy of list without the policy of that name, with room for
-// another.
+// withoutPolicy returns a copy of list without the named policy, with capacity for one more.
 func withoutPolicy(list []Policy, name string) []Policy {
 	without := make([]Policy, 0, len(list)+1)
 	for i := range list {
@@ -83,7 +81,7 @@ func findPolicy(list []Policy, name string) (*Policy, bool) {
 	return nil, false
 }
 
-// policyList is the list that Operator selects.
+// policyList returns the list of policies or of operator policies.
 func (v *vhostState) policyList(operator bool) *[]Policy {
 	if operator {
 		return &v.operatorPolicies
@@ -108,7 +106,7 @@ func (c PutPolicy) apply(t *txn) error {
 	} else if err := nameFits("policy", p.Vhost, p.Name); err != nil {
 		return err
 	}
-	if err := rulesFit(&v.ruleOctets, "policy", p.Vhost, p.Name, had, policySize(&p)); err != nil {
+	if err := rulesFit(&v.ruleBytes, "policy", p.Vhost, p.Name, had, policySize(&p)); err != nil {
 		return err
 	}
 	if exists {
@@ -139,7 +137,7 @@ func (c DeletePolicy) apply(t *txn) error {
 		return &Error{Err: ErrNotFound, Kind: kind, Vhost: c.Vhost, Name: c.Name}
 	}
 	v.policiesSum -= policySum(p, c.Operator)
-	v.ruleOctets -= policySize(p)
+	v.ruleBytes -= policySize(p)
 	*list = withoutPolicy(*list, c.Name)
 	t.policiesChanged(c.Vhost)
 	t.forget(policyKey(p, c.Operator))

@@ -6,19 +6,19 @@ import (
 	"amqpd/amqp"
 )
 
-// Queue is a queue as it was declared.
+// Queue is the definition of a queue.
 type Queue struct {
-	// ID is never given to another queue or exchange, not even to one of the same
-	// name later, nor after a restart. The machine assigns it; 0 is no queue.
+	// ID is assigned by the state machine and never reused for another queue or exchange, even with
+	// the same name or after a restart. 0 means no queue.
 	ID uint64
 
 	Vhost, Name string
-	Durable     bool // never together with Exclusive (amqp-behaviour §4.1)
+	Durable     bool // always false if Exclusive is set (amqp-behaviour §4.1)
 	AutoDelete  bool
 	Exclusive   bool
-	Owner       string // connection id of an exclusive queue, else ""
+	Owner       string // connection ID for an exclusive queue; otherwise ""
 	Kind        string // "classic", "quorum", "stream"
-	Home        string // identity of the node that it was declared on
+	Home        string // ID of the node on which the queue was declared
 	Arguments   amqp.Table
 }
 
@@ -35,51 +35,49 @@ func (q *Queue) code(c *coder) {
 	c.table(&q.Arguments)
 }
 
-// PutQueue declares a queue. The machine assigns the ID (Result.QueueID),
-// whatever the command says, and makes exclusive queues not durable.
-// ErrNotFound for the virtual host; ErrExists with the QueueID of the one in
-// the way; ErrLimit when max-queues of the virtual host is reached.
+// PutQueue declares a queue. The state machine assigns the ID (Result.QueueID), ignoring the one in
+// the command, and makes exclusive queues non-durable. It fails with ErrNotFound if the virtual host
+// is missing, ErrExists (with the existing queue's QueueID) if the name is taken, and ErrLimit if the
+// virtual host has reached max-queues.
 type PutQueue struct {
 	Queue Queue
 	Found Found
 }
 
-// DeleteQueue removes a queue, the bindings to it, and the auto-delete
-// exchanges that thereby lost their last binding, and so on (amqp-behaviour
-// §3.3, §4.7). With an ID that is not 0 it removes that very queue and not one
-// of the same name declared since. ErrNotFound.
+// DeleteQueue removes a queue, its bindings and, recursively, any auto-delete exchange that loses its
+// last binding (amqp-behaviour §3.3, §4.7). A non-zero ID must match, which protects a newer queue
+// with the same name. It fails with ErrNotFound if there is no such queue.
 type DeleteQueue struct {
 	Vhost, Name string
 	ID          uint64
 }
 
-// DeleteQueues removes queues as DeleteQueue does, those of IDs that are there. None
-// is no error.
+// DeleteQueues removes the queues with the given IDs, like DeleteQueue. Missing queues are ignored.
 type DeleteQueues struct{ IDs []uint64 }
 
-// SetQueueArguments changes arguments of a queue that is there: those in Set, and all
-// of Remove go. Whether that may be is the caller's to judge, by the arguments that
-// the queue had; if it has others by now, nothing changes and the error is ErrChanged.
-// With an ID that is not 0 it is that very queue. ErrNotFound.
+// SetQueueArguments sets the arguments in Set and removes those in Remove. The caller validates the
+// change against the queue's arguments and passes them as Had; if they have changed since, the command
+// fails with ErrChanged. A non-zero ID must match. It fails with ErrNotFound if there is no such
+// queue.
 type SetQueueArguments struct {
 	Vhost, Name string
 	ID          uint64
 	Had, Set    amqp.Table
 	Remove      []string
 
-	// Arguments, unless nil, replace all arguments, whatever they were; Had, Set and Remove are ignored then.
+	// Arguments, if not nil, replaces all arguments unconditionally, and Had, Set and Remove are
+	// ignored.
 	//
-	// Deprecated: Use Had, Set and Remove, which lose no concurrent change.
+	// Deprecated: Use Had, Set and Remove, which do not overwrite concurrent changes.
 	Arguments amqp.Table
 }
 
-// DeleteTransient removes the queues that live as long as a node's process
-// does: those of Home that are not durable, exclusive ones included. A node
-// that has none is no error.
+// DeleteTransient removes the non-durable queues of node Home, including exclusive ones. These live
+// only as long as the node's process. It is not an error if there are none.
 type DeleteTransient struct{ Home string }
 
-// AdoptQueues makes a node the home of every queue. A node that runs alone does so where its data
-// directory is older than identities, or was made of another one's.
+// AdoptQueues makes a node the home of every queue. A standalone node uses it if its data directory
+// predates node IDs or was cloned from another node's.
 type AdoptQueues struct{ Home string }
 
 func (c PutQueue) code(k *coder) Command { c.Queue.code(k); c.Found.code(k); return c }
@@ -129,7 +127,7 @@ func (c SetQueueArguments) apply(t *txn) error {
 	return nil
 }
 
-// Changed is what the arguments come to.
+// Changed returns the queue's arguments after the command.
 func (c SetQueueArguments) Changed() amqp.Table {
 	if c.Arguments != nil {
 		return c.Arguments
@@ -144,7 +142,7 @@ func (c SetQueueArguments) Changed() amqp.Table {
 	return args
 }
 
-// redefine puts another definition of a queue in the place of the one there is.
+// redefine replaces the definition of an existing queue.
 func (t *txn) redefine(v *vhostState, q *Queue) {
 	t.putQueue(v, q)
 	t.result.Redefined = append(t.result.Redefined, q)
@@ -170,7 +168,7 @@ func (c PutQueue) apply(t *txn) error {
 		return err
 	}
 	q.ID = t.newID()
-	q.Vhost = v.info.Name // shares the text
+	q.Vhost = v.info.Name // share the string
 	q.Durable = q.Durable && !q.Exclusive
 	t.putQueue(v, &q)
 	t.place(v, &q, c.Found)
@@ -200,13 +198,13 @@ func (c DeleteQueues) apply(t *txn) error {
 }
 
 func (c DeleteTransient) apply(t *txn) error {
-	var doomed []*Queue
+	var toDelete []*Queue
 	for q := range t.next.queuesByID.all() {
 		if q.queue.Home == c.Home && !q.queue.Durable {
-			doomed = append(doomed, q.queue)
+			toDelete = append(toDelete, q.queue)
 		}
 	}
-	for _, q := range doomed {
+	for _, q := range toDelete {
 		v, _ := t.vhost(q.Vhost)
 		t.dropQueue(v, q)
 	}
@@ -214,13 +212,13 @@ func (c DeleteTransient) apply(t *txn) error {
 }
 
 func (c AdoptQueues) apply(t *txn) error {
-	var strangers []*Queue
+	var foreign []*Queue
 	for q := range t.next.queuesByID.all() {
 		if q.queue.Home != c.Home {
-			strangers = append(strangers, q.queue)
+			foreign = append(foreign, q.queue)
 		}
 	}
-	for _, old := range strangers {
+	for _, old := range foreign {
 		v, _ := t.vhost(old.Vhost)
 		q := *old
 		q.Home = c.Home
@@ -229,7 +227,7 @@ func (c AdoptQueues) apply(t *txn) error {
 	return nil
 }
 
-// queue finds a queue, by its identity too unless id is 0.
+// queue looks up a queue by name. If id is not 0, it must match too.
 func (t *txn) queue(vhost, name string, id uint64) (*vhostState, *Queue, error) {
 	v, ok := t.vhost(vhost)
 	if !ok {
@@ -267,7 +265,7 @@ func noQueue(vhost, name string) error {
 	return &Error{Err: ErrNotFound, Kind: "queue", Vhost: vhost, Name: name}
 }
 
-// idEntry is an item of the tree of all queues by identity.
+// idEntry is an item in the tree of all queues by ID.
 type idEntry struct {
 	id    uint64
 	queue *Queue
@@ -277,18 +275,16 @@ func byID(q *Queue) idEntry { return idEntry{q.ID, q} }
 
 func lessID(a, b idEntry) bool { return a.id < b.id }
 
-// idBlock is how many queue identities are reserved at once in the store, so
-// that a transient queue costs no write and a durable one a single record. Up
-// to as many are skipped by a restart.
+// idBlock is the number of queue IDs reserved in the store at a time, so that declaring a transient
+// queue needs no write and a durable one needs a single record. A restart skips up to this many IDs.
 const idBlock = 1024
 
-// queueIDs is the counter that never goes back.
+// queueIDs is the monotonic counter for queue IDs.
 //
-// Invariant: last ≤ reserved; every identity ever given is ≤ last; the durable
-// store holds reserved.
+// Invariants: last ≤ reserved, every ID ever assigned is ≤ last, and the durable store holds reserved.
 type queueIDs struct {
-	last     uint64 // the highest identity given
-	reserved uint64 // the highest that may be given without storing a new one
+	last     uint64 // the highest ID assigned
+	reserved uint64 // the highest ID that can be assigned without a write
 }
 
 func (n *queueIDs) code(c *coder) {
@@ -296,7 +292,7 @@ func (n *queueIDs) code(c *coder) {
 	c.uint64(&n.reserved)
 }
 
-// afterRestart is the counter of a machine that only knows what is stored.
+// afterRestart returns the counter as it would be loaded from the store.
 func (n queueIDs) afterRestart() *queueIDs { return &queueIDs{n.reserved, n.reserved} }
 
 func (t *txn) newID() uint64 {

@@ -7,10 +7,9 @@ import (
 	"amqpd/policy"
 )
 
-// Found is what policies a queue or an exchange has, by their names; "" is none. Whoever
-// proposes a command tries the patterns before, and the command brings the answer. It counts
-// while the policies are those that were tried. Otherwise, and without an answer, the thing
-// begins as if it had no policy, and AimQueues follows.
+// Found names the policies that match a queue or exchange; "" means none. The proposer of a command
+// matches the patterns and includes the result. It is valid only while the policies are unchanged. If
+// it is stale or missing, the object starts without a policy, and a later AimQueues corrects that.
 type Found struct {
 	Policies           uint64 // View.PoliciesSum
 	Ordinary, Operator string
@@ -22,19 +21,19 @@ func (f *Found) code(c *coder) {
 	c.name(&f.Operator)
 }
 
-// AimQueues has the placements of queues follow the policies that were found for them.
-// ErrChanged if the policies of the virtual host are others than those that were tried;
-// ErrNotFound for the virtual host.
+// AimQueues updates the placements of queues to follow their matched policies. It fails with
+// ErrChanged if the virtual host's policies have changed since the match, and ErrNotFound if the
+// virtual host is missing.
 type AimQueues struct {
 	Vhost    string
 	Policies uint64 // View.PoliciesSum
 	Aims     []Aim
 }
 
-// Aim is queues that have the same policies.
+// Aim is a group of queues that match the same policies.
 type Aim struct {
 	Ordinary, Operator string   // as in Found
-	Queues             []uint64 // by Queue.ID; those that are gone are passed over
+	Queues             []uint64 // queue IDs; deleted queues are skipped
 }
 
 func (c AimQueues) code(k *coder) Command {
@@ -69,7 +68,7 @@ func (c AimQueues) apply(t *txn) error {
 				t.change(p, func(p *Placement) bool {
 					s := q.settings(ordinary, operator)
 					p.Wish = wishOf(&s)
-					if p.ordered() && p.Ordered != queuePolicies(ordinary, operator) {
+					if p.overridden() && p.Ordered != queuePolicies(ordinary, operator) {
 						p.CatchUp, p.StayBehind, p.Ordered = 0, 0, 0
 					}
 					t.aim(p, t.wanted(q, p))
@@ -81,15 +80,15 @@ func (c AimQueues) apply(t *txn) error {
 	return nil
 }
 
-// Aims gives the commands that bring the placements of a virtual host in line with its
-// policies, none where they are. find tells the policies of a queue, which are to be this
-// view's; it may be slow. A command has at most so many queues.
+// Aims returns the commands that bring the placements in a virtual host in line with its policies, or
+// none if they already are. Each command covers up to most queues. find returns a queue's policies,
+// which must come from this view; it may be slow.
 func (v *View) Aims(vhost string, most int, find func(*Queue) (ordinary, operator *Policy)) (commands []AimQueues) {
 	if v.cluster == nil {
 		return nil
 	}
 	type names struct{ ordinary, operator string }
-	var at map[names]int // index in the Aims of the last command
+	var at map[names]int // index into the last command's Aims
 	count := most
 	for q := range v.Queues(vhost) {
 		p, _ := v.Placement(q.ID)
@@ -120,15 +119,15 @@ func nameOf(p *Policy) string {
 	return p.Name
 }
 
-// settings is what the arguments and policies of a queue come to.
+// settings resolves a queue's arguments and policies.
 func (q *Queue) settings(ordinary, operator *Policy) policy.Settings {
 	kind, _ := policy.ParseKind(q.Kind)
 	s, _ := policy.Resolve(kind, q.Arguments, ordinary, operator)
 	return s
 }
 
-// named gives the policies that were found, nil for none, and none where the policies have
-// changed since.
+// named returns the policies named in f. A result is nil if f names no such policy, or if the policies
+// have changed since the match.
 func (v *vhostState) named(f Found) (ordinary, operator *Policy) {
 	if f.Policies != v.policiesSum {
 		return nil, nil
@@ -138,8 +137,8 @@ func (v *vhostState) named(f Found) (ordinary, operator *Policy) {
 	return ordinary, operator
 }
 
-// PoliciesSum is a number that stands for all policies and operator policies of a virtual
-// host: others have another one. It is 0 where there are none.
+// PoliciesSum returns a checksum of all policies and operator policies of a virtual host, or 0 if it
+// has none.
 func (v *View) PoliciesSum(vhost string) uint64 {
 	if s, ok := v.vhosts.get(vhost); ok {
 		return s.policiesSum
@@ -147,7 +146,7 @@ func (v *View) PoliciesSum(vhost string) uint64 {
 	return 0
 }
 
-// sumPolicies adds up View.PoliciesSum. Each change of a policy adds and takes away its own part.
+// sumPolicies computes View.PoliciesSum from scratch. Policy commands update the sum incrementally.
 func (v *vhostState) sumPolicies() (sum uint64) {
 	for _, operator := range []bool{false, true} {
 		list := *v.policyList(operator)
@@ -158,7 +157,7 @@ func (v *vhostState) sumPolicies() (sum uint64) {
 	return sum
 }
 
-// policySum is the part of a policy in the sum.
+// policySum returns one policy's contribution to the sum.
 func policySum(p *Policy, operator bool) uint64 {
 	sum := sha256.Sum256(append(encodeRecord(policyRecord{p}), policyKey(p, operator)...))
 	return binary.BigEndian.Uint64(sum[:])

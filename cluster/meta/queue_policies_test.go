@@ -8,7 +8,7 @@ import (
 	"amqpd/policy"
 )
 
-// finder finds the policies of a virtual host for names, as a broker does.
+// finder matches names against a virtual host's policies, as a broker does.
 type finder struct{ ordinary, operator *policy.Matcher }
 
 func finderOf(v *View, vhost string) finder {
@@ -20,8 +20,8 @@ func (f finder) queue(q *Queue) (ordinary, operator *Policy) {
 	return f.ordinary.Match(q.Name, kind.Target()), f.operator.Match(q.Name, kind.Target())
 }
 
-// informed is a command with what its proposer finds before.
-func informed(v *View, c Command) Command {
+// withFound returns c with the policy match that its proposer would add.
+func withFound(v *View, c Command) Command {
 	find := func(q *Queue) Found {
 		ordinary, operator := finderOf(v, q.Vhost).queue(q)
 		return Found{v.PoliciesSum(q.Vhost), nameOf(ordinary), nameOf(operator)}
@@ -39,7 +39,7 @@ func informed(v *View, c Command) Command {
 	return c
 }
 
-// aims is what has placements follow the policies.
+// aims returns the commands that make all placements follow their policies.
 func aims(v *View, most int) (commands []AimQueues) {
 	for vhost := range v.Vhosts() {
 		commands = append(commands, v.Aims(vhost.Name, most, finderOf(v, vhost.Name).queue)...)
@@ -47,7 +47,7 @@ func aims(v *View, most int) (commands []AimQueues) {
 	return commands
 }
 
-// Each command has so many queues at most, and all together have all.
+// No command exceeds the batch size, and together they cover all queues.
 func TestAims_InPieces(t *testing.T) {
 	s := clustered(t, "ab")
 	for i := range 25 {
@@ -77,10 +77,10 @@ func TestAims_InPieces(t *testing.T) {
 	}
 }
 
-// What was found in other policies counts for nothing, and the queue follows afterwards.
+// A stale policy match is ignored, and the queue is corrected later.
 func TestFound_OutOfDate(t *testing.T) {
 	s := clustered(t, "ab")
-	put := informed(s.View(), PutQueue{Queue: Queue{Vhost: "/", Name: "m", Kind: "classic", Durable: true, Home: "a-id"}})
+	put := withFound(s.View(), PutQueue{Queue: Queue{Vhost: "/", Name: "m", Kind: "classic", Durable: true, Home: "a-id"}})
 	all := mirror("^m", policy.Definition{"ha-mode": "all"})
 	apply(t, s, all)
 	late := aims(s.View(), 10)
@@ -101,7 +101,7 @@ func TestFound_OutOfDate(t *testing.T) {
 	}
 }
 
-// The sum stands for the policies, whatever way led to them.
+// The sum depends only on the policies, not on the order in which they were set.
 func TestPoliciesSum(t *testing.T) {
 	s := New()
 	apply(t, s, PutVhost{Vhost{Name: "/"}})

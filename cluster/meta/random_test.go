@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// oneOf picks evenly, while rapid.SampledFrom so favours the front of a list that
-// most sequences would do little.
+// oneOf picks uniformly. rapid.SampledFrom favours the front of a list so strongly that most sequences
+// would do little.
 func oneOf[T any](list []T) *rapid.Generator[T] {
 	return rapid.Custom(func(t *rapid.T) T {
 		n := 0
@@ -28,10 +28,10 @@ func oneOf[T any](list []T) *rapid.Generator[T] {
 	})
 }
 
-// Few names, so that commands meet.
+// There are few names, so that commands collide.
 var (
 	anyVhost       = oneOf([]string{"/", "/", "/", "v"})
-	rarelyRoot     = oneOf([]string{"v", "v", "v", "v", "v", "v", "v", "/"}) // most of what there is stays
+	rarelyRoot     = oneOf([]string{"v", "v", "v", "v", "v", "v", "v", "/"}) // so that most objects survive
 	rarelyHome     = oneOf([]string{"n1", "n3", "n3", "n3"})
 	anyUser        = oneOf([]string{"guest", "u/1"})
 	anyExchange    = oneOf([]string{"x1", "x2", "x3", "x1", "x2", "x3", "x4", "x1", "x2", "amq.direct", ""})
@@ -81,7 +81,7 @@ func anyPolicy(t *rapid.T) Policy {
 	}
 }
 
-// makers has one function for each kind of command, by the row of commands.
+// makers has a generator for each kind of command, by its index in commands.
 var makers = map[int]func(t *rapid.T) Command{
 	1: func(t *rapid.T) Command {
 		return PutVhost{Vhost{
@@ -188,7 +188,7 @@ var (
 	anyVersion = rapid.Uint64Range(1, 9)
 )
 
-// placers make the commands about nodes and placements.
+// placers generates the commands about nodes and placements.
 var placers = map[int]func(t *rapid.T) Command{
 	28: func(t *rapid.T) Command {
 		id := anyNode.Draw(t, "node")
@@ -222,10 +222,10 @@ var placers = map[int]func(t *rapid.T) Command{
 	42: func(t *rapid.T) Command {
 		return SyncQueue{"/", anyQueue.Draw(t, "queue"), 0, rapid.Bool().Draw(t, "cancel"), Found{}}
 	},
-	43: func(*rapid.T) Command { return AimQueues{Vhost: "/"} }, // TestRandomCommands has what is due
+	43: func(*rapid.T) Command { return AimQueues{Vhost: "/"} }, // TestRandomCommands fills in the pending aims
 }
 
-func init() { // not above, where it would refer to itself
+func init() { // in init, to avoid an initialization cycle
 	for row, make := range placers {
 		makers[row] = make
 	}
@@ -237,7 +237,7 @@ func init() { // not above, where it would refer to itself
 	makers[37] = func(t *rapid.T) Command { return Merge{several(t)} }
 }
 
-// Rows of commands, more of what builds something up than of what destroys it.
+// Command indexes, weighted towards commands that create objects.
 var (
 	batchable = []int{
 		14, 11, 9, 14, 14, 15, 12, 10, 11, 9, 14, 14, 15, 12, 14, 14, 11, 9, 14, 14, 14, 14,
@@ -246,7 +246,7 @@ var (
 	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44)
 )
 
-// populated is where the random commands begin.
+// populated builds the initial state for the random commands.
 var populated = []Command{
 	PutVhost{Vhost{Name: "v"}},
 	PutUser{User{Name: "u/1"}},
@@ -278,8 +278,8 @@ func sentinelOf(err error) error {
 	return err
 }
 
-// TestRandomCommands compares the state with the model after every command,
-// and all the ways to store it with each other at the end.
+// TestRandomCommands compares the state with the model after every command. At the end it compares all
+// ways of storing the state with each other.
 func TestRandomCommands(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		state, simple, stored := New(), &model{}, map[string][]byte{}
@@ -291,7 +291,7 @@ func TestRandomCommands(t *testing.T) {
 			switch bind := c.(type) {
 			case Bind:
 				bound = append(bound, bind.Binding)
-			case Unbind: // what was never bound is rarely interesting
+			case Unbind: // unbinding a missing binding is rarely interesting
 				if len(bound) > 0 {
 					c = Unbind{oneOf(bound).Draw(t, "bound")}
 				}
@@ -300,13 +300,13 @@ func TestRandomCommands(t *testing.T) {
 		}
 		for _, c := range commands {
 			switch made := c.(type) {
-			case ForgetNode: // the last one cannot be: somebody proposes it
+			case ForgetNode: // the last node cannot be forgotten, since a member must propose it
 				if nodes := slices.Collect(state.View().Nodes()); len(nodes) == 1 && nodes[0].ID == made.ID {
 					continue
 				}
-			case PutQueue, SyncQueue: // some are proposed by who finds other policies
+			case PutQueue, SyncQueue: // some proposers have a stale policy match
 				if rapid.Bool().Draw(t, "informed") {
-					c = informed(state.View(), c)
+					c = withFound(state.View(), c)
 				}
 			case AimQueues:
 				if due := aims(state.View(), 1); len(due) > 0 {
@@ -319,7 +319,7 @@ func TestRandomCommands(t *testing.T) {
 				t.Fatalf("decode %+v: %v", c, err)
 			}
 			if _, err := twin.Apply(decoded); err != nil {
-				continue // the same as for the other, see the pictures
+				continue // same as for the other state; see the listings
 			}
 		}
 		checkStored(t, state, stored)
@@ -342,12 +342,12 @@ func step(t *rapid.T, state *State, simple *model, stored map[string][]byte, c C
 	if sentinelOf(err) != wanted {
 		t.Fatalf("%T %+v: error %v, the model says %v", c, c, err, wanted)
 	}
-	picture, bad := state.View().picture()
+	listing, bad := state.View().listing()
 	if bad != nil {
 		t.Fatalf("after %T %+v: %v", c, c, bad)
 	}
-	if model := simple.picture(); !slices.Equal(picture, model) {
-		t.Fatalf("after %T %+v:\nstate %q\nmodel %q", c, c, picture, model)
+	if model := simple.listing(); !slices.Equal(listing, model) {
+		t.Fatalf("after %T %+v:\nstate %q\nmodel %q", c, c, listing, model)
 	}
 	for _, change := range result.Changes {
 		if change.Value == nil {
@@ -363,12 +363,12 @@ func step(t *rapid.T, state *State, simple *model, stored map[string][]byte, c C
 	}
 }
 
-// checkLists compares what a result says appeared and went with what did.
+// checkLists compares a result's Added and Removed with the actual differences.
 func checkLists(t *rapid.T, before, after *View, r *Result, c Command) {
 	old, now := objectLines(before), objectLines(after)
 	added, removed := linesOf(&r.Added), linesOf(&r.Removed)
 	if nested(c) {
-		// What came and went within one batch is in both lists.
+		// An object that is added and removed within one batch is in both lists.
 		added, removed = difference(added, removed), difference(removed, added)
 	}
 	if want := difference(now, old); !slices.Equal(added, want) {
@@ -392,7 +392,7 @@ func linesOf(o *Objects) []string {
 	}
 	for _, q := range o.Queues {
 		same := *q
-		same.Arguments, same.Home = nil, "" // they may change: it is the same queue then
+		same.Arguments, same.Home = nil, "" // these can change without making it a different queue
 		lines = append(lines, line("queue", same))
 	}
 	for _, b := range o.Bindings {
@@ -416,7 +416,7 @@ func objectLines(v *View) []string {
 	return linesOf(o)
 }
 
-// difference is what a has more than b.
+// difference returns the elements of a that are not in b.
 func difference(a, b []string) []string {
 	counts := map[string]int{}
 	for _, s := range b {
@@ -435,7 +435,7 @@ type fataler interface {
 	Fatalf(format string, args ...any)
 }
 
-// dump gives pairs as "key=value".
+// dump returns the pairs as "key=value".
 func dump(t fataler, s *State, how func(*View, func(Change) error) error) []string {
 	var pairs []string
 	if err := how(s.View(), func(c Change) error {
@@ -447,7 +447,7 @@ func dump(t fataler, s *State, how func(*View, func(Change) error) error) []stri
 	return pairs
 }
 
-// checkStored compares what the changes wrote with a dump, and loads it.
+// checkStored compares the accumulated changes with a dump, and loads them.
 func checkStored(t *rapid.T, state *State, stored map[string][]byte) {
 	var pairs []string
 	for _, c := range listed(stored) {
@@ -470,8 +470,8 @@ func checkStored(t *rapid.T, state *State, stored map[string][]byte) {
 	}
 }
 
-// checkReload loads a full dump in a random order: the states must be equal,
-// transient things included.
+// checkReload loads a full dump in random order. The states must be equal, including transient
+// objects.
 func checkReload(t *rapid.T, state *State, how func(*View, func(Change) error) error) {
 	var pairs []Change
 	how(state.View(), func(c Change) error { pairs = append(pairs, c); return nil })
@@ -482,8 +482,8 @@ func checkReload(t *rapid.T, state *State, how func(*View, func(Change) error) e
 	if again := dump(t, read, how); !slices.Equal(again, dump(t, state, how)) {
 		t.Fatalf("loaded and dumped again:\n%q\nnot\n%q", again, dump(t, state, how))
 	}
-	a, _ := read.View().picture()
-	b, _ := state.View().picture()
+	a, _ := read.View().listing()
+	b, _ := state.View().listing()
 	if !slices.Equal(a, b) {
 		t.Fatalf("loaded:\n%q\nnot\n%q", a, b)
 	}

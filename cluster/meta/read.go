@@ -2,7 +2,7 @@ package meta
 
 import "iter"
 
-// Vhosts walks the virtual hosts by name.
+// Vhosts iterates over the virtual hosts in name order.
 func (v *View) Vhosts() iter.Seq[*Vhost] {
 	return func(yield func(*Vhost) bool) {
 		for vhost := range v.vhosts.all() {
@@ -13,7 +13,7 @@ func (v *View) Vhosts() iter.Seq[*Vhost] {
 	}
 }
 
-// Vhost gives a virtual host and whether it is there.
+// Vhost looks up a virtual host by name.
 func (v *View) Vhost(name string) (*Vhost, bool) {
 	if vhost, ok := v.vhosts.get(name); ok {
 		return vhost.info, true
@@ -21,14 +21,13 @@ func (v *View) Vhost(name string) (*Vhost, bool) {
 	return nil, false
 }
 
-// Users walks the users by name.
+// Users iterates over the users in name order.
 func (v *View) Users() iter.Seq[*User] { return v.users.all() }
 
-// User gives a user and whether it is there.
+// User looks up a user by name.
 func (v *View) User(name string) (*User, bool) { return v.users.get(name) }
 
-// Permission gives what a user may do in a virtual host, and whether it may do
-// anything there.
+// Permission looks up a user's permission in a virtual host. Without one, the user has no access.
 func (v *View) Permission(user, vhost string) (*Permission, bool) {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return vhost.permissions.get(user)
@@ -36,12 +35,12 @@ func (v *View) Permission(user, vhost string) (*Permission, bool) {
 	return nil, false
 }
 
-// Permissions walks the permissions of a virtual host by user.
+// Permissions iterates over the permissions in a virtual host, ordered by user.
 func (v *View) Permissions(vhost string) iter.Seq[*Permission] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Permission] { return vhost.permissions.all() })
 }
 
-// UserPermissions walks the permissions of a user by virtual host.
+// UserPermissions iterates over a user's permissions, ordered by virtual host.
 func (v *View) UserPermissions(user string) iter.Seq[*Permission] {
 	return func(yield func(*Permission) bool) {
 		for vhost := range v.vhosts.all() {
@@ -52,8 +51,8 @@ func (v *View) UserPermissions(user string) iter.Seq[*Permission] {
 	}
 }
 
-// TopicPermission gives the topic permission of a user for an exchange, and
-// whether there is one; without one everything is allowed (amqp-behaviour §8).
+// TopicPermission looks up a user's topic permission for an exchange. Without one, everything is
+// allowed (amqp-behaviour §8).
 func (v *View) TopicPermission(user, vhost, exchange string) (*TopicPermission, bool) {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return vhost.topicPermissions.items.Get(&TopicPermission{User: user, Exchange: exchange})
@@ -61,23 +60,22 @@ func (v *View) TopicPermission(user, vhost, exchange string) (*TopicPermission, 
 	return nil, false
 }
 
-// TopicPermissions walks the topic permissions of a user in a virtual host by
-// exchange.
+// TopicPermissions iterates over a user's topic permissions in a virtual host, ordered by exchange.
 func (v *View) TopicPermissions(user, vhost string) iter.Seq[*TopicPermission] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*TopicPermission] {
 		return vhost.topicPermissionsOf(user)
 	})
 }
 
-// VhostTopicPermissions walks the topic permissions of all users in a virtual
-// host by user and exchange.
+// VhostTopicPermissions iterates over all topic permissions in a virtual host, ordered by user and
+// exchange.
 func (v *View) VhostTopicPermissions(vhost string) iter.Seq[*TopicPermission] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*TopicPermission] {
 		return vhost.topicPermissions.all()
 	})
 }
 
-// Exchange gives an exchange, "" for the default one, and whether it is there.
+// Exchange looks up an exchange by name. The default exchange is "".
 func (v *View) Exchange(vhost, name string) (*Exchange, bool) {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return vhost.exchanges.get(name)
@@ -85,17 +83,17 @@ func (v *View) Exchange(vhost, name string) (*Exchange, bool) {
 	return nil, false
 }
 
-// Exchanges walks the exchanges of a virtual host by name, the predeclared ones
-// included.
+// Exchanges iterates over the exchanges of a virtual host in name order, including the predeclared
+// ones.
 func (v *View) Exchanges(vhost string) iter.Seq[*Exchange] { return v.ExchangesFrom(vhost, "") }
 
-// ExchangesFrom is Exchanges from the first name on that is not before name:
-// the next page begins there.
+// ExchangesFrom is like Exchanges, but starts at the first name that is not less than name. It is for
+// pagination.
 func (v *View) ExchangesFrom(vhost, name string) iter.Seq[*Exchange] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Exchange] { return vhost.exchanges.from(name) })
 }
 
-// Queue gives a queue and whether it is there.
+// Queue looks up a queue by name.
 func (v *View) Queue(vhost, name string) (*Queue, bool) {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return vhost.queues.get(name)
@@ -103,23 +101,22 @@ func (v *View) Queue(vhost, name string) (*Queue, bool) {
 	return nil, false
 }
 
-// QueueByID gives the queue with an identity, and whether it is still there.
+// QueueByID looks up a queue by ID.
 func (v *View) QueueByID(id uint64) (*Queue, bool) {
 	e, ok := v.queuesByID.items.Get(idEntry{id: id})
 	return e.queue, ok
 }
 
-// Queues walks the queues of a virtual host by name.
+// Queues iterates over the queues of a virtual host in name order.
 func (v *View) Queues(vhost string) iter.Seq[*Queue] { return v.QueuesFrom(vhost, "") }
 
-// QueuesFrom is Queues from the first name on that is not before name: the next
-// page begins there.
+// QueuesFrom is like Queues, but starts at the first name that is not less than name. It is for
+// pagination.
 func (v *View) QueuesFrom(vhost, name string) iter.Seq[*Queue] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Queue] { return vhost.queues.from(name) })
 }
 
-// QueuesByID walks the queues of all virtual hosts in the order in which they
-// were declared.
+// QueuesByID iterates over the queues of all virtual hosts in declaration order.
 func (v *View) QueuesByID() iter.Seq[*Queue] {
 	return func(yield func(*Queue) bool) {
 		for e := range v.queuesByID.all() {
@@ -130,41 +127,40 @@ func (v *View) QueuesByID() iter.Seq[*Queue] {
 	}
 }
 
-// Bindings walks the bindings of a virtual host by source, destination type,
-// destination, key. The implicit ones of the default exchange are not among
-// them, here and below.
+// Bindings iterates over the bindings of a virtual host, ordered by source, destination type,
+// destination and key. Like BindingsFrom and BindingsTo, it omits the implicit bindings of the default
+// exchange.
 func (v *View) Bindings(vhost string) iter.Seq[*Binding] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Binding] { return vhost.bySource.all() })
 }
 
-// BindingsFrom walks the bindings from an exchange by destination type,
-// destination, key.
+// BindingsFrom iterates over the bindings from an exchange, ordered by destination type, destination
+// and key.
 func (v *View) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Binding] { return vhost.bindingsFrom(exchange) })
 }
 
-// BindingsTo walks the bindings to a destination by source, key. The
-// destination type is "queue" or "exchange".
+// BindingsTo iterates over the bindings to a destination, ordered by source and key. destinationType
+// is "queue" or "exchange".
 func (v *View) BindingsTo(vhost, destinationType, destination string) iter.Seq[*Binding] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Binding] {
 		return vhost.bindingsTo(destinationType, destination)
 	})
 }
 
-// Policies gives the policies of a virtual host in the order in which the first
-// match wins: by falling priority, of equals the later name first. The list is
-// read only; it is what policy.NewMatcher takes.
+// Policies returns the policies of a virtual host in matching order, by descending priority and then
+// descending name, as policy.NewMatcher expects. The slice must not be modified.
 func (v *View) Policies(vhost string) []Policy { return v.policies(vhost, false) }
 
-// OperatorPolicies gives the operator policies in the order of Policies.
+// OperatorPolicies returns the operator policies, in the same order as Policies.
 func (v *View) OperatorPolicies(vhost string) []Policy { return v.policies(vhost, true) }
 
-// Policy gives a policy by name, and whether it is there.
+// Policy looks up a policy by name.
 func (v *View) Policy(vhost, name string) (*Policy, bool) {
 	return findPolicy(v.policies(vhost, false), name)
 }
 
-// OperatorPolicy gives an operator policy by name, and whether it is there.
+// OperatorPolicy looks up an operator policy by name.
 func (v *View) OperatorPolicy(vhost, name string) (*Policy, bool) {
 	return findPolicy(v.policies(vhost, true), name)
 }
@@ -176,12 +172,12 @@ func (v *View) policies(vhost string, operator bool) []Policy {
 	return nil
 }
 
-// Parameters walks the parameters of a virtual host by component and name.
+// Parameters iterates over the parameters of a virtual host, ordered by component and name.
 func (v *View) Parameters(vhost string) iter.Seq[*Parameter] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Parameter] { return vhost.parameters.all() })
 }
 
-// Parameter gives a parameter and whether it is set.
+// Parameter looks up a parameter.
 func (v *View) Parameter(vhost, component, name string) (*Parameter, bool) {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return vhost.parameters.items.Get(&Parameter{Component: component, Name: name})
@@ -189,17 +185,17 @@ func (v *View) Parameter(vhost, component, name string) (*Parameter, bool) {
 	return nil, false
 }
 
-// GlobalParameters walks the global parameters by name.
+// GlobalParameters iterates over the global parameters in name order.
 func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] { return v.globals.all() }
 
-// GlobalParameter gives a global parameter and whether it is set.
+// GlobalParameter looks up a global parameter.
 func (v *View) GlobalParameter(name string) (*GlobalParameter, bool) { return v.globals.get(name) }
 
-// Counts is how many objects there are.
+// Counts holds the number of objects of each kind.
 type Counts struct{ Vhosts, Users, Exchanges, Queues, Bindings int }
 
-// Counts counts all objects, the predeclared exchanges included, in a time that
-// depends on the number of virtual hosts alone.
+// Counts counts all objects, including the predeclared exchanges. Its cost depends only on the number
+// of virtual hosts.
 func (v *View) Counts() Counts {
 	n := Counts{Vhosts: v.vhosts.len(), Users: v.users.len(), Queues: v.queuesByID.items.Len()}
 	for vhost := range v.vhosts.all() {
@@ -209,7 +205,7 @@ func (v *View) Counts() Counts {
 	return n
 }
 
-// LedBy is how many queues a node leads. One that runs alone has them all.
+// LedBy returns the number of queues that a node leads. A standalone node leads all of them.
 func (v *View) LedBy(node string) int {
 	if v.cluster == nil {
 		return v.queuesByID.items.Len()
@@ -222,7 +218,7 @@ func (v *View) LedBy(node string) int {
 	return 0
 }
 
-// QueueCount is how many queues a virtual host has.
+// QueueCount returns the number of queues in a virtual host.
 func (v *View) QueueCount(vhost string) int {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return vhost.queues.len()
@@ -230,7 +226,8 @@ func (v *View) QueueCount(vhost string) int {
 	return 0
 }
 
-// in walks something of a virtual host, or nothing when that is not there.
+// in returns the iterator that walk makes for a virtual host, or an empty one if the virtual host does
+// not exist.
 func in[T any](v *View, vhost string, walk func(*vhostState) iter.Seq[T]) iter.Seq[T] {
 	if vhost, ok := v.vhosts.get(vhost); ok {
 		return walk(vhost)
@@ -248,8 +245,7 @@ func (v *vhostState) topicPermissionsOf(user string) iter.Seq[*TopicPermission] 
 	}
 }
 
-// ExchangeCount counts the exchanges of a virtual host, the predeclared ones
-// included.
+// ExchangeCount returns the number of exchanges in a virtual host, including the predeclared ones.
 func (v *View) ExchangeCount(vhost string) int {
 	if host, ok := v.vhosts.get(vhost); ok {
 		return host.exchanges.len()

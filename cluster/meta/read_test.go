@@ -7,8 +7,7 @@ import (
 	"amqpd/policy"
 )
 
-// TestReads asks for one thing at a time, once where it is and once where the
-// virtual host is missing.
+// TestReads calls each read method on an existing and on a missing virtual host.
 func TestReads(t *testing.T) {
 	s := New()
 	for _, c := range First("c", "id", "hash", HashSHA256) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Keys of the durable store. Names are escaped, so that "/" stands between them
-// only: % and the bytes below 0x21, 0x2f and 0x7f become %XX.
+// These are the keys of the durable store. Names are escaped so that "/" occurs only as a separator:
+// %, /, 0x7f and the bytes below 0x21 become %XX.
 //
 //	counter/queue-id                                    queueIDs
 //	node/<id>                                           Node
@@ -27,8 +27,8 @@ import (
 //	binding/<vhost>/<source>/q/<queue>/<key>            Binding without arguments
 //	binding/<vhost>/<source>/e/<exchange>/<key>/<hash>  Binding with arguments
 //
-// A record holds all fields, those of the key too; the key only tells it from
-// others. hash is half of the SHA-256 of the canonical arguments, in hex.
+// A record holds all fields, including those in its key; the key only identifies it. hash is the first
+// half of the SHA-256 of the canonical arguments, in hex.
 const queueIDsKey = "counter/queue-id"
 
 func nodeKey(n *Node) string                       { return key("node", n.ID) }
@@ -83,7 +83,7 @@ func key(prefix string, names ...string) string {
 
 func escape(b *strings.Builder, name string) {
 	const digits = "0123456789ABCDEF"
-	clean := 0 // name[:clean] is written
+	clean := 0 // name[:clean] has been written
 	for i := range len(name) {
 		if c := name[i]; c <= ' ' || c == '%' || c == '/' || c == 0x7f {
 			b.WriteString(name[clean:i])
@@ -94,7 +94,7 @@ func escape(b *strings.Builder, name string) {
 	b.WriteString(name[clean:])
 }
 
-// record is an object that the store keeps.
+// record is an object that can be stored.
 type record interface{ code(c *coder) }
 
 // recordVersion is the first byte of every record.
@@ -110,7 +110,7 @@ func encodeRecord(r record) []byte {
 func decodeRecord(c *coder, value []byte, r record) error {
 	*c = coder{buf: value, reading: true, names: c.names}
 	var version byte
-	c.octet(&version)
+	c.uint8(&version)
 	if c.err == nil && version != recordVersion {
 		c.fail(fmt.Sprintf("record of version %d", version))
 	}

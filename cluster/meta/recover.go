@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// RecoverQueues declares queues anew whose definitions are lost. Their messages are on Home, under IDs that
-// nobody has given as far as is known; IDs has them in ascending order. No ID up to Last is given from now
-// on. ErrNotFound for the virtual host, if there are IDs.
+// RecoverQueues re-creates queues whose definitions were lost but whose messages are still on node
+// Home. IDs lists them in ascending order; the state has no record of having assigned these IDs. No ID
+// up to Last is assigned afterwards. It fails with ErrNotFound if IDs is not empty and the virtual
+// host is missing.
 type RecoverQueues struct {
 	Vhost, Home string
 	IDs         []uint64
@@ -32,7 +33,7 @@ func (c RecoverQueues) apply(t *txn) error {
 	}
 	for _, id := range c.IDs {
 		_, there := t.next.QueueByID(id)
-		if last := t.next.queueIDs.last; there || id <= last && Era(id) == Era(last) { // it was given meanwhile
+		if last := t.next.queueIDs.last; there || id <= last && Era(id) == Era(last) { // the ID has been assigned in the meantime
 			continue
 		}
 		name := RecoveredName(id)
@@ -49,13 +50,13 @@ func (c RecoverQueues) apply(t *txn) error {
 	return nil
 }
 
-// RecoveredName is what RecoverQueues calls the queue of an ID.
+// RecoveredName returns the name that RecoverQueues gives the queue with an ID.
 func RecoveredName(id uint64) string { return fmt.Sprintf("amqpd.recovered.%d", id) }
 
-// Recovered tells whether a queue is one of RecoverQueues.
+// Recovered reports whether q was created by RecoverQueues.
 func Recovered(q *Queue) bool { return strings.HasPrefix(q.Name, RecoveredName(q.ID)) }
 
-// skipIDs has no ID up to last given from now on.
+// skipIDs ensures that no ID up to last is assigned from now on.
 func (t *txn) skipIDs(last uint64) {
 	n := &t.next.queueIDs
 	n.last = max(n.last, last)
@@ -65,14 +66,15 @@ func (t *txn) skipIDs(last uint64) {
 	}
 }
 
-// Era is how often a node had gone on without the others, by force, when an ID was given. What these had
-// declared and it had not heard of has IDs of an earlier era, so no other queue is taken for it.
+// Era returns the number of force boots that preceded the assignment of an ID. Queues that the other
+// nodes declared without the force-booted node's knowledge have IDs from an earlier era, so new queues
+// cannot be confused with them.
 func Era(id uint64) uint64 { return id >> 32 }
 
-// FirstOf is the ID below those of an era.
+// FirstOf returns the ID just below the first ID of an era.
 func FirstOf(era uint64) uint64 { return era << 32 }
 
-// LastIDs are the highest IDs that are known to have been given, by era.
+// LastIDs returns the highest known ID of each era.
 func (v *View) LastIDs() map[uint64]uint64 {
 	last := map[uint64]uint64{Era(v.queueIDs.last): v.queueIDs.last}
 	know := func(id uint64) { last[Era(id)] = max(last[Era(id)], id) }
@@ -87,5 +89,5 @@ func (v *View) LastIDs() map[uint64]uint64 {
 	return last
 }
 
-// LastID is the highest ID that a queue or an exchange was given.
+// LastID returns the highest ID assigned to a queue or exchange.
 func (v *View) LastID() uint64 { return v.queueIDs.last }

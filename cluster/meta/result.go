@@ -2,60 +2,57 @@ package meta
 
 import "amqpd/policy"
 
-// Change is one pair for the durable store: the new record of Key, or its end
-// when Value is nil. Changes of one Result are to be written together and in
-// order; a later one may overwrite an earlier one.
+// Change is one write to the durable store: the new record for Key, or a deletion if Value is nil. The
+// changes of one Result must be written atomically and in order, since a later one may overwrite an
+// earlier one.
 type Change struct {
-	Key   string // readable, see the table in record.go
+	Key   string // human-readable; see the table in record.go
 	Value []byte // owned by the receiver
 }
 
-// Result is what a command did. Its objects are shared with the state and read
-// only.
+// Result describes the effects of a command. Its objects are shared with the state and must not be
+// modified.
 type Result struct {
-	// Changes is what to store. It is empty for transient objects and for
-	// commands that found everything as they wanted it.
+	// Changes lists the writes to the durable store. It is empty for transient objects and for
+	// commands that changed nothing.
 	Changes []Change
 
-	// Created says that the object was not there before; false for an update,
-	// for a removal and for a binding that existed.
+	// Created is set if the object is new. It is false for an update, a removal, or a binding that
+	// already existed.
 	Created bool
 
-	// QueueID is the identity of the queue put, or of the one in the way when
-	// PutQueue fails with ErrExists.
+	// QueueID is the ID of the declared queue, or of the existing one if PutQueue fails with
+	// ErrExists.
 	QueueID uint64
 
-	// Added and Removed list what appeared and went, whatever the cause: a
-	// queue's deletion lists its bindings and the auto-delete exchanges that
-	// went with them. An object that a command replaces is in neither list.
+	// Added and Removed list all objects that were created and deleted, including indirectly: deleting
+	// a queue also lists its bindings and any auto-deleted exchanges. An object that is updated in
+	// place is in neither list.
 	Added, Removed Objects
 
-	// Redefined has the queues that stay and have other arguments or another home,
-	// as they are now.
+	// Redefined lists the new definitions of the queues whose arguments or home changed.
 	Redefined []*Queue
 
-	// Settings lists everything else that was set or cleared. Things that go with
-	// their virtual host or user are not listed.
+	// Settings lists all other objects that were set or cleared, except those deleted along with their
+	// virtual host or user.
 	Settings []Setting
 
-	// Passed lists the commands of a Merge that were not carried out, by their
-	// index, ascending.
+	// Passed lists the indexes of the commands that a Merge skipped, in ascending order.
 	Passed []int
 
-	// Policies names the virtual hosts whose policies or operator policies
-	// changed, without duplicates within one command.
+	// Policies lists the virtual hosts whose policies or operator policies changed, without
+	// duplicates.
 	Policies []string
 
-	// Placed has the placements that are new or changed, in order; of two of one
-	// queue the later one holds. Those of removed queues are gone with them.
+	// Placed lists the new and changed placements in order; if a queue appears twice, the later entry
+	// wins. Placements of deleted queues are removed implicitly.
 	Placed []*Placement
 
-	// Nodes has the IDs of nodes that came, changed or went.
+	// Nodes lists the IDs of the nodes that were added, changed or removed.
 	Nodes []string
 }
 
-// Objects is a set of objects, each kind in the order in which they came or
-// went.
+// Objects lists objects by kind, in the order in which they were added or removed.
 type Objects struct {
 	Vhosts    []string
 	Users     []string
@@ -64,13 +61,13 @@ type Objects struct {
 	Bindings  []*Binding
 }
 
-// Setting names what is neither exchange, queue nor binding.
+// Setting identifies a changed object that is not an exchange, queue or binding.
 type Setting struct {
-	Kind    string // as before the dot in Description.Action: "vhost", "permission", "policy", ...
-	Vhost   string // "" for what is in none
-	Name    string // Description.Object: of a permission the user, of a limit whose it is
+	Kind    string // the part of Description.Action before the dot: "vhost", "permission", "policy", ...
+	Vhost   string // "" for objects outside any virtual host
+	Name    string // as in Description.Object: the user of a permission, or the owner of a limit
 	Cleared bool
 }
 
-// Policy is a policy or operator policy as the state keeps it.
+// Policy is a policy or operator policy.
 type Policy = policy.Policy

@@ -1,18 +1,17 @@
 package meta
 
-// Share is what a node has of the queues of a cluster.
+// Share counts one node's part of the cluster's queues.
 type Share struct {
-	Leads  int // queues that it leads
-	InSync int // queues of which it has every confirmed message, those that it leads among them
-	Behind int // queues of which it is to have a copy that is not in sync yet
+	Leads  int // queues that the node leads
+	InSync int // queues for which it is in sync, including those that it leads
+	Behind int // queues for which it should have a replica but is not in sync yet
 
-	// Alone counts the queues that no other living node has in sync. While the node is there
-	// they would stop without it, and while it is away they wait for it.
+	// Alone counts the queues that have no in-sync replica on another live node. They are unavailable
+	// whenever this node is down.
 	Alone int
 }
 
-// Waiting counts the queues that no node leads, in a time that depends on the number of nodes
-// alone.
+// Waiting returns the number of queues without a leader. Its cost depends only on the number of nodes.
 func (v *View) Waiting() int {
 	if v.cluster == nil {
 		return 0
@@ -24,15 +23,14 @@ func (v *View) Waiting() int {
 	return n
 }
 
-// Shares gives the share of each node by Node.Number. A node that runs alone has none: every
-// queue is there.
+// Shares returns each node's Share, by Node.Number. It is empty on a standalone node.
 func (v *View) Shares() map[uint8]Share {
 	shares := map[uint8]Share{}
-	var living NodeSet
+	var alive NodeSet
 	for n := range v.Nodes() {
 		shares[n.Number] = Share{}
 		if n.Alive {
-			living |= Nodes(n.Number)
+			alive |= Nodes(n.Number)
 		}
 	}
 	for p := range v.Placements() {
@@ -41,7 +39,7 @@ func (v *View) Shares() map[uint8]Share {
 			switch {
 			case !p.InSync.Has(number):
 				s.Behind++
-			case p.InSync&living&^Nodes(number) == 0:
+			case p.InSync&alive&^Nodes(number) == 0:
 				s.Alone++
 				fallthrough
 			default:

@@ -36,6 +36,6 @@ func TestShares(t *testing.T) {
 	}
 	want("all copies away", map[string]Share{"a": {InSync: 3, Alone: 3}, "b": {Behind: 1}, "c": {}})
 	if n := len(New().View().Shares()); n != 0 {
-		t.Errorf("a node that runs alone has %d shares", n)
+		t.Errorf("a standalone node has %d shares", n)
 	}
 }

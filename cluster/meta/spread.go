@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// SpreadQueues moves copies of queues from nodes that have many to those that have few, as
-// few as that takes. Queues whose policy names their nodes stay, and so do exclusive ones.
-// Where the leader's own copy is to go, it gives the lead away first.
+// SpreadQueues balances replicas across the nodes with as few moves as possible. It skips exclusive
+// queues and queues whose policy names their nodes. If the leader's own replica is to be moved, the
+// leader hands over leadership first.
 type SpreadQueues struct{}
 
 func (c SpreadQueues) code(*coder) Command { return c }
@@ -21,20 +21,20 @@ func (c SpreadQueues) apply(t *txn) error {
 	return nil
 }
 
-// spreadOnce moves at most one copy of each queue. Each move makes two nodes more alike, so
-// there is an end.
+// spreadOnce moves at most one replica of each queue. Every move reduces the imbalance between two
+// nodes, so repeated calls terminate.
 func (t *txn) spreadOnce() (moved bool) {
-	takes := t.nodes((*Node).takes)
+	takes := t.nodes((*Node).accepting)
 	for _, v := range slices.Collect(t.next.Vhosts()) {
 		own, _ := t.vhost(v.Name)
 		for q := range own.queues.all() {
 			p, _ := t.next.Placement(q.ID)
-			if want := t.wanted(q, p); want.stays || want.named != 0 {
+			if want := t.wanted(q, p); want.pinned || want.named != 0 {
 				continue
 			}
-			from := t.best(p.Target&takes, func(m *member) rank { return rank{-m.copies, no(m.node.Number != p.Leader)} })
-			to := t.best(takes&^p.Target, func(m *member) rank { return rank{m.copies} })
-			if from == 0 || to == 0 || t.copiesOn(from)-t.copiesOn(to) < 2 {
+			from := t.best(p.Target&takes, func(m *member) rank { return rank{-m.replicas, no(m.node.Number != p.Leader)} })
+			to := t.best(takes&^p.Target, func(m *member) rank { return rank{m.replicas} })
+			if from == 0 || to == 0 || t.replicasOn(from)-t.replicasOn(to) < 2 {
 				continue
 			}
 			moved = true
@@ -47,18 +47,18 @@ func (t *txn) spreadOnce() (moved bool) {
 	return moved
 }
 
-func (t *txn) copiesOn(node uint8) int { return t.next.cluster.members[node-1].copies }
+func (t *txn) replicasOn(node uint8) int { return t.next.cluster.members[node-1].replicas }
 
-// LeadMoves plans how nodes come to lead as many queues each as can be: which queues are to
-// get which leader. Only nodes that have a queue in sync and are to keep it can lead it. Nodes
-// that are drained lead none that another one can.
+// LeadMoves plans how to balance queue leaders across the nodes, and returns the new leader for each
+// queue that should move. Only a node that is in sync and in Target can become the leader. A draining
+// node keeps only the queues that no other node can lead.
 func (v *View) LeadMoves() map[uint64]uint8 {
 	leads := make([]int, len(v.members())+1)
 	var takes, drained NodeSet
 	for n := range v.Nodes() {
 		leads[n.Number] = v.cluster.members[n.Number-1].leads
 		switch {
-		case n.takes():
+		case n.accepting():
 			takes |= Nodes(n.Number)
 		case n.Alive && n.Draining:
 			drained |= Nodes(n.Number)

@@ -10,18 +10,18 @@ import (
 	"pgregory.net/rapid"
 )
 
-// copiesOf counts the copies that each node is to have, and what it leads.
+// copiesOf counts each node's target replicas and led queues.
 func copiesOf(s *State) (copies, leads map[string]int) {
 	copies, leads = map[string]int{}, map[string]int{}
 	v := s.View()
 	for n := range v.Nodes() {
 		m := v.members()[n.Number-1]
-		copies[n.Name], leads[n.Name] = m.copies, m.leads
+		copies[n.Name], leads[n.Name] = m.replicas, m.leads
 	}
 	return copies, leads
 }
 
-// spread is how far apart the largest and the smallest count are.
+// spread returns the difference between the largest and the smallest count.
 func spread(counts map[string]int) int {
 	least, most := -1, 0
 	for n := range maps.Values(counts) {
@@ -56,7 +56,7 @@ func TestSpreadQueues(t *testing.T) {
 		t.Errorf("after %d moves the nodes have %v", moved(), copies)
 	}
 	if where(s, "m") != "1 a a a 1" || where(s, "e") != "1 a a a 1" {
-		t.Errorf("what has to stay moves: %s, %s", where(s, "m"), where(s, "e"))
+		t.Errorf("pinned queues moved: %s, %s", where(s, "m"), where(s, "e"))
 	}
 	before := s.View()
 	if apply(t, s, SpreadQueues{}); before.cluster != s.View().cluster {
@@ -64,8 +64,8 @@ func TestSpreadQueues(t *testing.T) {
 	}
 }
 
-// However queues and nodes are, spreading moves no copy twice and leaves the sizes as they are,
-// and the leads that are planned make the nodes more alike.
+// For any queues and nodes, spreading moves no replica twice and keeps each queue's replica count, and
+// the planned leader moves improve the balance.
 func TestSpread_Random(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		const names = "abcdef"
@@ -115,7 +115,7 @@ func TestSpread_Random(t *testing.T) {
 		for p := range s.View().Placements() {
 			old, _ := before.Placement(p.Queue)
 			if p.Target.Len() != old.Target.Len() || (p.Target&^old.Target).Len() > 1 && size < 4 {
-				r.Errorf("queue %d had copies on %b and is to have them on %b", p.Queue, old.Target, p.Target)
+				r.Errorf("queue %d had target %b and now has %b", p.Queue, old.Target, p.Target)
 			}
 		}
 		if err := s.View().verify(); err != nil {

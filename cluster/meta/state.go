@@ -7,34 +7,31 @@ import (
 	"sync/atomic"
 )
 
-// State is the machine. One goroutine at a time changes it, any number read
-// it; both are safe together.
+// State is the state machine. Writers are serialized, and any number of goroutines may read
+// concurrently with them.
 type State struct {
 	view atomic.Pointer[View]
 
-	// writing is held while a command is applied or a record loaded. Readers
-	// never take it.
+	// writing is held while a command is applied or a record is loaded. Readers never take it.
 	writing sync.Mutex
-	loading *load // between the first Load and Loaded
+	loading *load // set between the first Load and Loaded
 }
 
-// New returns an empty state: not even the virtual host "/" is there. It takes
-// either the commands of [First] or a stored state through Load.
+// New returns an empty state, without even the virtual host "/". Initialize it with the commands from
+// [First], or restore a stored state with Load.
 func New() *State {
 	s := &State{}
 	s.view.Store(newView())
 	return s
 }
 
-// View is everything as it is now. It never changes; hold it for as long as a
-// consistent picture is needed and no longer, because it keeps what was deleted
-// since from being collected.
+// View returns an immutable snapshot of the current state. Hold it only while a consistent view is
+// needed, because it keeps deleted objects from being garbage-collected.
 func (s *State) View() *View { return s.view.Load() }
 
-// Apply carries out a command, wholly or, when it returns an error, not at all.
-// The errors are those of errors.go. Lists, tables and definitions of the
-// command belong to the state afterwards and must not be changed. Apply must not
-// be called between Load and Loaded.
+// Apply applies a command atomically: on error, nothing changes. The errors are those listed by
+// Reasons. The state takes ownership of the command's slices, tables and definitions, which must not
+// be modified afterwards. Apply must not be called between Load and Loaded.
 func (s *State) Apply(c Command) (Result, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -49,10 +46,9 @@ func (s *State) Apply(c Command) (Result, error) {
 	return t.result, nil
 }
 
-// Load takes back one pair that a Change, Dump or DumpAll gave, in any order,
-// into a state fresh from New. Readers see nothing of it before Loaded. The
-// state keeps no reference to value. An error (ErrDecode) means that the pair
-// is damaged or unknown; the state is then of no use.
+// Load adds one pair from a Change, Dump or DumpAll to a state returned by New. Pairs may be loaded in
+// any order, and are invisible to readers until Loaded. Load does not retain value. An error wrapping
+// ErrDecode means that the pair is damaged or unknown, and the state is then unusable.
 func (s *State) Load(key string, value []byte) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -65,9 +61,9 @@ func (s *State) Load(key string, value []byte) error {
 	return s.loading.pair(key, value)
 }
 
-// Loaded ends loading: it checks that everything that the records refer to is
-// there, then publishes the state. Its error names the first record whose
-// reference is missing. Without any Load before it does nothing.
+// Loaded finishes loading. It checks that every object the records refer to exists, and then publishes
+// the state. An error names the first record with a dangling reference. Loaded does nothing if Load
+// was not called.
 func (s *State) Loaded() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -83,9 +79,8 @@ func (s *State) Loaded() error {
 	return nil
 }
 
-// Replace puts a state that DumpAll gave, its pairs in any order, in the place of
-// everything that is there, and returns both; see [Diff]. With an error nothing has
-// changed. The state keeps no reference to the values.
+// Replace replaces the state with the pairs from DumpAll, in any order, and returns the old and new
+// views; see [Diff]. On error, nothing changes. Replace does not retain the values.
 func (s *State) Replace(pairs iter.Seq2[Change, error]) (old, now *View, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -104,6 +99,6 @@ func (s *State) Replace(pairs iter.Seq2[Change, error]) (old, now *View, err err
 	return s.view.Swap(now), now, nil
 }
 
-// Dump calls f for everything durable, in an order that depends on nothing but
-// the state, and stops at the first error of f. See [View.Dump].
+// Dump calls f for every durable record in a deterministic order, and stops at the first error from f.
+// See [View.Dump].
 func (s *State) Dump(f func(Change) error) error { return s.View().Dump(f) }

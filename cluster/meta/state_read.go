@@ -2,122 +2,122 @@ package meta
 
 import "iter"
 
-// The reads of a State are those of its View at that moment. Take one View for
-// several that have to fit together.
+// Each read method of State uses the view that is current at the call. For several reads that must be
+// consistent, take one View and use that.
 
-// Vhosts is [View.Vhosts] now.
+// Vhosts calls [View.Vhosts] on the current view.
 func (s *State) Vhosts() iter.Seq[*Vhost] { return s.View().Vhosts() }
 
-// Vhost is [View.Vhost] now.
+// Vhost calls [View.Vhost] on the current view.
 func (s *State) Vhost(name string) (*Vhost, bool) { return s.View().Vhost(name) }
 
-// Users is [View.Users] now.
+// Users calls [View.Users] on the current view.
 func (s *State) Users() iter.Seq[*User] { return s.View().Users() }
 
-// User is [View.User] now.
+// User calls [View.User] on the current view.
 func (s *State) User(name string) (*User, bool) { return s.View().User(name) }
 
-// Permission is [View.Permission] now.
+// Permission calls [View.Permission] on the current view.
 func (s *State) Permission(user, vhost string) (*Permission, bool) {
 	return s.View().Permission(user, vhost)
 }
 
-// Permissions is [View.Permissions] now.
+// Permissions calls [View.Permissions] on the current view.
 func (s *State) Permissions(vhost string) iter.Seq[*Permission] { return s.View().Permissions(vhost) }
 
-// UserPermissions is [View.UserPermissions] now.
+// UserPermissions calls [View.UserPermissions] on the current view.
 func (s *State) UserPermissions(user string) iter.Seq[*Permission] {
 	return s.View().UserPermissions(user)
 }
 
-// TopicPermission is [View.TopicPermission] now.
+// TopicPermission calls [View.TopicPermission] on the current view.
 func (s *State) TopicPermission(user, vhost, exchange string) (*TopicPermission, bool) {
 	return s.View().TopicPermission(user, vhost, exchange)
 }
 
-// TopicPermissions is [View.TopicPermissions] now.
+// TopicPermissions calls [View.TopicPermissions] on the current view.
 func (s *State) TopicPermissions(user, vhost string) iter.Seq[*TopicPermission] {
 	return s.View().TopicPermissions(user, vhost)
 }
 
-// VhostTopicPermissions is [View.VhostTopicPermissions] now.
+// VhostTopicPermissions calls [View.VhostTopicPermissions] on the current view.
 func (s *State) VhostTopicPermissions(vhost string) iter.Seq[*TopicPermission] {
 	return s.View().VhostTopicPermissions(vhost)
 }
 
-// Exchange is [View.Exchange] now.
+// Exchange calls [View.Exchange] on the current view.
 func (s *State) Exchange(vhost, name string) (*Exchange, bool) { return s.View().Exchange(vhost, name) }
 
-// Exchanges is [View.Exchanges] now.
+// Exchanges calls [View.Exchanges] on the current view.
 func (s *State) Exchanges(vhost string) iter.Seq[*Exchange] { return s.View().Exchanges(vhost) }
 
-// ExchangesFrom is [View.ExchangesFrom] now.
+// ExchangesFrom calls [View.ExchangesFrom] on the current view.
 func (s *State) ExchangesFrom(vhost, name string) iter.Seq[*Exchange] {
 	return s.View().ExchangesFrom(vhost, name)
 }
 
-// Queue is [View.Queue] now.
+// Queue calls [View.Queue] on the current view.
 func (s *State) Queue(vhost, name string) (*Queue, bool) { return s.View().Queue(vhost, name) }
 
-// QueueByID is [View.QueueByID] now.
+// QueueByID calls [View.QueueByID] on the current view.
 func (s *State) QueueByID(id uint64) (*Queue, bool) { return s.View().QueueByID(id) }
 
-// Queues is [View.Queues] now.
+// Queues calls [View.Queues] on the current view.
 func (s *State) Queues(vhost string) iter.Seq[*Queue] { return s.View().Queues(vhost) }
 
-// QueuesFrom is [View.QueuesFrom] now.
+// QueuesFrom calls [View.QueuesFrom] on the current view.
 func (s *State) QueuesFrom(vhost, name string) iter.Seq[*Queue] {
 	return s.View().QueuesFrom(vhost, name)
 }
 
-// QueuesByID is [View.QueuesByID] now.
+// QueuesByID calls [View.QueuesByID] on the current view.
 func (s *State) QueuesByID() iter.Seq[*Queue] { return s.View().QueuesByID() }
 
-// Bindings is [View.Bindings] now.
+// Bindings calls [View.Bindings] on the current view.
 func (s *State) Bindings(vhost string) iter.Seq[*Binding] { return s.View().Bindings(vhost) }
 
-// BindingsFrom is [View.BindingsFrom] now.
+// BindingsFrom calls [View.BindingsFrom] on the current view.
 func (s *State) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
 	return s.View().BindingsFrom(vhost, exchange)
 }
 
-// BindingsTo is [View.BindingsTo] now.
+// BindingsTo calls [View.BindingsTo] on the current view.
 func (s *State) BindingsTo(vhost, destinationType, destination string) iter.Seq[*Binding] {
 	return s.View().BindingsTo(vhost, destinationType, destination)
 }
 
-// Policies is [View.Policies] now.
+// Policies calls [View.Policies] on the current view.
 func (s *State) Policies(vhost string) []Policy { return s.View().Policies(vhost) }
 
-// OperatorPolicies is [View.OperatorPolicies] now.
+// OperatorPolicies calls [View.OperatorPolicies] on the current view.
 func (s *State) OperatorPolicies(vhost string) []Policy { return s.View().OperatorPolicies(vhost) }
 
-// Policy is [View.Policy] now.
+// Policy calls [View.Policy] on the current view.
 func (s *State) Policy(vhost, name string) (*Policy, bool) { return s.View().Policy(vhost, name) }
 
-// OperatorPolicy is [View.OperatorPolicy] now.
+// OperatorPolicy calls [View.OperatorPolicy] on the current view.
 func (s *State) OperatorPolicy(vhost, name string) (*Policy, bool) {
 	return s.View().OperatorPolicy(vhost, name)
 }
 
-// Parameters is [View.Parameters] now.
+// Parameters calls [View.Parameters] on the current view.
 func (s *State) Parameters(vhost string) iter.Seq[*Parameter] { return s.View().Parameters(vhost) }
 
-// Parameter is [View.Parameter] now.
+// Parameter calls [View.Parameter] on the current view.
 func (s *State) Parameter(vhost, component, name string) (*Parameter, bool) {
 	return s.View().Parameter(vhost, component, name)
 }
 
-// GlobalParameters is [View.GlobalParameters] now.
+// GlobalParameters calls [View.GlobalParameters] on the current view.
 func (s *State) GlobalParameters() iter.Seq[*GlobalParameter] { return s.View().GlobalParameters() }
 
-// GlobalParameter is [View.GlobalParameter] now.
+// GlobalParameter calls [View.GlobalParameter] on the current view.
 func (s *State) GlobalParameter(name string) (*GlobalParameter, bool) {
 	return s.View().GlobalParameter(name)
 }
 
-// Counts is [View.Counts] now.
+// Counts calls [View.Counts] on the current view.
 func (s *State) Counts() Counts { return s.View().Counts() }
 
-// QueueCount is [View.QueueCount] now.
+// QueueCount calls [View.QueueCount] on the current view.
 func (s *State) QueueCount(vhost string) int { return s.View().QueueCount(vhost) }

@@ -1,12 +1,13 @@
 package meta
 
-// SyncQueue says of the copies of a queue that are not in sync now whether they are to catch up,
-// whatever its policy says. That holds, also for the next leader, until they are in sync or wanted no
-// more, until the next SyncQueue, or until the queue has another policy. ErrNotFound for the queue.
+// SyncQueue overrides the policy on whether a queue's currently out-of-sync replicas should catch up.
+// The override survives leader changes. It lasts until the replicas are in sync or no longer wanted,
+// until the next SyncQueue, or until the queue's policy changes. It fails with ErrNotFound if the
+// queue is missing.
 type SyncQueue struct {
 	Vhost, Name string
-	ID          uint64 // of the queue; 0: whichever has the name
-	Cancel      bool   // they are not
+	ID          uint64 // the queue's ID; 0 matches any queue with the name
+	Cancel      bool   // stop syncing instead of starting
 	Found       Found  // the queue's policies
 }
 
@@ -36,19 +37,19 @@ func (c SyncQueue) apply(t *txn) error {
 	return nil
 }
 
-// endOrders takes out the copies that the last SyncQueue does not concern any more.
-func (p *Placement) endOrders() {
+// pruneOverrides drops the replicas to which the last SyncQueue no longer applies.
+func (p *Placement) pruneOverrides() {
 	left := p.Target &^ p.InSync
 	p.CatchUp &= left
-	if p.StayBehind &= left; !p.ordered() {
+	if p.StayBehind &= left; !p.overridden() {
 		p.Ordered = 0
 	}
 }
 
-// ordered tells whether the last SyncQueue concerns some copy.
-func (p *Placement) ordered() bool { return p.CatchUp|p.StayBehind != 0 }
+// overridden reports whether the last SyncQueue still applies to a replica.
+func (p *Placement) overridden() bool { return p.CatchUp|p.StayBehind != 0 }
 
-// queuePolicies is a number that stands for the policies of a queue, which may be nil.
+// queuePolicies returns a checksum of a queue's policies, either of which may be nil.
 func queuePolicies(ordinary, operator *Policy) (sum uint64) {
 	if ordinary != nil {
 		sum += policySum(ordinary, false)
@@ -59,8 +60,8 @@ func queuePolicies(ordinary, operator *Policy) (sum uint64) {
 	return sum
 }
 
-// follows tells whether the placement is in line with policies of its queue.
+// follows reports whether the placement reflects the given policies.
 func (p *Placement) follows(q *Queue, ordinary, operator *Policy) bool {
 	s := q.settings(ordinary, operator)
-	return p.Wish == wishOf(&s) && (!p.ordered() || p.Ordered == queuePolicies(ordinary, operator))
+	return p.Wish == wishOf(&s) && (!p.overridden() || p.Ordered == queuePolicies(ordinary, operator))
 }

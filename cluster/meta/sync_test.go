@@ -6,7 +6,7 @@ import (
 	"amqpd/policy"
 )
 
-// What an operator has said of copies that catch up holds for whoever leads, and ends when it has to.
+// An operator's sync override survives leader changes and ends when it should.
 func TestSyncQueue(t *testing.T) {
 	all, other := policy.Definition{"ha-mode": "all"}, policy.Definition{"ha-mode": "all", "max-length": int64(9)}
 	run := func(c Command) func(testing.TB, *State) { return func(t testing.TB, s *State) { apply(t, s, c) } }
@@ -14,7 +14,7 @@ func TestSyncQueue(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		do   []func(testing.TB, *State)
-		want string // who catches up, and who stays behind
+		want string // the CatchUp and StayBehind sets
 	}{
 		{"cancelled", []func(testing.TB, *State){cancel}, "- bc"},
 		{"twice", []func(testing.TB, *State){cancel, cancel}, "- bc"},
@@ -50,6 +50,6 @@ func TestSyncQueue(t *testing.T) {
 		})
 	}
 	if _, err := clustered(t, "a").Apply(SyncQueue{Vhost: "/", Name: "m", Cancel: true}); err == nil {
-		t.Error("a queue that is not there takes an order")
+		t.Error("SyncQueue succeeded for a missing queue")
 	}
 }

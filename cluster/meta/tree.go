@@ -6,42 +6,40 @@ import (
 	"github.com/google/btree"
 )
 
-// degree of the trees: nodes hold 16 to 31 items. A change copies one node per
-// level, so small nodes cost less garbage; the depth for a million items is 5.
+// degree is the B-tree degree: nodes hold 16 to 31 items. A change copies one node per level, so small
+// nodes create less garbage. A million items give a depth of 5.
 const degree = 16
 
-// owner is the right to change tree nodes in place. Each transaction has its
-// own; what carries an older one is shared with published views and is copied
-// before it is changed.
-type owner struct{ _ byte } // not empty: two owners must have two addresses
+// owner is a token that permits modifying a tree in place. Each transaction has its own. A tree with
+// an older owner is shared with published views, and is cloned before it is modified.
+type owner struct{ _ byte } // not zero-sized, so that each owner has a distinct address
 
-// tree is a persistent ordered set: a struct copy of a tree is a second,
-// independent tree that shares all nodes.
+// tree is a persistent ordered set. Copying the struct yields an independent tree that shares all
+// nodes.
 //
-// Invariant: items of a tree that a View can reach never change, because
-// changing them goes through own, which clones once per owner. Any number of
-// goroutines may clone one tree: those that try definitions do so beside the one
-// writer.
+// A tree that is reachable from a View never changes, because every modification goes through own,
+// which clones once per owner. Any number of goroutines may clone the same tree; imports do so
+// concurrently with the writer.
 type tree[T any] struct {
 	items *btree.BTreeG[T]
 	owner *owner
 }
 
-// newTree makes an empty tree. It keeps no list of free nodes: that would cost
-// each of many small trees memory, and nodes that a View holds are never free.
+// newTree returns an empty tree. It has no free list, which would waste memory in each of many small
+// trees, and could never hold nodes that a View still uses.
 func newTree[T any](less btree.LessFunc[T]) tree[T] {
 	return tree[T]{items: btree.NewWithFreeListG(degree, less, btree.NewFreeListG[T](0))}
 }
 
 func (t *tree[T]) own(o *owner) {
 	if t.owner != o {
-		items := *t.items // Clone writes a mark into what it clones
+		items := *t.items // Clone modifies its receiver, so clone a copy
 		t.items = items.Clone()
 		t.owner = o
 	}
 }
 
-// put inserts item or replaces its equal, and says whether there was one.
+// put inserts item or replaces an equal one, and reports whether it replaced one.
 func (t *tree[T]) put(o *owner, item T) (replaced bool) {
 	t.own(o)
 	_, replaced = t.items.ReplaceOrInsert(item)
@@ -53,7 +51,7 @@ func (t *tree[T]) remove(o *owner, item T) {
 	t.items.Delete(item)
 }
 
-// from walks all items that are not less than pivot, in order.
+// from iterates in order over the items that are not less than pivot.
 func (t tree[T]) from(pivot T) iter.Seq[T] {
 	return func(yield func(T) bool) { t.items.AscendGreaterOrEqual(pivot, yield) }
 }
@@ -68,7 +66,7 @@ type entry[V any] struct {
 	value V
 }
 
-// index is a tree of values by name.
+// index is a tree of values keyed by name.
 type index[V any] struct{ tree tree[entry[V]] }
 
 func newIndex[V any]() index[V] {
@@ -88,10 +86,10 @@ func (x *index[V]) remove(o *owner, key string) { x.tree.remove(o, entry[V]{key:
 
 func (x *index[V]) len() int { return x.tree.items.Len() }
 
-// all walks the values in the order of their keys.
+// all iterates over the values in key order.
 func (x index[V]) all() iter.Seq[V] { return x.from("") }
 
-// from walks the values whose keys are key or come after it.
+// from iterates over the values whose keys are not less than key.
 func (x index[V]) from(key string) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		x.tree.items.AscendGreaterOrEqual(entry[V]{key: key}, func(e entry[V]) bool {

@@ -1,7 +1,7 @@
 package meta
 
-// txn is one change of the state under way: the next view, which nobody else
-// sees yet, and what the change has done so far. Dropping it undoes it.
+// txn is a state change in progress: the next view, still unpublished, and the result so far.
+// Discarding a txn rolls it back.
 type txn struct {
 	owner  *owner
 	next   View
@@ -10,14 +10,14 @@ type txn struct {
 
 func begin(base *View) *txn { return &txn{owner: &owner{}, next: *base} }
 
-// end gives the new view. The transaction is not to be used any more, because
-// what it owns is now shared.
+// end returns the new view. The transaction must not be used afterwards, because its trees are now
+// shared.
 func (t *txn) end() *View {
 	view := t.next
 	return &view
 }
 
-// vhost gives a virtual host that the transaction may change in place.
+// vhost returns a virtual host that the transaction may modify in place.
 func (t *txn) vhost(name string) (*vhostState, bool) {
 	v, ok := t.next.vhosts.get(name)
 	if !ok || v.owner == t.owner {
@@ -35,17 +35,17 @@ func (t *txn) addVhost(name string) *vhostState {
 	return v
 }
 
-// store notes that the durable store has to keep r under key from now on.
+// store adds a change that writes r under key.
 func (t *txn) store(key string, r record) {
 	t.result.Changes = append(t.result.Changes, Change{key, encodeRecord(r)})
 }
 
-// set and cleared note what became of a setting.
+// set and cleared record a changed setting in the result.
 func (t *txn) set(kind, vhost, name string)     { t.setting(Setting{Kind: kind, Vhost: vhost, Name: name}) }
 func (t *txn) cleared(kind, vhost, name string) { t.setting(Setting{kind, vhost, name, true}) }
 func (t *txn) setting(s Setting)                { t.result.Settings = append(t.result.Settings, s) }
 
-// forget notes that the durable store has to remove key.
+// forget adds a change that deletes key.
 func (t *txn) forget(key string) {
 	t.result.Changes = append(t.result.Changes, Change{Key: key})
 }

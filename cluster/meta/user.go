@@ -1,23 +1,23 @@
 package meta
 
-// Names of hashing algorithms that definitions imply (management-api §12). Which
-// there are, and how they work, is package auth's to know.
+// Names of the hashing algorithms that a definitions file can imply (management-api §12). Package auth
+// implements the algorithms.
 const (
 	HashSHA256 = "rabbit_password_hashing_sha256"
 	HashMD5    = "rabbit_password_hashing_md5" // before RabbitMQ 3.6
 )
 
-// User is somebody who may log in.
+// User is a user account.
 type User struct {
 	Name             string
-	PasswordHash     string   // base64 as in management-api §12; "" never matches a password
+	PasswordHash     string   // base64, as in management-api §12; "" matches no password
 	HashingAlgorithm string   // "rabbit_password_hashing_sha256" and so on
 	Tags             []string // "administrator", "monitoring", ...
-	Limits           []Limit  // in the order of their names; changed by PutUserLimit alone
+	Limits           []Limit  // sorted by name; changed only by the user limit commands
 }
 
-// Limit gives the value of a limit and whether it is in force: a negative one
-// is as good as none (management-api §15).
+// Limit returns the value of a limit and whether it applies. A negative value means no limit
+// (management-api §15).
 func (u *User) Limit(name string) (int64, bool) { return limitInForce(u.Limits, name) }
 
 func (u *User) code(c *coder) {
@@ -28,11 +28,10 @@ func (u *User) code(c *coder) {
 	c.limits(&u.Limits)
 }
 
-// PutUser makes or replaces a user. Limits stay as they are; those in the
-// command are ignored.
+// PutUser creates or replaces a user. Existing limits are kept, and those in the command are ignored.
 type PutUser struct{ User User }
 
-// DeleteUser removes a user with all its permissions and topic permissions.
+// DeleteUser removes a user with all their permissions and topic permissions, or fails with
 // ErrNotFound.
 type DeleteUser struct{ Name string }
 
@@ -59,10 +58,10 @@ func (c DeleteUser) apply(t *txn) error {
 	if _, ok := t.next.users.get(c.Name); !ok {
 		return noUser(c.Name)
 	}
-	// The names first: the loop changes the tree of virtual hosts.
+	// Collect the names first, because the second loop modifies the tree.
 	var vhosts []string
 	for v := range t.next.vhosts.all() {
-		if v.concerns(c.Name) {
+		if v.hasPermissions(c.Name) {
 			vhosts = append(vhosts, v.info.Name)
 		}
 	}

@@ -10,11 +10,10 @@ import (
 	"amqpd/policy"
 )
 
-// The functions of this file refuse what could not be exported and read back, or not
-// be sent over AMQP. They look at what is new: an older version may have stored more,
-// and it stays as it is.
+// The functions in this file reject objects that could not be exported and reimported, or sent over
+// AMQP. They check only new data. Anything larger that an older version stored is kept.
 
-// nameFits refuses a name that is too long or no text.
+// nameFits rejects a name that is too long or not UTF-8.
 func nameFits(kind, vhost, name string) error {
 	switch {
 	case len(name) > policy.MaxName:
@@ -25,7 +24,7 @@ func nameFits(kind, vhost, name string) error {
 	return nil
 }
 
-// argumentsFit refuses arguments that JSON cannot hold.
+// argumentsFit rejects arguments that are too large or that JSON cannot represent.
 func argumentsFit(kind, vhost, name string, args amqp.Table) error {
 	switch {
 	case len(args) == 0:
@@ -40,7 +39,7 @@ func argumentsFit(kind, vhost, name string, args amqp.Table) error {
 	return nil
 }
 
-// valueFits refuses the value of a parameter, unless it is what the parameter has.
+// valueFits rejects a parameter value that is too large or too deeply nested, unless it is unchanged.
 func valueFits(kind, vhost, name string, value, old json.RawMessage) error {
 	switch {
 	case bytes.Equal(value, old):
@@ -52,7 +51,7 @@ func valueFits(kind, vhost, name string, value, old json.RawMessage) error {
 	return nil
 }
 
-// policyFits refuses a policy that is too large, unless it is there.
+// policyFits rejects a policy that is too large, unless it is unchanged.
 func policyFits(p, old *Policy) error {
 	now := encodeRecord(policyRecord{p})
 	if len(now) > policy.MaxBody && (old == nil || !bytes.Equal(now, encodeRecord(policyRecord{old}))) {
@@ -61,18 +60,18 @@ func policyFits(p, old *Policy) error {
 	return nil
 }
 
-// rulesFit counts what is kept of a parameter or policy, which had so many bytes and has so
-// many now, and refuses what makes all of them too large together.
+// rulesFit updates total for a parameter or policy whose size changes from had to has bytes. It
+// rejects growth beyond the limit on their combined size.
 func rulesFit(total *int, kind, vhost, name string, had, has int) error {
 	if has > had && *total-had+has > policy.MaxRules {
-		return unfit(kind, vhost, name, fmt.Sprintf("%s: all parameters and policies would be larger than %d octets together",
+		return unfit(kind, vhost, name, fmt.Sprintf("%s: all parameters and policies would be larger than %d bytes together",
 			resource(kind, vhost, name), policy.MaxRules))
 	}
 	*total += has - had
 	return nil
 }
 
-// countRules adds up what rulesFit counts.
+// countRules computes the total that rulesFit maintains.
 func (v *vhostState) countRules() (total int) {
 	for p := range v.parameters.all() {
 		total += len(p.Value)
@@ -89,7 +88,7 @@ func (v *vhostState) countRules() (total int) {
 func policySize(p *Policy) int { return len(encodeRecord(policyRecord{p})) }
 
 func tooLarge(kind, vhost, name, what string, most int) error {
-	return unfit(kind, vhost, name, fmt.Sprintf("%s of %s: larger than %d octets", what, resource(kind, vhost, name), most))
+	return unfit(kind, vhost, name, fmt.Sprintf("%s of %s: larger than %d bytes", what, resource(kind, vhost, name), most))
 }
 
 func tooDeep(kind, vhost, name, what string) error {

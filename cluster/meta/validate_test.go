@@ -11,8 +11,8 @@ import (
 	"amqpd/policy"
 )
 
-// What is stored has a size: just below it is taken, past it refused, and what is there from
-// before may be put again.
+// Values just below a size limit are accepted and larger ones are refused, but an existing oversized
+// value may be put again.
 func TestFit_Sizes(t *testing.T) {
 	text := func(n int) string { return strings.Repeat("v", n) }
 	args := func(n int) amqp.Table { return amqp.Table{{Key: "a", Value: amqp.LongStr(text(n))}} }
@@ -48,8 +48,8 @@ func TestFit_Sizes(t *testing.T) {
 	}
 }
 
-// All parameters and policies of a virtual host have a size together, which is free again when
-// they go.
+// The parameters and policies of a virtual host share one size limit, and deleting them frees their
+// share.
 func TestFit_AllRulesTogether(t *testing.T) {
 	s := New()
 	apply(t, s, PutVhost{Vhost{Name: "/"}})

@@ -7,11 +7,11 @@ type Vhost struct {
 	Tags             []string
 	DefaultQueueType string  // "classic", "quorum", "stream", or "" for none (amqp-behaviour §4.4)
 	Tracing          bool    // messages are copied to amq.rabbitmq.trace
-	Limits           []Limit // in the order of their names; changed by PutVhostLimit alone
+	Limits           []Limit // sorted by name; changed only by the vhost limit commands
 }
 
-// Limit gives the value of a limit and whether it is in force: a negative one
-// is as good as none (management-api §15).
+// Limit returns the value of a limit and whether it applies. A negative value means no limit
+// (management-api §15).
 func (v *Vhost) Limit(name string) (int64, bool) { return limitInForce(v.Limits, name) }
 
 func (v *Vhost) code(c *coder) {
@@ -23,13 +23,13 @@ func (v *Vhost) code(c *coder) {
 	c.limits(&v.Limits)
 }
 
-// PutVhost makes a virtual host with its predeclared exchanges
-// (amqp-behaviour §3.1), or replaces the description, tags and so on of the one
-// that is there. Limits stay as they are; those in the command are ignored.
+// PutVhost creates a virtual host with its predeclared exchanges (amqp-behaviour §3.1), or replaces
+// the description, tags and other settings of an existing one. Existing limits are kept, and those in
+// the command are ignored.
 type PutVhost struct{ Vhost Vhost }
 
-// DeleteVhost removes a virtual host and everything in it, permissions
-// included. ErrNotFound.
+// DeleteVhost removes a virtual host and everything in it, including permissions, or fails with
+// ErrNotFound.
 type DeleteVhost struct{ Name string }
 
 func (c PutVhost) code(k *coder) Command    { c.Vhost.code(k); return c }
@@ -86,26 +86,26 @@ func (c DeleteVhost) apply(t *txn) error {
 
 func noVhost(name string) error { return &Error{Err: ErrNotFound, Kind: "vhost", Name: name} }
 
-// vhostState is one virtual host and all that is in it.
+// vhostState is a virtual host and its contents.
 type vhostState struct {
-	owner *owner // the transaction that may change this struct in place
+	owner *owner // the transaction that may modify this struct in place
 	info  *Vhost // nil only while loading
 
 	exchanges index[*Exchange]
 	queues    index[*Queue]
 
-	// The same bindings twice, see lessBySource and lessByDestination.
+	// These hold the same bindings in two orders; see lessBySource and lessByDestination.
 	bySource, byDestination tree[*Binding]
 
 	permissions      index[*Permission] // by user
 	topicPermissions tree[*TopicPermission]
 	parameters       tree[*Parameter]
 
-	// In the order in which the first match wins, see comparePolicies. There
-	// are few, and they are read far more often than changed.
+	// These are sorted in matching order; see comparePolicies. They are plain slices because policies
+	// are few and are read far more often than changed.
 	policies, operatorPolicies []Policy
 	policiesSum                uint64 // see View.PoliciesSum
-	ruleOctets                 int    // see rulesFit
+	ruleBytes                  int    // see rulesFit
 }
 
 func newVhostState(o *owner) *vhostState {

@@ -2,17 +2,16 @@ package meta
 
 import "iter"
 
-// View is everything at one moment. It never changes and needs no lock; what it
-// hands out is shared and read only. Questions about a virtual host that does
-// not exist find nothing.
+// View is an immutable snapshot of the state and needs no lock. The objects that it returns are shared
+// and must not be modified. Lookups in a missing virtual host find nothing.
 type View struct {
-	vhosts     index[*vhostState]
-	users      index[*User]
-	globals    index[*GlobalParameter]
-	octets     int // of the global parameters, see rulesFit
-	queuesByID tree[idEntry]
-	queueIDs   queueIDs
-	cluster    *cluster // nil on a node that runs alone
+	vhosts      index[*vhostState]
+	users       index[*User]
+	globals     index[*GlobalParameter]
+	globalBytes int // total size of the global parameters; see rulesFit
+	queuesByID  tree[idEntry]
+	queueIDs    queueIDs
+	cluster     *cluster // nil on a standalone node
 }
 
 func newView() *View {
@@ -24,7 +23,7 @@ func newView() *View {
 	}
 }
 
-// After is what a command would make of the view; the view itself, where it is refused.
+// After returns the view that would result from applying c, or v itself if c is refused.
 func (v *View) After(c Command) *View {
 	t := begin(v)
 	if c.apply(t) != nil {
@@ -37,8 +36,8 @@ func (v *View) empty() bool {
 	return v.vhosts.len()+v.users.len()+v.globals.len() == 0 && v.queueIDs.last == 0
 }
 
-// records walks what Dump and DumpAll give: an object after everything that it
-// refers to, otherwise in the order of names.
+// records iterates over the records for Dump and DumpAll. An object comes after those that it refers
+// to, and otherwise in name order.
 func (v *View) records(all bool) iter.Seq2[string, record] {
 	return func(yield func(string, record) bool) {
 		ok := true
@@ -77,8 +76,8 @@ func (v *View) records(all bool) iter.Seq2[string, record] {
 	}
 }
 
-// records walks what has to be stored of one virtual host, or with all also
-// what is transient.
+// records iterates over the durable records of a virtual host, and also the transient ones if all is
+// set.
 func (v *vhostState) records(all bool) iter.Seq2[string, record] {
 	return func(yield func(string, record) bool) {
 		if !yield(vhostKey(v.info.Name), v.info) || !v.rules(yield) {
@@ -102,7 +101,7 @@ func (v *vhostState) records(all bool) iter.Seq2[string, record] {
 	}
 }
 
-// rules walks permissions, parameters and policies, and says whether to go on.
+// rules yields the permissions, parameters and policies, and reports whether to continue.
 func (v *vhostState) rules(yield func(string, record) bool) bool {
 	for p := range v.permissions.all() {
 		if !yield(permissionKey(p), p) {
@@ -130,15 +129,13 @@ func (v *vhostState) rules(yield func(string, record) bool) bool {
 	return true
 }
 
-// Dump calls f with the record of everything durable, and stops at the first
-// error of f. Two equal states give equal pairs in equal order. Applying the
-// Changes of every command since New to a map gives the same pairs.
+// Dump calls f with every durable record, and stops at the first error from f. Equal states produce
+// the same pairs in the same order. Applying the Changes of every command since New to a map yields
+// the same pairs.
 func (v *View) Dump(f func(Change) error) error { return v.dump(false, f) }
 
-// DumpAll is Dump with the transient queues, exchanges and bindings, and with the
-// nodes and placements of a cluster. A state
-// loaded from its pairs is equal to this one in every respect, so it goes on as
-// this one would: what a snapshot of a replicated log needs.
+// DumpAll is like Dump, but includes transient queues, exchanges and bindings, and a cluster's nodes
+// and placements. A state loaded from its pairs is identical to this one, as a Raft snapshot requires.
 func (v *View) DumpAll(f func(Change) error) error { return v.dump(true, f) }
 
 func (v *View) dump(all bool, f func(Change) error) error {

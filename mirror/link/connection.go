@@ -8,13 +8,13 @@ import (
 	"amqpd/mirror"
 )
 
-// serve reads and writes until one of the two ends, which ends the other, and returns why. end wakes
-// write where it waits for something to send.
+// serve runs read and write until either returns, then stops the other and returns their errors. end
+// must wake write if it is waiting for data to send.
 func serve(conn io.Closer, read, write func() error, end func()) error {
 	written := make(chan error, 1)
 	go func() {
 		err := write()
-		_ = conn.Close() // which ends read
+		_ = conn.Close() // unblocks read
 		written <- err
 	}()
 	err := read()
@@ -23,14 +23,14 @@ func serve(conn io.Closer, read, write func() error, end func()) error {
 	return errors.Join(err, <-written)
 }
 
-// readLeast is how much memory a connection has to read into. It gets more for a message
-// that is larger, until that is taken.
-const readLeast = 64 << 10
+// minReadBuffer is the normal size of a connection's read buffer. The buffer grows temporarily for a
+// larger message.
+const minReadBuffer = 64 << 10
 
-// readMessages calls f for each message that comes, until the connection ends or f fails.
-// A message is valid during the call.
+// readMessages calls f for each incoming message, until the connection ends or f fails. A message is
+// valid only during the call.
 func readMessages(conn io.Reader, f func(mirror.Message) error) error {
-	buf, from, to := make([]byte, readLeast), 0, 0 // read and not taken yet are from:to
+	buf, from, to := make([]byte, minReadBuffer), 0, 0 // buf[from:to] is read but not yet parsed
 	for {
 		got, err := conn.Read(buf[to:])
 		to += got
@@ -48,18 +48,17 @@ func readMessages(conn io.Reader, f func(mirror.Message) error) error {
 			from = to - len(rest)
 		}
 		if err != nil {
-			return fmt.Errorf("the connection between a leader and a mirror: %w", err)
+			return fmt.Errorf("reading from the replication link: %w", err)
 		}
 		buf, from, to = room(buf, from, to)
 	}
 }
 
-// room makes room for more behind what was not taken yet, for the whole of a message that
-// has begun.
+// room makes space after the unparsed bytes, enough for the rest of a partially read message.
 func room(buf []byte, from, to int) ([]byte, int, int) {
-	need := max(readLeast, mirror.Size(buf[from:to]))
+	need := max(minReadBuffer, mirror.Size(buf[from:to]))
 	switch {
-	case need > len(buf), need < len(buf)/4 && len(buf) > 4*batchOctets:
+	case need > len(buf), need < len(buf)/4 && len(buf) > 4*batchBytes:
 		larger := make([]byte, need)
 		return larger, 0, copy(larger, buf[from:to])
 	case from == to:

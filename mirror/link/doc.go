@@ -1,11 +1,11 @@
-// Package link brings parts from the leaders of queues to their mirrors on other nodes, and
-// their answers back. The rules are package mirror's; here are connections, goroutines and
-// stores.
+// Package link carries parts from queue leaders to their mirrors on other nodes, and the
+// acknowledgements back. Package mirror implements the protocol rules; this package adds the
+// connections, goroutines and stores.
 //
 //	Effects.Wake ─► Sender.Wake ─► Leader.Part ─► Batch ═══► Copy.Take ─► log ─► disk
 //	Leader.Join, Synced ◄─────────────── Sender ◄═══ Want, Synced ◄── Receiver ◄──┘
 //
-// A node has one connection to each node that leads something it follows. A batch has about 1 MiB, and
-// more only for a single message. They go as fast as the mirror's disk takes them (Store.Throttle); the
-// connection holds the leader's node back.
+// A node has one connection to each node that leads a queue it mirrors. A batch is about 1 MiB, unless
+// a single message is larger. Batches flow as fast as the mirror's disk accepts them (Store.Throttle),
+// and the connection applies back pressure to the leader's node.
 package link

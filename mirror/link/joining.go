@@ -2,10 +2,10 @@ package link
 
 import "amqpd/mirror"
 
-// How mirrors begin to follow the queues that this node leads. One may know a placement before this node does;
-// then its Want waits.
+// This file handles mirrors joining the queues that this node leads. A mirror may learn of a placement
+// before this node does, and its Want is then deferred.
 
-// want lets a mirror join, now or when its placement is known.
+// want joins a mirror, now or once this node knows its placement.
 func (s *Sender) want(w *mirror.Want) {
 	s.joining.Lock()
 	defer s.joining.Unlock()
@@ -13,7 +13,7 @@ func (s *Sender) want(w *mirror.Want) {
 	s.join(w)
 }
 
-// join tries to have a mirror join. REQUIRES joining.
+// join tries to join a mirror. The caller holds joining.
 func (s *Sender) join(w *mirror.Want) {
 	s.leads.Leader(w.Queue, func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 		if l.Join(now, s.node, s.process, w, fx) {
@@ -23,8 +23,8 @@ func (s *Sender) join(w *mirror.Want) {
 	})
 }
 
-// Placed says that this node knows a newer placement of a queue: a mirror may have waited for
-// that. It is called without the queue's lock.
+// Placed retries a deferred Want after this node has learned a newer placement of the queue. The
+// caller must not hold the queue's lock.
 func (s *Sender) Placed(queue uint64) {
 	s.joining.Lock()
 	defer s.joining.Unlock()
@@ -33,7 +33,7 @@ func (s *Sender) Placed(queue uint64) {
 	}
 }
 
-// Forget says that a queue is deleted.
+// Forget discards the state for a deleted queue.
 func (s *Sender) Forget(queue uint64) {
 	s.joining.Lock()
 	defer s.joining.Unlock()

@@ -18,7 +18,7 @@ import (
 	"amqpd/store"
 )
 
-// node is a node with one queue and a real store, which leads or follows.
+// node is a leader or mirror with one queue and a real store.
 type node struct {
 	number uint8
 	store  *store.Store
@@ -31,11 +31,11 @@ type node struct {
 	fx       queue.Effects
 	senders  [8]*Sender
 	receiver atomic.Pointer[Receiver]
-	done     chan struct{} // a token for each answered Waiter
-	sent     atomic.Int64  // bytes to mirrors
+	done     chan struct{} // receives a value for each completed Waiter
+	sent     atomic.Int64  // bytes sent to mirrors
 }
 
-// counted is the leader's end of a connection.
+// counted is the leader's end of a connection, which counts the bytes sent.
 type counted struct {
 	net.Conn
 	n *atomic.Int64
@@ -74,7 +74,7 @@ func newNode(t testing.TB, number uint8) *node {
 
 func (n *node) now() int64 { return time.Now().UnixMilli() }
 
-// lead makes the node the leader of an epoch, with others in sync.
+// lead makes the node the leader under placement p.
 func (n *node) lead(p *meta.Placement) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,7 +84,7 @@ func (n *node) lead(p *meta.Placement) {
 	n.react(&mirror.Effects{})
 }
 
-// Leader is for the senders.
+// Leader implements Leads.
 func (n *node) Leader(_ uint64, f func(int64, *mirror.Leader, *mirror.Effects)) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,7 +101,7 @@ func (n *node) Unreadable(queue, seq uint64, _ store.Pos, err error) ([]byte, er
 	panic(fmt.Sprintf("entry %d of queue %d: %v", seq, queue, err))
 }
 
-// react performs effects until there are none. REQUIRES mu.
+// react performs effects until there are none. The caller holds mu.
 func (n *node) react(fx *mirror.Effects) {
 	for {
 		n.leader.Apply(n.now(), &n.fx)
@@ -132,7 +132,7 @@ func (n *node) react(fx *mirror.Effects) {
 	}
 }
 
-// publish puts messages into the queue, for which one token comes to done.
+// publish enqueues messages. done receives one value when they are all replicated.
 func (n *node) publish(bodies [][]byte) {
 	n.store.Throttle()
 	n.mu.Lock()
@@ -151,7 +151,7 @@ func (n *node) publish(bodies [][]byte) {
 	n.store.Kick()
 }
 
-// Copy is for the receiver.
+// Copy implements Follows.
 func (n *node) Copy(_ uint64, f func(*mirror.Copy)) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -164,7 +164,7 @@ func (n *node) Copy(_ uint64, f func(*mirror.Copy)) bool {
 
 func (n *node) Deleted(uint64) {}
 
-// connect has a mirror follow a leader. The function that it returns ends that.
+// connect makes a mirror follow a leader, and returns a function that cuts the connection.
 func connect(t testing.TB, leader, follower *node, p *meta.Placement) (cut func()) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -195,7 +195,7 @@ func connect(t testing.TB, leader, follower *node, p *meta.Placement) (cut func(
 	}
 }
 
-// numbers lists what a node has, and what it can read.
+// numbers lists a node's entries with their bodies.
 func (n *node) numbers(t *testing.T) (list []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -214,7 +214,8 @@ func (n *node) numbers(t *testing.T) (list []string) {
 	return list
 }
 
-// TestStoresBesideEachOther has one store lead and two follow, over connections that break.
+// TestStoresBesideEachOther runs one leader and two mirrors on real stores, over connections that
+// break.
 func TestStoresBesideEachOther(t *testing.T) {
 	p := &meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1, 2, 3), Target: meta.Nodes(1, 2, 3), Min: 2, MinWanted: 2}
 	nodes := []*node{newNode(t, 1), newNode(t, 2), newNode(t, 3)}
@@ -232,7 +233,7 @@ func TestStoresBesideEachOther(t *testing.T) {
 			nodes[0].publish(bodies)
 		}
 		if round%2 == 0 {
-			cuts[round/2%2]() // with something on its way
+			cuts[round/2%2]() // with data in flight
 			cuts[round/2%2] = connect(t, nodes[0], nodes[1+round/2%2], p)
 		}
 		for range 20 {
@@ -243,7 +244,7 @@ func TestStoresBesideEachOther(t *testing.T) {
 				d, ok := nodes[0].core.Get(now, false, &nodes[0].fx)
 				switch {
 				case !ok:
-					l.Get(now, fx) // the mirrors have to know first
+					l.Get(now, fx) // the mirrors must learn the horizon first
 				case d.Seq%7 != 0:
 					nodes[0].core.Settle(now, nil, []store.Range{{From: d.Seq, To: d.Seq}}, queue.Ack, &nodes[0].fx)
 					fallthrough
@@ -273,8 +274,8 @@ func TestStoresBesideEachOther(t *testing.T) {
 	}
 }
 
-// TestSettlementsWaitForMore: a mirror is not woken for them alone, until something comes that
-// somebody waits for.
+// TestSettlementsWaitForMore checks that settlements alone are not urgent, and are sent with the next
+// data that is.
 func TestSettlementsWaitForMore(t *testing.T) {
 	core := queue.New(1, true, policy.NewSettings(policy.Classic))
 	p := &meta.Placement{Queue: 1, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1, 2), Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}
@@ -293,15 +294,15 @@ func TestSettlementsWaitForMore(t *testing.T) {
 		do           func()
 		wake, urgent bool
 	}{
-		{"a message", publish, false, false}, // the mirror is on its way to be greeted
+		{"a message", publish, false, false}, // the mirror is already awake for its first part
 		{"deliveries are announced", func() { l.Get(0, &fx) }, true, true},
 		{"a settlement", settle, true, false},
 		{"a message behind it", publish, false, true},
 		{"another one", publish, false, false},
 	} {
-		if step.wake { // all has been sent
+		if step.wake { // everything has been sent
 			for l.Behind(2) {
-				at, _ := l.Part(2, 512, batchOctets, &part)
+				at, _ := l.Part(2, 512, batchBytes, &part)
 				l.Synced(0, 2, 1, at, &fx)
 			}
 			l.Apply(0, &done)
@@ -316,7 +317,8 @@ func TestSettlementsWaitForMore(t *testing.T) {
 	}
 }
 
-// TestReturn: a mirror that was away gets what came meanwhile, and of the rest not a byte.
+// TestReturn checks that a returning mirror receives the messages that it missed, and none that it
+// already has.
 func TestReturn(t *testing.T) {
 	p := &meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1), Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}
 	leader, follower := newNode(t, 1), newNode(t, 2)
@@ -329,29 +331,30 @@ func TestReturn(t *testing.T) {
 		}
 		leader.publish(bodies)
 	}
-	follow := func() (octets int64) {
+	follow := func() (bytes int64) {
 		before := leader.sent.Load()
 		defer connect(t, leader, follower, p)()
 		for deadline := time.Now().Add(time.Minute); len(follower.numbers(t)) < len(leader.numbers(t)); time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatal("the mirror does not get what it lacks")
+				t.Fatal("the mirror did not catch up")
 			}
 		}
 		return leader.sent.Load() - before
 	}
 	publish(many)
-	if octets := follow(); octets < many*size {
-		t.Errorf("%d octets brought %d messages", octets, many)
+	if bytes := follow(); bytes < many*size {
+		t.Errorf("%d bytes were sent for %d messages", bytes, many)
 	}
 	publish(few)
-	octets := follow()
-	t.Logf("%d octets were sent for %d messages of %d octets", octets, few, size)
-	if octets < few*size || octets > few*size*5/4 {
-		t.Errorf("%d octets brought %d messages", octets, few)
+	bytes := follow()
+	t.Logf("%d bytes were sent for %d messages of %d bytes", bytes, few, size)
+	if bytes < few*size || bytes > few*size*5/4 {
+		t.Errorf("%d bytes were sent for %d messages", bytes, few)
 	}
 }
 
-// TestBatchSize: a mirror that is far behind gets no more entries at a time than the policy says.
+// TestBatchSize checks that a mirror that is far behind gets no more entries at a time than the policy
+// allows.
 func TestBatchSize(t *testing.T) {
 	leader := newNode(t, 1)
 	leader.lead(&meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1), Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1})
@@ -361,10 +364,10 @@ func TestBatchSize(t *testing.T) {
 	s.want(&mirror.Want{Queue: theQueue, Epoch: 1, Version: 1, Join: 1, End: 1})
 	reader := leader.store.NewReader()
 	defer reader.Done()
-	for _, want := range []int{partEntries, 10, 700, 1} { // the first one is sent before it is known to be far behind
+	for _, want := range []int{partEntries, 10, 700, 1} { // the first part is sent before the mirror is known to be far behind
 		leader.Leader(theQueue, func(_ int64, l *mirror.Leader, fx *mirror.Effects) { l.SetSync(false, want, fx) })
 		var k mirror.Packer
-		for some := false; !some; { // it may rest behind the batch before
+		for some := false; !some; { // the sender may be pausing after the previous batch
 			var err error
 			if some, err = s.pack(&k, reader); err != nil {
 				t.Fatal(err)
@@ -379,12 +382,13 @@ func TestBatchSize(t *testing.T) {
 			sent += len(p.Entries)
 		}
 		if sent != want {
-			t.Errorf("%d entries came at a time, want %d", sent, want)
+			t.Errorf("%d entries were sent at a time, want %d", sent, want)
 		}
 	}
 }
 
-// A mirror has a message, and then a part that counts for nothing: who waits for the message is answered.
+// A part that does not count, sent after a message, must not prevent that message from being
+// confirmed.
 func TestPartThatDoesNotCount(t *testing.T) {
 	leader := newNode(t, 1)
 	leader.lead(&meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1, 2), Target: meta.Nodes(1, 2), Min: 2, MinWanted: 2})
@@ -401,11 +405,12 @@ func TestPartThatDoesNotCount(t *testing.T) {
 	s.flight.Note(&mirror.Part{Queue: theQueue, Join: 1}, mirror.Place{})
 	s.synced(&mirror.Synced{N: n})
 	if len(leader.done) != 1 {
-		t.Error("the message is not answered")
+		t.Error("the message was not confirmed")
 	}
 }
 
-// A mirror knows an epoch before the leader does, and its connection ends. It does not join there later.
+// A mirror learns of an epoch before the leader does, and then its connection ends. The deferred Want
+// must not take effect later.
 func TestWantEndsWithItsConnection(t *testing.T) {
 	leader := newNode(t, 1)
 	p := meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1), Target: meta.Nodes(1, 2), Min: 1, MinWanted: 1}
@@ -425,8 +430,8 @@ func TestWantEndsWithItsConnection(t *testing.T) {
 	})
 }
 
-// TestLargeMessagesGoOneByOne: what a queue sends at a time is bounded in bytes, and so is the
-// memory of both ends.
+// TestLargeMessagesGoOneByOne checks that a part is limited in bytes, which bounds the memory at both
+// ends.
 func TestLargeMessagesGoOneByOne(t *testing.T) {
 	core := queue.New(1, true, policy.NewSettings(policy.Classic))
 	var fx queue.Effects
@@ -441,7 +446,7 @@ func TestLargeMessagesGoOneByOne(t *testing.T) {
 	var part mirror.Part
 	sent := 0
 	for l.Behind(2) {
-		if _, some := l.Part(2, 512, batchOctets, &part); !some || len(part.Entries) > 2 {
+		if _, some := l.Part(2, 512, batchBytes, &part); !some || len(part.Entries) > 2 {
 			t.Fatalf("%d messages in one part", len(part.Entries))
 		}
 		sent += len(part.Entries)
@@ -450,20 +455,19 @@ func TestLargeMessagesGoOneByOne(t *testing.T) {
 		t.Errorf("%d of 100 messages were sent, level: %t", sent, part.Level)
 	}
 
-	const head = 5 // bytes that tell how long a message is
-	buf, from, to := make([]byte, readLeast), 0, head
-	binary.LittleEndian.PutUint32(buf, 64<<20) // its length
+	const head = 5 // size of a message header
+	buf, from, to := make([]byte, minReadBuffer), 0, head
+	binary.LittleEndian.PutUint32(buf, 64<<20) // the message's length
 	if buf, from, to = room(buf, from, to); len(buf) < 64<<20 || from != 0 || to != head {
-		t.Errorf("%d octets to read a large message into", len(buf))
+		t.Errorf("%d bytes to read a large message into", len(buf))
 	}
-	if buf, _, _ = room(buf, len(buf), len(buf)); len(buf) != readLeast {
-		t.Errorf("%d octets are kept behind a large message", len(buf))
+	if buf, _, _ = room(buf, len(buf), len(buf)); len(buf) != minReadBuffer {
+		t.Errorf("%d bytes are kept after a large message", len(buf))
 	}
 }
 
-// BenchmarkLink publishes to a queue with mirrors, all in this process: a hundred messages of
-// 16 bytes at a time, and more while the last fifty hundreds are waited for; or one, and the
-// next one when it is answered.
+// BenchmarkLink publishes to a queue with mirrors in the same process. It sends either batches of a
+// hundred 16-byte messages with up to fifty batches unconfirmed, or one message at a time.
 func BenchmarkLink(b *testing.B) {
 	for _, c := range []struct {
 		name       string
@@ -491,7 +495,7 @@ func benchmarkLink(b *testing.B, mirrors, each, most int) {
 	for i := range bodies {
 		bodies[i] = make([]byte, 16)
 	}
-	before, open := processorTime(b), 0
+	before, open := cpuTime(b), 0
 	for b.Loop() {
 		nodes[0].publish(bodies)
 		if open++; open > most {
@@ -507,11 +511,11 @@ func benchmarkLink(b *testing.B, mirrors, each, most int) {
 	}
 	messages := float64(each * b.N)
 	b.ReportMetric(messages/b.Elapsed().Seconds(), "messages/s")
-	b.ReportMetric(float64((processorTime(b)-before).Nanoseconds())/messages, "cpu-ns/message")
+	b.ReportMetric(float64((cpuTime(b)-before).Nanoseconds())/messages, "cpu-ns/message")
 }
 
-// processorTime is what this process has used so far.
-func processorTime(t testing.TB) time.Duration {
+// cpuTime returns the CPU time that this process has used.
+func cpuTime(t testing.TB) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		t.Fatal(err)

@@ -7,69 +7,69 @@ import (
 	"amqpd/store"
 )
 
-// pace holds back what is sent to mirrors that are far behind, so that clients of this node
-// hardly feel it. A message that a mirror gets costs about what a published one does. So while
-// clients log something, catching up gets a byte for every clientShare of theirs, and restMost
-// at most passes between two batches. Without clients there are no rests.
+// pace rate-limits the catch-up of mirrors that are far behind, so that it barely affects this node's
+// clients. Sending a message to a mirror costs about as much as publishing one. While clients are
+// writing, catch-up therefore gets one byte for every clientShare of theirs, with at most maxPause
+// between batches. Without client traffic there are no pauses.
 type pace struct {
-	since time.Time // when the mirrors began to catch up; zero: not yet
+	since time.Time // when the catch-up began; zero if it has not
 
-	// The batch that was sent last: when it was begun, and where the log ended then.
+	// The start time of the last batch, and the end of the log at that time.
 	began time.Time
 	log   store.LSN
 
-	until time.Time // of the rest behind that
+	until time.Time // end of the pause after that batch
 
-	flying []flying // not on the mirror's disk yet
-	flown  int      // bytes of these
+	inFlight      []sentBatch // batches not yet on the mirror's disk
+	inFlightBytes int         // their total size
 }
 
-// flying is a batch with bytes for mirrors that are far behind.
-type flying struct {
-	batch  uint64
-	octets int
+// sentBatch is an unacknowledged batch with catch-up data.
+type sentBatch struct {
+	batch uint64
+	bytes int
 }
 
 const (
-	// clientShare is how many bytes clients log for each one that is sent, while they are busy.
+	// clientShare is the number of bytes that busy clients write for each catch-up byte.
 	clientShare = 10
-	// restMost is how long a rest is at most, for a batch of batchOctets.
-	restMost = 250 * time.Millisecond
-	// restHalves is after how long rests are half as long: a mirror must not stay behind for
-	// ever because clients are always busy.
-	restHalves = 5 * time.Minute
-	// flyingMost is how many bytes are sent before the mirror has them on disk: its node keeps
-	// them in memory until then.
-	flyingMost = 8 << 20
+	// maxPause is the longest pause after a batch of batchBytes.
+	maxPause = 250 * time.Millisecond
+	// pauseHalfLife is the interval at which pauses are halved, so that a mirror catches up even if
+	// clients are always busy.
+	pauseHalfLife = 5 * time.Minute
+	// maxInFlight limits the unacknowledged catch-up bytes, which the mirror's node keeps in memory.
+	maxInFlight = 8 << 20
 )
 
-// may says that a batch may be begun. If not, note or synced have said when.
-func (p *pace) may(now time.Time) bool { return !now.Before(p.until) && p.flown < flyingMost }
+// may reports whether a catch-up batch may start now. If not, the result of note or synced says when
+// to retry.
+func (p *pace) may(now time.Time) bool { return !now.Before(p.until) && p.inFlightBytes < maxInFlight }
 
-// note takes in that a batch brought bytes to mirrors that are far behind. It was begun when the
-// log ended at log. It returns how long none may be sent from now on.
-func (p *pace) note(began, now time.Time, log, end store.LSN, batch uint64, octets int) (rest time.Duration) {
+// note records a batch with the given number of catch-up bytes, started when the log ended at log. It
+// returns how long to pause before the next one.
+func (p *pace) note(began, now time.Time, log, end store.LSN, batch uint64, bytes int) (pause time.Duration) {
 	if p.since.IsZero() {
 		p.since, p.began, p.log = began, began, log
 	}
-	p.flown += octets
-	p.flying = append(p.flying, flying{batch, octets})
-	if int(end-log) >= octets/16 { // clients are busy
-		each := float64(now.Sub(p.began)) / float64(max(end-p.log, 1)) // of their bytes
-		rest = time.Duration(min(each*clientShare, float64(restMost)/batchOctets) * float64(octets))
-		rest >>= min(now.Sub(p.since)/restHalves, 32)
+	p.inFlightBytes += bytes
+	p.inFlight = append(p.inFlight, sentBatch{batch, bytes})
+	if int(end-log) >= bytes/16 { // clients are busy
+		each := float64(now.Sub(p.began)) / float64(max(end-p.log, 1)) // time per byte written by clients
+		pause = time.Duration(min(each*clientShare, float64(maxPause)/batchBytes) * float64(bytes))
+		pause >>= min(now.Sub(p.since)/pauseHalfLife, 32)
 	}
-	p.began, p.log, p.until = began, log, now.Add(rest)
-	return rest
+	p.began, p.log, p.until = began, log, now.Add(pause)
+	return pause
 }
 
-// synced is called when a batch and those before it are on the mirror's disk. It reports whether
-// that lets more be sent.
+// synced records that the batches up to batch are on the mirror's disk. It reports whether that
+// unblocks sending.
 func (p *pace) synced(batch uint64) (more bool) {
-	n, full := 0, p.flown >= flyingMost
-	for ; n < len(p.flying) && p.flying[n].batch <= batch; n++ {
-		p.flown -= p.flying[n].octets
+	n, full := 0, p.inFlightBytes >= maxInFlight
+	for ; n < len(p.inFlight) && p.inFlight[n].batch <= batch; n++ {
+		p.inFlightBytes -= p.inFlight[n].bytes
 	}
-	p.flying = slices.Delete(p.flying, 0, n)
-	return full && p.flown < flyingMost
+	p.inFlight = slices.Delete(p.inFlight, 0, n)
+	return full && p.inFlightBytes < maxInFlight
 }

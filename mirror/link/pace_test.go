@@ -7,50 +7,50 @@ import (
 	"amqpd/store"
 )
 
-// Mirrors that are far behind get a part of what clients log while these are busy, more when that
-// has gone on for long, and as much as can be sent without clients.
+// Catch-up gets a share of the clients' write rate while they are busy, a larger share the longer that
+// lasts, and full speed without clients.
 func TestPace(t *testing.T) {
-	const each, octets = 5 * time.Millisecond, batchOctets // a batch
+	const each, bytes = 5 * time.Millisecond, batchBytes // time and size of one batch
 	for _, c := range []struct {
 		name   string
-		logged int // by clients in that time
+		logged int // bytes written by clients in that time
 		after  time.Duration
 		rest   time.Duration
 	}{
-		{"busy", octets, 0, clientShare * each},
-		{"less busy", octets / 2, 0, 2 * clientShare * each},
-		{"busy on a slow machine", octets / 10, 0, restMost},
-		{"alone", octets / 100, 0, 0},
-		{"after long", octets, 2 * restHalves, clientShare * each / 4},
-		{"in the end", octets, 100 * restHalves, 0},
+		{"busy", bytes, 0, clientShare * each},
+		{"less busy", bytes / 2, 0, 2 * clientShare * each},
+		{"busy on a slow machine", bytes / 10, 0, maxPause},
+		{"alone", bytes / 100, 0, 0},
+		{"after long", bytes, 2 * pauseHalfLife, clientShare * each / 4},
+		{"in the end", bytes, 100 * pauseHalfLife, 0},
 	} {
 		now, end := time.Unix(1, 0), store.LSN(1)
 		p := pace{since: now.Add(-c.after), began: now, log: end}
 		for n := uint64(1); n <= 100; n++ {
 			if !p.may(now) {
-				t.Fatalf("%s: nothing may be sent when the rest is over", c.name)
+				t.Fatalf("%s: sending is still blocked after the pause", c.name)
 			}
 			began, log := now, end
 			now, end = now.Add(each), end+store.LSN(c.logged)
-			rest := p.note(began, now, log, end, n, octets)
+			rest := p.note(began, now, log, end, n, bytes)
 			p.synced(n)
 			if rest < c.rest*9/10 || rest > c.rest*11/10 || rest > 0 && p.may(now.Add(rest-1)) {
-				t.Fatalf("%s: the rest is %v, want %v", c.name, rest, c.rest)
+				t.Fatalf("%s: the pause is %v, want %v", c.name, rest, c.rest)
 			}
 			now, end = now.Add(rest), end+store.LSN(float64(c.logged)*float64(rest)/float64(each))
 		}
 	}
 }
 
-// What a mirror has not answered for is bounded: its node keeps that in memory.
-func TestPace_Flying(t *testing.T) {
+// Unacknowledged catch-up data is bounded, because the mirror's node keeps it in memory.
+func TestPace_InFlight(t *testing.T) {
 	var p pace
 	now, n := time.Unix(1, 0), uint64(0)
 	for ; p.may(now); n++ {
 		p.note(now, now, 1, 1, n+1, 1<<20)
 	}
-	if n != flyingMost>>20 {
-		t.Errorf("%d MiB may be on their way", n)
+	if n != maxInFlight>>20 {
+		t.Errorf("%d MiB may be in flight", n)
 	}
 	if !p.synced(1) || !p.may(now) || p.synced(2) {
 		t.Error("more may be sent when some has arrived")

@@ -10,10 +10,10 @@ import (
 	"amqpd/store"
 )
 
-// How batches are made of what the queues have for the mirror's node. What nobody waits for, because its mirror
-// is far behind, goes along when pace allows.
+// This file builds batches from the queues' pending data for the mirror's node. Catch-up data, which
+// no caller is waiting for, is added when pace allows.
 
-// write sends batches as long as there is something, and waits for more.
+// write sends batches while there is data, and then waits for more.
 func (s *Sender) write() error {
 	var pack mirror.Packer
 	reader := s.store.NewReader()
@@ -38,7 +38,7 @@ func (s *Sender) write() error {
 	return nil
 }
 
-// pack gathers a batch of what the queues have, each in its turn.
+// pack builds one batch, taking parts from the queues in round-robin order.
 func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,13 +48,13 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 	if len(s.slow) == 0 {
 		s.pace = pace{}
 	}
-	leisure := len(s.slow) > 0 && s.pace.may(time.Now())
-	if len(s.ready) == 0 && !leisure {
+	paced := len(s.slow) > 0 && s.pace.may(time.Now())
+	if len(s.ready) == 0 && !paced {
 		return false, nil
 	}
 	n := s.flight.Next()
 	k.Begin(n)
-	for len(s.ready) > 0 && k.Size() < batchOctets {
+	for len(s.ready) > 0 && k.Size() < batchBytes {
 		queue := s.ready[0]
 		s.ready = s.ready[1:]
 		s.mu.Unlock()
@@ -62,49 +62,49 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 		s.mu.Lock()
 		s.giveTurn(queue, next)
 	}
-	if before := k.Size(); leisure && before < batchOctets {
+	if before := k.Size(); paced && before < batchBytes {
 		queue, began, log := s.slow[0], time.Now(), s.store.End()
 		s.slow = s.slow[1:]
 		s.mu.Unlock()
 		next := s.catchUp(k, r, queue)
 		s.mu.Lock()
 		s.giveTurn(queue, next)
-		if !k.Empty() { // else nobody will answer it
-			if rest := s.pace.note(began, time.Now(), log, s.store.End(), n, k.Size()-before); rest > 0 {
-				time.AfterFunc(rest, s.Hurry)
+		if !k.Empty() { // an empty batch is not sent, so it would never be acknowledged
+			if pause := s.pace.note(began, time.Now(), log, s.store.End(), n, k.Size()-before); pause > 0 {
+				time.AfterFunc(pause, s.Hurry)
 			}
 		}
 	}
 	return true, nil
 }
 
-// turn is when a queue is to be looked at again.
+// turn says when a queue should be served next.
 type turn int
 
 const (
-	whenWoken turn = iota // there is nothing more
+	whenWoken turn = iota // no more data for now
 	soon
-	atLeisure // the mirror is far behind, and nobody waits for it
+	whenPaced // the mirror is far behind and is not awaited
 )
 
-// giveTurn notes when a queue has its next turn. REQUIRES mu.
+// giveTurn schedules a queue's next turn. The caller holds mu.
 func (s *Sender) giveTurn(queue uint64, next turn) {
 	switch next {
 	case soon:
 		s.ready = append(s.ready, queue)
-	case atLeisure:
+	case whenPaced:
 		s.slow = append(s.slow, queue)
 	}
 }
 
-// catchUp adds as much of a queue as a batch may have for a mirror that is far behind.
+// catchUp fills the rest of the batch with one queue's catch-up data.
 func (s *Sender) catchUp(k *mirror.Packer, r *store.Reader, queue uint64) (next turn) {
 	most := 0
 	s.leads.Leader(queue, func(_ int64, l *mirror.Leader, _ *mirror.Effects) { most, _ = l.CatchesUp(s.node) })
 	if most == 0 {
 		most = math.MaxInt
 	}
-	for next = atLeisure; next == atLeisure && most > 0 && k.Size() < batchOctets; {
+	for next = whenPaced; next == whenPaced && most > 0 && k.Size() < batchBytes; {
 		var sent int
 		next, sent = s.addPart(k, r, queue, min(partEntries, most))
 		most -= sent
@@ -112,12 +112,12 @@ func (s *Sender) catchUp(k *mirror.Packer, r *store.Reader, queue uint64) (next 
 	return next
 }
 
-// addPart adds what is next of a queue, most entries at most, and tells how many there are.
+// addPart adds a queue's next part, with up to most entries, and returns the number of entries.
 func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most int) (next turn, entries int) {
 	part, some := &s.work, false
 	var at mirror.Place
 	s.leads.Leader(queue, func(_ int64, l *mirror.Leader, _ *mirror.Effects) {
-		if at, some = l.Part(s.node, most, batchOctets-k.Size(), part); some {
+		if at, some = l.Part(s.node, most, batchBytes-k.Size(), part); some {
 			s.places = s.places[:0]
 			for i := range part.Entries {
 				s.places = append(s.places, part.Entries[i].Pos)
@@ -127,7 +127,7 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most i
 		if l.Behind(s.node) {
 			next = soon
 			if _, far := l.CatchesUp(s.node); far {
-				next = atLeisure
+				next = whenPaced
 			}
 		}
 	})
@@ -149,8 +149,8 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most i
 	return next, entries
 }
 
-// fill reads the messages of a part into a batch, and leaves out what cannot be read. It returns which
-// of that is not lost.
+// fill reads the messages of a part into the batch and omits the unreadable ones. It returns the
+// sequence numbers of those that are not permanently lost.
 func (s *Sender) fill(k *mirror.Packer, p *mirror.Part, r *store.Reader) (unsent []uint64) {
 	entries := p.Entries[:0]
 	for _, e := range p.Entries {

@@ -10,16 +10,17 @@ import (
 	"amqpd/store"
 )
 
-// Follows is what a Receiver needs to know of the copies on its node.
+// Follows gives a Receiver access to the replicas on its node.
 type Follows interface {
-	// mirror.Copy calls f with the copy of a queue, under its lock. It reports false if there is none.
+	// Copy calls f with a queue's replica, under the replica's lock. It returns false if there is
+	// none.
 	Copy(queue uint64, f func(c *mirror.Copy)) bool
-	// Deleted is told that a leader had a copy given up: Copy.Delete was called.
+	// Deleted is called after a replica was deleted at its leader's request.
 	Deleted(queue uint64)
 }
 
-// Receiver is the end of a connection to a leader's node at which the copies are. It owns a
-// goroutine that writes, besides the one that Run is called in.
+// Receiver is the mirror's end of a connection to a leader's node. Run reads in the calling goroutine
+// and starts another one that writes.
 type Receiver struct {
 	conn    io.ReadWriteCloser
 	store   *store.Store
@@ -27,20 +28,20 @@ type Receiver struct {
 	follows Follows
 
 	mu     sync.Mutex
-	out    []byte        // guarded by mu: Wants to be written
+	out    []byte        // Wants waiting to be written; guarded by mu
 	intake mirror.Intake // guarded by mu
 	ended  bool          // guarded by mu
 
-	wake chan struct{} // a token: there may be something to write
+	wake chan struct{} // signals that there may be data to write
 }
 
-// NewReceiver makes a Receiver for copies that are in s, as copies says.
+// NewReceiver returns a Receiver that stores its replicas in s.
 func NewReceiver(conn io.ReadWriteCloser, s *store.Store, copies *mirror.Copies, follows Follows) *Receiver {
 	return &Receiver{conn: conn, store: s, copies: copies, follows: follows, wake: make(chan struct{}, 1)}
 }
 
-// Run serves the connection until it ends, and returns why. The copies are to follow on the
-// next one.
+// Run serves the connection until it ends, and returns the cause. The replicas must then call Follow
+// on a new connection.
 func (r *Receiver) Run() error {
 	return serve(r.conn, r.read, r.write, func() {
 		r.mu.Lock()
@@ -50,11 +51,11 @@ func (r *Receiver) Run() error {
 	})
 }
 
-// Close ends the connection, and Run.
+// Close closes the connection, which makes Run return.
 func (r *Receiver) Close() error { return r.conn.Close() }
 
-// Follow has a copy follow the node at the other end, which a placement names as its leader.
-// The copy's lock is held.
+// Follow makes a replica follow the peer, which p names as the leader. The caller holds the replica's
+// lock.
 func (r *Receiver) Follow(c *mirror.Copy, p *meta.Placement) {
 	r.mu.Lock()
 	r.out = c.Follow(p, r.copies).Append(r.out)
@@ -62,7 +63,7 @@ func (r *Receiver) Follow(c *mirror.Copy, p *meta.Placement) {
 	r.nudge()
 }
 
-// Durable says that the log has become durable further than it was. It never blocks.
+// Durable notifies the receiver that the store's durable position has advanced. It never blocks.
 func (r *Receiver) Durable() { r.nudge() }
 
 func (r *Receiver) nudge() {
@@ -72,7 +73,7 @@ func (r *Receiver) nudge() {
 	}
 }
 
-// write sends Wants, and what is on disk.
+// write sends Wants and acknowledgements.
 func (r *Receiver) write() error {
 	var out []byte
 	for range r.wake {
@@ -90,13 +91,13 @@ func (r *Receiver) write() error {
 			continue
 		}
 		if _, err := r.conn.Write(out); err != nil {
-			return fmt.Errorf("answering a leader: %w", err)
+			return fmt.Errorf("writing to a leader: %w", err)
 		}
 	}
 	return nil
 }
 
-// read takes batches.
+// read receives and applies batches.
 func (r *Receiver) read() error {
 	var bodies []store.Pos
 	return readMessages(r.conn, func(m mirror.Message) error {
@@ -104,7 +105,7 @@ func (r *Receiver) read() error {
 		if !ok {
 			return fmt.Errorf("%w: %T from a leader", mirror.ErrDecode, m)
 		}
-		r.store.Throttle() // and so holds the leader back
+		r.store.Throttle() // applies back pressure to the leader
 		bodies = bodies[:0]
 		for _, body := range b.Bodies {
 			bodies = append(bodies, r.store.PutCopy(body))
@@ -127,7 +128,7 @@ func (r *Receiver) read() error {
 	})
 }
 
-// take gives each part to its copy, and returns what nobody wanted.
+// take passes each part to its replica, and returns the refused parts.
 func (r *Receiver) take(b *mirror.Batch, bodies []store.Pos) (refused []mirror.Refusal, err error) {
 	for i := range b.Parts {
 		p := &b.Parts[i]

@@ -10,18 +10,18 @@ import (
 	"amqpd/store"
 )
 
-// Leads is what a Sender needs to know of the queues that its node leads.
+// Leads gives a Sender access to the queues that its node leads.
 type Leads interface {
-	// Leader calls f with the Leader of a queue, under the queue's lock, and performs what f adds
-	// to the effects. It reports false if this node does not lead the queue.
+	// Leader calls f with a queue's Leader, under the queue's lock, and then performs the effects that
+	// f added. It returns false if this node does not lead the queue.
 	Leader(queue uint64, f func(now int64, l *mirror.Leader, fx *mirror.Effects)) bool
-	// Unreadable is told of an entry whose message cannot be read, and gives that if it has it from
-	// elsewhere. Else the entry is not sent. It is called without a lock.
+	// Unreadable is called for an entry whose message cannot be read. It returns the message if it can
+	// be obtained elsewhere; otherwise the entry is not sent. No lock is held during the call.
 	Unreadable(queue, seq uint64, pos store.Pos, err error) (message []byte, _ error)
 }
 
-// Sender is the end of a connection to a mirror's node at which the leaders are. It owns a
-// goroutine that writes, besides the one that Run is called in.
+// Sender is the leader's end of a connection to a mirror's node. Run reads in the calling goroutine
+// and starts another one that writes.
 type Sender struct {
 	node    uint8
 	process uint64
@@ -29,38 +29,38 @@ type Sender struct {
 	store   *store.Store
 	leads   Leads
 
-	// joining is held while a Want is looked at. It comes before the locks of queues.
+	// joining is held while a Want is processed. It is taken before any queue lock.
 	joining sync.Mutex
-	wants   map[uint64]*mirror.Want // guarded by joining: by queue, until their placement is known here
-	joined  map[uint64]struct{}     // guarded by joining: queues that the mirror's node follows
+	wants   map[uint64]*mirror.Want // deferred Wants, by queue; guarded by joining
+	joined  map[uint64]struct{}     // queues that the mirror's node follows; guarded by joining
 
-	// mu is a leaf: Wake takes it under the lock of a queue.
+	// mu is a leaf lock, because Wake takes it under a queue's lock.
 	mu     sync.Mutex
-	ready  []uint64      // guarded by mu: queues that have something to send
-	slow   []uint64      // guarded by mu: queues whose mirrors are far behind, to be sent when pace allows
+	ready  []uint64      // queues with data to send; guarded by mu
+	slow   []uint64      // queues with catch-up data, sent when pace allows; guarded by mu
 	pace   pace          // guarded by mu
 	flight mirror.Flight // guarded by mu
 	ended  bool          // guarded by mu
-	timed  bool          // guarded by mu: later will call settle
+	timed  bool          // later is armed to call settle; guarded by mu
 
-	wake  chan struct{} // a token: what is ready does not wait for more, or ended
+	wake  chan struct{} // signals that data should be sent now, or that ended is set
 	later *time.Timer
 
-	places []store.Pos // working memory of write, as is work
+	places []store.Pos // places and work are scratch memory for write
 	work   mirror.Part
 }
 
 const (
-	// batchOctets is about how many bytes a batch has at most, but for a single message.
-	batchOctets = 1 << 20
-	// partEntries is how many entries a queue may send at a time: it is locked meanwhile.
+	// batchBytes is the approximate maximum size of a batch, unless a single message is larger.
+	batchBytes = 1 << 20
+	// partEntries is the maximum number of entries in a part. It bounds how long the queue is locked.
 	partEntries = 512
-	// settleDelay is how long settlements wait for something that takes them along: as long as
-	// they wait for the leader's own disk.
+	// settleDelay is how long settlements wait to be batched with other data. It matches their delay
+	// to the leader's own disk.
 	settleDelay = 10 * time.Millisecond
 )
 
-// NewSender makes a Sender for the queues of leads. Messages are read from s.
+// NewSender returns a Sender for the queues in leads, which reads messages from s.
 func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Store, leads Leads) *Sender {
 	sender := &Sender{
 		node: node, process: process, conn: conn, store: s, leads: leads,
@@ -71,8 +71,9 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 	return sender
 }
 
-// Run serves the connection until it ends, and returns why. Then no leader counts any more
-// what was said on it. A new connection of the same node must not be served before that.
+// Run serves the connection until it ends, and returns the cause. By then, no leader counts the
+// acknowledgements from this connection. A new connection from the same node must not be served until
+// Run has returned.
 func (s *Sender) Run() error {
 	err := serve(s.conn, s.read, s.write, func() {
 		s.mu.Lock()
@@ -83,15 +84,15 @@ func (s *Sender) Run() error {
 	})
 	s.joining.Lock()
 	defer s.joining.Unlock()
-	clear(s.wants) // nobody joins here any more
+	clear(s.wants) // no mirror may join through this connection any more
 	for queue := range s.joined {
 		s.leads.Leader(queue, func(now int64, l *mirror.Leader, fx *mirror.Effects) { l.Leave(now, s.node, fx) })
 	}
 	return err
 }
 
-// Wake does what the effects of a queue ask for, if that concerns the mirror's node. It may be
-// called with the queue's lock held.
+// Wake schedules a queue for sending if fx names the mirror's node. It may be called with the queue's
+// lock held.
 func (s *Sender) Wake(queue uint64, fx *mirror.Effects) {
 	urgent := fx.Urgent.Has(s.node)
 	if fx.Wake.Has(s.node) {
@@ -108,7 +109,7 @@ func (s *Sender) Wake(queue uint64, fx *mirror.Effects) {
 	}
 }
 
-// settle sends what has waited for settleDelay.
+// settle sends the settlements that have waited for settleDelay.
 func (s *Sender) settle() {
 	s.mu.Lock()
 	s.timed = false
@@ -119,7 +120,7 @@ func (s *Sender) settle() {
 	}
 }
 
-// Hurry has sent at once what there is. It never blocks.
+// Hurry sends the pending data immediately. It never blocks.
 func (s *Sender) Hurry() {
 	select {
 	case s.wake <- struct{}{}:
@@ -127,7 +128,7 @@ func (s *Sender) Hurry() {
 	}
 }
 
-// read takes what the mirror's node says.
+// read receives the Wants and acknowledgements from the mirror's node.
 func (s *Sender) read() error {
 	return readMessages(s.conn, func(m mirror.Message) error {
 		switch m := m.(type) {
@@ -142,7 +143,7 @@ func (s *Sender) read() error {
 	})
 }
 
-// synced tells the leaders what a mirror has on disk.
+// synced passes an acknowledgement on to the queues' leaders.
 func (s *Sender) synced(m *mirror.Synced) {
 	type place struct {
 		queue uint64
@@ -153,7 +154,7 @@ func (s *Sender) synced(m *mirror.Synced) {
 	s.mu.Lock()
 	s.flight.Synced(m, func(queue uint64, join uint32, at mirror.Place) {
 		if n := len(places); n > 0 && places[n-1].queue == queue && places[n-1].join == join {
-			if at != (mirror.Place{}) { // else the part counts for nothing, and those before it do
+			if at != (mirror.Place{}) { // a zero place does not count, but the earlier parts still do
 				places[n-1].at = at
 			}
 			return

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// A picture is everything in a state, one line each, sorted. Two states are
-// equal when their pictures are.
+// line formats one object for a listing. A listing has one line per object in a state, sorted, and two
+// states are equal if their listings are.
 
 func line(kind string, item any) string { return fmt.Sprintf("%s %+v", kind, item) }
 
@@ -23,7 +23,7 @@ func lineEach[T any](lines *[]string, kind string, items iter.Seq[T]) {
 	}
 }
 
-// values are what pointers point to.
+// values dereferences the items.
 func values[T any](items iter.Seq[*T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for item := range items {
@@ -34,7 +34,7 @@ func values[T any](items iter.Seq[*T]) iter.Seq[T] {
 	}
 }
 
-func (m *model) picture() []string {
+func (m *model) listing() []string {
 	var lines []string
 	lineEach(&lines, "vhost", slices.Values(m.vhosts))
 	lineEach(&lines, "user", slices.Values(m.users))
@@ -53,9 +53,8 @@ func (m *model) picture() []string {
 	return lines
 }
 
-// picture reads all that a view offers, each index on its own, and reports an
-// error when two of them disagree.
-func (v *View) picture() ([]string, error) {
+// listing reads every index of a view separately, and returns an error if two of them disagree.
+func (v *View) listing() ([]string, error) {
 	var lines []string
 	lineEach(&lines, "user", values(v.Users()))
 	for u := range v.Users() {
@@ -84,7 +83,7 @@ func (v *View) picture() ([]string, error) {
 	return lines, v.verify()
 }
 
-// verify checks what has to hold between the indexes.
+// verify checks the invariants between the indexes.
 func (v *View) verify() error {
 	n := Counts{Queues: count(v.QueuesByID())}
 	n.Users = count(v.Users())
@@ -107,15 +106,15 @@ func (v *View) verify() error {
 			return fmt.Errorf("vhost %q: %d bindings, %d by source, %d by destination", name, bindings, from, to)
 		}
 		n.Bindings += bindings
-		if state, _ := v.vhosts.get(name); state.ruleOctets != state.countRules() || state.policiesSum != state.sumPolicies() {
-			return fmt.Errorf("vhost %q: policies and parameters are counted as %d and %d", name, state.ruleOctets, state.policiesSum)
+		if state, _ := v.vhosts.get(name); state.ruleBytes != state.countRules() || state.policiesSum != state.sumPolicies() {
+			return fmt.Errorf("vhost %q: policies and parameters are counted as %d and %d", name, state.ruleBytes, state.policiesSum)
 		}
 		if !slices.IsSortedFunc(v.Policies(name), comparePolicies) {
 			return fmt.Errorf("vhost %q: policies out of order: %v", name, v.Policies(name))
 		}
 	}
 	if n != v.Counts() {
-		return fmt.Errorf("counted %+v, told %+v", n, v.Counts())
+		return fmt.Errorf("counted %+v, Counts returned %+v", n, v.Counts())
 	}
 	return nil
 }

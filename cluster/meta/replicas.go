@@ -7,12 +7,12 @@ import (
 	"amqpd/policy"
 )
 
-// Wish is what the arguments and policies of a queue ask for: how many copies, or where.
-// Which nodes that comes to is for aim to say, whenever nodes come and go.
+// Wish is the replication that a queue's arguments and policies ask for: a number of replicas, or
+// specific nodes. It is turned into a set of nodes again whenever nodes join or leave.
 type Wish struct {
-	Named     string // names of nodes, these and no others, each with a line break before and after it
+	Named     string // the exact node names, each preceded and followed by a newline
 	MinInSync int32  // policy.Settings.HAMinInSync
-	Copies    uint8  // how many, unless Named says where; MaxNodes: on every node
+	Copies    uint8  // number of replicas, unless Named is set; MaxNodes means all nodes
 }
 
 func (w *Wish) code(c *coder) {
@@ -21,14 +21,14 @@ func (w *Wish) code(c *coder) {
 	if c.reading {
 		w.MinInSync = int32(least)
 	}
-	c.octet(&w.Copies)
+	c.uint8(&w.Copies)
 	c.name(&w.Named)
 }
 
-// groupSize is how many copies a quorum queue has that does not say it.
+// groupSize is the default number of replicas of a quorum queue.
 const groupSize = 3
 
-// wishOf reads the wish out of a queue's settings.
+// wishOf derives the Wish from a queue's settings.
 func wishOf(s *policy.Settings) Wish {
 	w := Wish{Copies: 1, MinInSync: int32(s.HAMinInSync)}
 	switch {
@@ -47,35 +47,35 @@ func wishOf(s *policy.Settings) Wish {
 	return w
 }
 
-// names tells whether the wish names a node.
+// names reports whether w names node n.
 func (w *Wish) names(n *Node) bool { return strings.Contains(w.Named, "\n"+n.Name+"\n") }
 
-// copies is what a queue is to have among the nodes that there are.
-type copies struct {
-	count     int     // how many, unless named says where
-	named     NodeSet // these nodes and no others
-	stays     bool    // with its connection's node
+// replicaSpec is a Wish resolved against the current nodes.
+type replicaSpec struct {
+	count     int     // number of replicas, unless named is set
+	named     NodeSet // exactly these nodes
+	pinned    bool    // the queue is pinned to its connection's node
 	minInSync int     // policy.Settings.HAMinInSync
-	majority  bool    // by default Min is a majority of two copies, too
+	majority  bool    // Min defaults to a majority even with two replicas
 }
 
-// wanted gives what a queue is to have. A quorum queue has as many copies as were fixed for
-// it, if they were.
-func (t *txn) wanted(q *Queue, p *Placement) copies {
-	c := copies{count: int(p.Wish.Copies), minInSync: int(p.Wish.MinInSync)}
+// wanted returns the replicas that a queue should have. A quorum queue whose size was set by
+// PlaceQueue keeps that size.
+func (t *txn) wanted(q *Queue, p *Placement) replicaSpec {
+	c := replicaSpec{count: int(p.Wish.Copies), minInSync: int(p.Wish.MinInSync)}
 	switch {
 	case q.Exclusive:
-		c.stays = true
+		c.pinned = true
 	case q.Kind != policy.Classic.String():
 		c.count, c.majority = cmp.Or(int(p.Copies), c.count), true
 	case p.Wish.Named != "":
-		c.named = t.nodes(func(n *Node) bool { return n.fit() && p.Wish.names(n) })
+		c.named = t.nodes(func(n *Node) bool { return n.eligible() && p.Wish.names(n) })
 	}
 	return c
 }
 
-// least is Min for a number of copies.
-func (c *copies) least(copies int) uint8 {
+// minFor returns Placement.Min for the given number of replicas.
+func (c *replicaSpec) minFor(copies int) uint8 {
 	switch {
 	case c.minInSync > 0:
 		return uint8(min(c.minInSync, copies))
@@ -85,15 +85,15 @@ func (c *copies) least(copies int) uint8 {
 	return uint8(copies/2 + 1)
 }
 
-// aim sets Target and what follows from it. As many nodes as wanted keep or get a copy: first those
-// that are to have one already, of these the leader and members of InSync, then
-// living ones with the fewest copies.
-func (t *txn) aim(p *Placement, want copies) {
-	if want.stays {
+// aim sets Target and the fields derived from it. It chooses the wanted number of nodes, preferring
+// current targets, among those the leader and the in-sync members, and then live nodes with the fewest
+// replicas.
+func (t *txn) aim(p *Placement, want replicaSpec) {
+	if want.pinned {
 		p.Target, p.Min, p.MinWanted = p.InSync, 1, 1
 		return
 	}
-	target, fit := want.named, t.nodes((*Node).fit)
+	target, fit := want.named, t.nodes((*Node).eligible)
 	if want.count >= fit.Len() && target == 0 {
 		target = fit
 	}
@@ -102,20 +102,20 @@ func (t *txn) aim(p *Placement, want copies) {
 			n := m.node
 			return rank{
 				no(!n.Replaced || want.count == 1), no(p.Target.Has(n.Number)), no(p.Leader == n.Number),
-				no(p.InSync.Has(n.Number)), no(n.takes()), m.copies,
+				no(p.InSync.Has(n.Number)), no(n.accepting()), m.replicas,
 			}
 		}))
 	}
-	if target == 0 { // no node is fit: it stays where it is
+	if target == 0 { // no node is eligible, so the queue stays where it is
 		target = cmp.Or(p.Target&t.nodes(func(*Node) bool { return true }), p.InSync)
 	}
 	p.Target = target
-	p.MinWanted = want.least(p.Target.Len())
-	p.raiseMin()
+	p.MinWanted = want.minFor(p.Target.Len())
+	p.updateMin()
 }
 
-// placeAll gives every queue of a node that has run alone its placement: it is the
-// first of a cluster. What policies ask for is yet to be found.
+// placeAll gives every queue a placement on n, a standalone node that is becoming the first member of
+// a cluster. Policies are applied later, by AimQueues.
 func (t *txn) placeAll(n *Node) {
 	for q := range t.next.QueuesByID() {
 		own, s := Nodes(n.Number), q.settings(nil, nil)
@@ -139,33 +139,33 @@ func (t *txn) place(v *vhostState, q *Queue, found Found) {
 	p.InSync = Nodes(p.Leader)
 	t.aim(p, want)
 	p.Min = p.MinWanted
-	if p.InSync = p.Target & t.living(); p.InSync == 0 {
+	if p.InSync = p.Target & t.alive(); p.InSync == 0 {
 		p.InSync, p.Leader = p.Target, 0
 	}
 	t.putPlacement(nil, p)
 	t.result.Placed = append(t.result.Placed, p)
 }
 
-// locate chooses the first leader of a queue: the node of the client, or as most locators
-// want it, the one with the fewest leads.
-func (t *txn) locate(q *Queue, want copies, locator string) uint8 {
+// locate chooses a queue's first leader: the client's node or, for most locators, the node that leads
+// the fewest queues.
+func (t *txn) locate(q *Queue, want replicaSpec, locator string) uint8 {
 	spread := locator != "" && locator != "client-local"
-	if home, ok := t.next.Node(q.Home); ok && want.stays {
+	if home, ok := t.next.Node(q.Home); ok && want.pinned {
 		return home.Number
 	}
 	among := want.named
 	if among == 0 {
-		among = t.nodes((*Node).fit)
+		among = t.nodes((*Node).eligible)
 	}
 	if among == 0 {
 		among = t.nodes(func(*Node) bool { return true })
 	}
 	return t.best(among, func(m *member) rank {
-		return rank{no(m.node.takes()), no(m.node.Alive), no(m.node.ID == q.Home && !spread), m.leads}
+		return rank{no(m.node.accepting()), no(m.node.Alive), no(m.node.ID == q.Home && !spread), m.leads}
 	})
 }
 
-// aimAll looks again at the placements of all queues, after a change of the nodes.
+// aimAll recomputes the targets of all queues after the nodes have changed.
 func (t *txn) aimAll() {
 	for _, p := range t.everyPlacement() {
 		q, _ := t.next.QueueByID(p.Queue)

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Queues that nobody ties to a node are spread evenly, and a change moves no more copies than it
-// has to.
+// Queues that are not pinned to a node are spread evenly, and a change moves no more replicas than
+// necessary.
 func TestAim_BalancedAndStable(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		const names = "abcdef"
@@ -29,13 +29,13 @@ func TestAim_BalancedAndStable(t *testing.T) {
 		if spread(leads) > 1 || spread(have) > 2 {
 			r.Errorf("%d queues with %d copies: the nodes lead %v and have %v", queues, copies, leads, have)
 		}
-		// step changes something and holds each target to what it may have become.
+		// step applies a command and checks each placement's new target.
 		step := func(what string, c Command, holds func(old, now *Placement) bool) {
 			before := s.View()
 			apply(t, s, c)
 			for p := range s.View().Placements() {
 				if old, _ := before.Placement(p.Queue); !holds(old, p) {
-					r.Errorf("%s: queue %d had copies on %b and is to have them on %b", what, p.Queue, old.Target, p.Target)
+					r.Errorf("%s: queue %d had target %b and now has %b", what, p.Queue, old.Target, p.Target)
 				}
 			}
 		}
