@@ -11,19 +11,19 @@ import (
 	"time"
 )
 
-// gossipInterval is how often a node looks for members that gossip does not reach.
+// gossipInterval is how often a node tries to rejoin members that gossip does not reach.
 const gossipInterval = 5 * time.Second
 
-// joined is an entry of Config.Join, with the addresses that it stands for now.
-type joined struct {
+// joinTarget is an entry of Config.Join with its currently resolved addresses.
+type joinTarget struct {
 	entry     string
 	addresses []string
-	silent    bool // no name server has answered
+	silent    bool // no DNS server has answered
 }
 
-// lookUp returns what all entries of Config.Join stand for. The names are asked for at once.
-func (n *Node) lookUp(ctx context.Context) []joined {
-	list := make([]joined, len(n.config.Join))
+// lookUp resolves all entries of Config.Join concurrently.
+func (n *Node) lookUp(ctx context.Context) []joinTarget {
+	list := make([]joinTarget, len(n.config.Join))
 	var asking sync.WaitGroup
 	for i, entry := range n.config.Join {
 		list[i].entry = entry
@@ -35,7 +35,7 @@ func (n *Node) lookUp(ctx context.Context) []joined {
 		asking.Go(func() {
 			found, err := n.names.find(ctx, host)
 			if err != nil && n.clusterID() == "" {
-				n.formation.say("finds no address of a name in cluster-join", "name", host, "err", err)
+				n.formation.logWaiting("cannot resolve a name in cluster-join", "name", host, "err", err)
 			}
 			for _, ip := range found {
 				list[i].addresses = append(list[i].addresses, net.JoinHostPort(ip, port))
@@ -47,8 +47,8 @@ func (n *Node) lookUp(ctx context.Context) []joined {
 	return list
 }
 
-// joinAddresses returns the addresses that Config.Join stands for now. If no name server answers for any of
-// its entries, silent lists them.
+// joinAddresses returns the current addresses of Config.Join. If DNS has not answered for any of the
+// entries, silent lists them all.
 func (n *Node) joinAddresses(ctx context.Context) (all, silent []string) {
 	for _, j := range n.lookUp(ctx) {
 		all = append(all, j.addresses...)
@@ -62,10 +62,10 @@ func (n *Node) joinAddresses(ctx context.Context) (all, silent []string) {
 	return all, silent
 }
 
-// gossipAddresses returns where gossip of any other node may be, without duplicates.
+// gossipAddresses returns the candidate addresses of all other nodes, without duplicates.
 func (n *Node) gossipAddresses(ctx context.Context) []string {
 	all, _ := n.joinAddresses(ctx)
-	for _, h := range n.gossip.heard() {
+	for _, h := range n.gossip.peers() {
 		all = append(all, h.address)
 	}
 	n.mu.Lock()
@@ -75,9 +75,9 @@ func (n *Node) gossipAddresses(ctx context.Context) []string {
 	return slices.Compact(all)
 }
 
-// gossipAgain joins nodes that gossip does not reach, for ever: after a partition memberlist
-// forgets those on the other side.
-func (n *Node) gossipAgain() {
+// rejoinGossip keeps joining the nodes that gossip does not reach. This is needed because memberlist
+// forgets the nodes on the other side of a partition.
+func (n *Node) rejoinGossip() {
 	for {
 		regrouped := n.gossip.regrouped.next()
 		own := n.addressesNow()
@@ -85,7 +85,7 @@ func (n *Node) gossipAgain() {
 			return address == own.local || address == own.advertised
 		}))
 		pause := gossipInterval
-		if len(n.gossip.heard()) == 0 {
+		if len(n.gossip.peers()) == 0 {
 			pause = time.Second
 		}
 		select {
@@ -97,25 +97,25 @@ func (n *Node) gossipAgain() {
 	}
 }
 
-// met notes where a node is that has proved a secret just now. Gossip takes some time to believe that a
-// node has moved.
+// met records the address of a peer that has just authenticated. Gossip is slow to accept that a node
+// has moved.
 func (n *Node) met(peer introduction, m meeting) {
 	if peer.ID != n.config.ID && peer.Address != "" && n.contacts.met(peer, m) {
-		n.changes.ring()
+		n.changes.notify()
 	}
 }
 
-// route returns the address to use for a node that claims one.
+// route returns the address to use for node id, which advertises claimed.
 func (n *Node) route(id, claimed string) string { return cmp.Or(n.contacts.of(id).detour(), claimed) }
 
-// addressesOf returns where a node may take connections, the likeliest place first.
+// addressesOf returns a node's candidate addresses, the most likely first.
 func (n *Node) addressesOf(id string) []string {
 	own := n.addressesNow()
 	if id == n.config.ID {
 		return []string{own.local}
 	}
 	candidates := n.contacts.of(id).candidates()
-	for _, h := range n.gossip.heard() {
+	for _, h := range n.gossip.peers() {
 		if h.id == id {
 			candidates = append(candidates, h.address)
 		}
@@ -133,7 +133,7 @@ func (n *Node) addressesOf(id string) []string {
 	return all
 }
 
-// loadAddresses reads the addresses that the log remembers.
+// loadAddresses loads the member addresses stored in the Raft log.
 func (n *Node) loadAddresses() {
 	text, err := n.raftLog.Get([]byte(keyAddresses))
 	if err == nil {
@@ -144,10 +144,10 @@ func (n *Node) loadAddresses() {
 	}
 }
 
-// rememberAddresses writes the members' addresses down if they have changed, so that a start
-// finds them without help.
+// rememberAddresses stores the members' addresses if they have changed, so that a restart finds the
+// members without discovery.
 func (n *Node) rememberAddresses() {
-	if !n.isMember() { // the others are not known yet
+	if !n.isMember() { // the membership is not known yet
 		return
 	}
 	now := map[string]string{}
@@ -156,7 +156,7 @@ func (n *Node) rememberAddresses() {
 			now[id] = n.route(id, state.About.Address)
 		}
 	}
-	for _, h := range n.gossip.heard() {
+	for _, h := range n.gossip.peers() {
 		if _, member := now[h.id]; member {
 			now[h.id] = h.address
 		}
@@ -167,7 +167,7 @@ func (n *Node) rememberAddresses() {
 	n.mu.Unlock()
 	if text, err := json.Marshal(now); err == nil && !same {
 		if n.raftLog.ready(len(text)) {
-			n.raftLog.remember(keyAddresses, text) // or without, until the next change
+			n.raftLog.remember(keyAddresses, text) // on failure, try again at the next change
 		}
 	}
 }

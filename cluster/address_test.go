@@ -9,13 +9,14 @@ import (
 	"time"
 )
 
-// machine is a host with quirks: its own /etc/hosts, a private address behind published ports, no datagrams.
+// machine simulates a host with quirks: its own /etc/hosts, a private address behind published ports,
+// or no UDP.
 type machine struct {
 	Network
-	hosts   map[string][]string // names that this machine resolves in its own way
-	private string              // the address that it believes to have; "" its real one
-	aliases map[string]string   // further addresses of hosts, with the real one of each
-	tcpOnly bool                // only the first port can be reached from here, and only with TCP
+	hosts   map[string][]string // names that resolve differently on this machine
+	private string              // the address that the machine sees as its own; "" for the real one
+	aliases map[string]string   // maps additional addresses to the real ones
+	tcpOnly bool                // only the first port is reachable from here, and only over TCP
 }
 
 func (m machine) Lookup(ctx context.Context, host string) ([]string, error) {
@@ -38,18 +39,18 @@ func (m machine) Source(address string) string {
 func (m machine) Listen(address string) (net.Listener, error) {
 	l, err := m.Network.Listen(address)
 	if err == nil && strings.HasPrefix(address, ":") {
-		l = everywhere{l, memoryAddr("[::]" + address)}
+		l = wildcardListener{l, memoryAddr("[::]" + address)}
 	}
 	return l, err
 }
 
-// everywhere is a listener on all interfaces.
-type everywhere struct {
+// wildcardListener is a listener on all interfaces.
+type wildcardListener struct {
 	net.Listener
 	address net.Addr
 }
 
-func (e everywhere) Addr() net.Addr { return e.address }
+func (e wildcardListener) Addr() net.Addr { return e.address }
 
 func (m machine) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, port, _ := net.SplitHostPort(address)
@@ -73,13 +74,14 @@ func (m machine) ListenPacket(address string) (net.PacketConn, error) {
 	return socket, err
 }
 
-// deadEnd is a socket whose datagrams get lost.
+// deadEnd is a socket that drops outgoing datagrams.
 type deadEnd struct{ net.PacketConn }
 
 func (deadEnd) WriteTo(p []byte, _ net.Addr) (int, error) { return len(p), nil }
 
-// onMachines starts a, b and c, each when the one before is ready or waits, with the names of all in Join.
-func (w *world) onMachines(change func(name string, m *machine, c *Config)) []*testNode {
+// onMachines starts a, b and c in turn, each once the previous one is ready or waiting. Join lists all
+// three by name.
+func (w *testCluster) onMachines(change func(name string, m *machine, c *Config)) []*testNode {
 	w.t.Helper()
 	w.network.Names = map[string][]string{"a": {hostOf("a")}, "b": {hostOf("b")}, "c": {hostOf("c")}}
 	var nodes []*testNode
@@ -96,8 +98,9 @@ func (w *world) onMachines(change func(name string, m *machine, c *Config)) []*t
 	return nodes
 }
 
-// connected checks that every node reaches every other one, hears its news, and can do without the leader.
-func (w *world) connected(nodes ...*testNode) {
+// connected checks that every node reaches every other and receives its news, and that the cluster
+// survives losing the leader.
+func (w *testCluster) connected(nodes ...*testNode) {
 	w.t.Helper()
 	pass(2 * gossipInterval)
 	for _, n := range nodes {
@@ -146,7 +149,7 @@ func TestAddresses(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inMemory(t, func(t *testing.T, w *world) { w.connected(w.onMachines(change)...) })
+			inMemory(t, func(t *testing.T, w *testCluster) { w.connected(w.onMachines(change)...) })
 		})
 	}
 }
@@ -156,7 +159,7 @@ func TestAddresses_Advertised(t *testing.T) {
 		"": "10.0.0.1:7946", ":1234": "10.0.0.1:1234", "192.0.2.7:": "192.0.2.7:7946", "[fd00::7]:1234": "[fd00::7]:1234",
 		"both:1234": "192.0.2.7:1234", "own:": "10.0.0.1:7946", "unknown:": "10.0.0.1:7946",
 	} {
-		inMemory(t, func(t *testing.T, w *world) {
+		inMemory(t, func(t *testing.T, w *testCluster) {
 			hosts := map[string][]string{"both": {"fd00::7", "192.0.2.7"}, "own": {"127.0.1.1"}}
 			a := w.start("a", func(c *Config) {
 				c.Listen, c.Advertise, c.Join, c.Network = ":7946", advertise, []string{"own:7946"}, machine{Network: c.Network, hosts: hosts}
@@ -169,10 +172,10 @@ func TestAddresses_Advertised(t *testing.T) {
 	}
 }
 
-// A machine counts once, so two of three form a cluster, and one does not.
+// A machine with two addresses counts once, so two of three machines form a cluster and one does not.
 func TestAddresses_TwoForEachMachine(t *testing.T) {
-	for _, answers := range []bool{false, true} { // at the second address
-		inMemory(t, func(t *testing.T, w *world) {
+	for _, answers := range []bool{false, true} { // whether the second address answers
+		inMemory(t, func(t *testing.T, w *testCluster) {
 			m := machine{hosts: map[string][]string{}, aliases: map[string]string{}}
 			for _, name := range []string{"a", "b", "c"} {
 				m.hosts[name] = []string{"fd00::" + name, hostOf(name)}
@@ -193,9 +196,9 @@ func TestAddresses_TwoForEachMachine(t *testing.T) {
 	}
 }
 
-// A node that is moved to another machine while the others run is found there.
+// A node that moves to another machine while the others are running is found at its new address.
 func TestAddresses_NodeMoves(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b, c := w.three()
 		c.kill()
 		c = w.start("c", func(c *Config) { c.Listen, c.Network = "10.0.0.9:7946", w.network.Host("10.0.0.9") })
@@ -204,7 +207,7 @@ func TestAddresses_NodeMoves(t *testing.T) {
 	})
 }
 
-// The address in use for a node changes only for a better one: each change is written to the disk.
+// The address used for a node changes only to a better one, because every change is written to disk.
 func TestContacts_DetourIsStable(t *testing.T) {
 	var s contacts
 	peer := introduction{ID: "b", Address: "private:1"}

@@ -6,18 +6,18 @@ import (
 	"fmt"
 )
 
-// The data of a Raft entry is a bundle of items: proposals that one process made at about the same
-// time. So thousands of proposals cost one entry of Raft's.
+// bundle is the data of one Raft entry: a batch of proposals that one process made at about the same
+// time. Thousands of proposals thus cost a single Raft entry.
 //
 //	version  uint8
 //	node     length uint8, ID
 //	process  uint64
-//	floor    uvarint   no item below this serial will be sent (again)
+//	floor    uvarint   no item with a lower serial will be sent again
 //	items:
 //	  kind     uint8
 //	  serial   uvarint
-//	  target   length uint8, ID, process uint64; of a fence only
-//	  about    length uvarint, JSON of about; of a registration only
+//	  target   length uint8, ID, process uint64; only in a fence
+//	  about    length uvarint, registration as JSON; only in a registration
 //	  payload  length uvarint, bytes
 type bundle struct {
 	node    string
@@ -26,13 +26,13 @@ type bundle struct {
 	items   []item
 }
 
-// item is something that was proposed.
+// item is one proposal in a bundle.
 type item struct {
 	kind          itemKind
-	serial        uint64 // ascends for each process; 0 if the item is never sent again
-	target        string // who is fenced
+	serial        uint64 // increases within a process; 0 if the item is never resent
+	target        string // ID of the node being fenced
 	targetProcess uint64
-	about         []byte // who registers
+	about         []byte // the encoded registration
 	payload       []byte
 }
 
@@ -44,19 +44,19 @@ const (
 	itemFence
 )
 
-// markItem says how far the node's disk has got (restored.go). It is a fence of nobody, which releases
-// without marks pass over.
+// markItem returns an item that records the node's durable position (restored.go). It is encoded as a
+// fence without a target, which older releases ignore.
 func markItem(mark uint64) item { return item{kind: itemFence, targetProcess: mark} }
 
-// mark returns what markItem was given, and whether the item is such a one.
+// mark returns the position in an item made by markItem, and whether i is such an item.
 func (i *item) mark() (uint64, bool) { return i.targetProcess, i.kind == itemFence && i.target == "" }
 
-// bundleVersion is of the layout. A node that gets a later one cannot go on.
+// bundleVersion is the version of the encoding. A node that receives a newer version must stop.
 const bundleVersion = 1
 
-var errBundle = errors.New("this version of the program does not understand an entry of the cluster's log")
+var errBundle = errors.New("this version of amqpd cannot decode an entry in the Raft log")
 
-// appendHead appends what comes before the items.
+// appendHead appends the bundle's header.
 func (b *bundle) appendHead(to []byte) []byte {
 	to = append(to, bundleVersion)
 	to = appendName(to, b.node)
@@ -66,7 +66,7 @@ func (b *bundle) appendHead(to []byte) []byte {
 
 func appendName(to []byte, name string) []byte { return append(append(to, byte(len(name))), name...) }
 
-// append appends the item.
+// append appends the encoded item.
 func (i *item) append(to []byte) []byte {
 	to = append(to, byte(i.kind))
 	to = binary.AppendUvarint(to, i.serial)
@@ -83,15 +83,15 @@ func (i *item) append(to []byte) []byte {
 	return append(to, i.payload...)
 }
 
-// readBundle returns a bundle whose payloads are parts of data.
+// readBundle decodes a bundle. The payloads alias data.
 func readBundle(data []byte) (*bundle, error) {
 	r := &bundleReader{rest: data}
-	if version := r.octet(); version != bundleVersion {
+	if version := r.uint8(); version != bundleVersion {
 		return nil, fmt.Errorf("%w: version %d", errBundle, version)
 	}
 	b := &bundle{node: r.name(), process: r.uint64(), floor: r.uvarint()}
 	for len(r.rest) > 0 && !r.short {
-		i := item{kind: itemKind(r.octet()), serial: r.uvarint()}
+		i := item{kind: itemKind(r.uint8()), serial: r.uvarint()}
 		switch i.kind {
 		case itemFence:
 			i.target, i.targetProcess = r.name(), r.uint64()
@@ -105,12 +105,12 @@ func readBundle(data []byte) (*bundle, error) {
 		b.items = append(b.items, i)
 	}
 	if r.short {
-		return nil, fmt.Errorf("%w: it ends too early", errBundle)
+		return nil, fmt.Errorf("%w: the entry is truncated", errBundle)
 	}
 	return b, nil
 }
 
-// bundleReader cuts fields off; short says that there were too few bytes.
+// bundleReader decodes fields from rest. short is set if the input ends early.
 type bundleReader struct {
 	rest  []byte
 	short bool
@@ -126,14 +126,14 @@ func (r *bundleReader) take(n uint64) []byte {
 	return field
 }
 
-func (r *bundleReader) octet() byte {
+func (r *bundleReader) uint8() byte {
 	if b := r.take(1); b != nil {
 		return b[0]
 	}
 	return 0
 }
 
-func (r *bundleReader) name() string { return string(r.take(uint64(r.octet()))) }
+func (r *bundleReader) name() string { return string(r.take(uint64(r.uint8()))) }
 
 func (r *bundleReader) uint64() uint64 {
 	if b := r.take(8); b != nil {

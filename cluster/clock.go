@@ -5,18 +5,19 @@ import (
 	"time"
 )
 
-// clock measures time for whoever relies on a promise that another node keeps for a limited time: a lease,
-// a yield. Go's monotonic clock stops while the machine is suspended, and the other node's runs on. Whoever
-// gives such a promise uses the monotonic clock, because for the giver it is safe to wait too long.
+// clock measures time for a node that relies on a time-limited promise from another node, such as a
+// lease or a yield. Go's monotonic clock stops while the machine is suspended, but the other node's
+// clock keeps running. The node that makes the promise uses the monotonic clock, because waiting too
+// long is safe on that side.
 type clock struct {
 	start time.Time
-	// uptime reads a clock that counts during suspension. It is nil where time is simulated.
+	// uptime reads a clock that runs during suspension. It is nil when time is simulated.
 	uptime  func() time.Duration
 	startUp time.Duration // uptime at start
-	slept   atomic.Int64  // nanoseconds of suspension since start; never falls
+	slept   atomic.Int64  // nanoseconds suspended since start; never decreases
 }
 
-// clockJitter is the difference between two readings of the clocks that does not count as a suspension.
+// clockJitter is the largest difference between the two clocks that is not treated as a suspension.
 const clockJitter = 10 * time.Millisecond
 
 func newClock(uptime func() time.Duration) *clock {
@@ -27,7 +28,7 @@ func newClock(uptime func() time.Duration) *clock {
 	return c
 }
 
-// now returns the time since the clock was made, suspensions included.
+// now returns the time since the clock was created, including suspensions.
 func (c *clock) now() time.Duration {
 	if c.uptime == nil {
 		return time.Since(c.start)
@@ -35,8 +36,8 @@ func (c *clock) now() time.Duration {
 	return c.uptime() - c.startUp
 }
 
-// suspended returns for how long the machine has been suspended since the clock was made. The value changes
-// only with a suspension.
+// suspended returns the total time that the machine has been suspended since the clock was created.
+// The value changes only after a suspension.
 func (c *clock) suspended() time.Duration {
 	now := c.now() // read first, so that being descheduled in between does not look like a suspension
 	gap := now - time.Since(c.start)
@@ -51,5 +52,5 @@ func (c *clock) suspended() time.Duration {
 	}
 }
 
-// time converts a reading of now into a time that can be compared with time.Now.
+// time converts a result of now into a time that is comparable with time.Now.
 func (c *clock) time(reading time.Duration) time.Time { return c.start.Add(reading - c.suspended()) }

@@ -14,8 +14,9 @@ var uptime = struct {
 	total time.Duration
 }{read: time.Now()}
 
-// systemUptime advances by the monotonic clock or the wall clock, whichever has advanced more since the last
-// call. The wall clock counts during suspension; setting it forward only ends a lease early.
+// systemUptime advances by the monotonic clock or the wall clock, whichever has advanced more since
+// the last call. The wall clock runs during suspension, and setting it forward only ends a lease
+// early.
 func systemUptime() time.Duration {
 	uptime.Lock()
 	defer uptime.Unlock()

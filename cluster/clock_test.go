@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// sleeper is a machine that can be suspended: its uptime jumps while the monotonic clock does not.
+// sleeper simulates a machine that can be suspended: its uptime jumps while the monotonic clock does
+// not.
 type sleeper struct {
 	boot  time.Time
 	slept atomic.Int64
@@ -22,7 +23,7 @@ func (s *sleeper) suspend(d time.Duration) { s.slept.Add(int64(d)) }
 func (s *sleeper) uptime() time.Duration   { return time.Since(s.boot) + time.Duration(s.slept.Load()) }
 
 func TestClock_SuspensionEndsTheLease(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		machine := newSleeper()
 		with := func(c *Config) { c.Expect, c.uptime = 3, machine.uptime }
 		nodes := []*testNode{w.start("a", with), w.start("b", with), w.start("c", with)}
@@ -40,7 +41,7 @@ func TestClock_SuspensionEndsTheLease(t *testing.T) {
 	})
 }
 
-// A heartbeat from before a suspension gives no lease, although its answer is read afterwards.
+// A heartbeat sent before a suspension grants no lease, even if its answer is read afterwards.
 func TestClock_AnswerFromBeforeSuspension(t *testing.T) {
 	machine := newSleeper()
 	s := newSession(newClock(machine.uptime), func() heartbeat { return heartbeat{} })
@@ -52,9 +53,9 @@ func TestClock_AnswerFromBeforeSuspension(t *testing.T) {
 	}
 }
 
-// An answer from before a suspension does not confirm a leader.
+// A Raft response from before a suspension does not confirm leadership.
 func TestClock_RaftAnswerFromBeforeSuspension(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		machine := newSleeper()
 		a, b := w.start("a", func(c *Config) { c.Expect, c.uptime = 2, machine.uptime }), w.start("b", expect(2))
 		w.ready(a, b)
@@ -72,11 +73,11 @@ func TestClock_RaftAnswerFromBeforeSuspension(t *testing.T) {
 	})
 }
 
-// A node founds no cluster if it was suspended after the others had yielded to it.
+// A node does not bootstrap if it was suspended after the others yielded to it.
 func TestClock_SuspensionEndsTheYield(t *testing.T) {
 	machine := newSleeper()
 	f := &formation{
-		clock: newClock(machine.uptime), prepare: func() error { return nil }, found: func() error { return nil },
+		clock: newClock(machine.uptime), prepare: func() error { return nil }, bootstrap: func() error { return nil },
 		ask: func(context.Context, string, question) (*reply, error) {
 			machine.suspend(yieldTime)
 			return &reply{}, nil
@@ -87,20 +88,21 @@ func TestClock_SuspensionEndsTheYield(t *testing.T) {
 	}
 }
 
-// The broker tells leases apart by their end, so it must not depend on when the clocks are read.
+// The broker identifies a lease by its end time, so that time must not depend on when the clocks are
+// read.
 func TestClock_SystemTimeIsStable(t *testing.T) {
 	c := newClock(systemUptime)
 	first := c.time(time.Second)
 	for range 1000 {
 		if again := c.time(time.Second); !again.Equal(first) {
-			t.Fatalf("it has moved by %v", again.Sub(first))
+			t.Fatalf("the time has moved by %v", again.Sub(first))
 		}
 	}
 }
 
-// A cluster forms, keeps its leases and fails over between continents.
+// A cluster forms, keeps its leases and fails over with intercontinental latency.
 func TestLongRoundTrip(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		w.network.Delay = 175 * time.Millisecond // each way
 		a, b, c := w.three()
 		leader := w.leader(a, b, c)

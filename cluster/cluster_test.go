@@ -17,16 +17,16 @@ import (
 	"amqpd/disk"
 )
 
-// book is a Machine that writes down the lines that it is given. Those of the form cell=value
-// are answered by what was in the cell before.
-type book struct {
-	w  *world
+// recorder is a Machine that records its entries as lines. An entry of the form cell=value returns the
+// cell's previous value.
+type recorder struct {
+	w  *testCluster
 	mu sync.Mutex
 
 	Lines []string
 }
 
-func (b *book) Apply(index uint64, entry []byte) any {
+func (b *recorder) Apply(index uint64, entry []byte) any {
 	line := string(entry)
 	b.w.checkLease(index, line)
 	cell, _, _ := strings.Cut(line, "=")
@@ -37,8 +37,8 @@ func (b *book) Apply(index uint64, entry []byte) any {
 	return before
 }
 
-// cell returns what is in a cell.
-func (b *book) cell(name string) string {
+// cell returns the value of a cell.
+func (b *recorder) cell(name string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, line := range slices.Backward(b.Lines) {
@@ -49,58 +49,58 @@ func (b *book) cell(name string) string {
 	return ""
 }
 
-func (b *book) Snapshot() func(io.Writer) error {
+func (b *recorder) Snapshot() func(io.Writer) error {
 	lines := b.lines()
 	return func(w io.Writer) error { return json.NewEncoder(w).Encode(lines) }
 }
 
-func (b *book) Restore(r io.Reader) error {
+func (b *recorder) Restore(r io.Reader) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.Lines = nil
 	return json.NewDecoder(r).Decode(&b.Lines)
 }
 
-func (b *book) lines() []string {
+func (b *recorder) lines() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.Lines)
 }
 
-// world is some nodes in memory.
-type world struct {
+// testCluster is a set of nodes on a simulated network.
+type testCluster struct {
 	t       *testing.T
 	network *MemoryNetwork
 	secret  string
-	// changing, if given, is called before a change of a disk that a node is started with.
+	// changing, if set, is called before each modification of a node's disk.
 	changing func(fs *disk.MemoryFS)
 
 	mu     sync.Mutex
 	nodes  map[string]*testNode // by name
-	latest uint64               // index that was applied anywhere
+	latest uint64               // highest index applied on any node
 }
 
 type testNode struct {
 	*Node
-	config Config
-	fs     *disk.MemoryFS
-	book   *book
-	serves atomic.Bool // clients, and others wait for it
+	config   Config
+	fs       *disk.MemoryFS
+	recorder *recorder
+	serves   atomic.Bool // the node serves clients, so proposers wait for it
 }
 
-// inMemory runs a test whose nodes, network, disks and time are simulated.
-func inMemory(t *testing.T, test func(t *testing.T, w *world)) {
+// inMemory runs a test with simulated nodes, network, disks and time.
+func inMemory(t *testing.T, test func(t *testing.T, w *testCluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t)) })
+	synctest.Test(t, func(t *testing.T) { test(t, newTestCluster(t)) })
 }
 
-// pass lets simulated time pass.
+// pass advances simulated time.
 func pass(d time.Duration) { time.Sleep(d) }
 
-func newWorld(t *testing.T) *world {
+func newTestCluster(t *testing.T) *testCluster {
 	network := NewMemoryNetwork()
 	network.Delay = time.Millisecond
-	w := &world{t: t, network: network, secret: "a secret", nodes: map[string]*testNode{}}
+	w := &testCluster{t: t, network: network, secret: "a secret", nodes: map[string]*testNode{}}
 	t.Cleanup(func() {
 		network.Mend()
 		var closing sync.WaitGroup
@@ -108,12 +108,12 @@ func newWorld(t *testing.T) *world {
 			closing.Go(func() { n.Close() })
 		}
 		closing.Wait()
-		time.Sleep(time.Minute) // libraries wait for timers, which stand still when the test is over
+		time.Sleep(time.Minute) // let library timers fire; they stop when the test ends
 	})
 	return w
 }
 
-// logTo writes a node's log into the test's.
+// logTo forwards a node's log to the test log.
 type logTo struct {
 	t    *testing.T
 	name string
@@ -124,8 +124,8 @@ func (l logTo) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// config returns the settings of node a, b, ..., which is on host 10.0.0.1, .2, ...
-func (w *world) config(name string, change func(*Config)) Config {
+// config returns the configuration of node a, b, ..., which runs on host 10.0.0.1, .2, ...
+func (w *testCluster) config(name string, change func(*Config)) Config {
 	host := hostOf(name)
 	c := Config{
 		ID: "id-" + name, Name: name, Version: "1", Dir: testDir, Listen: host + ":7946", Secret: w.secret, Expect: 1,
@@ -142,14 +142,14 @@ func (w *world) config(name string, change func(*Config)) Config {
 	return c
 }
 
-// start starts a node, with the disk that it had before.
-func (w *world) start(name string, change func(*Config)) *testNode {
+// start starts a node, reusing its previous disk if it had one.
+func (w *testCluster) start(name string, change func(*Config)) *testNode {
 	w.t.Helper()
-	n := &testNode{config: w.config(name, change), book: &book{w: w}, fs: disk.NewMemoryFS()}
+	n := &testNode{config: w.config(name, change), recorder: &recorder{w: w}, fs: disk.NewMemoryFS()}
 	if old := w.node(name); old != nil {
 		n.fs = old.fs.Kill()
 	}
-	n.config.FS, n.config.Machine = n.fs, n.book
+	n.config.FS, n.config.Machine = n.fs, n.recorder
 	if changing := w.changing; changing != nil {
 		n.config.FS = &disk.FaultyFS{FS: n.fs, Before: func(op disk.Op) error {
 			if op.Kind.Changes() {
@@ -168,15 +168,14 @@ func (w *world) start(name string, change func(*Config)) *testNode {
 	return n
 }
 
-func (w *world) node(name string) *testNode {
+func (w *testCluster) node(name string) *testNode {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.nodes[name]
 }
 
-// checkLease holds a fence that is applied for the first time to the lease of the process that
-// it ends.
-func (w *world) checkLease(index uint64, line string) {
+// checkLease checks, when a fence is first applied, that the fenced process's lease has expired.
+func (w *testCluster) checkLease(index uint64, line string) {
 	w.mu.Lock()
 	again := index <= w.latest
 	w.latest = max(w.latest, index)
@@ -192,7 +191,7 @@ func (w *world) checkLease(index uint64, line string) {
 }
 
 // ready waits until all nodes are registered.
-func (w *world) ready(nodes ...*testNode) {
+func (w *testCluster) ready(nodes ...*testNode) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
@@ -205,15 +204,15 @@ func (w *world) ready(nodes ...*testNode) {
 
 func expect(n int) func(*Config) { return func(c *Config) { c.Expect = n } }
 
-// kill ends a node as kill -9 does.
+// kill stops a node as kill -9 would.
 func (n *testNode) kill() {
 	n.closing.Store(true)
 	n.serves.Store(false)
 	n.Node.close()
 }
 
-// cut has the hosts of the nodes in names, and all others, not reach each other.
-func (w *world) cut(names string) {
+// cut partitions the named nodes from all others.
+func (w *testCluster) cut(names string) {
 	for from := range w.nodes {
 		for to := range w.nodes {
 			if strings.Contains(names, from) != strings.Contains(names, to) {
@@ -226,15 +225,15 @@ func (w *world) cut(names string) {
 func hostOf(name string) string { return fmt.Sprintf("10.0.0.%d", name[0]-'a'+1) }
 
 // three starts nodes a, b and c as a cluster.
-func (w *world) three() (a, b, c *testNode) {
+func (w *testCluster) three() (a, b, c *testNode) {
 	w.t.Helper()
 	a, b, c = w.start("a", expect(3)), w.start("b", expect(3)), w.start("c", expect(3))
 	w.ready(a, b, c)
 	return a, b, c
 }
 
-// until waits for something to come true.
-func (w *world) until(what string, holds func() bool) {
+// until waits for a condition to hold.
+func (w *testCluster) until(what string, holds func() bool) {
 	w.t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(50 * time.Millisecond) {
 		if time.Since(began) > 5*time.Minute {
@@ -243,8 +242,8 @@ func (w *world) until(what string, holds func() bool) {
 	}
 }
 
-// leader waits for the node that leads according to all that are asked.
-func (w *world) leader(nodes ...*testNode) *testNode {
+// leader waits until all given nodes agree on a leader, and returns it.
+func (w *testCluster) leader(nodes ...*testNode) *testNode {
 	w.t.Helper()
 	var leader *testNode
 	w.until("a leader", func() bool {
@@ -260,12 +259,12 @@ func (w *world) leader(nodes ...*testNode) *testNode {
 	return leader
 }
 
-// others returns nodes without one of them.
+// others returns nodes without one.
 func others(one *testNode, nodes ...*testNode) []*testNode {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == one })
 }
 
-// propose has a line written.
+// propose proposes a formatted line.
 func (n *testNode) propose(t *testing.T, format string, args ...any) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -275,17 +274,17 @@ func (n *testNode) propose(t *testing.T, format string, args ...any) {
 	}
 }
 
-// same waits until all nodes have the same book, and returns it.
-func (w *world) same(nodes ...*testNode) []string {
+// same waits until all nodes have recorded the same lines, and returns them.
+func (w *testCluster) same(nodes ...*testNode) []string {
 	w.t.Helper()
 	for _, n := range nodes {
 		if err := n.Barrier(w.t.Context()); err != nil {
 			w.t.Fatal(err)
 		}
 	}
-	lines := nodes[0].book.lines()
+	lines := nodes[0].recorder.lines()
 	for _, n := range nodes[1:] {
-		if other := n.book.lines(); !slices.Equal(lines, other) {
+		if other := n.recorder.lines(); !slices.Equal(lines, other) {
 			w.t.Fatalf("%s has\n%q\n%s has\n%q", nodes[0].config.Name, lines, n.config.Name, other)
 		}
 	}

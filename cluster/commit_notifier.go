@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// commitNotifier tells the others at once what was committed. Raft's library tells them with the next
-// entries, or after a pause, and a declaration on another node than the leader's would wait for
-// that. It sends a message of Raft's own that the leader may send at any time: that it leads in
-// a term, has an entry of that term, and that this one is committed.
+// commitNotifier sends a new commit index to the followers immediately. The Raft library sends it only
+// with the next entries or after a timeout, which would delay every declaration made on a follower.
+// The notification is an empty AppendEntries request, which a leader may send at any time: it names an
+// entry of the current term and says that the entry is committed.
 type commitNotifier struct {
 	id        string
 	transport *raftTransport
@@ -20,12 +20,12 @@ type commitNotifier struct {
 	sending map[raft.ServerID]bool
 }
 
-// notifyTries is how often a node is told that does not have the entry yet.
+// notifyTries is the number of attempts to notify a node that does not have the entry yet.
 const notifyTries = 5
 
-// tell tells the members of r that index, of a term in which this node leads, is committed.
-func (n *commitNotifier) tell(r *raft.Raft, index, term uint64) {
-	// Led in a term means: leads, and the term was this before and after looking.
+// announce notifies the members of r that index is committed, if this node is the leader in term.
+func (n *commitNotifier) announce(r *raft.Raft, index, term uint64) {
+	// This node leads in term only if the term is the same before and after the state is read.
 	if r.CurrentTerm() != term || r.State() != raft.Leader || r.CurrentTerm() != term {
 		return
 	}
@@ -44,7 +44,7 @@ func (n *commitNotifier) tell(r *raft.Raft, index, term uint64) {
 	}
 }
 
-// send tells one node the latest index, until there is no later one.
+// send sends the latest commit index to one node, and repeats while newer ones arrive.
 func (n *commitNotifier) send(id raft.ServerID) {
 	told, tries := uint64(0), 0
 	for {
@@ -62,7 +62,7 @@ func (n *commitNotifier) send(id raft.ServerID) {
 			told, tries = request.PrevLogEntry, 0
 			continue
 		}
-		time.Sleep(time.Millisecond << tries) // it is about to get the entry, or away
+		time.Sleep(time.Millisecond << tries) // the node is about to receive the entry, or is down
 		tries++
 	}
 }

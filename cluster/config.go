@@ -10,105 +10,107 @@ import (
 	"amqpd/disk"
 )
 
-// Machine is what the cluster agrees on. Its methods are called by one goroutine.
+// Machine is the replicated state machine. Its methods are called from a single goroutine.
 type Machine interface {
-	// Apply changes the state by an entry. It is called for the same entries in the same order
-	// on every node and must make the same of them; it never waits. Indexes ascend; entries that
-	// were proposed together may share one. On the node that proposed the entry, Propose returns
-	// the result. The entry is the machine's to keep.
+	// Apply applies an entry to the state. Every node gets the same entries in the same order, so
+	// Apply must be deterministic, and it must not block. Indexes increase, but entries that were
+	// proposed together may share one. Propose returns the result on the proposing node. The machine
+	// may retain entry.
 	Apply(index uint64, entry []byte) any
 
-	// Snapshot takes a picture of the state, which must cost little, and returns what writes the
-	// picture out while Apply goes on.
+	// Snapshot captures the state, which must be cheap, and returns a function that writes the
+	// captured state while Apply continues.
 	Snapshot() func(w io.Writer) error
 
-	// Restore replaces the whole state by what such a function wrote, perhaps on another node.
-	// It happens at the start, and on a running node that has fallen too far behind.
+	// Restore replaces the state with a snapshot, which may come from another node. It is called at
+	// startup, and on a running node that has fallen too far behind.
 	Restore(r io.Reader) error
 }
 
-// Config says who a node is, whom it looks for, and what it agrees about.
+// Config describes a node's identity, its peers and its state machine.
 type Config struct {
-	// ID is made with the node's data directory and kept there. No other node ever has it.
+	// ID is the node's unique ID. It is generated with the data directory and stored there.
 	ID string
-	// Name is what people call the node, as in amqpd@host. Members have different names: a new
-	// ID under the name of a member that is away takes that one's place.
+	// Name is the human-readable name, such as amqpd@host. Names are unique among members: a node that
+	// joins with a new ID and the name of a member that is down replaces that member.
 	Name string
-	// Version is the program's, for others to see.
+	// Version is the program version shown to other nodes.
 	Version string
-	// Dir is where the log of what was agreed and its snapshots lie. It is made if need be.
+	// Dir is the directory for the Raft log and snapshots. It is created if necessary.
 	Dir string
 
-	// Listen is the host:port where the node takes connections, and gossip's datagrams. It also takes
-	// connections on the next port, where earlier releases make them.
+	// Listen is the host:port for TCP connections and gossip datagrams. The node also accepts
+	// connections on the next port, which earlier releases use.
 	Listen string
-	// Advertise is the host:port that others are told to reach Listen at. An empty host or port, or an
-	// empty text, stands for the one that the node finds itself.
+	// Advertise is the host:port at which other nodes should reach Listen. If it is empty, or its host
+	// or port is, the node detects the missing part.
 	Advertise string
-	// Join lists the Listen addresses of other nodes. A host may be a name with many addresses;
-	// this node's own are ignored.
+	// Join lists the Listen addresses of other nodes. A host name may resolve to several addresses.
+	// This node's own addresses are ignored.
 	Join []string
-	// Expect is how many nodes, this one included, must have found each other before they form
-	// a new cluster. 0 is 1 if Join names no other, else most of those and this one, and 2
-	// at least. Below 0 the node never forms one: it waits until it can join another.
+	// Expect is the number of nodes, including this one, that must discover each other before they
+	// form a new cluster. The default, 0, means 1 if Join names no other node, and otherwise a
+	// majority of the listed nodes and this one, but at least 2. If Expect is negative, the node never
+	// forms a cluster and waits to join one.
 	Expect int
-	// Secret is what all members know and nobody else does.
+	// Secret is the shared secret that authenticates members.
 	Secret string
-	// Keyring, if given, is used instead of Secret.
+	// Keyring, if set, is used instead of Secret.
 	Keyring *Keyring
-	// Witness makes the node vote but tells the others that it holds nothing.
+	// Witness makes the node a voter that tells the others that it stores no queues.
 	Witness bool
-	// Encrypt has the connections of Dial and Handle encrypted. The cluster's own always are.
-	// Connections without encryption are refused then.
+	// Encrypt enables TLS for the connections of Dial and Handle, and rejects unencrypted ones. This
+	// package's own connections are always encrypted.
 	Encrypt bool
-	// Private names the services that Dial and Visit encrypt in any case.
+	// Private lists the services that Dial and Visit always encrypt.
 	Private []string
-	// Commands, if given, takes the connections of Keyring.DialCommands, from Start on, and must not block. They
-	// are the caller's to close, and outlive the node.
+	// Commands, if set, receives the connections made by Keyring.DialCommands, beginning with Start.
+	// It must not block. The connections outlive the node, and the caller must close them.
 	Commands func(net.Conn)
 
-	// Grown says that First writes what this node has gathered while it was alone. It then founds
-	// a cluster, or refuses to join one, where this would be lost. Nobody looks at it once the
-	// node has been in a cluster.
+	// Grown is set if First writes user data that the node accumulated while it ran standalone. Such a
+	// node bootstraps the cluster, and refuses to join an existing one, where the data would be lost.
+	// Grown is ignored once the node has been in a cluster.
 	Grown bool
-	// First writes the state that a new cluster begins with, in the form that Machine.Restore
-	// reads. It is called on the one node that founds the cluster, whose machine is given it
-	// back as every other is.
+	// First writes the initial state of a new cluster, in the format that Machine.Restore reads. It is
+	// called only on the node that bootstraps the cluster. That node's machine then restores the state
+	// like every other.
 	First func(w io.Writer) error
-	// Machine is driven from Start to Close.
+	// Machine receives calls between Start and Close.
 	Machine Machine
-	// Register returns the entry by which the machines learn that this process is there. It is
-	// asked for at the start, and again after a fence.
+	// Register returns the entry that announces this process to the machines. It is called at startup
+	// and again after a fence.
 	Register func(process uint64) []byte
-	// Durable, if given, says how far the caller's own data is on the node's disk, by a number that never falls.
-	// Found is how far it was before this process wrote anything.
+	// Durable, if set, returns the durable position of the caller's own data, a number that never
+	// decreases. Found is that position at startup, before this process wrote anything.
 	Durable func() uint64
 	Found   uint64
-	// Restored, if given, is called before the first Register where Found is less than Durable has said
-	// before: the disk lacks what the node has promised, as a backup does.
+	// Restored, if set, is called before the first Register if Found is lower than an earlier result
+	// of Durable. The disk then lacks data that the node had acknowledged, as after a restore from
+	// backup.
 	Restored func()
-	// Fence returns the entry by which the machines learn that a process of another node is not
-	// heard any more. It is asked for on the leader.
+	// Fence returns the entry that tells the machines that another node's process is down. It is
+	// called on the leader.
 	Fence func(id string, process uint64) []byte
 
-	// Changed, if given, is called after something that Members or Status tell has changed, by
-	// one goroutine. One more call tells of all changes meanwhile.
+	// Changed, if set, is called from a single goroutine after the result of Members or Status has
+	// changed. Changes made during a call are coalesced into one further call.
 	Changed func()
-	// Fatal is called when the process must end, because its disk no longer takes the log or
-	// because it was forgotten. The node leads nothing and has no connections by then. The
+	// Fatal is called when the process must exit, because the Raft log cannot be written or the node
+	// was removed from the cluster. By then the node is not the leader and has no connections. The
 	// default panics.
 	Fatal func(error)
-	// FS is where Dir is; Network has the ports. The defaults are the operating system's.
+	// FS holds Dir, and Network provides the ports. Both default to the operating system's.
 	FS      disk.FS
 	Network Network
-	// Log takes what operators should know, in plain words. The default is slog.Default().
+	// Log receives messages for operators. The default is slog.Default().
 	Log *slog.Logger
 
-	// uptime is the clock of leases. A simulated Network has simulated time, and leaves it nil.
+	// uptime is the clock for leases. It is nil with a simulated Network, which uses simulated time.
 	uptime func() time.Duration
 }
 
-// complete fills in defaults and refuses what cannot work.
+// complete fills in defaults and validates the configuration.
 func (c *Config) complete() error {
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }
@@ -134,7 +136,7 @@ func (c *Config) complete() error {
 	return nil
 }
 
-// completeNetwork is the part of complete that Standby needs, too.
+// completeNetwork is the part of complete that Standby also needs.
 func (c *Config) completeNetwork() (err error) {
 	if c.Log == nil {
 		c.Log = slog.Default()

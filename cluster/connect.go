@@ -9,21 +9,22 @@ import (
 	"syscall"
 )
 
-// Peer is who is at the other end of a connection.
+// Peer identifies the process at the other end of a connection.
 type Peer struct {
 	ID      string
 	Process uint64
 }
 
-// Handle has connections of other members for a service served, each in a goroutine of its own;
-// they are closed when serve returns, or when this process or the other one is fenced: a frozen
-// process keeps them open for ever. Until Handle is called they are refused.
+// Handle registers serve for a service. Each connection from another member is served in its own
+// goroutine. A connection is closed when serve returns or when either process is fenced, since a
+// frozen process would keep it open forever. Connections to a service are refused until Handle is
+// called.
 func (n *Node) Handle(service string, serve func(peer Peer, conn net.Conn)) {
-	n.streams.handle(callers+service, serve)
+	n.streams.handle(callerPrefix+service, serve)
 }
 
-// Dial connects to a service of another member. The connection is closed when one of the two
-// processes is fenced.
+// Dial connects to a service on another member. The connection is closed when either process is
+// fenced.
 func (n *Node) Dial(ctx context.Context, id, service string) (net.Conn, error) {
 	conn, err := n.dialMember(ctx, n.callerRequest(id, service))
 	if err != nil {
@@ -32,8 +33,8 @@ func (n *Node) Dial(ctx context.Context, id, service string) (net.Conn, error) {
 	return conn.(*dialled).release(), nil
 }
 
-// Visit connects to a service of another member after Close, for what a stopped node still has to
-// ask. Any member will do.
+// Visit connects to a service on any other member. Unlike Dial it works after Close, for the requests
+// that a stopped node still has to make.
 func (n *Node) Visit(ctx context.Context, service string) (net.Conn, error) {
 	s := newStreams(n.config.Network, n.config.Keyring, n.log)
 	s.self = func() introduction {
@@ -55,9 +56,9 @@ func (n *Node) Visit(ctx context.Context, service string) (net.Conn, error) {
 	return nil, fmt.Errorf("%w: %w", ErrAway, errors.Join(failed, ctx.Err()))
 }
 
-// visit connects to a service of one member.
+// visit connects to a service at one address.
 func visit(ctx context.Context, s *streams, address string, r request) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	_, conn, err := s.dial(ctx, address, r)
 	if err != nil {
@@ -66,24 +67,24 @@ func visit(ctx context.Context, s *streams, address string, r request) (net.Conn
 	return conn.release(), nil
 }
 
-// callerRequest asks a member for a service of this package's caller.
+// callerRequest returns the request for a service that was registered with Handle.
 func (n *Node) callerRequest(id, service string) request {
-	return request{service: callers + service, to: id, plain: !n.config.Encrypt && !slices.Contains(n.config.Private, service)}
+	return request{service: callerPrefix + service, to: id, plain: !n.config.Encrypt && !slices.Contains(n.config.Private, service)}
 }
 
-// introduction is what the node says of itself when a connection opens.
+// introduction returns this node's identity for the handshake.
 func (n *Node) introduction() introduction {
 	return introduction{Cluster: n.clusterID(), ID: n.config.ID, Process: n.process, Address: n.gossipAddress()}
 }
 
-// allow tells why a peer may not have the service it asks for; "" if it may.
+// allow returns the reason to refuse the service that peer requests, or "" to allow it.
 func (n *Node) allow(peer introduction) string {
 	cluster := n.clusterID()
 	switch {
 	case peer.To != "" && peer.To != n.config.ID:
 		return "this is node " + n.config.ID
 	case peer.Cluster != "" && cluster != "" && peer.Cluster != cluster:
-		return ofAnother
+		return otherCluster
 	case peer.Service == serviceMeet || peer.Service == serviceGossip || peer.Service == serviceCommands:
 		return ""
 	case peer.Cluster == "" || cluster == "":
@@ -92,12 +93,12 @@ func (n *Node) allow(peer introduction) string {
 	return ""
 }
 
-// dial connects to a service of the package's own on another member.
+// dial connects to one of this package's own services on another member.
 func (n *Node) dial(ctx context.Context, id, service string) (net.Conn, error) {
 	return n.dialMember(ctx, request{service: service, to: id})
 }
 
-// dialGossip connects to the node of r.to, wherever that is, or else to address.
+// dialGossip connects to node r.to at any of its addresses, or to address if r.to is empty.
 func (n *Node) dialGossip(ctx context.Context, address string, r request) (net.Conn, error) {
 	if r.to != "" {
 		return n.dialMember(ctx, r)
@@ -109,8 +110,9 @@ func (n *Node) dialGossip(ctx context.Context, address string, r request) (net.C
 	return conn, nil
 }
 
-// dialMember connects to a service of another member, wherever that is. If nobody listens
-// anywhere, other nodes aside, the error says that connections are refused.
+// dialMember dials all candidate addresses of a member concurrently and returns the first connection.
+// The error is ECONNREFUSED only if every address refused the connection or belongs to a different
+// node.
 func (n *Node) dialMember(ctx context.Context, r request) (net.Conn, error) {
 	addresses := n.addressesOf(r.to)
 	if len(addresses) == 0 {
@@ -133,7 +135,7 @@ func (n *Node) dialMember(ctx context.Context, r request) (net.Conn, error) {
 	for i := range addresses {
 		r := <-results
 		if r.err == nil {
-			go func() { // who comes second
+			go func() { // close the slower connections
 				for range len(addresses) - i - 1 {
 					if r := <-results; r.err == nil {
 						r.conn.Close()
@@ -142,7 +144,7 @@ func (n *Node) dialMember(ctx context.Context, r request) (net.Conn, error) {
 			}()
 			return r.conn, nil
 		}
-		if failure == nil || errors.Is(failure, errElsewhere) || errors.Is(failure, syscall.ECONNREFUSED) && !errors.Is(r.err, errElsewhere) {
+		if failure == nil || errors.Is(failure, errWrongNode) || errors.Is(failure, syscall.ECONNREFUSED) && !errors.Is(r.err, errWrongNode) {
 			failure = r.err
 		}
 	}

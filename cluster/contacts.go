@@ -5,27 +5,29 @@ import (
 	"sync"
 )
 
-// contacts is what this node has learned about the addresses of others. The address that a node claims may be of
-// no use here: a container behind published ports knows only its private one. So every address that could lead to
-// a node is a candidate, and the handshake tells which one does.
+// contacts records what this node has learned about other nodes' addresses. The address that a node
+// advertises may be unusable from here: a container behind published ports knows only its private
+// address. Every address that might lead to a node is therefore a candidate, and the handshake shows
+// which one does.
 type contacts struct {
 	mu   sync.Mutex
 	byID map[string]contact
 }
 
-// contact has the addresses of one node, each host:port of its Config.Listen, or "".
+// contact holds the candidate addresses of one node. Each is a host:port for the node's Config.Listen,
+// or "".
 type contact struct {
-	claimed string // by the node itself, when it was last met
-	reached string // where a connection from here succeeded
-	found   string // another such address, of Config.Join, say
-	seen    string // the host that its last connection came from, with the claimed port
-	hinted  string // where a third node reaches it
+	claimed string // advertised by the node in its last handshake
+	reached string // successfully dialled from this node
+	found   string // another address that worked, for example from Config.Join
+	seen    string // source host of its last connection, with the advertised port
+	hinted  string // used by a third node
 }
 
-// direct reports whether the node was reached at the address that it claims.
+// direct reports whether the node was reached at its advertised address.
 func (c contact) direct() bool { return c.reached == c.claimed && c.reached != "" }
 
-// detour returns the address to use in place of the claimed one, "" if none is known.
+// detour returns the address to use instead of the advertised one, or "" if there is none.
 func (c contact) detour() string {
 	if c.direct() {
 		return ""
@@ -33,7 +35,7 @@ func (c contact) detour() string {
 	return c.reached
 }
 
-// candidates returns the addresses to try, the likeliest first. Some may be empty or equal.
+// candidates returns the addresses to try, the most likely first. Some may be empty or duplicates.
 func (c contact) candidates() []string {
 	if c.direct() {
 		return []string{c.claimed}
@@ -58,18 +60,18 @@ func (s *contacts) update(id string, change func(*contact)) {
 	s.byID[id] = c
 }
 
-// meeting is how a connection came about.
+// meeting describes how a connection was established.
 type meeting struct {
 	remote  net.Addr
-	dialled string // the address that this node used; "" if the other one connected
-	sought  bool   // this node tried all candidates of the other, and dialled was the quickest
+	dialled string // the address that this node dialled; "" for an incoming connection
+	sought  bool   // all of the peer's candidates were tried, and dialled was the fastest
 }
 
-// met notes a completed handshake, and reports whether the node's detour has changed.
+// met records a completed handshake and reports whether the node's detour has changed.
 func (s *contacts) met(peer introduction, m meeting) (changed bool) {
 	s.update(peer.ID, func(c *contact) {
 		before := c.detour()
-		if c.direct() && c.claimed != peer.Address { // it has moved
+		if c.direct() && c.claimed != peer.Address { // the node has moved
 			*c = contact{}
 		}
 		c.claimed = peer.Address
@@ -81,7 +83,7 @@ func (s *contacts) met(peer introduction, m meeting) (changed bool) {
 		case c.direct():
 		case m.sought || c.reached == "" || m.dialled == c.claimed:
 			c.reached = m.dialled
-		default: // or the detour would alternate between the addresses of a name
+		default: // keep reached, or the detour would alternate between a name's addresses
 			c.found = m.dialled
 		}
 		changed = c.detour() != before
@@ -89,7 +91,7 @@ func (s *contacts) met(peer introduction, m meeting) (changed bool) {
 	return changed
 }
 
-// detours returns the addresses that other nodes cannot learn from their owners, by ID.
+// detours returns, by node ID, the working addresses that differ from the advertised ones.
 func (s *contacts) detours() map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +104,7 @@ func (s *contacts) detours() map[string]string {
 	return all
 }
 
-// hint takes the detours of another node.
+// hint records the detours reported by another node.
 func (s *contacts) hint(detours map[string]string) {
 	for id, address := range detours {
 		s.update(id, func(c *contact) { c.hinted = address })

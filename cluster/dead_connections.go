@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// deadAfter is how long the other host of a connection may acknowledge nothing: as long as keepAlive gives
-// an idle one.
+// deadAfter is how long the remote host may leave data unacknowledged. It matches the time that
+// keepAlive allows an idle connection.
 const deadAfter = 10 * time.Second
 
-// endDeadConnections closes connections on which bytes get lost. Two nodes that do not hear each other may both
-// reach the leader, so no fence ends them; keepAlive does not count while something is on its way, and TCP
-// tries for a quarter of an hour. TCP_USER_TIMEOUT would also end a connection whose reader only holds back.
+// endDeadConnections closes connections whose packets are being lost. Two nodes that cannot reach each
+// other may both still reach the leader, so neither is fenced. TCP keepalive does not apply while data
+// is in flight, and TCP retransmits for about 15 minutes. TCP_USER_TIMEOUT is unsuitable because it
+// also closes a connection whose reader is only applying back pressure.
 func (n *Node) endDeadConnections() {
 	tick := time.NewTicker(deadAfter / 5)
 	defer tick.Stop()
@@ -22,12 +23,12 @@ func (n *Node) endDeadConnections() {
 			return
 		}
 		for id, closed := range n.streams.traffic.closeDead() {
-			n.log.Warn("nothing comes back from a node: connections to it are made anew", "node", n.name(id), "connections", closed)
+			n.log.Warn("a node is not acknowledging data; reconnecting", "node", n.name(id), "connections", closed)
 		}
 	}
 }
 
-// closeDead closes those connections, and counts them by the ID of the other node.
+// closeDead closes the dead connections and returns their number by peer ID.
 func (t *traffic) closeDead() map[string]int {
 	t.mu.Lock()
 	open := maps.Clone(t.open)
@@ -35,7 +36,7 @@ func (t *traffic) closeDead() map[string]int {
 	closed := map[string]int{}
 	for conn, k := range open {
 		if c, tcp := conn.(*counted); tcp && k.with.ID != "" && unanswered(c.TCPConn) >= deadAfter {
-			_ = c.SetLinger(0) // or the system would deliver old bytes when the line is back
+			_ = c.SetLinger(0) // otherwise the kernel would deliver stale bytes when the link recovers
 			_ = c.Close()
 			closed[k.with.ID]++
 		}

@@ -9,16 +9,16 @@ import (
 	"syscall"
 )
 
-// request says what a connection is wanted for.
+// request describes a connection to make.
 type request struct {
 	service string
-	to      string // ID of the only node that will do; "" for any
-	plain   bool   // without TLS, unless the other node insists
-	label   string // of the only secret that will do; "" for any
+	to      string // required node ID; "" accepts any
+	plain   bool   // skip TLS unless the peer requires it
+	label   string // label of the required secret; "" accepts any
 }
 
-// errElsewhere means that another node than the wanted one has answered.
-var errElsewhere = errors.New("another node has that address")
+// errWrongNode means that a different node answered than the one requested.
+var errWrongNode = errors.New("another node has that address")
 
 // dial connects to the node at address, trying each secret until one is accepted.
 func (s *streams) dial(ctx context.Context, address string, r request) (peer introduction, conn *dialled, err error) {
@@ -26,7 +26,7 @@ func (s *streams) dial(ctx context.Context, address string, r request) (peer int
 	if r.label != "" {
 		candidates = s.keyring.labelled(r.label)
 	}
-	err = errStranger
+	err = errUnauthenticated
 	for _, k := range candidates {
 		if peer, conn, err = s.negotiate(ctx, address, k, r); !hungUp(err) {
 			break
@@ -38,12 +38,14 @@ func (s *streams) dial(ctx context.Context, address string, r request) (peer int
 	return peer, conn, err
 }
 
-// hungUp reports whether the other end closed the connection without a word, as it does for an unknown secret.
+// hungUp reports whether the peer closed the connection without answering, as it does for an unknown
+// secret.
 func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// negotiate connects with one secret, and once more if the other node's refusal says what it takes.
+// negotiate connects with one secret. It retries once if the refusal asks for TLS, or shows that the
+// peer is an earlier release that uses the next port.
 func (s *streams) negotiate(ctx context.Context, address string, k *keys, r request) (introduction, *dialled, error) {
 	peer, conn, err := s.connect(ctx, address, k, r)
 	switch refusal := refusalOf(err); {
@@ -59,7 +61,7 @@ func (s *streams) negotiate(ctx context.Context, address string, k *keys, r requ
 	return s.connect(ctx, address, k, r)
 }
 
-// connect makes one connection and does its handshake.
+// connect makes one connection and performs the handshake.
 func (s *streams) connect(ctx context.Context, address string, k *keys, r request) (introduction, *dialled, error) {
 	self := s.self()
 	self.Service, self.To = r.service, r.to
@@ -80,31 +82,31 @@ func (s *streams) connect(ctx context.Context, address string, k *keys, r reques
 	case !stop():
 		err = ctx.Err()
 	case r.to != "" && peer.ID != "" && peer.ID != r.to:
-		err = fmt.Errorf("%w: %s is node %s", errElsewhere, address, peer.ID)
+		err = fmt.Errorf("%w: %s is node %s", errWrongNode, address, peer.ID)
 	}
 	if err != nil {
 		s.drop(conn)
 		s.report(conn, peer, err)
 		return peer, nil, err
 	}
-	s.know(conn, peer, r.service)
+	s.identify(conn, peer, r.service)
 	return peer, &dialled{Conn: out, streams: s, raw: conn}, nil
 }
 
-// dialled is a connection of the package's own, which streams.close ends.
+// dialled is an outgoing connection that streams.close will close.
 type dialled struct {
 	net.Conn
 	streams *streams
-	raw     net.Conn // below TLS
+	raw     net.Conn // the connection underneath TLS
 }
 
-// Close is net.Conn.Close.
+// Close implements net.Conn.
 func (d *dialled) Close() error {
 	d.streams.drop(d.raw)
 	return nil
 }
 
-// release returns the connection for somebody who closes it by other means.
+// release transfers ownership of the connection to the caller.
 func (d *dialled) release() net.Conn {
 	d.streams.forget(d.raw)
 	return d.Conn

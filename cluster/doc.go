@@ -1,107 +1,110 @@
-// Package cluster lets several processes act as one: they agree on the order of entries, know
-// of each other, and speak over connections that strangers do not get. It does not know what
-// the entries mean; that is the caller's Machine.
+// Package cluster joins several processes into one replicated state machine. It orders entries through
+// Raft, tracks membership, and provides authenticated connections between nodes. Entries are opaque to
+// it; the caller's Machine interprets them.
 //
-// # Words
+// # Terms
 //
-//   - A node is a data directory, known by its ID for ever; a process is one start of it. Process
-//     numbers of a node only grow.
-//   - A member is a node that Raft's configuration names. Up to five of them vote; the others
-//     follow.
-//   - The leader is the member that leads Raft. It alone puts entries into the log, watches the
-//     others and changes the configuration.
-//   - An entry is what Propose is given. Every member applies the same entries in the same order.
-//   - A process is registered when its own registration is applied, and fenced when the leader,
-//     having heard nothing of it, had its fence applied. Both are entries that the caller
-//     writes, so its Machine sees them in the same order as everything else.
+//   - A node is a data directory with a permanent ID. A process is one run of a node, and is
+//     identified by a number that increases with every start.
+//   - A member is a node in the Raft configuration. Up to five members vote, and the rest are
+//     non-voters.
+//   - The leader is the Raft leader. Only the leader appends to the Raft log, monitors the other
+//     members and changes the configuration.
+//   - An entry is the argument of Propose. Every member applies the same entries in the same order.
+//   - A process is registered once its registration is applied. It is fenced, or declared down, when
+//     the leader stops receiving its heartbeats and commits a fence for it. The caller encodes both as
+//     entries, so its Machine sees them in order with all other entries.
 //
-// # Use
+// # Usage
 //
-//	node, err := cluster.Start(cluster.Config{...})  // opens the ports, finds the others
-//	node.Handle("queues", serve)                     // what other nodes may ask of this one
-//	err = node.Registered(ctx)                       // the gate: no client is served before it
-//	err = node.Serve(ctx)                            // others wait for this one from now on
-//	result, err := node.Propose(ctx, entry)          // on any node
+//	node, err := cluster.Start(cluster.Config{...})  // opens the ports and starts discovery
+//	node.Handle("queues", serve)                     // offers a service to other nodes
+//	err = node.Registered(ctx)                       // no client may be served before this
+//	err = node.Serve(ctx)                            // from now on, Propose waits for this node
+//	result, err := node.Propose(ctx, entry)          // works on any node
 //
-// # Picture
+// # Overview
 //
-//	Propose ─► proposals ─► bundle ─┬─► Raft of this node, if it leads           leader_log.go
-//	                                └─► the leader's, over a connection          leader_log.go
-//	             Raft: log, other voters, committed                              raftlog.go
+//	Propose ─► proposals ─► bundle ─┬─► local Raft, on the leader                leader_log.go
+//	                                └─► the leader's Raft, over a connection     leader_log.go
+//	             Raft: append, replicate, commit                                 raftlog.go
 //	Propose ◄─ proposals ◄─ fsm ─► Machine.Apply                                 fsm.go
 //
-//	port, UDP   gossip: one memberlist for each secret                           gossip.go
-//	port, TCP   each connection for one service; port+1 for earlier releases     streams.go
-//	              gossip     memberlist's exchanges                              gossip_transport.go
-//	              commands   of an operator on another machine                   outside.go
-//	              meet       who are you, may I found, may I join                formation.go
-//	              raft       Raft's messages                                     raft_transport.go
-//	              session    I am here; who leads answers                        sessions.go, leadership.go
+//	port, UDP   gossip: one memberlist per secret                                gossip.go
+//	port, TCP   one service per connection; port+1 for earlier releases          streams.go
+//	              gossip     memberlist's state exchange                         gossip_transport.go
+//	              commands   operator commands from another machine              external.go
+//	              meet       discovery, bootstrap and join requests              formation.go
+//	              raft       Raft RPCs                                           raft_transport.go
+//	              session    heartbeats and the leader's answers                 sessions.go, leadership.go
 //	              proposals  bundles for the leader
-//	              broker/…   the caller's own
+//	              broker/…   the caller's services
 //	DIR/0000002a.log                    entries, term and vote, addresses
-//	DIR/000000000000002a-3.snapshot     what the machines had at entry 2a, of term 3
+//	DIR/000000000000002a-3.snapshot     the state as of entry 2a, term 3
 //
-// # Who decides what
+// # Raft and gossip
 //
-// Raft decides everything: who is a member, who votes, which process of a node counts, and the
-// order of entries. memberlist finds nodes and carries a few bytes about each; nothing follows
-// from what it says but where to connect. So a partition that gossip misjudges does no harm.
-// Nor does a wrong address: a node is dialled by ID at all addresses that may be its own, and the
-// handshake tells which one is (contacts.go).
+// Raft decides everything: membership, the voters, each node's current process, and the order of
+// entries. memberlist only discovers nodes and spreads a few bytes of metadata about each. Gossip
+// affects nothing except where to connect, so it does no harm if it misjudges a partition. A wrong
+// address is harmless too: a node is dialled by ID at all its candidate addresses, and the handshake
+// identifies the right one (contacts.go).
 //
-// A session is how the leader knows that a process lives: a heartbeat each half second, answered
-// after a majority has confirmed that the leader leads. After 3 s of silence it proposes the
-// fence; after a little more than 2 s if nobody listens on the node's port any more. A process
-// that was answered has a lease of 2 s from when it asked, so its lease is over before its fence
-// can be applied, as long as clocks run equally fast. The lease runs on a clock that counts while
-// the machine is suspended (clock.go). After a change of the leader all waiting
-// begins anew, but for the former leader, whose silence is counted on. Members close the connections that their callers have with a fenced process,
-// because a frozen one keeps them open. A fenced process that is heard again registers again.
+// # Failure detection and leases
 //
-// # What one client is told, all may see
+// Each process keeps a session with the leader and sends a heartbeat every half second. The leader
+// answers only after a majority has confirmed its leadership. It proposes a fence after 3 s without a
+// heartbeat, or after a little more than 2 s if the node's port refuses connections. An answer gives
+// the process a lease of 2 s, counted from when it sent the heartbeat. The lease therefore expires
+// before a fence can be applied, provided that the clocks run at the same rate. Leases use a clock
+// that keeps running while the machine is suspended (clock.go). A new leader restarts all timeouts,
+// except the one for the former leader. Members close their callers' connections to a fenced process,
+// because a frozen process would keep them open. A fenced process that becomes reachable again
+// registers again.
 //
-// A client that was told of a change may ask another node next, or have another client ask. So
-// Propose returns when every process that serves clients has applied the entry. Members tell the
-// leader how far they are, and the leader tells those who wait. A silent member holds this up until
-// it is fenced. A process that does not serve yet is not waited for; before it serves it asks what
-// was committed.
+// # Changes are visible on every node
 //
-// # An entry is applied once
+// A client that has seen a change may go to another node next, or cause another client to. Propose
+// therefore returns only when every process that serves clients has applied the entry. Members report
+// their applied index to the leader, which notifies the waiting proposers. An unresponsive member
+// delays this until it is fenced. A process that is not serving yet is not waited for; it catches up
+// with the commit index before it starts to serve.
 //
-// Each proposal has a serial of its process. When the leader changes or cannot be reached, what
-// is not applied yet is sent again, to the next one; fsm knows which serials it has applied
-// and leaves out what comes twice. The processes' floors, below which nothing will come again,
-// keep that knowledge small. Entries of a process that is not registered, because it was fenced
-// or another process of its node has registered, are not applied at all: nothing that a dead
-// process had sent can come to life behind its fence.
+// # Entries are applied exactly once
 //
-// # Raft's log
+// Each proposal has a serial number that is unique within its process. If the leader changes or is
+// unreachable, the unapplied proposals are resent to the next leader, and fsm drops the serials that
+// it has already applied. Each process also sends a floor, below which it will resend nothing, and
+// this keeps the set of serials small. Entries from a process that has been fenced, or replaced by a
+// newer process of the same node, are not applied, so nothing sent by a dead process can take effect
+// after its fence.
 //
-// The log is our own, on package disk, and not one of the libraries that hashicorp/raft's users
-// take. raft-wal 0.4.2 and raft-boltdb 2.3.1 do not build with raft 1.8, whose metrics library
-// lacks a package that they import; raft-wal 0.4.0 does, but puts modules of etcd 3.3 into the
-// program that scanners rightly complain of. On bbolt itself an append costs two syncs and
-// rewrites pages. Raft asks for little: append, cut one end off, remember three values. With
-// package disk the power can be cut at each operation in tests, which neither of them offers. A
-// vote is one append here, where Raft makes two of it (raftLog.SetUint64 says what a crash between
-// them would do).
+// # The Raft log
 //
-// A write that takes longer than 10 s ends the process, because a leader whose disk hangs keeps
-// its heartbeats and so leads on. A full disk does not: such a node has another one lead and
-// does not ask for votes until there is space. A damaged log is set aside and the node, without
-// a vote at first, takes everything from the others; where none is left ForceBoot has it go on with
-// what can still be read (salvage.go). A damaged snapshot is not missed: the one before is there, and
-// the log reaches back to it.
+// The Raft log is implemented here, on package disk, instead of with one of the usual hashicorp/raft
+// stores. raft-wal 0.4.2 and raft-boltdb 2.3.1 do not build with raft 1.8, whose metrics library lacks
+// a package that they import. raft-wal 0.4.0 builds, but pulls in etcd 3.3 modules that security
+// scanners rightly flag. On bbolt, an append costs two syncs and rewrites pages. Raft needs little:
+// append, truncate at either end, and store three values. Package disk also lets tests cut the power
+// at every operation, which neither library offers. A vote is one append here, although Raft sets it
+// in two calls (raftLog.SetUint64 explains the risk of a crash between them).
 //
-// A disk that is whole but old, because it was restored from a backup, is found out by the others
-// (restored.go). The node then registers as one that has lost data.
+// A write that takes longer than 10 s terminates the process, because a leader with a hung disk keeps
+// sending heartbeats and would stay leader. A full disk is not fatal: the node transfers leadership
+// and requests no votes until it has space. A damaged log is set aside, and the node resyncs from the
+// others, initially as a non-voter. If no other member is left, ForceBoot continues with the readable
+// part (salvage.go). A damaged snapshot loses nothing, because the previous snapshot is kept and the
+// log reaches back to it.
 //
-// # What is assumed, and what is not there
+// The other members detect a disk that is intact but stale, such as one restored from a backup
+// (restored.go). The node then registers as having lost data.
 //
-// The secret opens everything; it should be long and random. A Keyring may demand certificates
-// besides, and holds several secrets during a rotation. The clocks' rates are alike; their
-// times need not be. A majority of the disks that vote is never lost at once; where it was,
-// ForceBoot has one member go on, so far ahead in terms and entries that all others take over its
-// snapshot. With two nodes one votes, and the other cannot go on without it; a witness changes that.
+// # Assumptions and limits
+//
+// The secret grants full access and should be long and random. A Keyring can also require
+// certificates, and holds several secrets during a rotation. Clocks must run at similar rates but need
+// not show the same time. A majority of the voters' disks must not be lost at once. If that happens,
+// ForceBoot lets one member continue, with a term and index so far ahead that all others install its
+// snapshot. In a two-node cluster only one node votes, and the other cannot continue without it; a
+// witness solves that.
 package cluster

@@ -2,24 +2,24 @@ package cluster
 
 import "errors"
 
-// The errors of Registered, Propose, Barrier and Dial wrap these.
+// Errors from Registered, Propose, Barrier and Dial wrap one of these.
 var (
-	// ErrNoLeader: no majority of the voters could be reached in time. Nothing was proposed.
+	// ErrNoLeader means that no majority of the voters was reachable in time. Nothing was proposed.
 	ErrNoLeader = errors.New("no majority of the cluster can be reached")
-	// ErrUnknown: the time was over after the entry had been sent. It may have been applied, may
-	// be applied within moments, or never.
-	ErrUnknown = errors.New("it is not known whether the cluster took the change")
-	// ErrTooLarge: the entry has more than MaxEntry bytes.
-	ErrTooLarge = errors.New("too large for the cluster's log")
-	// ErrNoMember: the cluster has no member with this ID.
+	// ErrUnknown means that the deadline passed after the entry was sent. The entry may have been
+	// applied, may be applied shortly, or may never be.
+	ErrUnknown = errors.New("it is not known whether the cluster applied the change")
+	// ErrTooLarge means that the entry is larger than MaxEntry.
+	ErrTooLarge = errors.New("too large for the Raft log")
+	// ErrNoMember means that the cluster has no member with the given ID.
 	ErrNoMember = errors.New("no such member")
-	// ErrAway: the node cannot be reached.
+	// ErrAway means that the node is down or unreachable.
 	ErrAway = errors.New("the node cannot be reached")
-	// ErrLate: the node has not become a member in time.
-	ErrLate = errors.New("and the time for it is over")
-	// ErrClosed: the node was closed.
+	// ErrLate means that the node did not become a member in time.
+	ErrLate = errors.New("and the wait has timed out")
+	// ErrClosed means that the node has been closed.
 	ErrClosed = errors.New("the node is closed")
 )
 
-// MaxEntry is how many bytes an entry may have.
+// MaxEntry is the maximum size of an entry in bytes.
 const MaxEntry = 4 << 20

@@ -16,13 +16,13 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// put and get are what clients do with a cell; each answers what was in it.
+// put and get are the client operations on a cell. Both return the cell's previous value.
 type (
 	put struct{ cell, value string }
 	get struct{ cell string }
 )
 
-// cells is what porcupine holds the cluster to: some cells, each with one value.
+// cells is the porcupine model: a set of independent registers.
 var cells = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		by := map[string][]porcupine.Operation{}
@@ -37,14 +37,14 @@ var cells = porcupine.Model{
 			by[cell] = append(by[cell], o)
 		}
 		var parts [][]porcupine.Operation
-		for _, part := range by {
-			parts = append(parts, part)
+		for _, disconnect := range by {
+			parts = append(parts, disconnect)
 		}
 		return parts
 	},
 	Init: func() any { return "" },
 	Step: func(state, input, output any) (bool, any) {
-		ok := output == nil || output == state // nil: nobody was told
+		ok := output == nil || output == state // nil means that the client got no answer
 		if in, is := input.(put); is {
 			return ok, in.value
 		}
@@ -52,18 +52,18 @@ var cells = porcupine.Model{
 	},
 }
 
-// clients put and get through all nodes at once and write down what they see.
+// clients issues concurrent puts and gets through all nodes and records the history.
 type clients struct {
-	w       *world
+	w       *testCluster
 	began   time.Time
 	running sync.WaitGroup
 
 	mu      sync.Mutex
 	history []porcupine.Operation
-	told    map[string]bool // values whose put was answered
+	told    map[string]bool // values whose put was acknowledged
 }
 
-// run starts n clients, which end with ctx.
+// run starts n clients that run until ctx ends.
 func (c *clients) run(ctx context.Context, n int, seed uint64) {
 	for i := range n {
 		r := rand.New(rand.NewPCG(seed, uint64(i)))
@@ -100,11 +100,11 @@ func (c *clients) get(node *testNode, client int, cell string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second)
 	defer cancel()
 	o := porcupine.Operation{ClientId: client, Input: get{cell}, Call: int64(time.Since(c.began))}
-	if !(node.serves.Load() && node.Leased()) && node.Barrier(ctx) != nil { // with a lease it knows what clients were told
+	if !(node.serves.Load() && node.Leased()) && node.Barrier(ctx) != nil { // with a lease, the node has every acknowledged change
 		return
 	}
-	o.Output = node.book.cell(cell)
-	if node.Spread(ctx); ctx.Err() != nil { // others may not find it yet
+	o.Output = node.recorder.cell(cell)
+	if node.Spread(ctx); ctx.Err() != nil { // the value may not be visible on other nodes yet
 		return
 	}
 	o.Return = int64(time.Since(c.began))
@@ -113,8 +113,8 @@ func (c *clients) get(node *testNode, client int, cell string) {
 	c.history = append(c.history, o)
 }
 
-// Nodes are killed, lose power and are cut off from each other while clients go on. What was
-// answered is there, once, in an order that clients could have seen.
+// Nodes are killed, lose power and are partitioned while clients keep working. Every acknowledged put
+// must appear exactly once, and the history must be linearizable.
 func TestFaults(t *testing.T) {
 	seeds := uint64(2)
 	if os.Getenv("AMQPD_LONG") != "" {
@@ -131,7 +131,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// serve has a node say that it serves clients, so that others wait for it.
+// serve marks a node as serving clients, so that proposers wait for it.
 func (c *clients) serve(ctx context.Context, node *testNode) {
 	c.running.Go(func() {
 		if node.Registered(ctx) == nil && node.Serve(ctx) == nil {
@@ -140,10 +140,10 @@ func (c *clients) serve(ctx context.Context, node *testNode) {
 	})
 }
 
-// faults returns what clients saw.
+// faults runs one random fault schedule and returns the client history.
 func faults(t *testing.T, seed uint64) []porcupine.Operation {
 	r := rand.New(rand.NewPCG(seed, 3))
-	w := newWorld(t)
+	w := newTestCluster(t)
 	c := &clients{w: w, began: time.Now(), told: map[string]bool{}}
 	ctx, cancel := context.WithCancel(t.Context())
 	w.three()
@@ -185,16 +185,16 @@ func faults(t *testing.T, seed uint64) []porcupine.Operation {
 	for _, line := range w.same(nodes...) {
 		_, value, _ := strings.Cut(line, "=")
 		if count[value]++; count[value] > 1 && value != "" {
-			t.Errorf("%s is there %d times", value, count[value])
+			t.Errorf("%s appears %d times", value, count[value])
 		}
 	}
 	for value := range c.told {
 		if count[value] != 1 {
-			t.Errorf("%s was answered and is lost", value)
+			t.Errorf("%s was acknowledged but is lost", value)
 		}
 	}
 	t.Logf("%d operations, %d puts answered", len(c.history), len(c.told))
-	return slices.DeleteFunc(c.history, func(o porcupine.Operation) bool { // what never happened
+	return slices.DeleteFunc(c.history, func(o porcupine.Operation) bool { // drop operations that never took effect
 		in, is := o.Input.(put)
 		return is && count[in.value] == 0
 	})

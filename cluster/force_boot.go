@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// ahead is by how many elections and entries a node that goes on alone is ahead of the others. If they
-	// come back they take everything from it, whatever they have decided meanwhile.
-	ahead = 1 << 32
-	// forcePatience is how long it looks for a leader before.
-	forcePatience = 3 * silenceLimit
+	// forceBootLead is added to the term and index of a force-booted node. If the other members
+	// return, they adopt its state, whatever they have committed in the meantime.
+	forceBootLead = 1 << 32
+	// forceBootTimeout is how long a node looks for a leader before it force-boots.
+	forceBootTimeout = 3 * silenceLimit
 )
 
-// forceBootName is the file beside the log that says what the next start is to do.
+// forceBootName is the marker file, next to the Raft log, that requests a force boot.
 const forceBootName = "force_boot"
 
-// ForceBoot has the next start of a member go on without the others if it finds no leader: it alone
-// votes from then on. It is for a cluster that has lost most of its votes for good. A member whose log
-// was damaged goes on with what can still be read of it. dir is the member's Config.Dir; an error is
-// fs.ErrNotExist where there is none.
+// ForceBoot makes a member's next start continue without the other members, as the only voter, if it
+// finds no leader. It is for a cluster that has permanently lost most of its voters. A member with a
+// damaged Raft log continues with the readable part. dir is the member's Config.Dir; the error is
+// fs.ErrNotExist if dir does not exist.
 func ForceBoot(fs disk.FS, dir string) error {
 	if _, err := fs.List(dir); err != nil {
 		return err
@@ -41,7 +41,7 @@ func ForceBoot(fs disk.FS, dir string) error {
 	return errors.Join(f.Sync(), f.Close(), fs.SyncDir(dir))
 }
 
-// obeyForceBoot does what ForceBoot has asked for, once.
+// obeyForceBoot carries out a pending ForceBoot request and removes the marker.
 func (n *Node) obeyForceBoot() error {
 	fs, path := n.config.FS, filepath.Join(n.config.Dir, forceBootName)
 	switch f, err := fs.Open(path); {
@@ -52,7 +52,7 @@ func (n *Node) obeyForceBoot() error {
 	default:
 		_ = f.Close()
 	}
-	n.log.Info("this node looks for a leader of its cluster before it goes on without the others (force_boot)", "for", forcePatience)
+	n.log.Info("force_boot: looking for a cluster leader before continuing without the other members", "for", forceBootTimeout)
 	if !n.findsLeader() {
 		if err := n.forceBoot(); err != nil {
 			return err
@@ -61,11 +61,12 @@ func (n *Node) obeyForceBoot() error {
 	return errors.Join(fs.Remove(path), fs.SyncDir(n.config.Dir))
 }
 
-// findsLeader looks for somebody who leads the cluster, or any where this node no longer knows its own.
+// findsLeader reports whether the node's cluster has a reachable leader. If the node has lost its
+// cluster ID, any cluster counts.
 func (n *Node) findsLeader() bool {
 	cluster := n.clusterID()
-	for began := time.Now(); time.Since(began) < forcePatience && n.ctx.Err() == nil; n.pause(lookPause) {
-		others, _ := n.formation.look(n.ctx)
+	for began := time.Now(); time.Since(began) < forceBootTimeout && n.ctx.Err() == nil; n.pause(discoveryPause) {
+		others, _ := n.formation.discover(n.ctx)
 		i := slices.IndexFunc(others, func(r *reply) bool { return r.Leader != "" && (cluster == "" || r.Cluster == cluster) })
 		if i >= 0 {
 			n.log.Info("force_boot has nothing to do: the cluster has a leader", "according_to", others[i].Name)
@@ -75,8 +76,8 @@ func (n *Node) findsLeader() bool {
 	return false
 }
 
-// forceBoot has this member go on when most of those that vote are lost: it alone votes then, with all
-// that its log has. The others stay members and get votes again when they are there.
+// forceBoot makes this member the only voter, with the state from its entire Raft log. The others
+// remain members and become voters again when they return.
 func (n *Node) forceBoot() error {
 	if n.ctx.Err() != nil {
 		return ErrClosed
@@ -97,7 +98,7 @@ func (n *Node) forceBoot() error {
 	if err != nil && !errors.Is(err, errNotFound) {
 		return err
 	}
-	term = max(term, last.Term) + ahead
+	term = max(term, last.Term) + forceBootLead
 	var configuration raft.Configuration
 	var lost []string
 	for _, id := range slices.Sorted(maps.Keys(n.fsm.memberStates())) {
@@ -109,14 +110,14 @@ func (n *Node) forceBoot() error {
 		}
 		configuration.Servers = append(configuration.Servers, server)
 	}
-	index := last.Index + ahead
+	index := last.Index + forceBootLead
 	n.fsm.advance(index)
 	if err := n.writeSnapshot(index, term, configuration); err != nil {
 		return err
 	}
 	err = n.raftLog.append(true, func(b []byte) ([]byte, error) {
 		b = appendSet(b, keyTerm, binary.LittleEndian.AppendUint64(nil, term))
-		return appendSet(b, keyCluster, []byte(cluster)), nil // from here on it is a member that goes on
+		return appendSet(b, keyCluster, []byte(cluster)), nil // from here on, the node starts as a normal member
 	})
 	if err != nil {
 		return err
@@ -124,11 +125,12 @@ func (n *Node) forceBoot() error {
 	if err := n.enter(cluster); err != nil {
 		return err
 	}
-	n.log.Warn("this node goes on without the others, because of force_boot: it alone has a vote now, and what it had not heard of is lost", "others", lost)
+	n.log.Warn("force_boot: this node continues as the only voter; changes that it had not received are lost", "others", lost)
 	return n.raftLog.DeleteRange(0, last.Index)
 }
 
-// replay brings the machine to where the log ends, and returns its last entry.
+// replay applies the latest snapshot and the rest of the Raft log to the machine, and returns the last
+// entry.
 func (n *Node) replay() (last raft.Log, err error) {
 	list, err := n.snapshots.List()
 	if err != nil {
@@ -142,23 +144,23 @@ func (n *Node) replay() (last raft.Log, err error) {
 	end, err := n.raftLog.LastIndex()
 	for index := last.Index + 1; err == nil && index <= end; index++ {
 		if err = n.raftLog.GetLog(index, &last); err != nil {
-			return last, fmt.Errorf("what was agreed is not whole: %w", err)
+			return last, fmt.Errorf("the Raft log is incomplete: %w", err)
 		}
 		n.replayEntry(&last)
 	}
 	return last, err
 }
 
-// replaySnapshot brings the machine to where a snapshot was taken, and returns the entry there.
+// replaySnapshot restores a snapshot into the machine and returns its index and term.
 func (n *Node) replaySnapshot(s *snapshots, id string) (at raft.Log, err error) {
-	meta, picture, err := s.Open(id)
+	meta, state, err := s.Open(id)
 	if err != nil {
 		return at, err
 	}
-	return raft.Log{Index: meta.Index, Term: meta.Term}, errors.Join(n.fsm.Restore(picture), picture.Close())
+	return raft.Log{Index: meta.Index, Term: meta.Term}, errors.Join(n.fsm.Restore(state), state.Close())
 }
 
-// replayEntry has the machine apply an entry.
+// replayEntry applies one Raft entry to the machine.
 func (n *Node) replayEntry(entry *raft.Log) {
 	switch entry.Type {
 	case raft.LogCommand:
@@ -168,7 +170,7 @@ func (n *Node) replayEntry(entry *raft.Log) {
 	}
 }
 
-// writeSnapshot writes a snapshot of what the machine has.
+// writeSnapshot writes a snapshot of the machine's current state.
 func (n *Node) writeSnapshot(index, term uint64, configuration raft.Configuration) error {
 	now, err := n.fsm.Snapshot()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"amqpd/disk"
 )
 
-// killForced kills a node whose next start is to go on without the others.
+// killForced kills a node and requests a force boot for its next start.
 func (n *testNode) killForced(t *testing.T) {
 	t.Helper()
 	if err := ForceBoot(n.fs, testDir); err != nil {
@@ -21,10 +21,10 @@ func (n *testNode) killForced(t *testing.T) {
 	n.kill()
 }
 
-// A member that is forced to go on decides alone, with all that it had. The others follow it when
-// they come back, though they are a majority of those that voted before and have decided without it.
+// A force-booted member keeps its state and commits alone. The others follow it when they return, even
+// though they were a majority of the old voters and committed entries without it.
 func TestForceBoot(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		a.killForced(t)
 		b.propose(t, "without a")
 		b.kill()
@@ -47,22 +47,22 @@ func TestForceBoot(t *testing.T) {
 	})
 }
 
-// Where somebody leads the cluster nothing is forced.
+// A force boot does nothing if the cluster has a leader.
 func TestForceBoot_NotNeeded(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		a.killForced(t)
 		b.propose(t, "without a")
 		a = w.start("a", nil)
 		w.ready(a)
-		if lines, term := w.same(a, b, c), a.Status().Term; !slices.Contains(lines, "without a") || term > ahead {
+		if lines, term := w.same(a, b, c), a.Status().Term; !slices.Contains(lines, "without a") || term > forceBootLead {
 			t.Errorf("term %d, %q", term, lines)
 		}
 	})
 }
 
-// It can be done again and again.
+// A node can be force-booted repeatedly.
 func TestForceBoot_Again(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a := w.start("a", nil)
 		w.ready(a)
 		for range 3 {
@@ -71,13 +71,13 @@ func TestForceBoot_Again(t *testing.T) {
 			a = w.start("a", nil)
 			w.ready(a)
 		}
-		if n := len(slices.DeleteFunc(a.book.lines(), func(line string) bool { return line != "line" })); n != 3 || a.Status().Forced != 3 {
+		if n := len(slices.DeleteFunc(a.recorder.lines(), func(line string) bool { return line != "line" })); n != 3 || a.Status().Forced != 3 {
 			t.Errorf("%d lines are left after %d times", n, a.Status().Forced)
 		}
 	})
 }
 
-// damage kills a node and has the disk change a byte of its log, behind the first one that is like mark.
+// damage kills a node and corrupts a byte of its Raft log, just after the first occurrence of mark.
 func (n *testNode) damage(t *testing.T, mark string) {
 	t.Helper()
 	n.kill()
@@ -90,14 +90,14 @@ func (n *testNode) damage(t *testing.T, mark string) {
 	t.Fatalf("%q is nowhere in the log", mark)
 }
 
-// ownLines are what a test has proposed, without what nodes say of themselves.
+// ownLines returns the lines that the test proposed, without registrations and fences.
 func ownLines(lines []string) []string {
 	return slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, ": ") || strings.HasPrefix(line, "first") })
 }
 
-// A node whose log was damaged and that has no others goes on with what was agreed before the damage.
+// A lone node with a damaged Raft log continues with the entries committed before the damage.
 func TestForceBoot_DamagedLog(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a := w.start("a", nil)
 		w.ready(a)
 		for _, line := range []string{"one", "two", "three", "four"} {
@@ -116,15 +116,15 @@ func TestForceBoot_DamagedLog(t *testing.T) {
 			w.ready(a)
 			a.propose(t, "%s", more)
 		}
-		if lines := ownLines(a.book.lines()); !slices.Equal(lines, []string{"one", "two", "five", "six"}) || a.Status().Cluster != cluster {
+		if lines := ownLines(a.recorder.lines()); !slices.Equal(lines, []string{"one", "two", "five", "six"}) || a.Status().Cluster != cluster {
 			t.Errorf("cluster %s has %q, it was %s", a.Status().Cluster, lines, cluster)
 		}
 	})
 }
 
-// Whenever the power is cut meanwhile, the next start does what is left of it.
+// If the power is cut at any point in that force boot, the next start completes it.
 func TestForceBoot_DamagedLogPowerCuts(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a := w.start("a", nil)
 		w.ready(a)
 		for _, line := range []string{"one", "two", "three"} {
@@ -139,8 +139,8 @@ func TestForceBoot_DamagedLogPowerCuts(t *testing.T) {
 		w.changing = func(fs *disk.MemoryFS) {
 			mu.Lock()
 			defer mu.Unlock()
-			if slices.Contains(fs.Names(), filepath.Join(testDir, forceBootName)) { // it is not done yet
-				all := len(images) % 2 // or nothing of what is not synced is there
+			if slices.Contains(fs.Names(), filepath.Join(testDir, forceBootName)) { // the force boot has not finished
+				all := len(images) % 2 // keep either all or none of the unsynced data
 				images = append(images, fs.Crash(func(n int) int { return all * (n - 1) }))
 			}
 		}
@@ -157,7 +157,7 @@ func TestForceBoot_DamagedLogPowerCuts(t *testing.T) {
 			a.fs = image
 			a = w.start("a", nil)
 			w.ready(a)
-			if lines := ownLines(a.book.lines()); !slices.Equal(lines, []string{"one"}) {
+			if lines := ownLines(a.recorder.lines()); !slices.Equal(lines, []string{"one"}) {
 				t.Errorf("after cut %d of %d it has %q", i, len(images), lines)
 			}
 			a.kill()
@@ -165,16 +165,16 @@ func TestForceBoot_DamagedLogPowerCuts(t *testing.T) {
 	})
 }
 
-// With the last snapshot damaged as well, the one before counts; with none, there are no entries that mean
-// anything.
+// If the last snapshot is also damaged, the previous one is used. Without any snapshot the entries are
+// useless.
 func TestForceBoot_DamagedSnapshots(t *testing.T) {
 	for damaged := range keepSnapshots + 1 {
-		inMemory(t, func(t *testing.T, w *world) {
+		inMemory(t, func(t *testing.T, w *testCluster) {
 			a := w.start("a", nil)
 			w.ready(a)
 			takeSnapshots(t, a)
 			a.propose(t, "last")
-			before := ownLines(a.book.lines())
+			before := ownLines(a.recorder.lines())
 			a.damage(t, "last")
 			damageSnapshots(t, a, damaged, func(int) int { return 1 })
 			if err := ForceBoot(a.fs, testDir); err != nil {
@@ -187,21 +187,21 @@ func TestForceBoot_DamagedSnapshots(t *testing.T) {
 			if damaged == keepSnapshots {
 				want = []string{"new"}
 			}
-			if lines := ownLines(a.book.lines()); !slices.Equal(lines, want) {
+			if lines := ownLines(a.recorder.lines()); !slices.Equal(lines, want) {
 				t.Errorf("with %d damaged snapshots %d lines are left of %d", damaged, len(lines), len(before))
 			}
 		})
 	}
 }
 
-// Nothing is lost where the last snapshot has all that is damaged.
+// Nothing is lost if the last snapshot covers all damaged entries.
 func TestForceBoot_DamageBeforeSnapshot(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a := w.start("a", nil)
 		w.ready(a)
 		takeSnapshots(t, a)
 		a.propose(t, "last")
-		before := ownLines(a.book.lines())
+		before := ownLines(a.recorder.lines())
 		a.raftLog.mu.RLock()
 		first := a.raftLog.places[0]
 		a.raftLog.mu.RUnlock()
@@ -212,15 +212,16 @@ func TestForceBoot_DamageBeforeSnapshot(t *testing.T) {
 		}
 		a = w.start("a", nil)
 		w.ready(a)
-		if lines := ownLines(a.book.lines()); !slices.Equal(lines, before) || a.Status().Term < ahead {
+		if lines := ownLines(a.recorder.lines()); !slices.Equal(lines, before) || a.Status().Term < forceBootLead {
 			t.Errorf("%d lines are left of %d", len(lines), len(before))
 		}
 	})
 }
 
-// Others that come back follow, whatever they have, as after ForceBoot without damage.
+// Returning members follow the force-booted node whatever their own state, as they do when there is no
+// damage.
 func TestForceBoot_DamagedMember(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		a.propose(t, "damaged")
 		a.propose(t, "behind")
 		a.damage(t, "damaged")
@@ -242,9 +243,9 @@ func TestForceBoot_DamagedMember(t *testing.T) {
 	})
 }
 
-// A member with a damaged log takes everything from the others where these have a leader.
+// A member with a damaged Raft log resyncs from the others if they have a leader.
 func TestForceBoot_DamagedLogNotNeeded(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		a.propose(t, "damaged")
 		a.damage(t, "damaged")
 		if err := ForceBoot(a.fs, testDir); err != nil {
@@ -252,7 +253,7 @@ func TestForceBoot_DamagedLogNotNeeded(t *testing.T) {
 		}
 		a = w.start("a", nil)
 		w.ready(a)
-		if lines, term := ownLines(w.same(a, b, c)), a.Status().Term; !slices.Equal(lines, []string{"before", "damaged"}) || term > ahead {
+		if lines, term := ownLines(w.same(a, b, c)), a.Status().Term; !slices.Equal(lines, []string{"before", "damaged"}) || term > forceBootLead {
 			t.Errorf("term %d, %q", term, lines)
 		}
 	})

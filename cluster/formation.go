@@ -17,108 +17,109 @@ import (
 	"time"
 )
 
-// How nodes without a cluster come to one. A node asks all that it can find who they are. If one
-// has a cluster, the node joins it. If none has, and there are as many as expected, the first
-// of them founds one, after each other has yielded to it. A node that has yielded founds nothing
-// and yields to nobody else for a while; a node that is founding yields to nobody. Two nodes
-// that can reach each other therefore never both found a cluster: whichever listened later has
-// asked the earlier one, and found it waiting, yielding, founding or done.
+// Cluster formation
+//
+// A node without a cluster queries every node that it can find. If one of them has a cluster, the node
+// joins it. If none has and the expected number of nodes is present, the highest-ranked node
+// bootstraps (founds) a cluster, after each of the others has yielded to it. For a while, a node that
+// has yielded neither bootstraps nor yields to another node, and a bootstrapping node never yields.
+// Two nodes that can reach each other therefore never both bootstrap: the one that started listening
+// later has queried the other, and found it waiting, yielding, bootstrapping or done.
 
-// serviceMeet answers one question of a node that may not be a member yet.
+// serviceMeet answers a single question from a node that may not be a member yet.
 const serviceMeet = "meet"
 
 const (
-	// lookPause is between two rounds of questions, at first; it grows to a second.
-	lookPause = 200 * time.Millisecond
-	// lookTime is how long a name server or a connected node may take to answer.
-	lookTime = 2 * time.Second
-	// dialTime is how long a node may take to accept a connection and answer one question on it. That takes five
-	// round trips.
-	dialTime = 3 * time.Second
-	// patience is how long a node that could found a cluster alone waits for addresses from which
-	// nothing comes, neither an answer nor a refusal.
-	patience = 3 * time.Second
-	// yieldTime is how long a node stays out of the way of one that it has yielded to. That one
-	// must be done in half of it.
+	// discoveryPause is the initial pause between discovery rounds. It grows to one second.
+	discoveryPause = 200 * time.Millisecond
+	// answerTimeout is how long to wait for a DNS server or a connected node to answer.
+	answerTimeout = 2 * time.Second
+	// dialTimeout is how long a node may take to accept a connection and answer one question, which
+	// takes five round trips.
+	dialTimeout = 3 * time.Second
+	// silentPeerTimeout is how long a node that could bootstrap alone waits for addresses that neither
+	// answer nor refuse connections.
+	silentPeerTimeout = 3 * time.Second
+	// yieldTime is how long a yield lasts. The bootstrapping node must finish within half of it.
 	yieldTime = 15 * time.Second
 )
 
-// question is what a node asks another.
+// question is a request to the meet service.
 type question struct {
 	Ask    string // who, yield, join or remove
 	Name   string
-	Empty  bool   `json:",omitempty"` // who joins has no log
-	Target string `json:",omitempty"` // ID of whom to remove
+	Empty  bool   `json:",omitempty"` // the joining node has no Raft log
+	Target string `json:",omitempty"` // ID of the member to remove
 }
 
-// reply is what the other says.
+// reply is the answer to a question.
 type reply struct {
 	Name     string
 	Cluster  string `json:",omitempty"`
 	Grown    bool   `json:",omitempty"`
-	Founding bool   `json:",omitempty"` // or has yielded to another
-	Expected int    `json:",omitempty"` // how many found a cluster together where it is up to this node; below 0: it founds none
-	Leader   string `json:",omitempty"` // the leader's address, as far as is known; sent with the next port, as earlier releases dial it
-	Refused  string `json:",omitempty"` // why not
+	Founding bool   `json:",omitempty"` // the node is bootstrapping or has yielded
+	Expected int    `json:",omitempty"` // number of nodes that this node needs to bootstrap; negative if it never does
+	Leader   string `json:",omitempty"` // the leader's address if known, with the port plus one, which earlier releases dial
+	Refused  string `json:",omitempty"` // the reason for a refusal
 
 	id      string
 	address string
 }
 
-// before puts the node first that founds a cluster rather than the other: one that would lose
-// something by joining, then the one with the lower ID.
-func before(a, b *reply) int {
+// bootstrapOrder ranks nodes for bootstrapping: first those with user data, which they would lose by
+// joining, and then by ascending ID.
+func bootstrapOrder(a, b *reply) int {
 	return cmp.Or(-compareBool(a.Grown, b.Grown), cmp.Compare(a.id, b.id))
 }
 
-// rivals tells whether another node has to leave it to this one to found a cluster, now that so many have found
-// each other. One that would lose something by joining is always waited for.
-func (r *reply) rivals(other *reply, found int) bool {
+// outranks reports whether other must leave bootstrapping to r, given that found nodes have discovered
+// each other. A node with user data is waited for even if it expects more nodes.
+func (r *reply) outranks(other *reply, found int) bool {
 	able := r.Grown || r.Expected >= 0 && r.Expected <= found
-	return r.Founding || able && before(r, other) < 0
+	return r.Founding || able && bootstrapOrder(r, other) < 0
 }
 
-// formation is a node on its way to a cluster.
+// formation holds the state of a node that is joining or bootstrapping a cluster.
 type formation struct {
-	id    string
-	name  string
-	grown bool
-	joins bool // it may not found a cluster
-	log   *slog.Logger
-	clock *clock
-	// expect returns how many nodes found a cluster together at least, this one included.
+	id          string
+	name        string
+	hasUserData bool
+	joinOnly    bool // the node may only join, not bootstrap
+	log         *slog.Logger
+	clock       *clock
+	// expect returns the minimum number of nodes for bootstrapping, including this one.
 	expect func(ctx context.Context, answered map[string]string) int
-	// silent returns the names of other nodes if no name server answers for any of them.
+	// silent returns the other nodes' host names if DNS has answered for none of them.
 	silent func(ctx context.Context) []string
-	// addresses returns where other nodes may take connections.
+	// addresses returns the candidate addresses of other nodes.
 	addresses func(ctx context.Context) []string
 	ask       func(ctx context.Context, address string, q question) (*reply, error)
-	// prepare writes all that a new cluster begins with; found makes it one.
-	prepare, found func() error
+	// prepare writes the initial state of a new cluster, and bootstrap commits to it.
+	prepare, bootstrap func() error
 
-	expected atomic.Int64 // what expect said last
+	expected atomic.Int64 // latest result of expect
 
-	mu        sync.Mutex
-	founding  bool
-	yieldedTo string
-	until     time.Time // yieldedTo counts until then
+	mu            sync.Mutex
+	bootstrapping bool
+	yieldedTo     string
+	until         time.Time // when the yield expires
 
-	last string               // guarded by mu: what say was told last
-	said map[string]time.Time // guarded by mu: when a line went to the log
+	last string               // latest message passed to logWaiting; guarded by mu
+	said map[string]time.Time // when each message was last logged; guarded by mu
 }
 
 var (
-	// ErrGrown is why a node with definitions of its own does not join a cluster.
+	// ErrGrown means that a node with its own definitions refused to join a cluster.
 	ErrGrown = errors.New("this node has run alone and has definitions of its own, which it would lose by joining the others; start it with an empty data directory, or without the cluster")
 	errAgain = errors.New("not yet")
 )
 
-// yield answers who wants to found a cluster.
+// yield answers a node that wants to bootstrap a cluster.
 func (f *formation) yield(to string) (refused string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.founding:
+	case f.bootstrapping:
 		return "is founding a cluster"
 	case f.yieldedTo != "" && f.yieldedTo != to && time.Now().Before(f.until):
 		return "has yielded to another node"
@@ -127,29 +128,29 @@ func (f *formation) yield(to string) (refused string) {
 	return ""
 }
 
-// busy reports whether this node is founding a cluster or stays out of another's way.
+// busy reports whether this node is bootstrapping or has yielded to another.
 func (f *formation) busy() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.founding || f.yieldedTo != "" && time.Now().Before(f.until)
+	return f.bootstrapping || f.yieldedTo != "" && time.Now().Before(f.until)
 }
 
-// begin reports whether this node may try to found a cluster, and has it yield to nobody.
+// begin reports whether this node may try to bootstrap. If so, the node stops yielding to others.
 func (f *formation) begin() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.founding = f.yieldedTo == "" || !time.Now().Before(f.until)
-	return f.founding
+	f.bootstrapping = f.yieldedTo == "" || !time.Now().Before(f.until)
+	return f.bootstrapping
 }
 
-// giveUp lets others found one.
+// giveUp abandons the attempt to bootstrap.
 func (f *formation) giveUp() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.founding = false
+	f.bootstrapping = false
 }
 
-// run returns the ID of a cluster that this node has joined, or "" after it has founded one.
+// run returns the ID of the cluster that this node has joined, or "" if it has bootstrapped one.
 func (f *formation) run(ctx context.Context) (cluster string, err error) {
 	began := time.Now()
 	for {
@@ -158,65 +159,67 @@ func (f *formation) run(ctx context.Context) (cluster string, err error) {
 			return cluster, err
 		}
 		select {
-		case <-time.After(min(lookPause+time.Since(began)/20, time.Second)):
+		case <-time.After(min(discoveryPause+time.Since(began)/20, time.Second)):
 		case <-ctx.Done():
 			return "", ctx.Err()
 		}
 	}
 }
 
-// round asks everybody once, and does what follows.
+// round queries every node once, and then joins, bootstraps or returns errAgain.
 func (f *formation) round(ctx context.Context, waited time.Duration) (cluster string, err error) {
-	unanswered := f.silent(ctx) // as of now: nobody is asked who is found later
+	unanswered := f.silent(ctx) // read first: addresses resolved later are not queried in this round
 	others, missing, answered := f.survey(ctx)
 	for _, other := range others {
 		if other.Cluster == "" {
 			continue
 		}
-		if f.grown {
+		if f.hasUserData {
 			return "", fmt.Errorf("%w (%s is in a cluster)", ErrGrown, other.Name)
 		}
 		if err := f.join(ctx, other, true); err != nil {
-			f.say("waits to be taken into the cluster", "by", other.Name, "because", err)
+			f.logWaiting("waits to be admitted to the cluster", "by", other.Name, "because", err)
 			return "", errAgain
 		}
 		return other.Cluster, nil
 	}
-	self := &reply{id: f.id, Grown: f.grown}
+	self := &reply{id: f.id, Grown: f.hasUserData}
 	expected := f.expect(ctx, answered)
 	f.expected.Store(int64(expected))
 	switch {
-	case f.joins:
-		f.say("waits for a member of its cluster, because its own log was damaged; where no other is left, run 'rabbitmqctl force_boot' and start this node again: it goes on with what can be read of the log")
-	case len(others) == 0 && len(unanswered) > 0: // there may be a cluster that it has to join
-		f.say("waits for a name server, because none answers for the nodes that it is to join", "names", unanswered)
+	case f.joinOnly:
+		f.logWaiting("waits for a member of its cluster, because its Raft log was damaged; if no other member is left, run 'rabbitmqctl force_boot' and restart this node to continue with the readable part of the log")
+	case len(others) == 0 && len(unanswered) > 0: // an existing cluster may be behind those names
+		f.logWaiting("waits for a name server to resolve the names in cluster-join", "names", unanswered)
 	case expected < 0:
-		f.say("waits for a cluster that it can join", "missing", whyMissing(missing))
+		f.logWaiting("waits for a cluster that it can join", "missing", whyMissing(missing))
 	case len(others)+1 < expected:
-		f.say("waits for other nodes before a cluster forms", "found", len(others)+1, "expected", expected, "missing", cmp.Or(whyMissing(missing), "no other address is known"))
-	case waited < patience && slices.ContainsFunc(slices.Collect(maps.Values(missing)), isSilence):
-	case slices.ContainsFunc(others, func(o *reply) bool { return o.rivals(self, len(others)+1) }):
-		f.say("waits for another node to found the cluster")
+		f.logWaiting("waits for other nodes before a cluster forms", "found", len(others)+1, "expected", expected, "missing", cmp.Or(whyMissing(missing), "no other address is known"))
+	case waited < silentPeerTimeout && slices.ContainsFunc(slices.Collect(maps.Values(missing)), isSilence):
+	case slices.ContainsFunc(others, func(o *reply) bool { return o.outranks(self, len(others)+1) }):
+		f.logWaiting("waits for another node to bootstrap the cluster")
 	case f.begin():
 		if err := f.try(ctx, others); err == nil {
-			f.log.Info("this node has founded a cluster", "nodes", len(others)+1)
+			f.log.Info("this node has bootstrapped a new cluster", "nodes", len(others)+1)
 			return "", nil
 		} else if !errors.Is(err, errAgain) {
-			return "", fmt.Errorf("a cluster cannot be founded: %w", err)
+			return "", fmt.Errorf("cannot bootstrap a cluster: %w", err)
 		}
 		f.giveUp()
 	}
 	return "", errAgain
 }
 
-// look asks all who they are. missing says why others did not tell, by address.
-func (f *formation) look(ctx context.Context) (others []*reply, missing map[string]error) {
+// discover queries all candidate addresses. missing holds the error for each address that did not
+// answer.
+func (f *formation) discover(ctx context.Context) (others []*reply, missing map[string]error) {
 	others, missing, _ = f.survey(ctx)
 	return others, missing
 }
 
-// survey is look, and also returns the ID that answered at each address, this node's own included. The leader
-// comes first in others: the address that it was reached at is surer than what others say of it.
+// survey is like discover, and also returns the ID that answered at each address, including this
+// node's own. The leader comes first in others, because the address at which it answered is more
+// reliable than the one that others report.
 func (f *formation) survey(ctx context.Context) (others []*reply, missing map[string]error, answered map[string]string) {
 	missing, answered = map[string]error{}, map[string]string{}
 	var mu sync.Mutex
@@ -243,13 +246,13 @@ func (f *formation) survey(ctx context.Context) (others []*reply, missing map[st
 	return others, missing, answered
 }
 
-// isSilence tells whether neither an answer nor a refusal came.
+// isSilence reports whether err is a timeout rather than a refusal.
 func isSilence(err error) bool {
 	late := interface{ Timeout() bool }(nil)
 	return errors.As(err, &late) && late.Timeout()
 }
 
-// whyMissing says for an operator why nodes were not found.
+// whyMissing explains to an operator why each address did not answer.
 func whyMissing(missing map[string]error) string {
 	var all []string
 	for _, address := range slices.Sorted(maps.Keys(missing)) {
@@ -260,7 +263,7 @@ func whyMissing(missing map[string]error) string {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			why = "refuses connections: no node runs there"
 		case hungUp(err):
-			why = "hangs up: its cluster-secret is another one, or it is no amqpd"
+			why = "hangs up: its cluster-secret differs, or it is not amqpd"
 		}
 		all = append(all, address+" "+why)
 	}
@@ -268,16 +271,16 @@ func whyMissing(missing map[string]error) string {
 }
 
 func (f *formation) askOne(ctx context.Context, address string, q question) (*reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	q.Name = f.name
 	return f.ask(ctx, address, q)
 }
 
-// join has the leader that member knows of take this node in. empty says that it has no log.
+// join asks the leader named by member to add this node. empty is set if this node has no Raft log.
 func (f *formation) join(ctx context.Context, member *reply, empty bool) error {
 	if member.Leader == "" {
-		return errors.New("nobody leads the cluster")
+		return errors.New("the cluster has no leader")
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*raftTimeout)
 	defer cancel()
@@ -288,7 +291,7 @@ func (f *formation) join(ctx context.Context, member *reply, empty bool) error {
 	return err
 }
 
-// try founds a cluster if the others yield.
+// try bootstraps a cluster if all other nodes yield.
 func (f *formation) try(ctx context.Context, others []*reply) error {
 	if err := f.prepare(); err != nil {
 		return err
@@ -300,17 +303,17 @@ func (f *formation) try(ctx context.Context, others []*reply) error {
 			return errAgain
 		}
 	}
-	if f.clock.now()-began > yieldTime/2 { // this process stood still, and they may have gone on
+	if f.clock.now()-began > yieldTime/2 { // this process was paused, and the yields may have expired
 		return errAgain
 	}
-	return f.found()
+	return f.bootstrap()
 }
 
-// sayPause is between two equal lines of say.
-const sayPause = 10 * time.Minute
+// logRepeatInterval is the minimum time between identical messages from logWaiting.
+const logRepeatInterval = 10 * time.Minute
 
-// say logs what the node waits for, each thing once in a while.
-func (f *formation) say(what string, args ...any) {
+// logWaiting logs what the node is waiting for, suppressing repeats.
+func (f *formation) logWaiting(what string, args ...any) {
 	text := what
 	if len(args) > 0 {
 		text += " (" + strings.TrimSpace(fmt.Sprintln(args...)) + ")"
@@ -319,21 +322,21 @@ func (f *formation) say(what string, args ...any) {
 	defer f.mu.Unlock()
 	f.last = text
 	now := time.Now()
-	maps.DeleteFunc(f.said, func(_ string, at time.Time) bool { return now.Sub(at) >= sayPause })
+	maps.DeleteFunc(f.said, func(_ string, at time.Time) bool { return now.Sub(at) >= logRepeatInterval })
 	if f.said[text].IsZero() {
 		f.said[text] = now
 		f.log.Info("this node "+what, args...)
 	}
 }
 
-// waits tells what say was told last.
+// waits returns the latest message passed to logWaiting.
 func (f *formation) waits() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return cmp.Or(f.last, "waits for a majority of its cluster")
 }
 
-// askOver asks a question over a connection that has just been made, and closes it.
+// askOver sends a question over a new connection, reads the reply and closes the connection.
 func askOver(ctx context.Context, conn net.Conn, q question) (*reply, error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

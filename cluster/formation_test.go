@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-func TestFormation_AtOnce(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+func TestFormation_Concurrent(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		began := time.Now()
 		a, b, c := w.start("a", expect(3)), w.start("b", expect(3)), w.start("c", expect(3))
 		w.ready(a, b, c)
@@ -30,10 +30,10 @@ func TestFormation_AtOnce(t *testing.T) {
 	})
 }
 
-// As soon as all nodes are ready the cluster can do without any one of them.
+// As soon as all nodes are ready, the cluster survives the loss of any one.
 func TestFormation_ReadyForALoss(t *testing.T) {
 	for _, lost := range []int{0, 1, 2} {
-		inMemory(t, func(t *testing.T, w *world) {
+		inMemory(t, func(t *testing.T, w *testCluster) {
 			a, b, c := w.three()
 			nodes := []*testNode{a, b, c}
 			nodes[lost].Close()
@@ -42,11 +42,11 @@ func TestFormation_ReadyForALoss(t *testing.T) {
 	}
 }
 
-// However nodes start that find each other, one cluster comes of it.
+// Nodes that can discover each other form exactly one cluster, in whatever order they start.
 func TestFormation_OneCluster(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		inMemory(t, func(t *testing.T, w *world) {
+		inMemory(t, func(t *testing.T, w *testCluster) {
 			w.network.Delay = time.Duration(r.IntN(20)) * time.Millisecond
 			w.network.Names = map[string][]string{"all.example": {"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"}}
 			var nodes []*testNode
@@ -71,23 +71,23 @@ func TestFormation_OneCluster(t *testing.T) {
 	}
 }
 
-// Nodes that are to join one that starts later wait for it, and found no clusters of their own.
-func TestFormation_WaitsForWhomItIsToJoin(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+// Nodes configured to join a node that starts later wait for it instead of bootstrapping.
+func TestFormation_WaitsForJoinTarget(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		join := func(c *Config) { c.Expect, c.Join = 0, []string{"10.0.0.1:7946"} }
 		b, c := w.start("b", join), w.start("c", join)
 		pass(time.Minute)
 		if b.Status().Cluster != "" || c.Status().Cluster != "" {
-			t.Error("a cluster without the node that is to be joined")
+			t.Error("a cluster formed without the join target")
 		}
-		a := w.start("a", join) // itself
+		a := w.start("a", join) // a lists only itself
 		w.ready(a, b, c)
 		w.same(a, b, c)
 	})
 }
 
 func TestFormation_WaitsForAsManyAsExpected(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b := w.start("a", expect(3)), w.start("b", expect(3))
 		pass(20 * time.Second)
 		if a.Status().Cluster != "" || b.Status().Cluster != "" {
@@ -97,10 +97,10 @@ func TestFormation_WaitsForAsManyAsExpected(t *testing.T) {
 	})
 }
 
-// A node that has run alone founds the cluster, whatever its ID, and the others get what it has.
-// Another such node is told why it cannot join.
-func TestFormation_GrownNode(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+// A node with user data bootstraps the cluster regardless of its ID, and the others receive its data.
+// A second such node gets an error that explains why it cannot join.
+func TestFormation_NodeWithUserData(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		grown := func(c *Config) {
 			c.Expect, c.Grown = 3, true
 			c.First = func(w io.Writer) error { return json.NewEncoder(w).Encode([]string{"old", "older"}) }
@@ -116,9 +116,9 @@ func TestFormation_GrownNode(t *testing.T) {
 	})
 }
 
-// A node that was about to found a cluster and died does not stop the others for ever.
+// A node that dies just before bootstrapping does not block the others forever.
 func TestFormation_FounderDies(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		b, c := w.start("b", expect(2)), w.start("c", func(c *Config) { c.Expect = 5 })
 		if refused := b.formation.yield("id-a") + c.formation.yield("id-a"); refused != "" {
 			t.Fatal(refused)
@@ -131,7 +131,7 @@ func TestFormation_FounderDies(t *testing.T) {
 	})
 }
 
-// The log tells once in a while what a node waits for, and why others are missing.
+// A waiting node periodically logs what it is waiting for and why other nodes are missing.
 func TestFormation_SaysWhatItWaitsFor(t *testing.T) {
 	var log strings.Builder
 	f := &formation{log: slog.New(slog.NewTextHandler(&log, nil)), said: map[string]time.Time{}}
@@ -140,17 +140,17 @@ func TestFormation_SaysWhatItWaitsFor(t *testing.T) {
 		"10.0.0.2:2": &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}, "10.0.0.1:2": &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED},
 	})
 	for range 2 {
-		f.say("waits", "missing", missing)
-		f.say("waits for another one")
+		f.logWaiting("waits", "missing", missing)
+		f.logWaiting("waits for another one")
 	}
 	want := `10.0.0.1:2 refuses connections: no node runs there; 10.0.0.2:2 does not answer; ` +
-		`10.0.0.3:2 hangs up: its cluster-secret is another one, or it is no amqpd; 10.0.0.4:2 no route`
+		`10.0.0.3:2 hangs up: its cluster-secret differs, or it is not amqpd; 10.0.0.4:2 no route`
 	if missing != want || strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), want) || f.waits() != "waits for another one" {
 		t.Errorf("%s\n%s\n%s", missing, log.String(), f.waits())
 	}
 }
 
-// slowNames is a network whose name servers say nothing until they are heard.
+// slowNames is a network whose DNS lookups block until heard is closed.
 type slowNames struct {
 	Network
 	heard chan struct{}
@@ -165,13 +165,13 @@ func (s slowNames) Lookup(ctx context.Context, host string) ([]string, error) {
 	}
 }
 
-// A node that could begin a cluster alone does not do so while no name server answers: there may be one. It says
-// what it waits for.
+// A node that could bootstrap alone does not do so while DNS is unresponsive, because a cluster may
+// already exist. It logs what it is waiting for.
 func TestFormation_SilentNameServer(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		w.network.Names = map[string][]string{"all.example": {"10.0.0.1", "10.0.0.2"}}
 		all := func(c *Config) { c.Join = []string{"all.example:7946"} }
-		a, heard := w.start("a", func(c *Config) { c.Join = nil }), make(chan struct{}) // it does not look for others
+		a, heard := w.start("a", func(c *Config) { c.Join = nil }), make(chan struct{}) // a does not look for other nodes
 		w.ready(a)
 		b := w.start("b", func(c *Config) {
 			all(c)
@@ -188,10 +188,11 @@ func TestFormation_SilentNameServer(t *testing.T) {
 	})
 }
 
-// The nodes of a StatefulSet start in any order, and their name has the addresses of those that are there. The
-// first one begins the cluster, whatever its ID; the others wait for it. Without its disk it joins them.
+// The pods of a StatefulSet start in any order, and the service name resolves to those that are
+// running. The first pod bootstraps regardless of its ID, and the others wait for it. If it loses its
+// disk, it joins them.
 func TestFormation_FirstOfASet(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		w.network.Names = map[string][]string{"pods.example": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}
 		pod := func(expect int) func(*Config) {
 			return func(c *Config) { c.Expect, c.Join = expect, []string{"pods.example:7946"} }
@@ -199,7 +200,7 @@ func TestFormation_FirstOfASet(t *testing.T) {
 		a, b := w.start("a", pod(-1)), w.start("b", pod(-1))
 		pass(time.Minute)
 		if a.Status().Cluster != "" || b.Status().Cluster != "" {
-			t.Fatal("a cluster without the first")
+			t.Fatal("a cluster formed without the first node")
 		}
 		first := w.start("c", pod(1))
 		w.ready(a, b, first)

@@ -16,75 +16,75 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fsm is the state machine that follows from Raft's log, the same on every member: the caller's
-// machine, and beside it who is a member, which process of it counts, and which of its
-// proposals were applied. It implements raft.FSM and raft.ConfigurationStore.
+// fsm is the state machine that Raft drives, identical on every member. It wraps the caller's machine
+// and also tracks the members, each member's current process, and which of that process's proposals
+// have been applied. It implements raft.FSM and raft.ConfigurationStore.
 type fsm struct {
 	machine Machine
 	self    string
 	process uint64
 	log     *slog.Logger
-	// outcome is told what became of an item that this process proposed.
+	// outcome is called with the result of each item that this process proposed.
 	outcome func(serial uint64, o outcome)
-	// restored is called when the machine's state was replaced.
+	// restored is called after a snapshot has replaced the machine's state.
 	restored func()
-	// committed is told of each entry that was applied.
+	// committed is called after each entry is applied.
 	committed func(index, term uint64)
 	changed   func()
 	fatal     func(error)
 
-	stopped bool // an entry was not understood; guarded by Raft calling one method at a time
+	stopped bool // set after an undecodable entry; needs no lock, as Raft serializes calls
 
 	mu      sync.RWMutex
 	members map[string]*memberState
 	applied uint64
-	changes uint64 // the last entry that may have changed the machine
+	changes uint64 // index of the last entry that may have changed the machine
 
-	moved bell // applied rose
+	moved notifier // notified when applied advances
 }
 
-// registration is what a process says of its node.
+// registration is the information that a process publishes about its node.
 type registration struct {
 	Name    string
 	Version string
-	Address string // of its gossip port
+	Address string // address of the gossip port
 	Witness bool   `json:",omitempty"`
 }
 
-// memberState is what all agree on about a member. Others than Raft's goroutine get copies.
+// memberState is the replicated state of a member. Goroutines other than Raft's receive copies.
 type memberState struct {
-	About   registration // of the process that registered last
-	Process uint64       // its number; 0: none has registered
-	Present bool         // and it was not fenced
+	About   registration // from the latest registered process
+	Process uint64       // that process's number; 0 if none has registered
+	Present bool         // that process has not been fenced
 	Since   time.Time
-	Mark    uint64 `json:",omitempty"` // how far its disk has got, see restored.go
+	Mark    uint64 `json:",omitempty"` // the node's durable position; see restored.go
 	Done    serials
 }
 
-// copy is the state without its serials.
+// copy returns a copy of the state without Done.
 func (s *memberState) copy() memberState {
 	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark}
 }
 
-// errNotRegistered is what becomes of an item whose process is not registered, or not any more.
-// It was not applied and may be sent again.
+// errNotRegistered is the outcome of an item from a process that is not currently registered. The item
+// was not applied and may be resent.
 var errNotRegistered = errors.New("this process is not registered")
 
-// errTwice is what becomes of an item that was applied before, or has nothing to do.
+// errTwice is the outcome of an item that is a duplicate or has no effect.
 var errTwice = errors.New("applied before")
 
 func newFSM(machine Machine, self string, process uint64, log *slog.Logger) *fsm {
 	return &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}}
 }
 
-// Apply is raft.FSM.Apply.
+// Apply implements raft.FSM.
 func (f *fsm) Apply(log *raft.Log) any {
 	if f.stopped {
 		return nil
 	}
 	b, err := readBundle(log.Data)
 	if err != nil {
-		f.stopped = true // what follows may rest on it
+		f.stopped = true // later entries may depend on this one
 		f.fatal(err)
 		return nil
 	}
@@ -104,7 +104,8 @@ func (f *fsm) Apply(log *raft.Log) any {
 	return nil
 }
 
-// admit tells why an item must not be applied. If it may, it counts from now on.
+// admit returns an error if an item must not be applied. Otherwise it records the item's effect on the
+// members.
 func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,7 +125,7 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 	}
 	if mark, is := i.mark(); is {
 		from.Mark = mark
-		return errTwice // the machine has nothing to do
+		return errTwice // marks are not passed to the machine
 	}
 	switch i.kind {
 	case itemRegister:
@@ -146,7 +147,7 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 	return nil
 }
 
-// StoreConfiguration is raft.ConfigurationStore.StoreConfiguration: who is a member.
+// StoreConfiguration implements raft.ConfigurationStore. It updates the set of members.
 func (f *fsm) StoreConfiguration(index uint64, configuration raft.Configuration) {
 	f.mu.Lock()
 	var is []string
@@ -162,37 +163,37 @@ func (f *fsm) StoreConfiguration(index uint64, configuration raft.Configuration)
 	f.advance(index)
 }
 
-// advance notes that everything up to index is applied.
+// advance records that everything up to index is applied.
 func (f *fsm) advance(index uint64) {
 	f.mu.Lock()
 	f.applied = index
 	f.mu.Unlock()
-	f.moved.ring()
+	f.moved.notify()
 }
 
-// index returns up to where everything is applied.
+// index returns the applied index.
 func (f *fsm) index() uint64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.applied
 }
 
-// lastChange returns the last entry that the machine was given.
+// lastChange returns the index of the last entry passed to the machine.
 func (f *fsm) lastChange() uint64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.changes
 }
 
-// counts returns up to where everything is applied, and whether this process is registered then.
-func (f *fsm) counts() (applied uint64, registered bool) {
+// appliedState returns the applied index, and whether this process is registered as of that index.
+func (f *fsm) appliedState() (applied uint64, registered bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	self := f.members[f.self]
 	return f.applied, self != nil && self.Present && self.Process == f.process
 }
 
-// wait returns when everything up to index is applied.
+// wait blocks until index is applied.
 func (f *fsm) wait(ctx context.Context, index uint64) error {
 	for {
 		moved := f.moved.next()
@@ -207,7 +208,7 @@ func (f *fsm) wait(ctx context.Context, index uint64) error {
 	}
 }
 
-// memberStates returns the members by their IDs.
+// memberStates returns the members by ID.
 func (f *fsm) memberStates() map[string]memberState {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -218,7 +219,7 @@ func (f *fsm) memberStates() map[string]memberState {
 	return all
 }
 
-// memberState returns a member, and whether it is one.
+// memberState returns the state of node id, and whether it is a member.
 func (f *fsm) memberState(id string) (memberState, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -228,7 +229,7 @@ func (f *fsm) memberState(id string) (memberState, bool) {
 	return memberState{}, false
 }
 
-// name returns what people call a member.
+// name returns a member's name, or its ID if the name is unknown.
 func (f *fsm) name(id string) string {
 	if s, _ := f.memberState(id); s.About.Name != "" {
 		return s.About.Name
@@ -236,7 +237,7 @@ func (f *fsm) name(id string) string {
 	return id
 }
 
-// done reports whether a serial of this process was applied.
+// done reports whether this process's proposal with the given serial was applied.
 func (f *fsm) done(serial uint64) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -244,17 +245,17 @@ func (f *fsm) done(serial uint64) bool {
 	return self != nil && self.Process == f.process && self.Done.has(serial)
 }
 
-// A snapshot is a version byte, the length of picture's JSON as uint32, the JSON, and what the
-// machine writes.
+// snapshotVersion is the first byte of a snapshot. It is followed by a uint32 length, a snapshotHeader
+// as JSON of that length, and the machine's own data.
 const snapshotVersion = 1
 
-// picture is fsm's own part of a snapshot.
-type picture struct {
+// snapshotHeader is the fsm's own part of a snapshot.
+type snapshotHeader struct {
 	Applied uint64
 	Members map[string]*memberState
 }
 
-func (p *picture) write(w io.Writer, machine func(io.Writer) error) error {
+func (p *snapshotHeader) write(w io.Writer, machine func(io.Writer) error) error {
 	text, err := json.Marshal(p)
 	if err != nil {
 		return err
@@ -266,14 +267,14 @@ func (p *picture) write(w io.Writer, machine func(io.Writer) error) error {
 	return machine(w)
 }
 
-// Snapshot is raft.FSM.Snapshot.
+// Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stopped {
 		return nil, errBundle
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	p := &picture{Applied: f.applied, Members: map[string]*memberState{}}
+	p := &snapshotHeader{Applied: f.applied, Members: map[string]*memberState{}}
 	for id, s := range f.members {
 		s := *s
 		s.Done.Beyond = slices.Clone(s.Done.Beyond)
@@ -284,23 +285,23 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 
 // fsmSnapshot implements raft.FSMSnapshot.
 type fsmSnapshot struct {
-	picture *picture
+	header  *snapshotHeader
 	machine func(io.Writer) error
 }
 
-// Persist is raft.FSMSnapshot.Persist.
+// Persist implements raft.FSMSnapshot.
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	return s.picture.write(sink, s.machine)
+	return s.header.write(sink, s.machine)
 }
 
-// Release is raft.FSMSnapshot.Release.
+// Release implements raft.FSMSnapshot.
 func (s *fsmSnapshot) Release() {}
 
-// Restore is raft.FSM.Restore. Raft goes on trying and says nothing to operators.
+// Restore implements raft.FSM. It logs failures, because Raft retries without telling operators.
 func (f *fsm) Restore(snapshot io.ReadCloser) error {
 	err := f.restore(snapshot)
 	if err != nil {
-		f.log.Error("a snapshot of what was agreed cannot be taken over", "err", err)
+		f.log.Error("cannot restore a Raft snapshot", "err", err)
 	}
 	return err
 }
@@ -318,7 +319,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 	if _, err := io.ReadFull(r, text); err != nil {
 		return err
 	}
-	p := &picture{}
+	p := &snapshotHeader{}
 	if err := json.Unmarshal(text, p); err != nil {
 		return err
 	}
@@ -334,9 +335,9 @@ func (f *fsm) restore(snapshot io.Reader) error {
 	return nil
 }
 
-// serials is a set of serials that were applied. They come almost in order.
+// serials is a set of applied serials, which arrive almost in order.
 type serials struct {
-	UpTo   uint64   // all up to here were, or never will be
+	UpTo   uint64   // every serial up to this one was applied or never will be
 	Beyond []uint64 `json:",omitempty"` // ascending
 }
 
@@ -356,7 +357,7 @@ func (s *serials) add(serial uint64) bool {
 	return true
 }
 
-// forget says that no serial below floor will come, and joins what is without gaps.
+// forget records that no serial below floor will arrive, and merges consecutive serials into UpTo.
 func (s *serials) forget(floor uint64) {
 	if floor > s.UpTo+1 {
 		s.UpTo = floor - 1

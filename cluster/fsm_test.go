@@ -12,16 +12,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// scribe applies bundles to an fsm, and has what came of it.
-type scribe struct {
+// fsmHarness applies bundles to an fsm and records the outcomes.
+type fsmHarness struct {
 	*fsm
 	index    uint64
-	outcomes map[uint64]error // of items of process 1 of a
+	outcomes map[uint64]error // outcomes of the items from process 1 of node a
 }
 
-func newScribe() *scribe {
-	s := &scribe{outcomes: map[uint64]error{}}
-	s.fsm = newFSM(&book{w: &world{}}, "a", 1, slog.Default())
+func newFSMHarness() *fsmHarness {
+	s := &fsmHarness{outcomes: map[uint64]error{}}
+	s.fsm = newFSM(&recorder{w: &testCluster{}}, "a", 1, slog.Default())
 	s.outcome = func(serial uint64, o outcome) { s.outcomes[serial] = o.err }
 	s.restored, s.changed, s.fatal = func() {}, func() {}, func(error) {}
 	s.committed = func(uint64, uint64) {}
@@ -29,7 +29,7 @@ func newScribe() *scribe {
 	return s
 }
 
-func (s *scribe) apply(node string, process, floor uint64, items ...item) {
+func (s *fsmHarness) apply(node string, process, floor uint64, items ...item) {
 	s.index++
 	data := (&bundle{node: node, process: process, floor: floor}).appendHead(nil)
 	for _, i := range items {
@@ -38,7 +38,7 @@ func (s *scribe) apply(node string, process, floor uint64, items ...item) {
 	s.Apply(&raft.Log{Index: s.index, Data: data, AppendedAt: time.Unix(int64(s.index), 0)})
 }
 
-func (s *scribe) lines() []string { return s.machine.(*book).lines() }
+func (s *fsmHarness) lines() []string { return s.machine.(*recorder).lines() }
 
 func entryItem(serial uint64, text string) item {
 	return item{kind: itemEntry, serial: serial, payload: []byte(text)}
@@ -52,12 +52,12 @@ func fenceItem(id string, process uint64) item {
 	return item{kind: itemFence, target: id, targetProcess: process, payload: []byte("away " + id)}
 }
 
-func TestAgreed_WhatCounts(t *testing.T) {
-	s := newScribe()
+func TestFSM_Admission(t *testing.T) {
+	s := newFSMHarness()
 	steps := []struct {
 		why   string
 		do    func()
-		wants []string // new lines
+		wants []string // expected new lines
 	}{
 		{"nobody is registered", func() { s.apply("a", 1, 1, entryItem(1, "x")) }, nil},
 		{"registered", func() { s.apply("a", 1, 1, registerItem(2), entryItem(1, "x")) }, []string{"here", "x"}},
@@ -90,9 +90,9 @@ func TestAgreed_WhatCounts(t *testing.T) {
 	}
 }
 
-// What a snapshot brings leads to the same as what it stands for.
-func TestAgreed_Snapshot(t *testing.T) {
-	s := newScribe()
+// An fsm restored from a snapshot behaves like the fsm that took it.
+func TestFSM_Snapshot(t *testing.T) {
+	s := newFSMHarness()
 	s.apply("a", 1, 1, registerItem(1), entryItem(2, "x"), entryItem(4, "y"))
 	snapshot, err := s.Snapshot()
 	if err != nil {
@@ -100,10 +100,10 @@ func TestAgreed_Snapshot(t *testing.T) {
 	}
 	s.apply("a", 1, 1, entryItem(3, "z"))
 	var b bytes.Buffer
-	if err := snapshot.(*fsmSnapshot).picture.write(&b, snapshot.(*fsmSnapshot).machine); err != nil {
+	if err := snapshot.(*fsmSnapshot).header.write(&b, snapshot.(*fsmSnapshot).machine); err != nil {
 		t.Fatal(err)
 	}
-	other := newScribe()
+	other := newFSMHarness()
 	if err := other.Restore(io.NopCloser(&b)); err != nil {
 		t.Fatal(err)
 	}
@@ -113,9 +113,9 @@ func TestAgreed_Snapshot(t *testing.T) {
 	}
 }
 
-// An entry of a later version of the program ends this one, and nothing behind it is applied.
-func TestAgreed_LaterVersion(t *testing.T) {
-	s := newScribe()
+// An entry from a newer program version is fatal, and no later entry is applied.
+func TestFSM_LaterVersion(t *testing.T) {
+	s := newFSMHarness()
 	var fatal error
 	s.fatal = func(err error) { fatal = err }
 	s.Apply(&raft.Log{Index: 2, Data: []byte{bundleVersion + 1, 'x'}})

@@ -13,60 +13,60 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gossip finds nodes and carries a few bytes of each to all. It decides nothing.
+// gossip discovers nodes and spreads a few bytes of metadata about each. No decision depends on it.
 type gossip struct {
 	id       string
 	port     *gossipPort
 	contacts *contacts
 	log      *slog.Logger
-	changed  func() // called under memberlist's lock: it notes and returns
+	changed  func() // called under memberlist's lock, so it must not block
 
-	mu    sync.Mutex
-	pools []*pool // in the order of the secrets; replaced, never changed
-	self  rumour
-	trips map[string]time.Duration // of the last datagram probe that was answered, by ID
-	twins map[string]time.Time     // since when another address claims an ID
+	mu        sync.Mutex
+	pools     []*pool // in the order of the secrets; copy-on-write
+	self      nodeMeta
+	trips     map[string]time.Duration // round-trip time of the last answered UDP probe, by ID
+	conflicts map[string]time.Time     // when a second address was first seen to claim each ID
 
-	regrouped bell          // pools has changed
-	update    chan struct{} // holds an element when self is to be told
+	regrouped notifier      // notified when pools changes
+	update    chan struct{} // signals that self must be broadcast
 	over      chan struct{}
 	wait      sync.WaitGroup
 }
 
-// rumour is what gossip carries of a node beside its ID and address.
-type rumour struct {
+// nodeMeta is the metadata that gossip carries for a node, besides its ID and address.
+type nodeMeta struct {
 	Cluster string `json:"c,omitempty"`
 	Name    string `json:"n"`
 	Version string `json:"v,omitempty"`
 	News    []byte `json:"w,omitempty"`
 }
 
-// heardNode is a node that gossip reaches.
-type heardNode struct {
-	rumour
+// gossipPeer is a node that gossip reaches.
+type gossipPeer struct {
+	nodeMeta
 	id      string
-	address string        // at which this node reaches it
+	address string        // the address at which this node reaches the peer
 	trip    time.Duration // see Member.RoundTrip
 }
 
-func (r *rumour) encode() ([]byte, error) {
+func (r *nodeMeta) encode() ([]byte, error) {
 	b, err := json.Marshal(r)
 	if err == nil && len(b) > memberlist.MetaMaxSize {
-		err = fmt.Errorf("%d octets about this node are more than gossip carries; its name is too long", len(b))
+		err = fmt.Errorf("this node's metadata (%d bytes) exceeds the gossip limit; its name is too long", len(b))
 	}
 	return b, err
 }
 
-// newGossip prepares to tell of the node id. The port is closed with it.
-func newGossip(id string, self rumour, port *gossipPort, contacts *contacts, logger *slog.Logger, changed func()) *gossip {
+// newGossip returns the gossip for node id. Closing it also closes port.
+func newGossip(id string, self nodeMeta, port *gossipPort, contacts *contacts, logger *slog.Logger, changed func()) *gossip {
 	return &gossip{
 		id: id, port: port, contacts: contacts, log: logger, changed: changed, self: self,
-		trips: map[string]time.Duration{}, twins: map[string]time.Time{},
+		trips: map[string]time.Duration{}, conflicts: map[string]time.Time{},
 		update: make(chan struct{}, 1), over: make(chan struct{}),
 	}
 }
 
-// start begins to gossip. Even after an error close has to be called.
+// start starts gossiping. The caller must call close even if start fails.
 func (g *gossip) start() error {
 	rekeyed := g.port.streams.keyring.changed.next()
 	if err := g.regroup(); err != nil {
@@ -83,7 +83,7 @@ func (g *gossip) poolsNow() []*pool {
 	return g.pools
 }
 
-// regroup gives each secret of the keyring a pool, and leaves all others.
+// regroup joins a pool for each secret in the keyring and leaves all other pools.
 func (g *gossip) regroup() (err error) {
 	before := g.poolsNow()
 	var pools []*pool
@@ -99,7 +99,7 @@ func (g *gossip) regroup() (err error) {
 	g.mu.Lock()
 	g.pools = pools
 	g.mu.Unlock()
-	g.regrouped.ring()
+	g.regrouped.notify()
 	for _, p := range before {
 		if !slices.Contains(pools, p) {
 			err = errors.Join(err, p.close())
@@ -108,7 +108,7 @@ func (g *gossip) regroup() (err error) {
 	return err
 }
 
-// debugLines logs what a library writes for those who look for its faults.
+// debugLines forwards a library's log output at debug level.
 type debugLines struct{ log *slog.Logger }
 
 func (d debugLines) Write(p []byte) (int, error) {
@@ -116,8 +116,8 @@ func (d debugLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// tell changes what is told of this node.
-func (g *gossip) tell(change func(*rumour)) error {
+// updateMeta changes this node's metadata and schedules a broadcast.
+func (g *gossip) updateMeta(change func(*nodeMeta)) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	next := g.self
@@ -133,18 +133,18 @@ func (g *gossip) tell(change func(*rumour)) error {
 	return nil
 }
 
-// run hands changes of this node and of its secrets to memberlist, which may take its time.
+// run passes changes of the metadata and the secrets to memberlist, whose calls may block.
 func (g *gossip) run(rekeyed <-chan struct{}) {
 	for {
 		select {
 		case <-g.update:
 			for _, p := range g.poolsNow() {
-				p.list.UpdateNode(time.Second) // what does not arrive now arrives with the next exchange
+				p.list.UpdateNode(time.Second) // a missed update arrives with the next state exchange
 			}
 		case <-rekeyed:
 			rekeyed = g.port.streams.keyring.changed.next()
 			if err := g.regroup(); err != nil {
-				g.log.Error("gossip cannot follow the change of secrets", "err", err)
+				g.log.Error("cannot apply the new secrets to gossip", "err", err)
 			}
 		case <-g.over:
 			return
@@ -152,14 +152,14 @@ func (g *gossip) run(rekeyed <-chan struct{}) {
 	}
 }
 
-// join exchanges what is known, over TCP, with the nodes at addresses, which are IPs with ports. It leaves out
-// those that answer datagrams. So news gets around, more slowly, even where only the TCP port is open.
+// join exchanges state over TCP with the nodes at addresses, given as IP:port. It skips nodes that
+// answer UDP probes. Metadata therefore spreads, more slowly, even if only the TCP port is open.
 func (g *gossip) join(addresses []string) {
 	var joining sync.WaitGroup
 	for _, p := range g.poolsNow() {
-		heard := g.heardIn(p)
+		heard := g.peersIn(p)
 		for _, address := range addresses {
-			if !slices.ContainsFunc(heard, func(h heardNode) bool { return h.address == address && h.trip > 0 }) {
+			if !slices.ContainsFunc(heard, func(h gossipPeer) bool { return h.address == address && h.trip > 0 }) {
 				joining.Go(func() { p.list.Join([]string{address}) })
 			}
 		}
@@ -167,15 +167,15 @@ func (g *gossip) join(addresses []string) {
 	joining.Wait()
 }
 
-// heard returns the nodes that gossip reaches, without this one.
-func (g *gossip) heard() []heardNode { return g.heardIn(g.poolsNow()...) }
+// peers returns the other nodes that gossip reaches.
+func (g *gossip) peers() []gossipPeer { return g.peersIn(g.poolsNow()...) }
 
-func (g *gossip) heardIn(pools ...*pool) []heardNode {
-	var all []heardNode
+func (g *gossip) peersIn(pools ...*pool) []gossipPeer {
+	var all []gossipPeer
 	for _, p := range pools {
 		p.mu.Lock()
 		for id, h := range p.nodes {
-			if !slices.ContainsFunc(all, func(other heardNode) bool { return other.id == id }) {
+			if !slices.ContainsFunc(all, func(other gossipPeer) bool { return other.id == id }) {
 				all = append(all, h)
 			}
 		}
@@ -189,7 +189,7 @@ func (g *gossip) heardIn(pools ...*pool) []heardNode {
 	return all
 }
 
-// close tells the others that this node goes.
+// close announces that this node is leaving and stops gossiping.
 func (g *gossip) close() (err error) {
 	close(g.over)
 	g.wait.Wait()
@@ -199,10 +199,10 @@ func (g *gossip) close() (err error) {
 	return errors.Join(err, g.port.close())
 }
 
-// ours tells whether a node that memberlist hears of may be a member. A node without a cluster
-// may be.
-func (g *gossip) ours(n *memberlist.Node) error {
-	var r rumour
+// checkCluster returns an error if n belongs to a different cluster. A node without a cluster is
+// accepted.
+func (g *gossip) checkCluster(n *memberlist.Node) error {
+	var r nodeMeta
 	if err := json.Unmarshal(n.Meta, &r); err != nil {
 		return err
 	}
@@ -211,64 +211,65 @@ func (g *gossip) ours(n *memberlist.Node) error {
 	if r.Cluster == "" || g.self.Cluster == "" || r.Cluster == g.self.Cluster {
 		return nil
 	}
-	g.port.streams.strangers.met(&net.UDPAddr{IP: n.Addr, Port: int(n.Port)}, foreign)
-	return errors.New("of another cluster")
+	g.port.streams.rejections.report(&net.UDPAddr{IP: n.Addr, Port: int(n.Port)}, foreign)
+	return errors.New("the node belongs to another cluster")
 }
 
-// NotifyAlive is memberlist.AliveDelegate.NotifyAlive.
-func (g *gossip) NotifyAlive(n *memberlist.Node) error { return g.ours(n) }
+// NotifyAlive implements memberlist.AliveDelegate.
+func (g *gossip) NotifyAlive(n *memberlist.Node) error { return g.checkCluster(n) }
 
-// NotifyMerge is memberlist.MergeDelegate.NotifyMerge.
+// NotifyMerge implements memberlist.MergeDelegate.
 func (g *gossip) NotifyMerge(nodes []*memberlist.Node) error {
 	for _, n := range nodes {
-		if err := g.ours(n); err != nil {
+		if err := g.checkCluster(n); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// NotifyConflict is memberlist.ConflictDelegate.NotifyConflict. A node that has just moved is in
-// conflict with its old address until that is given up.
+// NotifyConflict implements memberlist.ConflictDelegate. It reports only a lasting conflict, because a
+// node that has just moved conflicts with its old address until that expires.
 func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	since, ok := g.twins[other.Name]
+	since, ok := g.conflicts[other.Name]
 	switch now := time.Now(); {
 	case !ok || now.Sub(since) > 3*time.Minute:
-		g.twins[other.Name] = now
+		g.conflicts[other.Name] = now
 	case now.Sub(since) > time.Minute:
-		delete(g.twins, other.Name)
+		delete(g.conflicts, other.Name)
 		g.log.Error("two nodes have the same ID: one of them runs on a copy of the other's data directory, which loses data; stop it and give it an empty one",
 			"id", other.Name, "one", existing.Address(), "other", other.Address())
 	}
 }
 
-// NotifyPingComplete is memberlist.PingDelegate.NotifyPingComplete.
+// NotifyPingComplete implements memberlist.PingDelegate.
 func (g *gossip) NotifyPingComplete(other *memberlist.Node, trip time.Duration, _ []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.trips[other.Name] = trip
 }
 
-// AckPayload is memberlist.PingDelegate.AckPayload.
+// AckPayload implements memberlist.PingDelegate.
 func (g *gossip) AckPayload() []byte { return nil }
 
-// NodeMeta is memberlist.Delegate.NodeMeta.
+// NodeMeta implements memberlist.Delegate.
 func (g *gossip) NodeMeta(int) []byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	b, _ := g.self.encode() // tell has looked at it
+	b, _ := g.self.encode() // already validated by updateMeta
 	return b
 }
 
-// LocalState is memberlist.Delegate.LocalState. It passes on the addresses that their owners do not know.
+// LocalState implements memberlist.Delegate. It shares the working addresses that differ from the
+// advertised ones.
 func (g *gossip) LocalState(bool) []byte {
-	b, _ := json.Marshal(g.contacts.detours()) // a map of strings
+	b, _ := json.Marshal(g.contacts.detours()) // a map of strings cannot fail
 	return b
 }
 
-// MergeRemoteState is memberlist.Delegate.MergeRemoteState.
+// MergeRemoteState implements memberlist.Delegate.
 func (g *gossip) MergeRemoteState(state []byte, _ bool) {
 	var detours map[string]string
 	if json.Unmarshal(state, &detours) == nil {
@@ -276,8 +277,8 @@ func (g *gossip) MergeRemoteState(state []byte, _ bool) {
 	}
 }
 
-// NotifyMsg is memberlist.Delegate.NotifyMsg. There are no messages.
+// NotifyMsg implements memberlist.Delegate. User messages are not used.
 func (g *gossip) NotifyMsg([]byte) {}
 
-// GetBroadcasts is memberlist.Delegate.GetBroadcasts.
+// GetBroadcasts implements memberlist.Delegate.
 func (g *gossip) GetBroadcasts(int, int) [][]byte { return nil }

@@ -10,17 +10,17 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// pool is the gossip among the nodes that know one secret. memberlist fixes its label, which is derived from the
-// secret, when it is created; so a node is in one pool for each secret that it accepts.
+// pool is the gossip group of the nodes that share one secret. A memberlist's label is derived from
+// the secret and fixed at creation, so a node joins one pool for each secret that it accepts.
 type pool struct {
 	label string
 	list  *memberlist.Memberlist
 	g     *gossip
 
 	mu sync.Mutex
-	// nodes are copies, by ID, made while memberlist holds its lock. What Memberlist.Members returns changes
-	// under the reader.
-	nodes map[string]heardNode
+	// nodes holds copies of the members by ID, made under memberlist's lock. The result of
+	// Memberlist.Members is not safe to read concurrently.
+	nodes map[string]gossipPeer
 }
 
 func (g *gossip) newPool(k *keys) (*pool, error) {
@@ -28,13 +28,13 @@ func (g *gossip) newPool(k *keys) (*pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &pool{label: k.label, g: g, nodes: map[string]heardNode{}}
+	p := &pool{label: k.label, g: g, nodes: map[string]gossipPeer{}}
 	config := memberlist.DefaultLANConfig()
 	config.Name = g.id
 	config.Transport = transport
 	config.Label, config.SecretKey = k.label, k.gossip
 	config.TCPTimeout = 5 * time.Second
-	config.DeadNodeReclaimTime = time.Second // a container comes back under another address
+	config.DeadNodeReclaimTime = time.Second // a container may return with a different address
 	config.Events, config.Delegate, config.Ping = p, g, g
 	config.Alive, config.Merge, config.Conflict = g, g, g
 	config.Logger = log.New(debugLines{g.log}, "", 0)
@@ -44,19 +44,19 @@ func (g *gossip) newPool(k *keys) (*pool, error) {
 	return p, nil
 }
 
-// close tells the others that this node leaves the pool.
+// close announces that this node is leaving the pool.
 func (p *pool) close() error {
-	p.list.Leave(500 * time.Millisecond) // in vain if nobody is left
+	p.list.Leave(500 * time.Millisecond) // fails harmlessly if no other node is left
 	return p.list.Shutdown()
 }
 
-// NotifyJoin is memberlist.EventDelegate.NotifyJoin.
+// NotifyJoin implements memberlist.EventDelegate.
 func (p *pool) NotifyJoin(n *memberlist.Node) { p.NotifyUpdate(n) }
 
-// NotifyUpdate is memberlist.EventDelegate.NotifyUpdate.
+// NotifyUpdate implements memberlist.EventDelegate.
 func (p *pool) NotifyUpdate(n *memberlist.Node) {
-	h := heardNode{id: n.Name, address: n.Address()}
-	if n.Name != p.g.id && json.Unmarshal(n.Meta, &h.rumour) == nil {
+	h := gossipPeer{id: n.Name, address: n.Address()}
+	if n.Name != p.g.id && json.Unmarshal(n.Meta, &h.nodeMeta) == nil {
 		p.mu.Lock()
 		p.nodes[n.Name] = h
 		p.mu.Unlock()
@@ -64,7 +64,7 @@ func (p *pool) NotifyUpdate(n *memberlist.Node) {
 	p.g.changed()
 }
 
-// NotifyLeave is memberlist.EventDelegate.NotifyLeave.
+// NotifyLeave implements memberlist.EventDelegate.
 func (p *pool) NotifyLeave(n *memberlist.Node) {
 	p.mu.Lock()
 	delete(p.nodes, n.Name)

@@ -13,18 +13,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// serviceGossip is memberlist's part of a connection.
+// serviceGossip is the service for memberlist's TCP traffic.
 const serviceGossip = "gossip"
 
-// gossipPort shares the node's port among the pools. Packets that begin with no pool's label end here.
+// gossipPort multiplexes the node's port among the pools. It drops packets that do not start with a
+// pool's label.
 type gossipPort struct {
 	streams *streams
 	socket  net.PacketConn
-	// advertised returns the address that others are told to reach this node at.
+	// advertised returns this node's advertised address.
 	advertised func() string
-	// route returns where to send to a node that claims an address.
+	// route returns the address to use for node id, which advertises claimed.
 	route func(id, claimed string) string
-	// dial connects to the node of r.to, or else to address.
+	// dial connects to node r.to, or to address if r.to is empty.
 	dial func(ctx context.Context, address string, r request) (net.Conn, error)
 
 	mu         sync.Mutex
@@ -32,7 +33,7 @@ type gossipPort struct {
 	reading    sync.WaitGroup
 }
 
-// read hands packets to their pools until the socket is closed.
+// read dispatches packets to their pools until the socket is closed.
 func (p *gossipPort) read() {
 	buf := make([]byte, 64<<10)
 	for {
@@ -41,11 +42,11 @@ func (p *gossipPort) read() {
 			return
 		}
 		if err != nil {
-			continue // an answer that a port is closed, say
+			continue // for example, ICMP port unreachable
 		}
 		t := p.receiver(buf[:n])
 		if t == nil {
-			p.streams.strangers.met(from, noSecret)
+			p.streams.rejections.report(from, noSecret)
 			continue
 		}
 		select {
@@ -55,7 +56,7 @@ func (p *gossipPort) read() {
 	}
 }
 
-// receiver returns the transport whose label begins a packet, nil if there is none.
+// receiver returns the transport whose label starts packet, or nil.
 func (p *gossipPort) receiver(packet []byte) *gossipTransport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,7 +68,7 @@ func (p *gossipPort) receiver(packet []byte) *gossipTransport {
 	return nil
 }
 
-// transport returns the port as the pool with a label uses it.
+// transport returns a transport on this port for the pool with the given label.
 func (p *gossipPort) transport(label string) (*gossipTransport, error) {
 	prefix, err := memberlist.AddLabelHeaderToPacket(nil, label)
 	if err != nil {
@@ -81,7 +82,7 @@ func (p *gossipPort) transport(label string) (*gossipTransport, error) {
 	return t, nil
 }
 
-// close closes the socket. The transports are shut down before.
+// close closes the socket. The transports must already be shut down.
 func (p *gossipPort) close() error {
 	defer p.reading.Wait()
 	return p.socket.Close()
@@ -91,19 +92,19 @@ func (p *gossipPort) close() error {
 type gossipTransport struct {
 	port    *gossipPort
 	label   string
-	prefix  []byte // that memberlist puts before each packet
+	prefix  []byte // the label header that memberlist puts on each packet
 	packets chan *memberlist.Packet
 	conns   *Listener
 }
 
-// FinalAdvertiseAddr is memberlist.Transport.FinalAdvertiseAddr.
+// FinalAdvertiseAddr implements memberlist.Transport.
 func (t *gossipTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	a, err := netip.ParseAddrPort(t.port.advertised())
-	ip := a.Addr().As16() // memberlist compares the bytes with those that an earlier process announced
+	ip := a.Addr().As16() // memberlist compares these bytes with an earlier process's announcement
 	return ip[:], int(a.Port()), err
 }
 
-// WriteTo is memberlist.Transport.WriteTo.
+// WriteTo implements memberlist.Transport.
 func (t *gossipTransport) WriteTo(b []byte, address string) (time.Time, error) {
 	to, err := net.ResolveUDPAddr("udp", address)
 	if err == nil {
@@ -112,31 +113,31 @@ func (t *gossipTransport) WriteTo(b []byte, address string) (time.Time, error) {
 	return time.Now(), err
 }
 
-// WriteToAddress is memberlist.NodeAwareTransport.WriteToAddress.
+// WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *gossipTransport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	return t.WriteTo(b, t.port.route(to.Name, to.Addr))
 }
 
-// DialTimeout is memberlist.Transport.DialTimeout.
+// DialTimeout implements memberlist.Transport.
 func (t *gossipTransport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
 	return t.DialAddressTimeout(memberlist.Address{Addr: address}, timeout)
 }
 
-// DialAddressTimeout is memberlist.NodeAwareTransport.DialAddressTimeout. memberlist encrypts what it sends, so
-// TLS is needed only to check certificates.
+// DialAddressTimeout implements memberlist.NodeAwareTransport. memberlist encrypts its own traffic, so
+// TLS is needed only to verify certificates.
 func (t *gossipTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return t.port.dial(ctx, to.Addr, request{service: serviceGossip, to: to.Name, label: t.label, plain: !t.port.streams.keyring.verifies()})
 }
 
-// PacketCh is memberlist.Transport.PacketCh.
+// PacketCh implements memberlist.Transport.
 func (t *gossipTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// StreamCh is memberlist.Transport.StreamCh.
+// StreamCh implements memberlist.Transport.
 func (t *gossipTransport) StreamCh() <-chan net.Conn { return t.conns.conns }
 
-// Shutdown is memberlist.Transport.Shutdown.
+// Shutdown implements memberlist.Transport.
 func (t *gossipTransport) Shutdown() error {
 	t.port.streams.handle(serviceGossip+t.label, nil)
 	t.port.mu.Lock()

@@ -15,85 +15,86 @@ import (
 	"time"
 )
 
-// Before a connection carries anything, each side proves that it knows the secret:
+// Before a connection carries any data, each side proves that it knows the secret:
 //
-//	dials                                     takes
-//	hello: magic, flags, nonce, proof  ──►    nothing is answered if the proof is wrong
-//	[          TLS, if the flags say so          ]
-//	                                   ◄──    nonce, who I am, proof
-//	who I am, what I want, proof       ──►
-//	                                   ◄──    nothing, or why not; proof
+//	client                                    server
+//	hello: magic, flags, nonce, proof  ──►    no answer if the proof is wrong
+//	[          TLS, if the flags ask for it      ]
+//	                                   ◄──    nonce, introduction, proof
+//	introduction with service, proof   ──►
+//	                                   ◄──    refusal or nothing, proof
 //
-// A proof is the HMAC-SHA256, under a key derived from the secret, of all bytes that went both
-// ways so far. Under TLS they begin with keying material that only the two ends have (RFC 9266),
-// so that a man in the middle fails even where no authority vouches for certificates. The
-// secret itself is never sent, and a recorded handshake cannot be completed again: each side has a nonce.
+// A proof is the HMAC-SHA256 of the transcript so far, under a key derived from the secret. With TLS,
+// the transcript starts with keying material that only the two endpoints have (RFC 9266), so a man in
+// the middle fails even without a CA. The secret is never sent, and the nonces on both sides prevent
+// the replay of a recorded handshake.
 const (
 	helloMagic = "amqpd/c"
 	helloSize  = len(helloMagic) + 1 + nonceSize + sha256.Size
 	nonceSize  = 24
-	// maxIntroduction is how many bytes a side says of itself.
+	// maxIntroduction is the maximum size of a handshake message in bytes.
 	maxIntroduction = 2048
-	// handshakeTime is how long a handshake may take.
-	handshakeTime = 5 * time.Second
+	// handshakeTimeout limits the duration of a handshake.
+	handshakeTimeout = 5 * time.Second
 )
 
-// flagTLS: the connection is encrypted from the hello on.
+// flagTLS means that TLS starts after the hello.
 const flagTLS = 1
 
 var (
-	// errStranger: who dialled does not know the secret, or does not speak this protocol.
-	errStranger = errors.New("does not know the cluster's secret")
-	// errImpostor: who was dialled does not.
-	errImpostor = errors.New("who answers does not know the cluster's secret")
+	// errUnauthenticated means that the client does not know the secret or speaks another protocol.
+	errUnauthenticated = errors.New("does not know the cluster's secret")
+	// errImpostor means that the server does not know the secret.
+	errImpostor = errors.New("the remote node does not know the cluster's secret")
 )
 
-// introduction is what a side says of itself.
+// introduction identifies one side of a connection.
 type introduction struct {
-	Cluster string `json:",omitempty"` // "" before the node has one
+	Cluster string `json:",omitempty"` // "" until the node has a cluster
 	ID      string
 	Process uint64
-	Address string `json:",omitempty"` // where its gossip can be reached
-	Service string `json:",omitempty"` // what who dials wants
-	To      string `json:",omitempty"` // the node that it wants it of, if it matters
+	Address string `json:",omitempty"` // advertised gossip address
+	Service string `json:",omitempty"` // the service that the client requests
+	To      string `json:",omitempty"` // the node ID that the client requires, if any
 	// Protocol is 0 or onePort. The handshake fills it in.
 	Protocol int `json:",omitempty"`
 
-	// What the receiving side has found out:
-	label     string // of the secret that was proved
+	// The receiving side fills in these fields.
+	label     string // label of the secret that the peer proved
 	encrypted bool
 }
 
-// onePort is the Protocol of nodes that offer all services on the port of Config.Listen, and that connect again
-// with TLS when they are told to. Earlier releases offer only gossip there, and the rest on the next port.
+// onePort is the Protocol of nodes that offer all services on the Config.Listen port and reconnect
+// with TLS when asked to. Earlier releases offer only gossip on that port, and the other services on
+// the next.
 const onePort = 1
 
-// proven is a connection with its transcript.
-type proven struct {
+// handshakeConn is a connection and the transcript of its handshake.
+type handshakeConn struct {
 	net.Conn
-	key  []byte
-	seen []byte // bytes that went both ways, and keying material
+	key        []byte
+	transcript []byte // keying material and the bytes sent in both directions
 }
 
-// proof returns the proof of what was seen so far.
-func (p *proven) proof() []byte {
+// proof returns the HMAC of the transcript so far.
+func (p *handshakeConn) proof() []byte {
 	mac := hmac.New(sha256.New, p.key)
-	mac.Write(p.seen)
+	mac.Write(p.transcript)
 	return mac.Sum(nil)
 }
 
-// say sends bytes with their length and a proof.
-func (p *proven) say(text []byte) error {
+// send sends a length-prefixed message followed by a proof.
+func (p *handshakeConn) send(text []byte) error {
 	b := append(binary.BigEndian.AppendUint16(nil, uint16(len(text))), text...)
-	p.seen = append(p.seen, b...)
+	p.transcript = append(p.transcript, b...)
 	proof := p.proof()
-	p.seen = append(p.seen, proof...)
+	p.transcript = append(p.transcript, proof...)
 	_, err := p.Write(append(b, proof...))
 	return err
 }
 
-// hear returns what the other side said, if its proof holds.
-func (p *proven) hear() ([]byte, error) {
+// receive reads a message and verifies its proof.
+func (p *handshakeConn) receive() ([]byte, error) {
 	var length [2]byte
 	if _, err := io.ReadFull(p, length[:]); err != nil {
 		return nil, err
@@ -106,30 +107,30 @@ func (p *proven) hear() ([]byte, error) {
 	if _, err := io.ReadFull(p, b); err != nil {
 		return nil, err
 	}
-	p.seen = append(append(p.seen, length[:]...), b[:n]...)
+	p.transcript = append(append(p.transcript, length[:]...), b[:n]...)
 	proof := p.proof()
-	p.seen = append(p.seen, proof...)
+	p.transcript = append(p.transcript, proof...)
 	if !hmac.Equal(proof, b[n:]) {
 		return nil, errImpostor
 	}
 	return b[:n], nil
 }
 
-// bind puts keying material of TLS at the beginning of what was seen.
-func (p *proven) bind(conn *tls.Conn, hello []byte) error {
+// bind switches to TLS and starts the transcript with its keying material.
+func (p *handshakeConn) bind(conn *tls.Conn, hello []byte) error {
 	if err := conn.Handshake(); err != nil {
 		return err
 	}
 	state := conn.ConnectionState()
 	material, err := state.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32)
-	p.Conn, p.seen = conn, append(material, hello...)
+	p.Conn, p.transcript = conn, append(material, hello...)
 	return err
 }
 
-// greet opens a connection that was dialled. It returns who answered, and the connection to use
-// from now on.
+// greet performs the client side of the handshake. It returns the peer's introduction and the
+// connection to use from then on.
 func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer introduction, out net.Conn, err error) {
-	conn.SetDeadline(time.Now().Add(handshakeTime))
+	conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	self.Protocol = onePort
 	hello := append([]byte(helloMagic), 0)
 	if encrypt {
@@ -137,17 +138,17 @@ func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer intro
 	}
 	nonce := make([]byte, nonceSize)
 	rand.Read(nonce)
-	p := &proven{Conn: conn, key: k.proof, seen: append(hello, nonce...)}
-	p.seen = append(p.seen, p.proof()...)
-	if _, err := conn.Write(p.seen); err != nil {
+	p := &handshakeConn{Conn: conn, key: k.proof, transcript: append(hello, nonce...)}
+	p.transcript = append(p.transcript, p.proof()...)
+	if _, err := conn.Write(p.transcript); err != nil {
 		return peer, nil, err
 	}
 	if encrypt {
-		if err := p.bind(tls.Client(conn, k.tls), p.seen); err != nil {
+		if err := p.bind(tls.Client(conn, k.tls), p.transcript); err != nil {
 			return peer, nil, err
 		}
 	}
-	theirs, err := p.hear()
+	theirs, err := p.receive()
 	if err != nil {
 		return peer, nil, err
 	}
@@ -158,10 +159,10 @@ func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer intro
 	if err != nil {
 		return peer, nil, err
 	}
-	if err := p.say(mine); err != nil {
+	if err := p.send(mine); err != nil {
 		return peer, nil, err
 	}
-	refusal, err := p.hear()
+	refusal, err := p.receive()
 	if err != nil {
 		return peer, nil, err
 	}
@@ -171,12 +172,12 @@ func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer intro
 	return peer, p.Conn, conn.SetDeadline(time.Time{})
 }
 
-// refusedError is why a node that knows the secret does not serve a connection.
+// refusedError is a refusal of service by an authenticated node.
 type refusedError struct{ reason string }
 
 func (e *refusedError) Error() string { return "refused: " + e.reason }
 
-// refusalOf returns the reason of a refusedError, "" for anything else.
+// refusalOf returns the reason in a refusedError, or "" for any other error.
 func refusalOf(err error) string {
 	if refusal := (*refusedError)(nil); errors.As(err, &refusal) {
 		return refusal.reason
@@ -184,29 +185,29 @@ func refusalOf(err error) string {
 	return ""
 }
 
-// receive opens a connection that was taken. allow tells why the peer may not have the
-// service that it wants, "" if it may. A stranger gets no answer.
+// receive performs the server side of the handshake. allow returns the reason to refuse the requested
+// service, or "" to allow it. An unauthenticated client gets no answer.
 func (r *Keyring) receive(conn net.Conn, self introduction, allow func(peer introduction) string) (peer introduction, out net.Conn, err error) {
-	conn.SetDeadline(time.Now().Add(handshakeTime))
+	conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	var hello [helloSize]byte
 	if n, err := io.ReadFull(conn, hello[:]); err != nil {
 		if n > 0 && !strings.HasPrefix(helloMagic, string(hello[:min(n, len(helloMagic))])) {
-			err = errStranger
+			err = errUnauthenticated
 		}
-		return peer, nil, err // who says nothing may only have looked whether the port is open
+		return peer, nil, err // a client that sends nothing may be a port check
 	}
 	all := r.all()
 	i := slices.IndexFunc(all, func(k *keys) bool {
-		p := proven{key: k.proof, seen: hello[:helloSize-sha256.Size]}
+		p := handshakeConn{key: k.proof, transcript: hello[:helloSize-sha256.Size]}
 		return hmac.Equal(p.proof(), hello[helloSize-sha256.Size:])
 	})
 	if string(hello[:len(helloMagic)]) != helloMagic || i < 0 {
-		return peer, nil, errStranger
+		return peer, nil, errUnauthenticated
 	}
-	p := &proven{Conn: conn, key: all[i].proof, seen: hello[:]}
+	p := &handshakeConn{Conn: conn, key: all[i].proof, transcript: hello[:]}
 	peer.label, peer.encrypted = all[i].label, hello[len(helloMagic)]&flagTLS != 0
 	if peer.encrypted {
-		if err := p.bind(tls.Server(conn, all[i].tls), p.seen); err != nil {
+		if err := p.bind(tls.Server(conn, all[i].tls), p.transcript); err != nil {
 			return peer, nil, err
 		}
 	}
@@ -217,10 +218,10 @@ func (r *Keyring) receive(conn net.Conn, self introduction, allow func(peer intr
 	if err != nil {
 		return peer, nil, err
 	}
-	if err := p.say(append(nonce, mine...)); err != nil {
+	if err := p.send(append(nonce, mine...)); err != nil {
 		return peer, nil, err
 	}
-	theirs, err := p.hear()
+	theirs, err := p.receive()
 	if err != nil {
 		return peer, nil, err
 	}
@@ -228,7 +229,7 @@ func (r *Keyring) receive(conn net.Conn, self introduction, allow func(peer intr
 		return peer, nil, err
 	}
 	refusal := allow(peer)
-	if err := p.say([]byte(refusal)); err != nil {
+	if err := p.send([]byte(refusal)); err != nil {
 		return peer, nil, err
 	}
 	if refusal != "" {

@@ -14,27 +14,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// newFormation returns the node's way to a cluster.
+// newFormation returns the formation state for n.
 func (n *Node) newFormation() *formation {
 	damaged := n.raftLog.has(keyDamaged)
 	return &formation{
-		id: n.config.ID, name: n.config.Name, joins: damaged, expect: n.expected, log: n.log, clock: n.clock, said: map[string]time.Time{},
+		id: n.config.ID, name: n.config.Name, joinOnly: damaged, expect: n.expected, log: n.log, clock: n.clock, said: map[string]time.Time{},
 		silent: func(ctx context.Context) []string {
 			_, silent := n.joinAddresses(ctx)
 			return silent
 		},
 		addresses: n.gossipAddresses,
-		// Definitions from before the node was a member count no more.
-		grown: n.config.Grown && !damaged,
-		ask:   n.ask, prepare: n.prepareFirst, found: func() error { return n.enter(newClusterID()) },
+		// A former member's definitions from before it joined are obsolete.
+		hasUserData: n.config.Grown && !damaged,
+		ask:         n.ask, prepare: n.prepareFirst, bootstrap: func() error { return n.enter(newClusterID()) },
 	}
 }
 
-// expected returns how many nodes found a cluster together at least. A node that is to join
-// others does not found one without them, though they may start later than itself: most of those
-// that are named have to be there, so that no others can do the same. A node that is to join
-// itself alone is the one that the others wait for.
-// answered has the IDs of the nodes that have just been found, by address.
+// expected returns the minimum number of nodes for bootstrapping a cluster. If Join lists other nodes,
+// a majority of the listed nodes must be present, even if they start later, so that the rest cannot
+// form a second cluster. A node that lists only itself bootstraps alone, and is the one that the
+// others wait for. answered maps addresses to the IDs of the nodes just discovered.
 func (n *Node) expected(ctx context.Context, answered map[string]string) int {
 	if n.config.Expect != 0 {
 		return n.config.Expect
@@ -54,11 +53,12 @@ func (n *Node) expected(ctx context.Context, answered map[string]string) int {
 	return max(2, (len(others)+1)/2+1)
 }
 
-// nodes returns the nodes that an entry stands for: the ID of each that has answered, and the address of each
-// other one. A machine may have an address of each IP version, so the version with more nodes counts alone.
-func (j joined) nodes(answered map[string]string) []string {
+// nodes returns the nodes that the entry resolves to, by ID if they have answered and otherwise by
+// address. A machine may have both an IPv4 and an IPv6 address, so only the IP version with more nodes
+// is counted.
+func (j joinTarget) nodes(answered map[string]string) []string {
 	if len(j.addresses) == 0 {
-		return []string{j.entry} // a name that has no address before its node is there
+		return []string{j.entry} // the name may not resolve until its node is up
 	}
 	var best []string
 	bestKnown := 0
@@ -82,9 +82,9 @@ func (j joined) nodes(answered map[string]string) []string {
 
 func newClusterID() string { return strings.ToLower(rand.Text())[:16] }
 
-// form finds or founds a cluster.
+// form joins or bootstraps a cluster.
 func (n *Node) form() error {
-	if err := n.snapshots.removeAll(); err != nil { // of an attempt that a crash ended
+	if err := n.snapshots.removeAll(); err != nil { // left by an attempt that crashed
 		return err
 	}
 	cluster, err := n.formation.run(n.ctx)
@@ -97,14 +97,14 @@ func (n *Node) form() error {
 	return n.enter(cluster)
 }
 
-// prepareFirst writes the snapshot that a new cluster begins with.
+// prepareFirst writes the initial snapshot of a new cluster.
 func (n *Node) prepareFirst() error {
 	self := raft.Server{ID: raft.ServerID(n.config.ID), Address: raft.ServerAddress(n.config.ID), Suffrage: raft.Voter}
 	sink, err := n.snapshots.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{Servers: []raft.Server{self}}, 1, nil)
 	if err != nil {
 		return err
 	}
-	first := &picture{Applied: 1, Members: map[string]*memberState{n.config.ID: {}}}
+	first := &snapshotHeader{Applied: 1, Members: map[string]*memberState{n.config.ID: {}}}
 	if err := first.write(sink, n.config.First); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
@@ -114,7 +114,7 @@ func (n *Node) prepareFirst() error {
 	return n.raftLog.remember(keyTerm, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 }
 
-// enter makes this node one of a cluster, for all its later starts too.
+// enter durably records that this node belongs to cluster.
 func (n *Node) enter(cluster string) error {
 	if err := n.raftLog.remember(keyCluster, []byte(cluster)); err != nil {
 		return err
@@ -122,13 +122,13 @@ func (n *Node) enter(cluster string) error {
 	n.mu.Lock()
 	n.cluster = cluster
 	n.mu.Unlock()
-	return n.gossip.tell(func(r *rumour) { r.Cluster = cluster })
+	return n.gossip.updateMeta(func(r *nodeMeta) { r.Cluster = cluster })
 }
 
-// errCopy is why a node that has this one's ID does not count.
-var errCopy = errors.New("runs on a copy of this node's data directory: start one of the two with an empty one")
+// errCopy means that another process has this node's ID.
+var errCopy = errors.New("runs on a copy of this node's data directory: start one of the two with an empty data directory")
 
-// ask asks a node a question.
+// ask sends a question to the node at address.
 func (n *Node) ask(ctx context.Context, address string, q question) (*reply, error) {
 	peer, conn, err := n.streams.dial(ctx, address, request{service: serviceMeet})
 	if err != nil {
@@ -137,7 +137,7 @@ func (n *Node) ask(ctx context.Context, address string, q question) (*reply, err
 	r, err := askOver(ctx, conn, q)
 	r.id, r.address = peer.ID, address
 	if r.Leader, _ = shiftPort(r.Leader, -1); r.Leader != "" && r.Leader == peer.Address {
-		r.Leader = address // it leads itself, and is known to be reached there
+		r.Leader = address // the peer is the leader, and this address is known to work
 	}
 	if peer.ID == n.config.ID && peer.Process != n.process {
 		err = errCopy
@@ -145,7 +145,7 @@ func (n *Node) ask(ctx context.Context, address string, q question) (*reply, err
 	return r, err
 }
 
-// askMember asks a member, wherever it is.
+// askMember sends a question to a member, at any of its addresses.
 func (n *Node) askMember(ctx context.Context, id string, q question) (*reply, error) {
 	conn, err := n.dial(ctx, id, serviceMeet)
 	if err != nil {
@@ -154,14 +154,14 @@ func (n *Node) askMember(ctx context.Context, id string, q question) (*reply, er
 	return askOver(ctx, conn, q)
 }
 
-// serveMeet answers a question of another node.
+// serveMeet answers one question from another node.
 func (n *Node) serveMeet(peer Peer, conn net.Conn) {
-	conn.SetReadDeadline(time.Now().Add(lookTime))
+	conn.SetReadDeadline(time.Now().Add(answerTimeout))
 	var q question
 	if json.NewDecoder(conn).Decode(&q) != nil {
 		return
 	}
-	r := &reply{Name: n.config.Name, Cluster: n.clusterID(), Grown: n.formation.grown}
+	r := &reply{Name: n.config.Name, Cluster: n.clusterID(), Grown: n.formation.hasUserData}
 	if r.Cluster == "" {
 		r.Founding, r.Expected = n.formation.busy(), int(n.formation.expected.Load())
 		if q.Ask == "yield" {
@@ -180,6 +180,6 @@ func (n *Node) serveMeet(peer Peer, conn net.Conn) {
 			r.Refused = leading.change(peer, q)
 		}
 	}
-	conn.SetWriteDeadline(time.Now().Add(lookTime))
+	conn.SetWriteDeadline(time.Now().Add(answerTimeout))
 	json.NewEncoder(conn).Encode(r)
 }

@@ -16,17 +16,20 @@ import (
 	"time"
 )
 
-// Credentials are what a node proves itself with, and what it demands of others.
+// Credentials configures how a node authenticates itself and its peers.
 type Credentials struct {
-	// Secrets are all accepted. The node tries them in this order when it connects, so two nodes can talk as long
-	// as they have one in common.
+	// Secrets lists the accepted secrets. The node tries them in order when it connects, so two nodes
+	// can communicate as long as they share one.
 	Secrets []string
-	// Certificate is shown in both directions. Nil means a self-signed one.
+	// Certificate is presented both as client and as server. If it is nil, a self-signed certificate
+	// is used.
 	Certificate *tls.Certificate
-	// Authorities, if given, must have signed the certificate of every peer, in addition to its knowing a secret.
-	// Names and key usages are not checked: nodes are known by ID, and each is both client and server.
+	// Authorities, if set, lists the CAs that must have signed every peer's certificate, in addition
+	// to the peer knowing a secret. Names and key usages are not checked, because nodes are identified
+	// by ID and act as both client and server.
 	Authorities *x509.CertPool
-	// MaxChain is how many certificates a peer's chain may have, its own and the authority's included. 0 is any.
+	// MaxChain is the maximum length of a peer's certificate chain, including the leaf and the CA. 0
+	// means no limit.
 	MaxChain int
 }
 
@@ -49,14 +52,14 @@ func (c Credentials) Verify(chain []*x509.Certificate) error {
 	return err
 }
 
-// Keyring holds the Credentials in force. They may be replaced while a node uses them: new connections get the
-// new ones, and established connections stay open.
+// Keyring holds the current Credentials. They can be replaced while a node is running: new connections
+// use the new credentials, and established connections stay open.
 type Keyring struct {
 	keys    atomic.Pointer[[]*keys]
-	changed bell
+	changed notifier
 }
 
-// NewKeyring returns a keyring with c in force.
+// NewKeyring returns a keyring that holds c.
 func NewKeyring(c Credentials) (*Keyring, error) {
 	r := &Keyring{}
 	if err := r.Set(c); err != nil {
@@ -65,7 +68,7 @@ func NewKeyring(c Credentials) (*Keyring, error) {
 	return r, nil
 }
 
-// Set replaces the credentials. After an error the old ones stay in force.
+// Set replaces the credentials. On error, the old ones stay in effect.
 func (r *Keyring) Set(c Credentials) error {
 	if len(c.Secrets) == 0 || slices.Contains(c.Secrets, "") {
 		return errors.New("a cluster needs a secret that all its nodes share")
@@ -87,27 +90,27 @@ func (r *Keyring) Set(c Credentials) error {
 		all = append(all, k)
 	}
 	r.keys.Store(&all)
-	r.changed.ring()
+	r.changed.notify()
 	return nil
 }
 
 // all returns the keys of each secret, in the order of Credentials.Secrets.
 func (r *Keyring) all() []*keys { return *r.keys.Load() }
 
-// labelled returns the keys with a label, or none if their secret has been withdrawn.
+// labelled returns the keys with the given label, or none if that secret has been removed.
 func (r *Keyring) labelled(label string) []*keys {
 	return slices.DeleteFunc(slices.Clone(r.all()), func(k *keys) bool { return k.label != label })
 }
 
-// verifies reports whether peers must show a certificate.
+// verifies reports whether peers must present a certificate.
 func (r *Keyring) verifies() bool { return r.all()[0].tls.ClientAuth != tls.NoClientCert }
 
-// keys are derived from one secret.
+// keys holds the keys derived from one secret.
 type keys struct {
 	proof  []byte
 	gossip []byte      // encrypts memberlist's messages
-	label  string      // begins them, so that what strangers send is dropped unread
-	tls    *tls.Config // for both ends of a connection
+	label  string      // prefixes gossip messages, so that foreign packets are dropped unread
+	tls    *tls.Config // used by both client and server
 }
 
 func deriveKeys(secret string) (*keys, error) {
@@ -123,7 +126,7 @@ func deriveKeys(secret string) (*keys, error) {
 	return k, nil
 }
 
-// errCertificate marks a peer whose certificate the Authorities do not vouch for.
+// errCertificate means that a peer's certificate failed verification against the Authorities.
 var errCertificate = errors.New("its certificate is not accepted")
 
 func (c Credentials) tlsConfig() (*tls.Config, error) {
@@ -137,7 +140,7 @@ func (c Credentials) tlsConfig() (*tls.Config, error) {
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{*c.Certificate},
 		SessionTicketsDisabled: true,
-		InsecureSkipVerify:     true, // the proofs of the handshake are bound to the session; VerifyConnection does the rest
+		InsecureSkipVerify:     true, // the handshake proofs are bound to the session, and VerifyConnection checks the chain
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if err := c.Verify(state.PeerCertificates); err != nil {
 				return fmt.Errorf("%w: %w", errCertificate, err)
@@ -146,7 +149,7 @@ func (c Credentials) tlsConfig() (*tls.Config, error) {
 		},
 	}
 	if c.Authorities != nil {
-		config.ClientAuth = tls.RequestClientCert // VerifyConnection refuses a client without one
+		config.ClientAuth = tls.RequestClientCert // VerifyConnection rejects a client without a certificate
 	}
 	return config, nil
 }

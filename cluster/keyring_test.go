@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// issue returns a certificate for servers only, signed by an authority; with nil it is an authority itself.
+// issue returns a server-only certificate signed by authority, or a CA certificate if authority is
+// nil.
 func issue(t *testing.T, authority *tls.Certificate, valid time.Duration) *tls.Certificate {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -41,19 +42,19 @@ func issue(t *testing.T, authority *tls.Certificate, valid time.Duration) *tls.C
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}
 }
 
-// visitor connects to nodes from a host that has none.
-func (w *world) visitor(c Credentials) *streams {
+// visitor returns streams that connect from a host without a node.
+func (w *testCluster) visitor(c Credentials) *streams {
 	return newStreams(w.network.Host("10.0.0.9"), keyringOf(w.t, c), slog.New(slog.DiscardHandler))
 }
 
-// The secret changes node by node, and no node misses another at any time.
+// The secret is rotated node by node without any node losing contact with another.
 func TestKeyring_Rotation(t *testing.T) {
 	for name, steps := range map[string][][]string{
 		"accepted first": {{"old", "new"}, {"new", "old"}, {"new"}},
 		"used at once":   {{"new", "old"}, {"new"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inMemory(t, func(t *testing.T, w *world) {
+			inMemory(t, func(t *testing.T, w *testCluster) {
 				w.secret = "old"
 				a, b, c := w.three()
 				nodes := []*testNode{a, b, c}
@@ -85,7 +86,7 @@ func TestKeyring_Rotation(t *testing.T) {
 	}
 }
 
-// everyPair checks that all nodes have a lease, and hear and reach each other.
+// everyPair checks that all nodes have a lease and reach each other by gossip and by TCP.
 func everyPair(t *testing.T, nodes []*testNode) {
 	t.Helper()
 	for _, n := range nodes {
@@ -108,9 +109,9 @@ func TestKeyring_BadCredentialsChangeNothing(t *testing.T) {
 	}
 }
 
-// With authorities a node needs the secret and a certificate, whichever side connects.
+// With CAs configured, a peer needs both the secret and a certificate, whichever side connects.
 func TestKeyring_Authorities(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		authority, pool := issue(t, nil, time.Hour), x509.NewCertPool()
 		pool.AddCert(authority.Leaf)
 		secrets := []string{w.secret}
@@ -159,9 +160,9 @@ func TestCredentials_MaxChain(t *testing.T) {
 	}
 }
 
-// A node with Encrypt takes no plain connection. One without it then connects again with TLS.
+// A node with Encrypt refuses plain connections, and a node without it then reconnects with TLS.
 func TestEncrypt_RefusesPlain(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a := w.start("a", func(c *Config) { c.Expect, c.Encrypt = 2, true })
 		b := w.start("b", func(c *Config) { c.Expect, c.Private = 2, []string{"private"} })
 		w.ready(a, b)
@@ -185,7 +186,7 @@ func TestEncrypt_RefusesPlain(t *testing.T) {
 	})
 }
 
-// tapped is a connection whose sent bytes somebody keeps.
+// tapped is a connection that records the bytes sent.
 type tapped struct {
 	net.Conn
 	sent *bytes.Buffer
@@ -196,11 +197,11 @@ func (c tapped) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Commands need a secret and TLS. What they send shows nothing, and is of no use when it is sent again.
+// Commands require a secret and TLS. Their traffic reveals nothing and cannot be replayed.
 func TestCommands(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		taken := make(chan net.Conn, 8)
-		a := w.start("a", func(c *Config) { c.Expect, c.Commands = 2, func(conn net.Conn) { taken <- conn } }) // it waits for a cluster
+		a := w.start("a", func(c *Config) { c.Expect, c.Commands = 2, func(conn net.Conn) { taken <- conn } }) // the node is still waiting for a cluster
 		k := a.streams.keyring.all()[0]
 		from, sent := w.network.Host("10.0.0.9"), &bytes.Buffer{}
 		if _, _, err := k.greet(dialTest(t, from, "10.0.0.1:7946"), false, introduction{Service: serviceCommands}); refusalOf(err) != needsTLS {
@@ -232,7 +233,7 @@ func TestCommands(t *testing.T) {
 		visitor := w.visitor(Credentials{Secrets: []string{w.secret}})
 		defer visitor.close()
 		if _, _, err := visitor.dial(t.Context(), "10.0.0.1:7946", request{service: serviceMeet}); refusalOf(err) == "" {
-			t.Errorf("a node that is stopped is met: %v", err)
+			t.Errorf("a stopped node answered the meet service: %v", err)
 		}
 		if _, _, err := visitor.dial(t.Context(), "10.0.0.1:7946", request{service: serviceCommands}); err != nil {
 			t.Fatal(err)
@@ -241,6 +242,6 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// untilClosed serves a connection until the other end closes it. A pipe that is closed sooner refuses the deadline
-// that ends the handshake.
+// untilClosed serves a connection until the peer closes it. Closing the pipe earlier would fail the
+// SetDeadline call that ends the handshake.
 func untilClosed(_ Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) }

@@ -13,27 +13,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// serviceProposals is where the leader takes bundles.
+// serviceProposals is the service on which the leader accepts bundles.
 const serviceProposals = "proposals"
 
-// leaderLog takes what is to go into the log of whoever leads.
+// leaderLog submits bundles to the current leader's Raft log.
 type leaderLog interface {
-	// send takes a bundle. Bundles arrive in order, or the connection is broken.
+	// send submits a bundle. Bundles arrive in order unless the connection breaks.
 	send(bundle []byte) error
-	// broken is closed when a bundle may have been lost, or the leader is another one.
+	// broken returns a channel that is closed when a bundle may have been lost or the leader has
+	// changed.
 	broken() <-chan struct{}
-	// close ends the connection.
+	// close closes the connection.
 	close()
 }
 
-// remoteLog is a connection to the leader. Bundles go over it, with their length before them;
-// nothing comes back. The leader closes it when it cannot say of a bundle that it was committed.
+// remoteLog is a one-way connection to the leader that carries length-prefixed bundles. The leader
+// closes it when it cannot confirm that a bundle was committed.
 type remoteLog struct {
 	conn net.Conn
 	gone chan struct{}
 }
 
-// newRemoteLog sends over conn to the node that leads until led is closed; stop ends that watch.
+// newRemoteLog returns a log that sends over conn until led is closed, which signals a leader change.
+// It calls stop when it no longer watches led.
 func newRemoteLog(conn net.Conn, led <-chan struct{}, stop func()) *remoteLog {
 	l := &remoteLog{conn: conn, gone: make(chan struct{})}
 	ended := make(chan struct{})
@@ -71,11 +73,11 @@ func (l *remoteLog) close() {
 	<-l.gone
 }
 
-// localLog is the log of this node, while that leads.
+// localLog submits bundles to the local Raft instance while this node is the leader.
 type localLog struct {
 	raft *raft.Raft
 	log  *raftLog
-	wait *sync.WaitGroup // for Raft's answers
+	wait *sync.WaitGroup // tracks the goroutines that wait for Raft futures
 	gone chan struct{}
 	once sync.Once
 }
@@ -84,7 +86,8 @@ func (n *Node) newLocalLog() *localLog {
 	return &localLog{raft: n.consensus(), log: n.raftLog, wait: &n.running, gone: make(chan struct{})}
 }
 
-// errFull is why a leader takes no bundle. It can lead on: Raft's own entries find room.
+// errFull means that the leader has no disk space for a bundle. It can stay leader, because Raft's own
+// entries use the reserve.
 var errFull = errors.New("the disk is full")
 
 func (l *localLog) send(bundle []byte) error {
@@ -103,7 +106,7 @@ func (l *localLog) send(bundle []byte) error {
 func (l *localLog) broken() <-chan struct{} { return l.gone }
 func (l *localLog) close()                  {}
 
-// openLeaderLog connects to the log of the present leader.
+// openLeaderLog connects to the current leader's log.
 func (n *Node) openLeaderLog(ctx context.Context) (leaderLog, error) {
 	leader, _ := n.leaderNow()
 	switch leader {
@@ -112,7 +115,7 @@ func (n *Node) openLeaderLog(ctx context.Context) (leaderLog, error) {
 	case n.config.ID:
 		return n.newLocalLog(), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := n.dial(ctx, leader, serviceProposals)
 	if err != nil {
@@ -122,7 +125,7 @@ func (n *Node) openLeaderLog(ctx context.Context) (leaderLog, error) {
 	return newRemoteLog(conn, led.Done(), stop), nil
 }
 
-// serveProposals takes bundles of another member for as long as they can be committed.
+// serveProposals accepts bundles from another member until one fails to commit.
 func (n *Node) serveProposals(_ Peer, conn net.Conn) {
 	to := n.newLocalLog()
 	if to.raft == nil {
@@ -140,7 +143,7 @@ func (n *Node) serveProposals(_ Peer, conn net.Conn) {
 	readBundles(conn, to.send)
 }
 
-// readBundles hands what comes over a remoteLog to take, until that fails.
+// readBundles passes each bundle from a remoteLog to take, until reading or take fails.
 func readBundles(conn net.Conn, take func(bundle []byte) error) error {
 	for {
 		var head [4]byte
@@ -149,7 +152,7 @@ func readBundles(conn net.Conn, take func(bundle []byte) error) error {
 		}
 		n := binary.LittleEndian.Uint32(head[:])
 		if n > MaxEntry+bundleSize {
-			return fmt.Errorf("a bundle of %d octets", n)
+			return fmt.Errorf("bundle of %d bytes is too large", n)
 		}
 		b := make([]byte, n)
 		if _, err := io.ReadFull(conn, b); err != nil {

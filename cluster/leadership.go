@@ -15,56 +15,59 @@ import (
 )
 
 const (
-	// leaderTick is how often the leader looks at the others and answers them.
+	// leaderTick is how often the leader checks the members and answers their heartbeats.
 	leaderTick = 250 * time.Millisecond
-	// votersTick is how often it thinks about who votes: a new cluster has one vote at first.
+	// votersTick is how often the leader reviews the voters. It is short because a new cluster starts
+	// with a single voter.
 	votersTick = leaderTick
 )
 
-// leadership is what the leader does beside leading Raft: it answers members, fences silent ones, adds
-// and removes some, and chooses voters. It lasts as long as this node leads in one term.
+// leadership performs the leader's duties beyond Raft: it answers heartbeats, fences unresponsive
+// members, adds and removes members, and chooses the voters. It lasts for one term as leader.
 type leadership struct {
 	id    string
 	raft  *raft.Raft
 	fsm   *fsm
-	own   *session // this process's
+	own   *session // this process's own session
 	log   *slog.Logger
-	fence func(id string, process uint64)            // proposes a fence, as leader or not at all
-	probe func(ctx context.Context, id string) error // connects to a node
-	full  func() bool                                // the disk takes no entries
+	fence func(id string, process uint64)            // proposes a fence, only while this node is the leader
+	probe func(ctx context.Context, id string) error // checks whether a node accepts connections
+	full  func() bool                                // reports whether the disk has no room for entries
 
 	term     uint64
-	changing atomic.Bool     // who votes
-	wait     *sync.WaitGroup // for what was begun here
+	changing atomic.Bool     // a change of voters is in progress
+	wait     *sync.WaitGroup // tracks the goroutines started here
 
-	urgent chan struct{} // holds an element when somebody waits for an answer
+	urgent chan struct{} // signals that a member is waiting for an answer
 
 	mu      sync.Mutex
-	began   time.Time // when silence began to count
+	began   time.Time // start of the heartbeat timeouts
 	members map[string]*presence
 
-	// The member that led before, and when this node heard of it last as a follower: its silence counts from there.
+	// former is the previous leader, and formerHeard is this node's last contact with it as a
+	// follower. The former leader's timeout counts from then.
 	former      string
 	formerHeard time.Time // guarded by mu
 }
 
-// presence is what the leader knows of a member's process.
+// presence is the leader's view of a member's process.
 type presence struct {
 	process   uint64
 	heartbeat heartbeat
-	heard     time.Time // when the last heartbeat came
-	answered  time.Time // when the last answer went
+	heard     time.Time // when the last heartbeat arrived
+	answered  time.Time // when the last answer was sent
 	answers   chan answer
-	told      uint64 // what all have, last
-	waits     bool   // the last heartbeat has no answer yet
-	refused   bool   // nobody listens where it did
+	told      uint64 // the last All value sent
+	waits     bool   // the last heartbeat is unanswered
+	refused   bool   // the node's port refuses connections
 	probing   bool
 }
 
-// run returns when ctx ends, or the node does not lead any more.
+// run performs the duties until ctx ends or the node loses leadership.
 func (l *leadership) run(ctx context.Context) {
-	// Everything behind this entry is visible to machines, so that members can wait for it; and
-	// what earlier leaders left in the log, fences say, is applied before anybody is answered.
+	// Commit an empty bundle first. It gives the machines an index in this term that members can wait
+	// for, and it ensures that entries left by earlier leaders, such as fences, are applied before any
+	// heartbeat is answered.
 	term := l.term
 	opening := l.raft.Apply((&bundle{node: l.id}).appendHead(nil), 0)
 	if opening.Error() != nil {
@@ -76,7 +79,7 @@ func (l *leadership) run(ctx context.Context) {
 	last, votersAt := time.Now(), time.Now()
 	for ctx.Err() == nil {
 		asked := time.Now()
-		if asked.Sub(last) > time.Second { // this process stood still; the others may have spoken
+		if asked.Sub(last) > time.Second { // this process was paused and may have missed heartbeats
 			l.mu.Lock()
 			l.began, l.formerHeard = asked, asked
 			l.mu.Unlock()
@@ -93,7 +96,7 @@ func (l *leadership) run(ctx context.Context) {
 		}
 		l.own.answered(a)
 		l.answer(waiting, a)
-		if time.Since(asked) < time.Second { // else this process is the one that was away
+		if time.Since(asked) < time.Second { // otherwise it was this process that stalled
 			l.fenceSilent()
 		}
 		if time.Since(votersAt) > votersTick && l.changing.CompareAndSwap(false, true) {
@@ -101,7 +104,7 @@ func (l *leadership) run(ctx context.Context) {
 			l.wait.Go(func() {
 				defer l.changing.Store(false)
 				if l.full() {
-					l.raft.LeadershipTransfer().Error() // to somebody whose disk takes entries; in vain if nobody else votes
+					l.raft.LeadershipTransfer().Error() // to a node with disk space; fails harmlessly if there is no other voter
 				}
 				l.changeVoters()
 			})
@@ -115,7 +118,7 @@ func (l *leadership) run(ctx context.Context) {
 	}
 }
 
-// waiting returns the heartbeats that have no answer.
+// waiting takes the unanswered heartbeats.
 func (l *leadership) waiting() map[*presence]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +131,7 @@ func (l *leadership) waiting() map[*presence]uint64 {
 	return waiting
 }
 
-// answer answers heartbeats that came before the node was found to lead.
+// answer answers the heartbeats that arrived before leadership was verified.
 func (l *leadership) answer(waiting map[*presence]uint64, a answer) {
 	a.All = l.allHave()
 	l.mu.Lock()
@@ -137,12 +140,12 @@ func (l *leadership) answer(waiting map[*presence]uint64, a answer) {
 		p.answered, a.Seq = time.Now(), seq
 		select {
 		case p.answers <- a:
-		default: // it does not read
+		default: // the member is not reading
 		}
 	}
 }
 
-// serve answers a member until it ends the connection.
+// serve handles a member's session until the member closes the connection.
 func (l *leadership) serve(peer Peer, conn net.Conn) {
 	answers := make(chan answer, 8)
 	p := &presence{process: peer.Process, answers: answers}
@@ -182,7 +185,7 @@ func (l *leadership) serve(peer Peer, conn net.Conn) {
 		l.mu.Lock()
 		p.heartbeat, p.heard, p.waits, p.refused = b, time.Now(), true, false
 		l.mu.Unlock()
-		l.tellAll()
+		l.announceAll()
 		if b.Urgent {
 			select {
 			case l.urgent <- struct{}{}:
@@ -192,8 +195,8 @@ func (l *leadership) serve(peer Peer, conn net.Conn) {
 	}
 }
 
-// tellAll tells who waits for it what all have applied.
-func (l *leadership) tellAll() {
+// announceAll sends the index that all members have applied to those waiting for it.
+func (l *leadership) announceAll() {
 	all := l.allHave()
 	if all == 0 {
 		return
@@ -202,7 +205,7 @@ func (l *leadership) tellAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range l.members {
-		// If it does not read it hears this with the next answer, for which there is room.
+		// Leave room in the channel for answers. A slow reader gets this index with the next answer.
 		if p.heartbeat.Wanted > p.told && p.heartbeat.Wanted <= all && p.answers != nil && len(p.answers) < cap(p.answers)/2 {
 			p.answers <- answer{All: all}
 			p.told = all
@@ -210,9 +213,9 @@ func (l *leadership) tellAll() {
 	}
 }
 
-// allHave returns what every process that serves clients has applied, 0 if that is not known. One
-// that begins to serve asks first what was committed, so it need not be waited for before it has
-// said so.
+// allHave returns the index that every serving process has applied, or 0 if it is unknown. A process
+// that starts serving first catches up with the commit index, so it need not be waited for until it
+// reports Serving.
 func (l *leadership) allHave() uint64 {
 	all := l.fsm.index()
 	members := l.fsm.memberStates()
@@ -230,17 +233,17 @@ func (l *leadership) allHave() uint64 {
 			all = min(all, p.heartbeat.Applied)
 		}
 	}
-	// Only who leads all along can say so: what it has applied was committed by nobody later, who
-	// may have heard of other processes.
+	// The result is valid only if this node has been the leader throughout. Otherwise a later leader,
+	// which may know of other processes, could have committed the applied entries.
 	if l.raft.State() != raft.Leader || l.raft.CurrentTerm() != l.term {
 		return 0
 	}
 	return all
 }
 
-// fenceSilent fences the processes that were silent for too long. A node that refuses
-// connections has no process any more; it may be fenced as soon as its lease is surely over. So may the former
-// leader, whose silence has led to this leadership.
+// fenceSilent fences the processes whose heartbeats have timed out. A node that refuses connections
+// has no running process, and is fenced as soon as its lease has certainly expired. So is the former
+// leader, whose silence caused this election.
 func (l *leadership) fenceSilent() {
 	now := time.Now()
 	for id, state := range l.fsm.memberStates() {
@@ -263,7 +266,7 @@ func (l *leadership) fenceSilent() {
 			l.fence(id, state.Process)
 		}
 		if probe {
-			l.wait.Go(func() { l.look(id, p) })
+			l.wait.Go(func() { l.probeMember(id, p) })
 		}
 	}
 }
@@ -275,8 +278,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// look finds out whether anybody listens where a silent member did.
-func (l *leadership) look(id string, p *presence) {
+// probeMember checks whether an unresponsive member's port refuses connections.
+func (l *leadership) probeMember(id string, p *presence) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	err := l.probe(ctx, id)
@@ -285,7 +288,7 @@ func (l *leadership) look(id string, p *presence) {
 	p.probing, p.refused = false, errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// keepLeadership does the leader's duties whenever this node leads.
+// keepLeadership runs the leader's duties whenever this node is the leader.
 func (n *Node) keepLeadership() {
 	for n.ctx.Err() == nil {
 		leader, changed := n.leaderNow()
@@ -324,15 +327,15 @@ func (n *Node) setLeadership(l *leadership) {
 	n.leading = l
 }
 
-// leadershipNow returns nil if this node does not lead.
+// leadershipNow returns the current leadership, or nil if this node is not the leader.
 func (n *Node) leadershipNow() *leadership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.leading
 }
 
-// fence has the leader's fence of a process applied, or nothing: a fence that another leader
-// would take over could end a process that this one has heard.
+// fence submits a fence to the local Raft instance only. It is never forwarded, because another leader
+// may have received heartbeats from that process.
 func (n *Node) fence(id string, process uint64) {
 	n.newLocalLog().send(n.proposals.bundle(item{
 		kind: itemFence, target: id, targetProcess: process, payload: n.config.Fence(id, process),

@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// How a node stops, for a while or for good.
+// This file handles a node leaving the cluster, temporarily or permanently.
 
-// during returns a context that ends with ctx or with the node: who waits for others to decide would wait for
-// ever.
+// during returns a context that ends when ctx ends or the node is closed. Without it, a caller waiting
+// for a commit could wait forever.
 func (n *Node) during(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(n.ctx, cancel)
@@ -22,15 +22,15 @@ func (n *Node) during(ctx context.Context) (context.Context, context.CancelFunc)
 	}
 }
 
-// Drain has others lead and vote in place of this node where it can, so that it may be stopped
-// without a pause for them. It is over when the node is closed.
+// Drain hands leadership and this node's vote to other members where possible, so that stopping the
+// node does not pause the cluster. The node stays drained until it is closed.
 func (n *Node) Drain(ctx context.Context) error {
 	ctx, cancel := n.during(ctx)
 	defer cancel()
 	n.draining.Store(true)
 	for n.needed() {
 		if r := n.consensus(); r != nil && r.State() == raft.Leader {
-			r.LeadershipTransfer().Error() // until there is a voter that can lead
+			r.LeadershipTransfer().Error() // repeated until another voter can take over
 		}
 		select {
 		case <-time.After(retryPause):
@@ -41,8 +41,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	return nil
 }
 
-// needed reports whether the others have to wait for something when this node stops, and need
-// not.
+// needed reports whether stopping this node now would cause an avoidable pause for the others.
 func (n *Node) needed() bool {
 	others := 0
 	for id, s := range n.fsm.memberStates() {
@@ -55,8 +54,8 @@ func (n *Node) needed() bool {
 	return others > 0 && (leader == n.config.ID || len(voters) < 3 && slices.Contains(voters, n.config.ID))
 }
 
-// Forget takes a member that is away out of the cluster. If it comes back it joins like a new
-// one.
+// Forget removes a member that is down from the cluster. If the node returns, it joins as a new
+// member.
 func (n *Node) Forget(ctx context.Context, id string) error {
 	if _, member := n.fsm.memberState(id); !member {
 		return ErrNoMember
@@ -68,7 +67,7 @@ func (n *Node) Forget(ctx context.Context, id string) error {
 		if leader != "" {
 			r, err := n.askMember(ctx, leader, question{Ask: "remove", Target: id})
 			switch {
-			case err != nil || r.Refused == notLeading: // another one does, or soon will
+			case err != nil || r.Refused == notLeading: // another node is or will soon be the leader
 			case r.Refused == "":
 				return nil
 			default:
@@ -84,8 +83,8 @@ func (n *Node) Forget(ctx context.Context, id string) error {
 	}
 }
 
-// Close ends the process's part in the cluster. It tells the others, who need not wait for a
-// silence then; so nobody may be served any more when it is called.
+// Close ends this process's participation in the cluster. It notifies the other members, which then
+// skip the heartbeat timeout, so the caller must have stopped serving clients first.
 func (n *Node) Close() error {
 	if !n.closing.CompareAndSwap(false, true) {
 		return nil
@@ -94,7 +93,7 @@ func (n *Node) Close() error {
 	return n.close()
 }
 
-// retire has this process fenced and another node lead, if that is quick.
+// retire fences this process and transfers leadership, if that can be done quickly.
 func (n *Node) retire() {
 	ctx, cancel := context.WithTimeout(n.ctx, time.Second)
 	defer cancel()
@@ -105,12 +104,12 @@ func (n *Node) retire() {
 		kind: itemFence, target: n.config.ID, targetProcess: n.process, payload: n.config.Fence(n.config.ID, n.process),
 	})
 	if r := n.consensus(); r.State() == raft.Leader {
-		r.LeadershipTransfer().Error() // in vain if nobody else votes
+		r.LeadershipTransfer().Error() // fails harmlessly if there is no other voter
 	}
 }
 
-// close ends everything that the node does. Raft goes last, because it never answers what it was
-// asked at its end.
+// close stops all of the node's activity. Raft is shut down last, because it never completes the
+// requests that are pending at its shutdown.
 func (n *Node) close() error {
 	n.cancel()
 	err := n.closePorts()
@@ -121,14 +120,14 @@ func (n *Node) close() error {
 	return errors.Join(err, n.release())
 }
 
-// closePorts ends all connections.
+// closePorts closes the listeners and all connections.
 func (n *Node) closePorts() error {
 	var err error
 	for _, l := range n.listeners {
 		err = errors.Join(err, l.Close())
 	}
 	n.listeners = nil
-	if n.consensus() == nil && n.transport != nil { // nobody would answer what Raft's part of the others asks
+	if n.consensus() == nil && n.transport != nil { // Raft is not running, so incoming RPCs would never be answered
 		err = errors.Join(err, n.transport.Close())
 	}
 	n.streams.close()

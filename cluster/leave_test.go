@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Who waits for a cluster that does not decide does not wait any longer when the node is closed.
+// Closing a node unblocks the callers that are waiting for a cluster without a majority.
 func TestClose_EndsWaiting(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		w.cut("c")
 		pass(10 * time.Second)
 		ended := make(chan error)
@@ -33,16 +33,16 @@ func TestClose_EndsWaiting(t *testing.T) {
 			select {
 			case <-ended:
 			case <-time.After(time.Minute):
-				t.Fatal("somebody waits for a closed node")
+				t.Fatal("a caller is still waiting on a closed node")
 			}
 		}
 	})
 }
 
-// A member is forgotten although another one has just begun to lead.
+// Forget succeeds even during a leader change.
 func TestForget_WhileTheLeaderChanges(t *testing.T) {
 	for wait := range 8 {
-		situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+		situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 			leader := w.leader(a, b, c)
 			gone := c
 			if leader == c {

@@ -5,34 +5,33 @@ import (
 	"sync"
 )
 
-// Listener hands the connections to a service of Node.Handle to a server that wants a
-// net.Listener, such as net/http's.
+// Listener adapts a Node.Handle service to a server that needs a net.Listener, such as net/http's.
 type Listener struct {
 	conns chan net.Conn
 	over  chan struct{}
 	once  sync.Once
 }
 
-// NewListener returns a listener. Its Serve is for Node.Handle.
+// NewListener returns a Listener. Pass its Serve method to Node.Handle.
 func NewListener() *Listener {
 	return &Listener{conns: make(chan net.Conn), over: make(chan struct{})}
 }
 
-// Accepted is a connection that a Listener has given out.
+// Accepted is a connection returned by Listener.Accept.
 type Accepted struct {
 	net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-// Close is net.Conn.Close.
+// Close implements net.Conn.
 func (a *Accepted) Close() error {
 	a.once.Do(func() { close(a.closed) })
 	return a.Conn.Close()
 }
 
-// Serve gives a connection out and returns when whoever got it has closed it: the node closes it
-// then.
+// Serve passes conn to Accept and blocks until the recipient closes it, because the node closes conn
+// when Serve returns.
 func (l *Listener) Serve(_ Peer, conn net.Conn) {
 	a := &Accepted{Conn: conn, closed: make(chan struct{})}
 	select {
@@ -42,7 +41,7 @@ func (l *Listener) Serve(_ Peer, conn net.Conn) {
 	}
 }
 
-// Accept is net.Listener.Accept.
+// Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-l.conns:
@@ -52,11 +51,11 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is net.Listener.Close.
+// Close implements net.Listener.
 func (l *Listener) Close() error {
 	l.once.Do(func() { close(l.over) })
 	return nil
 }
 
-// Addr is net.Listener.Addr.
+// Addr implements net.Listener.
 func (l *Listener) Addr() net.Addr { return &net.TCPAddr{} }

@@ -13,7 +13,7 @@ import (
 	"amqpd/test/node"
 )
 
-// loopback starts n nodes on 127.0.0.1, .2, ... with real disks, and returns them when they are
+// loopback starts n nodes with real disks on 127.0.0.1, .2, ... and returns them once they are
 // registered.
 func loopback(t testing.TB, n int) []*Node {
 	t.Helper()
@@ -23,13 +23,13 @@ func loopback(t testing.TB, n int) []*Node {
 	for _, host := range hosts {
 		join = append(join, net.JoinHostPort(host.Address, port))
 	}
-	w := &world{}
+	w := &testCluster{}
 	var nodes []*Node
 	for i, address := range join {
 		name := string(rune('a' + i))
 		c := w.config(name, nil)
 		c.Listen, c.Join, c.Expect, c.Secret = address, join, n, "a secret"
-		c.Network, c.Dir, c.Machine = nil, filepath.Join(t.TempDir(), "consensus"), &book{w: w}
+		c.Network, c.Dir, c.Machine = nil, filepath.Join(t.TempDir(), "consensus"), &recorder{w: w}
 		c.Log = nil
 		c.Fatal = func(err error) { t.Errorf("%s: %v", name, err) }
 		started, err := Start(c)
@@ -55,7 +55,7 @@ func loopback(t testing.TB, n int) []*Node {
 	return nodes
 }
 
-// Three nodes with the system's network and disk.
+// Three nodes form a cluster on the real network and disk.
 func TestLoopback(t *testing.T) {
 	began := time.Now()
 	nodes := loopback(t, 3)
@@ -69,13 +69,13 @@ func TestLoopback(t *testing.T) {
 		if err := n.Barrier(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if lines := n.config.Machine.(*book).lines(); len(lines) != 1+3+3 {
+		if lines := n.config.Machine.(*recorder).lines(); len(lines) != 1+3+3 {
 			t.Errorf("%q", lines)
 		}
 	}
 }
 
-// BenchmarkPropose has a node propose one entry at a time, or a thousand at the same time.
+// BenchmarkPropose proposes entries one at a time, and a thousand concurrently.
 func BenchmarkPropose(b *testing.B) {
 	nodes := loopback(b, 3)
 	for _, at := range []int{1, 1000} {

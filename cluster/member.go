@@ -12,53 +12,54 @@ import (
 	"amqpd/disk"
 )
 
-// MaxNews is how many bytes Tell takes.
+// MaxNews is the maximum size of the argument of Tell, in bytes.
 const MaxNews = 128
 
-// Member is a node of the cluster as this one sees it.
+// Member is this node's view of a cluster member.
 type Member struct {
 	ID      string
 	Name    string
-	Version string // "" until the node was heard
-	Address string // of its gossip port; "" if it is not known
+	Version string // "" until it is known
+	Address string // address of the gossip port; "" if unknown
 	Self    bool
 	Leader  bool
 	Voter   bool
 	Witness bool
-	// Present: its process is registered and not fenced. All nodes agree on that.
+	// Present is set if the member is up: its process is registered and not fenced. All nodes agree on
+	// this value.
 	Present bool
-	// Since is when Present became what it is, by the clock of the leader of that time.
+	// Since is when Present last changed, by the clock of the leader at the time.
 	Since time.Time
-	// Heard: gossip reaches it. Nodes differ in that.
+	// Heard is set if gossip reaches the member. Nodes may disagree on this value.
 	Heard bool
-	// RoundTrip is how long the last probe took that was answered; 0 if none was. Each member is
+	// RoundTrip is the duration of the last answered probe, or 0 if there was none. Each member is
 	// probed every few seconds.
 	RoundTrip time.Duration
-	// News is what it said last with Tell.
+	// News is the metadata that the member last published with Tell.
 	News []byte
 }
 
-// Status is how this node stands in the cluster.
+// Status is this node's view of the cluster.
 type Status struct {
-	Cluster   string // ID of the cluster; "" as long as there is none
-	Leader    string // ID of the member that leads; "" if nobody does as far as is known
-	Term      uint64 // grows with each election
-	Forced    uint64 // how often ForceBoot has had a member go on without the others
+	Cluster   string // ID of the cluster; "" until there is one
+	Leader    string // ID of the leader; "" if none is known
+	Term      uint64 // increases with each election
+	Forced    uint64 // number of force boots in the cluster's history
 	Voters    int
-	Last      uint64 // index of the last entry in this node's log
-	Committed uint64 // what a majority is known to have
-	Applied   uint64 // what this node's machine has
-	LogSize   int64  // bytes
+	Last      uint64 // index of the last entry in this node's Raft log
+	Committed uint64 // highest index known to be committed
+	Applied   uint64 // highest index applied to this node's machine
+	LogSize   int64  // size of the Raft log in bytes
 	Snapshot  uint64 // index of the last snapshot
 	Traffic
-	With map[string]Traffic // the part that went to and from each node, by ID
+	With map[string]Traffic // traffic by peer ID
 }
 
 // Members returns all members, sorted by name.
 func (n *Node) Members() []Member {
 	leader, _ := n.leaderNow()
 	voters := n.voters()
-	heard := n.gossip.heard()
+	heard := n.gossip.peers()
 	var all []Member
 	for id, s := range n.fsm.memberStates() {
 		m := Member{
@@ -66,7 +67,7 @@ func (n *Node) Members() []Member {
 			Self: id == n.config.ID, Leader: id == leader, Voter: slices.Contains(voters, id), Witness: s.About.Witness,
 			Present: s.Present, Since: s.Since,
 		}
-		if i := slices.IndexFunc(heard, func(h heardNode) bool { return h.id == id }); i >= 0 {
+		if i := slices.IndexFunc(heard, func(h gossipPeer) bool { return h.id == id }); i >= 0 {
 			h := heard[i]
 			m.Heard, m.Address, m.Version, m.News, m.RoundTrip = true, h.address, h.Version, h.News, h.trip
 		}
@@ -76,8 +77,8 @@ func (n *Node) Members() []Member {
 	return all
 }
 
-// Belongs reports whether dir, the Config.Dir of a node that does not run, is that of a member of
-// a cluster, or was before its log was damaged: then what was agreed there is the cluster's. only is
+// Belongs reports whether dir, the Config.Dir of a stopped node, belongs to a cluster member, or did
+// before its Raft log was damaged. If so, the cluster owns the node's definitions. only reports
 // whether the cluster has no other member.
 func Belongs(fs disk.FS, dir string) (member, only bool, err error) {
 	numbers, err := raftFiles(fs, dir, logSuffix)
@@ -105,7 +106,7 @@ func Belongs(fs disk.FS, dir string) (member, only bool, err error) {
 	return member, only, errors.Join(err, l.Close())
 }
 
-// lastServers returns the members that the log of a node that does not run has last.
+// lastServers returns the members in the latest Raft configuration of a stopped node.
 func lastServers(fs disk.FS, dir string, l *raftLog) ([]raft.Server, error) {
 	snapshots, err := openSnapshots(fs, dir, l)
 	if err != nil {
@@ -126,7 +127,7 @@ func lastServers(fs disk.FS, dir string, l *raftLog) ([]raft.Server, error) {
 	return servers, err
 }
 
-// voters returns the IDs of the members that vote.
+// voters returns the IDs of the voting members.
 func (n *Node) voters() []string {
 	r := n.consensus()
 	if r == nil {
@@ -141,14 +142,14 @@ func (n *Node) voters() []string {
 	return ids
 }
 
-// Status returns how the node stands.
+// Status returns the node's current status.
 func (n *Node) Status() Status {
 	s := Status{Cluster: n.clusterID(), Voters: len(n.voters()), Applied: n.fsm.index(), LogSize: n.raftLog.size.Load()}
 	s.Leader, _ = n.leaderNow()
 	s.Traffic, s.With = n.streams.traffic.now()
 	if r := n.consensus(); r != nil {
 		s.Term, s.Last, s.Committed = r.CurrentTerm(), r.LastIndex(), r.CommitIndex()
-		s.Forced = s.Term / ahead
+		s.Forced = s.Term / forceBootLead
 	}
 	if list, err := n.snapshots.List(); err == nil && len(list) > 0 {
 		s.Snapshot = list[0].Index

@@ -7,13 +7,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// How the leader changes who is a member, and how a member that was forgotten comes back.
+// This file handles membership changes on the leader, and the return of a removed member.
 
-// notLeading is why a node does not change the membership. Another one will.
+// notLeading is the refusal of a membership change by a node that is not the leader. The caller should
+// try the leader.
 const notLeading = "this node does not lead the cluster"
 
-// change answers a node that wants to be a member, or wants another not to be one any more. It
-// returns why not. l is nil if this node does not lead.
+// change handles a join or remove request. It returns the reason for a refusal, or "". l is nil if
+// this node is not the leader.
 func (l *leadership) change(peer Peer, q question) string {
 	if l == nil {
 		return notLeading
@@ -33,8 +34,8 @@ func (l *leadership) change(peer Peer, q question) string {
 	return err.Error()
 }
 
-// join makes a node a member without a vote. A member of the same name that is away is the same
-// node with an earlier disk, and goes.
+// join adds a node as a non-voter. A member with the same name that is down is taken to be the same
+// node with an earlier disk, and is removed.
 func (l *leadership) join(peer Peer, q question) error {
 	old := ""
 	members := l.fsm.memberStates()
@@ -43,14 +44,14 @@ func (l *leadership) join(peer Peer, q question) error {
 			continue
 		}
 		if other.Present {
-			return fmt.Errorf("there is a node %s already, at %s: give each node a node-name of its own", q.Name, other.About.Address)
+			return fmt.Errorf("there is a node %s already, at %s: give each node a unique node-name", q.Name, other.About.Address)
 		}
 		old = id
 	}
 	id := raft.ServerID(peer.ID)
 	_, member := members[peer.ID]
 	switch {
-	case member && q.Empty: // it has forgotten what it voted for and what it had
+	case member && q.Empty: // the node has lost its votes and its log
 		if err := l.raft.DemoteVoter(id, 0, raftTimeout).Error(); err != nil {
 			return err
 		}
@@ -63,25 +64,25 @@ func (l *leadership) join(peer Peer, q question) error {
 	if old == "" {
 		return nil
 	}
-	l.log.Info("a node with an empty data directory takes the place of one that is away", "node", q.Name, "id", peer.ID, "old_id", old)
+	l.log.Info("a node with an empty data directory replaces a member that is down", "node", q.Name, "id", peer.ID, "old_id", old)
 	return l.raft.RemoveServer(raft.ServerID(old), 0, raftTimeout).Error()
 }
 
-// remove takes a member that is away out of the cluster.
+// remove removes a member that is down from the cluster.
 func (l *leadership) remove(id string) error {
 	state, member := l.fsm.memberState(id)
 	switch {
 	case !member:
 		return nil
 	case state.Present || id == l.id:
-		return fmt.Errorf("%s is there; stop it first", l.fsm.name(id))
+		return fmt.Errorf("%s is running; stop it first", l.fsm.name(id))
 	}
-	l.log.Info("a node is taken out of the cluster", "node", l.fsm.name(id), "id", id)
+	l.log.Info("removing a node from the cluster", "node", l.fsm.name(id), "id", id)
 	return l.raft.RemoveServer(raft.ServerID(id), 0, raftTimeout).Error()
 }
 
-// keepMembership asks to be taken in again when no leader speaks to this node although others
-// have one. It was forgotten then, or a member of the same name took its place.
+// keepMembership asks to rejoin when the cluster has a leader that does not contact this node. That
+// happens after the node was removed, or replaced by a member with the same name.
 func (n *Node) keepMembership() {
 	for {
 		select {
@@ -92,13 +93,13 @@ func (n *Node) keepMembership() {
 		if time.Since(n.LeaseUntil()) < silenceLimit {
 			continue
 		}
-		others, _ := n.formation.look(n.ctx)
+		others, _ := n.formation.discover(n.ctx)
 		for _, other := range others {
 			if other.Cluster != n.clusterID() || other.Leader == "" {
 				continue
 			}
 			if err := n.formation.join(n.ctx, other, false); err != nil {
-				n.formation.say("asks to be a member again", "of", other.Name, "because", err)
+				n.formation.logWaiting("asks to rejoin the cluster", "of", other.Name, "because", err)
 			}
 			break
 		}

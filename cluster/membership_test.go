@@ -14,17 +14,17 @@ import (
 	"amqpd/disk"
 )
 
-// situation is something that happens to a cluster of three.
-func situation(t *testing.T, f func(t *testing.T, w *world, a, b, c *testNode)) {
+// situation runs f on a simulated three-node cluster.
+func situation(t *testing.T, f func(t *testing.T, w *testCluster, a, b, c *testNode)) {
 	t.Helper()
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b, c := w.three()
 		a.propose(t, "before")
 		f(t, w, a, b, c)
 	})
 }
 
-func (w *world) member(of *testNode, name string) Member {
+func (w *testCluster) member(of *testNode, name string) Member {
 	w.t.Helper()
 	members := of.Members()
 	if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == name }); i >= 0 {
@@ -33,10 +33,10 @@ func (w *world) member(of *testNode, name string) Member {
 	return Member{}
 }
 
-// A process that dies is fenced soon, because nobody listens any more; one that is only silent is
-// given its time.
+// A dead process is fenced early, because its port refuses connections. An unresponsive one gets the
+// full timeout.
 func TestMembership_Fence(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		began := time.Now()
 		c.kill()
 		w.until("c is away", func() bool { return !w.member(b, "c").Present })
@@ -57,10 +57,10 @@ func TestMembership_Fence(t *testing.T) {
 	})
 }
 
-// A process that was fenced has no lease before it is registered again: until then nobody waits for
-// it with what clients are told.
+// A fenced process has no lease until it registers again, because proposers do not wait for it in
+// between.
 func TestMembership_NoLeaseBetweenFenceAndRegistration(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		w.cut("c")
 		w.until("c is away", func() bool { return !w.member(b, "c").Present })
 		w.network.Mend()
@@ -75,15 +75,15 @@ func TestMembership_NoLeaseBetweenFenceAndRegistration(t *testing.T) {
 	})
 }
 
-// The death of the leader costs an election and the wait for its lease.
+// Losing the leader costs an election plus the wait for its lease to expire.
 func TestMembership_LeaderDies(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		leader := w.leader(a, b, c)
 		followers := others(leader, a, b, c)
 		began := time.Now()
 		leader.kill()
 		followers[0].propose(t, "after")
-		t.Logf("proposals go on after %s", time.Since(began))
+		t.Logf("proposals resume after %s", time.Since(began))
 		w.until("the dead one is away", func() bool { return !w.member(followers[0], leader.config.Name).Present })
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("it is fenced after %s", took)
@@ -91,9 +91,9 @@ func TestMembership_LeaderDies(t *testing.T) {
 	})
 }
 
-// A clean stop is known at once.
+// The other members learn of a clean stop immediately.
 func TestMembership_Close(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		leader := w.leader(a, b, c)
 		followers := others(leader, a, b, c)
 		began := time.Now()
@@ -105,10 +105,10 @@ func TestMembership_Close(t *testing.T) {
 	})
 }
 
-// When a proposal is over, no node that serves clients is without it. One that cannot be told is
-// waited for until it is fenced.
+// When Propose returns, every serving node has the entry. An unreachable node is waited for until it
+// is fenced.
 func TestMembership_ProposalsAreEverywhere(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		nodes := []*testNode{a, b, c}
 		for _, n := range nodes {
 			if err := n.Serve(t.Context()); err != nil {
@@ -118,7 +118,7 @@ func TestMembership_ProposalsAreEverywhere(t *testing.T) {
 		check := func(line string, nodes ...*testNode) {
 			t.Helper()
 			for _, n := range nodes {
-				if !slices.Contains(n.book.lines(), line) {
+				if !slices.Contains(n.recorder.lines(), line) {
 					t.Errorf("%s lacks %q", n.config.Name, line)
 				}
 			}
@@ -149,9 +149,9 @@ func TestMembership_ProposalsAreEverywhere(t *testing.T) {
 	})
 }
 
-// Without a majority nothing can be proposed, and who asks is told what is known.
+// Without a majority, proposals fail with an error that says whether they may have been applied.
 func TestMembership_Minority(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		w.cut("c")
 		pass(10 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -160,7 +160,7 @@ func TestMembership_Minority(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		if err := c.Barrier(ctx); err == nil {
-			t.Error("a node without a leader says that it knows everything")
+			t.Error("Barrier succeeded without a leader")
 		}
 		if c.LeaseUntil().After(time.Now()) {
 			t.Error("it has a lease")
@@ -174,9 +174,9 @@ func TestMembership_Minority(t *testing.T) {
 	})
 }
 
-// All stop, and start under other addresses that only a name knows.
+// All nodes stop, and restart at new addresses that are known only through DNS.
 func TestMembership_AllMove(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		for _, n := range []*testNode{a, b, c} {
 			n.kill()
 		}
@@ -194,9 +194,9 @@ func TestMembership_AllMove(t *testing.T) {
 	})
 }
 
-// A node that comes back under another address is not waited for until gossip believes it.
+// A node that returns at a new address is ready without waiting for gossip to accept the move.
 func TestMembership_OneMoves(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		c.kill()
 		began := time.Now()
 		c = w.start("c", func(c *Config) { c.Network, c.Listen = w.network.Host("10.0.0.33"), "10.0.0.33:7946" })
@@ -208,9 +208,9 @@ func TestMembership_OneMoves(t *testing.T) {
 	})
 }
 
-// All stop, and start without being told of each other.
+// All nodes stop, and restart without Join, using the stored addresses.
 func TestMembership_RememberedAddresses(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		alone := func(c *Config) { c.Join = nil }
 		for _, n := range []*testNode{a, b, c} {
 			n.kill()
@@ -219,10 +219,10 @@ func TestMembership_RememberedAddresses(t *testing.T) {
 	})
 }
 
-// A node that cannot reach the others stops at once all the same.
+// A node that cannot reach the others still stops promptly.
 func TestMembership_CloseAlone(t *testing.T) {
 	for _, since := range []time.Duration{time.Minute, 65 * time.Second, 70 * time.Second} {
-		situation(t, func(t *testing.T, w *world, a, _, _ *testNode) {
+		situation(t, func(t *testing.T, w *testCluster, a, _, _ *testNode) {
 			w.cut("a")
 			pass(since)
 			began := time.Now()
@@ -233,7 +233,7 @@ func TestMembership_CloseAlone(t *testing.T) {
 	}
 }
 
-// slowStart is a network in which something happens while a node opens its ports.
+// slowStart is a network that runs a callback while a node is opening its ports.
 type slowStart struct {
 	Network
 	meanwhile func()
@@ -244,9 +244,9 @@ func (s slowStart) ListenPacket(address string) (net.PacketConn, error) {
 	return s.Network.ListenPacket(address)
 }
 
-// Who asks a member that is starting gets an answer when it has started.
+// A request to a member that is still starting is answered once it has started.
 func TestMembership_AskedWhileStarting(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, _, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, _, c *testNode) {
 		c.kill()
 		var asking sync.WaitGroup
 		w.start("c", func(config *Config) {
@@ -263,7 +263,7 @@ func TestMembership_AskedWhileStarting(t *testing.T) {
 	})
 }
 
-// deadDNS is a network whose name server does not answer any more.
+// deadDNS is a network whose DNS server stops answering.
 type deadDNS struct {
 	Network
 	dead *atomic.Bool
@@ -277,9 +277,9 @@ func (d deadDNS) Lookup(ctx context.Context, host string) ([]string, error) {
 	return d.Network.Lookup(ctx, host)
 }
 
-// A member needs no name server to say where it is, which it does at the beginning of each connection.
+// A member determines its own address, which every handshake includes, without DNS.
 func TestMembership_SourceWithoutDNS(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		var dead atomic.Bool
 		a := w.start("a", func(c *Config) { c.Listen, c.Network, c.Expect = ":7946", deadDNS{c.Network, &dead}, 2 })
 		w.ready(a, w.start("b", expect(2)))
@@ -292,9 +292,9 @@ func TestMembership_SourceWithoutDNS(t *testing.T) {
 	})
 }
 
-// A node that comes back with an empty disk, and so another ID, takes its own place.
+// A node that returns with an empty disk, and so a new ID, replaces its old self.
 func TestMembership_WipedDisk(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		c.kill()
 		c.fs = disk.NewMemoryFS()
 		c = w.start("c", func(c *Config) { c.ID = "id-new" })
@@ -305,9 +305,9 @@ func TestMembership_WipedDisk(t *testing.T) {
 	})
 }
 
-// Nobody gets the name of a node that is there.
+// A node cannot join under the name of a member that is up.
 func TestMembership_TwoOfOneName(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		d := w.start("d", func(c *Config) { c.Name = "c" })
 		pass(10 * time.Second)
 		if len(a.Members()) != 3 || w.member(a, "c").ID != "id-c" || d.Status().Cluster != "" {
@@ -316,12 +316,12 @@ func TestMembership_TwoOfOneName(t *testing.T) {
 	})
 }
 
-// A log that the disk has changed is not trusted: the node takes everything from the others.
+// A corrupt Raft log is not trusted, and the node resyncs from the others.
 func TestMembership_DamagedLog(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		c.kill()
 		c.fs.Edit(raftFileName(testDir, 1), func(data []byte) []byte { data[100] ^= 1; return data })
-		c = w.start("c", func(c *Config) { c.Grown = true }) // long ago
+		c = w.start("c", func(c *Config) { c.Grown = true }) // the user data predates joining
 		w.ready(c)
 		w.until("three vote", func() bool { return a.Status().Voters == 3 })
 		if lines := w.same(a, b, c); !slices.Contains(lines, "before") {
@@ -330,7 +330,7 @@ func TestMembership_DamagedLog(t *testing.T) {
 	})
 }
 
-// damageSnapshots has the disk of a node that was killed change its latest n snapshots.
+// damageSnapshots corrupts the latest n snapshots of a killed node.
 func damageSnapshots(t *testing.T, node *testNode, n int, at func(size int) int) {
 	t.Helper()
 	list, err := node.snapshots.List()
@@ -342,7 +342,7 @@ func damageSnapshots(t *testing.T, node *testNode, n int, at func(size int) int)
 	}
 }
 
-// takeSnapshots has the nodes take two snapshots at least.
+// takeSnapshots makes the nodes take at least two snapshots.
 func takeSnapshots(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	shortLogs(nodes...)
@@ -354,18 +354,18 @@ func takeSnapshots(t *testing.T, nodes ...*testNode) {
 	}
 }
 
-// A node whose last snapshot is damaged has the one before, and the log behind that.
+// A node whose last snapshot is damaged recovers from the previous one and the log.
 func TestMembership_DamagedSnapshot(t *testing.T) {
 	for what, at := range map[string]func(size int) int{
 		"picture": func(int) int { return 1 },
 		"footer":  func(size int) int { return size - 1 },
 	} {
 		t.Run(what, func(t *testing.T) {
-			inMemory(t, func(t *testing.T, w *world) {
+			inMemory(t, func(t *testing.T, w *testCluster) {
 				a := w.start("a", nil)
 				w.ready(a)
 				takeSnapshots(t, a)
-				before := a.book.lines()
+				before := a.recorder.lines()
 				a.kill()
 				damageSnapshots(t, a, 1, at)
 				a = w.start("a", nil)
@@ -378,9 +378,9 @@ func TestMembership_DamagedSnapshot(t *testing.T) {
 	}
 }
 
-// A member with no whole snapshot takes everything from the others.
+// A member without an intact snapshot resyncs from the others.
 func TestMembership_DamagedSnapshots(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		takeSnapshots(t, c, a, b)
 		c.kill()
 		damageSnapshots(t, c, keepSnapshots, func(int) int { return 1 })
@@ -391,11 +391,11 @@ func TestMembership_DamagedSnapshots(t *testing.T) {
 	})
 }
 
-// A member that is away can be forgotten, one that is there cannot; if it comes back it joins.
+// Only a member that is down can be forgotten. If it returns, it joins again.
 func TestMembership_Forget(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		if err := a.Forget(t.Context(), "id-c"); err == nil {
-			t.Error("a node that is there was forgotten")
+			t.Error("a running node was forgotten")
 		}
 		c.kill()
 		w.until("c is away", func() bool { return !w.member(a, "c").Present })
@@ -412,9 +412,10 @@ func TestMembership_Forget(t *testing.T) {
 	})
 }
 
-// Two nodes have one vote. Whoever is to be stopped gives it away, so that the other can go on.
+// A two-node cluster has one voter. A draining node hands over the vote, so that the other can
+// continue.
 func TestMembership_DrainOneOfTwo(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b := w.start("a", expect(2)), w.start("b", expect(2))
 		w.ready(a, b)
 		pass(5 * time.Second)
@@ -434,7 +435,7 @@ func TestMembership_DrainOneOfTwo(t *testing.T) {
 			began := time.Now()
 			other.propose(t, "alone")
 			if took := time.Since(began); took > time.Second {
-				t.Errorf("the other one goes on after %s", took)
+				t.Errorf("the other node continues after %s", took)
 			}
 			w.ready(w.start(leader.config.Name, nil))
 			a, b = w.node("a"), w.node("b")
@@ -443,9 +444,9 @@ func TestMembership_DrainOneOfTwo(t *testing.T) {
 	})
 }
 
-// Five of seven vote, and another gets the vote of one that is away for long.
+// Five of seven members vote, and a voter that stays down is replaced.
 func TestMembership_Voters(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		var nodes []*testNode
 		for _, name := range strings.Split("abcdefg", "") {
 			nodes = append(nodes, w.start(name, func(c *Config) { c.Expect, c.Witness = 3, name == "g" }))
@@ -461,9 +462,9 @@ func TestMembership_Voters(t *testing.T) {
 	})
 }
 
-// What nodes tell of themselves is known everywhere.
+// The news that a node publishes reaches all other nodes.
 func TestMembership_News(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		if err := a.Tell([]byte("alarm")); err != nil {
 			t.Fatal(err)
 		}
@@ -478,9 +479,9 @@ func TestMembership_News(t *testing.T) {
 	})
 }
 
-// After a partition that was long enough for memberlist to forget the others, gossip finds them.
+// Gossip reconnects after a partition that lasted long enough for memberlist to forget the other side.
 func TestMembership_GossipAfterPartition(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		w.cut("c")
 		w.until("gossip gives c up", func() bool { return !w.member(a, "c").Heard })
 		pass(time.Minute)
@@ -489,7 +490,7 @@ func TestMembership_GossipAfterPartition(t *testing.T) {
 	})
 }
 
-// shortLogs has nodes take snapshots after some 30 KiB.
+// shortLogs makes the nodes take a snapshot after about 30 KiB.
 func shortLogs(nodes ...*testNode) {
 	for _, n := range nodes {
 		n.raftLog.writing.Lock()
@@ -498,9 +499,9 @@ func shortLogs(nodes ...*testNode) {
 	}
 }
 
-// A member that was away for longer than the log reaches back gets a snapshot.
+// A member that was down for longer than the log reaches back receives a snapshot.
 func TestMembership_Snapshot(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		shortLogs(a, b, c)
 		w.cut("c")
 		for round := range uint64(2) {
@@ -523,9 +524,9 @@ func TestMembership_Snapshot(t *testing.T) {
 	})
 }
 
-// A leader whose disk is full has another one lead, and has it all when there is space again.
+// A leader with a full disk transfers leadership, and catches up once it has space.
 func TestMembership_FullDisk(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		leader := w.leader(a, b, c)
 		leader.fs.Limit(leader.fs.Used())
 		followers := others(leader, a, b, c)
@@ -541,9 +542,9 @@ func TestMembership_FullDisk(t *testing.T) {
 	})
 }
 
-// A node that is alone waits for space and goes on.
+// A single node with a full disk waits for space and then continues.
 func TestMembership_FullDiskAlone(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a := w.start("a", nil)
 		w.ready(a)
 		a.fs.Limit(a.fs.Used())
@@ -559,16 +560,16 @@ func TestMembership_FullDiskAlone(t *testing.T) {
 			t.Errorf("it cannot be read: %v, term %d", err, term)
 		}
 		a.kill()
-		a = w.start("a", nil) // on a disk with space
+		a = w.start("a", nil) // restart with free space
 		w.ready(a)
 		a.propose(t, "again")
 	})
 }
 
-// The silence of a leader that is cut off has led to the next one. It counts, so that one does not wait for as long
-// again before it fences it.
+// A partitioned leader's silence has already caused an election. That time counts towards its timeout,
+// so the new leader does not wait as long again before fencing it.
 func TestFence_OfTheFormerLeader(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b, c := w.three()
 		former := w.leader(a, b, c)
 		rest := slices.DeleteFunc([]*testNode{a, b, c}, func(n *testNode) bool { return n == former })
@@ -577,7 +578,7 @@ func TestFence_OfTheFormerLeader(t *testing.T) {
 		w.until("another leader", func() bool { return rest[0].leadershipNow() != nil || rest[1].leadershipNow() != nil })
 		began := time.Now()
 		w.until("the fence", func() bool {
-			return strings.Contains(strings.Join(rest[0].book.lines(), " "), "away: "+former.config.ID)
+			return strings.Contains(strings.Join(rest[0].recorder.lines(), " "), "away: "+former.config.ID)
 		})
 		if took := time.Since(began); took < leaseTime || took >= silenceLimit {
 			t.Errorf("fenced after %s", took)

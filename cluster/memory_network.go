@@ -13,84 +13,84 @@ import (
 	"time"
 )
 
-// MemoryNetwork is a network in memory, for tests and for a node that is to reach nobody. Hosts are IP addresses; each has a Network of
-// its own. Lines between them have a delay and can be cut, one way or both. A datagram over a
-// cut line is lost; bytes of a connection arrive when the line is mended, as TCP would send
-// them again.
+// MemoryNetwork is an in-memory network, for tests and for a node that must not reach any other. Hosts
+// are IP addresses, and each has its own Network. The links between them have a delay and can be cut
+// in one or both directions. A datagram sent over a cut link is lost. Stream data arrives once the
+// link is restored, as it would with TCP retransmission.
 type MemoryNetwork struct {
-	// Delay is how long something is on its way.
+	// Delay is the one-way latency.
 	Delay time.Duration
-	// Names are host names with their addresses.
+	// Names maps host names to their addresses.
 	Names map[string][]string
 
 	mu        sync.Mutex
 	listeners map[string]*memoryListener
 	sockets   map[string]*memorySocket
-	cut       map[line]bool
-	mended    chan struct{} // closed and replaced when a line is mended
-	ports     int           // given to those who dial
+	cut       map[link]bool
+	restored  chan struct{} // closed and replaced when the links are restored
+	ports     int           // counter for ephemeral ports
 }
 
-// line is a direction between two hosts.
-type line struct{ from, to string }
+// link is one direction between two hosts.
+type link struct{ from, to string }
 
 // NewMemoryNetwork returns a network without hosts.
 func NewMemoryNetwork() *MemoryNetwork {
 	return &MemoryNetwork{
 		listeners: map[string]*memoryListener{}, sockets: map[string]*memorySocket{},
-		cut: map[line]bool{}, mended: make(chan struct{}),
+		cut: map[link]bool{}, restored: make(chan struct{}),
 	}
 }
 
-// Host returns the network as the host ip sees it.
+// Host returns the network as seen by the host ip.
 func (m *MemoryNetwork) Host(ip string) Network { return memoryHost{m, ip} }
 
-// Cut has nothing arrive at to that from sends, until Mend.
+// Cut blocks all traffic from host from to host to, until Mend is called.
 func (m *MemoryNetwork) Cut(from, to string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.cut[line{from, to}] = true
+	m.cut[link{from, to}] = true
 }
 
-// Mend mends all lines.
+// Mend restores all links.
 func (m *MemoryNetwork) Mend() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clear(m.cut)
-	close(m.mended)
-	m.mended = make(chan struct{})
+	close(m.restored)
+	m.restored = make(chan struct{})
 }
 
-// whole returns when the line is, or over is closed.
-func (m *MemoryNetwork) whole(l line, over <-chan struct{}) error {
+// awaitLink blocks until l is up or over is closed.
+func (m *MemoryNetwork) awaitLink(l link, over <-chan struct{}) error {
 	for {
 		m.mu.Lock()
-		cut, mended := m.cut[l], m.mended
+		cut, restored := m.cut[l], m.restored
 		m.mu.Unlock()
 		if !cut {
 			return nil
 		}
 		select {
-		case <-mended:
+		case <-restored:
 		case <-over:
 			return os.ErrDeadlineExceeded
 		}
 	}
 }
 
-// memoryHost is the network as one host sees it.
+// memoryHost is the network as seen by one host.
 type memoryHost struct {
 	m  *MemoryNetwork
 	ip string
 }
 
-// memoryAddr is host:port.
+// memoryAddr is a host:port address.
 type memoryAddr string
 
 func (memoryAddr) Network() string  { return "memory" }
 func (a memoryAddr) String() string { return string(a) }
 
-// Lookup is Network.Lookup.
+// Lookup implements Network.
 func (h memoryHost) Lookup(_ context.Context, host string) ([]string, error) {
 	if addresses := h.m.Names[host]; addresses != nil {
 		return addresses, nil
@@ -101,10 +101,10 @@ func (h memoryHost) Lookup(_ context.Context, host string) ([]string, error) {
 	return []string{host}, nil
 }
 
-// Source is Network.Source.
+// Source implements Network.
 func (h memoryHost) Source(string) string { return h.ip }
 
-// at is address on this host; a host of zeros is any.
+// at returns address on this host. An unspecified host stands for h.ip.
 func (h memoryHost) at(address string) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err == nil && host != h.ip && host != "" && host != "0.0.0.0" {
@@ -113,7 +113,7 @@ func (h memoryHost) at(address string) (string, error) {
 	return net.JoinHostPort(h.ip, port), err
 }
 
-// Listen is Network.Listen.
+// Listen implements Network.
 func (h memoryHost) Listen(address string) (net.Listener, error) {
 	address, err := h.at(address)
 	if err != nil {
@@ -129,14 +129,14 @@ func (h memoryHost) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial is Network.Dial.
+// Dial implements Network.
 func (h memoryHost) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
-	for _, l := range []line{{h.ip, host}, {host, h.ip}} {
-		if err := h.m.whole(l, ctx.Done()); err != nil {
+	for _, l := range []link{{h.ip, host}, {host, h.ip}} {
+		if err := h.m.awaitLink(l, ctx.Done()); err != nil {
 			return nil, fmt.Errorf("dial %s: %w", address, err)
 		}
 	}
@@ -148,7 +148,7 @@ func (h memoryHost) Dial(ctx context.Context, address string) (net.Conn, error) 
 	if listener == nil {
 		return nil, fmt.Errorf("dial %s: %w", address, syscall.ECONNREFUSED)
 	}
-	near, far := h.m.connect(own, memoryAddr(address), line{h.ip, host})
+	near, far := h.m.connect(own, memoryAddr(address), link{h.ip, host})
 	select {
 	case listener.conns <- far:
 		return near, nil
@@ -190,7 +190,7 @@ func (l *memoryListener) Close() error {
 	return nil
 }
 
-// memoryConn is an end of a connection.
+// memoryConn is one end of a connection.
 type memoryConn struct {
 	net.Conn
 	local, remote memoryAddr
@@ -199,28 +199,28 @@ type memoryConn struct {
 func (c memoryConn) LocalAddr() net.Addr  { return c.local }
 func (c memoryConn) RemoteAddr() net.Addr { return c.remote }
 
-// connect returns the ends of a new connection.
-func (m *MemoryNetwork) connect(from, to memoryAddr, l line) (near, far net.Conn) {
+// connect returns both ends of a new connection.
+func (m *MemoryNetwork) connect(from, to memoryAddr, l link) (near, far net.Conn) {
 	near, nearLine := net.Pipe()
 	far, farLine := net.Pipe()
 	go m.carry(farLine, nearLine, l)
-	go m.carry(nearLine, farLine, line{l.to, l.from})
+	go m.carry(nearLine, farLine, link{l.to, l.from})
 	return memoryConn{near, from, to}, memoryConn{far, to, from}
 }
 
-// parcel is a piece of a connection on its way; nil bytes are the end.
-type parcel struct {
+// segment is a piece of stream data in transit. Nil data marks the end.
+type segment struct {
 	data    []byte
 	arrives time.Time
 }
 
-// window is how many parcels are on their way in one direction at most.
+// window is the maximum number of segments in transit in one direction.
 const window = 64
 
-// carry takes what comes out of from over the line and into to.
-func (m *MemoryNetwork) carry(to, from net.Conn, l line) {
-	way := make(chan parcel, window)
-	gone := make(chan struct{}) // to takes nothing more
+// carry copies data from from to to, over link l.
+func (m *MemoryNetwork) carry(to, from net.Conn, l link) {
+	way := make(chan segment, window)
+	gone := make(chan struct{}) // closed when to accepts no more data
 	go func() {
 		defer close(way)
 		for {
@@ -230,7 +230,7 @@ func (m *MemoryNetwork) carry(to, from net.Conn, l line) {
 				return
 			}
 			select {
-			case way <- parcel{buf[:n], time.Now().Add(m.Delay)}:
+			case way <- segment{buf[:n], time.Now().Add(m.Delay)}:
 			case <-gone:
 				return
 			}
@@ -238,14 +238,14 @@ func (m *MemoryNetwork) carry(to, from net.Conn, l line) {
 	}()
 	for p := range way {
 		time.Sleep(time.Until(p.arrives))
-		if m.whole(l, nil) != nil {
+		if m.awaitLink(l, nil) != nil {
 			break
 		}
 		if _, err := to.Write(p.data); err != nil {
 			break
 		}
 	}
-	m.whole(l, nil) // the end of a connection travels too
+	m.awaitLink(l, nil) // the close also has to cross the link
 	close(gone)
 	to.Close()
 	from.Close()
@@ -265,7 +265,7 @@ type memoryPacket struct {
 	from memoryAddr
 }
 
-// ListenPacket is Network.ListenPacket.
+// ListenPacket implements Network.
 func (h memoryHost) ListenPacket(address string) (net.PacketConn, error) {
 	address, err := h.at(address)
 	if err != nil {
@@ -300,12 +300,12 @@ func (s *memorySocket) WriteTo(p []byte, to net.Addr) (int, error) {
 	m := s.h.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if target := m.sockets[to.String()]; target != nil && !m.cut[line{s.h.ip, host}] {
+	if target := m.sockets[to.String()]; target != nil && !m.cut[link{s.h.ip, host}] {
 		packet := memoryPacket{slices.Clone(p), s.address}
 		time.AfterFunc(m.Delay, func() {
 			select {
 			case target.packets <- packet:
-			default: // its buffer is full
+			default: // the socket's buffer is full
 			}
 		})
 	}
@@ -322,7 +322,7 @@ func (s *memorySocket) Close() error {
 	return nil
 }
 
-// Nobody sets deadlines on a socket for gossip.
+// Gossip never sets deadlines on its socket.
 
 func (s *memorySocket) SetDeadline(time.Time) error      { return io.ErrNoProgress }
 func (s *memorySocket) SetReadDeadline(time.Time) error  { return io.ErrNoProgress }

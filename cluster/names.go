@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// nameTime is how long a name server may take, which is asked once more then. Systems try another one after
-// some seconds.
-const nameTime = 30 * time.Second
+// dnsTimeout limits one DNS lookup, after which the name is looked up again. It leaves the resolver
+// time to try another server, which it does after a few seconds.
+const dnsTimeout = 30 * time.Second
 
-// names are the hosts of Config.Join. A name server that is slow or silent holds nobody up: who asks gets
-// what was answered last, and an answer that comes later counts from then on.
+// names resolves and caches the hosts of Config.Join. A slow or unresponsive DNS server does not block
+// callers: they get the last known answer, and a late answer is used from then on.
 type names struct {
-	ctx    context.Context // ends with the node
+	ctx    context.Context // cancelled when the node is closed
 	lookup func(ctx context.Context, host string) ([]string, error)
 	asking sync.WaitGroup
 
@@ -23,27 +23,27 @@ type names struct {
 	hosts map[string]*hostName // guarded by mu
 }
 
-// hostName is what is known of a host.
+// hostName is the cached lookup result for a host.
 type hostName struct {
 	addresses []string
-	err       error         // why the latest question has brought none
-	asked     chan struct{} // closed with the answer to a question that is under way; nil: none is
+	err       error         // error of the latest lookup
+	asked     chan struct{} // closed when the pending lookup finishes; nil if none is pending
 }
 
-// errUnanswered is why a host has no address yet.
+// errUnanswered means that the first lookup of a host has not finished.
 var errUnanswered = errors.New("no name server has answered yet")
 
-// find returns the addresses of a host. With an error they are from before, if there are any.
+// find returns the addresses of a host. On error it returns the last known addresses, if any.
 func (s *names) find(ctx context.Context, host string) (addresses []string, err error) {
 	if net.ParseIP(host) != nil {
 		return []string{host}, nil
 	}
 	answered := s.ask(host)
-	patience := time.NewTimer(lookTime)
-	defer patience.Stop()
+	timeout := time.NewTimer(answerTimeout)
+	defer timeout.Stop()
 	select {
 	case <-answered:
-	case <-patience.C:
+	case <-timeout.C:
 	case <-ctx.Done():
 	}
 	s.mu.Lock()
@@ -52,7 +52,7 @@ func (s *names) find(ctx context.Context, host string) (addresses []string, err 
 	return h.addresses, h.err
 }
 
-// ask has a name server asked, if it is not already. The channel is closed when it has answered.
+// ask starts a lookup unless one is pending. The returned channel is closed when the lookup finishes.
 func (s *names) ask(host string) (answered <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +65,7 @@ func (s *names) ask(host string) (answered <-chan struct{}) {
 		asked := make(chan struct{})
 		h.asked = asked
 		s.asking.Go(func() {
-			ctx, cancel := context.WithTimeout(s.ctx, nameTime)
+			ctx, cancel := context.WithTimeout(s.ctx, dnsTimeout)
 			defer cancel()
 			found, err := s.lookup(ctx, host)
 			s.mu.Lock()
@@ -80,7 +80,7 @@ func (s *names) ask(host string) (answered <-chan struct{}) {
 	return h.asked
 }
 
-// isAnswer tells whether a name server has answered: that there is no such host is an answer, too.
+// isAnswer reports whether a lookup result is definitive. "No such host" is definitive.
 func isAnswer(err error) bool {
 	var failure *net.DNSError
 	return err == nil || errors.As(err, &failure) && failure.IsNotFound

@@ -8,68 +8,68 @@ import (
 	"time"
 )
 
-// Network is where a node listens and dials. Two implementations: SystemNetwork, and
-// MemoryNetwork, whose lines can be cut.
+// Network is the interface through which a node listens and dials. It is implemented by SystemNetwork,
+// and by MemoryNetwork, whose links can be cut.
 type Network interface {
-	// Listen takes connections to address.
+	// Listen listens for TCP connections on address.
 	Listen(address string) (net.Listener, error)
-	// ListenPacket takes datagrams to address.
+	// ListenPacket listens for datagrams on address.
 	ListenPacket(address string) (net.PacketConn, error)
 	// Dial connects to address.
 	Dial(ctx context.Context, address string) (net.Conn, error)
-	// Lookup returns the IP addresses of a host, which may be one itself.
+	// Lookup returns the IP addresses of host, which may itself be an IP address.
 	Lookup(ctx context.Context, host string) ([]string, error)
-	// Source returns the IP address from which others see what this node sends to address.
+	// Source returns the source IP address that this node uses to reach address.
 	Source(address string) string
 }
 
-// SystemNetwork is the operating system's.
+// SystemNetwork is the operating system's network.
 type SystemNetwork struct{}
 
-// keepAlive has a connection end some seconds after the other host has vanished. Otherwise a
-// reader would wait for minutes, as Raft does in the middle of a snapshot.
+// keepAlive closes a connection a few seconds after the remote host disappears. Otherwise a reader,
+// such as Raft in the middle of a snapshot, would wait for minutes.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: time.Second, Count: 5}
 
-// Listen is Network.Listen.
+// Listen implements Network.
 func (SystemNetwork) Listen(address string) (net.Listener, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), nameTime)
+	ctx, cancel := context.WithTimeout(context.Background(), dnsTimeout)
 	defer cancel()
 	return (&net.ListenConfig{KeepAliveConfig: keepAlive}).Listen(ctx, "tcp", address)
 }
 
-// ListenPacket is Network.ListenPacket.
+// ListenPacket implements Network.
 func (SystemNetwork) ListenPacket(address string) (net.PacketConn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), nameTime)
+	ctx, cancel := context.WithTimeout(context.Background(), dnsTimeout)
 	defer cancel()
 	return (&net.ListenConfig{}).ListenPacket(ctx, "udp", address)
 }
 
-// Dial is Network.Dial.
+// Dial implements Network.
 func (SystemNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
 }
 
-// Lookup is Network.Lookup.
+// Lookup implements Network.
 func (SystemNetwork) Lookup(ctx context.Context, host string) ([]string, error) {
 	return net.DefaultResolver.LookupHost(ctx, host)
 }
 
-// Source is Network.Source. A datagram socket that is only connected sends nothing. Where no route
-// leads to address, as in a container that reaches its neighbours alone, it is the machine's first
+// Source implements Network. It connects a UDP socket, which sends nothing. If there is no route to
+// address, as in a container that reaches only its neighbours, it returns the machine's first external
 // address.
 func (SystemNetwork) Source(address string) string {
 	conn, err := (&net.Dialer{}).DialContext(context.Background(), "udp", address)
 	if err != nil {
 		own, _ := net.InterfaceAddrs()
-		return firstOutside(own)
+		return firstExternal(own)
 	}
 	defer conn.Close()
 	host, _, _ := net.SplitHostPort(conn.LocalAddr().String())
 	return host
 }
 
-// firstOutside returns the first address that others can reach, "" without one.
-func firstOutside(own []net.Addr) string {
+// firstExternal returns the first address that other machines can reach, or "".
+func firstExternal(own []net.Addr) string {
 	for _, a := range own {
 		if n, is := a.(*net.IPNet); is && n.IP.IsGlobalUnicast() {
 			return n.IP.String()
@@ -78,7 +78,8 @@ func firstOutside(own []net.Addr) string {
 	return ""
 }
 
-// shiftPort returns address with another port. Earlier releases take connections one above Config.Listen.
+// shiftPort adds by to the port of address. Earlier releases accept connections on the port after
+// Config.Listen.
 func shiftPort(address string, by int) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

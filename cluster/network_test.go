@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFirstOutside(t *testing.T) {
+func TestFirstExternal(t *testing.T) {
 	address := func(text string) net.Addr {
 		ip, n, err := net.ParseCIDR(text)
 		if err != nil {
@@ -14,10 +14,10 @@ func TestFirstOutside(t *testing.T) {
 		return &net.IPNet{IP: ip, Mask: n.Mask}
 	}
 	own := []net.Addr{address("127.0.0.1/8"), address("::1/128"), address("fe80::1/64")}
-	if got := firstOutside(own); got != "" {
-		t.Errorf("nobody outside reaches %s", got)
+	if got := firstExternal(own); got != "" {
+		t.Errorf("%s is not an external address", got)
 	}
-	if got := firstOutside(append(own, address("172.18.0.2/16"), address("10.0.0.1/8"))); got != "172.18.0.2" {
+	if got := firstExternal(append(own, address("172.18.0.2/16"), address("10.0.0.1/8"))); got != "172.18.0.2" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -12,25 +12,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Node is this process as a part of its cluster.
+// Node is this process's handle on the cluster.
 type Node struct {
 	config  Config
 	log     *slog.Logger
 	clock   *clock
 	process uint64
-	found   uint64    // how far the disk was at this start, or at earlier ones that did not register
-	joined  time.Time // when this process came to its cluster; zero if an earlier one did
+	found   uint64    // lowest Config.Found of this start and of earlier starts that never registered
+	joined  time.Time // when this process joined the cluster; zero if an earlier process did
 
 	raftLog   *raftLog
 	snapshots *snapshots
 	listeners []net.Listener
-	bound     string // the address of the listener for Config.Listen
+	bound     string // the address bound for Config.Listen
 	names     *names
 	contacts  contacts
 	streams   *streams
 	gossip    *gossip
 	transport *raftTransport
-	notifier  *commitNotifier
+	commits   *commitNotifier
 	fsm       *fsm
 	proposals *proposals
 	session   *session
@@ -41,66 +41,66 @@ type Node struct {
 	closing  atomic.Bool
 	failing  atomic.Bool // Fatal was called
 	gate     chan struct{}
-	ended    chan struct{} // closed when the node cannot become a member; see failure
+	ended    chan struct{} // closed if the node cannot become a member; see failure
 
-	ctx     context.Context // ends with Close
+	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	changes bell // members or leader
+	changes notifier // notified when the members or the leader change
 
 	mu        sync.Mutex
-	cluster   string            // ID; "" before there is one
-	addresses map[string]string // gossip addresses of members as the log remembers them
+	cluster   string            // cluster ID; "" until there is one
+	addresses map[string]string // members' gossip addresses, as stored in the Raft log
 	own       ownAddresses
-	raft      *raft.Raft  // nil before there is a cluster
-	leader    string      // ID; "" if none is known
-	former    string      // who led before; "" if nobody is known
-	leading   *leadership // nil if this node does not lead
+	raft      *raft.Raft  // nil until there is a cluster
+	leader    string      // the leader's ID; "" if unknown
+	former    string      // the previous leader's ID; "" if unknown
+	leading   *leadership // nil unless this node is the leader
 	failure   error
 }
 
-// Keys of what a node remembers beside Raft's, in the log.
+// Keys of the node's own values in the Raft log's stable store.
 const (
 	keyCluster   = "Cluster"
 	keyProcess   = "Process"
-	keyFound     = "Found"     // Config.Found of starts that are not registered yet, see restored.go
+	keyFound     = "Found"     // Config.Found of starts that have not registered; see restored.go
 	keyAddresses = "Addresses" // JSON
-	keyDamaged   = "Damaged"   // an earlier log was; this one must not begin a cluster
+	keyDamaged   = "Damaged"   // an earlier log was damaged, so the node must not bootstrap a cluster
 )
 
-// fatal cuts the node off from the others, so that they elect another leader even if the process
-// hangs, and has the process end.
+// fatal disconnects the node and then calls Config.Fatal. Disconnecting first lets the others elect a
+// new leader even if the process hangs.
 func (n *Node) fatal(err error) {
 	if !n.failing.CompareAndSwap(false, true) {
 		return
 	}
-	n.log.Error("FATAL: this node leaves its cluster until it is started again", "err", err)
+	n.log.Error("FATAL: this node leaves its cluster until it is restarted", "err", err)
 	if n.streams != nil {
 		n.streams.cut()
 	}
 	n.config.Fatal(err)
 }
 
-// clusterID returns the ID of the node's cluster, "" if it has none yet.
+// clusterID returns the ID of the node's cluster, or "" if it has none yet.
 func (n *Node) clusterID() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.cluster
 }
 
-// full reports whether the disk takes no entries, or not any of some size.
+// full reports whether the disk lacks room for a full-size bundle.
 func (n *Node) full() bool { return !n.raftLog.ready(bundleSize) }
 
-// consensus returns Raft, nil if it does not run yet.
+// consensus returns the Raft instance, or nil if it is not running yet.
 func (n *Node) consensus() *raft.Raft {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.raft
 }
 
-// Registered is the gate: it returns when this process's own registration is applied and it has a
-// lease. Before that the machine may lack changes of which others know already, so nobody may be
-// served. In a young cluster it also waits for the voters: who is ready can be stopped.
+// Registered blocks until this process's registration is applied and it has a lease. Until then the
+// machine may lack changes that other nodes have already exposed, so no client may be served. In a new
+// cluster it also waits for the voters to be promoted, so that any ready node can safely be stopped.
 func (n *Node) Registered(ctx context.Context) error {
 	select {
 	case <-n.gate:
@@ -116,31 +116,34 @@ func (n *Node) Registered(ctx context.Context) error {
 	}
 }
 
-// Waits says what the node is waiting for as long as Registered has not returned, as in "waits for other nodes".
+// Waits describes what the node is waiting for until Registered returns, for example "waits for other
+// nodes".
 func (n *Node) Waits() string { return n.formation.waits() }
 
-// Serve says that this process is about to serve clients, and returns when its machine has all that
-// others did not wait for it with. From then on Propose does, on every node.
+// Serve announces that this process is about to serve clients. It returns once the machine has applied
+// the entries whose proposers did not wait for this process. From then on, Propose on every node waits
+// for it.
 func (n *Node) Serve(ctx context.Context) error {
 	n.serving.Store(true)
 	return n.Barrier(ctx)
 }
 
-// tellLeader has the leader hear how far this process is, and what it waits for.
-func (n *Node) tellLeader() {
+// notifyLeader sends this process's applied index, and the index it is waiting for, to the leader.
+func (n *Node) notifyLeader() {
 	if o := n.leadershipNow(); o != nil {
-		o.tellAll()
+		o.announceAll()
 		return
 	}
-	n.session.hasNews()
+	n.session.sendNow()
 }
 
-// Propose has an entry applied, once, on every node, and returns what this node's machine made of
-// it. By then every process that serves clients has applied it or was fenced, so that no client
-// sees what was before, whatever node it asks; only when ctx ends first some may lack it. The loss
-// of a leader on the way does no harm: the entry is sent again, and not applied twice. When ctx ends
-// the error is ErrNoLeader or ErrUnknown. Entries that are proposed at the same time are applied in
-// any order and share the disks' syncs.
+// Propose applies an entry exactly once on every node and returns the result from the local machine.
+// When it returns, every process that serves clients has applied the entry or has been fenced, so no
+// client sees the old state on any node. That guarantee does not hold if ctx ends first.
+//
+// A leader change is harmless: the entry is resent and is not applied twice. If ctx ends before the
+// entry is applied, the error is ErrNoLeader or ErrUnknown. Concurrent proposals are applied in any
+// order and share disk syncs.
 func (n *Node) Propose(ctx context.Context, entry []byte) (any, error) {
 	if n.ctx.Err() != nil {
 		return nil, ErrClosed
@@ -149,28 +152,29 @@ func (n *Node) Propose(ctx context.Context, entry []byte) (any, error) {
 	defer cancel()
 	o := n.proposals.propose(ctx, item{kind: itemEntry, payload: entry})
 	if o.err == nil {
-		n.spread(ctx, o.index)
+		n.awaitPeers(ctx, o.index)
 	}
 	return o.result, o.err
 }
 
-// Spread returns when every process that serves clients has applied what this one has, or ctx ends.
-// A client that is told what this node knows finds it on all others then, even while Propose waits.
+// Spread blocks until every process that serves clients has applied what this process has, or until
+// ctx ends. State that this node then shows to a client is visible on all nodes, even if its Propose
+// is still waiting.
 func (n *Node) Spread(ctx context.Context) {
 	ctx, cancel := n.during(ctx)
 	defer cancel()
-	n.spread(ctx, n.fsm.lastChange())
+	n.awaitPeers(ctx, n.fsm.lastChange())
 }
 
-func (n *Node) spread(ctx context.Context, index uint64) {
+func (n *Node) awaitPeers(ctx context.Context, index uint64) {
 	if n.session.want(index) {
-		n.tellLeader()
+		n.notifyLeader()
 		n.session.awaitAll(ctx, index)
 	}
 }
 
-// Barrier returns when this node's machine has applied everything that was applied anywhere
-// when Barrier was called. It costs a message to the leader, not a sync.
+// Barrier blocks until the local machine has applied every entry that any node had applied when
+// Barrier was called. It costs a message to the leader, but no sync.
 func (n *Node) Barrier(ctx context.Context) error {
 	ctx, cancel := n.during(ctx)
 	defer cancel()
@@ -181,23 +185,23 @@ func (n *Node) Barrier(ctx context.Context) error {
 	return n.fsm.wait(ctx, index)
 }
 
-// LeaseUntil is the time up to which no fence of this process can be applied, but for a member
-// that forgets it. It moves on every half second while the leader answers.
+// LeaseUntil returns the time before which this process cannot be fenced, unless another member
+// removes it from the cluster. The lease is extended every half second while the leader answers.
 func (n *Node) LeaseUntil() time.Time { return n.session.leaseUntil() }
 
-// Leased tells whether this process has a lease, and its machine everything that any client was told
-// of. A process that was fenced and is heard again has none until it is registered again: only then do
+// Leased reports whether this process holds a lease and its machine has every change that any client
+// has seen. A fenced process has no lease until it has registered again, because only then do the
 // others wait for it.
 func (n *Node) Leased() bool {
-	applied, counts := n.fsm.counts()
+	applied, counts := n.fsm.appliedState()
 	return counts && n.session.leased(applied)
 }
 
-// Tell spreads a few bytes about this node, MaxNews at most, to all others within a second or
-// so: alarms, load. Nothing may be decided by them. They are Member.News there.
+// Tell publishes up to MaxNews bytes of metadata about this node, such as alarms and load. Other nodes
+// see it as Member.News within about a second. It is advisory, and no decision may depend on it.
 func (n *Node) Tell(news []byte) error {
 	if len(news) > MaxNews {
 		return ErrTooLarge
 	}
-	return n.gossip.tell(func(r *rumour) { r.News = news })
+	return n.gossip.updateMeta(func(r *nodeMeta) { r.News = news })
 }

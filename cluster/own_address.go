@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Where this node listens, and which address it gives to others.
+// This file determines the node's listen address and advertised address.
 
-// ownAddresses are host:port, with an IP as the host.
+// ownAddresses holds the node's addresses, each as IP:port.
 type ownAddresses struct {
-	local      string // at which the node reaches itself
-	advertised string // at which others are told to reach it
+	local      string // the address at which the node reaches itself
+	advertised string // the address given to other nodes
 	found      time.Time
 }
 
-// addressesNow returns the node's own addresses. They may change while it runs.
+// addressesNow returns the node's own addresses, which may change while it runs.
 func (n *Node) addressesNow() ownAddresses {
 	n.mu.Lock()
 	own := n.own
@@ -27,7 +27,7 @@ func (n *Node) addressesNow() ownAddresses {
 	if own.local != "" && time.Since(own.found) <= gossipInterval {
 		return own
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, lookTime)
+	ctx, cancel := context.WithTimeout(n.ctx, answerTimeout)
 	defer cancel()
 	host, port, _ := net.SplitHostPort(n.bound)
 	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
@@ -41,11 +41,11 @@ func (n *Node) addressesNow() ownAddresses {
 	return own
 }
 
-// gossipAddress is where others are told to reach this node.
+// gossipAddress returns the node's advertised address.
 func (n *Node) gossipAddress() string { return n.addressesNow().advertised }
 
-// findAdvertised resolves Config.Advertise. The local host and port stand in for what it leaves out, and for a
-// name that has no address yet or only a loopback address.
+// findAdvertised resolves Config.Advertise. The local host and port replace any missing part, and any
+// name that is unresolved or resolves only to loopback.
 func (n *Node) findAdvertised(ctx context.Context, localHost, localPort string) string {
 	host, port, _ := net.SplitHostPort(n.config.Advertise)
 	if host != "" && net.ParseIP(host) == nil {
@@ -59,22 +59,22 @@ func (n *Node) findAdvertised(ctx context.Context, localHost, localPort string) 
 	return net.JoinHostPort(cmp.Or(host, localHost), cmp.Or(port, localPort))
 }
 
-// findSource returns the IP from which a node that listens on all interfaces reaches others.
+// findSource returns the source IP of a node that listens on all interfaces.
 func (n *Node) findSource(ctx context.Context, port string) string {
 	if ip := n.sourceTowardsPeers(ctx, port); ip != "" {
 		return ip
 	}
-	return cmp.Or(n.config.Network.Source("192.0.2.1:9"), "127.0.0.1") // where the default route leads
+	return cmp.Or(n.config.Network.Source("192.0.2.1:9"), "127.0.0.1") // the source address of the default route
 }
 
-// sourceTowardsPeers returns the IP from which this node reaches the members, or else the nodes of Config.Join; ""
-// if it knows of none. That is a loopback address only where all of them are on this machine.
+// sourceTowardsPeers returns the source IP for reaching the members, or else the nodes in Config.Join.
+// It returns "" if no peer is known, and a loopback address only if all peers are on this machine.
 func (n *Node) sourceTowardsPeers(ctx context.Context, ownPort string) string {
 	loopback := ""
 	towards := func(others []string) string {
 		for _, other := range others {
 			host, port, _ := net.SplitHostPort(other)
-			if isLoopback(host) && port == ownPort { // this node's own name, as Debian has it in /etc/hosts
+			if isLoopback(host) && port == ownPort { // this node's own name, which Debian maps to loopback in /etc/hosts
 				continue
 			}
 			switch ip := n.config.Network.Source(other); {
@@ -89,7 +89,7 @@ func (n *Node) sourceTowardsPeers(ctx context.Context, ownPort string) string {
 	n.mu.Lock()
 	members := slices.Sorted(maps.Values(n.addresses))
 	n.mu.Unlock()
-	if ip := towards(members); ip != "" || loopback != "" { // a name server may take its time
+	if ip := towards(members); ip != "" || loopback != "" { // avoid DNS, which may be slow
 		return cmp.Or(ip, loopback)
 	}
 	others, _ := n.joinAddresses(ctx)
@@ -97,8 +97,8 @@ func (n *Node) sourceTowardsPeers(ctx context.Context, ownPort string) string {
 	return cmp.Or(ip, loopback)
 }
 
-// listenAddress returns Config.Listen. If its host is a machine's name that /etc/hosts maps to loopback, while the
-// other nodes are on other machines, it returns the address that those see instead.
+// listenAddress returns Config.Listen, with one exception. If /etc/hosts maps its host name to
+// loopback while the other nodes are on other machines, it returns the address that those nodes see.
 func (n *Node) listenAddress() string {
 	host, port, _ := net.SplitHostPort(n.config.Listen)
 	if host == "" || net.ParseIP(host) != nil || strings.Contains(host, "localhost") {
@@ -113,11 +113,11 @@ func (n *Node) listenAddress() string {
 		n.log.Warn("the name in cluster-listen has only a loopback address here, so no other machine can reach this node", "name", host, "address", found[0])
 		return n.config.Listen
 	}
-	n.log.Info("the name in cluster-listen has only a loopback address here; this node listens where the others see it", "name", host, "address", ip)
+	n.log.Info("the name in cluster-listen has only a loopback address here; listening on the address that other nodes see instead", "name", host, "address", ip)
 	return net.JoinHostPort(ip, port)
 }
 
 func isLoopback(ip string) bool { return net.ParseIP(ip).IsLoopback() }
 
-// isIPv6 takes an IP address without a port.
+// isIPv6 reports whether ip, which has no port, is an IPv6 address.
 func isIPv6(ip string) bool { return strings.Contains(ip, ":") }

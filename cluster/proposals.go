@@ -9,42 +9,42 @@ import (
 )
 
 const (
-	// bundleSize is about how many bytes of proposals go into one entry of Raft's.
+	// bundleSize is the approximate maximum size of a bundle in bytes.
 	bundleSize = 256 << 10
-	// maxFlight is how many bundles are on their way at most. Proposals that come meanwhile go
-	// into the next one, so the busier the disks are the more proposals share a sync.
-	maxFlight = 4
-	// retryPause is how long a proposer waits when it finds no leader.
+	// maxInFlight is the maximum number of bundles in flight. Further proposals go into the next
+	// bundle, so the busier the disks are, the more proposals share a sync.
+	maxInFlight = 4
+	// retryPause is how long a proposer waits when there is no leader.
 	retryPause = 50 * time.Millisecond
 )
 
-// proposals are what this process wants applied. They are sent to the leader in bundles, and
-// again to the next one if the connection breaks; each is over when this node applies it.
+// proposals tracks this process's pending proposals. They are sent to the leader in bundles, and
+// resent if the connection breaks. A proposal completes when this node applies it.
 type proposals struct {
 	node    string
 	process uint64
 
 	mu         sync.Mutex
-	last       uint64      // serial that was given out last
-	list       []*proposal // those that are not over, by serial
-	registered bool        // until then only registrations are sent
-	flight     []uint64    // last serial of each bundle that is on its way
+	last       uint64      // the last serial assigned
+	list       []*proposal // pending proposals, in serial order
+	registered bool        // while false, entries are held back until the registration is applied
+	inFlight   []uint64    // last serial of each bundle in flight
 
-	wake chan struct{} // holds an element when there may be something to send
+	wake chan struct{} // signals that there may be something to send
 }
 
-// proposal is an item that is not over.
+// proposal is a pending item.
 type proposal struct {
 	item
-	sending bool // it is on its way to the present leader
-	sent    bool // to any
+	sending bool // in flight to the current leader
+	sent    bool // sent to some leader at least once
 	over    chan outcome
 }
 
-// outcome is what became of a proposal.
+// outcome is the result of a proposal.
 type outcome struct {
 	result any
-	index  uint64 // of the entry
+	index  uint64 // index of the Raft entry
 	err    error
 }
 
@@ -52,7 +52,7 @@ func newProposals(node string, process uint64) *proposals {
 	return &proposals{node: node, process: process, wake: make(chan struct{}, 1)}
 }
 
-// propose has an item applied and returns what became of it on this node.
+// propose submits an item and returns its outcome on this node.
 func (p *proposals) propose(ctx context.Context, i item) outcome {
 	if len(i.payload) > MaxEntry {
 		return outcome{err: ErrTooLarge}
@@ -75,7 +75,7 @@ func (p *proposals) propose(ctx context.Context, i item) outcome {
 		p.list = slices.Delete(p.list, at, at+1)
 	}
 	select {
-	case o := <-one.over: // at the last moment
+	case o := <-one.over: // completed just as ctx ended
 		return o
 	default:
 	}
@@ -92,25 +92,25 @@ func (p *proposals) nudge() {
 	}
 }
 
-// find returns where the proposal with serial is in the list. REQUIRES mu.
+// find returns the index in list of the proposal with the given serial. The caller holds mu.
 func (p *proposals) find(serial uint64) (int, bool) {
 	return slices.BinarySearchFunc(p.list, serial, func(one *proposal, serial uint64) int { return cmp.Compare(one.serial, serial) })
 }
 
-// outcome is told what became of an item.
+// outcome records the result of an applied item.
 func (p *proposals) outcome(serial uint64, o outcome) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := slices.Index(p.flight, serial); i >= 0 {
-		p.flight = slices.Delete(p.flight, i, i+1)
+	if i := slices.Index(p.inFlight, serial); i >= 0 {
+		p.inFlight = slices.Delete(p.inFlight, i, i+1)
 		p.nudge()
 	}
 	at, found := p.find(serial)
-	if !found || o.err == errTwice && p.list[at].kind != itemFence { // a fence may have nothing to do
+	if !found || o.err == errTwice && p.list[at].kind != itemFence { // a fence may legitimately have no effect
 		return
 	}
 	one := p.list[at]
-	if o.err == errNotRegistered && one.kind == itemEntry { // it is sent again behind the registration
+	if o.err == errNotRegistered && one.kind == itemEntry { // resend it after the registration
 		one.sending = false
 		p.registered = false
 		return
@@ -119,7 +119,7 @@ func (p *proposals) outcome(serial uint64, o outcome) {
 	one.over <- o
 }
 
-// setRegistered says whether entries may be sent.
+// setRegistered sets whether entries may be sent.
 func (p *proposals) setRegistered(registered bool) {
 	p.mu.Lock()
 	p.registered = registered
@@ -127,8 +127,8 @@ func (p *proposals) setRegistered(registered bool) {
 	p.nudge()
 }
 
-// restored ends the proposals whose result was skipped, because a snapshot brought what they did. The
-// others may have been skipped too, so they are sent again.
+// restored completes the proposals that a restored snapshot already includes, whose results are
+// unknown. The others may have been skipped too, so they are resent.
 func (p *proposals) restored(done func(serial uint64) bool) {
 	p.mu.Lock()
 	p.list = slices.DeleteFunc(p.list, func(one *proposal) bool {
@@ -143,11 +143,11 @@ func (p *proposals) restored(done func(serial uint64) bool) {
 	p.nudge()
 }
 
-// next returns a bundle of what is not on its way; nil if there is nothing.
+// next returns a bundle of the proposals that are not in flight, or nil if there is nothing to send.
 func (p *proposals) next() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.list) == 0 || len(p.flight) >= maxFlight {
+	if len(p.list) == 0 || len(p.inFlight) >= maxInFlight {
 		return nil
 	}
 	b, last := (&bundle{node: p.node, process: p.process, floor: p.list[0].serial}).appendHead(nil), uint64(0)
@@ -165,11 +165,11 @@ func (p *proposals) next() []byte {
 	if len(b) == head {
 		return nil
 	}
-	p.flight = append(p.flight, last)
+	p.inFlight = append(p.inFlight, last)
 	return b
 }
 
-// bundle returns a bundle of one item that is sent once.
+// bundle returns a bundle with a single item that is never resent.
 func (p *proposals) bundle(i item) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -187,17 +187,17 @@ func (p *proposals) waiting() bool {
 	return slices.ContainsFunc(p.list, func(one *proposal) bool { return !one.sending && (one.kind != itemEntry || p.registered) })
 }
 
-// lost says that what was on its way may not have arrived.
+// lost marks the proposals in flight for resending.
 func (p *proposals) lost() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.flight = nil
+	p.inFlight = nil
 	for _, one := range p.list {
 		one.sending = false
 	}
 }
 
-// run sends proposals to the log that open finds, until ctx ends.
+// run sends proposals to the log that open returns, until ctx ends.
 func (p *proposals) run(ctx context.Context, open func(context.Context) (leaderLog, error)) {
 	for ctx.Err() == nil {
 		select {
@@ -221,7 +221,7 @@ func (p *proposals) run(ctx context.Context, open func(context.Context) (leaderL
 	}
 }
 
-// sendTo sends what there is until the connection breaks.
+// sendTo sends pending proposals until the connection breaks.
 func (p *proposals) sendTo(ctx context.Context, to leaderLog) {
 	for {
 		for b := p.next(); b != nil; b = p.next() {

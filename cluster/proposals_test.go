@@ -5,14 +5,14 @@ import (
 	"testing/synctest"
 )
 
-// What a snapshot brings is not on its way any more, whether it was applied or not: else nothing would
-// be sent after a few.
-func TestProposals_GoOnAfterSnapshots(t *testing.T) {
+// A restored snapshot clears the bundles in flight, whether or not they were applied. Otherwise
+// sending would stop after a few snapshots.
+func TestProposals_ContinueAfterSnapshots(t *testing.T) {
 	for _, applied := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newProposals("a", 1)
 			p.setRegistered(true)
-			for n := range 2 * maxFlight {
+			for n := range 2 * maxInFlight {
 				go p.propose(t.Context(), item{kind: itemEntry})
 				synctest.Wait()
 				if p.next() == nil {

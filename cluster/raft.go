@@ -11,50 +11,51 @@ import (
 )
 
 const (
-	// electionTime is how long a member waits for a silent leader, at least, before it wants to be
-	// one; hurriedTime is how long if nobody listens any more where the leader did.
-	electionTime = time.Second
-	hurriedTime  = 750 * time.Millisecond
-	// logInterval is how often the length of the log is looked at.
+	// electionTimeout is the minimum time that a member waits for a silent leader before it starts an
+	// election. fastElectionTimeout applies if the leader's port refuses connections.
+	electionTimeout     = time.Second
+	fastElectionTimeout = 750 * time.Millisecond
+	// logInterval is how often the size of the Raft log is checked.
 	logInterval = 30 * time.Second
 )
 
-// libraryLogger takes what hashicorp's libraries say. Operators are told in our words.
+// libraryLogger returns a logger that records hashicorp's log output at debug level. This package
+// writes its own messages for operators.
 func (n *Node) libraryLogger() hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: "raft", Level: hclog.Debug, Output: debugLines{n.log}, DisableTime: true})
 }
 
-// startRaft starts this node's part in the agreement.
+// startRaft starts the local Raft instance.
 func (n *Node) startRaft() error {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(n.config.ID)
 	config.Logger = n.libraryLogger()
-	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = electionTime, electionTime, hurriedTime
-	config.CommitTimeout = 200 * time.Millisecond // the commitNotifier is quicker
-	config.MaxAppendEntries = 16                  // bundles, which may be large
+	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = electionTimeout, electionTimeout, fastElectionTimeout
+	config.CommitTimeout = 200 * time.Millisecond // commitNotifier announces commits sooner
+	config.MaxAppendEntries = 16                  // each entry is a bundle, which may be large
 	config.ShutdownOnRemove = false
 	config.NoLegacyTelemetry = true
-	config.SnapshotThreshold = math.MaxUint64 // keepLogShort goes by bytes
+	config.SnapshotThreshold = math.MaxUint64 // keepLogShort triggers snapshots by size instead
 	r, err := raft.NewRaft(config, n.fsm, n.raftLog, n.raftLog, n.snapshots, n.transport)
 	if err != nil {
-		return fmt.Errorf("%w; to have this node take what was agreed from the others, move %s away", err, n.config.Dir)
+		return fmt.Errorf("%w; to resync this node from the other members, move %s away", err, n.config.Dir)
 	}
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if _, is := o.Data.(raft.LeaderObservation); is {
-			go n.lookWhoLeads(r)
+			go n.updateLeader(r)
 		}
 		return false
 	}))
 	n.mu.Lock()
 	n.raft = r
 	n.mu.Unlock()
-	n.lookWhoLeads(r) // who has spoken before anybody observed
+	n.updateLeader(r) // a leader may have appeared before the observer was registered
 	n.electAlone(r)
 	return nil
 }
 
-// electAlone makes the only voter the leader at once, which would wait for the silence of a
-// leader that cannot be.
+// electAlone starts an election immediately if this node is the only voter. Otherwise Raft would wait
+// out the timeout for a leader that cannot exist.
 func (n *Node) electAlone(r *raft.Raft) {
 	voters := 0
 	self := false
@@ -70,8 +71,8 @@ func (n *Node) electAlone(r *raft.Raft) {
 	}
 }
 
-// lookWhoLeads notes who leads.
-func (n *Node) lookWhoLeads(r *raft.Raft) {
+// updateLeader records the current leader.
+func (n *Node) updateLeader(r *raft.Raft) {
 	n.mu.Lock()
 	_, id := r.LeaderWithID()
 	changed := n.leader != string(id)
@@ -81,11 +82,11 @@ func (n *Node) lookWhoLeads(r *raft.Raft) {
 	n.leader = string(id)
 	n.mu.Unlock()
 	if changed {
-		n.changes.ring()
+		n.changes.notify()
 	}
 }
 
-// formerLeader returns who led before this node, and when that one was last heard here.
+// formerLeader returns the previous leader and the time of this node's last contact with it.
 func (n *Node) formerLeader() (id string, heard time.Time) {
 	heard = n.consensus().LastContact()
 	n.mu.Lock()
@@ -93,13 +94,14 @@ func (n *Node) formerLeader() (id string, heard time.Time) {
 	return n.former, heard
 }
 
-// hurry has this member wait less for the leader, whose process has ended, or as long as always.
+// hurry selects the short election timeout, for a leader whose process has exited, or restores the
+// normal one.
 func (n *Node) hurry(hurry bool) {
 	r := n.consensus()
 	config := r.ReloadableConfig()
-	wanted := electionTime
+	wanted := electionTimeout
 	if hurry {
-		wanted = hurriedTime
+		wanted = fastElectionTimeout
 	}
 	if config.HeartbeatTimeout != wanted {
 		config.HeartbeatTimeout = wanted
@@ -107,7 +109,7 @@ func (n *Node) hurry(hurry bool) {
 	}
 }
 
-// leaderNow returns who leads, and a channel that is closed when something has changed.
+// leaderNow returns the current leader and a channel that is closed at the next change.
 func (n *Node) leaderNow() (id string, changed <-chan struct{}) {
 	changed = n.changes.next()
 	n.mu.Lock()
@@ -115,7 +117,7 @@ func (n *Node) leaderNow() (id string, changed <-chan struct{}) {
 	return n.leader, changed
 }
 
-// whileLeads returns a context that ends when id does not lead any more.
+// whileLeads returns a context that ends when id is no longer the leader.
 func (n *Node) whileLeads(id string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(n.ctx)
 	go func() {
@@ -135,7 +137,7 @@ func (n *Node) whileLeads(id string) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// pause waits a little, or until the node is closed.
+// pause waits for d, or until the node is closed.
 func (n *Node) pause(d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -143,8 +145,8 @@ func (n *Node) pause(d time.Duration) {
 	}
 }
 
-// keepLogShort takes a snapshot when the log has grown beyond the last one, and tells operators
-// of a disk that takes no more.
+// keepLogShort takes a snapshot when the Raft log has outgrown the last one, and logs an error when
+// the disk is full.
 func (n *Node) keepLogShort() {
 	said := ""
 	for {
@@ -154,21 +156,21 @@ func (n *Node) keepLogShort() {
 		}
 		trouble := ""
 		if err := n.shorten(); err != nil {
-			trouble = "no snapshot of what was agreed can be taken, so the cluster's log grows: " + err.Error()
+			trouble = "cannot take a Raft snapshot, so the Raft log keeps growing: " + err.Error()
 		}
 		if n.full() {
-			trouble = "the disk is full: this node learns of no changes of definitions until there is space"
+			trouble = "the disk is full: this node cannot receive changes to definitions until there is space"
 		}
 		if trouble != said && trouble != "" {
 			n.log.Error(trouble, "dir", n.config.Dir)
 		} else if trouble != said {
-			n.log.Info("the cluster's log goes on", "dir", n.config.Dir)
+			n.log.Info("the Raft log has recovered", "dir", n.config.Dir)
 		}
 		said = trouble
 	}
 }
 
-// shorten takes a snapshot if it is worth it.
+// shorten takes a snapshot if the log has grown enough.
 func (n *Node) shorten() error {
 	list, err := n.snapshots.List()
 	if err != nil {
@@ -178,9 +180,9 @@ func (n *Node) shorten() error {
 	if len(list) > 0 {
 		last, size = list[0].Index, list[0].Size
 	}
-	// So much stays behind the snapshot, for members that were away for a while.
+	// Keep this much of the log before the snapshot, for members that were down for a while.
 	kept := n.raftLog.kept()
-	if n.raftLog.octets(last) <= max(kept, size) {
+	if n.raftLog.bytes(last) <= max(kept, size) {
 		return nil
 	}
 	r := n.consensus()
@@ -189,6 +191,6 @@ func (n *Node) shorten() error {
 	if err := r.ReloadConfig(config); err != nil {
 		return err
 	}
-	n.raftLog.need(last) // should the new snapshot be damaged, the one before and the log have it all
+	n.raftLog.need(last) // if the new snapshot is damaged, the previous one and the log can replace it
 	return r.Snapshot().Error()
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// serviceRaft is Raft's part of a connection.
+// serviceRaft is the service for Raft RPCs.
 const serviceRaft = "raft"
 
-// raftTimeout is how long Raft waits for an answer of another node, whose disk it may have to
-// wait for. Snapshots get more, by their size.
+// raftTimeout is the timeout of a Raft RPC, which may include a disk write on the other node.
+// Snapshots get more time in proportion to their size.
 const raftTimeout = 5 * time.Second
 
-// raftTransport carries Raft's messages. An address in Raft's configuration is a node's ID, so
-// that a node whose address changes is still the same server.
+// raftTransport carries Raft RPCs. A server's address in the Raft configuration is its node ID, so a
+// node keeps its identity when its network address changes.
 type raftTransport struct {
 	*raft.NetworkTransport
-	// mute is true while the log takes nothing. A leader whose disk is full cannot lead, and must
-	// not be elected again and again before one that can.
+	// mute reports whether the Raft log is out of space. A node with a full disk cannot act as leader,
+	// and must not keep winning elections against one that can.
 	mute  func() bool
 	clock *clock
 }
@@ -32,8 +32,9 @@ var (
 	errSuspended = errors.New("the machine was suspended while it waited for the answer")
 )
 
-// AppendEntries is raft.Transport.AppendEntries. Raft takes an answer as proof that this node still leads, and
-// leases rest on that. An answer from before a suspension proves nothing, and no timeout has caught it.
+// AppendEntries implements raft.Transport. Raft treats a response as proof that this node is still the
+// leader, and leases depend on that. A response from before a suspension proves nothing and escapes
+// the timeouts, so it is rejected.
 func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	before := t.clock.suspended()
 	err := t.NetworkTransport.AppendEntries(id, target, args, resp)
@@ -43,7 +44,7 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	return err
 }
 
-// RequestVote is raft.Transport.RequestVote.
+// RequestVote implements raft.Transport.
 func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if t.mute() {
 		return errMute
@@ -51,7 +52,7 @@ func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	return t.NetworkTransport.RequestVote(id, target, args, resp)
 }
 
-// RequestPreVote is raft.WithPreVote.RequestPreVote.
+// RequestPreVote implements raft.WithPreVote.
 func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if t.mute() {
 		return errMute
@@ -59,15 +60,15 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 	return t.NetworkTransport.RequestPreVote(id, target, args, resp)
 }
 
-// newRaftTransport returns a transport between the node id and those that dial finds.
+// newRaftTransport returns the transport for node id, which reaches other nodes through dial.
 func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, clock *clock, logger hclog.Logger) *raftTransport {
 	layer := &raftLayer{Listener: NewListener(), id: id, dial: dial}
 	streams.handle(serviceRaft, layer.Serve)
 	return &raftTransport{mute: mute, clock: clock, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
 		MaxPool: 3,
-		// One request after the other. Requests that overlap can stand still for ever behind a disk
-		// that was slow for a while, and bundles make up for them.
+		// Disable pipelining. Overlapping requests can stall forever after a disk has been slow for a
+		// while, and bundles provide the batching instead.
 		MaxRPCsInFlight: 1,
 		Timeout:         raftTimeout,
 		Logger:          logger,
@@ -81,20 +82,20 @@ type raftLayer struct {
 	dial func(ctx context.Context, id, service string) (net.Conn, error)
 }
 
-// Addr is net.Listener.Addr.
+// Addr implements net.Listener.
 func (l *raftLayer) Addr() net.Addr { return serverAddress(l.id) }
 
-// Dial is raft.StreamLayer.Dial.
+// Dial implements raft.StreamLayer.
 func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, dialTime))
+	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, dialTimeout))
 	defer cancel()
 	return l.dial(ctx, string(address), serviceRaft)
 }
 
-// serverAddress is a node's ID where Raft wants an address.
+// serverAddress is a node ID used as a Raft address.
 type serverAddress string
 
-// Network is net.Addr.Network.
+// Network implements net.Addr.
 func (serverAddress) Network() string { return "cluster" }
 
 func (a serverAddress) String() string { return string(a) }

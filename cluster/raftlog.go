@@ -15,72 +15,71 @@ import (
 	"amqpd/disk"
 )
 
-// raftLog keeps what Raft must not forget: entries, the term and the vote. It implements
-// raft.LogStore and raft.StableStore. An append is durable when it returns and costs one sync.
+// raftLog stores Raft's durable state: the entries, the term and the vote. It implements raft.LogStore
+// and raft.StableStore. An append costs one sync and is durable when it returns.
 //
-// Files are numbered and only appended to. A further record says which entries are taken
-// back; a file is removed when no entry of it is left. Each file begins with all that is
-// remembered beside entries, so that none needs an earlier one.
+// The files are numbered and append-only. Deleting entries appends a record, and a file is removed
+// when none of its entries remain. Each file starts with all stable values, so no file depends on an
+// earlier one.
 type raftLog struct {
 	fs       disk.FS
 	dir      string
 	fileSize int64
-	fatal    func(error) // called when the disk cannot be trusted or takes longer than limit
+	fatal    func(error) // called when the disk fails or a write takes longer than limit
 	limit    time.Duration
 
-	size atomic.Int64 // bytes of all files
+	size atomic.Int64 // total size of the files in bytes
 
-	writing sync.Mutex // held by whoever appends; taken before mu
-	buf     []byte     // the batch that is written; guarded by writing
-	next    *raftFile  // made ahead; guarded by writing
-	refused time.Time  // when there was last no space for one; guarded by writing
-	pending []byte     // the term of a vote that Set will complete; guarded by writing
-	needed  uint64     // entries behind this index stay: the snapshot there needs them; guarded by writing
+	writing sync.Mutex // held during an append; taken before mu
+	buf     []byte     // the batch being written; guarded by writing
+	next    *raftFile  // preallocated next file; guarded by writing
+	refused time.Time  // when preallocation last failed; guarded by writing
+	pending []byte     // term of a vote that Set has yet to complete; guarded by writing
+	needed  uint64     // entries after this index are kept for the snapshot at it; guarded by writing
 
 	mu     sync.RWMutex
-	files  []*raftFile       // by number; the last one is appended to
-	places []place           // of the entries, without gaps
-	first  uint64            // index of the first entry, or of the next one if there is none
-	stable map[string][]byte // what Set was given
+	files  []*raftFile       // in number order; appends go to the last
+	places []place           // location of each entry, without gaps
+	first  uint64            // index of the first entry, or of the next one if the log is empty
+	stable map[string][]byte // the values passed to Set
 }
 
-// raftFile is a file of the log.
+// raftFile is one file of the Raft log.
 type raftFile struct {
 	number uint32
 	name   string
 	f      disk.File
-	end    int64 // behind the last batch
-	size   int64 // of the file
-	dirty  bool  // something that failed may lie behind end
+	end    int64 // end of the last batch
+	size   int64 // allocated size
+	dirty  bool  // a failed write may have left data after end
 }
 
-// place is where the record of an entry lies.
+// place is the location of an entry's record.
 type place struct {
 	file *raftFile
 	off  uint32
 	size uint32
 }
 
-// errDamaged is wrapped by what openRaftLog fails with when bytes that were on the disk have
-// changed. A node that forgot what it has answered for must not vote again.
-var errDamaged = errors.New("the cluster's log is damaged")
+// errDamaged is wrapped by the error from openRaftLog when data on the disk is corrupt. A node that
+// has lost what it acknowledged must not vote again.
+var errDamaged = errors.New("the Raft log is damaged")
 
-// reading is an error of reading a file when the node starts. Bytes that the disk does not give, because a
-// sector is bad, are damage too.
-func reading(err error) error {
+// readError classifies an error from reading a file at startup. An unreadable sector counts as damage.
+func readError(err error) error {
 	if errors.Is(err, syscall.EIO) {
 		return errors.Join(errDamaged, err)
 	}
 	return err
 }
 
-// errNotFound is what Raft takes for "there is none".
+// errNotFound has the text that Raft recognizes as a missing key.
 var errNotFound = errors.New("not found")
 
-// nextIndex is the index of the next entry. REQUIRES writing or mu.
+// nextIndex returns the index of the next entry. The caller holds writing or mu.
 func (l *raftLog) nextIndex() uint64 { return l.first + uint64(len(l.places)) }
 
-// FirstIndex is raft.LogStore.FirstIndex.
+// FirstIndex implements raft.LogStore.
 func (l *raftLog) FirstIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -90,7 +89,7 @@ func (l *raftLog) FirstIndex() (uint64, error) {
 	return l.first, nil
 }
 
-// LastIndex is raft.LogStore.LastIndex.
+// LastIndex implements raft.LogStore.
 func (l *raftLog) LastIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -100,13 +99,13 @@ func (l *raftLog) LastIndex() (uint64, error) {
 	return l.nextIndex() - 1, nil
 }
 
-// IsMonotonic is raft.MonotonicLogStore.IsMonotonic: entries follow each other without gaps.
+// IsMonotonic implements raft.MonotonicLogStore. The log allows no gaps between entries.
 func (l *raftLog) IsMonotonic() bool { return true }
 
-// GetLog is raft.LogStore.GetLog.
+// GetLog implements raft.LogStore.
 func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
-	defer l.mu.RUnlock() // held while reading, so that the file stays open
+	defer l.mu.RUnlock() // held during the read, so that the file stays open
 	if index < l.first || index >= l.first+uint64(len(l.places)) {
 		return raft.ErrLogNotFound
 	}
@@ -122,15 +121,15 @@ func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// StoreLog is raft.LogStore.StoreLog.
+// StoreLog implements raft.LogStore.
 func (l *raftLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs is raft.LogStore.StoreLogs.
+// StoreLogs implements raft.LogStore.
 func (l *raftLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	// Raft's own entries may use the reserve: it could not lead otherwise.
+	// Raft's own entries may use the reserve, or the node could not act as leader.
 	urgent := !slices.ContainsFunc(logs, func(log *raft.Log) bool { return log.Type == raft.LogCommand })
 	return l.append(urgent, func(b []byte) ([]byte, error) {
 		if next := l.nextIndex(); logs[0].Index < next {
@@ -143,21 +142,21 @@ func (l *raftLog) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// need keeps the entries behind index from being deleted. Those before may be.
+// need protects the entries after index from deletion.
 func (l *raftLog) need(index uint64) {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	l.needed = index
 }
 
-// covers tells whether all entries behind an index up to another one are there.
-func (l *raftLog) covers(behind, upTo uint64) bool {
+// covers reports whether the log has all entries in the range (after, upTo].
+func (l *raftLog) covers(after, upTo uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.first <= behind+1 && l.nextIndex() > upTo
+	return l.first <= after+1 && l.nextIndex() > upTo
 }
 
-// DeleteRange is raft.LogStore.DeleteRange. Raft takes entries from one of the ends.
+// DeleteRange implements raft.LogStore. Raft deletes only a prefix or a suffix.
 func (l *raftLog) DeleteRange(from, to uint64) error {
 	return l.append(true, func(b []byte) ([]byte, error) {
 		switch next := l.nextIndex(); {
@@ -170,24 +169,24 @@ func (l *raftLog) DeleteRange(from, to uint64) error {
 	})
 }
 
-// Keys of Raft's. Those of a vote are written together.
+// Raft's keys in the stable store. The two keys of a vote are written together.
 const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
 	keyVoteFor  = "LastVoteCand"
 )
 
-// Set is raft.StableStore.Set. Raft panics if it fails; so the node is ended in its own way,
-// which cuts it off from the others before anything can go by what is not on the disk.
+// Set implements raft.StableStore. Raft panics on an error, so Set calls fatal instead, which
+// disconnects the node before any peer can rely on a value that is not on disk.
 func (l *raftLog) Set(key, value []byte) error {
 	err := l.remember(string(key), value)
 	if err != nil {
-		l.fatal(fmt.Errorf("%s cannot be written to the cluster's log: %w", key, err))
+		l.fatal(fmt.Errorf("%s cannot be written to the Raft log: %w", key, err))
 	}
 	return nil
 }
 
-// remember is Set for others than Raft.
+// remember stores a value like Set, but returns errors to the caller.
 func (l *raftLog) remember(key string, value []byte) error {
 	return l.append(true, func(b []byte) ([]byte, error) {
 		if key == keyVoteFor && l.pending != nil {
@@ -197,10 +196,10 @@ func (l *raftLog) remember(key string, value []byte) error {
 	})
 }
 
-// SetUint64 is raft.StableStore.SetUint64. A vote is set in two steps, the term and then for
-// whom. A crash between them would leave the candidate of an earlier vote with the new term,
-// and Raft would grant that one the vote again without looking at its log. So the first step
-// waits for the second; nothing is answered between them.
+// SetUint64 implements raft.StableStore. Raft stores a vote in two calls, first the term and then the
+// candidate. A crash between them would pair the previous candidate with the new term, and Raft would
+// grant that candidate the vote again without checking its log. The term is therefore buffered and
+// written with the candidate. Raft sends no response between the two calls.
 func (l *raftLog) SetUint64(key []byte, value uint64) error {
 	b := binary.LittleEndian.AppendUint64(nil, value)
 	if string(key) == keyVoteTerm {
@@ -212,7 +211,7 @@ func (l *raftLog) SetUint64(key []byte, value uint64) error {
 	return l.Set(key, b)
 }
 
-// Get is raft.StableStore.Get.
+// Get implements raft.StableStore.
 func (l *raftLog) Get(key []byte) ([]byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -222,13 +221,13 @@ func (l *raftLog) Get(key []byte) ([]byte, error) {
 	return nil, errNotFound
 }
 
-// has reports whether something is remembered under a key.
+// has reports whether a value is stored under key.
 func (l *raftLog) has(key string) bool {
 	_, err := l.Get([]byte(key))
 	return err == nil
 }
 
-// GetUint64 is raft.StableStore.GetUint64.
+// GetUint64 implements raft.StableStore.
 func (l *raftLog) GetUint64(key []byte) (uint64, error) {
 	b, err := l.Get(key)
 	if err != nil {
@@ -240,15 +239,15 @@ func (l *raftLog) GetUint64(key []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// kept is how many bytes of entries the log should have at least.
+// kept returns the minimum size of the entries to retain, in bytes.
 func (l *raftLog) kept() int64 {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	return 8 * l.fileSize
 }
 
-// bytes returns how many bytes the records of the entries behind index take.
-func (l *raftLog) octets(index uint64) int64 {
+// bytes returns the total record size of the entries after index.
+func (l *raftLog) bytes(index uint64) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	sum := int64(0)
@@ -258,19 +257,19 @@ func (l *raftLog) octets(index uint64) int64 {
 	return sum
 }
 
-// newest returns how many of the last entries take so many bytes.
-func (l *raftLog) newest(octets int64) uint64 {
+// newest returns how many of the latest entries are needed to reach the given size.
+func (l *raftLog) newest(bytes int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := 0
-	for n < len(l.places) && octets > 0 {
+	for n < len(l.places) && bytes > 0 {
 		n++
-		octets -= int64(l.places[len(l.places)-n].size)
+		bytes -= int64(l.places[len(l.places)-n].size)
 	}
 	return uint64(n)
 }
 
-// Close gives the files back.
+// Close closes the files.
 func (l *raftLog) Close() error {
 	l.writing.Lock()
 	defer l.writing.Unlock()

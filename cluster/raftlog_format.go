@@ -8,48 +8,47 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A file of the log is batches, one behind the other, then zeros. A batch is what one append
-// wrote and synced:
+// A Raft log file is a sequence of batches followed by zeros. A batch is the data written and synced
+// by one append:
 //
 //	 0  magic    uint32
 //	 4  file     uint32   number of the file
 //	 8  offset   uint32   of the batch in the file
 //	12  length   uint32   of the records
-//	16  checksum uint32   of the 16 bytes before
+//	16  checksum uint32   of the preceding 16 bytes
 //	20  records
 //
 // A record:
 //
-//	0  checksum uint32   of all that follows
+//	0  checksum uint32   of the rest of the record
 //	4  length   uint32   of the body
 //	8  kind     uint8
 //	9  body
 //
-// Integers are little-endian, checksums are CRC-32C. A batch says where it is, so that nothing
-// else can be taken for one.
+// Integers are little-endian, and checksums are CRC-32C. A batch contains its own location, so that
+// other data cannot be mistaken for one.
 const (
 	batchMagic  = 0x676f4c52 // "RLog"
 	batchHeader = 20
 	recordHead  = 9
 )
 
-// recordKind is what a record says.
+// recordKind is the type of a record.
 type recordKind uint8
 
 const (
-	// recordEntry: index uint64, term uint64, type uint8, time int64 (Unix, ns), length of the
-	// extensions uint32, extensions, data.
+	// recordEntry is a Raft entry: index uint64, term uint64, type uint8, time int64 (Unix
+	// nanoseconds), length of the extensions uint32, extensions, data.
 	recordEntry recordKind = iota + 1
-	// recordCut: index uint64. There is no entry from that index on.
+	// recordCut holds an index as uint64, and deletes the entries from that index on.
 	recordCut
-	// recordFirst: index uint64. There is no entry below that index.
+	// recordFirst holds an index as uint64, and deletes the entries below that index.
 	recordFirst
-	// recordSet: length of the key uint8, key, value: one of the things that Raft
-	// remembers beside entries.
+	// recordSet is a stable-store value: key length uint8, key, value.
 	recordSet
 )
 
-const entryHead = 29 // bytes of an entry's body before the extensions
+const entryHead = 29 // size of an entry's body before the extensions
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -65,8 +64,8 @@ func endBatch(b []byte, file uint32, offset int64) {
 	binary.LittleEndian.PutUint32(b[16:], crc32.Checksum(b[:16], castagnoli))
 }
 
-// batchAt returns the length of the records of the batch whose header is at b[0], if one that
-// belongs to this place of the file is there.
+// batchAt reports whether b starts with a valid batch header for this file and offset, and returns the
+// length of its records.
 func batchAt(b []byte, file uint32, offset int64) (int, bool) {
 	if len(b) < batchHeader || binary.LittleEndian.Uint32(b) != batchMagic ||
 		binary.LittleEndian.Uint32(b[4:]) != file || binary.LittleEndian.Uint32(b[8:]) != uint32(offset) ||
@@ -76,7 +75,7 @@ func batchAt(b []byte, file uint32, offset int64) (int, bool) {
 	return int(binary.LittleEndian.Uint32(b[12:])), true
 }
 
-// appendRecord appends a record whose body is the parts, one behind the other.
+// appendRecord appends a record whose body is the concatenation of parts.
 func appendRecord(b []byte, kind recordKind, parts ...[]byte) []byte {
 	at := len(b)
 	b = append(b, make([]byte, recordHead)...)
@@ -89,7 +88,8 @@ func appendRecord(b []byte, kind recordKind, parts ...[]byte) []byte {
 	return b
 }
 
-// cutRecord returns the first record of b and the bytes it takes; 0 if it is not whole.
+// cutRecord returns the first record in b and its size. The size is 0 if the record is incomplete or
+// damaged.
 func cutRecord(b []byte) (kind recordKind, body []byte, size int) {
 	if len(b) < recordHead {
 		return 0, nil, 0
@@ -121,8 +121,8 @@ func appendEntry(b []byte, l *raft.Log) []byte {
 	return appendRecord(b, recordEntry, head[:], l.Extensions, l.Data)
 }
 
-// readEntry fills l from the body of an entry's record, which l keeps parts of. It reports
-// whether the body makes sense.
+// readEntry decodes the body of an entry record into l, which aliases body. It reports whether the
+// body is valid.
 func readEntry(body []byte, l *raft.Log) bool {
 	if len(body) < entryHead {
 		return false
@@ -150,7 +150,7 @@ func appendSet(b []byte, key string, value []byte) []byte {
 	return appendRecord(b, recordSet, []byte{byte(len(key))}, []byte(key), value)
 }
 
-// readSet returns the parts of a recordSet's body.
+// readSet decodes the body of a recordSet.
 func readSet(body []byte) (key string, value []byte, ok bool) {
 	if len(body) == 0 || int(body[0]) > len(body)-1 {
 		return "", nil, false

@@ -13,7 +13,7 @@ import (
 	"amqpd/disk"
 )
 
-// openRaftLog opens the log in dir, or begins one. See raftLog for limit and fatal.
+// openRaftLog opens or creates the Raft log in dir. See raftLog for limit and fatal.
 func openRaftLog(fs disk.FS, dir string, limit time.Duration, fatal func(error)) (*raftLog, error) {
 	l := &raftLog{fs: fs, dir: dir, fileSize: raftFileSize, limit: limit, fatal: fatal, first: 1, needed: math.MaxUint64 - 1, stable: map[string][]byte{}}
 	if err := fs.MkdirAll(dir); err != nil {
@@ -37,7 +37,7 @@ func openRaftLog(fs disk.FS, dir string, limit time.Duration, fatal func(error))
 	return l, nil
 }
 
-// raftFiles returns the numbers of the log's files, whose names end with suffix, in order.
+// raftFiles returns the sorted numbers of the files in dir whose names end with suffix.
 func raftFiles(fs disk.FS, dir, suffix string) ([]uint32, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -54,8 +54,8 @@ func raftFiles(fs disk.FS, dir, suffix string) ([]uint32, error) {
 	return numbers, nil
 }
 
-// openFile reads a file of the log. Only the last one may end with a batch that is not whole,
-// which was being written when the process ended: nobody has been answered for it.
+// openFile reads one file of the log. Only the last file may end with an incomplete batch, which was
+// being written when the process exited and so was never acknowledged.
 func (l *raftLog) openFile(number uint32, last bool) error {
 	file := &raftFile{number: number, name: raftFileName(l.dir, number)}
 	f, err := l.fs.Open(file.name)
@@ -68,10 +68,10 @@ func (l *raftLog) openFile(number uint32, last bool) error {
 	}
 	b := make([]byte, file.size)
 	if _, err := f.ReadAt(b, 0); err != nil && file.size > 0 {
-		return errors.Join(reading(err), f.Close())
+		return errors.Join(readError(err), f.Close())
 	}
 	for {
-		batch := wholeBatch(b[file.end:], number, file.end)
+		batch := intactBatch(b[file.end:], number, file.end)
 		if batch == nil {
 			break
 		}
@@ -83,21 +83,21 @@ func (l *raftLog) openFile(number uint32, last bool) error {
 	if isZero(rest) && file.end > 0 {
 		return nil
 	}
-	if !last || batchBehind(rest, number, file.end) {
+	if !last || batchFollows(rest, number, file.end) {
 		err := fmt.Errorf("%w: %s at %d", errDamaged, filepath.Base(file.name), file.end)
-		if file.end == 0 { // l does not have it yet
+		if file.end == 0 { // the file is not in l.files yet
 			err = errors.Join(err, f.Close())
 		}
 		return err
 	}
-	if file.end == 0 { // it was being made
+	if file.end == 0 { // the file was still being created
 		return errors.Join(f.Close(), l.fs.Remove(file.name))
 	}
 	return file.clear()
 }
 
-// wholeBatch returns the batch that b begins with, nil if it is not there or not whole.
-func wholeBatch(b []byte, file uint32, offset int64) []byte {
+// intactBatch returns the batch at the start of b, or nil if it is missing or damaged.
+func intactBatch(b []byte, file uint32, offset int64) []byte {
 	n, ok := batchAt(b, file, offset)
 	if !ok || n > len(b)-batchHeader {
 		return nil
@@ -112,9 +112,9 @@ func wholeBatch(b []byte, file uint32, offset int64) []byte {
 	return b[:batchHeader+n]
 }
 
-// batchBehind reports whether a batch begins somewhere behind b[0]. It was written after what is
-// at b[0] had been synced; so if that is not whole, the disk has changed it.
-func batchBehind(b []byte, file uint32, offset int64) bool {
+// batchFollows reports whether a batch starts anywhere after b[0]. Such a batch was written after the
+// data at b[0] was synced, so invalid data at b[0] is damage rather than a torn write.
+func batchFollows(b []byte, file uint32, offset int64) bool {
 	for i := 1; i < len(b)-batchHeader; i++ {
 		if b[i] != batchMagic&0xff {
 			continue

@@ -20,7 +20,7 @@ import (
 
 const testDir = "data/consensus"
 
-// testLog opens the log of fs with files of 2 KiB. A call of fatal fails the test.
+// testLog opens a Raft log on fs with 2 KiB files. A call of fatal fails the test.
 func testLog(t *testing.T, fs disk.FS) *raftLog {
 	t.Helper()
 	l, err := openRaftLog(fs, testDir, time.Minute, func(err error) { t.Errorf("fatal: %v", err) })
@@ -31,7 +31,7 @@ func testLog(t *testing.T, fs disk.FS) *raftLog {
 	return l
 }
 
-// logState is all that a log tells.
+// logState is the observable state of a Raft log.
 type logState struct {
 	first   uint64
 	entries []string
@@ -60,18 +60,18 @@ func stateOf(t *testing.T, l *raftLog) logState {
 	return s
 }
 
-// change does something that Raft does, by chance.
+// change performs a random operation of the kind that Raft performs.
 func change(t *testing.T, l *raftLog, r *rand.Rand, term *uint64) {
 	t.Helper()
 	first, _ := l.FirstIndex()
-	last := l.nextIndex() - 1 // which Raft has from a snapshot if the log is empty
+	last := l.nextIndex() - 1 // if the log is empty, Raft knows this from a snapshot
 	var err error
 	switch n := r.IntN(20); {
 	case n == 0 && first > 0: // a snapshot was taken
 		err = l.DeleteRange(first, first+r.Uint64N(last-first+1))
-	case n == 1 && first > 0: // another leader knows better
+	case n == 1 && first > 0: // a new leader overwrites the tail
 		err = l.DeleteRange(last-r.Uint64N(min(last-first+1, 5)), last)
-	case n == 2 && first > 0: // a snapshot came from the leader
+	case n == 2 && first > 0: // the leader sent a snapshot
 		if err = l.DeleteRange(first, last); err == nil {
 			err = l.StoreLog(&raft.Log{Index: last + 1 + r.Uint64N(100), Term: *term, Type: raft.LogNoop})
 		}
@@ -91,15 +91,15 @@ func change(t *testing.T, l *raftLog, r *rand.Rand, term *uint64) {
 	}
 }
 
-// The power is cut before each operation on the disk. What is there afterwards is what the log
-// had told, with all or nothing of what it was about to tell.
+// The power is cut before each disk operation. The log must recover its last acknowledged state, with
+// the operation in progress applied entirely or not at all.
 func TestRaftLog_PowerCuts(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		memory := disk.NewMemoryFS()
 		type image struct {
 			fs   *disk.MemoryFS
-			told int // states that had been told
+			told int // number of states acknowledged
 		}
 		var images []image
 		var states []logState
@@ -113,7 +113,7 @@ func TestRaftLog_PowerCuts(t *testing.T) {
 		states = append(states, stateOf(t, l))
 		term := uint64(0)
 		for range 60 {
-			// Each append is a step that may be there or not.
+			// Each append either survives or does not.
 			change(t, l, r, &term)
 			states = append(states, stateOf(t, l))
 		}
@@ -126,8 +126,8 @@ func TestRaftLog_PowerCuts(t *testing.T) {
 	}
 }
 
-// checkImage opens what a power cut left when so many of states had been told. Entries are those
-// of the last one told, of the next, or of a step between them.
+// checkImage opens the image left by a power cut after told states were acknowledged. The entries must
+// match the last acknowledged state, the next one, or a step between them.
 func checkImage(t *testing.T, fs *disk.MemoryFS, states []logState, told int) {
 	t.Helper()
 	l := testLog(t, fs)
@@ -137,14 +137,14 @@ func checkImage(t *testing.T, fs *disk.MemoryFS, states []logState, told int) {
 	}
 	before, after := states[told-1], states[min(told, len(states)-1)]
 	same := func(s logState) bool { return got.first == s.first && slices.Equal(got.entries, s.entries) }
-	emptied := len(got.entries) == 0 && after.first > before.first // between the two steps of a snapshot's coming
+	emptied := len(got.entries) == 0 && after.first > before.first // between the two steps of installing a snapshot
 	if !same(before) && !same(after) && !emptied {
 		t.Fatalf("after a power cut\n%v\nneither\n%v\nnor\n%v", got, before, after)
 	}
-	// A vote has the term that it was given in.
+	// A vote must be paired with the term in which it was cast.
 	for _, s := range []logState{before, after} {
 		if got.stable[keyVoteTerm] == s.stable[keyVoteTerm] && got.stable[keyVoteFor] == s.stable[keyVoteFor] {
-			// The log goes on from there into the next file, and can be opened again.
+			// The recovered log must be able to grow into the next file and be reopened.
 			for range 3 {
 				if err := l.StoreLog(&raft.Log{Index: l.nextIndex(), Term: 99, Data: make([]byte, 1000)}); err != nil {
 					t.Fatal(err)
@@ -157,11 +157,10 @@ func checkImage(t *testing.T, fs *disk.MemoryFS, states []logState, told int) {
 			return
 		}
 	}
-	t.Fatalf("a vote of two halves: %q, between %q and %q", got.stable, before.stable, after.stable)
+	t.Fatalf("a torn vote: %q, between %q and %q", got.stable, before.stable, after.stable)
 }
 
-// A byte that changes on the disk is noticed, but for the last batch: that looks like one that
-// was not written to its end.
+// A corrupted byte is detected, except in the last batch, where it looks like a torn write.
 func TestRaftLog_Damage(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	l := testLog(t, memory)
@@ -181,19 +180,19 @@ func TestRaftLog_Damage(t *testing.T) {
 			l, err := openRaftLog(changed, testDir, time.Minute, func(error) {})
 			switch atEnd := name == lastFile && int64(at) >= lastBatch; {
 			case err == nil && !atEnd:
-				t.Fatalf("octet %d of %s was changed, and nobody noticed", at, name)
+				t.Fatalf("byte %d of %s was changed without being detected", at, name)
 			case err != nil && !errors.Is(err, errDamaged):
 				t.Fatal(err)
 			case err == nil:
 				if last, _ := l.LastIndex(); last < 29 {
-					t.Fatalf("octet %d of %s was changed, and entry %d is the last one", at, name, last)
+					t.Fatalf("byte %d of %s was changed, and entry %d is the last one", at, name, last)
 				}
 			}
 		}
 	}
 }
 
-// On a full disk entries are refused, votes are not, and nothing is lost.
+// On a full disk, entries are refused, votes still succeed, and nothing is lost.
 func TestRaftLog_FullDisk(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	l := testLog(t, memory)
@@ -204,7 +203,7 @@ func TestRaftLog_FullDisk(t *testing.T) {
 	memory.Limit(memory.Used())
 	for l.ready(100) {
 		if err := entry(); err != nil {
-			t.Fatalf("after space was seen to: %v", err)
+			t.Fatalf("after ready succeeded: %v", err)
 		}
 	}
 	if err := entry(); err != nil && !errors.Is(err, syscall.ENOSPC) {
@@ -218,13 +217,13 @@ func TestRaftLog_FullDisk(t *testing.T) {
 	if got := stateOf(t, l); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%v\nwant\n%v", got, want)
 	}
-	if err := entry(); err != nil { // the new process has no limit
+	if err := entry(); err != nil { // the new process has no space limit
 		t.Error(err)
 	}
 }
 
-// A disk that hangs ends the node: a leader would lead on for ever. So it is when an entry is
-// written, and when a file is made for those to come.
+// A hung disk is fatal, because a leader would otherwise stay leader forever. This covers both writing
+// an entry and preallocating a file.
 func TestRaftLog_HangingDisk(t *testing.T) {
 	for hanging, use := range map[disk.OpKind]func(l *raftLog, index uint64) error{
 		disk.OpSync: func(l *raftLog, index uint64) error { return l.StoreLog(&raft.Log{Index: index}) },
@@ -260,7 +259,7 @@ func TestRaftLog_HangingDisk(t *testing.T) {
 	}
 }
 
-// countingFS counts the files that are open.
+// countingFS counts open files.
 type countingFS struct {
 	disk.FS
 	open int
@@ -287,7 +286,7 @@ func (c *countingFS) count(f disk.File, err error) (disk.File, error) {
 func (c *countingFS) Create(name string) (disk.File, error) { return c.count(c.FS.Create(name)) }
 func (c *countingFS) Open(name string) (disk.File, error)   { return c.count(c.FS.Open(name)) }
 
-// What cannot be used is closed.
+// Files are closed on error paths.
 func TestRaftLog_ClosesFiles(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	fail := false
@@ -306,7 +305,7 @@ func TestRaftLog_ClosesFiles(t *testing.T) {
 		t.Error(err)
 	}
 	if err := l.Close(); err != nil || files.open != 0 {
-		t.Errorf("%v, %d files are open after a new one could not be had", err, files.open)
+		t.Errorf("%v, %d files are open after a failed create", err, files.open)
 	}
 	if err := testLog(t, memory).StoreLog(&raft.Log{Index: 3}); err != nil {
 		t.Fatal(err)
@@ -336,8 +335,8 @@ func TestRaftLog_FailedSyncEndsTheNode(t *testing.T) {
 	}
 }
 
-// Files go when their entries do, and what Raft remembers beside them stays.
-func TestRaftLog_GivesSpaceBack(t *testing.T) {
+// Files are removed with their entries, and the stable values are kept.
+func TestRaftLog_FreesSpace(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	l := testLog(t, memory)
 	if err := l.Set([]byte("key"), []byte("value")); err != nil {
@@ -352,7 +351,7 @@ func TestRaftLog_GivesSpaceBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := len(memory.Names()); n > 3 || l.size.Load() != memory.Used() {
-		t.Errorf("%d files for 10 entries; %d octets, %d are known of", n, memory.Used(), l.size.Load())
+		t.Errorf("%d files for 10 entries; %d bytes, %d accounted for", n, memory.Used(), l.size.Load())
 	}
 	if want, got := stateOf(t, l), stateOf(t, testLog(t, memory.Kill())); fmt.Sprint(got) != fmt.Sprint(want) || !maps.Equal(got.stable, map[string]string{"key": "value"}) {
 		t.Errorf("%v\nwant\n%v", got, want)

@@ -13,21 +13,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftFileSize is how large a file of the log is made, unless one append takes more.
+// raftFileSize is the size of a Raft log file, unless a single append needs more.
 const raftFileSize = 2 << 20
 
-// writeLimit is how long the disk may take for an append.
+// writeLimit is the maximum duration of an append.
 const writeLimit = 10 * time.Second
 
-// reserve is what entries leave of a file, so that some hundred votes find room on a full disk.
+// reserve returns the space in each file that entries may not use, so that a few hundred votes still
+// fit when the disk is full.
 func (l *raftLog) reserve() int64 { return l.fileSize / 32 }
 
-// occupy takes writing until the function that it returns is called. The node ends if that takes
-// longer than limit: others wait for the same disk.
+// occupy locks writing until release is called. Holding the lock for longer than limit is fatal,
+// because other nodes are waiting for this disk.
 func (l *raftLog) occupy() (release func()) {
 	l.writing.Lock()
 	late := time.AfterFunc(l.limit, func() {
-		l.fatal(fmt.Errorf("the disk has not taken the cluster's log for %s", l.limit))
+		l.fatal(fmt.Errorf("a write to the Raft log has been blocked for %s", l.limit))
 	})
 	return func() {
 		late.Stop()
@@ -35,8 +36,8 @@ func (l *raftLog) occupy() (release func()) {
 	}
 }
 
-// append writes the records that fill appends, in one batch, syncs it, and then lets them
-// count. Records of few bytes that must find room on a full disk are urgent.
+// append writes the records produced by fill as one batch, syncs it and applies it. An urgent batch is
+// a small one that may use the reserve.
 func (l *raftLog) append(urgent bool, fill func(b []byte) ([]byte, error)) error {
 	defer l.occupy()()
 	b, err := fill(beginBatch(l.buf[:0]))
@@ -56,24 +57,24 @@ func (l *raftLog) append(urgent bool, fill func(b []byte) ([]byte, error)) error
 	return l.apply(file, b)
 }
 
-// ready reports whether an entry of so many bytes will find space, and sees to it.
-func (l *raftLog) ready(octets int) bool {
+// ready reports whether an entry of the given size will fit, preallocating a file if necessary.
+func (l *raftLog) ready(bytes int) bool {
 	defer l.occupy()()
-	return l.fits(octets+1024, false) || l.prepare(int64(octets)+l.reserve()) == nil
+	return l.fits(bytes+1024, false) || l.prepare(int64(bytes)+l.reserve()) == nil
 }
 
-// fits reports whether the last file takes so many bytes. REQUIRES writing.
-func (l *raftLog) fits(octets int, urgent bool) bool {
+// fits reports whether the last file has room for the given number of bytes. The caller holds writing.
+func (l *raftLog) fits(bytes int, urgent bool) bool {
 	if len(l.files) == 0 {
 		return false
 	}
 	file := l.files[len(l.files)-1]
-	end := file.end + int64(octets)
+	end := file.end + int64(bytes)
 	return end <= file.size-l.reserve() || urgent && end <= file.size
 }
 
-// room returns the file that takes b, and b. A new file begins with what is remembered beside
-// entries, so b grows by that.
+// room returns the file to write b to, and the final batch. A new file starts with the stable values,
+// which are then prepended to b.
 func (l *raftLog) room(b []byte, urgent bool) (*raftFile, []byte, error) {
 	if l.fits(len(b), urgent) {
 		return l.files[len(l.files)-1], b, nil
@@ -87,7 +88,7 @@ func (l *raftLog) room(b []byte, urgent bool) (*raftFile, []byte, error) {
 	return file, with, err
 }
 
-// create makes the file behind the last one, with room for need bytes.
+// create creates the next file, with room for need bytes.
 func (l *raftLog) create(need int64) (*raftFile, error) {
 	if err := l.prepare(need); err != nil {
 		return nil, err
@@ -106,10 +107,10 @@ func (l *raftLog) create(need int64) (*raftFile, error) {
 	return file, nil
 }
 
-// nextFile is the name of a file that is made ahead.
+// nextFile is the name of the preallocated file.
 const nextFile = "next"
 
-// prepare makes a file ahead that takes need bytes, if there is none. REQUIRES writing.
+// prepare preallocates a file with room for need bytes, unless one exists. The caller holds writing.
 func (l *raftLog) prepare(need int64) error {
 	need += 2 * l.reserve()
 	if l.next != nil && l.next.size >= need {
@@ -136,15 +137,15 @@ func (l *raftLog) prepare(need int64) error {
 	return nil
 }
 
-// logSuffix is at the end of the names of the log's files.
+// logSuffix is the file name suffix of the Raft log.
 const logSuffix = ".log"
 
 func raftFileName(dir string, number uint32) string {
 	return filepath.Join(dir, fmt.Sprintf("%08x%s", number, logSuffix))
 }
 
-// write makes b durable behind what file has. After a full disk has refused it, the next
-// append tries again; after any other failure nobody knows what is on the disk.
+// write appends b to file and syncs it. After ENOSPC the next append may try again. Any other failure
+// is fatal, because the state of the disk is unknown.
 func (l *raftLog) write(file *raftFile, b []byte) error {
 	endBatch(b, file.number, file.end)
 	if file.dirty {
@@ -167,12 +168,12 @@ func (l *raftLog) write(file *raftFile, b []byte) error {
 		err = l.fs.SyncDir(l.dir)
 	}
 	if err != nil {
-		l.fatal(fmt.Errorf("the cluster's log cannot be written: %w", err))
+		l.fatal(fmt.Errorf("the Raft log cannot be written: %w", err))
 	}
 	return err
 }
 
-// clear makes zeros of everything behind the last batch.
+// clear zeroes everything after the last batch.
 func (f *raftFile) clear() error {
 	if err := f.f.Truncate(f.end); err != nil {
 		return err
@@ -184,7 +185,7 @@ func (f *raftFile) clear() error {
 	return f.f.Sync()
 }
 
-// apply lets the records of a batch count, which is at the end of file.
+// apply applies the records of batch b, which is at the end of file, to the in-memory state.
 func (l *raftLog) apply(file *raftFile, b []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,7 +204,7 @@ func (l *raftLog) apply(file *raftFile, b []byte) error {
 	return l.dropFiles()
 }
 
-// applyRecord lets one record count. REQUIRES mu.
+// applyRecord applies one record to the in-memory state. The caller holds mu.
 func (l *raftLog) applyRecord(kind recordKind, body []byte, at place) error {
 	next := l.nextIndex()
 	switch kind {
@@ -212,7 +213,7 @@ func (l *raftLog) applyRecord(kind recordKind, body []byte, at place) error {
 		if !readEntry(body, &entry) || entry.Index < next {
 			return errDamaged
 		}
-		if entry.Index > next { // what lies between came with a snapshot, or was in a file that is gone
+		if entry.Index > next { // the gap is covered by a snapshot, or was in a removed file
 			l.places, l.first = l.places[:0], entry.Index
 		}
 		l.places = append(l.places, at)
@@ -238,12 +239,12 @@ func (l *raftLog) applyRecord(kind recordKind, body []byte, at place) error {
 		}
 		l.stable[key] = slices.Clone(value)
 	default:
-		return fmt.Errorf("%w, or of a later version", errDamaged)
+		return fmt.Errorf("%w, or was written by a newer version", errDamaged)
 	}
 	return nil
 }
 
-// dropFiles removes the files before that of the first entry. REQUIRES mu.
+// dropFiles removes the files before the one that holds the first entry. The caller holds mu.
 func (l *raftLog) dropFiles() error {
 	keep := l.files[len(l.files)-1]
 	if len(l.places) > 0 {

@@ -27,10 +27,10 @@ func (n *Node) keepRegistered() {
 			}
 			if !opened {
 				opened = true
-				n.raiseMark()
+				n.advanceMark()
 				n.running.Go(n.keepMark)
 				close(n.gate)
-				n.changes.ring()
+				n.changes.notify()
 			}
 			select {
 			case <-changed:
@@ -41,7 +41,7 @@ func (n *Node) keepRegistered() {
 		n.proposals.setRegistered(false)
 		if err := n.register(); err != nil && n.ctx.Err() == nil {
 			n.log.Debug("not registered", "err", err)
-			n.pause(lookPause)
+			n.pause(discoveryPause)
 		}
 	}
 }

@@ -6,18 +6,20 @@ import (
 	"time"
 )
 
-// A disk may look whole and lack what its node has promised: it was restored from a backup, the newest files
-// were deleted, or it has lied about a sync. Only the others can tell. So each node has all agree on its mark,
-// which says how far its disk has got (Config.Durable). A process that starts with less has lost something.
+// A disk can look intact and still lack data that its node has acknowledged: it was restored from a
+// backup, its newest files were deleted, or it ignored a sync. Only the other members can detect this.
+// Each node therefore commits its mark, the durable position from Config.Durable, through Raft. A
+// process that starts with a lower position has lost data.
 
-// markInterval is how often a mark rises at most. A loss of less goes unnoticed.
+// markInterval is the minimum time between mark updates. A loss within the last interval goes
+// undetected.
 const markInterval = time.Second
 
-// checked is what keyFound has once a process is registered.
-const checked = math.MaxUint64
+// foundChecked is the value of keyFound once a process has registered.
+const foundChecked = math.MaxUint64
 
-// noteFound remembers how far the disk was at the start, until the process is registered. Starts that reach nobody
-// write to the disk too, and must not make up for what it lacks.
+// noteFound keeps the lowest durable position seen at startup until a process registers. A start that
+// reaches no other member also writes to the disk, and must not hide an earlier loss.
 func (n *Node) noteFound() (record []byte) {
 	n.found = n.config.Found
 	if before, err := n.raftLog.GetUint64([]byte(keyFound)); err == nil {
@@ -26,34 +28,35 @@ func (n *Node) noteFound() (record []byte) {
 	return binary.LittleEndian.AppendUint64(nil, n.found)
 }
 
-// checkFound tells the caller if the disk has less than the cluster knows of. It fails only when the node is closed.
+// checkFound calls Config.Restored if the disk is behind the node's committed mark. It fails only if
+// the node is closed.
 func (n *Node) checkFound() error {
 	if err := n.Barrier(n.ctx); err != nil {
 		return err
 	}
 	if self, _ := n.fsm.memberState(n.config.ID); self.Mark > n.found {
-		n.log.Warn("this node's data directory is older than the cluster knows it, as a backup is: its copies of queues count " +
-			"again when they have caught up, and queues without copies lack what came since")
+		n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
+			"again once they have caught up, and unreplicated queues have lost their newer messages")
 		n.config.Restored()
 	}
 	return nil
 }
 
-// raiseMark has the cluster know how far the disk is. An idle node proposes nothing, and neither does one whose disk
-// is full.
-func (n *Node) raiseMark() {
-	if n.found != checked && n.raftLog.remember(keyFound, binary.LittleEndian.AppendUint64(nil, checked)) != nil {
+// advanceMark commits the node's current durable position. An idle node proposes nothing, and neither
+// does a node with a full disk.
+func (n *Node) advanceMark() {
+	if n.found != foundChecked && n.raftLog.remember(keyFound, binary.LittleEndian.AppendUint64(nil, foundChecked)) != nil {
 		return
 	}
-	n.found = checked
+	n.found = foundChecked
 	if members, mark := n.fsm.memberStates(), n.config.Durable(); len(members) > 1 && members[n.config.ID].Mark != mark {
 		n.proposals.propose(n.ctx, markItem(mark))
 	}
 }
 
-// keepMark raises the mark in intervals.
+// keepMark calls advanceMark periodically.
 func (n *Node) keepMark() {
 	for n.pause(markInterval); n.ctx.Err() == nil; n.pause(markInterval) {
-		n.raiseMark()
+		n.advanceMark()
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// ownData is what a node's caller keeps on its disk.
+// ownData simulates the data that a node's caller keeps on disk.
 type ownData struct {
 	durable  atomic.Uint64
 	restored atomic.Bool
 }
 
-// restart kills a node and starts it with data that goes as far as found.
-func (w *world) restart(n *testNode, found uint64) (*testNode, *ownData) {
+// restart kills a node and restarts it with found as its durable position.
+func (w *testCluster) restart(n *testNode, found uint64) (*testNode, *ownData) {
 	n.kill()
 	d := &ownData{}
 	d.durable.Store(found)
@@ -24,8 +24,8 @@ func (w *world) restart(n *testNode, found uint64) (*testNode, *ownData) {
 	}), d
 }
 
-// grow has the data of a node get to a place, and the cluster learn of it.
-func (w *world) grow(n *testNode, to uint64) *testNode {
+// grow advances a node's durable position and waits for the cluster to commit it.
+func (w *testCluster) grow(n *testNode, to uint64) *testNode {
 	n, data := w.restart(n, 0)
 	w.ready(n)
 	data.durable.Store(to)
@@ -33,15 +33,16 @@ func (w *world) grow(n *testNode, to uint64) *testNode {
 	return n
 }
 
-// A disk that has less than it had is found out, also by others that were down, too. One that has caught up is not.
+// A disk that has lost data is detected, even by members that were also down. A disk that has caught
+// up is not flagged.
 func TestRestored(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		b, c = w.grow(b, 100), w.grow(c, 100)
 		a, _ = w.restart(a, 0)
 		b, whole := w.restart(b, 100)
 		c, old := w.restart(c, 99)
 		if w.ready(a, b, c); !old.restored.Load() || whole.restored.Load() {
-			t.Errorf("restored: the old disk %t, the whole one %t", old.restored.Load(), whole.restored.Load())
+			t.Errorf("restored: the old disk %t, the current one %t", old.restored.Load(), whole.restored.Load())
 		}
 		c, again := w.restart(c, 99)
 		if w.ready(c); again.restored.Load() {
@@ -50,9 +51,9 @@ func TestRestored(t *testing.T) {
 	})
 }
 
-// What starts that reach nobody write does not make a backup look new.
-func TestRestored_AfterStartsInVain(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, _, _, c *testNode) {
+// Writes made by starts that reach no other member do not make a restored backup look current.
+func TestRestored_AfterIsolatedStarts(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, _, _, c *testNode) {
 		c = w.grow(c, 100)
 		w.cut("c")
 		c, _ = w.restart(c, 99)
@@ -60,14 +61,15 @@ func TestRestored_AfterStartsInVain(t *testing.T) {
 		c, data := w.restart(c, 101)
 		w.network.Mend()
 		if w.ready(c); !data.restored.Load() {
-			t.Error("it is not found out")
+			t.Error("the restored disk was not detected")
 		}
 	})
 }
 
-// Marks do not reach the machine, an idle node has none, and nobody waits for a silent node to hear of one.
+// Marks do not reach the machine, an idle node proposes none, and no caller waits for an unresponsive
+// node to apply one.
 func TestMarks_CostNothing(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		all := []*testNode{a, b, c}
 		leader := w.leader(all...)
 		followers := others(leader, all...)
@@ -90,15 +92,15 @@ func TestMarks_CostNothing(t *testing.T) {
 		if busy.Spread(ctx); ctx.Err() != nil {
 			t.Error("Spread waits for the mark")
 		}
-		if lines := busy.book.lines(); lines[len(lines)-1] != "last" {
+		if lines := busy.recorder.lines(); lines[len(lines)-1] != "last" {
 			t.Errorf("the machine has %q", lines)
 		}
 	})
 }
 
-// A node whose disk takes no marks keeps its lease, until it lacks a change.
+// A node whose disk cannot store marks keeps its lease until it misses a real change.
 func TestMarks_AreNotNeededForALease(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, a, b, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		followers := others(w.leader(a, b, c), a, b, c)
 		busy, data := w.restart(followers[0], 1)
 		full := followers[1]
@@ -123,9 +125,9 @@ func TestMarks_AreNotNeededForALease(t *testing.T) {
 	})
 }
 
-// A node says so when another one runs on a copy of its directory.
+// A node reports another node that runs on a copy of its data directory.
 func TestRestored_BesideTheOriginal(t *testing.T) {
-	situation(t, func(t *testing.T, w *world, _, _, c *testNode) {
+	situation(t, func(t *testing.T, w *testCluster, _, _, c *testNode) {
 		clone := w.start("d", func(d *Config) { d.ID, d.Expect, d.Join = c.config.ID, -1, []string{c.config.Listen} })
 		address, _ := shiftPort(c.config.Listen, 1)
 		if _, err := clone.ask(t.Context(), address, question{Ask: "who"}); !errors.Is(err, errCopy) {

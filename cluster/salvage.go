@@ -16,15 +16,15 @@ import (
 	"amqpd/disk"
 )
 
-// salvaged is what can still be read of a log that was set aside.
+// salvaged holds the readable parts of a Raft log that was set aside.
 type salvaged struct {
-	entries   []raft.Log // by index; where the disk has changed the log some are missing
+	entries   []raft.Log // in index order, with gaps where the log is damaged
 	stable    map[string][]byte
 	snapshots *snapshots
-	ids       []string // of the snapshots, whole or not, the newest first
+	ids       []string // snapshot IDs, newest first, including damaged ones
 }
 
-// readSalvaged reads the files in dir that setAside has given other names.
+// readSalvaged reads the files in dir that setAside has renamed.
 func readSalvaged(fs disk.FS, dir string) (*salvaged, error) {
 	r := &salvaged{stable: map[string][]byte{}, snapshots: &snapshots{fs: fs, dir: dir, suffix: snapshotSuffix + DamagedSuffix}}
 	names, err := fs.List(dir)
@@ -49,7 +49,7 @@ func readSalvaged(fs disk.FS, dir string) (*salvaged, error) {
 	return r, nil
 }
 
-// read takes what is whole in a file of the log.
+// read collects the intact records of one log file.
 func (r *salvaged) read(fs disk.FS, path string, number uint32) error {
 	b, err := readFile(fs, path)
 	for at := 0; at < len(b); {
@@ -62,7 +62,7 @@ func (r *salvaged) read(fs disk.FS, path string, number uint32) error {
 	return err
 }
 
-// readFile reads a file. What the disk does not give is zeros.
+// readFile reads a file, leaving unreadable parts as zeros.
 func readFile(fs disk.FS, path string) ([]byte, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -80,14 +80,14 @@ func readFile(fs disk.FS, path string) ([]byte, error) {
 	return b, err
 }
 
-// take takes the whole records that b begins with, and returns how many bytes they have.
-func (r *salvaged) take(b []byte) (octets int) {
+// take collects the intact records at the start of b and returns their total size.
+func (r *salvaged) take(b []byte) (bytes int) {
 	for {
-		kind, body, size := cutRecord(b[octets:])
+		kind, body, size := cutRecord(b[bytes:])
 		if size == 0 {
-			return octets
+			return bytes
 		}
-		octets += size
+		bytes += size
 		var entry raft.Log
 		switch kind {
 		case recordEntry:
@@ -107,13 +107,13 @@ func (r *salvaged) take(b []byte) (octets int) {
 	}
 }
 
-// cut forgets the entries from an index on: others came in their place.
+// cut discards the entries from index on, which later entries replaced.
 func (r *salvaged) cut(index uint64) {
 	i, _ := slices.BinarySearchFunc(r.entries, index, func(e raft.Log, index uint64) int { return cmp.Compare(e.Index, index) })
 	r.entries = r.entries[:i]
 }
 
-// cluster is the ID of the node's cluster, a new one if it cannot be read any more.
+// cluster returns the node's cluster ID, or a new one if it is unreadable.
 func (r *salvaged) cluster() string {
 	if id := r.stable[keyCluster]; len(id) > 0 {
 		return string(id)
@@ -121,10 +121,10 @@ func (r *salvaged) cluster() string {
 	return newClusterID()
 }
 
-// last is the last entry that the log is known to have had, by its index and term.
+// last returns the index and term of the last entry that the log is known to have had.
 func (r *salvaged) last() (last raft.Log) {
 	if len(r.ids) > 0 {
-		_, _ = fmt.Sscanf(r.ids[0], "%x-%x", &last.Index, &last.Term) // 0 if somebody else has named it
+		_, _ = fmt.Sscanf(r.ids[0], "%x-%x", &last.Index, &last.Term) // stays 0 if the file has a foreign name
 	}
 	if n := len(r.entries); n > 0 {
 		last.Index, last.Term = max(last.Index, r.entries[n-1].Index), max(last.Term, r.entries[n-1].Term)
@@ -132,17 +132,17 @@ func (r *salvaged) last() (last raft.Log) {
 	return last
 }
 
-// replaySalvaged brings the machine to where the first damage is: the last whole snapshot, and the entries
-// behind it that are there without a gap. Where no snapshot is whole nothing can be made of the entries, and
-// the machine has what a new cluster begins with. It returns the last entry that there was.
+// replaySalvaged restores the machine up to the first damage: the last intact snapshot, plus the
+// entries that follow it without a gap. Without an intact snapshot the entries are useless, and the
+// machine gets the initial state of a new cluster. It returns the last entry that the log had.
 func (n *Node) replaySalvaged(r *salvaged) (last raft.Log, err error) {
-	if err := n.snapshots.removeAll(); err != nil { // of an attempt that a crash ended
+	if err := n.snapshots.removeAll(); err != nil { // left by an attempt that crashed
 		return last, err
 	}
 	last = r.last()
-	at, err := n.replayWhole(r)
+	at, err := n.replayIntact(r)
 	if errors.Is(err, errNotFound) {
-		n.log.Error("this node goes on with the definitions of a first start: none can be read of its damaged log")
+		n.log.Error("this node continues with the default definitions: none can be read from its damaged Raft log")
 		if err := n.prepareFirst(); err != nil {
 			return last, err
 		}
@@ -159,20 +159,20 @@ func (n *Node) replaySalvaged(r *salvaged) (last raft.Log, err error) {
 		}
 	}
 	if at.Index == last.Index {
-		n.log.Warn("this node goes on with what its damaged log had: nothing is known to be lost")
+		n.log.Warn("this node continues with the contents of its damaged Raft log: nothing is known to be lost")
 		return last, nil
 	}
 	attributes := []any{"lost_at_least", last.Index - at.Index}
 	if !at.AppendedAt.IsZero() {
 		attributes = append(attributes, "last_change", at.AppendedAt.Format(time.RFC3339))
 	}
-	n.log.Warn("this node goes on with what can be read of its damaged log: definitions that were changed later are lost", attributes...)
+	n.log.Warn("this node continues with the readable part of its damaged Raft log: later changes to definitions are lost", attributes...)
 	return last, nil
 }
 
-// replayWhole brings the machine to where the last whole snapshot was taken, and returns the entry there;
-// errNotFound if none is whole.
-func (n *Node) replayWhole(r *salvaged) (at raft.Log, err error) {
+// replayIntact restores the last intact snapshot and returns its index and term. It returns
+// errNotFound if there is none.
+func (n *Node) replayIntact(r *salvaged) (at raft.Log, err error) {
 	for _, id := range r.ids {
 		if at, err = n.replaySnapshot(r.snapshots, id); !errors.Is(err, errDamaged) {
 			return at, err

@@ -13,63 +13,64 @@ import (
 	"time"
 )
 
-// serviceSession is where a member tells the leader that it is there.
+// serviceSession is the service on which members send heartbeats to the leader.
 const serviceSession = "session"
 
 const (
-	// heartbeatInterval is how often a member tells the leader that it is there.
+	// heartbeatInterval is the time between a member's heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
-	// leaseTime is how long the leader lets a process alone that it has answered. The process
-	// counts it from when it asked, the leader from when it answered.
+	// leaseTime is how long the leader promises not to fence a process that it has answered. The
+	// process counts from sending the heartbeat, and the leader from sending the answer.
 	leaseTime = 2 * time.Second
-	// silenceLimit is how long the leader waits for a process that it does not hear.
+	// silenceLimit is the heartbeat timeout, after which the leader fences a process.
 	silenceLimit = 3 * time.Second
 )
 
-// heartbeat is what a member tells the leader.
+// heartbeat is a member's periodic message to the leader.
 type heartbeat struct {
 	Seq      uint64
-	Applied  uint64 // what its machine has
-	Serving  bool   `json:",omitempty"` // it has clients, who may see what the machine lacks
-	Wanted   uint64 `json:",omitempty"` // somebody waits until all have this
+	Applied  uint64 // index applied by the member's machine
+	Serving  bool   `json:",omitempty"` // the member serves clients, which could see stale state
+	Wanted   uint64 `json:",omitempty"` // a caller is waiting for all members to apply this index
 	Draining bool   `json:",omitempty"`
-	Urgent   bool   `json:",omitempty"` // it has no lease, or somebody waits for the answer
+	Urgent   bool   `json:",omitempty"` // the member has no lease, or a caller is waiting for the answer
 }
 
-// answer says that the node led when the heartbeat Seq came, and everything before it. With Seq 0 it says
-// only what all have.
+// answer confirms that the sender was the leader when heartbeat Seq, and all earlier ones, arrived. An
+// answer with Seq 0 carries only All.
 type answer struct {
 	Seq   uint64
-	Index uint64 // what was committed then
-	// Changed is the last entry up to Index that changes a machine; 0: any may. A slow disk need not have the
-	// marks behind it for a lease.
+	Index uint64 // the commit index at that time
+	// Changed is the last entry up to Index that changes the machine, or 0 if that is unknown. A
+	// member with a slow disk then gets its lease without applying the marks after that entry.
 	Changed uint64 `json:",omitempty"`
-	All     uint64 `json:",omitempty"` // what every process that serves clients has applied
+	All     uint64 `json:",omitempty"` // index applied by every process that serves clients
 }
 
-// session is this process's side. The process that leads answers itself.
+// session is this process's side of the heartbeat exchange. The leader answers its own session
+// directly.
 type session struct {
-	heartbeat func() heartbeat // with what there is to tell
+	heartbeat func() heartbeat // returns the current heartbeat contents
 
-	clock *clock       // the times here are its readings
+	clock *clock       // source of all times in this struct
 	until atomic.Int64 // end of the lease
-	sure  atomic.Int64 // end of the latest one whose answer this process has caught up with
-	later caughtUp     // guarded by mu: a later one, for when it has
+	sure  atomic.Int64 // end of the latest lease whose index this process has applied
+	later pendingLease // a later lease whose index is not applied yet; guarded by mu
 
 	mu      sync.Mutex
 	seq     uint64
-	sent    map[uint64]time.Duration // when heartbeats went that have no answer
+	sent    map[uint64]time.Duration // send time of each unanswered heartbeat
 	readers []*reader
-	wanted  uint64 // the highest index that somebody wants all to have
-	all     uint64 // what all have
+	wanted  uint64 // highest index that a caller wants all members to apply
+	all     uint64 // index applied by all serving members
 
-	spread bell          // all rose
-	wake   chan struct{} // holds an element when the leader is to hear something now
+	spread notifier      // notified when all advances
+	wake   chan struct{} // signals that a heartbeat should be sent now
 }
 
-// reader waits for an index that was committed after it came.
+// reader is a readIndex call waiting for a commit index obtained after the call began.
 type reader struct {
-	seq   uint64 // of the heartbeat whose answer will do; 0 if it was not sent
+	seq   uint64 // the first heartbeat whose answer qualifies; 0 until it is sent
 	index chan uint64
 }
 
@@ -80,15 +81,15 @@ func newSession(clock *clock, heartbeat func() heartbeat) *session {
 // leaseUntil returns the end of the lease.
 func (s *session) leaseUntil() time.Time { return s.clock.time(time.Duration(s.until.Load())) }
 
-// caughtUp is a lease that counts when the machine has index: before, it may lack the fence of
-// this very process.
-type caughtUp struct {
+// pendingLease is a lease that takes effect once the machine has applied index. Before that, the
+// machine may lack a fence of this very process.
+type pendingLease struct {
 	index uint64
 	until int64
 }
 
-// leased tells whether no other process can have taken over what this one has, as far as its machine
-// knows, which has applied an index.
+// leased reports whether this process holds a valid lease, given the machine's applied index. While it
+// does, no other process can have taken over its work.
 func (s *session) leased(applied uint64) bool {
 	now := int64(s.clock.now())
 	if now < s.sure.Load() {
@@ -100,7 +101,7 @@ func (s *session) leased(applied uint64) bool {
 	return now < s.sure.Load()
 }
 
-// catchUp has a lease count if the machine has what it takes. REQUIRES mu.
+// catchUp activates the pending lease if its index has been applied. The caller holds mu.
 func (s *session) catchUp(applied uint64) {
 	if s.later.index <= applied {
 		s.sure.Store(max(s.sure.Load(), s.later.until))
@@ -113,7 +114,7 @@ func (s *session) readIndex(ctx context.Context) (uint64, error) {
 	s.mu.Lock()
 	s.readers = append(s.readers, r)
 	s.mu.Unlock()
-	s.hasNews()
+	s.sendNow()
 	select {
 	case index := <-r.index:
 		return index, nil
@@ -125,15 +126,16 @@ func (s *session) readIndex(ctx context.Context) (uint64, error) {
 	}
 }
 
-// hasNews has the leader hear of this process now.
-func (s *session) hasNews() {
+// sendNow triggers an immediate heartbeat.
+func (s *session) sendNow() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// want notes that somebody here waits until all have index, unless they do.
+// want records that a caller is waiting for all members to apply index. It returns false if they
+// already have.
 func (s *session) want(index uint64) (waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,7 +143,7 @@ func (s *session) want(index uint64) (waits bool) {
 	return index > s.all
 }
 
-// awaitAll returns when all have index.
+// awaitAll blocks until all serving members have applied index.
 func (s *session) awaitAll(ctx context.Context, index uint64) {
 	for {
 		spread := s.spread.next()
@@ -159,19 +161,19 @@ func (s *session) awaitAll(ctx context.Context, index uint64) {
 	}
 }
 
-// allHave notes what all have.
+// allHave records that all serving members have applied index.
 func (s *session) allHave(index uint64) {
 	s.mu.Lock()
 	rose := index > s.all
 	s.all = max(s.all, index)
 	s.mu.Unlock()
 	if rose {
-		s.spread.ring()
+		s.spread.notify()
 	}
 }
 
-// next returns the next heartbeat, which is sent now. Its contents are read after its readers have
-// come, because a reader may be there to have the leader know of them.
+// next returns the heartbeat to send now. Its contents are read after the waiting readers have been
+// assigned to it, because a reader may depend on the leader seeing a state change made just before.
 func (s *session) next() heartbeat {
 	seq, wanted, urgent := s.begin()
 	b := s.heartbeat()
@@ -179,7 +181,7 @@ func (s *session) next() heartbeat {
 	return b
 }
 
-// begin gives out the number of a heartbeat, for which all readers wait that are there.
+// begin assigns the next heartbeat number, and attaches all waiting readers to it.
 func (s *session) begin() (seq, wanted uint64, urgent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,7 +200,7 @@ func (s *session) begin() (seq, wanted uint64, urgent bool) {
 	return s.seq, wanted, urgent
 }
 
-// answered takes the leader's answer.
+// answered processes an answer from the leader.
 func (s *session) answered(a answer) {
 	s.allHave(a.All)
 	applied := s.heartbeat().Applied
@@ -207,7 +209,7 @@ func (s *session) answered(a answer) {
 	if sent, ok := s.sent[a.Seq]; ok {
 		s.until.Store(max(s.until.Load(), int64(sent+leaseTime)))
 		s.catchUp(applied)
-		s.later = caughtUp{cmp.Or(a.Changed, a.Index), s.until.Load()}
+		s.later = pendingLease{cmp.Or(a.Changed, a.Index), s.until.Load()}
 		s.catchUp(applied)
 	}
 	for seq := range s.sent {
@@ -224,7 +226,7 @@ func (s *session) answered(a answer) {
 	})
 }
 
-// broken forgets the heartbeats that nobody will answer any more.
+// broken discards the heartbeats that can no longer be answered.
 func (s *session) broken() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -234,7 +236,7 @@ func (s *session) broken() {
 	}
 }
 
-// run keeps a session with the leader at the other end of conn, until that or ctx ends.
+// run exchanges heartbeats with the leader over conn, until the connection fails or ctx ends.
 func (s *session) run(ctx context.Context, conn net.Conn) {
 	defer s.broken()
 	answers := make(chan answer)
@@ -250,11 +252,11 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 	}()
 	defer func() {
 		conn.Close()
-		for range answers { // until the reader has ended
+		for range answers { // wait for the reader goroutine to exit
 		}
 	}()
 	out := json.NewEncoder(conn)
-	last := s.clock.now() // when an answer came
+	last := s.clock.now() // when the last answer arrived
 	for {
 		conn.SetWriteDeadline(time.Now().Add(leaseTime))
 		if out.Encode(s.next()) != nil || s.clock.now()-last > leaseTime {
@@ -279,7 +281,7 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// keepSession tells the leader that this process is there.
+// keepSession maintains this process's session with the current leader.
 func (n *Node) keepSession() {
 	for n.ctx.Err() == nil {
 		leader, changed := n.leaderNow()
@@ -291,7 +293,7 @@ func (n *Node) keepSession() {
 			continue
 		}
 		led, stop := n.whileLeads(leader)
-		ctx, cancel := context.WithTimeout(led, dialTime)
+		ctx, cancel := context.WithTimeout(led, dialTimeout)
 		conn, err := n.dial(ctx, leader, serviceSession)
 		cancel()
 		n.hurry(errors.Is(err, syscall.ECONNREFUSED))
@@ -303,7 +305,7 @@ func (n *Node) keepSession() {
 	}
 }
 
-// serveSession hears another member out, if this node leads.
+// serveSession handles another member's session if this node is the leader.
 func (n *Node) serveSession(peer Peer, conn net.Conn) {
 	if o := n.leadershipNow(); o != nil {
 		o.serve(peer, conn)

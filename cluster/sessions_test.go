@@ -5,9 +5,10 @@ import (
 	"testing/synctest"
 )
 
-// A process that begins to serve while a heartbeat is being made waits for the answer to one that
-// says so: else the leader lets others go on that this process is behind.
-func TestSession_ReaderWaitsForABeatThatKnows(t *testing.T) {
+// A process that starts serving while a heartbeat is being built must wait for the answer to a
+// heartbeat with Serving set. Otherwise the leader could complete proposals that this process has not
+// applied.
+func TestSession_ReaderWaitsForFreshHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s *session
 		serving := false
@@ -23,11 +24,11 @@ func TestSession_ReaderWaitsForABeatThatKnows(t *testing.T) {
 		for range 2 {
 			b := s.next()
 			if r := s.readers[0]; r.seq == b.Seq && !b.Serving {
-				t.Error("the answer to a heartbeat that says nothing of it will do")
+				t.Error("the reader accepted the answer to a stale heartbeat")
 			}
 		}
 		if s.readers[0].seq == 0 {
-			t.Error("no heartbeat will do")
+			t.Error("the reader accepted no heartbeat")
 		}
 	})
 }

@@ -8,14 +8,14 @@ import (
 	"amqpd/disk"
 )
 
-// DamagedSuffix is at the end of the names of files that were set aside. ForceBoot may need them. When the node
-// has been a member since, and its log is damaged once more, they are removed.
+// DamagedSuffix is appended to the names of files that were set aside. ForceBoot may need them. They
+// are removed if the log is damaged again after the node has rejoined.
 const DamagedSuffix = ".damaged"
 
-// setAside puts a log that remembers keyDamaged alone in the place of a damaged one, whose files and
-// snapshots get other names. The new file is there first, and its number is not the next one. So as long as
-// an older file has its name one is missing: if this ends halfway, what is there is a damaged log as well.
-// No number comes again, and so no file takes the place of one that was set aside before.
+// setAside replaces a damaged Raft log with one that contains only keyDamaged, and renames the old log
+// files and snapshots. The new file is created first, and skips a number. While any old file keeps its
+// name, the sequence therefore has a gap, so a crash midway still leaves a log that counts as damaged.
+// Numbers are never reused, so no file overwrites one that was set aside earlier.
 func setAside(fs disk.FS, dir string) error {
 	numbers, err := raftFiles(fs, dir, logSuffix)
 	if err != nil {
@@ -42,7 +42,7 @@ func setAside(fs disk.FS, dir string) error {
 		}
 	}
 	if err = errors.Join(err, fs.SyncDir(dir)); err != nil {
-		return err // a node without a damaged log would remove the snapshots that are left
+		return err // a node whose log looks undamaged would remove the remaining snapshots
 	}
 	for _, number := range numbers {
 		path := raftFileName(dir, number)
@@ -51,8 +51,9 @@ func setAside(fs disk.FS, dir string) error {
 	return errors.Join(err, fs.SyncDir(dir))
 }
 
-// removeOlder removes what was set aside before, if the newest file of the log says that the node has been a
-// member since: it had everything from the others then. One that setAside has just made does not say so.
+// removeOlder removes files that were set aside earlier, if the newest log file shows that the node
+// has rejoined since and so has resynced from the others. A file just created by setAside does not
+// show that.
 func removeOlder(fs disk.FS, dir string, newest uint32) error {
 	r := &salvaged{stable: map[string][]byte{}}
 	if err := r.read(fs, raftFileName(dir, newest), newest); err != nil || r.stable[keyCluster] == nil {
@@ -67,7 +68,7 @@ func removeOlder(fs disk.FS, dir string, newest uint32) error {
 	return err
 }
 
-// writeDamaged makes a file of a log that remembers keyDamaged.
+// writeDamaged creates a log file that contains only keyDamaged.
 func writeDamaged(fs disk.FS, dir string, number uint32) error {
 	f, err := fs.Create(raftFileName(dir, number))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"amqpd/disk"
 )
 
-// openDamaged opens the files of a node whose log is damaged, or was when it was last opened.
+// openDamaged opens the files of a node whose Raft log is damaged, or was when it was last opened.
 func openDamaged(t *testing.T, fs disk.FS) {
 	t.Helper()
 	n := &Node{config: Config{FS: fs, Dir: testDir}, log: slog.New(slog.DiscardHandler)}
@@ -30,8 +30,8 @@ func openDamaged(t *testing.T, fs disk.FS) {
 	}
 }
 
-// A node whose log was damaged knows that, wherever the power is cut while the log is set aside: with a
-// part of it, it could vote for what it has forgotten.
+// A node remembers that its log was damaged, at whatever point the power is cut during setAside. With
+// a partial log it could vote on the basis of state that it has lost.
 func TestSetAside_PowerCuts(t *testing.T) {
 	for damaged := range uint32(2) {
 		memory := disk.NewMemoryFS()
@@ -61,7 +61,7 @@ func TestSetAside_PowerCuts(t *testing.T) {
 	}
 }
 
-// What the disk does not give any more is damage like any other.
+// An unreadable sector is treated like any other damage.
 func TestOpenFiles_BadSectors(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	l := testLog(t, memory)
@@ -99,7 +99,8 @@ func TestOpenFiles_BadSectors(t *testing.T) {
 	}
 }
 
-// What was set aside goes when the log is damaged again, if the node was a member in between, and not before.
+// Files that were set aside are removed at the next damage, but only if the node has rejoined in
+// between.
 func TestSetAside_KeepsTheLatest(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	damage := func(member bool) (kept []string) {

@@ -20,18 +20,18 @@ import (
 	"amqpd/disk"
 )
 
-// snapshots keeps pictures of the machine's state beside the log. It implements
-// raft.SnapshotStore. A file is the picture, what Raft says of it as JSON, and a footer:
+// snapshots stores snapshots of the machine's state next to the Raft log. It implements
+// raft.SnapshotStore. A file holds the state, Raft's metadata as JSON, and a footer:
 //
 //	0  length   uint32   of the JSON
-//	4  checksum uint32   CRC-32C of the picture and the JSON
+//	4  checksum uint32   CRC-32C of the state and the JSON
 //	8  magic    uint32
 //
-// It gets its name when it is whole and on the disk.
+// A file gets its final name only when it is complete and synced.
 type snapshots struct {
 	fs     disk.FS
 	dir    string
-	suffix string // of the files' names
+	suffix string // file name suffix
 }
 
 const (
@@ -39,23 +39,23 @@ const (
 	snapshotFooter = 12
 	snapshotSuffix = ".snapshot"
 	unfinished     = ".unfinished"
-	// keepSnapshots is how many there are at most: the last one, and the one before in case that
-	// the last is damaged. The log reaches back to that, see shorten.
+	// keepSnapshots is the number of snapshots kept: the latest, and the previous one in case the
+	// latest is damaged. The log reaches back to the previous one; see shorten.
 	keepSnapshots = 2
 )
 
-// openSnapshots returns the snapshots in dir, which is there, and removes what was not finished. A
-// damaged one is set aside where the one before and the log have all that it had. Else the error is
-// errDamaged: this node has answered for what it no longer knows.
+// openSnapshots opens the snapshots in the existing directory dir and removes unfinished ones. A
+// damaged snapshot is set aside if the previous snapshot and the log cover it. Otherwise the error is
+// errDamaged, because the node has lost state that it acknowledged.
 func openSnapshots(fs disk.FS, dir string, log *raftLog) (*snapshots, error) {
 	s := &snapshots{fs: fs, dir: dir, suffix: snapshotSuffix}
 	names, err := fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(names) // and so by index
+	slices.Sort(names) // name order is index order
 	var damaged []string
-	var newest, lost uint64 // indexes of the last whole one, and of the last damaged one
+	var newest, lost uint64 // indexes of the last intact and the last damaged snapshot
 	for _, name := range names {
 		if strings.HasSuffix(name, unfinished) {
 			err = errors.Join(err, fs.Remove(filepath.Join(dir, name)))
@@ -87,7 +87,7 @@ func openSnapshots(fs disk.FS, dir string, log *raftLog) (*snapshots, error) {
 	return s, err
 }
 
-// Create is raft.SnapshotStore.Create.
+// Create implements raft.SnapshotStore.
 func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	w := &snapshotWriter{s: s, meta: raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%016x-%x", index, term), Index: index, Term: term,
@@ -103,7 +103,7 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 
 func (s *snapshots) path(id string) string { return filepath.Join(s.dir, id+s.suffix) }
 
-// List is raft.SnapshotStore.List: the newest one first.
+// List implements raft.SnapshotStore. The newest snapshot comes first.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -116,7 +116,7 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 			continue
 		}
 		meta, f, _, err := s.open(id)
-		if errors.Is(err, iofs.ErrNotExist) { // a newer one has just taken its place
+		if errors.Is(err, iofs.ErrNotExist) { // just replaced by a newer snapshot
 			continue
 		}
 		if err != nil {
@@ -131,8 +131,8 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// Open is raft.SnapshotStore.Open. The checksum is looked at before anything is handed out,
-// because a machine cannot take back what it has restored.
+// Open implements raft.SnapshotStore. It verifies the checksum before returning any data, because a
+// machine cannot undo a restore.
 func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, f, sum, err := s.open(id)
 	if err != nil {
@@ -142,7 +142,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	size, err := f.Size()
 	if err == nil {
 		_, err = io.Copy(hash, io.NewSectionReader(f, 0, size-snapshotFooter))
-		err = reading(err)
+		err = readError(err)
 	}
 	if err == nil && hash.Sum32() != sum {
 		err = fmt.Errorf("snapshot %s: %w", id, errDamaged)
@@ -156,7 +156,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}{bufio.NewReaderSize(io.NewSectionReader(f, 0, meta.Size), 256<<10), f}, nil
 }
 
-// open returns a snapshot's file, and what its end says.
+// open returns a snapshot's metadata, file and expected checksum.
 func (s *snapshots) open(id string) (*raft.SnapshotMeta, disk.File, uint32, error) {
 	f, err := s.fs.Open(s.path(id))
 	if err != nil {
@@ -176,7 +176,7 @@ func readFooter(f disk.File) (*raft.SnapshotMeta, uint32, error) {
 	}
 	var footer [snapshotFooter]byte
 	if _, err := f.ReadAt(footer[:], size-snapshotFooter); err != nil {
-		return nil, 0, reading(err)
+		return nil, 0, readError(err)
 	}
 	length := int64(binary.LittleEndian.Uint32(footer[:]))
 	if binary.LittleEndian.Uint32(footer[8:]) != snapshotMagic || length > size-snapshotFooter {
@@ -184,7 +184,7 @@ func readFooter(f disk.File) (*raft.SnapshotMeta, uint32, error) {
 	}
 	text := make([]byte, length)
 	if _, err := f.ReadAt(text, size-snapshotFooter-length); err != nil {
-		return nil, 0, reading(err)
+		return nil, 0, readError(err)
 	}
 	meta := &raft.SnapshotMeta{}
 	if err := json.Unmarshal(text, meta); err != nil || meta.Size != size-snapshotFooter-length {
@@ -201,14 +201,14 @@ type snapshotWriter struct {
 	buf  *bufio.Writer
 	end  int64
 	sum  uint32
-	once sync.Once // Close or Cancel, whichever comes first
+	once sync.Once // runs Close or Cancel, whichever is called first
 }
 
 type writerFunc func(p []byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// write puts bytes behind those that are in the file.
+// write appends bytes to the file.
 func (w *snapshotWriter) write(p []byte) (int, error) {
 	n, err := w.f.WriteAt(p, w.end)
 	w.end += int64(n)
@@ -216,17 +216,17 @@ func (w *snapshotWriter) write(p []byte) (int, error) {
 	return n, err
 }
 
-// ID is raft.SnapshotSink.ID.
+// ID implements raft.SnapshotSink.
 func (w *snapshotWriter) ID() string { return w.meta.ID }
 
-// Write is io.Writer.Write.
+// Write implements io.Writer.
 func (w *snapshotWriter) Write(p []byte) (int, error) {
 	n, err := w.buf.Write(p)
 	w.meta.Size += int64(n)
 	return n, err
 }
 
-// Close makes the snapshot durable and removes those that are too old.
+// Close makes the snapshot durable and removes the older ones that are no longer needed.
 func (w *snapshotWriter) Close() error {
 	var err error
 	w.once.Do(func() {
@@ -244,7 +244,7 @@ func (w *snapshotWriter) finish() error {
 	if err != nil {
 		return err
 	}
-	w.buf.Write(text) // an error stays with buf
+	w.buf.Write(text) // buf keeps the error for Flush
 	if err := w.buf.Flush(); err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (w *snapshotWriter) finish() error {
 	return errors.Join(w.s.fs.SyncDir(w.s.dir), w.f.Close())
 }
 
-// Cancel is raft.SnapshotSink.Cancel.
+// Cancel implements raft.SnapshotSink.
 func (w *snapshotWriter) Cancel() error {
 	var err error
 	w.once.Do(func() { err = errors.Join(w.f.Close(), w.s.fs.Remove(w.s.path(w.meta.ID)+unfinished)) })
@@ -276,7 +276,7 @@ func (s *snapshots) removeOld() error { return s.keep(keepSnapshots) }
 // removeAll removes every snapshot.
 func (s *snapshots) removeAll() error { return s.keep(0) }
 
-// keep removes all snapshots but the newest n.
+// keep removes all but the newest n snapshots.
 func (s *snapshots) keep(n int) error {
 	list, err := s.List()
 	for i, meta := range list {

@@ -8,8 +8,8 @@ import (
 	"amqpd/disk"
 )
 
-// A snapshot may be removed, because there is a newer one, while others look which there are.
-func TestSnapshots_OneGoesWhileTheyAreListed(t *testing.T) {
+// A snapshot may be replaced by a newer one while List is running.
+func TestSnapshots_RemovedDuringList(t *testing.T) {
 	memory := disk.NewMemoryFS()
 	goes := ""
 	fs := &disk.FaultyFS{FS: memory, Before: func(op disk.Op) error {

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Start opens the node's ports and returns. Finding the others, forming a cluster with them or
-// joining theirs goes on behind it; Registered says when that is done.
+// Start opens the node's ports and returns. Discovery, and then joining or bootstrapping a cluster,
+// continue in the background. Registered waits for them.
 func Start(config Config) (*Node, error) {
 	if err := config.complete(); err != nil {
 		return nil, err
@@ -23,11 +23,11 @@ func Start(config Config) (*Node, error) {
 		n.cancel()
 		return nil, errors.Join(err, n.release())
 	}
-	n.running.Go(n.live)
+	n.running.Go(n.run)
 	return n, nil
 }
 
-// open opens files and ports.
+// open opens the node's files and ports.
 func (n *Node) open() error {
 	if err := n.openFiles(); err != nil {
 		return err
@@ -41,16 +41,16 @@ func (n *Node) open() error {
 	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
 	n.streams.handleCommands(n.config.Commands)
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.clock, n.libraryLogger())
-	n.notifier = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
+	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = n.proposals.outcome
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
-	n.fsm.changed = n.changes.ring
+	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.fatal
 	n.fsm.committed = func(index, term uint64) {
 		if r := n.consensus(); r != nil {
-			n.notifier.tell(r, index, term)
+			n.commits.announce(r, index, term)
 		}
-		n.tellLeader()
+		n.notifyLeader()
 	}
 	n.formation = n.newFormation()
 	n.streams.handle(serviceMeet, n.serveMeet)
@@ -59,14 +59,13 @@ func (n *Node) open() error {
 	return n.listen()
 }
 
-// openFiles opens the log and the snapshots, and gives the process its number. A damaged log is
-// set aside: this node has promised things that it no longer knows, so it has to ask the others
-// for all that was agreed.
+// openFiles opens the Raft log and snapshots, and assigns the process number. A damaged log is set
+// aside: the node has lost state that it acknowledged, so it must resync from the other members.
 func (n *Node) openFiles() error {
 	fs, dir := n.config.FS, n.config.Dir
 	err := n.openLog()
 	if errors.Is(err, errDamaged) {
-		n.log.Error("the cluster's log is damaged; it is set aside, and this node takes what was agreed from the others", "dir", dir, "err", err)
+		n.log.Error("the Raft log is damaged; setting it aside and resyncing from the other members", "dir", dir, "err", err)
 		if err = setAside(fs, dir); err == nil {
 			err = n.openLog()
 		}
@@ -87,7 +86,7 @@ func (n *Node) openFiles() error {
 	})
 }
 
-// openLog opens the log with its snapshots, or neither.
+// openLog opens both the Raft log and its snapshots, or neither.
 func (n *Node) openLog() error {
 	log, err := openRaftLog(n.config.FS, n.config.Dir, writeLimit, n.fatal)
 	if err != nil {
@@ -100,10 +99,11 @@ func (n *Node) openLog() error {
 	return nil
 }
 
-// listen opens the ports. Connections wait until gossip runs: answers are made of what it has heard.
+// listen opens the ports. Connections are not served until gossip is running, because replies use its
+// data.
 func (n *Node) listen() error {
-	self := rumour{Cluster: n.clusterID(), Name: n.config.Name, Version: n.config.Version, News: make([]byte, MaxNews)}
-	if _, err := self.encode(); err != nil { // with news there will be no room
+	self := nodeMeta{Cluster: n.clusterID(), Name: n.config.Name, Version: n.config.Version, News: make([]byte, MaxNews)}
+	if _, err := self.encode(); err != nil { // check that the metadata fits with the largest news
 		return err
 	}
 	self.News = nil
@@ -123,9 +123,9 @@ func (n *Node) listen() error {
 	if err != nil {
 		return err
 	}
-	n.bound = n.listeners[0].Addr().String() // a name may have more addresses than the one that was taken
+	n.bound = n.listeners[0].Addr().String() // a name may resolve to more addresses than the one bound
 	port := &gossipPort{streams: n.streams, socket: socket, advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
-	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.ring)
+	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.notify)
 	if err := n.gossip.start(); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (n *Node) listen() error {
 	return nil
 }
 
-// release gives back what open opened.
+// release closes everything that open opened.
 func (n *Node) release() error {
 	n.names.asking.Wait()
 	var err error
@@ -155,9 +155,9 @@ func (n *Node) release() error {
 	return err
 }
 
-// live is the node's way into a cluster, and what it does as a member.
-func (n *Node) live() {
-	n.running.Go(n.gossipAgain)
+// run joins or bootstraps a cluster and then starts the member's background tasks.
+func (n *Node) run() {
+	n.running.Go(n.rejoinGossip)
 	if n.clusterID() == "" && n.raftLog.has(keyDamaged) {
 		if err := n.obeyForceBoot(); err != nil {
 			n.fail(err)
@@ -189,7 +189,7 @@ func (n *Node) live() {
 	n.running.Go(n.endDeadConnections)
 }
 
-// fail ends the way into a cluster.
+// fail records that the node cannot become a member, and unblocks Registered.
 func (n *Node) fail(err error) {
 	if n.ctx.Err() != nil {
 		err = ErrClosed

@@ -10,59 +10,60 @@ import (
 	"time"
 )
 
-// streams takes and makes the connections between nodes. The node at the other
-// end is a member, or about to be one, and has proved that it knows a secret.
+// streams accepts and dials the connections between nodes. Every peer has proved that it knows a
+// secret, and is a member or about to become one.
 type streams struct {
 	network Network
 	keyring *Keyring
-	encrypt bool // connections without TLS are refused
+	encrypt bool // refuse connections without TLS
 	log     *slog.Logger
 	self    func() introduction
-	// allow tells why a peer may not have the service it asks for; "" if it may.
+	// allow returns the reason to refuse the service that peer requests, or "" to allow it.
 	allow func(peer introduction) string
-	// met is told of each peer that proved a secret.
-	met       func(peer introduction, m meeting)
-	strangers strangers
-	traffic   traffic
+	// met is called for each authenticated peer.
+	met        func(peer introduction, m meeting)
+	rejections rejectionLog
+	traffic    traffic
 
 	mu       sync.Mutex
 	services map[string]func(Peer, net.Conn)
-	open     map[net.Conn]struct{} // those that Close closes
+	open     map[net.Conn]struct{} // the connections that close will close
 	serving  sync.WaitGroup
-	waiting  chan struct{} // holds an element for each connection whose handshake is not over
+	waiting  chan struct{} // semaphore for handshakes in progress
 
-	over context.Context // ends with cut
+	over context.Context // cancelled by cut
 	end  context.CancelFunc
 }
 
-// maxHandshakes is how many connections may be in their handshake at a time.
+// maxHandshakes is the maximum number of concurrent handshakes.
 const maxHandshakes = 256
 
-// newStreams returns streams that introduce themselves as no node, until self is set.
+// newStreams returns streams with an empty introduction. A node sets self afterwards.
 func newStreams(network Network, keyring *Keyring, log *slog.Logger) *streams {
 	over, end := context.WithCancel(context.Background())
 	return &streams{
-		over: over, end: end, network: network, keyring: keyring, log: log, strangers: strangers{log: log},
+		over: over, end: end, network: network, keyring: keyring, log: log, rejections: rejectionLog{log: log},
 		self: func() introduction { return introduction{} }, met: func(introduction, meeting) {},
 		services: map[string]func(Peer, net.Conn){}, open: map[net.Conn]struct{}{}, waiting: make(chan struct{}, maxHandshakes),
 	}
 }
 
-// handle has serve called for connections to a service. They are closed when it returns.
+// handle registers serve for a service. Each connection is closed when serve returns.
 func (s *streams) handle(service string, serve func(Peer, net.Conn)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.services[service] = serve
 }
 
-// handleCommands gives connections for commands to take, which owns them. Nil refuses them.
+// handleCommands passes command connections to take, which then owns them. If take is nil, they are
+// refused.
 func (s *streams) handleCommands(take func(net.Conn)) {
 	if take != nil {
 		s.handle(serviceCommands, func(_ Peer, conn net.Conn) { take(conn) })
 	}
 }
 
-// listen serves the connections that listener takes, until that is closed.
+// listen serves the connections from listener until it is closed.
 func (s *streams) listen(listener net.Listener) {
 	s.serving.Go(func() {
 		for {
@@ -70,7 +71,7 @@ func (s *streams) listen(listener net.Listener) {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			if err != nil { // no file descriptor, say
+			if err != nil { // for example, out of file descriptors
 				time.Sleep(100 * time.Millisecond)
 				continue
 			}
@@ -84,7 +85,7 @@ func (s *streams) listen(listener net.Listener) {
 	})
 }
 
-// serve is the life of a connection that was taken.
+// serve authenticates an accepted connection and runs its service.
 func (s *streams) serve(conn net.Conn) {
 	conn = s.traffic.count(conn)
 	if !s.keep(conn) {
@@ -103,28 +104,28 @@ func (s *streams) serve(conn net.Conn) {
 		return
 	}
 	if peer.Service == serviceCommands {
-		s.forget(conn) // the answer to a command that stops the node has to get out
+		s.forget(conn) // the reply to a command that stops the node must still be sent
 	} else {
 		defer s.drop(conn)
 	}
 	s.met(peer, meeting{remote: conn.RemoteAddr()})
-	s.know(conn, peer, peer.Service)
+	s.identify(conn, peer, peer.Service)
 	serve(Peer{peer.ID, peer.Process}, out)
 }
 
-// Reasons for a refusal that the other side acts on.
+// Refusals that the client recognizes by their text.
 const (
-	ofAnother = "this node belongs to another cluster"
-	needsTLS  = "this node accepts only encrypted connections: turn cluster-encrypt on"
-	noService = "there is no service " // and its name
+	otherCluster = "this node belongs to another cluster"
+	needsTLS     = "this node accepts only encrypted connections: turn cluster-encrypt on"
+	noService    = "there is no service " // followed by the service name
 )
 
-// admit returns what serves a peer that has proved a secret, or why nothing does.
+// admit returns the handler for an authenticated peer, or the reason for refusing it.
 func (s *streams) admit(peer introduction) (serve func(Peer, net.Conn), refusal string) {
 	name, demandsTLS := peer.Service, s.encrypt
 	switch name {
 	case serviceGossip:
-		name, demandsTLS = name+peer.label, false // memberlist encrypts
+		name, demandsTLS = name+peer.label, false // memberlist does its own encryption
 	case serviceCommands:
 		demandsTLS = true
 	}
@@ -142,31 +143,32 @@ func (s *streams) admit(peer introduction) (serve func(Peer, net.Conn), refusal 
 	return serve, ""
 }
 
-// know notes with whom a connection is, and whether it is for a service of this package's caller.
-func (s *streams) know(conn net.Conn, peer introduction, service string) {
-	s.traffic.met(conn, Peer{peer.ID, peer.Process}, strings.HasPrefix(service, callers))
+// identify records a connection's peer, and whether its service was registered with Node.Handle.
+func (s *streams) identify(conn net.Conn, peer introduction, service string) {
+	s.traffic.met(conn, Peer{peer.ID, peer.Process}, strings.HasPrefix(service, callerPrefix))
 }
 
-// callers begins the names of services that the caller of this package has.
-const callers = "broker/"
+// callerPrefix is the prefix of the services registered with Node.Handle.
+const callerPrefix = "broker/"
 
-// report tells operators of a handshake that failed, in either direction, if they can do something.
+// report logs a failed handshake, in either direction, if an operator can fix the cause.
 func (s *streams) report(conn net.Conn, peer introduction, err error) {
 	switch refusal := refusalOf(err); {
-	case errors.Is(err, errStranger):
-		s.strangers.met(conn.RemoteAddr(), noSecret)
+	case errors.Is(err, errUnauthenticated):
+		s.rejections.report(conn.RemoteAddr(), noSecret)
 	case errors.Is(err, errCertificate):
-		s.strangers.met(conn.RemoteAddr(), badCertificate, "err", err)
-	case refusal == ofAnother:
-		s.strangers.met(conn.RemoteAddr(), foreign)
+		s.rejections.report(conn.RemoteAddr(), badCertificate, "err", err)
+	case refusal == otherCluster:
+		s.rejections.report(conn.RemoteAddr(), foreign)
 	case refusal == needsTLS && peer.Protocol < onePort:
-		s.strangers.met(conn.RemoteAddr(), unencrypted)
+		s.rejections.report(conn.RemoteAddr(), unencrypted)
 	case refusal != "":
 		s.log.Debug("a connection between nodes was refused", "node", peer.ID, "service", peer.Service, "why", refusal)
 	}
 }
 
-// keep has Close close conn. It closes it at once, and says so, if Close was called.
+// keep registers conn to be closed by close. If close was already called, it closes conn and returns
+// false.
 func (s *streams) keep(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,26 +180,26 @@ func (s *streams) keep(conn net.Conn) bool {
 	return true
 }
 
-// drop closes conn.
+// drop closes and unregisters conn.
 func (s *streams) drop(conn net.Conn) {
 	conn.Close()
 	s.forget(conn)
 }
 
-// forget leaves conn to somebody else.
+// forget unregisters conn without closing it.
 func (s *streams) forget(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, conn)
 }
 
-// close ends all connections and returns when nobody serves one any more.
+// close closes all connections and waits for their handlers to return.
 func (s *streams) close() {
 	s.cut()
 	s.serving.Wait()
 }
 
-// cut ends all connections, and those that come.
+// cut closes all current and future connections.
 func (s *streams) cut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

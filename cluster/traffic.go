@@ -6,37 +6,37 @@ import (
 	"sync"
 )
 
-// Traffic is what went between this node and others over TCP, in bytes: Raft, messages and
-// figures, and what little gossip does not send as datagrams.
+// Traffic counts the TCP bytes exchanged with other nodes: Raft, messages, statistics, and the small
+// part of gossip that does not use UDP.
 type Traffic struct{ Received, Sent uint64 }
 
-// traffic knows the connections with other processes and adds up what went over them. The system
-// counts: nothing is added to a read or write, and the socket stays what it is for those who ask for it.
+// traffic tracks the connections to other processes and totals their bytes. The counts come from the
+// kernel, so reads and writes have no overhead and callers can still reach the underlying socket.
 type traffic struct {
 	mu   sync.Mutex
-	over map[string]Traffic // of connections that are closed, by the ID of the other node; "": it never proved one
-	open map[net.Conn]talk
+	over map[string]Traffic // totals of closed connections by peer ID; "" for unauthenticated peers
+	open map[net.Conn]connInfo
 }
 
-// talk is what is known of an open connection.
-type talk struct {
-	with Peer // none until the other end has proved who it is
-	lent bool // the caller of this package speaks there
+// connInfo describes an open connection.
+type connInfo struct {
+	with      Peer // zero until the peer has authenticated
+	forCaller bool // the connection belongs to a Node.Handle service
 }
 
-// counted is a connection that traffic knows.
+// counted is a tracked TCP connection.
 type counted struct {
 	*net.TCPConn
 	all *traffic
 }
 
-// uncounted is one of which the system tells nothing.
+// uncounted is a tracked connection for which the kernel has no counters.
 type uncounted struct {
 	net.Conn
 	all *traffic
 }
 
-// count returns conn as one that traffic knows until it is closed.
+// count wraps conn so that it is tracked until it is closed.
 func (t *traffic) count(conn net.Conn) net.Conn {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		conn = &counted{tcp, t}
@@ -46,13 +46,13 @@ func (t *traffic) count(conn net.Conn) net.Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.open == nil {
-		t.open, t.over = map[net.Conn]talk{}, map[string]Traffic{}
+		t.open, t.over = map[net.Conn]connInfo{}, map[string]Traffic{}
 	}
-	t.open[conn] = talk{}
+	t.open[conn] = connInfo{}
 	return conn
 }
 
-// Close is net.Conn.Close.
+// Close implements net.Conn.
 func (c *counted) Close() error {
 	c.all.mu.Lock()
 	if k, open := c.all.open[c]; open {
@@ -65,7 +65,7 @@ func (c *counted) Close() error {
 	return c.TCPConn.Close()
 }
 
-// Close is net.Conn.Close.
+// Close implements net.Conn.
 func (c *uncounted) Close() error {
 	c.all.mu.Lock()
 	delete(c.all.open, c)
@@ -73,21 +73,21 @@ func (c *uncounted) Close() error {
 	return c.Conn.Close()
 }
 
-// met notes with which process a connection is, and whether the caller of this package speaks there.
-func (t *traffic) met(conn net.Conn, peer Peer, lent bool) {
+// met records a connection's peer, and whether it belongs to a Node.Handle service.
+func (t *traffic) met(conn net.Conn, peer Peer, forCaller bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, open := t.open[conn]; open {
-		t.open[conn] = talk{peer, lent}
+		t.open[conn] = connInfo{peer, forCaller}
 	}
 }
 
-// part closes the connections that the caller of this package has with some processes.
-func (t *traffic) part(from func(Peer) bool) {
+// disconnect closes the Node.Handle and Node.Dial connections to the peers that match from.
+func (t *traffic) disconnect(from func(Peer) bool) {
 	t.mu.Lock()
 	var over []net.Conn
 	for conn, k := range t.open {
-		if k.lent && from(k.with) {
+		if k.forCaller && from(k.with) {
 			over = append(over, conn)
 		}
 	}
@@ -97,7 +97,7 @@ func (t *traffic) part(from func(Peer) bool) {
 	}
 }
 
-// now is what went over all connections so far, in all and by the ID of the other node.
+// now returns the traffic so far, in total and by peer ID.
 func (t *traffic) now() (all Traffic, by map[string]Traffic) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// add does nothing: the system does not count.
+// add does nothing, because byte counts are available only on Linux.
 func (t *Traffic) add(*net.TCPConn) {}
 
-// unanswered is 0: the system does not tell.
+// unanswered returns 0, because the information is available only on Linux.
 func unanswered(*net.TCPConn) time.Duration { return 0 }

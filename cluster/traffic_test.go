@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Each end counts what went over a connection, while it is open and after it.
+// Both ends count a connection's bytes, while it is open and after it is closed.
 func TestTraffic(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux counts what goes over a connection")
@@ -32,7 +32,7 @@ func TestTraffic(t *testing.T) {
 			_, err = conn.Write(make([]byte, down))
 		}
 		if err == nil {
-			_, err = io.Copy(io.Discard, conn) // until the other end is closed: it has all then
+			_, err = io.Copy(io.Discard, conn) // until the peer closes, by which time it has read everything
 		}
 		ended <- err
 	}()
@@ -52,7 +52,7 @@ func TestTraffic(t *testing.T) {
 	if got, with := here.now(); got != want || with["b"] != want {
 		t.Errorf("while it is open: %+v, want %+v", got, want)
 	}
-	for range 2 { // as closed twice as it may be
+	for range 2 { // closing twice is allowed
 		_ = conn.Close()
 	}
 	if got, with := here.now(); got != want || with["b"] != want {
@@ -61,10 +61,10 @@ func TestTraffic(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := there.now(); got.Received-up > 1 || got.Sent != down { // the end counts as a byte
+	if got, _ := there.now(); got.Received-up > 1 || got.Sent != down { // the FIN counts as one byte
 		t.Errorf("the other end: %+v", got)
 	}
 	if len(here.open) != 0 {
-		t.Error("closed connections are known for ever")
+		t.Error("closed connections are still tracked")
 	}
 }

@@ -10,34 +10,33 @@ import (
 )
 
 const (
-	// maxVoters is how many members vote at most. Each change waits for a majority of their disks.
+	// maxVoters is the maximum number of voters. Every commit waits for a majority of their disks.
 	maxVoters = 5
-	// replaceAfter is how long a voter may be away before another member votes in its place.
+	// replaceAfter is how long a voter may be down before another member replaces it.
 	replaceAfter = time.Minute
-	// voterLag is how many entries a member may be behind when it gets a vote.
+	// voterLag is the maximum number of entries by which a member may lag when it is promoted.
 	voterLag = 100
-	// votersPatience is how long a node that has just joined waits until everybody votes who should.
-	votersPatience = 5 * time.Second
+	// votersTimeout is how long a node that has just joined waits for the voters to be promoted.
+	votersTimeout = 5 * time.Second
 )
 
-// votersOf returns how many of n members should vote. The number is odd, because one more would make
-// it harder to find a majority and no safer.
+// votersOf returns how many of n members should vote. The number is odd, because one more voter would
+// enlarge the majority without tolerating more failures.
 func votersOf(n int) int { return min(maxVoters, (n-1)|1) }
 
-// possibleVoter is what the choice of voters goes by.
+// possibleVoter holds the facts about a member that determine whether it should vote.
 type possibleVoter struct {
 	id      string
-	host    string // members on one host fail together
+	host    string // members on the same host fail together
 	voter   bool
 	leader  bool
 	witness bool
-	ready   bool // it is here, has caught up and means to stay
-	gone    bool // it has been away for long, or means to go
+	ready   bool // up, caught up and not draining
+	gone    bool // down for a long time, or draining
 }
 
-// changeOfVoters returns the member that should get a vote, or the one that should lose it; ""
-// for nobody. A voter that is gone keeps its vote until another can have it: fewer voters would be
-// fewer disks.
+// changeOfVoters returns the next member to promote or demote, or "" for none. A voter that is gone
+// keeps its vote until another member can replace it, because fewer voters would mean fewer disks.
 func changeOfVoters(all []possibleVoter) (promote, demote string) {
 	could, voters := 0, 0
 	for _, c := range all {
@@ -68,14 +67,14 @@ func chooseVoters(all []possibleVoter, n int) []possibleVoter {
 	rest := slices.Clone(all)
 	var chosen []possibleVoter
 	for len(chosen) < n && len(rest) > 0 {
-		// rank puts who should vote first.
+		// rank sorts the best candidate first.
 		rank := func(a, b possibleVoter) int {
 			sameHost := func(c possibleVoter) int {
 				return len(slices.DeleteFunc(slices.Clone(chosen), func(o possibleVoter) bool { return o.host != c.host }))
 			}
 			return cmp.Or(
 				-compareBool(a.ready || a.voter && !a.gone, b.ready || b.voter && !b.gone),
-				-compareBool(a.witness, b.witness)*min(n-1, 1), // a witness alone would hold nothing but votes
+				-compareBool(a.witness, b.witness)*min(n-1, 1), // a witness must not be the only voter
 				cmp.Compare(sameHost(a), sameHost(b)),
 				-compareBool(a.leader, b.leader),
 				-compareBool(a.voter, b.voter),
@@ -89,7 +88,7 @@ func chooseVoters(all []possibleVoter, n int) []possibleVoter {
 	return chosen
 }
 
-// compareBool is 1 if only a holds, -1 if only b does.
+// compareBool returns 1 if only a is true, -1 if only b is true, and otherwise 0.
 func compareBool(a, b bool) int {
 	switch {
 	case a && !b:
@@ -100,7 +99,7 @@ func compareBool(a, b bool) int {
 	return 0
 }
 
-// possibleVoters returns the members, as far as the leader knows them.
+// possibleVoters returns the leader's view of each member.
 func (l *leadership) possibleVoters() []possibleVoter {
 	configuration := l.raft.GetConfiguration()
 	if configuration.Error() != nil {
@@ -122,7 +121,7 @@ func (l *leadership) possibleVoters() []possibleVoter {
 	return all
 }
 
-// lastHeartbeat returns what a member said last, and how long ago that was.
+// lastHeartbeat returns a member's last heartbeat and its age.
 func (l *leadership) lastHeartbeat(id string) (heartbeat, time.Duration) {
 	if id == l.id {
 		return l.own.heartbeat(), 0
@@ -136,27 +135,28 @@ func (l *leadership) lastHeartbeat(id string) (heartbeat, time.Duration) {
 	return p.heartbeat, time.Since(later(l.began, p.heard))
 }
 
-// changeVoters does one step towards the voters that there should be.
+// changeVoters makes one promotion or demotion towards the desired set of voters.
 func (l *leadership) changeVoters() {
 	promote, demote := changeOfVoters(l.possibleVoters())
 	var err error
 	switch {
 	case promote != "":
-		l.log.Info("a member gets a vote", "node", l.fsm.name(promote))
+		l.log.Info("promoting a member to voter", "node", l.fsm.name(promote))
 		err = l.raft.AddVoter(raft.ServerID(promote), raft.ServerAddress(promote), 0, raftTimeout).Error()
 	case demote != "":
-		l.log.Info("a member loses its vote", "node", l.fsm.name(demote))
+		l.log.Info("demoting a member to non-voter", "node", l.fsm.name(demote))
 		err = l.raft.DemoteVoter(raft.ServerID(demote), 0, raftTimeout).Error()
 	}
 	if err != nil {
-		l.log.Debug("the voters stay as they are", "err", err)
+		l.log.Debug("cannot change the voters", "err", err)
 	}
 }
 
-// votersWait reports whether members of this node's young cluster are still to get a vote. Before that
-// the cluster may not do without one of its nodes, and whoever stops them one by one goes by who is ready.
+// votersWait reports whether this node's new cluster still has voters to promote. Until then the
+// cluster may not survive the loss of a node, and a rolling restart relies on readiness to know when
+// it is safe to stop one.
 func (n *Node) votersWait() bool {
-	if n.joined.IsZero() || time.Since(n.joined) > votersPatience {
+	if n.joined.IsZero() || time.Since(n.joined) > votersTimeout {
 		return false
 	}
 	configuration := n.consensus().GetConfiguration()

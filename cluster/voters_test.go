@@ -41,7 +41,7 @@ func TestVoters_Steps(t *testing.T) {
 	}
 }
 
-// From any state the steps end, with an odd number that is spread over hosts.
+// From any state, the steps converge on an odd number of voters that is spread across hosts.
 func TestVoters_Settle(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {

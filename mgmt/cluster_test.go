@@ -337,7 +337,7 @@ func TestStandings_Partition(t *testing.T) {
 			w.Eventually("all are there again", func() bool { _, nodes := n.standings(); return nodes == whole })
 		}
 		for i, lines := range map[int][]string{
-			0: {`msg="a node of the cluster is away" node=amqpd@3`, `has an in-sync replica" node=amqpd@3 queues=1`, `msg="queues are available again: their node is back" node=amqpd@3 queues=1`},
+			0: {`msg="a node of the cluster is down" node=amqpd@3`, `has an in-sync replica" node=amqpd@3 queues=1`, `msg="queues are available again: their node is back" node=amqpd@3 queues=1`},
 			2: {`msg="no majority of the cluster can be reached`, `msg="a majority of the cluster can be reached again" after=`},
 		} {
 			for _, line := range lines {

@@ -35,5 +35,5 @@ func TestRestored_LeaderFromABackup(t *testing.T) {
 	node.CopyData(t, backup, a.Data())
 	node.KillAll(nodes)
 	expect(t, b, "q", "before", "since")
-	a.AwaitLog("this node's data directory is older than the cluster knows it")
+	a.AwaitLog("this node's data directory is older than the cluster expects")
 }

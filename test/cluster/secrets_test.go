@@ -35,7 +35,7 @@ func TestRemoteCommands(t *testing.T) {
 	n.Restart()
 	other.Restart()
 	remotely(t, c, "", step{"add_vhost shop", "there is no cookie", 69})
-	remotely(t, c, "a guess", step{"add_vhost shop", "its cookie or cluster-secret is another one", 69})
+	remotely(t, c, "a guess", step{"add_vhost shop", "its cookie or cluster-secret differs", 69})
 	remotely(t, c, node.Secret,
 		step{"-n other@127.0.0.1 stop", "is amqpd@127.0.0.1", 69},
 		step{"list_vhosts -s", "/\n", 0},
@@ -95,7 +95,7 @@ func TestSecret_Rotation(t *testing.T) {
 	if status, _ := a.Request("PUT", "/api/settings/cluster-secret", `{"value":"mine"}`); status != http.StatusBadRequest {
 		t.Errorf("setting the secret over HTTP gives %d", status)
 	}
-	if lines(a, "is away")+lines(b, "is away")+lines(a, next) > 0 {
+	if lines(a, "is down")+lines(b, "is down")+lines(a, next) > 0 {
 		t.Error("a node was missed, or the secret was logged")
 	}
 
@@ -103,7 +103,7 @@ func TestSecret_Rotation(t *testing.T) {
 	write(old, "")
 	late := c.Add(t.TempDir())
 	late.Launch()
-	late.AwaitLog("its cluster-secret is another one")
+	late.AwaitLog("its cluster-secret differs")
 	write(next, "")
 	signal(t, late, syscall.SIGHUP)
 	late.AwaitReady()

@@ -8,13 +8,14 @@ import (
 	"net"
 )
 
-// Connections of which one end is not a running node: commands from other machines, and join_cluster's question.
+// This file handles connections where one end is not a running node: commands from other machines, and
+// the check made by join_cluster.
 
-// serviceCommands carries the commands of an operator who has the cluster's credentials.
+// serviceCommands carries commands from an operator who has the cluster's credentials.
 const serviceCommands = "commands"
 
-// Greet asks the node that listens at an address which cluster it is in, "" if none yet. It fails where that
-// node does not know the secret.
+// Greet returns the cluster ID of the node at address, or "" if it has no cluster yet. It fails if
+// that node does not know the secret.
 func Greet(ctx context.Context, address, secret string) (cluster string, err error) {
 	r, err := NewKeyring(Credentials{Secrets: []string{secret}})
 	if err != nil {
@@ -23,7 +24,7 @@ func Greet(ctx context.Context, address, secret string) (cluster string, err err
 	return r.Greet(ctx, address)
 }
 
-// Greet is the function of that name with all of the keyring's credentials.
+// Greet is like the function Greet, but uses all of the keyring's credentials.
 func (r *Keyring) Greet(ctx context.Context, address string) (cluster string, err error) {
 	peer, conn, err := r.dial(ctx, address, serviceMeet)
 	if err != nil {
@@ -33,8 +34,8 @@ func (r *Keyring) Greet(ctx context.Context, address string) (cluster string, er
 	return peer.Cluster, nil
 }
 
-// DialCommands connects to Config.Commands of the node that listens at an address. The connection is encrypted,
-// and both ends have proved that they know a secret.
+// DialCommands connects to Config.Commands on the node at address. The connection is encrypted, and
+// both ends have proved that they know a secret.
 func (r *Keyring) DialCommands(ctx context.Context, address string) (net.Conn, error) {
 	_, conn, err := r.dial(ctx, address, serviceCommands)
 	return conn, err
@@ -43,15 +44,15 @@ func (r *Keyring) DialCommands(ctx context.Context, address string) (net.Conn, e
 func (r *Keyring) dial(ctx context.Context, address, service string) (introduction, net.Conn, error) {
 	peer, conn, err := newStreams(SystemNetwork{}, r, slog.New(slog.DiscardHandler)).dial(ctx, address, request{service: service})
 	if hungUp(err) {
-		return peer, nil, errors.New("it hangs up: its cookie or cluster-secret is another one, or it is no amqpd")
+		return peer, nil, errors.New("it hangs up: its cookie or cluster-secret differs, or it is not amqpd")
 	} else if err != nil {
 		return peer, nil, err
 	}
 	return peer, conn.release(), nil
 }
 
-// Standby serves Config.Commands, and nothing else, on the port of a node that is closed. It uses Listen, the
-// credentials, Network and Log. Close it before the node is started again.
+// Standby serves only Config.Commands on the port of a closed node. It also uses Listen, the
+// credentials, Network and Log. Close it before starting the node again.
 func Standby(config Config) (io.Closer, error) {
 	if err := config.completeNetwork(); err != nil {
 		return nil, err
@@ -77,7 +78,7 @@ type standby struct {
 	streams  *streams
 }
 
-// Close is io.Closer.Close.
+// Close implements io.Closer.
 func (s standby) Close() error {
 	defer s.streams.close()
 	return s.listener.Close()

@@ -8,14 +8,13 @@ import (
 	"time"
 )
 
-// strangers remembers who was met that has no business here, so that the log names each address
-// once in a while.
-type strangers struct {
+// rejectionLog logs rejected peers, rate-limited by address and reason.
+type rejectionLog struct {
 	log *slog.Logger
 
 	mu   sync.Mutex
-	seen map[string]time.Time // by what was logged
-	full time.Time            // nothing is forgotten before
+	seen map[string]time.Time // last log time, by message and host
+	full time.Time            // seen is not pruned before this time
 }
 
 const (
@@ -25,12 +24,12 @@ const (
 	badCertificate = "a peer with this cluster's secret is refused because of its certificate"
 	unencrypted    = "a node of an earlier release is refused because it connects without encryption; start it with cluster-encrypt"
 
-	strangerPause = 10 * time.Minute // between two equal lines for one address
-	maxStrangers  = 1000             // that are remembered
+	rejectionLogInterval = 10 * time.Minute // minimum time between identical messages for one address
+	maxRejections        = 1000             // maximum size of seen
 )
 
-// met notes that somebody came, or was found, and says what is the matter.
-func (s *strangers) met(address net.Addr, what string, args ...any) {
+// report logs why the peer at address was rejected, unless that was logged recently.
+func (s *rejectionLog) report(address net.Addr, what string, args ...any) {
 	host, _, err := net.SplitHostPort(address.String())
 	if err != nil {
 		host = address.String()
@@ -38,15 +37,15 @@ func (s *strangers) met(address net.Addr, what string, args ...any) {
 	key, now := what+host, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last, ok := s.seen[key]; ok && now.Sub(last) < strangerPause {
+	if last, ok := s.seen[key]; ok && now.Sub(last) < rejectionLogInterval {
 		return
 	}
-	if len(s.seen) >= maxStrangers {
+	if len(s.seen) >= maxRejections {
 		if now.Before(s.full) {
 			return
 		}
 		s.full = now.Add(time.Minute)
-		maps.DeleteFunc(s.seen, func(_ string, last time.Time) bool { return now.Sub(last) >= strangerPause })
+		maps.DeleteFunc(s.seen, func(_ string, last time.Time) bool { return now.Sub(last) >= rejectionLogInterval })
 	}
 	if s.seen == nil {
 		s.seen = map[string]time.Time{}

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// logged is a log that a test looks into.
+// logged captures log output for a test.
 type logged struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -28,7 +28,7 @@ func (l *logged) Write(p []byte) (int, error) {
 	return l.buf.Write(p)
 }
 
-// count returns how many lines have text.
+// count returns the number of lines that contain text.
 func (l *logged) count(text string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -37,10 +37,9 @@ func (l *logged) count(text string) int {
 
 func (l *logged) into(c *Config) { c.Log = slog.New(slog.NewTextHandler(l, nil)) }
 
-// Octets that mean nothing, and others that mean something else, get no answer at either port,
-// and one line in the log.
-func TestStrangers_GetNoAnswer(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+// Random bytes and other protocols get no answer on either port, and cause one log line.
+func TestUnknownPeers_GetNoAnswer(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		var l logged
 		a := w.start("a", l.into)
 		w.ready(a)
@@ -63,7 +62,7 @@ func TestStrangers_GetNoAnswer(t *testing.T) {
 			}
 			conn = dialTest(t, stranger, port)
 			if _, _, err := hello.greet(conn, true, introduction{Service: serviceMeet}); err == nil {
-				t.Error("another secret is taken")
+				t.Error("a wrong secret was accepted")
 			}
 		}
 		socket, err := stranger.ListenPacket("10.0.0.9:7946")
@@ -72,7 +71,7 @@ func TestStrangers_GetNoAnswer(t *testing.T) {
 		}
 		go func() {
 			if n, _, err := socket.ReadFrom(make([]byte, 1000)); err == nil {
-				t.Errorf("a datagram of %d octets in answer", n)
+				t.Errorf("a datagram of %d bytes in answer", n)
 			}
 		}()
 		for n := range 100 {
@@ -106,7 +105,7 @@ func dialTest(t *testing.T, from Network, to string) net.Conn {
 	return conn
 }
 
-// say sends text and returns all that comes back until the other side closes.
+// say sends text and returns everything received until the peer closes the connection.
 func say(t *testing.T, from Network, to string, text []byte) []byte {
 	t.Helper()
 	conn := dialTest(t, from, to)
@@ -115,9 +114,9 @@ func say(t *testing.T, from Network, to string, text []byte) []byte {
 	return answer
 }
 
-// Nodes with another secret are not found, and each side says why once.
-func TestStrangers_OtherSecret(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+// Nodes with different secrets do not discover each other, and each side logs the reason once.
+func TestUnknownPeers_OtherSecret(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		var la, lb logged
 		a := w.start("a", la.into)
 		w.ready(a)
@@ -129,9 +128,9 @@ func TestStrangers_OtherSecret(t *testing.T) {
 	})
 }
 
-// Two clusters with the same secret that find each other stay two.
-func TestStrangers_OtherCluster(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *world) {
+// Two clusters that share a secret stay separate when they discover each other.
+func TestUnknownPeers_OtherCluster(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
 		var l logged
 		a := w.start("a", func(c *Config) { c.Join = nil; l.into(c) })
 		b := w.start("b", func(c *Config) { c.Join = nil })
@@ -153,7 +152,7 @@ func TestStrangers_OtherCluster(t *testing.T) {
 }
 
 func TestStart_Refuses(t *testing.T) {
-	w := &world{t: t, network: NewMemoryNetwork(), secret: "a secret"}
+	w := &testCluster{t: t, network: NewMemoryNetwork(), secret: "a secret"}
 	for name, change := range map[string]func(*Config){
 		"no secret":       func(c *Config) { c.Secret = "" },
 		"no port":         func(c *Config) { c.Listen = "10.0.0.1" },
@@ -162,7 +161,7 @@ func TestStart_Refuses(t *testing.T) {
 		"long name":       func(c *Config) { c.Name = strings.Repeat("n", 500) },
 	} {
 		c := w.config("a", change)
-		c.FS, c.Machine = nil, &book{w: w}
+		c.FS, c.Machine = nil, &recorder{w: w}
 		c.Dir = t.TempDir() + "/consensus"
 		if n, err := Start(c); err == nil {
 			n.Close()
@@ -171,10 +170,10 @@ func TestStart_Refuses(t *testing.T) {
 	}
 }
 
-// Services of the caller's, plain and encrypted.
+// The caller's services work over plain and encrypted connections.
 func TestDial(t *testing.T) {
 	for _, encrypt := range []bool{false, true} {
-		inMemory(t, func(t *testing.T, w *world) {
+		inMemory(t, func(t *testing.T, w *testCluster) {
 			with := func(c *Config) { c.Expect, c.Encrypt = 2, encrypt }
 			a, b := w.start("a", with), w.start("b", with)
 			w.ready(a, b)
@@ -205,7 +204,7 @@ func TestDial(t *testing.T) {
 	}
 }
 
-// FuzzReceive gives bytes of a stranger to a node, behind a valid beginning or not.
+// FuzzReceive feeds arbitrary bytes to the server handshake, with or without a valid hello.
 func FuzzReceive(f *testing.F) {
 	k := keyringOf(f, Credentials{Secrets: []string{"secret"}})
 	hello := helloOf(k.all()[0])
@@ -227,7 +226,7 @@ func FuzzReceive(f *testing.F) {
 	})
 }
 
-// helloOf returns what begins a connection, as an eavesdropper would have it.
+// helloOf returns a valid hello, as an eavesdropper would record it.
 func helloOf(k *keys) []byte {
 	near, far := net.Pipe()
 	go k.greet(near, false, introduction{ID: "b"})
@@ -237,7 +236,7 @@ func helloOf(k *keys) []byte {
 	return hello
 }
 
-// FuzzBundle reads entries of the log.
+// FuzzBundle decodes arbitrary bundles.
 func FuzzBundle(f *testing.F) {
 	b := (&bundle{node: "id", process: 1, floor: 2}).appendHead(nil)
 	for _, i := range []item{
