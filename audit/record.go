@@ -8,20 +8,20 @@ import (
 
 // Record is one line of the audit log.
 type Record struct {
-	ID   uint64 // ascends in the order of the records of one node
+	ID   uint64 // increases with each record on a node
 	Time time.Time
 
 	Action, Outcome, User, Peer, Via, Vhost, Object, Detail, Reason string
 }
 
-// textKeys are the attributes of a log line that fill Record.texts, in that order.
+// textKeys lists the log attributes that fill Record.texts, in the same order.
 var textKeys = [...]string{"action", "outcome", "user", "peer", "via", "vhost", "object", "detail", "reason"}
 
 func (r *Record) texts() [len(textKeys)]*string {
 	return [...]*string{&r.Action, &r.Outcome, &r.User, &r.Peer, &r.Via, &r.Vhost, &r.Object, &r.Detail, &r.Reason}
 }
 
-// recordOf reads a line of the audit log.
+// recordOf converts a log line into a Record.
 func recordOf(line *slog.Record) Record {
 	r := Record{Time: line.Time}
 	texts := r.texts()
@@ -36,7 +36,7 @@ func recordOf(line *slog.Record) Record {
 	return r
 }
 
-// class is a kind of record with a quota of its own.
+// class is a category of records with its own quota.
 type class uint8
 
 const (
@@ -46,7 +46,7 @@ const (
 	numClasses
 )
 
-// quotas are in bytes as cost counts them. A usual record costs about 130.
+// quotas holds each class's quota in bytes, as computed by cost. A typical record costs about 130.
 var quotas = [numClasses]int{done: 16 << 20, refusedLogin: 2 << 20, refusedOther: 2 << 20}
 
 func (r *Record) class() class {
@@ -59,13 +59,13 @@ func (r *Record) class() class {
 	return refusedOther
 }
 
-// cost is the bytes that a record takes in the file: its value, key, checksum and page element.
+// cost returns the size of a record in the file: its value, key, checksum and page element.
 func cost(value []byte) int { return len(value) + 28 }
 
-// key is the ID in big-endian order.
+// key returns the ID in big-endian order.
 func key(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 
-// encode lays a record out as a value. Later versions may append fields.
+// encode returns the record's stored value. Later versions may append fields.
 //
 //	class u8, unix milliseconds u64, then each text as a uvarint length and its bytes
 func (r *Record) encode() []byte {
@@ -80,7 +80,7 @@ func (r *Record) encode() []byte {
 	return value
 }
 
-// classOf is the class of a stored pair; false if it is no record.
+// classOf returns the class of a stored pair, or false if the pair is not a record.
 func classOf(key, value []byte) (class, bool) {
 	if len(key) != 8 || len(value) < 1+8 || class(value[0]) >= numClasses {
 		return 0, false

@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-// Query selects records. A record has to meet all conditions that are not zero.
+// Query selects records. A record must match every non-zero field.
 type Query struct {
 	User, Vhost, Outcome string
 	Action               string    // "queue.delete", or "queue" for all actions on queues
-	Text                 string    // is part of any field, in any case
+	Text                 string    // case-insensitive substring of any field
 	From, To             time.Time // From <= Time < To
 	Before               uint64    // ID < Before
-	Limit                int       // records of the page; at least 1
+	Limit                int       // page size; at least 1
 }
 
 // Page is the result of a search.
 type Page struct {
-	Records []Record // the newest first
-	Next    uint64   // Query.Before of the next page; 0: this is the last
-	// Problem says why the file cannot be read or written. Records are then missing
-	// from the page, or would be after a restart.
+	Records []Record // newest first
+	Next    uint64   // Query.Before for the next page; 0 on the last page
+	// Problem is set if the file cannot be read or written. Records are then missing from the page, or
+	// would be after a restart.
 	Problem error
 }
 
-// Search returns the newest records that meet q. At worst it reads the whole trail; the writer
-// waits meanwhile, but nobody who adds a record does.
+// Search returns the newest records that match q. At worst it reads the entire trail, which blocks the
+// writer goroutine but not the callers that add records.
 func (t *Trail) Search(q Query) (p Page) {
 	q.Text, q.Before = strings.ToLower(q.Text), cmp.Or(q.Before, math.MaxUint64)
 	consider := func(id uint64, value []byte) (more bool) {
@@ -62,7 +62,7 @@ func (t *Trail) Search(q Query) (p Page) {
 	return p
 }
 
-// matches expects q.Text in lower case.
+// matches reports whether r matches q. q.Text must be in lower case.
 func (q *Query) matches(r *Record) bool {
 	noun, _, _ := strings.Cut(r.Action, ".")
 	switch {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// writePause follows each write, so that a flood of records costs few syncs.
+	// writePause is the pause after each write, so that a flood of records costs few syncs.
 	writePause = 250 * time.Millisecond
-	// retryPause follows a write that failed.
+	// retryPause is the pause after a failed write.
 	retryPause = 5 * time.Second
 )
 
@@ -24,13 +24,13 @@ type entry struct {
 	value []byte
 }
 
-// backlog is the pending entries of one class, the oldest first.
+// backlog holds the pending entries of one class, oldest first.
 type backlog struct {
 	entries []entry
-	size    int // their cost
+	size    int // total cost of the entries
 }
 
-// dropWhile drops the oldest entry as long as drop says so.
+// dropWhile drops the oldest entry for as long as drop returns true.
 func (b *backlog) dropWhile(drop func(entry) bool) {
 	for len(b.entries) > 0 && drop(b.entries[0]) {
 		b.size -= cost(b.entries[0].value)
@@ -42,36 +42,38 @@ func (b *backlog) dropWhile(drop func(entry) bool) {
 	}
 }
 
-// Trail is a slog.Handler that keeps lines of the audit log from level info on. It is safe for many goroutines.
+// Trail is a slog.Handler that stores audit records of level info and above. It is safe for concurrent
+// use.
 type Trail struct {
 	db     *kv.DB
 	quotas [numClasses]int
-	wake   chan struct{} // has a token when something may be pending
+	wake   chan struct{} // signals that records may be pending
 	stop   chan struct{}
-	ended  chan struct{} // closed when the writer has ended
+	ended  chan struct{} // closed when the writer has exited
 
-	// fileMu is held while the file is read or written, before mu.
+	// fileMu is held while the file is read or written. It is taken before mu.
 	fileMu   sync.Mutex
-	loaded   bool // stored and oldest agree with the file
-	numbered bool // pending IDs follow those in the file
+	loaded   bool // stored and oldest match the file
+	numbered bool // pending IDs have been renumbered to follow those in the file
 	stored   [numClasses]int
 	oldest   [numClasses]uint64 // no stored record of the class has a lower ID
-	failure  error              // of the last write
+	failure  error              // error of the last write
 
 	mu      sync.Mutex
 	lastID  uint64
 	pending [numClasses]backlog
 }
 
-// New returns the trail in db. It takes records at once, and leaves db alone until Start or Search.
+// New returns a trail stored in db. It accepts records immediately, but does not access db until Start
+// or Search.
 func New(db *kv.DB) *Trail {
 	return &Trail{db: db, quotas: quotas, wake: make(chan struct{}, 1), stop: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// Enabled leaves out level debug, at which transient queues come and go by the thousand.
+// Enabled excludes level debug, at which thousands of transient queues may be logged.
 func (t *Trail) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
 
-// WithAttrs returns t: a record has fixed fields.
+// WithAttrs returns t, because a record has fixed fields.
 func (t *Trail) WithAttrs([]slog.Attr) slog.Handler { return t }
 
 // WithGroup returns t.
@@ -98,21 +100,22 @@ func (t *Trail) wakeWriter() {
 	}
 }
 
-// Start begins to write. The caller has the data directory for itself from now on.
+// Start starts the writer goroutine. The caller must have exclusive use of the data directory from
+// then on.
 func (t *Trail) Start() {
-	t.wakeWriter() // to verify the file now
+	t.wakeWriter() // verify the file now
 	go func() {
 		defer close(t.ended)
 		defer t.db.Close()
 		for t.writeNext() {
 		}
 		if errors.Is(t.write(), kv.ErrDamaged) {
-			_ = t.write() // into a new file; the DB has logged why
+			_ = t.write() // retry with a new file; the DB has logged the damage
 		}
 	}()
 }
 
-// writeNext waits for records, writes them and pauses. It returns false once Stop was called.
+// writeNext waits for records, writes them and pauses. It returns false once Stop has been called.
 func (t *Trail) writeNext() bool {
 	select {
 	case <-t.wake:
@@ -134,7 +137,8 @@ func (t *Trail) writeNext() bool {
 	}
 }
 
-// Stop writes what is pending and closes the DB, and waits for that until ctx is done. It is called once, after Start.
+// Stop writes the pending records and closes the DB, waiting at most until ctx is done. Call it once,
+// after Start.
 func (t *Trail) Stop(ctx context.Context) {
 	close(t.stop)
 	select {
@@ -172,7 +176,7 @@ func (t *Trail) write() (err error) {
 	return nil
 }
 
-// snapshot returns the pending entries, by class, and the last ID that was given.
+// snapshot returns the pending entries, grouped by class, and the last ID assigned.
 func (t *Trail) snapshot() (all []entry, last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -182,7 +186,7 @@ func (t *Trail) snapshot() (all []entry, last uint64) {
 	return all, t.lastID
 }
 
-// written forgets the pending entries up to an ID.
+// written drops the pending entries with IDs up to last.
 func (t *Trail) written(last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -191,7 +195,7 @@ func (t *Trail) written(last uint64) {
 	}
 }
 
-// evict appends the deletions that bring a class within its quota. REQUIRES fileMu.
+// evict appends the deletions that bring class c within its quota. The caller holds fileMu.
 func (t *Trail) evict(c class, changes []kv.Pair) ([]kv.Pair, error) {
 	if t.stored[c] <= t.quotas[c] {
 		return changes, nil
@@ -207,7 +211,7 @@ func (t *Trail) evict(c class, changes []kv.Pair) ([]kv.Pair, error) {
 	return changes, err
 }
 
-// load finds out what the file holds, at first and after each failure. REQUIRES fileMu.
+// load scans the file to compute stored, on first use and after each failure. The caller holds fileMu.
 func (t *Trail) load() error {
 	if t.loaded {
 		return nil
@@ -226,12 +230,12 @@ func (t *Trail) load() error {
 	if !t.numbered {
 		t.renumber(last)
 	}
-	t.written(last) // a write that failed may have committed its first records
+	t.written(last) // a failed write may have committed its first records
 	t.loaded, t.numbered = true, true
 	return nil
 }
 
-// renumber moves the IDs that were given before the file was read behind its last one.
+// renumber shifts the IDs assigned before the file was read, so that they follow the file's last ID.
 func (t *Trail) renumber(last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,7 +20,7 @@ func add(t *Trail, action, outcome, object string, more ...any) {
 	slog.New(t).Info("audit", append([]any{"action", action, "outcome", outcome, "object", object}, more...)...)
 }
 
-// objects follows the pages of a search and returns the objects of all records.
+// objects pages through a search and returns the objects of all records.
 func objects(t *testing.T, trail *Trail, q Query) (all []string) {
 	t.Helper()
 	for {
@@ -83,7 +83,7 @@ func TestTrail_SurvivesARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.db")
 	for _, name := range []string{"a", "b"} {
 		trail := open(t, path)
-		add(trail, "user.put", "done", name+"1") // as a definitions file does, before the file may be read
+		add(trail, "user.put", "done", name+"1") // as loading a definitions file does, before the DB may be opened
 		trail.Start()
 		add(trail, "user.put", "done", name+"2")
 		trail.Stop(t.Context())
@@ -163,7 +163,7 @@ func TestTrail_AddingDoesNotWaitForTheDisk(t *testing.T) {
 	})
 }
 
-func TestTrail_GoesOnAfterDamage(t *testing.T) {
+func TestTrail_ContinuesAfterDamage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.db")
 	if err := os.WriteFile(path, make([]byte, 1<<15), 0o600); err != nil {
 		t.Fatal(err)
@@ -175,7 +175,7 @@ func TestTrail_GoesOnAfterDamage(t *testing.T) {
 	want(t, open(t, path), Query{}, "a")
 }
 
-// BenchmarkSearch looks for a text that no record of a full trail has.
+// BenchmarkSearch searches a full trail for a text that no record contains.
 func BenchmarkSearch(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "a.db")
 	trail := open(b, path)

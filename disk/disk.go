@@ -2,28 +2,27 @@ package disk
 
 import "io"
 
-// FS is everything that is asked of a file system. Names are paths as the operating system
-// writes them. Errors wrap those of package io/fs and syscall, so that
-// errors.Is(err, syscall.ENOSPC) and fs.ErrNotExist work.
+// FS is a file system. Names are operating system paths. Errors wrap those of packages io/fs and
+// syscall, so errors.Is works with syscall.ENOSPC and fs.ErrNotExist.
 type FS interface {
-	// MkdirAll makes dir and its parents.
+	// MkdirAll creates dir and its parents.
 	MkdirAll(dir string) error
 
-	// Create makes an empty file, or empties the one there is.
+	// Create creates an empty file, or truncates an existing one.
 	Create(name string) (File, error)
 
 	// Open opens an existing file for reading and writing.
 	Open(name string) (File, error)
 
-	// Rename gives a file another name, replacing what had it. It is durable after
-	// SyncDir, and either done or not done after a crash before that.
+	// Rename renames a file, replacing any existing file of that name. The rename is atomic, and is
+	// durable after SyncDir.
 	Rename(from, to string) error
 
-	// Remove removes a file. Durable as Rename is.
+	// Remove removes a file. The removal is durable after SyncDir.
 	Remove(name string) error
 
-	// Reload is File.Reload of a file that nobody has open. It is needed before going on with a
-	// file that another process wrote in place: that one may have ended because a sync failed.
+	// Reload is like File.Reload, for a file that is not open. Call it before using a file that
+	// another process wrote in place, because that process may have exited after a failed sync.
 	Reload(name string) error
 
 	// List returns the names of the files in dir, without the directory, in any order.
@@ -32,9 +31,9 @@ type FS interface {
 	// SyncDir makes the creation, renaming and removal of files in dir durable.
 	SyncDir(dir string) error
 
-	// Lock takes the exclusive lock that the file name stands for, writes content to it and
-	// keeps the lock until the returned closer is closed or the process ends. If somebody
-	// else has it, the error is a *LockedError with the content that they wrote.
+	// Lock takes an exclusive lock on the file name and writes content to it. The lock is held until
+	// the returned closer is closed or the process exits. If another process holds it, the error is a
+	// *LockedError with that process's content.
 	Lock(name, content string) (io.Closer, error)
 }
 
@@ -47,53 +46,51 @@ type File interface {
 	// Size returns the length of the file.
 	Size() (int64, error)
 
-	// Allocate makes the file size bytes long, with disk space behind each of them.
+	// Allocate extends the file to size bytes and reserves disk space for all of them.
 	Allocate(size int64) error
 
-	// Truncate makes the file size bytes long. New bytes read as zeros and take no space
-	// until they are written.
+	// Truncate sets the file's length to size. New bytes read as zeros and use no space until they are
+	// written.
 	Truncate(size int64) error
 
-	// Sync returns when everything that WriteAt wrote, and the length, is durable. After an
-	// error nobody knows what is, and it takes a Reload to find out: the system takes for clean
-	// what the disk does not have. It reads well, the next Sync has nothing to do and succeeds,
-	// and on ext4 the same bytes written again do not get to the disk either.
+	// Sync makes the written data and the file's length durable. After an error, the state of the disk
+	// is unknown until Reload. The kernel marks the unwritten pages clean, so reads still return the
+	// data and the next Sync succeeds without writing it. On ext4, even rewriting the same bytes does
+	// not get them onto the disk.
 	Sync() error
 
-	// Reload forgets what memory has of the file, so that from then on it is read from the disk,
-	// and writes get there. Bytes that were written and not synced are synced first.
+	// Reload evicts the file from the page cache, so that later reads come from the disk and later
+	// writes reach it. Unsynced data is synced first.
 	Reload() error
 }
 
-// LockedError says that another process has the lock.
+// LockedError means that another process holds the lock.
 type LockedError struct {
-	Content string // what the owner wrote
+	Content string // the content written by the lock's holder
 }
 
 func (e *LockedError) Error() string { return "locked by " + e.Content }
 
-// The interfaces below are of file systems and files that can do more. It is advice, or has
-// another way around it, so whoever asks does without where it is not there.
+// These interfaces are optional capabilities of file systems and files. Each is advisory or has a
+// fallback, so callers must work without it.
 type (
-	// FreeTeller is a file system that knows how many bytes of the disk of dir may still be
-	// taken.
+	// FreeTeller is a file system that can report the available bytes on dir's disk.
 	FreeTeller interface {
 		Free(dir string) (uint64, error)
 	}
 
-	// PlaceKeeper is a file system that tells whether a file on dir's disk can always be written
-	// where it has space already. One that writes what changes to another place, such as btrfs
-	// or ZFS, needs more for it.
+	// PlaceKeeper is a file system that can report whether dir's disk overwrites files in place, so
+	// that allocated space can always be written. Copy-on-write file systems, such as btrfs and ZFS,
+	// need new space for an overwrite.
 	PlaceKeeper interface{ KeepsPlace(dir string) bool }
 
-	// Settler is a file system that can be told to give back now, and not half a minute later,
-	// the space of what was removed.
+	// Settler is a file system that can free the space of removed files on request, instead of up to
+	// half a minute later.
 	Settler interface{ Settle(dir string) error }
 
-	// AheadReader is a file that can be read ahead of who reads it.
+	// AheadReader is a file that supports read-ahead hints.
 	AheadReader interface{ ReadAhead(off, n int64) }
 
-	// Puncher is a file of which a part can be given back to the system; it reads as zeros
-	// then.
+	// Puncher is a file that supports punching holes. A hole uses no disk space and reads as zeros.
 	Puncher interface{ Punch(off, n int64) error }
 )

@@ -1,8 +1,8 @@
-// Package disk is the file system below everything that is kept: what the store and the
-// cluster's log ask of one, as the interface FS, and three that answer.
+// Package disk is the file system abstraction under the message store and the Raft log. It defines the
+// FS interface and three implementations:
 //
-//   - SystemFS is the operating system's.
-//   - MemoryFS keeps everything in memory and can lose power: what was not synced is then
-//     there, or not, or in parts.
-//   - FaultyFS wraps another and fails on request.
+//   - SystemFS is the operating system's file system.
+//   - MemoryFS keeps everything in memory and can simulate a power cut, which keeps all, none or part
+//     of the unsynced data.
+//   - FaultyFS wraps another FS and injects errors.
 package disk

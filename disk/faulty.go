@@ -1,11 +1,11 @@
 package disk
 
-// Op is one operation on a file system, as FaultyFS tells it before it is done.
+// Op describes a file system operation that FaultyFS is about to perform.
 type Op struct {
 	Kind OpKind
 	Name string // the file or directory
-	Off  int64  // of a read or write; of an allocation or truncation the new size
-	Len  int    // of a read or write
+	Off  int64  // offset of a read or write; new size for an allocation or truncation
+	Len  int    // length of a read or write
 }
 
 // OpKind is the kind of an Op.
@@ -26,15 +26,14 @@ const (
 	OpReload
 )
 
-// Changes reports whether the operation changes what is on disk, or what would be there
-// after a crash.
+// Changes reports whether the operation modifies the disk or affects what survives a crash.
 func (k OpKind) Changes() bool { return k != OpOpen && k != OpRead }
 
-// FaultyFS passes everything on to another file system, after asking Before.
+// FaultyFS forwards each operation to another file system after calling Before.
 type FaultyFS struct {
 	FS
-	// Before is called before each operation that can fail. An error that it returns is the
-	// result of the operation, which is not done then. Calls may be concurrent.
+	// Before is called before each operation that can fail. If it returns an error, the operation is
+	// skipped and returns that error. Calls may be concurrent.
 	Before func(Op) error
 }
 
@@ -94,7 +93,7 @@ func (f *FaultyFS) SyncDir(dir string) error {
 	return f.FS.SyncDir(dir)
 }
 
-// faultyFile asks before each operation on a file.
+// faultyFile calls Before for each operation on a file.
 type faultyFile struct {
 	File
 	fs   *FaultyFS
@@ -136,7 +135,7 @@ func (f *faultyFile) Reload() error {
 	return f.File.Reload()
 }
 
-// Sync fails as Linux does where the file below knows how to.
+// Sync also simulates Linux's behaviour after a failed sync, if the underlying file supports that.
 func (f *faultyFile) Sync() error {
 	if err := f.fs.Before(Op{Kind: OpSync, Name: f.name}); err != nil {
 		if below, ok := f.File.(interface{ failSync() }); ok {

@@ -12,56 +12,56 @@ import (
 )
 
 const (
-	// SectorSize is what a disk writes whole or not at all.
+	// SectorSize is the unit that a disk writes atomically.
 	SectorSize = 512
-	// pageSize is what the system takes for clean or not.
+	// pageSize is the unit that the kernel marks clean or dirty.
 	pageSize = 4096
 )
 
-// MemoryFS is a file system in memory that can lose power: it knows what was synced and
-// what was not, and Crash makes a file system of what a disk might have after it. Files
-// are as large as what was written and allocated, and together no larger than Limit.
+// MemoryFS is an in-memory file system that can simulate a power cut. It tracks which data is synced,
+// and Crash returns a state that a real disk could be left in. Files use space for what was written or
+// allocated, up to a total set by Limit.
 //
-// A sync that fails, which FaultyFS can have it do, is as bad as on Linux: what was written
-// reads well, later syncs succeed, and the disk does not have it, nor what is written to the
-// same pages from then on, until Reload.
+// A failed sync, injected with FaultyFS, behaves as on Linux. The data can still be read and later
+// syncs succeed, but until Reload the disk gets neither that data nor later writes to the same pages.
 type MemoryFS struct {
 	mu      sync.Mutex
-	files   map[string]*memoryFile // by name, as the running system sees them
+	files   map[string]*memoryFile // by name, as seen by the running system
 	durable map[string]*memoryFile // by name, as of the last SyncDir
-	changes []nameChange           // of names since then, in order
-	locks   map[string]string      // held locks and what their owners wrote
-	limit   int64                  // bytes of all files together; 0: no limit
-	steady  bool                   // the power never fails
+	changes []nameChange           // directory changes since then, in order
+	locks   map[string]string      // held locks and their contents
+	limit   int64                  // maximum total size in bytes; 0 means no limit
+	steady  bool                   // power cuts are not simulated
 }
 
-// nameChange is one change of a directory that is not durable yet.
+// nameChange is a directory change that is not durable yet.
 type nameChange struct {
 	dir  string
-	name string      // whole path
-	file *memoryFile // nil: removed
-	from string      // the name that the file had, if it was renamed
+	name string      // full path
+	file *memoryFile // nil for a removal
+	from string      // the old name, for a rename
 }
 
 // memoryFile is the content of a file.
 type memoryFile struct {
-	data     []byte        // as the running system sees it
-	synced   []byte        // as of the last Sync
-	unsynced []memoryWrite // since then
-	lost     map[int]bool  // pages whose writes do not get to the disk
-	hollow   int           // bytes at the end that have no space yet
+	data     []byte        // contents as seen by the running system
+	synced   []byte        // contents as of the last Sync
+	unsynced []memoryWrite // writes since the last Sync
+	lost     map[int]bool  // pages whose writes do not reach the disk
+	sparse   int           // size of the unallocated part at the end
 }
 
-// taken is how much space the file has. One that is written in its hollow part takes all before.
-func (f *memoryFile) taken() int { return len(f.data) - f.hollow }
+// taken returns the space that the file uses. A write into the sparse part allocates everything before
+// it.
+func (f *memoryFile) taken() int { return len(f.data) - f.sparse }
 
-// resize gives the file other bytes, of which the first have space.
+// resize replaces the file's contents with data, of which the first taken bytes are allocated.
 func (f *memoryFile) resize(data []byte, taken int) {
-	f.data, f.hollow = data, max(len(data)-taken, 0)
+	f.data, f.sparse = data, max(len(data)-taken, 0)
 }
 
-// arrive puts a write on the disk, but for the pages that are lost.
-func (f *memoryFile) arrive(w memoryWrite) {
+// persist applies a write to the synced contents, skipping the lost pages.
+func (f *memoryFile) persist(w memoryWrite) {
 	if f.lost == nil {
 		f.synced = writeInto(f.synced, w.off, w.data)
 		return
@@ -69,7 +69,7 @@ func (f *memoryFile) arrive(w memoryWrite) {
 	f.sectors(w, func(off int, p []byte) { f.synced = writeInto(f.synced, off, p) })
 }
 
-// sectors calls do with the sectors of a write that may get to the disk.
+// sectors calls do with each sector of a write that can reach the disk.
 func (f *memoryFile) sectors(w memoryWrite, do func(off int, p []byte)) {
 	for from := 0; from < len(w.data); {
 		to := min(len(w.data), from+SectorSize-(w.off+from)%SectorSize)
@@ -80,7 +80,7 @@ func (f *memoryFile) sectors(w memoryWrite, do func(off int, p []byte)) {
 	}
 }
 
-// memoryWrite is a piece of data that is not durable yet.
+// memoryWrite is a write that is not durable yet.
 type memoryWrite struct {
 	off  int
 	data []byte
@@ -91,15 +91,15 @@ func NewMemoryFS() *MemoryFS {
 	return &MemoryFS{files: map[string]*memoryFile{}, durable: map[string]*memoryFile{}, locks: map[string]string{}}
 }
 
-// Limit sets how many bytes all files together may have; 0 is no limit. A write that
-// would exceed it fails with ENOSPC.
-func (m *MemoryFS) Limit(octets int64) {
+// Limit sets the maximum total size of all files; 0 means no limit. A write that would exceed it fails
+// with ENOSPC.
+func (m *MemoryFS) Limit(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.limit = octets
+	m.limit = bytes
 }
 
-// Used returns the bytes that all files have together.
+// Used returns the total space used by all files, in bytes.
 func (m *MemoryFS) Used() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -124,12 +124,10 @@ func (m *MemoryFS) usedLocked() int64 {
 	return used
 }
 
-// Crash returns a file system as the disk might have it if the power failed now. choose
-// decides about everything that is not synced: given how many possibilities there are, it
-// returns one of them, from 0 for the least that can be there to the number less one for
-// all of it. Changes of names are there up to some point, since file systems keep a
-// journal of them; of the data any sectors may be there. The receiver goes on as if
-// nothing had happened.
+// Crash returns a new file system in a state that a power cut could leave now. choose decides the fate
+// of each unsynced change: given n alternatives, it returns a number from 0, which keeps the least, to
+// n-1, which keeps everything. Directory changes survive as a prefix, because file systems journal
+// them, while any subset of the data sectors may survive. The receiver is unaffected.
 func (m *MemoryFS) Crash(choose func(n int) int) *MemoryFS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -158,8 +156,8 @@ func (m *MemoryFS) Crash(choose func(n int) int) *MemoryFS {
 	return c
 }
 
-// Kill returns what the next process finds after the end of one: everything that was written,
-// synced or not, and no locks. The receiver stays with what is left of the old process.
+// Kill returns the file system as the next process would find it after a process crash: with all
+// written data, synced or not, and no locks. The old process's goroutines may keep using the receiver.
 func (m *MemoryFS) Kill() *MemoryFS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,7 +165,7 @@ func (m *MemoryFS) Kill() *MemoryFS {
 	copies := map[*memoryFile]*memoryFile{}
 	content := func(f *memoryFile) *memoryFile {
 		if f != nil && copies[f] == nil {
-			copies[f] = &memoryFile{slices.Clone(f.data), slices.Clone(f.synced), slices.Clone(f.unsynced), maps.Clone(f.lost), f.hollow}
+			copies[f] = &memoryFile{slices.Clone(f.data), slices.Clone(f.synced), slices.Clone(f.unsynced), maps.Clone(f.lost), f.sparse}
 		}
 		return copies[f]
 	}
@@ -184,21 +182,21 @@ func (m *MemoryFS) Kill() *MemoryFS {
 	return c
 }
 
-// Steady makes m one that never loses power, so that it need not remember what was not synced.
+// Steady disables power-cut simulation, so that m need not track unsynced data.
 func (m *MemoryFS) Steady() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.steady = true
 }
 
-// Names returns the paths of all files, in order.
+// Names returns the sorted paths of all files.
 func (m *MemoryFS) Names() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Sorted(maps.Keys(m.files))
 }
 
-// Content returns the bytes of a file, nil if it is not there. Nobody may change them.
+// Content returns a file's bytes, or nil if it does not exist. The caller must not modify them.
 func (m *MemoryFS) Content(name string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,8 +206,8 @@ func (m *MemoryFS) Content(name string) []byte {
 	return nil
 }
 
-// Edit gives a file that is there other bytes, those that change makes of its own, as a disk
-// that damages them would: nobody wrote them, and they are on the disk.
+// Edit replaces the contents of an existing file with the result of change, to simulate disk
+// corruption. The new contents count as synced.
 func (m *MemoryFS) Edit(name string, change func(data []byte) []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -218,7 +216,7 @@ func (m *MemoryFS) Edit(name string, change func(data []byte) []byte) {
 	f.synced, f.unsynced, f.lost = slices.Clone(f.data), nil, nil
 }
 
-// crash returns a file with what the disk might have of f.
+// crash returns a file with contents that a power cut could leave of f.
 func (f *memoryFile) crash(choose func(n int) int) *memoryFile {
 	data := slices.Clone(f.synced)
 	for _, w := range f.unsynced {
@@ -231,7 +229,7 @@ func (f *memoryFile) crash(choose func(n int) int) *memoryFile {
 	return &memoryFile{data: data, synced: slices.Clone(data)}
 }
 
-// writeInto writes p at off of data, which grows with zeros if need be.
+// writeInto writes p to data at off, extending data with zeros if necessary.
 func writeInto(data []byte, off int, p []byte) []byte {
 	if n := off + len(p); n > len(data) {
 		data = append(data, make([]byte, n-len(data))...)
@@ -240,7 +238,7 @@ func writeInto(data []byte, off int, p []byte) []byte {
 	return data
 }
 
-// MkdirAll does nothing: directories are there.
+// MkdirAll does nothing, because directories are implicit.
 func (m *MemoryFS) MkdirAll(string) error { return nil }
 
 // Create implements FS.
@@ -321,8 +319,7 @@ func (m *MemoryFS) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-// SyncDir implements FS. The changes of other directories before those of dir become
-// durable too, as in a journal.
+// SyncDir implements FS. As with a journal, earlier changes to other directories become durable too.
 func (m *MemoryFS) SyncDir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -346,7 +343,7 @@ func (m *MemoryFS) SyncDir(dir string) error {
 	return nil
 }
 
-// Lock implements FS. A crash gives all locks back.
+// Lock implements FS. A crash releases all locks.
 func (m *MemoryFS) Lock(name, content string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -369,12 +366,12 @@ func (f closerFunc) Close() error { return f() }
 // memoryHandle is an open file. It stays usable when the file is renamed or removed.
 type memoryHandle struct {
 	m      *MemoryFS
-	name   string // that it was opened under
+	name   string // the name under which the file was opened
 	f      *memoryFile
 	closed bool // guarded by m.mu
 }
 
-// lock takes the file system's lock and reports whether the file is open.
+// lock takes the file system's lock, and returns an error if the handle is closed.
 func (h *memoryHandle) lock(op string) error {
 	h.m.mu.Lock()
 	if h.closed {
@@ -416,7 +413,7 @@ func (h *memoryHandle) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// roomLocked reports whether the files may grow by n bytes. REQUIRES mu.
+// roomLocked returns ENOSPC if the files cannot grow by n bytes. The caller holds mu.
 func (m *MemoryFS) roomLocked(op, name string, n int) error {
 	if n > 0 && m.limit > 0 && m.usedLocked()+int64(n) > m.limit {
 		return &fs.PathError{Op: op, Path: name, Err: syscall.ENOSPC}
@@ -445,8 +442,8 @@ func (h *memoryHandle) Allocate(size int64) error {
 	return nil
 }
 
-// Truncate takes effect on the disk at once, which is the worst that can happen: data may
-// be gone before what made it dispensable is durable.
+// Truncate takes effect on the disk immediately. That is the worst case: data may disappear before the
+// write that made it obsolete is durable.
 func (h *memoryHandle) Truncate(size int64) error {
 	defer h.unlock()
 	if err := h.lock("truncate"); err != nil {
@@ -475,7 +472,7 @@ func (h *memoryHandle) Sync() error {
 
 func (f *memoryFile) sync() {
 	for _, w := range f.unsynced {
-		f.arrive(w)
+		f.persist(w)
 	}
 	f.unsynced = nil
 	f.synced = writeInto(f.synced, len(f.data), nil)
@@ -490,7 +487,7 @@ func (h *memoryHandle) Reload() error {
 	return nil
 }
 
-// failSync is Sync when it fails.
+// failSync simulates a failed Sync by marking the dirty pages as lost.
 func (h *memoryHandle) failSync() {
 	h.m.mu.Lock()
 	defer h.m.mu.Unlock()

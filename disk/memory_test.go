@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestFailedSync: after it everything reads well and syncs, and the disk does not have it, until
-// the file is read from there.
+// TestFailedSync checks that after a failed sync, reads and later syncs succeed although the disk
+// lacks the data, until the file is reloaded.
 func TestFailedSync(t *testing.T) {
 	drive, fail := NewMemoryFS(), error(nil)
 	faulty := &FaultyFS{FS: drive, Before: func(op Op) error {

@@ -6,26 +6,26 @@ import (
 	"syscall"
 )
 
-// readBlock is a page of the system's cache, which gives or refuses it as a whole.
+// readBlock is the size of a page cache page, which is read or fails as a unit.
 const readBlock = 4 << 10
 
-// sectorReader is a file that can be read past the cache. A page may have sectors that were synced long ago
-// beside one whose write has failed.
+// sectorReader is a file that can bypass the page cache. A page may contain long-synced sectors next
+// to one whose write failed.
 type sectorReader interface {
-	// readSectors fills those parts of p that the disk gives, and tells whether there were any. p lies within
+	// readSectors fills the readable parts of p, and reports whether there were any. p must lie within
 	// one readBlock of the file.
 	readSectors(p []byte, off int64) bool
 }
 
-// ReadAround is f.ReadAt for bytes that have checksums. A block that the disk does not give, as a
-// bad sector, or one that btrfs finds damaged, reads as zeros, so that what is beside it is not
-// lost with it. If it gives none of them the error stands: that may be the disk, and pass.
+// ReadAround is like f.ReadAt, for checksummed data. An unreadable block, such as a bad sector or one
+// that fails a btrfs checksum, reads as zeros, so that the data around it is not lost. If no block is
+// readable, the error is returned, because the disk may be failing only temporarily.
 func ReadAround(f io.ReaderAt, p []byte, off int64) (int, error) {
 	n, err := f.ReadAt(p, off)
 	if !errors.Is(err, syscall.EIO) {
 		return n, err
 	}
-	given := false
+	readable := false
 	for at := 0; at < len(p); {
 		to := min(len(p), at+readBlock-int((off+int64(at))%readBlock))
 		n, err1 := f.ReadAt(p[at:to], off+int64(at))
@@ -33,23 +33,23 @@ func ReadAround(f io.ReaderAt, p []byte, off int64) (int, error) {
 		case errors.Is(err1, syscall.EIO):
 			clear(p[at:to])
 			if s, can := f.(sectorReader); can && s.readSectors(p[at:to], off+int64(at)) {
-				given = true
+				readable = true
 			}
-		case err1 != nil: // the end
+		case err1 != nil: // end of file
 			return at + n, err1
 		default:
-			given = true
+			readable = true
 		}
 		at = to
 	}
-	if !given {
+	if !readable {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// WriteOver is f.WriteAt for a place with blocks that the disk does not give. The system reads a large page
-// of its cache before it changes a part of it, which fails there; a single block it just replaces.
+// WriteOver is like f.WriteAt, for a range with unreadable blocks. The kernel reads a large cache page
+// before modifying part of it, which fails there, but it replaces a single block without reading it.
 func WriteOver(f File, p []byte, off int64) error {
 	_, err := f.WriteAt(p, off)
 	if !errors.Is(err, syscall.EIO) {

@@ -12,15 +12,15 @@ import (
 // SystemFS is the operating system's file system.
 type SystemFS struct{}
 
-// MkdirAll is FS.MkdirAll; the directories are closed to others.
+// MkdirAll implements FS. Other users get no access to the directories.
 func (SystemFS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o750) }
 
-// Create is FS.Create.
+// Create implements FS.
 func (SystemFS) Create(name string) (File, error) {
 	return openSystem(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 }
 
-// Open is FS.Open.
+// Open implements FS.
 func (SystemFS) Open(name string) (File, error) { return openSystem(name, os.O_RDWR) }
 
 func openSystem(name string, flag int) (File, error) {
@@ -32,13 +32,13 @@ func openSystem(name string, flag int) (File, error) {
 	return systemFile{f}, nil
 }
 
-// Rename is FS.Rename.
+// Rename implements FS.
 func (SystemFS) Rename(from, to string) error { return os.Rename(from, to) }
 
-// Remove is FS.Remove.
+// Remove implements FS.
 func (SystemFS) Remove(name string) error { return os.Remove(name) }
 
-// List is FS.List.
+// List implements FS.
 func (SystemFS) List(dir string) ([]string, error) {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -48,7 +48,7 @@ func (SystemFS) List(dir string) ([]string, error) {
 	return names, errors.Join(err, d.Close())
 }
 
-// SyncDir is FS.SyncDir.
+// SyncDir implements FS.
 func (SystemFS) SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -57,7 +57,7 @@ func (SystemFS) SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Lock uses flock: the system gives the lock back however the process ends.
+// Lock implements FS with flock, so the kernel releases the lock however the process exits.
 func (SystemFS) Lock(name, content string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
@@ -75,14 +75,14 @@ func (SystemFS) Lock(name, content string) (io.Closer, error) {
 	if err == nil {
 		_, err = f.WriteAt([]byte(content), 0)
 	}
-	if err != nil && !errors.Is(err, unix.ENOSPC) { // a full disk can be locked all the same
+	if err != nil && !errors.Is(err, unix.ENOSPC) { // a full disk can still be locked
 		f.Close()
 		return nil, err
 	}
 	return f, nil
 }
 
-// systemFile adds to os.File what differs between systems, see system_linux.go.
+// systemFile adds the platform-specific methods to os.File; see system_linux.go.
 type systemFile struct{ *os.File }
 
 func (f systemFile) Size() (int64, error) {

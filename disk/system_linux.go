@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Allocate uses fallocate, so that later writes change no metadata and cannot run out of
-// space. Where the file system has none, as ext3, zeros are written.
+// Allocate uses fallocate, so that later writes change no metadata and cannot run out of space. On
+// file systems without it, such as ext3, it writes zeros.
 func (f systemFile) Allocate(size int64) error {
 	for {
 		err := unix.Fallocate(int(f.Fd()), 0, 0, size)
@@ -29,7 +29,7 @@ func (f systemFile) Allocate(size int64) error {
 	}
 }
 
-// fill writes zeros behind the end of f until it is size bytes long.
+// fill extends f with zeros to size bytes.
 func (f systemFile) fill(size int64) error {
 	at, err := f.Size()
 	if err != nil {
@@ -45,8 +45,8 @@ func (f systemFile) fill(size int64) error {
 	return nil
 }
 
-// KeepsPlace implements PlaceKeeper for the file systems that are known to: ext2 to ext4, XFS,
-// those in memory, and an overlay, which mostly lies on one of them.
+// KeepsPlace implements PlaceKeeper. It returns true for the file systems known to overwrite in place:
+// ext2 to ext4, XFS, tmpfs, ramfs, and overlayfs, which is usually backed by one of them.
 func (SystemFS) KeepsPlace(dir string) bool {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -56,8 +56,8 @@ func (SystemFS) KeepsPlace(dir string) bool {
 	return slices.Contains(keep, s.Type)
 }
 
-// Reload gets rid of pages that the system keeps, since somebody has them mapped, together with
-// the file: a copy takes its place.
+// Reload implements FS. If pages cannot be evicted because another process has them mapped, it
+// replaces the file with a copy.
 func (s SystemFS) Reload(name string) error {
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
@@ -70,10 +70,10 @@ func (s SystemFS) Reload(name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// Reload fails with EBUSY if the system keeps pages.
+// Reload implements File. It fails with EBUSY if some pages cannot be evicted.
 func (f systemFile) Reload() error {
 	err := f.Sync()
-	if err != nil { // an earlier write failed, which the first who asks is told, once
+	if err != nil { // the kernel reports an earlier write error once, to the first caller
 		err = f.Sync()
 	}
 	if err == nil && !f.drop() {
@@ -82,14 +82,15 @@ func (f systemFile) Reload() error {
 	return err
 }
 
-// drop has the system forget the pages of f, which are synced, and reports whether it has. That
-// is advice, so it is asked afterwards; before Linux 6.5 it cannot be.
+// drop evicts the synced pages of f from the page cache, and reports whether that worked. fadvise is
+// only a hint, so drop checks the result with cachestat. Before Linux 6.5 it cannot check and assumes
+// success.
 func (f systemFile) drop() bool {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(int(f.Fd()), &fs); err == nil && (fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.RAMFS_MAGIC) {
-		return true // there is no disk that could have something else
+		return true // there is no disk that could differ from the cache
 	}
-	for range 10 { // who reads it at the moment has hold of some
+	for range 10 { // a concurrent reader may hold some pages
 		_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 		var pages unix.Cachestat_t
 		if err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &pages, 0); err != nil || pages.Cache == 0 {
@@ -100,7 +101,7 @@ func (f systemFile) drop() bool {
 	return false
 }
 
-// replace puts a copy of f in its place.
+// replace replaces f with a copy of itself.
 func (s SystemFS) replace(f systemFile) error {
 	to, err := s.Create(f.Name() + ".new")
 	if err != nil {
@@ -116,11 +117,12 @@ func (s SystemFS) replace(f systemFile) error {
 	return errors.Join(s.Rename(f.Name()+".new", f.Name()), s.SyncDir(filepath.Dir(f.Name())))
 }
 
-// readSectors implements sectorReader with O_DIRECT. It tries the whole block first: the cache may have
-// refused that for a neighbour, and some file systems read nothing smaller.
+// readSectors implements sectorReader with O_DIRECT. It tries the whole block first, because the
+// cached read may have failed on a neighbouring block, and some file systems cannot read anything
+// smaller.
 func (f systemFile) readSectors(p []byte, off int64) (some bool) {
 	const sector, largestPage = 512, 2 << 20
-	direct, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", f.Fd()), os.O_RDONLY|unix.O_DIRECT, 0) // it may have another name by now
+	direct, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", f.Fd()), os.O_RDONLY|unix.O_DIRECT, 0) // the file may have been renamed
 	if err != nil {
 		return false
 	}
@@ -130,7 +132,7 @@ func (f systemFile) readSectors(p []byte, off int64) (some bool) {
 		return false
 	}
 	defer func() { _ = unix.Munmap(aligned) }()
-	// btrfs goes through the cache after all, as long as that has the page which failed.
+	// btrfs uses the cache even with O_DIRECT while the failed page is cached.
 	_ = unix.Fadvise(int(f.Fd()), off-off%largestPage, largestPage, unix.FADV_DONTNEED)
 	for _, size := range []int64{readBlock, sector} {
 		for at := off - off%size; at < off+int64(len(p)); at += size {
@@ -146,18 +148,16 @@ func (f systemFile) readSectors(p []byte, off int64) (some bool) {
 	return some
 }
 
-// ReadAhead has the system read bytes that are going to be read soon. It is advice, so
-// what comes of it does not matter.
+// ReadAhead asks the kernel to prefetch a range. It is only a hint, so errors are ignored.
 func (f systemFile) ReadAhead(off, n int64) {
 	_ = unix.Fadvise(int(f.Fd()), off, n, unix.FADV_WILLNEED)
 }
 
-// readOnce tells the system that nobody comes back for what is read of f: a long backlog
-// that goes through its cache does not push out what others have there. Before Linux 6.3
-// it does nothing.
+// readOnce tells the kernel that data read from f will not be reused, so that reading a long backlog
+// does not evict other data from the page cache. It has no effect before Linux 6.3.
 func readOnce(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_NOREUSE) }
 
-// Free returns how many bytes of dir's disk we may still take.
+// Free returns the number of bytes available to this process on dir's disk.
 func (SystemFS) Free(dir string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -166,7 +166,7 @@ func (SystemFS) Free(dir string) (uint64, error) {
 	return free(&s), nil
 }
 
-// Settle syncs the whole file system, which ends a transaction of btrfs or ZFS.
+// Settle syncs the whole file system, which commits the current btrfs or ZFS transaction.
 func (SystemFS) Settle(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -175,8 +175,8 @@ func (SystemFS) Settle(dir string) error {
 	return errors.Join(unix.Syncfs(int(d.Fd())), d.Close())
 }
 
-// free counts in f_frsize. f_bsize is how much to write at once, which on FUSE and on shares may be
-// hundreds of times as much.
+// free returns the available bytes, in units of f_frsize. f_bsize is the preferred I/O size, which on
+// FUSE and network shares can be hundreds of times larger.
 func free(s *unix.Statfs_t) uint64 {
 	if s.Frsize > 0 {
 		return s.Bavail * uint64(s.Frsize)
@@ -184,12 +184,12 @@ func free(s *unix.Statfs_t) uint64 {
 	return s.Bavail * uint64(s.Bsize)
 }
 
-// Punch gives the disk space of bytes back; they read as zeros then.
+// Punch frees the disk space of a byte range, which then reads as zeros.
 func (f systemFile) Punch(off, n int64) error {
 	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n)
 }
 
-// Sync is fdatasync: the times of a log file are nobody's business.
+// Sync uses fdatasync, because the file's timestamps need not be durable.
 func (f systemFile) Sync() error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestReload keeps what was written, and the file, unless somebody has it mapped.
+// TestReload checks that Reload keeps the data, and replaces the file only if it is mapped.
 func TestReload(t *testing.T) {
 	for _, mapped := range []bool{false, true} {
 		name := filepath.Join(t.TempDir(), "file")
@@ -41,7 +41,7 @@ func TestReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(name); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("mapped %v: %d octets, %v", mapped, len(got), err)
+			t.Errorf("mapped %v: %d bytes, %v", mapped, len(got), err)
 		}
 		if same := os.SameFile(before, after); same == mapped && canTell(t, f.(systemFile)) {
 			t.Errorf("mapped %v: the same file %v", mapped, same)
@@ -49,7 +49,8 @@ func TestReload(t *testing.T) {
 	}
 }
 
-// TestFreeUnits: blocks are counted in fragments where the two differ.
+// TestFreeUnits checks that free space is counted in fragments if their size differs from the block
+// size.
 func TestFreeUnits(t *testing.T) {
 	for _, c := range []struct {
 		fs   unix.Statfs_t
@@ -60,13 +61,13 @@ func TestFreeUnits(t *testing.T) {
 		{unix.Statfs_t{Bavail: 5000, Bsize: 4096}, 5000 * 4096},
 	} {
 		if got := free(&c.fs); got != c.want {
-			t.Errorf("%d blocks of %d and %d: %d octets, want %d", c.fs.Bavail, c.fs.Bsize, c.fs.Frsize, got, c.want)
+			t.Errorf("%d blocks of %d and %d: %d bytes, want %d", c.fs.Bavail, c.fs.Bsize, c.fs.Frsize, got, c.want)
 		}
 	}
 }
 
-// canTell reports whether the system tells what it has of f in memory, which was just read. An
-// overlay says that it has nothing.
+// canTell reports whether cachestat sees the cached pages of f, which was just read. On overlayfs it
+// sees none.
 func canTell(t *testing.T, f systemFile) bool {
 	t.Helper()
 	var fs unix.Statfs_t

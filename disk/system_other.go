@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Free returns how many bytes of dir's disk we may still take.
+// Free returns the number of bytes available to this process on dir's disk.
 func (SystemFS) Free(dir string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -20,7 +20,7 @@ func (SystemFS) Free(dir string) (uint64, error) {
 
 func readOnce(*os.File) {}
 
-// Reload is FS.Reload.
+// Reload implements FS.
 func (s SystemFS) Reload(name string) error {
 	f, err := s.Open(name)
 	if err != nil {
@@ -29,8 +29,8 @@ func (s SystemFS) Reload(name string) error {
 	return errors.Join(f.Reload(), f.Close())
 }
 
-// Reload syncs, which is all that there is a portable way to do.
+// Reload only syncs, because there is no portable way to evict pages.
 func (f systemFile) Reload() error { return f.Sync() }
 
-// Allocate only sets the length where the system has no portable way to do more.
+// Allocate only sets the length, because there is no portable way to reserve space.
 func (f systemFile) Allocate(size int64) error { return f.Truncate(size) }

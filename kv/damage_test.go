@@ -17,8 +17,8 @@ import (
 // sample is a file with branch, overflow and free pages.
 type sample struct {
 	data                 []byte
-	pairs, before        map[string]string // after the last transaction and the one before it
-	page                 int               // bytes
+	pairs, before        map[string]string // contents after the last transaction and after the previous one
+	page                 int               // page size in bytes
 	root, branch, unused int               // offsets of the root page, the pairs' root page and the freelist
 }
 
@@ -41,7 +41,8 @@ func newSample(t testing.TB) *sample {
 	return s
 }
 
-// open opens data as a DB. It has the sample's pairs or is set aside, and works afterwards.
+// open opens data as a DB. The DB must either have the sample's pairs or set the file aside, and must
+// work afterwards.
 func (s *sample) open(t *testing.T, data []byte) (setAside bool) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a.db")
@@ -52,7 +53,7 @@ func (s *sample) open(t *testing.T, data []byte) (setAside bool) {
 		if kept, _ := os.ReadFile(path + damagedSuffix); !bytes.Equal(kept, data) || !strings.Contains(log.String(), "set aside") {
 			t.Errorf("%d bytes of %d were kept; log: %s", len(kept), len(data), log)
 		}
-	} else if err != nil || !maps.Equal(got, s.pairs) && !maps.Equal(got, s.before) { // before: the newer meta page was hit
+	} else if err != nil || !maps.Equal(got, s.pairs) && !maps.Equal(got, s.before) { // before is valid if the newer meta page was damaged
 		t.Fatalf("%d wrong pairs: %v", len(got), err)
 	}
 	must(t, change(db, got, rand.New(rand.NewPCG(7, 8)), 100, 30))
@@ -63,7 +64,7 @@ func (s *sample) open(t *testing.T, data []byte) (setAside bool) {
 	return setAside
 }
 
-// Each of these ends the process or spoils later writes when bbolt is left to itself.
+// With plain bbolt, each of these cases crashes the process or corrupts later writes.
 func TestDamage_ToTheStructure(t *testing.T) {
 	s := newSample(t)
 	child := s.branch + pageHeader + 8
@@ -89,7 +90,7 @@ func TestDamage_ToTheStructure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			data := slices.Clone(s.data)
 			if harm(data); !s.open(t, data) {
-				t.Error("it was not noticed")
+				t.Error("the damage was not detected")
 			}
 		})
 	}
@@ -115,7 +116,7 @@ func FuzzDamage(f *testing.F) {
 	})
 }
 
-// A truncated mapping raises SIGBUS, here while bbolt holds its locks.
+// Accessing a truncated mapping raises SIGBUS, in this case while bbolt holds its locks.
 func TestDamage_WhileOpen(t *testing.T) {
 	s := newSample(t)
 	for _, size := range []int{0, 2 * s.page} {

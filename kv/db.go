@@ -14,61 +14,63 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Bounds of one transaction. bbolt splits pages only at the commit, so the cost of a
-// transaction grows with the square of its changes.
+// Limits for one transaction. bbolt splits pages only on commit, so a transaction's cost is quadratic
+// in its number of changes.
 const (
 	txChanges = 4096
 	txBytes   = 4 << 20
 )
 
-// Files beside a DB's own, by what is appended to its name.
+// Suffixes of the auxiliary files next to a DB's file.
 const (
 	damagedSuffix = ".damaged"
 	markerSuffix  = ".opening"
 )
 
-// fatalOpenings is how many processes in a row must have ended while they verified a file
-// before it counts as damaged. One may have been killed for another reason.
+// fatalOpenings is the number of consecutive processes that must die while verifying a file before it
+// counts as damaged. A single process may have been killed for another reason.
 const fatalOpenings = 2
 
-// Options of a DB.
+// Options configures a DB.
 type Options struct {
-	Log *slog.Logger // is told of damage, and when failures begin and end; nil: nobody
-	// MayWrite is asked before each write, which fails with its error. It keeps state that can
-	// be lost from taking the last space of a disk. nil: always.
+	Log *slog.Logger // receives damage reports and the start and end of failures; may be nil
+	// MayWrite, if not nil, is called before each write, and an error from it fails the write. It
+	// keeps expendable state from using up the last space on a disk.
 	MayWrite func() error
 }
 
-// DB is one file. It is safe for many goroutines, whose calls take turns.
+// DB is a key-value store in one file. It is safe for concurrent use; calls are serialized.
 //
-// The file is opened by the first call that needs it, and created with its folder by the first
-// write. No error is final: the next call tries again. After one that wraps ErrDamaged the DB is empty.
+// The file is opened by the first call that needs it, and is created, with its directory, by the first
+// write. No error is permanent: the next call tries again. After an error that wraps ErrDamaged, the
+// DB is empty.
 type DB struct {
 	path string
 	o    Options
 
 	mu      sync.Mutex
-	file    *file // nil: not open
+	file    *file // nil while the file is closed
 	summary summary
 	failing bool // a failure was logged, and no write has succeeded since
 	closed  bool
 }
 
-// New returns the DB in the file at path, without touching the disk.
+// New returns a DB for the file at path, without accessing the disk.
 func New(path string, o Options) *DB {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &DB{path: path, o: o}
 }
 
-// Check verifies the file of a DB that is not open, and changes nothing.
+// Check verifies the file of a DB that is not open, without modifying it.
 func Check(path string) error {
 	_, err := verify(path)
 	return err
 }
 
-// Write sets the keys to their values, and deletes those whose value is nil. Of several changes of
-// one key the last counts. It sorts changes and commits them in that order, in several transactions if
-// they are many. They are durable when it returns nil; otherwise any prefix of them may be.
+// Write sets each key to its value, or deletes it if the value is nil. If a key appears more than
+// once, the last change wins. Write sorts changes and commits them in that order, using several
+// transactions if there are many. On success all changes are durable; on error any prefix of them may
+// be.
 func (db *DB) Write(changes []Pair) error {
 	slices.SortStableFunc(changes, func(a, b Pair) int { return bytes.Compare(a.Key, b.Key) })
 	db.mu.Lock()
@@ -92,25 +94,25 @@ func (db *DB) Write(changes []Pair) error {
 			return err
 		})
 		if err != nil {
-			db.drop() // what the file holds after a failed commit is found by verifying it
+			db.drop() // after a failed commit, the file must be verified again
 			return db.failed(err)
 		}
 		db.summary, changes = after, changes[n:]
 	}
 	if db.failing {
 		db.failing = false
-		db.o.Log.Info("the file is written again", "file", db.path)
+		db.o.Log.Info("the file can be written again", "file", db.path)
 	}
 	return nil
 }
 
-// Ascend calls f with the pairs whose key is from or greater, in ascending order, until f returns
-// false. Key and value are valid during the call only, and f must not use the DB.
+// Ascend calls f with the pairs whose key is at least from, in ascending order, until f returns false.
+// The key and value are valid only during the call, and f must not use the DB.
 func (db *DB) Ascend(from []byte, f func(key, value []byte) bool) error {
 	return db.scan(func(c *bbolt.Cursor) ([]byte, []byte) { return c.Seek(from) }, (*bbolt.Cursor).Next, f)
 }
 
-// Descend is Ascend for the pairs whose key is less than before, in descending order.
+// Descend is like Ascend, for the pairs whose key is less than before, in descending order.
 func (db *DB) Descend(before []byte, f func(key, value []byte) bool) error {
 	return db.scan(func(c *bbolt.Cursor) ([]byte, []byte) {
 		if key, _ := c.Seek(before); key == nil {
@@ -137,14 +139,14 @@ func (db *DB) scan(first, next func(*bbolt.Cursor) ([]byte, []byte), f func(key,
 	}))
 }
 
-// Size returns the bytes of all keys and values, as of the last call that succeeded.
+// Size returns the total size of all keys and values, as of the last successful call.
 func (db *DB) Size() int64 {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	return int64(db.summary.size)
 }
 
-// Clear deletes all pairs, by removing the file.
+// Clear deletes all pairs by removing the file.
 func (db *DB) Clear() error {
 	db.mu.Lock()
 	defer db.mu.Unlock()
@@ -167,7 +169,7 @@ func (db *DB) Close() {
 	db.drop()
 }
 
-// drop closes the file if it is open. Each commit was synced, so an error would say nothing.
+// drop closes the file if it is open. Every commit was synced, so a close error is ignored.
 func (db *DB) drop() {
 	if db.file != nil {
 		_ = db.file.close()
@@ -175,7 +177,8 @@ func (db *DB) drop() {
 	}
 }
 
-// open verifies and opens the file unless it is open. A missing one is made only with create.
+// open verifies and opens the file unless it is already open. A missing file is created only if create
+// is set.
 func (db *DB) open(create bool) (err error) {
 	if db.closed {
 		return fs.ErrClosed
@@ -199,14 +202,14 @@ func (db *DB) open(create bool) (err error) {
 		return err
 	}
 	if db.file, err = openFile(db.path, false); err != nil {
-		_ = os.Remove(db.path) // half a file would look damaged
+		_ = os.Remove(db.path) // a partial file would look damaged
 	}
 	return err
 }
 
-// verifyMarked verifies the file with the marker beside it, which grows by a byte for each attempt.
-// The marker needs no sync, because it only has to outlive the process, and a full disk must not
-// keep the file from being read.
+// verifyMarked verifies the file while a marker exists next to it. The marker grows by one byte per
+// attempt. It is not synced, because it only has to outlive the process, and failing to write it is
+// ignored, so that the file stays readable on a full disk.
 func (db *DB) verifyMarked() (summary, error) {
 	marker := db.path + markerSuffix
 	defer os.Remove(marker)
@@ -218,7 +221,7 @@ func (db *DB) verifyMarked() (summary, error) {
 	return verify(db.path)
 }
 
-// failed deals with the error of a call, if there is one, and returns it.
+// failed logs err, sets the file aside if it is damaged, and returns err.
 func (db *DB) failed(err error) error {
 	if err == nil || db.closed {
 		return err
@@ -234,7 +237,7 @@ func (db *DB) failed(err error) error {
 	}
 	if !db.failing {
 		db.failing = true
-		db.o.Log.Warn("a file cannot be used for now; messages and definitions are not affected", "file", db.path, "error", err)
+		db.o.Log.Warn("a file is temporarily unusable; messages and definitions are not affected", "file", db.path, "error", err)
 	}
 	return err
 }

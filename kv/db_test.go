@@ -22,7 +22,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// newDB returns a DB that is closed with the test, and its log.
+// newDB returns a DB that is closed when the test ends, and its log output.
 func newDB(t testing.TB, path string) (*DB, *bytes.Buffer) {
 	log := &bytes.Buffer{}
 	db := New(path, Options{Log: slog.New(slog.NewTextHandler(log, nil))})
@@ -60,7 +60,8 @@ func change(db *DB, model map[string]string, rnd *rand.Rand, n, deletePercent in
 	return db.Write(changes)
 }
 
-// No state that bbolt makes itself may count as damaged: trees that grow, shrink and become empty.
+// No state that bbolt itself produces may be reported as damage. The trees here grow, shrink and
+// become empty.
 func TestDB_AgreesWithAMap(t *testing.T) {
 	path, model, rnd := filepath.Join(t.TempDir(), "new", "a.db"), map[string]string{}, rand.New(rand.NewPCG(1, 2))
 	for round, deletePercent := range slices.Repeat([]int{0, 30, 50, 95, 100, 100}, 4) {

@@ -14,7 +14,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// ErrDamaged is wrapped by every error that says that the content of a file is wrong.
+// ErrDamaged is wrapped by every error about invalid file contents.
 var ErrDamaged = errors.New("damaged bbolt file")
 
 func damaged(format string, args ...any) error {
@@ -22,23 +22,25 @@ func damaged(format string, args ...any) error {
 }
 
 const (
-	// lockTimeout is how long another process may hold the file. Without one bbolt waits forever.
+	// lockTimeout is how long to wait for another process to release the file. Without a timeout,
+	// bbolt waits forever.
 	lockTimeout = time.Second
-	// growBy is how many bytes a file grows at a time; bbolt's own 16 MiB would dwarf most files.
+	// growBy is the increment by which a file grows. bbolt's default of 16 MiB is far larger than most
+	// of these files.
 	growBy = 256 << 10
-	// mapped is how many bytes of address space a file's mapping has at least.
+	// mapped is the minimum size of a file's memory mapping.
 	mapped = 128 << 20
 )
 
-// file is an open file of bbolt whose calls cannot end the process.
+// file is an open bbolt file whose calls cannot crash the process.
 type file struct {
 	bolt     *bbolt.DB
 	os       *os.File // the descriptor that bolt uses
 	panicked bool     // bolt may still hold its locks, so it must not be called again
 }
 
-// openFile opens a file, and creates it unless readOnly. bbolt reads the freelist of a file that
-// it may write, so that has to be checked before.
+// openFile opens a file, creating it unless readOnly is set. bbolt reads the freelist of a writable
+// file on open, so the caller must have checked it first.
 func openFile(path string, readOnly bool) (*file, error) {
 	f := &file{}
 	err := f.guard(func() (err error) {
@@ -63,14 +65,14 @@ func openFile(path string, readOnly bool) (*file, error) {
 	case errors.As(err, &errno): // bbolt does not say which call failed
 		return nil, fmt.Errorf("cannot open, lock or map %s: %w", path, errno)
 	}
-	return nil, damaged("%v", err) // no valid meta page, or too short for them
+	return nil, damaged("%v", err) // no valid meta page, or the file is too short
 }
 
 // openChecked opens a file read-only and verifies its pages.
 func openChecked(path string, forWriting bool) (*file, error) {
 	if info, err := os.Stat(path); err != nil {
 		return nil, err
-	} else if info.Size() == 0 { // bbolt would take it for a new one
+	} else if info.Size() == 0 { // bbolt would treat it as a new file
 		return nil, damaged("it is empty")
 	}
 	f, err := openFile(path, true)
@@ -83,7 +85,7 @@ func openChecked(path string, forWriting bool) (*file, error) {
 	return f, nil
 }
 
-// guard runs do, and turns a panic or a fault in the mapping into ErrDamaged.
+// guard runs do, and converts a panic or a fault in the mapping into ErrDamaged.
 func (f *file) guard(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -97,10 +99,11 @@ func (f *file) guard(do func() error) (err error) {
 // view runs do in a read-only transaction.
 func (f *file) view(do func(*bbolt.Tx) error) error { return f.transact(false, do) }
 
-// update runs do in a transaction that is durable when the result is nil.
+// update runs do in a read-write transaction, which is durable if update returns nil.
 func (f *file) update(do func(*bbolt.Tx) error) error { return f.transact(true, do) }
 
-// transact avoids bbolt's View and Update, whose rollback after a panic reads the damaged file again.
+// transact runs do in a transaction. It avoids bbolt's View and Update, whose rollback after a panic
+// reads the damaged file again.
 func (f *file) transact(writable bool, do func(*bbolt.Tx) error) error {
 	return f.guard(func() error {
 		tx, err := f.bolt.Begin(writable)
@@ -116,7 +119,7 @@ func (f *file) transact(writable bool, do func(*bbolt.Tx) error) error {
 	})
 }
 
-// close closes the file. After a panic its mapping stays until the process ends.
+// close closes the file. After a panic, the mapping remains until the process exits.
 func (f *file) close() error {
 	if !f.panicked {
 		return f.bolt.Close()
@@ -127,12 +130,12 @@ func (f *file) close() error {
 	return nil
 }
 
-// Pair is a key with its value.
+// Pair is a key and its value.
 type Pair struct{ Key, Value []byte }
 
-// ReadBuckets returns the pairs of the named buckets, in the order of their keys, from a file that
-// was written with bbolt directly. It changes nothing, and leaves a damaged file where it is. Such
-// a file has no checksums, so only damage to its structure is found.
+// ReadBuckets returns the pairs of the named buckets, in key order, from a file that was written with
+// bbolt directly. It modifies nothing and leaves a damaged file in place. Such a file has no
+// checksums, so only structural damage is detected.
 func ReadBuckets(path string, names ...string) (map[string][]Pair, error) {
 	f, err := openChecked(path, false)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// What checkPages needs of bbolt's layout, which is in the machine's byte order:
+// These are the parts of bbolt's layout that checkPages needs, in native byte order:
 //
 //	page      id u64, kind u16, count u16, overflow u32, then count elements
 //	branch    position u32, key length u32, child u64
@@ -16,7 +16,7 @@ import (
 //	freelist  page u64; with a count of 0xFFFF the first element is the count
 //	bucket    (a value) root u64, sequence u64; with root 0 a leaf page follows
 //
-// Positions count from their element.
+// Positions are relative to their element.
 const (
 	pageHeader   = 16
 	elementSize  = 16
@@ -30,7 +30,7 @@ const (
 	metaFreelistAt = pageHeader + 32
 	metaTxAt       = pageHeader + 48
 
-	maxDepth = 64 // no real tree is as deep
+	maxDepth = 64 // deeper than any real tree
 )
 
 var native = binary.NativeEndian
@@ -38,14 +38,14 @@ var native = binary.NativeEndian
 // pageChecker reads pages with pread, not through the mapping.
 type pageChecker struct {
 	file *os.File
-	size uint64 // of a page, bytes
+	size uint64 // page size in bytes
 	used []bool // by page ID
 }
 
-// checkPages verifies that bbolt can walk the file of tx: each page is reached once, and each
-// element lies within its page. With forWriting the freelist is checked too.
+// checkPages verifies that bbolt can safely traverse the file of tx: each page is reachable only once,
+// and each element lies within its page. If forWriting is set, it also checks the freelist.
 func checkPages(file *os.File, tx *bbolt.Tx, forWriting bool) (err error) {
-	defer func() { // Go's bounds checks stand for those of each position and length
+	defer func() { // Go's bounds checks validate every position and length
 		if r := recover(); r != nil {
 			err = damaged("an element lies outside its page: %v", r)
 		}
@@ -78,7 +78,7 @@ func (c *pageChecker) claim(id uint64) error {
 	return nil
 }
 
-// read claims and returns a page together with those that it overflows into.
+// read claims and returns a page, including its overflow pages.
 func (c *pageChecker) read(id uint64) ([]byte, error) {
 	var page []byte
 	for n, overflow := uint64(0), uint64(0); n <= overflow; n++ {
@@ -97,7 +97,7 @@ func (c *pageChecker) read(id uint64) ([]byte, error) {
 	return page, nil
 }
 
-// tree checks a page and all below it, and returns its first key.
+// tree checks a page and its descendants, and returns its first key.
 func (c *pageChecker) tree(id uint64, depth int) (first []byte, err error) {
 	page, err := c.read(id)
 	if err != nil {
@@ -116,7 +116,8 @@ func (c *pageChecker) tree(id uint64, depth int) (first []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		// bbolt finds a child by this key when it rewrites it, and would keep a stale pointer.
+		// bbolt looks a child up by this key when rewriting it, and would otherwise keep a stale
+		// pointer.
 		if !bytes.Equal(first, below) {
 			return nil, damaged("a key of the branch page %d is not the first of its child", id)
 		}
@@ -127,7 +128,7 @@ func (c *pageChecker) tree(id uint64, depth int) (first []byte, err error) {
 // leaf checks a leaf page and the buckets in it, and returns its first key.
 func (c *pageChecker) leaf(page []byte, depth int) (first []byte, err error) {
 	if kindOf(page) != leafPage || depth > maxDepth {
-		return nil, damaged("page %d is no leaf or too deep", native.Uint64(page))
+		return nil, damaged("page %d is not a leaf or is too deep", native.Uint64(page))
 	}
 	for i := countOf(page) - 1; i >= 0 && err == nil; i-- {
 		e := page[pageHeader+i*elementSize : len(page) : len(page)]
@@ -152,7 +153,7 @@ func (c *pageChecker) freelist(id uint64) error {
 		return err
 	}
 	if kindOf(page) != freelistPage {
-		return damaged("page %d is no freelist", id)
+		return damaged("page %d is not a freelist", id)
 	}
 	count, ids := uint64(countOf(page)), page[pageHeader:]
 	if count == 0xFFFF {

@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A file has two buckets. In pairsBucket each value ends with a CRC-32C of key and value.
-// summaryBucket has one pair, whose key is the bucket's name and whose value is the summary.
+// A file has two buckets. In pairsBucket, each value ends with a CRC-32C of its key and value.
+// summaryBucket holds the summary under a key equal to the bucket's name.
 var (
 	pairsBucket   = []byte("pairs")
 	summaryBucket = []byte("summary")
@@ -20,10 +20,10 @@ const checksumSize = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// summary covers all pairs, so that a missing or outdated one is noticed.
+// summary covers all pairs, so that a missing or stale pair is detected.
 type summary struct {
-	size uint64 // bytes of keys and values
-	sum  uint64 // of the checksums
+	size uint64 // total size of keys and values
+	sum  uint64 // sum of the checksums
 }
 
 func (s summary) encode() []byte {
@@ -44,7 +44,7 @@ func unseal(key, stored []byte) (value []byte, sum uint32, err error) {
 	return nil, 0, damaged("a value has the wrong checksum")
 }
 
-// verify reads all of a file that nobody has open for writing, and returns its summary.
+// verify reads an entire file, which must not be open for writing, and returns its summary.
 func verify(path string) (s summary, err error) {
 	f, err := openChecked(path, true)
 	if err != nil {
@@ -78,13 +78,13 @@ func verify(path string) (s summary, err error) {
 	return s, errors.Join(err, f.close())
 }
 
-// apply makes sorted changes in tx, and returns what has become of the summary s.
+// apply applies sorted changes in tx and returns the updated summary.
 func apply(tx *bbolt.Tx, changes []Pair, s summary) (summary, error) {
 	pairs, err := tx.CreateBucketIfNotExists(pairsBucket)
 	if err != nil {
 		return s, err
 	}
-	pairs.FillPercent = 0.9 // sorted keys would leave each page half empty
+	pairs.FillPercent = 0.9 // by default, sorted inserts leave each page half empty
 	for _, c := range changes {
 		if old := pairs.Get(c.Key); old != nil {
 			value, sum, err := unseal(c.Key, old)

@@ -4,5 +4,5 @@ package kv
 
 import "go.etcd.io/bbolt"
 
-// unmapPages does nothing where resident memory is not measured.
+// unmapPages does nothing on systems where resident memory is not measured.
 func unmapPages(*bbolt.DB) {}

@@ -1,9 +1,8 @@
-// Package memory says how much memory this process has and how much it may have.
+// Package memory reports how much memory this process uses and how much it may use.
 //
-//   - Resident is what the process has in RAM.
-//   - Total is what it may use: the machine's memory, or what the tightest control
-//     group around the process allows.
+//   - Resident is the process's resident memory.
+//   - Total is its limit: the machine's memory, or the lowest limit of any enclosing cgroup.
 //
-// Both read files of /proc and /sys, through an fs.FS rooted at / so that tests can
-// lay out a machine of their own. On a system without them both know nothing.
+// Both read /proc and /sys through an fs.FS rooted at /, so that tests can simulate a machine. On a
+// system without those files, both values are unknown.
 package memory

@@ -11,16 +11,15 @@ import (
 	"time"
 )
 
-// Linux counts resident pages on each processor for itself and adds them up late.
-// /proc/self/statm tells the sum without what is still there: with 2 processors less
-// than a megabyte, with 128 up to a quarter of a gigabyte. /proc/self/smaps_rollup is
-// exact, but walks all pages: 40 to 150 ms for each GiB where statm takes 20 µs, and
-// what maps memory waits meanwhile. So statm is read each time, and corrected by what
-// smaps_rollup said last where the difference can matter.
+// Linux counts resident pages per CPU and merges the counts lazily. /proc/self/statm omits the
+// unmerged part, which is below a megabyte with 2 CPUs but up to a quarter of a gigabyte with 128.
+// /proc/self/smaps_rollup is exact, but walks all pages: it takes 40 to 150 ms per GiB, against 20 µs
+// for statm, and blocks memory mapping meanwhile. The meter therefore reads statm every time and,
+// where the error could matter, corrects it with the last smaps_rollup reading.
 const (
-	matters    = 20               // one part in so many of the memory, as much as an alarm leaves between on and off
-	exactEvery = 10 * time.Second // between two exact readings
-	exactShare = 100              // they take one part in so many of the time at most
+	matters    = 20               // an error matters above 1/20 of the memory, the hysteresis of the alarm
+	exactEvery = 10 * time.Second // minimum time between exact readings
+	exactShare = 100              // exact readings take at most 1/100 of the time
 )
 
 // meter reads the resident memory of this process.
@@ -28,14 +27,14 @@ type meter struct {
 	root fs.FS
 
 	mu         sync.Mutex
-	correction int64     // guarded by mu: bytes that statm lacked
-	due        time.Time // guarded by mu: of the next exact reading
+	correction int64     // bytes missing from statm; guarded by mu
+	due        time.Time // time of the next exact reading; guarded by mu
 }
 
-// process is the meter that all share.
+// process is the shared meter for this process.
 var process = &meter{root: os.DirFS("/")}
 
-// Resident is the memory of this process that is in RAM, in bytes.
+// Resident returns the resident memory of this process in bytes.
 func Resident() (uint64, error) { return process.read() }
 
 func (m *meter) read() (uint64, error) {
@@ -47,7 +46,7 @@ func (m *meter) read() (uint64, error) {
 	defer m.mu.Unlock()
 	if begin := time.Now(); uncounted(m.root) > quick/matters && !begin.Before(m.due) {
 		m.correction = 0
-		if exact, known := figure(m.root, "proc/self/smaps_rollup", "Rss:"); known {
+		if exact, known := readNumber(m.root, "proc/self/smaps_rollup", "Rss:"); known {
 			m.correction = int64(exact<<10) - int64(quick)
 		}
 		end := time.Now()
@@ -56,7 +55,7 @@ func (m *meter) read() (uint64, error) {
 	return uint64(max(int64(quick)+m.correction, 0)), nil
 }
 
-// statm reads the second number of /proc/self/statm, which counts pages.
+// statm returns the resident size from /proc/self/statm, whose second field counts pages.
 func (m *meter) statm() (uint64, error) {
 	text, err := fs.ReadFile(m.root, "proc/self/statm")
 	if err != nil {
@@ -73,8 +72,8 @@ func (m *meter) statm() (uint64, error) {
 	return pages * uint64(os.Getpagesize()), nil
 }
 
-// uncounted is how much statm may lack: each processor keeps up to max(32, 2 n) pages
-// to itself, of n that are online, for memory with a file and without.
+// uncounted returns the maximum error of statm. With n CPUs online, each holds back up to max(32, 2n)
+// pages, separately for file-backed and anonymous memory.
 func uncounted(root fs.FS) uint64 {
 	n, err := online(root)
 	if err != nil {
@@ -83,7 +82,7 @@ func uncounted(root fs.FS) uint64 {
 	return 2 * n * max(32, 2*n) * uint64(os.Getpagesize())
 }
 
-// online counts the processors in a list such as 0-3,8.
+// online returns the number of online CPUs, from a list such as 0-3,8.
 func online(root fs.FS) (n uint64, err error) {
 	text, err := fs.ReadFile(root, "sys/devices/system/cpu/online")
 	if err != nil {

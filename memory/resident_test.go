@@ -26,8 +26,8 @@ func TestResident(t *testing.T) {
 	}
 }
 
-// Where many processors hide much, statm is corrected by an exact reading every
-// ten seconds; where they cannot, nothing exact is read.
+// With many CPUs, statm is corrected by an exact reading every ten seconds. With few, no exact reading
+// is taken.
 func TestResident_ManyProcessors(t *testing.T) {
 	page := uint64(os.Getpagesize())
 	const quick, missing = 100_000, 30_000 // pages
@@ -65,9 +65,9 @@ func TestResident_ManyProcessors(t *testing.T) {
 	}
 }
 
-// The two files of this system agree where statm is exact or nearly so.
+// On this system, statm and smaps_rollup agree to within statm's error.
 func TestResident_OfThisProcess(t *testing.T) {
-	exact, known := figure(os.DirFS("/"), "proc/self/smaps_rollup", "Rss:")
+	exact, known := readNumber(os.DirFS("/"), "proc/self/smaps_rollup", "Rss:")
 	if !known {
 		t.Skip("this system has no /proc/self/smaps_rollup")
 	}

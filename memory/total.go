@@ -10,39 +10,38 @@ import (
 	"strings"
 )
 
-// Total is the memory this process may use, in bytes; 0: not known.
+// Total returns the memory that this process may use, in bytes, or 0 if it is unknown.
 func Total() uint64 { return total(os.DirFS("/")) }
 
 func total(root fs.FS) uint64 {
-	least, _ := figure(root, "proc/meminfo", "MemTotal:")
-	least <<= 10 // it is in KiB
+	least, _ := readNumber(root, "proc/meminfo", "MemTotal:")
+	least <<= 10 // MemTotal is in KiB
 	for _, l := range limits(root) {
-		// "max", and version 1's huge number for none, never get here.
-		if n, known := figure(root, l.file, l.key); known && n > 0 && (least == 0 || n < least) {
+		// This excludes "max" and the huge value that cgroup v1 uses for no limit.
+		if n, known := readNumber(root, l.file, l.key); known && n > 0 && (least == 0 || n < least) {
 			least = n
 		}
 	}
 	return least
 }
 
-// limit is where a limit on memory stands: behind a key, or alone in its file.
+// limit is the location of a memory limit: after key in file, or alone in file if key is empty.
 type limit struct{ file, key string }
 
-// limits lists where a control group says how much memory it may have, for the
-// group of this process and for those around it. memory.high counts like memory.max:
-// a process beyond it is slowed down until it hardly runs. Version 1 has nothing like
-// it; its soft limit is what a group is left with when others want memory.
+// limits lists the locations of the memory limits of this process's cgroup and its ancestors.
+// memory.high counts like memory.max, because a process above it is throttled almost to a halt. cgroup
+// v1 has no equivalent; its soft limit applies only when other groups need memory.
 //
-// In a container the path may lead outside of what is mounted; the root of the mount,
-// which is then the container's own group, is always the last. Groups around that
-// cannot be seen, except in version 1, which adds them up in memory.stat.
+// In a container the cgroup path may lead outside the mount. The root of the mount, which is then the
+// container's own group, is always included last. Groups above it are invisible, except in v1, which
+// reports their effective limit in memory.stat.
 func limits(root fs.FS) (all []limit) {
 	text, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
 		return nil
 	}
 	for line := range strings.Lines(string(text)) {
-		// "0::/path" is version 2, "7:memory:/path" version 1.
+		// "0::/path" is cgroup v2, and "7:memory:/path" is v1.
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(parts) != 3 {
 			continue
@@ -66,9 +65,9 @@ func limits(root fs.FS) (all []limit) {
 	return all
 }
 
-// figure reads the number behind a key at the start of a line; without a key, the
-// number that the file begins with.
-func figure(root fs.FS, file, key string) (n uint64, known bool) {
+// readNumber reads the number after key at the start of a line, or the first number in the file if key
+// is empty.
+func readNumber(root fs.FS, file, key string) (n uint64, known bool) {
 	text, err := fs.ReadFile(root, file)
 	if err != nil {
 		return 0, false

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 )
 
-// machine lays out the files of a machine with 1 GiB of memory.
+// machine returns the files of a simulated machine with 1 GiB of memory.
 func machine(files map[string]string) fs.FS {
 	root := fstest.MapFS{"proc/meminfo": {Data: []byte("MemTotal:        1048576 kB\nMemFree:          10 kB\n")}}
 	for name, text := range files {

@@ -1,31 +1,27 @@
-// Package schedule remembers when each of very many things is due, in few
-// bytes each: 5 million take some 50 MB, whether they are due within a second
-// or over years.
+// Package schedule is a compact priority queue for very many timed entries. Five million entries take
+// about 50 MB, whether they are due within a second or spread over years.
 //
-// # Words
+// # Terms
 //
-// An entry is one thing: when it is due, its number and where it lies. The heap
-// holds up to heapMax entries as they are. A run is what the heap gave up when
-// it was full: entries sorted by when they are due and packed, each as its
-// difference to the one before. The next entry of a run stands unpacked in
-// front of it.
+// An entry has a due time, a sequence number and a position. The heap holds up to heapMax unpacked
+// entries. When it is full, most of them move to a run: a list sorted by due time, in which each entry
+// is delta-encoded against the previous one. A run keeps its next entry unpacked.
 //
 //	Add ─► heap ── full: all but the soonest quarter ──► run  [next|packed...]
 //	         ▲ │                                         run  [next|packed...]
 //	         │ └──────────────┐   ┌──────────────────────┘│
 //	         │                Due: the soonest of them    │
-//	         └───────────── what is left of a short run ──┘
+//	         └────────────── the rest of a short run ─────┘
 //
 // # Cost
 //
-// An entry is packed once and read once; nothing moves because time passes, so
-// no moment is more expensive than another, however many entries are due in
-// one. Adding costs at most one sort of heapMax entries, taking one out a step
-// in a heap of the runs. A run that is almost used up goes back to the heap, so
-// that entries far off do not keep a mostly empty run each.
+// An entry is normally packed once and read once. Nothing moves merely because time passes, so there
+// are no latency spikes, however many entries are due at once. Adding an entry costs at most one sort
+// of heapMax entries, and removing one costs a step in the heap of runs. A nearly exhausted run is
+// moved back into the heap, so that far-off entries do not each keep a mostly empty run alive.
 //
-// # What it does not do
+// # Out of scope
 //
-// It has no clock, no lock and no disk: the caller gives the time and is told what
-// is due. Single entries cannot be taken out before they are due.
+// The package has no clock, lock or disk access: the caller passes in the time and gets the due
+// entries. Individual entries cannot be removed before they are due.
 package schedule

@@ -1,9 +1,9 @@
 package schedule
 
-// item is what a binary heap consists of; none is before the first.
+// item is an element of a binary min-heap ordered by before.
 type item[T any] interface{ before(T) bool }
 
-// up moves item i of a heap to its place.
+// up sifts item i up to its place in the heap.
 func up[T item[T]](h []T, i int) {
 	e := h[i]
 	for i > 0 {
@@ -17,7 +17,7 @@ func up[T item[T]](h []T, i int) {
 	h[i] = e
 }
 
-// down moves the first item of a heap to its place.
+// down sifts the first item down to its place in the heap.
 func down[T item[T]](h []T) {
 	if len(h) == 0 {
 		return

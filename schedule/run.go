@@ -6,10 +6,9 @@ import (
 )
 
 const (
-	// blockSize is how many bytes of a run lie together, and are given back
-	// together when they were read.
+	// blockSize is the size of the blocks of a run. Each block is freed once it has been read.
 	blockSize = 4096
-	// packedMax bounds the bytes of a packed entry: three varints.
+	// packedMax is the maximum size of a packed entry: three varints.
 	packedMax = 3 * binary.MaxVarintLen64
 
 	entrySize = int(unsafe.Sizeof(Entry{}))
@@ -17,24 +16,23 @@ const (
 	sliceSize = int(unsafe.Sizeof([]byte(nil)))
 )
 
-// run is entries sorted by when they are due. Behind the next one they are
-// packed, each as
+// run is a list of entries sorted by due time. The entries after next are packed as
 //
-//	uvarint  Due - Due of the one before
-//	varint   Seq - Seq of the one before
-//	varint   Pos - Pos of the one before
+//	uvarint  Due - previous Due
+//	varint   Seq - previous Seq
+//	varint   Pos - previous Pos
 //
-// in blocks, which an entry does not span.
+// in blocks. An entry never spans two blocks.
 type run struct {
 	next   Entry
-	left   int      // entries, with next
-	blocks [][]byte // what was not read yet
+	left   int      // remaining entries, including next
+	blocks [][]byte // the unread packed entries
 }
 
-// before says that r has what is due sooner.
+// before reports whether r's next entry comes before o's.
 func (r *run) before(o *run) bool { return r.next.before(o.next) }
 
-// newRun packs sorted entries, of which there is at least one.
+// newRun packs a sorted, non-empty list of entries.
 func newRun(entries []Entry) *run {
 	r := &run{next: entries[0], left: len(entries)}
 	var block [blockSize]byte
@@ -55,8 +53,7 @@ func newRun(entries []Entry) *run {
 	return r
 }
 
-// advance drops the next entry and unpacks the one behind it. It reports
-// whether there was one.
+// advance unpacks the following entry into next, and reports whether there was one.
 func (r *run) advance() bool {
 	r.left--
 	if r.left == 0 {
@@ -76,8 +73,8 @@ func (r *run) advance() bool {
 	return true
 }
 
-// bytes is about how much memory the run takes.
-func (r *run) octets() int {
+// bytes returns the approximate memory use of the run.
+func (r *run) bytes() int {
 	n := runSize + cap(r.blocks)*sliceSize
 	for _, b := range r.blocks {
 		n += cap(b)

@@ -7,46 +7,46 @@ import (
 )
 
 const (
-	// heapMax is how many entries lie unpacked at most; 24 bytes each.
+	// heapMax is the maximum number of unpacked entries, at 24 bytes each.
 	heapMax = 16 << 10
-	// heapKeep is how many of them stay, the soonest, when the others are packed.
+	// heapKeep is the number of soonest entries that stay in the heap when the rest are packed.
 	heapKeep = heapMax / 4
-	// shortRun is how many entries of a run are too few to keep it for.
+	// shortRun is the length at which a run is moved back into the heap.
 	shortRun = (heapMax - heapKeep) / 16
 )
 
-// Entry is one thing that is due at some time.
+// Entry is an item that is due at a given time.
 type Entry struct {
-	Due int64  // when: any unit that the caller likes, not negative
-	Seq uint64 // its number: of two that are due at once, the lower one comes first
-	Pos uint64 // where it lies; any value
+	Due int64  // due time in any unit; must not be negative
+	Seq uint64 // sequence number; breaks ties, lowest first
+	Pos uint64 // position; opaque to this package
 }
 
 func (e Entry) before(f Entry) bool { return e.Due < f.Due || e.Due == f.Due && e.Seq < f.Seq }
 
 func compare(a, b Entry) int { return cmp.Or(cmp.Compare(a.Due, b.Due), cmp.Compare(a.Seq, b.Seq)) }
 
-// Schedule is a set of entries, handed out soonest first. The zero value is
-// empty and ready. It is not safe for concurrent use.
+// Schedule is a set of entries that are returned in due order. The zero value is an empty schedule. It
+// is not safe for concurrent use.
 type Schedule struct {
-	heap []Entry // the soonest is the first
-	runs []*run  // the one with the soonest entry is the first
+	heap []Entry // min-heap of unpacked entries
+	runs []*run  // min-heap of runs, by their next entry
 	n    int
 }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (s *Schedule) Len() int { return s.n }
 
-// Octets is about how much memory the entries take.
+// Octets returns the approximate memory use of the entries, in bytes.
 func (s *Schedule) Octets() int {
 	n := cap(s.heap) * entrySize
 	for _, r := range s.runs {
-		n += r.octets()
+		n += r.bytes()
 	}
 	return n
 }
 
-// Add takes in an entry.
+// Add adds an entry.
 func (s *Schedule) Add(e Entry) {
 	if len(s.heap) == heapMax {
 		s.pack()
@@ -56,15 +56,15 @@ func (s *Schedule) Add(e Entry) {
 	s.n++
 }
 
-// pack makes a run of all but the soonest of the heap.
+// pack moves all but the soonest entries of the heap into a new run.
 func (s *Schedule) pack() {
-	slices.SortFunc(s.heap, compare) // which is a heap, too
+	slices.SortFunc(s.heap, compare) // a sorted slice is also a valid heap
 	s.runs = append(s.runs, newRun(s.heap[heapKeep:]))
 	up(s.runs, len(s.runs)-1)
 	s.heap = s.heap[:heapKeep]
 }
 
-// Next is when the soonest entry is due; ok is false when there is none.
+// Next returns the due time of the soonest entry. ok is false if the schedule is empty.
 func (s *Schedule) Next() (due int64, ok bool) {
 	switch {
 	case s.n == 0:
@@ -75,13 +75,12 @@ func (s *Schedule) Next() (due int64, ok bool) {
 	return s.heap[0].Due, true
 }
 
-// runFirst tells whether the soonest entry is in a run. REQUIRES: there is one.
+// runFirst reports whether the soonest entry is in a run. The schedule must not be empty.
 func (s *Schedule) runFirst() bool {
 	return len(s.heap) == 0 || len(s.runs) > 0 && s.runs[0].next.before(s.heap[0])
 }
 
-// Due takes out up to limit entries that are due at now, soonest first, and
-// appends them to to.
+// Due removes up to limit entries that are due at now, soonest first, and appends them to to.
 func (s *Schedule) Due(to []Entry, now int64, limit int) []Entry {
 	for range limit {
 		if due, ok := s.Next(); !ok || due > now {
@@ -92,7 +91,7 @@ func (s *Schedule) Due(to []Entry, now int64, limit int) []Entry {
 	return to
 }
 
-// take takes out the soonest entry. REQUIRES: there is one.
+// take removes and returns the soonest entry. The schedule must not be empty.
 func (s *Schedule) take() Entry {
 	s.n--
 	if s.runFirst() {
@@ -109,7 +108,7 @@ func (s *Schedule) take() Entry {
 	return e
 }
 
-// takeFromRun takes out the next entry of the first run.
+// takeFromRun removes and returns the next entry of the first run.
 func (s *Schedule) takeFromRun() Entry {
 	r := s.runs[0]
 	e := r.next
@@ -130,8 +129,8 @@ func (s *Schedule) takeFromRun() Entry {
 	return e
 }
 
-// Clear takes out everything, in no order. A loop that ends early leaves out
-// the rest, but takes it out as well.
+// Clear empties the schedule and returns an iterator over the removed entries, in no particular order.
+// All entries are removed even if the iteration stops early.
 func (s *Schedule) Clear() iter.Seq[Entry] {
 	all := *s
 	*s = Schedule{}

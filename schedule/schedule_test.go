@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// model is the same set as a sorted list.
+// model is a reference implementation as a sorted list.
 type model []Entry
 
 func (m *model) due(now int64, limit int) []Entry {
@@ -20,8 +20,8 @@ func (m *model) due(now int64, limit int) []Entry {
 	return out
 }
 
-// The schedule hands out what a sorted list does, over bursts large enough to
-// be packed and unpacked several times.
+// The schedule returns the same entries as a sorted list, with bursts large enough to be packed and
+// unpacked several times.
 func TestAgainstASortedList(t *testing.T) {
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -67,8 +67,7 @@ func TestEmpty(t *testing.T) {
 	}
 }
 
-// Of entries that are due at once the first to come is the first to go, also
-// when some of them were packed and others not.
+// Entries with the same due time come out in insertion order, even if only some of them were packed.
 func TestEqualsKeepTheirOrder(t *testing.T) {
 	var s Schedule
 	for i := range uint64(2*heapMax + 5) {
@@ -81,7 +80,7 @@ func TestEqualsKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// Entries far off among many near ones do not keep what the near ones took.
+// A few far-off entries among many near ones do not retain the memory that the near ones used.
 func TestFarEntriesKeepLittle(t *testing.T) {
 	var s Schedule
 	now, seq, far := int64(0), uint64(0), 0
@@ -103,11 +102,11 @@ func TestFarEntriesKeepLittle(t *testing.T) {
 		t.Fatalf("%d entries left, want %d", s.Len(), far)
 	}
 	if n := s.Octets(); n > heapMax*entrySize*2+far*64 {
-		t.Errorf("%d entries take %d octets in %d runs", far, n, len(s.runs))
+		t.Errorf("%d entries take %d bytes in %d runs", far, n, len(s.runs))
 	}
 }
 
-// So 5 million entries, over a year or within a minute, take under 100 MB.
+// Five million entries, due over a year or within a minute, take less than 100 MB.
 func TestMemoryOfMillions(t *testing.T) {
 	n := 500_000
 	for name, spread := range map[string]int64{"a minute": 60_000, "a year": 365 * 24 * 3600 * 1000} {
@@ -122,9 +121,9 @@ func TestMemoryOfMillions(t *testing.T) {
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		each := float64(after.HeapAlloc-before.HeapAlloc) / float64(n)
-		t.Logf("over %s: %.1f octets each, by its own account %.1f", name, each, float64(s.Octets())/float64(n))
+		t.Logf("over %s: %.1f bytes each, by its own account %.1f", name, each, float64(s.Octets())/float64(n))
 		if each > 20 || float64(s.Octets()) < 0.8*each*float64(n) {
-			t.Errorf("over %s: %.1f octets each, by its own account %.1f", name, each, float64(s.Octets())/float64(n))
+			t.Errorf("over %s: %.1f bytes each, by its own account %.1f", name, each, float64(s.Octets())/float64(n))
 		}
 		runtime.KeepAlive(&s)
 	}

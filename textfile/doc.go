@@ -1,4 +1,3 @@
-// Package textfile reads files that people and their tools have written: as UTF-16
-// or with a byte-order mark, as Windows saves them, and JSON with comments and last
-// commas, as editors allow it.
+// Package textfile reads files written by people and their editors. It accepts UTF-16 and byte-order
+// marks, as saved on Windows, and JSON with comments and trailing commas.
 package textfile

@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// Lines reads a text file as UTF-8 whose lines end in LF, whether it was saved with LF, CRLF
-// or CR. It takes the encodings that Decode takes.
+// Lines reads a text file and returns it as UTF-8 with LF line endings, whether it was saved with LF,
+// CRLF or CR. It accepts the same encodings as Decode.
 func Lines(path string) ([]byte, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

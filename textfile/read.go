@@ -2,8 +2,9 @@ package textfile
 
 import "os"
 
-// Read gives a secret, key or certificate from a file, as UTF-8 where a byte-order mark says that an
-// editor has saved it. Without a mark the bytes stay as they are, because a secret need not be text.
+// Read reads a secret, key or certificate from a file. If the file starts with a byte-order mark, it
+// is converted to UTF-8. Otherwise the bytes are returned unchanged, because a secret need not be
+// text.
 func Read(path string) ([]byte, error) {
 	content, err := os.ReadFile(path)
 	if hasMark(content) {

@@ -19,7 +19,7 @@ func TestRead(t *testing.T) {
 		"\xef\xbb\xbfsé":              "sé",
 		utf16Text("sé", true, false):  "sé",
 		utf16Text("sé", true, true):   "sé",
-		"a\x00\xe9\x80":               "a\x00\xe9\x80", // random octets
+		"a\x00\xe9\x80":               "a\x00\xe9\x80", // random bytes
 		"\xff\xfe and an odd length.": "\xff\xfe and an odd length.",
 	} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// PlaceError says where in a text something is wrong.
+// PlaceError is an error at a position in a text.
 type PlaceError struct {
-	Line, Column int // from 1 on; a column is a character
+	Line, Column int // 1-based; columns count characters
 	Err          error
 }
 
@@ -22,10 +22,10 @@ func (e *PlaceError) Error() string {
 	return fmt.Sprintf("line %d, column %d: %v", e.Line, e.Column, e.Err)
 }
 
-// Unwrap gives the reason.
+// Unwrap returns the underlying error.
 func (e *PlaceError) Unwrap() error { return e.Err }
 
-// At makes the error of an offset in a text, which may be behind its end.
+// At returns a *PlaceError for an offset in text. The offset may be beyond the end.
 func At(text []byte, offset int, err error) error {
 	before := text[:min(max(offset, 0), len(text))]
 	line := before[bytes.LastIndexByte(before, '\n')+1:]
@@ -34,11 +34,11 @@ func At(text []byte, offset int, err error) error {
 
 var byteOrderMark = []byte("\xef\xbb\xbf")
 
-// Decode returns a text as UTF-8 without a byte-order mark. It accepts UTF-8 and UTF-16.
-// Other encodings cannot be told apart, so they are an error, a *PlaceError.
+// Decode converts UTF-8 or UTF-16 text to UTF-8 without a byte-order mark. Other encodings cannot be
+// identified reliably and result in a *PlaceError.
 func Decode(text []byte) ([]byte, error) {
 	if order, is := utf16Order(text); is {
-		if len(text)%2 != 0 { // the decoder would put U+FFFD there without an error
+		if len(text)%2 != 0 { // the decoder would silently substitute U+FFFD
 			return nil, errors.New("the file is UTF-16 and ends in the middle of a character")
 		}
 		return unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(text)
@@ -50,13 +50,13 @@ func Decode(text []byte) ([]byte, error) {
 	return text, nil
 }
 
-// hasMark reports whether text begins with a byte-order mark of UTF-8 or UTF-16.
+// hasMark reports whether text begins with a UTF-8 or UTF-16 byte-order mark.
 func hasMark(text []byte) bool {
 	return bytes.HasPrefix(text, byteOrderMark) || bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff"))
 }
 
-// utf16Order reports whether text is UTF-16, and in which byte order. Without a mark
-// that shows in the first character, which is ASCII in every format that amqpd reads.
+// utf16Order reports whether text is UTF-16, and its byte order. Without a byte-order mark it uses the
+// first character, which is ASCII in every format that amqpd reads.
 func utf16Order(text []byte) (order unicode.Endianness, is bool) {
 	switch {
 	case len(text) < 2:
@@ -68,14 +68,14 @@ func utf16Order(text []byte) (order unicode.Endianness, is bool) {
 	return order, false
 }
 
-// JSON gives the valid JSON that a text means. It takes what Decode takes, comments
-// (// and /* */), a comma behind the last element, and strings as RabbitMQ takes them:
-// with tabs and the like, or in single quotes. Blanks stand for what it leaves out.
-// Its error is a *PlaceError where the text begins like an object or a list.
+// JSON converts lenient JSON to valid JSON. It accepts the encodings of Decode, comments (// and /*
+// */), trailing commas, and the strings that RabbitMQ accepts: single-quoted, or containing tabs and
+// other control characters. Removed text is replaced with spaces. If the text starts like an object or
+// a list, a syntax error is a *PlaceError.
 //
-// The library tailscale/hujson does not fit here. It refuses those strings, its errors
-// quote a malformed string, which may be a password, and it recurses without a limit,
-// so that a few megabytes of "[" end the process.
+// The tailscale/hujson library is unsuitable here. It rejects those strings, its errors quote a
+// malformed string, which may be a password, and it recurses without a limit, so a few megabytes of
+// "[" crash the process.
 func JSON(text []byte) ([]byte, error) {
 	text, err := Decode(text)
 	if err != nil {
@@ -96,10 +96,10 @@ func JSON(text []byte) ([]byte, error) {
 	return nil, err
 }
 
-// strict copies a text with blanks for comments and last commas.
+// strict returns a copy of text with comments and trailing commas replaced by spaces.
 func strict(text []byte) []byte {
 	plain := bytes.Clone(text)
-	comma := -1 // a comma with nothing but blanks behind it so far
+	comma := -1 // index of a comma followed only by white space so far
 	for i := 0; i < len(plain); {
 		switch c := plain[i]; {
 		case c == '"' || c == '\'':
@@ -128,7 +128,7 @@ func strict(text []byte) []byte {
 	return plain
 }
 
-// quoted is the length of the string that text begins with.
+// quoted returns the length of the quoted string at the start of text.
 func quoted(text []byte) int {
 	for i := 1; i < len(text); i++ {
 		switch text[i] {
@@ -141,7 +141,7 @@ func quoted(text []byte) int {
 	return len(text)
 }
 
-// escape writes the strings of a text as JSON has them.
+// escape rewrites the strings in text as standard JSON strings.
 func escape(text []byte) []byte {
 	plain := make([]byte, 0, len(text)+len(text)/8)
 	for i := 0; i < len(text); {
@@ -157,7 +157,7 @@ func escape(text []byte) []byte {
 			case c == '\\' && text[i+1] != '\'':
 				plain = append(plain, c, text[i+1])
 				i++
-			case c == '\\': // the quote follows
+			case c == '\\': // an escaped single quote needs no backslash
 			case c == '"':
 				plain = append(plain, '\\', c)
 			case c < ' ':
@@ -172,7 +172,7 @@ func escape(text []byte) []byte {
 	return plain
 }
 
-// comment is the length of the comment that text begins with, 0 if it does not.
+// comment returns the length of the comment at the start of text, or 0 if there is none.
 func comment(text []byte) int {
 	switch {
 	case bytes.HasPrefix(text, []byte("//")):

@@ -97,7 +97,7 @@ func TestJSON_RefusesDeepNesting(t *testing.T) {
 	}
 }
 
-// Valid JSON means the same afterwards.
+// Valid JSON keeps its meaning.
 func FuzzJSON(f *testing.F) {
 	for _, text := range []string{`{"a":[1,"//",{"b":"\""}],"c":"/*"}`, `[1,]`, `"\\"`, `{'a\'":1}`, "\"\t", "{}//", ``, "\xff\xfe{\x00}\x00"} {
 		f.Add([]byte(text))
