@@ -1,6 +1,6 @@
 package main
 
-// deliver gives a message to a consumer, if every awaited node knows that this may have happened.
+// deliver delivers entry n to a consumer, if every awaited node has a horizon above it.
 func (s *state) deliver(l, n uint8, emit func(*state, step)) {
 	d, await := &s.nodes[l], s.awaited(l)
 	known := d.horizonDisk
@@ -18,8 +18,8 @@ func (s *state) deliver(l, n uint8, emit func(*state, step)) {
 	}
 }
 
-// handOver gives the message that l has just added to a consumer in the same step. It waits for nobody:
-// no other node has the entry yet, and none gets it without the horizon.
+// handOver delivers the message that l has just added, in the same step. It need not wait, because no
+// other node has the entry yet, and none receives it without the horizon.
 func (s *state) handOver(l uint8, emit func(*state, step)) {
 	if t := *s; t.spend(deliveries) {
 		d := &t.nodes[l]
@@ -30,8 +30,8 @@ func (s *state) handOver(l uint8, emit func(*state, step)) {
 	}
 }
 
-// give notes a delivery. It is marked as redelivered when it may be a second one: below what the leader
-// took over as delivered, when it delivers again itself, and (-strict) without a lease.
+// give records a delivery. It has the redelivered flag if it may be a duplicate: if it is below the
+// inherited horizon, if this leader has delivered it before, or (-strict) if the leader has no lease.
 func (s *state) give(l, n uint8) {
 	d, v := &s.nodes[l], s.content[n]
 	for m := range uint8(nodes) {

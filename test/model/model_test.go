@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// long looks at everything, which takes 40 minutes and 4 GiB. The usual run does what is quick.
+// long enables all cases, which take 40 minutes and 4 GiB. By default only the quick ones run.
 var long = os.Getenv("AMQPD_LONG") != ""
 
-// whole are the bounds within which everything has to hold. The first ones are quick.
-var whole = []struct {
+// safeBounds lists the bounds within which all invariants must hold. The first ones are quick.
+var safeBounds = []struct {
 	flags string
 	quick bool
 }{
@@ -19,7 +19,7 @@ var whole = []struct {
 	{"-min 2 -copies 2 -fences 1 -changes 2 -versions 5", true},
 	{"-min 2 -loss -crashes 1 -fences 1 -changes 2 -values 1 -versions 5", true},
 
-	// Messages that come back under another number.
+	// Messages that are requeued under a new number.
 	{"-min 2 -values 1 -moves 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 1 -values 1 -moves 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 2 -values 2 -moves 1 -settles 1 -fences 1", false},
@@ -27,28 +27,28 @@ var whole = []struct {
 	// Settlements in transactions.
 	{"-min 2 -values 1 -commits 1 -moves 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 1 -values 2 -commits 1 -crashes 1 -fences 1", false},
-	// The mark of a second delivery.
+	// The redelivered flag.
 	{"-min 2 -values 1 -deliveries 2 -crashes 1 -fences 1 -numbers 1", false},
 	{"-min 2 -values 1 -deliveries 2 -crashes 1 -fences 1 -numbers 1 -strict", false},
 	{"-min 1 -copies 2 -values 1 -deliveries 2 -fences 1 -transfers 1 -changes 1 -numbers 1 -strict", false},
 	{"-min 2 -values 1 -deliveries 2 -fences 1 -repeats 1 -epochs 2", false},
-	// A leader that knows only what was said and sent, and connections that break.
+	// A leader that knows only what was reported and sent, and connections that break.
 	{"-min 2 -links -breaks 1 -values 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 2 -links -breaks 1 -values 1 -fences 1 -transfers 1 -moves 1", false},
 	{"-min 1 -links -breaks 1 -values 1 -fences 1 -changes 1 -commits 1", false},
 	{"-min 2 -links -values 2 -fences 1 -settles 1", false},
-	// A mirror that is not sent everything.
+	// A mirror with a gap.
 	{"-min 2 -copies 2 -links -gaps 1 -breaks 1 -values 1 -fences 1 -changes 1", false},
 	{"-min 1 -copies 2 -links -gaps 1 -values 1 -fences 1 -changes 2 -versions 5", true},
 	{"-min 1 -copies 1 -links -gaps 1 -values 2 -settles 1 -changes 1", false},
-	// A mirror that builds its copy anew.
+	// A mirror that rebuilds its replica.
 	{"-min 2 -fresh -values 1 -moves 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 2 -fresh -values 2 -settles 1 -crashes 1 -fences 1", false},
-	// Acknowledgements that travel, and a disk that keeps any part of what was not synced.
+	// Delayed acknowledgements, and a disk that keeps any subset of the unsynced data.
 	{"-min 2 -late -values 1 -crashes 1 -fences 1 -transfers 1 -changes 1", false},
 	{"-min 2 -late -values 2 -fences 1 -transfers 1", false},
 	{"-min 2 -anyorder -crashes 1 -fences 1 -changes 1 -settles 1", false},
-	// Two messages, a crash, a wrong suspicion, a change of E, a settlement.
+	// Two messages, a crash, a wrong fence, an in-sync change and a settlement.
 	{"-min 1 -copies 2 -crashes 1 -fences 1 -changes 2 -versions 5 -values 1", false},
 	{"-min 2 -crashes 1 -fences 1 -changes 1 -settles 1", false},
 	{"-min 1 -crashes 1 -fences 1 -changes 1 -settles 1", false},
@@ -64,12 +64,12 @@ var whole = []struct {
 }
 
 func TestAllRules(t *testing.T) {
-	for _, w := range whole {
+	for _, w := range safeBounds {
 		if !w.quick && !long {
 			continue
 		}
 		t.Run(w.flags, func(t *testing.T) {
-			if end := look(t, w.flags, 27); end.broken != "" || !end.whole {
+			if end := explore(t, w.flags, 27); end.broken != "" || !end.exhausted {
 				t.Error(end)
 			} else {
 				t.Log(end)
@@ -78,10 +78,10 @@ func TestAllRules(t *testing.T) {
 	}
 }
 
-// most is within what each rule is left out, most of them in the same bounds.
+// most is the set of bounds in which most disabled rules cause a violation.
 const most = "-crashes 1 -fences 1 -transfers 1 -changes 1"
 
-// leftOut says where the lack of each rule shows.
+// leftOut lists, for each rule, bounds in which disabling it causes a violation.
 var leftOut = []struct {
 	rule, flags string
 	slow        bool
@@ -119,7 +119,7 @@ var leftOut = []struct {
 	{"lease", "-strict -fences 1 -deliveries 2 -values 1 -epochs 2", false},
 }
 
-// Each rule is needed: without it something is lost, or comes twice without the mark.
+// Each rule is necessary: without it, a message is lost or is redelivered without the flag.
 func TestWithoutEachRule(t *testing.T) {
 	if len(leftOut) != len(rules) {
 		t.Errorf("%d rules are left out, there are %d", len(leftOut), len(rules))
@@ -129,7 +129,7 @@ func TestWithoutEachRule(t *testing.T) {
 			continue
 		}
 		t.Run(m.rule, func(t *testing.T) {
-			if end := look(t, m.flags+" -without "+m.rule, 22); end.broken == "" {
+			if end := explore(t, m.flags+" -without "+m.rule, 22); end.broken == "" {
 				t.Error(end)
 			} else {
 				t.Log(end)
@@ -138,8 +138,8 @@ func TestWithoutEachRule(t *testing.T) {
 	}
 }
 
-// look goes through all states within the bounds.
-func look(t *testing.T, flags string, room uint) result {
+// explore visits all states within the bounds.
+func explore(t *testing.T, flags string, room uint) result {
 	t.Helper()
 	if err := configure(strings.Fields(flags)); err != nil {
 		t.Fatal(err)

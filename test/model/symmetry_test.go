@@ -7,12 +7,12 @@ import (
 	"unsafe"
 )
 
-// all gives every numbering of the nodes.
+// all lists every permutation of the nodes.
 var all = [][nodes]uint8{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 
 var seed = maphash.MakeSeed()
 
-// class is the same for states that differ in the numbers of the nodes only.
+// class returns a hash that is equal for states that differ only in node numbering.
 func class(s *state) (least uint64) {
 	least = ^uint64(0)
 	for _, from := range all {
@@ -23,7 +23,7 @@ func class(s *state) (least uint64) {
 	return least
 }
 
-// after is what can follow s, without regard to the numbers of the nodes.
+// after returns the classes of the successors of s.
 func after(s *state) map[uint64]bool {
 	classes := map[uint64]bool{}
 	s.next(func(t *state, _ step) {
@@ -33,8 +33,8 @@ func after(s *state) map[uint64]bool {
 	return classes
 }
 
-// TestNodesAreAlike walks at random and gives the nodes other numbers on the way: the same
-// has to follow.
+// TestNodesAreAlike takes random walks and renumbers the nodes along the way. The successor states
+// must be equivalent.
 func TestNodesAreAlike(t *testing.T) {
 	bounds.min, bounds.copies, bounds.values, bounds.numbers, bounds.epochs, bounds.versions = 2, 3, 2, 3, 4, 7
 	for i := range bounds.budget {
@@ -66,15 +66,15 @@ func walk(t *testing.T) {
 			other.rename(all[r.IntN(len(all))])
 			a, b := after(&s), after(&other)
 			if len(a) != len(b) {
-				t.Fatalf("%d states follow, %d with other numbers", len(a), len(b))
+				t.Fatalf("%d successor states, but %d after renumbering", len(a), len(b))
 			}
 			for c := range a {
 				if !b[c] {
-					t.Fatal("something else follows with other numbers")
+					t.Fatal("the successor states differ after renumbering")
 				}
 			}
 			looked++
 		}
 	}
-	t.Log("states looked at:", looked)
+	t.Log("states checked:", looked)
 }
