@@ -16,16 +16,16 @@ import (
 // module is the path that our own imports begin with.
 const module = "amqpd/"
 
-// layer is a package's place: it may import packages of lower floors, the
+// layer is a package's place: it may import packages of lower layers, the
 // standard library but for what its rules forbid, and the modules it lists.
 type layer struct {
 	pkg     string
-	floor   int
+	level   int
 	modules []string // prefixes of the import paths it may use from other modules
 }
 
-// layers is the picture of docs/architecture.md. A package that is not here
-// fails the test: give it a floor first.
+// layers is the table in docs/architecture.md. A package that is not here
+// fails the test: give it a layer first.
 var layers = []layer{
 	{"cmd/amqpd", 9, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8"}},
 	{"ctl", 7, []string{"github.com/spf13/pflag"}},
@@ -66,7 +66,7 @@ var layers = []layer{
 // testModules are what any test may import besides.
 var testModules = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine"}
 
-// ban forbids imports to a package beyond what its floor says.
+// ban forbids imports to a package beyond what its level says.
 type ban struct {
 	pkg     string
 	imports []string
@@ -74,7 +74,7 @@ type ban struct {
 }
 
 var bans = []ban{
-	{"amqp", []string{"net", "time", "os", "sync", "context", "log"}, "the codec knows octets: no network, no clock, no goroutine"},
+	{"amqp", []string{"net", "time", "os", "sync", "context", "log"}, "the codec knows only bytes: no network, no clock, no goroutine"},
 	{"policy", []string{"net", "time", "os", "sync", "context", "log"}, "what an argument means depends on nothing but the argument"},
 	{"exchange", []string{"net", "time", "os", "context", "log"}, "routing is a function of the message and the bindings"},
 	{"schedule", []string{"net", "time", "os", "sync", "context", "log"}, "who calls says what time it is"},
@@ -140,7 +140,7 @@ func TestLayers_ArrowsPointDown(t *testing.T) {
 	for _, p := range packages(t) {
 		from, ok := layerOf(p.ImportPath)
 		if !ok {
-			t.Errorf("%s has no floor: add it to layers in test/layers_test.go and to the picture in docs/architecture.md", p.ImportPath)
+			t.Errorf("%s has no layer: add it to layers in test/layers_test.go and to the table in docs/architecture.md", p.ImportPath)
 			continue
 		}
 		for _, imported := range p.Imports {
@@ -154,13 +154,13 @@ func TestLayers_ArrowsPointDown(t *testing.T) {
 	}
 }
 
-// checkImport holds one import to the floors; extra are modules that it may
+// checkImport holds one import to the layers; extra are modules that it may
 // come from besides those of its layer.
 func checkImport(t *testing.T, from layer, imported string, extra []string) {
 	t.Helper()
 	if pkg, ours := strings.CutPrefix(imported, module); ours {
-		if to, ok := layerOf(pkg); ok && to.floor >= from.floor {
-			t.Errorf("%s (floor %d) imports %s (floor %d); arrows only point down", from.pkg, from.floor, pkg, to.floor)
+		if to, ok := layerOf(pkg); ok && to.level >= from.level {
+			t.Errorf("%s (layer %d) imports %s (layer %d); arrows only point down", from.pkg, from.level, pkg, to.level)
 		}
 		return
 	}
