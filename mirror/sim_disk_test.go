@@ -105,8 +105,8 @@ func (d *simDisk) crash(kept int) {
 
 func (d *simDisk) PutDurable(a, b, c []byte) store.Pos {
 	value := 0
-	for _, octet := range slices.Concat(a, b, c) {
-		value = value<<8 | int(octet)
+	for _, x := range slices.Concat(a, b, c) {
+		value = value<<8 | int(x)
 	}
 	d.last++
 	pos := d.last

@@ -62,19 +62,19 @@ func (c *coder) uint8(b *byte) {
 
 func (c *coder) boolean(b *bool) {
 	if !c.reading {
-		octet := byte(0)
+		flag := byte(0)
 		if *b {
-			octet = 1
+			flag = 1
 		}
-		c.buf = append(c.buf, octet)
+		c.buf = append(c.buf, flag)
 		return
 	}
-	var octet byte
-	c.uint8(&octet)
-	if octet > 1 {
+	var flag byte
+	c.uint8(&flag)
+	if flag > 1 {
 		c.fail("bool")
 	}
-	*b = octet == 1
+	*b = flag == 1
 }
 
 func (c *coder) uint64(n *uint64) {

@@ -155,7 +155,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"another version":      append([]byte{commandVersion + 1}, good[1:]...),
 		"kind 0":               {commandVersion, 0},
 		"an unknown kind":      {commandVersion, 255},
-		"an octet too much":    append(slices.Clone(good), 0),
+		"a trailing byte":      append(slices.Clone(good), 0),
 		"a broken table":       append(slices.Clone(good[:len(good)-1-8-1]), 'Z', 0, 0, 0, 0, 0, 0, 0, 5),
 		"a bool of 2":          {commandVersion, 17, 0, 0, 2},
 		"a list without end":   {commandVersion, 1, 1, 'v', 0, 255, 255, 255, 255, 7},
