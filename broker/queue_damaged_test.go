@@ -201,8 +201,8 @@ func TestSetAside(t *testing.T) {
 		t.Errorf("shown %+v", v.SetAside)
 	}
 	stop(t, b)
-	if !strings.Contains(log.String(), "files=1 bytes=100") {
-		t.Errorf("not told at the start: %s", log.String())
+	if !strings.Contains(log.String(), "files=1 octets=100") {
+		t.Errorf("not logged at the start: %s", log.String())
 	}
 }
 
