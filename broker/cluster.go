@@ -114,11 +114,11 @@ func (b *Broker) join() error {
 	b.definitions.agreement = a
 	config := b.clusterConfig()
 	config.Grown, config.First, config.Machine = grown, func(w io.Writer) error { return b.bootstrap(own, w) }, a
-	mergeRanges, err := b.initial.Join(config)
+	node, err := b.initial.Join(config)
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	b.cluster = mergeRanges
+	b.cluster = node
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}

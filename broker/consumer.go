@@ -252,7 +252,7 @@ func (c *conn) endChannels(chs ...*channel) {
 // detach mutes the channels and removes their consumers and deliveries, which it returns by queue. It
 // skips the exclusive queues of a closing connection, because those are about to be deleted.
 func (c *conn) detach(chs []*channel) (l leavingSet) {
-	transient := func(q *localQueue) bool { return q.exclusive == c && c.life.ending.Load() }
+	aboutToGo := func(q *localQueue) bool { return q.exclusive == c && c.life.ending.Load() }
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	unsent := c.codec.Unsent(c.out.unsent)
@@ -263,7 +263,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 		u := &ch.unacked
 		for i := u.first; i < len(u.list); i++ {
 			d := &u.list[i]
-			if d.src == nil || d.src.remote != nil || transient(d.src.queue) {
+			if d.src == nil || d.src.remote != nil || aboutToGo(d.src.queue) {
 				continue
 			}
 			part := l.of(d.src.queue)
@@ -275,7 +275,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 		*u = unacked{next: u.next}
 	}
 	c.lists.consumers = slices.DeleteFunc(c.lists.consumers, func(k *consumer) bool {
-		if k.ch.ended && !transient(k.queue) {
+		if k.ch.ended && !aboutToGo(k.queue) {
 			part := l.of(k.queue)
 			part.consumers = append(part.consumers, k)
 		}

@@ -330,7 +330,7 @@ func (s *forwarders) stop() {
 	}
 	for _, f := range all {
 		f.work.Wait()
-		f.markDeleted()
+		f.refuseAll()
 	}
 }
 

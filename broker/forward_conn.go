@@ -88,10 +88,10 @@ func (f *forwarder) wait(err error) bool {
 	ended := f.ended
 	f.mu.Unlock()
 	if over {
-		f.markDeleted()
+		f.refuseAll()
 	}
 	if ended {
-		f.markDeleted()
+		f.refuseAll()
 		return false
 	}
 	if f.stopIfIdle() {
@@ -305,8 +305,8 @@ func (f *forwarder) drop(upTo uint64) {
 	}
 }
 
-// markDeleted nacks all unacknowledged messages, because the node is down.
-func (f *forwarder) markDeleted() {
+// refuseAll nacks all unacknowledged messages, because the node is down.
+func (f *forwarder) refuseAll() {
 	f.mu.Lock()
 	returned := f.returnUnconfirmed()
 	var refused []byte

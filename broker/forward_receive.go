@@ -35,8 +35,8 @@ func (b *Broker) serveForward(peer cluster.Peer, conn net.Conn) {
 	in := &receiver{b: b, from: peer, out: newAckWriter(b, conn), t: newBatch(b)}
 	in.t.use = toForward
 	end := b.peers.incoming.replace(serviceForward, peer, conn)
-	serveRequests := make(chan struct{})
-	go func() { in.out.run(); close(serveRequests) }()
+	written := make(chan struct{})
+	go func() { in.out.run(); close(written) }()
 	err := in.read(conn)
 	in.t.reset() // unacknowledged messages will be resent, and must not be enqueued after their duplicates
 	end()
@@ -44,7 +44,7 @@ func (b *Broker) serveForward(peer cluster.Peer, conn net.Conn) {
 		b.log.Warn("connection from another node ended", slog.String("node", b.nodeName(peer.ID)), slog.Any("error", err))
 	}
 	close(in.out.ended)
-	<-serveRequests
+	<-written
 	in.t.end()
 }
 

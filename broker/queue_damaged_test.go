@@ -210,7 +210,7 @@ func TestSetAside(t *testing.T) {
 // on the leader's disk. The test controls when the other node answers the request for it.
 type repairRig struct {
 	*testing.T
-	town          *testCluster
+	cluster       *testCluster
 	leader, other *Broker
 	k             *client // connected to the leader
 	asked, answer chan struct{}
@@ -236,7 +236,7 @@ func newAiling(t *testing.T) *repairRig {
 	stop(t, nodes[0])
 	damage(t, nodes[0].initial.DataDir, "damaged damaged")
 
-	a := &repairRig{T: t, town: w, other: nodes[1], asked: make(chan struct{}), answer: make(chan struct{})}
+	a := &repairRig{T: t, cluster: w, other: nodes[1], asked: make(chan struct{}), answer: make(chan struct{})}
 	a.mayAnswer = sync.OnceFunc(func() { close(a.answer) })
 	a.Cleanup(a.mayAnswer)
 	looked := make(chan struct{})
@@ -430,7 +430,7 @@ func TestRepair_NodeComesBack(t *testing.T) {
 	a.gets(false, "one", "three")
 	a.publish("four")
 	a.gets(false, "four")
-	a.other = a.town.open(t, "amqpd@2", a.other.initial.DataDir)
+	a.other = a.cluster.open(t, "amqpd@2", a.other.initial.DataDir)
 	a.gets(false, "damaged")
 	a.ends()
 }
@@ -440,7 +440,7 @@ func TestRepair_NewReplica(t *testing.T) {
 	a := newAiling(t)
 	a.mayAnswer()
 	stop(t, a.other)
-	third := a.town.open(t, "amqpd@3", t.TempDir())
+	third := a.cluster.open(t, "amqpd@3", t.TempDir())
 	id := third.vhost("/").queue("q").id
 	eventually(t, "the new copy has what can be read", func() (has bool) {
 		third.mirrors.Copy(id, func(c *mirror.Copy) { has = c.Core.Ready() == 2 })
@@ -450,7 +450,7 @@ func TestRepair_NewReplica(t *testing.T) {
 	if n := inSync(); n != 1 {
 		t.Errorf("%d nodes are in sync", n)
 	}
-	a.other = a.town.open(t, "amqpd@2", a.other.initial.DataDir)
+	a.other = a.cluster.open(t, "amqpd@2", a.other.initial.DataDir)
 	eventually(t, "all are in sync", func() bool { return inSync() == 3 })
 	eventually(t, "the new copy leads", func() bool {
 		_ = a.leader.MoveLead(Actor{}, third.vhost("/").queue("q").def.Load(), third.NodeName())
