@@ -349,7 +349,7 @@ func TestPolicyKeys(t *testing.T) {
 // The console has a label for every key and argument, except the obsolete memory limits of quorum
 // queues.
 func TestPolicyKeys_ConsoleKnowsAll(t *testing.T) {
-	script, err := os.ReadFile("../web/static/js/know/keys.js")
+	script, err := os.ReadFile("../web/static/js/domain/keys.js")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -360,7 +360,7 @@ func TestPolicyKeys_ConsoleKnowsAll(t *testing.T) {
 	for _, r := range rows {
 		for _, name := range []string{r.Key, r.Argument} {
 			if name != "" && !strings.Contains(name, "max-in-memory") && !strings.Contains(string(script), "'"+name+"'") {
-				t.Errorf("web/static/js/know/keys.js says nothing of %s", name)
+				t.Errorf("web/static/js/domain/keys.js says nothing of %s", name)
 			}
 		}
 	}

@@ -1,20 +1,22 @@
-// Package web holds the console: the pages with which people look at a node
-// and change it in a browser.
+// Package web contains the management console and serves its files.
 //
-// Words: a page is a module of static/js/pages and has an address behind the #;
-// a part is what several pages are made of (static/js/ui); knowledge is what the
-// console says about the broker without asking it, such as what an argument means
-// and how a topic matches (static/js/know). static/js/core asks the HTTP API and
-// keeps the session, the address and what a person chose, and follows what the
-// node tells by itself (core/live.js): a page asks with usePoll and need not know.
-// It asks for no object that is being deleted (core/deletion.js).
+// The JavaScript is under static/js:
+//
+//	pages   one module per page, addressed by the URL's hash
+//	ui      components that several pages share
+//	domain  what the console knows about the broker without asking it, such as
+//	        what an argument means and how a topic pattern matches
+//	core    API calls, the session, routing, preferences and live updates
+//
+// A page gets its data with usePoll, which chooses between polling and live updates (core/live.js) and
+// skips objects that are being deleted (core/deletion.js).
 //
 //	browser ── GET / ─► Handler ─► static/            this package
-//	   └────── GET /api/… ─────► package mgmt         the public HTTP API, nothing else
+//	   └────── GET /api/… ─────► package mgmt         the public HTTP API only
 //
-// The files are what the browser runs: there is no build step. The index page
-// names all modules of a first visit, so that they are fetched in one round.
-// Nothing is loaded from elsewhere, and a content security policy forbids it.
+// The browser runs the files as they are: there is no build step. The index page lists all modules of
+// a first visit, so that they are fetched in one round trip. Nothing is loaded from other hosts, and a
+// content security policy enforces that.
 //
-// What it does not do: it knows nothing of the broker and serves no data.
+// The package knows nothing about the broker and serves no data.
 package web

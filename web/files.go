@@ -8,7 +8,7 @@ import (
 //go:embed static
 var embedded embed.FS
 
-// Files are the console's files, with index.html at the top. They are read only.
+// Files holds the console's files, with index.html at the root. It is read-only.
 var Files = func() fs.FS {
 	files, err := fs.Sub(embedded, "static")
 	if err != nil {

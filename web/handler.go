@@ -13,14 +13,13 @@ import (
 	"time"
 )
 
-// Policy is the content security policy of the console's files: scripts and
-// styles come from this node and from nowhere else, nothing inline runs, and no
-// other site may put the console into a frame.
+// Policy is the console's content security policy. Scripts and styles may come only from this node,
+// inline code does not run, and no other site may frame the console.
 const Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; " +
 	"connect-src 'self'; manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
-// mediaTypes are the types of what is embedded, by the ending of the name. They
-// are not taken from the machine, where a registry may call a script text/plain.
+// mediaTypes maps file extensions to content types. The system's table is not used, because a Windows
+// registry may map scripts to text/plain.
 var mediaTypes = map[string]string{
 	".css":   "text/css; charset=utf-8",
 	".html":  "text/html; charset=utf-8",
@@ -30,23 +29,23 @@ var mediaTypes = map[string]string{
 	".woff2": "font/woff2",
 }
 
-// file is one embedded file as it is sent.
+// file is an embedded file, ready to be sent.
 type file struct {
-	etag   string
-	media  string
-	plain  []byte
-	packed []byte // gzip; nil where that is no smaller
+	etag    string
+	media   string
+	plain   []byte
+	gzipped []byte // nil if gzip does not make it smaller
 }
 
-// handler serves Files. A file is hashed and packed when it is first asked for,
-// so that a start costs nothing.
+// handler serves Files. A file is hashed and compressed on its first request, so that startup costs
+// nothing.
 type handler struct {
 	mu    sync.Mutex
 	files map[string]*file
 }
 
-// Handler serves the console. It answers GET and HEAD of / and of each embedded
-// file, with an ETag, gzip where it is taken, and Policy. Other paths are 404.
+// Handler serves the console. It handles GET and HEAD of / and of each embedded file, with an ETag,
+// gzip if the client accepts it, and Policy. Other paths get 404.
 func Handler() http.Handler { return &handler{files: map[string]*file{}} }
 
 // ServeHTTP implements http.Handler.
@@ -67,19 +66,19 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("X-Frame-Options", "DENY")
 	header.Set("Referrer-Policy", "no-referrer")
 	header.Set("Content-Type", f.media)
-	header.Set("Cache-Control", "no-cache") // asked again each time, answered with 304
+	header.Set("Cache-Control", "no-cache") // always revalidate; usually a 304
 	header.Set("Vary", "Accept-Encoding")
 	body, etag := f.plain, f.etag
-	if f.packed != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if f.gzipped != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		header.Set("Content-Encoding", "gzip")
-		body, etag = f.packed, etag+"-gzip"
+		body, etag = f.gzipped, etag+"-gzip"
 	}
 	header.Set("Etag", `"`+etag+`"`)
-	// A HEAD request, ranges and If-None-Match are what ServeContent is for.
+	// ServeContent handles HEAD, ranges and If-None-Match.
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 }
 
-// file finds what is served under a path, or nil.
+// file returns the file for a URL path, or nil.
 func (h *handler) file(urlPath string) *file {
 	name := strings.TrimPrefix(path.Clean("/"+urlPath), "/")
 	if name == "" {
@@ -92,7 +91,7 @@ func (h *handler) file(urlPath string) *file {
 	}
 	text, err := fs.ReadFile(Files, name)
 	if err != nil {
-		return nil // not one of ours, or a folder
+		return nil // no such file, or a directory
 	}
 	if name == "index.html" {
 		text = preloaded(text)
@@ -102,7 +101,7 @@ func (h *handler) file(urlPath string) *file {
 	return f
 }
 
-// newFile hashes and packs a file.
+// newFile hashes and compresses a file.
 func newFile(name string, text []byte) *file {
 	sum := sha256.Sum256(text)
 	f := &file{etag: base64.RawURLEncoding.EncodeToString(sum[:12]), media: mediaTypes[path.Ext(name)], plain: text}
@@ -115,7 +114,7 @@ func newFile(name string, text []byte) *file {
 		_, err = z.Write(text)
 	}
 	if err == nil && z.Close() == nil && packed.Len() < len(text) {
-		f.packed = packed.Bytes()
+		f.gzipped = packed.Bytes()
 	}
 	return f
 }

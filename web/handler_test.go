@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 )
 
-// get asks a handler for a path.
+// get sends a GET request to a handler.
 func get(t *testing.T, h http.Handler, target string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(http.MethodGet, target, nil)
@@ -38,7 +38,7 @@ func TestHandler_ServesEveryFile(t *testing.T) {
 		}
 		got, _ := io.ReadAll(res.Body)
 		if res.Code != http.StatusOK || string(got) != string(want) {
-			t.Errorf("%s: %d with %d octets, want %d", name, res.Code, len(got), len(want))
+			t.Errorf("%s: %d with %d bytes, want %d", name, res.Code, len(got), len(want))
 		}
 		if res.Header().Get("Content-Security-Policy") != Policy {
 			t.Errorf("%s has no content security policy", name)
@@ -62,7 +62,7 @@ func TestHandler_Statuses(t *testing.T) {
 		{"GET", "/", 200},
 		{"HEAD", "/", 200},
 		{"GET", "/index.html", 200},
-		{"GET", "/js", 404}, // a folder
+		{"GET", "/js", 404}, // a directory
 		{"GET", "/nothing.js", 404},
 		{"GET", "/../files.go", 404},
 		{"GET", "/js/../../files.go", 404},
@@ -98,7 +98,7 @@ func TestHandler_GzipAndCache(t *testing.T) {
 	}
 }
 
-// The first visit is small enough for a slow line.
+// All files together are small enough for a slow connection.
 func TestFiles_SmallTogether(t *testing.T) {
 	const limit = 300 << 10
 	h, total := Handler(), 0
@@ -109,17 +109,17 @@ func TestFiles_SmallTogether(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("all files together: %d octets as sent", total)
+	t.Logf("all files together: %d bytes as sent", total)
 	if total > limit {
-		t.Errorf("all files together are %d octets as sent, the most is %d", total, limit)
+		t.Errorf("all files together are %d bytes as sent, the most is %d", total, limit)
 	}
 }
 
-// mostColumns is how long a line may be to be read in one piece.
-const mostColumns = 180
+// maxColumns is the longest line allowed in the console's sources.
+const maxColumns = 180
 
-// What the content security policy would refuse in the browser fails here
-// already: inline scripts and styles, other hosts, markup made from text.
+// This test catches what the content security policy would block in the browser: inline scripts and
+// styles, other hosts, and markup built from strings.
 func TestFiles_KeepThePolicy(t *testing.T) {
 	forbidden := []struct{ what, pattern string }{
 		{"an inline style attribute", `(?i)<[a-z][^>]*\sstyle="`},
@@ -142,8 +142,8 @@ func TestFiles_KeepThePolicy(t *testing.T) {
 			t.Errorf("%s has %d lines; 450 are enough for one concept", name, lines)
 		}
 		for i, line := range strings.Split(string(text), "\n") {
-			if n := utf8.RuneCountInString(line); n > mostColumns && path.Ext(name) != ".svg" {
-				t.Errorf("%s:%d has %d columns, the most is %d", name, i+1, n, mostColumns)
+			if n := utf8.RuneCountInString(line); n > maxColumns && path.Ext(name) != ".svg" {
+				t.Errorf("%s:%d has %d columns, the most is %d", name, i+1, n, maxColumns)
 			}
 		}
 		return nil

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// module is what a module imports and exports.
+// module holds the imports and exports of a JavaScript module.
 type module struct {
 	imports map[string][]string // names by module
 	exports []string
@@ -20,7 +20,7 @@ var (
 	named     = regexp.MustCompile(`(?m)^import (\w+)?(?:, )?(?:\{([^}]*)\})? ?from '([^']+)';$`)
 	exporting = regexp.MustCompile(`(?m)^export (?:async )?(?:function|const|class|let) (\w+)`)
 	listing   = regexp.MustCompile(`(?m)^export \{([^}]*)\};$`)
-	loading   = regexp.MustCompile(`\bpage\('([\w-]+)', '(\w+)'\)`) // what routes.js loads when it is wanted
+	loading   = regexp.MustCompile(`\bpage\('([\w-]+)', '(\w+)'\)`) // pages that routes.js loads lazily
 )
 
 // words splits a list of names.
@@ -64,7 +64,7 @@ func console(t *testing.T) map[string]*module {
 	return all
 }
 
-// A name that is not there is a blank page, and only in the browser.
+// A missing import shows only in the browser, as a blank page.
 func TestModules_ImportsExist(t *testing.T) {
 	all := console(t)
 	for name, m := range all {
@@ -82,7 +82,7 @@ func TestModules_ImportsExist(t *testing.T) {
 	}
 }
 
-// What nothing uses is gone.
+// No module has an unused import or export.
 func TestModules_NothingUnused(t *testing.T) {
 	all := console(t)
 	used := map[string]bool{}
@@ -106,7 +106,7 @@ func TestModules_NothingUnused(t *testing.T) {
 	}
 }
 
-// The first visit's modules are all named by the index page, each once.
+// The index page lists each module of the first visit exactly once.
 func TestPreloaded(t *testing.T) {
 	index := get(t, Handler(), "/").Body.String()
 	all := console(t)
@@ -116,7 +116,7 @@ func TestPreloaded(t *testing.T) {
 			t.Errorf("the index page has %d links to %s", n, todo[i])
 		}
 		if all[todo[i]] == nil {
-			continue // not ours
+			continue // a vendored module
 		}
 		for from := range all[todo[i]].imports {
 			if todo[i] != "js/routes.js" && !slices.Contains(todo, from) {

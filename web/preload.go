@@ -8,17 +8,15 @@ import (
 	"slices"
 )
 
-// entries are the modules that a first visit runs: the console itself, and the
-// page at the address without anything behind the #.
+// entries lists the entry points of a first visit: the console itself and its start page.
 var entries = []string{"js/app.js", "js/pages/overview.js"}
 
-// importing finds what a module imports at once. Modules that import() names
-// come when they are wanted.
+// importing matches a module's static imports. Modules loaded with import() are fetched on demand.
 var importing = regexp.MustCompile(`(?m)^import\b(?:[^'"(]*\bfrom)?\s*["'](\.[^"']+)["']`)
 
-// preloaded is the index page with a link to each module that a first visit
-// runs, so that the browser fetches them together. Without the links it would
-// learn of a module only after it has read the one that imports it.
+// preloaded returns the index page with a preload link for each module of a first visit, so that the
+// browser fetches them in parallel. Otherwise it would discover a module only after parsing the one
+// that imports it.
 func preloaded(index []byte) []byte {
 	var links bytes.Buffer
 	for _, name := range modules(Files, entries...) {
@@ -28,14 +26,13 @@ func preloaded(index []byte) []byte {
 	return bytes.Replace(index, []byte(script), append(links.Bytes(), script...), 1)
 }
 
-// modules are all that some modules import, and what those import, the modules
-// themselves first.
+// modules returns the given modules followed by all their transitive imports.
 func modules(files fs.FS, from ...string) []string {
 	all := slices.Clone(from)
 	for i := 0; i < len(all); i++ {
 		text, err := fs.ReadFile(files, all[i])
 		if err != nil {
-			continue // the browser says so too
+			continue // the browser reports it
 		}
 		for _, m := range importing.FindAllSubmatch(text, -1) {
 			name := path.Join(path.Dir(all[i]), string(m[1]))

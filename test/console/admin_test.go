@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// policy is a policy as the API answers it.
+// policy is a policy as the API returns it.
 type policy struct {
 	Pattern    string
 	Priority   int
@@ -32,23 +32,23 @@ func TestMirroringPolicy(t *testing.T) {
 	p.fill("Pattern", "^mirrored")
 	p.fill("Apply to", "Queues")
 	p.fill("Priority", "3")
-	p.says("Hidden by “above”")
+	p.says("Shadowed by “above”")
 	p.fill("Priority", "9")
 	p.press("all nodes")
-	p.says("more appear when nodes join")
+	p.says("more are added when nodes join")
 	p.press("exactly N nodes")
-	p.fill("Copies", "2")
-	p.says("the missing copies appear when nodes join")
+	p.fill("Replicas", "2")
+	p.says("the missing replicas are added when nodes join")
 	p.says("1 object will change")
 	p.press("Save policy")
-	p.says("The policy “copies” is saved")
+	p.says("Policy “copies” saved")
 	var got policy
 	n.api(http.MethodGet, "/policies/%2F/copies", nil, &got)
 	if got.Pattern != "^mirrored" || got.Priority != 9 || got.ApplyTo != "queues" || got.Definition["ha-mode"] != "exactly" || got.Definition["ha-params"] != 2.0 {
 		t.Fatalf("the policy is %+v", got)
 	}
-	p.press("copies") // its name in the list leads to the form that changes it
-	p.says("Change the policy “copies”")
+	p.press("copies") // the name in the list opens the edit form
+	p.says("Edit policy “copies”")
 	p.press("all nodes")
 	p.press("Save policy")
 	eventually(t, "the change", func() bool {
@@ -61,7 +61,7 @@ func TestMirroringPolicy(t *testing.T) {
 	n.gone("/policies/%2F/copies")
 }
 
-// Before a policy is saved the form says what it will lose, and to whom.
+// Before a policy is saved, the form shows which objects it will lose, and to which policy.
 func TestPolicyPreview(t *testing.T) {
 	n := start(t)
 	for _, queue := range []string{"one", "two", "three"} {
@@ -92,7 +92,7 @@ func TestUserLife(t *testing.T) {
 	p.fill("Username", "nina")
 	p.fill("Password", "secret")
 	p.fill("Password again", "secre")
-	p.says("The two differ")
+	p.says("The passwords differ")
 	p.fill("Password again", "secret")
 	p.fill("Tags", "monitoring")
 	p.press("Add user")
@@ -100,7 +100,7 @@ func TestUserLife(t *testing.T) {
 	p.says("This user has no permissions")
 	p.fill("Write regexp", "^a")
 	p.press("Set permission")
-	p.says("The permission is set")
+	p.says("Permission set")
 	var got struct{ Configure, Write, Read string }
 	n.api(http.MethodGet, "/permissions/%2F/nina", nil, &got)
 	if got.Configure != ".*" || got.Write != "^a" || got.Read != ".*" {
@@ -125,7 +125,7 @@ func TestVhostLife(t *testing.T) {
 	p.fill("Name", "shop/eu")
 	p.fill("Description", "what is sold in Europe")
 	p.press("Add virtual host")
-	p.says("The virtual host “shop/eu” is there")
+	p.says("Virtual host “shop/eu” created")
 	p.press("shop/eu")
 	p.is("shop/eu")
 	p.says("what is sold in Europe")
@@ -138,7 +138,7 @@ func TestVhostLife(t *testing.T) {
 	p.fill("Value", "1")
 	p.fill("Limit", "Queues")
 	p.press("Set limit")
-	p.says("The limit is set")
+	p.says("Limit set")
 	if n.api(http.MethodGet, at("vhost-limits", "shop/eu"), nil, &limits); len(limits) != 1 || limits[0].Value["max-queues"] != 1 {
 		t.Fatalf("the limits are %v", limits)
 	}
@@ -153,7 +153,7 @@ func TestVhostLife(t *testing.T) {
 	p.press("Close dialog")
 	p.visit("limits")
 	p.press("Clear")
-	p.says("there is no limit then")
+	p.says("it becomes unlimited")
 	p.press("Clear")
 	eventually(t, "the limit to go", func() bool {
 		n.api(http.MethodGet, at("vhost-limits", "shop/eu"), nil, &limits)
@@ -169,7 +169,7 @@ func TestVhostLife(t *testing.T) {
 	n.gone(at("vhosts", "shop/eu"))
 }
 
-// A virtual host that does not run is told of on the first page, with what to do.
+// The overview reports a virtual host that is not running, with advice.
 func TestVhostDown(t *testing.T) {
 	p := start(t).asGuest()
 	p.eval(`(() => {
@@ -181,23 +181,23 @@ func TestVhostDown(t *testing.T) {
 		return true;
 	})()`, new(bool))
 	p.eval(askAgain, new(bool))
-	p.says("The virtual host “/” does not run on")
+	p.says("The virtual host “/” is not running on")
 	p.press("on its page")
 	p.is("/")
 }
 
-// What was downloaded and loaded into an empty node brings back what was there.
+// Importing a downloaded export restores the deleted objects.
 func TestDefinitions(t *testing.T) {
 	n := start(t)
-	const exact = 1<<53 + 1 // more than a number of JavaScript holds
+	const exact = 1<<53 + 1 // too large for a JavaScript number
 	n.must(http.MethodPut, "/queues/%2F/kept", map[string]any{"durable": true, "arguments": map[string]any{"x-number": exact}})
 	p := n.asGuest()
-	folder := t.TempDir()
-	p.downloadsTo(folder)
+	dir := t.TempDir()
+	p.downloadsTo(dir)
 	p.visit("definitions")
 	p.fill("File name", "all.json")
 	p.press("Download broker definitions")
-	file := filepath.Join(folder, "all.json")
+	file := filepath.Join(dir, "all.json")
 	var content []byte
 	eventually(t, "the download", func() bool {
 		content, _ = os.ReadFile(file)
@@ -205,32 +205,32 @@ func TestDefinitions(t *testing.T) {
 	})
 
 	n.must(http.MethodDelete, "/queues/%2F/kept", nil)
-	broken := filepath.Join(folder, "broken.json")
+	broken := filepath.Join(dir, "broken.json")
 	if err := os.WriteFile(broken, []byte(`{"queues": [`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	p.upload("File", broken)
 	p.says("This file is not JSON")
-	byHand := filepath.Join(folder, "by-hand.json")
+	byHand := filepath.Join(dir, "by-hand.json")
 	if err := os.WriteFile(byHand, []byte("{\"vhosts\": [{\"name\": \"by hand\"},] // ours\n}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	p.upload("File", byHand)
-	p.says("a comma too many")
+	p.says("trailing commas")
 	p.press("Upload broker definitions")
-	p.says("The node says what is wrong")
+	p.says("The node reports an error")
 	p.press("Upload broker definitions")
-	p.says("The definitions are loaded")
+	p.says("Definitions imported")
 	if status := n.api(http.MethodGet, "/vhosts/by%20hand", nil, nil); status != http.StatusOK {
 		t.Fatalf("what was written by hand is not there: %d", status)
 	}
 	p.upload("File", file)
 	p.says("1 queue")
 	p.press("Upload broker definitions")
-	p.says("Load “all.json”?")
+	p.says("Import “all.json”?")
 	p.press("Upload broker definitions")
 	var got struct{ Arguments map[string]int64 }
-	eventually(t, "the queue to be back", func() bool { // the page may still say that the file before is loaded
+	eventually(t, "the queue to be back", func() bool { // the previous file's toast may still be showing
 		return n.api(http.MethodGet, "/queues/%2F/kept", nil, &got) == http.StatusOK
 	})
 	if got.Arguments["x-number"] != exact {
@@ -238,7 +238,7 @@ func TestDefinitions(t *testing.T) {
 	}
 }
 
-// What is kept and does nothing here is marked in its list.
+// Objects that are stored but have no effect are marked in their list.
 func TestWithoutEffect(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPost, "/definitions", map[string]any{
@@ -252,11 +252,11 @@ func TestWithoutEffect(t *testing.T) {
 	}
 }
 
-// downloadsTo has the browser save what is downloaded into a folder.
-func (p *page) downloadsTo(folder string) {
+// downloadsTo makes the browser save downloads in a directory.
+func (p *page) downloadsTo(dir string) {
 	p.t.Helper()
 	profile := chromedp.FromContext(p.ctx).BrowserContextID
-	if _, err := chromedp.CallBrowser(p.ctx, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: browser.SetDownloadBehaviorBehaviorAllow, BrowserContextID: profile, DownloadPath: folder}); err != nil {
+	if _, err := chromedp.CallBrowser(p.ctx, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: browser.SetDownloadBehaviorBehaviorAllow, BrowserContextID: profile, DownloadPath: dir}); err != nil {
 		p.t.Fatalf("browser: %v", err)
 	}
 }

@@ -13,14 +13,13 @@ import (
 	"amqpd/test/node"
 )
 
-// console is a node, and a test that asks its HTTP API as guest and looks at it
-// in browsers.
+// console is a node under test. The test calls its HTTP API as guest and opens it in the browser.
 type console struct {
 	*node.Node
 	t *testing.T
 }
 
-// start starts a node with flags beside the usual ones.
+// start starts a node with additional flags.
 func start(t *testing.T, flags ...string) *console {
 	t.Helper()
 	if chromium == nil {
@@ -29,7 +28,7 @@ func start(t *testing.T, flags ...string) *console {
 	return &console{amqpd.Start(t, flags...), t}
 }
 
-// api asks for something and decodes the answer. It returns the status.
+// api sends a request, decodes the response into into, and returns the status.
 func (n *console) api(method, path string, body, into any) int {
 	t := n.t
 	t.Helper()
@@ -64,7 +63,7 @@ func (n *console) api(method, path string, body, into any) int {
 	return res.StatusCode
 }
 
-// must is api for what has to succeed.
+// must is like api, but fails the test unless the request succeeds.
 func (n *console) must(method, path string, body any) {
 	n.t.Helper()
 	if status := n.api(method, path, body, nil); status > 299 {
@@ -78,23 +77,23 @@ func (n *console) queue(name string) {
 	n.must(http.MethodPut, at("queues", "/", name), map[string]any{"durable": true})
 }
 
-// at is a path of the API from its segments.
+// at builds an API path from its segments.
 func at(segments ...string) string {
 	return strings.TrimPrefix(address(segments...), "#")
 }
 
-// gone waits until the API does not find something any more.
+// gone waits until the API responds to path with 404.
 func (n *console) gone(path string) {
 	n.t.Helper()
 	eventually(n.t, path+" to be gone", func() bool { return n.api(http.MethodGet, path, nil, nil) == http.StatusNotFound })
 }
 
-// eventually waits for the HTTP API to agree.
+// eventually waits until ok returns true.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(node.Patience); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("waited in vain for ", what)
+			t.Fatal("timed out waiting for ", what)
 		}
 	}
 }
@@ -111,7 +110,7 @@ func (n *console) ready(queue string) int {
 	return q.Ready
 }
 
-// put puts messages into a queue.
+// put publishes messages to a queue.
 func (n *console) put(queue string, count int, payload string) {
 	n.t.Helper()
 	for i := range count {
@@ -121,7 +120,7 @@ func (n *console) put(queue string, count int, payload string) {
 	}
 }
 
-// name is what the node calls itself.
+// name returns the node's name.
 func (n *console) name() string {
 	n.t.Helper()
 	var o struct{ Node string }

@@ -11,14 +11,14 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// everyPage are addresses of pages that are there on every node.
+// everyPage lists the URLs of the pages that exist on every node.
 var everyPage = [][]string{
 	{""}, {"connections"}, {"channels"}, {"exchanges"}, {"exchanges", "/", "amq.topic"}, {"queues"}, {"queues", "/", "seen"}, {"health"}, {"topology"}, {"messages"}, {"messages", "/", "seen"},
 	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"definitions"}, {"audit"}, {"cluster"},
 }
 
-// judge runs axe-core on what is shown.
-const judge = `window.found = null;
+// runAxe runs axe-core on the current page.
+const runAxe = `window.found = null;
 axe.run(document, { resultTypes: ['violations'] }).then(r => {
 	window.found = r.violations.filter(v => v.impact === 'serious' || v.impact === 'critical').map(v => v.id + ' at ' + v.nodes.map(n => n.target.join(' ')).slice(0, 4).join(', '));
 });
@@ -38,12 +38,12 @@ func readAxe(t *testing.T) string {
 	return string(axe)
 }
 
-// judged loads axe-core into the page, and returns a function that has it judge what is shown.
-func (p *page) judged(axe string) (holds func(where string)) {
+// loadAxe loads axe-core into the page and returns a function that checks the current view.
+func (p *page) loadAxe(axe string) (check func(where string)) {
 	p.run(chromedp.Evaluate[chromedp.Void](axe))
 	return func(where string) {
 		p.t.Helper()
-		p.run(chromedp.Evaluate[chromedp.Void](judge))
+		p.run(chromedp.Evaluate[chromedp.Void](runAxe))
 		p.until("axe", "window.found")
 		var found []string
 		if p.eval("window.found", &found); len(found) > 0 {
@@ -52,24 +52,24 @@ func (p *page) judged(axe string) (holds func(where string)) {
 	}
 }
 
-// Some parts of the console are there only with several nodes, or while one is away.
+// Some parts of the console appear only in a cluster, or while a node is down.
 func TestAccessibility_Cluster(t *testing.T) {
 	axe := readAxe(t)
 	nodes := cluster(t, 3)
 	nodes[0].must(http.MethodPut, "/queues/%2F/orders", map[string]any{"durable": true, "arguments": map[string]any{"x-queue-type": "quorum"}})
 	p := nodes[0].asGuest()
-	holds := p.judged(axe)
+	check := p.loadAxe(axe)
 	p.visit("queues", "/", "orders")
 	nodes[2].Stop()
-	p.says("Copies away: amqpd@n3")
-	p.says("Have it lead")
-	holds("a queue with copies")
+	p.says("Replicas down: amqpd@n3")
+	p.says("Make leader")
+	check("a replicated queue")
 	p.visit("cluster")
-	holds("the cluster")
+	check("the cluster")
 }
 
-// TestAccessibility finds nothing that axe-core calls serious or critical, on
-// no page and in no dialog, in light and in dark.
+// TestAccessibility checks that axe-core finds no serious or critical violation on any page or dialog,
+// in both themes.
 func TestAccessibility(t *testing.T) {
 	axe := readAxe(t)
 	n := start(t)
@@ -83,31 +83,31 @@ func TestAccessibility(t *testing.T) {
 	}
 	n.put("seen", 2, `{"n":%d}`)
 	p := n.open()
-	holds := p.judged(axe)
-	holds("the form to log in")
+	check := p.loadAxe(axe)
+	check("the form to log in")
 	p.login("guest", "guest")
 	p.is("Overview")
 	for _, theme := range []string{"Dark theme", "Light theme"} {
 		p.press(theme)
 		for _, segments := range everyPage {
 			p.visit(segments...)
-			holds(theme + ": " + strings.Join(segments, " "))
+			check(theme + ": " + strings.Join(segments, " "))
 		}
-		p.examine(theme, holds)
+		p.examine(theme, check)
 	}
 }
 
-// examine shows what pages show only when they are used, and has it judged.
-func (p *page) examine(theme string, holds func(where string)) {
+// examine opens the dialogs and sections that appear only on interaction, and checks each.
+func (p *page) examine(theme string, check func(where string)) {
 	p.t.Helper()
 	p.visit("nodes", p.node.name())
-	holds(theme + ": a node")
+	check(theme + ": a node")
 	for _, list := range []string{"connections", "channels"} {
 		p.visit(list)
 		p.until("a row", "(() => { const e = document.querySelector('main td a'); e?.click(); return !!e; })()")
 		p.until("its page", "document.querySelector('main .crumbs')")
 		p.settles()
-		holds(theme + ": one of " + list)
+		check(theme + ": one of " + list)
 	}
 	p.visit("queues", "/", "seen")
 	for _, part := range []string{"Add binding to this queue", "Publish message", "Get messages"} {
@@ -115,35 +115,35 @@ func (p *page) examine(theme string, holds func(where string)) {
 	}
 	p.press("Get messages")
 	p.until("an answer", "document.querySelector('main [aria-live] > *')")
-	holds(theme + ": all parts of a queue")
+	check(theme + ": all parts of a queue")
 	p.press("Delete queue")
 	p.says("What will be lost")
-	holds(theme + ": a question")
+	check(theme + ": a question")
 	p.press("Cancel")
 	p.visit("queues")
 	p.press("Add a queue")
 	p.says("For most work")
-	holds(theme + ": the form of a queue")
+	check(theme + ": the form of a queue")
 	p.press("Close dialog")
 	p.press("Columns")
-	holds(theme + ": the choice of columns")
+	check(theme + ": the choice of columns")
 	p.fill("Filter", "nothing is called this")
 	p.says("Nothing matches the filter")
-	holds(theme + ": an empty list")
+	check(theme + ": an empty list")
 	p.press("Search")
 	p.until("the palette", "document.querySelector('dialog[open]')")
-	holds(theme + ": the palette")
+	check(theme + ": the palette")
 	p.eval("(document.querySelector('dialog[open]').dispatchEvent(new Event('cancel', { cancelable: true })), true)", new(bool))
 	p.visit("messages", "/", "seen")
 	p.press("Redrive")
-	p.says("Back to where they died")
-	holds(theme + ": the form of a transfer")
+	p.says("Return dead-lettered messages to their source")
+	check(theme + ": the form of a transfer")
 	p.press("Move")
 	p.says("Destination queue")
-	holds(theme + ": the form of a move")
+	check(theme + ": the form of a move")
 	p.press("Cancel")
 	p.follow(address("policies") + "?vhost=%2F&edit=rule")
-	p.says("Change the policy “rule”")
+	p.says("Edit policy “rule”")
 	p.press("these nodes")
-	holds(theme + ": a policy")
+	check(theme + ": a policy")
 }

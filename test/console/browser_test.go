@@ -13,8 +13,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// wanted is the variable that these tests run with; a missing browser is an
-// error then. test/suites/console.sh sets it, after it has installed one.
+// wanted is the environment variable that enables these tests. If it is set, a missing browser is an
+// error. test/suites/console.sh sets it after installing one.
 const wanted = "CONSOLE_TESTS"
 
 // amqpd is the broker under test, and chromium the browser that all tests
@@ -26,8 +26,8 @@ var (
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
-// run starts the browser and then the tests; where it is not wanted they are
-// skipped, and nothing is built.
+// run starts the browser and then the tests. If they are not enabled, they are skipped and nothing is
+// built.
 func run(m *testing.M) int {
 	if os.Getenv(wanted) == "" {
 		return m.Run()
@@ -42,8 +42,7 @@ func run(m *testing.M) int {
 	return node.Main(m, &amqpd)
 }
 
-// launch starts chromium without a window. The language is fixed, because
-// numbers are compared as people see them.
+// launch starts a headless chromium. The locale is fixed, because tests compare formatted numbers.
 func launch() (context.Context, func(), error) {
 	path, err := exec.LookPath("chromium")
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The page's own requests to delete something: held after the node has
-// answered, or refused without asking the node.
+// These scripts intercept the page's DELETE requests. One delays the node's response; the other fails
+// the request without sending it.
 const (
 	holdDeletion = `(() => {
 		const real = window.fetch;
@@ -22,12 +22,12 @@ const (
 		window.fetch = (url, options) => options?.method === 'DELETE' ? Promise.resolve(new Response('{"reason":"not today"}', { status: 500 })) : real(url, options);
 		return true;
 	})()`
-	askAgain = "(document.querySelector('.pulse').click(), true)" // a person who wants to see it now
+	askAgain = "(document.querySelector('.pulse').click(), true)" // clicks "refresh now"
 )
 
-// What is deleted is not asked about from that moment on: the browser would
-// complain of an answer 404. Whoever looks at a new one of the name sees it.
-func TestDeletedIsNotAskedAbout(t *testing.T) {
+// The console stops polling an object as soon as its deletion starts, because the browser would log
+// the 404. A new object with the same name is polled again.
+func TestDeletedIsNotPolled(t *testing.T) {
 	n := start(t)
 	user := map[string]any{"password": "secret", "tags": "monitoring"}
 	n.must(http.MethodPut, "/users/nina", user)
@@ -51,7 +51,7 @@ func TestDeletedIsNotAskedAbout(t *testing.T) {
 	p.says("This user has no permissions")
 }
 
-// What could not be deleted is asked about as before.
+// Polling resumes if the deletion fails.
 func TestDeletionFails(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPut, "/users/nina", map[string]any{"password": "secret", "tags": "monitoring"})

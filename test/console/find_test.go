@@ -17,24 +17,22 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// What can be pressed, and what can be filled in, by the roles that the browser
-// tells to assistive technology.
+// The ARIA roles of elements that can be pressed, and of those that can be filled in.
 var (
 	pressable = []string{"button", "link", "option", "checkbox", "radio"}
 	fillable  = []string{"textbox", "searchbox", "combobox", "spinbutton"}
 )
 
-// world is the part of the page that can be used: the topmost dialog, if one is
-// open.
-const world = "[...document.querySelectorAll('dialog[open]')].pop() || document"
+// activeRoot is the part of the page that accepts input: the topmost open dialog, or else the
+// document.
+const activeRoot = "[...document.querySelectorAll('dialog[open]')].pop() || document"
 
-// find gives the elements of an accessible name, in the order of the page. The
-// browser computes names and roles. What is hidden from assistive technology is
-// not found.
+// find returns the elements with an accessible name and one of the roles, in document order. Elements
+// hidden from assistive technology are not found.
 func (p *page) find(roles []string, name string) ([]cdp.BackendNodeID, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, node.Patience)
 	defer cancel()
-	root, err := chromedp.Call(ctx, runtime.Evaluate, runtime.EvaluateParams{Expression: world})
+	root, err := chromedp.Call(ctx, runtime.Evaluate, runtime.EvaluateParams{Expression: activeRoot})
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +52,7 @@ func (p *page) find(roles []string, name string) ([]cdp.BackendNodeID, error) {
 	return ids, nil
 }
 
-// call calls a function on an element, which is this in it, with a string.
+// call runs a JavaScript function with an element as this and one string argument.
 func (p *page) call(id cdp.BackendNodeID, function, argument string, into any) error {
 	ctx, cancel := context.WithTimeout(p.ctx, node.Patience)
 	defer cancel()
@@ -76,9 +74,9 @@ func (p *page) call(id cdp.BackendNodeID, function, argument string, into any) e
 	return json.Unmarshal(got.Result.Value, into)
 }
 
-// click presses what a mouse could press: it has to be enabled, in sight and
-// not under something else. It answers why not. A button that only unfolds a
-// part of the page has the name of that part, and is left to fold.
+// click clicks an element if a mouse could: it must be enabled, visible and not covered. Otherwise it
+// returns the reason. It skips buttons that only expand a section, which share the section's name;
+// fold handles those.
 const click = `function () {
 	if (this.disabled || this.getAttribute('aria-disabled') === 'true') return 'it is disabled';
 	if (this.matches('option, button[aria-expanded][aria-controls]')) return 'it only offers or unfolds';
@@ -94,7 +92,7 @@ const click = `function () {
 	return '';
 }`
 
-// press presses a button, link, option or choice as soon as it can be pressed.
+// press presses a button, link, option or choice as soon as that is possible.
 func (p *page) press(name string) {
 	p.t.Helper()
 	p.wait("“"+name+"” to press", func() (bool, string) {
@@ -102,7 +100,7 @@ func (p *page) press(name string) {
 		if err != nil {
 			return false, err.Error()
 		}
-		why := "it is not there"
+		why := "not found"
 		for _, id := range ids {
 			if err := p.call(id, click, "", &why); err != nil {
 				why = err.Error()
@@ -115,7 +113,7 @@ func (p *page) press(name string) {
 	})
 }
 
-// offers tells whether there is something of this name to press.
+// offers reports whether the page has something of this name to press.
 func (p *page) offers(name string) bool {
 	p.t.Helper()
 	ids, err := p.find(pressable, name)
@@ -125,8 +123,8 @@ func (p *page) offers(name string) bool {
 	return len(ids) > 0
 }
 
-// enter puts the keyboard into a field and marks what is in it; a selection is
-// made at once. It answers what is left to type: true, or that it is done.
+// enter focuses a field and selects its text, or picks an option of a drop-down list. It returns
+// "type" if the value still has to be typed, "" if it is done, or else the reason for failure.
 const enter = `function (value) {
 	if (this.disabled || this.readOnly) return 'it is disabled';
 	if (this.tagName === 'SELECT') {
@@ -146,13 +144,13 @@ const enter = `function (value) {
 	return 'type';
 }`
 
-// fill types into a field, or chooses from a selection by what a person reads.
+// fill types into a field, or picks a drop-down option by its visible text.
 func (p *page) fill(label, value string) {
 	p.t.Helper()
 	p.wait("the field “"+label+"” to take “"+value+"”", func() (bool, string) {
 		ids, err := p.find(fillable, label)
 		if err != nil || len(ids) == 0 {
-			return false, fmt.Sprint("it is not there ", err)
+			return false, fmt.Sprint("not found ", err)
 		}
 		var state string
 		if err := p.call(ids[0], enter, value, &state); err != nil || state != "type" {
@@ -166,21 +164,21 @@ func (p *page) fill(label, value string) {
 	})
 }
 
-// upload chooses a file of this machine. (The browser's name of such a field
-// holds the name of the file, so it is found by its label.)
+// upload selects a local file. The field is found by its label, because its accessible name includes
+// the file name.
 func (p *page) upload(label, file string) {
 	p.t.Helper()
 	p.wait("the field “"+label+"” for a file", func() (bool, string) {
 		field, err := chromedp.Call(p.ctx, runtime.Evaluate, runtime.EvaluateParams{Expression: "[...document.querySelectorAll('label')].find(l => l.textContent.trim() === " + text(label) + ")?.control"})
 		if err != nil || field.Result.ObjectID == "" {
-			return false, fmt.Sprint("it is not there ", err)
+			return false, fmt.Sprint("not found ", err)
 		}
 		_, err = chromedp.Call(p.ctx, dom.SetFileInputFiles, dom.SetFileInputFilesParams{Files: []string{file}, ObjectID: field.Result.ObjectID})
 		return err == nil, fmt.Sprint(err)
 	})
 }
 
-// fold opens a part of the page that can be folded.
+// fold expands a collapsible section.
 func (p *page) fold(title string) {
 	p.t.Helper()
 	p.until("the part “"+title+"”", `(() => {

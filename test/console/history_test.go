@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// rows waits for so many rows in the page's table.
+// rows waits until the page's table has n rows.
 func (p *page) rows(n int) {
 	p.t.Helper()
 	p.until(fmt.Sprint(n, " rows"), fmt.Sprint("document.querySelectorAll('main tbody tr').length === ", n))
@@ -23,7 +23,7 @@ func TestAuditTrail(t *testing.T) {
 	p := n.open()
 	p.expect(unauthorized)
 	p.login("<b>eve</b>", "guess")
-	p.says("password is not right")
+	p.says("Wrong username or password")
 	p.login("guest", "guest")
 	p.is("Overview")
 	p.press("Audit trail")
@@ -42,7 +42,7 @@ func TestAuditTrail(t *testing.T) {
 	p.fill("Text in any field", "ORDERS.7")
 	p.press("Find records")
 	p.rows(2)
-	p.reload() // the search is in the address
+	p.reload() // the search is in the URL
 	p.rows(2)
 	p.says("queue.delete")
 
@@ -62,7 +62,7 @@ func TestAuditTrail_OfAnotherNode(t *testing.T) {
 	p := nodes[0].asGuest()
 	p.visit("audit")
 	p.says("Recorded on amqpd@n1")
-	p.says("Each node records only what was asked of it")
+	p.says("Each node records only its own requests")
 	p.fill("Node", "amqpd@n2")
 	p.says("Recorded on amqpd@n2")
 	p.says("asked-of-the-second")
@@ -73,7 +73,7 @@ func TestCharts_SurviveARestart(t *testing.T) {
 	n.queue("orders")
 	n.put("orders", 5, "order %d")
 	n.Stop()
-	const tick = 5 * time.Second // the stop takes the next sample; the one after it has to be missed
+	const tick = 5 * time.Second // stopping takes the next sample, so wait to miss the one after
 	time.Sleep(time.Until(time.Now().Truncate(tick).Add(2 * tick)))
 	n.Restart()
 	p := n.asGuest()

@@ -8,28 +8,28 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// hostile are names that are more than a word somewhere: in markup, in an
-// address, in a script, in a format, on paper.
+// hostile holds names with a special meaning somewhere: in markup, a URL, a script, a format string or
+// text layout.
 var hostile = map[string]string{
 	"markup":    `<img src=x onerror="window.hacked=1">"'&{{x}}${x}`,
 	"script":    `</script><script>window.hacked=1</script>`,
 	"escaped":   `100%2Fsure%25%/?&=#+;`,
 	"upwards":   `../../../../etc/passwd`,
-	"long":      strings.Repeat("é", 127) + "x", // 255 octets, the most that AMQP takes
+	"long":      strings.Repeat("é", 127) + "x", // 255 bytes, AMQP's maximum
 	"rightward": "\u202eevil\u202c שלום عالم",
 	"blanks":    "  two  blanks ",
 	"unprinted": "tab\there\u200bzero",
 	"constant":  "__proto__",
 }
 
-// consuming are those by which somebody consumes.
+// consuming lists the names that also get a consumer.
 var consuming = map[string]bool{hostile["markup"]: true, hostile["rightward"]: true}
 
-// Names are text wherever they appear, and links to what they name work.
+// Names are rendered as text everywhere, and the links to their objects work.
 func TestHostileNames(t *testing.T) {
 	n := start(t)
 	for _, name := range hostile {
-		n.furnish(name)
+		n.createAll(name)
 		if consuming[name] {
 			n.keepConsuming(name)
 		}
@@ -47,13 +47,13 @@ func TestHostileNames(t *testing.T) {
 			p.tour(name)
 		})
 		if !ok {
-			return // the others would wait as long, for the same reason
+			return // the others would time out for the same reason
 		}
 	}
 }
 
-// furnish makes one of everything with a name.
-func (n *console) furnish(name string) {
+// createAll creates one object of every kind with the given name.
+func (n *console) createAll(name string) {
 	n.t.Helper()
 	n.must(http.MethodPut, at("vhosts", name), map[string]any{"description": name, "tags": name})
 	n.must(http.MethodPut, at("users", name), map[string]any{"password": name, "tags": "management," + strings.ReplaceAll(name, ",", "")})
@@ -68,8 +68,8 @@ func (n *console) furnish(name string) {
 	})
 }
 
-// keepConsuming consumes from a queue of a name in a virtual host of that name,
-// by a connection and with a consumer tag of the name.
+// keepConsuming starts a consumer that uses the name for its virtual host, user, connection and
+// consumer tag.
 func (n *console) keepConsuming(name string) {
 	t := n.t
 	t.Helper()
@@ -93,7 +93,7 @@ func (n *console) keepConsuming(name string) {
 	}
 }
 
-// staysText fails if a name became markup or ran.
+// staysText fails if a name was interpreted as markup or script.
 func (p *page) staysText(where string) {
 	p.t.Helper()
 	var bad bool
@@ -102,7 +102,7 @@ func (p *page) staysText(where string) {
 	}
 }
 
-// tour goes to the page of each thing of a name, by the link that names it.
+// tour opens the page of each object with the name, by following its link.
 func (p *page) tour(name string) {
 	p.t.Helper()
 	for _, segments := range [][]string{{"queues", name, name}, {"exchanges", name, name}, {"users", name}, {"vhosts", name}, {"messages", name, name}} {
@@ -122,7 +122,7 @@ func (p *page) tour(name string) {
 	}
 	p.reload()
 	p.heads(name)
-	p.meets(name)
+	p.visitConsumer(name)
 	p.visit("messages", name, name)
 	p.until("the payload as text", "document.querySelector('.payload pre')?.textContent === "+text(name))
 	p.staysText("a message of " + name)
@@ -131,8 +131,8 @@ func (p *page) tour(name string) {
 	p.staysText("the policy " + name)
 }
 
-// meets goes to the pages of who consumes under a name, if somebody does.
-func (p *page) meets(name string) {
+// visitConsumer opens the pages of the name's consumer, if it has one.
+func (p *page) visitConsumer(name string) {
 	p.t.Helper()
 	if !consuming[name] {
 		return
@@ -155,7 +155,7 @@ func (p *page) meets(name string) {
 	p.staysText("the channel of " + name)
 }
 
-// heads waits for a name as the heading, letter by letter.
+// heads waits until the heading is exactly name.
 func (p *page) heads(name string) {
 	p.t.Helper()
 	p.until("the heading “"+name+"”", "document.querySelector('h1')?.textContent === "+text(name))

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// look away and look back: a tab that nobody sees follows nothing.
+// These scripts hide and show the tab. A hidden tab gets no live updates.
 const (
 	lookAway = "(Object.defineProperty(document, 'hidden', { configurable: true, get: () => true }), document.dispatchEvent(new Event('visibilitychange')))"
 	lookBack = "(delete document.hidden, document.dispatchEvent(new Event('visibilitychange')))"
 )
 
-// resumed counts the streams of events that went on after an earlier one.
+// resumed counts the event streams that resumed an earlier one.
 func (p *page) resumed() (times int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -23,20 +23,19 @@ func (p *page) resumed() (times int) {
 	return times
 }
 
-// Whoever looks at a tab again sees what happened meanwhile, told by the node
-// and from where it had stopped telling.
-func TestStreamGoesOn(t *testing.T) {
+// When a tab becomes visible again, it resumes its event stream and shows what happened meanwhile.
+func TestStreamResumes(t *testing.T) {
 	n := start(t)
 	n.queue("before")
 	p := n.asGuest()
 	p.visit("queues")
 	p.says("before")
 	const live = "document.querySelector('.pulse.live')"
-	p.until("the node to tell by itself", live)
+	p.until("live updates", live)
 	away := func() { p.t.Helper(); p.eval(lookAway, new(bool)); p.until("the stream to end", "!"+live) }
-	back := func() { p.t.Helper(); p.eval(lookBack, new(bool)); p.until("the node to tell again", live) }
+	back := func() { p.t.Helper(); p.eval(lookBack, new(bool)); p.until("live updates to resume", live) }
 	p.wait("a stream that goes on", func() (bool, string) {
-		away() // as soon as the list was told of once
+		away() // succeeds once the list has arrived as an event
 		back()
 		return p.resumed() > 0, ""
 	})

@@ -9,16 +9,16 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// unauthorized is what the browser says of an answer 401.
+// unauthorized is the browser's log text for a 401 response.
 const unauthorized = "status of 401"
 
 func TestLogin(t *testing.T) {
 	p := start(t).open()
 	p.expect(unauthorized)
 	p.login("guest", "wrong")
-	p.says("The username or the password is not right")
+	p.says("Wrong username or password")
 	p.login("nobody", "guest")
-	p.says("The username or the password is not right")
+	p.says("Wrong username or password")
 	p.login("guest", "guest")
 	p.is("Overview")
 	for _, link := range []string{"Connections", "Channels", "Exchanges", "Queues", "Admin", "Policies", "Users", "Overview"} {
@@ -43,8 +43,7 @@ func TestLogin(t *testing.T) {
 	p.until("the form again", "document.querySelector('input[type=password]')")
 }
 
-// Whoever has no tag of the console is told so, and a user without tags cannot
-// look at anything.
+// A user without a management tag is told so and sees nothing.
 func TestLoginWithoutTag(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPut, "/users/plain", map[string]any{"password": "pw", "tags": ""})
@@ -54,7 +53,7 @@ func TestLoginWithoutTag(t *testing.T) {
 	p.says("This user may not use the console")
 }
 
-// A link that somebody sent leads where it should after the login.
+// A deep link opens its page after the login.
 func TestDeepLink(t *testing.T) {
 	n := start(t)
 	n.queue("deep")
@@ -65,7 +64,7 @@ func TestDeepLink(t *testing.T) {
 	p.is("deep")
 }
 
-// A session whose user is gone ends by itself, and with it what was open.
+// When a user is deleted, their session ends and open dialogs close.
 func TestSessionEnds(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPut, "/users/short", map[string]any{"password": "pw", "tags": "administrator"})
@@ -81,11 +80,10 @@ func TestSessionEnds(t *testing.T) {
 	p.is("Queues")
 }
 
-// An answer that comes late, to a question of the session before, does not end
-// the present one.
+// A late response to a request of the previous session does not end the current one.
 func TestSessionOutlivesLateAnswers(t *testing.T) {
 	p := start(t).asGuest()
-	p.expect(unauthorized) // for what was under way when the first session ended
+	p.expect(unauthorized) // for requests in flight when the first session ended
 	p.eval(`(() => {
 		const real = window.fetch;
 		window.fetch = (url, options) => String(url).includes('policy-keys')
@@ -107,8 +105,8 @@ func TestSessionOutlivesLateAnswers(t *testing.T) {
 	p.is("Exchanges")
 }
 
-// While the node is away the page says so and keeps what it shows. It goes on by
-// itself when the node is back.
+// While the node is down, the page says so and keeps its content. It recovers automatically when the
+// node is back.
 func TestNodeDown(t *testing.T) {
 	n := start(t, "--http-listen", freeAddress(t))
 	n.queue("kept")
@@ -116,9 +114,9 @@ func TestNodeDown(t *testing.T) {
 	p.expect("net::ERR_")
 	p.visit("queues", "/", "kept")
 	n.Kill()
-	p.says("The node does not answer")
+	p.says("The node is not responding")
 	var role string
-	if p.eval("document.querySelector('[role=alert]')?.innerText || ''", &role); !strings.Contains(role, "The node does not answer") {
+	if p.eval("document.querySelector('[role=alert]')?.innerText || ''", &role); !strings.Contains(role, "The node is not responding") {
 		t.Errorf("a screen reader is not told that the node is away, but %q", role)
 	}
 	p.is("kept")
@@ -126,14 +124,13 @@ func TestNodeDown(t *testing.T) {
 	n.Restart()
 	p.is("Exchanges")
 	p.press("Queues")
-	p.until("the page to go on", "!document.body.innerText.includes('The node does not answer') && document.querySelector('main table')")
+	p.until("the page to go on", "!document.body.innerText.includes('The node is not responding') && document.querySelector('main table')")
 	p.press("kept")
 	p.is("kept")
 }
 
-// freeAddress is an address that a node can listen on, again after a restart.
-// No outgoing connection of this machine takes it meanwhile, because they come
-// from 127.0.0.1.
+// freeAddress returns an address on which a node can listen again after a restart. No outgoing
+// connection can take it meanwhile, because those use 127.0.0.1.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.77:0")
@@ -144,7 +141,7 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// A proxy may have the console below a path. It asks for nothing above it.
+// The console works under a path prefix, and requests nothing outside it.
 func TestBelowAPath(t *testing.T) {
 	n := start(t, "--http-prefix", "/broker")
 	p := n.open()

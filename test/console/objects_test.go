@@ -73,30 +73,29 @@ func TestQueueLife(t *testing.T) {
 	n.gone(at("queues", "/", "new/orders"))
 }
 
-// What is wrong is said in plain words where it was typed, and the form keeps
-// what is in it.
-func TestRefusals(t *testing.T) {
+// An error is explained in the form that caused it, and the form keeps its values.
+func TestErrors(t *testing.T) {
 	n := start(t)
 	n.queue("taken")
 	p := n.asGuest()
 	p.expect("status of 400")
 	p.expect("status of 404")
-	p.expect(unauthorized) // the API's answer for names that are reserved
+	p.expect(unauthorized) // the API's response to reserved names
 	p.press("Queues")
 	p.press("Add a queue")
 	p.fill("Name", "taken")
 	p.fill("Durability", "Transient")
 	p.press("Add queue")
-	p.says("It exists already, with other properties")
+	p.says("It already exists with different properties")
 	p.says("inequivalent arg 'durable'")
 	p.fill("Name", "amq.mine")
 	p.press("Add queue")
 	p.says("reserved")
 	p.press("Close dialog")
 	p.visit("queues", "/", "missing")
-	p.says("It is not there (any more)")
+	p.says("It may have been deleted")
 	p.visit("no", "such", "page")
-	p.says("There is no page at this address")
+	p.says("Page not found")
 }
 
 func TestCloseConnection(t *testing.T) {

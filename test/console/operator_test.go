@@ -8,8 +8,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// What is wrong with a node or a queue is said in words, wherever one looks.
-func TestOperator_IsToldWhatIsWrong(t *testing.T) {
+// Problems of a node or a queue are explained on every relevant page.
+func TestOperator_SeesProblems(t *testing.T) {
 	n := start(t)
 	p := n.asGuest()
 
@@ -17,7 +17,7 @@ func TestOperator_IsToldWhatIsWrong(t *testing.T) {
 	for _, page := range []string{"", "queues", "health"} {
 		p.visit(page)
 		p.says("Disk alarm on " + n.name())
-		p.says("Publishers are held back")
+		p.says("Publishers are blocked")
 	}
 	n.must(http.MethodPut, "/settings/disk-free-limit", map[string]any{"value": "1MiB"})
 	p.until("the alarm to be over", "!document.body.innerText.includes('Disk alarm')")
@@ -32,14 +32,14 @@ func TestOperator_IsToldWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.visit("health")
-	p.says("Some messages found no queue")
+	p.says("Some messages were unroutable")
 	p.says("Consumers hold 150 messages and acknowledge none")
 	p.visit("queues", "/", "held")
 	p.says("Consumers hold 150 messages and acknowledge none")
 }
 
-// A consumer that gives everything back keeps a queue busy with nothing.
-func TestOperator_IsToldOfARedeliveryLoop(t *testing.T) {
+// A consumer that requeues every message is reported as a redelivery loop.
+func TestOperator_SeesARedeliveryLoop(t *testing.T) {
 	n := start(t)
 	n.queue("loop")
 	n.put("loop", 3, "message %d")
@@ -57,29 +57,29 @@ func TestOperator_IsToldOfARedeliveryLoop(t *testing.T) {
 	}()
 	p := n.asGuest()
 	p.visit("health")
-	p.says("Messages that go round in circles")
+	p.says("Redelivery loops")
 	p.visit()
-	p.says("Messages that go round in circles: loop")
+	p.says("Redelivery loops: loop")
 }
 
-// A kind of queue that does not know a key passes over the whole policy.
-func TestOperator_IsToldWhichPolicyDoesNotAct(t *testing.T) {
+// A queue type that does not support one key ignores the whole policy, and the console says so.
+func TestOperator_SeesAnIgnoredPolicy(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPut, at("queues", "/", "orders"), map[string]any{"durable": true, "arguments": map[string]any{"x-queue-type": "quorum"}})
 	n.must(http.MethodPut, at("policies", "/", "mirrored"), map[string]any{"pattern": "^orders", "definition": map[string]any{"ha-mode": "all", "max-length": 5}})
-	const why = "A quorum queue does not know ha-mode, and passes over the whole policy because of it."
+	const why = "A quorum queue does not support ha-mode, so it ignores the whole policy."
 	p := n.asGuest()
 	p.visit("queues", "/", "orders")
-	p.says("The policy “mirrored” does not act here")
+	p.says("The policy “mirrored” does not apply to this queue")
 	p.says(why)
 	p.visit("policies")
 	p.says("not for quorum queues")
 	p.follow(address("policies") + "?vhost=%2F&edit=mirrored")
-	p.says("1 quorum queue does without it")
+	p.says("1 quorum queue ignores it")
 	p.says(why)
 }
 
-// On a phone the list of queues shows how many messages wait.
+// On a phone, the queue list shows the message counts.
 func TestOperator_SeesCountsOnAPhone(t *testing.T) {
 	n := start(t)
 	n.queue("orders")
@@ -95,7 +95,7 @@ func TestOperator_SeesCountsOnAPhone(t *testing.T) {
 	p.says("37")
 }
 
-// After a restart the messages that wait are counted before anybody touches their queue.
+// After a restart, the totals include queued messages before any client touches their queue.
 func TestOperator_SeesTheBacklogAfterARestart(t *testing.T) {
 	n := start(t)
 	n.queue("orders")
@@ -107,9 +107,8 @@ func TestOperator_SeesTheBacklogAfterARestart(t *testing.T) {
 	p.until("the backlog to be in the totals", `/4[,.\u202f\u00a0 ]?321/.test(document.querySelector('main').innerText)`)
 }
 
-// A publisher that an alarm holds back is told so, and seen; when the alarm is over it
-// goes on.
-func TestOperator_SeesWhomAnAlarmHoldsBack(t *testing.T) {
+// A publisher blocked by an alarm is notified and shown as blocked. It resumes when the alarm clears.
+func TestOperator_SeesBlockedPublishers(t *testing.T) {
 	n := start(t)
 	n.queue("orders")
 	n.must(http.MethodPut, "/settings/disk-free-limit", map[string]any{"value": "1000000GiB"})

@@ -21,34 +21,34 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// page is a tab of the browser, and the node that it looks at. What the tab
-// complains of fails the test, and so does a request that leaves the node.
+// page is a browser tab connected to a node. Any error that the tab logs fails the test, and so does a
+// request to another host.
 type page struct {
 	t    *testing.T
 	ctx  context.Context
 	node *console
 
-	mu       sync.Mutex
-	requests []request
-	octets   float64  // received for them, as they were sent
-	troubles []string // exceptions, errors of the console, violations of the policy
-	expected []string // parts of troubles that the test brings about itself
+	mu        sync.Mutex
+	requests  []request
+	wireBytes float64  // bytes received on the wire
+	errors    []string // exceptions, console errors, policy violations
+	expected  []string // substrings of errors that the test causes on purpose
 }
 
-// request is one that a tab made.
+// request is a request made by a tab.
 type request struct {
 	url   string
-	by    string // the address of the page or the module that made it necessary
-	after string // the header Last-Event-ID
+	by    string // the URL of the page or module that triggered it
+	after string // the Last-Event-ID header
 }
 
-// open opens a tab with a profile of its own on the console.
+// open opens the console in a new tab with its own profile.
 func (n *console) open() *page {
 	t := n.t
 	t.Helper()
 	p := &page{t: t, node: n}
 	err := p.newTab()
-	if err != nil { // nothing of amqpd was loaded yet
+	if err != nil { // nothing from amqpd has been loaded yet
 		t.Logf("the browser opens no tab, and is asked again: %v", err)
 		err = p.newTab()
 	}
@@ -60,20 +60,21 @@ func (n *console) open() *page {
 	return p
 }
 
-// newTab opens an empty tab. It ends with the context of its first action, so a timer stands in for a timeout.
+// newTab opens an empty tab. A tab ends with the context of its first action, so a timer is used
+// instead of a context timeout.
 func (p *page) newTab() error {
 	ctx, cancel := chromedp.NewContext(chromium, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.note))
 	p.ctx = ctx
 	p.t.Cleanup(cancel)
 	defer time.AfterFunc(time.Minute, cancel).Stop()
 	return chromedp.Do(ctx, command(network.Enable, network.EnableParams{}), command(runtime.Enable, cdp.Empty{}),
-		command(log.Enable, cdp.Empty{}), command(emulation.SetEmulatedMedia, still))
+		command(log.Enable, cdp.Empty{}), command(emulation.SetEmulatedMedia, reducedMotion))
 }
 
-// still asks pages to move nothing, so that no colour is looked at half way.
-var still = emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: "reduce"}}}
+// reducedMotion disables transitions, so that no colour is checked halfway through one.
+var reducedMotion = emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: "reduce"}}}
 
-// command is a command of the protocol whose answer says nothing.
+// command wraps a DevTools command whose result is not needed.
 func command[P, R any](c cdp.Command[P, R], params P) chromedp.Action[chromedp.Void] {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		_, err := cdp.Call(ctx, tab, c, params)
@@ -81,7 +82,7 @@ func command[P, R any](c cdp.Command[P, R], params P) chromedp.Action[chromedp.V
 	})
 }
 
-// note remembers what the tab asks for and complains of.
+// note records the tab's requests and errors.
 func (p *page) note(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,25 +91,25 @@ func (p *page) note(event any) {
 		after, _ := e.Request.Headers["Last-Event-ID"].(string)
 		p.requests = append(p.requests, request{e.Request.URL, e.Initiator.URL, after})
 	case *network.EventLoadingFinished:
-		p.octets += e.EncodedDataLength
+		p.wireBytes += e.EncodedDataLength
 	case *runtime.EventExceptionThrown:
 		text := e.ExceptionDetails.Text
 		if e.ExceptionDetails.Exception != nil {
 			text += " " + e.ExceptionDetails.Exception.Description
 		}
-		p.troubles = append(p.troubles, text)
+		p.errors = append(p.errors, text)
 	case *runtime.EventConsoleAPICalled:
 		if e.Type == runtime.ConsoleAPICalledTypeError || e.Type == runtime.ConsoleAPICalledTypeWarning || e.Type == runtime.ConsoleAPICalledTypeAssert {
-			p.troubles = append(p.troubles, fmt.Sprintf("console.%s %s", e.Type, words(e.Args)))
+			p.errors = append(p.errors, fmt.Sprintf("console.%s %s", e.Type, words(e.Args)))
 		}
 	case *log.EventEntryAdded:
 		if e.Entry.Level == log.EntryLevelError || e.Entry.Level == log.EntryLevelWarning {
-			p.troubles = append(p.troubles, fmt.Sprintf("%s: %s %s", e.Entry.Source, e.Entry.Text, e.Entry.URL))
+			p.errors = append(p.errors, fmt.Sprintf("%s: %s %s", e.Entry.Source, e.Entry.Text, e.Entry.URL))
 		}
 	}
 }
 
-// words are the arguments of a call of the console's API.
+// words formats the arguments of a console call.
 func words(args []*runtime.RemoteObject) string {
 	var b strings.Builder
 	for _, a := range args {
@@ -117,14 +118,14 @@ func words(args []*runtime.RemoteObject) string {
 	return b.String()
 }
 
-// expect names a part of a trouble that the test brings about.
+// expect allows errors that contain part.
 func (p *page) expect(part string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.expected = append(p.expected, part)
 }
 
-// asked counts how often the tab asked the node for an address.
+// asked counts the tab's requests for a path.
 func (p *page) asked(path string) (times int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,13 +137,13 @@ func (p *page) asked(path string) (times int) {
 	return times
 }
 
-// verdict fails the test for what the tab did beside what was asked of it.
+// verdict fails the test if the tab logged an unexpected error or contacted another host.
 func (p *page) verdict() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, trouble := range p.troubles {
-		if !slices.ContainsFunc(p.expected, func(part string) bool { return strings.Contains(trouble, part) }) {
-			p.t.Errorf("the browser complains: %s", trouble)
+	for _, logged := range p.errors {
+		if !slices.ContainsFunc(p.expected, func(part string) bool { return strings.Contains(logged, part) }) {
+			p.t.Errorf("browser error: %s", logged)
 		}
 	}
 	for _, r := range p.requests {
@@ -152,7 +153,7 @@ func (p *page) verdict() {
 	}
 }
 
-// run does something in the tab.
+// run runs actions in the tab.
 func (p *page) run(steps ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, node.Patience)
@@ -162,8 +163,7 @@ func (p *page) run(steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// look is the value of an expression of the page's own world. There is none
-// while the browser loads the page anew.
+// look evaluates an expression in the page. It fails while the page is reloading.
 func (p *page) look(expression string, into any) error {
 	ctx, cancel := context.WithTimeout(p.ctx, node.Patience)
 	defer cancel()
@@ -174,7 +174,7 @@ func (p *page) look(expression string, into any) error {
 	return json.Unmarshal(got, into)
 }
 
-// eval is look on a page that is there.
+// eval is like look, but fails the test on error.
 func (p *page) eval(expression string, into any) {
 	p.t.Helper()
 	if err := p.look(expression, into); err != nil {
@@ -182,8 +182,8 @@ func (p *page) eval(expression string, into any) {
 	}
 }
 
-// wait waits for a condition, and shows the page where it does not come true.
-// ok tells what it saw besides.
+// wait waits for a condition, and prints the page's text on timeout. ok also returns a description of
+// what it saw.
 func (p *page) wait(what string, ok func() (bool, string)) {
 	p.t.Helper()
 	for deadline := time.Now().Add(node.Patience); ; time.Sleep(20 * time.Millisecond) {
@@ -194,7 +194,7 @@ func (p *page) wait(what string, ok func() (bool, string)) {
 		if time.Now().After(deadline) {
 			var text string
 			err := p.look("location.hash + '\\n' + (document.querySelector('dialog[open]') || document.querySelector('main') || document.body).innerText.slice(0, 3000)", &text)
-			p.t.Fatalf("waited in vain for %s (%s); the page says:\n%s %v", what, saw, text, err)
+			p.t.Fatalf("timed out waiting for %s (%s); the page says:\n%s %v", what, saw, text, err)
 		}
 	}
 }
@@ -210,13 +210,13 @@ func (p *page) until(what, expression string) {
 	})
 }
 
-// says waits for words that a person can read.
+// says waits until the given text is visible.
 func (p *page) says(words string) {
 	p.t.Helper()
 	p.until("the words “"+words+"”", "document.body.innerText.includes("+text(words)+")")
 }
 
-// is waits for the heading of a page.
+// is waits until the page has the given heading.
 func (p *page) is(heading string) {
 	p.t.Helper()
 	p.until("the page “"+heading+"”", "document.querySelector('h1')?.textContent.trim() === "+text(heading))
@@ -228,7 +228,7 @@ func (p *page) settles() {
 	p.until("the page to have its data", "document.querySelector('h1') && !document.querySelector('main .loading[role=status]')")
 }
 
-// address is the part of an address behind the #.
+// address returns the URL hash for the given segments.
 func address(segments ...string) string {
 	escaped := make([]string, len(segments))
 	for i, s := range segments {
@@ -237,14 +237,14 @@ func address(segments ...string) string {
 	return "#/" + strings.Join(escaped, "/")
 }
 
-// visit follows a link to an address, and waits for the page to have its data.
+// visit navigates to a page and waits until it has its data.
 func (p *page) visit(segments ...string) {
 	p.t.Helper()
 	p.follow(address(segments...))
 }
 
-// follow follows a link to what stands behind the #. Where the page was another
-// one, its heading is waited for, so that nothing is read from the page before.
+// follow navigates to a URL hash. If the page changes, it waits for the new heading, so that nothing
+// is read from the previous page.
 func (p *page) follow(hash string) {
 	p.t.Helper()
 	var same bool
@@ -254,14 +254,14 @@ func (p *page) follow(hash string) {
 	p.settles()
 }
 
-// reload loads the page again, as the browser's button does.
+// reload reloads the page.
 func (p *page) reload() {
 	p.t.Helper()
 	p.run(chromedp.Reload())
 	p.settles()
 }
 
-// login logs in by the form.
+// login logs in through the form.
 func (p *page) login(name, password string) {
 	p.t.Helper()
 	p.fill("Username", name)
@@ -269,7 +269,7 @@ func (p *page) login(name, password string) {
 	p.press("Log in")
 }
 
-// loggedIn is a tab in which a user is logged in.
+// loggedIn returns a tab in which the user is logged in.
 func (n *console) loggedIn(name, password string) *page {
 	n.t.Helper()
 	p := n.open()
@@ -278,7 +278,7 @@ func (n *console) loggedIn(name, password string) *page {
 	return p
 }
 
-// asGuest is a tab in which guest is logged in.
+// asGuest returns a tab in which guest is logged in.
 func (n *console) asGuest() *page {
 	n.t.Helper()
 	return n.loggedIn("guest", "guest")
@@ -290,7 +290,7 @@ func text(s string) string {
 	return string(b)
 }
 
-// query is a query of pairs of a key and a value.
+// query builds a query string from key and value pairs.
 func query(pairs ...string) string {
 	v := url.Values{}
 	for i := 0; i < len(pairs); i += 2 {

@@ -10,15 +10,14 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// What the console has to cope with. Times depend on the machine: they are
-// printed. What they depend on is bounded: how much is fetched and drawn.
+// The sizes that the console must handle. Times depend on the machine, so they are only logged. The
+// tests limit what the times depend on: how much is fetched and drawn.
 const (
 	manyQueues   = 50_000
 	manyBindings = 50_000
 )
 
-// observe keeps the longest task of the page and its longest gap between two
-// frames, in milliseconds.
+// observe records the page's longest task and its longest gap between two frames, in milliseconds.
 const observe = `(() => {
 	window.longest = 0;
 	window.gap = 0;
@@ -29,7 +28,7 @@ const observe = `(() => {
 	return true;
 })()`
 
-// smoothness is what observe saw.
+// smoothness formats what observe recorded.
 func (p *page) smoothness() string {
 	p.t.Helper()
 	var longest, gap float64
@@ -38,15 +37,15 @@ func (p *page) smoothness() string {
 	return fmt.Sprintf("longest task %.0f ms, longest gap between frames %.0f ms", longest, gap)
 }
 
-// received is how many bytes the tab got so far, as they were sent.
+// received returns how many bytes the tab has received on the wire.
 func (p *page) received() float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.octets
+	return p.wireBytes
 }
 
 func TestManyQueues(t *testing.T) {
-	const mostDrawn, mostOctets = 100, 100 << 10
+	const maxDrawn, maxBytes = 100, 100 << 10
 	n := start(t)
 	var queues []map[string]any
 	for i := range manyQueues {
@@ -60,11 +59,11 @@ func TestManyQueues(t *testing.T) {
 	p.says("queue-00000")
 	first := time.Since(began)
 	p.says("50,000 queues")
-	if got := p.received() - before; got > mostOctets {
-		t.Errorf("the first rows cost %.0f octets, the most is %d", got, mostOctets)
+	if got := p.received() - before; got > maxBytes {
+		t.Errorf("the first rows cost %.0f bytes, the most is %d", got, maxBytes)
 	}
 	var drawn int
-	if p.eval("document.querySelectorAll('tbody tr:not(.pad)').length", &drawn); drawn > mostDrawn {
+	if p.eval("document.querySelectorAll('tbody tr:not(.pad)').length", &drawn); drawn > maxDrawn {
 		t.Errorf("%d rows are drawn, of which few are in sight", drawn)
 	}
 	p.eval(observe, new(bool))
@@ -73,14 +72,13 @@ func TestManyQueues(t *testing.T) {
 	p.until("the filtered rows", "document.querySelectorAll('tbody tr:not(.pad)').length === 1 && document.querySelector('tbody').innerText.includes('queue-04999')")
 	t.Logf("%d queues: first rows after %v, filtered %v after the first key, %s", manyQueues, first, time.Since(began), p.smoothness())
 	for _, segments := range [][]string{{"health"}, {"topology"}, {"messages"}, {""}, {"limits"}} {
-		p.visit(segments...) // with so much, each still has its data in time
+		p.visit(segments...) // each page must still load in time
 	}
 }
 
-// A picture of many bindings draws what a person can look at, and says what it
-// leaves out.
+// A diagram of many bindings draws a readable subset, and says how much it omits.
 func TestManyBindings(t *testing.T) {
-	const exchanges, queues, mostLines = 25, 500, 1000
+	const exchanges, queues, maxLines = 25, 500, 1000
 	n := start(t)
 	d := map[string][]map[string]any{}
 	for q := range queues {
@@ -103,8 +101,8 @@ func TestManyBindings(t *testing.T) {
 	p.says("2,000 lines are not drawn")
 	t.Logf("%d bindings: drawn after %v, %s", manyBindings, time.Since(began), p.smoothness())
 	var drawn int
-	if p.eval("document.querySelectorAll('.topology .line').length", &drawn); drawn != mostLines {
-		t.Errorf("%d lines are drawn, want %d", drawn, mostLines)
+	if p.eval("document.querySelectorAll('.topology .line').length", &drawn); drawn != maxLines {
+		t.Errorf("%d lines are drawn, want %d", drawn, maxLines)
 	}
 	p.eval(observe, new(bool))
 	p.fill("Published to", "x24 (topic)")
@@ -114,8 +112,8 @@ func TestManyBindings(t *testing.T) {
 	t.Log("asked where a key leads: ", p.smoothness())
 }
 
-// A first visit is small, and learns at once of all that it needs. (That it
-// loads nothing from elsewhere is held by every test.)
+// The first page load is small, and the index page lists all modules that it needs. Every test checks
+// that nothing is loaded from other hosts.
 func TestTransfer(t *testing.T) {
 	const limit = 300 << 10
 	n := start(t)
@@ -133,8 +131,8 @@ func TestTransfer(t *testing.T) {
 	for _, segments := range everyPage {
 		p.visit(segments...)
 	}
-	t.Logf("first load: %.0f octets; every page visited: %.0f octets in %d requests, API answers included", load, p.received(), len(p.requests))
+	t.Logf("first load: %.0f bytes; every page visited: %.0f bytes in %d requests, API answers included", load, p.received(), len(p.requests))
 	if load > limit {
-		t.Errorf("the first load is %.0f octets, the most is %d", load, limit)
+		t.Errorf("the first load is %.0f bytes, the most is %d", load, limit)
 	}
 }

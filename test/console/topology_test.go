@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// What the picture says of a key is what the broker does with it.
-func TestTopologyTellsTheTruth(t *testing.T) {
+// The diagram routes a key the same way as the broker.
+func TestTopologyMatchesRouting(t *testing.T) {
 	patterns := []string{"", "#", "*", "a.#", "#.c", "*.b", "a.*.c", "#.b.#", "*.#", "a.b", "b#", "..", "a..#"}
 	keys := []string{"", "a", "b", "a.b", "b.c", "a.b.c", "a.x.y.c", "c", ".", "..", "a.", ".b", "a..c", "b#", "#"}
 	n := start(t)

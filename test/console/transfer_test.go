@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// deadLetters makes dead letters: messages of the queue work that a consumer rejected,
-// and that wait in the queue graveyard.
+// deadLetters rejects messages from the queue "work", so that they are dead-lettered to the queue
+// "graveyard".
 func (n *console) deadLetters(count int) {
 	n.t.Helper()
 	n.queue("graveyard")
@@ -17,14 +17,14 @@ func (n *console) deadLetters(count int) {
 	eventually(n.t, "the dead letters", func() bool { return n.ready("graveyard") == count })
 }
 
-// transfer waits for words in the newest row of the transfers.
+// transfer waits until the newest transfer's row contains the given text.
 func (p *page) transfer(words string) {
 	p.t.Helper()
 	p.until("the transfer to be "+words, "document.querySelector('.transfers li')?.textContent.includes("+text(words)+")")
 }
 
-// Dead letters go back to where they died: slowly enough to be looked at, held,
-// resumed and stopped, and then all of them.
+// Dead-lettered messages are redriven to their source queue: first slowly, with pause, resume and
+// stop, and then all of them.
 func TestRedrive(t *testing.T) {
 	const count = 60
 	n := start(t)
@@ -33,10 +33,10 @@ func TestRedrive(t *testing.T) {
 	p.visit("messages", "/", "graveyard")
 	p.says("Rejected by a consumer in work")
 	p.press("Redrive")
-	p.press("The first queue")
-	p.press("Bound number or speed")
-	p.fill("Not faster than", "1") // a minute for all that is done until the stop
-	p.press("Begin redrive")
+	p.press("Source queue")
+	p.press("Limit count or rate")
+	p.fill("Maximum rate", "1") // leaves a minute for the steps before the stop
+	p.press("Start redrive")
 	p.transfer("running")
 	const share = "Number(document.querySelector('.transfers [role=progressbar]').getAttribute('aria-valuenow'))"
 	p.until("the bar to move", share+" > 0")
@@ -49,16 +49,16 @@ func TestRedrive(t *testing.T) {
 	p.transfer("stopped")
 
 	p.press("Redrive")
-	p.press("The first queue")
-	p.press("Begin redrive")
+	p.press("Source queue")
+	p.press("Start redrive")
 	p.transfer("done")
 	p.until("the bar to be full", share+" === 100")
 	eventually(t, "all to be back", func() bool { return n.ready("graveyard") == 0 && n.ready("work") == count })
 	p.visit("messages", "/", "work")
-	p.says("Sent back by a redrive")
+	p.says("Returned by a redrive")
 }
 
-// What a search finds is moved, and nothing else.
+// A move transfers exactly the messages that the search found.
 func TestMoveWhatIsFound(t *testing.T) {
 	n := start(t)
 	n.queue("from")
@@ -72,7 +72,7 @@ func TestMoveWhatIsFound(t *testing.T) {
 	p.press("Move or copy")
 	p.press("Move")
 	p.fill("Destination queue", "to")
-	p.press("Begin move")
+	p.press("Start move")
 	p.transfer("done")
 	eventually(t, "one message to be moved", func() bool { return n.ready("from") == 11 && n.ready("to") == 1 })
 	p.visit("messages", "/", "to")

@@ -1,4 +1,4 @@
-/** The console's entry: draws the page that the address names, or the login. */
+/** The console's entry point: renders the page for the current URL, or the login form. */
 import { html, render, useEffect, useState, useRef } from './core/dom.js';
 import { useSession, session, begin, logout, remember } from './core/session.js';
 import { get } from './core/api.js';
@@ -18,7 +18,7 @@ function View() {
   return html`<${Shell}><${Current} route=${route} /><//>`;
 }
 
-// Current loads a page's module when it is first wanted.
+// Current loads a page's module on first use.
 function Current({ route }) {
   const [shown, set] = useState({ load: null, page: null, error: null });
   const { load, props, missing } = find(route.segments);
@@ -32,7 +32,7 @@ function Current({ route }) {
   }, [load]);
   const here = missing || shown.load === load;
   useEffect(() => {
-    if (!here) return; // there is no heading yet that could take the keyboard
+    if (!here) return; // there is no heading to focus yet
     if (first.current) { first.current = false; return; }
     window.scrollTo(0, 0);
     document.getElementById('page-title')?.focus({ preventScroll: true });
@@ -40,21 +40,21 @@ function Current({ route }) {
   if (missing) {
     return html`
       <${Page} title="Not found">
-        <${Empty} title="There is no page at this address">The address may be cut off, or it comes from another version of the console.<//>
+        <${Empty} title="Page not found">The link may be incomplete, or come from another version of the console.<//>
       <//>`;
   }
   if (shown.error) {
     return html`
-      <${Note} tone="bad" title="A part of the console could not be loaded">
-        The node does not answer. The page is loaded again by itself when it does.
+      <${Note} tone="bad" title="Part of the console could not be loaded">
+        The node is not responding. The page reloads automatically when it is back.
       <//>`;
   }
   if (!here) return html`<${Loading} />`;
   return html`<${shown.page} key=${route.key} ...${props} query=${route.query} />`;
 }
 
-// useReloadWhenBack loads the whole page again as soon as the node answers,
-// because browsers remember that a module could not be loaded.
+// useReloadWhenBack reloads the whole page as soon as the node responds, because browsers cache a
+// failed module load.
 function useReloadWhenBack(error) {
   useEffect(() => {
     if (!error) return undefined;

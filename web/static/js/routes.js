@@ -1,4 +1,4 @@
-/** Which page an address shows. Each module is loaded when it is first wanted. */
+/** Maps URLs to pages. Each page's module is loaded on first use. */
 
 const page = (file, name) => {
   let loading = null;
@@ -6,7 +6,7 @@ const page = (file, name) => {
 };
 
 /**
- * A pattern's words are taken literally; a word after : names a prop.
+ * A pattern's segments match literally; a segment that starts with : names a prop.
  * @type {[pattern: string, load: () => Promise<Function>][]}
  */
 const table = [
@@ -42,7 +42,7 @@ const table = [
 const routes = table.map(([pattern, load]) => ({ words: pattern ? pattern.split('/') : [], load }));
 
 /**
- * Finds the page of an address.
+ * Finds the page for a URL.
  * @param {string[]} segments
  * @returns {{load?: () => Promise<Function>, props: object, missing: boolean}}
  */

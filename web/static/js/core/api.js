@@ -1,14 +1,14 @@
-/** Asks the HTTP API, and says in plain words what went wrong. */
+/** Calls the HTTP API and turns failures into readable errors. */
 import { session, logout } from './session.js';
 import { explain } from './errors.js';
 
 const base = 'api';
 
-/** An answer that is no success, or none at all. */
+/** An error response, or a request that got no response. */
 class ApiError extends Error {
   /**
    * @param {number} status 0 when the node did not answer
-   * @param {string} reason the API's own words
+   * @param {string} reason the API's error text
    * @param {string} method @param {string} path
    */
   constructor(status, reason, method, path) {
@@ -22,32 +22,31 @@ class ApiError extends Error {
   }
 }
 
-/** @typedef {ApiError} Failure what requests fail with */
+/** @typedef {ApiError} Failure the error that requests throw */
 
 /**
- * A path of the API from its segments, each encoded once. The default exchange
- * has no name, and amq.default stands for it.
+ * Builds an API path from its segments, encoding each once.
  * @param {...string} segments
  */
 export const at = (...segments) => '/' + segments.map(encodeURIComponent).join('/');
 
-/** A query, with empty values left out. @param {Record<string,*>} values */
+/** Builds a query string, omitting empty values. @param {Record<string,*>} values */
 export function query(values) {
   const set = Object.entries(values).filter(([, v]) => v !== undefined && v !== null && v !== '');
   return set.length ? '?' + new URLSearchParams(set.map(([k, v]) => [k, String(v)])) : '';
 }
 
-/** How an exchange is called in a path. @param {string} name */
+/** An exchange's name in a path: the default exchange is amq.default. @param {string} name */
 export const exchangeName = (name) => name || 'amq.default';
 
 /**
- * One request. Gives the decoded body, or null where there is none.
+ * Sends one request. Returns the decoded body, or null if there is none.
  * @param {string} method @param {string} path under /api, with its query
  * @param {{body?: *, headers?: Record<string,string>, signal?: AbortSignal, authorization?: string, text?: boolean}} [options]
  */
 export async function request(method, path, options = {}) {
   const authorization = options.authorization || session()?.authorization;
-  // The last one tells the node that no browser dialog should ask for a password.
+  // X-Requested-With stops the node from triggering the browser's password dialog.
   /** @type {Record<string,string>} */
   const headers = { Accept: 'application/json, */*', 'X-Requested-With': 'console', ...options.headers };
   if (authorization) headers.Authorization = authorization;
@@ -64,7 +63,7 @@ export async function request(method, path, options = {}) {
   }
   const text = await response.text();
   if (!response.ok) {
-    // A late answer to a question of an earlier session says nothing of the present one.
+    // A late response to an earlier session's request says nothing about the current session.
     if (response.status === 401 && authorization === session()?.authorization && (text === '' || /Login failed/.test(text))) logout();
     throw new ApiError(response.status, reasonOf(text), method, path);
   }
@@ -72,7 +71,8 @@ export async function request(method, path, options = {}) {
   return text === '' ? null : JSON.parse(text);
 }
 
-// reasonOf is the reason of an error answer: text, a list, or a list of character codes (management-api §2.3).
+// reasonOf extracts an error's reason, which may be a string, a list or a list of character codes
+// (management-api §2.3).
 function reasonOf(text) {
   let reason = text;
   try {

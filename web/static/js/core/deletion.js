@@ -1,48 +1,47 @@
 /**
- * What is being deleted is not asked about: between the node's doing it and its
- * answer, a question could only be answered with 404.
+ * Suspends polling of objects that are being deleted. Between the deletion and its response, a poll could
+ * only get a 404.
  */
 import { request } from './api.js';
 
 /**
- * @typedef {object} Asker who keeps an answer fresh
+ * @typedef {object} Poller keeps one response up to date
  * @property {string} path under /api, with its query
- * @property {() => void} wake asks now
- * @property {() => void} hush gives up the question that is under way
- * @property {() => void} stop ends it for good
+ * @property {() => void} wake polls now
+ * @property {() => void} cancel aborts the request in flight
+ * @property {() => void} stop stops polling permanently
  */
 
-/** All who ask while the page is shown. @type {Set<Asker>} */
-export const askers = new Set();
+/** All active pollers. @type {Set<Poller>} */
+export const pollers = new Set();
 
-const underWay = new Set(); // what is being deleted: lists of paths
+const inProgress = new Set(); // deletions in progress, each a list of paths
 
 const isUnder = (path, roots) => roots.some((root) => path === root || path.startsWith(`${root}/`) || path.startsWith(`${root}?`));
 
-/** Whether a path names something that is being deleted, or a part of it. @param {string} path */
-export const isBeingDeleted = (path) => [...underWay].some((roots) => isUnder(path, roots));
+/** Whether a path names an object that is being deleted, or a part of one. @param {string} path */
+export const isBeingDeleted = (path) => [...inProgress].some((roots) => isUnder(path, roots));
 
 /**
- * DELETE. Whoever asks for the path or for what is under it is silent meanwhile,
- * asks again if it failed, and stays silent if it is gone. A page that is opened
- * later asks anew.
+ * Sends a DELETE. Pollers of the path and of paths below it pause meanwhile. They resume if the deletion
+ * fails and stop if it succeeds. A page opened later polls again.
  * @param {string} path
- * @param {{parts?: string[], headers?: Record<string,string>}} [options] parts are further paths of what goes with it
+ * @param {{parts?: string[], headers?: Record<string,string>}} [options] parts: other paths that the deletion removes
  */
 export async function del(path, { parts = [], ...options } = {}) {
   const roots = [path, ...parts];
-  const concerned = () => [...askers].filter((asker) => isUnder(asker.path, roots));
-  underWay.add(roots);
-  for (const asker of concerned()) asker.hush();
+  const concerned = () => [...pollers].filter((p) => isUnder(p.path, roots));
+  inProgress.add(roots);
+  for (const p of concerned()) p.cancel();
   let gone = false;
   try {
     await request('DELETE', path, options);
     gone = true;
   } finally {
-    underWay.delete(roots);
-    for (const asker of concerned()) {
-      if (gone) asker.stop();
-      else asker.wake();
+    inProgress.delete(roots);
+    for (const p of concerned()) {
+      if (gone) p.stop();
+      else p.wake();
     }
   }
 }

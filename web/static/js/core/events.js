@@ -1,9 +1,9 @@
-/** Server-sent events by fetch, which, unlike the browser's own EventSource, sends the tab's login. */
+/** Reads server-sent events with fetch, which, unlike EventSource, can send the tab's credentials. */
 import { session } from './session.js';
 
-const silence = 40000; // ms without a word, when the node sends one every 15 s at least
+const silence = 40000; // timeout in ms; the node sends something at least every 15 s
 
-/** What the node answered in place of events. */
+/** The node responded with an error instead of an event stream. */
 export class Refused extends Error {
   /** @param {number} status */
   constructor(status) {
@@ -15,8 +15,8 @@ export class Refused extends Error {
 /**
  * Reads a stream of events until it ends.
  * @param {string} path under /api
- * @param {{signal: AbortSignal, after?: string, onEvent: (event: Event) => void}} options after is the id of the last event that was heard before
- * @returns {Promise<void>} when the node ended it; rejects with Refused, or when the connection broke
+ * @param {{signal: AbortSignal, after?: string, onEvent: (event: Event) => void}} options after is the id of the last event received
+ * @returns {Promise<void>} resolves when the node ends the stream; rejects with Refused or a network error
  * @typedef {{name: string, id: string, data: *}} Event data is decoded JSON
  */
 export async function events(path, { signal, after, onEvent }) {
@@ -48,7 +48,7 @@ export async function events(path, { signal, after, onEvent }) {
 
 const blank = () => ({ name: 'message', id: '', data: [] });
 
-// parser is a function that takes text as it comes and calls onEvent for each whole event.
+// parser returns a function that takes chunks of text and calls onEvent for each complete event.
 function parser(onEvent) {
   let rest = '';
   let event = blank();

@@ -1,4 +1,4 @@
-/** Numbers, octets, times as text. Absent figures are shown as a dash, never as 0. */
+/** Formats numbers, sizes and times. A missing value is shown as a dash, never as 0. */
 
 const dash = '–';
 const whole = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 });
@@ -12,7 +12,7 @@ export const count = (n) => (absent(n) ? dash : whole.format(n));
 /** @type {[from: number, unit: number, name: string][]} */
 const shortUnits = [[1e9, 1e9, ' G'], [1e6, 1e6, ' M'], [1e4, 1e3, ' k']];
 
-/** A count that has to fit a small place: 12.3 k. @param {number} n */
+/** A count in compact form: 12.3 k. @param {number} n */
 export function short(n) {
   if (absent(n)) return dash;
   for (const [from, unit, name] of shortUnits) {
@@ -21,10 +21,10 @@ export function short(n) {
   return whole.format(n);
 }
 
-/** Per second. @param {number} n */
+/** A rate per second. @param {number} n */
 export const rate = (n) => (absent(n) ? dash : n === 0 ? '0/s' : n < 10 ? `${tenths.format(n)}/s` : `${short(Math.round(n))}/s`);
 
-/** @param {number} n octets */
+/** @param {number} n a size in bytes */
 export function bytes(n) {
   if (absent(n)) return dash;
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
@@ -37,7 +37,7 @@ export function bytes(n) {
   return `${i === 0 || value >= 100 ? whole.format(value) : tenths.format(value)} ${units[i]}`;
 }
 
-/** Octets per second. @param {number} n */
+/** Bytes per second. @param {number} n */
 export const byteRate = (n) => (absent(n) ? dash : `${bytes(n)}/s`);
 
 /** @param {number} ms */
@@ -55,7 +55,7 @@ export function duration(ms) {
 /** @type {[ms: number, name: string][]} */
 const timeUnits = [[86400000, 'day'], [3600000, 'hour'], [60000, 'minute'], [1000, 'second']];
 
-/** Milliseconds as whole units where it comes out even: 3600000 is “1 hour”. @param {number} ms */
+/** Milliseconds in the largest unit that divides them evenly: 3600000 is “1 hour”. @param {number} ms */
 export function span(ms) {
   for (const [size, unit] of timeUnits) {
     if (ms >= size && ms % size === 0) return `${count(ms / size)} ${unit}${ms === size ? '' : 's'}`;
@@ -63,7 +63,7 @@ export function span(ms) {
   return `${count(ms)} ms`;
 }
 
-/** A moment in the person's own time. @param {number|string} moment ms since 1970, or RFC 3339 */
+/** A date and time in the user's time zone. @param {number|string} moment ms since 1970, or RFC 3339 */
 export const time = (moment) => (moment ? new Date(moment).toLocaleString() : dash);
 
 /** The time of day. @param {number} ms */
@@ -75,5 +75,5 @@ export const plural = (n, one, many = one + 's') => `${count(n)} ${n === 1 ? one
 /** A rate inside an object: rateOf(queue.message_stats, 'publish'). */
 export const rateOf = (stats, key) => stats?.[`${key}_details`]?.rate;
 
-/** How an exchange is called for people. @param {string} name */
+/** An exchange's display name. @param {string} name */
 export const exchangeLabel = (name) => name || '(AMQP default)';

@@ -1,7 +1,7 @@
-/** Rows put together. */
+/** Groups rows. */
 
 /**
- * Rows by a key.
+ * Groups rows by a key.
  * @template T, V
  * @param {T[]|undefined} rows @param {(row: T) => string} key @param {(row: T) => V} value
  * @returns {Map<string, V[]>}

@@ -1,52 +1,51 @@
 /**
- * What the node tells by itself: one stream of events for all that the page
- * follows. Where there is no stream, those who follow are told, and ask again
- * and again instead.
+ * Live updates: one event stream for everything that the page subscribes to. Without a stream, subscribers
+ * are notified and fall back to polling.
  */
 import { query } from './api.js';
 import { session } from './session.js';
 import { events, Refused } from './events.js';
 import { apply } from './patch.js';
 
-const most = 16; // topics of a stream
-const settle = 120; // ms in which a page says all that it follows
+const maxTopics = 16; // topics per stream
+const settle = 120; // ms to wait for a page's other subscriptions
 const waits = { first: 1000, longest: 30000, busy: 30000, never: 600000 };
 
-// What can be followed: lists and single objects whose figures change by themselves.
+// Paths with live updates: lists and single objects whose statistics change continuously.
 const followable = /^\/(overview|cluster|(nodes|connections|channels|vhosts)(\/[^/?]+)?|(queues|exchanges)(\/[^/?]+){0,2})(\?.*)?$/;
 
-/** Whether the answer of a path can be followed. @param {string} path under /api, with its query */
+/** Whether a path supports live updates. @param {string} path under /api, with its query */
 export const canFollow = (path) => followable.test(path);
 
 /**
  * @typedef {object} Listener
- * @property {(data: *) => void} data the answer, whenever it changed
- * @property {() => void} lost nobody tells any more: ask yourself
+ * @property {(data: *) => void} data receives the response whenever it changes
+ * @property {() => void} lost live updates have stopped; the listener must poll
  */
 
 /** @type {Map<string, {listeners: Set<Listener>, base: *}>} */
 const topics = new Map();
 const watchers = new Set();
-let kept = 0; // who wants a stream even without topics
-let current = null; // the stream that is open: {key, abort, on}
+let kept = 0; // callers that want a stream even without topics
+let current = null; // the open stream: {key, abort, on}
 let timer = 0;
 let wait = waits.first;
 let notBefore = 0;
-let heard = { key: null, id: '' }; // the last event, and of which topics
+let lastEvent = { key: null, id: '' }; // the last event id, and the topics it belongs to
 
 /** Whether the stream is open. */
 export const isLive = () => !!current?.on;
 
 const states = new Set();
-const tellState = () => { for (const listener of states) listener(); };
+const notifyState = () => { for (const listener of states) listener(); };
 
-/** Is called when the stream opens or ends. @param {() => void} listener */
+/** Registers a listener for when the stream opens or closes. @param {() => void} listener */
 export const onState = (listener) => states.add(listener);
 
 /**
- * Follows the answer of a path.
+ * Subscribes to the response of a path.
  * @param {string} path @param {Listener} listener
- * @returns {() => void} ends it
+ * @returns {() => void} unsubscribes
  */
 export function follow(path, listener) {
   if (!topics.has(path)) topics.set(path, { listeners: new Set(), base: undefined });
@@ -60,7 +59,7 @@ export function follow(path, listener) {
   };
 }
 
-/** Wants the stream to be open, whatever is followed. @returns {() => void} ends it */
+/** Keeps the stream open even without subscriptions. @returns {() => void} releases it */
 export function keep() {
   kept++;
   soon(settle);
@@ -68,9 +67,9 @@ export function keep() {
 }
 
 /**
- * Is called with what came and went.
+ * Registers a watcher for created and deleted objects.
  * @param {(objects: {kind: string, action: string, vhost?: string, name: string}[], missed: boolean) => void} watcher
- * missed: there was more than the node still knows
+ * missed: the node has already discarded some events
  */
 export const watchObjects = (watcher) => watchers.add(watcher);
 
@@ -81,9 +80,10 @@ function soon(ms) {
   timer = setTimeout(sync, Math.max(ms, notBefore - Date.now()));
 }
 
-// sync opens the stream that the page needs now, if it is not open already. While nobody looks, or is logged in, there is none.
+// sync opens the stream that the page needs, unless it is already open. There is no stream while
+// the tab is hidden or nobody is logged in.
 function sync() {
-  const wanted = [...topics.keys()].sort().slice(0, most);
+  const wanted = [...topics.keys()].sort().slice(0, maxTopics);
   const key = !session() || document.hidden || kept + wanted.length === 0 ? null : wanted.join('\n');
   if ((current?.key ?? null) === key) return;
   current?.abort.abort();
@@ -92,60 +92,60 @@ function sync() {
     open(key, wanted);
     return;
   }
-  tellState();
-  for (const topic of topics.values()) tell(topic, 'lost');
+  notifyState();
+  for (const topic of topics.values()) notify(topic, 'lost');
 }
 
-// open follows topics until the stream ends. It goes on after the last event
-// that was heard, where that was of the same topics.
+// open reads the stream until it ends. It resumes after the last received event if the topics are
+// the same.
 async function open(key, wanted) {
   const mine = { key, abort: new AbortController(), on: false };
   current = mine;
   const path = `/events${query({ objects: 'all' })}${wanted.map((t) => `&topic=${encodeURIComponent(t)}`).join('')}`;
-  const known = heard.key === key && wanted.every((t) => topics.get(t)?.base !== undefined);
-  if (!known) heard = { key, id: '' };
+  const known = lastEvent.key === key && wanted.every((t) => topics.get(t)?.base !== undefined);
+  if (!known) lastEvent = { key, id: '' };
   let pause = 0;
   try {
-    await events(path, { signal: mine.abort.signal, after: heard.id, onEvent: (event) => { if (current === mine) hear(mine, event); } });
+    await events(path, { signal: mine.abort.signal, after: lastEvent.id, onEvent: (event) => { if (current === mine) handleEvent(mine, event); } });
   } catch (error) {
     if (error instanceof Refused) pause = error.status === 429 || error.status === 503 ? waits.busy : waits.never;
   }
-  if (current !== mine) return; // another one has taken its place
+  if (current !== mine) return; // another stream has replaced this one
   current = null;
-  tellState();
-  for (const topic of topics.values()) tell(topic, 'lost');
+  notifyState();
+  for (const topic of topics.values()) notify(topic, 'lost');
   wait = mine.on ? waits.first : Math.min(wait * 2, waits.longest);
   notBefore = Date.now() + (pause || wait);
   soon(0);
 }
 
-const tell = (topic, what, ...args) => { for (const listener of [...topic.listeners]) listener[what](...args); };
+const notify = (topic, what, ...args) => { for (const listener of [...topic.listeners]) listener[what](...args); };
 
-function hear(stream, { name, id, data }) {
+function handleEvent(stream, { name, id, data }) {
   if (!stream.on) {
     stream.on = true;
-    tellState();
-    // What has not changed since the last event is not told again.
-    if (heard.id) for (const topic of topics.values()) if (topic.base !== undefined) tell(topic, 'data', topic.base);
+    notifyState();
+    // A resumed stream does not resend unchanged topics, so replay them.
+    if (lastEvent.id) for (const topic of topics.values()) if (topic.base !== undefined) notify(topic, 'data', topic.base);
   }
-  if (id) heard.id = id;
+  if (id) lastEvent.id = id;
   const topic = topics.get(data.topic);
   if (name === 'objects') {
     for (const watcher of watchers) watcher(data.objects || [], !!data.missed);
   } else if (name === 'state' && topic) {
     topic.base = data.state;
-    tell(topic, 'data', topic.base);
+    notify(topic, 'data', topic.base);
   } else if (name === 'patch' && topic) {
     try {
       topic.base = apply(topic.base, data.patch);
     } catch {
-      heard = { key: null, id: '' };
-      stream.abort.abort(); // out of step: the next stream begins with whole answers
+      lastEvent = { key: null, id: '' };
+      stream.abort.abort(); // out of sync: the next stream starts with full responses
       return;
     }
-    tell(topic, 'data', topic.base);
+    notify(topic, 'data', topic.base);
   } else if (name === 'refused' && topic) {
     topic.base = undefined;
-    tell(topic, 'lost');
+    notify(topic, 'lost');
   }
 }

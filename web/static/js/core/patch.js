@@ -1,12 +1,12 @@
-/** JSON Patch (RFC 6902), as far as the node's events use it: add, remove, replace. */
+/** The subset of JSON Patch (RFC 6902) that the node sends: add, remove, replace. */
 
 const unescape = (word) => word.replaceAll('~1', '/').replaceAll('~0', '~');
 
 /**
- * Applies a patch and leaves the document as it was; parts that do not change stay the same objects.
+ * Applies a patch without modifying the document. Unchanged parts keep their identity.
  * @param {*} document
  * @param {{op: 'add'|'remove'|'replace', path: string, value?: *}[]} patch
- * @returns {*} throws where the patch does not fit
+ * @returns {*} the new document; throws if the patch does not apply
  */
 export function apply(document, patch) {
   return patch.reduce((doc, { op, path, value }) => (path === '' ? value : change(doc, path.slice(1).split('/').map(unescape), op, value)), document);

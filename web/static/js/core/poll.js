@@ -1,21 +1,21 @@
-/** Data that stays fresh: told by the node or asked again at the chosen pace, at once after a change, and not while nobody looks. */
+/** Keeps data fresh by live updates or by polling. Polls immediately after a change, and not while the tab is hidden. */
 import { useState, useEffect, useRef } from './dom.js';
 import { get } from './api.js';
 import { usePref } from './prefs.js';
-import { askers, isBeingDeleted } from './deletion.js';
+import { pollers, isBeingDeleted } from './deletion.js';
 import { follow, canFollow, isLive, onState, watchObjects } from './live.js';
 
-const fallback = 5000; // ms between questions where the node does not tell by itself
+const fallback = 5000; // polling interval in ms when live updates are unavailable
 
-/** Paces that a person can choose: live, or milliseconds; 0 is never. */
-export const paces = [['live', 'as it happens'], [2000, 'every 2 s'], [5000, 'every 5 s'], [10000, 'every 10 s'], [30000, 'every 30 s'], [0, 'not by itself']];
+/** The refresh intervals on offer: live, or milliseconds; 0 means manually. */
+export const paces = [['live', 'live'], [2000, 'every 2 s'], [5000, 'every 5 s'], [10000, 'every 10 s'], [30000, 'every 30 s'], [0, 'manually']];
 
-/** Asks everything on the page again, because something was changed. */
+/** Polls everything on the page again, after a change. */
 export function refresh() {
-  for (const asker of askers) asker.wake();
+  for (const active of pollers) active.wake();
 }
 
-/** When the last answer came, whether the last request failed and whether the node tells by itself, for the header. */
+/** For the header: the time of the last response, the last error, and whether updates are live. */
 export const pulse = { at: 0, error: null, live: false, listeners: new Set() };
 
 function beat(error) {
@@ -30,10 +30,10 @@ onState(() => {
 });
 
 /**
- * The answer to a GET, kept fresh.
- * @param {string|null} path under /api; null asks nothing
+ * Returns the response to a GET and keeps it fresh.
+ * @param {string|null} path under /api; null sends no request
  * @param {{once?: boolean, pace?: number}} [options] once: only when path changes and after changes made here
- * @returns {{data: *, error: import('./api.js').Failure|null, loading: boolean, again: () => void}} data of the previous path stays until the next answer
+ * @returns {{data: *, error: import('./api.js').Failure|null, loading: boolean, again: () => void}} data of the previous path stays until the next response
  */
 export function usePoll(path, options = {}) {
   const [pref] = usePref('refresh', 'live');
@@ -46,31 +46,30 @@ export function usePoll(path, options = {}) {
       set({ data: undefined, error: null, loading: false, path });
       return undefined;
     }
-    const asker = poller(path, pace, live, set);
-    wake.current = asker.wake;
-    askers.add(asker);
+    const active = poller(path, pace, live, set);
+    wake.current = active.wake;
+    pollers.add(active);
     return () => {
-      askers.delete(asker);
-      asker.stop();
+      pollers.delete(active);
+      active.stop();
     };
   }, [path, pace, live]);
   return { ...state, loading: state.loading || state.path !== path, again: () => wake.current() };
 }
 
-// poller asks path until stopped, and not while the node tells of it by itself
-// or deletes it. One request is under way at a time; a slow node is asked less
-// often than the pace says.
+// poller polls path until stopped, except while it gets live updates or is being deleted. One
+// request is in flight at a time, and a slow node is polled less often.
 function poller(path, pace, live, set) {
   let timer = 0;
-  let told = false;
+  let pushed = false;
   let abort = null;
   let stopped = false;
-  const hush = () => {
+  const cancel = () => {
     clearTimeout(timer);
     abort?.abort();
   };
   const ask = async () => {
-    hush();
+    cancel();
     if (stopped || isBeingDeleted(path)) return;
     const mine = new AbortController();
     abort = mine;
@@ -86,20 +85,20 @@ function poller(path, pace, live, set) {
       beat(error.status === 0 || error.status >= 502 ? error : null);
     }
     const took = performance.now() - began;
-    if (pace && !told) timer = setTimeout(next, Math.max(pace, took * 4));
+    if (pace && !pushed) timer = setTimeout(next, Math.max(pace, took * 4));
   };
   const next = () => (document.hidden ? (timer = setTimeout(next, 1000)) : ask());
   ask();
   const leave = live ? follow(path, {
     data: (data) => {
-      told = true;
-      hush();
+      pushed = true;
+      cancel();
       set({ data, error: null, loading: false, path });
       beat(null);
     },
     lost: () => {
-      if (!told) return;
-      told = false;
+      if (!pushed) return;
+      pushed = false;
       next();
     },
   }) : () => {};
@@ -107,18 +106,19 @@ function poller(path, pace, live, set) {
     if (stopped) return;
     stopped = true;
     leave();
-    hush();
+    cancel();
   };
-  return { path, wake: ask, hush, stop };
+  return { path, wake: ask, cancel, stop };
 }
 
-// Which answers change when an object of a kind comes or goes. Lists that the node tells of by itself are not among them.
+// The responses that change when an object of a kind is created or deleted. Lists with live updates
+// need no entry.
 const touched = {
   binding: /\/bindings/, exchange: /\/bindings/, policy: /^\/policies/, 'operator-policy': /^\/operator-policies/,
   user: /^\/users/, permission: /permissions/, 'topic-permission': /topic-permissions/,
   vhost: /^\/vhosts/, 'vhost-limit': /limits/, 'user-limit': /limits/,
 };
-const gather = 300; // ms in which events are gathered before anything is asked
+const gather = 300; // ms to collect events before polling
 const changed = new Set();
 
 watchObjects((objects, missed) => {
@@ -128,6 +128,6 @@ watchObjects((objects, missed) => {
   setTimeout(() => {
     const patterns = [...changed];
     changed.clear();
-    for (const asker of askers) if (patterns.some((p) => p.test(asker.path))) asker.wake();
+    for (const active of pollers) if (patterns.some((p) => p.test(active.path))) active.wake();
   }, gather);
 });

@@ -1,13 +1,13 @@
-/** What a person chose and this browser remembers: columns, theme, refresh, chart ranges. Never credentials. */
+/** User preferences stored in this browser: columns, theme, refresh, chart ranges. Never credentials. */
 import { useState, useEffect } from './dom.js';
 
 const prefix = 'amqpd.';
 const listeners = new Set();
 
 /**
- * Reads a choice.
+ * Reads a preference.
  * @param {string} key
- * @param {*} fallback what holds while nothing was chosen or the browser keeps nothing
+ * @param {*} fallback used if the preference is unset or storage is unavailable
  */
 export function getPref(key, fallback) {
   try {
@@ -18,18 +18,18 @@ export function getPref(key, fallback) {
   }
 }
 
-/** Writes a choice and tells every part that uses it. */
+/** Stores a preference and notifies its users. */
 export function setPref(key, value) {
   try {
     localStorage.setItem(prefix + key, JSON.stringify(value));
   } catch {
-    // A browser that keeps nothing only forgets the choice at the next visit.
+    // Without storage, the preference is merely lost on the next visit.
   }
   for (const listener of listeners) listener(key, value);
 }
 
 /**
- * A choice as state: [value, set].
+ * A preference as state: [value, set].
  * @param {string} key
  * @param {*} fallback
  */

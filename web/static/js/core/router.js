@@ -1,13 +1,13 @@
 /**
- * The address behind the #, which says what is shown: #/queues/shop/orders?page=2.
- * Segments are percent-encoded once, so a name may hold anything.
+ * Routing by the URL's hash, as in #/queues/shop/orders?page=2. Segments are percent-encoded once, so a name
+ * may contain any character.
  */
 import { useState, useEffect } from './dom.js';
 
 /**
  * Splits a hash into decoded segments and its query.
  * @param {string} hash
- * @returns {{segments: string[], query: Record<string,string>, key: string}} key is the address without query
+ * @returns {{segments: string[], query: Record<string,string>, key: string}} key is the path without the query
  */
 function parseHash(hash) {
   const text = hash.replace(/^#?\/?/, '');
@@ -21,12 +21,12 @@ function decode(segment) {
   try {
     return decodeURIComponent(segment);
   } catch {
-    return segment; // a stray % in an address typed by hand
+    return segment; // a stray % in a hand-typed URL
   }
 }
 
 /**
- * Makes an address from segments and a query; empty values are left out.
+ * Builds a link from segments and a query, omitting empty values.
  * @param {string[]} segments
  * @param {Record<string,*>} [query]
  */
@@ -36,14 +36,14 @@ export function href(segments, query = {}) {
   return '#/' + segments.map(encodeURIComponent).join('/') + (text ? '?' + text : '');
 }
 
-/** Goes to an address made by href. */
+/** Navigates to a link built by href. */
 export function go(address) {
   location.hash = address;
 }
 
 /**
- * Changes parts of the query and stays on the page, without a step in the history.
- * @param {Record<string,*>} patch empty values remove
+ * Changes query parameters without adding a history entry.
+ * @param {Record<string,*>} patch an empty value removes its parameter
  */
 export function patchQuery(patch) {
   const { segments, query } = parseHash(location.hash);
@@ -51,7 +51,7 @@ export function patchQuery(patch) {
   window.dispatchEvent(new HashChangeEvent('hashchange'));
 }
 
-/** The current route, as parseHash gives it. */
+/** The current route, as returned by parseHash. */
 export function useRoute() {
   const [route, set] = useState(() => parseHash(location.hash));
   useEffect(() => {
@@ -62,7 +62,7 @@ export function useRoute() {
   return route;
 }
 
-// Addresses of the objects that other pages point to.
+// Links to individual objects.
 
 /** @param {string} vhost @param {string} name */
 export const queueHref = (vhost, name, query) => href(['queues', vhost, name], query);

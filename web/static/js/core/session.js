@@ -1,6 +1,7 @@
 /**
- * Who is logged in. The password is kept nowhere but in the memory of the page that it was typed into, so that the page
- * goes on after a restart of the node. A page that is loaded again has the node's session, a cookie that no script reads.
+ * The logged-in user. The password is kept only in the memory of the page where it was typed, so that the
+ * page survives a restart of the node. After a reload the page relies on the node's session cookie, which
+ * scripts cannot read.
  */
 import { useState, useEffect } from './dom.js';
 
@@ -11,7 +12,7 @@ let current = load();
 function load() {
   try {
     const kept = JSON.parse(sessionStorage.getItem(store));
-    return kept && { ...kept, authorization: undefined }; // earlier versions kept it
+    return kept && { ...kept, authorization: undefined }; // earlier versions stored it
   } catch {
     return null;
   }
@@ -23,7 +24,7 @@ function change(next) {
     if (next) sessionStorage.setItem(store, JSON.stringify({ ...next, authorization: undefined }));
     else sessionStorage.removeItem(store);
   } catch {
-    // Without storage the session lasts until the page is loaded again.
+    // Without storage, the session lasts until the page is reloaded.
   }
   for (const listener of listeners) listener(next);
 }
@@ -43,15 +44,15 @@ export function useSession() {
 }
 
 /**
- * The Authorization header of a name and a password.
+ * Returns the Authorization header for a user name and password.
  * @param {string} name @param {string} password
  */
 export function basic(name, password) {
-  const octets = new TextEncoder().encode(`${name}:${password}`);
-  return 'Basic ' + btoa(String.fromCharCode(...octets));
+  const encoded = new TextEncoder().encode(`${name}:${password}`);
+  return 'Basic ' + btoa(String.fromCharCode(...encoded));
 }
 
-/** Begins a session, when the API has said who this is. */
+/** Starts a session once the API has identified the user. */
 export function begin(whoami, authorization) {
   const tags = Array.isArray(whoami.tags) ? whoami.tags : String(whoami.tags || '').split(',');
   const minutes = Number(whoami.login_session_timeout) || 0;
@@ -59,23 +60,23 @@ export function begin(whoami, authorization) {
 }
 
 /**
- * Lets the node begin a session for this browser, so that the page can be loaded again: at the login, and after a restart
- * of the node, which has forgotten its sessions.
- * @param {string|undefined} authorization as basic gives it; undefined: the password is not known here
+ * Asks the node for a session cookie, so that the page can be reloaded. Called at login, and after a restart
+ * of the node, which loses its sessions.
+ * @param {string|undefined} authorization from basic(); undefined if this page does not know the password
  */
 export async function remember(authorization = current?.authorization) {
   if (!authorization) return;
-  const octets = Uint8Array.from(atob(authorization.slice('Basic '.length)), (c) => c.charCodeAt(0));
-  const [username, ...password] = new TextDecoder().decode(octets).split(':');
+  const encoded = Uint8Array.from(atob(authorization.slice('Basic '.length)), (c) => c.charCodeAt(0));
+  const [username, ...password] = new TextDecoder().decode(encoded).split(':');
   await login('POST', new URLSearchParams({ username, password: password.join(':') }));
 }
 
-/** Ends it: the credentials are gone from this tab. */
+/** Ends the session in this tab and drops the credentials. */
 export function logout() {
   change(null);
 }
 
-/** Ends it for the node and for this browser too. */
+/** Ends the session on the node as well. */
 export function leave() {
   login('DELETE');
   logout();
@@ -87,13 +88,13 @@ const login = (method, body) => fetch('api/login', {
 
 const has = (...tags) => !!current && tags.some((tag) => current.tags.includes(tag));
 
-/** What the user's tags allow (management-api §3.1). What is not allowed is not offered. */
+/** What the user's tags allow (management-api §3.1). Forbidden actions are not offered. */
 export const may = {
   administer: () => has('administrator'),
   monitor: () => has('administrator', 'monitoring'),
   makePolicies: () => has('administrator', 'policymaker'),
-  /** Change exchanges, queues and messages: permissions decide, and a user who only monitors is not offered it. */
+  /** Changing exchanges, queues and messages. Permissions decide, but monitoring-only users are not offered it. */
   operate: () => has('administrator', 'policymaker', 'management'),
-  /** @param {string} user whose connection it is */
+  /** @param {string} user the connection's owner */
   closeConnectionOf: (user) => has('administrator') || (has('management', 'policymaker') && current.name === user),
 };

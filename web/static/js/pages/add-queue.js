@@ -3,15 +3,15 @@ import { html, useState } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { go, queueHref } from '../core/router.js';
-import { argumentsFor } from '../know/keys.js';
+import { argumentsFor } from '../domain/keys.js';
 import { Form, Field, Select, Radios, useForm } from '../ui/forms.js';
 import { ArgumentsEditor, toObject } from '../ui/arguments.js';
 import { Dialog, say } from '../ui/dialog.js';
 import { useVhosts, useNodes, useKeyTable } from '../ui/choices.js';
 
 const kinds = [
-  ['classic', 'Classic', 'For most work. Mirrored if a policy says so.'],
-  ['quorum', 'Quorum', 'Durable, copied to several nodes, counts deliveries.'],
+  ['classic', 'Classic', 'For most workloads. Mirrored if a policy says so.'],
+  ['quorum', 'Quorum', 'Durable, replicated to several nodes, counts deliveries.'],
 ];
 const durabilities = [['true', 'Durable: survives a restart'], ['false', 'Transient']];
 const deletions = [['false', 'No'], ['true', 'Yes: with its last consumer']];
@@ -26,11 +26,11 @@ export function AddQueue({ vhost, done }) {
   const classic = f.kind === 'classic';
   const send = async () => {
     const body = { durable: !classic || f.durable === 'true', auto_delete: classic && f.auto_delete === 'true', arguments: toObject(rows) };
-    body.arguments['x-queue-type'] = f.kind; // also for classic, which need not be the default
+    body.arguments['x-queue-type'] = f.kind; // also for classic, which may not be the default
     if (f.node) body.node = f.node;
     await put(at('queues', f.vhost, f.name), body);
     done(true);
-    say(`The queue “${f.name}” is there`);
+    say(`Queue “${f.name}” created`);
     refresh();
     go(queueHref(f.vhost, f.name));
   };

@@ -1,4 +1,4 @@
-/** What administrators do, with a sentence for each. */
+/** The index of the administration pages. */
 import { html } from '../core/dom.js';
 import { may } from '../core/session.js';
 import { href } from '../core/router.js';
@@ -6,18 +6,18 @@ import { Page, Card } from '../ui/parts.js';
 
 /** @type {[path: string, name: string, words: string, shown: () => boolean][]} */
 const parts = [
-  ['users', 'Manage users', 'Who may log in, and what they may do where.', () => may.administer()],
-  ['vhosts', 'Manage virtual hosts', 'Separate worlds in one broker: names, permissions and limits of one do not touch another.', () => may.administer()],
+  ['users', 'Manage users', 'Who may log in, and with which permissions.', () => may.administer()],
+  ['vhosts', 'Manage virtual hosts', 'Isolated namespaces in one broker, each with its own names, permissions and limits.', () => may.administer()],
   [
     'policies', 'Manage policies',
-    'Settings for all queues and exchanges whose names match: mirroring, limits, lifetimes, dead letters. They act at once.', () => true,
+    'Settings for all queues and exchanges whose names match: mirroring, limits, TTLs, dead-lettering. They apply immediately.', () => true,
   ],
-  ['operator-policies', 'Manage operator rules', 'Bounds that the operator sets on queues, whatever their owners choose.', () => true],
-  ['limits', 'Manage limits', 'How many connections, channels and queues there may be.', () => true],
-  ['definitions', 'Save and load definitions', 'Everything but messages, as one file: to keep, to move, to compare.', () => may.administer()],
-  ['audit', 'Search the audit trail', 'Who changed what, and who was refused.', () => may.administer()],
-  ['cluster', 'See the cluster', 'The nodes, and how this cluster is called.', () => may.monitor()],
-  ['feature-flags', 'See feature flags', 'What this version can do, and what is switched on.', () => may.administer()],
+  ['operator-policies', 'Manage operator policies', 'Limits that the operator enforces on queues, regardless of their own settings.', () => true],
+  ['limits', 'Manage limits', 'The maximum number of connections, channels and queues.', () => true],
+  ['definitions', 'Export and import definitions', 'Everything except messages in one file, for backups, migration or comparison.', () => may.administer()],
+  ['audit', 'Search the audit trail', 'Who changed what, and who was denied.', () => may.administer()],
+  ['cluster', 'See the cluster', 'The nodes and the cluster’s name.', () => may.monitor()],
+  ['feature-flags', 'See feature flags', 'The features of this version, and which are enabled.', () => may.administer()],
 ];
 
 /** The page. */

@@ -1,4 +1,4 @@
-/** The audit trail of one node: who changed what, and who was refused. The search is in the address. */
+/** The audit trail of one node. The search is stored in the URL. */
 import { html, useEffect } from '../core/dom.js';
 import { query } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
@@ -20,7 +20,7 @@ const pageSize = 50;
 const blank = { text: '', user: '', action: '', vhost: '', outcome: '', from: '', to: '', node: '' };
 const actions = ['login', 'user', 'permission', 'vhost', 'policy', 'exchange', 'binding', 'queue', 'queue.delete', 'queue.purge', 'definitions', 'setting'];
 
-/** @param {string} local as a datetime-local field gives it @returns {number|string} ms since 1970, or the text for the node to refuse */
+/** @param {string} local from a datetime-local field @returns {number|string} ms since 1970, or the invalid text, which the node rejects */
 const moment = (local) => (local ? Date.parse(local) || local : '');
 
 /** @param {string} text */
@@ -62,17 +62,17 @@ function Filters({ search, nodes, again }) {
         <${Field} label="From" type="datetime-local" value=${values.from} set=${field('from')} />
         <${Field} label="Until" type="datetime-local" value=${values.to} set=${field('to')} />
         ${nodes.length > 0 && html`
-          <${Select} label="Node" value=${values.node} set=${(node) => find({ ...values, node })} options=${[['', 'the one that answers'], ...nodes]} />`}
+          <${Select} label="Node" value=${values.node} set=${(node) => find({ ...values, node })} options=${[['', 'this node'], ...nodes]} />`}
       <//>
     <//>`;
 }
 
-/** @param {{page: AuditPage, search: Search, first: boolean}} props first: it begins with the newest record */
+/** @param {{page: AuditPage, search: Search, first: boolean}} props first: the page starts with the newest record */
 function Records({ page, search, first }) {
   return html`
     ${page.problem && html`
-      <${Note} tone="warn" title="The trail’s file cannot be used">
-        Records may be missing here, and new ones are kept in memory only. The node said: “${page.problem}”
+      <${Note} tone="warn" title="The audit file is unusable">
+        Records may be missing here, and new ones are kept in memory only. The node reported: “${page.problem}”
       <//>`}
     <section class="card" aria-label="Records">
       <div class="tools">
@@ -94,13 +94,14 @@ export function Audit() {
   const { query: asked } = useRoute();
   /** @type {Search} */
   const search = Object.fromEntries(Object.keys(blank).map((key) => [key, asked[key] || '']));
-  // A search may read the whole trail, and rows that move are hard to read, so the page does not refresh itself.
+  // The page does not auto-refresh: a search may read the whole trail, and moving rows are hard to
+  // read.
   const path = '/audit' + query({ ...search, from: moment(search.from), to: moment(search.to), cursor: asked.cursor, limit: pageSize });
   const poll = usePoll(path, { once: true });
   const names = usePoll('/nodes?columns=name', { once: true }).data?.map((n) => n.name) || [];
   const nodes = names.length > 1 ? names : [];
-  const lead = 'Who changed what, and who was refused, the newest first.'
-    + (nodes.length > 0 ? ' Each node records only what was asked of it, so look at each of them.' : '');
+  const lead = 'Who changed what, and who was denied, newest first.'
+    + (nodes.length > 0 ? ' Each node records only its own requests, so check every node.' : '');
   return html`
     <${Page} title="Audit trail" lead=${lead}>
       <${Filters} search=${search} nodes=${nodes} again=${poll.again} />

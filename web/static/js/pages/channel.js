@@ -1,4 +1,4 @@
-/** One channel: its rates, what it waits for, its consumers. */
+/** One channel: its rates, outstanding messages and consumers. */
 import { html } from '../core/dom.js';
 import { at, query } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
@@ -24,8 +24,8 @@ export function ChannelPage({ name }) {
       tags=${c && html`<${State} object=${c} />`} actions=${html`<${RangePick} range=${range} />`}>
       <${Loaded} poll=${poll}>${(ch) => html`
         ${ch.state === 'flow' && html`
-          <${Note} tone="warn" title="This channel is held back">
-            It publishes faster than the broker can store, so the broker reads from it more slowly. That is how it should be; it ends by itself.
+          <${Note} tone="warn" title="This channel is throttled">
+            It publishes faster than the broker can store, so the broker reads from it more slowly. This is normal flow control and ends automatically.
           <//>`}
         <div class="grid two">
           <${RatesChart} id="channel" stats=${ch.message_stats} />

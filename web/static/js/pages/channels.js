@@ -5,19 +5,19 @@ import { channelHref } from '../core/router.js';
 import { count, rate, rateOf } from '../core/format.js';
 import { Page, State, Empty, Badge } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 
 const figure = (id, label, on, extra) => ({ id, label, on, num: true, sort: id, cell: (c) => count(c[id]), ...extra });
 const speed = (key, label, on) => ({
   id: key, label, on, num: true, group: 'Message rates', sort: `message_stats.${key}_details.rate`, cell: (c) => rate(rateOf(c.message_stats, key)),
 });
 
-/** Prefetch as people read it. @param {object} c a channel */
+/** Formats a channel's prefetch limits. @param {object} c a channel */
 export function prefetch({ prefetch_count: own, global_prefetch_count: all }) {
   return [own && count(own), all && `${count(all)} (global)`].filter(Boolean).join(', ') || 'unlimited';
 }
 
-// Mode says how a channel publishes, in one letter.
+// Mode shows a channel's publishing mode as one letter.
 const Mode = ({ channel: c }) => html`
   <span class="badges">
     ${c.confirm && html`<${Badge} title="Publishes are confirmed">C<//>`}
@@ -43,15 +43,15 @@ export const channelColumns = (several, clustered) => [
 ];
 
 const none = html`
-  <${Empty} icon="channels" title="No channel is open">
-    A channel is a conversation inside a connection; publishing and consuming happen on channels.
+  <${Empty} icon="channels" title="No open channels">
+    Clients publish and consume on channels, which they open within a connection.
   <//>`;
 
 /** The page. */
 export function Channels() {
-  const { vhost, several, clustered } = usePlace();
+  const { vhost, several, clustered } = useScope();
   return html`
-    <${Page} title="Channels" lead="Conversations inside connections, on which clients publish and consume.">
+    <${Page} title="Channels" lead="Clients publish and consume on channels within their connections.">
       <${ServerList} id="channels" noun="channels" path=${vhost ? at('vhosts', vhost, 'channels') : '/channels'}
         columns=${channelColumns(several, clustered)} keyOf=${(c) => c.name} empty=${none} />
     <//>`;

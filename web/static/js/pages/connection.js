@@ -1,4 +1,4 @@
-/** One connection: what it is, how much it carries, its channels, and how to close it. */
+/** One connection: its details, traffic and channels, and a form to close it. */
 import { html, useState } from '../core/dom.js';
 import { at, query } from '../core/api.js';
 import { del } from '../core/deletion.js';
@@ -55,7 +55,7 @@ const details = (c) => [
 
 const tls = (c) => [
   ['Version', c.ssl_protocol], ['Key exchange', c.ssl_key_exchange], ['Cipher', c.ssl_cipher], ['Hash', c.ssl_hash],
-  ['Certificate of', c.peer_cert_subject], ['Issued by', c.peer_cert_issuer], ['Valid', c.peer_cert_validity],
+  ['Certificate subject', c.peer_cert_subject], ['Issued by', c.peer_cert_issuer], ['Valid', c.peer_cert_validity],
 ];
 
 // Properties is a nested table.
@@ -68,23 +68,23 @@ const usual = channelColumns(false).filter((c) => c.on || c.fixed);
 function Channels({ name }) {
   const poll = usePoll(at('connections', name, 'channels'));
   const none = html`
-    <${Empty} icon="channels" title="No channel is open">A client opens a channel before it does anything. This one is connected, and idle.<//>`;
+    <${Empty} icon="channels" title="No open channels">The client is connected but has not opened a channel.<//>`;
   return html`
     <${Fold} id="connection.channels" title="Channels" count=${poll.data?.length} flush>
       <${Loaded} poll=${poll}>${(rows) => html`<${SmallTable} label="Channels" columns=${usual} rows=${rows} keyOf=${(x) => x.name} empty=${none} />`}<//>
     <//>`;
 }
 
-const usualReason = 'Closed via management plugin'; // as RabbitMQ's console says
+const usualReason = 'Closed via management plugin'; // the text of RabbitMQ's console
 
 function Close({ connection: c, title }) {
   const [reason, setReason] = useState('');
   const close = () => confirm({
     title: `Close the connection of ${title}?`, action: 'Force close',
-    text: 'The client is told the reason. Most clients connect again at once; to keep one out, change its user or permissions.',
-    lost: [plural(c.channels || 0, 'channel'), 'exclusive queues of this connection, with their messages', 'unacknowledged messages go back to their queues'],
+    text: 'The client receives the reason. Most clients reconnect immediately; to keep one out, change its user or permissions.',
+    lost: [plural(c.channels || 0, 'channel'), 'exclusive queues of this connection, with their messages', 'unacknowledged messages are requeued'],
     run: () => del(at('connections', c.name), { headers: { 'X-Reason': header(reason) || usualReason } }),
-    said: 'The connection is closed', next: () => go(href(['connections'])),
+    said: 'Connection closed', next: () => go(href(['connections'])),
   });
   return html`
     <${Fold} id="connection.close" title="Close this connection">
@@ -94,5 +94,5 @@ function Close({ connection: c, title }) {
     <//>`;
 }
 
-// A header field takes only what fits into Latin-1.
+// An HTTP header may contain only Latin-1.
 const header = (text) => text.replace(/[^\x20-\x7e\xa0-\xff]/g, '?').trim();

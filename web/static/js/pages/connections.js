@@ -5,11 +5,11 @@ import { connectionHref } from '../core/router.js';
 import { bytes, byteRate, count, time } from '../core/format.js';
 import { Page, State, Empty, Badge } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 
 const client = (c) => [c.client_properties?.product, c.client_properties?.version].filter(Boolean).join(' ');
 
-/** What a client calls its connection, if it does. @param {object} c */
+/** The client-provided name of a connection, if any. @param {object} c */
 export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name;
 
 const Name = ({ connection: c }) => html`
@@ -43,15 +43,15 @@ const columns = (several, clustered) => [
   { id: 'connected', label: 'Connected', group: 'Details', sort: 'connected_at', cell: (c) => time(c.connected_at) },
 ];
 
-const none = html`<${Empty} icon="connections" title="Nobody is connected">
+const none = html`<${Empty} icon="connections" title="No connections">
   Clients connect with AMQP 0-9-1, usually on port 5672: <code>amqp://user:password@host:5672/</code>. A connection that
-  ${' '}comes and goes at once is in the node’s log, with the reason.<//>`;
+  ${' '}closes immediately appears in the node’s log, with the reason.<//>`;
 
 /** The page. */
 export function Connections() {
-  const { vhost, several, clustered } = usePlace();
+  const { vhost, several, clustered } = useScope();
   return html`
-    <${Page} title="Connections" lead="Clients that are connected now.">
+    <${Page} title="Connections" lead="Clients that are currently connected.">
       <${ServerList} id="connections" noun="connections" path=${vhost ? at('vhosts', vhost, 'connections') : '/connections'}
         columns=${columns(several, clustered)} keyOf=${(c) => c.name} empty=${none} />
     <//>`;

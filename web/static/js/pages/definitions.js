@@ -1,4 +1,4 @@
-/** Definitions as a file: down and up. */
+/** Export and import of definitions. */
 import { html, useState, useRef } from '../core/dom.js';
 import { request, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
@@ -7,10 +7,10 @@ import { Page, Card, Note } from '../ui/parts.js';
 import { Form, Field, Select, useForm } from '../ui/forms.js';
 import { confirm, say } from '../ui/dialog.js';
 import { useVhosts } from '../ui/choices.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 
 const lead = 'Users, virtual hosts, permissions, policies, exchanges, queues and bindings as one JSON file, in RabbitMQ’s format. '
-  + 'Messages are not in it.';
+  + 'Messages are not included.';
 
 /** The page. */
 export function Definitions() {
@@ -24,14 +24,14 @@ export function Definitions() {
 
 const where = (vhost) => (vhost === '' ? '/definitions' : `/definitions/${encodeURIComponent(vhost)}`);
 
-// nameOf suggests a name for a file of today.
+// nameOf suggests a file name with today's date.
 function nameOf(overview) {
   const node = (overview.node || overview.cluster_name || 'node').replace(/[^\w.-]/g, '_');
   return `${(overview.product_name || 'amqpd').toLowerCase()}_${node}_${new Date().toISOString().slice(0, 10)}.json`;
 }
 
 function Download({ options }) {
-  const { overview } = usePlace();
+  const { overview } = useScope();
   const [f, on] = useForm({ name: '', vhost: '' });
   const suggestion = nameOf(overview);
   const send = async () => {
@@ -40,10 +40,10 @@ function Download({ options }) {
     const link = Object.assign(document.createElement('a'), { href: url, download: f.name || suggestion });
     link.click();
     setTimeout(() => URL.revokeObjectURL(url), 10000);
-    say('The definitions are downloaded');
+    say('Definitions downloaded');
   };
   return html`
-    <${Card} title="Export" lead="Password hashes are in the file: keep it where only you can read it.">
+    <${Card} title="Export" lead="The file contains password hashes: store it securely.">
       <${Form} send=${send} button="Download broker definitions" label="Export definitions">
         <${Field} label="File name" value=${f.name} set=${on('name')} placeholder=${suggestion} />
         <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${options} />
@@ -63,7 +63,7 @@ function Upload({ options }) {
   const choose = async (e) => {
     const [chosen] = e.target.files;
     if (!chosen) { setFile(null); return; }
-    const taken = { name: chosen.name, content: new Blob([await chosen.arrayBuffer()]), holds: {}, fault: '' }; // sent as it is
+    const taken = { name: chosen.name, content: new Blob([await chosen.arrayBuffer()]), holds: {}, fault: '' }; // uploaded unchanged
     try {
       taken.holds = JSON.parse(await taken.content.text()) || {};
     } catch (err) {
@@ -72,12 +72,12 @@ function Upload({ options }) {
     setFile(taken);
   };
   const found = file ? parts.filter(([k]) => file.holds[k]?.length).map(([k, one, many]) => plural(file.holds[k].length, one, many)) : [];
-  const holds = file?.fault ? 'The node says what is wrong, if it cannot read it' : `It holds ${found.join(', ') || 'nothing that is known'}`;
+  const holds = file?.fault ? 'The node reports an error if it cannot parse the file' : `It contains ${found.join(', ') || 'no known objects'}`;
   const send = () => confirm({
-    title: `Load “${file.name}”?`, action: 'Upload broker definitions',
-    text: `${holds}. Nothing is removed: what is missing is added.`,
-    lost: file.holds.users?.length ? ['users of the same name get the password and the tags of the file'] : [],
-    run: () => post(where(f.vhost), file.content), said: 'The definitions are loaded',
+    title: `Import “${file.name}”?`, action: 'Upload broker definitions',
+    text: `${holds}. Missing objects are added, and nothing is removed.`,
+    lost: file.holds.users?.length ? ['existing users with the same name get the file’s password and tags'] : [],
+    run: () => post(where(f.vhost), file.content), said: 'Definitions imported',
     next: () => {
       setFile(null);
       input.current.value = '';
@@ -85,7 +85,7 @@ function Upload({ options }) {
     },
   });
   return html`
-    <${Card} title="Import" lead="A file of this broker or of RabbitMQ. What exists already stays as it is.">
+    <${Card} title="Import" lead="A file from amqpd or RabbitMQ. Nothing is removed.">
       <${Form} send=${send} button="Upload broker definitions" label="Import definitions" disabled=${!file}>
         <div class="field">
           <label for="definitions-file">File</label>
@@ -93,7 +93,7 @@ function Upload({ options }) {
         </div>
         <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${options} />
         ${file?.fault && html`<div class="wide">
-          <${Note} tone="bad" title="This file is not JSON">${file.fault}. The node also reads comments, a comma too many and UTF-16: upload it to see.<//>
+          <${Note} tone="bad" title="This file is not JSON">${file.fault}. The node also accepts comments, trailing commas and UTF-16, so the upload may still work.<//>
         </div>`}
         ${found.length > 0 && html`<div class="wide"><${Note} title="In this file">${found.join(', ')}.<//></div>`}
       <//>

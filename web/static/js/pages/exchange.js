@@ -16,7 +16,7 @@ import { Breakdown } from '../ui/breakdown.js';
 import { Publish } from '../ui/publish.js';
 import { confirm } from '../ui/dialog.js';
 
-/** @param {{vhost: string, name: string}} props name is amq.default for the one without a name */
+/** @param {{vhost: string, name: string}} props name is amq.default for the default exchange */
 export function ExchangePage({ vhost, name }) {
   const range = useRange('exchange');
   const path = at('exchanges', vhost, name);
@@ -32,7 +32,7 @@ export function ExchangePage({ vhost, name }) {
       `the exchange in the virtual host “${vhost}”`, plural((from.data?.length || 0) + (to.data?.length || 0), 'binding'),
       'publishers that use it get an error and their channel is closed',
     ],
-    run: () => del(path), said: `The exchange “${title}” is deleted`, next: () => go(href(['exchanges'])),
+    run: () => del(path), said: `Exchange “${title}” deleted`, next: () => go(href(['exchanges'])),
   });
   return html`
     <${Page} title=${title} crumbs=${[['Exchanges', '#/exchanges'], [vhost, href(['exchanges'])]]}
@@ -45,7 +45,7 @@ export function ExchangePage({ vhost, name }) {
         ${isDefault
     ? html`
         <${Note} title="Every queue is bound to this exchange by its name">
-          Publish here with a queue’s name as the routing key, and the message goes to that queue. These bindings can be neither made nor removed.
+          Publish here with a queue’s name as the routing key, and the message goes to that queue. These bindings cannot be added or removed.
         <//>`
     : html`<${BindingsOf} exchange=${exchange} from=${from} to=${to} />`}
         ${may.operate() && !exchange.internal && html`
@@ -56,8 +56,8 @@ export function ExchangePage({ vhost, name }) {
 }
 
 const words = {
-  direct: 'gives a message to the queues whose binding has the same routing key',
-  fanout: 'gives each message to every bound queue',
+  direct: 'routes a message to the queues whose binding has the same routing key',
+  fanout: 'routes each message to every bound queue',
   headers: 'compares header fields with the arguments of its bindings',
   topic: 'compares the words of the routing key with the patterns of its bindings: * is one word, # is any number of words',
   'x-consistent-hash': 'spreads messages over its bindings by a hash of the routing key',
@@ -70,7 +70,7 @@ function Details({ exchange: x }) {
       <${Facts} items=${[
     ['Type', x.type],
     ['Durable', x.durable ? 'yes: it survives a restart' : 'no'],
-    ['Auto delete', x.auto_delete ? 'yes: it goes with its last binding' : 'no'],
+    ['Auto delete', x.auto_delete ? 'yes: deleted with its last binding' : 'no'],
     ['Internal', x.internal && 'yes: only other exchanges publish to it'],
     ['Policy', x.policy && html`<${PolicyBadges} object=${x} />`],
   ]} />
@@ -84,7 +84,7 @@ function BindingsOf({ exchange: x, from, to }) {
     ${to.data?.length > 0 && html`
       <${Fold} id="exchange.to" title="Bindings to this exchange" count=${to.data.length} flush><${Bindings} rows=${to.data} show="from" /><//>`}
     <${Fold} id="exchange.from" title="Bindings" count=${from.data?.length} flush side=${html`
-      <a class="btn quiet small" href=${href(['topology'], { vhost: x.vhost, exchange: x.name })}><${Icon} name="topology" />As a picture</a>`}>
+      <a class="btn quiet small" href=${href(['topology'], { vhost: x.vhost, exchange: x.name })}><${Icon} name="topology" />Show topology</a>`}>
       <${Bindings} rows=${from.data || []} show="to" />
     <//>
     ${may.operate() && html`

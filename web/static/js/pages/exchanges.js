@@ -1,19 +1,19 @@
-/** All exchanges, and how to add one. */
+/** The exchange list, and the form to add one. */
 import { html, useState } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { may } from '../core/session.js';
 import { refresh } from '../core/poll.js';
 import { exchangeHref, go } from '../core/router.js';
 import { rate, rateOf, exchangeLabel } from '../core/format.js';
-import { argumentsFor, delayedType } from '../know/keys.js';
+import { argumentsFor, delayedType } from '../domain/keys.js';
 import { Page, Empty } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { ServerList } from '../ui/list.js';
-import { Features, Idle, PolicyBadges } from '../ui/features.js';
+import { Features, NoEffect, PolicyBadges } from '../ui/features.js';
 import { Form, Field, Select, useForm } from '../ui/forms.js';
 import { ArgumentsEditor, toObject } from '../ui/arguments.js';
 import { Dialog, ask, say } from '../ui/dialog.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 import { useVhosts, useTypes, useKeyTable } from '../ui/choices.js';
 
 const link = (x) => html`<a class="strong clip" href=${exchangeHref(x.vhost, x.name)}>${exchangeLabel(x.name)}</a>`;
@@ -24,7 +24,7 @@ const speed = (id, key, label) => ({
 const columns = (several) => [
   { id: 'name', label: 'Name', fixed: true, sort: 'name', cell: link },
   { id: 'vhost', label: 'Virtual host', on: several, sort: 'vhost', cell: (x) => html`<span class="clip">${x.vhost}</span>` },
-  { id: 'type', label: 'Type', on: true, sort: 'type', cell: (x) => html`${x.type} <${Idle} object=${x} />` },
+  { id: 'type', label: 'Type', on: true, sort: 'type', cell: (x) => html`${x.type} <${NoEffect} object=${x} />` },
   { id: 'features', label: 'Features', on: true, cell: (x) => html`<${Features} object=${x} />` },
   { id: 'plain', label: 'Features without policy', cell: (x) => html`<${Features} object=${x} policy=${false} />` },
   { id: 'policy', label: 'Policy', sort: 'policy', cell: (x) => html`<span class="badges"><${PolicyBadges} object=${x} /></span>` },
@@ -32,16 +32,16 @@ const columns = (several) => [
 ];
 
 const none = html`
-  <${Empty} icon="exchanges" title="No exchanges here">
-    An exchange takes what is published and decides, by its bindings, which queues get it.
+  <${Empty} icon="exchanges" title="No exchanges">
+    An exchange routes published messages to queues according to its bindings.
   <//>`;
 
 /** The page. */
 export function Exchanges() {
-  const { vhost, several } = usePlace();
+  const { vhost, several } = useScope();
   const add = () => ask(AddExchange, { vhost });
   return html`
-    <${Page} title="Exchanges" lead="Where messages are published. Each decides by its bindings which queues get them."
+    <${Page} title="Exchanges" lead="Exchanges route published messages to queues according to their bindings."
       actions=${may.operate() && html`<button type="button" class="btn primary" onClick=${add}><${Icon} name="plus" />Add an exchange</button>`}>
       <${ServerList} id="exchanges" noun="exchanges" path=${vhost ? at('exchanges', vhost) : '/exchanges'}
         columns=${columns(several)} keyOf=${(x) => `${x.vhost} ${x.name}`} empty=${none} />
@@ -55,12 +55,12 @@ const typeWords = {
   headers: 'by header fields',
   'x-consistent-hash': 'spread evenly, the same key to the same queue',
   'x-delayed-message': 'after a delay given in the message',
-  'x-random': 'to one bound queue by chance',
+  'x-random': 'to one random bound queue',
   'x-modulus-hash': 'to one bound queue by a hash of the key',
   'x-recent-history': 'to every queue, and the last messages to new ones',
 };
 
-// AddExchange is drawn outside of the shell, so it asks for what it needs.
+// AddExchange is rendered outside the shell, so it fetches its own data.
 function AddExchange({ vhost, done }) {
   const [f, on] = useForm({ vhost: vhost || '', name: '', type: 'direct', durable: 'true', auto_delete: 'false', internal: 'false' });
   const [rows, setRows] = useState([]);
@@ -73,7 +73,7 @@ function AddExchange({ vhost, done }) {
     const body = { type: f.type, durable: flag('durable'), auto_delete: flag('auto_delete'), internal: flag('internal'), arguments: toObject(rows) };
     await put(at('exchanges', f.vhost, f.name), body);
     done(true);
-    say(`The exchange “${f.name}” is there`);
+    say(`Exchange “${f.name}” created`);
     refresh();
     go(exchangeHref(f.vhost, f.name));
   };

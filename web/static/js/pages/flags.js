@@ -25,12 +25,12 @@ export function FeatureFlags() {
   const poll = usePoll('/feature-flags');
   const off = useMemo(() => (poll.data || []).filter((f) => f.state === 'disabled' && f.stability === 'stable'), [poll.data]);
   return html`
-    <${Page} title="Feature flags" lead="Abilities that all nodes of a cluster must share before they are switched on. They cannot be switched off again.">
+    <${Page} title="Feature flags" lead="Features that all nodes must support before they are enabled. They cannot be disabled.">
       ${off.length > 0 && html`
         <${Note} tone="warn" title="Some stable features are disabled">
           Enable them before the next upgrade: ${off.map((f) => f.name).join(', ')}.
         <//>`}
       <${LocalList} id="flags" noun="feature flags" rows=${poll.data} poll=${poll} columns=${columns} keyOf=${(f) => f.name}
-        textOf=${(f) => `${f.name} ${f.desc}`} empty=${html`<${Empty} icon="ok" title="Nothing to switch on">Everything this version can do is on.<//>`} />
+        textOf=${(f) => `${f.name} ${f.desc}`} empty=${html`<${Empty} icon="ok" title="Nothing to enable">All features of this version are enabled.<//>`} />
     <//>`;
 }

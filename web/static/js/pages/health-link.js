@@ -1,20 +1,20 @@
-/** What is wrong with queues, on the first page. */
+/** The overview's summary of queue problems. */
 import { html, cx } from '../core/dom.js';
 import { count } from '../core/format.js';
-import { kinds } from '../know/troubles.js';
+import { kinds } from '../domain/problems.js';
 import { Icon } from '../ui/icons.js';
 import { useSurvey } from '../ui/survey.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 
-/** A link to the page Health, shown only when something is wrong. It stands in the page's head, so that nothing moves when it comes. */
+/** A link to the Health page, shown only if there are problems. It is in the page header, so it does not shift the layout. */
 export function HealthLink() {
-  const { vhost } = usePlace();
+  const { vhost } = useScope();
   const { found } = useSurvey(vhost, 1);
-  const serious = (found || []).filter((f) => f.trouble.tone !== 'info');
+  const serious = (found || []).filter((f) => f.problem.tone !== 'info');
   if (serious.length === 0) return null;
   const worst = serious[0];
   const others = new Set(serious.map((f) => `${f.queue.vhost} ${f.queue.name}`)).size - 1;
   return html`
-    <a class=${cx('btn alarm', worst.trouble.tone)} href="#/health" title=${`The first: ${worst.queue.name}. ${worst.trouble.title}.`}>
-      <${Icon} name="warn" /><span>${kinds[worst.trouble.id]}: <span class="clip">${worst.queue.name}</span>${others > 0 && ` and ${count(others)} more`}</span></a>`;
+    <a class=${cx('btn alarm', worst.problem.tone)} href="#/health" title=${`Most urgent: ${worst.queue.name}. ${worst.problem.title}.`}>
+      <${Icon} name="warn" /><span>${kinds[worst.problem.id]}: <span class="clip">${worst.queue.name}</span>${others > 0 && ` and ${count(others)} more`}</span></a>`;
 }

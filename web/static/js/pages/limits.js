@@ -13,14 +13,14 @@ import { useVhosts } from '../ui/choices.js';
 
 const kinds = {
   vhost: {
-    title: 'Limits of virtual hosts', label: 'Virtual host', path: 'vhost-limits', names: [['max-connections', 'Connections'], ['max-queues', 'Queues']],
+    title: 'Virtual host limits', label: 'Virtual host', path: 'vhost-limits', names: [['max-connections', 'Connections'], ['max-queues', 'Queues']],
   },
-  user: { title: 'Limits of users', label: 'User', path: 'user-limits', names: [['max-connections', 'Connections'], ['max-channels', 'Channels']] },
+  user: { title: 'User limits', label: 'User', path: 'user-limits', names: [['max-connections', 'Connections'], ['max-channels', 'Channels']] },
 };
 
 /** The page. */
 export const Limits = () => html`
-  <${Page} title="Limits" lead="How much a virtual host or a user may use. What is over a limit already stays; new ones are refused.">
+  <${Page} title="Limits" lead="How much a virtual host or a user may use. Existing objects over a limit stay; new ones are refused.">
     <div class="grid two"><${Kind} kind="vhost" /><${Kind} kind="user" /></div>
   <//>`;
 
@@ -29,7 +29,7 @@ function Kind({ kind }) {
   const poll = usePoll(`/${k.path}`);
   const rows = (poll.data || []).flatMap((l) => Object.entries(Array.isArray(l.value) ? {} : l.value).map(([name, value]) => ({ of: l[kind], name, value })));
   const clear = (r) => confirm({
-    title: 'Clear this limit?', lost: [`${r.name} of “${r.of}”: there is no limit then`], action: 'Clear',
+    title: 'Clear this limit?', lost: [`${r.name} of “${r.of}”: it becomes unlimited`], action: 'Clear',
     run: () => del(at(k.path, r.of, r.name)), next: refresh,
   });
   const columns = [
@@ -43,7 +43,7 @@ function Kind({ kind }) {
     <${Card} title=${k.title}>
       <${Loaded} poll=${poll}>${() => html`
         <${SmallTable} label=${k.title} columns=${columns} rows=${rows} keyOf=${(r) => `${r.of} ${r.name}`}
-          empty=${html`<${Empty} title="None are set">There may be as many as the node can carry.<//>`} />`}<//>
+          empty=${html`<${Empty} title="No limits set">Only the node’s resources limit usage.<//>`} />`}<//>
       ${may.administer() && html`<${SetLimit} kind=${kind} k=${k} />`}
     <//>`;
 }
@@ -56,15 +56,15 @@ function SetLimit({ kind, k }) {
   const bad = f.value !== '' && !/^-?\d+$/.test(f.value.trim());
   const send = async () => {
     await put(at(k.path, f.of || options[0], f.name), { value: Number(f.value) });
-    say('The limit is set');
+    say('Limit set');
     on('value')('');
     refresh();
   };
   return html`
-    <${Form} send=${send} button="Set limit" label=${`Set a limit of a ${k.label.toLowerCase()}`} disabled=${bad || options.length === 0}>
+    <${Form} send=${send} button="Set limit" label=${`Set a ${k.label.toLowerCase()} limit`} disabled=${bad || options.length === 0}>
       <${Select} label=${k.label} value=${f.of || options[0] || ''} set=${on('of')} options=${options} />
       <${Select} label="Limit" value=${f.name} set=${on('name')} options=${k.names} />
       <${Field} label="Value" value=${f.value} set=${on('value')} required inputmode="numeric"
-        fault=${bad ? 'A whole number; a negative one means no limit' : ''} />
+        fault=${bad ? 'Enter an integer; a negative value means no limit' : ''} />
     <//>`;
 }

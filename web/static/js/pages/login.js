@@ -1,12 +1,12 @@
-/** The way in. */
+/** The login page. */
 import { html, useState, useEffect } from '../core/dom.js';
 import { get } from '../core/api.js';
 import { begin, basic, remember } from '../core/session.js';
 import { Logo } from '../ui/icons.js';
 import { Field } from '../ui/forms.js';
-import { Fault } from '../ui/parts.js';
+import { ErrorNote } from '../ui/parts.js';
 
-/** Asks for a name and a password and begins a session; the address stays, so a link still leads where it should. */
+/** Asks for credentials and starts a session. The URL is kept, so deep links work. */
 export function Login() {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');
@@ -35,7 +35,7 @@ export function Login() {
         <p class="muted">Management console of this message broker.</p>
         <${Field} label="Username" value=${name} set=${setName} required autofocus autocomplete="username" name="username" autocapitalize="none" />
         <${Field} label="Password" type="password" value=${password} set=${setPassword} required autocomplete="current-password" name="password" />
-        ${error && html`<${Fault} error=${error} />`}
+        ${error && html`<${ErrorNote} error=${error} />`}
         <button class="btn primary" disabled=${busy}>${busy ? 'Logging in …' : 'Log in'}</button>
       </form>
     </main>`;

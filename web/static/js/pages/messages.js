@@ -1,4 +1,4 @@
-/** Messages: choose a queue to look inside, and see what is being moved. */
+/** The Messages page: a list of queues to browse, and the running transfers. */
 import { html } from '../core/dom.js';
 import { at } from '../core/api.js';
 import { href } from '../core/router.js';
@@ -6,7 +6,7 @@ import { bytes, count } from '../core/format.js';
 import { Page, Empty } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
 import { Transfers } from '../ui/transfers.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 
 const link = (q) => html`<a class="strong clip" href=${href(['messages', q.vhost, q.name])}>${q.name}</a>`;
 
@@ -20,16 +20,16 @@ const columns = (several) => [
   { id: 'consumers', label: 'Consumers', on: true, num: true, sort: 'consumers', cell: (q) => count(q.consumers) },
 ];
 
-const lead = 'Look inside a queue without taking anything out, search it, and move, copy or send back what is in it. The fullest queues come first.';
+const lead = 'Browse and search a queue without consuming, and move, copy or redrive its messages. The longest queues come first.';
 
 /** The page. */
 export function Messages() {
-  const { vhost, several } = usePlace();
+  const { vhost, several } = useScope();
   return html`
     <${Page} title="Messages" lead=${lead}>
       <${Transfers} />
       <${ServerList} id="messages" noun="queues" path=${vhost ? at('queues', vhost) : '/queues'} columns=${columns(several)}
         keyOf=${(q) => `${q.vhost} ${q.name}`} first="messages_ready"
-        empty=${html`<${Empty} icon="messages" title="No queues yet">Messages wait in queues; there is none.<//>`} />
+        empty=${html`<${Empty} icon="messages" title="No queues yet">Add a queue to browse its messages.<//>`} />
     <//>`;
 }

@@ -1,4 +1,4 @@
-/** One node: what it uses and what of, its disk, its memory, what it is made of. */
+/** One node: its resource usage and limits, disk, memory and components. */
 import { html } from '../core/dom.js';
 import { at, query } from '../core/api.js';
 import { may } from '../core/session.js';
@@ -13,7 +13,7 @@ import { reset } from '../ui/reset.js';
 const milliseconds = (ms) => `${ms < 10 ? ms.toFixed(2) : Math.round(ms)} ms`;
 
 /**
- * What the node uses, and the limit of it.
+ * The node's resources, each with its limit.
  * @type {[title: string, key: string, meant: string, limit: string, format: (n: number) => string][]}
  */
 const used = [
@@ -21,13 +21,13 @@ const used = [
   ['Sockets', 'sockets_used', 'of', 'sockets_total', count],
   ['Processes', 'proc_used', 'of', 'proc_total', count],
   ['Memory', 'mem_used', 'of', 'mem_limit', bytes],
-  ['Disk free', 'disk_free', 'alarm under', 'disk_free_limit', bytes],
+  ['Disk free', 'disk_free', 'alarm below', 'disk_free_limit', bytes],
 ];
 // Charts: [title, format, whether the change per second is drawn, [key, label] of each curve].
 const storage = [
   ['Disk operations', rate, true, [['io_read_count', 'Reads'], ['io_write_count', 'Writes'], ['io_sync_count', 'Syncs']]],
   ['Disk data', byteRate, true, [['io_read_bytes', 'Read'], ['io_write_bytes', 'Written']]],
-  ['Time of one operation', milliseconds, false, [['io_read_avg_time', 'Read'], ['io_write_avg_time', 'Write'], ['io_sync_avg_time', 'Sync']]],
+  ['Disk latency', milliseconds, false, [['io_read_avg_time', 'Read'], ['io_write_avg_time', 'Write'], ['io_sync_avg_time', 'Sync']]],
   ['Message store', rate, true, [['msg_store_read_count', 'Reads'], ['msg_store_write_count', 'Writes']]],
 ];
 const runtime = [
@@ -56,7 +56,7 @@ export function NodePage({ name }) {
     <//>`;
 }
 
-const down = html`<${Note} tone="bad" title="This node does not run">Start it; its queues are back when it is.<//>`;
+const down = html`<${Note} tone="bad" title="This node is down">Start it to bring its queues back.<//>`;
 
 const Tags = ({ node: n }) => html`<${State} state=${n.running === false ? 'down' : 'running'} />${n.type && html`<${Badge}>${n.type}<//>`}`;
 
@@ -73,7 +73,7 @@ function Used({ node, row: [title, key, words, limit, format] }) {
 const version = (n) => n.applications?.find((a) => a.name === 'rabbit')?.version;
 
 const details = (n) => [
-  ['Up for', duration(n.uptime)], ['Processors', count(n.processors)], ['Process', n.os_pid], ['Run queue', count(n.run_queue)],
+  ['Uptime', duration(n.uptime)], ['Processors', count(n.processors)], ['PID', n.os_pid], ['Run queue', count(n.run_queue)],
   ['Version', version(n)], ['Rates', n.rates_mode], ['Net tick time', n.net_ticktime && `${n.net_ticktime} s`], ['Data directory', html`<code>${n.db_dir}</code>`],
   ['Settings from', [].concat(n.config_files || []).join(', ') || 'flags and environment'], ['Log', [].concat(n.log_files || []).join(', ')],
   ['Memory is measured by', n.mem_calculation_strategy],
@@ -85,16 +85,16 @@ function seriesOf(node, key, label, rates) {
 }
 
 function Charts({ id, title, node, charts, open = false }) {
-  const there = charts.filter(([, , , keys]) => keys.some(([k]) => node[`${k}_details`]));
-  return there.length > 0 && html`
+  const present = charts.filter(([, , , keys]) => keys.some(([k]) => node[`${k}_details`]));
+  return present.length > 0 && html`
     <${Fold} id=${`node.${id}`} title=${title} open=${open}>
-      <div class="grid three">${there.map(([label, format, rates, keys]) => html`
+      <div class="grid three">${present.map(([label, format, rates, keys]) => html`
         <${Chart} key=${label} id=${`node.${label}`} title=${label} format=${format} series=${keys.map(([k, text]) => seriesOf(node, k, text, rates))} />`)}
       </div>
     <//>`;
 }
 
-const coloured = 8; // kinds of memory that have a colour
+const coloured = 8; // memory categories that get a colour
 
 function Memory({ name }) {
   const poll = usePoll(`${at('nodes', name)}/memory`, { once: true });
@@ -105,7 +105,7 @@ function Memory({ name }) {
   const totals = typeof memory.total === 'object' ? Object.entries(memory.total).map(([k, v]) => `${bytes(v)} ${k}`) : [bytes(memory.total)];
   const colour = (i) => ({ background: `var(--chart-${i + 1})` });
   return html`
-    <${Fold} id="node.memory" title="Memory details" side=${html`<button type="button" class="btn quiet small" onClick=${poll.again}>Update</button>`}>
+    <${Fold} id="node.memory" title="Memory details" side=${html`<button type="button" class="btn quiet small" onClick=${poll.again}>Refresh</button>`}>
       <p class="muted">${totals.join(', ')}</p>
       <div class="bigmeter" aria-hidden="true">
         ${rows.slice(0, coloured).map(([k, v], i) => html`<i key=${k} title=${k} style=${{ width: `${(v / sum) * 100}%`, ...colour(i) }}></i>`)}
@@ -142,7 +142,7 @@ function Parts({ node }) {
     ['Plugins', plugins], ['Exchange types', node.exchange_types], ['Login mechanisms', node.auth_mechanisms], ['Applications', node.applications],
   ];
   return html`
-    <${Fold} id="node.parts" title="Abilities" open=${false}>
+    <${Fold} id="node.parts" title="Capabilities" open=${false}>
       <div class="grid two">${lists.filter(([, rows]) => rows?.length).map(([title, rows]) => html`
         <${Card} key=${title} title=${title} flush><${SmallTable} label=${title} columns=${partColumns} rows=${rows} keyOf=${(r) => r.name} /><//>`)}
       </div>

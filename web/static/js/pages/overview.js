@@ -1,4 +1,4 @@
-/** The first page: what is wrong, totals, rates, nodes, churn, ports. */
+/** The start page: warnings, totals, rates, nodes, churn and ports. */
 import { html } from '../core/dom.js';
 import { query } from '../core/api.js';
 import { may } from '../core/session.js';
@@ -13,7 +13,7 @@ import { RangePick, useRange } from '../ui/chart.js';
 import { Churn } from '../ui/churn.js';
 import { QueuedChart, RatesChart } from '../ui/rates.js';
 import { reset } from '../ui/reset.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 import { Unroutable } from '../ui/alarms.js';
 import { HealthLink } from './health-link.js';
 
@@ -21,7 +21,7 @@ import { HealthLink } from './health-link.js';
 export function Overview() {
   const range = useRange('overview');
   const poll = usePoll('/overview' + query(range.params('lengths', 'msg_rates', 'data_rates')));
-  const name = usePlace().overview.cluster_name;
+  const name = useScope().overview.cluster_name;
   const lead = name && may.administer() ? html`<a href=${href(['cluster'])} title="Change the name">${name}</a>` : name || ' ';
   return html`
     <${Page} title="Overview" lead=${lead} actions=${html`<${HealthLink} /><${RangePick} range=${range} />`}>
@@ -37,7 +37,7 @@ export function Overview() {
     <//>`;
 }
 
-// What is counted, and where its list is.
+// The object kinds that are counted, with the links to their lists.
 const objects = [
   ['connection', '#/connections'], ['channel', '#/channels'], ['exchange', '#/exchanges'], ['queue', '#/queues'], ['consumer'],
 ];
@@ -59,37 +59,37 @@ function Totals({ overview: o }) {
     </div>`;
 }
 
-// Uncounted says that totals lack what only a node knows that is away.
+// Uncounted warns that the totals lack the queues of a node that is down.
 function Uncounted() {
   const down = usePoll('/cluster').data?.queues_down;
   return down > 0 && html`
-    <${Note} tone="bad" title=${`${plural(down, 'queue')} ${down === 1 ? 'waits' : 'wait'} for a node that is away`}>
-      Their messages are not in these figures. <a href=${href(['cluster'])}>The cluster’s page</a> names the node.
+    <${Note} tone="bad" title=${`${plural(down, 'queue')} ${down === 1 ? 'is' : 'are'} on a node that is down`}>
+      Their messages are not included in these totals. <a href=${href(['cluster'])}>The Cluster page</a> names the node.
     <//>`;
 }
 
 function Warnings({ overview: o }) {
-  const { down } = usePlace();
+  const { down } = useScope();
   return html`
     <${Unroutable} stats=${o.message_stats} />
     ${down.map(({ vhost, node, state }) => html`
-      <${Note} key=${`${vhost} ${node}`} tone="bad" title=${`The virtual host “${vhost}” does not run on ${node}: it is ${state}`}>
-        Clients cannot use it there. The node’s log says why; ${may.administer()
-    ? html`it can be started again <a href=${href(['vhosts', vhost])}>on its page</a>.`
-    : 'an administrator can start it again.'}
+      <${Note} key=${`${vhost} ${node}`} tone="bad" title=${`The virtual host “${vhost}” is not running on ${node}: it is ${state}`}>
+        Clients cannot use it there. See the node’s log for the cause; ${may.administer()
+    ? html`restart it <a href=${href(['vhosts', vhost])}>on its page</a>.`
+    : 'an administrator can restart it.'}
       <//>`)}
-    ${o.disable_stats && html`<${Note} tone="warn" title="Statistics are off">The node was told not to gather them, so rates and charts stay empty.<//>`}
-    ${o.rates_mode === 'none' && html`<${Note} tone="warn" title="Message rates are off">The node gathers counts, but no rates.<//>`}
+    ${o.disable_stats && html`<${Note} tone="warn" title="Statistics are off">The node does not collect them, so rates and charts stay empty.<//>`}
+    ${o.rates_mode === 'none' && html`<${Note} tone="warn" title="Message rates are off">The node collects counts but no rates.<//>`}
     ${o.statistics_db_event_queue > 1000 && html`
-      <${Note} tone="warn" title="Statistics are late">
-        ${count(o.statistics_db_event_queue)} events wait to be counted, so the figures on this page are old.
+      <${Note} tone="warn" title="Statistics are delayed">
+        ${count(o.statistics_db_event_queue)} events are waiting to be processed, so this page is out of date.
       <//>`}`;
 }
 
 const Info = ({ node: n }) => html`
   <span class="badges">
     ${n.type && html`<${Badge} title="Where the definitions are kept">${n.type}<//>`}
-    ${n.rates_mode && html`<${Badge} title="How finely message rates are kept">${n.rates_mode}<//>`}
+    ${n.rates_mode && html`<${Badge} title="The detail level of message rates">${n.rates_mode}<//>`}
     ${n.mem_calculation_strategy && html`<${Badge} title="How memory is measured">${n.mem_calculation_strategy}<//>`}
     ${n.enabled_plugins?.length > 0 && html`<${Badge} title=${`Plugins: ${n.enabled_plugins.join(', ')}`}>${n.enabled_plugins.length}<//>`}
   </span>`;
@@ -113,18 +113,18 @@ const nodeColumns = [
 
 const resetAll = html`<button type="button" class="btn quiet small" onClick=${() => reset('/reset', 'all nodes')}>Reset statistics</button>`;
 
-// Disagreements warns of nodes that do not see each other, or not for the same time.
+// Disagreements warns if nodes cannot reach each other, or differ in net_ticktime.
 function Disagreements({ nodes }) {
   const split = nodes.filter((n) => n.partitions?.length > 0);
   const times = new Set(nodes.map((n) => n.net_ticktime).filter((t) => t !== undefined));
   return html`
     ${split.length > 0 && html`
-      <${Note} tone="bad" title="The cluster is split">
-        ${split.map((n) => `${n.name} cannot see ${n.partitions.join(', ')}`).join('; ')}. Mend the network: they find each other by themselves.
+      <${Note} tone="bad" title="Network partition">
+        ${split.map((n) => `${n.name} cannot reach ${n.partitions.join(', ')}`).join('; ')}. Repair the network; the nodes reconnect automatically.
       <//>`}
     ${times.size > 1 && html`
       <${Note} tone="warn" title="The nodes differ in net_ticktime">
-        They do not agree on how long a silent node counts as there. Give all of them the same value.
+        They use different timeouts for an unresponsive node. Give all of them the same value.
       <//>`}`;
 }
 

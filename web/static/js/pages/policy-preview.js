@@ -1,19 +1,19 @@
-/** What a policy would do before it is saved: which objects match, what changes on each, what loses it, and which other policy stays in front. */
+/** Previews a policy before it is saved: the objects it matches, changes, stops applying to, or loses to another policy. */
 import { html, useState, useEffect, useMemo } from '../core/dom.js';
 import { at, get, query } from '../core/api.js';
 import { queueHref, exchangeHref } from '../core/router.js';
 import { count, plural } from '../core/format.js';
-import { keyOf } from '../know/keys.js';
-import { compile, covers, judge, passedOver, passedOverWords, shadow } from '../know/policies.js';
+import { keyOf } from '../domain/keys.js';
+import { compile, covers, previewChanges, ignoredKeys, ignoredText, shadow } from '../domain/policies.js';
 import { Badge, Note } from '../ui/parts.js';
 
-const most = 500; // objects of a kind that are looked at, a page of the API
-const shown = 12; // of which changes are listed
-const typing = 250; // ms without a key before the API is asked
+const most = 500; // objects checked per kind: one API page
+const shown = 12; // objects whose changes are listed
+const typing = 250; // ms after the last keystroke before the API is called
 const nothing = { items: [], more: 0, error: null };
 
 /**
- * Objects that a pattern matches. The filter of the API ignores case, and a policy does not.
+ * Fetches the objects that a pattern matches. The API's filter ignores case, whereas policies do not.
  * @param {'queue'|'exchange'} kind @param {object} policy
  */
 async function matchesOf(kind, policy, signal) {
@@ -31,7 +31,7 @@ function kindsOf({ 'apply-to': applyTo }) {
 }
 const allOf = (policy, signal) => Promise.all(kindsOf(policy).map((kind) => matchesOf(kind, policy, signal)));
 
-// look finds what the draft matches, and what the policy that it changes matches so far.
+// look fetches the objects that the draft matches, and those that the edited policy matches now.
 async function look(draft, old, signal) {
   const moved = old?.vhost === draft.vhost && (old.pattern !== draft.pattern || old['apply-to'] !== draft['apply-to']);
   const [before, now] = await Promise.all([moved ? allOf(old, signal) : [], allOf(draft, signal)]);
@@ -62,18 +62,18 @@ function useMatches(draft, old) {
 }
 
 /**
- * @param {{draft: object, old: object|null, all: object[]}} props old is the policy that the draft changes, all are those there are
+ * @param {{draft: object, old: object|null, all: object[]}} props old is the policy being edited; all lists every existing policy
  */
 export function PolicyPreview({ draft, old, all }) {
   const { items, more, error } = useMatches(draft, old);
-  const verdict = useMemo(() => judge(items, draft, all), [items, draft.priority, draft.name, JSON.stringify(draft.definition), all]);
+  const verdict = useMemo(() => previewChanges(items, draft, all), [items, draft.priority, draft.name, JSON.stringify(draft.definition), all]);
   return html`
     <aside class="preview" aria-label="Preview" aria-live="polite">
       <h3>Before you save</h3>
-      ${draft.pattern === '' && html`<p class="muted">Type a pattern, and this shows which queues and exchanges it matches and what will change on them.</p>`}
+      ${draft.pattern === '' && html`<p class="muted">Type a pattern to see which queues and exchanges it matches and what will change on them.</p>`}
       ${error && html`<${Note} tone="warn" title=${error.message}>${error.advice}<//>`}
       ${draft.pattern !== '' && !error && html`<${Matches} items=${items.filter((o) => o.matches)} more=${more} />`}
-      <${Passed} draft=${draft} items=${items.filter((o) => o.matches && passedOver(draft, o))} />
+      <${Passed} draft=${draft} items=${items.filter((o) => o.matches && ignoredKeys(draft, o))} />
       <${Hidden} by=${shadow(draft, all)} />
       <${Kept} kept=${verdict.kept} />
       <${Changes} title=${(n) => `${plural(n, 'object')} will change`} list=${verdict.changed} vhost=${draft.vhost} />
@@ -89,16 +89,16 @@ function Matches({ items, more }) {
   const kinds = [queues && plural(queues, 'queue'), exchanges && plural(exchanges, 'exchange')].filter(Boolean).join(' and ') || 'nothing';
   return html`
     <p><b>${count(items.length)}${more ? '+' : ''}</b> ${items.length === 1 ? 'object matches' : 'objects match'} now: ${kinds}.
-      ${more > 0 && html` <span class="muted">The first ${count(most)} of each kind are looked at.</span>`}</p>
-    ${items.length === 0 && html`<p class="muted">New ones that match get the policy when they are declared.</p>`}`;
+      ${more > 0 && html` <span class="muted">The first ${count(most)} of each kind are checked.</span>`}</p>
+    ${items.length === 0 && html`<p class="muted">New matching objects get the policy when they are declared.</p>`}`;
 }
 
 function Passed({ draft, items }) {
   return [...new Set(items.map((o) => o.type))].map((kind) => {
     const here = items.filter((o) => o.type === kind);
     return html`
-      <${Note} key=${kind} tone="warn" title=${`${plural(here.length, `${kind} queue`)} ${here.length === 1 ? 'does' : 'do'} without it`}>
-        ${passedOverWords(kind, passedOver(draft, here[0]))} Make a policy of its own for ${here.length === 1 ? 'it' : 'them'}.
+      <${Note} key=${kind} tone="warn" title=${`${plural(here.length, `${kind} queue`)} ${here.length === 1 ? 'ignores' : 'ignore'} it`}>
+        ${ignoredText(kind, ignoredKeys(draft, here[0]))} Create a separate policy for ${here.length === 1 ? 'it' : 'them'}.
       <//>`;
   });
 }
@@ -106,9 +106,9 @@ function Passed({ draft, items }) {
 function Hidden({ by: hidden }) {
   if (!hidden) return null;
   const words = hidden.certain
-    ? `It matches the same and its priority is ${hidden.by.priority}. Give this one a higher priority, or it never acts.`
-    : 'Both have the same priority, so it is not defined which one acts. Change one of the priorities.';
-  return html`<${Note} tone="warn" title=${`${hidden.certain ? 'Hidden by' : 'Ties with'} “${hidden.by.name}”`}>${words}<//>`;
+    ? `It matches the same objects with priority ${hidden.by.priority}. Give this policy a higher priority, or it never applies.`
+    : 'Both have the same priority, so it is undefined which one applies. Change one of the priorities.';
+  return html`<${Note} tone="warn" title=${`${hidden.certain ? 'Shadowed by' : 'Ties with'} “${hidden.by.name}”`}>${words}<//>`;
 }
 
 function Kept({ kept }) {

@@ -1,4 +1,4 @@
-/** What changes a queue as a whole: purge, delete. */
+/** Actions on a whole queue: purge and delete. */
 import { html } from '../core/dom.js';
 import { at } from '../core/api.js';
 import { del } from '../core/deletion.js';
@@ -13,9 +13,9 @@ const where = (q) => at('queues', q.vhost, q.name);
 function purge(q) {
   return confirm({
     title: `Purge the queue “${q.name}”?`, action: 'Purge messages',
-    text: 'Messages that consumers hold unacknowledged stay. Purged messages are not dead-lettered.',
+    text: 'Unacknowledged messages are kept. Purged messages are not dead-lettered.',
     lost: [plural(q.messages_ready ?? 0, 'ready message')],
-    run: () => del(`${where(q)}/contents`), said: `The queue “${q.name}” is empty`, next: refresh,
+    run: () => del(`${where(q)}/contents`), said: `Queue “${q.name}” purged`, next: refresh,
   });
 }
 
@@ -24,11 +24,11 @@ function remove(q) {
   if (q.consumers > 0) lost.push(`${plural(q.consumers, 'consumer')} will be cancelled`);
   return confirm({
     title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, word: q.messages > 1000 ? q.name : undefined,
-    run: () => del(where(q)), said: `The queue “${q.name}” is deleted`, next: () => go(href(['queues'])),
+    run: () => del(where(q)), said: `Queue “${q.name}” deleted`, next: () => go(href(['queues'])),
   });
 }
 
-/** Buttons for the head of a queue's page. @param {{queue: object}} props */
+/** The buttons in the header of a queue's page. @param {{queue: object}} props */
 export const QueueActions = ({ queue: q }) => html`
   <button type="button" class="btn danger" onClick=${() => purge(q)}>Purge messages</button>
   <button type="button" class="btn danger" onClick=${() => remove(q)}><${Icon} name="trash" />Delete queue</button>`;

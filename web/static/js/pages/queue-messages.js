@@ -1,13 +1,13 @@
-/** The messages of one queue: a list that can be searched, one of them in full, and what can be done with all that match. */
+/** A queue's messages: a searchable list, the selected message, and actions on all matches. */
 import { html, useState, useEffect, useRef, useMemo } from '../core/dom.js';
 import { at } from '../core/api.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { queueHref, patchQuery } from '../core/router.js';
 import { bytes, count, plural, exchangeLabel } from '../core/format.js';
-import { conditions, inWords } from '../know/search.js';
-import { story } from '../know/deaths.js';
-import { Page, Empty, Fault, Loaded, Meter } from '../ui/parts.js';
+import { conditions, describe } from '../domain/search.js';
+import { deathHistory } from '../domain/dead-letters.js';
+import { Page, Empty, ErrorNote, Loaded, Meter } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
 import { Icon } from '../ui/icons.js';
 import { Message, MessageTags } from '../ui/message.js';
@@ -16,10 +16,10 @@ import { useBrowse } from '../ui/browse.js';
 import { ask } from '../ui/dialog.js';
 import { TransferDialog } from './transfer-dialog.js';
 
-const typing = 350; // ms without a key before the search begins
+const typing = 350; // ms after the last keystroke before the search starts
 
 const amounts = (q) => `${plural(q.messages_ready ?? 0, 'message')} ready, ${count(q.messages_unacknowledged ?? 0)} unacknowledged. `
-  + 'Looking takes nothing out and marks nothing.';
+  + 'Browsing does not consume messages or mark them as redelivered.';
 
 /** @param {{vhost: string, name: string, query: Record<string,string>}} props the queue, and the search */
 export function QueueMessages({ vhost, name, query: q }) {
@@ -30,7 +30,7 @@ export function QueueMessages({ vhost, name, query: q }) {
   const queue = poll.data;
   return html`
     <${Page} title=${name} crumbs=${[['Messages', '#/messages'], [vhost, '#/messages']]} lead=${queue ? amounts(queue) : ' '}
-      actions=${html`<a class="btn" href=${queueHref(vhost, name)}><${Icon} name="queues" />The queue itself</a>
+      actions=${html`<a class="btn" href=${queueHref(vhost, name)}><${Icon} name="queues" />Queue details</a>
         ${may.operate() && html`<button type="button" class="btn" onClick=${() => begin('move')}><${Icon} name="exchanges" />Move or copy</button>
         <button type="button" class="btn primary" onClick=${() => begin('redrive')}><${Icon} name="back" />Redrive</button>`}`}>
       <${Loaded} poll=${poll}>${() => html`
@@ -38,7 +38,7 @@ export function QueueMessages({ vhost, name, query: q }) {
         <section class="card" aria-label="Messages">
           <${Search} q=${q} />
           <${Progress} found=${found} filter=${filter} />
-          ${found.error && html`<div class="pad"><${Fault} error=${found.error} retry=${found.again} /></div>`}
+          ${found.error && html`<div class="pad"><${ErrorNote} error=${found.error} retry=${found.again} /></div>`}
           <${Found} found=${found} queue=${name} filter=${filter} />
         </section>`}<//>
     <//>`;
@@ -50,14 +50,14 @@ const searchable = ['body', 'key', 'header', ...rarer];
 const orders = [['', 'Oldest first'], ['newest', 'Newest first']];
 const before = [['', 'Either'], ['true', 'Yes'], ['false', 'No']];
 
-// Search edits the address after a pause, so that a search can be sent to somebody.
+// Search writes its fields to the URL after a pause, so that a search can be shared as a link.
 function Search({ q }) {
   const [f, set] = useState(q);
   const [more, setMore] = useState(rarer.some((k) => q[k]));
   const timer = useRef(0);
   const sent = useRef(JSON.stringify(q));
   useEffect(() => {
-    if (JSON.stringify(q) !== sent.current) set(q); // somebody followed a link
+    if (JSON.stringify(q) !== sent.current) set(q); // the user followed a link
     sent.current = JSON.stringify(q);
   }, [JSON.stringify(q)]);
   useEffect(() => () => clearTimeout(timer.current), []);
@@ -85,7 +85,7 @@ function Search({ q }) {
       <${Select} label="Order" value=${f.order || ''} set=${on('order', 0)} options=${orders} />
       ${more && html`
         <${Field} label="Exchange" value=${f.exchange || ''} set=${on('exchange')} placeholder="amq.default" />
-        <${Select} label="Delivered before" value=${f.redelivered || ''} set=${on('redelivered', 0)} options=${before} />
+        <${Select} label="Redelivered" value=${f.redelivered || ''} set=${on('redelivered', 0)} options=${before} />
         <${Field} label="Older than (min)" type="number" min="0" value=${f.older || ''} set=${on('older')} />
         <${Field} label="Younger than (min)" type="number" min="0" value=${f.younger || ''} set=${on('younger')} />`}
       <div class="row">
@@ -98,21 +98,21 @@ function Search({ q }) {
 }
 
 function Progress({ found: s, filter }) {
-  const words = inWords(filter);
+  const words = describe(filter);
   const searching = words && s.total > 0;
   return html`
     <div class="found" role="status">
       <span>${words ? `${plural(s.messages.length, 'message')} found ${words}` : `${count(s.messages.length)} of ${plural(s.total ?? 0, 'message')} shown`}
-        ${searching && html` <span class="muted">· ${count(Math.min(s.examined, s.total))} of ${count(s.total)} looked at</span>`}</span>
-      ${s.running && searching && html`<${Meter} value=${s.examined} max=${s.total} label="Messages looked at" tone="ok" />`}
+        ${searching && html` <span class="muted">· ${count(Math.min(s.examined, s.total))} of ${count(s.total)} scanned</span>`}</span>
+      ${s.running && searching && html`<${Meter} value=${s.examined} max=${s.total} label="Messages scanned" tone="ok" />`}
       <span class="grow"></span>
       ${s.running && s.examined > 0
     ? html`<button type="button" class="btn quiet small" onClick=${s.stop}><${Icon} name="stop" />Stop</button>`
-    : html`<button type="button" class="btn quiet small" onClick=${s.again} disabled=${s.running}><${Icon} name="refresh" />Look again</button>`}
+    : html`<button type="button" class="btn quiet small" onClick=${s.again} disabled=${s.running}><${Icon} name="refresh" />Refresh</button>`}
     </div>`;
 }
 
-// useWide tells whether one message fits beside the list.
+// useWide reports whether a message fits beside the list.
 function useWide() {
   const query = useMemo(() => window.matchMedia('(min-width: 64rem)'), []);
   const [wide, set] = useState(query.matches);
@@ -124,17 +124,17 @@ function useWide() {
   return wide;
 }
 
-// Nothing says why there is nothing in the list.
+// Nothing explains why the list is empty.
 function Nothing({ found: s, filter }) {
   if (s.running || s.error) return html`<div class="found-none" aria-hidden="true"></div>`;
   if (s.cursor) {
     return html`
-      <${Empty} icon="search" title="Nothing found so far">${count(s.examined)} of ${count(s.total)} messages were looked at.${' '}
-        <button type="button" class="btn small" onClick=${s.more}>Search on</button><//>`;
+      <${Empty} icon="search" title="Nothing found so far">${count(s.examined)} of ${count(s.total)} messages were scanned.${' '}
+        <button type="button" class="btn small" onClick=${s.more}>Continue search</button><//>`;
   }
   return Object.keys(filter).length > 0
-    ? html`<${Empty} icon="search" title="No message matches">Try fewer conditions. Text is compared as it is written, capital letters included.<//>`
-    : html`<${Empty} icon="messages" title="The queue is empty">What arrives is shown here, until a consumer takes it.<//>`;
+    ? html`<${Empty} icon="search" title="No message matches">Try fewer conditions. Text matching is literal and case-sensitive.<//>`
+    : html`<${Empty} icon="messages" title="The queue is empty">Messages appear here until they are consumed.<//>`;
 }
 
 function Found({ found: s, queue, filter }) {
@@ -160,16 +160,16 @@ function Found({ found: s, queue, filter }) {
           </li>`)}
         ${s.cursor && html`
           <li class="row end pad">
-            <button type="button" class="btn small" disabled=${s.running} onClick=${s.more}>${s.running ? 'Looking …' : 'More'}</button>
+            <button type="button" class="btn small" disabled=${s.running} onClick=${s.more}>${s.running ? 'Loading …' : 'More'}</button>
           </li>`}
       </ul>
       ${wide && open && html`<div class="found-one"><${Message} key=${open.position} message=${open} number=${open.position} here=${queue} /></div>`}
     </div>`;
 }
 
-// whence says in a few words where a message comes from.
-function whence(m) {
-  const last = story(m.properties?.headers).at(-1);
+// origin summarises where a message came from.
+function origin(m) {
+  const last = deathHistory(m.properties?.headers).at(-1);
   if (last) return `${last.what} in ${last.queue}`;
   return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.content_type].filter(Boolean).join(' · ');
 }
@@ -180,7 +180,7 @@ function Row({ message: m, open, choose, onFocus }) {
       <span class="m-no">${count(m.position)}</span>
       <span class="m-main">
         <code class="clip">${m.unreadable ? '(cannot be read)' : m.routing_key || '(no key)'}</code>
-        <span class="m-sub">${whence(m)}</span></span>
+        <span class="m-sub">${origin(m)}</span></span>
       <span class="badges"><${MessageTags} message=${m} /></span>
       <span class="m-size">${bytes(m.payload_bytes)}</span>
     </button>`;

@@ -1,4 +1,4 @@
-/** One queue: what waits, how fast it moves, who consumes, bindings, and everything that can be done with it. */
+/** One queue: its messages, rates, consumers, bindings and actions. */
 import { html } from '../core/dom.js';
 import { at, query } from '../core/api.js';
 import { may } from '../core/session.js';
@@ -15,10 +15,10 @@ import { Consumers } from '../ui/consumers.js';
 import { Breakdown } from '../ui/breakdown.js';
 import { Publish } from '../ui/publish.js';
 import { GetMessages } from '../ui/get-messages.js';
-import { troubles } from '../know/troubles.js';
-import { winner, passedOver, passedOverWords } from '../know/policies.js';
+import { problems } from '../domain/problems.js';
+import { winner, ignoredKeys, ignoredText } from '../domain/policies.js';
 import { QueueActions } from './queue-actions.js';
-import { Copies } from './queue-copies.js';
+import { Replicas } from './queue-replicas.js';
 
 /** @param {{vhost: string, name: string}} props */
 export function QueuePage({ vhost, name }) {
@@ -32,11 +32,11 @@ export function QueuePage({ vhost, name }) {
       tags=${q && html`<${State} object=${q} /><${Badge}>${q.type || 'classic'}<//><${Features} object=${q} />`}
       actions=${html`<${Actions} queue=${q} vhost=${vhost} name=${name} range=${range} />`}>
       <${Loaded} poll=${poll}>${(queue) => html`
-        ${troubles(queue).map((t) => html`<${Note} key=${t.id} tone=${t.tone} title=${t.title}>${t.next}<//>`)}
-        <${PassedOver} queue=${queue} />
+        ${problems(queue).map((t) => html`<${Note} key=${t.id} tone=${t.tone} title=${t.title}>${t.next}<//>`)}
+        <${IgnoredPolicy} queue=${queue} />
         <div class="grid two"><${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} /></div>
         <div class="grid two"><${Details} queue=${queue} /><${Amounts} queue=${queue} /></div>
-        <${Copies} queue=${queue} />
+        <${Replicas} queue=${queue} />
         <${Fold} id="queue.consumers" title="Consumers" count=${queue.consumer_details?.length ?? queue.consumers} flush>
           <${Consumers} rows=${queue.consumer_details || []} of="queue" />
         <//>
@@ -52,14 +52,14 @@ export function QueuePage({ vhost, name }) {
     <//>`;
 }
 
-// PassedOver says which policy would act if the queue's kind knew all of its keys.
-function PassedOver({ queue: q }) {
+// IgnoredPolicy names the policy that would apply if the queue's type supported all its keys.
+function IgnoredPolicy({ queue: q }) {
   const policies = usePoll(at('policies', q.vhost)).data || [];
   const object = { kind: 'queue', type: q.type, name: q.name };
   const policy = winner(policies, object, true);
-  const keys = policy && passedOver(policy, object);
+  const keys = policy && ignoredKeys(policy, object);
   return keys && html`
-    <${Note} tone="warn" title=${`The policy “${policy.name}” does not act here`}>${passedOverWords(q.type, keys)}<//>`;
+    <${Note} tone="warn" title=${`The policy “${policy.name}” does not apply to this queue`}>${ignoredText(q.type, keys)}<//>`;
 }
 
 const Actions = ({ queue, vhost, name, range }) => html`
@@ -68,7 +68,7 @@ const Actions = ({ queue, vhost, name, range }) => html`
   ${queue && may.operate() && html`<${QueueActions} queue=${queue} />`}`;
 
 const capacity = (q) => typeof q.consumer_capacity === 'number' && q.consumers > 0
-  && html`${Math.round(q.consumer_capacity * 100)} % <span class="muted">of the time it could deliver at once</span>`;
+  && html`${Math.round(q.consumer_capacity * 100)} % <span class="muted">of the time it could deliver immediately</span>`;
 
 const facts = (q) => [
   ['State', html`<${State} object=${q} />`],
@@ -76,7 +76,7 @@ const facts = (q) => [
   ['Consumers', count(q.consumers)],
   ['Consumer capacity', capacity(q)],
   ['Idle since', q.idle_since && time(q.idle_since)],
-  ['Oldest message from', q.head_message_timestamp && time(q.head_message_timestamp * 1000)],
+  ['Head message timestamp', q.head_message_timestamp && time(q.head_message_timestamp * 1000)],
   ['Active consumer', q.single_active_consumer_tag],
   ['Exclusive owner', q.owner_pid_details?.name && html`<a href=${connectionHref(q.owner_pid_details.name)}>${q.owner_pid_details.name}</a>`],
   ['Policy', q.policy && html`<${PolicyBadges} object=${{ vhost: q.vhost, policy: q.policy }} />`],
@@ -88,7 +88,7 @@ function Details({ queue: q }) {
   return html`
     <${Card} title="Details">
       <${Facts} items=${facts(q)} />
-      <${Settings} title="Arguments, fixed when it was declared" values=${q.arguments} />
+      <${Settings} title="Arguments" values=${q.arguments} />
       <${Settings} title="Set by policies" values=${q.effective_policy_definition} />
     <//>`;
 }
@@ -96,7 +96,7 @@ function Details({ queue: q }) {
 const Settings = ({ title, values }) => Object.keys(values || {}).length > 0 && html`
   <div class="stack tight"><h3>${title}</h3><${Explained} values=${values} /></div>`;
 
-// What is counted, and the keys of its messages and their octets.
+// Each row's label, and the keys of its message count and size.
 const amounts = [
   ['Total', 'messages', 'message_bytes'],
   ['Ready', 'messages_ready', 'message_bytes_ready'],
@@ -118,12 +118,12 @@ function Amounts({ queue: q }) {
             <th scope="col"><span class="sr">Kind</span></th><th class="num" scope="col">Messages</th><th class="num" scope="col">Body bytes</th>
           </tr></thead>
           <tbody>
-            ${shown.map(([title, messages, octets]) => html`
+            ${shown.map(([title, messages, size]) => html`
               <tr key=${title}>
-                <th scope="row">${title}<${Help} about=${title} /></th><td class="num">${count(q[messages])}</td><td class="num">${octets && bytes(q[octets])}</td>
+                <th scope="row">${title}<${Help} about=${title} /></th><td class="num">${count(q[messages])}</td><td class="num">${size && bytes(q[size])}</td>
               </tr>`)}
             <tr>
-              <th scope="row">Memory of the queue itself<${Help} about="Memory of the queue itself" /></th><td></td><td class="num">${bytes(q.memory)}</td>
+              <th scope="row">Queue overhead<${Help} about="Queue overhead" /></th><td></td><td class="num">${bytes(q.memory)}</td>
             </tr>
           </tbody>
         </table>

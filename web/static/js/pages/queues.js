@@ -1,4 +1,4 @@
-/** All queues, and how to add one. */
+/** The queue list, and the button to add one. */
 import { html } from '../core/dom.js';
 import { at } from '../core/api.js';
 import { may } from '../core/session.js';
@@ -9,26 +9,26 @@ import { Icon } from '../ui/icons.js';
 import { ServerList } from '../ui/list.js';
 import { Features, PolicyBadges } from '../ui/features.js';
 import { ask } from '../ui/dialog.js';
-import { usePlace } from '../ui/shell.js';
+import { useScope } from '../ui/shell.js';
 import { AddQueue } from './add-queue.js';
 
-// quiet draws a zero so that other figures stand out.
+// quiet dims a zero so that other numbers stand out.
 const quiet = (n, format) => (n ? format(n) : html`<span class="zero">${format(n)}</span>`);
 
 const number = (group, format) => (id, label, on) => ({ id, label, group, on, num: true, sort: id, cell: (q) => quiet(q[id], format) });
 const messages = number('Messages', count);
-const octets = number('Message bytes', bytes);
+const size = number('Message bytes', bytes);
 const speed = (key, label, on) => ({
   id: `rate_${key}`, label, on, num: true, group: 'Message rates', sort: `message_stats.${key}_details.rate`,
   cell: (q) => quiet(rateOf(q.message_stats, key), rate),
 });
 
-// Copies tells how many copies there are besides the leader, and whether all are in step.
-function Copies({ queue: q }) {
+// Replicas shows the number of replicas besides the leader, and whether all are in sync.
+function Replicas({ queue: q }) {
   if (!q.copies) return null;
   const others = q.copies.filter((c) => !c.leader);
   const behind = others.filter((c) => !c.running || !c.in_sync).map((c) => c.node);
-  const words = behind.length ? `Not in sync: ${behind.join(', ')}` : `Copies on ${others.map((c) => c.node).join(', ')}`;
+  const words = behind.length ? `Not in sync: ${behind.join(', ')}` : `Replicas on ${others.map((c) => c.node).join(', ')}`;
   return html`<${Badge} tone=${behind.length ? 'warn' : 'ok'} title=${words}>+${others.length}<//>`;
 }
 
@@ -42,26 +42,26 @@ const columns = (several, clustered) => [
   { id: 'plain', label: 'Features without policy', cell: (q) => html`<${Features} object=${q} policy=${false} />` },
   { id: 'policy', label: 'Policy', sort: 'policy', cell: (q) => html`<span class="badges"><${PolicyBadges} object=${q} /></span>` },
   { id: 'state', label: 'State', on: 'wide', sort: 'state', cell: (q) => html`<${State} object=${q} />` },
-  { id: 'node', label: 'Node', on: clustered && 'wide', sort: 'node', cell: (q) => html`${q.node || q.leader} <${Copies} queue=${q} />` },
+  { id: 'node', label: 'Node', on: clustered && 'wide', sort: 'node', cell: (q) => html`${q.node || q.leader} <${Replicas} queue=${q} />` },
   { id: 'consumers', label: 'Consumers', num: true, sort: 'consumers', cell: (q) => count(q.consumers) },
   { id: 'capacity', label: 'Consumer capacity', num: true, sort: 'consumer_capacity', cell: (q) => percent(q.consumer_capacity) },
   messages('messages_ready', 'Ready', true), messages('messages_unacknowledged', 'Unacked', true), messages('messages_ram', 'In memory'),
   messages('messages_persistent', 'Persistent'), messages('messages', 'Total', true),
-  octets('message_bytes_ready', 'Ready'), octets('message_bytes_unacknowledged', 'Unacked'), octets('message_bytes_ram', 'In memory'),
-  octets('message_bytes_persistent', 'Persistent'), octets('message_bytes', 'Total'),
+  size('message_bytes_ready', 'Ready'), size('message_bytes_unacknowledged', 'Unacked'), size('message_bytes_ram', 'In memory'),
+  size('message_bytes_persistent', 'Persistent'), size('message_bytes', 'Total'),
   speed('publish', 'Incoming', true), speed('deliver_get', 'Deliver / get', true), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', true),
 ];
 
 /** The page. */
 export function Queues() {
-  const { vhost, several, clustered } = usePlace();
+  const { vhost, several, clustered } = useScope();
   const add = () => ask(AddQueue, { vhost });
   const none = html`
     <${Empty} icon="queues" title="No queues yet">
       Messages wait in queues until a consumer takes them. Clients usually declare the queues that they need;${' '}
       ${may.operate()
     ? html`you can also <button type="button" class="btn small" onClick=${add}>add one here</button>.`
-    : 'your user does not add them here.'}
+    : 'your user cannot add them here.'}
     <//>`;
   return html`
     <${Page} title="Queues" lead="Where messages wait for consumers."

@@ -1,15 +1,14 @@
 /**
- * Where boxes and lines of the topology stand. It goes over all bindings a few
- * times and keeps what a picture has room for, so that 50,000 of them cost less
- * than a tenth of a second.
+ * Lays out the boxes and lines of the topology diagram. It makes a few passes over all bindings and keeps
+ * only what fits, so 50,000 bindings take less than 100 ms.
  */
 
-/** Distances of the picture, and how much fits into it. */
+/** The diagram's dimensions and capacity. */
 export const sizes = { width: 1000, row: 40, box: 300, edge: 4, most: 120 };
-const mostLines = 1000;
-const mostKeys = 12; // that a line names
+const maxLines = 1000;
+const maxKeys = 12; // routing keys listed per line
 
-// first picks as many names as there are boxes, those of a path before others.
+// first picks as many names as there are boxes, preferring those on the routing path.
 function first(names, wanted) {
   if (names.length <= sizes.most || !wanted) return names.slice(0, sizes.most);
   return [...names.filter((n) => wanted.has(n)), ...names.filter((n) => !wanted.has(n))].slice(0, sizes.most);
@@ -18,7 +17,7 @@ function first(names, wanted) {
 const y = (row) => 8 + row * sizes.row + sizes.row / 2;
 const rows = (names) => new Map(names.map((name, i) => [name, i]));
 
-// exchangesOf are the exchanges to draw: those that something is bound to, and others that somebody made.
+// exchangesOf returns the exchanges to draw: those with bindings, and user-declared ones.
 function exchangesOf({ exchanges, bindings, queues }) {
   const bound = new Set();
   for (const b of bindings) {
@@ -28,7 +27,7 @@ function exchangesOf({ exchanges, bindings, queues }) {
   return exchanges.filter((x) => bound.has(x.name) || (queues.length > 0 && x.name && !x.name.startsWith('amq.')));
 }
 
-// queuesOf are names of queues, each near the exchanges that feed it.
+// queuesOf maps each queue to the row of the first exchange that feeds it.
 function queuesOf({ bindings, queues }, left) {
   const nearest = new Map();
   for (const b of bindings) {
@@ -40,7 +39,7 @@ function queuesOf({ bindings, queues }, left) {
   return nearest;
 }
 
-// linesOf joins the bindings between the same two boxes to one line.
+// linesOf merges the bindings between the same two boxes into one line.
 function linesOf(bindings, left, right, path) {
   const lines = new Map();
   for (const b of bindings) {
@@ -55,7 +54,7 @@ function linesOf(bindings, left, right, path) {
       lines.set(id, line);
     }
     line.count++;
-    if (line.keys.length < mostKeys) line.keys.push(b.routing_key);
+    if (line.keys.length < maxKeys) line.keys.push(b.routing_key);
     line.why ??= path?.used.get(b);
   }
   return [...lines.values()];
@@ -71,34 +70,34 @@ function curve(y1, y2, toQueue) {
 
 /**
  * @typedef {object} Picture
- * @property {{name: string, x: number, y: number, on: boolean, type?: string}[]} left exchanges; on: the path leads over it
+ * @property {{name: string, x: number, y: number, on: boolean, type?: string}[]} left exchanges; on: it is on the routing path
  * @property {{name: string, x: number, y: number, on: boolean, ready?: number}[]} right queues
  * @property {{id: string, source: string, destination: string, curve: string, keys: string[], count: number, why?: string}[]} lines
  * @property {number} height
- * @property {{boxes: number, lines: number}} hidden how many there was no room for
+ * @property {{boxes: number, lines: number}} hidden how many did not fit
  */
 
 /**
- * Exchanges left and queues right, with what a path leads to before the rest.
- * @param {import('../ui/world.js').World} world @param {object|null} path what route gives
+ * Places exchanges on the left and queues on the right, giving priority to the routing path.
+ * @param {import('../ui/topology-data.js').TopologyData} graph @param {object|null} path the result of route()
  * @returns {Picture}
  */
-export function layout(world, path) {
-  const exchanges = exchangesOf(world);
+export function layout(graph, path) {
+  const exchanges = exchangesOf(graph);
   const types = new Map(exchanges.map((x) => [x.name, x.type]));
   const leftNames = first([...types.keys()], path?.exchanges);
   const left = rows(leftNames);
-  const nearest = queuesOf(world, left);
+  const nearest = queuesOf(graph, left);
   const order = (a, b) => (nearest.get(a) === nearest.get(b) ? a.localeCompare(b) : nearest.get(a) - nearest.get(b));
   const rightNames = first([...nearest.keys()], path?.queues).sort(order);
   const right = rows(rightNames);
-  const lines = linesOf(world.bindings, left, right, path).sort((a, b) => Number(!!b.why) - Number(!!a.why));
-  const ready = new Map(world.queues.map((q) => [q.name, q.messages_ready]));
+  const lines = linesOf(graph.bindings, left, right, path).sort((a, b) => Number(!!b.why) - Number(!!a.why));
+  const ready = new Map(graph.queues.map((q) => [q.name, q.messages_ready]));
   return {
     left: leftNames.map((name, i) => ({ name, x: sizes.edge, y: y(i), type: types.get(name), on: !!path?.exchanges.has(name) })),
     right: rightNames.map((name, i) => ({ name, x: sizes.width - sizes.box - sizes.edge, y: y(i), ready: ready.get(name), on: !!path?.queues.has(name) })),
-    lines: lines.slice(0, mostLines),
+    lines: lines.slice(0, maxLines),
     height: Math.max(leftNames.length, rightNames.length) * sizes.row + 16,
-    hidden: { boxes: types.size - left.size + nearest.size - right.size, lines: Math.max(0, lines.length - mostLines) },
+    hidden: { boxes: types.size - left.size + nearest.size - right.size, lines: Math.max(0, lines.length - maxLines) },
   };
 }

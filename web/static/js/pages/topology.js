@@ -1,34 +1,34 @@
-/** Exchanges, bindings and queues of a virtual host as a picture, and where a message would go in it. */
+/** A diagram of a virtual host's exchanges, bindings and queues that shows where a message would be routed. */
 import { html, cx, useMemo } from '../core/dom.js';
 import { patchQuery, exchangeHref, queueHref } from '../core/router.js';
 import { count, plural, short } from '../core/format.js';
-import { route } from '../know/topic.js';
-import { Page, Card, Empty, Fault, Loading, Note } from '../ui/parts.js';
+import { route } from '../domain/topic.js';
+import { Page, Card, Empty, ErrorNote, Loading, Note } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
-import { usePlace } from '../ui/shell.js';
-import { useWorld } from '../ui/world.js';
+import { useScope } from '../ui/shell.js';
+import { useTopology } from '../ui/topology-data.js';
 import { layout, sizes } from './topology-layout.js';
 
-const lead = 'How messages find their way: exchanges on the left, queues on the right. Type a routing key to see where it leads, and why.';
-const mostWords = 12; // steps and names that an answer lists
-const mostLetters = 30; // of a name in its box
+const lead = 'How messages are routed: exchanges on the left, queues on the right. Type a routing key to see where it goes, and why.';
+const maxWords = 12; // steps and names listed in a result
+const maxLetters = 30; // characters of a name in its box
 
 /** @param {{query: object}} props */
 export function Topology({ query: q }) {
-  const { vhosts, vhost: scope } = usePlace();
+  const { vhosts, vhost: scope } = useScope();
   const vhost = q.vhost || scope || (vhosts.includes('/') ? '/' : vhosts[0]) || '';
   const start = q.exchange || '';
-  const { world, error } = useWorld(vhost, start, sizes.most);
+  const { graph, error } = useTopology(vhost, start, sizes.most);
   return html`
     <${Page} title="Topology" lead=${lead}>
-      <${Question} vhosts=${vhosts} vhost=${vhost} exchanges=${world?.exchanges || []} start=${start} at=${q.key || ''} />
-      ${error && html`<${Fault} error=${error} />`}
-      ${!world && !error && html`<${Loading} />`}
-      ${world?.asks && html`
+      <${Question} vhosts=${vhosts} vhost=${vhost} exchanges=${graph?.exchanges || []} start=${start} at=${q.key || ''} />
+      ${error && html`<${ErrorNote} error=${error} />`}
+      ${!graph && !error && html`<${Loading} />`}
+      ${graph?.asks && html`
         <${Card}><${Empty} icon="topology" title="Choose an exchange">
-          This virtual host has ${count(world.total)} queues, too many for one picture. Choose an exchange above, and what it leads to is drawn.
+          This virtual host has ${count(graph.total)} queues, too many for one diagram. Choose an exchange above to draw its destinations.
         <//><//>`}
-      ${world && !world.asks && html`<${Answered} vhost=${vhost} world=${world} start=${start} at=${q.key || ''} />`}
+      ${graph && !graph.asks && html`<${Answered} vhost=${vhost} graph=${graph} start=${start} at=${q.key || ''} />`}
     <//>`;
 }
 
@@ -44,9 +44,9 @@ function Question({ vhosts, vhost, exchanges, start, at: key }) {
     <//>`;
 }
 
-function Answered({ vhost, world, start, at: key }) {
-  const path = useMemo(() => (start ? route(world, start, key) : null), [world, start, key]);
-  const picture = useMemo(() => layout(world, path), [world, path]);
+function Answered({ vhost, graph, start, at: key }) {
+  const path = useMemo(() => (start ? route(graph, start, key) : null), [graph, start, key]);
+  const picture = useMemo(() => layout(graph, path), [graph, path]);
   if (picture.left.length + picture.right.length === 0) {
     return html`
       <${Card}><${Empty} icon="topology" title="Nothing to draw yet">
@@ -55,17 +55,17 @@ function Answered({ vhost, world, start, at: key }) {
   }
   return html`
     ${path && html`<${Answer} path=${path} start=${start} at=${key} />`}
-    <${Picture} vhost=${vhost} picture=${picture} bindings=${world.bindings.length} asked=${!!path} />`;
+    <${Picture} vhost=${vhost} picture=${picture} bindings=${graph.bindings.length} asked=${!!path} />`;
 }
 
-const list = (names) => names.slice(0, mostWords).join(', ') + (names.length > mostWords ? ` and ${count(names.length - mostWords)} more` : '');
+const list = (names) => names.slice(0, maxWords).join(', ') + (names.length > maxWords ? ` and ${count(names.length - maxWords)} more` : '');
 
 function Answer({ path, start, at: key }) {
   const names = [...path.queues];
-  const more = path.steps.length - mostWords;
+  const more = path.steps.length - maxWords;
   return html`
     <${Note} tone=${names.length ? 'ok' : 'warn'} title=${`“${key}” published to ${start} goes to ${names.length ? list(names) : 'no queue'}`}>
-      ${path.steps.slice(0, mostWords).map((s) => html`<span class="step">${s}</span>`)}
+      ${path.steps.slice(0, maxWords).map((s) => html`<span class="step">${s}</span>`)}
       ${more > 0 && html`<span class="step">and ${count(more)} more</span>`}
     <//>`;
 }
@@ -75,7 +75,7 @@ function Picture({ vhost, picture, bindings, asked }) {
   const words = `${plural(left.length, 'exchange')}, ${plural(right.length, 'queue')}, ${plural(bindings, 'binding')}`;
   return html`
     <${Card} class="picture">
-      <div class="table-wrap" tabindex="0" role="region" aria-label="Picture of the bindings">
+      <div class="table-wrap" tabindex="0" role="region" aria-label="Diagram of the bindings">
         <svg class="topology" viewBox=${`0 0 ${sizes.width} ${height}`} role="group" aria-label=${words}>
           ${lines.map((l) => html`<${Line} key=${l.id} line=${l} asked=${asked} />`)}
           ${left.map((b) => html`<${Box} key=${b.name} kind="Exchange" box=${b} to=${exchangeHref(vhost, b.name)} asked=${asked} />`)}
@@ -84,14 +84,14 @@ function Picture({ vhost, picture, bindings, asked }) {
       </div>
       ${hidden.boxes > 0 && html`<p class="muted">${count(hidden.boxes)} more are not drawn.</p>`}
       ${hidden.lines > 0 && html`
-        <p class="muted">${plural(hidden.lines, 'line is', 'lines are')} not drawn. Choose an exchange and a routing key, and theirs come first.</p>`}
+        <p class="muted">${plural(hidden.lines, 'line is', 'lines are')} not drawn. Choose an exchange and a routing key to draw their bindings first.</p>`}
     <//>`;
 }
 
 function Box({ kind, box, to, asked }) {
   const { name, x, y, ready } = box;
   const more = box.type || (ready > 0 ? `${short(ready)} ready` : '');
-  const clip = name.length > mostLetters ? `${name.slice(0, mostLetters - 1)}…` : name;
+  const clip = name.length > maxLetters ? `${name.slice(0, maxLetters - 1)}…` : name;
   return html`
     <a href=${to} class=${cx('box', box.on && 'on', asked && !box.on && 'dim')}>
       <title>${`${kind} ${name}${more ? `, ${more}` : ''}`}</title>

@@ -1,30 +1,30 @@
-/** Moving, copying and redriving messages: what, where to, how fast. The node does it, and goes on when the page is closed. */
+/** The dialog to move, copy or redrive messages. The node runs the transfer, which continues after the page is closed. */
 import { html, useState } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
-import { inWords } from '../know/search.js';
+import { describe } from '../domain/search.js';
 import { Dialog, say } from '../ui/dialog.js';
 import { Form, Field, Select, Radios, useForm } from '../ui/forms.js';
 import { Note } from '../ui/parts.js';
 import { useNames } from '../ui/choices.js';
 
 const actions = [
-  ['redrive', 'Redrive', 'Back to where they died'],
-  ['move', 'Move', 'Out of here, elsewhere'],
-  ['copy', 'Copy', 'They stay, and go elsewhere too'],
+  ['redrive', 'Redrive', 'Return dead-lettered messages to their source'],
+  ['move', 'Move', 'Remove them and send them elsewhere'],
+  ['copy', 'Copy', 'Keep them and send copies elsewhere'],
 ];
 const returns = [
-  ['exchange', 'The first exchange', 'Published again as at first: every queue bound there gets it'],
-  ['queue', 'The first queue', 'Only the queue in which it died gets it'],
+  ['exchange', 'Original exchange', 'Republished as at first: every matching queue gets the message'],
+  ['queue', 'Source queue', 'Only the queue that first dead-lettered the message gets it'],
 ];
-const all = ['all', 'All messages of the queue'];
+const all = ['all', 'All messages in the queue'];
 const promise = {
   copy: 'Nothing leaves the queue.',
-  move: 'Each message leaves the queue only after its destination has it on disk: a crash may double a message and loses none.',
+  move: 'Each message leaves the queue only after its destination has it on disk: a crash may duplicate a message but loses none.',
 };
-const begins = { redrive: 'Begin redrive', move: 'Begin move', copy: 'Begin copy' };
+const begins = { redrive: 'Start redrive', move: 'Start move', copy: 'Start copy' };
 
-// body is the form as the API takes it.
+// body converts the form to the API's request.
 function body(f, filter) {
   const b = { action: f.action };
   if (f.action === 'redrive') b.redrive_to = f.redriveTo;
@@ -37,7 +37,7 @@ function body(f, filter) {
 
 /** @param {{vhost: string, queue: string, action: string, filter: Record<string,string>, done: Function}} props filter is the search on the page */
 export function TransferDialog({ vhost, queue, action, filter, done }) {
-  const words = inWords(filter);
+  const words = describe(filter);
   const [f, on] = useForm({ action, which: words ? 'found' : 'all', kind: 'queue', to: '', key: '', redriveTo: 'exchange', rate: '', limit: '' });
   const [more, setMore] = useState(false);
   const names = useNames(f.kind === 'queue' ? 'queues' : 'exchanges', vhost);
@@ -45,25 +45,25 @@ export function TransferDialog({ vhost, queue, action, filter, done }) {
   const send = async () => {
     await post(at('queues', vhost, queue, 'transfers'), body(f, filter));
     done(true);
-    say('It has begun', 'The page shows how far it is.');
+    say('Transfer started', 'The page shows its progress.');
     refresh();
   };
   return html`
-    <${Dialog} title=${`Messages of “${queue}”`} wide done=${done}>
+    <${Dialog} title=${`Transfer messages from “${queue}”`} wide done=${done}>
       <${Form} send=${send} button=${begins[f.action]} label="Transfer" extra=${cancel}>
-        <${Radios} label="What to do" value=${f.action} set=${on('action')} options=${actions} cards />
-        ${f.action === 'redrive' ? html`<${Radios} label="Where to" value=${f.redriveTo} set=${on('redriveTo')} cards options=${returns} />` : html`
-          <${Select} label="Where to" value=${f.kind} set=${on('kind')} options=${[['queue', 'A queue'], ['exchange', 'An exchange']]} />
+        <${Radios} label="Action" value=${f.action} set=${on('action')} options=${actions} cards />
+        ${f.action === 'redrive' ? html`<${Radios} label="Destination" value=${f.redriveTo} set=${on('redriveTo')} cards options=${returns} />` : html`
+          <${Select} label="Destination" value=${f.kind} set=${on('kind')} options=${[['queue', 'A queue'], ['exchange', 'An exchange']]} />
           <${Field} label=${f.kind === 'queue' ? 'Destination queue' : 'Destination exchange'} value=${f.to} set=${on('to')} required
             list=${names.filter((n) => n !== queue)} />
-          ${f.kind === 'exchange' && html`<${Field} label="Routing key" value=${f.key} set=${on('key')} placeholder="Their own" />`}`}
+          ${f.kind === 'exchange' && html`<${Field} label="Routing key" value=${f.key} set=${on('key')} placeholder="Unchanged" />`}`}
         ${words && html`
           <${Radios} label="Which messages" value=${f.which} set=${on('which')} options=${[['found', `Those ${words}`], all]} />`}
         ${more ? html`
-          <${Field} label="At most" type="number" min="1" value=${f.limit} set=${on('limit')} placeholder="All" hint="messages" />
-          <${Field} label="Not faster than" type="number" min="1" value=${f.rate} set=${on('rate')} placeholder="No bound" hint="messages a second" />`
-    : html`<p class="wide"><button type="button" class="btn quiet small edge" onClick=${() => setMore(true)}>Bound number or speed</button></p>`}
-        <div class="wide"><${Note}>${promise[f.action] || promise.move} One that cannot go stays where it is and is counted.<//></div>
+          <${Field} label="Maximum count" type="number" min="1" value=${f.limit} set=${on('limit')} placeholder="All" hint="messages" />
+          <${Field} label="Maximum rate" type="number" min="1" value=${f.rate} set=${on('rate')} placeholder="Unlimited" hint="messages per second" />`
+    : html`<p class="wide"><button type="button" class="btn quiet small edge" onClick=${() => setMore(true)}>Limit count or rate</button></p>`}
+        <div class="wide"><${Note}>${promise[f.action] || promise.move} A message that cannot be transferred stays in the queue and is counted as failed.<//></div>
       <//>
     <//>`;
 }

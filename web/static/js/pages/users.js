@@ -1,10 +1,10 @@
-/** All users, and how to add one. */
+/** The user list, and the form to add one. */
 import { html, useMemo } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
-import { limitsOf, tagList } from '../know/users.js';
+import { limitsOf, tagList } from '../domain/users.js';
 import { Page, Card, Badge, Empty, Note } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
 import { Form, Field, useForm } from '../ui/forms.js';
@@ -16,7 +16,7 @@ const Tags = ({ user: u }) => html`
 
 const Access = ({ user: u }) => (u.vhosts.length > 0
   ? html`<span class="clip">${u.vhosts.join(', ')}</span>`
-  : html`<${Badge} tone="warn" title="It can log in, and do nothing">No access<//>`);
+  : html`<${Badge} tone="warn" title="No permissions in any virtual host">No access<//>`);
 
 const no = html`<span class="muted">no</span>`;
 
@@ -36,10 +36,10 @@ export function Users() {
   const rows = useMemo(() => poll.data?.map((u) => ({ ...u, vhosts: vhosts.get(u.name) || [] })), [poll.data, vhosts]);
   const guest = poll.data?.some((u) => u.name === 'guest');
   return html`
-    <${Page} title="Users" lead="Who may log in. What a user may do in a virtual host is on its page.">
+    <${Page} title="Users" lead="Who may log in. Each user’s page lists their permissions.">
       ${guest && html`
-        <${Note} title="The user “guest” is still there">
-          It can log in only from the machine that the broker runs on. When you have an administrator of your own, delete it.
+        <${Note} title="The user “guest” still exists">
+          It can log in only from the machine that the broker runs on. Delete it once you have your own administrator.
         <//>`}
       <${LocalList} id="users" noun="users" rows=${rows} poll=${poll} columns=${columns} keyOf=${(u) => u.name} textOf=${(u) => u.name}
         empty=${html`<${Empty} icon="user" title="No users" />`} />
@@ -53,8 +53,8 @@ function AddUser({ known }) {
   const exists = known.some((u) => u.name === f.name);
   const send = async () => {
     await put(at('users', f.name), userBody(f));
-    if (exists) say(`The user “${f.name}” is changed`);
-    else say(`The user “${f.name}” is there`, 'Give it permissions in a virtual host on its page.');
+    if (exists) say(`User “${f.name}” updated`);
+    else say(`User “${f.name}” created`, 'Give it permissions in a virtual host on its page.');
     set(blank);
     refresh();
   };
@@ -62,7 +62,7 @@ function AddUser({ known }) {
     <${Card} title="Add a user">
       <${Form} send=${send} button=${exists ? 'Replace user' : 'Add user'} danger=${exists} label="Add a user">
         <${Field} label="Username" value=${f.name} set=${on('name')} required autocomplete="off"
-          fault=${exists ? 'There is one already: its password and tags would be replaced' : ''} />
+          fault=${exists ? 'This user exists: its password and tags would be replaced' : ''} />
         <${UserFields} values=${f} on=${on} />
       <//>
     <//>`;

@@ -1,11 +1,11 @@
-/** One virtual host: how it does, who may use it, deletion. */
+/** One virtual host: its statistics and permissions, and the button to delete it. */
 import { html } from '../core/dom.js';
 import { at, query, post } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { go, href } from '../core/router.js';
 import { plural } from '../core/format.js';
-import { tagList } from '../know/users.js';
+import { tagList } from '../domain/users.js';
 import { Page, Card, Facts, Loaded, State, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { useRange, RangePick } from '../ui/chart.js';
@@ -13,9 +13,9 @@ import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
 import { Permissions } from '../ui/permissions.js';
 import { confirm, attempt } from '../ui/dialog.js';
 
-const start = (vhost, node) => attempt(() => post(at('vhosts', vhost, 'start', node)), 'It is started').then(refresh);
+const start = (vhost, node) => attempt(() => post(at('vhosts', vhost, 'start', node)), 'Virtual host started').then(refresh);
 
-// stateOn is the state on a node, and the button that mends it.
+// stateOn shows the state on one node, with a restart button if it is not running.
 const stateOn = (vhost, node, state) => html`
   <${State} state=${state} /> ${state !== 'running' && html`<button type="button" class="btn small" onClick=${() => start(vhost, node)}>Restart</button>`}`;
 
@@ -38,7 +38,7 @@ export function VhostPage({ name }) {
       plural(queues.data?.total_count ?? 0, 'queue'), plural(v?.messages ?? 0, 'message'),
       'all its exchanges, bindings, policies, limits and permissions', 'clients in it are disconnected',
     ],
-    run: () => del(path, { parts: [at('queues', name)] }), said: `The virtual host “${name}” is deleted`, next: () => go(href(['vhosts'])),
+    run: () => del(path, { parts: [at('queues', name)] }), said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),
   });
   return html`
     <${Page} title=${name} crumbs=${[['Virtual hosts', '#/vhosts']]} lead=${v?.description} tags=${tagList(v?.tags).map((t) => html`<${Badge}>${t}<//>`)}

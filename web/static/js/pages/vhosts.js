@@ -1,11 +1,11 @@
-/** All virtual hosts, and how to add one. */
+/** The virtual host list, and the form to add one. */
 import { html, useMemo } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
 import { byteRate, count, rate, rateOf } from '../core/format.js';
-import { tagList } from '../know/users.js';
+import { tagList } from '../domain/users.js';
 import { Page, Card, Empty, State, Badge } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
 import { Form, Field, Select, useForm } from '../ui/forms.js';
@@ -38,14 +38,14 @@ export function Vhosts() {
   const users = useMemo(() => group(permissions.data, (p) => p.vhost, (p) => p.user), [permissions.data]);
   const rows = useMemo(() => poll.data?.map((v) => ({ ...v, users: users.get(v.name) || [] })), [poll.data, users]);
   return html`
-    <${Page} title="Virtual hosts" lead="Separate worlds in one broker: the same name may mean another queue in each.">
+    <${Page} title="Virtual hosts" lead="Isolated namespaces in one broker, each with its own queues and exchanges.">
       <${LocalList} id="vhosts" noun="virtual hosts" rows=${rows} poll=${poll} columns=${columns} keyOf=${(v) => v.name} textOf=${(v) => v.name}
         empty=${html`<${Empty} title="No virtual hosts" />`} />
       <${AddVhost} />
     <//>`;
 }
 
-const types = [['', 'Classic, as usual'], ['classic', 'Classic'], ['quorum', 'Quorum']];
+const types = [['', 'Node default'], ['classic', 'Classic'], ['quorum', 'Quorum']];
 
 function AddVhost() {
   const blank = { name: '', description: '', tags: '', type: '' };
@@ -54,7 +54,7 @@ function AddVhost() {
     const body = { description: f.description, tags: f.tags };
     if (f.type) Object.assign(body, { defaultqueuetype: f.type, default_queue_type: f.type });
     await put(at('vhosts', f.name), body);
-    say(`The virtual host “${f.name}” is there`, 'You have all permissions in it.');
+    say(`Virtual host “${f.name}” created`, 'You have all permissions in it.');
     set(blank);
     refresh();
   };
@@ -64,7 +64,7 @@ function AddVhost() {
         <${Field} label="Name" value=${f.name} set=${on('name')} required />
         <${Field} label="Description" value=${f.description} set=${on('description')} />
         <${Field} label="Tags" value=${f.tags} set=${on('tags')} hint="Separated by commas" />
-        <${Select} label="Default queue type" value=${f.type} set=${on('type')} options=${types} hint="For queues that name none" />
+        <${Select} label="Default queue type" value=${f.type} set=${on('type')} options=${types} hint="For queues declared without a type" />
       <//>
     <//>`;
 }

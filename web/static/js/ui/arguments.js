@@ -1,6 +1,6 @@
-/** A form's table of names, values and types, with the names that are known offered and explained. */
+/** An editor for name, value and type rows, which suggests and explains known names. */
 import { html } from '../core/dom.js';
-import { say, keyOf } from '../know/keys.js';
+import { say, keyOf } from '../domain/keys.js';
 import { count } from '../core/format.js';
 import { Icon } from './icons.js';
 
@@ -11,7 +11,7 @@ const typeOf = (known) => plainTypes[known?.type] || 'string';
 // blank is an empty row.
 const blank = () => ({ name: '', value: '', type: 'string' });
 
-/** Rows as an object for the API. Throws with words when a value is not what its type says. @param {object[]} rows */
+/** Converts rows to an object for the API. Throws a readable error if a value does not match its type. @param {object[]} rows */
 export function toObject(rows) {
   const out = {};
   for (const { name, value, type } of rows) {
@@ -25,11 +25,11 @@ function convert(name, value, type) {
   switch (type) {
     case 'number': {
       const n = Number(value);
-      if (String(value).trim() === '' || Number.isNaN(n)) throw fault(`has to be a number, and “${value}” is none`);
+      if (String(value).trim() === '' || Number.isNaN(n)) throw fault(`must be a number, not “${value}”`);
       return n;
     }
     case 'boolean':
-      if (!/^(true|false)$/.test(String(value))) throw fault('has to be true or false');
+      if (!/^(true|false)$/.test(String(value))) throw fault('must be true or false');
       return String(value) === 'true';
     case 'list':
       return String(value).split(',').map((v) => v.trim()).filter(Boolean);
@@ -40,13 +40,13 @@ function convert(name, value, type) {
 
 const typeOfValue = (value) => (Array.isArray(value) ? 'list' : ['number', 'boolean'].includes(typeof value) ? typeof value : 'string');
 
-/** An object as rows, to be edited. @param {Record<string,*>} values */
+/** Converts an object to editable rows. @param {Record<string,*>} values */
 export const toRows = (values) => Object.entries(values || {}).map(([name, value]) => ({
   name, value: Array.isArray(value) ? value.join(', ') : String(value), type: typeOfValue(value),
 }));
 
 /**
- * @param {{label: string, rows: object[], set: Function, offers?: import('../know/keys.js').Known[]}} props
+ * @param {{label: string, rows: object[], set: Function, offers?: import('../domain/keys.js').Known[]}} props
  */
 export function ArgumentsEditor({ label, rows, set, offers = [] }) {
   const change = (i, patch) => set(rows.map((r, j) => (j === i ? { ...r, ...patch } : r)));
@@ -67,13 +67,13 @@ export function ArgumentsEditor({ label, rows, set, offers = [] }) {
         </div>`)}
         <div class="chips">
           ${left.some((k) => k.group) && html`<span>Other</span>`}
-          <button type="button" class="chip" onClick=${() => set([...rows, blank()])}>+ any</button>
+          <button type="button" class="chip" onClick=${() => set([...rows, blank()])}>+ Custom</button>
         </div>
       </div>
     </fieldset>`;
 }
 
-// groupsOf gives [group, keys] in the order in which they are offered.
+// groupsOf returns [group, keys] pairs in display order.
 function groupsOf(keys) {
   const groups = new Map();
   for (const k of keys) groups.set(k.group || '', [...(groups.get(k.group || '') || []), k]);
@@ -104,12 +104,12 @@ function Pair({ row, n, offers, change, remove }) {
     </div>`;
 }
 
-// words say what a value does, or what is wrong with it.
+// words describes a value's effect, or why it is invalid.
 function words(row, known) {
   try {
     const value = convert(row.name, row.value, row.type);
-    if (value < known.minimum) return `It has to be ${count(known.minimum)} at least.`;
-    if (value > known.maximum) return `It may be ${count(known.maximum)} at most.`;
+    if (value < known.minimum) return `The minimum is ${count(known.minimum)}.`;
+    if (value > known.maximum) return `The maximum is ${count(known.maximum)}.`;
     return keyOf(row.name) ? `${say(row.name, value)}.` : known.doc;
   } catch (err) {
     return err.message;

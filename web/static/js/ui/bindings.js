@@ -28,7 +28,7 @@ function unbind(b) {
   return confirm({
     title: 'Unbind?', action: 'Unbind',
     lost: [remains(b)],
-    run: () => del(path(b)), said: 'The binding is gone', next: refresh,
+    run: () => del(path(b)), said: 'Binding removed', next: refresh,
   });
 }
 
@@ -45,9 +45,9 @@ const columns = (show) => [
 ].filter(Boolean);
 
 const empties = {
-  from: html`<${Empty} icon="exchanges" title="Nothing is bound to this">It gets no messages but those that are sent to it by name.<//>`,
-  to: html`<${Empty} icon="exchanges" title="It leads nowhere yet">
-    Messages published here are dropped, or returned to publishers who asked for that, until a queue is bound.<//>`,
+  from: html`<${Empty} icon="exchanges" title="No bindings">It gets only messages that are addressed to it by name.<//>`,
+  to: html`<${Empty} icon="exchanges" title="No bindings yet">
+    Messages published here are dropped, or returned if they are mandatory, until a queue is bound.<//>`,
 };
 
 /** @param {{rows: object[], show: 'from'|'to'}} props */
@@ -77,7 +77,7 @@ export function BindQueue({ vhost, queue }) {
 
 const hints = {
   topic: 'A pattern: * stands for one word, # for any number of words.', direct: 'Messages with exactly this key.',
-  fanout: 'A fanout exchange does not look at it.', headers: 'A headers exchange looks at the arguments instead.',
+  fanout: 'A fanout exchange ignores it.', headers: 'A headers exchange uses the arguments instead.',
 };
 
 /** Binds a queue or an exchange to this exchange. @param {{vhost: string, exchange: string, type: string}} props */

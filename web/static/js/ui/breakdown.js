@@ -1,4 +1,4 @@
-/** Message rates by peer, which the API tells when it counts in detail. */
+/** Message rates per peer, which the API reports only in detailed rates mode. */
 import { html } from '../core/dom.js';
 import { channelHref, exchangeHref, queueHref } from '../core/router.js';
 import { rate, rateOf, exchangeLabel } from '../core/format.js';
@@ -15,16 +15,16 @@ function Peer({ row }) {
 const kinds = { publish: 'Publish', confirm: 'Confirm', deliver_get: 'Deliver / get', ack: 'Ack' };
 
 const columns = [
-  { id: 'peer', label: 'With', cell: (r) => html`<${Peer} row=${r} />` },
+  { id: 'peer', label: 'Peer', cell: (r) => html`<${Peer} row=${r} />` },
   ...Object.entries(kinds).map(([k, label]) => ({ id: k, label, num: true, cell: (r) => rate(rateOf(r.stats, k)) })),
 ];
 
-/** @param {{id: string, parts: [string, object[]|undefined][]}} props shown only where there is something */
+/** @param {{id: string, parts: [string, object[]|undefined][]}} props empty parts are hidden */
 export function Breakdown({ id, parts }) {
-  const there = parts.filter(([, rows]) => rows?.length > 0);
-  return there.length > 0 && html`
+  const present = parts.filter(([, rows]) => rows?.length > 0);
+  return present.length > 0 && html`
     <${Fold} id=${`${id}.breakdown`} title="Rates in detail" open=${false}>
-      <div class="grid two">${there.map(([title, rows]) => html`
+      <div class="grid two">${present.map(([title, rows]) => html`
         <${Card} key=${title} title=${title} flush>
           <${SmallTable} label=${title} columns=${columns} rows=${rows} keyOf=${(r) => JSON.stringify([r.channel_details?.name, r.queue, r.exchange])} />
         <//>`)}

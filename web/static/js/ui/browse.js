@@ -1,16 +1,16 @@
-/** Looking through a queue without taking anything out, as state: a page at a time, however long the search. */
+/** A hook that browses a queue page by page without consuming, however long the search takes. */
 import { useState, useEffect, useRef } from '../core/dom.js';
 import { get, query } from '../core/api.js';
 
 const pageSize = 50;
-const rounds = 25; // requests of one search, each of which looks at 20,000 messages at most
+const rounds = 25; // requests per search; each scans at most 20,000 messages
 const nothing = { messages: [], cursor: '', examined: 0, total: undefined, running: true, error: null };
 
 /**
- * @param {string} path of browse @param {object} params its conditions and order
+ * @param {string} path the browse endpoint @param {object} params its conditions and order
  * @returns {{messages: object[], cursor: string|null, examined: number, total: number|undefined, running: boolean, error: Error|null,
  *   more: () => void, stop: () => void, again: () => void}}
- * cursor is null when the end was reached; more goes on from there, again begins anew
+ * cursor is null at the end; more continues the search, and again restarts it
  */
 export function useBrowse(path, params) {
   const [state, set] = useState(nothing);

@@ -1,4 +1,4 @@
-/** A chart over time with a legend that shows the newest values and switches its curves. */
+/** A time series chart. Its legend shows the latest values and toggles the curves. */
 import { html, useEffect, useRef, useMemo } from '../core/dom.js';
 import { usePref } from '../core/prefs.js';
 import { bytes, byteRate, rate, count, short } from '../core/format.js';
@@ -17,7 +17,7 @@ const ranges = [
 ];
 
 /**
- * The chosen range of a page's charts, with its query for the API.
+ * The selected time range of a page's charts, with its API query.
  * @param {string} id
  */
 export function useRange(id) {
@@ -27,7 +27,7 @@ export function useRange(id) {
   return { chosen, set, params };
 }
 
-/** A selection of the range, for the head of a page. @param {{range: object}} props */
+/** The time range selector for a page header. @param {{range: object}} props */
 export const RangePick = ({ range }) => html`
   <div class="segments" role="group" aria-label="Time range of the charts">${ranges.map(([id, text, label]) => html`
     <button key=${id} type="button" aria-pressed=${String(id === range.chosen)} title=${label} onClick=${() => range.set(id)}>${text}</button>`)}</div>`;
@@ -35,15 +35,16 @@ export const RangePick = ({ range }) => html`
 /**
  * @typedef {object} Series
  * @property {string} label
- * @property {object|undefined} details what the API calls k_details, with samples
+ * @property {object|undefined} details the API's KEY_details object, with samples
  * @property {number} [now] the newest value
  * @property {number} [colour] its place in the palette, from 1
- * @property {boolean} [rates] draw the change per second in place of the samples
+ * @property {boolean} [rates] draw the change per second instead of the samples
  */
 
 /**
- * Samples (newest first) as values by their time in seconds, oldest first; null where the node was down.
- * @param {{details?: object, rates?: boolean}} series rates: the change per second in place of the samples
+ * Converts samples (newest first) to a map from time in seconds to value, oldest first. The value is null
+ * while the node was down.
+ * @param {{details?: object, rates?: boolean}} series rates: the change per second instead of the samples
  * @returns {Map<number, number|null>}
  */
 export function points({ details, rates }) {
@@ -61,7 +62,8 @@ export function points({ details, rates }) {
   return out;
 }
 
-// align puts curves on one time line, as uPlot wants them. It breaks a curve at null, and bridges undefined.
+// align puts all curves on one time axis, as uPlot requires. uPlot breaks a curve at null and
+// bridges undefined.
 function align(series) {
   const all = series.map(points);
   const moments = [...new Set(all.flatMap((m) => [...m.keys()]))].sort((a, b) => a - b);
@@ -129,7 +131,7 @@ const value = (s) => (s.now !== undefined ? s.now : s.rates ? s.details?.rate : 
 
 const paint = (series, i) => `--chart-${series.colour || (i % 8) + 1}`;
 
-// curve is a series as uPlot takes it; the first of a few is filled.
+// curve returns a uPlot series. If there are only a few, the first is filled.
 function curve(series, i, few, hidden, token) {
   const stroke = token(paint(series, i));
   return {
@@ -138,7 +140,7 @@ function curve(series, i, few, hidden, token) {
   };
 }
 
-// room is how wide an axis has to be for its words.
+// room returns the width that an axis needs for its labels.
 const room = (u, words) => (words ? Math.max(...words.map((w) => String(w).length)) * 6.5 + 14 : 40);
 
 function options(holder, height, series, hidden, format) {
@@ -155,7 +157,7 @@ function options(holder, height, series, hidden, format) {
   };
 }
 
-// times words the ticks of the time axis; those that an edge would cut are left out.
+// times formats the ticks of the time axis, omitting those that an edge would clip.
 function times(u, ticks) {
   /** @type {Intl.DateTimeFormatOptions} */
   const style = u.scales.x.max - u.scales.x.min < 400 ? { hour: 'numeric', minute: '2-digit', second: '2-digit' } : { hour: 'numeric', minute: '2-digit' };
@@ -165,7 +167,7 @@ function times(u, ticks) {
 const decades = (from, to, marks) => Array.from({ length: to - from }, (_, i) => marks.map((m) => m * 10 ** (from + i))).flat();
 const binary = Array.from({ length: 50 }, (_, i) => 2 ** i);
 
-// steps are the distances of lines at which a format gives short and different words.
+// steps returns the grid intervals at which a format gives short, distinct labels.
 function steps(format) {
   if (format === bytes || format === byteRate) return binary;
   if (format === count || format === short) return decades(0, 12, [1, 2, 5]);

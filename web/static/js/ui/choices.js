@@ -1,8 +1,8 @@
-/** What forms choose from: virtual hosts, exchange types, names of exchanges and queues. */
+/** Options for forms: virtual hosts, exchange types, and names of exchanges and queues. */
 import { useState, useEffect } from '../core/dom.js';
 import { get, at, query } from '../core/api.js';
 
-// useOnce asks for something once per key; what fails leaves the fallback.
+// useOnce fetches a value once per key. On failure the fallback stays.
 function useOnce(key, ask, fallback, then) {
   const [value, set] = useState(fallback);
   useEffect(() => {
@@ -23,15 +23,15 @@ export const useTypes = () => useOnce(
   'types', async () => declarable((await get('/overview?columns=exchange_types')).exchange_types), ['direct', 'fanout', 'headers', 'topic'],
 );
 
-/** The broker's table of arguments and policy keys, for know/keys.js. */
+/** The broker's table of arguments and policy keys, for domain/keys.js. */
 export const useKeyTable = () => useOnce('policy-keys', () => get('/policy-keys'), []);
 
-/** Names of the nodes that can have queues, for those who may see them. */
+/** The names of the nodes that can host queues, if the user may see them. */
 export const useNodes = () => useOnce('nodes', async () => (await get('/cluster')).nodes.filter((n) => !n.witness).map((n) => n.name), []);
 
 const someNames = query({ page: 1, page_size: 200, columns: 'name' });
 
-/** Names of queues or exchanges of a virtual host, the first 200, to complete from. @param {'queues'|'exchanges'} kind @param {string} vhost */
+/** The first 200 queue or exchange names of a virtual host, for autocompletion. @param {'queues'|'exchanges'} kind @param {string} vhost */
 export const useNames = (kind, vhost) => useOnce(
   `${kind} ${vhost}`, async () => (vhost ? (await get(at(kind, vhost) + someNames)).items.map((x) => x.name).filter(Boolean) : []), [],
 );

@@ -1,4 +1,4 @@
-/** How often connections, channels and queues come and go. */
+/** The rates at which connections, channels and queues are created and closed. */
 import { html } from '../core/dom.js';
 import { rate } from '../core/format.js';
 import { Chart } from './chart.js';
@@ -12,12 +12,12 @@ const churn = [
   ['Queue operations', [['queue_declared', 'Declared'], ['queue_created', 'Created'], ['queue_deleted', 'Deleted']]],
 ];
 
-/** @param {{rates: object}} props what the API calls churn_rates; nodes have the same keys */
+/** @param {{rates: object}} props the API's churn_rates; nodes have the same keys */
 export function Churn({ rates }) {
   return html`
     <${Fold} id="churn" title="Churn" open=${false}>
       <p class="muted">
-        How often connections, channels and queues come and go. Steady churn of hundreds a second means that a client opens a connection for each message.
+        How often connections, channels and queues are created and closed. Steady churn of hundreds per second suggests a client that connects for each message.
       </p>
       <div class="grid three">${churn.map(([title, keys]) => html`
         <${Chart} key=${title} id=${`churn.${title}`} title=${title} format=${rate} series=${keys.map(([k, label]) => speed(rates, k, label))} />`)}</div>

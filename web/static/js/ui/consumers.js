@@ -23,8 +23,8 @@ const columns = (of) => [
 ];
 
 const nobody = {
-  queue: 'Nobody takes messages from this queue, so they wait. A client consumes with basic.consume and this queue’s name.',
-  channel: 'This channel does not consume.',
+  queue: 'Messages wait in this queue until a client subscribes to it with basic.consume.',
+  channel: 'This channel has no consumers.',
 };
 
 /** @param {{rows: object[], of: 'queue'|'channel'}} props */

@@ -1,7 +1,7 @@
-/** Dialogs, confirmations and short messages. They live in one place at the end of the page. */
+/** Dialogs, confirmations and toasts. They are rendered in one container at the end of the page. */
 import { html, cx, render, useState, useLayoutEffect, useRef, useId } from '../core/dom.js';
 import { Icon } from './icons.js';
-import { Fault } from './parts.js';
+import { ErrorNote } from './parts.js';
 
 let host = null;
 let open = [];
@@ -25,14 +25,14 @@ function drop(id) {
   draw();
 }
 
-/** Says shortly that something was done. @param {string} text @param {string} [more] */
+/** Shows a toast that confirms an action. @param {string} text @param {string} [more] */
 export function say(text, more) {
   toast({ text, more }, 5000);
 }
 
-// sayFault says what failed and what to do.
-function sayFault(error) {
-  const words = error.reason && error.reason !== error.message ? `The node said: “${error.reason}”` : '';
+// sayError shows an error toast with advice.
+function sayError(error) {
+  const words = error.reason && error.reason !== error.message ? `The node reported: “${error.reason}”` : '';
   toast({ text: error.message, more: [error.advice, words].filter(Boolean).join(' '), bad: true }, 12000);
 }
 
@@ -44,8 +44,8 @@ function toast(t, ms) {
 }
 
 /**
- * Does something and says how it went; gives whether it worked.
- * @param {() => Promise<*>} action @param {string} [done] what to say then
+ * Runs an action, shows the outcome in a toast, and returns whether it succeeded.
+ * @param {() => Promise<*>} action @param {string} [done] the success message
  */
 export async function attempt(action, done) {
   try {
@@ -53,13 +53,13 @@ export async function attempt(action, done) {
     if (done) say(done);
     return true;
   } catch (error) {
-    sayFault(error);
+    sayError(error);
     return false;
   }
 }
 
 /**
- * Shows a dialog and waits for what it is closed with.
+ * Shows a dialog and resolves with its result.
  * @param {Function} component gets its props and done(result)
  * @param {object} [props]
  */
@@ -78,19 +78,19 @@ export function ask(component, props = {}) {
   });
 }
 
-/** Closes all dialogs: whoever opened them is gone. */
+/** Closes all dialogs, for example after a logout. */
 export function closeAll() {
   for (const d of open) d.done(undefined);
 }
 
 /**
- * The frame of a dialog. The browser keeps the focus inside, and Escape closes.
+ * A modal dialog. The browser traps the focus, and Escape closes it.
  * @param {{title: *, wide?: boolean, class?: string, done: Function, children: *}} props
  */
 export function Dialog({ title, wide, class: className, done, children }) {
   const ref = useRef(null);
   const id = useId();
-  useLayoutEffect(() => { // at once, so that a second click does not open a second one
+  useLayoutEffect(() => { // synchronously, so that a double click does not open two
     ref.current.showModal();
     const hash = () => done(undefined);
     window.addEventListener('hashchange', hash);
@@ -140,7 +140,7 @@ function Confirm({ title, text, lost, action, word, run, done }) {
             <label for=${id}>Type “${word}” to confirm</label>
             <input id=${id} value=${typed} autocomplete="off" onInput=${(e) => setTyped(e.target.value)} />
           </div>`}
-        ${error && html`<${Fault} error=${error} />`}
+        ${error && html`<${ErrorNote} error=${error} />`}
         <footer><button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>
         <button class="btn danger fill" disabled=${busy || (word && typed !== word)}>${action}</button></footer>
       </form>
@@ -148,9 +148,9 @@ function Confirm({ title, text, lost, action, word, run, done }) {
 }
 
 /**
- * Asks before something is destroyed, naming what will be lost, and does it.
+ * Asks for confirmation of a destructive action, lists what will be lost, and runs the action.
  * @param {{title: string, text?: string, lost?: string[], action: string, word?: string, run: () => Promise<*>, said?: string, next?: () => void}} props
- * word has to be typed first; said is a short message afterwards, and next what happens then
+ * word must be typed to confirm; said is the success toast; next runs afterwards
  * @returns {Promise<boolean>} whether it was done
  */
 export async function confirm({ said, next, ...question }) {

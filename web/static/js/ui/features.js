@@ -1,14 +1,14 @@
-/** Properties and arguments of queues and exchanges as badges for lists and as words for their pages. */
+/** Shows the properties and arguments of queues and exchanges: as badges in lists, and as text on their pages. */
 import { html } from '../core/dom.js';
 import { policyHref } from '../core/router.js';
-import { keyOf, say } from '../know/keys.js';
+import { keyOf, say } from '../domain/keys.js';
 import { Badge } from './parts.js';
 
 const flags = [
   ['durable', 'D', 'Durable: survives a restart'],
-  ['auto_delete', 'AD', 'Deleted when nobody uses it any more'],
+  ['auto_delete', 'AD', 'Auto delete: deleted when no longer used'],
   ['internal', 'I', 'Internal: clients cannot publish to it'],
-  ['exclusive', 'Excl', 'Belongs to one connection'],
+  ['exclusive', 'Excl', 'Exclusive: belongs to one connection'],
 ];
 const text = (v) => (typeof v === 'object' ? JSON.stringify(v) : String(v));
 
@@ -28,15 +28,15 @@ export function Features({ object, policy = true }) {
   </span>`;
 }
 
-/** Says that something is kept and does nothing here. @param {{object: {without_effect?: string}}} props */
-export const Idle = ({ object }) => object.without_effect && html`<${Badge} tone="warn" title=${object.without_effect}>no effect<//>`;
+/** A badge for an object that is stored but has no effect in amqpd. @param {{object: {without_effect?: string}}} props */
+export const NoEffect = ({ object }) => object.without_effect && html`<${Badge} tone="warn" title=${object.without_effect}>no effect<//>`;
 
 function PolicyBadge({ vhost, name, operator }) {
   const title = `${operator ? 'Operator policy' : 'Policy'} “${name}”`;
   return html`<${Badge} tone=${operator ? 'info' : 'accent'} title=${title} href=${policyHref(vhost, name, operator)}>${name}<//>`;
 }
 
-/** The policies in force, as links. @param {{object: object}} props */
+/** The policies in effect, as links. @param {{object: object}} props */
 export const PolicyBadges = ({ object }) => html`
   ${object.policy && html`<${PolicyBadge} vhost=${object.vhost} name=${object.policy} />`}
   ${object.operator_policy && html`<${PolicyBadge} vhost=${object.vhost} name=${object.operator_policy} operator />`}`;

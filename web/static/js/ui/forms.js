@@ -1,12 +1,12 @@
-/** Fields with labels, hints and faults, and a form that sends and says how it went. */
+/** Form fields with labels, hints and errors, and a form that submits and shows failures. */
 import { html, cx, useState, useId } from '../core/dom.js';
-import { Fault } from './parts.js';
+import { ErrorNote } from './parts.js';
 
 /**
  * A labelled input.
  * @param {{label: string, value: *, set: (value: string) => void, type?: string, hint?: *, fault?: string, required?: boolean,
  *   wide?: boolean, list?: string[]}} props
- * list offers values to complete from
+ * list holds autocompletion values
  */
 export function Field({ label, value, set, type = 'text', hint, fault, required, wide, list, ...rest }) {
   const id = useId();
@@ -25,7 +25,10 @@ export function Field({ label, value, set, type = 'text', hint, fault, required,
     </div>`;
 }
 
-/** A labelled selection. @param {{label: string, value: *, set: Function, options: (string|[string,string])[], hint?: *, wide?: boolean}} props */
+/**
+ * A labelled drop-down list.
+ * @param {{label: string, value: *, set: Function, options: (string|[string,string])[], hint?: *, wide?: boolean}} props
+ */
 export function Select({ label, value, set, options, hint, wide, ...rest }) {
   const id = useId();
   return html`
@@ -38,7 +41,7 @@ export function Select({ label, value, set, options, hint, wide, ...rest }) {
     </div>`;
 }
 
-/** One of a few. Options are [value, label, explanation?]. */
+/** A radio group. Options are [value, label, explanation?]. */
 export function Radios({ label, value, set, options, cards, wide = true }) {
   const name = useId();
   return html`
@@ -52,12 +55,12 @@ export function Radios({ label, value, set, options, cards, wide = true }) {
     </fieldset>`;
 }
 
-/** A box to tick. */
+/** A checkbox. */
 export const Tick = ({ label, value, set, ...rest }) => html`
   <label class="tick"><input type="checkbox" checked=${value} onChange=${(e) => set(e.target.checked)} ...${rest} /> <span>${label}</span></label>`;
 
 /**
- * The values of a form as state: [values, setter] where setter('name') gives a function.
+ * A form's values as state: [values, setter], where setter('name') returns that field's setter.
  * @param {object} initial
  */
 export function useForm(initial) {
@@ -67,7 +70,7 @@ export function useForm(initial) {
 }
 
 /**
- * A form. While it sends, its button waits; what fails is shown above the button.
+ * A form. Its button is disabled while it submits, and errors appear above the button.
  * @param {{send: () => Promise<*>, button: string, danger?: boolean, disabled?: boolean, extra?: *, cols?: boolean,
  *   label?: string, children: *}} props
  */
@@ -89,7 +92,7 @@ export function Form({ send, button, danger, disabled, extra, cols = true, label
   return html`
     <form class=${cx('form', cols && 'cols')} onSubmit=${submit} aria-label=${label}>
       ${children}
-      ${error && html`<div class="wide"><${Fault} error=${error} /></div>`}
+      ${error && html`<div class="wide"><${ErrorNote} error=${error} /></div>`}
       <div class="wide row send"><button class=${cx('btn', danger ? 'danger fill' : 'primary')} disabled=${busy || disabled}>${button}</button>${extra}</div>
     </form>`;
 }

@@ -1,4 +1,4 @@
-/** Line icons, drawn here: 24 by 24, one stroke. They only decorate; text beside them says the same. */
+/** Line icons on a 24 by 24 grid. They are decorative: the text beside them has the same meaning. */
 import { html } from '../core/dom.js';
 
 const paths = {
@@ -49,7 +49,7 @@ export const Icon = ({ name, class: className }) => html`
   <svg class=${className} viewBox="0 0 24 24" fill="none" stroke="currentColor" stroke-width="1.8" stroke-linecap="round" stroke-linejoin="round"
     aria-hidden="true" focusable="false"><path d=${paths[name]} /></svg>`;
 
-/** The mark of the product. */
+/** The product logo. */
 export const Logo = () => html`
   <svg viewBox="0 0 32 32" aria-hidden="true" focusable="false">
     <rect width="32" height="32" rx="8" fill="#4338ca" />

@@ -1,9 +1,9 @@
-/** The figures that matter most, each with its way in the time that is shown. */
+/** Key metrics, each with a sparkline for the selected time range. */
 import { html } from '../core/dom.js';
 import { points } from './chart.js';
 
 /**
- * @param {{label: string, value: string, details?: object, rates?: boolean, colour: number}} props details and rates are as a chart's series has them
+ * @param {{label: string, value: string, details?: object, rates?: boolean, colour: number}} props details and rates are as in a chart's Series
  */
 export function Kpi({ label, value, details, rates, colour }) {
   return html`
@@ -15,11 +15,11 @@ export function Kpi({ label, value, details, rates, colour }) {
 
 const height = 32;
 
-// Curve only decorates: the value stands beside it, and the charts below tell the rest.
+// Curve is decorative: the value is beside it, and the charts below have the details.
 function Curve({ values }) {
   const max = Math.max(...values, 1);
   const step = 100 / Math.max(1, values.length - 1);
-  const runs = [[]]; // of points; a gap begins the next
+  const runs = [[]]; // runs of points; a gap starts a new run
   values.forEach((v, i) => (v === null ? runs.push([]) : runs.at(-1).push([i * step, height - 2 - (v / max) * (height - 4)].map((n) => n.toFixed(2)))));
   const drawn = runs.filter((run) => run.length > 1);
   const line = (run) => `M${run.map((p) => p.join(' ')).join('L')}`;

@@ -1,7 +1,7 @@
 /**
- * A list page's table: filter, regular expression, pages, sorting and choosable
- * columns. All of it but the columns is in the address, so that it can be sent
- * to somebody else. Either the API pages and sorts (path), or rows are all here.
+ * The table of a list page, with filter, paging, sorting and a column chooser. Everything except the columns
+ * is in the URL, so a view can be shared. Paging and sorting happen either in the API (ServerList) or in the
+ * browser (LocalList).
  */
 import { html, useState, useEffect, useRef, useMemo, useId } from '../core/dom.js';
 import { query } from '../core/api.js';
@@ -12,12 +12,13 @@ import { count, plural } from '../core/format.js';
 import { Table, sortRows } from './table.js';
 import { Icon } from './icons.js';
 import { Tick } from './forms.js';
-import { Fault, Empty, Loading } from './parts.js';
+import { ErrorNote, Empty, Loading } from './parts.js';
 
 const sizes = [25, 50, 100, 200, 500];
-const typing = 180; // ms without a key before the filter is sent
+const typing = 180; // ms after the last keystroke before the filter is applied
 
-// useOrder is what the address says, and what holds where it says nothing: first is a column of numbers to sort by.
+// useOrder reads sorting, filter and page from the URL. first is the numeric column to sort by if
+// the URL names none.
 function useOrder(id, first) {
   const { query: q } = useRoute();
   const [size, setSize] = usePref(`size.${id}`, 100);
@@ -28,7 +29,7 @@ function useOrder(id, first) {
     setSize: (n) => { setSize(n); patchQuery({ page: '', size: '' }); },
     onSort: (c) => {
       const key = c.sort || c.id;
-      const down = key === sort ? !reverse : c.num; // numbers begin with the largest
+      const down = key === sort ? !reverse : c.num; // numeric columns start in descending order
       patchQuery({ sort: key, reverse: down ? '1' : '', page: '' });
     },
   };
@@ -38,7 +39,7 @@ function useOrder(id, first) {
  * A list that the API pages.
  * @param {{id: string, noun: string, path: string, columns: import('./table.js').Column[], keyOf: Function, empty: *, tools?: *,
  *   params?: object, first?: string}} props
- * noun is the plural that people read, first the numbers that are sorted by while nobody chose
+ * noun is the plural shown to the user; first is the default numeric sort column
  */
 export function ServerList(props) {
   const { id, path, params, first } = props;
@@ -54,7 +55,7 @@ export function ServerList(props) {
 }
 
 /**
- * A list whose rows are all here; it is filtered, sorted and paged in the browser.
+ * A list that is fully loaded, and filtered, sorted and paged in the browser.
  * @param {{id: string, noun: string, rows: *[]|undefined, poll: object, columns: import('./table.js').Column[], keyOf: Function,
  *   textOf: (row: *) => string, empty: *, tools?: *}} props
  */
@@ -76,7 +77,7 @@ function pageOf(rows, order, columns, textOf) {
         const pattern = new RegExp(order.filter, 'i');
         keep = (row) => pattern.test(textOf(row));
       } catch {
-        keep = () => false; // a pattern that is not finished matches nothing yet
+        keep = () => false; // an incomplete pattern matches nothing
       }
     }
   }
@@ -90,7 +91,7 @@ function pageOf(rows, order, columns, textOf) {
 
 const singular = (noun) => noun.replace(/ies$/, 'y').replace(/s$/, '');
 
-// Amount says how many there are, and how many of them the filter leaves.
+// Amount shows the total count, and how many rows match the filter.
 function Amount({ data, noun, filter }) {
   const { total_count: total, filtered_count: kept } = data;
   return html`
@@ -122,14 +123,14 @@ function Frame({ id, noun, columns, keyOf, empty, tools, order, poll, data }) {
         <div class="side">
           ${data && html`<${Amount} data=${data} noun=${noun} filter=${order.filter} />`}
           ${data && data.page_count > 1 && html`<${Pager} page=${data.page || order.page} pages=${data.page_count} />`}
-          <label class="tick hide-s"><span class="sr">Rows on a page</span>
-            <select value=${order.size} onChange=${(e) => order.setSize(Number(e.target.value))} title="Rows on a page">
+          <label class="tick hide-s"><span class="sr">Rows per page</span>
+            <select value=${order.size} onChange=${(e) => order.setSize(Number(e.target.value))} title="Rows per page">
               ${sizes.map((n) => html`<option key=${n} value=${n} selected=${n === order.size}>${n}</option>`)}
             </select></label>
           <${Chooser} columns=${columns} visible=${visible} choose=${choose} />
         </div>
       </div>
-      ${poll.error && poll.error.status !== 0 && html`<div class="body"><span></span><${Fault} error=${poll.error} retry=${poll.again} /></div>`}
+      ${poll.error && poll.error.status !== 0 && html`<div class="body"><span></span><${ErrorNote} error=${poll.error} retry=${poll.again} /></div>`}
       ${!data && !poll.error && html`<${Loading} />`}
       ${nothing && empty}
       ${data && !nothing && data.items.length === 0 && html`
@@ -149,7 +150,7 @@ function Filter({ order }) {
   const sent = useRef(order.filter);
   const id = useId();
   useEffect(() => {
-    if (order.filter !== sent.current) setText(order.filter); // somebody followed a link
+    if (order.filter !== sent.current) setText(order.filter); // the user followed a link
     sent.current = order.filter;
   }, [order.filter]);
   useEffect(() => () => clearTimeout(timer.current), []);
@@ -202,7 +203,7 @@ function Chooser({ columns, visible, choose }) {
             ${columns.filter((c) => (c.group || 'General') === g && !c.fixed && c.label).map((c) => html`
               <${Tick} key=${c.id} label=${c.label} value=${visible.includes(c)} set=${(on) => flip(c, on)} />`)}`)}
           </div>
-          <p><button type="button" class="btn small" onClick=${() => choose(null)}>As it was</button></p>
+          <p><button type="button" class="btn small" onClick=${() => choose(null)}>Reset columns</button></p>
         </div>`}
     </div>`;
 }

@@ -1,4 +1,4 @@
-/** Search from the keyboard: any page and any object, by a part of its name. */
+/** The command palette: finds any page or object by part of its name. */
 import { html, useState, useEffect, useRef, useId } from '../core/dom.js';
 import { get, query } from '../core/api.js';
 import { may } from '../core/session.js';
@@ -12,7 +12,7 @@ const pages = [
   ['Messages', 'messages', 'messages'], ['Users', 'users', 'user'], ['Virtual hosts', 'vhosts', 'admin'], ['Policies', 'policies', 'admin'],
   ['Limits', 'limits', 'admin'], ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
 ];
-const most = 6; // of a kind
+const most = 6; // results per kind
 
 const kinds = [
   { label: 'Queues', icon: 'queues', path: '/queues', paged: true, item: (q) => [q.name, q.vhost, queueHref(q.vhost, q.name)] },
@@ -72,13 +72,13 @@ export function Palette({ done }) {
           value=${text} onInput=${(e) => type(e.target.value)} onKeyDown=${keys} />
         <kbd>Esc</kbd>
       </div>
-      <ul id=${id} ref=${list} role="listbox" aria-label="Found">
+      <ul id=${id} ref=${list} role="listbox" aria-label="Results">
         ${all.map((entry, i) => html`
           ${(i === 0 || all[i - 1].group !== entry.group) && html`<li class="group" role="presentation">${entry.group}</li>`}
           <li key=${entry.to} id=${`${id}-${i}`} role="option" aria-selected=${String(i === at)} onClick=${() => open(entry)} onMouseMove=${() => setAt(i)}>
             <${Icon} name=${entry.icon} /><span class="break">${entry.name}</span>${entry.more && html`<span class="muted">${entry.more}</span>`}
           </li>`)}
-        ${all.length === 0 && html`<li class="group" role="presentation">Nothing is called “${text}”</li>`}
+        ${all.length === 0 && html`<li class="group" role="presentation">No results for “${text}”</li>`}
       </ul>
     <//>`;
 }

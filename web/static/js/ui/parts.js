@@ -1,12 +1,12 @@
-/** Small things that every page is made of. */
+/** Small components that all pages use. */
 import { html, cx, useState, useEffect, useId } from '../core/dom.js';
 import { usePref } from '../core/prefs.js';
 import { count } from '../core/format.js';
-import { meaning } from '../know/glossary.js';
+import { meaning } from '../domain/glossary.js';
 import { Icon } from './icons.js';
 
 /**
- * A page: its heading, what leads back, and what can be done.
+ * A page with its heading, breadcrumbs and actions.
  * @param {{title: string, crumbs?: [string,string][], lead?: *, tags?: *, actions?: *, children: *}} props crumbs are [label, address]
  */
 export function Page({ title, crumbs, lead, tags, actions, children }) {
@@ -34,7 +34,7 @@ export const Card = ({ title, lead, actions, flush, class: className, children }
   </section>`;
 
 /**
- * A box that folds; the browser remembers which are open.
+ * A collapsible card. The browser remembers which ones are open.
  * @param {{id: string, title: string, count?: number, open?: boolean, side?: *, flush?: boolean, children: *}} props
  */
 export function Fold({ id, title, count: n, open = true, side, flush, children }) {
@@ -64,7 +64,7 @@ const stateTones = {
 };
 
 /**
- * A state in colour and in words.
+ * A state, shown as a colour and a word.
  * @param {{object?: {state?: string, idle_since?: string, messages?: number, connected_at?: number}, state?: string}} props
  */
 export function State({ object, state }) {
@@ -73,20 +73,20 @@ export function State({ object, state }) {
   return html`<span class=${cx('state', stateTones[word])} title=${since}><i aria-hidden="true"></i>${word.replaceAll('_', ' ')}</span>`;
 }
 
-/** A message inside a page. @param {{tone?: 'info'|'warn'|'bad'|'ok', title?: *, children?: *, action?: *}} props */
+/** An inline notice. @param {{tone?: 'info'|'warn'|'bad'|'ok', title?: *, children?: *, action?: *}} props */
 export const Note = ({ tone = 'info', title, children, action }) => html`
   <div class=${cx('note', tone)} role=${tone === 'bad' ? 'alert' : 'note'}>
     <${Icon} name=${tone === 'bad' ? 'warn' : tone} />
     <div class="grow">${title && html`<p class="strong">${title}</p>`}${children && html`<p>${children}</p>`}</div>${action}
   </div>`;
 
-/** What failed and what to do about it. @param {{error: import('../core/api.js').Failure, retry?: () => void}} props */
-export const Fault = ({ error, retry }) => html`
+/** An error with advice. @param {{error: import('../core/api.js').Failure, retry?: () => void}} props */
+export const ErrorNote = ({ error, retry }) => html`
   <${Note} tone="bad" title=${error.message} action=${retry && html`<button type="button" class="btn small" onClick=${retry}>Try again</button>`}>
-    ${error.advice}${error.reason && error.reason !== error.message && html` <span class="muted">The node said: “${error.reason}”</span>`}
+    ${error.advice}${error.reason && error.reason !== error.message && html` <span class="muted">The node reported: “${error.reason}”</span>`}
   <//>`;
 
-/** A place with nothing in it, which says what would be here. @param {{icon?: string, title: string, children?: *}} props */
+/** A placeholder for an empty list or section. @param {{icon?: string, title: string, children?: *}} props */
 export const Empty = ({ icon = 'info', title, children }) => html`
   <div class="empty"><${Icon} name=${icon} /><h3>${title}</h3>${children && html`<p>${children}</p>`}</div>`;
 
@@ -94,14 +94,14 @@ export const Empty = ({ icon = 'info', title, children }) => html`
 export const Loading = ({ what = 'Loading' }) => html`<p class="loading" role="status">${what} …</p>`;
 
 /**
- * Shows data when it is there, else why not.
+ * Renders the data once it has loaded, and otherwise an error or a loading indicator.
  * @param {{poll: {data: *, error: import('../core/api.js').Failure|null, loading: boolean, again: () => void}, children: (data: *) => *}} props
  */
 export function Loaded({ poll, children }) {
   if (poll.data === undefined || poll.data === null) {
-    return poll.error ? html`<${Fault} error=${poll.error} retry=${poll.again} />` : html`<${Loading} />`;
+    return poll.error ? html`<${ErrorNote} error=${poll.error} retry=${poll.again} />` : html`<${Loading} />`;
   }
-  return html`${poll.error && poll.error.status !== 0 && html`<${Fault} error=${poll.error} retry=${poll.again} />`}${children(poll.data)}`;
+  return html`${poll.error && poll.error.status !== 0 && html`<${ErrorNote} error=${poll.error} retry=${poll.again} />`}${children(poll.data)}`;
 }
 
 const absent = [undefined, null, '', false];
@@ -111,8 +111,8 @@ export const Facts = ({ items, rows }) => html`
   <dl class=${cx('facts', rows && 'rows')}>${items.filter(([, v]) => !absent.includes(v)).map(([k, v]) => html`
     <div key=${k}><dt>${k}<${Help} about=${k} /></dt><dd>${v}</dd></div>`)}</dl>`;
 
-/** @param {{value: number, label: string, tone?: string}} props */
-export const Tile = ({ value, label, tone }) => html`<div class=${cx('tile', tone)}><b>${count(value)}</b><span>${label}</span></div>`;
+/** @param {{value: number|string, label: string, tone?: string}} props */
+export const Tile = ({ value, label, tone }) => html`<div class=${cx('tile', tone)}><b>${typeof value === 'string' ? value : count(value)}</b><span>${label}</span></div>`;
 
 /** How much of a limit is used. @param {{value: number, max: number, label: string, tone?: string}} props */
 export function Meter({ value, max, label, tone }) {
@@ -125,7 +125,7 @@ export function Meter({ value, max, label, tone }) {
     </div>`;
 }
 
-/** The explanation of a word, which opens on click and by keyboard; nothing where the glossary has none. @param {{about: string}} props */
+/** A term's definition, opened by click or keyboard. Renders nothing if the glossary has no entry. @param {{about: string}} props */
 export function Help({ about }) {
   const [open, set] = useState(false);
   const id = useId();

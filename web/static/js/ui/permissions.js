@@ -34,14 +34,14 @@ const clearTopic = (p) => clearing(
 );
 
 /**
- * @param {{of: 'user'|'vhost', name: string}} props of whom or of what the permissions are shown
+ * @param {{of: 'user'|'vhost', name: string}} props the user or virtual host whose permissions are shown
  */
 export function Permissions({ of, name }) {
   const poll = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'permissions'));
   const topic = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'topic-permissions'));
   const none = html`
     <${Empty} icon="user" title="No permissions">
-      ${of === 'user' ? 'It can use no virtual host.' : 'No user can use this virtual host.'} Set a permission below.
+      ${of === 'user' ? 'This user cannot use any virtual host.' : 'No user can use this virtual host.'} Set a permission below.
     <//>`;
   return html`
     <${Fold} id=${`${of}.permissions`} title="Permissions" count=${poll.data?.length}>
@@ -51,7 +51,7 @@ export function Permissions({ of, name }) {
       <${SetPermission} of=${of} name=${name} />
     <//>
     <${Fold} id=${`${of}.topic`} title="Topic permissions" count=${topic.data?.length} open=${false}>
-      <p class="muted prose">They bound which routing keys may be used with a topic exchange. Without an entry, all may.</p>
+      <p class="muted prose">They restrict the routing keys allowed on a topic exchange. Without an entry, all keys are allowed.</p>
       <${Loaded} poll=${topic}>${(rows) => html`
         <${SmallTable} label="Topic permissions" columns=${[subject(of), exchange, ...patterns.slice(1), action(clearTopic)]} rows=${rows}
           keyOf=${(p) => `${p.user} ${p.vhost} ${p.exchange}`} empty=${html`<p class="muted">None are set.</p>`} />`}<//>
@@ -73,7 +73,7 @@ function SetPermission({ of, name }) {
   const [f, on] = useForm({ other: '', configure: '.*', write: '.*', read: '.*' });
   const send = async () => {
     await put(at('permissions', ...whose(of, name, f.other)), { configure: f.configure, write: f.write, read: f.read });
-    say('The permission is set');
+    say('Permission set');
     refresh();
   };
   return html`
@@ -91,7 +91,7 @@ function SetTopic({ of, name }) {
   const exchanges = useNames('exchanges', vhost);
   const send = async () => {
     await put(at('topic-permissions', ...whose(of, name, f.other)), { exchange: f.exchange, write: f.write, read: f.read });
-    say('The topic permission is set');
+    say('Topic permission set');
     refresh();
   };
   return html`

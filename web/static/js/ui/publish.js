@@ -14,11 +14,11 @@ const Result = ({ routed }) => (routed
   ? html`<${Note} tone="ok" title="Message published">At least one queue has it.<//>`
   : html`
     <${Note} tone="warn" title="Message published, but not routed">
-      No binding matches this routing key, so no queue has it. The page Topology shows where a key leads.
+      No binding matches this routing key, so no queue has it. The Topology page shows where a key is routed.
     <//>`);
 
 /**
- * @param {{vhost: string, exchange: string, queue?: string}} props with a queue, the message goes to it by the default exchange
+ * @param {{vhost: string, exchange: string, queue?: string}} props with a queue, the message is sent to it through the default exchange
  */
 export function Publish({ vhost, exchange, queue }) {
   const [f, on] = useForm({ key: queue || '', mode: '2', payload: '', encoding: 'string' });

@@ -1,10 +1,10 @@
-/** The charts that several pages share: queued messages, message rates, octets. */
+/** Charts that several pages share: queued messages, message rates and data rates. */
 import { html } from '../core/dom.js';
 import { rate, short, byteRate } from '../core/format.js';
 import { Chart } from './chart.js';
 
-// Key, label, colour of the chart palette. The first rows are drawn even while
-// nothing moves; the others when something did in the time that is shown.
+// Key, label and palette colour. Rows marked always are drawn even when idle; the others only if
+// they changed in the selected range.
 /** @type {[key: string, label: string, colour: number, always?: boolean][]} */
 const messageRates = [
   ['publish', 'Publish', 1, true], ['publish_in', 'Publish (in)', 1, true], ['publish_out', 'Publish (out)', 2, true], ['confirm', 'Publisher confirm', 2],
@@ -16,11 +16,11 @@ const messageRates = [
 
 const lengths = [['messages_ready', 'Ready', 1], ['messages_unacknowledged', 'Unacked', 2], ['messages', 'Total', 6]];
 
-// moves tells whether a count changed in the time that is shown.
+// moves reports whether a counter changed in the selected range.
 const moves = (d) => d?.rate > 0 || d?.samples?.some((x) => x.sample !== d.samples[0].sample);
 
 /**
- * The curve of a count's change per second, for a chart.
+ * A chart series for a counter's rate per second.
  * @param {object|undefined} stats @param {string} key of the count @param {string} label @param {number} [colour]
  */
 export const speed = (stats, key, label, colour) => ({ label, colour, details: stats?.[`${key}_details`], now: stats?.[`${key}_details`]?.rate, rates: true });
@@ -29,7 +29,7 @@ export const speed = (stats, key, label, colour) => ({ label, colour, details: s
 export function QueuedChart({ object, id }) {
   const t = object || {};
   const series = lengths.map(([k, label, colour]) => ({ label, colour, details: t[`${k}_details`], now: t[k] }));
-  const empty = t.state === 'down' ? 'Only its node knows, which is away' : 'No queue has been used yet';
+  const empty = t.state === 'down' ? 'No data: the queue’s node is down' : 'No queue has been used yet';
   return html`<${Chart} id=${`${id}.queued`} title="Queued messages" series=${series} format=${short} empty=${empty} />`;
 }
 
@@ -39,7 +39,7 @@ export function RatesChart({ stats, id }) {
   const series = messageRates
     .filter(([k, , , always]) => s[k] !== undefined && (always || moves(s[`${k}_details`])))
     .map(([k, label, colour]) => speed(s, k, label, colour));
-  return html`<${Chart} id=${`${id}.rates`} title="Message rates" series=${series} format=${rate} empty="No message has passed yet" />`;
+  return html`<${Chart} id=${`${id}.rates`} title="Message rates" series=${series} format=${rate} empty="No message traffic yet" />`;
 }
 
 /** @param {{object: object, id: string}} props */

@@ -1,4 +1,4 @@
-/** The frame: navigation, header with search, virtual host, refresh, theme and user. */
+/** The frame around every page: navigation, and a header with search, virtual host, refresh, theme and user. */
 import { html, cx, useState, useEffect, useLayoutEffect, createContext, useContext, useMemo } from '../core/dom.js';
 import { useSession, leave, may } from '../core/session.js';
 import { usePoll, paces, pulse, refresh } from '../core/poll.js';
@@ -15,28 +15,28 @@ import { Alarms } from './alarms.js';
 const Place = createContext(null);
 
 /**
- * @typedef {object} Place what every page knows
+ * @typedef {object} Place context that every page can read
  * @property {string[]} vhosts names of the virtual hosts
  * @property {boolean} several whether there is more than one
  * @property {string} vhost the chosen one, '' is all
  * @property {boolean} clustered whether there is more than one node
- * @property {{vhost: string, node: string, state: string}[]} down where a virtual host does not run
+ * @property {{vhost: string, node: string, state: string}[]} down virtual hosts that are not running on a node
  * @property {object} overview names and versions
  */
 
 /** @returns {Place} */
-export const usePlace = () => useContext(Place);
+export const useScope = () => useContext(Place);
 
 const seldom = { pace: 30000 };
 const overviewColumns = 'cluster_name,product_name,product_version,erlang_full_version,node';
 
-// usePlaceOf asks for what usePlace gives.
-function usePlaceOf(chosen) {
+// useScopeOf fetches the data that useScope returns.
+function useScopeOf(chosen) {
   const poll = usePoll('/vhosts?columns=name,cluster_state', seldom);
   const overview = usePoll(`/overview?columns=${overviewColumns}`, seldom).data;
   return useMemo(() => {
     const vhosts = (poll.data || []).map((v) => v.name);
-    const exists = !poll.data || vhosts.includes(chosen); // believed until it is known, so that a list is asked for once
+    const exists = !poll.data || vhosts.includes(chosen); // assumed until loaded, so that a list is requested only once
     const states = (poll.data || []).flatMap((v) => Object.entries(v.cluster_state || {}).map(([node, state]) => ({ vhost: v.name, node, state })));
     return {
       vhosts, several: vhosts.length > 1, vhost: exists ? chosen : '', clustered: new Set(states.map((s) => s.node)).size > 1,
@@ -46,7 +46,7 @@ function usePlaceOf(chosen) {
 }
 
 /**
- * The links' names are used by scripts and tests: they stay as they are.
+ * Scripts and tests depend on the names of these links.
  * @typedef {[to: string, label: string, icon: string, covers?: string[]]} Link
  */
 
@@ -60,11 +60,11 @@ const extra = [['health', 'Health', 'health'], ['topology', 'Topology', 'topolog
 /** @type {[to: string, label: string, shown: () => boolean][]} */
 const admin = [
   ['users', 'Users', () => may.administer()], ['vhosts', 'Virtual hosts', () => may.administer()], ['policies', 'Policies', () => true],
-  ['operator-policies', 'Operator rules', () => true], ['limits', 'Limits', () => true], ['definitions', 'Definitions', () => may.administer()],
+  ['operator-policies', 'Operator policies', () => true], ['limits', 'Limits', () => true], ['definitions', 'Definitions', () => may.administer()],
   ['audit', 'Audit trail', () => may.administer()], ['cluster', 'Cluster', () => may.monitor()], ['feature-flags', 'Feature flags', () => may.administer()],
 ];
 
-// skip goes to the heading; the address stays.
+// skip moves the focus to the heading without changing the URL.
 function skip(e) {
   e.preventDefault();
   document.getElementById('page-title')?.focus();
@@ -76,7 +76,7 @@ export function Shell({ children }) {
   const route = useRoute();
   const [open, setOpen] = useState(false);
   const [chosen] = usePref('vhost', '');
-  const place = usePlaceOf(chosen);
+  const place = useScopeOf(chosen);
   const [pace] = usePref('refresh', 'live');
   useEffect(() => (pace === 'live' ? keep() : undefined), [pace]);
   useEffect(() => setOpen(false), [route.key]);
@@ -114,17 +114,18 @@ function Nav({ open, at, place }) {
     </nav>`;
 }
 
-// versionOf words what runs: the API's own field of it is kept for RabbitMQ's clients.
+// versionOf formats amqpd's version. The API's product_version field holds RabbitMQ's, for
+// compatibility.
 function versionOf(overview) {
   const own = /^amqpd \S+/.exec(overview.erlang_full_version || '')?.[0];
   const as = [overview.product_name, overview.product_version].filter(Boolean).join(' ');
   return own ? `${own}, compatible with ${as}` : as;
 }
 
-// Scope chooses the virtual host that lists show.
+// Scope selects the virtual host that lists are filtered by.
 const Scope = ({ vhosts, vhost }) => html`
   <label class="vhost-pick"><span class="hide-s">Scope</span>
-    <select aria-label="Scope" title="Virtual host that lists show" value=${vhost} onChange=${(e) => setPref('vhost', e.target.value)}>
+    <select aria-label="Scope" title="Filter lists by virtual host" value=${vhost} onChange=${(e) => setPref('vhost', e.target.value)}>
       <option value="" selected=${vhost === ''}>All virtual hosts</option>
       ${vhosts.map((v) => html`<option key=${v} value=${v} selected=${v === vhost}>${v}</option>`)}
     </select></label>`;
@@ -142,7 +143,7 @@ function Bar({ place, user, menu, open }) {
       <span class="grow hide-s"></span>
       ${place.several && html`<${Scope} vhosts=${place.vhosts} vhost=${place.vhost} />`}
       <div class="live"><${Pulse} pace=${pace} />
-        <select aria-label="Refresh" title="How often the figures are asked for" value=${pace}
+        <select aria-label="Refresh" title="Refresh interval" value=${pace}
           onChange=${(e) => setPace(e.target.value === 'live' ? 'live' : Number(e.target.value))}>
           ${paces.map(([ms, label]) => html`<option key=${ms} value=${ms} selected=${ms === pace}>${label}</option>`)}
         </select></div>
@@ -181,8 +182,8 @@ const places = {
   o: '', c: 'connections', h: 'channels', e: 'exchanges', q: 'queues', m: 'messages', t: 'topology', w: 'health', a: 'admin', p: 'policies', u: 'users',
 };
 
-// useKeys: / and Ctrl-K search; g and a letter go to a page. They work from the
-// moment that the page is seen.
+// useKeys installs the keyboard shortcuts before the first paint: / and Ctrl-K open the search, and
+// g followed by a letter opens a page.
 function useKeys() {
   useLayoutEffect(() => {
     let leader = 0;

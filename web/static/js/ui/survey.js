@@ -1,11 +1,11 @@
-/** The survey of all queues as state, repeated slowly while the page is looked at. */
+/** A hook that scans the queues for problems, and repeats the scan slowly. */
 import { useState, useEffect } from '../core/dom.js';
-import { survey } from '../know/survey.js';
+import { survey } from '../domain/survey.js';
 
 const pace = 15000;
-const share = 20; // the node spends at most one part in so many on surveys
+const share = 20; // scans take at most 1/share of the node's time
 
-/** @param {string} vhost '' is all @param {number} pages how many pages of queues are looked at */
+/** @param {string} vhost '' is all @param {number} pages how many pages of queues to scan */
 export function useSurvey(vhost, pages) {
   const [state, set] = useState({ found: null, seen: 0, total: 0, error: null });
   useEffect(() => {
@@ -15,7 +15,7 @@ export function useSurvey(vhost, pages) {
     const look = async () => {
       const began = performance.now();
       try {
-        // The first time, what is found is shown page by page; later, all of it takes the place of the last.
+        // The first scan shows its results page by page; later scans replace them when complete.
         set({ ...(await survey(vhost, pages, abort.signal, (part) => { if (first && !abort.signal.aborted) set({ ...part, error: null }); })), error: null });
         first = false;
       } catch (error) {

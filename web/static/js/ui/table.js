@@ -1,12 +1,12 @@
-/** A table: heads that sort, and rows of which only those in sight are drawn when there are many. */
+/** A table with sortable headers. A long table renders only its visible rows. */
 import { html, useState, useLayoutEffect, useRef } from '../core/dom.js';
 import { Icon } from './icons.js';
 
 const rowHeight = 44; // --row in tokens.css
-const drawAll = 60; // up to so many rows are drawn as they are
-const margin = 12; // rows drawn beyond what is in sight
+const drawAll = 60; // tables up to this size are rendered in full
+const margin = 12; // rows rendered beyond the visible ones
 
-// useWindow tells which rows of a long table are in sight, [from, to).
+// useWindow returns the range [from, to) of rows to render.
 function useWindow(body, total) {
   const [range, set] = useState([0, drawAll]);
   useLayoutEffect(() => {
@@ -39,11 +39,11 @@ function useWindow(body, total) {
  * @property {string} label
  * @property {(row: *) => *} cell
  * @property {string} [group] heading over several columns
- * @property {boolean} [num] numbers stand right
+ * @property {boolean} [num] numeric, right-aligned
  * @property {boolean} [act] it has buttons
  * @property {string} [sort] key by which the API sorts, or a value to sort by here
- * @property {(row: *) => *} [by] what rows are sorted by where the page sorts them itself
- * @property {boolean|'wide'} [on] shown unless a person chose otherwise; wide: not on a phone
+ * @property {(row: *) => *} [by] the sort key for sorting in the browser
+ * @property {boolean|'wide'} [on] shown by default; 'wide' means not on a phone
  */
 
 /**
@@ -75,7 +75,7 @@ export function Table({ label, columns, rows, keyOf, sort, reverse, onSort, star
     </div>`;
 }
 
-// Pad stands for rows that are not in sight.
+// Pad is a spacer for rows that are not rendered.
 const Pad = ({ rows, span }) => html`
   <tr class="pad" aria-hidden="true" style=${{ height: `${rows * rowHeight}px` }}><td colspan=${span}></td></tr>`;
 
@@ -91,7 +91,7 @@ function Head({ column, active, reverse, onSort }) {
       <button type="button" onClick=${() => onSort(column)}>${column.label}${active && html`<${Icon} name=${reverse ? 'down' : 'up'} />`}</button></th>`;
 }
 
-// spans joins neighbours of one group: [[group, columns]].
+// spans merges adjacent columns of one group: [[group, columns]].
 function spans(columns) {
   const out = [];
   for (const c of columns) {
@@ -103,7 +103,7 @@ function spans(columns) {
 }
 
 /**
- * Sorts rows by a column, numbers as numbers and text as people read it.
+ * Sorts rows by a column: numbers numerically, and text in natural order.
  * @param {*[]} rows @param {Column|undefined} column @param {boolean} reverse
  */
 export function sortRows(rows, column, reverse) {
@@ -117,7 +117,7 @@ export function sortRows(rows, column, reverse) {
 }
 
 /**
- * A table of rows that are all here, sorted by its heads; for parts of a page.
+ * A sortable table of fully loaded rows, for a section of a page.
  * @param {{label: string, columns: Column[], rows: *[], keyOf: (row: *) => string, empty?: *, by?: string}} props
  */
 export function SmallTable({ label, columns, rows, keyOf, empty }) {

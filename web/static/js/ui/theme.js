@@ -1,16 +1,16 @@
-/** Light or dark: as the system says, unless a person chose. */
+/** The light or dark theme. It follows the system unless the user has chosen one. */
 import { useEffect, useState } from '../core/dom.js';
 import { getPref, setPref, usePref } from '../core/prefs.js';
 
 const system = window.matchMedia('(prefers-color-scheme: dark)');
 const wanted = () => getPref('theme', null) || (system.matches ? 'dark' : 'light');
 
-/** Puts the theme on the page; before anything is drawn, so that nothing flashes. */
+/** Applies the theme. Called before the first render, to avoid a flash. */
 export function applyTheme() {
   document.documentElement.dataset.theme = wanted();
 }
 
-/** The theme in force, as state: 'light' or 'dark'. */
+/** The current theme as state: 'light' or 'dark'. */
 export function useTheme() {
   const [chosen] = usePref('theme', null);
   const [, again] = useState(0);
@@ -23,7 +23,7 @@ export function useTheme() {
   return chosen || (system.matches ? 'dark' : 'light');
 }
 
-/** Changes to the other one. */
+/** Switches to the other theme. */
 export function flipTheme() {
   setPref('theme', wanted() === 'dark' ? 'light' : 'dark');
   applyTheme();

@@ -1,4 +1,4 @@
-/** What is being moved, copied or redriven: how far it is, with pause, resume and stop. */
+/** The list of transfers (move, copy, redrive), with progress and controls. */
 import { html, useState, useEffect } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { del } from '../core/deletion.js';
@@ -6,7 +6,7 @@ import { session, may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { count, duration, plural, rate } from '../core/format.js';
-import { inWords } from '../know/search.js';
+import { describe } from '../domain/search.js';
 import { Card, Badge } from './parts.js';
 import { Icon } from './icons.js';
 import { attempt } from './dialog.js';
@@ -17,8 +17,8 @@ const verbs = { move: 'Move', copy: 'Copy', redrive: 'Redrive' };
 const live = (t) => t.state === 'running' || t.state === 'paused';
 
 /**
- * Transfers of one queue, or all. Shown only where there are some.
- * @param {{vhost?: string, queue?: string, ended?: () => void}} props ended is called when none runs any more
+ * The transfers of one queue, or all. Renders nothing if there are none.
+ * @param {{vhost?: string, queue?: string, ended?: () => void}} props ended is called when the last running transfer stops
  */
 export function Transfers({ vhost, queue, ended }) {
   const [busy, setBusy] = useState(false);
@@ -36,19 +36,19 @@ export function Transfers({ vhost, queue, ended }) {
     <//>`;
 }
 
-// where says where messages go.
+// where describes a transfer's destination.
 function where(t) {
-  if (t.action === 'redrive') return t.redrive_to === 'queue' ? 'to the queues they died in' : 'to where they first died';
+  if (t.action === 'redrive') return t.redrive_to === 'queue' ? 'to their source queues' : 'to their original exchanges';
   const d = t.destination || {};
   if (d.queue !== undefined) return `to the queue ${d.queue}`;
   return `to the exchange ${d.exchange}${d.routing_key !== undefined ? ` with the key ${d.routing_key}` : ''}`;
 }
 
-// left estimates how long it still takes, in ms, from what was looked at so far.
+// left estimates the remaining time in ms from the progress so far.
 const left = (t) => (t.examined > 0 && t.state === 'running' ? Math.max(0, t.total - t.examined) * ((Date.now() - t.started) / t.examined) : undefined);
 
 function Transfer({ transfer: t, linked }) {
-  const words = inWords(t.filter || {});
+  const words = describe(t.filter || {});
   return html`
     <li>
       <div class="row">
@@ -57,21 +57,21 @@ function Transfer({ transfer: t, linked }) {
           ${linked && html`<a href=${href(['messages', t.vhost, t.queue])}>${t.queue}</a>`} ${where(t)}
           ${words && html` <span class="muted">${words}</span>`}</p>
         <${Badge} tone=${tones[t.state]}>${t.state}<//>
-        ${(may.administer() || session()?.name === t.user) && html`<${Orders} transfer=${t} />`}
+        ${(may.administer() || session()?.name === t.user) && html`<${Controls} transfer=${t} />`}
       </div>
       <${Bar} transfer=${t} />
       <p class="muted small" role="status">
-        ${progress(t).join(' · ')}${t.failed > 0 && html` · <span class="bad">${count(t.failed)} stayed</span>`} · by ${t.user}</p>
+        ${progress(t).join(' · ')}${t.failed > 0 && html` · <span class="bad">${count(t.failed)} failed</span>`} · by ${t.user}</p>
       ${t.error && html`<p class="small bad">${t.error}</p>`}
     </li>`;
 }
 
-// progress tells how far a transfer is, in parts of a sentence.
+// progress returns the phrases that describe a transfer's progress.
 function progress(t) {
   const rest = left(t);
   return [
     `${plural(t.moved, 'message')} ${t.action === 'copy' ? 'copied' : 'moved'}`,
-    `${count(t.examined)} of ${count(t.total)} looked at`,
+    `${count(t.examined)} of ${count(t.total)} scanned`,
     t.state === 'running' && rate(t.rate),
     rest > 0 && `about ${duration(Math.ceil(rest / 1000) * 1000)} left`,
     t.ended && `took ${duration(t.ended - t.started)}`,
@@ -83,13 +83,13 @@ function Bar({ transfer: t }) {
   return html`
     <div class=${`progress ${tones[t.state]} ${t.state}`} role="progressbar" aria-label=${`${verbs[t.action]} of messages`}
       aria-valuemin="0" aria-valuemax="100" aria-valuenow=${Math.round(share * 100)}
-      aria-valuetext=${`${count(t.examined)} of ${plural(t.total, 'message')} looked at`}>
+      aria-valuetext=${`${count(t.examined)} of ${plural(t.total, 'message')} scanned`}>
       <i style=${{ width: `${(share * 100).toFixed(1)}%` }}></i>
     </div>`;
 }
 
-// Orders are the buttons for what a person may tell a transfer to do.
-function Orders({ transfer: t }) {
+// Controls renders a transfer's control buttons.
+function Controls({ transfer: t }) {
   const path = at('transfers', t.id);
   const order = (word) => attempt(() => post(`${path}/${word}`)).then(refresh);
   const forget = () => attempt(() => del(path)).then(refresh);
@@ -100,7 +100,7 @@ function Orders({ transfer: t }) {
       ${live(t)
     ? html`<button type="button" class="btn small" onClick=${() => order('stop')}><${Icon} name="stop" />Stop</button>`
     : html`
-      <button type="button" class="btn quiet small icon" aria-label="Take off the list" title="Take off the list" onClick=${forget}>
+      <button type="button" class="btn quiet small icon" aria-label="Remove from the list" title="Remove from the list" onClick=${forget}>
         <${Icon} name="close" /></button>`}
     </span>`;
 }

@@ -1,10 +1,10 @@
 /** Password and tags of a user, for adding and updating. */
 import { html } from '../core/dom.js';
-import { tagWords, allowed, tagList } from '../know/users.js';
+import { tagWords, allowed, tagList } from '../domain/users.js';
 import { Field, Select } from './forms.js';
 
-const keep = ['keep', 'Password as it is'];
-const logins = [['password', 'With a password'], ['none', 'No password: cannot log in with one']];
+const keep = ['keep', 'Keep the current password'];
+const logins = [['password', 'With a password'], ['none', 'No password: password login disabled']];
 
 /** @param {{values: object, on: Function, update?: boolean}} props values: login, password, again, tags */
 export function UserFields({ values: f, on, update }) {
@@ -15,7 +15,7 @@ export function UserFields({ values: f, on, update }) {
     ${f.login === 'password' && html`
       <${Field} label="Password" type="password" value=${f.password} set=${on('password')} required autocomplete="new-password" />
       <${Field} label="Password again" type="password" value=${f.again} set=${on('again')} required autocomplete="new-password"
-        fault=${f.again && f.again !== f.password ? 'The two differ' : ''} />`}
+        fault=${f.again && f.again !== f.password ? 'The passwords differ' : ''} />`}
     <${Field} label="Tags" value=${f.tags} set=${on('tags')} wide hint=${allowed(tags)} placeholder="none" />
     <div class="wide chips" role="group" aria-label="Known tags">
       ${tagWords.map(([tag, label, words]) => html`
@@ -25,13 +25,13 @@ export function UserFields({ values: f, on, update }) {
     </div>`;
 }
 
-/** The body of PUT users. With keep, the present hash is sent back. @param {object} f @param {object} [user] */
+/** The body of PUT users. With keep, the current hash is sent back. @param {object} f @param {object} [user] */
 export function userBody(f, user) {
   const body = { tags: tagList(f.tags).join(',') };
   if (f.login === 'keep') Object.assign(body, { password_hash: user.password_hash, hashing_algorithm: user.hashing_algorithm });
   else if (f.login === 'none') body.password_hash = '';
   else {
-    if (f.password !== f.again) throw Object.assign(new Error('The two passwords differ'), { advice: 'Type the same in both fields.', reason: '' });
+    if (f.password !== f.again) throw Object.assign(new Error('The two passwords differ'), { advice: 'Type the same password in both fields.', reason: '' });
     body.password = f.password;
   }
   return body;

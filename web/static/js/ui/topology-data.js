@@ -1,20 +1,20 @@
 /**
- * The exchanges, bindings and queues that a picture is made of: all of a small
- * virtual host, and of a large one what a chosen exchange leads to.
+ * Fetches the exchanges, bindings and queues for the topology diagram: everything in a small virtual host,
+ * and only the selected exchange's destinations in a large one.
  */
 import { useState, useEffect } from '../core/dom.js';
 import { at, get, query } from '../core/api.js';
 import { group } from '../core/group.js';
 
-const small = 1000; // queues of a virtual host of which everything is fetched
-const mostExchanges = 500; // a page of the API
-const mostSteps = 30; // exchanges that are followed from the chosen one
+const small = 1000; // virtual hosts with up to this many queues are fetched in full
+const maxExchanges = 500; // one API page
+const maxSteps = 30; // exchanges followed from the selected one
 const bindingColumns = query({ columns: 'source,destination,destination_type,routing_key' });
 
 /**
- * @typedef {object} World
+ * @typedef {object} TopologyData
  * @property {object[]} exchanges the first 500
- * @property {object[]} bindings but those of the default exchange
+ * @property {object[]} bindings except those of the default exchange
  * @property {Map<string, object[]>} from the same by source
  * @property {object[]} queues the first ones
  * @property {number} total how many queues there are
@@ -24,13 +24,13 @@ const bindingColumns = query({ columns: 'source,destination,destination_type,rou
 const pause = () => new Promise((resolve) => { setTimeout(resolve); });
 const first = (kind, vhost, size, columns, signal) => get(at(kind, vhost) + query({ page: 1, page_size: size, columns }), { signal });
 
-// walk fetches the bindings of an exchange and of those it leads to.
+// walk fetches the bindings of an exchange and of the exchanges it routes to.
 async function walk(vhost, start, exchanges, signal) {
   const known = new Map(exchanges.map((x) => [x.name, x]));
   const seen = new Set();
   const bindings = [];
   const todo = [start];
-  while (todo.length > 0 && seen.size < mostSteps) {
+  while (todo.length > 0 && seen.size < maxSteps) {
     const name = todo.shift();
     if (!name || seen.has(name)) continue;
     seen.add(name);
@@ -43,10 +43,10 @@ async function walk(vhost, start, exchanges, signal) {
   return bindings;
 }
 
-async function fetchWorld(vhost, start, boxes, signal) {
+async function fetchTopology(vhost, start, boxes, signal) {
   const [queues, page] = await Promise.all([
     first('queues', vhost, boxes, 'name,messages_ready', signal),
-    first('exchanges', vhost, mostExchanges, 'name,type,arguments', signal),
+    first('exchanges', vhost, maxExchanges, 'name,type,arguments', signal),
   ]);
   const exchanges = page.items;
   if (start && !exchanges.some((x) => x.name === start)) {
@@ -57,25 +57,25 @@ async function fetchWorld(vhost, start, boxes, signal) {
   let bindings = [];
   if (!large) bindings = (await get(at('bindings', vhost) + bindingColumns, { signal })).filter((b) => b.source !== '');
   else if (start) bindings = await walk(vhost, start, exchanges, signal);
-  await pause(); // reading many bindings and drawing them are two tasks, so that keys are heard between them
+  await pause(); // yield between fetching and drawing, so that key presses are handled
   signal.throwIfAborted();
   return { exchanges, bindings, from: group(bindings, (b) => b.source, (b) => b), queues: large ? [] : queues.items, total, asks: large && !start };
 }
 
 /**
  * @param {string} vhost @param {string} start the chosen exchange, or ''
- * @param {number} boxes how many queues a picture has room for
- * @returns {{world: World|null, error: Error|null}} the previous world stays until the next is there
+ * @param {number} boxes how many queues fit in the diagram
+ * @returns {{graph: TopologyData|null, error: Error|null}} the previous graph stays until the next has loaded
  */
-export function useWorld(vhost, start, boxes) {
-  const [state, set] = useState({ world: null, error: null });
+export function useTopology(vhost, start, boxes) {
+  const [state, set] = useState({ graph: null, error: null });
   useEffect(() => {
     if (!vhost) return undefined;
     const abort = new AbortController();
-    set((old) => ({ world: old.vhost === vhost ? old.world : null, error: null, vhost }));
-    fetchWorld(vhost, start, boxes, abort.signal).then(
-      (world) => set({ world, error: null, vhost }),
-      (error) => { if (error.name !== 'AbortError') set({ world: null, error, vhost }); },
+    set((old) => ({ graph: old.vhost === vhost ? old.graph : null, error: null, vhost }));
+    fetchTopology(vhost, start, boxes, abort.signal).then(
+      (graph) => set({ graph, error: null, vhost }),
+      (error) => { if (error.name !== 'AbortError') set({ graph: null, error, vhost }); },
     );
     return () => abort.abort();
   }, [vhost, start]);

@@ -1,30 +1,29 @@
-/** Looks through queues for what is wrong, page by page, as few columns as the rules need. */
+/** Scans queues for problems, page by page, fetching only the columns that the rules need. */
 import { get, at, query } from '../core/api.js';
-import { troubles, columnsNeeded } from './troubles.js';
+import { problems, columnsNeeded } from './problems.js';
 
 const pageSize = 500;
 
-/** How many pages of the fullest queues the page Health looks at: 10,000 queues. */
+/** How many pages of the longest queues the Health page scans: 10,000 queues. */
 export const thorough = 20;
 
 /**
  * @typedef {object} Survey
- * @property {{queue: object, trouble: object}[]} found the worst first
- * @property {number} seen how many queues were looked at
+ * @property {{queue: object, problem: object}[]} found the worst first
+ * @property {number} seen how many queues were scanned
  * @property {number} total how many there are
  */
 
-// worst sorts findings: the most urgent first, of equal ones that of the fullest queue.
-const worst = (found) => [...found].sort((a, b) => b.trouble.weight - a.trouble.weight || (b.queue.messages || 0) - (a.queue.messages || 0));
+// worst sorts findings by urgency, then by queue length.
+const worst = (found) => [...found].sort((a, b) => b.problem.weight - a.problem.weight || (b.queue.messages || 0) - (a.queue.messages || 0));
 
 /**
- * Finds troubles of the queues of a virtual host, or of all: those that are
- * down, then the fullest, down to the first page of empty ones, in which little
- * can be wrong.
+ * Finds queue problems in one virtual host or in all. It scans the longest queues until it reaches empty
+ * ones, which rarely have problems, and then those that are down.
  * @param {string} vhost '' is all
- * @param {number} pages how many pages of the fullest queues are looked at, at most
+ * @param {number} pages the maximum number of pages to scan
  * @param {AbortSignal} signal
- * @param {(survey: Survey) => void} [onPage] is told what is known so far
+ * @param {(survey: Survey) => void} [onPage] receives the results so far
  * @returns {Promise<Survey>}
  */
 export async function survey(vhost, pages, signal, onPage = () => {}) {
@@ -34,7 +33,7 @@ export async function survey(vhost, pages, signal, onPage = () => {}) {
   const look = async (params) => {
     const answer = await get(path + query({ page_size: pageSize, columns: columnsNeeded, ...params }), { signal });
     for (const queue of answer.items) known.set(`${queue.vhost} ${queue.name}`, queue);
-    const found = worst([...known.values()].flatMap((queue) => troubles(queue).map((trouble) => ({ queue, trouble }))));
+    const found = worst([...known.values()].flatMap((queue) => problems(queue).map((problem) => ({ queue, problem }))));
     state = { found, seen: known.size, total: answer.total_count };
     onPage(state);
     return answer;

@@ -1,39 +1,39 @@
 /**
- * What the arguments of queues and exchanges and the keys of policies mean, in
- * words. One row says it for both: argument x-message-ttl, key message-ttl.
+ * Descriptions of queue and exchange arguments and of policy keys. One row covers both forms, such as the
+ * argument x-message-ttl and the key message-ttl.
  */
 import { span, bytes, count, plural } from '../core/format.js';
 
 /**
- * @typedef {object} Words what people read about an argument or a key
+ * @typedef {object} Words the display texts of an argument or a key
  * @property {string} [arg] the argument's name
  * @property {string} [key] the policy key's name
  * @property {'ms'|'bytes'} [type] the unit of a number
  * @property {string} label
- * @property {(value: *) => string} say what a value does, as the end of a sentence
- * @property {string} [group] under which it is offered
+ * @property {(value: *) => string} say describes a value's effect, as a clause
+ * @property {string} [group] the heading under which forms offer it
  * @property {string} [badge] short form for lists
  */
 
 /**
- * @typedef {object} Known what a key is, as the broker says it, with its words
- * @property {string} name under which it is offered: the argument's or the key's
+ * @typedef {object} Known the broker's description of a key, with its display texts
+ * @property {string} name the argument's or the key's name
  * @property {'number'|'ms'|'bytes'|'text'|'choice'|'boolean'|'list'} type
  * @property {string} label @property {string} [group] @property {string} doc
  * @property {string[]} [choices] @property {number} [minimum] @property {number} [maximum]
  */
 
 const full = {
-  'drop-head': 'the oldest messages make room',
-  'reject-publish': 'new messages are refused and publishers are told',
-  'reject-publish-dlx': 'new messages are refused and dead-lettered',
+  'drop-head': 'the oldest messages are dropped',
+  'reject-publish': 'new messages are rejected and publishers get a nack',
+  'reject-publish-dlx': 'new messages are rejected and dead-lettered',
 };
 const locations = {
-  'min-masters': 'new queues go to the node with the fewest',
+  'min-masters': 'new queues go to the node with the fewest queues',
   'client-local': 'new queues go to the node that the client is connected to',
-  random: 'new queues go to any node',
+  random: 'new queues go to a random node',
 };
-const mirrored = { all: 'every node has a copy', exactly: 'a fixed number of nodes have a copy', nodes: 'chosen nodes have a copy' };
+const mirrored = { all: 'every node has a replica', exactly: 'a fixed number of nodes have a replica', nodes: 'the chosen nodes have a replica' };
 
 /** @type {Words[]} */
 const keys = [
@@ -67,19 +67,19 @@ const keys = [
   },
   {
     arg: 'x-dead-letter-exchange', key: 'dead-letter-exchange', label: 'Dead letter exchange', badge: 'DLX', group: 'Dead letters',
-    say: (v) => `dead messages go to ${v ? `the exchange “${v}”` : 'the default exchange'}`,
+    say: (v) => `dead-lettered messages go to ${v ? `the exchange “${v}”` : 'the default exchange'}`,
   },
   {
     arg: 'x-dead-letter-routing-key', key: 'dead-letter-routing-key', label: 'Dead letter routing key', badge: 'DLK', group: 'Dead letters',
-    say: (v) => `dead messages get the routing key “${v}”`,
+    say: (v) => `dead-lettered messages get the routing key “${v}”`,
   },
   {
     arg: 'x-dead-letter-strategy', key: 'dead-letter-strategy', label: 'Dead letter strategy', group: 'Dead letters',
-    say: (v) => (v === 'at-least-once' ? 'dead messages are kept until the target confirmed them' : 'dead messages are passed on once, without waiting'),
+    say: (v) => (v === 'at-least-once' ? 'dead-lettered messages are kept until the target confirms them' : 'messages are dead-lettered at most once'),
   },
   {
     arg: 'x-delivery-limit', key: 'delivery-limit', label: 'Delivery limit', badge: 'DlL', group: 'Dead letters',
-    say: (v) => `a message that came back ${plural(v, 'time')} is dropped or dead-lettered`,
+    say: (v) => `a message that was requeued ${plural(v, 'time')} is dropped or dead-lettered`,
   },
   {
     arg: 'x-single-active-consumer', label: 'Single active consumer', badge: 'SAC', group: 'Consumers',
@@ -87,35 +87,35 @@ const keys = [
   },
   {
     arg: 'x-max-priority', label: 'Maximum priority', badge: 'Pri', group: 'Consumers',
-    say: (v) => `messages with a higher priority, up to ${count(v)}, overtake others`,
+    say: (v) => `messages with a higher priority, up to ${count(v)}, are delivered first`,
   },
   {
     key: 'ha-mode', label: 'Mirroring', badge: 'HA', group: 'Mirroring',
     say: (v) => mirrored[v] || v,
   },
   {
-    key: 'ha-params', label: 'Copies or nodes', group: 'Mirroring',
-    say: (v) => (Array.isArray(v) ? `copies are on ${v.join(', ')}` : `there are ${count(v)} copies in all`),
+    key: 'ha-params', label: 'Replicas or nodes', group: 'Mirroring',
+    say: (v) => (Array.isArray(v) ? `replicas are on ${v.join(', ')}` : `there are ${count(v)} replicas in total`),
   },
   {
     key: 'ha-sync-mode', label: 'Synchronisation', group: 'Mirroring',
-    say: (v) => (v === 'manual' ? 'a new copy gets only new messages, until it is synchronised by hand' : 'a new copy gets what is there, while the queue goes on'),
+    say: (v) => (v === 'manual' ? 'a new replica gets only new messages until it is synchronised manually' : 'a new replica is synchronised while the queue keeps working'),
   },
   {
     key: 'ha-promote-on-shutdown', label: 'Promote on shutdown', group: 'Mirroring',
-    say: (v) => (v === 'always' ? 'after a clean stop, a copy that lacks messages may lead' : 'after a clean stop, only a complete copy leads'),
+    say: (v) => (v === 'always' ? 'after a clean stop, an unsynced replica may be promoted' : 'after a clean stop, only an in-sync replica is promoted'),
   },
   {
     key: 'ha-promote-on-failure', label: 'Promote on failure', group: 'Mirroring',
-    say: (v) => (v === 'always' ? 'after a crash, a copy that lacks messages may lead: messages can be lost' : 'after a crash, only a complete copy leads'),
+    say: (v) => (v === 'always' ? 'after a crash, an unsynced replica may be promoted: messages can be lost' : 'after a crash, only an in-sync replica is promoted'),
   },
   {
     key: 'ha-sync-batch-size', label: 'Sync batch size', group: 'Mirroring',
-    say: (v) => `a copy that is far behind gets at most ${plural(Number(v), 'message')} at a time`,
+    say: (v) => `a syncing replica gets at most ${plural(Number(v), 'message')} at a time`,
   },
   {
     arg: 'x-ha-min-in-sync', key: 'ha-min-in-sync', label: 'Minimum in sync', group: 'Mirroring',
-    say: (v) => `a message is confirmed when ${v === 'majority' ? 'a majority of the copies have it' : `${plural(Number(v), 'copy', 'copies')} have it`}`,
+    say: (v) => `a message is confirmed when ${v === 'majority' ? 'a majority of the replicas have it' : `${plural(Number(v), 'replica')} have it`}`,
   },
   {
     arg: 'x-queue-mode', key: 'queue-mode', label: 'Queue mode', group: 'Storage',
@@ -132,11 +132,11 @@ const keys = [
   },
   {
     arg: 'x-quorum-initial-group-size', label: 'Initial group size', group: 'Storage',
-    say: (v) => `${count(v)} nodes have a copy at first`,
+    say: (v) => `${count(v)} nodes have a replica initially`,
   },
   {
     arg: 'x-initial-cluster-size', key: 'initial-cluster-size', label: 'Initial cluster size', group: 'Storage',
-    say: (v) => `${count(v)} nodes have a copy at first`,
+    say: (v) => `${count(v)} nodes have a replica initially`,
   },
   { arg: 'x-max-age', key: 'max-age', label: 'Max age', group: 'Limits', say: (v) => `messages older than ${v} are removed` },
   {
@@ -146,30 +146,30 @@ const keys = [
   { arg: 'x-queue-type', label: 'Queue type', say: (v) => `a ${v} queue` },
   {
     arg: 'alternate-exchange', key: 'alternate-exchange', label: 'Alternate exchange', badge: 'AE', group: 'Exchanges',
-    say: (v) => `messages that match nothing go to “${v}”`,
+    say: (v) => `unroutable messages go to “${v}”`,
   },
   { arg: 'x-delayed-type', label: 'Delayed type', badge: 'DM', say: (v) => `after the delay it routes as a ${v} exchange` },
   { key: 'federation-upstream-set', label: 'Federation upstream set', say: (v) => `fetches from the upstream set “${v}”` },
   { key: 'federation-upstream', label: 'Federation upstream', say: (v) => `fetches from the upstream “${v}”` },
 ];
 
-/** How a delaying exchange routes; not one of the broker's own keys. @type {Known} */
+/** The routing type of a delayed exchange. It is not in the broker's table of keys. @type {Known} */
 export const delayedType = {
   name: 'x-delayed-type', label: 'Delayed type', group: 'Exchanges', type: 'choice', choices: ['direct', 'topic', 'fanout', 'headers'],
-  doc: 'How a delaying exchange routes when the time has come.',
+  doc: 'How a delayed exchange routes a message once its delay is over.',
 };
 
 /** Finds a row by an argument's or a key's name. @param {string} name @returns {Words|undefined} */
 export const keyOf = (name) => keys.find((k) => k.arg === name || k.key === name);
 
-/** What an argument or key with this value does, in words. @param {string} name @param {*} value */
+/** Describes the effect of an argument or key with this value. @param {string} name @param {*} value */
 export function say(name, value) {
   const row = keyOf(name);
   const text = row?.say(value);
   return text ? text[0].toUpperCase() + text.slice(1) : `${name} is ${typeof value === 'object' ? JSON.stringify(value) : value}`;
 }
 
-/** A definition in one sentence. @param {Record<string,*>} definition */
+/** Describes a policy definition in one sentence. @param {Record<string,*>} definition */
 export const sentence = (definition) => {
   const parts = Object.entries(definition).map(([k, v]) => keyOf(k)?.say(v) || `${k} is ${JSON.stringify(v)}`);
   const text = parts.join('; ');
@@ -178,7 +178,7 @@ export const sentence = (definition) => {
 
 const types = { integer: 'number', nodes: 'list', 'integer or choice': 'text' };
 
-// known joins a row of the broker's table with our words for it.
+// known combines a row of the broker's table with its display texts.
 function known(row, name) {
   const words = keyOf(name);
   return {
@@ -188,8 +188,8 @@ function known(row, name) {
 }
 
 /**
- * The arguments that a kind of queue takes, or an exchange.
- * @param {object[]} table what GET policy-keys answers @param {'classic'|'quorum'|'exchange'} kind
+ * The arguments that a queue type, or an exchange, accepts.
+ * @param {object[]} table the response of GET policy-keys @param {'classic'|'quorum'|'exchange'} kind
  * @returns {Known[]}
  */
 export const argumentsFor = (table, kind) => table
@@ -197,8 +197,8 @@ export const argumentsFor = (table, kind) => table
   .map((r) => known(r, r.argument));
 
 /**
- * The keys that a policy may have, or an operator's, without those for streams, which there are none of.
- * @param {object[]} table what GET policy-keys answers @param {boolean} operator
+ * The keys allowed in a policy or operator policy. Stream keys are left out, as amqpd has no streams.
+ * @param {object[]} table the response of GET policy-keys @param {boolean} operator
  * @returns {Known[]}
  */
 export const policyKeys = (table, operator) => table

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// changing are beginnings of names of buttons that change something.
+// changing matches the names of buttons that change something.
 const changing = `/^(Add|Delete|Purge|Publish|Save|Set|Unbind|Bind$|Force|Clear$|Move|Get|Change|Upload|Restart|Update)/`
 
-// A user who only monitors sees everything, and is offered no change.
+// A monitoring user sees everything and is offered no changes.
 func TestMonitoringUser(t *testing.T) {
 	n := start(t)
 	n.queue("seen")
@@ -40,8 +40,8 @@ func TestMonitoringUser(t *testing.T) {
 	}
 }
 
-// A user with the tag management sees the virtual hosts that it has permissions
-// in, and of them only what is its own.
+// A management user sees only the virtual hosts they have permissions in, and only their own
+// connections.
 func TestManagementUser(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPut, "/vhosts/mine", map[string]any{})
@@ -50,7 +50,7 @@ func TestManagementUser(t *testing.T) {
 	n.must(http.MethodPut, "/queues/theirs/their-queue", map[string]any{"durable": true})
 	n.must(http.MethodPut, "/users/max", map[string]any{"password": "pw", "tags": "management"})
 	n.must(http.MethodPut, "/permissions/mine/max", map[string]any{"configure": "^my", "write": ".*", "read": ".*"})
-	n.Channel() // somebody else's connection
+	n.Channel() // another user's connection
 	p := n.loggedIn("max", "pw")
 	p.press("Queues")
 	p.says("my-queue")
@@ -69,7 +69,7 @@ func TestManagementUser(t *testing.T) {
 	p.press("Add queue")
 	p.is("my-other-queue")
 	p.visit("connections")
-	p.says("Nobody is connected")
+	p.says("No connections")
 	p.visit("queues", "theirs", "their-queue")
 	p.says("Your user has no permission in this virtual host")
 	for _, segments := range everyPage {

@@ -1,10 +1,10 @@
-/** JSON as people read it. The text is indented as it is and never decoded, so that long numbers keep their digits. */
+/** Pretty-prints JSON. The text is re-indented, not re-encoded, so long numbers keep their digits. */
 
 const token = /"(?:\\.|[^"\\])*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 /**
  * @param {string} text
- * @returns {string|null} null where the text is no object or list of JSON
+ * @returns {string|null} null if the text is not a JSON object or array
  */
 export function indent(text) {
   if (!/^\s*[[{]/.test(text)) return null;
@@ -30,7 +30,7 @@ export function indent(text) {
 }
 
 /**
- * Splits JSON into pieces to colour.
+ * Splits JSON into tokens for syntax colouring.
  * @param {string} text
  * @returns {[string, string][]} [kind, piece]; kind is key, text, value or ''
  */

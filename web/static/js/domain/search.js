@@ -1,9 +1,9 @@
-/** Searching the messages of a queue: the address's words, the API's conditions, and a sentence of both. */
+/** Message search: converts URL parameters to API conditions, and describes those in a sentence. */
 
 /**
  * The conditions of a search, as parameters of browse and as the filter of a transfer.
- * @param {Record<string,string>} q from the address: body, key, header, exchange, redelivered, older, younger
- * @returns {Record<string,string>} empty where everything fits
+ * @param {Record<string,string>} q from the URL: body, key, header, exchange, redelivered, older, younger
+ * @returns {Record<string,string>} empty if everything matches
  */
 export function conditions(q) {
   /** @type {Record<string,string>} */
@@ -19,11 +19,11 @@ export function conditions(q) {
 }
 
 const says = {
-  body: (v) => `whose body contains “${v}”`, routing_key: (v) => `with the routing key “${v}”`, routing_key_pattern: (v) => `whose routing key fits “${v}”`,
+  body: (v) => `whose body contains “${v}”`, routing_key: (v) => `with the routing key “${v}”`, routing_key_pattern: (v) => `whose routing key matches “${v}”`,
   header: (v) => (v.includes('=') ? `whose header ${v.slice(0, v.indexOf('='))} is “${v.slice(v.indexOf('=') + 1)}”` : `with a header ${v}`),
   exchange: (v) => `published to “${v}”`, redelivered: (v) => (v === 'true' ? 'that were delivered before' : 'that were never delivered'),
   older_than: (v) => `older than ${v / 60} min`, younger_than: (v) => `younger than ${v / 60} min`,
 };
 
-/** Conditions in words, to follow “messages”; '' where there are none. @param {Record<string,string>} c */
-export const inWords = (c) => Object.entries(c).map(([k, v]) => says[k](Array.isArray(v) ? v.join(', ') : v)).join(' and ');
+/** Describes conditions as a phrase to follow “messages”; '' if there are none. @param {Record<string,string>} c */
+export const describe = (c) => Object.entries(c).map(([k, v]) => says[k](Array.isArray(v) ? v.join(', ') : v)).join(' and ');

@@ -1,4 +1,4 @@
-/** How exchanges route, for the picture of where a message would go (as the broker does, amqp-behaviour §7). */
+/** Mirrors the broker's routing, to show where a message would go (amqp-behaviour §7). */
 
 const words = (text) => (text === '' ? [] : text.split('.'));
 
@@ -12,7 +12,7 @@ function topicMatches(pattern, key) {
   const have = words(key);
   let i = 0;
   let j = 0;
-  let hash = -1; // the last # so far, and how far the key was taken when it was met
+  let hash = -1; // index of the last #, and how much of the key it has consumed
   let taken = 0;
   while (j < have.length) {
     if (want[i] === '#') {
@@ -23,7 +23,7 @@ function topicMatches(pattern, key) {
       j++;
     } else if (hash >= 0) {
       i = hash + 1;
-      j = ++taken; // the # takes one word more
+      j = ++taken; // let the # consume one more word
     } else {
       return false;
     }
@@ -32,26 +32,26 @@ function topicMatches(pattern, key) {
   return i === want.length;
 }
 
-// reason says why a binding takes a message, or null if it does not.
+// reason explains why a binding matches a key. It returns null if it does not.
 function reason(type, binding, key) {
   switch (type) {
-    case 'fanout': case 'x-recent-history': return 'a fanout exchange gives to every binding';
+    case 'fanout': case 'x-recent-history': return 'a fanout exchange routes to every binding';
     case 'topic': return binding.routing_key !== null && topicMatches(binding.routing_key, key) ? `“${binding.routing_key}” matches the key` : null;
     case 'direct': return binding.routing_key === key ? 'the key is the same' : null;
-    default: return null; // a key alone does not tell
+    default: return null; // the key alone does not decide
   }
 }
 
-// reasonOfNone says why an exchange gives a message to nobody.
+// reasonOfNone explains why an exchange routes a message nowhere.
 function reasonOfNone(type) {
-  if (type === 'headers') return 'a headers exchange looks at header fields, which a key does not tell';
+  if (type === 'headers') return 'a headers exchange routes by headers, not by key';
   if (['direct', 'topic', 'fanout'].includes(type)) return 'no binding matches';
-  return `a ${type} exchange chooses among its bindings itself`;
+  return `a ${type} exchange picks a binding by its own rules`;
 }
 
 /**
- * Where a message goes from an exchange, over exchanges and alternate exchanges.
- * @param {{exchanges: object[], from: Map<string, object[]>}} world of one virtual host; from holds the bindings by source
+ * Routes a key from an exchange, following exchange bindings and alternate exchanges.
+ * @param {{exchanges: object[], from: Map<string, object[]>}} graph of one virtual host; from holds the bindings by source
  * @param {string} start name of the exchange @param {string} key
  * @returns {{queues: Set<string>, used: Map<object,string>, exchanges: Set<string>, steps: string[]}} used: bindings, each with the reason
  */

@@ -11,14 +11,14 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// keys presses keys, one after the other, on whatever has the keyboard.
+// keys sends key presses to the focused element.
 func (p *page) keys(text string, modifiers ...chromedp.Modifier) {
 	p.t.Helper()
 	p.run(chromedp.KeyEvent(text, chromedp.KeyModifiers(modifiers...)))
 }
 
-// slash presses the key /. The letter is typed only if the page lets it be, as
-// with a key of a real keyboard.
+// slash presses the / key. As with a real keyboard, the character is typed only if the page does not
+// prevent it.
 func (p *page) slash() {
 	p.t.Helper()
 	for _, e := range []input.DispatchKeyEventParams{{Type: input.DispatchKeyEventTypeKeyDown, Key: "/", Code: "Slash", Text: "/"}, {Type: input.DispatchKeyEventTypeKeyUp, Key: "/", Code: "Slash"}} {
@@ -26,8 +26,7 @@ func (p *page) slash() {
 	}
 }
 
-// focused is what has the keyboard: its name, whether a person can see that it
-// has, and where it is.
+// focused describes the focused element: its name, whether the focus is visible, and where it is.
 type focused struct {
 	Name  string
 	Seen  bool
@@ -35,8 +34,7 @@ type focused struct {
 	Tag   string
 }
 
-// focus tells what has the keyboard. A ring is an outline or a shadow that the
-// element does not have otherwise.
+// focus returns the focused element. An outline or a shadow counts as a focus ring.
 func (p *page) focus() (f focused) {
 	p.t.Helper()
 	p.eval(`(() => {
@@ -50,7 +48,7 @@ func (p *page) focus() (f focused) {
 	return f
 }
 
-// tabTo presses Tab until something has the keyboard.
+// tabTo presses Tab until the wanted element has the focus.
 func (p *page) tabTo(what string, is func(focused) bool, modifiers ...chromedp.Modifier) focused {
 	p.t.Helper()
 	const most = 80
@@ -59,7 +57,7 @@ func (p *page) tabTo(what string, is func(focused) bool, modifiers ...chromedp.M
 		p.keys(kb.Tab, modifiers...)
 		f := p.focus()
 		if !f.Seen && f.Tag != "BODY" {
-			p.t.Errorf("“%s” (%s) has the keyboard, and nobody can see it", f.Name, f.Tag)
+			p.t.Errorf("“%s” (%s) has the focus, but shows no focus ring", f.Name, f.Tag)
 		}
 		if is(f) {
 			return f
@@ -70,7 +68,7 @@ func (p *page) tabTo(what string, is func(focused) bool, modifiers ...chromedp.M
 	return focused{}
 }
 
-// All that the console does can be done without a mouse.
+// The console can be used without a mouse.
 func TestKeyboard(t *testing.T) {
 	n := start(t)
 	p := n.open()
@@ -86,22 +84,22 @@ func TestKeyboard(t *testing.T) {
 		p.keys(kb.Enter)
 		p.is(link)
 		p.settles()
-		p.until("the heading to have the keyboard", "document.activeElement?.id === 'page-title'")
+		p.until("the heading to have the focus", "document.activeElement?.id === 'page-title'")
 	}
 
 	p.wait("g and q to lead to the queues", func() (there bool, _ string) {
-		p.keys("g") // where much time passes until the next key, they are two keys
+		p.keys("g") // a long pause before the next key breaks the shortcut
 		p.keys("q")
 		p.eval("document.querySelector('h1')?.textContent === 'Queues'", &there)
 		return there, ""
 	})
-	p.until("the heading to have the keyboard", "document.activeElement?.id === 'page-title'")
+	p.until("the heading to have the focus", "document.activeElement?.id === 'page-title'")
 	p.settles()
 	p.tabTo("the button", func(f focused) bool { return f.Name == "Add a queue" })
 	p.keys(kb.Enter)
 	p.until("the field", "document.querySelector('dialog[open]')?.contains(document.activeElement)")
 	p.keys(kb.Escape)
-	p.until("the button to have the keyboard back", "!document.querySelector('dialog[open]') && document.activeElement.textContent.trim() === 'Add a queue'")
+	p.until("the button to have the focus back", "!document.querySelector('dialog[open]') && document.activeElement.textContent.trim() === 'Add a queue'")
 	p.keys(kb.Enter)
 	p.until("the field", "document.activeElement?.labels?.[0]?.textContent === 'Name'")
 	p.keys("typed")
@@ -109,7 +107,7 @@ func TestKeyboard(t *testing.T) {
 	p.tabTo("the last button", func(f focused) bool { return f.Name == "Add queue" })
 	p.keys(kb.Enter)
 	p.is("typed")
-	p.until("the heading to have the keyboard", "document.activeElement?.id === 'page-title'")
+	p.until("the heading to have the focus", "document.activeElement?.id === 'page-title'")
 	p.settles()
 	p.tabTo("the button", func(f focused) bool { return f.Name == "Delete queue" })
 	p.keys(kb.Enter)
@@ -140,7 +138,7 @@ func TestPalette(t *testing.T) {
 	p.keys("k", chromedp.ModifierCtrl)
 	p.until("the palette", "document.activeElement?.matches('dialog[open] input')")
 	p.keys("nothing is called this")
-	p.says("Nothing is called")
+	p.says("No results for")
 	p.keys(kb.Escape)
 	p.until("the palette to close", "!document.querySelector('dialog[open]')")
 	p.press("Search")
@@ -150,7 +148,7 @@ func TestPalette(t *testing.T) {
 	p.is("Virtual hosts")
 }
 
-// What somebody sees, somebody else sees under the same address.
+// Every view has a URL that shows the same view to someone else.
 func TestEveryViewIsALink(t *testing.T) {
 	n := start(t)
 	for i := range 30 {
@@ -174,7 +172,7 @@ func TestEveryViewIsALink(t *testing.T) {
 	p.reload()
 	p.until("the second page after a reload", "document.querySelector('main tbody tr a')?.textContent === 'view-25'")
 	for _, view := range []struct{ hash, shows string }{
-		{address("policies") + "?vhost=%2F&edit=rule", "Change the policy “rule”"},
+		{address("policies") + "?vhost=%2F&edit=rule", "Edit policy “rule”"},
 		{address("topology") + "?vhost=%2F&exchange=amq.topic&key=a.b", "“a.b” published to amq.topic goes to no queue"},
 		{address("exchanges", "/", "amq.topic"), "A topic exchange"},
 		{address("nodes", n.name()), n.name()},
@@ -192,7 +190,8 @@ func TestEveryViewIsALink(t *testing.T) {
 	}
 }
 
-// The browser's buttons go from view to view; typing in a filter is one view.
+// The browser's back and forward buttons move between views. Typing in a filter adds no history
+// entries.
 func TestBackButton(t *testing.T) {
 	n := start(t)
 	n.queue("visited")

@@ -1,0 +1,138 @@
+/** Rules that detect queue problems, each with advice. */
+import { count, plural, rate, rateOf, span } from '../core/format.js';
+
+/**
+ * @typedef {object} Problem
+ * @property {string} id
+ * @property {'bad'|'warn'|'info'} tone
+ * @property {number} weight the higher, the more urgent
+ * @property {string} title
+ * @property {string} next what to do
+ */
+
+const limit = (q, key) => {
+  const values = [q.arguments?.[`x-${key}`], q.effective_policy_definition?.[key]].filter((v) => typeof v === 'number');
+  return values.length ? Math.min(...values) : undefined;
+};
+
+const replicas = (q, which) => (q.copies || []).filter(which).map((c) => c.node);
+const ready = (c) => c.running && c.in_sync;
+
+// back explains how a queue without a leader recovers: a node with all its messages must return.
+function back(q) {
+  const whole = replicas(q, (c) => c.in_sync);
+  if (whole.length === 0) return `No client can use it. Its node ${q.node} is stopped or unreachable. The queue recovers when the node is back.`;
+  return `No client can use it until ${whole.join(' or ')} is back, because no other replica has all messages. `
+    + 'If that is not possible, an administrator can force-promote another replica.';
+}
+
+const scale = (n) => Math.min(9, Math.log10(n + 1)); // among equal problems, the larger is more urgent
+const speed = (q, key) => rateOf(q.message_stats, key) ?? 0;
+const setting = (q, key) => q.effective_policy_definition?.[key] ?? q.arguments?.[`x-${key}`];
+
+/**
+ * Each rule takes a queue from the API and returns a problem, or nothing.
+ * @type {((queue: *) => *)[]} a Problem
+ */
+const rules = [
+  (q) => ['down', 'crashed', 'stopped'].includes(q.state) && {
+    id: 'down', tone: 'bad', weight: 100, title: `The queue is ${q.state}`, next: back(q),
+  },
+  (q) => q.state === 'minority' && {
+    id: 'minority', tone: 'bad', weight: 99, title: `Publishes are not confirmed: ${replicas(q, ready).length} of ${plural(q.copies.length, 'replica')} in sync`,
+    next: `Publishers wait until more replicas are in sync. ${replicas(q, (c) => !c.running).length
+      ? `Start ${replicas(q, (c) => !c.running).join(', ')}.` : 'They catch up automatically.'}`,
+  },
+  (q) => {
+    const behind = replicas(q, (c) => c.running && !c.in_sync);
+    return behind.length > 0 && q.state !== 'down' && {
+      id: 'sync', tone: 'warn', weight: 70, title: `Not in sync: ${behind.join(', ')}`,
+      next: setting(q, 'ha-sync-mode') === 'manual'
+        ? 'They cannot take over until they have all messages. Synchronise the queue, or wait until the older messages are consumed.'
+        : 'They cannot take over until they have caught up, which is automatic. If it takes long, check their disks and network.',
+    };
+  },
+  (q) => {
+    const away = replicas(q, (c) => !c.running);
+    return away.length > 0 && !['down', 'minority'].includes(q.state) && {
+      id: 'members', tone: 'warn', weight: 75, title: `Replicas down: ${away.join(', ')}`,
+      next: 'The queue keeps working with fewer replicas. Start the nodes that are down.',
+    };
+  },
+  (q) => {
+    const most = limit(q, 'max-length');
+    const drops = (setting(q, 'overflow') || 'drop-head') === 'drop-head';
+    return most > 0 && q.messages_ready >= most && {
+      id: 'full', tone: 'bad', weight: 80, title: `The queue is full: ${count(q.messages_ready)} of ${count(most)} messages`,
+      next: `${drops ? 'Each new message displaces the oldest.' : 'New messages are rejected.'} Add consumers, or raise max-length with a policy.`,
+    };
+  },
+  (q) => {
+    const most = limit(q, 'max-length-bytes');
+    return most > 0 && q.message_bytes_ready >= most * 0.98 && {
+      id: 'full-bytes', tone: 'bad', weight: 80, title: 'The queue is full: it has reached its size limit',
+      next: 'Add consumers, or raise max-length-bytes with a policy.',
+    };
+  },
+  (q) => q.messages_ready > 0 && q.consumers === 0 && {
+    id: 'nobody', tone: 'warn', weight: 60 + scale(q.messages_ready), title: `${plural(q.messages_ready, 'message')} and no consumers`,
+    next: 'Start a consumer for this queue. If it is a dead-letter queue, inspect and redrive its messages on the Messages page.',
+  },
+  (q) => {
+    const growth = q.messages_ready_details?.rate ?? 0;
+    return growth > 0.5 && q.consumers > 0 && q.messages_ready > 100 && {
+      id: 'growing', tone: 'warn', weight: 50 + scale(growth), title: `The backlog grows by ${rate(growth)}`,
+      next: `Consumers take ${rate(speed(q, 'deliver_get'))} of ${rate(speed(q, 'publish'))}. Add consumers, raise their prefetch, or make them faster.`,
+    };
+  },
+  (q) => {
+    const still = speed(q, 'ack') === 0 && speed(q, 'deliver_get') === 0;
+    return still && q.consumers > 0 && q.messages_unacknowledged > 0 && q.messages_ready > 0 && {
+      id: 'stuck', tone: 'warn', weight: 65, title: `${plural(q.messages_unacknowledged, 'message')} unacknowledged, and no progress`,
+      next: 'The consumers hold messages and acknowledge none. Check them; closing their connection requeues the messages.',
+    };
+  },
+  (q) => {
+    const held = q.messages_unacknowledged / q.consumers;
+    return held >= 100 && speed(q, 'ack') === 0 && !(speed(q, 'deliver_get') === 0 && q.messages_ready > 0) && {
+      id: 'held', tone: 'warn', weight: 64, title: `Consumers hold ${plural(q.messages_unacknowledged, 'message')} and acknowledge none`,
+      next: 'Check them: a consumer that never acknowledges keeps receiving messages. A prefetch limit caps how many it holds.',
+    };
+  },
+  (q) => {
+    const again = speed(q, 'redeliver');
+    return again >= 1 && again > speed(q, 'deliver_get') / 2 && {
+      id: 'loop', tone: 'bad', weight: 78, title: `Redelivery loop: ${rate(again)} are redelivered`,
+      next: 'A consumer requeues messages as soon as it gets them; check its log. A quorum queue with a delivery limit removes such messages.',
+    };
+  },
+  (q) => {
+    const ttl = limit(q, 'message-ttl');
+    const kept = setting(q, 'dead-letter-exchange') !== undefined;
+    return ttl > 0 && q.messages_ready > 0 && q.consumers === 0 && {
+      id: 'expiring', tone: 'info', weight: 40, title: `Messages expire ${span(ttl)} after they arrived`,
+      next: kept ? 'They are then dead-lettered.' : 'They are then lost, because no dead letter exchange is set.',
+    };
+  },
+];
+
+/** The heading of each kind of problem, by id. */
+export const kinds = {
+  down: 'Unavailable queues', minority: 'Queues that cannot confirm', sync: 'Replicas not in sync', members: 'Replicas down', full: 'Full queues',
+  'full-bytes': 'Queues at their size limit', nobody: 'Messages without consumers', growing: 'Growing backlogs',
+  stuck: 'Consumers that acknowledge nothing', held: 'Consumers that hold many messages', loop: 'Redelivery loops',
+  expiring: 'Messages that will expire unconsumed',
+};
+
+/**
+ * @param {object} queue
+ * @returns {Problem[]}
+ */
+export const problems = (queue) => rules.map((rule) => rule(queue)).filter(Boolean).sort((a, b) => b.weight - a.weight);
+
+/** The queue columns that the rules need. */
+export const columnsNeeded = [
+  'name', 'vhost', 'type', 'node', 'state', 'copies', 'consumers',
+  'messages', 'messages_ready', 'messages_unacknowledged', 'messages_ready_details.rate', 'message_bytes_ready', 'arguments',
+  'effective_policy_definition', ...['publish', 'deliver_get', 'redeliver', 'ack'].map((key) => `message_stats.${key}_details.rate`),
+].join();
