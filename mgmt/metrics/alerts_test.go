@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Every metric in packaging/alerts.yml is one that there is.
+// Every metric in packaging/alerts.yml exists.
 func TestAlerts_MetricsExist(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile("../../" + name)

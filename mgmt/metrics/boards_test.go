@@ -9,11 +9,10 @@ import (
 	"amqpd/broker"
 )
 
-// The names and labels that public dashboards and alerts ask for. A board's
-// panel joins its metric with identity_info, so that has to have one sample.
+// The names and labels that public dashboards and alerts query. Panels join their metric with
+// identity_info, so it must have exactly one sample.
 
-// overviewBoard is what RabbitMQ-Overview (Grafana 10991) asks of /metrics:
-// each name with the labels that its queries name.
+// overviewBoard lists the metrics and labels that RabbitMQ-Overview (Grafana 10991) queries.
 var overviewBoard = map[string][]string{
 	"rabbitmq_identity_info": {"rabbitmq_cluster", "rabbitmq_node"},
 	"rabbitmq_build_info":    {"rabbitmq_version", "erlang_version", "prometheus_client_version", "prometheus_plugin_version"},
@@ -46,24 +45,24 @@ var overviewBoard = map[string][]string{
 	"rabbitmq_queues_declared_total": nil, "rabbitmq_queues_created_total": nil, "rabbitmq_queues_deleted_total": nil,
 }
 
-// raftBoard is what RabbitMQ-Quorum-Queues-Raft (Grafana 11340) asks of /metrics, but for the latency of commits.
+// raftBoard lists what RabbitMQ-Quorum-Queues-Raft (Grafana 11340) queries, except commit latency.
 var raftBoard = map[string][]string{
 	"rabbitmq_raft_term_total": nil, "rabbitmq_raft_log_snapshot_index": nil, "rabbitmq_raft_log_last_written_index": nil, "rabbitmq_raft_log_commit_index": nil,
 }
 
-// alertRules is what the alert rules of RabbitMQ's cluster operator ask for.
+// alertRules lists what the alert rules of RabbitMQ's cluster operator query.
 var alertRules = map[string][]string{
 	"rabbitmq_alarms_memory_used_watermark": nil, "rabbitmq_alarms_free_disk_space_watermark": nil, "rabbitmq_alarms_file_descriptor_limit": nil,
 	"rabbitmq_channel_messages_unroutable_returned_total": nil, "rabbitmq_channel_messages_unroutable_dropped_total": nil,
 }
 
-// detailedRules are those of the same that ask /metrics/detailed.
+// detailedRules lists what those rules query on /metrics/detailed.
 var detailedRules = map[string][]string{
 	"rabbitmq_detailed_queue_consumers": {"vhost", "queue"}, "rabbitmq_detailed_queue_messages": {"vhost", "queue"},
 	"rabbitmq_detailed_queue_messages_ready": {"vhost", "queue"}, "rabbitmq_detailed_queue_messages_unacked": {"vhost", "queue"},
 }
 
-// queueBoards are what popular boards by queue ask of /metrics/per-object.
+// queueBoards lists what popular per-queue dashboards query on /metrics/per-object.
 var queueBoards = map[string][]string{
 	"rabbitmq_queue_messages": {"vhost", "queue"}, "rabbitmq_queue_messages_ready": {"vhost", "queue"},
 	"rabbitmq_queue_messages_unacked": {"vhost", "queue"}, "rabbitmq_queue_consumers": {"vhost", "queue"},
@@ -72,8 +71,7 @@ var queueBoards = map[string][]string{
 	"rabbitmq_queue_messages_published_total": {"queue"},
 }
 
-// asked checks that each metric has samples, and that all of them have the
-// labels that queries name.
+// asked checks that each metric has samples, all with the given labels.
 func asked(t *testing.T, found map[string]*dto.MetricFamily, names map[string][]string) {
 	t.Helper()
 	for name, labels := range names {
@@ -100,8 +98,7 @@ func labelledWith(m *dto.Metric, label string) bool {
 	return false
 }
 
-// The panels must fill on a node on which nothing has happened yet: rate()
-// needs the first zero.
+// Panels must have data on an idle node, because rate() needs the first zero.
 func TestBoards_OfAnEmptyNode(t *testing.T) {
 	_, s := open(t)
 	found := families(t, s, "/metrics")

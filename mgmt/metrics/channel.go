@@ -11,22 +11,22 @@ const (
 	connectionFine   = "connection_metrics"
 )
 
-// channelMetrics are the figures of channels. The counters' sums have those of
-// channels that are gone, so that they never fall.
+// channelMetrics are the metrics of channels. Summed counters include closed channels, so they never
+// decrease.
 var channelMetrics = []metric{
 	{rabbit, "channel_consumers", gauge, "consumers", channelFine, "Consumers", summed{
 		func(s *scrape) float64 { return float64(s.totals.Consumers) },
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Consumers) }),
 	}},
-	{rabbit, "channel_messages_unacked", gauge, "messages", channelFine, "Deliveries that wait for their acknowledgement", summed{
+	{rabbit, "channel_messages_unacked", gauge, "messages", channelFine, "Messages delivered but not yet acknowledged", summed{
 		func(s *scrape) float64 { return s.sum().unacked },
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Unacknowledged) }),
 	}},
-	{rabbit, "channel_messages_unconfirmed", gauge, "messages", channelFine, "Publishes that wait for their confirm", summed{
+	{rabbit, "channel_messages_unconfirmed", gauge, "messages", channelFine, "Messages published but not yet confirmed", summed{
 		func(s *scrape) float64 { return s.sum().unconfirmed },
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Unconfirmed) }),
 	}},
-	{rabbit, "channel_messages_uncommitted", gauge, "messages", channelFine, "Publishes in open transactions", summed{
+	{rabbit, "channel_messages_uncommitted", gauge, "messages", channelFine, "Messages published in open transactions", summed{
 		func(s *scrape) float64 { return s.sum().uncommitted },
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.UncommittedMessages) }),
 	}},
@@ -34,7 +34,7 @@ var channelMetrics = []metric{
 		func(s *scrape) float64 { return s.sum().acksUncommitted },
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.UncommittedAcks) }),
 	}},
-	{rabbit, "consumer_prefetch", gauge, "messages", channelFine, "Prefetch limit of consumers to come", summed{
+	{rabbit, "consumer_prefetch", gauge, "messages", channelFine, "Prefetch limit for new consumers", summed{
 		func(s *scrape) float64 { return s.sum().prefetch },
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Prefetch) }),
 	}},
@@ -43,21 +43,21 @@ var channelMetrics = []metric{
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.GlobalPrefetch) }),
 	}},
 
-	{rabbit, "channel_messages_published_total", counter, "messages", channelExchange, "Published", channelCount(broker.Publish)},
-	{rabbit, "channel_messages_confirmed_total", counter, "messages", channelExchange, "Published and confirmed", channelCount(broker.Confirm)},
-	{rabbit, "channel_messages_unroutable_returned_total", counter, "messages", channelExchange, "Published as mandatory without a queue to go to, and returned", channelCount(broker.ReturnUnroutable)},
-	{rabbit, "channel_messages_unroutable_dropped_total", counter, "messages", channelExchange, "Published without a queue to go to, and dropped", channelCount(broker.DropUnroutable)},
+	{rabbit, "channel_messages_published_total", counter, "messages", channelExchange, "Messages published", channelCount(broker.Publish)},
+	{rabbit, "channel_messages_confirmed_total", counter, "messages", channelExchange, "Messages published and confirmed", channelCount(broker.Confirm)},
+	{rabbit, "channel_messages_unroutable_returned_total", counter, "messages", channelExchange, "Unroutable mandatory messages returned to publishers", channelCount(broker.ReturnUnroutable)},
+	{rabbit, "channel_messages_unroutable_dropped_total", counter, "messages", channelExchange, "Unroutable messages dropped", channelCount(broker.DropUnroutable)},
 
-	{rabbit, "channel_get_ack_total", counter, "messages", channelQueue, "Polled, to be acknowledged", channelCount(broker.Get)},
-	{rabbit, "channel_get_total", counter, "messages", channelQueue, "Polled, not to be acknowledged", channelCount(broker.GetNoAck)},
-	{rabbit, "channel_messages_delivered_ack_total", counter, "messages", channelQueue, "Pushed to consumers that acknowledge", channelCount(broker.Deliver)},
-	{rabbit, "channel_messages_delivered_total", counter, "messages", channelQueue, "Pushed to consumers that do not acknowledge", channelCount(broker.DeliverNoAck)},
-	{rabbit, "channel_messages_redelivered_total", counter, "messages", channelQueue, "Delivered again", channelCount(broker.Redeliver)},
-	{rabbit, "channel_messages_acked_total", counter, "messages", channelQueue, "Acknowledged", channelCount(broker.Ack)},
-	{rabbit, "channel_get_empty_total", counter, "polls", channelQueue, "Polls that found nothing", channelCount(broker.GetEmpty)},
+	{rabbit, "channel_get_ack_total", counter, "messages", channelQueue, "Messages fetched with basic.get, with manual acknowledgement", channelCount(broker.Get)},
+	{rabbit, "channel_get_total", counter, "messages", channelQueue, "Messages fetched with basic.get, with automatic acknowledgement", channelCount(broker.GetNoAck)},
+	{rabbit, "channel_messages_delivered_ack_total", counter, "messages", channelQueue, "Messages delivered to consumers, with manual acknowledgement", channelCount(broker.Deliver)},
+	{rabbit, "channel_messages_delivered_total", counter, "messages", channelQueue, "Messages delivered to consumers, with automatic acknowledgement", channelCount(broker.DeliverNoAck)},
+	{rabbit, "channel_messages_redelivered_total", counter, "messages", channelQueue, "Messages redelivered", channelCount(broker.Redeliver)},
+	{rabbit, "channel_messages_acked_total", counter, "messages", channelQueue, "Messages acknowledged", channelCount(broker.Ack)},
+	{rabbit, "channel_get_empty_total", counter, "polls", channelQueue, "Calls of basic.get that found no message", channelCount(broker.GetEmpty)},
 }
 
-// channelCount is a counter of each channel, or of all that ever were.
+// channelCount returns the source for a counter, per channel or summed.
 func channelCount(n broker.Counter) source {
 	return summed{
 		func(s *scrape) float64 { return float64(s.totals.Stats[n]) },
@@ -65,26 +65,25 @@ func channelCount(n broker.Counter) source {
 	}
 }
 
-// connectionMetrics are the figures of connections. Packets are reads from the
-// socket and writes to it.
+// connectionMetrics are the metrics of connections. A packet is one read or write on the socket.
 var connectionMetrics = []metric{
-	{rabbit, "connection_incoming_bytes_total", counter, "bytes", connectionCoarse, "Received from clients", summed{
+	{rabbit, "connection_incoming_bytes_total", counter, "bytes", connectionCoarse, "Bytes received from clients", summed{
 		func(s *scrape) float64 { return float64(s.totals.Received) },
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.Received) }),
 	}},
-	{rabbit, "connection_outgoing_bytes_total", counter, "bytes", connectionCoarse, "Sent to clients", summed{
+	{rabbit, "connection_outgoing_bytes_total", counter, "bytes", connectionCoarse, "Bytes sent to clients", summed{
 		func(s *scrape) float64 { return float64(s.totals.Sent) },
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.Sent) }),
 	}},
-	{rabbit, "connection_incoming_packets_total", counter, "packets", connectionFine, "Reads from the sockets of connections", summed{
+	{rabbit, "connection_incoming_packets_total", counter, "packets", connectionFine, "Reads from client sockets", summed{
 		func(s *scrape) float64 { return float64(s.totals.ReceivedPackets) },
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.ReceivedPackets) }),
 	}},
-	{rabbit, "connection_outgoing_packets_total", counter, "packets", connectionFine, "Writes to the sockets of connections", summed{
+	{rabbit, "connection_outgoing_packets_total", counter, "packets", connectionFine, "Writes to client sockets", summed{
 		func(s *scrape) float64 { return float64(s.totals.SentPackets) },
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.SentPackets) }),
 	}},
-	{rabbit, "connection_pending_packets", gauge, "bytes", connectionFine, "Octets that wait to be sent", summed{
+	{rabbit, "connection_pending_packets", gauge, "bytes", connectionFine, "Bytes waiting to be sent", summed{
 		func(s *scrape) float64 { return s.sum().pending },
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.SendPending) }),
 	}},

@@ -2,35 +2,35 @@ package metrics
 
 import "amqpd/mgmt/nodes"
 
-// raftLog is the family of figures of Raft's log on /metrics/detailed.
+// raftLog is the family of the Raft log's metrics on /metrics/detailed.
 const raftLog = "ra_metrics"
 
-// clusterMetrics are how the node stands among the others. One that runs alone has them,
-// too, so that an alert works for both.
+// clusterMetrics describe the node's place in the cluster. A standalone node has them too, so that the
+// same alerts work for both.
 var clusterMetrics = []metric{
-	{ours, "cluster_nodes", gauge, "nodes", "", "Nodes of the cluster, by state: running or away", several(clusterNodes)},
-	{ours, "cluster_nodes_unheard", gauge, "nodes", "", "Nodes that count as running and are not heard by this one: a line is cut, or this node is cut off", figure(func(s *scrape) float64 { return float64(len(s.node.Unheard)) })},
-	{ours, "cluster_leader_known", gauge, "", "", "1 while the node knows who leads the cluster; without a leader nothing can be declared", standing(func(g *nodes.Group) float64 { return truth(g.Status.Leader != "") })},
-	{ours, "cluster_leader", gauge, "", "", "1 while this node leads the cluster", own(func(n *nodes.Standing) float64 { return truth(n.Leader) })},
-	{ours, "cluster_needed", gauge, "", "", "1 while the others would have no majority without this node", own(func(n *nodes.Standing) float64 { return truth(n.Needed) })},
-	{ours, "cluster_term", gauge, "", "", "Grows with each election of a leader", standing(func(g *nodes.Group) float64 { return float64(g.Status.Term) })},
-	{ours, "cluster_committed_index", gauge, "entries", "", "The last entry of the cluster's log that is agreed on, as far as the node knows", standing(func(g *nodes.Group) float64 { return float64(g.Status.Committed) })},
-	{ours, "cluster_applied_index", gauge, "entries", "", "The last one that it has carried out", standing(func(g *nodes.Group) float64 { return float64(g.Status.Applied) })},
-	{ours, "cluster_log_size_bytes", gauge, "bytes", "", "Size of the cluster's log", standing(func(g *nodes.Group) float64 { return float64(g.Status.LogSize) })},
-	{rabbit, "raft_term_total", counter, "terms", raftLog, "The same as amqpd_cluster_term: queues have no log of their own, so there is one sample", standing(func(g *nodes.Group) float64 { return float64(g.Status.Term) })},
-	{rabbit, "raft_log_last_written_index", gauge, "entries", raftLog, "The last entry of the cluster's log on this node", standing(func(g *nodes.Group) float64 { return float64(g.Status.Last) })},
-	{rabbit, "raft_log_commit_index", gauge, "entries", raftLog, "The same as amqpd_cluster_committed_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Committed) })},
-	{rabbit, "raft_log_last_applied_index", gauge, "entries", raftLog, "The same as amqpd_cluster_applied_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Applied) })},
-	{rabbit, "raft_log_snapshot_index", gauge, "entries", raftLog, "The last entry that the latest snapshot of that log has", standing(func(g *nodes.Group) float64 { return float64(g.Status.Snapshot) })},
-	{ours, "cluster_received_bytes_total", counter, "bytes", "", "Received from other nodes over TCP", standing(func(g *nodes.Group) float64 { return float64(g.Status.Received) })},
-	{ours, "cluster_sent_bytes_total", counter, "bytes", "", "Sent to other nodes over TCP", standing(func(g *nodes.Group) float64 { return float64(g.Status.Sent) })},
-	{ours, "cluster_queues_down", gauge, "queues", "", "Queues of the whole cluster that wait for a node", standing(func(g *nodes.Group) float64 { return float64(g.Down) })},
-	{ours, "queues_led", gauge, "queues", "", "Queues that this node leads", own(func(n *nodes.Standing) float64 { return float64(n.Leads) })},
-	{ours, "queues_alone", gauge, "queues", "", "Queues that would stop without this node: no other one that is there has them in sync", own(func(n *nodes.Standing) float64 { return float64(n.Alone) })},
-	{ours, "queue_copies", gauge, "copies", "", "Copies of queues on this node, by state: in_sync, those that it leads among them, or behind", several(queueCopies)},
+	{ours, "cluster_nodes", gauge, "nodes", "", "Nodes in the cluster, by state: running, or away (down)", several(clusterNodes)},
+	{ours, "cluster_nodes_unheard", gauge, "nodes", "", "Running nodes that this node cannot reach, which indicates a network partition", scalar(func(s *scrape) float64 { return float64(len(s.node.Unheard)) })},
+	{ours, "cluster_leader_known", gauge, "", "", "1 while the node knows the cluster's leader; without a leader nothing can be declared", standing(func(g *nodes.Group) float64 { return truth(g.Status.Leader != "") })},
+	{ours, "cluster_leader", gauge, "", "", "1 while this node is the cluster's leader", own(func(n *nodes.Standing) float64 { return truth(n.Leader) })},
+	{ours, "cluster_needed", gauge, "", "", "1 while losing this node would cost the cluster its majority", own(func(n *nodes.Standing) float64 { return truth(n.Needed) })},
+	{ours, "cluster_term", gauge, "", "", "Raft term; increases with each leader election", standing(func(g *nodes.Group) float64 { return float64(g.Status.Term) })},
+	{ours, "cluster_committed_index", gauge, "entries", "", "Last committed entry of the Raft log known to this node", standing(func(g *nodes.Group) float64 { return float64(g.Status.Committed) })},
+	{ours, "cluster_applied_index", gauge, "entries", "", "Last entry of the Raft log applied on this node", standing(func(g *nodes.Group) float64 { return float64(g.Status.Applied) })},
+	{ours, "cluster_log_size_bytes", gauge, "bytes", "", "Size of the Raft log", standing(func(g *nodes.Group) float64 { return float64(g.Status.LogSize) })},
+	{rabbit, "raft_term_total", counter, "terms", raftLog, "Same as amqpd_cluster_term; there is one sample, because queues have no Raft log of their own", standing(func(g *nodes.Group) float64 { return float64(g.Status.Term) })},
+	{rabbit, "raft_log_last_written_index", gauge, "entries", raftLog, "Last entry of the Raft log written on this node", standing(func(g *nodes.Group) float64 { return float64(g.Status.Last) })},
+	{rabbit, "raft_log_commit_index", gauge, "entries", raftLog, "Same as amqpd_cluster_committed_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Committed) })},
+	{rabbit, "raft_log_last_applied_index", gauge, "entries", raftLog, "Same as amqpd_cluster_applied_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Applied) })},
+	{rabbit, "raft_log_snapshot_index", gauge, "entries", raftLog, "Last entry of the Raft log covered by the latest snapshot", standing(func(g *nodes.Group) float64 { return float64(g.Status.Snapshot) })},
+	{ours, "cluster_received_bytes_total", counter, "bytes", "", "Bytes received from other nodes over TCP", standing(func(g *nodes.Group) float64 { return float64(g.Status.Received) })},
+	{ours, "cluster_sent_bytes_total", counter, "bytes", "", "Bytes sent to other nodes over TCP", standing(func(g *nodes.Group) float64 { return float64(g.Status.Sent) })},
+	{ours, "cluster_queues_down", gauge, "queues", "", "Queues in the cluster that are unavailable until a node returns", standing(func(g *nodes.Group) float64 { return float64(g.Down) })},
+	{ours, "queues_led", gauge, "queues", "", "Queues whose leader is on this node", own(func(n *nodes.Standing) float64 { return float64(n.Leads) })},
+	{ours, "queues_alone", gauge, "queues", "", "Queues that would stop without this node, because no other running node has an in-sync replica", own(func(n *nodes.Standing) float64 { return float64(n.Alone) })},
+	{ours, "queue_copies", gauge, "copies", "", "Queue replicas on this node, by state: in_sync (including leaders) or behind", several(queueReplicas)},
 }
 
-// group is how the nodes stand.
+// group returns the state of the cluster.
 func (s *scrape) group() *nodes.Group {
 	if s.nodes == nil {
 		g := nodes.Standings(s.broker)
@@ -39,12 +39,12 @@ func (s *scrape) group() *nodes.Group {
 	return s.nodes
 }
 
-// standing is a source of one sample of how the nodes stand.
+// standing is a source of one sample about the cluster.
 type standing func(*nodes.Group) float64
 
 func (f standing) samples(s *scrape, out *page) { out.add(nil, f(s.group())) }
 
-// own is a source of one sample of how this node stands. There is none before it is a member.
+// own is a source of one sample about this node. It gives none until the node is a member.
 type own func(*nodes.Standing) float64
 
 func (f own) samples(s *scrape, out *page) {
@@ -53,7 +53,7 @@ func (f own) samples(s *scrape, out *page) {
 	}
 }
 
-// self is this node among the others.
+// self returns this node's entry in the cluster, or nil.
 func (s *scrape) self() *nodes.Standing {
 	g := s.group()
 	for i := range g.Nodes {
@@ -75,7 +75,7 @@ func clusterNodes(s *scrape, out *page) {
 	out.add(labelled("state", "away"), float64(len(s.group().Nodes)-running))
 }
 
-func queueCopies(s *scrape, out *page) {
+func queueReplicas(s *scrape, out *page) {
 	if n := s.self(); n != nil {
 		out.add(labelled("state", "in_sync"), float64(n.InSync))
 		out.add(labelled("state", "behind"), float64(n.Behind))

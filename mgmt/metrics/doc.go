@@ -1,17 +1,17 @@
-// Package metrics answers Prometheus: RabbitMQ's names and labels, so that its
-// dashboards and alerts work, and the node's own figures beside them.
+// Package metrics serves Prometheus metrics. It uses RabbitMQ's names and labels, so that
+// existing dashboards and alerts work, and adds amqpd's own.
 //
-// Words:
+// Terms used here:
 //
-//	metric   one row of the table: its name, kind, unit, family, what it counts
-//	         and where its samples come from. Rows stand by noun in node.go,
-//	         global.go, queue.go, channel.go, object.go and own.go.
-//	view     one of the three answers: aggregated (/metrics), per-object,
-//	         detailed (the families that the query asks for).
-//	scrape   one answer in the making, with the figures that it has asked for.
-//	page     the samples of one metric on their way out.
+//	metric   one row of the table: name, kind, unit, family, help text and
+//	         source of samples. Rows are grouped by subject in node.go,
+//	         global.go, queue.go, channel.go, object.go, cluster.go and own.go.
+//	view     one of the three responses: aggregated (/metrics), per-object, or
+//	         detailed (the families that the query selects).
+//	scrape   one response in progress, with the statistics it has read.
+//	page     the buffered samples of one metric.
 //
-// The picture:
+// A request flows like this:
 //
 //	GET /metrics… ─► Server.ServeHTTP ─► newScrape: Broker.Totals, Node, Store …
 //	                                       │
@@ -20,22 +20,19 @@
 //	                                       │
 //	                                     client_golang's registry: Go, process, telemetry
 //
-// # What it costs
+// # Cost
 //
-// /metrics, which is what a Prometheus server asks for unless it is told
-// otherwise, has as many samples for one queue as for 50,000, and looks at no
-// queue that stood still since the last time: the sums come from totals that
-// package broker keeps. The other two answers have samples by object. They are
-// written metric by metric through memory that is used again, so that their size
-// does not show in the node's. A few answers are made at a time; more are
-// refused.
+// /metrics, Prometheus's default path, has as many samples for one queue as for 50,000. It
+// visits no queue that has been idle since the last scrape, because the sums come from totals
+// that package broker keeps. The other two views have samples per object. They are written one
+// metric at a time through a reused buffer, so a large response needs little memory. At most
+// maxScrapes responses are built concurrently; more are refused.
 //
-// # How to add a metric
+// # Adding a metric
 //
-// A row beside its like; `go test ./mgmt/metrics -run Docs -update` then writes
-// docs/metrics.md anew.
+// Add a row next to similar ones, then run `go test ./mgmt/metrics -run Docs -update` to
+// regenerate docs/metrics.md.
 //
-// The package keeps no counters but those of its own answers, and
-// asks for no password, as RabbitMQ's does not: the listener belongs on an
-// address that only the monitoring reaches.
+// The package keeps no counters except those about its own responses. Like RabbitMQ it requires
+// no password by default, so bind the listener to an address that only the monitoring can reach.
 package metrics

@@ -4,54 +4,54 @@ import (
 	"amqpd/broker"
 )
 
-// protocol is the only one that messages come by.
+// protocol is the value of the protocol label; amqpd has only one.
 const protocol = "amqp091"
 
-// kindLabels are RabbitMQ's names of the kinds of queues.
+// kindLabels are RabbitMQ's names for the queue types.
 var kindLabels = map[string]string{
 	"classic": "rabbit_classic_queue", "quorum": "rabbit_quorum_queue", "stream": "rabbit_stream_queue",
 }
 
-// globalMetrics are the counters of the whole node that the boards are made of.
-// Every pair of labels has a sample from the start: rate() needs the first zero.
+// globalMetrics are the node-wide counters that dashboards are built on. Every label combination has a
+// sample from the start, because rate() needs the first zero.
 var globalMetrics = []metric{
-	{rabbit, "global_messages_received_total", counter, "messages", "", "Published by clients", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.Publish]) })},
-	{rabbit, "global_messages_received_confirm_total", counter, "messages", "", "Published by clients on channels in confirm mode", onProtocol(func(s *scrape) float64 { return float64(s.totals.PublishedConfirm) })},
-	{rabbit, "global_messages_confirmed_total", counter, "messages", "", "Confirmed to publishers", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.Confirm]) })},
-	{rabbit, "global_messages_routed_total", counter, "messages", "", "Put into queues, once for each queue; dead letters among them", onProtocol(func(s *scrape) float64 {
+	{rabbit, "global_messages_received_total", counter, "messages", "", "Messages published by clients", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.Publish]) })},
+	{rabbit, "global_messages_received_confirm_total", counter, "messages", "", "Messages published on channels in confirm mode", onProtocol(func(s *scrape) float64 { return float64(s.totals.PublishedConfirm) })},
+	{rabbit, "global_messages_confirmed_total", counter, "messages", "", "Messages confirmed to publishers", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.Confirm]) })},
+	{rabbit, "global_messages_routed_total", counter, "messages", "", "Messages routed to queues, counted once per queue, including dead-lettered messages", onProtocol(func(s *scrape) float64 {
 		var n uint64
 		for i := range s.kinds {
 			n += s.kinds[i].Stats[broker.Publish]
 		}
 		return float64(n)
 	})},
-	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Published without a queue to go to, and dropped", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.DropUnroutable]) })},
-	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Published as mandatory without a queue to go to, and returned", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.ReturnUnroutable]) })},
+	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.DropUnroutable]) })},
+	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.ReturnUnroutable]) })},
 	{rabbit, "global_publishers", gauge, "channels", "", "Open channels that have published", onProtocol(func(s *scrape) float64 { return s.sum().publishers })},
 	{rabbit, "global_consumers", gauge, "consumers", "", "Consumers", onProtocol(func(s *scrape) float64 { return float64(s.totals.Consumers) })},
 
-	{rabbit, "global_messages_delivered_total", counter, "messages", "", "Delivered, pushed or polled", onKind(broker.DeliverGet)},
-	{rabbit, "global_messages_delivered_consume_manual_ack_total", counter, "messages", "", "Pushed to consumers that acknowledge", onKind(broker.Deliver)},
-	{rabbit, "global_messages_delivered_consume_auto_ack_total", counter, "messages", "", "Pushed to consumers that do not acknowledge", onKind(broker.DeliverNoAck)},
-	{rabbit, "global_messages_delivered_get_manual_ack_total", counter, "messages", "", "Polled, to be acknowledged", onKind(broker.Get)},
-	{rabbit, "global_messages_delivered_get_auto_ack_total", counter, "messages", "", "Polled, not to be acknowledged", onKind(broker.GetNoAck)},
-	{rabbit, "global_messages_get_empty_total", counter, "polls", "", "Polls that found nothing", onKind(broker.GetEmpty)},
-	{rabbit, "global_messages_redelivered_total", counter, "messages", "", "Delivered again", onKind(broker.Redeliver)},
-	{rabbit, "global_messages_acknowledged_total", counter, "messages", "", "Acknowledged", onKind(broker.Ack)},
+	{rabbit, "global_messages_delivered_total", counter, "messages", "", "Messages delivered to consumers or fetched with basic.get", onKind(broker.DeliverGet)},
+	{rabbit, "global_messages_delivered_consume_manual_ack_total", counter, "messages", "", "Messages delivered to consumers, with manual acknowledgement", onKind(broker.Deliver)},
+	{rabbit, "global_messages_delivered_consume_auto_ack_total", counter, "messages", "", "Messages delivered to consumers, with automatic acknowledgement", onKind(broker.DeliverNoAck)},
+	{rabbit, "global_messages_delivered_get_manual_ack_total", counter, "messages", "", "Messages fetched with basic.get, with manual acknowledgement", onKind(broker.Get)},
+	{rabbit, "global_messages_delivered_get_auto_ack_total", counter, "messages", "", "Messages fetched with basic.get, with automatic acknowledgement", onKind(broker.GetNoAck)},
+	{rabbit, "global_messages_get_empty_total", counter, "polls", "", "Calls of basic.get that found no message", onKind(broker.GetEmpty)},
+	{rabbit, "global_messages_redelivered_total", counter, "messages", "", "Messages redelivered", onKind(broker.Redeliver)},
+	{rabbit, "global_messages_acknowledged_total", counter, "messages", "", "Messages acknowledged", onKind(broker.Ack)},
 
-	{rabbit, "global_messages_dead_lettered_expired_total", counter, "messages", "", "Left their queue because their time to live was over", died(nil, func(k *broker.KindTotals) uint64 { return k.Expired })},
-	{rabbit, "global_messages_dead_lettered_rejected_total", counter, "messages", "", "Left their queue because they were rejected", died(nil, func(k *broker.KindTotals) uint64 { return k.Rejected })},
-	{rabbit, "global_messages_dead_lettered_maxlen_total", counter, "messages", "", "Left their queue because it was full", died(notAtLeastOnce, func(k *broker.KindTotals) uint64 { return k.Dropped })},
-	{rabbit, "global_messages_dead_lettered_delivery_limit_total", counter, "messages", "", "Left their queue because they had come back too often", died(ofQuorum, func(k *broker.KindTotals) uint64 { return k.DeliveryLimited })},
-	{rabbit, "global_messages_dead_lettered_confirmed_total", counter, "messages", "", "Dead letters that their new queues have confirmed", confirmedLetters},
+	{rabbit, "global_messages_dead_lettered_expired_total", counter, "messages", "", "Messages removed from a queue because their TTL expired", died(nil, func(k *broker.KindTotals) uint64 { return k.Expired })},
+	{rabbit, "global_messages_dead_lettered_rejected_total", counter, "messages", "", "Messages removed from a queue because they were rejected", died(nil, func(k *broker.KindTotals) uint64 { return k.Rejected })},
+	{rabbit, "global_messages_dead_lettered_maxlen_total", counter, "messages", "", "Messages removed from a queue because it was full", died(notAtLeastOnce, func(k *broker.KindTotals) uint64 { return k.Dropped })},
+	{rabbit, "global_messages_dead_lettered_delivery_limit_total", counter, "messages", "", "Messages removed from a queue because they reached its delivery limit", died(ofQuorum, func(k *broker.KindTotals) uint64 { return k.DeliveryLimited })},
+	{rabbit, "global_messages_dead_lettered_confirmed_total", counter, "messages", "", "Dead-lettered messages confirmed by their target queues", confirmedDeadLetters},
 }
 
-// onProtocol labels a figure with the protocol.
-func onProtocol(f figure) source {
+// onProtocol adds the protocol label to a value.
+func onProtocol(f scalar) source {
 	return several(func(s *scrape, out *page) { out.add(labelled("protocol", protocol), f(s)) })
 }
 
-// onKind gives a counter for each kind of queue, streams with 0.
+// onKind returns a source with one sample per queue type. Streams are always 0.
 func onKind(c broker.Counter) source {
 	return several(func(s *scrape, out *page) {
 		sums := map[string]uint64{}
@@ -64,8 +64,8 @@ func onKind(c broker.Counter) source {
 	})
 }
 
-// died gives a counter for each kind of queue and what becomes of its dead,
-// where has is nil or holds.
+// died returns a source with one sample per queue type and dead-letter strategy. If has is not nil, it
+// selects the combinations.
 func died(has func(*broker.KindTotals) bool, f func(*broker.KindTotals) uint64) source {
 	return several(func(s *scrape, out *page) {
 		for i := range s.kinds {
@@ -76,14 +76,12 @@ func died(has func(*broker.KindTotals) bool, f func(*broker.KindTotals) uint64) 
 	})
 }
 
-// A length limit does not go with dead letters that must arrive, and only
-// quorum queues count deliveries.
+// At-least-once dead-lettering excludes dropping by length, and only quorum queues count deliveries.
 func notAtLeastOnce(k *broker.KindTotals) bool { return k.DeadLetters != broker.DeadLettersAtLeastOnce }
 func ofQuorum(k *broker.KindTotals) bool       { return k.Kind == "quorum" }
 
-// confirmedLetters counts where alone it can happen: quorum queues that
-// dead-letter at least once.
-var confirmedLetters = several(func(s *scrape, out *page) {
+// confirmedDeadLetters has one sample, for quorum queues with at-least-once dead-lettering.
+var confirmedDeadLetters = several(func(s *scrape, out *page) {
 	out.add(labelled("queue_type", kindLabels["quorum"], "dead_letter_strategy", broker.DeadLettersAtLeastOnce),
 		float64(s.broker.DeadLettersConfirmed()))
 })

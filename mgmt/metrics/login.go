@@ -9,11 +9,11 @@ import (
 	"amqpd/broker/auth"
 )
 
-// admit tells whether a request has the password of a user with the tag monitoring or
-// administrator, and answers 401 if it has not.
+// admit reports whether a request authenticates a user with the monitoring or administrator tag.
+// Otherwise it answers 401.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request) bool {
 	if name, password, given := r.BasicAuth(); given {
-		peer := net.IPv4zero // an unknown address is not this machine's
+		peer := net.IPv4zero // an unknown address does not count as loopback
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			peer = from.Addr().AsSlice()
 		}

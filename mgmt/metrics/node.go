@@ -8,15 +8,13 @@ import (
 	"amqpd/broker"
 )
 
-// identityMetrics are what dashboards join everything else with: exactly one
-// sample each.
+// identityMetrics have exactly one sample each, because dashboards join everything else with them.
 var identityMetrics = []metric{
-	{rabbit, "build_info", untyped, "", always, "Versions: RabbitMQ's is the one that clients are told, Erlang's is Go's", several(buildInfo)},
-	{rabbit, "identity_info", untyped, "", always, "Who the node is, and which of the three answers this is", several(identityInfo)},
+	{rabbit, "build_info", untyped, "", always, "Versions; rabbitmq_version is the one reported to clients, and erlang_version is Go's", several(buildInfo)},
+	{rabbit, "identity_info", untyped, "", always, "Names of the node, the cluster and the metrics endpoint", several(identityInfo)},
 }
 
-// clientVersion is the version of the library that writes the answer; a test's
-// binary does not know it.
+// clientVersion is the version of the Prometheus client library. It is unknown in a test binary.
 var clientVersion = func() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -45,63 +43,63 @@ func identityInfo(s *scrape, out *page) {
 	), 1)
 }
 
-// goroutineLimit stands where RabbitMQ has the limit of Erlang processes, which
-// goroutines do not have: RabbitMQ's default, so that shares can be computed.
+// goroutineLimit stands in for RabbitMQ's Erlang process limit. Goroutines have none, so it is
+// RabbitMQ's default, which lets dashboards compute a ratio.
 const goroutineLimit = 1048576
 
-// nodeMetrics are the node's figures, its totals and its churn.
+// nodeMetrics are the node's resources, totals and churn.
 var nodeMetrics = []metric{
-	{rabbit, "process_open_fds", gauge, "files", "node_coarse_metrics", "Open file descriptors", figure(func(s *scrape) float64 { return float64(s.node.FilesUsed) })},
-	{rabbit, "process_open_tcp_sockets", gauge, "sockets", "node_coarse_metrics", "Open sockets", figure(func(s *scrape) float64 { return float64(s.node.SocketsUsed) })},
-	{rabbit, "process_resident_memory_bytes", gauge, "bytes", "node_coarse_metrics", "Memory of the process that is in RAM", figure(func(s *scrape) float64 { return float64(s.node.Memory.Resident) })},
-	{rabbit, "disk_space_available_bytes", gauge, "bytes", "node_coarse_metrics", "Free space beside the data directory", figure(func(s *scrape) float64 { return float64(s.node.DiskFree) })},
-	{rabbit, "erlang_processes_used", gauge, "goroutines", "node_coarse_metrics", "Goroutines", figure(func(s *scrape) float64 { return float64(s.node.Goroutines) })},
-	{rabbit, "erlang_gc_runs_total", counter, "collections", "node_coarse_metrics", "Collections of Go's garbage collector", figure(func(s *scrape) float64 { return float64(s.node.GCCount) })},
-	{rabbit, "erlang_gc_reclaimed_bytes_total", counter, "bytes", "node_coarse_metrics", "Memory freed by Go's garbage collector", figure(func(s *scrape) float64 { return float64(s.node.GCReclaimed) })},
-	{rabbit, "process_max_fds", gauge, "files", "node_metrics", "File descriptors that the system allows", figure(func(s *scrape) float64 { return float64(s.node.FilesTotal) })},
-	{rabbit, "process_max_tcp_sockets", gauge, "sockets", "node_metrics", "Sockets that fit beside the files", figure(func(s *scrape) float64 { return float64(s.node.SocketsTotal) })},
-	{rabbit, "resident_memory_limit_bytes", gauge, "bytes", "node_metrics", "Resident memory above which publishers are blocked (memory-limit)", figure(func(s *scrape) float64 { return float64(s.node.MemoryLimit) })},
-	{rabbit, "disk_space_available_limit_bytes", gauge, "bytes", "node_metrics", "Free space below which publishers are blocked (disk-free-limit)", figure(func(s *scrape) float64 { return float64(s.node.DiskLimit) })},
-	{rabbit, "erlang_processes_limit", gauge, "goroutines", "node_metrics", "RabbitMQ's default limit of processes; goroutines have none", figure(func(*scrape) float64 { return goroutineLimit })},
-	{rabbit, "erlang_scheduler_run_queue", gauge, "goroutines", "node_metrics", "Goroutines that wait for a processor", figure(func(*scrape) float64 { return runnable() })},
-	{rabbit, "erlang_uptime_seconds", gauge, "seconds", "node_metrics", "Time since the node started", figure(func(s *scrape) float64 { return s.node.Uptime.Seconds() })},
+	{rabbit, "process_open_fds", gauge, "files", "node_coarse_metrics", "Open file descriptors", scalar(func(s *scrape) float64 { return float64(s.node.FilesUsed) })},
+	{rabbit, "process_open_tcp_sockets", gauge, "sockets", "node_coarse_metrics", "Open sockets", scalar(func(s *scrape) float64 { return float64(s.node.SocketsUsed) })},
+	{rabbit, "process_resident_memory_bytes", gauge, "bytes", "node_coarse_metrics", "Resident memory of the process", scalar(func(s *scrape) float64 { return float64(s.node.Memory.Resident) })},
+	{rabbit, "disk_space_available_bytes", gauge, "bytes", "node_coarse_metrics", "Free space on the data directory's file system", scalar(func(s *scrape) float64 { return float64(s.node.DiskFree) })},
+	{rabbit, "erlang_processes_used", gauge, "goroutines", "node_coarse_metrics", "Goroutines", scalar(func(s *scrape) float64 { return float64(s.node.Goroutines) })},
+	{rabbit, "erlang_gc_runs_total", counter, "collections", "node_coarse_metrics", "Runs of Go's garbage collector", scalar(func(s *scrape) float64 { return float64(s.node.GCCount) })},
+	{rabbit, "erlang_gc_reclaimed_bytes_total", counter, "bytes", "node_coarse_metrics", "Memory freed by Go's garbage collector", scalar(func(s *scrape) float64 { return float64(s.node.GCReclaimed) })},
+	{rabbit, "process_max_fds", gauge, "files", "node_metrics", "File descriptor limit", scalar(func(s *scrape) float64 { return float64(s.node.FilesTotal) })},
+	{rabbit, "process_max_tcp_sockets", gauge, "sockets", "node_metrics", "File descriptors available for sockets", scalar(func(s *scrape) float64 { return float64(s.node.SocketsTotal) })},
+	{rabbit, "resident_memory_limit_bytes", gauge, "bytes", "node_metrics", "Resident memory above which publishers are blocked (memory-limit)", scalar(func(s *scrape) float64 { return float64(s.node.MemoryLimit) })},
+	{rabbit, "disk_space_available_limit_bytes", gauge, "bytes", "node_metrics", "Free space below which publishers are blocked (disk-free-limit)", scalar(func(s *scrape) float64 { return float64(s.node.DiskLimit) })},
+	{rabbit, "erlang_processes_limit", gauge, "goroutines", "node_metrics", "RabbitMQ's default process limit; goroutines have no limit", scalar(func(*scrape) float64 { return goroutineLimit })},
+	{rabbit, "erlang_scheduler_run_queue", gauge, "goroutines", "node_metrics", "Goroutines waiting for a CPU", scalar(func(*scrape) float64 { return runnable() })},
+	{rabbit, "erlang_uptime_seconds", gauge, "seconds", "node_metrics", "Time since the node started", scalar(func(s *scrape) float64 { return s.node.Uptime.Seconds() })},
 
-	{rabbit, "alarms_memory_used_watermark", untyped, "", "", "1 while the memory alarm is on", figure(func(s *scrape) float64 { return truth(s.node.MemoryAlarm) })},
-	{rabbit, "alarms_free_disk_space_watermark", untyped, "", "", "1 while the disk alarm is on", figure(func(s *scrape) float64 { return truth(s.node.DiskAlarm) })},
-	{rabbit, "alarms_file_descriptor_limit", untyped, "", "", "1 while no file descriptor is left", figure(func(s *scrape) float64 {
+	{rabbit, "alarms_memory_used_watermark", untyped, "", "", "1 while the memory alarm is on", scalar(func(s *scrape) float64 { return truth(s.node.MemoryAlarm) })},
+	{rabbit, "alarms_free_disk_space_watermark", untyped, "", "", "1 while the disk alarm is on", scalar(func(s *scrape) float64 { return truth(s.node.DiskAlarm) })},
+	{rabbit, "alarms_file_descriptor_limit", untyped, "", "", "1 while no file descriptor is left", scalar(func(s *scrape) float64 {
 		return truth(s.node.FilesTotal > 0 && s.node.FilesUsed >= s.node.FilesTotal)
 	})},
 
-	{rabbit, "connections", gauge, "connections", "", "Open connections", figure(func(s *scrape) float64 { return float64(s.totals.Connections) })},
-	{rabbit, "channels", gauge, "channels", "", "Open channels", figure(func(s *scrape) float64 { return float64(s.totals.Channels) })},
-	{rabbit, "consumers", gauge, "consumers", "", "Consumers", figure(func(s *scrape) float64 { return float64(s.totals.Consumers) })},
-	{rabbit, "queues", gauge, "queues", "", "Queues", figure(func(s *scrape) float64 { return float64(s.totals.Queues) })},
+	{rabbit, "connections", gauge, "connections", "", "Open connections", scalar(func(s *scrape) float64 { return float64(s.totals.Connections) })},
+	{rabbit, "channels", gauge, "channels", "", "Open channels", scalar(func(s *scrape) float64 { return float64(s.totals.Channels) })},
+	{rabbit, "consumers", gauge, "consumers", "", "Consumers", scalar(func(s *scrape) float64 { return float64(s.totals.Consumers) })},
+	{rabbit, "queues", gauge, "queues", "", "Queues", scalar(func(s *scrape) float64 { return float64(s.totals.Queues) })},
 
-	{rabbit, "connections_opened_total", counter, "connections", "connection_churn_metrics", "Connections that were opened", figure(func(s *scrape) float64 { return float64(s.churn.ConnectionsCreated) })},
-	{rabbit, "connections_closed_total", counter, "connections", "connection_churn_metrics", "Connections that ended", figure(func(s *scrape) float64 { return float64(s.churn.ConnectionsClosed) })},
-	{rabbit, "channels_opened_total", counter, "channels", "connection_churn_metrics", "Channels that were opened", figure(func(s *scrape) float64 { return float64(s.churn.ChannelsCreated) })},
-	{rabbit, "channels_closed_total", counter, "channels", "connection_churn_metrics", "Channels that ended", figure(func(s *scrape) float64 { return float64(s.churn.ChannelsClosed) })},
-	{rabbit, "queues_declared_total", counter, "declares", "connection_churn_metrics", "Declares of queues, those that found the queue among them", figure(func(s *scrape) float64 { return float64(s.churn.QueuesDeclared) })},
-	{rabbit, "queues_created_total", counter, "queues", "connection_churn_metrics", "Queues that were made", figure(func(s *scrape) float64 { return float64(s.churn.QueuesCreated) })},
-	{rabbit, "queues_deleted_total", counter, "queues", "connection_churn_metrics", "Queues that were deleted, by whatever cause", figure(func(s *scrape) float64 { return float64(s.churn.QueuesDeleted) })},
+	{rabbit, "connections_opened_total", counter, "connections", "connection_churn_metrics", "Connections opened", scalar(func(s *scrape) float64 { return float64(s.churn.ConnectionsCreated) })},
+	{rabbit, "connections_closed_total", counter, "connections", "connection_churn_metrics", "Connections closed", scalar(func(s *scrape) float64 { return float64(s.churn.ConnectionsClosed) })},
+	{rabbit, "channels_opened_total", counter, "channels", "connection_churn_metrics", "Channels opened", scalar(func(s *scrape) float64 { return float64(s.churn.ChannelsCreated) })},
+	{rabbit, "channels_closed_total", counter, "channels", "connection_churn_metrics", "Channels closed", scalar(func(s *scrape) float64 { return float64(s.churn.ChannelsClosed) })},
+	{rabbit, "queues_declared_total", counter, "declares", "connection_churn_metrics", "Queue declarations, including those of existing queues", scalar(func(s *scrape) float64 { return float64(s.churn.QueuesDeclared) })},
+	{rabbit, "queues_created_total", counter, "queues", "connection_churn_metrics", "Queues created", scalar(func(s *scrape) float64 { return float64(s.churn.QueuesCreated) })},
+	{rabbit, "queues_deleted_total", counter, "queues", "connection_churn_metrics", "Queues deleted, for any reason", scalar(func(s *scrape) float64 { return float64(s.churn.QueuesDeleted) })},
 
-	{rabbit, "auth_attempts_total", counter, "logins", "auth_attempt_metrics", "Logins that were tried", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Succeeded + l.Failed })},
-	{rabbit, "auth_attempts_succeeded_total", counter, "logins", "auth_attempt_metrics", "Logins that were granted", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Succeeded })},
-	{rabbit, "auth_attempts_failed_total", counter, "logins", "auth_attempt_metrics", "Logins that were refused", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Failed })},
+	{rabbit, "auth_attempts_total", counter, "logins", "auth_attempt_metrics", "Login attempts", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Succeeded + l.Failed })},
+	{rabbit, "auth_attempts_succeeded_total", counter, "logins", "auth_attempt_metrics", "Successful logins", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Succeeded })},
+	{rabbit, "auth_attempts_failed_total", counter, "logins", "auth_attempt_metrics", "Refused logins", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Failed })},
 
-	{rabbit, "io_read_ops_total", counter, "reads", persister, "Reads of messages from files", figure(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
-	{rabbit, "io_read_bytes_total", counter, "bytes", persister, "Read of messages from files", figure(func(s *scrape) float64 { return float64(s.store.DiskRead) })},
-	{rabbit, "io_write_ops_total", counter, "writes", persister, "Writes to the log", figure(func(s *scrape) float64 { return float64(s.store.Batches) })},
-	{rabbit, "io_write_bytes_total", counter, "bytes", persister, "Written to the log", figure(func(s *scrape) float64 { return float64(s.store.Written) })},
-	{rabbit, "io_sync_ops_total", counter, "syncs", persister, "Syncs of the log", figure(func(s *scrape) float64 { return float64(s.store.Syncs) })},
-	{rabbit, "io_sync_time_seconds_total", counter, "seconds", persister, "Time in syncs of the log", figure(func(s *scrape) float64 { return s.store.SyncTime.Seconds() })},
-	{rabbit, "msg_store_read_total", counter, "messages", persister, "Messages read from files", figure(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
-	{rabbit, "msg_store_write_total", counter, "messages", persister, "Messages written to the log", figure(func(s *scrape) float64 { return float64(s.totals.Stats[broker.DiskWrites]) })},
+	{rabbit, "io_read_ops_total", counter, "reads", persister, "Reads of messages from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
+	{rabbit, "io_read_bytes_total", counter, "bytes", persister, "Bytes of messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskRead) })},
+	{rabbit, "io_write_ops_total", counter, "writes", persister, "Writes to the message store", scalar(func(s *scrape) float64 { return float64(s.store.Batches) })},
+	{rabbit, "io_write_bytes_total", counter, "bytes", persister, "Bytes written to the message store", scalar(func(s *scrape) float64 { return float64(s.store.Written) })},
+	{rabbit, "io_sync_ops_total", counter, "syncs", persister, "Fsyncs of the message store", scalar(func(s *scrape) float64 { return float64(s.store.Syncs) })},
+	{rabbit, "io_sync_time_seconds_total", counter, "seconds", persister, "Total time spent in fsyncs of the message store", scalar(func(s *scrape) float64 { return s.store.SyncTime.Seconds() })},
+	{rabbit, "msg_store_read_total", counter, "messages", persister, "Messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
+	{rabbit, "msg_store_write_total", counter, "messages", persister, "Messages written to the message store", scalar(func(s *scrape) float64 { return float64(s.totals.Stats[broker.DiskWrites]) })},
 }
 
 const persister = "node_persister_metrics"
 
-// perProtocol gives a sample for each protocol that somebody tried to log in by.
+// perProtocol returns a source with one sample per login protocol.
 func perProtocol(f func(*broker.LoginCounts) uint64) source {
 	return several(func(s *scrape, out *page) {
 		for _, l := range s.broker.Logins() {
@@ -110,7 +108,7 @@ func perProtocol(f func(*broker.LoginCounts) uint64) source {
 	})
 }
 
-// runnable is the number of goroutines that could run and do not.
+// runnable returns the number of goroutines waiting for a CPU.
 func runnable() float64 {
 	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	metrics.Read(sample)
@@ -120,7 +118,7 @@ func runnable() float64 {
 	return float64(sample[0].Value.Uint64())
 }
 
-// truth is 1 for true.
+// truth returns 1 for true and 0 for false.
 func truth(yes bool) float64 {
 	if yes {
 		return 1

@@ -8,11 +8,11 @@ import (
 // exchangeFamily is the family of exchanges on /metrics/detailed.
 const exchangeFamily = "exchange_metrics"
 
-// objectMetrics are those of exchanges and virtual hosts.
+// objectMetrics are the metrics of exchanges and virtual hosts.
 var objectMetrics = []metric{
-	{rabbit, "exchange_messages_published_total", counter, "messages", exchangeFamily, "Published to the exchange by name", summed{nil, several(publishedToExchanges)}},
+	{rabbit, "exchange_messages_published_total", counter, "messages", exchangeFamily, "Messages published directly to the exchange", summed{nil, several(publishedToExchanges)}},
 
-	{cluster, "vhost_status", gauge, "", "vhost_status", "1 while the virtual host runs", several(func(s *scrape, out *page) {
+	{cluster, "vhost_status", gauge, "", "vhost_status", "1 while the virtual host is running", several(func(s *scrape, out *page) {
 		s.eachVhost(func(name string) { out.add(labelled("vhost", name), 1) })
 	})},
 	{cluster, "exchange_bindings", gauge, "bindings", "exchange_bindings", "Bindings from the exchange", eachExchange(func(s *scrape, x *meta.Exchange) float64 {
@@ -34,7 +34,7 @@ func publishedToExchanges(s *scrape, out *page) {
 	})
 }
 
-// eachExchange gives a sample for each exchange.
+// eachExchange returns a source with one sample per exchange.
 func eachExchange(f func(*scrape, *meta.Exchange) float64) source {
 	return several(func(s *scrape, out *page) {
 		s.eachVhost(func(vhost string) {

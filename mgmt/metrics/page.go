@@ -10,18 +10,17 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// page is the samples of one metric on their way out. Its memory is used again
-// for the next metric, so that an answer with 20 samples for each of 20,000
-// queues holds 20,000 samples at a time.
+// page buffers the samples of one metric. Its memory is reused for the next metric, so a response with
+// 20 metrics for each of 20,000 queues holds 20,000 samples at a time.
 type page struct {
 	out    io.Writer
-	err    error // the first of out
+	err    error // the first error from out
 	family dto.MetricFamily
 	cells  []*cell
 	used   int
 }
 
-// cell is one sample with its value, whatever its kind.
+// cell is the storage for one sample of any kind.
 type cell struct {
 	metric  dto.Metric
 	counter dto.Counter
@@ -30,10 +29,10 @@ type cell struct {
 	value   float64
 }
 
-// cellBlock is how many cells are made at a time.
+// cellBlock is how many cells are allocated at a time.
 const cellBlock = 256
 
-// next gives an unused cell.
+// next returns an unused cell.
 func (p *page) next() *cell {
 	if p.used == len(p.cells) {
 		block := make([]cell, cellBlock)
@@ -48,8 +47,7 @@ func (p *page) next() *cell {
 	return c
 }
 
-// add gives a sample to the metric that is being written. Labels may be shared
-// between samples.
+// add adds a sample to the current metric. Labels may be shared between samples.
 func (p *page) add(labels labels, value float64) {
 	c := p.next()
 	c.value = value
@@ -65,8 +63,7 @@ func (p *page) add(labels labels, value float64) {
 	p.family.Metric = append(p.family.Metric, &c.metric)
 }
 
-// histogram gives the only sample of a histogram. counts are those of its buckets, the last of which
-// has no bound.
+// histogram adds the only sample of a histogram. counts are per bucket; the last bucket is unbounded.
 func (p *page) histogram(counts []uint64, total float64, bound func(i int) float64) {
 	h := &dto.Histogram{SampleSum: &total}
 	var n uint64
@@ -81,7 +78,7 @@ func (p *page) histogram(counts []uint64, total float64, bound func(i int) float
 	p.family.Metric = append(p.family.Metric, &dto.Metric{Histogram: h})
 }
 
-// write sends a metric with the samples that its source gives.
+// write collects a metric's samples and sends it.
 func (p *page) write(s *scrape, m *metric) {
 	name, help, kind := m.fullName(s.registry), m.help, m.kind
 	p.used = 0
@@ -91,7 +88,7 @@ func (p *page) write(s *scrape, m *metric) {
 	p.send(&p.family)
 }
 
-// send writes a metric; one without samples is left out.
+// send writes a metric, unless it has no samples.
 func (p *page) send(f *dto.MetricFamily) {
 	if p.err != nil || len(f.Metric) == 0 {
 		return
@@ -99,10 +96,10 @@ func (p *page) send(f *dto.MetricFamily) {
 	_, p.err = expfmt.MetricFamilyToText(p.out, f)
 }
 
-// labels are the names and values that tell samples of a metric apart.
+// labels are the labels of a sample.
 type labels []*dto.LabelPair
 
-// labelled makes labels of names and values in turn.
+// labelled builds labels from alternating names and values.
 func labelled(pairs ...string) labels {
 	ls := make(labels, 0, len(pairs)/2)
 	block := make([]dto.LabelPair, len(pairs)/2)
@@ -114,9 +111,8 @@ func labelled(pairs ...string) labels {
 	return ls
 }
 
-// labelText is a name as a label can hold it: one value that is not UTF-8, and
-// Prometheus takes nothing of the whole answer. Bytes that are no text are written as
-// \xff, so that two such names stay two.
+// labelText makes a name valid as a label value. Prometheus rejects the whole response if one value is
+// not UTF-8. Invalid bytes are written as \xff, so that distinct names stay distinct.
 func labelText(name string) string {
 	if utf8.ValidString(name) {
 		return name

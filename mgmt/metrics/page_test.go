@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// One name of bytes that are no text would make Prometheus refuse the whole answer. Two
-// of them stay two samples.
-func TestPage_NamesOfAnyOctets(t *testing.T) {
+// One name that is not UTF-8 would make Prometheus reject the whole response. Two such names stay two
+// samples.
+func TestPage_NamesOfAnyBytes(t *testing.T) {
 	names := []string{"plain", "é", "a\"b\\c\n", "\x00", "\xff", "\xfe", "a\xc3", "\xed\xa0\x80"}
 	var text bytes.Buffer
 	out := &page{out: &text}

@@ -9,16 +9,15 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// scrape is one answer in the making. Figures are asked for when the first row
-// needs them, and once, so that those of one answer belong together. It belongs
-// to one goroutine.
+// scrape is the state of one response. Each statistic is read once, when first needed, so that the
+// response is consistent. It is not safe for concurrent use.
 type scrape struct {
 	broker   *broker.Broker
 	dropped  func() (log, audit uint64)
 	registry registry
 	endpoint string   // the view's name
-	families []string // asked for; on /metrics/detailed
-	vhosts   []string // asked for and there; nil all
+	families []string // requested on /metrics/detailed
+	vhosts   []string // requested and existing; nil means all
 
 	definitions *meta.View
 	node        broker.NodeView
@@ -38,7 +37,7 @@ type scrape struct {
 	connectionLabels []labels
 }
 
-// newScrape takes the figures that cost the same however many objects there are.
+// newScrape reads the statistics whose cost does not depend on the number of objects.
 func newScrape(from *Server, r registry, endpoint string) *scrape {
 	b := from.broker
 	return &scrape{
@@ -47,9 +46,8 @@ func newScrape(from *Server, r registry, endpoint string) *scrape {
 	}
 }
 
-// ask takes over what the query asks for; it counts on /metrics/detailed alone.
-// Virtual hosts that are not there are left out, families that are not there
-// have no rows.
+// ask applies the query, which only /metrics/detailed uses. Unknown virtual hosts and families select
+// nothing.
 func (s *scrape) ask(query url.Values) {
 	if s.registry != detailed {
 		return
@@ -65,7 +63,7 @@ func (s *scrape) ask(query url.Values) {
 	}
 }
 
-// queueSum are the figures of all queues together.
+// queueSum returns the totals of all queues.
 func (s *scrape) queueSum() *broker.QueueCounts {
 	if s.allQueues == nil {
 		s.allQueues = &broker.QueueCounts{}
@@ -76,7 +74,7 @@ func (s *scrape) queueSum() *broker.QueueCounts {
 	return s.allQueues
 }
 
-// sums are gauges added up over channels and connections, which no ledger keeps.
+// sums are gauges over channels and connections for which the broker keeps no total.
 type sums struct {
 	unacked, unconfirmed, uncommitted, acksUncommitted float64
 	prefetch, globalPrefetch                           float64
@@ -109,7 +107,7 @@ func (s *scrape) sum() *sums {
 	return t
 }
 
-// eachVhost calls f with every virtual host that was asked for.
+// eachVhost calls f for every requested virtual host.
 func (s *scrape) eachVhost(f func(name string)) {
 	if s.vhosts != nil {
 		for _, name := range s.vhosts {
@@ -122,12 +120,12 @@ func (s *scrape) eachVhost(f func(name string)) {
 	}
 }
 
-// wants tells whether objects of a virtual host were asked for.
+// wants reports whether a virtual host was requested.
 func (s *scrape) wants(vhost string) bool {
 	return s.vhosts == nil || slices.Contains(s.vhosts, vhost)
 }
 
-// queues are the views of the queues; labels go with them.
+// queues returns the views of the queues, and fills queueLabels.
 func (s *scrape) queues() []broker.QueueView {
 	if s.queueViews == nil {
 		s.queueViews = []broker.QueueView{}
@@ -142,7 +140,7 @@ func (s *scrape) queues() []broker.QueueView {
 	return s.queueViews
 }
 
-// channels are the views of the channels; labels go with them.
+// channels returns the views of the channels, and fills channelLabels.
 func (s *scrape) channels() []broker.ChannelView {
 	if s.channelViews == nil {
 		s.channelViews = []broker.ChannelView{}
@@ -157,8 +155,8 @@ func (s *scrape) channels() []broker.ChannelView {
 	return s.channelViews
 }
 
-// connections are the views of the connections; labels go with them. Their
-// label is "channel", as RabbitMQ has it.
+// connections returns the views of the connections, and fills connectionLabels. The label is
+// "channel", as in RabbitMQ.
 func (s *scrape) connections() []broker.ConnectionView {
 	if s.connectionViews == nil {
 		s.connectionViews = []broker.ConnectionView{}

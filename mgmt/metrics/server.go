@@ -20,40 +20,39 @@ import (
 	"amqpd/broker"
 )
 
-// Bounds on what the listener may cost.
+// Limits of the listener.
 const (
 	headerTimeout  = 10 * time.Second
-	idleTimeout    = 5 * time.Minute  // longer than what lies between two scrapes
+	idleTimeout    = 5 * time.Minute  // longer than a scrape interval
 	answerTimeout  = 30 * time.Second // longer than Prometheus waits by default
 	maxHeaderBytes = 16 << 10
-	maxScrapes     = 4 // at a time; more are answered 503
+	maxScrapes     = 4 // concurrent; more get 503
 )
 
-// contentType is the only form there is, as RabbitMQ has it.
+// contentType is the only format served, as in RabbitMQ.
 const contentType = "text/plain; version=0.0.4"
 
-// Options of a Server.
+// Options configures a Server.
 type Options struct {
-	Broker *broker.Broker // whose figures are shown; required
-	Log    *slog.Logger   // nil: nothing is logged
-	// LinesDropped counts the lines that did not get into the log and the audit log;
-	// nil: none are dropped.
+	Broker *broker.Broker // required
+	Log    *slog.Logger   // nil discards the log
+	// LinesDropped returns how many lines were dropped from the log and the audit log. It may be nil.
 	LinesDropped func() (log, audit uint64)
 
-	Path      string // below which the metrics are served; /metrics
-	PerObject bool   // Path itself has a line for each queue, connection and channel
-	Login     bool   // a request needs the password of a user with the tag monitoring
+	Path      string // where the metrics are served; default /metrics
+	PerObject bool   // Path itself serves samples per queue, connection and channel
+	Login     bool   // require a user with the monitoring tag
 }
 
-// Server answers Prometheus. It is safe for many goroutines.
+// Server serves Prometheus metrics. It is safe for concurrent use.
 type Server struct {
 	broker  *broker.Broker
 	dropped func() (log, audit uint64)
 	http    *http.Server
-	slots   chan struct{} // one for each answer in the making
+	slots   chan struct{} // one for each scrape in progress
 	writers sync.Pool     // of *gzip.Writer
 
-	path      string // of Options
+	path      string // Options.Path
 	main      string // the registry at path itself
 	needLogin bool
 
@@ -63,7 +62,7 @@ type Server struct {
 	encoded  *prometheus.SummaryVec
 }
 
-// New returns a server of o.Broker. It serves nothing before Serve.
+// New returns a server for o.Broker. Call Serve to start it.
 func New(o Options) *Server {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -83,9 +82,9 @@ func New(o Options) *Server {
 	summary := func(name, help string, labels ...string) *prometheus.SummaryVec {
 		return prometheus.NewSummaryVec(prometheus.SummaryOpts{Name: name, Help: help}, labels)
 	}
-	s.duration = summary("telemetry_scrape_duration_seconds", "Time that answers took", "registry", "content_type")
-	s.size = summary("telemetry_scrape_size_bytes", "Size of the answers", "registry", "content_type")
-	s.encoded = summary("telemetry_scrape_encoded_size_bytes", "Size of the answers as they were sent", "registry", "content_type", "encoding")
+	s.duration = summary("telemetry_scrape_duration_seconds", "Duration of scrapes", "registry", "content_type")
+	s.size = summary("telemetry_scrape_size_bytes", "Size of the responses", "registry", "content_type")
+	s.encoded = summary("telemetry_scrape_encoded_size_bytes", "Size of the responses after compression", "registry", "content_type", "encoding")
 	s.runtime.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), s.duration, s.size, s.encoded)
 	s.http = &http.Server{
@@ -96,9 +95,8 @@ func New(o Options) *Server {
 	return s
 }
 
-// Serve answers requests on l until Stop or until l is closed, and returns nil
-// then. It may be called for several listeners. A listener with a method
-// Protocol() string is shown under that name.
+// Serve serves requests on l. It returns nil after Stop or when l is closed, and may be called for
+// several listeners. If l has a method Protocol() string, the listener is listed under that name.
 func (s *Server) Serve(l net.Listener) error {
 	protocol := "http/prometheus"
 	if p, ok := l.(interface{ Protocol() string }); ok {
@@ -112,15 +110,14 @@ func (s *Server) Serve(l net.Listener) error {
 	return err
 }
 
-// Stop waits for answers in the making until ctx is done, and closes every
-// connection. It is called once.
+// Stop waits for scrapes in progress until ctx is done, then closes every connection. Call it once.
 func (s *Server) Stop(ctx context.Context) {
 	if s.http.Shutdown(ctx) != nil {
 		_ = s.http.Close()
 	}
 }
 
-// ServeHTTP implements http.Handler: the statuses are RabbitMQ's (reference §1).
+// ServeHTTP implements http.Handler. The status codes are RabbitMQ's (reference §1).
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	rest, ok := strings.CutPrefix(r.URL.Path, s.path)
 	if !ok || rest != "" && rest[0] != '/' {
@@ -163,8 +160,7 @@ func answer(w http.ResponseWriter, status int, contentType, text string) {
 	_, _ = io.WriteString(w, text)
 }
 
-// takesText tells whether the values of an Accept header leave room for plain
-// text.
+// takesText reports whether an Accept header allows plain text.
 func takesText(headers []string) bool {
 	all := strings.Join(headers, ",")
 	if strings.TrimSpace(all) == "" {
@@ -182,7 +178,7 @@ func takesText(headers []string) bool {
 	return false
 }
 
-// counting counts what passes through.
+// counting is a writer that counts bytes.
 type counting struct {
 	to io.Writer
 	n  int
@@ -194,7 +190,7 @@ func (c *counting) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// scrape gives the answer, metric by metric.
+// scrape writes the response, one metric at a time.
 func (s *Server) scrape(w http.ResponseWriter, r *http.Request, which registry, name string) {
 	select {
 	case s.slots <- struct{}{}:
@@ -228,7 +224,7 @@ func (s *Server) scrape(w http.ResponseWriter, r *http.Request, which registry, 
 	s.encoded.WithLabelValues(label, contentType, encoding).Observe(float64(sent.n))
 }
 
-// write writes the metrics of an answer, then Go's and the process's.
+// write writes the broker's metrics, then those of Go and the process.
 func (s *Server) write(w io.Writer, sc *scrape, query url.Values) {
 	sc.ask(query)
 	out := &page{out: w}
@@ -248,7 +244,7 @@ func (s *Server) write(w io.Writer, sc *scrape, query url.Values) {
 	}
 }
 
-// takesGzip tells whether an Accept-Encoding header names gzip.
+// takesGzip reports whether an Accept-Encoding header allows gzip.
 func takesGzip(headers []string) bool {
 	for item := range strings.SplitSeq(strings.Join(headers, ","), ",") {
 		name, params, _ := strings.Cut(item, ";")

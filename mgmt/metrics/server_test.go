@@ -24,7 +24,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// open starts a broker with a server of its metrics.
+// open starts a broker and its metrics server.
 func open(t testing.TB) (*broker.Broker, *Server) {
 	t.Helper()
 	b, err := broker.Open(broker.Options{DataDir: t.TempDir(), NodeName: "n@h", PasswordHashing: meta.HashSHA256})
@@ -42,7 +42,7 @@ func open(t testing.TB) (*broker.Broker, *Server) {
 	return b, New(Options{Broker: b})
 }
 
-// get asks for a path and returns the answer.
+// get requests a path and returns the response.
 func get(t testing.TB, s *Server, method, path string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(method, path, nil)
@@ -54,7 +54,7 @@ func get(t testing.TB, s *Server, method, path string, header ...string) *httpte
 	return w
 }
 
-// families asks for a path and parses the answer, which must be well-formed.
+// families requests a path and parses the response, which must be well-formed.
 func families(t testing.TB, s *Server, path string) map[string]*dto.MetricFamily {
 	t.Helper()
 	w := get(t, s, http.MethodGet, path)
@@ -69,7 +69,7 @@ func families(t testing.TB, s *Server, path string) map[string]*dto.MetricFamily
 	return found
 }
 
-// sample gives the value of the sample with these labels among others.
+// sample returns the value of the first sample that has the given labels.
 func sample(f *dto.MetricFamily, pairs ...string) (float64, bool) {
 	for _, m := range f.GetMetric() {
 		if has(m, pairs) {
@@ -97,7 +97,7 @@ func want(t testing.TB, found map[string]*dto.MetricFamily, value float64, name 
 	}
 }
 
-// Transfers and their messages are counted, and every label is there from the start.
+// Transfers and their messages are counted, and every label exists from the start.
 func TestTransfers(t *testing.T) {
 	b, s := open(t)
 	declare(t, b, "from", nil)
@@ -168,7 +168,7 @@ func TestServer_Statuses(t *testing.T) {
 	for _, c := range []struct {
 		method, path, accept string
 		status               int
-		body                 string // its beginning
+		body                 string // expected prefix
 	}{
 		{"GET", "/metrics", "", 200, "# HELP"},
 		{"GET", "/metrics/", "", 200, "# HELP"},
@@ -231,7 +231,7 @@ func TestServer_TooManyAtATime(t *testing.T) {
 	}
 }
 
-func TestFigures(t *testing.T) {
+func TestValues(t *testing.T) {
 	b, s := open(t)
 	declare(t, b, "q", nil)
 	declare(t, b, "letters", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}})
@@ -270,7 +270,7 @@ func TestFigures(t *testing.T) {
 	want(t, found, 1, "rabbitmq_queues_deleted_total")
 }
 
-func TestFigures_Delayed(t *testing.T) {
+func TestValues_Delayed(t *testing.T) {
 	b, s := open(t)
 	err := b.Apply(meta.PutExchange{Exchange: meta.Exchange{Vhost: "/", Name: "later", Type: "x-delayed-message", Durable: true,
 		Arguments: amqp.Table{{Key: "x-delayed-type", Value: amqp.LongStr("fanout")}}}})
@@ -333,7 +333,7 @@ func TestDetailed_FamiliesAndVhosts(t *testing.T) {
 	want(t, found, 1, "rabbitmq_cluster_vhost_status", "vhost", "other")
 }
 
-// Names of objects are anything; the answer must stay one that parses.
+// The response must parse whatever the objects are named.
 func TestHostileNames(t *testing.T) {
 	b, s := open(t)
 	names := []string{"a\"b", `back\slash`, "line\nbreak", "<img src=x>", "ü漢", "}", "{queue=\"x\"} 5"}

@@ -8,29 +8,29 @@ import (
 	"amqpd/broker"
 )
 
-// metric is a row of the table of metrics: the names are RabbitMQ's, so that
-// its dashboards and alerts work (management-api §14), and ours beside them
-// under "amqpd_". The answers, docs/metrics.md and the tests follow from it.
+// metric is a row of the metrics table. Names are RabbitMQ's, so that its dashboards and alerts
+// work (management-api §14); amqpd's own start with "amqpd_". The responses, docs/metrics.md and
+// the tests are all derived from the table.
 type metric struct {
 	space  space
-	name   string // without what space puts in front
+	name   string // without the prefix of its space
 	kind   dto.MetricType
-	unit   string // what one of it is
-	family string // of /metrics/detailed; "" where that path does not have it
-	help   string // what it counts, and where the figure comes from if that is not plain; no full stop
+	unit   string // for the docs
+	family string // on /metrics/detailed; empty if it is not served there
+	help   string // what it measures; no full stop
 	source source
 }
 
-// space is where a name belongs.
+// space is the namespace of a metric's name.
 type space uint8
 
 const (
-	rabbit  space = iota // "rabbitmq_", of families "rabbitmq_detailed_"
-	cluster              // "rabbitmq_cluster_", on /metrics/detailed alone
+	rabbit  space = iota // "rabbitmq_", or "rabbitmq_detailed_" on /metrics/detailed
+	cluster              // "rabbitmq_cluster_", on /metrics/detailed only
 	ours                 // "amqpd_"
 )
 
-// prefixes are the spaces' names; those on /metrics/detailed come second.
+// prefixes holds each space's prefix, and its prefix on /metrics/detailed.
 var prefixes = [...][2]string{
 	rabbit: {"rabbitmq_", "rabbitmq_detailed_"}, cluster: {"", "rabbitmq_cluster_"}, ours: {"amqpd_", "amqpd_"},
 }
@@ -42,29 +42,27 @@ const (
 	untyped = dto.MetricType_UNTYPED
 )
 
-// registry is which of the three answers is wanted (reference: /metrics,
-// /metrics/per-object, /metrics/detailed).
+// registry selects one of the three views: /metrics, /metrics/per-object or /metrics/detailed.
 type registry uint8
 
 const (
-	aggregated registry = iota // one sample a metric: the sum over all objects
-	perObject                  // one sample an object
-	detailed                   // per object, the families that were asked for
+	aggregated registry = iota // one sample per metric, summed over all objects
+	perObject                  // one sample per object
+	detailed                   // per object, only the requested families
 )
 
-// registries are the answers by the last part of their path, which is also
-// what rabbitmq_endpoint says.
+// registries maps the last part of the path, which is also the rabbitmq_endpoint label, to a view.
 var registries = map[string]registry{"aggregated": aggregated, "per-object": perObject, "detailed": detailed}
 
-// source gives a metric's samples.
+// source produces a metric's samples.
 type source interface {
 	samples(s *scrape, out *page)
 }
 
-// table is every metric there is, in the order of the answer.
+// table lists every metric, in the order of the response.
 var table = slices.Concat(identityMetrics, nodeMetrics, globalMetrics, queueMetrics, channelMetrics, connectionMetrics, objectMetrics, ownMetrics, clusterMetrics)
 
-// fullName is the metric's name in an answer.
+// fullName returns the metric's name in a view.
 func (m *metric) fullName(r registry) string {
 	if r == detailed && m.family != "" && m.family != always {
 		return prefixes[m.space][1] + m.name
@@ -72,7 +70,7 @@ func (m *metric) fullName(r registry) string {
 	return prefixes[m.space][0] + m.name
 }
 
-// shown tells whether an answer has the metric.
+// shown reports whether a response includes the metric.
 func (m *metric) shown(r registry, families []string) bool {
 	switch {
 	case r == detailed:
@@ -84,13 +82,13 @@ func (m *metric) shown(r registry, families []string) bool {
 	return true
 }
 
-// always is the family of what every answer of /metrics/detailed has.
+// always is the family of metrics that every response of /metrics/detailed includes.
 const always = "*"
 
-// figure is a source of one sample without labels.
-type figure func(s *scrape) float64
+// scalar is a source of one sample without labels.
+type scalar func(s *scrape) float64
 
-func (f figure) samples(s *scrape, out *page) { out.add(nil, f(s)) }
+func (f scalar) samples(s *scrape, out *page) { out.add(nil, f(s)) }
 
 // several is a source of samples with labels of their own.
 type several func(s *scrape, out *page)
@@ -124,11 +122,10 @@ func (f perConnection) samples(s *scrape, out *page) {
 	}
 }
 
-// summed is a source that gives one sample where objects are added up, and one
-// an object otherwise. A nil sum has nothing to say: a mean of shares means
-// nothing.
+// summed is a source of one sample in the aggregated view, and of one per object otherwise. sum is nil
+// where a total makes no sense, as for ratios.
 type summed struct {
-	sum  figure
+	sum  scalar
 	each source
 }
 

@@ -9,64 +9,64 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Want says what somebody who looks wants to see besides what is always there.
+// Want selects optional data for [All.Look] to fetch.
 type Want uint8
 
-// The wants.
+// The optional data.
 const (
 	Clients Want = 1 << iota // connections, channels and consumers
-	heads                    // timestamps of the first messages of queues
+	heads                    // the timestamp of each queue's first message
 )
 
-// wants lists them.
+// wants lists every Want.
 var wants = [...]Want{Clients, heads}
 
 const (
-	// lookPatience is how long somebody who looks waits for fresh answers.
-	lookPatience = 300 * time.Millisecond
-	// interest is how long others are asked for something that somebody has wanted.
+	// lookTimeout is how long Look waits for fresh answers.
+	lookTimeout = 300 * time.Millisecond
+	// interest is how long optional data keeps being fetched after it was last wanted.
 	interest = time.Minute
 )
 
-// service is what nodes ask each other on.
+// service is the cluster service that carries questions and answers. Its name is on the wire.
 const service = "figures"
 
-// All is all nodes of a cluster, or a single one. It is safe for many goroutines.
+// All is a view of all nodes of a cluster, or of a single node. It is safe for concurrent use.
 type All struct {
 	own *broker.Broker
 
-	wanted [len(wants)]atomic.Int64 // when each was wanted last, unix ms
-	round  atomic.Uint64            // of VisitQueues; what others say is marked with it
+	wanted [len(wants)]atomic.Int64 // when each Want was last requested, in Unix ms
+	round  atomic.Uint64            // counts calls of VisitQueues; queue states from peers are stamped with it
 
 	mu     sync.Mutex
-	others map[string]*other // by ID of the node, those that are gone included; guarded by mu
-	closed bool              // guarded by mu
+	peers  map[string]*peer // by node ID, including nodes that are down; guarded by mu
+	closed bool             // guarded by mu
 	asking sync.WaitGroup
 }
 
-// New begins to answer the other nodes, if there are any.
+// New returns the view from own. In a cluster it also starts answering the other nodes.
 func New(own *broker.Broker) *All {
-	a := &All{own: own, others: map[string]*other{}}
+	a := &All{own: own, peers: map[string]*peer{}}
 	a.round.Store(1)
 	if c := own.Cluster(); c != nil {
-		c.Handle(service, a.tell)
+		c.Handle(service, a.respond)
 	}
 	return a
 }
 
-// Stop ends all questions. It is called once.
+// Stop closes the connections to peers and waits for pending questions. Call it once.
 func (a *All) Stop() {
 	a.mu.Lock()
 	a.closed = true
-	for _, o := range a.others {
+	for _, o := range a.peers {
 		o.hangUp()
 	}
 	a.mu.Unlock()
 	a.asking.Wait()
 }
 
-// Look brings what is shown of other nodes up to date, and returns when it is or when
-// lookPatience is over. Figures that are read without it are as old as the last look.
+// Look refreshes the data of the other nodes, waiting at most lookTimeout. The other methods return
+// data as of the last Look.
 func (a *All) Look(want Want) {
 	now := time.Now()
 	for i, w := range wants {
@@ -74,21 +74,21 @@ func (a *All) Look(want Want) {
 			a.wanted[i].Store(now.UnixMilli())
 		}
 	}
-	living := a.living()
-	for _, o := range living {
-		o.ask(want) // all at once, so that they answer while a slow one is waited for
+	live := a.livePeers()
+	for _, o := range live {
+		o.ask(want) // ask all first, so that they answer while a slow one is waited for
 	}
 	var late <-chan time.Time
 nodes:
-	for _, o := range living {
+	for _, o := range live {
 		for over := o.ask(want); over != nil; over = o.ask(want) {
 			if late == nil {
-				late = time.After(lookPatience)
+				late = time.After(lookTimeout)
 			}
 			select {
 			case <-over:
 			case <-late:
-				o.isLate()
+				o.markLate()
 				late = closedAlready
 				continue nodes
 			}
@@ -96,19 +96,19 @@ nodes:
 	}
 }
 
-// closedAlready is a time that has come.
+// closedAlready stands in for a timer that has fired.
 var closedAlready = func() <-chan time.Time { c := make(chan time.Time); close(c); return c }()
 
-// Stale has the next look ask again: something was done that it has to show.
+// Stale makes the next Look ask again, so that it sees a change that was just made.
 func (a *All) Stale() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, o := range a.others {
+	for _, o := range a.peers {
 		o.outdate()
 	}
 }
 
-// interests is what was wanted lately.
+// interests returns what has been wanted recently.
 func (a *All) interests() (want Want) {
 	now := time.Now().UnixMilli()
 	for i, w := range wants {
@@ -119,14 +119,13 @@ func (a *All) interests() (want Want) {
 	return want
 }
 
-// living are the other nodes that are there. It forgets the figures of those
-// that are gone.
-func (a *All) living() (list []*other) {
+// livePeers returns the other nodes that are up, and drops the snapshots of those that are down.
+func (a *All) livePeers() (list []*peer) {
 	for n := range a.own.Definitions().Nodes() {
 		if n.ID == a.own.ID() {
 			continue
 		}
-		switch o := a.other(n.ID, n.Alive); {
+		switch o := a.peer(n.ID, n.Alive); {
 		case o == nil:
 		case n.Alive:
 			list = append(list, o)
@@ -137,33 +136,34 @@ func (a *All) living() (list []*other) {
 	return list
 }
 
-// other is what is known of a node, nil if nothing is; with begin that changes.
-func (a *All) other(id string, begin bool) *other {
+// peer returns the state kept for a node. If there is none, it adds one if create is set and returns
+// nil otherwise.
+func (a *All) peer(id string, create bool) *peer {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	o := a.others[id]
-	if o == nil && begin && !a.closed {
-		o = &other{all: a, node: id}
-		a.others[id] = o
+	o := a.peers[id]
+	if o == nil && create && !a.closed {
+		o = &peer{all: a, node: id}
+		a.peers[id] = o
 	}
 	return o
 }
 
-// each calls f with what other nodes said last, those that are there, under its lock.
-func (a *All) each(f func(p *picture)) {
-	for _, o := range a.living() {
+// each calls f with the snapshot of every peer that is up, holding that peer's lock.
+func (a *All) each(f func(p *snapshot)) {
+	for _, o := range a.livePeers() {
 		o.mu.RLock()
-		if o.picture != nil {
-			f(o.picture)
+		if o.snapshot != nil {
+			f(o.snapshot)
 		}
 		o.mu.RUnlock()
 	}
 }
 
-// homeOf finds the node that has a queue, if it is another one.
-func (a *All) homeOf(d *meta.Queue) *other {
+// homeOf returns the peer that leads a queue, or nil if this node does.
+func (a *All) homeOf(d *meta.Queue) *peer {
 	if n, _, _ := a.own.Definitions().HomeOf(d.ID); n != nil && n.ID != a.own.ID() {
-		return a.other(n.ID, false)
+		return a.peer(n.ID, false)
 	}
 	return nil
 }

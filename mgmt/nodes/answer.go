@@ -12,13 +12,13 @@ import (
 	"amqpd/cluster"
 )
 
-// question asks a node for what has changed since the last one on the connection.
+// question asks a node for what has changed since the previous question on the connection.
 type question struct{ Want Want }
 
-// answer is what a node says. New fields may be added: gob goes by their names, so nodes of
-// two releases understand each other.
+// answer is a node's reply. Fields may be added but not renamed: gob matches them by name, which keeps
+// nodes of two releases compatible.
 type answer struct {
-	Anew bool // it is the first on its connection: what was said before does not count
+	Anew bool // the first answer on its connection; it replaces all earlier data
 
 	Node      broker.NodeView
 	Store     broker.StoreStats
@@ -27,8 +27,8 @@ type answer struct {
 	Listeners []broker.Listener
 	Transfers exactly[[]broker.TransferView]
 
-	// These are what has changed, and by the names of told what is gone.
-	Queues      []queueState // never gone: the definitions say so
+	// These hold only what has changed.
+	Queues      []queueState // deletions are not listed; the definitions show them
 	Vhosts      []vhostTotals
 	Exchanges   []broker.ExchangeSample
 	Connections []broker.ConnectionView
@@ -37,18 +37,18 @@ type answer struct {
 	Gone        gone
 }
 
-// gone are names of what is not there any more.
+// gone lists the objects that no longer exist, by their names in a changeTracker.
 type gone struct{ Vhosts, Connections, Channels, Consumers []string }
 
-// queueState is what only a queue's own node knows of it.
+// queueState is the state of a queue that only its leader knows.
 type queueState struct {
 	ID uint64
 	broker.QueueCounts
 	broker.QueueState
-	Head uint64 // timestamp of the first message, in seconds; where heads were wanted
-	Has  bool   // there is one
+	Head uint64 // timestamp of the first message, in seconds; set only if heads was wanted
+	Has  bool   // Head is valid
 
-	round uint64 // when this node heard of it; see All.VisitQueues
+	round uint64 // when this node received it; see All.VisitQueues
 }
 
 type vhostTotals struct {
@@ -56,7 +56,7 @@ type vhostTotals struct {
 	broker.Totals
 }
 
-// exactly carries a value as JSON, because gob takes pointers to zeros for nil.
+// exactly encodes a value as JSON, because gob decodes a pointer to a zero value as nil.
 type exactly[T any] struct{ value T }
 
 // GobEncode implements gob.GobEncoder.
@@ -65,27 +65,27 @@ func (e exactly[T]) GobEncode() ([]byte, error) { return json.Marshal(e.value) }
 // GobDecode implements gob.GobDecoder.
 func (e *exactly[T]) GobDecode(b []byte) error { return json.Unmarshal(b, &e.value) }
 
-// teller answers one other node. It remembers what that knows.
-type teller struct {
-	b      *broker.Broker
-	told   bool
-	want   Want
-	cursor uint64      // for Broker.VisitQueues
-	behind []queueName // queues whose first messages are yet to be read
+// responder answers one peer, and remembers what it has sent.
+type responder struct {
+	b        *broker.Broker
+	answered bool
+	want     Want
+	cursor   uint64      // for Broker.VisitQueues
+	behind   []queueName // queues whose first message is still to be read
 
-	vhosts, connections, channels, consumers told
-	exchanges                                told
+	vhosts, connections, channels, consumers changeTracker
+	exchanges                                changeTracker
 }
 
-// queueName is enough to find a queue again.
+// queueName identifies a queue for a later lookup.
 type queueName struct {
 	id          uint64
 	vhost, name string
 }
 
-// tell answers the questions that come on a connection.
-func (a *All) tell(_ cluster.Peer, conn net.Conn) {
-	t := &teller{b: a.own}
+// respond answers the questions on a connection.
+func (a *All) respond(_ cluster.Peer, conn net.Conn) {
+	t := &responder{b: a.own}
 	in, buffer := gob.NewDecoder(conn), bufio.NewWriter(conn)
 	out := gob.NewEncoder(buffer)
 	for {
@@ -94,28 +94,28 @@ func (a *All) tell(_ cluster.Peer, conn net.Conn) {
 			return
 		}
 		got := t.answer(q.Want)
-		_ = conn.SetWriteDeadline(time.Now().Add(answerPatience))
+		_ = conn.SetWriteDeadline(time.Now().Add(answerTimeout))
 		if out.Encode(got) != nil || buffer.Flush() != nil {
 			return
 		}
 	}
 }
 
-func (t *teller) answer(want Want) *answer {
+func (t *responder) answer(want Want) *answer {
 	b := t.b
 	a := &answer{
-		Anew: !t.told, Node: b.Node(), Store: b.Store(), Churn: b.Churn(), Totals: b.Totals(),
+		Anew: !t.answered, Node: b.Node(), Store: b.Store(), Churn: b.Churn(), Totals: b.Totals(),
 		Listeners: b.Listeners(), Transfers: exactly[[]broker.TransferView]{b.Transfers()},
 	}
-	t.told = true
+	t.answered = true
 	for v := range b.Definitions().Vhosts() {
-		if sum, ok := b.VhostTotals(v.Name, false); ok && t.vhosts.news(v.Name, &sum) {
+		if sum, ok := b.VhostTotals(v.Name, false); ok && t.vhosts.changed(v.Name, &sum) {
 			a.Vhosts = append(a.Vhosts, vhostTotals{v.Name, sum})
 		}
 	}
 	a.Gone.Vhosts = t.vhosts.gone()
 	b.VisitExchanges(func(x *broker.ExchangeSample) bool {
-		if t.exchanges.news(x.Vhost+"\x00"+x.Name, &x.Stats) {
+		if t.exchanges.changed(x.Vhost+"\x00"+x.Name, &x.Stats) {
 			a.Exchanges = append(a.Exchanges, *x)
 		}
 		return true
@@ -127,9 +127,9 @@ func (t *teller) answer(want Want) *answer {
 	return a
 }
 
-// queues names those that something has happened to. Where the timestamps of first messages
-// are wanted, they are read as far as there is time, and the rest with the next answers.
-func (t *teller) queues(a *answer, want Want) {
+// queues adds the queues that have changed. If head timestamps are wanted, it reads as many as time
+// allows and leaves the rest for later answers.
+func (t *responder) queues(a *answer, want Want) {
 	readHeads := want&heads != 0
 	if readHeads && t.want&heads == 0 {
 		t.cursor = 0
@@ -158,27 +158,27 @@ func (t *teller) queues(a *answer, want Want) {
 	}
 }
 
-// clients names connections, channels and consumers that have changed. While nobody looks at
-// them, nothing is remembered of them.
-func (t *teller) clients(a *answer, want Want) {
+// clients adds the connections, channels and consumers that have changed. They are tracked only while
+// the peer wants them.
+func (t *responder) clients(a *answer, want Want) {
 	if want&Clients == 0 {
-		t.connections, t.channels, t.consumers = told{}, told{}, told{}
+		t.connections, t.channels, t.consumers = changeTracker{}, changeTracker{}, changeTracker{}
 		return
 	}
 	t.b.EachConnection(func(v *broker.ConnectionView) bool {
-		if t.connections.news(v.Name, v) {
+		if t.connections.changed(v.Name, v) {
 			a.Connections = append(a.Connections, *v)
 		}
 		return true
 	})
 	t.b.EachChannel(func(v *broker.ChannelView) bool {
-		if t.channels.news(v.Name, v) {
+		if t.channels.changed(v.Name, v) {
 			a.Channels = append(a.Channels, *v)
 		}
 		return true
 	})
 	t.b.EachConsumer(func(v *broker.ConsumerView) bool {
-		if t.consumers.news(consumerName(v), v) {
+		if t.consumers.changed(consumerName(v), v) {
 			a.Consumers = append(a.Consumers, *v)
 		}
 		return true
@@ -188,33 +188,34 @@ func (t *teller) clients(a *answer, want Want) {
 
 func consumerName(v *broker.ConsumerView) string { return v.Channel + "\x00" + v.Tag }
 
-// told is what another node was told of the objects of one kind.
-type told struct {
+// changeTracker remembers a hash of each object of one kind that was sent to a peer.
+type changeTracker struct {
 	hash    maphash.Hash
 	encoder *gob.Encoder // writes to hash
-	sums    map[string]toldSum
+	sums    map[string]trackedSum
 	round   uint64
 }
 
-type toldSum struct{ sum, round uint64 }
+type trackedSum struct{ sum, round uint64 }
 
-// news tells whether an object is not as it was told last. view is a pointer to what shows it.
-func (t *told) news(name string, view any) bool {
+// changed reports whether an object differs from what was last sent. view is a pointer to the object's
+// view.
+func (t *changeTracker) changed(name string, view any) bool {
 	if t.sums == nil {
-		t.sums = map[string]toldSum{}
+		t.sums = map[string]trackedSum{}
 		t.encoder = gob.NewEncoder(&t.hash)
-		_ = t.encoder.Encode(view) // the first value comes with its type
+		_ = t.encoder.Encode(view) // the first value is preceded by its type
 	}
 	t.hash.Reset()
-	_ = t.encoder.Encode(view) // a hash takes everything, and the types are made for gob
+	_ = t.encoder.Encode(view) // cannot fail: a hash accepts every write, and the types suit gob
 	sum := t.hash.Sum64()
 	before, known := t.sums[name]
-	t.sums[name] = toldSum{sum, t.round}
+	t.sums[name] = trackedSum{sum, t.round}
 	return !known || before.sum != sum
 }
 
-// gone ends a round: it forgets, and names, what news did not hear of in it.
-func (t *told) gone() (names []string) {
+// gone ends a round. It forgets and returns the names that were not passed to changed in it.
+func (t *changeTracker) gone() (names []string) {
 	for name, s := range t.sums {
 		if s.round != t.round {
 			names = append(names, name)

@@ -2,33 +2,34 @@ package nodes
 
 import "amqpd/broker"
 
-// Connections, channels and consumers of other nodes are there after a look that wanted
-// Clients. Views are read only and stay as they are.
+// The connections, channels and consumers of other nodes are available after a Look that wanted
+// Clients. Views are immutable.
 
-// EachConnection calls f with every connection to any node, in no order, until f returns false.
+// EachConnection calls f for every connection in the cluster, in no particular order, until f returns
+// false.
 func (a *All) EachConnection(f func(*broker.ConnectionView) bool) {
-	eachOf(a, a.own.EachConnection, func(p *picture) map[string]*broker.ConnectionView { return p.connections }, f)
+	eachOf(a, a.own.EachConnection, func(p *snapshot) map[string]*broker.ConnectionView { return p.connections }, f)
 }
 
-// EachChannel calls f with every channel of these connections, until f returns false.
+// EachChannel calls f for every channel in the cluster, until f returns false.
 func (a *All) EachChannel(f func(*broker.ChannelView) bool) {
-	eachOf(a, a.own.EachChannel, func(p *picture) map[string]*broker.ChannelView { return p.channels }, f)
+	eachOf(a, a.own.EachChannel, func(p *snapshot) map[string]*broker.ChannelView { return p.channels }, f)
 }
 
-// EachConsumer calls f with every consumer, until f returns false.
+// EachConsumer calls f for every consumer in the cluster, until f returns false.
 func (a *All) EachConsumer(f func(*broker.ConsumerView) bool) {
-	eachOf(a, a.own.EachConsumer, func(p *picture) map[string]*broker.ConsumerView { return p.consumers }, f)
+	eachOf(a, a.own.EachConsumer, func(p *snapshot) map[string]*broker.ConsumerView { return p.consumers }, f)
 }
 
-// eachOf calls f with what this node has, then with what others have said.
-func eachOf[T any](a *All, own func(func(*T) bool), said func(*picture) map[string]*T, f func(*T) bool) {
+// eachOf calls f for the objects of this node, then for those of its peers.
+func eachOf[T any](a *All, own func(func(*T) bool), said func(*snapshot) map[string]*T, f func(*T) bool) {
 	more := true
 	own(func(v *T) bool { more = f(v); return more })
 	if !more {
 		return
 	}
 	var list []*T
-	a.each(func(p *picture) {
+	a.each(func(p *snapshot) {
 		for _, v := range said(p) {
 			list = append(list, v)
 		}
@@ -40,18 +41,18 @@ func eachOf[T any](a *All, own func(func(*T) bool), said func(*picture) map[stri
 	}
 }
 
-// Connection is the open connection of that name.
+// Connection returns an open connection by name.
 func (a *All) Connection(name string) (v broker.ConnectionView, ok bool) {
 	if v, ok = a.own.Connection(name); !ok {
-		a.each(func(p *picture) { find(p.connections, name, &v, &ok) })
+		a.each(func(p *snapshot) { find(p.connections, name, &v, &ok) })
 	}
 	return v, ok
 }
 
-// Channel is the channel of that name.
+// Channel returns a channel by name.
 func (a *All) Channel(name string) (v broker.ChannelView, ok bool) {
 	if v, ok = a.own.Channel(name); !ok {
-		a.each(func(p *picture) { find(p.channels, name, &v, &ok) })
+		a.each(func(p *snapshot) { find(p.channels, name, &v, &ok) })
 	}
 	return v, ok
 }
@@ -67,7 +68,7 @@ func (a *All) ConsumersOf(channel string) []broker.ConsumerView {
 	return a.consumers(func(v *broker.ConsumerView) bool { return v.Channel == channel })
 }
 
-// QueueConsumers lists the consumers of a queue, the oldest first if it is on this node.
+// QueueConsumers lists the consumers of a queue, oldest first if the queue is on this node.
 func (a *All) QueueConsumers(vhost, queue string) []broker.ConsumerView {
 	if list := a.own.QueueConsumers(vhost, queue); list != nil {
 		return list

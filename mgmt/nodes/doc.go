@@ -1,25 +1,25 @@
-// Package nodes shows the nodes of a cluster as one. All of them have the definitions; what
-// happens on a node only that node knows: what its queues hold, who is connected, how much
-// memory it takes. So each asks the others, and shows what they said beside its own.
+// Package nodes presents the nodes of a cluster as one. Every node has the definitions, but
+// only a node itself knows its queue contents, its connections and its memory use. So each node
+// asks its peers, and combines their answers with its own state.
 //
-//	mgmt ─► All.Queue, EachConnection … ─┬─► broker.Broker    this node, as it is now
-//	                                     └─► picture          each other one, as it last said
-//	        All.Look ─► other.ask ─► question ══════► teller ─► broker.Broker
-//	                    other.take ◄─ answer ◄══════ what has changed since the answer before
+//	mgmt ─► All.Queue, EachConnection … ─┬─► broker.Broker    this node, live
+//	                                     └─► snapshot         each peer, as of its last answer
+//	        All.Look ─► peer.ask ─► question ══════► responder ─► broker.Broker
+//	                    peer.apply ◄─ answer ◄══════ the changes since the previous answer
 //
-// # What it costs
+// # Cost
 //
-// Nobody is asked unless somebody looks, and then at most so often that answers take a
-// twentieth of the time. A request waits lookPatience for fresh answers, and sees the last ones
-// after that; a node that did not answer in time is not waited for again until it has
-// answered. An answer names only queues that something has happened to, and connections,
-// channels and consumers only while people look at them.
+// Peers are asked only on demand, and rarely enough that answering takes a twentieth of the
+// time. A request waits up to lookTimeout for fresh answers and then uses the previous ones. A
+// node that missed the timeout is not waited for again until it has answered. An answer lists
+// only the queues that changed, and lists connections, channels and consumers only while they
+// are being viewed.
 //
-// The answers of other nodes are kept in memory: 450 bytes for each queue that was ever used, and about
-// 2 kB for each connection with a channel and a consumer.
+// Snapshots are kept in memory: 450 bytes for each queue that was ever used, and about 2 kB for
+// each connection with a channel and a consumer.
 //
 // # Counters
 //
-// The counters of a node begin at 0 when it starts again. Totals keep what they had reached, as
-// long as this node has seen it, so those of the cluster never fall.
+// A node's counters start at 0 when it restarts. Totals keep the last values that this node saw,
+// so the cluster's counters never decrease.
 package nodes

@@ -9,23 +9,23 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Node is a node of the cluster, or the only one there is.
+// Node describes one node.
 type Node struct {
 	ID      string
 	Running bool
-	// Known: it has said how it is. Otherwise there is its name alone.
+	// Known is true if the node has answered. Otherwise only its name is set.
 	Known bool
-	At    time.Time // when it said so
+	At    time.Time // when it answered
 	broker.NodeView
 	Store     broker.StoreStats
 	Churn     broker.Churn
 	Listeners []broker.Listener
 }
 
-// Definitions are those of the cluster, as this node knows them.
+// Definitions returns the cluster's definitions as this node knows them.
 func (a *All) Definitions() *meta.View { return a.own.Definitions() }
 
-// Own is this node.
+// Own describes this node.
 func (a *All) Own() Node {
 	b := a.own
 	return Node{
@@ -33,8 +33,8 @@ func (a *All) Own() Node {
 	}
 }
 
-// Nodes lists all nodes by name, those that are gone included. Without a majority nobody decides which
-// ones are gone: then those that this node does not hear are.
+// Nodes lists all nodes by name, including those that are down. Without a majority no node can be
+// declared down, so those that this node cannot reach are shown as down.
 func (a *All) Nodes() []Node {
 	own := a.Own()
 	list, gone := []Node{own}, own.Unheard
@@ -46,7 +46,7 @@ func (a *All) Nodes() []Node {
 			continue
 		}
 		v := Node{ID: n.ID, Running: n.Alive && !slices.Contains(gone, n.Name), NodeView: broker.NodeView{Name: n.Name}}
-		if o := a.other(n.ID, false); o != nil && v.Running {
+		if o := a.peer(n.ID, false); o != nil && v.Running {
 			o.fill(&v)
 		}
 		list = append(list, v)
@@ -55,24 +55,24 @@ func (a *All) Nodes() []Node {
 	return list
 }
 
-// fill puts into v what the node has said.
-func (o *other) fill(v *Node) {
+// fill copies the peer's last answer into v.
+func (o *peer) fill(v *Node) {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	if p := o.picture; p != nil {
+	if p := o.snapshot; p != nil {
 		v.Known, v.At, v.NodeView, v.Store, v.Churn, v.Listeners = true, p.at, p.Node, p.Store, p.Churn, p.Listeners
 	}
 }
 
-// SaidAt is when a node said what is shown of it: now for this one.
+// SaidAt returns the time of a node's last answer, or the current time for this node.
 func (a *All) SaidAt(name string) time.Time {
 	if name != a.own.NodeName() {
-		if n, there := a.own.Definitions().NodeNamed(name); there {
-			if o := a.other(n.ID, false); o != nil {
+		if n, found := a.own.Definitions().NodeNamed(name); found {
+			if o := a.peer(n.ID, false); o != nil {
 				o.mu.RLock()
 				defer o.mu.RUnlock()
-				if o.picture != nil {
-					return o.picture.at
+				if o.snapshot != nil {
+					return o.snapshot.at
 				}
 			}
 		}
@@ -80,21 +80,21 @@ func (a *All) SaidAt(name string) time.Time {
 	return time.Now()
 }
 
-// Silent names the nodes that are there and did not answer the last look in time. What they have may
-// not be shown.
+// Silent returns the nodes that are up but did not answer the last Look in time. Their objects may be
+// missing from listings.
 func (a *All) Silent() (names []string) {
-	for _, o := range a.living() {
+	for _, o := range a.livePeers() {
 		o.mu.RLock()
 		late := o.late
 		o.mu.RUnlock()
-		if n, there := a.own.Definitions().Node(o.node); late && there {
+		if n, found := a.own.Definitions().Node(o.node); late && found {
 			names = append(names, n.Name)
 		}
 	}
 	return names
 }
 
-// Named finds a node, and tells whether there is one of that name.
+// Named returns a node by name.
 func (a *All) Named(name string) (Node, bool) {
 	for _, n := range a.Nodes() {
 		if n.Name == name {
@@ -104,10 +104,10 @@ func (a *All) Named(name string) (Node, bool) {
 	return Node{}, false
 }
 
-// ExchangeStats are an exchange's message_stats, of what was published on any node.
+// ExchangeStats returns an exchange's message_stats, summed over all nodes.
 func (a *All) ExchangeStats(vhost, name string) broker.Counters {
 	sum := a.own.ExchangeStats(vhost, name)
-	a.each(func(p *picture) {
+	a.each(func(p *snapshot) {
 		for i, n := range p.exchanges[exchangeName{vhost, name}] {
 			sum[i] += n
 		}
@@ -115,7 +115,7 @@ func (a *All) ExchangeStats(vhost, name string) broker.Counters {
 	return sum
 }
 
-// VisitExchanges calls f with each exchange that something was published to, in no order.
+// VisitExchanges calls f for each exchange that has been published to, in no particular order.
 func (a *All) VisitExchanges(f func(*broker.ExchangeSample) bool) {
 	sums := map[exchangeName]*broker.ExchangeSample{}
 	add := func(x *broker.ExchangeSample) bool {
@@ -129,7 +129,7 @@ func (a *All) VisitExchanges(f func(*broker.ExchangeSample) bool) {
 		return true
 	}
 	a.own.VisitExchanges(add)
-	a.each(func(p *picture) {
+	a.each(func(p *snapshot) {
 		for name, stats := range p.exchanges {
 			add(&broker.ExchangeSample{Vhost: name.vhost, Name: name.name, Stats: stats})
 		}
@@ -141,22 +141,22 @@ func (a *All) VisitExchanges(f func(*broker.ExchangeSample) bool) {
 	}
 }
 
-// Transfer is a transfer with the name of the node that carries it out.
+// Transfer is a transfer with the name of the node that runs it.
 type Transfer struct {
 	broker.TransferView
 	Node string
 }
 
-// Transfers lists the transfers of all nodes, the oldest first.
+// Transfers lists the transfers of all nodes, oldest first.
 func (a *All) Transfers() (list []Transfer) {
 	for _, t := range a.own.Transfers() {
 		list = append(list, Transfer{t, a.own.NodeName()})
 	}
-	for _, o := range a.living() {
+	for _, o := range a.livePeers() {
 		o.mu.RLock()
-		if o.picture != nil {
-			for _, t := range o.picture.Transfers.value {
-				list = append(list, Transfer{t, o.picture.Node.Name})
+		if o.snapshot != nil {
+			for _, t := range o.snapshot.Transfers.value {
+				list = append(list, Transfer{t, o.snapshot.Node.Name})
 			}
 		}
 		o.mu.RUnlock()

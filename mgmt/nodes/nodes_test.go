@@ -12,16 +12,16 @@ import (
 	"amqpd/test/town"
 )
 
-// shows is a town whose nodes show each other.
-type shows struct {
+// testCluster is a cluster with an All for each node.
+type testCluster struct {
 	*town.Town
 	all []*All
 }
 
-func inTown(t *testing.T, size int, test func(*shows)) {
+func inCluster(t *testing.T, size int, test func(*testCluster)) {
 	t.Helper()
 	town.Run(t, size, func(w *town.Town) {
-		s := &shows{Town: w}
+		s := &testCluster{Town: w}
 		for _, b := range w.Brokers {
 			a := New(b)
 			w.AtEnd(a.Stop)
@@ -32,7 +32,7 @@ func inTown(t *testing.T, size int, test func(*shows)) {
 }
 
 // queue declares a durable queue on a node, with messages.
-func (w *shows) queue(i int, name string, messages int) {
+func (w *testCluster) queue(i int, name string, messages int) {
 	w.T.Helper()
 	a, err := w.Brokers[i].As(broker.Actor{User: "guest", Via: "http"}, "/")
 	if err != nil {
@@ -48,8 +48,8 @@ func (w *shows) queue(i int, name string, messages int) {
 	}
 }
 
-// shown is a queue as a node shows it, after a look.
-func (w *shows) shown(i int, name string) (v broker.QueueView, known bool) {
+// shown returns a queue as node i shows it after a Look.
+func (w *testCluster) shown(i int, name string) (v broker.QueueView, known bool) {
 	w.T.Helper()
 	var d *meta.Queue
 	w.Eventually("the queue is everywhere", func() (ok bool) {
@@ -61,7 +61,7 @@ func (w *shows) shown(i int, name string) (v broker.QueueView, known bool) {
 }
 
 func TestAll_QueuesOfOthers(t *testing.T) {
-	inTown(t, 3, func(w *shows) {
+	inCluster(t, 3, func(w *testCluster) {
 		for i := range 3 {
 			w.queue(i, fmt.Sprint("q", i), i+1)
 		}
@@ -84,9 +84,9 @@ func TestAll_QueuesOfOthers(t *testing.T) {
 	})
 }
 
-// A visitor hears of the queues of other nodes that have changed, and of no others.
+// VisitQueues reports only those queues of other nodes that have changed.
 func TestAll_VisitQueues(t *testing.T) {
-	inTown(t, 2, func(w *shows) {
+	inCluster(t, 2, func(w *testCluster) {
 		var cursor Cursor
 		visited := func() (names []string) {
 			w.Pass(longestPause)
@@ -110,9 +110,9 @@ func TestAll_VisitQueues(t *testing.T) {
 	})
 }
 
-// The timestamp of a first message comes with the first look that wants it.
+// The timestamp of the first message arrives with the first Look that wants it.
 func TestAll_HeadsOfOthers(t *testing.T) {
-	inTown(t, 2, func(w *shows) {
+	inCluster(t, 2, func(w *testCluster) {
 		w.queue(1, "q", 0)
 		a, _ := w.Brokers[1].As(broker.Actor{User: "guest"}, "/")
 		if _, err := a.Publish(broker.Message{RoutingKey: "q", Properties: amqp.PropertyList{Timestamp: 7}}); err != nil {
@@ -126,9 +126,9 @@ func TestAll_HeadsOfOthers(t *testing.T) {
 	})
 }
 
-// A consumer of a queue of another node is its client's, once, wherever one looks.
+// On every node, a consumer of a remote queue is listed once, under its client's node.
 func TestAll_ClientsOfOthers(t *testing.T) {
-	inTown(t, 3, func(w *shows) {
+	inCluster(t, 3, func(w *testCluster) {
 		w.queue(1, "q", 0)
 		w.shown(0, "q")
 		ch := w.Dial(0)
@@ -166,14 +166,14 @@ func TestAll_ClientsOfOthers(t *testing.T) {
 	})
 }
 
-// Nobody waits for a node that does not answer, but once; and when it is gone its queues are down.
-func TestAll_NodeAway(t *testing.T) {
-	inTown(t, 3, func(w *shows) {
+// An unresponsive node delays only one Look. Once it is declared down, so are its queues.
+func TestAll_NodeDown(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
 		w.queue(2, "q", 5)
 		w.shown(0, "q")
 		w.CutOff(2)
 		w.Pass(longestPause / 5)
-		for _, most := range []time.Duration{lookPatience, lookPatience / 10, lookPatience / 10} {
+		for _, most := range []time.Duration{lookTimeout, lookTimeout / 10, lookTimeout / 10} {
 			began := time.Now()
 			v, known := w.shown(0, "q")
 			if took := time.Since(began); took > most || !known || v.Ready != 5 {
@@ -195,9 +195,9 @@ func TestAll_NodeAway(t *testing.T) {
 	})
 }
 
-// The counts of a node stay in the totals when it starts again.
+// A node's counters stay in the totals when it restarts.
 func TestAll_CountersOutliveProcesses(t *testing.T) {
-	inTown(t, 3, func(w *shows) {
+	inCluster(t, 3, func(w *testCluster) {
 		w.queue(2, "q", 5)
 		w.shown(0, "q")
 		w.all[2].Stop()
@@ -213,9 +213,9 @@ func TestAll_CountersOutliveProcesses(t *testing.T) {
 	})
 }
 
-// A node that does not answer is named until the others count it as gone.
+// An unresponsive node is reported as silent until it is declared down.
 func TestAll_Silent(t *testing.T) {
-	inTown(t, 3, func(w *shows) {
+	inCluster(t, 3, func(w *testCluster) {
 		w.CutOff(2)
 		w.all[0].Look(Clients)
 		if silent := w.all[0].Silent(); !slices.Equal(silent, []string{town.Name(2)}) {
@@ -225,7 +225,7 @@ func TestAll_Silent(t *testing.T) {
 	})
 }
 
-// Half of the nodes are no majority; a queue on one node has nobody to wait for.
+// Half of the nodes are not a majority, and an unreplicated queue needs none.
 func TestCopies_Minority(t *testing.T) {
 	up, down := Copy{Alive: true}, Copy{}
 	for _, c := range []struct {

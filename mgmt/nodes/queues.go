@@ -5,15 +5,15 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Queue is a queue as it is, or as its node has last said. Where that said nothing, because it
-// is gone or has not been asked yet, known is false and there are no counts.
+// Queue returns a queue's current state, or the state that its node last reported. If that node is
+// down or has not answered yet, known is false and the counts are zero.
 func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	if v, here := a.own.Queue(d.Vhost, d.Name); here && v.ID == d.ID {
 		return v, true
 	}
 	v, ok := a.own.Outline(d)
 	if !ok {
-		return broker.QueueView{State: "running", Kind: d.Kind, Node: a.own.NodeOf(d)}, true // it was deleted just now
+		return broker.QueueView{State: "running", Kind: d.Kind, Node: a.own.NodeOf(d)}, true // it has just been deleted
 	}
 	o := a.homeOf(d)
 	if o == nil || v.State == "down" {
@@ -21,29 +21,29 @@ func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	}
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	if o.picture == nil {
+	if o.snapshot == nil {
 		return v, false
 	}
-	if q := o.picture.queues[d.ID]; q != nil {
+	if q := o.snapshot.queues[d.ID]; q != nil {
 		v.QueueCounts, v.QueueState = q.QueueCounts, q.QueueState
 	} else {
-		v.LastActive = o.picture.Node.Started // nothing has happened to it
+		v.LastActive = o.snapshot.Node.Started // it has had no activity
 	}
 	return v, true
 }
 
-// NodeOf is the name of the node that has a queue.
+// NodeOf returns the name of the node that leads a queue.
 func (a *All) NodeOf(d *meta.Queue) string { return a.own.NodeOf(d) }
 
-// Cursor says which queues a visitor has seen.
+// Cursor records which changes a caller of VisitQueues has seen.
 type Cursor struct{ own, others uint64 }
 
-// VisitQueues is [broker.Broker.VisitQueues] for the queues of all nodes, those of others as
-// of the last look.
+// VisitQueues is [broker.Broker.VisitQueues] for all nodes. Queues of other nodes are as of the last
+// Look.
 func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
 	next := Cursor{own: a.own.VisitQueues(c.own, f), others: a.round.Add(1)}
 	var list []*queueState
-	a.each(func(p *picture) {
+	a.each(func(p *snapshot) {
 		for _, q := range p.queues {
 			if q.round >= c.others {
 				list = append(list, q)
@@ -52,7 +52,7 @@ func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
 	})
 	view := a.own.Definitions()
 	for _, q := range list {
-		if d, there := view.QueueByID(q.ID); there {
+		if d, found := view.QueueByID(q.ID); found {
 			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts}
 			if !f(&s) {
 				break
@@ -62,18 +62,18 @@ func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
 	return next
 }
 
-// Heads reads timestamps of first messages for one answer; see [broker.Heads].
+// Heads reads the timestamps of first messages for one response; see [broker.Heads].
 type Heads struct {
 	all    *All
 	own    *broker.Heads
 	looked bool
 }
 
-// Heads returns a reader for one answer.
+// Heads returns a reader for one response.
 func (a *All) Heads() *Heads { return &Heads{all: a, own: a.own.Heads()} }
 
-// Timestamp is the timestamp property of the first message of a queue, in seconds since 1970;
-// false where there is none, or where it is not known yet.
+// Timestamp returns the timestamp property of a queue's first message, in Unix seconds. ok is false if
+// there is none or it is not known yet.
 func (h *Heads) Timestamp(d *meta.Queue) (seconds uint64, ok bool) {
 	o := h.all.homeOf(d)
 	if o == nil {
@@ -85,9 +85,9 @@ func (h *Heads) Timestamp(d *meta.Queue) (seconds uint64, ok bool) {
 	}
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	if o.picture == nil || o.picture.queues[d.ID] == nil {
+	if o.snapshot == nil || o.snapshot.queues[d.ID] == nil {
 		return 0, false
 	}
-	q := o.picture.queues[d.ID]
+	q := o.snapshot.queues[d.ID]
 	return q.Head, q.Has
 }

@@ -6,24 +6,24 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Standing is how a node stands among the others.
+// Standing is a node's role and load in the cluster.
 type Standing struct {
 	cluster.Member
 	meta.Share
-	Draining, Leaving bool // as of meta.Node
-	Needed            bool // without it no majority of the votes would be left
+	Draining, Leaving bool // see meta.Node
+	Needed            bool // losing it would cost the cluster its majority
 }
 
-// Group is how all nodes stand, as this one sees them.
+// Group is the state of the cluster as this node sees it.
 type Group struct {
-	Nodes  []Standing // by name
+	Nodes  []Standing // sorted by name
 	Status cluster.Status
-	Queues int // of the whole cluster
-	Down   int // those that wait for a node
+	Queues int // in the whole cluster
+	Down   int // queues that are waiting for a node
 }
 
-// Standings tells how the nodes stand. It asks no other node. One that runs alone leads
-// itself.
+// Standings returns the state of the cluster without asking other nodes. A standalone node is shown as
+// its own leader.
 func Standings(b *broker.Broker) Group {
 	view, group := b.Definitions(), b.Cluster()
 	all := view.Counts().Queues
@@ -37,7 +37,7 @@ func Standings(b *broker.Broker) Group {
 	}
 	g := Group{Status: group.Status(), Queues: all, Down: all}
 	shares := view.Shares()
-	voters, there := 0, 0
+	voters, present := 0, 0
 	for _, m := range group.Members() {
 		s := Standing{Member: m}
 		if n, known := view.Node(m.ID); known {
@@ -46,7 +46,7 @@ func Standings(b *broker.Broker) Group {
 		if m.Voter {
 			voters++
 			if m.Present {
-				there++
+				present++
 			}
 		}
 		g.Down -= s.Leads
@@ -54,7 +54,7 @@ func Standings(b *broker.Broker) Group {
 	}
 	for i := range g.Nodes {
 		s := &g.Nodes[i]
-		s.Needed = s.Voter && s.Present && there-1 <= voters/2
+		s.Needed = s.Voter && s.Present && present-1 <= voters/2
 	}
 	return g
 }

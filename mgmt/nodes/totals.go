@@ -2,7 +2,7 @@ package nodes
 
 import "amqpd/broker"
 
-// counts are sums of a node or of all.
+// counts are the totals of one node or of all nodes.
 type counts struct {
 	broker.Totals
 	broker.Churn
@@ -13,7 +13,7 @@ func (c *counts) add(d *counts) {
 	c.Churn.Add(&d.Churn)
 }
 
-// counted is what of c only grows.
+// counted returns the counters of c, without its gauges.
 func (c *counts) counted() *counts {
 	t := &c.Totals
 	return &counts{Churn: c.Churn, Totals: broker.Totals{
@@ -22,66 +22,66 @@ func (c *counts) counted() *counts {
 	}}
 }
 
-// tally is what a node has counted.
+// tally is a node's totals across restarts.
 type tally struct {
-	now    counts // of its process
-	before counts // of earlier ones
+	now    counts // of the current process
+	before counts // of earlier processes
 }
 
-// end keeps what a process has counted, which is gone.
+// end keeps the counters of a process that has exited.
 func (t *tally) end() {
 	t.before.add(t.now.counted())
 	t.now = counts{}
 }
 
-// addTo adds them to sum; of a node that is not living what it has counted alone.
-func (t *tally) addTo(sum *counts, living bool) {
+// addTo adds the tally to sum. For a node that is down it adds only the counters.
+func (t *tally) addTo(sum *counts, live bool) {
 	sum.add(&t.before)
-	if living {
+	if live {
 		sum.add(&t.now)
 	} else {
 		sum.add(t.now.counted())
 	}
 }
 
-// Totals are the totals of all nodes.
+// Totals returns the totals of all nodes.
 func (a *All) Totals() broker.Totals {
 	sum := counts{Totals: a.own.Totals()}
-	a.addUp(&sum, func(o *other) *tally { return &o.totals })
+	a.addUp(&sum, func(o *peer) *tally { return &o.totals })
 	return sum.Totals
 }
 
-// Churn is how often objects came and went on all nodes.
+// Churn returns how many objects were created and deleted on all nodes.
 func (a *All) Churn() broker.Churn {
 	sum := counts{Churn: a.own.Churn()}
-	a.addUp(&sum, func(o *other) *tally { return &o.totals })
+	a.addUp(&sum, func(o *peer) *tally { return &o.totals })
 	return sum.Churn
 }
 
-// VhostTotals are a virtual host's on all nodes, as of the last call of Totals; false: there
-// is no such virtual host.
+// VhostTotals returns a virtual host's totals over all nodes, as of the last call of Totals, or false
+// if it does not exist.
 func (a *All) VhostTotals(name string) (broker.Totals, bool) {
 	own, ok := a.own.VhostTotals(name, false)
 	sum := counts{Totals: own}
-	a.addUp(&sum, func(o *other) *tally { return o.vhosts[name] })
-	sum.Queues = own.Queues // is of all nodes
+	a.addUp(&sum, func(o *peer) *tally { return o.vhosts[name] })
+	sum.Queues = own.Queues // already counts all nodes
 	return sum.Totals, ok
 }
 
-// addUp adds what other nodes have counted.
-func (a *All) addUp(sum *counts, of func(*other) *tally) {
+// addUp adds the tallies of the peers to sum.
+func (a *All) addUp(sum *counts, of func(*peer) *tally) {
 	a.mu.Lock()
-	others := make([]*other, 0, len(a.others))
-	for _, o := range a.others {
+	others := make([]*peer, 0, len(a.peers))
+	for _, o := range a.peers {
 		others = append(others, o)
 	}
 	a.mu.Unlock()
 	view := a.own.Definitions()
 	for _, o := range others {
-		n, there := view.Node(o.node)
+		n, found := view.Node(o.node)
 		o.mu.RLock()
 		if t := of(o); t != nil {
-			t.addTo(sum, there && n.Alive)
+			t.addTo(sum, found && n.Alive)
 		}
 		o.mu.RUnlock()
 	}

@@ -8,19 +8,19 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// Copies says which nodes have copies of a queue, or are to have one, by name.
+// Copies lists the current and planned replicas of a queue, sorted by node name.
 type Copies []Copy
 
-// Copy is the copy of a queue on a node.
+// Copy is a queue's replica on one node.
 type Copy struct {
 	Node   string
-	Leads  bool // it does, or will when it is back
+	Leads  bool // it is the leader, or will be when its node is back
 	InSync bool // it has every confirmed message
-	Alive  bool // the node is there
-	Wanted bool // policies and arguments ask for it; it goes otherwise
+	Alive  bool // the node is up
+	Wanted bool // policies and arguments ask for it; otherwise it will be removed
 }
 
-// Copies tells where the copies of a queue are.
+// Copies returns the replicas of a queue.
 func (a *All) Copies(d *meta.Queue) Copies {
 	view := a.own.Definitions()
 	p, placed := view.Placement(d.ID)
@@ -30,7 +30,7 @@ func (a *All) Copies(d *meta.Queue) Copies {
 	var list Copies
 	leader := a.own.NodeOf(d)
 	for number := range (p.Target | p.InSync).All() {
-		if n, there := view.NodeNumbered(number); there {
+		if n, found := view.NodeNumbered(number); found {
 			list = append(list, Copy{n.Name, n.Name == leader, p.InSync.Has(number), n.Alive, p.Target.Has(number)})
 		}
 	}
@@ -38,7 +38,7 @@ func (a *All) Copies(d *meta.Queue) Copies {
 	return list
 }
 
-// Names are the nodes whose copies f picks.
+// Names returns the nodes of the replicas that satisfy f.
 func (c Copies) Names(f func(*Copy) bool) []string {
 	names := []string{}
 	for i := range c {
@@ -49,36 +49,36 @@ func (c Copies) Names(f func(*Copy) bool) []string {
 	return names
 }
 
-// Copies to ask Names for.
+// Predicates for [Copies.Names].
 var (
 	AnyCopy = func(*Copy) bool { return true }
 	Online  = func(c *Copy) bool { return c.Alive }
 	Wanted  = func(c *Copy) bool { return c.Wanted }
-	// Mirror is a copy that does not lead, Running one on a node that is there, and Synced one
-	// that could take over at once.
+	// Mirror matches followers, Running those whose node is up, and Synced those that could take over
+	// immediately.
 	Mirror  = func(c *Copy) bool { return !c.Leads }
 	Running = func(c *Copy) bool { return !c.Leads && c.Alive }
 	Synced  = func(c *Copy) bool { return !c.Leads && c.Alive && c.InSync }
 )
 
-// ready is a copy that is in sync and there.
+// ready matches a replica that is in sync and up.
 func ready(c *Copy) bool { return c.InSync && c.Alive }
 
-// LastOn tells whether a node has the last copy that is in sync and there.
+// LastOn reports whether node has the only replica that is in sync and up.
 func (c Copies) LastOn(node string) bool {
-	there := c.Names(ready)
-	return len(there) == 1 && there[0] == node
+	found := c.Names(ready)
+	return len(found) == 1 && found[0] == node
 }
 
-// Minority tells whether too few of several nodes are there for a majority. All.Minority tells whether a queue
-// confirms.
+// Minority reports whether a replicated queue has no majority of its nodes up. To learn whether
+// it can confirm, use [All.Minority].
 func (c Copies) Minority() bool { return len(c) > 1 && len(c.Names(Online)) <= len(c)/2 }
 
-// Minority tells whether too few of a queue's several copies are in sync and there for a message to be
-// confirmed.
+// Minority reports whether too few of a replicated queue's replicas are in sync and up to confirm a
+// message.
 func (a *All) Minority(d *meta.Queue) bool { return a.own.Definitions().Minority(d.ID) }
 
-// Progress is how far a copy is; known is false where nobody can tell.
+// Progress returns how far the replica on node has caught up, if that is known.
 func Progress(v *broker.QueueView, node string) (p broker.CopyProgress, known bool) {
 	i := slices.IndexFunc(v.Copies, func(p broker.CopyProgress) bool { return p.Node == node })
 	if i < 0 {
@@ -87,8 +87,8 @@ func Progress(v *broker.QueueView, node string) (p broker.CopyProgress, known bo
 	return v.Copies[i], true
 }
 
-// Syncing tells whether copies of a queue that are far behind catch up, and how many messages each of
-// them has by now.
+// Syncing reports whether any replica of a queue is syncing from far behind, and the fewest messages
+// that one of them has so far.
 func Syncing(v *broker.QueueView) (messages int, does bool) {
 	messages = v.Messages()
 	for _, p := range v.Copies {

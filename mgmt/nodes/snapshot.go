@@ -6,10 +6,9 @@ import (
 	"amqpd/broker"
 )
 
-// picture is what a node has said: its last answer, and what that left out because it had
-// not changed.
-type picture struct {
-	answer    // but for the lists of what had changed
+// snapshot is a peer's state, accumulated from its answers.
+type snapshot struct {
+	answer    // the last answer, without its lists of changes
 	at        time.Time
 	queues    map[uint64]*queueState
 	exchanges map[exchangeName]broker.Counters
@@ -17,16 +16,16 @@ type picture struct {
 	connections map[string]*broker.ConnectionView
 	channels    map[string]*broker.ChannelView
 	consumers   map[string]*broker.ConsumerView
-	swept       time.Time // when queues was looked through for those that are gone
+	swept       time.Time // when deleted queues were last removed from queues
 }
 
 type exchangeName struct{ vhost, name string }
 
-// sweepEvery is how often queues that are gone are looked for.
+// sweepEvery is how often deleted queues are removed from a snapshot.
 const sweepEvery = time.Minute
 
-// take takes an answer in. REQUIRES mu.
-func (o *other) take(a *answer, want Want) {
+// apply merges an answer into the snapshot. The caller holds mu.
+func (o *peer) apply(a *answer, want Want) {
 	now := time.Now()
 	if o.vhosts == nil {
 		o.vhosts = map[string]*tally{}
@@ -38,10 +37,10 @@ func (o *other) take(a *answer, want Want) {
 			t.end()
 		}
 	}
-	p := o.picture
+	p := o.snapshot
 	if p == nil || a.Anew {
-		p = &picture{queues: map[uint64]*queueState{}, exchanges: map[exchangeName]broker.Counters{}, swept: now}
-		o.picture = p
+		p = &snapshot{queues: map[uint64]*queueState{}, exchanges: map[exchangeName]broker.Counters{}, swept: now}
+		o.snapshot = p
 	}
 	o.totals.now = counts{a.Totals, a.Churn}
 	for i := range a.Vhosts {
@@ -78,8 +77,8 @@ func (o *other) take(a *answer, want Want) {
 	}
 }
 
-// merge takes in what has changed and what is gone. It replaces views and never changes
-// one, because somebody may be reading it.
+// merge applies changes and deletions. It replaces views rather than modifying them, because readers
+// may still hold them.
 func merge[T any](into *map[string]*T, changed []T, gone []string, name func(*T) string) {
 	if *into == nil {
 		*into = map[string]*T{}
@@ -92,11 +91,11 @@ func merge[T any](into *map[string]*T, changed []T, gone []string, name func(*T)
 	}
 }
 
-// sweep forgets queues that are gone, or that the node does not have any more.
-func (p *picture) sweep(own *broker.Broker) {
+// sweep removes the queues that have been deleted.
+func (p *snapshot) sweep(own *broker.Broker) {
 	view := own.Definitions()
 	for id := range p.queues {
-		if _, there := view.QueueByID(id); !there {
+		if _, found := view.QueueByID(id); !found {
 			delete(p.queues, id)
 		}
 	}
