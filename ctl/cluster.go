@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// awaitOnlineNodes is rabbitmqctl await_online_nodes.
+// awaitOnlineNodes implements rabbitmqctl await_online_nodes.
 func awaitOnlineNodes(c *call) error {
 	wanted, err := strconv.Atoi(c.args[0])
 	if err != nil || wanted < 1 {
 		return c.badArgument(": Argument must be a positive integer")
 	}
-	patience := c.patience(startPatience)
-	c.banner("Will wait for at least %d nodes to join the cluster of %s. Timeout: %d seconds.", wanted, c.node.Node, patience/time.Second)
-	err = c.wait(patience, func() (bool, error) {
+	timeout := c.timeout(startTimeout)
+	c.banner("Will wait for at least %d nodes to join the cluster of %s. Timeout: %d seconds.", wanted, c.node.Node, timeout/time.Second)
+	err = c.wait(timeout, func() (bool, error) {
 		nodes, err := c.nodes()
 		up := 0
 		for _, n := range nodes {
@@ -26,18 +26,18 @@ func awaitOnlineNodes(c *call) error {
 		return up >= wanted, err
 	})
 	if err != nil {
-		return c.timedOut(patience)
+		return c.timedOut(timeout)
 	}
 	return nil
 }
 
-// setClusterName is rabbitmqctl set_cluster_name.
+// setClusterName implements rabbitmqctl set_cluster_name.
 func setClusterName(c *call) error {
 	c.banner("Setting cluster name to %s ...", c.args[0])
 	return c.put("/api/cluster-name", object{"name": c.args[0]})
 }
 
-// changeNodeType is rabbitmqctl change_cluster_node_type.
+// changeNodeType implements rabbitmqctl change_cluster_node_type.
 func changeNodeType(c *call) error {
 	c.banner("Turning %s into a %s node", c.node.Node, c.args[0])
 	if c.args[0] == "disc" || c.args[0] == "disk" {
@@ -46,7 +46,7 @@ func changeNodeType(c *call) error {
 	return fail(exitUnavailable, "every node of amqpd keeps its data on disk")
 }
 
-// joinCluster is rabbitmqctl join_cluster.
+// joinCluster implements rabbitmqctl join_cluster.
 func joinCluster(c *call) error {
 	c.banner("Clustering node %s with %s", c.node.Node, c.args[0])
 	return c.orderAbout(JoinCluster, c.args[0])
@@ -55,12 +55,12 @@ func joinCluster(c *call) error {
 // featureFlag is a feature flag of RabbitMQ.
 type featureFlag struct{ Name, State string }
 
-// listFeatureFlags is rabbitmqctl list_feature_flags.
+// listFeatureFlags implements rabbitmqctl list_feature_flags.
 func listFeatureFlags(c *call) error {
 	return featureFlags.print(c)
 }
 
-// enableFeatureFlag is rabbitmqctl enable_feature_flag.
+// enableFeatureFlag implements rabbitmqctl enable_feature_flag.
 func enableFeatureFlag(c *call) error {
 	if c.args[0] == "all" {
 		c.banner("Enabling all feature flags ...")
@@ -79,8 +79,9 @@ func enableFeatureFlag(c *call) error {
 	return fail(exitUsage, "This feature flag is not supported by node %s", c.node.Node)
 }
 
-// forgetNode is rabbitmqctl forget_cluster_node. As with RabbitMQ, queues that were on that node alone
-// are deleted. One that has a copy elsewhere is not: force_lead saves what the copy has.
+// forgetNode implements rabbitmqctl forget_cluster_node. As in RabbitMQ, queues that were only on that
+// node are deleted. A queue with a replica elsewhere is not: force_lead can recover what the replica
+// has.
 func forgetNode(c *call) error {
 	name := c.args[0]
 	c.banner("Removing node %s from the cluster", name)
@@ -97,14 +98,14 @@ func forgetNode(c *call) error {
 	}
 	var queues []struct {
 		Node   string
-		Copies []object // none for a queue that one node alone has
+		Copies []object // empty for an unreplicated queue
 	}
 	if err := c.get("/api/queues?columns=node,copies", &queues); err != nil {
 		return err
 	}
-	copied := false
+	isReplicated := false
 	for _, q := range queues {
-		copied = copied || q.Node == name && len(q.Copies) > 0
+		isReplicated = isReplicated || q.Node == name && len(q.Copies) > 0
 	}
-	return c.delete(path("nodes", name) + fmt.Sprintf("?queues=%t", !copied))
+	return c.delete(path("nodes", name) + fmt.Sprintf("?queues=%t", !isReplicated))
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// connection is one of a client.
+// connection is a client connection.
 type connection struct {
 	Name  string `json:"name"`
 	Vhost string `json:"vhost"`
@@ -14,7 +14,7 @@ type connection struct {
 	Node  string `json:"node"`
 }
 
-// connections are those that want takes.
+// connections returns the connections that want accepts.
 func (c *call) connections(want func(*connection) bool) (list []connection, err error) {
 	var all []connection
 	if err := c.get("/api/connections?columns=name,vhost,user,node", &all); err != nil {
@@ -28,7 +28,7 @@ func (c *call) connections(want func(*connection) bool) (list []connection, err 
 	return list, nil
 }
 
-// closeConnection is rabbitmqctl close_connection.
+// closeConnection implements rabbitmqctl close_connection.
 func closeConnection(c *call) error {
 	pid, reason := c.args[0], c.args[1]
 	c.banner("Closing connection %s, reason: %s...", pid, reason)
@@ -42,21 +42,22 @@ func closeConnection(c *call) error {
 	return c.closeAll(found, reason, 0)
 }
 
-// closeAll closes connections with a pause between them. One that has ended by itself is closed.
+// closeAll closes connections, pausing between them. A connection that has already ended counts as
+// closed.
 func (c *call) closeAll(list []connection, reason string, pause time.Duration) error {
 	for i, one := range list {
 		if i > 0 {
 			time.Sleep(pause)
 		}
 		err := c.node.send(c.ctx, http.MethodDelete, path("connections", one.Name), http.Header{"X-Reason": {reason}}, nil, nil)
-		if err != nil && !refused(err, http.StatusNotFound) {
+		if err != nil && !hasStatus(err, http.StatusNotFound) {
 			return err
 		}
 	}
 	return nil
 }
 
-// closeAllConnections is rabbitmqctl close_all_connections.
+// closeAllConnections implements rabbitmqctl close_all_connections.
 func closeAllConnections(c *call) error {
 	reason := c.args[0]
 	limit, err := c.number("limit", 0)
@@ -88,7 +89,7 @@ func closeAllConnections(c *call) error {
 	return nil
 }
 
-// closeAllUserConnections is rabbitmqctl close_all_user_connections.
+// closeAllUserConnections implements rabbitmqctl close_all_user_connections.
 func closeAllUserConnections(c *call) error {
 	c.banner("Closing connections of user %s, reason: %s...", c.args[0], c.args[1])
 	list, err := c.connections(func(one *connection) bool { return one.User == c.args[0] })

@@ -21,31 +21,31 @@ import (
 	"amqpd/textfile"
 )
 
-// A node on another machine is reached as with RabbitMQ: by the host in its name, on the cluster's port, with the
-// cluster's secret. The requests are those of the socket in its data directory.
+// As with RabbitMQ, a node on another machine is reached at the host in its name, on the cluster port,
+// with the cluster secret. The requests are the same as on the socket in its data directory.
 
 // cookieDialTime is how long a node on another machine may take to accept a command.
 const cookieDialTime = 10 * time.Second
 
-// byCookie speaks with the node of a name such as rabbit@host.
+// byCookie connects to the node with a name such as rabbit@host.
 func (c *call) byCookie(ctx context.Context, name string) (*node, error) {
 	_, host, _ := strings.Cut(name, "@")
 	address := net.JoinHostPort(host, cmp.Or(os.Getenv("RABBITMQ_DIST_PORT"), "25672"))
 	keyring, err := c.keyring()
 	if err != nil {
-		return nil, errors.New(address + " cannot be asked: " + err.Error()) // not wrapped: reach passes over missing files
+		return nil, errors.New(address + " cannot be contacted: " + err.Error()) // not wrapped, because reach ignores fs.ErrNotExist
 	}
-	n := &node{elsewhere: true, base: &url.URL{Scheme: "http", Host: "node"}}
+	n := &node{viaCookie: true, base: &url.URL{Scheme: "http", Host: "node"}}
 	n.client.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, c.patience(cookieDialTime))
+		ctx, cancel := context.WithTimeout(ctx, c.timeout(cookieDialTime))
 		defer cancel()
 		return keyring.DialCommands(ctx, address)
 	}}
 	if err := n.do(ctx, http.MethodGet, IdentityPath, nil, &n.Identity); err != nil {
 		return nil, fmt.Errorf("no answer at %s: %w", address, cause(withoutURL(err)))
 	}
-	n.PID, n.PluginsFile = 0, "" // they mean nothing on this machine
-	// The host may be one of many names of the machine, but must not lead to another node than the one that is meant.
+	n.PID, n.PluginsFile = 0, "" // meaningless on this machine
+	// The host may be any alias of the machine, but must lead to the requested node.
 	if !sameNode(name, n.Node) {
 		n.close()
 		return nil, fmt.Errorf("the node at %s is %s", address, n.Node)
@@ -53,7 +53,7 @@ func (c *call) byCookie(ctx context.Context, name string) (*node, error) {
 	return n, nil
 }
 
-// withoutURL leaves out of an error of net/http the URL, which is made up.
+// withoutURL strips the placeholder URL from a net/http error.
 func withoutURL(err error) error {
 	if request := (*url.Error)(nil); errors.As(err, &request) {
 		return request.Err
@@ -61,12 +61,12 @@ func withoutURL(err error) error {
 	return err
 }
 
-// sameNode reports whether two names of nodes differ in the domains of their hosts at most.
+// sameNode reports whether two node names are equal, except perhaps for the host's domain.
 func sameNode(a, b string) bool {
 	return a == b || strings.HasPrefix(a, b+".") || strings.HasPrefix(b, a+".")
 }
 
-// keyring has the secret and the certificate that the flags and the environment give.
+// keyring returns the secret and certificate given by the flags and the environment.
 func (c *call) keyring() (*cluster.Keyring, error) {
 	erlang, err := rabbitmq.Arguments(os.Getenv("RABBITMQ_CTL_ERL_ARGS"), "RABBITMQ_CTL_ERL_ARGS")
 	if err != nil {
@@ -83,7 +83,7 @@ func (c *call) keyring() (*cluster.Keyring, error) {
 	return cluster.NewKeyring(credentials)
 }
 
-// secret returns the first one that is given.
+// secret returns the cluster secret from the first source that has one.
 func (c *call) secret(erlang rabbitmq.Conf) (string, error) {
 	own := os.Getenv("AMQPD_CLUSTER_SECRET")
 	path, inFile := strings.CutPrefix(own, "@")
@@ -104,7 +104,8 @@ func (c *call) secret(erlang rabbitmq.Conf) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// addCertificates reads the files that the variables of the cluster-tls settings name, or else Erlang's flags.
+// addCertificates reads the files named by the AMQPD_CLUSTER_TLS_ variables, or else by Erlang's
+// flags.
 func addCertificates(to *cluster.Credentials, erlang rabbitmq.Conf) error {
 	d, err := erlang.DistributionTLS("client")
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// exportDefinitions is rabbitmqctl export_definitions. A file appears when it is whole.
+// exportDefinitions implements rabbitmqctl export_definitions. The file is written atomically.
 func exportDefinitions(c *call) error {
 	if format := c.text("format"); format != "" && format != "json" {
 		return fail(exitData, "definitions are exported as json")
@@ -40,7 +40,7 @@ func exportDefinitions(c *call) error {
 	return nil
 }
 
-// importDefinitions is rabbitmqctl import_definitions.
+// importDefinitions implements rabbitmqctl import_definitions.
 func importDefinitions(c *call) error {
 	if format := c.text("format"); format != "" && format != "json" {
 		return fail(exitData, "definitions are imported as json")
@@ -62,7 +62,7 @@ func importDefinitions(c *call) error {
 	if _, missing := fmt.Sscanf(fmt.Sprint(err), "{:no_such_vhost, :%s", &vhost); missing == nil {
 		return noVhost(strings.TrimSuffix(vhost, "}"))
 	}
-	if refused(err, http.StatusBadRequest) {
+	if hasStatus(err, http.StatusBadRequest) {
 		return fail(exitData, "%s", html.UnescapeString(err.Error()))
 	}
 	if err != nil {

@@ -1,24 +1,24 @@
-// Package ctl is the commands of RabbitMQ's tools, for a node of amqpd: rabbitmqctl,
-// rabbitmq-diagnostics, rabbitmq-plugins, rabbitmq-queues and rabbitmq-upgrade, with the same arguments,
-// output and exit codes.
+// Package ctl implements RabbitMQ's command line tools for amqpd: rabbitmqctl, rabbitmq-diagnostics,
+// rabbitmq-plugins, rabbitmq-queues and rabbitmq-upgrade, with the same arguments, output and exit
+// codes.
 //
-// Words:
+// Terms:
 //
-//	tool      a name that the binary answers to; it has some of the commands
-//	command   a row of the table in commands.go, with the function that does it
-//	call      one command on its way: its arguments and flags, and the node
-//	banner    the line that says what is about to happen; a quiet call has none
-//	failure   an error with the exit code that RabbitMQ's tools have for it
-//	order     what concerns the process and not its broker: stop, stop_app, reset
+//	tool      one of these program names; each offers a subset of the commands
+//	command   a row of the table in commands.go, with the function that implements it
+//	call      one run of a command: its arguments, flags and node
+//	banner    the line that announces what a command will do; --quiet omits it
+//	failure   an error with the exit code that RabbitMQ's tools use for it
+//	order     a request to the node's process, not its broker: stop, stop_app, reset
 //
-// The picture:
+// The flow of a command:
 //
-//	Run ─► parse (options.go) ─► command.run ─► node.go ─► management API of the node
+//	Run ─► parse (options.go) ─► command.run ─► node.go ─► the node's management API,
 //	                                 │                      over the socket in its data
-//	                                 │                      directory, the cluster's port
+//	                                 │                      directory, the cluster port
 //	                                 ▼                      (cookie.go), or --url
 //	                             rows, text ─► format.go ─► standard output
 //
-// A command knows RabbitMQ's words and asks the management API for the rest; nothing about
-// a broker is decided here. test/commands compares every command with RabbitMQ's own.
+// Commands only translate between RabbitMQ's interface and the management API; no broker logic lives
+// here. test/commands compares every command with RabbitMQ's own.
 package ctl

@@ -14,7 +14,7 @@ var update = flag.Bool("update", false, "write the tables of docs/commands.md")
 
 const docsPage = "../docs/commands.md"
 
-// commandsTable is every command, as the docs show it.
+// commandsTable returns the docs' table of commands.
 func commandsTable() string {
 	var b strings.Builder
 	b.WriteString("| | command | what |\n| --- | --- | --- |\n")
@@ -29,7 +29,7 @@ func commandsTable() string {
 	return b.String()
 }
 
-// absentTable is what RabbitMQ's tools have besides.
+// absentTable returns the docs' table of unsupported commands.
 func absentTable() string {
 	reasons := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(absent)) {
@@ -43,7 +43,7 @@ func absentTable() string {
 	return "| command | why |\n| --- | --- |\n" + strings.Join(rows, "")
 }
 
-// The tables of the page, between two marker lines each, are what the code says.
+// The page's generated tables, each between two marker lines, match the code.
 func TestDocs_AreFresh(t *testing.T) {
 	page, err := os.ReadFile(docsPage)
 	if err != nil {

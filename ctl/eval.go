@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// expressions are what scripts ask of Erlang and a node can answer without it, written
-// without blanks.
+// expressions maps the Erlang expressions that scripts commonly evaluate, with white space removed, to
+// their implementations.
 var expressions = map[string]func(*call) error{
 	"node()":              func(c *call) error { return c.say("%s", c.node.Node) },
 	"rabbit:is_running()": func(c *call) error { return c.say("%t", c.node.Running) },
@@ -15,17 +15,17 @@ var expressions = map[string]func(*call) error{
 	// The startup probe of the Kubernetes operator from 2.19 to 2.21.
 	"rabbit_nodes:reached_target_cluster_size()": reachedTargetSize,
 
-	// The health check that Docker's library has for RabbitMQ.
+	// The health check from Docker's library for RabbitMQ.
 	"{true,rabbit_app_booted_and_running}={rabbit:is_booted(node()),rabbit_app_booted_and_running}," +
 		"{[],no_alarms}={rabbit:alarms(),no_alarms},[]/=rabbit_networking:active_listeners(),rabbitmq_node_is_healthy": healthyNode,
 }
 
-// healthyNode fails while the broker does not run or an alarm is on in the cluster.
+// healthyNode fails if the broker is not running or any node has an alarm.
 func healthyNode(c *call) error {
 	if !c.node.Running {
 		return unhealthy("Error:\nRabbitMQ on node %s is not running", c.node.Node)
 	}
-	on, err := c.alarmsHere(true)
+	on, err := c.activeAlarms(true)
 	switch {
 	case err != nil:
 		return err
@@ -35,19 +35,19 @@ func healthyNode(c *call) error {
 	return c.say("rabbitmq_node_is_healthy")
 }
 
-// reachedTargetSize prints whether the cluster has as many members as it is meant to have.
+// reachedTargetSize prints whether the cluster has reached its target size.
 func reachedTargetSize(c *call) error {
 	if !c.node.Running {
 		return c.say("false")
 	}
 	err := c.get(path("health", "checks", "reached-target-cluster-size"), new(object))
-	if err != nil && !refused(err, http.StatusServiceUnavailable) {
+	if err != nil && !hasStatus(err, http.StatusServiceUnavailable) {
 		return err
 	}
 	return c.say("%t", err == nil)
 }
 
-// eval is rabbitmqctl eval, which runs Erlang on a node of RabbitMQ.
+// eval implements rabbitmqctl eval, which in RabbitMQ runs Erlang code on the node.
 func eval(c *call) error {
 	if len(c.args) == 0 {
 		text, err := io.ReadAll(io.LimitReader(c.In, 64<<10))

@@ -11,23 +11,23 @@ import (
 	"unicode/utf8"
 )
 
-// rows are the answer of a command that lists.
+// rows is the output of a list command.
 type rows struct {
-	columns []string
-	list    [][]any // text, numbers, true or false, lists, tables; nil for what there is not
-	whole   bool    // an empty line stands for no rows, where RabbitMQ has all of them before it prints any
+	columns      []string
+	list         [][]any // strings, numbers, booleans, lists or tables; nil for no value
+	blankIfEmpty bool    // print an empty line for no rows, as RabbitMQ does when it does not stream
 }
 
-// table is a table of AMQP, such as the arguments of a queue.
+// table is an AMQP table, such as a queue's arguments.
 type table map[string]any
 
-// formatters are the forms that rows can be printed in, "" being the usual one.
+// formatters maps the values of --formatter to their functions. "" is the default.
 var formatters = map[string]func(*call, rows){
 	"": printTable, "table": printTable, "json": printJSON, "csv": printCSV, "pretty_table": printPretty,
 	"erlang": printErlang, "string": printString,
 }
 
-// print prints the answer of a command that lists.
+// print prints the output of a list command.
 func (c *call) print(r rows) error {
 	f, ok := formatters[c.formatter]
 	if !ok {
@@ -37,7 +37,7 @@ func (c *call) print(r rows) error {
 	return nil
 }
 
-// printAs is print for a command whose usual form is another one.
+// printAs is like print, for a command with a different default formatter.
 func (c *call) printAs(usual string, r rows) error {
 	if c.formatter == "" {
 		formatters[usual](c, r)
@@ -46,7 +46,7 @@ func (c *call) printAs(usual string, r rows) error {
 	return c.print(r)
 }
 
-// printTable separates columns by tabs. A table without rows has no head.
+// printTable separates columns with tabs. An empty table has no header.
 func printTable(c *call, r rows) {
 	if len(r.list) > 0 && !c.silent && !c.noHeaders {
 		fmt.Fprintln(c.Out, strings.Join(r.columns, "\t"))
@@ -54,12 +54,12 @@ func printTable(c *call, r rows) {
 	for _, row := range r.list {
 		fmt.Fprintln(c.Out, strings.Join(texts(row), "\t"))
 	}
-	if len(r.list) == 0 && r.whole {
+	if len(r.list) == 0 && r.blankIfEmpty {
 		fmt.Fprintln(c.Out)
 	}
 }
 
-// texts are the values of a row as people read them.
+// texts formats the values of a row for display.
 func texts(row []any) []string {
 	cells := make([]string, len(row))
 	for i, v := range row {
@@ -68,7 +68,8 @@ func texts(row []any) []string {
 	return cells
 }
 
-// text is a value as people read it, who know Erlang: ["a", {k, v}] without the quotes at first.
+// text formats a value for display in Erlang style, but without quotes around top-level strings: [a,
+// {k, v}].
 func text(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -85,7 +86,7 @@ func text(v any) string {
 	return fmt.Sprint(v)
 }
 
-// term is a value inside a table, as Erlang would write it.
+// term formats a value inside a table as Erlang would.
 func term(v any) string {
 	var parts []string
 	switch v := v.(type) {
@@ -109,8 +110,8 @@ func term(v any) string {
 	return "[" + strings.Join(parts, ",") + "]"
 }
 
-// inspect writes a reason as RabbitMQ's tools do, which are written in Elixir: {:not_boolean, 'yes'}
-// for what stands in JSON as ["not_boolean",[121,101,115]]. A text by itself stays as it is.
+// inspect formats an error reason like RabbitMQ's tools, which are written in Elixir: the JSON
+// ["not_boolean",[121,101,115]] becomes {:not_boolean, 'yes'}. A plain string is unchanged.
 func inspect(reason any) string {
 	list, isList := reason.([]any)
 	if !isList {
@@ -133,7 +134,7 @@ func inspect(reason any) string {
 	return "{" + strings.Join(parts, ", ") + "}"
 }
 
-// printJSON prints a list with an object on each line.
+// printJSON prints an array with one object per line.
 func printJSON(c *call, r rows) {
 	fmt.Fprintln(c.Out, "[")
 	for i, row := range r.list {
@@ -156,7 +157,7 @@ func printJSON(c *call, r rows) {
 	fmt.Fprintln(c.Out, "]")
 }
 
-// writeJSON writes a value without escapes that only web pages need.
+// writeJSON writes a value without HTML escaping.
 func writeJSON(b *bytes.Buffer, v any) {
 	e := json.NewEncoder(b)
 	e.SetEscapeHTML(false)
@@ -165,7 +166,7 @@ func writeJSON(b *bytes.Buffer, v any) {
 	}
 }
 
-// plain is a value for JSON: "" for what there is not, and a table as a list of name, type and value.
+// plain prepares a value for JSON: nil becomes "", and a table becomes a list of name, type and value.
 func plain(v any) any {
 	switch v := v.(type) {
 	case nil:
@@ -176,7 +177,7 @@ func plain(v any) any {
 	return v
 }
 
-// typed lists a table as name, type and value.
+// typed converts a table to a list of name, type and value.
 func typed(t map[string]any) []any {
 	list := []any{}
 	for _, k := range slices.Sorted(maps.Keys(t)) {
@@ -186,7 +187,7 @@ func typed(t map[string]any) []any {
 	return list
 }
 
-// typeOf gives the AMQP type that a value of JSON has, as Erlang's client names it.
+// typeOf returns the AMQP type of a JSON value, by its name in the Erlang client.
 func typeOf(v any) (kind string, value any) {
 	switch v := v.(type) {
 	case string:
@@ -230,7 +231,7 @@ func printQuoted(w io.Writer, cells []string) {
 	fmt.Fprintln(w, strings.Join(quoted, ","))
 }
 
-// Line drawing of terminals: between these letters mean lines.
+// Terminal escape sequences. Between lines and letters, letters draw box characters.
 const (
 	lines     = "\x1b(0"
 	letters   = "\x1b(B"
@@ -239,7 +240,7 @@ const (
 	separator = lines + "x" + letters
 )
 
-// printPretty draws a table with lines.
+// printPretty prints a table with borders.
 func printPretty(c *call, r rows) {
 	if len(r.list) == 0 {
 		return

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// say prints a line of the answer, unless only the exit code is wanted.
+// say prints one line of output, in the format that --formatter selects.
 func (c *call) say(format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	switch c.formatter {
@@ -26,12 +26,12 @@ func (c *call) say(format string, args ...any) error {
 	return err
 }
 
-// unhealthy is the failure of a check.
+// unhealthy returns the failure of a health check.
 func unhealthy(format string, args ...any) error {
 	return &failure{exitUnavailable, fmt.Sprintf(format, args...)}
 }
 
-// checkRunning is rabbitmq-diagnostics check_running.
+// checkRunning implements rabbitmq-diagnostics check_running.
 func checkRunning(c *call) error {
 	c.banner("Checking if RabbitMQ is running on node %s ...", c.node.Node)
 	if !c.node.Running {
@@ -40,7 +40,7 @@ func checkRunning(c *call) error {
 	return c.say("RabbitMQ on node %s is fully booted and running", c.node.Node)
 }
 
-// isRunning is rabbitmq-diagnostics is_running.
+// isRunning implements rabbitmq-diagnostics is_running.
 func isRunning(c *call) error {
 	c.banner("Asking node %s for its status ...", c.node.Node)
 	text := "RabbitMQ on node " + c.node.Node + " is fully booted and running"
@@ -53,7 +53,7 @@ func isRunning(c *call) error {
 	return c.say("%s", text)
 }
 
-// isBooting is rabbitmq-diagnostics is_booting.
+// isBooting implements rabbitmq-diagnostics is_booting.
 func isBooting(c *call) error {
 	c.banner("Asking node %s for its boot status ...", c.node.Node)
 	text := "RabbitMQ on node " + c.node.Node + " is fully booted (check with is_running), stopped or has not started booting yet"
@@ -66,22 +66,22 @@ func isBooting(c *call) error {
 	return c.say("%s", text)
 }
 
-// nodes are all nodes of the cluster.
+// nodes returns all nodes of the cluster.
 func (c *call) nodes() (list []nodeStatus, err error) {
 	err = c.get("/api/nodes", &list)
 	return list, err
 }
 
-// alarmsHere are the alarms of the node, or of all.
-func (c *call) alarmsHere(all bool) ([]string, error) {
+// activeAlarms returns the alarms of the target node, or of all nodes.
+func (c *call) activeAlarms(all bool) ([]string, error) {
 	nodes, err := c.nodes()
 	return alarmsOf(slices.DeleteFunc(nodes, func(n nodeStatus) bool { return !all && n.Name != c.node.Node })...), err
 }
 
-// alarms is rabbitmq-diagnostics alarms.
+// alarms implements rabbitmq-diagnostics alarms.
 func alarms(c *call) error {
 	c.banner("Asking node %s to report any known resource alarms ...", c.node.Node)
-	on, err := c.alarmsHere(true)
+	on, err := c.activeAlarms(true)
 	switch {
 	case err != nil:
 		return err
@@ -93,37 +93,37 @@ func alarms(c *call) error {
 	return c.say("%s", strings.Join(on, "\n"))
 }
 
-// checkAlarms is rabbitmq-diagnostics check_alarms.
+// checkAlarms implements rabbitmq-diagnostics check_alarms.
 func checkAlarms(c *call) error {
 	return c.checkNoAlarm(true, "Node %s reported no alarms, local or clusterwide", "Node %s reported alarms:\n%s")
 }
 
-// checkLocalAlarms is rabbitmq-diagnostics check_local_alarms.
+// checkLocalAlarms implements rabbitmq-diagnostics check_local_alarms.
 func checkLocalAlarms(c *call) error {
 	return c.checkNoAlarm(false, "Node %s reported no local alarms", "Node %s reported local alarms:\n%s")
 }
 
-// checkNoAlarm fails while an alarm is on on the node, or on any.
-func (c *call) checkNoAlarm(all bool, well, ill string) error {
+// checkNoAlarm fails if the target node, or with all any node, has an alarm.
+func (c *call) checkNoAlarm(all bool, okFormat, failFormat string) error {
 	c.banner("Asking node %s to report any local resource alarms ...", c.node.Node)
-	on, err := c.alarmsHere(all)
+	on, err := c.activeAlarms(all)
 	switch {
 	case err != nil:
 		return err
 	case on != nil:
-		return unhealthy(ill, c.node.Node, strings.Join(on, "\n"))
+		return unhealthy(failFormat, c.node.Node, strings.Join(on, "\n"))
 	}
-	return c.say(well, c.node.Node)
+	return c.say(okFormat, c.node.Node)
 }
 
-// nodeHealthCheck is rabbitmqctl node_health_check.
+// nodeHealthCheck implements rabbitmqctl node_health_check.
 func nodeHealthCheck(c *call) error {
 	c.banner("This command is DEPRECATED and will be removed in a future version.\n" +
 		"It performs intrusive, opinionated health checks and requires a fully booted node.\n" +
 		"Use one of the options covered in https://www.rabbitmq.com/monitoring.html#health-checks instead.\n" +
 		"Timeout: 70 seconds ...")
 	c.banner("Checking health of node %s ...", c.node.Node)
-	on, err := c.alarmsHere(false)
+	on, err := c.activeAlarms(false)
 	switch {
 	case err != nil:
 		return err
@@ -133,14 +133,14 @@ func nodeHealthCheck(c *call) error {
 	return c.say("Health check passed")
 }
 
-// endpointsHere are where the node listens.
-func (c *call) endpointsHere() ([]endpoint, error) {
+// nodeEndpoints returns the target node's listeners.
+func (c *call) nodeEndpoints() ([]endpoint, error) {
 	var o clusterOverview
 	err := c.get("/api/overview", &o)
 	return o.endpoints(c.node.Node), err
 }
 
-// joined are what listeners have in common, each once.
+// joined joins the distinct values of one property of the listeners.
 func joined(list []endpoint, what func(endpoint) string) string {
 	var texts []string
 	for _, e := range list {
@@ -154,14 +154,14 @@ func joined(list []endpoint, what func(endpoint) string) string {
 func portOf(e endpoint) string     { return strconv.Itoa(e.Port) }
 func protocolOf(e endpoint) string { return e.Protocol }
 
-// checkPort is rabbitmq-diagnostics check_port_listener.
+// checkPort implements rabbitmq-diagnostics check_port_listener.
 func checkPort(c *call) error {
 	port, err := strconv.Atoi(c.args[0])
 	if err != nil || port < 1 {
 		return c.badArgument(": Argument must be a positive integer")
 	}
 	c.banner("Asking node %s if there's an active listener on port %d ...", c.node.Node, port)
-	list, err := c.endpointsHere()
+	list, err := c.nodeEndpoints()
 	if err != nil {
 		return err
 	}
@@ -171,22 +171,22 @@ func checkPort(c *call) error {
 	return c.say("A listener for port %d is running on node %s.", port, c.node.Node)
 }
 
-// check asks the node that is meant for one of the API's health checks.
+// check runs one of the API's health checks on the target node.
 func (c *call) check(answer any, what ...string) error {
 	return c.get(path(append([]string{"health", "checks"}, what...)...)+"?node="+url.QueryEscape(c.node.Node), answer)
 }
 
-// checkProtocol is rabbitmq-diagnostics check_protocol_listener.
+// checkProtocol implements rabbitmq-diagnostics check_protocol_listener.
 func checkProtocol(c *call) error {
 	protocol := c.args[0]
 	c.banner("Asking node %s if there's an active listener for protocol %s ...", c.node.Node, protocol)
-	list, err := c.endpointsHere()
+	list, err := c.nodeEndpoints()
 	if err != nil {
 		return err
 	}
 	err = c.check(nil, "protocol-listener", protocol)
 	switch {
-	case refused(err, http.StatusServiceUnavailable):
+	case hasStatus(err, http.StatusServiceUnavailable):
 		return fail(exitUnavailable, "No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s",
 			protocol, c.node.Node, joined(list, protocolOf))
 	case err != nil:
@@ -195,19 +195,20 @@ func checkProtocol(c *call) error {
 	return c.say("A listener for protocol %s is running on node %s.", protocol, c.node.Node)
 }
 
-// connectPatience is how long a listener may take to accept.
-const connectPatience = 5 * time.Second
+// connectTimeout is how long a listener may take to accept a connection.
+const connectTimeout = 5 * time.Second
 
-// checkPorts is rabbitmq-diagnostics check_port_connectivity. It connects from where the command runs.
+// checkPorts implements rabbitmq-diagnostics check_port_connectivity. It connects from the machine
+// where the command runs.
 func checkPorts(c *call) error {
 	c.banner("Testing TCP connections to all active listeners on node %s ...", c.node.Node)
-	list, err := c.endpointsHere()
+	list, err := c.nodeEndpoints()
 	if err != nil {
 		return err
 	}
 	var failed []string
 	for _, e := range list {
-		conn, err := net.DialTimeout("tcp", c.addressOf(e), connectPatience)
+		conn, err := net.DialTimeout("tcp", c.addressOf(e), connectTimeout)
 		if err != nil {
 			failed = append(failed, e.String())
 			continue
@@ -220,13 +221,13 @@ func checkPorts(c *call) error {
 	return c.say("Successfully connected to ports %s on node %s.", joined(list, portOf), c.node.Node)
 }
 
-// addressOf is where a listener is reached from here. One on all addresses is reached at the host of
-// the URL, or else on this machine.
+// addressOf returns the address at which this machine reaches a listener. For a listener on all
+// interfaces, that is the node's host, the URL's host or else localhost.
 func (c *call) addressOf(e endpoint) string {
 	host := strings.Trim(e.Interface, "[]")
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
 		switch _, machine, _ := strings.Cut(c.node.Node, "@"); {
-		case c.node.away || c.node.elsewhere:
+		case c.node.viaPeer || c.node.viaCookie:
 			host = machine
 		case c.node.dir == "":
 			host = c.node.base.Hostname()
@@ -237,7 +238,7 @@ func (c *call) addressOf(e endpoint) string {
 	return net.JoinHostPort(host, strconv.Itoa(e.Port))
 }
 
-// checkVhosts is rabbitmq-diagnostics check_virtual_hosts.
+// checkVhosts implements rabbitmq-diagnostics check_virtual_hosts.
 func checkVhosts(c *call) error {
 	c.banner("Checking if all vhosts are running on node %s ...", c.node.Node)
 	if err := c.get("/api/health/checks/virtual-hosts", nil); err != nil {
@@ -246,7 +247,7 @@ func checkVhosts(c *call) error {
 	return c.say("Node %s reported all vhosts as running", c.node.Node)
 }
 
-// checkCertificates is rabbitmq-diagnostics check_certificate_expiration.
+// checkCertificates implements rabbitmq-diagnostics check_certificate_expiration.
 func checkCertificates(c *call) error {
 	within, err := c.number("within", 4)
 	if err != nil || within < 1 {
@@ -259,7 +260,7 @@ func checkCertificates(c *call) error {
 		unit = strings.TrimSuffix(unit, "s")
 	}
 	switch {
-	case refused(err, http.StatusServiceUnavailable):
+	case hasStatus(err, http.StatusServiceUnavailable):
 		return unhealthy("There are certificates on node %s that expire within %d %s", c.node.Node, within, unit)
 	case err != nil:
 		return fail(exitUsage, "%s", err)
@@ -267,22 +268,22 @@ func checkCertificates(c *call) error {
 	return c.say("No certificates are expiring within %d %s.", within, unit)
 }
 
-// checkQuorum is rabbitmq-diagnostics check_if_node_is_quorum_critical.
+// checkQuorum implements rabbitmq-diagnostics check_if_node_is_quorum_critical.
 func checkQuorum(c *call) error {
 	return c.checkCritical("node-is-quorum-critical", "quorum of any quorum queues", "quorum queues with minimum quorum", "quorum")
 }
 
-// checkMirrors is rabbitmq-diagnostics check_if_node_is_mirror_sync_critical.
+// checkMirrors implements rabbitmq-diagnostics check_if_node_is_mirror_sync_critical.
 func checkMirrors(c *call) error {
 	return c.checkCritical("node-is-mirror-sync-critical", "data safety of any classic mirrored queues",
 		"classic mirrored queues without online synchronised mirrors", "its only synchronised replica (master)")
 }
 
-// checkCritical fails where queues would lose something if the node stopped, and names them.
+// checkCritical fails if stopping the node would endanger queues, and names them.
 func (c *call) checkCritical(check, what, such, loss string) error {
 	c.banner("Checking if node %s is critical for %s ...", c.node.Node, what)
-	alone, err := c.spared(check)
-	if r := (*refusal)(nil); errors.As(err, &r) && r.queues != nil {
+	alone, err := c.checkSafeToStop(check)
+	if r := (*apiError)(nil); errors.As(err, &r) && r.queues != nil {
 		var lines []string
 		for _, queue := range r.queues {
 			lines = append(lines, fmt.Sprintf("%s would lose %s if node %s is stopped", queue, loss, c.node.Node))
@@ -297,9 +298,9 @@ func (c *call) checkCritical(check, what, such, loss string) error {
 	return c.say("Node %s reported no %s", c.node.Node, such)
 }
 
-// spared asks one of the checks whether queues would suffer if the node stopped. alone says that it
-// is the only one, which has nobody to leave them to.
-func (c *call) spared(check string) (alone bool, err error) {
+// checkSafeToStop runs a health check for whether stopping the node would endanger queues. alone is
+// true for a single node, to which the check does not apply.
+func (c *call) checkSafeToStop(check string) (alone bool, err error) {
 	var told struct{ Reason string }
 	err = c.check(&told, check)
 	return told.Reason != "", err

@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// bits are the tools by their names.
+// bits maps tool names to their bits.
 var bits = map[string]tools{"rabbitmqctl": control, "rabbitmq-diagnostics": diagnostics, "rabbitmq-plugins": plugins,
 	"rabbitmq-queues": queues, "rabbitmq-upgrade": upgrade, "amqpd": amqpd}
 
-// find gives the command of a tool, nil where it has none of that name.
+// find returns a tool's command by name, or nil.
 func find(tool, name string) *command {
 	for i := range groups {
 		for j := range groups[i].commands {
@@ -21,7 +21,7 @@ func find(tool, name string) *command {
 	return nil
 }
 
-// names are the commands of a tool.
+// names lists a tool's commands.
 func names(tool string) (list []string) {
 	for _, g := range groups {
 		for i := range g.commands {
@@ -33,7 +33,7 @@ func names(tool string) (list []string) {
 	return list
 }
 
-// usage is how a command is used, in RabbitMQ's words.
+// usage returns a command's usage text, in RabbitMQ's format.
 func (m *command) usage(tool string) string {
 	text := tool + " [--node <node>] [--longnames] [--quiet] " + m.use
 	if tool == "amqpd" {
@@ -45,25 +45,57 @@ func (m *command) usage(tool string) string {
 	return bold + "Usage" + noBold + "\n\n" + text
 }
 
-// help tells about one command.
+// help returns the help of one command.
 func (m *command) help(tool string) string {
-	return "\n" + m.usage(tool) + "\n\n" + m.doc + ".\n\n" + generalOptions
+	return "\n" + m.usage(tool) + "\n\n" + wrap(m.doc+".", 0) + "\n\n" + m.details + generalOptions
 }
 
-// generalOptions are the flags that every command takes.
+// migrateSteps is the procedure in the help of amqpd migrate.
+const migrateSteps = `Run it on the machine of the target node, as a RabbitMQ administrator with configure and read
+permission on the virtual hosts:
+
+ 1. Start amqpd.
+ 2. Run the command with --dry-run to see what would be moved.
+ 3. Stop the publishers and consumers of RabbitMQ.
+ 4. Run the command. If it is interrupted, run it again.
+ 5. Point the clients at amqpd.
+
+A queue with a delivery limit is skipped if the limit is below 20, or after five failed attempts,
+because each attempt counts towards the limit. --ignore-delivery-limit moves it anyway.
+
+`
+
+// helpWidth is the column at which descriptions wrap.
+const helpWidth = 100
+
+// wrap breaks text that starts at column indent into lines that start at the same column.
+func wrap(text string, indent int) string {
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && indent+len(lines[last])+1+len(word) <= helpWidth {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return strings.Join(lines, "\n"+strings.Repeat(" ", indent))
+}
+
+// generalOptions describes the flags that every command takes.
 const generalOptions = bold + "General options" + noBold + `
 
- -n, --node <node>        the node that is meant, where there are several
- -p, --vhost <vhost>      the virtual host, / if none is named
- -q, --quiet              print the answer alone
- -s, --silent             print the answer alone, and a table without its head
-     --no-table-headers   print a table without its head
+ -n, --node <node>        the node to act on, in a cluster
+ -p, --vhost <vhost>      the virtual host (default /)
+ -q, --quiet              print only the result
+ -s, --silent             print only the result, without table headers
+     --no-table-headers   omit table headers
      --formatter <form>   json, csv, table, pretty_table, erlang or string
- -t, --timeout <seconds>  what the command may take
-     --data-dir <path>    data directory of the node, else AMQPD_DATA_DIR or the usual places
-     --url <url>          management API of a node elsewhere, http://user:password@host:15672, else AMQPD_URL`
+ -t, --timeout <seconds>  time limit for the command
+     --data-dir <path>    the node's data directory (default AMQPD_DATA_DIR, or the usual places)
+     --url <url>          management API of a remote node, as http://user:password@host:15672
+                          (default AMQPD_URL)`
 
-// overview tells what commands a tool has.
+// overview lists a tool's commands.
 func overview(tool string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%sUsage%s\n\n%s [--node <node>] [--timeout <timeout>] [--longnames] [--quiet] <command> [<command options>]\n\nAvailable commands:\n", bold, noBold, tool)
@@ -71,7 +103,7 @@ func overview(tool string) string {
 		title := "\n" + bold + g.title + noBold + ":\n\n"
 		for i := range g.commands {
 			if m := &g.commands[i]; m.in&bits[tool] != 0 {
-				fmt.Fprintf(&b, "%s   %-38s %s\n", title, m.name(), m.doc)
+				fmt.Fprintf(&b, "%s   %-38s %s\n", title, m.name(), wrap(m.doc, 42))
 				title = ""
 			}
 		}
@@ -80,7 +112,7 @@ func overview(tool string) string {
 	return b.String()
 }
 
-// unknown is the failure where there is no such command.
+// unknown returns the failure for an unknown command.
 func (c *call) unknown(name string) error {
 	if name == "" {
 		return &failure{exitUsage, "\n" + overview(c.tool)}
@@ -95,8 +127,8 @@ func (c *call) unknown(name string) error {
 	return &failure{exitUsage, found + "\n" + overview(c.tool)}
 }
 
-// tellHelp is the command help.
-func (c *call) tellHelp() error {
+// printHelp implements the help command.
+func (c *call) printHelp() error {
 	if len(c.args) == 0 {
 		fmt.Fprintln(c.Out, overview(c.tool))
 		return nil

@@ -9,21 +9,21 @@ import (
 	"slices"
 )
 
-// limits are the limits of a user or of a virtual host.
+// limits holds the limits of a user or a virtual host.
 type limits struct {
 	User  string `json:"user"`
 	Vhost string `json:"vhost"`
 	Value object `json:"value"`
 }
 
-// String is the limits as one object of JSON.
+// String returns the limits as a JSON object.
 func (l *limits) String() string {
 	var b bytes.Buffer
 	writeJSON(&b, l.Value)
 	return b.String()
 }
 
-// setLimits sets those that text, an object of JSON, has, one after the other below a path.
+// setLimits sets each limit in text, a JSON object, with one request under the given path.
 func (c *call) setLimits(text string, below ...string) error {
 	var wanted object
 	if json.Unmarshal([]byte(text), &wanted) != nil {
@@ -37,7 +37,7 @@ func (c *call) setLimits(text string, below ...string) error {
 	return nil
 }
 
-// limitsAt prints the limits of one user or virtual host, none where there are none.
+// limitsAt prints the limits of one user or virtual host, or the text none if there are no limits.
 func (c *call) limitsAt(path, none string) error {
 	var found []limits
 	if err := c.get(path, &found); err != nil {
@@ -56,24 +56,24 @@ func (c *call) allLimits(path, column string, name func(*limits) string) error {
 	if err := c.get(path, &found); err != nil {
 		return err
 	}
-	r := rows{columns: []string{column, "limits"}, whole: true}
+	r := rows{columns: []string{column, "limits"}, blankIfEmpty: true}
 	for i := range found {
 		r.list = append(r.list, []any{name(&found[i]), found[i].String()})
 	}
 	return c.print(r)
 }
 
-// setUserLimits is rabbitmqctl set_user_limits.
+// setUserLimits implements rabbitmqctl set_user_limits.
 func setUserLimits(c *call) error {
 	name, text := c.args[0], c.args[1]
 	c.banner(`Setting user limits to "%s" for user "%s" ...`, text, name)
-	if err := c.known(name); err != nil {
+	if err := c.requireUser(name); err != nil {
 		return err
 	}
 	return c.setLimits(text, "user-limits", name)
 }
 
-// clearUserLimits is rabbitmqctl clear_user_limits.
+// clearUserLimits implements rabbitmqctl clear_user_limits.
 func clearUserLimits(c *call) error {
 	name, limit := c.args[0], c.args[1]
 	if limit == "all" {
@@ -81,13 +81,13 @@ func clearUserLimits(c *call) error {
 	} else {
 		c.banner(`Clearing "%s" limit for user "%s" ...`, limit, name)
 	}
-	if err := c.known(name); err != nil {
+	if err := c.requireUser(name); err != nil {
 		return err
 	}
 	return c.delete(path("user-limits", name, limit))
 }
 
-// listUserLimits is rabbitmqctl list_user_limits.
+// listUserLimits implements rabbitmqctl list_user_limits.
 func listUserLimits(c *call) error {
 	if c.flag("global") {
 		c.banner("Listing limits for all users ...")
@@ -98,22 +98,22 @@ func listUserLimits(c *call) error {
 		name = "guest"
 	}
 	c.banner(`Listing limits for user "%s" ...`, name)
-	if err := c.known(name); err != nil {
+	if err := c.requireUser(name); err != nil {
 		return err
 	}
 	return c.limitsAt(path("user-limits", name), "{}")
 }
 
-// setVhostLimits is rabbitmqctl set_vhost_limits.
+// setVhostLimits implements rabbitmqctl set_vhost_limits.
 func setVhostLimits(c *call) error {
 	c.banner(`Setting vhost limits to "%s" for vhost "%s" ...`, c.args[0], c.vhost)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	return c.setLimits(c.args[0], "vhost-limits", c.vhost)
 }
 
-// clearVhostLimits is rabbitmqctl clear_vhost_limits.
+// clearVhostLimits implements rabbitmqctl clear_vhost_limits.
 func clearVhostLimits(c *call) error {
 	c.banner(`Clearing vhost "%s" limits ...`, c.vhost)
 	var found []limits
@@ -126,7 +126,7 @@ func clearVhostLimits(c *call) error {
 	return err
 }
 
-// listVhostLimits is rabbitmqctl list_vhost_limits.
+// listVhostLimits implements rabbitmqctl list_vhost_limits.
 func listVhostLimits(c *call) error {
 	if c.flag("global") {
 		c.banner("Listing limits for all vhosts ...")

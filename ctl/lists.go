@@ -11,26 +11,26 @@ import (
 	"time"
 )
 
-// object is something as the management API shows it.
+// object is a JSON object from the management API.
 type object map[string]any
 
-// listing is what a command that lists knows of its objects.
+// listing describes a list command.
 type listing struct {
-	kind    string // in the path of the management API
-	timed   bool   // says first how long it may take
-	banner  string // with a place for the virtual host where it is one virtual host's
-	usual   []string
-	columns map[string]column
-	keep    func(*call, object) bool // nil: all
+	kind     string // the path segment in the management API
+	timed    bool   // prints its timeout first
+	banner   string // contains %s if the list is per virtual host
+	defaults []string
+	columns  map[string]column
+	keep     func(*call, object) bool // nil keeps all
 }
 
-// column is where the value of a column stands.
+// column describes how to get one column's value.
 type column struct {
-	source string // key of the management API, with dots between those of objects in objects
+	source string // the key in the management API; nested keys are dotted
 	value  func(c *call, o object, v any) any
 }
 
-// same are columns that the management API calls by the same name.
+// same returns columns that have the same names in the management API.
 func same(names ...string) map[string]column {
 	columns := map[string]column{}
 	for _, name := range names {
@@ -39,7 +39,7 @@ func same(names ...string) map[string]column {
 	return columns
 }
 
-// with adds columns to others.
+// with merges two sets of columns.
 func with(columns map[string]column, more map[string]column) map[string]column {
 	for name, col := range more {
 		columns[name] = col
@@ -47,17 +47,18 @@ func with(columns map[string]column, more map[string]column) map[string]column {
 	return columns
 }
 
-// arguments is a table of AMQP.
+// arguments converts a column to an AMQP table.
 func arguments(_ *call, _ object, v any) any {
 	t, _ := v.(map[string]any)
 	return table(t)
 }
 
-// nothing stands for what only processes of Erlang have.
+// nothing is an empty column, for data that only Erlang processes have.
 func nothing(*call, object, any) any { return nil }
 
-// pid stands for the process that RabbitMQ has for a queue, connection or channel: it begins with the
-// name of its node, which scripts read, and the name of the object finds it again.
+// pid makes up the Erlang process ID that RabbitMQ has for a queue, connection or channel. It starts
+// with the node name, which scripts parse, and is derived from the object's name, so that the object
+// can be found again.
 func pid(_ *call, o object, v any) any {
 	node := o.at("node")
 	if node == nil {
@@ -72,10 +73,10 @@ func pidOf(node, name any) process {
 	return process(fmt.Sprintf("<%v.%d.%d.0>", node, 1, h.Sum32()))
 }
 
-// pids are those of a queue's copies on other nodes.
+// pids returns the process IDs of a queue's replicas on other nodes.
 func pids(_ *call, o object, v any) any {
-	nodes, copied := v.([]any)
-	if !copied {
+	nodes, isReplicated := v.([]any)
+	if !isReplicated {
 		return v
 	}
 	list := make([]any, len(nodes))
@@ -86,7 +87,7 @@ func pids(_ *call, o object, v any) any {
 }
 
 var queueList = listing{
-	kind: "queues", timed: true, banner: "Listing queues for vhost %s ...", usual: []string{"name", "messages"},
+	kind: "queues", timed: true, banner: "Listing queues for vhost %s ...", defaults: []string{"name", "messages"},
 	columns: with(same("auto_delete", "consumer_capacity", "consumer_utilisation", "consumers", "durable",
 		"exclusive_consumer_tag", "head_message_timestamp", "memory", "message_bytes", "message_bytes_persistent", "message_bytes_ram",
 		"message_bytes_ready", "message_bytes_unacknowledged", "messages", "messages_persistent", "messages_ram", "messages_ready",
@@ -113,7 +114,7 @@ var queueList = listing{
 	},
 }
 
-// exclusive is what a classic queue alone can be.
+// exclusive is empty for quorum queues, which cannot be exclusive.
 func exclusive(_ *call, o object, v any) any {
 	if o["type"] == "quorum" {
 		return nil
@@ -121,7 +122,7 @@ func exclusive(_ *call, o object, v any) any {
 	return v
 }
 
-// owner is the connection that has a queue for itself.
+// owner returns the process ID of the connection that owns an exclusive queue.
 func owner(c *call, o object, v any) any {
 	if v == nil {
 		return nil
@@ -130,7 +131,7 @@ func owner(c *call, o object, v any) any {
 }
 
 var exchangeList = listing{
-	kind: "exchanges", banner: "Listing exchanges for vhost %s ...", usual: []string{"name", "type"},
+	kind: "exchanges", banner: "Listing exchanges for vhost %s ...", defaults: []string{"name", "type"},
 	columns: with(same("auto_delete", "durable", "internal", "name", "policy"), map[string]column{
 		"arguments": {"arguments", arguments}, "type": {"type", asAtom},
 	}),
@@ -138,7 +139,7 @@ var exchangeList = listing{
 
 var bindingList = listing{
 	kind: "bindings", banner: "Listing bindings for vhost %s...",
-	usual: []string{"source_name", "source_kind", "destination_name", "destination_kind", "routing_key", "arguments"},
+	defaults: []string{"source_name", "source_kind", "destination_name", "destination_kind", "routing_key", "arguments"},
 	columns: map[string]column{
 		"source_name": {source: "source"}, "destination_name": {source: "destination"}, "destination_kind": {"destination_type", asAtom},
 		"routing_key": {source: "routing_key"}, "arguments": {"arguments", arguments},
@@ -148,14 +149,14 @@ var bindingList = listing{
 
 var consumerList = listing{
 	kind: "consumers", banner: "Listing consumers in vhost %s ...",
-	usual: []string{"queue_name", "channel_pid", "consumer_tag", "ack_required", "prefetch_count", "active", "arguments"},
+	defaults: []string{"queue_name", "channel_pid", "consumer_tag", "ack_required", "prefetch_count", "active", "arguments"},
 	columns: with(same("ack_required", "active", "activity_status", "consumer_tag", "prefetch_count"), map[string]column{
 		"queue_name": {source: "queue.name"}, "channel_pid": {"channel_details.name", pid}, "arguments": {"arguments", arguments},
 	}),
 }
 
 var connectionList = listing{
-	kind: "connections", banner: "Listing connections ...", usual: []string{"user", "peer_host", "peer_port", "state"},
+	kind: "connections", banner: "Listing connections ...", defaults: []string{"user", "peer_host", "peer_port", "state"},
 	columns: with(same("auth_mechanism", "channel_max", "channels", "connected_at", "frame_max", "host", "name", "peer_cert_issuer",
 		"peer_cert_subject", "peer_cert_validity", "peer_host", "peer_port", "port", "recv_cnt", "recv_oct", "send_cnt",
 		"send_oct", "send_pend", "ssl", "ssl_cipher", "ssl_hash", "ssl_key_exchange", "ssl_protocol", "state", "timeout", "user", "vhost"),
@@ -166,27 +167,27 @@ var connectionList = listing{
 		}),
 }
 
-// protocol writes "AMQP 0-9-1" as RabbitMQ's tools do, {0,9,1}.
+// protocol formats "AMQP 0-9-1" as RabbitMQ's tools do: {0,9,1}.
 func protocol(_ *call, _ object, v any) any {
 	release, _ := strings.CutPrefix(fmt.Sprint(v), "AMQP ")
 	return "{" + strings.ReplaceAll(release, "-", ",") + "}"
 }
 
 var channelList = listing{
-	kind: "channels", banner: "Listing channels ...", usual: []string{"pid", "user", "consumer_count", "messages_unacknowledged"},
+	kind: "channels", banner: "Listing channels ...", defaults: []string{"pid", "user", "consumer_count", "messages_unacknowledged"},
 	columns: with(same("acks_uncommitted", "confirm", "consumer_count", "global_prefetch_count", "messages_unacknowledged", "messages_uncommitted",
 		"messages_unconfirmed", "name", "number", "prefetch_count", "transactional", "user", "vhost"),
 		map[string]column{"pid": {"name", pid}, "connection": {"connection_details.name", pid}}),
 }
 
 var vhostList = listing{
-	kind: "vhosts", banner: "Listing vhosts ...", usual: []string{"name"},
+	kind: "vhosts", banner: "Listing vhosts ...", defaults: []string{"name"},
 	columns: with(same("name", "tracing", "description", "tags", "default_queue_type"), map[string]column{
 		"cluster_state": {"cluster_state", clusterState},
 	}),
 }
 
-// clusterState is on which nodes a virtual host runs.
+// clusterState lists the nodes on which a virtual host is running.
 func clusterState(_ *call, _ object, v any) any {
 	states, _ := v.(map[string]any)
 	list := []any{}
@@ -197,7 +198,7 @@ func clusterState(_ *call, _ object, v any) any {
 }
 
 var featureFlags = listing{
-	kind: "feature-flags", banner: "Listing feature flags ...", usual: []string{"name", "state"},
+	kind: "feature-flags", banner: "Listing feature flags ...", defaults: []string{"name", "state"},
 	columns: same("name", "state", "stability", "provided_by", "desc", "doc_url"),
 }
 
@@ -209,25 +210,25 @@ func listConnections(c *call) error { return connectionList.print(c) }
 func listChannels(c *call) error    { return channelList.print(c) }
 func listVhosts(c *call) error      { return vhostList.print(c) }
 
-// print lists the columns that were asked for, or the usual ones.
+// print prints the requested columns, or the default ones.
 func (l *listing) print(c *call) error {
-	var wanted, strange []string
+	var wanted, unknown []string
 	for _, arg := range c.args {
 		for name := range strings.SplitSeq(arg, ",") {
 			wanted = append(wanted, name)
 			if _, known := l.columns[name]; !known {
-				strange = append(strange, name)
+				unknown = append(unknown, name)
 			}
 		}
 	}
-	if strange != nil {
-		return c.misused("Info key(s) " + strings.Join(strange, ",") + " are not supported")
+	if unknown != nil {
+		return c.misused("Info key(s) " + strings.Join(unknown, ",") + " are not supported")
 	}
 	if wanted == nil {
-		wanted = l.usual
+		wanted = l.defaults
 	}
 	if l.timed {
-		c.banner("Timeout: %.1f seconds ...", c.patience(time.Minute).Seconds())
+		c.banner("Timeout: %.1f seconds ...", c.timeout(time.Minute).Seconds())
 	}
 	scoped := strings.Contains(l.banner, "%s")
 	if scoped {
@@ -257,7 +258,7 @@ func (l *listing) print(c *call) error {
 	return c.print(r)
 }
 
-// objects asks the node for what the columns need. A virtual host that is not there has nothing.
+// objects fetches the fields that the columns need. An unknown virtual host gives an empty list.
 func (l *listing) objects(c *call, wanted []string, scoped bool) (list []object, err error) {
 	where := path(l.kind)
 	if scoped {
@@ -270,13 +271,13 @@ func (l *listing) objects(c *call, wanted []string, scoped bool) (list []object,
 		}
 	}
 	err = c.get(where+"?columns="+url.QueryEscape(strings.Join(sources, ",")), &list)
-	if refused(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) {
 		return nil, nil
 	}
 	return list, err
 }
 
-// at finds a value by its key, with dots between those of objects in objects.
+// at returns the value at a dotted key.
 func (o object) at(key string) any {
 	first, rest, deeper := strings.Cut(key, ".")
 	if inner, ok := o[first].(map[string]any); deeper && ok {

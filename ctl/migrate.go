@@ -19,25 +19,27 @@ import (
 	"amqpd/migrate"
 )
 
-// movers is how many queues are moved at a time.
+// movers is how many queues are moved concurrently.
 const movers = 4
 
-// mover names the user that publishes the messages on the target, and the policies that protect the checkpoints.
+// mover is the name of the user that publishes on the target, and of the policies that protect the
+// checkpoint queues.
 const mover = "amqpd-migrate"
 
-// migration is one run of amqpd migrate. The node of its call is the target.
+// migration is one run of amqpd migrate. The call's node is the target.
 type migration struct {
 	*call
 	source   *node
 	from, to *inventory
 	mover    migrate.Mover
 
-	mu      sync.Mutex
-	left    map[queueKey]error // guarded by mu: queues that keep messages on the source, and why
-	doubled map[queueKey]int   // guarded by mu: messages that may be on the target twice
+	mu         sync.Mutex
+	left       map[queueKey]error // guarded by mu; queues left on the source, with the reason
+	duplicated map[queueKey]int   // guarded by mu; messages that may be duplicated on the target
 }
 
-// migrateNode is amqpd migrate: it takes over the definitions of a RabbitMQ node, and then its messages.
+// migrateNode implements amqpd migrate. It copies the definitions of a RabbitMQ node and then moves
+// its messages.
 func migrateNode(c *call) error {
 	from, api := c.text("from"), c.text("from-http")
 	if hostOf(from, "amqp") == "" || hostOf(api, "http") == "" {
@@ -45,14 +47,14 @@ func migrateNode(c *call) error {
 	}
 	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	context.AfterFunc(ctx, stop) // a second signal kills the process
 	source, err := remote(ctx, api)
 	if err != nil {
 		return fail(exitUnavailable, "%s does not answer: %s", hostOf(api, "http"), err)
 	}
 	defer source.close()
 	m := &migration{
-		call: c, source: source, left: map[queueKey]error{}, doubled: map[queueKey]int{},
+		call: c, source: source, left: map[queueKey]error{}, duplicated: map[queueKey]int{},
 		mover: migrate.Mover{Source: from, Persist: c.flag("ignore-delivery-limit")},
 	}
 	if m.from, err = settledInventory(ctx, source); err != nil {
@@ -66,9 +68,9 @@ func migrateNode(c *call) error {
 		return err
 	}
 	if c.flag("dry-run") {
-		return m.rehearse(ctx)
+		return m.dryRun(ctx)
 	}
-	c.banner("Taking over the definitions of %s ...", source.Node)
+	c.banner("Copying the definitions of %s ...", source.Node)
 	if err := m.importDefinitions(ctx, definitions); err != nil {
 		return err
 	}
@@ -79,7 +81,8 @@ func migrateNode(c *call) error {
 	return m.moveQueues(ctx)
 }
 
-// hostOf is the host of a URL, which is all of it that may be printed. It is "" unless the URL has that scheme, with or without TLS.
+// hostOf returns a URL's host, the only part that is safe to print. It returns "" unless the URL has
+// the given scheme, with or without TLS.
 func hostOf(text, scheme string) string {
 	u, err := url.Parse(text)
 	if err != nil || strings.TrimSuffix(u.Scheme, "s") != scheme {
@@ -88,7 +91,7 @@ func hostOf(text, scheme string) string {
 	return u.Host
 }
 
-// targetAlarm is an error while an alarm keeps the target from accepting messages.
+// targetAlarm returns an error if an alarm keeps the target from accepting messages.
 func (m *migration) targetAlarm(ctx context.Context) error {
 	var nodes []struct {
 		Name   string
@@ -109,15 +112,16 @@ func (m *migration) targetAlarm(ctx context.Context) error {
 	return nil
 }
 
-// addMover makes the user that may publish every message as it was, and prepares the mover to log in with it.
+// addMover creates the user that can publish every message unchanged, and configures the mover to log
+// in as it.
 func (m *migration) addMover(ctx context.Context) error {
-	list, err := m.endpointsHere()
+	list, err := m.nodeEndpoints()
 	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(list, func(e endpoint) bool { return e.Protocol == "amqp" })
 	if i < 0 {
-		return fail(exitUnavailable, "this node takes clients with TLS alone; give it an amqp-listen on loopback while it takes messages over")
+		return fail(exitUnavailable, "this node accepts only TLS clients; give it an amqp-listen on loopback during the migration")
 	}
 	password := rand.Text()
 	m.mover.Target = "amqp://" + mover + ":" + password + "@" + m.addressOf(list[i])
@@ -135,8 +139,9 @@ func (m *migration) addMover(ctx context.Context) error {
 	return nil
 }
 
-// admit lets the mover into a virtual host of the target, and keeps all other policies there off the checkpoints:
-// a queue has only the policy and the operator policy with the highest priority, and these two have no effect.
+// admit returns the mover access to a virtual host on the target, and shields the checkpoint queues from
+// other policies. Only the policy and the operator policy with the highest priority apply to a queue,
+// so two harmless ones displace the rest.
 func (m *migration) admit(vhost string) error {
 	shield := object{
 		"pattern": "^" + strings.ReplaceAll(migrate.MarkPrefix, ".", `\.`), "apply-to": "queues",
@@ -149,8 +154,8 @@ func (m *migration) admit(vhost string) error {
 	)
 }
 
-// cleanUp removes the mover, and its policies from the virtual hosts in which no checkpoint is left.
-// What it fails to remove the next run does.
+// cleanUp deletes the mover's user, and its policies in virtual hosts without checkpoints. The next
+// run removes anything that is left.
 func (m *migration) cleanUp(ctx context.Context) {
 	_ = m.node.do(ctx, http.MethodDelete, path("users", mover), nil, nil)
 	now, err := readInventory(ctx, m.node)
@@ -172,8 +177,8 @@ func (m *migration) cleanUp(ctx context.Context) {
 	}
 }
 
-// moveQueues moves the messages of all queues. It makes a second pass, because the source may dead-letter
-// messages into a queue that the first has emptied.
+// moveQueues moves the messages of all queues. It makes a second pass, because the source may
+// dead-letter messages into a queue that the first pass has emptied.
 func (m *migration) moveQueues(ctx context.Context) error {
 	info, err := os.Stderr.Stat()
 	bar := &migrate.Bar{Out: m.Err, Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
@@ -181,7 +186,7 @@ func (m *migration) moveQueues(ctx context.Context) error {
 	m.mover.Doubled = func(q migrate.Queue, n int) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.doubled[queueKey{q.Vhost, q.Name}] += n
+		m.duplicated[queueKey{q.Vhost, q.Name}] += n
 	}
 	expiring := map[queueKey]int{} // milliseconds
 	for pass := 0; pass < 2 && ctx.Err() == nil; pass++ {
@@ -202,22 +207,22 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		m.moveAll(ctx, jobs)
 	}
 	moved := bar.End()
-	for _, key := range slices.SortedFunc(maps.Keys(m.doubled), queueKey.compare) {
-		fmt.Fprintf(m.Err, "Warning: %s: %d messages may have arrived twice, because an earlier run was interrupted\n", key, m.doubled[key])
+	for _, key := range slices.SortedFunc(maps.Keys(m.duplicated), queueKey.compare) {
+		fmt.Fprintf(m.Err, "Warning: %s: %d messages may have arrived twice, because an earlier run was interrupted\n", key, m.duplicated[key])
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(expiring), queueKey.compare) {
 		fmt.Fprintf(m.Err, "Warning: %s expires with its messages, as on the source, unless it is used within %d ms\n", key, expiring[key])
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fail(exitTimeout, "stopped after %d messages; the same command goes on from there", moved)
+		return fail(exitTimeout, "stopped after %d messages; run the same command to resume", moved)
 	case len(m.left) > 0:
-		return fail(exitUnavailable, "%d messages were moved, but not all:\n%sThe same command goes on from there.", moved, m.reasons())
+		return fail(exitUnavailable, "%d messages were moved, but not all:\n%sRun the same command to resume.", moved, m.reasons())
 	}
 	return m.say("Moved %d messages.", moved)
 }
 
-// prepare plans a pass, and admits the mover to the virtual hosts that it needs.
+// prepare plans a pass and gives the mover access to the virtual hosts that it needs.
 func (m *migration) prepare(ctx context.Context) (jobs []job, err error) {
 	if m.to, err = readInventory(ctx, m.node); err != nil {
 		return nil, err
@@ -235,7 +240,7 @@ func (m *migration) prepare(ctx context.Context) (jobs []job, err error) {
 	return jobs, nil
 }
 
-// moveAll does jobs in their order, several at a time.
+// moveAll runs the jobs in order, several at a time.
 func (m *migration) moveAll(ctx context.Context, jobs []job) {
 	next := make(chan job)
 	var workers sync.WaitGroup
@@ -259,13 +264,13 @@ func (m *migration) moveAll(ctx context.Context, jobs []job) {
 	workers.Wait()
 }
 
-// rehearse is --dry-run: it prints the plan, and changes neither node.
-func (m *migration) rehearse(ctx context.Context) (err error) {
+// dryRun implements --dry-run. It prints the plan and changes neither node.
+func (m *migration) dryRun(ctx context.Context) (err error) {
 	if m.to, err = readInventory(ctx, m.node); err != nil {
 		return err
 	}
 	m.to.merge(m.from)
-	m.banner("Dry run: would take over the definitions of %s, with %d queues.", m.source.Node, len(m.from.queues))
+	m.banner("Dry run: would copy the definitions of %s, with %d queues.", m.source.Node, len(m.from.queues))
 	total := 0
 	for _, j := range m.plan(ctx) {
 		key, n := queueKey{j.Vhost, j.Name}, j.ready
@@ -284,14 +289,14 @@ func (m *migration) rehearse(ctx context.Context) (err error) {
 	return m.say("Would move %d messages.", total)
 }
 
-// leave notes why a queue keeps messages on the source.
+// leave records why a queue's messages stay on the source.
 func (m *migration) leave(key queueKey, why error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.left[key] = why
 }
 
-// reasons has a line for each queue that keeps messages on the source.
+// reasons returns one line for each queue whose messages stay on the source.
 func (m *migration) reasons() string {
 	var b strings.Builder
 	for _, key := range slices.SortedFunc(maps.Keys(m.left), queueKey.compare) {

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// exportDefinitions returns the definitions of the source, without what the target cannot have or must not get:
-// streams and their bindings, and migrate's own queues.
+// exportDefinitions returns the source's definitions, minus streams and their bindings, which the
+// target does not support, and migrate's own queues.
 func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 	var definitions object
 	if err := m.source.do(ctx, http.MethodGet, "/api/definitions", nil, &definitions); err != nil {
 		return nil, err
 	}
-	// edit calls keep for the items of a section, and removes those for which it is false.
+	// edit removes the items of a section for which keep returns false. keep may modify an item.
 	edit := func(section string, keep func(item map[string]any) bool) {
 		if items, ok := definitions[section].([]any); ok {
 			definitions[section] = slices.DeleteFunc(items, func(item any) bool {
@@ -37,7 +37,7 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 				return false
 			}
 			if arguments, ok := item["arguments"].(map[string]any); ok && arguments["x-queue-type"] == nil {
-				arguments["x-queue-type"] = kind.String() // or a default type of the target would apply
+				arguments["x-queue-type"] = kind.String() // otherwise the target's default type would apply
 			}
 		}
 		kept[key] = !isCheckpoint(key.name)
@@ -47,7 +47,7 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 		return item["destination_type"] != "queue" || kept[keyOf(item, "destination")]
 	})
 	edit("policies", func(item map[string]any) bool {
-		// RabbitMQ 4 takes -1 for no limit. Here a policy has no such value.
+		// RabbitMQ 4 uses -1 for no limit, which amqpd's policies do not accept.
 		if definition, ok := item["definition"].(map[string]any); ok && strings.HasPrefix(fmt.Sprint(definition["delivery-limit"]), "-") {
 			definition["delivery-limit"] = math.MaxInt32
 		}
@@ -59,7 +59,7 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 		return true
 	})
 	if !hasGuest && m.get(path("users", "guest"), nil) == nil {
-		fmt.Fprintln(m.Err, "Warning: this node has the user 'guest', and the source has not; 'amqpd ctl delete_user guest' removes it")
+		fmt.Fprintln(m.Err, "Warning: this node has the user 'guest', and the source does not; 'amqpd ctl delete_user guest' removes it")
 	}
 	edit("exchanges", func(item map[string]any) bool {
 		if item["type"] == "x-delayed-message" {
@@ -71,11 +71,11 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 	return definitions, nil
 }
 
-// importDefinitions adds definitions to those of the target.
+// importDefinitions imports definitions into the target.
 func (m *migration) importDefinitions(ctx context.Context, definitions object) error {
 	err := m.node.do(ctx, http.MethodPost, "/api/definitions", definitions, nil)
-	if refused(err, http.StatusBadRequest) {
-		return fail(exitData, "this node refuses the definitions: %s\nWith the setting definitions-lenient it leaves out what cannot be.", err)
+	if hasStatus(err, http.StatusBadRequest) {
+		return fail(exitData, "this node refuses the definitions: %s\nWith the setting definitions-lenient it skips unsupported definitions.", err)
 	}
 	return err
 }

@@ -24,11 +24,11 @@ func (k queueKey) compare(other queueKey) int {
 	return cmp.Or(cmp.Compare(k.vhost, other.vhost), cmp.Compare(k.name, other.name))
 }
 
-// isCheckpoint tells whether a queue is one of migrate's own.
+// isCheckpoint reports whether a queue is one of migrate's own.
 func isCheckpoint(name string) bool { return strings.HasPrefix(name, migrate.MarkPrefix) }
 
-// listedQueue is a queue as the management API lists it. RabbitMQ's figures are some seconds old, and
-// missing for a new queue.
+// listedQueue is a queue as the management API lists it. RabbitMQ's statistics are a few seconds old,
+// and missing for a new queue.
 type listedQueue struct {
 	Name, Vhost, Type, State string
 	Exclusive                bool
@@ -40,27 +40,29 @@ type listedQueue struct {
 	Bytes                    int `json:"message_bytes_ready"`
 }
 
-// kind is the type of the queue; ok is false unless amqpd has that type. Before 3.8 RabbitMQ lists none.
+// kind returns the queue's type, and false if amqpd does not support it. RabbitMQ before 3.8 reports
+// no type.
 func (q *listedQueue) kind() (kind policy.Kind, ok bool) {
 	kind, ok = policy.ParseKind(cmp.Or(q.Type, "classic"))
 	return kind, ok && kind != policy.Stream
 }
 
-// heldWithoutConsumer tells whether a client holds messages by basic.get, or has cancelled its consumer and not settled them.
+// heldWithoutConsumer reports whether a client holds messages from basic.get, or from a consumer that
+// it cancelled without settling them.
 func (q *listedQueue) heldWithoutConsumer() bool { return q.Unacknowledged > 0 && q.Consumers == 0 }
 
 // policyKinds are the paths of policies and operator policies in the management API.
 var policyKinds = [...]string{"policies", "operator-policies"}
 
-// inventory is the queues of a broker, and the policies that set their limits.
+// inventory holds a broker's queues and the policies that set their limits.
 type inventory struct {
-	major    int // of RabbitMQ's version
+	major    int // RabbitMQ's major version
 	queues   map[queueKey]*listedQueue
 	policies [len(policyKinds)][]policy.Policy
 	matchers map[string][]*policy.Matcher // by virtual host, built on demand
 }
 
-// readInventory asks a node for its inventory.
+// readInventory fetches a node's inventory.
 func readInventory(ctx context.Context, n *node) (*inventory, error) {
 	const columns = "name,vhost,type,state,exclusive,auto_delete,arguments,consumers,messages_ready,messages_unacknowledged,message_bytes_ready"
 	var overview struct {
@@ -84,11 +86,11 @@ func readInventory(ctx context.Context, n *node) (*inventory, error) {
 	return v, nil
 }
 
-// statisticsAge is the most that the figures of a queue lag behind in RabbitMQ, by default: two intervals of 5 s.
+// statisticsAge is the most that RabbitMQ's queue statistics lag by default: two intervals of 5 s.
 const statisticsAge = 10 * time.Second
 
-// settledInventory is readInventory for the source. Where the figures show messages held without a consumer it waits
-// for newer ones, because an interrupted run looks the same for some seconds.
+// settledInventory is readInventory for the source. If the statistics show messages held without a
+// consumer, it waits for newer ones, because an interrupted run looks the same for a few seconds.
 func settledInventory(ctx context.Context, n *node) (*inventory, error) {
 	for deadline := time.Now().Add(statisticsAge); ; {
 		v, err := readInventory(ctx, n)
@@ -110,7 +112,7 @@ func settledInventory(ctx context.Context, n *node) (*inventory, error) {
 	}
 }
 
-// merge makes v what it would be after importing the definitions of other.
+// merge updates v as if the definitions of other had been imported.
 func (v *inventory) merge(other *inventory) {
 	for key, q := range other.queues {
 		if v.queues[key] == nil && !isCheckpoint(key.name) {
@@ -125,7 +127,7 @@ func (v *inventory) merge(other *inventory) {
 	clear(v.matchers)
 }
 
-// topPriority is the highest priority among the policies of a virtual host, other than migrate's own.
+// topPriority returns the highest priority among a virtual host's policies, excluding migrate's own.
 func (v *inventory) topPriority(vhost string) (top int) {
 	for _, p := range slices.Concat(v.policies[:]...) {
 		if p.Vhost == vhost && p.Name != mover {
@@ -135,8 +137,8 @@ func (v *inventory) topPriority(vhost string) (top int) {
 	return top
 }
 
-// values are what the argument x-KEY, the policy and the operator policy of a queue say about a key.
-// The policies are matched here, because RabbitMQ lists those of a queue only with its figures.
+// values returns the values that a queue's x-KEY argument, policy and operator policy give for a key.
+// Policies are matched here, because RabbitMQ reports a queue's policies only with its statistics.
 func (v *inventory) values(q *listedQueue, key string) (values []any) {
 	if v.matchers[q.Vhost] == nil {
 		for _, all := range v.policies {
@@ -156,7 +158,7 @@ func (v *inventory) values(q *listedQueue, key string) (values []any) {
 	return values
 }
 
-// limit is the lowest of the values for a key, nil if there is none. A negative value sets no limit.
+// limit returns the lowest value for a key, or nil if there is none. Negative values mean no limit.
 func (v *inventory) limit(q *listedQueue, key string) (lowest *int) {
 	for _, value := range v.values(q, key) {
 		if n, err := json.Number(fmt.Sprint(value)).Int64(); err == nil && n >= 0 && (lowest == nil || int(n) < *lowest) {
@@ -166,10 +168,10 @@ func (v *inventory) limit(q *listedQueue, key string) (lowest *int) {
 	return lowest
 }
 
-// defaultDeliveryLimit is the limit of a quorum queue that sets none, since RabbitMQ 4.0.
+// defaultDeliveryLimit is the default delivery limit of quorum queues since RabbitMQ 4.0.
 const defaultDeliveryLimit = 20
 
-// deliveryLimit is how often a message may be requeued, nil if without end.
+// deliveryLimit returns how often a message may be requeued, or nil if there is no limit.
 func (v *inventory) deliveryLimit(q *listedQueue) *int {
 	switch {
 	case q.Type != "quorum":

@@ -11,14 +11,14 @@ import (
 	"amqpd/migrate"
 )
 
-// job is a queue that has messages to move, or a checkpoint to clear.
+// job is a queue with messages to move or a checkpoint to clear.
 type job struct {
 	migrate.Queue
 	ready int // messages on the source
 }
 
-// plan returns the jobs of a pass, the longest queue first, and notes why it leaves other queues alone.
-// It does not return to a queue that has been left.
+// plan returns the jobs of one pass, longest queue first, and records why it skips other queues. A
+// queue that was skipped once is not tried again.
 func (m *migration) plan(ctx context.Context) (jobs []job) {
 	names := map[string][]string{} // by virtual host
 	for key, q := range m.from.queues {
@@ -38,7 +38,7 @@ func (m *migration) plan(ctx context.Context) (jobs []job) {
 			if err == nil {
 				state = states[i]
 			}
-			switch j, err := m.judge(key, state); {
+			switch j, err := m.planQueue(key, state); {
 			case err != nil:
 				m.leave(key, err)
 			case j != nil:
@@ -52,7 +52,7 @@ func (m *migration) plan(ctx context.Context) (jobs []job) {
 	return jobs
 }
 
-// unreadable is why no message can be taken from a queue of the source; nil if that can be tried.
+// unreadable returns why a source queue cannot be consumed, or nil if it can be tried.
 func unreadable(q *listedQueue) error {
 	switch _, known := q.kind(); {
 	case !known:
@@ -65,15 +65,17 @@ func unreadable(q *listedQueue) error {
 	return nil
 }
 
-// judge returns the job for a queue, nil if there is nothing to do, or why moving it would not be safe.
-func (m *migration) judge(key queueKey, state migrate.State) (*job, error) {
+// planQueue returns the job for a queue, nil if there is nothing to do, or an error if moving it would
+// be unsafe.
+func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 	from, to := m.from.queues[key], m.to.queues[key]
 	limit := m.from.deliveryLimit(from)
 	j := &job{ready: state.Ready, Queue: migrate.Queue{
 		Vhost: key.vhost, Name: key.name, Octets: from.Bytes / max(1, from.Ready),
 		AutoDelete: from.AutoDelete, Quorum: from.Type == "quorum", DeliveryLimit: limit != nil,
 	}}
-	// The consumer or the held messages of an unfinished queue may be those of the run that died. Move waits for its lock, and looks again.
+	// The consumer or held messages of an unfinished queue may belong to a run that died. Move waits
+	// for that run's lock and checks again.
 	checkpoint := queueKey{key.vhost, j.Checkpoint()}
 	unfinished := m.to.queues[checkpoint] != nil
 	switch {
@@ -99,7 +101,7 @@ func (m *migration) judge(key queueKey, state migrate.State) (*job, error) {
 	j.MaxLength, j.FreeBytes = m.to.limit(to, "max-length"), m.to.limit(to, "max-length-bytes")
 	overflow := m.to.values(to, "overflow")
 	if j.MaxLength != nil && to.Type == "quorum" && len(overflow) > 0 && overflow[len(overflow)-1] == "reject-publish" {
-		*j.MaxLength++ // such a queue refuses messages only when it is over its limit (amqp-behaviour §4.5)
+		*j.MaxLength++ // such a queue rejects only once it is over its limit (amqp-behaviour §4.5)
 	}
 	if j.FreeBytes != nil {
 		*j.FreeBytes -= to.Bytes

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Nearest gives the candidate with the fewest edits from word, the first of
-// equals. There must be a candidate.
+// Nearest returns the first candidate with the smallest edit distance from word. There must be at
+// least one candidate.
 func Nearest(word string, candidates []string) string {
 	return slices.MinFunc(candidates, func(a, b string) int {
 		return cmp.Compare(edits(word, a), edits(word, b))
 	})
 }
 
-// edits is the Levenshtein distance of a and b in bytes.
+// edits returns the Levenshtein distance between a and b, in bytes.
 func edits(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -18,38 +18,38 @@ import (
 	"time"
 )
 
-// usual are the places where a node's data directory is when nobody says.
-var usual = []string{"/var/lib/rabbitmq/amqpd", "/var/lib/rabbitmq", "/var/lib/amqpd", "/data", "/bitnami/rabbitmq/mnesia/amqpd", "./data", "./amqpd-data"}
+// defaultDirs lists the data directories that are tried if none is given.
+var defaultDirs = []string{"/var/lib/rabbitmq/amqpd", "/var/lib/rabbitmq", "/var/lib/amqpd", "/data", "/bitnami/rabbitmq/mnesia/amqpd", "./data", "./amqpd-data"}
 
-// node is the one that a command speaks with, over the management API.
+// node is a client of one node's management API.
 type node struct {
 	client    http.Client
 	base      *url.URL
-	dir       string // its data directory; "" with a URL
-	away      bool   // another node of its cluster is meant
-	elsewhere bool   // it is reached on its cluster's port, with the secret
+	dir       string // the data directory; "" when using a URL
+	viaPeer   bool   // the target is another node of the cluster
+	viaCookie bool   // connected through the cluster port, with the secret
 	Identity
 }
 
-// Identity is what a node answers on its socket, whether its broker runs or not.
+// Identity is what a node reports on its socket, whether or not its broker is running.
 type Identity struct {
 	Node    string `json:"node"`
 	Running bool   `json:"running"`
-	Booting bool   `json:"booting,omitempty"` // the broker is being started, and may wait for its cluster
-	PID     int    `json:"pid"`               // 0: elsewhere
-	// PluginsFile is where the node looks for RabbitMQ's enabled_plugins; "" nowhere.
+	Booting bool   `json:"booting,omitempty"` // the broker is starting, and may be waiting for its cluster
+	PID     int    `json:"pid"`               // 0 for a remote node
+	// PluginsFile is the path of the node's enabled_plugins file, or "" if it reads none.
 	PluginsFile string `json:"plugins_file,omitempty"`
 }
 
-// IdentityPath is where a node tells its Identity, OrderPath what orders are sent below. SettingsPath
-// lists its settings, also while the broker does not run.
+// Paths of the control server. IdentityPath returns the node's Identity, and orders are posted below
+// OrderPath. SettingsPath lists the settings, even while the broker is stopped.
 const (
 	SettingsPath = "/control/settings"
 	IdentityPath = "/control/"
 	OrderPath    = "/control/order/"
 )
 
-// The orders that a node takes on its socket.
+// The orders that a node's process accepts on its socket.
 const (
 	Stop        = "stop"
 	StopApp     = "stop_app"
@@ -59,32 +59,32 @@ const (
 	JoinCluster = "join_cluster"
 )
 
-// Orders are all of them.
+// Orders lists all orders.
 var Orders = []string{Stop, StopApp, StartApp, Reset, ForceReset, JoinCluster}
 
-// refusal is an answer of the node that is no success.
-type refusal struct {
+// apiError is an error response from the node.
+type apiError struct {
 	status int
 	reason string
-	queues []string // in RabbitMQ's words, those that a health check is about
+	queues []string // the queues that a health check names, in RabbitMQ's wording
 }
 
-// Error is the node's reason.
-func (r *refusal) Error() string { return r.reason }
+// Error returns the node's reason.
+func (r *apiError) Error() string { return r.reason }
 
-// refused tells whether err is the node's answer of that status.
-func refused(err error, status int) bool {
-	r := (*refusal)(nil)
+// hasStatus reports whether err is an API error with the given status.
+func hasStatus(err error, status int) bool {
+	r := (*apiError)(nil)
 	return errors.As(err, &r) && r.status == status
 }
 
-// reach connects to the node that the flags and the environment name, or that is here.
+// reach connects to the node named by the flags and the environment, or else to the local node.
 func (c *call) reach() error {
 	var failed error
 	for _, where := range c.places() {
 		n, err := where(c.ctx)
 		if err == nil {
-			err = n.speakFor(c.ctx, c.wanted)
+			err = n.selectTarget(c.ctx, c.wanted)
 		}
 		if err == nil {
 			c.node = n
@@ -95,12 +95,12 @@ func (c *call) reach() error {
 		}
 	}
 	if failed == nil {
-		failed = errors.New("no node runs here, whose data directory would be " + strings.Join(usual, " or "))
+		failed = errors.New("no node runs here; looked for its data directory in " + strings.Join(defaultDirs, " or "))
 	}
 	return c.unreachable(failed)
 }
 
-// places are the ways to a node, in the order in which they are tried.
+// places returns the ways to reach a node, in the order in which they are tried.
 func (c *call) places() []func(context.Context) (*node, error) {
 	if address := cmp.Or(c.url, os.Getenv("AMQPD_URL")); address != "" {
 		return []func(context.Context) (*node, error){func(ctx context.Context) (*node, error) { return remote(ctx, address) }}
@@ -116,26 +116,26 @@ func (c *call) places() []func(context.Context) (*node, error) {
 	return list
 }
 
-// dirs are where the node's data may be.
+// dirs returns the candidate data directories.
 func (c *call) dirs() []string {
 	if dir := cmp.Or(c.dataDir, os.Getenv("AMQPD_DATA_DIR")); dir != "" {
 		return []string{dir}
 	}
-	// Probes and hooks of a pod get the variables from which the node has its data directory.
+	// A pod's probes and hooks inherit the variables that set the node's data directory.
 	if dir := cmp.Or(os.Getenv("RABBITMQ_MNESIA_DIR"), os.Getenv("RABBITMQ_MNESIA_BASE")); dir != "" {
-		return append([]string{filepath.Join(dir, "amqpd")}, usual...)
+		return append([]string{filepath.Join(dir, "amqpd")}, defaultDirs...)
 	}
-	return usual
+	return defaultDirs
 }
 
-// speakFor finds the node that a name means: this one, or another one of its cluster, which it speaks for
-// from then on. A name without a host is that on any.
-func (n *node) speakFor(ctx context.Context, wanted string) error {
+// selectTarget resolves a node name to this node or to another member of its cluster, which then
+// becomes the target of requests. A name without a host matches any host.
+func (n *node) selectTarget(ctx context.Context, wanted string) error {
 	means := func(name string) bool {
 		short, _, _ := strings.Cut(name, "@")
 		return wanted == "" || wanted == name || wanted == short
 	}
-	if means(n.Node) || n.elsewhere {
+	if means(n.Node) || n.viaCookie {
 		return nil
 	}
 	var others []struct {
@@ -143,12 +143,12 @@ func (n *node) speakFor(ctx context.Context, wanted string) error {
 		Running bool
 	}
 	if n.Running {
-		_ = n.do(ctx, http.MethodGet, "/api/nodes?columns=name,running", nil, &others) // without an answer it knows no others
+		_ = n.do(ctx, http.MethodGet, "/api/nodes?columns=name,running", nil, &others) // on failure no other nodes are known
 	}
 	for _, o := range others {
 		switch {
 		case means(o.Name) && o.Running:
-			n.Identity, n.away = Identity{Node: o.Name, Running: true}, true
+			n.Identity, n.viaPeer = Identity{Node: o.Name, Running: true}, true
 			return nil
 		case means(o.Name):
 			return fmt.Errorf("%s is not running, as %s says", o.Name, n.Node)
@@ -157,7 +157,7 @@ func (n *node) speakFor(ctx context.Context, wanted string) error {
 	return errors.New("the node here is " + n.Node)
 }
 
-// ready refuses a command that needs the broker to run, or not to.
+// ready fails if the broker is not in the state that the command requires.
 func (c *call) ready() error {
 	switch {
 	case c.command.needs == running && !c.node.Running:
@@ -170,13 +170,13 @@ func (c *call) ready() error {
 	return nil
 }
 
-// needsApp is the failure of a command that the broker's state is in the way of.
+// needsApp returns the failure for a broker in the wrong state.
 func (c *call) needsApp(state, do, with string) error {
 	const text = "Error: this command requires the 'rabbit' app to be %s on the target node. %s it with 'rabbitmqctl %s'."
 	return &failure{exitUsage, fmt.Sprintf(text, state, do, with) + c.howTo()}
 }
 
-// unreachable is the failure of a command that finds no node.
+// unreachable returns the failure for a node that cannot be reached.
 func (c *call) unreachable(why error) error {
 	name := cmp.Or(c.wanted, "amqpd")
 	return &failure{exitUnavailable, fmt.Sprintf(`Error: unable to perform an operation on node '%s'. Please see diagnostics information and suggestions below.
@@ -192,7 +192,7 @@ Most common reasons for this are:
  * This user may not reach it: only root and the user that runs the node may`, name, why)}
 }
 
-// cause leaves out of an error what the sentence around it says already.
+// cause strips from an error what the surrounding message already says.
 func cause(err error) error {
 	var op *net.OpError
 	var sys *os.SyscallError
@@ -205,8 +205,8 @@ func cause(err error) error {
 	return err
 }
 
-// local speaks with the node whose data are in dir. Where nobody named that, one without a node is
-// no more than fs.ErrNotExist.
+// local connects to the node whose data directory is dir. Unless the user named that directory, a
+// missing socket is returned as a plain fs.ErrNotExist.
 func local(ctx context.Context, dir string, named bool) (*node, error) {
 	n := &node{dir: dir, base: &url.URL{Scheme: "http", Host: "node"}}
 	n.client.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return Dial(dir) }}
@@ -217,24 +217,24 @@ func local(ctx context.Context, dir string, named bool) (*node, error) {
 	return n, err
 }
 
-// remote speaks with a node elsewhere, as the user in its URL.
+// remote connects to a management API by URL, as the user in the URL.
 func remote(ctx context.Context, text string) (*node, error) {
 	base, err := url.Parse(strings.TrimSuffix(text, "/"))
 	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, fail(exitUsage, "--url has to be like http://user:password@host:15672")
+		return nil, fail(exitUsage, "--url must be of the form http://user:password@host:15672")
 	}
 	n := &node{base: base, Identity: Identity{Running: true}}
 	return n, n.do(ctx, http.MethodGet, "/api/overview?columns=node", nil, &n.Identity)
 }
 
-// close lets go of the connection.
+// close closes the connection.
 func (n *node) close() {
 	if n != nil {
 		n.client.CloseIdleConnections()
 	}
 }
 
-// path is a path of the management API, each part one segment.
+// path builds a management API path, escaping each part as one segment.
 func path(parts ...string) string {
 	var b strings.Builder
 	b.WriteString("/api")
@@ -244,20 +244,20 @@ func path(parts ...string) string {
 	return b.String()
 }
 
-// do sends a request with body, as JSON unless it is an io.Reader, and reads the answer into
-// answer, where there is one.
+// do sends a request. body is encoded as JSON unless it is an io.Reader. The response is decoded into
+// answer, unless that is nil.
 func (n *node) do(ctx context.Context, method, path string, body, answer any) error {
 	return n.send(ctx, method, path, http.Header{}, body, answer)
 }
 
-// login tries the name and password of a user.
+// login checks a user name and password.
 func (n *node) login(ctx context.Context, name, password string) error {
 	r := http.Request{Header: http.Header{}}
 	r.SetBasicAuth(name, password)
 	return n.send(ctx, http.MethodGet, "/api/whoami", r.Header, nil, nil)
 }
 
-// send is do with a header.
+// send is like do, with request headers.
 func (n *node) send(ctx context.Context, method, path string, header http.Header, body, answer any) error {
 	var sent io.Reader
 	switch b := body.(type) {
@@ -283,7 +283,7 @@ func (n *node) send(ctx context.Context, method, path string, header http.Header
 	}
 	defer got.Body.Close()
 	if got.StatusCode >= 300 {
-		return refusalOf(got)
+		return readAPIError(got)
 	}
 	switch to := answer.(type) {
 	case nil:
@@ -297,8 +297,8 @@ func (n *node) send(ctx context.Context, method, path string, header http.Header
 	return d.Decode(answer)
 }
 
-// refusalOf reads why the node refused something.
-func refusalOf(got *http.Response) error {
+// readAPIError reads an error response.
+func readAPIError(got *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(got.Body, 64<<20))
 	told := struct {
 		Reason any
@@ -313,36 +313,36 @@ func refusalOf(got *http.Response) error {
 	if reason == "" {
 		reason = got.Status
 	}
-	r := &refusal{status: got.StatusCode, reason: reason}
+	r := &apiError{status: got.StatusCode, reason: reason}
 	for _, q := range told.Queues {
 		r.queues = append(r.queues, q.Name)
 	}
 	return r
 }
 
-// get reads what is at a path.
+// get sends a GET request.
 func (c *call) get(path string, answer any) error {
 	return c.node.do(c.ctx, http.MethodGet, path, nil, answer)
 }
 
-// put sends body to a path.
+// put sends a PUT request.
 func (c *call) put(path string, body any) error {
 	return c.node.do(c.ctx, http.MethodPut, path, body, nil)
 }
 
-// post sends body to a path that acts.
+// post sends a POST request.
 func (c *call) post(path string, body any) error {
 	return c.node.do(c.ctx, http.MethodPost, path, body, nil)
 }
 
-// delete removes what is at a path.
+// delete sends a DELETE request.
 func (c *call) delete(path string) error {
 	return c.node.do(c.ctx, http.MethodDelete, path, nil, nil)
 }
 
-// wait looks each moment whether done holds, until patience is over.
-func (c *call) wait(patience time.Duration, done func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(c.ctx, patience)
+// wait polls done until it returns true or the timeout expires.
+func (c *call) wait(timeout time.Duration, done func() (bool, error)) error {
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()

@@ -12,48 +12,48 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// options are the flags that every command takes.
+// options holds the flags that every command takes.
 type options struct {
-	wanted        string // the node that is meant; "" the one that is found
+	wanted        string // the target node; "" means whichever is found
 	vhost         string
 	quiet, silent bool
 	formatter     string
 	noHeaders     bool
-	seconds       int // what the command may take; 0 is as long as it likes
+	seconds       int // timeout; 0 means none
 	help          bool
 	dataDir       string
 	url           string
 	cookie        string
-	own           *pflag.FlagSet // the command's flags, its own among them
+	own           *pflag.FlagSet // all flags, including the command's own
 }
 
-// flags makes a set of the flags that every command takes.
+// flags returns the set of flags that every command takes.
 func (o *options) flags() *pflag.FlagSet {
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.Usage = func() {}
-	fs.StringVarP(&o.wanted, "node", "n", "", "the node that is meant")
+	fs.StringVarP(&o.wanted, "node", "n", "", "the target node")
 	fs.StringVarP(&o.vhost, "vhost", "p", "/", "the virtual host")
-	fs.BoolVarP(&o.quiet, "quiet", "q", false, "print no more than the answer")
-	fs.BoolVarP(&o.silent, "silent", "s", false, "nor the head of a table")
+	fs.BoolVarP(&o.quiet, "quiet", "q", false, "print only the result")
+	fs.BoolVarP(&o.silent, "silent", "s", false, "print only the result, without table headers")
 	fs.StringVar(&o.formatter, "formatter", "", "json, csv, table, pretty_table, erlang or string")
-	fs.BoolVar(&o.noHeaders, "no-table-headers", false, "print a table without its head")
-	fs.IntVarP(&o.seconds, "timeout", "t", 0, "seconds that the command may take")
-	fs.BoolVarP(&o.help, "help", "?", false, "tell about the command")
+	fs.BoolVar(&o.noHeaders, "no-table-headers", false, "omit table headers")
+	fs.IntVarP(&o.seconds, "timeout", "t", 0, "timeout in seconds")
+	fs.BoolVarP(&o.help, "help", "?", false, "show the command's help")
 	fs.StringVar(&o.dataDir, "data-dir", "", "the node's data directory")
-	fs.StringVar(&o.url, "url", "", "the management API of a node elsewhere, http://user:password@host:15672")
-	fs.BoolP("longnames", "l", false, "has no effect: a node's name may have dots in any case")
+	fs.StringVar(&o.url, "url", "", "the management API of a remote node, http://user:password@host:15672")
+	fs.BoolP("longnames", "l", false, "has no effect: node names may always contain dots")
 	fs.StringVar(&o.cookie, "erlang-cookie", "", "the cluster's secret, for a node on another machine")
 	return fs
 }
 
-// parse reads the command line: first for the name of the command, wherever it stands, then
-// for the flags of that.
+// parse parses the command line twice: first to find the command's name, which may be anywhere, and
+// then with that command's flags.
 func (c *call) parse() error {
 	first := new(options).flags()
 	first.ParseErrorsAllowlist.UnknownFlags = true
 	asksVersion := first.Bool("version", false, "")
-	_ = first.Parse(c.given) // a value that is none is found below, when there is a command to tell about
+	_ = first.Parse(c.given) // invalid values are reported below, once the command is known
 	name := first.Arg(0)
 	asksHelp, _ := first.GetBool("help")
 	switch {
@@ -64,7 +64,7 @@ func (c *call) parse() error {
 	}
 	i := slices.IndexFunc(c.given, func(arg string) bool { return find(c.tool, arg) != nil })
 	if find(c.tool, name) == nil && i > 0 && strings.HasPrefix(c.given[i-1], "-") {
-		name = c.given[i] // it was taken for the value of the flag before it
+		name = c.given[i] // it was parsed as the value of the preceding flag
 	}
 	if c.command = find(c.tool, name); c.command == nil {
 		return c.unknown(name)
@@ -79,7 +79,7 @@ func (c *call) parse() error {
 	return nil
 }
 
-// optionOf names the flag that an error of pflag is about.
+// optionOf names the flag that a pflag error is about.
 func optionOf(err error) string {
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) {
 		dashes := "--"
@@ -94,10 +94,10 @@ func optionOf(err error) string {
 	return err.Error()
 }
 
-// usedFlag finds a flag in the usage of a command: its name, its letter, and what its value is.
+// usedFlag matches a flag in a command's usage: its name, its short form, and the start of its value.
 var usedFlag = regexp.MustCompile(`--([a-z-]+)(?:\|-(\w))?( "?<)?`)
 
-// addFlags adds the flags that the usage of a command tells of.
+// addFlags defines the flags that appear in a command's usage.
 func (m *command) addFlags(fs *pflag.FlagSet) {
 	for _, f := range usedFlag.FindAllStringSubmatch(m.use, -1) {
 		name, letter := f[1], f[2]
@@ -114,19 +114,20 @@ func (m *command) addFlags(fs *pflag.FlagSet) {
 	}
 }
 
-// text is the value of one of the command's own flags, "" where it was not given.
+// text returns the value of one of the command's own flags, or "" if it was not given.
 func (c *call) text(flag string) string {
 	text, _ := c.own.GetString(flag)
 	return text
 }
 
-// flag tells whether one of the command's own flags was given.
+// flag reports whether one of the command's own flags was given.
 func (c *call) flag(name string) bool {
 	on, _ := c.own.GetBool(name)
 	return on
 }
 
-// number is the value of one of the command's own flags, otherwise where it was not given.
+// number returns the integer value of one of the command's own flags, or otherwise if it was not
+// given.
 func (c *call) number(flag string, otherwise int) (int, error) {
 	text := strings.TrimSpace(c.text(flag))
 	if text == "" {
@@ -135,8 +136,8 @@ func (c *call) number(flag string, otherwise int) (int, error) {
 	return strconv.Atoi(text)
 }
 
-// patience is how long the command may take, otherwise where nobody said.
-func (c *call) patience(otherwise time.Duration) time.Duration {
+// timeout returns the value of --timeout, or otherwise if it was not given.
+func (c *call) timeout(otherwise time.Duration) time.Duration {
 	if c.seconds > 0 {
 		return time.Duration(c.seconds) * time.Second
 	}

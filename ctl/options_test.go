@@ -2,13 +2,13 @@ package ctl
 
 import "testing"
 
-// A command's own flags may stand in front of its name, as Dockerfiles have them.
+// A command's own flags may precede its name, as they often do in Dockerfiles.
 func TestParse_FindsTheCommand(t *testing.T) {
 	for _, test := range []struct {
 		tool string
 		args []string
 		name string
-		rest int // arguments behind it
+		rest int // number of arguments after the name
 	}{
 		{"rabbitmq-plugins", []string{"--offline", "enable", "rabbitmq_mqtt"}, "enable", 1},
 		{"rabbitmq-plugins", []string{"enable", "--offline", "a", "b"}, "enable", 2},

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// peerOf asks the system who is at the other end.
+// peerOf returns the credentials of the process at the other end.
 func peerOf(c *net.UnixConn) (p Peer, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {

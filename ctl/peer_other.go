@@ -4,5 +4,5 @@ package ctl
 
 import "net"
 
-// peerOf knows nobody here: the socket's mode alone keeps others out.
+// peerOf cannot identify peers on this system. Only the socket's file mode keeps other users out.
 func peerOf(*net.UnixConn) (Peer, error) { return Peer{UID: -1, User: "owner"}, nil }

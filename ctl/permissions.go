@@ -2,7 +2,7 @@ package ctl
 
 import "net/http"
 
-// permission is what a user may do in a virtual host, or with an exchange of it.
+// permission is a user's permission in a virtual host, or topic permission on one of its exchanges.
 type permission struct {
 	User      string `json:"user,omitempty"`
 	Vhost     string `json:"vhost,omitempty"`
@@ -12,24 +12,24 @@ type permission struct {
 	Read      string `json:"read"`
 }
 
-// noVhost is the failure of a command about a virtual host that is not there.
+// noVhost returns the failure for a virtual host that does not exist.
 func noVhost(name string) error {
 	return &failure{exitData, "Virtual host '" + name + "' does not exist"}
 }
 
-// inVhost tells whether there is the virtual host that the flags name.
-func (c *call) inVhost() error {
+// requireVhost fails unless the virtual host named by the flags exists.
+func (c *call) requireVhost() error {
 	var found object
 	err := c.get(path("vhosts", c.vhost), &found)
-	if refused(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) {
 		return noVhost(c.vhost)
 	}
 	return err
 }
 
-// forUser refuses a change for a user or in a virtual host that is not there.
-func (c *call) forUser(name string) error {
-	if c.inVhost() != nil {
+// requireVhostAndUser fails unless both the virtual host and the user exist.
+func (c *call) requireVhostAndUser(name string) error {
+	if c.requireVhost() != nil {
 		return fail(exitUnavailable, "Virtual host %s does not exist", c.vhost)
 	}
 	if _, err := c.user(name); isNoUser(err) {
@@ -38,45 +38,45 @@ func (c *call) forUser(name string) error {
 	return nil
 }
 
-// setPermissions is rabbitmqctl set_permissions.
+// setPermissions implements rabbitmqctl set_permissions.
 func setPermissions(c *call) error {
 	name := c.args[0]
 	c.banner(`Setting permissions for user "%s" in vhost "%s" ...`, name, c.vhost)
-	if err := c.forUser(name); err != nil {
+	if err := c.requireVhostAndUser(name); err != nil {
 		return err
 	}
 	return c.put(path("permissions", c.vhost, name), permission{Configure: c.args[1], Write: c.args[2], Read: c.args[3]})
 }
 
-// clearPermissions is rabbitmqctl clear_permissions.
+// clearPermissions implements rabbitmqctl clear_permissions.
 func clearPermissions(c *call) error {
 	name := c.args[0]
 	c.banner(`Clearing permissions for user "%s" in vhost "%s" ...`, name, c.vhost)
-	if err := c.forUser(name); err != nil {
+	if err := c.requireVhostAndUser(name); err != nil {
 		return err
 	}
 	return c.clear(path("permissions", c.vhost, name))
 }
 
-// clear deletes what may not be there.
+// clear deletes an object and ignores a 404.
 func (c *call) clear(path string) error {
-	if err := c.delete(path); !refused(err, http.StatusNotFound) {
+	if err := c.delete(path); !hasStatus(err, http.StatusNotFound) {
 		return err
 	}
 	return nil
 }
 
-// setTopicPermissions is rabbitmqctl set_topic_permissions.
+// setTopicPermissions implements rabbitmqctl set_topic_permissions.
 func setTopicPermissions(c *call) error {
 	name, exchange := c.args[0], c.args[1]
 	c.banner(`Setting topic permissions on "%s" for user "%s" in vhost "%s" ...`, exchange, name, c.vhost)
-	if err := c.forUser(name); err != nil {
+	if err := c.requireVhostAndUser(name); err != nil {
 		return err
 	}
 	return c.put(path("topic-permissions", c.vhost, name), permission{Exchange: exchange, Write: c.args[2], Read: c.args[3]})
 }
 
-// clearTopicPermissions is rabbitmqctl clear_topic_permissions.
+// clearTopicPermissions implements rabbitmqctl clear_topic_permissions.
 func clearTopicPermissions(c *call) error {
 	name, where := c.args[0], []string{"topic-permissions", c.vhost, c.args[0]}
 	if len(c.args) > 1 {
@@ -85,47 +85,47 @@ func clearTopicPermissions(c *call) error {
 	} else {
 		c.banner(`Clearing topic permissions for user "%s" in vhost "%s" ...`, name, c.vhost)
 	}
-	if err := c.forUser(name); err != nil {
+	if err := c.requireVhostAndUser(name); err != nil {
 		return err
 	}
 	return c.clear(path(where...))
 }
 
-// permissions lists the permissions at a path, with a column of each cell.
+// permissions prints the permissions at a path. row returns each permission's cells.
 func (c *call) permissions(path string, columns []string, row func(*permission) []any) error {
 	var found []permission
 	if err := c.get(path, &found); err != nil {
 		return err
 	}
-	r := rows{columns: columns, whole: true}
+	r := rows{columns: columns, blankIfEmpty: true}
 	for i := range found {
 		r.list = append(r.list, row(&found[i]))
 	}
 	return c.print(r)
 }
 
-// listPermissions is rabbitmqctl list_permissions.
+// listPermissions implements rabbitmqctl list_permissions.
 func listPermissions(c *call) error {
 	c.banner(`Listing permissions for vhost "%s" ...`, c.vhost)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	return c.permissions(path("vhosts", c.vhost, "permissions"), []string{"user", "configure", "write", "read"},
 		func(p *permission) []any { return []any{p.User, p.Configure, p.Write, p.Read} })
 }
 
-// listTopicPermissions is rabbitmqctl list_topic_permissions.
+// listTopicPermissions implements rabbitmqctl list_topic_permissions.
 func listTopicPermissions(c *call) error {
 	c.banner(`Listing topic permissions for vhost "%s" ...`, c.vhost)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	return c.permissions(path("vhosts", c.vhost, "topic-permissions"), []string{"user", "exchange", "write", "read"},
 		func(p *permission) []any { return []any{p.User, p.Exchange, p.Write, p.Read} })
 }
 
-// known refuses to list something of a user who is not there.
-func (c *call) known(name string) error {
+// requireUser fails unless the user exists.
+func (c *call) requireUser(name string) error {
 	_, err := c.user(name)
 	if isNoUser(err) {
 		return fail(exitUnavailable, `{:no_such_user, "%s"}`, name)
@@ -133,23 +133,23 @@ func (c *call) known(name string) error {
 	return err
 }
 
-// listUserPermissions is rabbitmqctl list_user_permissions.
+// listUserPermissions implements rabbitmqctl list_user_permissions.
 func listUserPermissions(c *call) error {
 	c.banner(`Listing permissions for user "%s" ...`, c.args[0])
-	if err := c.known(c.args[0]); err != nil {
+	if err := c.requireUser(c.args[0]); err != nil {
 		return err
 	}
 	return c.permissions(path("users", c.args[0], "permissions"), []string{"vhost", "configure", "write", "read"},
 		func(p *permission) []any { return []any{p.Vhost, p.Configure, p.Write, p.Read} })
 }
 
-// listUserTopicPermissions is rabbitmqctl list_user_topic_permissions.
+// listUserTopicPermissions implements rabbitmqctl list_user_topic_permissions.
 func listUserTopicPermissions(c *call) error {
 	c.banner(`Listing topic permissions for user "%s" ...`, c.args[0])
-	if err := c.known(c.args[0]); err != nil {
+	if err := c.requireUser(c.args[0]); err != nil {
 		return err
 	}
-	c.noHeaders = true // RabbitMQ's has none
+	c.noHeaders = true // RabbitMQ prints no header here
 	return c.permissions(path("users", c.args[0], "topic-permissions"), []string{"vhost", "exchange", "write", "read"},
 		func(p *permission) []any { return []any{p.Vhost, p.Exchange, p.Write, p.Read} })
 }

@@ -11,55 +11,55 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// elsewhere are plugins that come with RabbitMQ and have no part in amqpd, with what that means.
-var elsewhere = map[string]string{
-	"rabbitmq_amqp1_0":               "clients of AMQP 1.0 cannot connect",
-	"rabbitmq_auth_backend_cache":    "users are kept in the node",
-	"rabbitmq_auth_backend_http":     "users are kept in the node",
-	"rabbitmq_auth_backend_ldap":     "users are kept in the node",
-	"rabbitmq_auth_backend_oauth2":   "users are kept in the node",
-	"rabbitmq_event_exchange":        "GET /api/events and the audit log tell of events",
+// unsupportedPlugins maps the RabbitMQ plugins that amqpd lacks to the consequence.
+var unsupportedPlugins = map[string]string{
+	"rabbitmq_amqp1_0":               "AMQP 1.0 clients cannot connect",
+	"rabbitmq_auth_backend_cache":    "only the node's own users can log in",
+	"rabbitmq_auth_backend_http":     "only the node's own users can log in",
+	"rabbitmq_auth_backend_ldap":     "only the node's own users can log in",
+	"rabbitmq_auth_backend_oauth2":   "only the node's own users can log in",
+	"rabbitmq_event_exchange":        "events are available from GET /api/events and the audit log",
 	"rabbitmq_federation":            "nothing is fetched from other brokers",
 	"rabbitmq_federation_management": "nothing is fetched from other brokers",
-	"rabbitmq_jms_topic_exchange":    "there are no exchanges of its type",
+	"rabbitmq_jms_topic_exchange":    "its exchange type is not available",
 	"rabbitmq_management_visualiser": "the console has pages for exchanges and queues",
-	"rabbitmq_mqtt":                  "clients of MQTT cannot connect",
-	"rabbitmq_peer_discovery_aws":    "--cluster-join takes a name with many addresses",
-	"rabbitmq_peer_discovery_common": "--cluster-join takes a name with many addresses",
-	"rabbitmq_peer_discovery_consul": "--cluster-join takes a name with many addresses",
-	"rabbitmq_peer_discovery_etcd":   "--cluster-join takes a name with many addresses",
+	"rabbitmq_mqtt":                  "MQTT clients cannot connect",
+	"rabbitmq_peer_discovery_aws":    "use --cluster-join with a DNS name that resolves to all nodes",
+	"rabbitmq_peer_discovery_common": "use --cluster-join with a DNS name that resolves to all nodes",
+	"rabbitmq_peer_discovery_consul": "use --cluster-join with a DNS name that resolves to all nodes",
+	"rabbitmq_peer_discovery_etcd":   "use --cluster-join with a DNS name that resolves to all nodes",
 	"rabbitmq_peer_discovery_k8s":    "pods find each other by the name of their headless service",
-	"rabbitmq_shovel":                "shovels are kept and move nothing",
-	"rabbitmq_shovel_management":     "shovels are kept and move nothing",
-	"rabbitmq_stomp":                 "clients of STOMP cannot connect",
+	"rabbitmq_shovel":                "shovel definitions are stored, but move no messages",
+	"rabbitmq_shovel_management":     "shovel definitions are stored, but move no messages",
+	"rabbitmq_stomp":                 "STOMP clients cannot connect",
 	"rabbitmq_stream":                "there are no streams",
 	"rabbitmq_stream_management":     "there are no streams",
-	"rabbitmq_top":                   "the console shows where memory is",
+	"rabbitmq_top":                   "the console shows memory use",
 	"rabbitmq_tracing":               "rabbitmqctl trace_on sends copies to amq.rabbitmq.trace",
-	"rabbitmq_trust_store":           "tls-ca names the authorities",
-	"rabbitmq_web_mqtt":              "clients of MQTT cannot connect",
-	"rabbitmq_web_mqtt_examples":     "clients of MQTT cannot connect",
-	"rabbitmq_web_stomp":             "clients of STOMP cannot connect",
-	"rabbitmq_web_stomp_examples":    "clients of STOMP cannot connect",
+	"rabbitmq_trust_store":           "use tls-ca to name the trusted CAs",
+	"rabbitmq_web_mqtt":              "MQTT clients cannot connect",
+	"rabbitmq_web_mqtt_examples":     "MQTT clients cannot connect",
+	"rabbitmq_web_stomp":             "STOMP clients cannot connect",
+	"rabbitmq_web_stomp_examples":    "STOMP clients cannot connect",
 }
 
-// Lacks tells what it means that amqpd does not have a plugin, false where it has it.
+// Lacks reports whether amqpd lacks a plugin and, if so, describes the consequence.
 func Lacks(plugin string) (means string, lacks bool) {
 	if slices.Contains(rabbitmq.BuiltIn, plugin) {
 		return "", false
 	}
-	return cmp.Or(elsewhere[plugin], "amqpd takes no plugins"), true
+	return cmp.Or(unsupportedPlugins[plugin], "amqpd loads no plugins"), true
 }
 
-// named is the name of the node that is here, or would be.
-func (c *call) named() string {
+// nodeName returns the name of the target node, or a default if none is reachable.
+func (c *call) nodeName() string {
 	if c.node == nil && c.reach() != nil {
 		return cmp.Or(c.wanted, "amqpd")
 	}
 	return c.node.Node
 }
 
-// listPlugins is rabbitmq-plugins list.
+// listPlugins implements rabbitmq-plugins list.
 func listPlugins(c *call) error {
 	pattern := ".*"
 	if len(c.args) > 0 {
@@ -76,7 +76,7 @@ func listPlugins(c *call) error {
 	}
 	found := slices.Clone(on)
 	if !c.flag("enabled") && !c.flag("implicitly-enabled") {
-		found = slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(elsewhere))
+		found = slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(unsupportedPlugins))
 	}
 	found = slices.DeleteFunc(found, func(name string) bool { return !matches.MatchString(name) })
 	slices.Sort(found)
@@ -94,7 +94,7 @@ func listPlugins(c *call) error {
 	if c.flag("minimal") {
 		return c.say("%s", strings.Join(found, "\n"))
 	}
-	c.banner(" Configured: E = explicitly enabled; e = implicitly enabled\n | Status: * = running on %s\n |/", c.named())
+	c.banner(" Configured: E = explicitly enabled; e = implicitly enabled\n | Status: * = running on %s\n |/", c.nodeName())
 	width := 0
 	for _, name := range found {
 		width = max(width, len(name))
@@ -109,25 +109,25 @@ func listPlugins(c *call) error {
 	return nil
 }
 
-// checkPlugins refuses names that no plugin has, and says what it means that others have no part here.
+// checkPlugins rejects unknown plugin names, and warns about plugins that amqpd lacks.
 func (c *call) checkPlugins() error {
-	var strange []string
+	var unknown []string
 	for _, name := range c.args {
-		why, known := elsewhere[name]
+		why, known := unsupportedPlugins[name]
 		switch {
 		case known:
 			fmt.Fprintf(c.Err, "%s is not part of amqpd: %s\n", name, why)
 		case !slices.Contains(rabbitmq.BuiltIn, name):
-			strange = append(strange, ":"+name)
+			unknown = append(unknown, ":"+name)
 		}
 	}
-	if strange != nil {
-		return fail(exitSoftware, "{:plugins_not_found, [%s]}\namqpd loads no plugins from files; rabbitmq-plugins list shows those that are built in", strings.Join(strange, ", "))
+	if unknown != nil {
+		return fail(exitSoftware, "{:plugins_not_found, [%s]}\namqpd loads no plugins from files; rabbitmq-plugins list shows those that are built in", strings.Join(unknown, ", "))
 	}
 	return nil
 }
 
-// enablePlugins is rabbitmq-plugins enable.
+// enablePlugins implements rabbitmq-plugins enable.
 func enablePlugins(c *call) error {
 	return c.configure("Enabling", func(enabled []string) []string {
 		if c.flag("all") {
@@ -137,12 +137,13 @@ func enablePlugins(c *call) error {
 	})
 }
 
-// setPlugins is rabbitmq-plugins set.
+// setPlugins implements rabbitmq-plugins set.
 func setPlugins(c *call) error {
 	return c.configure("Enabling", func([]string) []string { return slices.Clone(c.args) })
 }
 
-// disablePlugins is rabbitmq-plugins disable. Plugins that need a disabled one go with it.
+// disablePlugins implements rabbitmq-plugins disable. Plugins that depend on a disabled one are
+// disabled too.
 func disablePlugins(c *call) error {
 	return c.configure("Disabling", func(enabled []string) []string {
 		return slices.DeleteFunc(slices.Clone(enabled), func(name string) bool {
@@ -156,7 +157,7 @@ func (c *call) configure(doing string, change func(enabled []string) []string) e
 	if len(c.args) == 0 && !c.flag("all") {
 		return c.misused("not enough arguments.")
 	}
-	name, path := c.named(), c.pluginsFile()
+	name, path := c.nodeName(), c.pluginsFile()
 	c.banner("%s plugins on node %s:\n%s", doing, name, strings.Join(c.args, "\n"))
 	if err := c.checkPlugins(); err != nil {
 		return err
@@ -178,9 +179,9 @@ func (c *call) configure(doing string, change func(enabled []string) []string) e
 		strings.Join(builtInOn(after), "\n  "), name, outcome)
 }
 
-// isEnabled is rabbitmq-plugins is_enabled.
+// isEnabled implements rabbitmq-plugins is_enabled.
 func isEnabled(c *call) error {
-	name := c.named()
+	name := c.nodeName()
 	words := [2]string{"plugin " + c.args[0] + " is", "Plugin " + c.args[0] + " is"}
 	if len(c.args) > 1 {
 		list := strings.Join(c.args, ", ")

@@ -13,12 +13,12 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// switches are the built-in plugins that can be off, each with the setting that turns its
-// listeners on and off. The others open no port and are always on.
+// switches lists the built-in plugins that can be disabled, each with the setting that controls its
+// listeners. The others open no port and are always on.
 var switches = []struct{ plugin, setting string }{{"rabbitmq_management", "management"}, {"rabbitmq_prometheus", "prometheus"}}
 
-// pluginsFile is the path of the list of enabled plugins: that of the node that runs here, or
-// else the one that a node would read. It is "" for a node that reads none, or runs elsewhere.
+// pluginsFile returns the path of the enabled_plugins file: that of the running local node, or else
+// the one that a node would read. It returns "" for a node that reads none or is remote.
 func (c *call) pluginsFile() string {
 	if c.node == nil && c.reach() != nil {
 		return cmp.Or(os.Getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), "/etc/rabbitmq/enabled_plugins")
@@ -26,8 +26,8 @@ func (c *call) pluginsFile() string {
 	return c.node.PluginsFile
 }
 
-// listed reads the list of enabled plugins. Without one it gives the list that means the same:
-// all switches on, and logins by certificate possible.
+// listed reads the list of enabled plugins. If there is no file, it returns the equivalent list: all
+// switches on, and certificate logins allowed.
 func listed(path string) (names []string, err error) {
 	entries, err := rabbitmq.Plugins(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -45,7 +45,7 @@ func listed(path string) (names []string, err error) {
 	return names, nil
 }
 
-// builtInOn gives the built-in plugins that are on with a list of enabled ones.
+// builtInOn returns the built-in plugins that are on, given the enabled list.
 func builtInOn(enabled []string) []string {
 	on := slices.Clone(rabbitmq.BuiltIn)
 	for _, s := range switches {
@@ -56,14 +56,14 @@ func builtInOn(enabled []string) []string {
 	return on
 }
 
-// runningPlugins are the built-in plugins that are on.
+// runningPlugins returns the built-in plugins that are on.
 func (c *call) runningPlugins() ([]string, error) {
 	enabled, err := listed(c.pluginsFile())
 	return builtInOn(enabled), err
 }
 
-// savePlugins replaces the list of enabled plugins, and opens or closes the listeners of a node
-// that runs. A list that cannot be written is an error only where that loses a switch.
+// savePlugins replaces the list of enabled plugins, and opens or closes a running node's listeners.
+// Failing to write the list is an error only if a switch has changed.
 func (c *call) savePlugins(path string, before, after []string) error {
 	if slices.Equal(before, after) {
 		return nil
@@ -75,7 +75,7 @@ func (c *call) savePlugins(path string, before, after []string) error {
 		}
 		return nil
 	}
-	// The file is written in place, because containers often have it mounted alone.
+	// The file is written in place, because containers often mount it as a single file.
 	if err := os.WriteFile(path, []byte("["+strings.Join(after, ",")+"].\n"), 0o644); err != nil {
 		if switched {
 			return fail(exitSoftware, "cannot write the list of plugins: %v", err)

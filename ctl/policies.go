@@ -8,7 +8,7 @@ import (
 	"net/http"
 )
 
-// raw is JSON as somebody wrote it. It is refused in RabbitMQ's words where it is none.
+// raw validates JSON text, and fails with RabbitMQ's error if it is invalid.
 func raw(text string) (json.RawMessage, error) {
 	if !json.Valid([]byte(text)) {
 		return nil, fail(exitUnavailable, "JSON decoding error. Reason: badarg")
@@ -16,10 +16,10 @@ func raw(text string) (json.RawMessage, error) {
 	return json.RawMessage(text), nil
 }
 
-// set puts what may be no good, and says in the node's words why.
+// set sends a PUT that may fail validation, and reports the node's reason.
 func (c *call) set(path string, body any) error {
 	err := c.put(path, body)
-	if refused(err, http.StatusBadRequest) {
+	if hasStatus(err, http.StatusBadRequest) {
 		return fail(exitUnavailable, "%s", html.UnescapeString(err.Error()))
 	}
 	return err
@@ -28,22 +28,22 @@ func (c *call) set(path string, body any) error {
 // unset clears a parameter or policy.
 func (c *call) unset(path string) error {
 	err := c.delete(path)
-	if refused(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) {
 		return fail(exitUnavailable, "Parameter does not exist")
 	}
 	return err
 }
 
-// compact is JSON in one line without spaces, its keys as they were.
+// compact removes the white space from JSON, keeping the order of keys.
 func compact(text json.RawMessage) string {
 	var b bytes.Buffer
-	_ = json.Compact(&b, text) // the node sends no other
+	_ = json.Compact(&b, text) // the node sends only valid JSON
 	return b.String()
 }
 
-// policies are the two kinds of policies.
+// policies describes one of the two kinds of policies.
 type policies struct {
-	kind string // in the path of the management API
+	kind string // the path segment in the management API
 	what string // in banners
 	list string
 }
@@ -62,7 +62,7 @@ func listOperatorPolicies(c *call) error {
 	return operatorPolicies.print(c)
 }
 
-// set makes or changes a policy.
+// set creates or updates a policy.
 func (p *policies) set(c *call, what string) error {
 	name, pattern, definition := c.args[0], c.args[1], c.args[2]
 	priority, err := c.number("priority", 0)
@@ -70,7 +70,7 @@ func (p *policies) set(c *call, what string) error {
 		return c.misused("Invalid options for this command:\n--priority : " + c.text("priority"))
 	}
 	c.banner(`Setting %s "%s" for pattern "%s" to "%s" with priority "%d" for vhost "%s" ...`, what, name, pattern, definition, priority, c.vhost)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	value, err := raw(definition)
@@ -91,7 +91,7 @@ func (p *policies) clear(c *call) error {
 // print lists policies.
 func (p *policies) print(c *call) error {
 	c.banner(`Listing %s for vhost "%s" ...`, p.list, c.vhost)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	var found []struct {
@@ -103,7 +103,7 @@ func (p *policies) print(c *call) error {
 	if err := c.get(path(p.kind, c.vhost), &found); err != nil {
 		return err
 	}
-	r := rows{columns: []string{"vhost", "name", "pattern", "apply-to", "definition", "priority"}, whole: true}
+	r := rows{columns: []string{"vhost", "name", "pattern", "apply-to", "definition", "priority"}, blankIfEmpty: true}
 	for _, one := range found {
 		r.list = append(r.list, []any{one.Vhost, one.Name, one.Pattern, one.ApplyTo, compact(one.Definition), one.Priority})
 	}
@@ -116,7 +116,7 @@ type parameter struct {
 	Value           json.RawMessage
 }
 
-// setParameter is rabbitmqctl set_parameter.
+// setParameter implements rabbitmqctl set_parameter.
 func setParameter(c *call) error {
 	component, name := c.args[0], c.args[1]
 	c.banner(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, name, component, c.args[2], c.vhost)
@@ -127,16 +127,16 @@ func setParameter(c *call) error {
 	return c.set(path("parameters", component, c.vhost, name), object{"value": value})
 }
 
-// clearParameter is rabbitmqctl clear_parameter.
+// clearParameter implements rabbitmqctl clear_parameter.
 func clearParameter(c *call) error {
 	c.banner(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, c.args[1], c.args[0], c.vhost)
 	return c.unset(path("parameters", c.args[0], c.vhost, c.args[1]))
 }
 
-// listParameters is rabbitmqctl list_parameters.
+// listParameters implements rabbitmqctl list_parameters.
 func listParameters(c *call) error {
 	c.banner(`Listing runtime parameters for vhost "%s" ...`, c.vhost)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	var found []struct {
@@ -146,7 +146,7 @@ func listParameters(c *call) error {
 	if err := c.get("/api/parameters", &found); err != nil {
 		return err
 	}
-	r := rows{columns: []string{"component", "name", "value"}, whole: true}
+	r := rows{columns: []string{"component", "name", "value"}, blankIfEmpty: true}
 	for _, p := range found {
 		if p.Vhost == c.vhost {
 			r.list = append(r.list, []any{p.Component, p.Name, compact(p.Value)})
@@ -155,7 +155,7 @@ func listParameters(c *call) error {
 	return c.print(r)
 }
 
-// setGlobalParameter is rabbitmqctl set_global_parameter.
+// setGlobalParameter implements rabbitmqctl set_global_parameter.
 func setGlobalParameter(c *call) error {
 	c.banner(`Setting global runtime parameter "%s" to "%s" ...`, c.args[0], c.args[1])
 	value, err := raw(c.args[1])
@@ -165,20 +165,20 @@ func setGlobalParameter(c *call) error {
 	return c.set(path("global-parameters", c.args[0]), object{"value": value})
 }
 
-// clearGlobalParameter is rabbitmqctl clear_global_parameter.
+// clearGlobalParameter implements rabbitmqctl clear_global_parameter.
 func clearGlobalParameter(c *call) error {
 	c.banner(`Clearing global runtime parameter "%s" ...`, c.args[0])
 	return c.unset(path("global-parameters", c.args[0]))
 }
 
-// listGlobalParameters is rabbitmqctl list_global_parameters.
+// listGlobalParameters implements rabbitmqctl list_global_parameters.
 func listGlobalParameters(c *call) error {
 	c.banner("Listing global runtime parameters ...")
 	var found []parameter
 	if err := c.get("/api/global-parameters", &found); err != nil {
 		return err
 	}
-	r := rows{columns: []string{"name", "value"}, whole: true}
+	r := rows{columns: []string{"name", "value"}, blankIfEmpty: true}
 	for _, p := range found {
 		r.list = append(r.list, []any{p.Name, compact(p.Value)})
 	}

@@ -15,16 +15,17 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// startPatience is how long a command waits for a node that starts.
-const startPatience = 5 * time.Minute
+// startTimeout is how long a command waits for a node to start.
+const startTimeout = 5 * time.Minute
 
-// order has the node's process do something, which only commands on its own machine or with the cluster's secret may.
+// order sends an order to the node's process. That works only on the node's machine or with the
+// cluster secret.
 func (c *call) order(what string) error { return c.orderAbout(what, "") }
 
-// orderAbout is order with the node that it is about.
+// orderAbout is like order, for an order that names another node.
 func (c *call) orderAbout(what, node string) error {
-	const only = "%s works on the machine of %s alone, or with its cookie; not with --url"
-	if c.node.away && c.node.dir != "" {
+	const only = "%s works only on the machine of %s, or with its cookie; not with --url"
+	if c.node.viaPeer && c.node.dir != "" {
 		direct, err := c.byCookie(c.ctx, c.node.Node)
 		if err != nil {
 			return fail(exitUnavailable, only+"\n%v", c.command.name(), c.node.Node, err)
@@ -32,32 +33,32 @@ func (c *call) orderAbout(what, node string) error {
 		defer direct.close()
 		c.node = direct
 	}
-	if c.node.dir == "" && !c.node.elsewhere {
+	if c.node.dir == "" && !c.node.viaCookie {
 		return fail(exitUnavailable, only, c.command.name(), c.node.Node)
 	}
 	return c.post(OrderPath+what+"?node="+url.QueryEscape(node), nil)
 }
 
-// ping is rabbitmqctl ping.
+// ping implements rabbitmqctl ping.
 func ping(c *call) error {
 	c.banner("Will ping %s. This only checks if the OS process is running and registered with epmd. Timeout: %d ms.",
-		c.node.Node, c.patience(time.Minute).Milliseconds())
+		c.node.Node, c.timeout(time.Minute).Milliseconds())
 	return c.say("Ping succeeded")
 }
 
-// stopApp is rabbitmqctl stop_app.
+// stopApp implements rabbitmqctl stop_app.
 func stopApp(c *call) error {
 	c.banner("Stopping rabbit application on node %s ...", c.node.Node)
 	return c.order(StopApp)
 }
 
-// startApp is rabbitmqctl start_app.
+// startApp implements rabbitmqctl start_app.
 func startApp(c *call) error {
 	c.banner("Starting node %s ...", c.node.Node)
 	return c.order(StartApp)
 }
 
-// stop is rabbitmqctl stop. With a pid file it waits until that process has ended.
+// stop implements rabbitmqctl stop. With a PID file, it waits until that process has exited.
 func stop(c *call) error {
 	c.banner("Stopping and halting node %s ...", c.node.Node)
 	if err := c.order(Stop); err != nil || len(c.args) == 0 {
@@ -67,27 +68,27 @@ func stop(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.wait(c.patience(startPatience), func() (bool, error) { return !alive(pid), nil })
+	return c.wait(c.timeout(startTimeout), func() (bool, error) { return !alive(pid), nil })
 }
 
-// shutdown is rabbitmqctl shutdown.
+// shutdown implements rabbitmqctl shutdown.
 func shutdown(c *call) error {
 	pid := c.node.PID
 	c.banner("Shutting down RabbitMQ node %s running at PID %d", c.node.Node, pid)
 	if err := c.order(Stop); err != nil {
 		return err
 	}
-	if c.node.elsewhere { // the answer came after the stop
+	if c.node.viaCookie { // the response is sent after the stop
 		return c.say("RabbitMQ node %s successfully shut down", c.node.Node)
 	}
 	c.banner("Waiting for PID %d to terminate", pid)
-	if err := c.wait(c.patience(startPatience), func() (bool, error) { return !alive(pid), nil }); err != nil {
+	if err := c.wait(c.timeout(startTimeout), func() (bool, error) { return !alive(pid), nil }); err != nil {
 		return err
 	}
 	return c.say("RabbitMQ node %s running at PID %d successfully shut down", c.node.Node, pid)
 }
 
-// pidIn reads the number of a process from a file.
+// pidIn reads a PID from a file.
 func pidIn(file string) (int, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -100,30 +101,30 @@ func pidIn(file string) (int, error) {
 	return pid, nil
 }
 
-// alive tells whether there is a process of that number.
+// alive reports whether a process with this PID exists.
 func alive(pid int) bool { return !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
-// reset is rabbitmqctl reset.
+// reset implements rabbitmqctl reset.
 func reset(c *call) error {
 	c.banner("Resetting node %s ...", c.node.Node)
 	return c.order(Reset)
 }
 
-// forceReset is rabbitmqctl force_reset.
+// forceReset implements rabbitmqctl force_reset.
 func forceReset(c *call) error {
 	c.banner("Forcefully resetting node %s ...", c.node.Node)
 	return c.order(ForceReset)
 }
 
-// forceBoot is rabbitmqctl force_boot. The node's process need not run.
+// forceBoot implements rabbitmqctl force_boot. The node's process need not be running.
 func forceBoot(c *call) error {
 	dirs := c.dirs()
 	if c.reach() == nil {
 		if c.node.Running {
 			return c.needsApp("stopped", "Stop", "stop_app")
 		}
-		if c.node.elsewhere {
-			return fail(exitUnavailable, "force_boot works on the machine of %s alone", c.node.Node)
+		if c.node.viaCookie {
+			return fail(exitUnavailable, "force_boot works only on the machine of %s", c.node.Node)
 		}
 		dirs = []string{c.node.dir}
 	}
@@ -135,29 +136,30 @@ func forceBoot(c *call) error {
 	return fail(exitUnavailable, "no node of a cluster has its data in %s", strings.Join(dirs, " or "))
 }
 
-// awaitStartup is rabbitmqctl await_startup. It finds the node itself, which may not be there yet.
+// awaitStartup implements rabbitmqctl await_startup. It connects to the node itself, because the node
+// may not exist yet.
 func awaitStartup(c *call) error {
-	patience := c.patience(startPatience)
-	err := c.wait(patience, func() (bool, error) {
+	timeout := c.timeout(startTimeout)
+	err := c.wait(timeout, func() (bool, error) {
 		c.node.close()
 		return c.reach() == nil && c.node.Running, nil
 	})
 	if err != nil {
-		return c.timedOut(patience)
+		return c.timedOut(timeout)
 	}
 	return nil
 }
 
-// timedOut is the failure of a command that has waited in vain.
-func (c *call) timedOut(patience time.Duration) error {
-	c.ctx = context.WithoutCancel(c.ctx) // to ask for the node's name
-	return &failure{exitTimeout, "Error: operation " + c.command.name() + " on node " + c.named() + " timed out. Timeout value used: " +
-		strconv.FormatInt(patience.Milliseconds(), 10)}
+// timedOut returns the failure for a command that timed out.
+func (c *call) timedOut(timeout time.Duration) error {
+	c.ctx = context.WithoutCancel(c.ctx) // still needed to fetch the node's name
+	return &failure{exitTimeout, "Error: operation " + c.command.name() + " on node " + c.nodeName() + " timed out. Timeout value used: " +
+		strconv.FormatInt(timeout.Milliseconds(), 10)}
 }
 
-// waitForNode is rabbitmqctl wait.
+// waitForNode implements rabbitmqctl wait.
 func waitForNode(c *call) error {
-	patience := c.patience(10 * time.Second)
+	timeout := c.timeout(10 * time.Second)
 	pid := 0
 	switch text := c.text("pid"); {
 	case text != "":
@@ -170,9 +172,9 @@ func waitForNode(c *call) error {
 	default:
 		c.banner("Waiting for pid file '%s' to appear", c.args[0])
 	}
-	err := c.wait(patience, func() (bool, error) {
+	err := c.wait(timeout, func() (bool, error) {
 		if pid == 0 {
-			pid, _ = pidIn(c.args[0]) // it is not there yet, or not whole
+			pid, _ = pidIn(c.args[0]) // the file may be missing or incomplete
 			if pid == 0 {
 				return false, nil
 			}
@@ -185,21 +187,21 @@ func waitForNode(c *call) error {
 		return c.reach() == nil && c.node.Running, nil
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return c.timedOut(patience)
+		return c.timedOut(timeout)
 	}
 	return err
 }
 
-// rotateLogs is rabbitmqctl rotate_logs.
+// rotateLogs implements rabbitmqctl rotate_logs.
 func rotateLogs(*call) error {
 	return fail(exitUnavailable, "This command does not rotate logs anymore [deprecated]")
 }
 
-// forceGC is rabbitmqctl force_gc.
+// forceGC implements rabbitmqctl force_gc.
 func forceGC(c *call) error {
 	c.banner("Will ask all processes on node %s to schedule a full sweep GC", c.node.Node)
 	return nil
 }
 
-// version is rabbitmqctl version.
+// version implements rabbitmqctl version.
 func version(c *call) error { return c.say(rabbitmq.Version) }

@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// errNoQueue is RabbitMQ's word for a queue that is not there.
+// errNoQueue is RabbitMQ's error for a queue that does not exist.
 var errNoQueue = errors.New("not_found")
 
-// purgeQueue is rabbitmqctl purge_queue.
+// purgeQueue implements rabbitmqctl purge_queue.
 func purgeQueue(c *call) error {
 	c.banner("Purging queue '%s' in vhost '%s' ...", c.args[0], c.vhost)
 	err := c.delete(path("queues", c.vhost, c.args[0], "contents"))
-	if refused(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) {
 		return errNoQueue
 	}
 	return err
 }
 
-// deleteQueue is rabbitmqctl delete_queue.
+// deleteQueue implements rabbitmqctl delete_queue.
 func deleteQueue(c *call) error {
 	var conditions, asked []string
 	for _, cond := range []struct{ flag, words string }{{"if-empty", "if queue is empty "}, {"if-unused", "if queue is unused "}} {
@@ -40,11 +40,11 @@ func deleteQueue(c *call) error {
 		err = c.delete(where + "?" + strings.Join(asked, "&"))
 	}
 	switch {
-	case refused(err, http.StatusNotFound):
+	case hasStatus(err, http.StatusNotFound):
 		return fail(exitUsage, "Queue not found")
-	case refused(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "not empty"):
+	case hasStatus(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "not empty"):
 		return fail(exitUsage, "Queue is not empty")
-	case refused(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "in use"):
+	case hasStatus(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "in use"):
 		return fail(exitUsage, "Queue is in use")
 	case err != nil:
 		return err
@@ -53,7 +53,7 @@ func deleteQueue(c *call) error {
 	return nil
 }
 
-// syncQueue is rabbitmqctl sync_queue.
+// syncQueue implements rabbitmqctl sync_queue.
 func syncQueue(c *call) error {
 	c.banner("Synchronising queue '%s' in vhost '%s' ...", c.args[0], c.vhost)
 	mirrors, _, err := c.mirrors()
@@ -66,7 +66,7 @@ func syncQueue(c *call) error {
 	return c.post(path("queues", c.vhost, c.args[0], "actions"), object{"action": "sync"})
 }
 
-// cancelSyncQueue is rabbitmqctl cancel_sync_queue.
+// cancelSyncQueue implements rabbitmqctl cancel_sync_queue.
 func cancelSyncQueue(c *call) error {
 	c.banner("Stopping synchronising queue '%s' in vhost '%s' ...", c.args[0], c.vhost)
 	mirrors, synced, err := c.mirrors()
@@ -80,8 +80,8 @@ func cancelSyncQueue(c *call) error {
 	return c.post(path("queues", c.vhost, c.args[0], "actions"), object{"action": "cancel_sync"})
 }
 
-// mirrors are the nodes with mirrors of the queue of the first argument, nil if it is not mirrored, and
-// those of them that are in sync.
+// mirrors returns the mirror nodes of the queue named by the first argument, or nil if it is not
+// mirrored, and those that are in sync.
 func (c *call) mirrors() (all, synced []string, err error) {
 	var q struct {
 		Type   string
@@ -90,7 +90,7 @@ func (c *call) mirrors() (all, synced []string, err error) {
 	}
 	err = c.get(path("queues", c.vhost, c.args[0]), &q)
 	switch {
-	case refused(err, http.StatusNotFound):
+	case hasStatus(err, http.StatusNotFound):
 		err = errNoQueue
 	case q.Type == "quorum":
 		err = errors.New("quorum_queue_not_supported")
@@ -98,7 +98,8 @@ func (c *call) mirrors() (all, synced []string, err error) {
 	return q.All, q.Synced, err
 }
 
-// listUnresponsiveQueues is rabbitmqctl list_unresponsive_queues. A queue is no process here that could hang.
+// listUnresponsiveQueues implements rabbitmqctl list_unresponsive_queues. The list is always empty,
+// because queues are not processes that could hang.
 func listUnresponsiveQueues(c *call) error {
 	c.banner("Listing unresponsive queues for vhost %s ...", c.vhost)
 	return nil

@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// report is rabbitmqctl report: what a colleague elsewhere needs to know of a node. A part that fails
-// says so, and the others follow.
+// report implements rabbitmqctl report, which collects a node's state for troubleshooting. A section
+// that fails prints its error, and the others still follow.
 func report(c *call) error {
 	c.banner("Reporting server status of node %s ...\n", c.node.Node)
-	for _, part := range []func(*call) error{status, clusterStatus, environment, connectionList.whole, channelList.whole, listGlobalParameters} {
+	for _, part := range []func(*call) error{status, clusterStatus, environment, connectionList.printAll, channelList.printAll, listGlobalParameters} {
 		c.include(part)
 	}
 	var vhosts []struct{ Name string }
@@ -20,7 +20,7 @@ func report(c *call) error {
 	for _, v := range vhosts {
 		c.vhost = v.Name
 		for _, part := range []func(*call) error{
-			queueList.whole, exchangeList.whole, bindingList.whole, listPermissions, listPolicies, listOperatorPolicies, listParameters,
+			queueList.printAll, exchangeList.printAll, bindingList.printAll, listPermissions, listPolicies, listOperatorPolicies, listParameters,
 		} {
 			c.include(part)
 		}
@@ -28,7 +28,7 @@ func report(c *call) error {
 	return nil
 }
 
-// include has another command done within this one, without its arguments.
+// include runs another command as a section of this one, without arguments.
 func (c *call) include(part func(*call) error) {
 	one := *c
 	one.args = nil
@@ -38,8 +38,8 @@ func (c *call) include(part func(*call) error) {
 	fmt.Fprintln(c.Out)
 }
 
-// whole lists every column.
-func (l *listing) whole(c *call) error {
+// printAll prints every column.
+func (l *listing) printAll(c *call) error {
 	c.args = slices.Sorted(maps.Keys(l.columns))
 	return l.print(c)
 }

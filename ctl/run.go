@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// IO is where a command reads and writes.
+// IO holds a command's standard streams.
 type IO struct {
 	In       io.Reader
 	Out, Err io.Writer
@@ -25,21 +25,21 @@ const (
 	exitConfig      = 78
 )
 
-// failure ends a command. Its text is printed as it is.
+// failure is a command's error with its exit code. Its text is printed unchanged.
 type failure struct {
 	code int
 	text string
 }
 
-// Error is the text.
+// Error returns the text.
 func (f *failure) Error() string { return f.text }
 
-// fail is a failure whose text begins with RabbitMQ's "Error:".
+// fail returns a failure whose text starts with RabbitMQ's "Error:".
 func fail(code int, format string, args ...any) error {
 	return &failure{code, "Error:\n" + fmt.Sprintf(format, args...)}
 }
 
-// call is one command on its way.
+// call is one run of a command.
 type call struct {
 	ctx context.Context
 	IO
@@ -47,7 +47,7 @@ type call struct {
 	tool    string
 	command *command
 	given   []string // the whole command line
-	args    []string // behind the command's name, without the flags
+	args    []string // the positional arguments after the command's name
 	node    *node
 }
 
@@ -70,60 +70,60 @@ func Run(tool string, args []string, std IO) int {
 	return f.code
 }
 
-// run finds the command and the node, and has it done.
+// run finds the command, connects to the node and runs the command.
 func (c *call) run() error {
 	if err := c.parse(); err != nil {
 		return err
 	}
-	if c.command.run == nil { // help, which knows the table that it stands in
-		return c.tellHelp()
+	if c.command.run == nil { // help has no function, since it refers to the table that contains it
+		return c.printHelp()
 	}
 	if c.help {
 		fmt.Fprintln(c.Out, c.command.help(c.tool))
 		return nil
 	}
 	switch n := len(c.args); {
-	case n < c.command.least:
+	case n < c.command.minArgs:
 		return c.misused("not enough arguments.")
-	case c.command.most != anyNumber && n > c.command.most:
+	case c.command.maxArgs != anyNumber && n > c.command.maxArgs:
 		return c.misused("too many arguments.")
 	}
-	if c.command.needs != nowhere {
+	if c.command.needs != noNode {
 		if err := c.reach(); err != nil {
 			return err
 		}
 		defer c.node.close()
 	}
 	if c.seconds > 0 {
-		ctx, cancel := context.WithTimeout(c.ctx, c.patience(0))
+		ctx, cancel := context.WithTimeout(c.ctx, c.timeout(0))
 		defer cancel()
 		c.ctx = ctx
 	}
 	err := c.command.run(c)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return c.timedOut(c.patience(0))
+		return c.timedOut(c.timeout(0))
 	}
 	return err
 }
 
-// misused tells how the command is to be used.
+// misused returns a usage failure.
 func (c *call) misused(why string) *failure {
 	return &failure{exitUsage, "Error (argument validation): " + why + c.howTo()}
 }
 
-// badArgument refuses an argument, and says why behind RabbitMQ's "Bad argument".
+// badArgument returns RabbitMQ's "Bad argument" failure, followed by the reason.
 func (c *call) badArgument(why string) error {
 	f := c.misused("Bad argument" + why)
 	f.code = exitData
 	return f
 }
 
-// howTo repeats what was given, and tells how the command is to be used.
+// howTo returns the given arguments and the command's usage.
 func (c *call) howTo() string {
 	return "\nArguments given:\n\t" + strings.Join(c.given, " ") + "\n\n" + c.command.usage(c.tool)
 }
 
-// banner says what is about to happen, unless only the answer is wanted.
+// banner announces what the command will do, unless quiet or machine-readable output was requested.
 func (c *call) banner(format string, args ...any) {
 	if !c.quiet && !c.silent && c.formatter != "json" && c.formatter != "csv" {
 		fmt.Fprintf(c.Out, format+"\n", args...)

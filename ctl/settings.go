@@ -10,16 +10,16 @@ import (
 	"amqpd/memory"
 )
 
-// settings is the path of the settings of the node that is meant, or of one of them.
+// settings returns the API path of the target node's settings, or of one of them.
 func (c *call) settings(name ...string) string {
 	return path(append([]string{"settings"}, name...)...) + "?node=" + url.QueryEscape(c.node.Node)
 }
 
-// setting changes a setting of the node until its next start. The banner has places for the
-// node and the value.
+// setting changes a setting until the node's next start. banner is a format for the node and the
+// value.
 func (c *call) setting(name, value, banner string) error {
 	err := c.put(c.settings(name), object{"value": value})
-	if refused(err, http.StatusBadRequest) {
+	if hasStatus(err, http.StatusBadRequest) {
 		return c.badArgument(".")
 	}
 	if err == nil {
@@ -28,7 +28,7 @@ func (c *call) setting(name, value, banner string) error {
 	return err
 }
 
-// settingValues lists the node's settings, whether its broker runs or not.
+// settingValues lists the node's settings, whether or not its broker is running.
 func (c *call) settingValues() (list []struct{ Name, Value string }, err error) {
 	from := SettingsPath
 	if c.node.Running {
@@ -38,7 +38,7 @@ func (c *call) settingValues() (list []struct{ Name, Value string }, err error) 
 	return list, err
 }
 
-// environment is rabbitmqctl environment.
+// environment implements rabbitmqctl environment.
 func environment(c *call) error {
 	c.banner("Application environment of node %s ...", c.node.Node)
 	list, err := c.settingValues()
@@ -59,7 +59,7 @@ func environment(c *call) error {
 	return c.say("[{amqpd,\n     [%s]}]", strings.Join(lines, ",\n      "))
 }
 
-// setDiskFreeLimit is rabbitmqctl set_disk_free_limit.
+// setDiskFreeLimit implements rabbitmqctl set_disk_free_limit.
 func setDiskFreeLimit(c *call) error {
 	if len(c.args) == 1 {
 		return c.setting("disk-free-limit", c.args[0], "Setting disk free limit on %s to %s bytes ...")
@@ -72,7 +72,7 @@ func setDiskFreeLimit(c *call) error {
 	return c.put(c.settings("disk-free-limit"), object{"value": strconv.FormatUint(uint64(share*float64(memory.Total())), 10)})
 }
 
-// setMemoryLimit is rabbitmqctl set_vm_memory_high_watermark.
+// setMemoryLimit implements rabbitmqctl set_vm_memory_high_watermark.
 func setMemoryLimit(c *call) error {
 	switch {
 	case len(c.args) == 1:
@@ -83,12 +83,12 @@ func setMemoryLimit(c *call) error {
 	return c.badArgument(".")
 }
 
-// levels are RabbitMQ's levels of the log, and which of the node's is nearest.
+// levels maps RabbitMQ's log levels to amqpd's nearest ones.
 var levels = map[string]string{
 	"debug": "debug", "info": "info", "notice": "info", "warning": "warn", "error": "error", "critical": "error", "alert": "error", "emergency": "error", "none": "error",
 }
 
-// setLogLevel is rabbitmqctl set_log_level.
+// setLogLevel implements rabbitmqctl set_log_level.
 func setLogLevel(c *call) error {
 	level, known := levels[c.args[0]]
 	if !known {

@@ -10,15 +10,15 @@ import (
 	"strconv"
 )
 
-// socketName is the socket's in the data directory.
+// socketName is the file name of the control socket in the data directory.
 const socketName = "ctl.sock"
 
-// longestPath is what the path of a Unix socket may have, bytes: 107 on Linux, 103 elsewhere.
+// longestPath is the maximum length of a Unix socket's path in bytes: 107 on Linux, 103 elsewhere.
 const longestPath = 103
 
-// reach gives use a path of the socket in dir that is short enough. One that is too long is
-// replaced by a way through an open descriptor of the directory, which Linux offers.
-func reach(dir string, use func(path string) error) error {
+// withSocketPath calls use with a path to the socket in dir that is short enough. If the real path is
+// too long, it goes through an open descriptor of the directory, which works on Linux.
+func withSocketPath(dir string, use func(path string) error) error {
 	path := filepath.Join(dir, socketName)
 	if len(path) <= longestPath {
 		return use(path)
@@ -31,51 +31,51 @@ func reach(dir string, use func(path string) error) error {
 	return use("/proc/self/fd/" + strconv.Itoa(int(d.Fd())) + "/" + socketName)
 }
 
-// Dial connects to the node whose data are in dir.
+// Dial connects to the node whose data directory is dir.
 func Dial(dir string) (conn net.Conn, err error) {
-	err = reach(dir, func(path string) error {
+	err = withSocketPath(dir, func(path string) error {
 		conn, err = net.Dial("unix", path)
 		return err
 	})
 	return conn, err
 }
 
-// Peer is a program that has connected to the socket, and whose it is.
+// Peer identifies the process at the other end of the socket, and its user.
 type Peer struct {
-	UID  int // -1: the system does not tell
-	PID  int // 0: the system does not tell
+	UID  int // -1 if unknown
+	PID  int // 0 if unknown
 	User string
 }
 
-// Conn is a connection of somebody who may do everything.
+// Conn is a connection from a fully privileged local user.
 type Conn struct {
 	net.Conn
 	Peer Peer
 }
 
-// listener accepts those who run the node, and nobody else.
+// listener accepts only root and the user who runs the node.
 type listener struct {
 	*net.UnixListener
 	path string
-	own  fs.FileInfo // the socket, so that another one is left alone
+	own  fs.FileInfo // identifies this socket, so that another process's is not removed
 }
 
-// Listen opens the socket in dir. The caller has the directory for itself: a socket that is
-// there was left by a process that has died.
+// Listen opens the socket in dir. The caller must own the directory exclusively, so an existing socket
+// is stale and is replaced.
 func Listen(dir string) (net.Listener, error) {
 	path := filepath.Join(dir, socketName)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	var l *net.UnixListener
-	err := reach(dir, func(short string) (err error) {
+	err := withSocketPath(dir, func(short string) (err error) {
 		l, err = net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	l.SetUnlinkOnClose(false) // the short name may mean something else by then
+	l.SetUnlinkOnClose(false) // the short path may point elsewhere by then
 	err = os.Chmod(path, 0o600)
 	own, failed := os.Stat(path)
 	if err = errors.Join(err, failed); err != nil {
@@ -84,8 +84,8 @@ func Listen(dir string) (net.Listener, error) {
 	return &listener{l, path, own}, nil
 }
 
-// Accept is net.Listener.Accept. It hangs up on users other than root and the one that runs
-// the node: the socket's mode keeps them out already, but for a moment after it was made.
+// Accept implements net.Listener. It disconnects users other than root and the node's own. The
+// socket's mode excludes them too, except for a moment after its creation.
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.AcceptUnix()
@@ -100,24 +100,24 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is net.Listener.Close.
+// Close implements net.Listener.
 func (l *listener) Close() error {
 	if err := l.UnixListener.Close(); err != nil {
 		return err
 	}
-	return l.forget()
+	return l.unlink()
 }
 
-// forget removes the socket, unless another process has put its own there: one may have the
-// directory while the broker of this one is stopped.
-func (l *listener) forget() error {
+// unlink removes the socket, unless another process has replaced it. Another process may take over the
+// directory while this one's broker is stopped.
+func (l *listener) unlink() error {
 	if now, err := os.Stat(l.path); err != nil || !os.SameFile(now, l.own) || !now.ModTime().Equal(l.own.ModTime()) {
 		return nil
 	}
 	return os.Remove(l.path)
 }
 
-// String names a peer for logs.
+// String describes a peer for logs.
 func (p Peer) String() string {
 	if p.PID == 0 {
 		return "unknown"

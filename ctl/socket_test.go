@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A data directory may have a path that is longer than that of a socket.
+// A data directory's path may be longer than a socket's path can be.
 func TestSocket_InAnyDirectory(t *testing.T) {
 	for _, name := range []string{"short", strings.Repeat("long", 50)} {
 		dir := filepath.Join(t.TempDir(), name)
@@ -18,7 +18,7 @@ func TestSocket_InAnyDirectory(t *testing.T) {
 		}
 		l, err := Listen(dir)
 		if err != nil {
-			t.Fatalf("%d octets: %v", len(dir), err)
+			t.Fatalf("%d bytes: %v", len(dir), err)
 		}
 		greet(t, l, dir)
 		if err := l.Close(); err != nil {
@@ -30,7 +30,7 @@ func TestSocket_InAnyDirectory(t *testing.T) {
 	}
 }
 
-// greet connects once, and looks at what the listener knows of who does.
+// greet connects once and checks how the listener identifies the peer.
 func greet(t *testing.T, l net.Listener, dir string) {
 	t.Helper()
 	info, err := os.Stat(filepath.Join(dir, socketName))
@@ -54,7 +54,7 @@ func greet(t *testing.T, l net.Listener, dir string) {
 	}
 }
 
-// A process that was killed leaves its socket, and the next one replaces it.
+// A killed process leaves its socket behind, and the next process replaces it.
 func TestSocket_ReplacesWhatIsLeft(t *testing.T) {
 	dir := t.TempDir()
 	dead, err := Listen(dir)
@@ -68,7 +68,7 @@ func TestSocket_ReplacesWhatIsLeft(t *testing.T) {
 	}
 	defer l.Close()
 	greet(t, l, dir)
-	// The dead one's end, if it comes so late, takes nobody's socket away.
-	_ = dead.(*listener).forget()
+	// A late cleanup by the old listener must not remove the new socket.
+	_ = dead.(*listener).unlink()
 	greet(t, l, dir)
 }

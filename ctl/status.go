@@ -12,7 +12,7 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// nodeStatus is what the management API tells of a node.
+// nodeStatus is a node as the management API reports it.
 type nodeStatus struct {
 	Name          string
 	Running       bool
@@ -34,11 +34,11 @@ type nodeStatus struct {
 	Damaged       int      `json:"damaged_files"`
 	DamagedSize   int64    `json:"damaged_files_size"`
 	Drained       bool     `json:"being_drained"`
-	Partitions    []string // nodes that it does not hear
+	Partitions    []string // the nodes that it cannot reach
 	Memory        map[string]any
 }
 
-// maintenance says whether the node is drained.
+// maintenance describes whether the node is drained.
 func (n *nodeStatus) maintenance() string {
 	if n.Drained {
 		return "marked for maintenance"
@@ -55,19 +55,19 @@ type endpoint struct {
 	Purpose   string `json:"purpose"`
 }
 
-// purposes say what a listener's protocol is for.
+// purposes describes each listener protocol.
 var purposes = map[string]string{
 	"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
 	"http": "HTTP API", "https": "HTTP API over TLS (HTTPS)",
 	"http/prometheus": "Prometheus exporter API over HTTP", "clustering": "inter-node and CLI tool communication",
 }
 
-// String is an endpoint as people read it.
+// String formats an endpoint for display.
 func (e *endpoint) String() string {
 	return fmt.Sprintf("Interface: %s, port: %d, protocol: %s, purpose: %s", e.Interface, e.Port, e.Protocol, e.Purpose)
 }
 
-// clusterOverview is what the management API tells of the whole cluster.
+// clusterOverview is the management API's overview of the cluster.
 type clusterOverview struct {
 	Cluster   string `json:"cluster_name"`
 	Release   string `json:"rabbitmq_version"`
@@ -81,7 +81,7 @@ type clusterOverview struct {
 	Totals struct{ Queues int } `json:"object_totals"`
 }
 
-// endpoints are those of one node, or of all.
+// endpoints returns the listeners of one node, or of all if node is "".
 func (o *clusterOverview) endpoints(node string) []endpoint {
 	list := []endpoint{}
 	for _, l := range o.Listeners {
@@ -99,7 +99,7 @@ func (o *clusterOverview) endpoints(node string) []endpoint {
 	return list
 }
 
-// about asks for a node and for the cluster.
+// about fetches the target node's status and the cluster overview.
 func (c *call) about() (n nodeStatus, o clusterOverview, err error) {
 	if err = c.get(path("nodes", c.node.Node)+"?memory=true", &n); err == nil {
 		err = c.get("/api/overview", &o)
@@ -107,7 +107,7 @@ func (c *call) about() (n nodeStatus, o clusterOverview, err error) {
 	return n, o, err
 }
 
-// sections prints all parts, with an empty line between them.
+// sections prints the sections, separated by empty lines.
 func (c *call) sections(parts []section) {
 	for i, s := range parts {
 		if i > 0 {
@@ -120,14 +120,14 @@ func (c *call) sections(parts []section) {
 	}
 }
 
-// section is a part of a text, with a title.
+// section is a titled part of the output.
 type section struct {
 	title string
 	lines []string
 }
 
-// strung are values as their String writes them.
-func strung[T any, P interface {
+// stringsOf returns the String of each value.
+func stringsOf[T any, P interface {
 	*T
 	String() string
 }](list []T) []string {
@@ -138,11 +138,11 @@ func strung[T any, P interface {
 	return lines
 }
 
-// units are what --unit may be, with their bytes.
+// units maps the values of --unit to bytes.
 var units = map[string]float64{"bytes": 1, "mb": 1e6, "gb": 1e9}
 
-// bytes writes an amount of memory or disk in the unit that was asked for.
-func (c *call) octets(n int64) string {
+// formatSize formats a size in the requested unit.
+func (c *call) formatSize(n int64) string {
 	unit := cmp.Or(strings.ToLower(c.text("unit")), "gb")
 	if unit == "bytes" {
 		return fmt.Sprintf("%d bytes", n)
@@ -154,7 +154,7 @@ func (c *call) octets(n int64) string {
 	return text + " " + unit
 }
 
-// checkUnit refuses a unit that is none.
+// checkUnit rejects an unknown --unit.
 func (c *call) checkUnit() error {
 	if unit := c.text("unit"); unit != "" && units[strings.ToLower(unit)] == 0 {
 		return c.misused(`"unit '` + unit + `' is not supported. Please use one of: bytes, mb, gb"`)
@@ -162,25 +162,25 @@ func (c *call) checkUnit() error {
 	return nil
 }
 
-// breakdown is where a node's memory is, the most first.
+// breakdown returns a node's memory categories, largest first.
 func (c *call) breakdown(n *nodeStatus, separator string) (lines []string) {
 	used := map[string]int64{}
 	var sum int64
 	for name, v := range n.Memory {
-		if octets, isNumber := v.(json.Number); isNumber {
-			used[name], _ = octets.Int64()
+		if size, isNumber := v.(json.Number); isNumber {
+			used[name], _ = size.Int64()
 			sum += used[name]
 		}
 	}
 	names := slices.SortedFunc(maps.Keys(used), func(a, b string) int { return cmp.Or(cmp.Compare(used[b], used[a]), cmp.Compare(a, b)) })
 	for _, name := range names {
 		share := 100 * float64(used[name]) / float64(max(sum, 1))
-		lines = append(lines, fmt.Sprintf("%s: %s (%.2f%s%%)", name, c.octets(used[name]), share, separator))
+		lines = append(lines, fmt.Sprintf("%s: %s (%.2f%s%%)", name, c.formatSize(used[name]), share, separator))
 	}
 	return lines
 }
 
-// alarmsOf are the alarms that are on on some nodes.
+// alarmsOf lists the active alarms of the given nodes.
 func alarmsOf(nodes ...nodeStatus) (lines []string) {
 	for _, n := range nodes {
 		if n.MemoryAlarm {
@@ -193,7 +193,7 @@ func alarmsOf(nodes ...nodeStatus) (lines []string) {
 	return lines
 }
 
-// status is rabbitmqctl status.
+// status implements rabbitmqctl status.
 func status(c *call) error {
 	if err := c.checkUnit(); err != nil {
 		return err
@@ -239,27 +239,27 @@ func status(c *call) error {
 		{"Config files", nil},
 		{"Log file(s)", bullets([]string{c.logFile()})},
 		{"Alarms", alarmsOf(n)},
-		{"Memory", append([]string{"Total memory used: " + c.octets(n.MemoryUsed), "Calculation strategy: rss",
-			"Memory high watermark setting: " + watermark + ", computed to: " + c.octets(n.MemoryLimit), ""}, c.breakdown(&n, " ")...)},
+		{"Memory", append([]string{"Total memory used: " + c.formatSize(n.MemoryUsed), "Calculation strategy: rss",
+			"Memory high watermark setting: " + watermark + ", computed to: " + c.formatSize(n.MemoryLimit), ""}, c.breakdown(&n, " ")...)},
 		{"File Descriptors", []string{fmt.Sprintf("Total: %d, limit: %d", n.FilesUsed, n.FilesTotal), fmt.Sprintf("Sockets: %d, limit: %d", n.SocketsUsed, n.SocketsTotal)}},
-		{"Free Disk Space", []string{"Low free disk space watermark: " + c.octets(n.DiskFreeLimit), "Free disk space: " + c.octets(n.DiskFree)}},
+		{"Free Disk Space", []string{"Low free disk space watermark: " + c.formatSize(n.DiskFreeLimit), "Free disk space: " + c.formatSize(n.DiskFree)}},
 		{"Totals", []string{fmt.Sprintf("Connection count: %d", len(clients)), fmt.Sprintf("Queue count: %d", o.Totals.Queues),
 			fmt.Sprintf("Virtual host count: %d", len(vhosts))}},
-		{"Listeners", strung(o.endpoints(n.Name))},
+		{"Listeners", stringsOf(o.endpoints(n.Name))},
 	})
 	return nil
 }
 
-// dataDirectory says where the node's data is, and whether damaged files lie there.
+// dataDirectory describes the node's data directory and any damaged files in it.
 func (c *call) dataDirectory(n *nodeStatus) []string {
 	lines := []string{"Node data directory: " + n.DataDir}
 	if n.Damaged > 0 {
-		lines = append(lines, fmt.Sprintf("Damaged files that were set aside: %d, %s", n.Damaged, c.octets(n.DamagedSize)))
+		lines = append(lines, fmt.Sprintf("Damaged files that were set aside: %d, %s", n.Damaged, c.formatSize(n.DamagedSize)))
 	}
 	return lines
 }
 
-// bullets are the points of a list.
+// bullets formats names as a bulleted list.
 func bullets(names []string) []string {
 	lines := make([]string, len(names))
 	for i, name := range names {
@@ -268,10 +268,10 @@ func bullets(names []string) []string {
 	return lines
 }
 
-// structured tells whether a program reads the answer.
+// structured reports whether the output is machine-readable.
 func (c *call) structured() bool { return c.formatter == "json" || c.formatter == "erlang" }
 
-// object prints one object for a program.
+// object prints one object in a machine-readable format.
 func (c *call) object(o object) error {
 	if c.formatter == "erlang" {
 		_, err := fmt.Fprintln(c.Out, erlang(asTerm(o)))
@@ -283,7 +283,7 @@ func (c *call) object(o object) error {
 	return err
 }
 
-// clusterStatus is rabbitmqctl cluster_status.
+// clusterStatus implements rabbitmqctl cluster_status.
 func clusterStatus(c *call) error {
 	c.banner("Cluster status of node %s ...", c.node.Node)
 	var o clusterOverview
@@ -348,7 +348,7 @@ func clusterStatus(c *call) error {
 	return nil
 }
 
-// listeners is rabbitmq-diagnostics listeners.
+// listeners implements rabbitmq-diagnostics listeners.
 func listeners(c *call) error {
 	c.banner("Asking node %s to report its protocol listeners ...", c.node.Node)
 	var o clusterOverview
@@ -359,11 +359,11 @@ func listeners(c *call) error {
 	if c.structured() {
 		return c.object(object{"listeners": list, "node": c.node.Node, "result": "ok"})
 	}
-	fmt.Fprintln(c.Out, strings.Join(strung(list), "\n"))
+	fmt.Fprintln(c.Out, strings.Join(stringsOf(list), "\n"))
 	return nil
 }
 
-// memoryBreakdown is rabbitmq-diagnostics memory_breakdown.
+// memoryBreakdown implements rabbitmq-diagnostics memory_breakdown.
 func memoryBreakdown(c *call) error {
 	if err := c.checkUnit(); err != nil {
 		return err
@@ -380,23 +380,24 @@ func memoryBreakdown(c *call) error {
 	return nil
 }
 
-// serverVersion is rabbitmq-diagnostics server_version.
+// serverVersion implements rabbitmq-diagnostics server_version.
 func serverVersion(c *call) error {
 	c.banner("Asking node %s for its RabbitMQ version...", c.node.Node)
-	return c.tellOverview(func(o *clusterOverview) string { return o.Release })
+	return c.printOverview(func(o *clusterOverview) string { return o.Release })
 }
 
-// erlangVersion is rabbitmq-diagnostics erlang_version.
+// erlangVersion implements rabbitmq-diagnostics erlang_version.
 func erlangVersion(c *call) error {
 	c.banner("Asking node %s for its Erlang/OTP version...", c.node.Node)
-	return c.tellOverview(func(o *clusterOverview) string { return "Erlang/OTP " + o.Erlang })
+	return c.printOverview(func(o *clusterOverview) string { return "Erlang/OTP " + o.Erlang })
 }
 
-// erlangRelease is what the management API says when the broker runs.
+// erlangRelease is the version that the management API reports. It is used while the broker is
+// stopped.
 const erlangRelease = "25.2.3"
 
-// tellOverview prints something that the whole cluster has.
-func (c *call) tellOverview(what func(*clusterOverview) string) error {
+// printOverview prints one field of the cluster overview.
+func (c *call) printOverview(what func(*clusterOverview) string) error {
 	o := clusterOverview{Release: rabbitmq.Version, Erlang: erlangRelease}
 	if c.node.Running {
 		if err := c.get("/api/overview", &o); err != nil {
@@ -409,15 +410,15 @@ func (c *call) tellOverview(what func(*clusterOverview) string) error {
 	return c.say("%s", what(&o))
 }
 
-// logLocation is rabbitmq-diagnostics log_location.
+// logLocation implements rabbitmq-diagnostics log_location.
 func logLocation(c *call) error {
 	c.banner("Log file location(s) on node %s ...", c.node.Node)
 	return c.say("%s", c.logFile())
 }
 
-// logFile is where the node's log lines go.
+// logFile returns the destination of the node's log.
 func (c *call) logFile() string {
-	list, _ := c.settingValues() // which a node elsewhere may not tell
+	list, _ := c.settingValues() // a remote node may refuse this
 	for _, setting := range list {
 		if setting.Name == "log-file" && setting.Value != "" {
 			return setting.Value

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The status of a node and that of its cluster say the same in each form.
+// Node and cluster status report the same facts in every format.
 func TestStatus(t *testing.T) {
 	answers := map[string]string{
 		"/api/nodes":         `[{"name":"a","running":true,"being_drained":true},{"name":"b","running":true,"partitions":["a"]}]`,
@@ -45,7 +45,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// Lists keep the names of their columns, which all calls share.
+// Printing must not modify the column names, which all calls share.
 func TestPrintCSV_LeavesTheColumns(t *testing.T) {
 	columns := []string{"name"}
 	var out bytes.Buffer

@@ -12,17 +12,17 @@ import (
 	"unicode/utf8"
 )
 
-// atom is a text that is a name to RabbitMQ, such as the type of an exchange. Only the forms that
-// are Erlang's or Elixir's tell it from other texts.
+// atom is a string that is an atom in RabbitMQ, such as an exchange type. Only the Erlang and Elixir
+// formats distinguish it from other strings.
 type atom string
 
-// process stands for a process of Erlang, <rabbit@host.1.2.0>.
+// process is an Erlang process ID, such as <rabbit@host.1.2.0>.
 type process string
 
-// tuple is {a, b} in Erlang.
+// tuple is an Erlang tuple, {a, b}.
 type tuple []any
 
-// atoms are texts that are names.
+// atoms converts strings to atoms.
 func atoms(texts []string) []any {
 	list := make([]any, len(texts))
 	for i, t := range texts {
@@ -31,7 +31,7 @@ func atoms(texts []string) []any {
 	return list
 }
 
-// asAtom is a column of names.
+// asAtom converts a column to atoms.
 func asAtom(_ *call, _ object, v any) any {
 	if text, is := v.(string); is {
 		return atom(text)
@@ -39,8 +39,8 @@ func asAtom(_ *call, _ object, v any) any {
 	return v
 }
 
-// asTerm makes of a value what terms consist of: atom, process, string, number, []any and tuple.
-// Something that is not there is an empty name.
+// asTerm converts a value to the types that make up terms: atom, process, string, number, []any and
+// tuple. nil becomes the empty atom.
 func asTerm(v any) any {
 	switch v := v.(type) {
 	case atom, process, string, int, int64, json.Number:
@@ -68,7 +68,7 @@ func asTerm(v any) any {
 		}
 		return list
 	}
-	text, err := json.Marshal(v) // a type of this package, which is the same to JSON
+	text, err := json.Marshal(v) // other types are converted through JSON
 	if err != nil {
 		return fmt.Sprint(v)
 	}
@@ -81,7 +81,7 @@ func asTerm(v any) any {
 	return asTerm(plain)
 }
 
-// typedTerm is a value in a table of AMQP: its type and the value.
+// typedTerm returns a value of an AMQP table as its type and value.
 func typedTerm(v any) tuple {
 	kind, value := typeOf(v)
 	switch v := v.(type) {
@@ -105,7 +105,7 @@ func asTerms(list []any) []any {
 	return terms
 }
 
-// asTerms are the rows, each a list of names and values.
+// asTerms returns the rows, each as a list of name and value pairs.
 func (r *rows) asTerms() []any {
 	list := []any{}
 	for _, row := range r.list {
@@ -123,24 +123,24 @@ func printErlang(c *call, r rows) {
 	fmt.Fprintln(c.Out, erlang(r.asTerms()))
 }
 
-// printString prints each row as Elixir writes it.
+// printString prints each row in Elixir syntax.
 func printString(c *call, r rows) {
 	for _, row := range r.asTerms() {
 		fmt.Fprintln(c.Out, elixir(row))
 	}
 }
 
-// lineWidth is how long a line of a term may be.
+// lineWidth is the width at which terms wrap.
 const lineWidth = 79
 
-// erlang writes a term as Erlang does for people: on several lines where one is too short.
+// erlang pretty-prints a term like Erlang, wrapping it if it does not fit on one line.
 func erlang(term any) string {
 	var b strings.Builder
 	writeErlang(&b, term, 0, 0)
 	return b.String()
 }
 
-// writeErlang writes a term from a column on. Behind it come so many brackets.
+// writeErlang writes a term that starts at column and is followed by behind closing brackets.
 func writeErlang(b *strings.Builder, term any, column, behind int) {
 	flat := flatErlang(term)
 	if column+utf8.RuneCountInString(flat)+behind < lineWidth {
@@ -155,7 +155,7 @@ func writeErlang(b *strings.Builder, term any, column, behind int) {
 	case tuple:
 		b.WriteByte('{')
 		at := column + 1
-		if name, named := t[0].(atom); named && len(t) > 1 { // the others stand behind the name
+		if name, named := t[0].(atom); named && len(t) > 1 { // the other elements align after the name
 			text := flatErlang(name) + ","
 			b.WriteString(text)
 			t, at = t[1:], at+utf8.RuneCountInString(text)
@@ -167,10 +167,10 @@ func writeErlang(b *strings.Builder, term any, column, behind int) {
 	}
 }
 
-// writeItems writes what is in a list or tuple. Simple things share a line; a list or a tuple has
-// lines of its own.
+// writeItems writes the elements of a list or tuple. Scalars share a line; a nested list or tuple gets
+// its own lines.
 func writeItems(b *strings.Builder, items []any, margin, column, behind int) {
-	fresh := true // nothing stands on the line
+	fresh := true // the line is still empty
 	for i, item := range items {
 		after := 1 // a comma
 		if i == len(items)-1 {
@@ -185,7 +185,7 @@ func writeItems(b *strings.Builder, items []any, margin, column, behind int) {
 		writeErlang(b, item, column, after-1)
 		column += utf8.RuneCountInString(flat) + 1
 		if compound {
-			column = lineWidth + 1 // what follows begins a line
+			column = lineWidth + 1 // the next element starts a new line
 		}
 		if i < len(items)-1 {
 			b.WriteByte(',')
@@ -202,7 +202,7 @@ func isCompound(term any) bool {
 	return false
 }
 
-// bareAtom is a name that needs no quotes.
+// bareAtom matches an atom that needs no quotes.
 var bareAtom = regexp.MustCompile(`^[a-z][\w@]*$`)
 
 // flatErlang writes a term on one line.
@@ -214,7 +214,7 @@ func flatErlang(term any) string {
 		}
 		return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(string(t)) + "'"
 	case string:
-		return "<<" + octetsOf(t) + ">>"
+		return "<<" + binaryText(t) + ">>"
 	case tuple:
 		return "{" + joinedTerms(t, ",", flatErlang) + "}"
 	case []any:
@@ -231,14 +231,14 @@ func joinedTerms(items []any, separator string, write func(any) string) string {
 	return strings.Join(parts, separator)
 }
 
-// escapes are the bytes that Erlang and Elixir write with a backslash.
+// escapes maps the bytes that Erlang and Elixir escape with a backslash.
 var escapes = map[byte]string{
 	'"': `\"`, '\\': `\\`, '\n': `\n`, '\r': `\r`, '\t': `\t`, '\v': `\v`, '\b': `\b`, '\f': `\f`, 0x1b: `\e`,
 }
 
-// octetsOf is a text inside << and >>: in quotes, a byte as the letter of Latin-1 that it is, or as
-// numbers where one is no letter.
-func octetsOf(text string) string {
+// binaryText formats the content of an Erlang binary: as a quoted Latin-1 string, or as numbers if any
+// byte is not printable.
+func binaryText(text string) string {
 	if text == "" {
 		return ""
 	}
@@ -246,15 +246,15 @@ func octetsOf(text string) string {
 	numbers := make([]string, len(text))
 	letters := true
 	for i := range len(text) {
-		octet := text[i]
-		numbers[i] = strconv.Itoa(int(octet))
-		switch escaped, is := escapes[octet]; {
+		ch := text[i]
+		numbers[i] = strconv.Itoa(int(ch))
+		switch escaped, is := escapes[ch]; {
 		case is:
 			quoted.WriteString(escaped)
-		case octet < ' ' || octet >= 0x7f && octet < 0xa0:
+		case ch < ' ' || ch >= 0x7f && ch < 0xa0:
 			letters = false
 		default:
-			quoted.WriteRune(rune(octet))
+			quoted.WriteRune(rune(ch))
 		}
 	}
 	if !letters {
@@ -263,7 +263,7 @@ func octetsOf(text string) string {
 	return `"` + quoted.String() + `"`
 }
 
-// elixir writes a term as Elixir does.
+// elixir formats a term in Elixir syntax.
 func elixir(term any) string {
 	switch t := term.(type) {
 	case atom:
@@ -288,7 +288,7 @@ func elixir(term any) string {
 	return fmt.Sprint(term)
 }
 
-// isPair tells whether a term is a name and its value.
+// isPair reports whether a term is a tuple of an atom and a value.
 func isPair(term any) bool {
 	pair, is := term.(tuple)
 	if !is || len(pair) != 2 {
@@ -298,7 +298,7 @@ func isPair(term any) bool {
 	return named
 }
 
-// elixirName is a name without its colon.
+// elixirName formats an atom without its colon.
 func elixirName(name atom) string {
 	if regexp.MustCompile(`^[a-zA-Z_][\w@]*$`).MatchString(string(name)) {
 		return string(name)
@@ -306,7 +306,7 @@ func elixirName(name atom) string {
 	return quoted(string(name))
 }
 
-// quoted is a text in quotes.
+// quoted returns text as a quoted string.
 func quoted(text string) string {
 	var b strings.Builder
 	for _, r := range text {

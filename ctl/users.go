@@ -11,7 +11,7 @@ import (
 	"amqpd/broker/auth"
 )
 
-// user is a user as the management API has it.
+// user is a user as the management API represents it.
 type user struct {
 	Name             string   `json:"name,omitempty"`
 	PasswordHash     string   `json:"password_hash"`
@@ -19,24 +19,24 @@ type user struct {
 	Tags             []string `json:"tags"`
 }
 
-// newPassword is a user whose password the node has to hash.
+// newPassword is a user with a plain password, which the node hashes.
 type newPassword struct {
 	Password string   `json:"password"`
 	Tags     []string `json:"tags"`
 }
 
-// noUser is the failure of a command about somebody who is not there.
+// noUser returns the failure for a user that does not exist.
 func noUser(name string) error { return fail(exitNoUser, `User "%s" does not exist`, name) }
 
-// user gives a user of the node.
+// user fetches a user.
 func (c *call) user(name string) (u user, err error) {
-	if err = c.get(path("users", name), &u); refused(err, http.StatusNotFound) {
+	if err = c.get(path("users", name), &u); hasStatus(err, http.StatusNotFound) {
 		err = noUser(name)
 	}
 	return u, err
 }
 
-// password is the argument at a place, or else a line of standard input.
+// password returns the argument at the given index, or else reads a line from standard input.
 func (c *call) password(at int) (string, error) {
 	if len(c.args) > at {
 		return c.args[at], nil
@@ -51,7 +51,7 @@ func (c *call) password(at int) (string, error) {
 	return strings.TrimRight(line, "\r\n"), nil
 }
 
-// addUser is rabbitmqctl add_user.
+// addUser implements rabbitmqctl add_user.
 func addUser(c *call) error {
 	name := c.args[0]
 	c.banner(`Adding user "%s" ...`, name)
@@ -74,7 +74,8 @@ func addUser(c *call) error {
 	return nil
 }
 
-// passwordOf is the body that sets a password; an empty one lets nobody log in with any.
+// passwordOf returns the request body that sets a password. An empty password disables password
+// logins.
 func passwordOf(password string, tags []string) any {
 	if password == "" {
 		return user{Tags: tags}
@@ -82,13 +83,14 @@ func passwordOf(password string, tags []string) any {
 	return newPassword{password, tags}
 }
 
-// isNoUser tells whether a user was missing.
+// isNoUser reports whether err is about a missing user.
 func isNoUser(err error) bool {
 	f := (*failure)(nil)
 	return errors.As(err, &f) && f.code == exitNoUser
 }
 
-// hashPassword is rabbitmqctl hash_password of later releases. The hash is one that RabbitMQ knows, too.
+// hashPassword implements rabbitmqctl hash_password from later releases. It uses a hash that RabbitMQ
+// also supports.
 func hashPassword(c *call) error {
 	c.banner("Will hash the provided password ...")
 	password, err := c.password(0)
@@ -102,7 +104,7 @@ func hashPassword(c *call) error {
 	return c.say("%s", hash)
 }
 
-// authenticateUser is rabbitmqctl authenticate_user.
+// authenticateUser implements rabbitmqctl authenticate_user.
 func authenticateUser(c *call) error {
 	name := c.args[0]
 	c.banner(`Authenticating user "%s" ...`, name)
@@ -110,10 +112,9 @@ func authenticateUser(c *call) error {
 	if err != nil {
 		return err
 	}
-	// A user who logs in but has no tag for management is refused with another
-	// reason.
+	// A valid user without a management tag is rejected with a different reason.
 	err = c.node.login(c.ctx, name, password)
-	if r := (*refusal)(nil); errors.As(err, &r) && r.status == http.StatusUnauthorized && r.reason != "Not management user" {
+	if r := (*apiError)(nil); errors.As(err, &r) && r.status == http.StatusUnauthorized && r.reason != "Not management user" {
 		return fail(exitData, "Error: failed to authenticate user \"%s\"\nuser '%s' - invalid credentials", name, name)
 	} else if err != nil && r == nil {
 		return err
@@ -122,7 +123,7 @@ func authenticateUser(c *call) error {
 	return nil
 }
 
-// changePassword is rabbitmqctl change_password.
+// changePassword implements rabbitmqctl change_password.
 func changePassword(c *call) error {
 	c.banner(`Changing password for user "%s" ...`, c.args[0])
 	password, err := c.password(1)
@@ -136,7 +137,7 @@ func changePassword(c *call) error {
 	return c.put(path("users", u.Name), passwordOf(password, u.Tags))
 }
 
-// clearPassword is rabbitmqctl clear_password.
+// clearPassword implements rabbitmqctl clear_password.
 func clearPassword(c *call) error {
 	c.banner(`Clearing password for user "%s" ...`, c.args[0])
 	u, err := c.user(c.args[0])
@@ -146,7 +147,7 @@ func clearPassword(c *call) error {
 	return c.put(path("users", u.Name), user{Tags: u.Tags})
 }
 
-// setUserTags is rabbitmqctl set_user_tags.
+// setUserTags implements rabbitmqctl set_user_tags.
 func setUserTags(c *call) error {
 	tags := c.args[1:]
 	c.banner(`Setting tags for user "%s" to [%s] ...`, c.args[0], strings.Join(tags, ", "))
@@ -159,17 +160,17 @@ func setUserTags(c *call) error {
 	return c.put(path("users", c.args[0]), u)
 }
 
-// deleteUser is rabbitmqctl delete_user.
+// deleteUser implements rabbitmqctl delete_user.
 func deleteUser(c *call) error {
 	c.banner(`Deleting user "%s" ...`, c.args[0])
 	err := c.delete(path("users", c.args[0]))
-	if refused(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) {
 		return noUser(c.args[0])
 	}
 	return err
 }
 
-// listUsers is rabbitmqctl list_users.
+// listUsers implements rabbitmqctl list_users.
 func listUsers(c *call) error {
 	c.banner("Listing users ...")
 	var users []user
@@ -183,7 +184,7 @@ func listUsers(c *call) error {
 	return c.print(r)
 }
 
-// words are texts as a list that can be printed.
+// words converts strings to a printable list.
 func words(texts []string) []any {
 	list := make([]any, len(texts))
 	for i, t := range texts {

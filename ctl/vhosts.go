@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// addVhost is rabbitmqctl add_vhost. One that is there already stays as it is.
+// addVhost implements rabbitmqctl add_vhost. Without flags, an existing virtual host is left
+// unchanged.
 func addVhost(c *call) error {
 	name := c.args[0]
 	c.banner(`Adding vhost "%s" ...`, name)
@@ -22,22 +23,22 @@ func addVhost(c *call) error {
 	return c.put(path("vhosts", name), body)
 }
 
-// deleteVhost is rabbitmqctl delete_vhost.
+// deleteVhost implements rabbitmqctl delete_vhost.
 func deleteVhost(c *call) error {
 	c.banner(`Deleting vhost "%s" ...`, c.args[0])
 	err := c.delete(path("vhosts", c.args[0]))
-	if refused(err, http.StatusNotFound) {
+	if hasStatus(err, http.StatusNotFound) {
 		return noVhost(c.args[0])
 	}
 	return err
 }
 
-// changeVhost puts a virtual host again with something changed. Fields that the request
-// leaves out stay as they are.
+// changeVhost fetches a virtual host, applies change and writes it back. Fields that the request omits
+// stay as they are.
 func (c *call) changeVhost(name string, change func(object)) error {
 	var v object
 	if err := c.get(path("vhosts", name), &v); err != nil {
-		if refused(err, http.StatusNotFound) {
+		if hasStatus(err, http.StatusNotFound) {
 			return noVhost(name)
 		}
 		return err
@@ -52,20 +53,20 @@ func (c *call) changeVhost(name string, change func(object)) error {
 	return c.put(path("vhosts", name), body)
 }
 
-// setVhostTags is rabbitmqctl set_vhost_tags.
+// setVhostTags implements rabbitmqctl set_vhost_tags.
 func setVhostTags(c *call) error {
 	tags := c.args[1:]
 	c.banner(`Setting tags for virtual host "%s" to [%s] ...`, c.args[0], strings.Join(tags, ", "))
 	return c.changeVhost(c.args[0], func(v object) { v["tags"] = append([]string{}, tags...) })
 }
 
-// traceOn is rabbitmqctl trace_on.
+// traceOn implements rabbitmqctl trace_on.
 func traceOn(c *call) error { return c.trace("Starting", "enabled", true) }
 
-// traceOff is rabbitmqctl trace_off.
+// traceOff implements rabbitmqctl trace_off.
 func traceOff(c *call) error { return c.trace("Stopping", "disabled", false) }
 
-// trace turns the copies of a virtual host's messages on or off.
+// trace turns message tracing on or off for a virtual host.
 func (c *call) trace(doing, done string, on bool) error {
 	c.banner(`%s tracing for vhost "%s" ...`, doing, c.vhost)
 	if err := c.changeVhost(c.vhost, func(v object) { v["tracing"] = on }); err != nil {
@@ -75,10 +76,10 @@ func (c *call) trace(doing, done string, on bool) error {
 	return nil
 }
 
-// restartVhost is rabbitmqctl restart_vhost.
+// restartVhost implements rabbitmqctl restart_vhost.
 func restartVhost(c *call) error {
 	c.banner("Trying to restart vhost '%s' on node '%s' ...", c.vhost, c.node.Node)
-	if err := c.inVhost(); err != nil {
+	if err := c.requireVhost(); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "Vhost '%s' is already running on node '%s'\n", c.vhost, c.node.Node)

@@ -8,7 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// fingerprint identifies a message by its content, whichever delivery brought it.
+// fingerprint identifies a message by its content, independent of the delivery.
 type fingerprint [16]byte
 
 // fingerprintOf hashes the envelope, the properties and the body.
@@ -23,17 +23,17 @@ func fingerprintOf(d *amqp.Delivery) fingerprint {
 	return fingerprint(h.Sum(nil))
 }
 
-// checkpoint is what a run leaves on the target for the next one.
+// checkpoint is the progress that a run stores on the target for the next run.
 type checkpoint struct {
-	batch   []fingerprint // committed with this checkpoint, and acknowledged after it if at all
+	batch   []fingerprint // committed with this checkpoint; may or may not have been acknowledged afterwards
 	earlier []fingerprint // committed by earlier runs, and perhaps still on the source
 	// sourceLength is the length of the source's queue if batch is not acknowledged.
 	sourceLength int
-	// targetLength is the least length of the target's queue if it has accepted all of batch; 0 where
-	// a transaction cannot succeed in part.
+	// targetLength is the minimum length of the target's queue if it accepted all of batch. It is 0 if
+	// a transaction cannot partly succeed.
 	targetLength int
-	held         int // messages that go back to the source if the run ends now
-	attempts     int // how often in a row the head of the source's queue was taken
+	held         int // messages that are requeued on the source if the run ends now
+	attempts     int // consecutive times that the head of the source's queue was taken
 }
 
 // headers encodes the checkpoint as the headers of a message.
@@ -52,7 +52,7 @@ func (c checkpoint) headers() amqp.Table {
 	}
 }
 
-// parseCheckpoint is the inverse of headers. What is missing is zero, which claims nothing.
+// parseCheckpoint is the inverse of headers. Missing values are zero, which is safe.
 func parseCheckpoint(headers amqp.Table) checkpoint {
 	split := func(name string) (list []fingerprint) {
 		all, _ := headers[name].([]byte)
@@ -68,11 +68,13 @@ func parseCheckpoint(headers amqp.Table) checkpoint {
 	return checkpoint{split("batch"), split("earlier"), number("source-length"), number("target-length"), number("held"), number("attempts")}
 }
 
-// resume works out which messages of the source are on the target already, from the lengths that both queues
-// have now. Those in copied are, if they come as redeliveries. Those in doubtful may be.
+// resume uses the current lengths of both queues to work out which of the source's messages are
+// already on the target. Those in copied are, if they arrive as redeliveries. Those in doubtful may
+// be.
 //
-// The length of the source's queue tells whether the batch was acknowledged, unless others have published
-// or consumed since. Then only the content is left to go by, and that says nothing about a message with an identical twin.
+// |The source's length shows whether the batch was acknowledged, unless other clients have published
+// or consumed since. Then only the content can be compared, which is inconclusive for identical
+// messages.
 func (c checkpoint) resume(sourceLength, targetLength int) (copied, doubtful multiset) {
 	copied, doubtful = multiset{}, multiset{}
 	copied.add(c.earlier...)
@@ -104,7 +106,7 @@ func (m multiset) add(list ...fingerprint) {
 	}
 }
 
-// remove takes one f out, and tells whether there was one.
+// remove removes one f, and reports whether there was one.
 func (m multiset) remove(f fingerprint) bool {
 	n := m[f]
 	if n > 1 {

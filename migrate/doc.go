@@ -14,15 +14,15 @@
 // the checkpoint, and acknowledges them without publishing them again (checkpoint.go). Where the evidence
 // is not conclusive it publishes them again and says so: a duplicate is preferred to a loss.
 //
-// These rules keep the source from harm:
+// These rules protect the source:
 //
 //   - Nothing is published there, so its alarms block nothing and its policies have nothing to act on.
 //   - An auto-delete queue is read with basic.get, because it is deleted when a consumer leaves.
-//   - A queue that has a consumer is left alone. That is checked before every batch.
-//   - Messages go back only when the channel closes, which keeps their order. After basic.nack a quorum
+//   - A queue that has a consumer is skipped. That is checked before every batch.
+//   - Messages are requeued only when the channel closes, which keeps their order. After basic.nack a quorum
 //     queue puts them at its tail.
-//   - Going back counts towards a delivery limit. Under a limit, messages that others were given before are taken one at
-//     a time, and the queue is left alone after maxAttempts attempts that moved nothing.
+//   - Requeueing counts towards a delivery limit. Under a limit, previously delivered messages are taken one at
+//     a time, and the queue is skipped after maxAttempts attempts that moved nothing.
 //
 // An exclusive queue on each node is the lock of a move (link.go). It keeps two runs apart, and makes a run wait
 // until both nodes have noticed the end of an earlier one.

@@ -8,8 +8,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// legacyMark is the checkpoint of earlier releases. They numbered the batches, and kept the number of the
-// last one on both nodes, in the queue that now holds the checkpoint on the target alone.
+// legacyMark is the checkpoint format of earlier releases. They numbered the batches and stored the
+// last number on both nodes, in the queue that is now used on the target only.
 type legacyMark struct {
 	count  int    // messages of the batch that is on the target and still at the head of the source's queue
 	digest string // of that batch
@@ -36,7 +36,7 @@ func readLegacyMark(s *source, onTarget amqp.Table) (*legacyMark, error) {
 	return &legacyMark{int(min(count, batchMessages)), digest}, nil
 }
 
-// matches tells whether batch is the one that the mark was written for.
+// matches reports whether the mark was written for batch.
 func (m *legacyMark) matches(batch []amqp.Delivery) bool {
 	h := sha256.New()
 	for i := range batch {

@@ -19,7 +19,7 @@ const (
 	closeTimeout = 5 * time.Second
 )
 
-// classic declares a classic queue whatever the default type of the virtual host is.
+// classic declares a classic queue regardless of the virtual host's default type.
 var classic = amqp.Table{"x-queue-type": "classic"}
 
 // link is a connection to the source or the target, with one channel.
@@ -31,7 +31,7 @@ type link struct {
 	unwatch func() bool
 }
 
-// dial connects to a virtual host. The socket is closed when ctx ends, which fails every call that waits.
+// dial connects to a virtual host. The socket is closed when ctx ends, which fails every blocked call.
 func dial(ctx context.Context, role, url, vhost string) (*link, error) {
 	l := &link{role: role, unwatch: func() bool { return false }}
 	connect := func(network, address string) (net.Conn, error) {
@@ -66,8 +66,8 @@ func (l *link) reopen() error {
 	return err
 }
 
-// close ends the connection. The channel goes first, so that the broker has requeued what was not
-// acknowledged when it releases the lock.
+// close closes the connection. It closes the channel first, so that the broker has requeued
+// unacknowledged messages before it releases the lock.
 func (l *link) close() {
 	timeout := time.AfterFunc(closeTimeout, func() { _ = l.conn.CloseDeadline(time.Now()) })
 	defer timeout.Stop()
@@ -78,7 +78,7 @@ func (l *link) close() {
 	l.unwatch()
 }
 
-// explain names the node that an error comes from, and replaces "channel is not open" by the broker's reason.
+// explain adds the node's role to an error, and replaces amqp.ErrClosed with the broker's reason.
 func (l *link) explain(err error) error {
 	if err == nil {
 		return nil
@@ -95,19 +95,19 @@ func (l *link) explain(err error) error {
 	return fmt.Errorf("the %s: %w", l.role, err)
 }
 
-// hasCode tells whether err is a broker's refusal with that reply code.
+// hasCode reports whether err is a broker's error with the given reply code.
 func hasCode(err error, code int) bool {
 	refusal := (*amqp.Error)(nil)
 	return errors.As(err, &refusal) && refusal.Code == code
 }
 
-// inspect asks for the number of ready messages and of consumers. It also renews the queue's x-expires.
+// inspect returns the number of ready messages and consumers. It also renews the queue's x-expires.
 func (l *link) inspect(name string) (amqp.Queue, error) {
 	q, err := l.QueueDeclarePassive(name, false, false, false, false, nil)
 	return q, l.explain(err)
 }
 
-// exists tells whether there is a queue of that name. It may replace the channel.
+// exists reports whether a queue exists. It may replace the channel.
 func (l *link) exists(name string) (bool, error) {
 	_, err := l.inspect(name)
 	if hasCode(err, amqp.NotFound) {

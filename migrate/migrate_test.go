@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// prints are the fingerprints of messages that have one letter each as their body.
+// prints returns the fingerprints of messages with one letter each as their body.
 func prints(letters string) (list []fingerprint) {
 	for _, letter := range []byte(letters) {
 		list = append(list, fingerprintOf(&amqp.Delivery{Body: []byte{letter}}))
@@ -52,7 +52,7 @@ func TestCheckpoint_Resume(t *testing.T) {
 	}
 }
 
-// Every field of a message counts, and nothing of its delivery does.
+// The fingerprint depends on every field of the message and on no field of the delivery.
 func TestFingerprint(t *testing.T) {
 	plain := fingerprintOf(&amqp.Delivery{})
 	seen := map[fingerprint]string{plain: "nothing"}
@@ -96,7 +96,7 @@ func TestReceive_SomeHaveExpired(t *testing.T) {
 	})
 }
 
-// A short alarm is waited out; one that lasts ends the move with its reason.
+// A short alarm is waited out; a lasting one aborts the move with its reason.
 func TestWatchAlarms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, abort := context.WithCancelCause(t.Context())
@@ -118,7 +118,7 @@ func TestWatchAlarms(t *testing.T) {
 	})
 }
 
-// A message arrives with all that it had, and its exchange and key beside that.
+// A message keeps its properties, and carries its exchange and routing key in a header.
 func TestRepublished(t *testing.T) {
 	d := amqp.Delivery{
 		Headers: amqp.Table{"a": int32(1)}, ContentType: "t", ContentEncoding: "e", DeliveryMode: 2, Priority: 3, CorrelationId: "c",
@@ -142,7 +142,7 @@ func TestRepublished(t *testing.T) {
 	}
 }
 
-// Without a terminal there is a line for each tenth, whatever order goroutines count in.
+// Without a terminal the bar prints one line per 10%, however the goroutines interleave.
 func TestBar(t *testing.T) {
 	var out bytes.Buffer
 	b := Bar{Out: &out, Total: 200}

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// batchMessages and batchBytes bound a batch. The bytes are estimated from the batch before.
+	// batchMessages and batchBytes bound a batch. The bytes are estimated from the previous batch.
 	batchMessages = 500
 	batchBytes    = 16 << 20
 	// firstBatch is the number of messages that are taken while their size is unknown.
 	firstBatch = 16
-	// maxAttempts is how often the head of a queue with a delivery limit is taken in vain.
+	// maxAttempts limits the failed attempts on the head of a queue that has a delivery limit.
 	maxAttempts = 5
 	// extraBatches bounds the batches beyond the queue's length at the start, so that publishers cannot keep a move going.
 	extraBatches = 5
@@ -43,7 +43,7 @@ type move struct {
 	legacy           *legacyMark
 	held, attempts   int  // see checkpoint
 	size             int  // of the next batch
-	fresh            bool // the last message taken had not been delivered before, and so has none behind it
+	fresh            bool // the last message taken was not a redelivery, so none of those behind it is
 	bytes            int  // of the bodies published
 }
 
@@ -84,7 +84,7 @@ func (v *move) run(ctx context.Context) error {
 	}
 }
 
-// resume takes the locks, and reads what an earlier run has left.
+// resume takes the locks and reads the checkpoint of an earlier run.
 func (v *move) resume(ctx context.Context) error {
 	for _, l := range []*link{v.target.link, v.source.link} {
 		if err := l.lock(ctx, v.queue.Checkpoint()+".lock"); err != nil {
@@ -128,10 +128,10 @@ func (v *move) resume(ctx context.Context) error {
 	return nil
 }
 
-// sizeFor is the size of a batch of messages with so many bytes each.
+// sizeFor returns the batch size for messages of the given size.
 func sizeFor(bytes int) int { return min(batchMessages, max(1, batchBytes/max(1, bytes))) }
 
-// batchSize is how many messages to take next; 0 if the target has no room.
+// batchSize returns how many messages to take next, or 0 if the target has no room.
 func (v *move) batchSize(targetLength int) int {
 	room := batchMessages
 	if limit := v.queue.MaxLength; limit != nil {
@@ -143,8 +143,8 @@ func (v *move) batchSize(targetLength int) int {
 	case room <= 0:
 		return 0
 	case v.held > 0 && v.queue.Quorum && !(v.queue.DeliveryLimit && v.Persist):
-		// A quorum queue puts what comes back behind what came back before, so a part of those must not be
-		// taken alone. They are as far from a delivery limit as attempts says.
+		// A quorum queue puts requeued messages behind those requeued earlier, so they must be taken
+		// together to keep their order. attempts tracks how close they are to a delivery limit.
 		return v.held
 	case v.queue.DeliveryLimit && !v.fresh:
 		return 1
@@ -152,7 +152,7 @@ func (v *move) batchSize(targetLength int) int {
 	return min(v.size, v.state.Messages, room)
 }
 
-// idle is the checkpoint for a moment in which no batch is committed and unacknowledged.
+// idle returns the checkpoint for a state in which no committed batch awaits acknowledgement.
 func (v *move) idle() checkpoint {
 	return checkpoint{earlier: v.copied.list(), sourceLength: v.state.Messages, held: v.held, attempts: v.attempts}
 }
@@ -241,13 +241,14 @@ func (v *move) step(n, targetLength int) (int, error) {
 	return len(batch), nil
 }
 
-// fits tells whether the target's queue takes d without overflowing.
+// fits reports whether the target's queue can take d without overflowing.
 func (v *move) fits(d *amqp.Delivery, targetLength int) bool {
 	q := &v.queue
 	return (q.MaxLength == nil || targetLength < *q.MaxLength) && (q.FreeBytes == nil || v.bytes+len(d.Body) <= *q.FreeBytes)
 }
 
-// stop ends a move between two batches for a reason, and leaves a checkpoint only if the next run needs one.
+// stop ends a move between two batches and returns reason. It leaves a checkpoint only if the next run
+// needs one.
 func (v *move) stop(reason error) error {
 	switch {
 	case v.legacy != nil:

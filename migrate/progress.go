@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Bar shows how far it is: on a terminal in one line that changes, elsewhere in a line for each
-// tenth. It is safe for many goroutines.
+// Bar shows progress: on a terminal as one line that is redrawn, otherwise as one line per 10%. It is
+// safe for concurrent use.
 type Bar struct {
 	Out      io.Writer
 	Terminal bool
@@ -18,12 +18,12 @@ type Bar struct {
 	mu    sync.Mutex
 	done  int       // guarded by mu
 	shown time.Time // guarded by mu
-	tenth int       // guarded by mu: the last that was told of
+	tenth int       // the last tenth printed; guarded by mu
 }
 
 const (
 	barWidth = 40
-	barPause = 100 * time.Millisecond // between two pictures
+	barPause = 100 * time.Millisecond // minimum time between redraws
 )
 
 // Add counts messages that have been moved.
@@ -41,14 +41,14 @@ func (b *Bar) Add(n int) {
 	}
 }
 
-// draw draws the bar. REQUIRES mu.
+// draw draws the bar. The caller holds mu.
 func (b *Bar) draw() {
 	b.shown = time.Now()
 	full := barWidth * b.done / max(1, b.Total)
 	fmt.Fprintf(b.Out, "\r[%s%s] %d of %d messages", strings.Repeat("#", full), strings.Repeat(".", barWidth-full), b.done, b.Total)
 }
 
-// End draws the last picture and returns how many messages were moved.
+// End draws the final state and returns how many messages were moved.
 func (b *Bar) End() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

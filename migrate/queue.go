@@ -15,51 +15,52 @@ import (
 const (
 	// stepTimeout bounds one batch, and the setup before the first.
 	stepTimeout = 3 * time.Minute
-	// stopTimeout is how long the batch under way may take after the caller's context has ended.
+	// stopTimeout is how long the current batch may take after the caller's context has ended.
 	stopTimeout = 10 * time.Second
 )
 
-// MarkPrefix begins the names of the queues that hold checkpoints and locks. No policy may apply a
-// time limit, an overflow behaviour or dead-lettering to them on the target.
+// MarkPrefix is the name prefix of the queues that hold checkpoints and locks. No policy on the target
+// may give them a TTL, an overflow behaviour or dead-lettering.
 const MarkPrefix = "amqpd.migrate."
 
-// Queue is one that is to be moved.
+// Queue describes a queue to move.
 type Queue struct {
 	Vhost, Name string
 	// Octets is the average size of its messages in bytes, 0 if unknown. It sizes the first batch.
 	Octets int
-	// Shared told that the queue allows no exclusive consumer.
+	// Shared meant that the queue allows no exclusive consumer.
 	//
-	// Deprecated: it has no effect, because no exclusive consumer is used.
+	// |Deprecated: it has no effect, because no exclusive consumer is used.
 	Shared bool
 
 	AutoDelete, Quorum bool // on the source
 	DeliveryLimit      bool // the source drops a message that is requeued too often
-	// MaxLength is the most ready messages that the target's queue holds, FreeBytes how many more bytes of
-	// bodies it takes. They are nil where there is no limit.
+	// MaxLength is the length limit of the target's queue, and FreeBytes is how many more body bytes
+	// it accepts. Each is nil if there is no limit.
 	MaxLength, FreeBytes *int
 }
 
-// Checkpoint is the name of the queue that holds the progress of q on the target. It exists while a move is unfinished.
+// Checkpoint returns the name of the queue that holds q's progress on the target. It exists while a
+// move is unfinished.
 func (q Queue) Checkpoint() string {
 	sum := sha256.Sum256([]byte(q.Name))
 	return MarkPrefix + hex.EncodeToString(sum[:12])
 }
 
-// Mover moves queues between two nodes. It is safe for many goroutines.
+// Mover moves queues between two nodes. It is safe for concurrent use.
 type Mover struct {
-	Source, Target string // AMQP URLs; their virtual host does not matter
-	// Moved is told of each batch of n messages that has arrived on the target.
+	Source, Target string // AMQP URLs; their virtual host is ignored
+	// Moved is called for each batch of n messages that has arrived on the target.
 	Moved func(n int)
-	// Doubled, if not nil, is told of n messages that were moved although an earlier run may have moved them.
+	// Doubled, if not nil, is called for n messages that may be duplicates from an earlier run.
 	Doubled func(q Queue, n int)
-	// Clustered says that the target is one of several nodes, between which a transaction is not atomic.
+	// Clustered is true if the target is in a cluster, where a transaction is not atomic across nodes.
 	Clustered bool
-	// Persist goes on with a queue that has a delivery limit, however many attempts have failed.
+	// Persist continues with a queue that has a delivery limit, however many attempts have failed.
 	Persist bool
 }
 
-// State is what the source says of a queue.
+// State is a queue's state on the source.
 type State struct {
 	Ready int   // messages
 	Err   error // why the queue cannot be moved now
@@ -96,8 +97,8 @@ func (m *Mover) Survey(ctx context.Context, vhost string, names []string) ([]Sta
 
 var errStalled = fmt.Errorf("a node has not answered for %v", stepTimeout)
 
-// Move moves the messages of a queue, and returns nil when it is empty. It may be called again
-// however it ended before. When ctx ends it finishes the batch under way, so that nothing is requeued.
+// Move moves the messages of a queue, and returns nil when it is empty. It is safe to call again after
+// any failure. When ctx ends it finishes the current batch, so that nothing is requeued.
 func (m *Mover) Move(ctx context.Context, q Queue) error {
 	sockets, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)

@@ -12,7 +12,8 @@ import (
 // another consumer since.
 const idleTimeout = 3 * time.Second
 
-// maxSettleDelay is the longest of the growing pauses in which a quorum queue applies an acknowledgement: about 6 s in all.
+// maxSettleDelay caps the backoff while a quorum queue applies an acknowledgement. The total is about
+// 6 s.
 const maxSettleDelay = 2 * time.Second
 
 // source is the queue that messages are taken from.
@@ -48,7 +49,7 @@ func (s *source) take(n int) (batch []amqp.Delivery, err error) {
 	return batch, nil
 }
 
-// get takes messages without being a consumer, at the price of a round trip for each.
+// get takes messages with basic.get, which needs no consumer but costs a round trip each.
 func (s *source) get(n int) (batch []amqp.Delivery, err error) {
 	for bytes := 0; len(batch) < n && bytes < batchBytes; {
 		d, ok, err := s.Get(s.queue.Name, false)
@@ -99,8 +100,8 @@ func receive(deliveries <-chan amqp.Delivery, n int) (batch []amqp.Delivery) {
 	return batch
 }
 
-// acknowledge removes a batch from the source, and returns the state of the queue after that.
-// all says that no other message is held.
+// acknowledge removes a batch from the source, and returns the queue's state afterwards. all is true
+// if no other message is held.
 func (s *source) acknowledge(batch []amqp.Delivery, all bool) (amqp.Queue, error) {
 	if err := s.Ack(batch[len(batch)-1].DeliveryTag, true); err != nil {
 		return amqp.Queue{}, s.explain(err)
@@ -116,6 +117,6 @@ func (s *source) acknowledge(batch []amqp.Delivery, all bool) (amqp.Queue, error
 	}
 }
 
-// errConsumers is why a queue with consumers is not moved: their messages would fall out of order, and
-// those that they hold would stay behind.
+// errConsumers refuses a queue with consumers: they would break the order, and the messages they hold
+// would stay behind.
 var errConsumers = errors.New("it has consumers on the source; stop them first")

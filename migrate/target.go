@@ -12,7 +12,7 @@ import (
 
 const (
 	headerMoved = "x-amqpd-moved" // see broker/channel_publish.go
-	// blockedTimeout is how long an alarm on the target may last before the move is given up.
+	// blockedTimeout is how long an alarm on the target may last before the move is aborted.
 	blockedTimeout = 15 * time.Second
 )
 
@@ -31,7 +31,7 @@ func (t *target) open() (amqp.Table, error) {
 		return nil, err
 	}
 	if !exists {
-		arguments := amqp.Table{"x-max-length": 1} // a checkpoint pushes out the one before
+		arguments := amqp.Table{"x-max-length": 1} // each checkpoint replaces the previous one
 		maps.Copy(arguments, classic)
 		if _, err := t.QueueDeclare(name, true, false, false, false, arguments); err != nil {
 			return nil, t.explain(err)
@@ -74,7 +74,7 @@ func (t *target) commit(messages []*amqp.Delivery, c checkpoint) error {
 	if err != nil {
 		return t.explain(err)
 	}
-	if len(t.returned) > 0 { // returns come before the answer to the commit
+	if len(t.returned) > 0 { // returns arrive before commit-ok
 		return t.explain(errDeleted)
 	}
 	return nil
@@ -107,7 +107,7 @@ func watchAlarms(events <-chan amqp.Blocking, abort context.CancelCauseFunc) {
 	stop()
 }
 
-// republished is a delivery as it is published to the target, so that it enters the queue unchanged.
+// republished converts a delivery into a publishing that enters the target's queue unchanged.
 func republished(d *amqp.Delivery) amqp.Publishing {
 	headers := amqp.Table{}
 	maps.Copy(headers, d.Headers)

@@ -10,8 +10,8 @@ import (
 	"amqpd/textfile"
 )
 
-// renamed are the beginnings of names that Erlang terms have for what rabbitmq.conf calls
-// otherwise, a longer one before its own beginning. All else keeps its name.
+// renamed maps name prefixes in Erlang terms to their rabbitmq.conf equivalents. A longer prefix comes
+// before a shorter one. Other names are unchanged.
 var renamed = []struct{ terms, conf string }{
 	{"rabbit.tcp_listeners", "listeners.tcp"},
 	{"rabbit.ssl_listeners", "listeners.ssl"},
@@ -60,7 +60,7 @@ var renamed = []struct{ terms, conf string }{
 	{"kernel.net_ticktime", "net_ticktime"},
 }
 
-// confKey is the key that rabbitmq.conf has for the name of a term.
+// confKey returns the rabbitmq.conf key for the name of a term.
 func confKey(name string) string {
 	for _, r := range renamed {
 		if rest, is := strings.CutPrefix(name, r.terms); is && (rest == "" || rest[0] == '.') {
@@ -70,7 +70,7 @@ func confKey(name string) string {
 	return name
 }
 
-// plain is a term as rabbitmq.conf would have it; a pair is an address.
+// plain formats a term as a rabbitmq.conf value. A pair is an address.
 func plain(term any) string {
 	switch term := term.(type) {
 	case atom:
@@ -98,7 +98,7 @@ func joined(items []any, between string) string {
 	return strings.Join(texts, between)
 }
 
-// flatten gives an entry for every value below a name.
+// flatten returns an entry for every value below a name.
 func flatten(name string, value any, place string) (entries []Entry) {
 	shape := shapes[name]
 	items, isList := value.(list)
@@ -122,8 +122,8 @@ func flatten(name string, value any, place string) (entries []Entry) {
 	return entries
 }
 
-// properties are the items of a list if they are names with their values, else nil. Beside
-// such pairs a name alone is true.
+// properties returns the pairs of a property list, or nil if items is not one. A bare name among pairs
+// has the value true.
 func properties(items list) []tuple {
 	var all []tuple
 	pairs := false
@@ -158,7 +158,7 @@ func termEntries(content []byte, path string) ([]Entry, error) {
 	}
 	applications, _ := term.(list)
 	if len(applications) > 0 && properties(applications) == nil {
-		return nil, textfile.At(content, 0, errors.New("this is no list of applications such as [{rabbit, [{heartbeat, 60}]}]"))
+		return nil, textfile.At(content, 0, errors.New("expected a list of applications such as [{rabbit, [{heartbeat, 60}]}]"))
 	}
 	var c Conf
 	for _, a := range properties(applications) {
@@ -170,10 +170,11 @@ func termEntries(content []byte, path string) ([]Entry, error) {
 	return c, nil
 }
 
-// PluginKey is what the keys of enabled plugins begin with.
+// PluginKey is the key prefix for enabled plugins.
 const PluginKey = "enabled_plugins."
 
-// Plugins reads a file of enabled plugins: [rabbitmq_management, rabbitmq_shovel]. Each has a key.
+// Plugins reads an enabled_plugins file, such as [rabbitmq_management, rabbitmq_shovel], and returns
+// an entry per plugin.
 func Plugins(path string) ([]Entry, error) {
 	content, err := textfile.Lines(path)
 	if err != nil || len(bytes.TrimSpace(content)) == 0 {
@@ -191,16 +192,16 @@ func Plugins(path string) ([]Entry, error) {
 	return entries, nil
 }
 
-// Arguments reads what Erlang is started with: -rabbit heartbeat 60 sets a key, and the flags
-// of distribution.go say how nodes connect. Options of its machine, such as +P, are passed over.
+// Arguments parses Erlang's command line: -rabbit heartbeat 60 sets a key, and the flags in
+// distribution.go configure connections between nodes. VM options such as +P are skipped.
 func Arguments(line, place string) ([]Entry, error) { return arguments(line, place, 0) }
 
-// arguments is Arguments for a line that depth files of arguments have led to.
+// arguments implements Arguments. depth is the nesting depth of -args_file.
 func arguments(line, place string, depth int) ([]Entry, error) {
 	var c Conf
 	t := &terms{text: line}
 	for application := ""; ; {
-		t.blanks()
+		t.skipSpace()
 		rest := t.text[t.at:]
 		if rest == "" {
 			return c, nil
@@ -214,7 +215,7 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 				application = ""
 			case application == "setcookie" && strings.TrimSpace(t.text[t.at:]) != "":
 				cookie := strings.Fields(t.text[t.at:])[0]
-				t.at += strings.Index(t.text[t.at:], cookie) + len(cookie) // a % in it begins no comment
+				t.at += strings.Index(t.text[t.at:], cookie) + len(cookie) // a % in it does not start a comment
 				entries = []Entry{{Key: "distributed_cookie", Value: cookie, Place: place}}
 			case application == "args_file":
 				entries, err = argumentsFile(t.flagValues(), depth)
@@ -245,7 +246,7 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 	}
 }
 
-// configFiles reads the files of Erlang's flag -config, whose names may leave out .config.
+// configFiles reads the files of Erlang's -config flag, whose names may omit .config.
 func configFiles(paths []string) (c Conf, err error) {
 	for _, path := range paths {
 		entries, err := Read(strings.TrimSuffix(path, ".config") + ".config")

@@ -14,18 +14,17 @@ import (
 // Entry is a key with its value.
 type Entry struct {
 	Key, Value string
-	Place      string // where it stands: a file with the line, a variable
-	Terms      bool   // it was an Erlang term, where RabbitMQ lets unknown keys pass
+	Place      string // where it is set: a file and line, or a variable
+	Terms      bool   // it came from an Erlang term, where RabbitMQ ignores unknown keys
 
-	literal bool   // the value is the content of a file, in which nothing is substituted
+	literal bool   // the value is a file's content, and is not substituted
 	list    string // the key of the Erlang list that it is an item of; "" if it is none
 }
 
-// Conf is a whole configuration. A key is in it once.
+// Conf is a whole configuration. Its keys are unique.
 type Conf []Entry
 
-// With gives c with others on top: for the same key theirs is the value, and a list in Erlang
-// terms replaces the whole of an earlier one.
+// With returns c overridden by others. An Erlang list replaces an earlier one completely.
 func (c Conf) With(others []Entry) Conf {
 	next := slices.DeleteFunc(slices.Clone(c), func(old Entry) bool {
 		return slices.ContainsFunc(others, func(e Entry) bool {
@@ -39,8 +38,7 @@ func (c Conf) With(others []Entry) Conf {
 	return next
 }
 
-// Find lists the entries that any of the patterns means, in the order of the
-// patterns, and for one pattern in that of the keys.
+// Find returns the entries that match any of the patterns, ordered by pattern and then by key.
 func (c Conf) Find(patterns []string) []Entry {
 	var found []Entry
 	for _, p := range patterns {
@@ -55,8 +53,8 @@ func (c Conf) Find(patterns []string) []Entry {
 	return found
 }
 
-// Match tells whether a pattern means a key. A part that begins with $ stands for any
-// part; a last part * for one or more.
+// Match reports whether a key matches a pattern. A part that starts with $ matches any one part; a
+// final * matches one or more.
 func Match(pattern, key string) bool {
 	parts, names := strings.Split(key, "."), strings.Split(pattern, ".")
 	for i, name := range names {
@@ -72,8 +70,7 @@ func Match(pattern, key string) bool {
 	return len(parts) == len(names)
 }
 
-// Read reads one file: Erlang terms where its name ends in .config, else the format of
-// rabbitmq.conf.
+// Read reads one file: as Erlang terms if its name ends in .config, otherwise as rabbitmq.conf.
 func Read(path string) ([]Entry, error) {
 	text, err := textfile.Lines(path)
 	if err != nil {
@@ -98,7 +95,7 @@ func parseConf(text []byte, path string) ([]Entry, error) {
 		}
 		key, value, found := strings.Cut(plain, "=")
 		if key = strings.TrimSpace(key); !found || key == "" || strings.ContainsAny(key, "# \t") {
-			return nil, textfile.At(text, at, errors.New("there is no key = value; a comment begins with #"))
+			return nil, textfile.At(text, at, errors.New("expected key = value; a comment begins with #"))
 		}
 		value, literal, err := confValue(strings.TrimSpace(value))
 		if err != nil {
@@ -109,8 +106,8 @@ func parseConf(text []byte, path string) ([]Entry, error) {
 	return Conf(nil).With(entries), nil
 }
 
-// confValue is what stands behind the equals sign: up to a comment, or between single
-// quotes, or $(<FILE) for what a file holds.
+// confValue parses the text after the equals sign: a value up to a comment, a value in single quotes,
+// or $(<FILE) for a file's content.
 func confValue(text string) (value string, fromFile bool, err error) {
 	if strings.HasPrefix(text, "'") {
 		if end := strings.IndexByte(text[1:], '\''); end >= 0 {

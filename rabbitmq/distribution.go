@@ -17,14 +17,14 @@ import (
 //	proto_dist               inet_tls or inet6_tls; absent without TLS
 //	ssl_dist.SIDE.OPTION     an option of -ssl_dist_opt or -ssl_dist_optfile; SIDE is server or client
 
-// distributionFlags read the values of one flag each.
+// distributionFlags maps each flag to the parser of its values.
 var distributionFlags = map[string]func(values []string, place string) ([]Entry, error){
 	"proto_dist":       protocolFlag,
 	"ssl_dist_opt":     optionsFlag,
 	"ssl_dist_optfile": optionsFileFlag,
 }
 
-// flagValue matches a word that does not begin another flag. Quotes keep blanks in it.
+// flagValue matches a word that does not start another flag. A quoted word may contain spaces.
 var flagValue = regexp.MustCompile(`^\s*(?:"([^"]*)"|'([^']*)'|([^-+\s]\S*))`)
 
 // flagValues reads the words up to the next flag.
@@ -96,7 +96,7 @@ func optionsFileFlag(values []string, _ string) (entries []Entry, err error) {
 		if !isList || len(options) != len(properties(options)) {
 			return nil, malformed
 		}
-		for _, option := range slices.Backward(properties(options)) { // the first of two equal ones counts
+		for _, option := range slices.Backward(properties(options)) { // the first of two duplicates wins
 			if entries, err = addOption(entries, plain(side[0]), plain(option[0]), plain(option[1]), path); err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
@@ -107,16 +107,17 @@ func optionsFileFlag(values []string, _ string) (entries []Entry, err error) {
 
 // Options of Erlang's ssl that do not stop the start.
 var (
-	// keptOptions become entries. Those up to depth are obeyed. The others keep nobody out whom amqpd lets in, and
-	// are reported as without effect: its nodes speak TLS 1.3 alone, and know each other by ID, not by host name.
+	// keptOptions become entries. Those up to depth are applied. The others exclude no peer that amqpd
+	// admits, and are reported as having no effect: nodes use only TLS 1.3, and identify each other by
+	// ID, not by host name.
 	keptOptions = strings.Fields(`certfile keyfile password cacertfile verify depth
 		versions ciphers eccs dhfile server_name_indication customize_hostname_check`)
-	// idleOptions say what is so in any case, or only tune Erlang.
+	// idleOptions describe what amqpd does anyway, or only tune Erlang.
 	idleOptions = strings.Fields(`fail_if_no_peer_cert secure_renegotiate client_renegotiation honor_cipher_order honor_ecc_order
 		reuse_sessions session_tickets hibernate_after log_level log_alert middlebox_comp_mode nodelay`)
 )
 
-// addOption adds an entry for an option, or refuses one that may restrict access and is not obeyed.
+// addOption adds an entry for an option. It refuses an unsupported option that may restrict access.
 func addOption(entries Conf, side, option, value, place string) (Conf, error) {
 	switch {
 	case side != "server" && side != "client":
@@ -128,18 +129,19 @@ func addOption(entries Conf, side, option, value, place string) (Conf, error) {
 	case slices.Contains(idleOptions, option), option == "crl_check" && value == "false":
 		return entries, nil
 	}
-	return nil, fmt.Errorf("amqpd cannot obey the %s option %s of -proto_dist, and might let in nodes that it keeps out; remove it", side, option)
+	return nil, fmt.Errorf("amqpd does not support the %s option %s of -proto_dist, and might admit nodes that it excludes; remove it", side, option)
 }
 
-// DistributionTLS is what Erlang's flags say of TLS between nodes. All of it is empty without -proto_dist for TLS.
+// DistributionTLS is the TLS configuration between nodes from Erlang's flags. It is empty unless
+// -proto_dist selects TLS.
 type DistributionTLS struct {
 	Certificate, Key, Password string
 	Authorities                string // "" where peers' certificates are not checked
-	Depth                      string // how many intermediate certificates a peer's chain may have; "" any
+	Depth                      string // maximum number of intermediate certificates in a peer's chain; empty for no limit
 }
 
-// DistributionTLS returns the options for one who is first of all on a side, "server" or "client". The options of
-// the other side fill in for what that one lacks.
+// DistributionTLS returns the options of one side, "server" or "client". Options that it lacks are
+// taken from the other side.
 func (c Conf) DistributionTLS(side string) (DistributionTLS, error) {
 	var d DistributionTLS
 	if len(c.Find([]string{"proto_dist"})) == 0 {
@@ -156,14 +158,14 @@ func (c Conf) DistributionTLS(side string) (DistributionTLS, error) {
 		if d.Certificate == "" {
 			d.Certificate, d.Key, d.Password = option("certfile"), cmp.Or(option("keyfile"), option("certfile")), option("password")
 		}
-		// Since Erlang 26 a client checks certificates unless it is told not to.
+		// Since Erlang 26 a client verifies certificates by default.
 		authorities, verify := option("cacertfile"), option("verify")
 		switch {
 		case verify == "verify_none", verify == "" && (s == "server" || authorities == ""):
 		case authorities == "":
 			return d, fmt.Errorf("-proto_dist: the %s option verify_peer needs a cacertfile", s)
 		case d.Authorities != "" && !sameContent(d.Authorities, authorities):
-			return d, errors.New("-proto_dist: server and client have different cacertfiles, but a node of amqpd has one certificate for both; give both the same")
+			return d, errors.New("-proto_dist: server and client have different cacertfiles, but amqpd uses one certificate for both; give both the same file")
 		default:
 			d.Authorities, d.Depth = authorities, cmp.Or(d.Depth, option("depth"))
 		}
@@ -177,10 +179,10 @@ func sameContent(a, b string) bool {
 	return a == b || err == nil && failed == nil && bytes.Equal(one, other)
 }
 
-// comment is one of a file of arguments.
+// comment matches a comment in an arguments file.
 var comment = regexp.MustCompile(`(?m)(^|\s)#.*$`)
 
-// argumentsFile reads the file of -args_file, such as vm.args. depth counts the files that led to it.
+// argumentsFile reads the file of -args_file, such as vm.args. depth is its nesting depth.
 func argumentsFile(values []string, depth int) ([]Entry, error) {
 	if len(values) != 1 {
 		return nil, errors.New("takes one file")

@@ -42,7 +42,7 @@ func TestArguments_Distribution(t *testing.T) {
 		"-proto_dist":                                                              "names no protocol",
 		"-proto_dist inet_epmd":                                                    "cannot tell how inet_epmd protects",
 		tls + "-ssl_dist_optfile none":                                             "cannot read the options of -proto_dist",
-		tls + "-ssl_dist_optfile crl.config":                                       "cannot obey the server option crl_check",
+		tls + "-ssl_dist_optfile crl.config":                                       "does not support the server option crl_check",
 		tls + "-ssl_dist_optfile fun.config":                                       "fun.config, with the options of -proto_dist",
 		tls + "-ssl_dist_optfile flat.config":                                      "is no list of options",
 		tls + "-ssl_dist_opt server_certfile":                                      "has no value",

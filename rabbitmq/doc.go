@@ -1,14 +1,14 @@
-// Package rabbitmq reads how a RabbitMQ node is configured: rabbitmq.conf, the Erlang
-// terms of advanced.config and rabbitmq.config, and arguments for Erlang.
+// Package rabbitmq reads a RabbitMQ node's configuration: rabbitmq.conf, the Erlang terms of
+// advanced.config and rabbitmq.config, and Erlang's command line.
 //
-// Words:
+// Terms used here:
 //
-//	key    what is set, as rabbitmq.conf writes it: listeners.tcp.default. What
-//	       Erlang terms set gets the key that it has there
-//	entry  a key with its value and where that stands
-//	term   a value in Erlang's own form: [{rabbit, [{heartbeat, 60}]}]
+//	key    a name in rabbitmq.conf, such as listeners.tcp.default; settings
+//	       made in Erlang terms are mapped to the same keys
+//	entry  a key with its value and the place where it is set
+//	term   a value in Erlang syntax: [{rabbit, [{heartbeat, 60}]}]
 //
-// The table of settings in cmd/amqpd says which keys amqpd obeys. keys.go classifies all
-// others: a key has no effect (Known says why), or it restricts access and a node must not
-// start with it (Conf.Refuses). Version and BuiltIn say which RabbitMQ a node shows itself as.
+// The settings table in cmd/amqpd lists the keys that amqpd applies. keys.go classifies all
+// others: a key either has no effect (Known says why), or restricts access and so stops the
+// start (Conf.Refuses). Version and BuiltIn describe the RabbitMQ that a node reports itself as.
 package rabbitmq

@@ -5,34 +5,34 @@ import (
 	"strings"
 )
 
-// keyRule says what happens to keys that no setting of amqpd takes.
+// keyRule says how to treat keys that map to no setting of amqpd.
 type keyRule struct {
-	refused bool   // the key restricts access, so a node that ignored it would let more people in
+	refused bool   // the key restricts access, so ignoring it would admit more clients
 	why     string // for the log, or for the error that stops the start
-	keys    string // patterns as Match takes them
+	keys    string // patterns for Match
 }
 
 // Whether the keys of a rule stop the start.
 const noEffect, refused = false, true
 
-// Reasons that several rules have.
+// Reasons shared by several rules.
 const (
-	ownLogins  = "amqpd logs in only the users that it keeps itself, by password or certificate"
-	ownCluster = "the nodes of a cluster find each other by cluster-join, and a majority of them goes on"
+	ownLogins  = "amqpd authenticates only its own users, by password or certificate"
+	ownCluster = "nodes find each other through cluster-join, and the majority keeps running in a partition"
 )
 
-// keyRules classifies the keys of RabbitMQ 3.x and 4.x that no setting takes. The first rule
-// that matches counts. In the groups that decide who gets in, the harmless keys are listed and
-// all others are refused, so that a key which nobody has looked at cannot open a node.
+// keyRules classifies the keys of RabbitMQ 3.x and 4.x that map to no setting. The first matching rule
+// wins. In groups that control access, the harmless keys are listed and all others are refused, so
+// that an unreviewed key cannot open up a node.
 var keyRules = []keyRule{
-	{noEffect, "amqpd speaks AMQP 0-9-1 alone", `mqtt.* stomp.* web_mqtt.* web_stomp.* stream.* amqp1_0.*
+	{noEffect, "amqpd supports only AMQP 0-9-1", `mqtt.* stomp.* web_mqtt.* web_stomp.* stream.* amqp1_0.*
 		session_max_per_connection link_max_per_session`},
 
 	{noEffect, ownLogins, `auth_backends.* http_dispatch.auth_backends.* auth_http.* auth_ldap.* auth_oauth2.* auth_cache.* oauth2.*
 		anonymous_login_user anonymous_login_pass`},
-	{refused, "amqpd has no list of trusted certificates; put the authorities that may sign them into ssl_options.cacertfile",
+	{refused, "amqpd has no trust store; put the CAs that sign the certificates into ssl_options.cacertfile",
 		"trust_store.* " + PluginKey + "rabbitmq_trust_store"},
-	{refused, "amqpd can check the length of a password or match it against a pattern, and nothing else", "credential_validator.*"},
+	{refused, "amqpd can only check a password's length or match it against a pattern", "credential_validator.*"},
 	{refused, "write it in rabbitmq.conf, as default_limits.vhosts.NAME.pattern, max_connections and max_queues", "default_limits.*"},
 
 	{noEffect, "Go's TLS has no such option, and does not need it", tlsKeys(`dh dhfile honor_cipher_order honor_ecc_order
@@ -40,32 +40,32 @@ var keyRules = []keyRule{
 		hibernate_after handshake_timeout session_tickets middlebox_comp_mode`) + ` ssl_options ssl_allow_poodle_attack ssl_handshake_timeout
 		management.listener.ssl_opts definitions.tls.fail_if_no_peer_cert definitions.tls.customize_hostname_check.*
 		ssl_options.crl_sources.$index.timeout`},
-	{noEffect, "the HTTP servers have timeouts and limits of their own", below("management.ssl prometheus.ssl",
+	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.ssl prometheus.ssl",
 		"backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout max_keepalive cowboy_opts.*")},
 	{refused, "amqpd reads certificates and keys from PEM files: use certfile, keyfile and cacertfile", tlsKeys("cert key key.* cacerts cacerts.*")},
 	{refused, "amqpd cannot enforce this TLS option", tlsKeys("*")},
 
-	{noEffect, "nodes speak TLS 1.3 with each other, and know each other by ID and not by host name",
+	{noEffect, "nodes use TLS 1.3 with each other, and identify each other by ID, not by host name",
 		below("ssl_dist.$side", "versions ciphers eccs dhfile server_name_indication customize_hostname_check")},
 
 	{refused, "put the address into listeners.tcp and listeners.ssl", below("tcp_listen_options", "ip ifaddr bind_to_device netns")},
-	{noEffect, "sockets have the options that suit a broker", "tcp_listen_options tcp_listen_options.* initial_frame_max reverse_dns_lookups"},
+	{noEffect, "amqpd chooses its own socket options", "tcp_listen_options tcp_listen_options.* initial_frame_max reverse_dns_lookups"},
 
-	{noEffect, "this is about Erlang, which amqpd does not need", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
+	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
 		sysmon_handler.* net_ticktime distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
 		ssl.* syslog.* vm_memory_calculation_strategy distributed_cookie os_mon.* config_entry_decoder.* credentials_obfuscation.*`},
-	{noEffect, "amqpd balances this itself", `vm_memory_high_watermark_paging_ratio memory_monitor_interval total_memory_available_override_value
+	{noEffect, "amqpd tunes this automatically", `vm_memory_high_watermark_paging_ratio memory_monitor_interval total_memory_available_override_value
 		num_acceptors.$kind collect_statistics collect_statistics_interval lazy_queue_explicit_gc_run_operation_threshold
 		credit_flow_default_credit message_store_shutdown_timeout management.db_cache_multiplier raft.adaptive_failure_detector.*`},
 	{noEffect, ownCluster, `cluster_formation.* cluster_partition_handling.* cluster_keepalive_interval
 		mnesia_table_loading_retry_limit mnesia_table_loading_retry_timeout mnesia_table_loading_timeout
 		mirroring_sync_batch_size mirroring_sync_max_throughput metadata_store.* prevent_startup_if_node_was_reset RABBITMQ_CLUSTER_NODE_NAME`},
-	{noEffect, "a policy sets it, with the key queue-master-locator", "queue_master_locator queue_leader_locator"},
-	{noEffect, "amqpd stores messages in another way; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
+	{noEffect, "set it with the policy key queue-master-locator", "queue_master_locator queue_leader_locator"},
+	{noEffect, "amqpd has a different message store; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
 		msg_store_file_size_limit msg_store_credit_disc_bound raft.* quorum_queue.* classic_queue.* stream_queue.*`},
 	{noEffect, "put it into the definitions, or set it over the management API", `default_users.* default_policies.*
 		runtime_parameters.* node_tags.* cluster_tags.*`},
-	{noEffect, "there is one log, with log-level, log-format and log-file; logrotate may move it", "log.* management.http_log_dir http_dispatch.*"},
+	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.*"},
 	{noEffect, "the management API, the console and the metrics have no such option", "management.* management_agent.* prometheus.*"},
 	{noEffect, "amqpd connects to no other broker or cloud service", "amqp_client.* aws.*"},
 	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},
@@ -73,12 +73,12 @@ var keyRules = []keyRule{
 	{noEffect, "amqpd has no such plugin", `event_exchange.* federation.* shovel.* tracing.* channel_interceptor.* message_interceptors.*
 		incoming_message_interceptors.* rabbitmq_federation.* rabbitmq_shovel.* rabbitmq_tracing.* rabbitmq_sharding.*
 		rabbitmq_delayed_message_exchange.*`},
-	{noEffect, "amqpd says what it is", "product.name product.version motd_file"},
-	{noEffect, "amqpd has no such feature to permit or stop", `deprecated_features.* feature_flags.* vhost_restart_strategy licensing.*
+	{noEffect, "amqpd reports its own product name and version", "product.name product.version motd_file"},
+	{noEffect, "amqpd has no such feature", `deprecated_features.* feature_flags.* vhost_restart_strategy licensing.*
 		queue_types.stream.enabled exchange_types.local_random.enabled`},
 }
 
-// tlsKeys gives the keys of TLS options in each group that has them.
+// tlsKeys returns the keys of the given TLS options in every group that has them.
 func tlsKeys(options string) string {
 	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls", options)
 }
@@ -94,7 +94,7 @@ func below(groups, names string) string {
 	return strings.Join(keys, " ")
 }
 
-// ruleOf finds the rule of a key, nil if RabbitMQ has no such key.
+// ruleOf returns the rule for a key, or nil if RabbitMQ has no such key.
 func ruleOf(key string) *keyRule {
 	for i := range keyRules {
 		for pattern := range strings.FieldsSeq(keyRules[i].keys) {
@@ -106,7 +106,7 @@ func ruleOf(key string) *keyRule {
 	return nil
 }
 
-// asHere are values that say what amqpd does anyhow.
+// asHere lists values that describe what amqpd does anyway.
 var asHere = []struct{ pattern, values string }{
 	{"auth_backends.*", internalBackend},
 	{"http_dispatch.auth_backends.*", internalBackend},
@@ -123,14 +123,14 @@ var asHere = []struct{ pattern, values string }{
 	{"tcp_listen_options.nodelay", "true"},
 }
 
-// notHere are values of keys that a setting takes otherwise.
+// notHere lists unsupported values of keys that map to a setting.
 var notHere = []struct{ key, value, why string }{
-	{"cluster_partition_handling", "pause_if_all_down", "amqpd pauses no node for a list of others; pause_minority pauses those that do not reach a majority"},
-	{"auth_mechanisms.$name", "RABBIT-CR-DEMO", "amqpd has PLAIN, AMQPLAIN and EXTERNAL"},
-	{"auth_mechanisms.$name", "ANONYMOUS", "amqpd has PLAIN, AMQPLAIN and EXTERNAL"},
+	{"cluster_partition_handling", "pause_if_all_down", "amqpd does not support pause_if_all_down; pause_minority pauses nodes that cannot reach a majority"},
+	{"auth_mechanisms.$name", "RABBIT-CR-DEMO", "amqpd supports PLAIN, AMQPLAIN and EXTERNAL"},
+	{"auth_mechanisms.$name", "ANONYMOUS", "amqpd supports PLAIN, AMQPLAIN and EXTERNAL"},
 }
 
-// NotHere tells whether a setting takes an entry's key and not its value, and why.
+// NotHere reports whether the entry's key is supported but its value is not, and why.
 func (e Entry) NotHere() (why string, is bool) {
 	for _, n := range notHere {
 		if Match(n.key, e.Key) && strings.HasPrefix(e.Value, n.value) { // in Erlang's terms more follows
@@ -140,7 +140,7 @@ func (e Entry) NotHere() (why string, is bool) {
 	return "", false
 }
 
-// AsHere tells whether an entry changes nothing, because it is so here in any case.
+// AsHere reports whether the entry only describes what amqpd does anyway.
 func (e Entry) AsHere() bool {
 	for _, a := range asHere {
 		if Match(a.pattern, e.Key) && slices.Contains(strings.Fields(a.values), e.Value) {
@@ -150,7 +150,7 @@ func (e Entry) AsHere() bool {
 	return false
 }
 
-// Known tells whether a key is one of RabbitMQ's that no setting of amqpd takes, and why.
+// Known reports whether key is a RabbitMQ key that maps to no setting of amqpd, and why.
 func Known(key string) (why string, known bool) {
 	if rule := ruleOf(key); rule != nil {
 		return rule.why, true
@@ -158,8 +158,8 @@ func Known(key string) (why string, known bool) {
 	return "", false
 }
 
-// Refuses tells whether a node must not start with an entry of c that no setting takes,
-// because the entry restricts access, and why amqpd cannot obey it.
+// Refuses reports whether an entry that maps to no setting must stop the start because it restricts
+// access, and why amqpd cannot apply it.
 func (c Conf) Refuses(e Entry) (why string, is bool) {
 	if c.needsOtherBackend(e) {
 		return ownLogins + "; the first backend has to be internal", true
@@ -170,7 +170,7 @@ func (c Conf) Refuses(e Entry) (why string, is bool) {
 	return "", false
 }
 
-// Keys lists what Known knows, as patterns.
+// Keys returns the patterns of the keys that Known recognises.
 func Keys() []string {
 	var keys []string
 	for _, rule := range keyRules {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// shown writes entries as key=value, in their order by key.
+// shown formats entries as key=value, sorted by key.
 func shown(entries []Entry) string {
 	var all []string
 	for _, e := range Conf(entries).Find([]string{"*"}) {
@@ -17,7 +17,7 @@ func shown(entries []Entry) string {
 	return strings.Join(all, " ")
 }
 
-// What RabbitMQ 3.10.8 reads of such lines; single quotes are of later releases.
+// The expected values are RabbitMQ 3.10.8's; single quotes are from later releases.
 func TestParseConf(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("s3cret\n"), 0o600); err != nil {
@@ -30,7 +30,7 @@ func TestParseConf(t *testing.T) {
 		"pass = 'abc # def'":                     "pass=abc # def",
 		"a = b=c\na = 2":                         "a=2",
 		"a = $(<" + file + ")":                   "a=s3cret",
-		"a = 1\nno key here":                     "line 2, column 1: there is no key = value; a comment begins with #",
+		"a = 1\nno key here":                     "line 2, column 1: expected key = value; a comment begins with #",
 		"\na =  # nothing":                       "line 2, column 1: a has no value",
 		"a = $(</nowhere/x)":                     "takes its value from a file",
 	} {
@@ -56,14 +56,14 @@ func TestTermEntries(t *testing.T) {
 		`[{rabbitmq_management, [{listener, [{port, 15672}, {ip, "127.0.0.1"}, {ssl, false}]}]}].`:                                             "management.listener.ip=127.0.0.1 management.listener.port=15672 management.listener.ssl=false",
 		`[{kernel, [{inet_dist_listen_min, 25672}]}, {rabbitmq_auth_backend_http, [{http_method, post}]}]`:                                     "auth_http.http_method=post distribution.listener.port_range.min=25672",
 		`[{rabbitmq_shovel, [{shovels, [{s, #{uri => "amqp://"}}]}]}].`:                                                                        "rabbitmq_shovel.shovels.s.uri=amqp://",
-		"[{rabbit, [\n {heartbeat 60}]}].": "line 2, column 13: a comma or } belongs here",
-		`[{rabbit, [{a, "b}]}].`:           "the \" that begins here has no end",
-		`[{rabbit, [`:                      "the text ends before its last term does",
-		`{rabbit}. x`:                      "the file's one term has ended before this",
-		`[Rabbit].`:                        "Rabbit is neither an atom nor a number; text stands in quotes",
+		"[{rabbit, [\n {heartbeat 60}]}].": "line 2, column 13: expected a comma or }",
+		`[{rabbit, [{a, "b}]}].`:           "missing the closing \"",
+		`[{rabbit, [`:                      "unexpected end of text",
+		`{rabbit}. x`:                      "unexpected text after the file's term",
+		`[Rabbit].`:                        "Rabbit is neither an atom nor a number; put text in quotes",
 		`[{rabbit, [{tcp_listen_options, [binary, {backlog, 128}]}, {auth_backends, [{a, b}, c]}]}].`: "auth_backends.1.authn=a auth_backends.1.authz=b auth_backends.2=c tcp_listen_options.backlog=128 tcp_listen_options.binary=true",
-		`[rabbit].`:              "this is no list of applications",
-		strings.Repeat("[", 100): "this nests too deep",
+		`[rabbit].`:              "expected a list of applications",
+		strings.Repeat("[", 100): "terms are nested too deeply",
 	} {
 		entries, err := termEntries([]byte(text), "x.config")
 		got := shown(entries)
@@ -81,7 +81,7 @@ func TestArguments(t *testing.T) {
 		`-rabbitmq_management load_definitions "/etc/rabbitmq/definitions.json"`:                                          "management.load_definitions=/etc/rabbitmq/definitions.json",
 		`+P 1048576 -rabbit tcp_listeners [5673] heartbeat 30 -kernel inet_dist_listen_min 25672 -sname x -setcookie abc`: "distributed_cookie=abc distribution.listener.port_range.min=25672 heartbeat=30 listeners.tcp.1=5673",
 		`-rabbit log_levels [{connection,error},{default,error}] disk_free_limit 2147483648`:                              "disk_free_limit.absolute=2147483648 log.connection.level=error log.default.level=error",
-		`-rabbit heartbeat`: "-rabbit heartbeat: the text ends",
+		`-rabbit heartbeat`: "-rabbit heartbeat: unexpected end",
 		``:                  "",
 	} {
 		entries, err := Arguments(line, "A")
@@ -114,7 +114,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// Every file is read or refused.
+// Any file is either parsed or refused.
 func FuzzTermEntries(f *testing.F) {
 	f.Add(`[{rabbit, [{tcp_listeners, [{"::", 5672}]}, {a, #{b => <<"c"/utf8>>}}]}]. % x`)
 	f.Add(`[{'q', [16#ff, -1.5e3, "\"\n"]}]`)

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// Version is the release of RabbitMQ that amqpd stands for, which clients and tools are told.
+// Version is the RabbitMQ release that amqpd reports to clients and tools.
 const Version = "3.10.8"
 
-// BuiltIn are the plugins of RabbitMQ whose work amqpd does by itself, in alphabetical order.
+// BuiltIn lists the RabbitMQ plugins whose features amqpd has built in, in alphabetical order.
 var BuiltIn = []string{
 	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management",
 	"rabbitmq_management_agent", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding",
 	"rabbitmq_web_dispatch",
 }
 
-// Enables tells whether RabbitMQ runs a plugin when those of enabled are listed in its file
-// enabled_plugins: it is one of them, or one of them needs it.
+// Enables reports whether RabbitMQ runs plugin when its enabled_plugins file lists enabled, directly
+// or as a dependency.
 func Enables(enabled []string, plugin string) bool {
 	return slices.ContainsFunc(enabled, func(name string) bool {
 		needsManagement := strings.HasSuffix(name, "_management") ||

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// under is a value, and what its key has behind the name of the whole.
+// under is a value with the suffix that its key adds to the parent's name.
 type under struct{ key, value string }
 
-// shapes are names whose values have a form of their own.
+// shapes maps the names whose values have a special form to their converters.
 var shapes = map[string]func(value any) []under{
 	"rabbit.auth_backends":                backends,
 	"rabbitmq_web_dispatch.auth_backends": backends,
@@ -23,7 +23,7 @@ var shapes = map[string]func(value any) []under{
 	"rabbit.log_levels":                   logLevels,
 }
 
-// switches has a key for each item of a list, or none.
+// switches returns a key set to true for each item of a list, or the value none.
 func switches(value any) []under {
 	items, _ := value.(list)
 	if len(items) == 0 {
@@ -36,8 +36,8 @@ func switches(value any) []under {
 	return keys
 }
 
-// limit is an amount, or {absolute, amount}, or {relative, share of the memory}. A
-// fraction alone is a share.
+// limit converts an amount, {absolute, amount} or {relative, fraction of memory}. A bare fraction is
+// relative.
 func limit(value any) []under {
 	kind := ".absolute"
 	if pair, is := value.(tuple); is && len(pair) == 2 {
@@ -51,7 +51,7 @@ func limit(value any) []under {
 	return []under{{kind, plain(value)}}
 }
 
-// clusterNodes takes {[Node], disc}, and the nodes alone.
+// clusterNodes converts {[Node], disc} or a bare list of nodes.
 func clusterNodes(value any) []under {
 	if pair, is := value.(tuple); is && len(pair) > 0 {
 		value = pair[0]
@@ -59,7 +59,7 @@ func clusterNodes(value any) []under {
 	return numbered(value)
 }
 
-// logLevels takes [{connection, info}].
+// logLevels converts [{connection, info}].
 func logLevels(value any) []under {
 	var keys []under
 	items, _ := value.(list)
@@ -71,7 +71,7 @@ func logLevels(value any) []under {
 	return keys
 }
 
-// numbered has a key for each item of a list, .1 the first, or none.
+// numbered returns a key for each item of a list, starting at .1, or the value none.
 func numbered(value any) []under {
 	items, _ := value.(list)
 	if len(items) == 0 {
@@ -84,7 +84,7 @@ func numbered(value any) []under {
 	return keys
 }
 
-// backends takes a chain of login backends, each a module or {Authentication, Authorization}.
+// backends converts a chain of login backends, each a module or {Authentication, Authorization}.
 func backends(value any) []under {
 	items, _ := value.(list)
 	if len(items) == 0 {
@@ -102,7 +102,7 @@ func backends(value any) []under {
 	return keys
 }
 
-// permissions takes [Configure, Write, Read]. What is missing permits nothing.
+// permissions converts [Configure, Write, Read]. A missing pattern permits nothing.
 func permissions(value any) []under {
 	items, _ := value.(list)
 	keys := []under{{".configure", ""}, {".write", ""}, {".read", ""}}
@@ -112,7 +112,7 @@ func permissions(value any) []under {
 	return keys
 }
 
-// crlSources takes {Module, {internal, [{dir, Path}, {http, Timeout}]}}.
+// crlSources converts {Module, {internal, [{dir, Path}, {http, Timeout}]}}.
 func crlSources(value any) []under {
 	for range 2 {
 		if pair, is := value.(tuple); is && len(pair) == 2 {
@@ -130,8 +130,8 @@ func crlSources(value any) []under {
 	return keys
 }
 
-// ciphers takes cipher suites as OpenSSL's names, in one text or in a list, and as Erlang's
-// tuples or maps of key exchange, cipher, MAC and PRF, which get their standard names.
+// ciphers converts cipher suites. They are OpenSSL names, in one string or a list, or Erlang tuples or
+// maps of key exchange, cipher, MAC and PRF, which get their standard names.
 func ciphers(value any) []under {
 	items, isList := value.(list)
 	if !isList {

@@ -10,9 +10,9 @@ import (
 // reference is $(NAME) in a value of rabbitmq.conf.
 var reference = regexp.MustCompile(`\$\([^()]*\)`)
 
-// Substituted gives c with each $(NAME) in a value of rabbitmq.conf replaced by the value of
-// the key of that name or, without such a key, of the environment variable. A name that is
-// neither is an error, as in RabbitMQ. What a variable or a file holds is taken as it is.
+// Substituted returns c with each $(NAME) in a rabbitmq.conf value replaced by the value of that key
+// or, failing that, of that environment variable. An unknown name is an error, as in RabbitMQ. The
+// content of a variable or file is not expanded further.
 func (c Conf) Substituted(variable func(name string) (string, bool)) (Conf, error) {
 	next := slices.Clone(c)
 	for i, e := range c {
@@ -25,7 +25,7 @@ func (c Conf) Substituted(variable func(name string) (string, bool)) (Conf, erro
 	return next, nil
 }
 
-// substitute expands one value. through are the keys that have led to it.
+// substitute expands one value. through lists the keys being expanded, to detect cycles.
 func (c Conf) substitute(e Entry, variable func(string) (string, bool), through []string) (value string, err error) {
 	if e.Terms || e.literal {
 		return e.Value, nil

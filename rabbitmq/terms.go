@@ -11,27 +11,27 @@ import (
 	"amqpd/textfile"
 )
 
-// A term is one of these, with strings and binaries as text.
+// The types of terms. Strings and binaries are text.
 type (
 	atom  string
 	text  string
-	num   string // as it is written
+	num   string // as written
 	tuple []any
 	list  []any
 )
 
-// deepest is how deep terms may nest; real files need six.
-const deepest = 64
+// maxDepth limits the nesting of terms; real files need six levels.
+const maxDepth = 64
 
-// terms reads Erlang terms one after the other.
+// terms is a parser for a sequence of Erlang terms.
 type terms struct {
 	text  string
 	at    int
 	depth int
 }
 
-// blanks passes over blanks and comments.
-func (t *terms) blanks() {
+// skipSpace skips white space and comments.
+func (t *terms) skipSpace() {
 	for t.at < len(t.text) {
 		switch r, n := utf8.DecodeRuneInString(t.text[t.at:]); {
 		case r == '%':
@@ -48,9 +48,9 @@ func (t *terms) blanks() {
 	}
 }
 
-// take passes over mark, if that is next.
+// take consumes mark if it is next, and reports whether it was.
 func (t *terms) take(mark string) bool {
-	t.blanks()
+	t.skipSpace()
 	if !strings.HasPrefix(t.text[t.at:], mark) {
 		return false
 	}
@@ -60,15 +60,15 @@ func (t *terms) take(mark string) bool {
 
 // next reads one term.
 func (t *terms) next() (any, error) {
-	if t.depth++; t.depth > deepest {
-		return nil, errors.New("this nests too deep")
+	if t.depth++; t.depth > maxDepth {
+		return nil, errors.New("terms are nested too deeply")
 	}
 	defer func() { t.depth-- }()
-	t.blanks()
+	t.skipSpace()
 	rest := t.text[t.at:]
 	switch {
 	case rest == "":
-		return nil, errors.New("the text ends before its last term does")
+		return nil, errors.New("unexpected end of text")
 	case t.take("<<"):
 		return t.binary()
 	case t.take("["):
@@ -89,7 +89,7 @@ func (t *terms) next() (any, error) {
 	return t.word()
 }
 
-// items reads terms up to the bracket that ends them.
+// items reads terms up to the closing bracket end.
 func (t *terms) items(end string) ([]any, error) {
 	items := []any{}
 	if t.take(end) {
@@ -105,7 +105,7 @@ func (t *terms) items(end string) ([]any, error) {
 			return items, nil
 		}
 		if !t.take(",") {
-			return nil, fmt.Errorf("a comma or %s belongs here", end)
+			return nil, fmt.Errorf("expected a comma or %s", end)
 		}
 	}
 }
@@ -115,14 +115,14 @@ func (t *terms) pairs() (any, error) {
 	pairs := list{}
 	for !t.take("}") {
 		if len(pairs) > 0 && !t.take(",") {
-			return nil, errors.New("a comma or } belongs here")
+			return nil, errors.New("expected a comma or }")
 		}
 		key, err := t.next()
 		if err != nil {
 			return nil, err
 		}
 		if !t.take("=>") {
-			return nil, errors.New("=> belongs here")
+			return nil, errors.New("expected =>")
 		}
 		value, err := t.next()
 		if err != nil {
@@ -136,7 +136,7 @@ func (t *terms) pairs() (any, error) {
 // binary reads the rest of <<"text">>.
 func (t *terms) binary() (any, error) {
 	var s string
-	if t.blanks(); strings.HasPrefix(t.text[t.at:], `"`) {
+	if t.skipSpace(); strings.HasPrefix(t.text[t.at:], `"`) {
 		var err error
 		if s, err = t.quoted('"'); err != nil {
 			return nil, err
@@ -144,15 +144,15 @@ func (t *terms) binary() (any, error) {
 	}
 	t.take("/utf8")
 	if !t.take(">>") {
-		return nil, errors.New(">> belongs here")
+		return nil, errors.New("expected >>")
 	}
 	return text(s), nil
 }
 
-// escapes are the letters that stand for another character behind a backslash.
+// escapes maps backslash escapes to their characters.
 var escapes = map[byte]byte{'n': '\n', 't': '\t', 'r': '\r', 's': ' ', 'e': 27, '0': 0}
 
-// quoted reads what is between two marks.
+// quoted reads a string delimited by mark.
 func (t *terms) quoted(mark byte) (string, error) {
 	var b strings.Builder
 	for i := t.at + 1; i < len(t.text); i++ {
@@ -171,7 +171,7 @@ func (t *terms) quoted(mark byte) (string, error) {
 			b.WriteByte(c)
 		}
 	}
-	return "", fmt.Errorf("the %c that begins here has no end", mark)
+	return "", fmt.Errorf("missing the closing %c", mark)
 }
 
 // word reads an atom or a number.
@@ -183,19 +183,19 @@ func (t *terms) word() (any, error) {
 	if end < 0 {
 		end = len(rest)
 	}
-	s := strings.TrimRight(rest[:end], ".") // the dot behind the last term
+	s := strings.TrimRight(rest[:end], ".") // the dot after the last term
 	first, _ := utf8.DecodeRuneInString(s)
 	switch {
 	case s == "":
 		first, _ = utf8.DecodeRuneInString(rest)
-		return nil, fmt.Errorf("%q begins no term", first)
+		return nil, fmt.Errorf("unexpected character %q", first)
 	case unicode.IsLower(first):
 		t.at += len(s)
 		return atom(s), nil
 	}
 	n, err := number(s)
 	if err != nil {
-		return nil, fmt.Errorf("%s is neither an atom nor a number; text stands in quotes", s)
+		return nil, fmt.Errorf("%s is neither an atom nor a number; put text in quotes", s)
 	}
 	t.at += len(s)
 	return n, nil
@@ -207,13 +207,13 @@ func number(s string) (num, error) {
 	if base, digits, based := strings.Cut(s, "#"); based {
 		b, err := strconv.Atoi(base)
 		if err != nil || b < 2 || b > 36 {
-			return "", errors.New("no base")
+			return "", errors.New("invalid base")
 		}
 		n, err := strconv.ParseInt(digits, b, 64)
 		return num(strconv.FormatInt(n, 10)), err
 	}
 	if strings.Trim(s, "+-.0123456789eE") != "" {
-		return "", errors.New("no number")
+		return "", errors.New("not a number")
 	}
 	_, err := strconv.ParseFloat(s, 64)
 	return num(s), err
@@ -225,8 +225,8 @@ func parseTerm(content []byte) (any, error) {
 	term, err := t.next()
 	if err == nil {
 		t.take(".")
-		if t.blanks(); t.at < len(t.text) {
-			err = errors.New("the file's one term has ended before this")
+		if t.skipSpace(); t.at < len(t.text) {
+			err = errors.New("unexpected text after the file's term")
 		}
 	}
 	if err != nil {

@@ -23,45 +23,45 @@ var accessRows = []setting{
 	permissionRow("read", func(p *auth.Permission) *string { return &p.Read }),
 	{
 		key: "password-min-length", kind: "number", def: "0", unit: "characters",
-		changes: atOnce,
-		doc:     "the shortest password that a user can be given",
+		changes: immediately,
+		doc:     "minimum length of new passwords",
 		rabbit:  rabbitKeys{keys: "credential_validator.min_length " + validatorKey, text: validatedBy("min_password_length", ".min_length", "5")},
 		set:     into(func(c *config) *uint16 { return &c.passwordLength }, number[uint16](0, 65535)),
 	},
 	{
 		key: "password-pattern", kind: "text",
-		changes: atOnce,
-		doc:     "a regular expression that new passwords have to match; empty is any",
+		changes: immediately,
+		doc:     "regular expression that new passwords must match; empty allows any",
 		rabbit:  rabbitKeys{keys: "credential_validator.regexp " + validatorKey, text: validatedBy("password_regexp", ".regexp", "")},
 		set:     into(func(c *config) **policy.Pattern { return &c.passwordPattern }, pattern),
 	},
 	switchRow("http-no-passwords", "management.disable_basic_auth", func(c *config) *bool { return &c.restrictions.NoPasswords },
-		"refuse logins by password at the management API and the console; rabbitmqctl and the health checks without a login still work"),
+		"reject password logins to the management API and the console; rabbitmqctl and the health checks that need no login still work"),
 	switchRow("http-no-operator-policy-changes", "management.restrictions.operator_policy_changes.disabled",
-		func(c *config) *bool { return &c.restrictions.NoOperatorPolicyChanges }, "operator policies can be changed by rabbitmqctl alone"),
+		func(c *config) *bool { return &c.restrictions.NoOperatorPolicyChanges }, "allow changes to operator policies only through rabbitmqctl"),
 	switchRow("http-no-replica-changes", "management.restrictions.quorum_queue_replica_operations.disabled",
-		func(c *config) *bool { return &c.restrictions.NoReplicaChanges }, "replicas of quorum queues can be added and removed by rabbitmq-queues alone"),
+		func(c *config) *bool { return &c.restrictions.NoReplicaChanges }, "allow adding and removing quorum queue replicas only through rabbitmq-queues"),
 	switchRow("http-reference-login", "management.require_auth_for_api_reference",
-		func(c *config) *bool { return &c.restrictions.ReferenceNeedsLogin }, "the reference of the management API needs a login"),
+		func(c *config) *bool { return &c.restrictions.ReferenceNeedsLogin }, "require a login for the management API's reference page"),
 	{
 		key: "http-session-timeout", kind: "duration", def: "24h",
 		changes: atStart,
-		doc:     "time after which a user of the console has to log in again; a session also ends after an hour without use",
+		doc:     "time after which a console user must log in again; a session also ends after an hour without use",
 		rabbit:  rabbitKeys{keys: "management.login_session_timeout", text: each(func(minutes string) string { return minutes + "m" })},
 		set:     into(func(c *config) *time.Duration { return &c.restrictions.SessionLife }, duration(time.Second, 100*365*24*time.Hour)),
 	},
 	switchRow("metrics-login", "prometheus.authentication.enabled", func(c *config) *bool { return &c.metricsLogin },
-		"the metrics need the password of a user with the tag monitoring or administrator"),
-	capRow("max-connections", "connection_max max_connections ranch_connection_max", func(c *broker.Caps) *int { return &c.Connections }, "client connections of this node"),
-	capRow("max-channels", "channel_max_per_node max_channels_per_node", func(c *broker.Caps) *int { return &c.Channels }, "channels of this node"),
-	capRow("max-consumers-per-channel", "consumer_max_per_channel max_consumers_per_channel", func(c *broker.Caps) *int { return &c.ConsumersPerChannel }, "consumers of one channel"),
+		"require the password of a user with the monitoring or administrator tag for the metrics"),
+	capRow("max-connections", "connection_max max_connections ranch_connection_max", func(c *broker.Caps) *int { return &c.Connections }, "client connections to this node"),
+	capRow("max-channels", "channel_max_per_node max_channels_per_node", func(c *broker.Caps) *int { return &c.Channels }, "channels on this node"),
+	capRow("max-consumers-per-channel", "consumer_max_per_channel max_consumers_per_channel", func(c *broker.Caps) *int { return &c.ConsumersPerChannel }, "consumers per channel"),
 	capRow("max-vhosts", "vhost_max", func(c *broker.Caps) *int { return &c.Vhosts }, "virtual hosts"),
-	capRow("max-queues", "cluster_queue_limit max_queues", func(c *broker.Caps) *int { return &c.Queues }, "queues of the cluster that can be declared"),
-	capRow("max-exchanges", "cluster_exchange_limit", func(c *broker.Caps) *int { return &c.Exchanges }, "exchanges of the cluster that can be declared, predeclared ones included"),
+	capRow("max-queues", "cluster_queue_limit max_queues", func(c *broker.Caps) *int { return &c.Queues }, "queues in the cluster"),
+	capRow("max-exchanges", "cluster_exchange_limit", func(c *broker.Caps) *int { return &c.Exchanges }, "exchanges in the cluster, including predeclared ones"),
 	{
 		key: "default-vhost-limits", kind: "text",
-		changes: atOnce,
-		doc:     "limits that a new virtual host gets from the first rule whose pattern matches its name, in JSON: `[{\"pattern\":\"^test\",\"max-connections\":10,\"max-queues\":100}]`",
+		changes: immediately,
+		doc:     "limits for new virtual hosts, taken from the first rule whose pattern matches the name, in JSON: `[{\"pattern\":\"^test\",\"max-connections\":10,\"max-queues\":100}]`",
 		rabbit: rabbitKeys{
 			keys: "default_limits.vhosts.$id.pattern default_limits.vhosts.$id.max_connections default_limits.vhosts.$id.max_queues", text: vhostLimitsOf,
 		},
@@ -69,23 +69,23 @@ var accessRows = []setting{
 	},
 	{
 		key: "queue-types", kind: "list", def: "classic,quorum",
-		changes: atOnce,
-		doc:     "the types of queues that can be declared",
+		changes: immediately,
+		doc:     "queue types that may be declared",
 		rabbit:  rabbitKeys{keys: "queue_types.classic.enabled queue_types.quorum.enabled", text: queueTypesOf},
 		set:     into(func(c *config) *[]string { return &c.queueTypes }, queueTypes),
 	},
 }
 
-// switchRow is a setting that is off by default and is read at the start.
+// switchRow returns a boolean setting that is off by default and read at startup.
 func switchRow(key, rabbit string, field func(*config) *bool, doc string) setting {
 	return setting{key: key, kind: "switch", def: "false", changes: atStart, doc: doc, rabbit: rabbitKeys{keys: rabbit}, set: into(field, yesOrNo)}
 }
 
-// permissionRow is the setting of one permission of the default user.
+// permissionRow returns the setting for one of the default user's permissions.
 func permissionRow(access string, field func(*auth.Permission) *string) setting {
 	return setting{
 		key: "default-" + access, kind: "text", def: ".*", changes: atStart,
-		doc:    "the permission " + access + " of default-user in default-vhost, a regular expression",
+		doc:    "regular expression for the " + access + " permission of default-user in default-vhost",
 		rabbit: rabbitKeys{keys: "default_permissions." + access},
 		set: into(func(c *config) *string { return field(&c.permission) }, func(text string) (string, error) {
 			_, err := pattern(text)
@@ -94,13 +94,13 @@ func permissionRow(access string, field func(*auth.Permission) *string) setting 
 	}
 }
 
-// unlimitedCap is the word for a cap that is not set.
+// unlimitedCap is the value of a cap that is not set.
 const unlimitedCap = "infinity"
 
-// capRow is the setting of one of broker.Caps.
+// capRow returns the setting for one field of broker.Caps.
 func capRow(key, rabbit string, field func(*broker.Caps) *int, what string) setting {
 	return setting{
-		key: key, kind: "number", def: unlimitedCap, changes: atOnce, doc: "the most " + what, rabbit: rabbitKeys{keys: rabbit},
+		key: key, kind: "number", def: unlimitedCap, changes: immediately, doc: "maximum number of " + what, rabbit: rabbitKeys{keys: rabbit},
 		set: into(func(c *config) *int { return field(&c.caps) }, func(text string) (int, error) {
 			if text == unlimitedCap {
 				return 0, nil
@@ -114,7 +114,7 @@ func capRow(key, rabbit string, field func(*broker.Caps) *int, what string) sett
 	}
 }
 
-// pattern accepts a regular expression as RabbitMQ writes them; nothing gives nil.
+// pattern parses a regular expression in RabbitMQ's syntax. An empty text returns nil.
 func pattern(text string) (*policy.Pattern, error) {
 	if text == "" {
 		return nil, nil
@@ -126,15 +126,15 @@ func pattern(text string) (*policy.Pattern, error) {
 	return p, nil
 }
 
-// validatorKey names the module with which RabbitMQ checks passwords.
+// validatorKey is the RabbitMQ key that selects the password validator module.
 const validatorKey = "credential_validator.validation_backend"
 
-// validators are the modules whose work amqpd does.
+// validators lists the RabbitMQ validator modules that amqpd implements.
 var validators = []string{
 	"rabbit_credential_validator_accept_everything", "rabbit_credential_validator_min_password_length", "rabbit_credential_validator_password_regexp",
 }
 
-// validatedBy takes the option of one of RabbitMQ's validators if that is in use.
+// validatedBy reads an option of a RabbitMQ validator, if that validator is selected.
 func validatedBy(validator, option, def string) func([]rabbitmq.Entry) (string, bool) {
 	return func(found []rabbitmq.Entry) (string, bool) {
 		return firstOf(valueOf(found, option), def), valueOf(found, validatorKey) == "rabbit_credential_validator_"+validator
@@ -160,7 +160,7 @@ func vhostLimitsOf(found []rabbitmq.Entry) (string, bool) {
 		parts := strings.Split(e.Key, ".")
 		id, name, value := parts[2], strings.ReplaceAll(parts[3], "_", "-"), e.Value
 		if name == "pattern" {
-			quoted, _ := json.Marshal(value) // a string always has a JSON form
+			quoted, _ := json.Marshal(value) // cannot fail for a string
 			value = string(quoted)
 		}
 		if rules[id] == nil {
@@ -175,7 +175,7 @@ func vhostLimitsOf(found []rabbitmq.Entry) (string, bool) {
 	return "[" + strings.Join(objects, ",") + "]", true
 }
 
-// vhostLimits accepts the JSON of default-vhost-limits, or nothing.
+// vhostLimits parses the JSON of default-vhost-limits, which may be empty.
 func vhostLimits(text string) (all []broker.VhostLimits, err error) {
 	var rules []struct {
 		Pattern     string
@@ -203,7 +203,7 @@ func vhostLimits(text string) (all []broker.VhostLimits, err error) {
 	return all, nil
 }
 
-// allQueueTypes are the types of queues that there are.
+// allQueueTypes lists the supported queue types.
 var allQueueTypes = []string{"classic", "quorum"}
 
 // queueTypesOf lists the types that RabbitMQ's configuration has not disabled.
@@ -212,7 +212,8 @@ func queueTypesOf(found []rabbitmq.Entry) (string, bool) {
 	return strings.Join(slices.DeleteFunc(slices.Clone(allQueueTypes), disabled), ","), true
 }
 
-// queueTypes accepts some of allQueueTypes. It never returns nil, which stands for all further down.
+// queueTypes parses a subset of allQueueTypes. It never returns nil, which the broker takes to mean
+// all types.
 func queueTypes(text string) ([]string, error) {
 	kinds := append([]string{}, list(text)...)
 	for _, kind := range kinds {
@@ -223,19 +224,19 @@ func queueTypes(text string) ([]string, error) {
 	return kinds, nil
 }
 
-// queueTypeOf takes a type as rabbitmq.conf names it, or by its Erlang module.
+// queueTypeOf converts a queue type from its rabbitmq.conf name or its Erlang module name.
 func queueTypeOf(text string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(text, "rabbit_"), "_queue")
 }
 
-// mechanismKeys decide which SASL mechanisms RabbitMQ offers.
+// mechanismKeys are the keys that decide which SASL mechanisms RabbitMQ offers.
 const mechanismKeys = "auth_mechanisms.$name ssl_options.cacertfile " + pluginsKey + " " + rabbitmq.PluginKey + certificatePlugin
 
-// certificatePlugin gives RabbitMQ the mechanism EXTERNAL.
+// certificatePlugin is the RabbitMQ plugin that provides the EXTERNAL mechanism.
 const certificatePlugin = "rabbitmq_auth_mechanism_ssl"
 
-// mechanismsOf lists those of RabbitMQ's mechanisms that there are here. A certificate logs
-// nobody in there unless EXTERNAL is listed and its plugin is enabled.
+// mechanismsOf lists the configured RabbitMQ mechanisms that amqpd supports. As in RabbitMQ,
+// certificate logins work only if EXTERNAL is listed and its plugin is enabled.
 func mechanismsOf(found []rabbitmq.Entry) (string, bool) {
 	listed := rabbitmq.Conf(found).Find([]string{"auth_mechanisms.$name"})
 	if len(listed) == 0 {

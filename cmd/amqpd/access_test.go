@@ -18,17 +18,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// configured is a real node that was started from a folder of RabbitMQ's files.
+// configured is a real node, started from a directory of RabbitMQ's files.
 type configured struct {
 	*served
 	t           *testing.T
 	folder, dir string
 }
 
-// startConfigured starts a node from a rabbitmq.conf with free ports, until the test ends.
+// startConfigured starts a node from a rabbitmq.conf, on free ports. It runs until the test ends.
 func startConfigured(t *testing.T, conf string, args ...string) *configured {
 	t.Helper()
-	n := &configured{t: t, dir: t.TempDir(), folder: folderOf(t, map[string]string{"rabbitmq.conf": conf})}
+	n := &configured{t: t, dir: t.TempDir(), folder: dirOf(t, map[string]string{"rabbitmq.conf": conf})}
 	n.served = startServing(t, openBroker, append([]string{"--config", n.folder, "--data-dir", n.dir, "--sync", "os", "--password-hashing", "rabbit_password_hashing_sha256"}, args...)...)
 	if n.ready == "" {
 		t.Fatal(<-n.result)
@@ -42,12 +42,12 @@ func startConfigured(t *testing.T, conf string, args ...string) *configured {
 	return n
 }
 
-// address is that of a listener in the ready line.
+// address returns a listener's address from the ready line.
 func (n *configured) address(name string) string {
 	return regexp.MustCompile(" " + name + `=(\S+)`).FindStringSubmatch(n.ready)[1]
 }
 
-// expect sends a request such as "GET http /api/whoami" as user:password, and checks the answer.
+// expect sends a request such as "GET http /api/whoami" as user:password, and checks the response.
 func (n *configured) expect(login, request, body string, status int, has string) {
 	n.t.Helper()
 	parts := strings.Fields(request)
@@ -73,7 +73,7 @@ func (n *configured) expect(login, request, body string, status int, has string)
 	}
 }
 
-// command runs one of RabbitMQ's programs for the node, and gives what it prints.
+// command runs one of RabbitMQ's programs against the node and returns its output.
 func (n *configured) command(args ...string) string {
 	n.t.Helper()
 	n.t.Setenv("AMQPD_DATA_DIR", n.dir)
@@ -94,7 +94,7 @@ func (n *configured) dial() (*amqp.Connection, error) {
 
 const guest = "guest:guest"
 
-// refusedWith checks that something was refused with a text.
+// refusedWith checks that err contains text.
 func refusedWith(t *testing.T, err error, text string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), text) {
@@ -229,7 +229,7 @@ func TestDefinitions_ByHTTPS(t *testing.T) {
 		io.WriteString(w, `{"users":[{"name":"boss","password":"s3cret","tags":"administrator"}]}`)
 	}))
 	defer server.Close()
-	ca := filepath.Join(folderOf(t, map[string]string{"ca": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))}), "ca")
+	ca := filepath.Join(dirOf(t, map[string]string{"ca": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))}), "ca")
 	conf := "definitions.import_backend = https\ndefinitions.https.url = " + server.URL + "%s\n%s"
 	n := startConfigured(t, fmt.Sprintf(conf, "/d.json?token=hidden", "definitions.tls.cacertfile = "+ca))
 	n.expect(guest, "GET http /api/whoami", "", 401, "")
@@ -244,7 +244,7 @@ func TestDefinitions_ByHTTPS(t *testing.T) {
 }
 
 func TestDefinitions_WithoutUsersMakeNoGuest(t *testing.T) {
-	file := filepath.Join(folderOf(t, map[string]string{"d.json": `{"vhosts":[{"name":"app"}]}`}), "d.json")
+	file := filepath.Join(dirOf(t, map[string]string{"d.json": `{"vhosts":[{"name":"app"}]}`}), "d.json")
 	for conf, status := range map[string]int{
 		"load_definitions = ": 401, "definitions.local.path = ": 401, "management.load_definitions = ": 200, "default_user = guest\nload_definitions = ": 200,
 	} {
@@ -269,7 +269,7 @@ func TestProxyProtocol(t *testing.T) {
 		}
 		return err
 	}
-	silent, err := net.Dial("tcp", n.address("amqp")) // it holds up nobody
+	silent, err := net.Dial("tcp", n.address("amqp")) // must not block other clients
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,23 +14,24 @@ import (
 // checkSettings are the rows of the settings table that check needs.
 var checkSettings = slices.DeleteFunc(slices.Clone(settings), func(s setting) bool { return s.key != "data-dir" })
 
-// checkCommand verifies the data of a node that is not running. Each thing
-// that is wrong is a line on standard output, a summary the last, and the exit
-// code is then 1. With --repair it is made usable first.
+// checkCommand verifies the data of a stopped node. It prints one line per problem and then a summary,
+// and exits with 1 if there are problems. With --repair it first makes the data usable.
 func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Verify a stopped node's data; exit code 1 on damage",
-		Long: "Verify every record, reference and definition in the data directory of a node that is not running.\nWhat is wrong is printed, and the exit code is then 1. Nothing is changed,\n" +
-			"unless --repair is given: then what is damaged is moved to the folder damaged in the data directory,\nand the rest is made whole, so that the node starts. The exit code is 0 if that worked.",
+		Short: "Verify a stopped node's data; exit with 1 if it is damaged",
+		Long: "Verify every record, reference and definition in the data directory of a stopped " +
+			"node.\nProblems are printed, and the exit code is then 1. Nothing is changed without --repair.\n\nWith --repair, " +
+			"damaged data is moved to damaged/ in the data directory and the rest is made\nconsistent, so that the node " +
+			"can start. The exit code is 0 if that succeeds.",
 		Args: noArguments,
 	}
 	addSettings(cmd.Flags(), checkSettings)
-	repair := cmd.Flags().Bool("repair", false, "move what is damaged aside, so that the node starts with the rest")
+	repair := cmd.Flags().Bool("repair", false, "move damaged data aside, so that the node can start with the rest")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c, err := loadConfig(cmd.Flags(), checkSettings)
 		if err != nil {
-			return mistake{err}
+			return usageError{err}
 		}
 		if info, err := os.Stat(c.dataDir); err != nil {
 			return fmt.Errorf("data-dir: cannot read %s: %w", c.dataDir, plainCause(err))

@@ -13,26 +13,27 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// clusterSettings say how the node finds others. Without listen it runs alone.
+// clusterSettings configures how the node finds its peers. Without listen it runs standalone.
 type clusterSettings struct {
-	name      string   // "" as it was
+	name      string   // "" keeps the current name
 	listen    string   // host:port for other nodes; earlier releases also use the next port
-	advertise string   // host:port that others are told; "" or an empty part: the node's own
-	join      []string // host:port of others, or names with many addresses
-	expect    int      // nodes that form a new cluster together; below 0: this one forms none
-	witness   bool     // a vote without queues
-	pauses    bool     // it serves no clients without a majority
+	advertise string   // host:port announced to peers; an empty part means the node's own
+	join      []string // host:port of peers, or DNS names with several addresses
+	expect    int      // nodes needed to form a new cluster; negative: never form one
+	witness   bool     // votes but holds no queues
+	pauses    bool     // serves no clients without a majority
 
-	secret       string      // what all of them know
-	extraSecrets []string    // accepted besides
-	encrypt      bool        // messages to other nodes, too
-	tls          tlsSettings // versions and ciphers are not used: nodes speak TLS 1.3
+	secret       string      // shared by all nodes
+	extraSecrets []string    // also accepted
+	encrypt      bool        // also encrypt message traffic between nodes
+	tls          tlsSettings // versions and ciphers are unused: nodes speak TLS 1.3
 
-	// membership is no setting: it is what the process that runs with these keeps of its cluster; nil if none.
+	// membership is not a setting. It is the running process's cluster state, or nil for a standalone
+	// node.
 	membership *membership
 }
 
-// checkCluster holds the rules between the settings of the cluster.
+// checkCluster checks that the cluster settings are consistent with each other.
 func (c *config) checkCluster() error {
 	s := &c.cluster
 	switch {
@@ -42,7 +43,7 @@ func (c *config) checkCluster() error {
 		return errors.New("cluster-tls-ca needs a certificate of this node; set cluster-tls-cert and cluster-tls-key")
 	case s.listen != "" && s.secret == "":
 		return errors.New("--cluster-listen needs --cluster-secret: without one anybody could join")
-	case s.listen != "" || c.sources["cluster-listen"] != byDefault: // who empties it wants the node alone
+	case s.listen != "" || c.sources["cluster-listen"] != byDefault: // an explicitly empty value means standalone
 		return nil
 	}
 	for _, other := range []struct {
@@ -56,7 +57,8 @@ func (c *config) checkCluster() error {
 	return nil
 }
 
-// others are where the node looks for its cluster. A host without a port has this node's.
+// others returns the addresses at which the node looks for its cluster. A host without a port gets
+// this node's port.
 func (s *clusterSettings) others() []string {
 	_, port, _ := net.SplitHostPort(s.listen)
 	all := slices.Clone(s.join)
@@ -68,7 +70,7 @@ func (s *clusterSettings) others() []string {
 	return all
 }
 
-// start makes the broker a part of a cluster, nil where it is to run alone.
+// start returns the function that joins the broker to its cluster, or nil for a standalone node.
 func (s *clusterSettings) start() broker.Join {
 	if s.membership == nil {
 		return nil
@@ -76,7 +78,7 @@ func (s *clusterSettings) start() broker.Join {
 	return func(c cluster.Config) (broker.Cluster, error) { return s.membership.join(s, c) }
 }
 
-// announce shows where other nodes reach this one, as clustering among its listeners.
+// announce lists the cluster address among the node's listeners, under the protocol "clustering".
 func (s *clusterSettings) announce(b *broker.Broker) {
 	a, err := net.ResolveTCPAddr("tcp", s.listen)
 	if s.listen == "" || err != nil {
@@ -88,7 +90,7 @@ func (s *clusterSettings) announce(b *broker.Broker) {
 	b.Announce("clustering", a)
 }
 
-// rename gives the cluster the name that the settings have for it.
+// rename applies the cluster-name setting.
 func (s *clusterSettings) rename(b *broker.Broker) error {
 	if s.name == "" || s.name == b.ClusterName() {
 		return nil
@@ -100,10 +102,10 @@ func (s *clusterSettings) rename(b *broker.Broker) error {
 	return b.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: meta.ClusterName, Value: text}})
 }
 
-// neverForms has a node only join others.
+// neverForms is the cluster-expect value for a node that only joins existing clusters.
 const neverForms = "never"
 
-// formingNodes accepts how many nodes form a cluster together.
+// formingNodes parses cluster-expect.
 func formingNodes(text string) (int, error) {
 	if text == neverForms {
 		return -1, nil
@@ -115,8 +117,8 @@ func formingNodes(text string) (int, error) {
 	return int(n), err
 }
 
-// advertised accepts a host, a host with a port, or a colon and a port. It returns host:port, with an empty part
-// where the node is to use its own.
+// advertised parses host, host:port or :port. It returns host:port, in which an empty part means the
+// node's own.
 func advertised(text string) (string, error) {
 	if text == "" {
 		return "", nil
@@ -129,9 +131,9 @@ func advertised(text string) (string, error) {
 	}
 	switch ip := net.ParseIP(host); {
 	case ip.IsUnspecified():
-		return "", errors.New("is no address that another node could connect to")
+		return "", errors.New("is not an address that another node could connect to")
 	case ip == nil && strings.ContainsAny(host, ":/, @"):
-		return "", errors.New("is not like host, host:port or :port")
+		return "", errors.New("is not of the form host, host:port or :port")
 	}
 	return net.JoinHostPort(host, port), nil
 }

@@ -12,11 +12,11 @@ import (
 	"amqpd/textfile"
 )
 
-// shortSecret is the length in bytes below which a secret gets a warning. Whoever records one handshake can try
-// guesses against it offline.
+// shortSecret is the length in bytes below which a secret gets a warning. An attacker who records one
+// handshake can guess the secret offline.
 const shortSecret = 16
 
-// secret accepts the text itself, or @ and the path of a file that has it.
+// secret parses a secret, or @ followed by the path of a file that contains it.
 func secret(text string) (string, error) {
 	path, file := strings.CutPrefix(text, "@")
 	if !file {
@@ -29,7 +29,8 @@ func secret(text string) (string, error) {
 	return text, err
 }
 
-// secrets accepts a list, or @ and the path of a file that has one on each line and may be empty.
+// secrets parses a list of secrets, or @ followed by the path of a file with one per line. The file
+// may be empty.
 func secrets(text string) (all []string, err error) {
 	path, file := strings.CutPrefix(text, "@")
 	if !file {
@@ -52,12 +53,13 @@ func secretFile(path string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// credentials reads the files of the cluster-tls settings, and warns of what will cause trouble.
+// credentials reads the files of the cluster-tls settings. It warns about short secrets and about a
+// certificate that peers will reject.
 func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, err error) {
 	c.Secrets = append([]string{s.secret}, s.extraSecrets...)
 	for _, secret := range c.Secrets {
 		if len(secret) < shortSecret {
-			log.Warn("a secret of the cluster (cluster-secret, RabbitMQ's cookie) is short; whoever guesses it can do everything here. Make one with: openssl rand -base64 32",
+			log.Warn("a cluster secret (cluster-secret, RabbitMQ's cookie) is short; anyone who guesses it has full access. Generate one with: openssl rand -base64 32",
 				"length", len(secret), "at_least", shortSecret)
 		}
 	}
@@ -73,7 +75,7 @@ func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, 
 		c.MaxChain = *s.tls.depth + 2
 	}
 	if s.tls.ca != "" {
-		if c.Authorities, err = readAuthorities("cluster-tls-ca", s.tls.ca); err != nil {
+		if c.Authorities, err = readCAs("cluster-tls-ca", s.tls.ca); err != nil {
 			return c, err
 		}
 	}
@@ -95,7 +97,8 @@ func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, 
 const distributionKeys = "proto_dist ssl_dist.$side.certfile ssl_dist.$side.keyfile ssl_dist.$side.password " +
 	"ssl_dist.$side.cacertfile ssl_dist.$side.verify ssl_dist.$side.depth"
 
-// distribution takes one of these options. Their errors are those of cluster-encrypt, see encryptsDistribution.
+// distribution maps one of these options to a setting. Their errors are reported under
+// cluster-encrypt; see encryptsDistribution.
 func distribution(option func(rabbitmq.DistributionTLS) string) rabbitKeys {
 	return rabbitKeys{keys: distributionKeys, text: func(found []rabbitmq.Entry) (string, bool) {
 		d, _ := rabbitmq.Conf(found).DistributionTLS("server")
@@ -103,8 +106,8 @@ func distribution(option func(rabbitmq.DistributionTLS) string) rabbitKeys {
 	}}
 }
 
-// encryptsDistribution is true with -proto_dist for TLS. Where the options of that contradict each other it is the
-// reason, which is no value of a switch and so stops the start.
+// encryptsDistribution returns "true" if -proto_dist selects TLS. If the TLS options contradict each
+// other it returns the error text, which is not a valid boolean and so aborts the start.
 func encryptsDistribution(found []rabbitmq.Entry) (string, bool) {
 	if _, err := rabbitmq.Conf(found).DistributionTLS("server"); err != nil {
 		return err.Error(), true

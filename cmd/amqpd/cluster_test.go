@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// clusterOf loads and checks the settings of the cluster.
+// clusterOf loads and validates the cluster settings.
 func clusterOf(t *testing.T, args ...string) (*clusterSettings, error) {
 	t.Helper()
 	c, err := load(t, "", "", args...)
@@ -29,9 +29,9 @@ func TestCluster_Refusals(t *testing.T) {
 		"--cluster-listen :25672":            "needs --cluster-secret",
 		"--cluster-tls-cert c":               "belong together",
 		"--cluster-tls-ca c":                 "needs a certificate",
-		"--cluster-advertise 0.0.0.0:25672":  "no address that another node could connect to",
+		"--cluster-advertise 0.0.0.0:25672":  "not an address that another node could connect to",
 		"--cluster-advertise a:0":            "has a port that",
-		"--cluster-advertise tcp://a:1":      "is not like host",
+		"--cluster-advertise tcp://a:1":      "is not of the form host",
 		"--cluster-extra-secrets @/nowhere":  "cannot be read",
 		"--cluster-join a --cluster-listen=": "",
 		"--cluster-secret s":                 "",
@@ -60,7 +60,7 @@ func TestCluster_Addresses(t *testing.T) {
 	}
 }
 
-// A file of several lines is one secret, as in earlier releases; only cluster-extra-secrets is a list.
+// A multi-line file is one secret, as in earlier releases. Only cluster-extra-secrets is a list.
 func TestCluster_Secrets(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(path, []byte("one,1\r\n\ntwo\n"), 0o600); err != nil {
@@ -72,7 +72,7 @@ func TestCluster_Secrets(t *testing.T) {
 	}
 }
 
-// RabbitMQ's flags for TLS between nodes are obeyed in each variable that it passes to Erlang.
+// RabbitMQ's flags for inter-node TLS work in every variable that it passes to Erlang.
 func TestCluster_ProtoDist(t *testing.T) {
 	_, files, _ := tlsFiles(t)
 	options := fmt.Sprintf("-ssl_dist_opt server_certfile %s server_keyfile %s server_cacertfile %s server_verify verify_peer server_depth 1",

@@ -14,13 +14,15 @@ import (
 	"amqpd/ctl"
 )
 
-// rootCommand builds the command tree. The root without a subcommand serves.
+// rootCommand builds the command tree. Without a subcommand it runs the broker.
 func rootCommand() *cobra.Command {
 	root := serveCommand()
 	root.Use = "amqpd"
 	root.Short = "A message broker for AMQP 0-9-1 clients"
-	root.Long = "amqpd is a message broker that RabbitMQ's AMQP 0-9-1 clients connect to unchanged.\n" +
-		"Without a command it serves.\n\n" + settingsHelp
+	root.Long = "amqpd is a message broker that RabbitMQ's AMQP 0-9-1 clients connect to unchanged.\nWithout " +
+		"a command, it runs the broker.\n\n" + settingsHelp + "\n\n" + toolsHelp
+	root.Example = examples
+	root.SetHelpFunc(printHelp)
 	root.SilenceErrors = true
 	root.SilenceUsage = true
 	root.CompletionOptions.DisableDefaultCmd = true
@@ -30,11 +32,15 @@ func rootCommand() *cobra.Command {
 	return root
 }
 
-// settingsHelp says once, in the help of each command that takes settings, how
-// the three sources relate.
-const settingsHelp = "Each setting is a flag, an environment variable (AMQPD_ and the key in capitals,\n" +
-	"_ for -) and a key of the YAML or TOML file named by --config. Flags win over\n" +
-	"environment, environment over file."
+// settingsHelp explains the precedence of the sources. It is part of the help of each command that
+// takes settings.
+const settingsHelp = "Each setting is a flag, an environment variable (--data-dir is AMQPD_DATA_DIR) " +
+	"and a key in the\nYAML or TOML file named by --config. Flags override the environment, which overrides the " +
+	"file."
+
+// toolsHelp names the hidden commands.
+const toolsHelp = "RabbitMQ's tools are commands too, or symlinks to amqpd: rabbitmqctl, rabbitmq-diagnostics,\n" +
+	"rabbitmq-plugins, rabbitmq-queues and rabbitmq-upgrade. Each has its own --help."
 
 // serveCommand runs a node.
 func serveCommand() *cobra.Command {
@@ -50,13 +56,13 @@ func serveCommand() *cobra.Command {
 		if stderr == os.Stderr {
 			stderr = splitStandardError()
 		}
-		signal.Ignore(syscall.SIGPIPE) // a reader of the logs that ends is no reason to
+		signal.Ignore(syscall.SIGPIPE) // keep running if the log's reader exits
 		c, err := loadConfig(cmd.Flags(), settings)
 		if err == nil {
 			err = c.check()
 		}
 		if err != nil {
-			return mistake{err}
+			return usageError{err}
 		}
 		signals := make(chan os.Signal, 4)
 		signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
@@ -66,12 +72,12 @@ func serveCommand() *cobra.Command {
 	return cmd
 }
 
-// ctlCommands are those of package ctl, which reads its own flags: each tool of RabbitMQ, also by
-// the name of a link, and what amqpd has besides.
+// ctlCommands returns the commands implemented by package ctl, which parses its own flags: RabbitMQ's
+// tools, which can also be run through a symlink, and amqpd's own.
 func ctlCommands() (list []*cobra.Command) {
 	for _, one := range []struct{ use, tool, short string }{
-		{"ctl", "rabbitmqctl", "The commands of rabbitmqctl, for a node that runs"},
-		{"migrate", "amqpd", "Take over the definitions and messages of a RabbitMQ node"},
+		{"ctl", "rabbitmqctl", "Run a rabbitmqctl command on a running node"},
+		{"migrate", "amqpd", "Copy the definitions and move the messages of a RabbitMQ node to amqpd"},
 		{"rabbitmqctl", "rabbitmqctl", ""}, {"rabbitmq-diagnostics", "rabbitmq-diagnostics", ""}, {"rabbitmq-plugins", "rabbitmq-plugins", ""},
 		{"rabbitmq-queues", "rabbitmq-queues", ""}, {"rabbitmq-upgrade", "rabbitmq-upgrade", ""},
 	} {
@@ -91,13 +97,13 @@ func ctlCommands() (list []*cobra.Command) {
 	return list
 }
 
-// exit is the code of a command that has said itself what went wrong.
+// exit is the exit code of a command that has already printed its error.
 type exit int
 
-// Error is for nobody.
+// Error implements error. The text is never shown.
 func (e exit) Error() string { return "exit code " + strconv.Itoa(int(e)) }
 
-// versionCommand prints what was built.
+// versionCommand prints the version.
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
@@ -110,19 +116,18 @@ func versionCommand() *cobra.Command {
 	}
 }
 
-// flagError says what to change when pflag refuses a command line.
+// flagError turns a pflag error into a usage error with a suggestion.
 func flagError(cmd *cobra.Command, err error) error {
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && len(unknown.GetSpecifiedName()) > 1 {
 		var names []string
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		name := unknown.GetSpecifiedName()
-		return mistake{fmt.Errorf("there is no flag --%s; did you mean --%s?", name, nearest(name, names))}
+		return usageError{fmt.Errorf("there is no flag --%s; did you mean --%s?", name, nearest(name, names))}
 	}
-	return mistake{fmt.Errorf("%w; see amqpd --help", err)}
+	return usageError{fmt.Errorf("%w; see amqpd --help", err)}
 }
 
-// noArguments refuses words after the command, and offers the command that a
-// mistyped one is nearest to.
+// noArguments rejects positional arguments, and suggests the closest command for a mistyped one.
 func noArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -132,7 +137,7 @@ func noArguments(cmd *cobra.Command, args []string) error {
 		for _, c := range cmd.Commands() {
 			names = append(names, c.Name())
 		}
-		return mistake{fmt.Errorf("there is no command %q; did you mean %s?", args[0], nearest(args[0], names))}
+		return usageError{fmt.Errorf("there is no command %q; did you mean %s?", args[0], nearest(args[0], names))}
 	}
-	return mistake{fmt.Errorf("amqpd %s takes no argument, but was given %q; see amqpd %s --help", cmd.Name(), args[0], cmd.Name())}
+	return usageError{fmt.Errorf("amqpd %s takes no argument, but was given %q; see amqpd %s --help", cmd.Name(), args[0], cmd.Name())}
 }

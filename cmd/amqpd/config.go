@@ -11,27 +11,27 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// fileFlag names the settings file. It is no row of the table because it
-// cannot stand in the file itself.
+// fileFlag is the flag that names the settings file. It is not in the settings table, because it
+// cannot appear in the file itself.
 const fileFlag = "config"
 
-// flagText is a flag's value as the user wrote it. It is not parsed here, so
-// that a wrong value gets the same sentence whichever source it came from.
+// flagText is a flag's value as the user wrote it. It is parsed later, so that an invalid value gets
+// the same message from every source.
 type flagText struct{ text, kind string }
 
-// String gives the text.
+// String implements pflag.Value.
 func (f *flagText) String() string { return f.text }
 
-// Set keeps the text.
+// Set implements pflag.Value.
 func (f *flagText) Set(text string) error { f.text = text; return nil }
 
-// Type is the word after the flag in the help.
+// Type returns the placeholder that follows the flag in the help.
 func (f *flagText) Type() string { return f.kind }
 
-// addSettings gives fs one flag for each row of table, and --config.
+// addSettings adds --config and one flag for each row of table to fs.
 func addSettings(fs *pflag.FlagSet, table []setting) {
 	fs.SortFlags = false
-	fs.Var(&flagText{kind: "path"}, fileFlag, "YAML or TOML file of settings, its keys being the flags below without --; or RabbitMQ's rabbitmq.conf, or the folder that it is in")
+	fs.Var(&flagText{kind: "path"}, fileFlag, "YAML or TOML settings file, whose keys are the flag names without --; or RabbitMQ's rabbitmq.conf, or its directory")
 	for _, s := range table {
 		doc := s.doc
 		if s.unit != "" {
@@ -44,7 +44,7 @@ func addSettings(fs *pflag.FlagSet, table []setting) {
 	}
 }
 
-// variable is the environment variable of a key.
+// variable returns the environment variable of a key.
 func variable(key string) string {
 	return "AMQPD_" + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
 }
@@ -70,7 +70,7 @@ func loadConfig(flags *pflag.FlagSet, table []setting) (*config, error) {
 		c.texts[s.key], c.sources[s.key] = text, place
 	}
 	c.pluginsFile = from.value(pluginsFileKey)
-	c.idle, err = from.idle()
+	c.unused, err = from.unused()
 	return c, err
 }
 
@@ -83,8 +83,8 @@ func keysOf(table []setting) []string {
 	return keys
 }
 
-// textOf turns what a file's parser made of a value back into the text that
-// the table parses. A list becomes its items joined by commas.
+// textOf converts a value parsed from a settings file back to the text form that the table parses. A
+// list is joined with commas.
 func textOf(value any) (string, error) {
 	items, isList := value.([]any)
 	if !isList {
@@ -105,8 +105,8 @@ func textOf(value any) (string, error) {
 	return strings.Join(texts, ","), nil
 }
 
-// plainCause leaves out of a file error what the sentence around it says
-// already: the operation and the path.
+// plainCause strips the operation and path from a file error, because the surrounding message already
+// has them.
 func plainCause(err error) error {
 	if p := (*fs.PathError)(nil); errors.As(err, &p) {
 		return p.Err
@@ -114,13 +114,13 @@ func plainCause(err error) error {
 	return err
 }
 
-// check holds the rules between settings, which no row can check alone.
+// check validates the rules that involve more than one setting.
 func (c *config) check() error {
 	switch {
 	case len(c.amqpListen) == 0 && len(c.amqpsListen) == 0:
 		return errors.New("amqp-listen and amqps-listen are both empty, so no client could connect; give one of them an address")
 	case c.tlsVerifyPeer && c.tls.ca == "":
-		return errors.New("tls-verify-peer needs the authorities to verify against; set tls-ca")
+		return errors.New("tls-verify-peer needs a CA to verify against; set tls-ca")
 	}
 	for _, g := range []tlsGroup{webTLS, metricsTLS, definitionsTLS} {
 		if s := g.field(c); (s.cert == "") != (s.key == "") {
@@ -147,8 +147,7 @@ func (c *config) check() error {
 	return c.checkListeners()
 }
 
-// checkListeners refuses two listeners that cannot be there together: the second
-// would find its address in use at each start.
+// checkListeners rejects two listeners with conflicting addresses, which would fail at every start.
 func (c *config) checkListeners() error {
 	type listener struct{ key, address, host, port string }
 	var seen []listener
@@ -163,7 +162,7 @@ func (c *config) checkListeners() error {
 		for _, address := range l.addresses {
 			host, port, err := net.SplitHostPort(address)
 			if err != nil {
-				return err // the setting's own parser has refused it
+				return err // the setting's parser has already rejected this
 			}
 			for _, other := range seen {
 				if port == other.port && port != "0" && (host == other.host || everywhere(host) || everywhere(other.host)) {
@@ -176,7 +175,7 @@ func (c *config) checkListeners() error {
 	return nil
 }
 
-// everywhere tells whether a listener's host stands for every interface.
+// everywhere reports whether a listener's host means all interfaces.
 func everywhere(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()

@@ -46,7 +46,7 @@ func TestLoadConfig_Defaults(t *testing.T) {
 func TestLoadConfig_FlagsOverEnvironmentOverFile(t *testing.T) {
 	t.Setenv("AMQPD_HEARTBEAT", "20")
 	t.Setenv("AMQPD_CHANNEL_MAX", "200")
-	t.Setenv("AMQPD_FRAME_MAX", "") // empty: not set
+	t.Setenv("AMQPD_FRAME_MAX", "") // empty counts as not set
 	c, err := load(t, "a.yaml", "heartbeat: 10\nchannel-max: 100\nframe-max: 8KiB\nlog-level: warn\n", "--heartbeat", "30")
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func TestLoadConfig_FileForms(t *testing.T) {
 	}
 }
 
-// Nobody is another list than none at all, which would be guest again.
+// "none" gives an empty list and not nil, which would select the default, guest.
 func TestLoadConfig_NoLoopbackUsers(t *testing.T) {
 	for _, args := range [][]string{{"a.yaml", "loopback-users: none"}, {"a.yaml", "loopback-users: []"}, {"", "", "--loopback-users", "none"}} {
 		if c, err := load(t, args[0], args[1], args[2:]...); err != nil || c.loopbackUsers == nil || len(c.loopbackUsers) > 0 {
@@ -84,7 +84,7 @@ func TestLoadConfig_NoLoopbackUsers(t *testing.T) {
 	}
 }
 
-// Every refusal names where the value came from and what would be right.
+// Every error names the value's source and says what would be valid.
 func TestLoadConfig_Refusals(t *testing.T) {
 	for _, test := range []struct {
 		name, file, text string
@@ -93,7 +93,7 @@ func TestLoadConfig_Refusals(t *testing.T) {
 		want             string
 	}{
 		{"flag", "", "", []string{"--heartbeat", "70000"}, "", `--heartbeat: "70000" is not a whole number from 0 to 65535`},
-		{"environment", "", "", nil, "x", `AMQPD_SYNC: "x" is none of always, interval, os`},
+		{"environment", "", "", nil, "x", `AMQPD_SYNC: "x" is not one of always, interval, os`},
 		{"file", "a.yaml", "frame-max: 12", nil, "", `a.yaml: "12" is not a size from 4096 to`},
 		{"unquoted path", "a.yaml", "cluster-secret: @/s", nil, "", "a text that begins with @ or % has to be in quotes"},
 		{"unknown key", "a.yaml", "heartbaet: 12", nil, "", `a.yaml: there is no setting heartbaet; did you mean heartbeat?`},

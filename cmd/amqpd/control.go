@@ -17,38 +17,38 @@ import (
 	"amqpd/mgmt"
 )
 
-// control is how commands reach the node: HTTP on a Unix socket in the data directory, and on
-// connections to the cluster's port that have proved its secret. The management API answers there
-// without a password; a few requests besides concern the process itself.
+// control is the server through which commands reach the node. It speaks HTTP on a Unix socket in the
+// data directory, and on connections to the cluster port that have proved the cluster secret. It
+// serves the management API without a password, plus a few requests about the process itself.
 type control struct {
 	log         *slog.Logger
-	name        string // the node's
+	name        string // the node's name
 	pluginsFile string // for ctl.Identity
 	server      *http.Server
-	remote      *cluster.Listener // of the connections from other machines
-	listens     bool              // the socket was opened, or that has failed
-	orders      chan *order       // from requests, for the goroutine that runs the node
+	remote      *cluster.Listener // connections from other machines
+	listens     bool              // opening the socket has been attempted
+	orders      chan *order       // passes orders to the goroutine that runs the node
 
 	mu      sync.Mutex
-	api     http.Handler   // guarded by mu; nil: the broker does not run
-	booting bool           // guarded by mu: it is being started
-	calls   sync.WaitGroup // requests that are with api
+	api     http.Handler   // guarded by mu; nil while the broker is stopped
+	booting bool           // guarded by mu; the broker is starting
+	calls   sync.WaitGroup // requests in progress in api
 }
 
-// order is what a command wants of the process. It gets one answer.
+// order is a command's request to the process, such as stop_app. It gets exactly one reply on done.
 type order struct {
 	what string // one of ctl.Orders
-	node string // which it is about, if it is about another one
+	node string // the other node, for orders that name one
 	done chan error
 }
 
-// controlPatience is how long the head of a request may take.
-const controlPatience = 10 * time.Second
+// controlTimeout limits the time to read a request's headers.
+const controlTimeout = 10 * time.Second
 
-// remoteOperator is the user in the audit log whose command came with the cluster's secret.
+// remoteOperator is the audit log's user name for commands authenticated by the cluster secret.
 const remoteOperator = "cluster-secret"
 
-// startControl answers commands, when connections come: see listen and takeRemote.
+// startControl starts the server. Connections arrive through listen and takeRemote.
 func startControl(name, pluginsFile string, settings mgmt.Settings, log *slog.Logger) *control {
 	c := &control{name: name, pluginsFile: pluginsFile, log: log, remote: cluster.NewListener(), orders: make(chan *order)}
 	mux := http.NewServeMux()
@@ -59,7 +59,7 @@ func startControl(name, pluginsFile string, settings mgmt.Settings, log *slog.Lo
 	mux.HandleFunc("GET "+ctl.SettingsPath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(settings.Settings()) })
 	mux.HandleFunc("/", c.manage)
 	c.server = &http.Server{
-		Handler: mux, ReadHeaderTimeout: controlPatience, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Handler: mux, ReadHeaderTimeout: controlTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			if local, is := conn.(*ctl.Conn); is {
 				return mgmt.ForOperator(ctx, local.Peer.User, local.Peer.String())
@@ -73,12 +73,12 @@ func startControl(name, pluginsFile string, settings mgmt.Settings, log *slog.Lo
 
 func (c *control) serve(l net.Listener) {
 	if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		c.log.Error("rabbitmqctl and the like do not reach the node any more", "error", err)
+		c.log.Error("command line tools can no longer reach the node", "error", err)
 	}
 }
 
-// listen opens the socket, once, in a data directory that this process has for itself. Without
-// one the node runs all the same.
+// listen opens the socket, once. The process must already own the data directory. If that fails, the
+// node runs without a socket.
 func (c *control) listen(dataDir string) {
 	if c.listens {
 		return
@@ -86,13 +86,13 @@ func (c *control) listen(dataDir string) {
 	c.listens = true
 	l, err := ctl.Listen(dataDir)
 	if err != nil {
-		c.log.Warn("rabbitmqctl and the like need --url and a password: there can be no socket in the data directory", "data_dir", dataDir, "error", err)
+		c.log.Warn("cannot create the control socket in the data directory; command line tools need --url and a password", "data_dir", dataDir, "error", err)
 		return
 	}
 	go c.serve(l)
 }
 
-// takeRemote serves a connection whose other end has proved the cluster's secret.
+// takeRemote serves a connection whose peer has proved the cluster secret.
 func (c *control) takeRemote(conn net.Conn) {
 	go func() {
 		defer conn.Close()
@@ -100,14 +100,14 @@ func (c *control) takeRemote(conn net.Conn) {
 	}()
 }
 
-// setBooting says whether the broker is being started.
+// setBooting records whether the broker is starting.
 func (c *control) setBooting(booting bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.booting = booting
 }
 
-// order has the process do something, and answers when it is done.
+// order passes an order to the process and responds when it is done.
 func (c *control) order(w http.ResponseWriter, r *http.Request, what string) {
 	o := &order{what, r.URL.Query().Get("node"), make(chan error, 1)}
 	var err error
@@ -123,7 +123,7 @@ func (c *control) order(w http.ResponseWriter, r *http.Request, what string) {
 	}
 }
 
-// identify tells which node this is, and whether its broker runs.
+// identify reports the node's name and whether its broker is running.
 func (c *control) identify(w http.ResponseWriter, _ *http.Request) {
 	c.mu.Lock()
 	runs, booting := c.api != nil, c.booting && c.api == nil
@@ -131,7 +131,7 @@ func (c *control) identify(w http.ResponseWriter, _ *http.Request) {
 	_ = json.NewEncoder(w).Encode(ctl.Identity{Node: c.name, Running: runs, Booting: booting, PID: os.Getpid(), PluginsFile: c.pluginsFile})
 }
 
-// manage passes a request on to the management API.
+// manage forwards a request to the management API.
 func (c *control) manage(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	api := c.api
@@ -147,14 +147,14 @@ func (c *control) manage(w http.ResponseWriter, r *http.Request) {
 	api.ServeHTTP(w, r)
 }
 
-// open passes requests on to a broker's API from now on.
+// open starts forwarding requests to a broker's API.
 func (c *control) open(api http.Handler) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.api = api
 }
 
-// release passes no more requests on, and waits for those that are with the API until ctx is done.
+// release stops forwarding requests, and waits for those in progress until ctx is done.
 func (c *control) release(ctx context.Context) {
 	c.open(nil)
 	over := make(chan struct{})
@@ -168,7 +168,7 @@ func (c *control) release(ctx context.Context) {
 	}
 }
 
-// close takes the socket away, when answers that are on their way have left.
+// close removes the socket after pending responses have been sent.
 func (c *control) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

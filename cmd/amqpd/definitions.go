@@ -12,18 +12,18 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// Bounds on fetching definitions over HTTPS.
+// Limits on fetching definitions over HTTPS.
 const (
 	definitionsTimeout = 2 * time.Minute
 	maxDefinitions     = 512 << 20 // bytes, as for an upload
 	maxRedirects       = 10
 )
 
-// definitionsKeys say where RabbitMQ finds its definitions.
+// definitionsKeys are the keys that tell RabbitMQ where its definitions are.
 const definitionsKeys = "load_definitions definitions.local.path management.load_definitions definitions.https.url definitions.import_backend"
 
-// definitionsOf is the URL where RabbitMQ's backend is https, and else the path. Any other
-// backend gives what definitionsSource refuses.
+// definitionsOf returns the URL if RabbitMQ's backend is https, and otherwise the path. For any other
+// backend it returns a value that definitionsSource rejects.
 func definitionsOf(found []rabbitmq.Entry) (string, bool) {
 	switch backend := strings.TrimPrefix(valueOf(found, ".import_backend"), "rabbit_definitions_import_"); backend {
 	case "https", "http":
@@ -42,9 +42,9 @@ func definitionsOf(found []rabbitmq.Entry) (string, bool) {
 	}
 }
 
-// withoutGuest tells whether a first start makes no user. RabbitMQ makes none when its own keys
-// name definitions, even if those have no users, so guest must not appear in its place. A user
-// or password that is configured is wanted, and is made.
+// withoutGuest reports whether the first start creates no user. RabbitMQ creates none when its own
+// keys name definitions, even if those contain no users, so amqpd must not create guest either. An
+// explicitly configured user or password is still created.
 func (c *config) withoutGuest() bool {
 	from := c.sources["definitions"]
 	return (strings.HasPrefix(from, "load_definitions in ") || strings.HasPrefix(from, "definitions.")) && c.definitions != "" &&
@@ -53,7 +53,7 @@ func (c *config) withoutGuest() bool {
 
 func isURL(source string) bool { return strings.Contains(source, "://") }
 
-// definitionsSource accepts a path, an HTTPS URL, or nothing.
+// definitionsSource accepts a path, an HTTPS URL or an empty value.
 func definitionsSource(text string) (string, error) {
 	if u, err := url.Parse(text); isURL(text) && (err != nil || u.Scheme != "https" || u.Host == "") {
 		return "", errors.New("is neither a path nor an https:// URL; definitions hold password hashes, so they are not fetched in clear text")
@@ -73,15 +73,15 @@ func withoutSecrets(text string) string {
 	return u.Redacted()
 }
 
-// fetchDefinitions downloads the definitions if the setting is a URL, and else gives nil. Without
-// them a first start would make the default user, so a failure stops the start.
+// fetchDefinitions downloads the definitions if the setting is a URL, and returns nil otherwise. A
+// failure aborts the start, because a first start without them would create the default user.
 func fetchDefinitions(c *config) ([]byte, error) {
 	if !isURL(c.definitions) {
 		return nil, nil
 	}
 	secured, err := c.definitionsTLS.config(definitionsTLS.prefix, definitionsTLS.prefix, nil)
 	if err != nil {
-		return nil, mistake{err}
+		return nil, usageError{err}
 	}
 	secured.InsecureSkipVerify = !c.definitionsVerify
 	client := &http.Client{
@@ -89,7 +89,7 @@ func fetchDefinitions(c *config) ([]byte, error) {
 		Transport: &http.Transport{TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
 		CheckRedirect: func(r *http.Request, before []*http.Request) error {
 			if r.URL.Scheme != "https" || len(before) > maxRedirects {
-				return errors.New("the server redirects to an address without TLS, or too often")
+				return errors.New("the server redirects too often, or to an address without TLS")
 			}
 			return nil
 		},
@@ -101,7 +101,7 @@ func fetchDefinitions(c *config) ([]byte, error) {
 	return text, nil
 }
 
-// download gives the body of a successful GET. Its errors do not repeat the URL.
+// download returns the body of a successful GET. Its errors do not repeat the URL.
 func download(client *http.Client, address string) ([]byte, error) {
 	answer, err := client.Get(address)
 	if err != nil {
@@ -109,7 +109,7 @@ func download(client *http.Client, address string) ([]byte, error) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the server answers %s", answer.Status)
+		return nil, fmt.Errorf("the server responded with %s", answer.Status)
 	}
 	return io.ReadAll(http.MaxBytesReader(nil, answer.Body, maxDefinitions))
 }

@@ -1,25 +1,27 @@
-// Command amqpd is the broker: it reads the settings, opens the node and serves
-// AMQP clients until it is told to stop.
+// Command amqpd is the broker. It reads the settings, opens the node and serves AMQP clients until it
+// is told to stop.
 //
-// Words:
+// Terms:
 //
-//	setting   one row of the table in settings.go: a key with its flag, its
-//	          environment variable, its default and its check
-//	source    where a value came from: flag, AMQPD_ variable, RabbitMQ's variables and
-//	          files, settings file, the default; the first that has one wins
-//	idle key  one of RabbitMQ's configuration that no setting takes
-//	refusal   an error that ends the start: one sentence that says what to change;
-//	          its exit code tells a supervisor whether another try may help
-//	alarm     memory or disk is short, so the broker stops reading publishers
+//	setting     one row of the table in settings.go: a key with its flag,
+//	            environment variable, default and parser
+//	source      where a value comes from. In order of precedence: flag, AMQPD_
+//	            variable, RabbitMQ's variables and files, settings file, default
+//	unused key  a key of RabbitMQ's configuration that no setting uses
+//	order       a command's request to the process, such as stop_app
+//	alarm       memory or disk is low, so the broker stops reading from publishers
 //
-// The order of a start, and in reverse of a stop:
+// Startup proceeds in this order, and shutdown in reverse:
 //
 //	settings -> logs -> certificates -> memory limit -> data directory
 //	         -> alarms -> listeners -> "amqpd ready" on standard output
 //
-// Signals: SIGTERM and SIGINT stop cleanly, a second one at once; SIGHUP opens
-// the log files again and reads certificates and settings again (running.go).
+// An error that aborts the start is one sentence that says what to change. Its exit code tells a
+// supervisor whether a retry may help.
 //
-// This package has no rule of the protocol and no byte of the store in it: it
-// only builds the floors below and hands them their options.
+// SIGTERM and SIGINT stop the node cleanly, and a second signal stops it immediately. SIGHUP reopens
+// the log files and reloads certificates and settings (running.go).
+//
+// The package contains no protocol or storage logic. It only constructs the lower layers and passes
+// them their options.
 package main

@@ -12,18 +12,18 @@ import (
 
 var update = flag.Bool("update", false, "write the tables of docs/configuration.md")
 
-// The docs hold each table between two marker lines with its name; around them the
-// page is written by hand.
+// Each generated table is between two marker lines that carry its name. The rest of the page is
+// written by hand.
 const (
 	docsPage    = "../../docs/configuration.md"
 	tableBegins = "<!-- %s: written by `go test ./cmd/amqpd -run Docs -update` -->\n"
 	tableEnds   = "<!-- %s end -->\n"
 )
 
-// settingsTable is the table of settings as the docs show it.
+// settingsTable returns the docs' table of settings.
 func settingsTable() string {
 	var b strings.Builder
-	b.WriteString("| key and flag | value | default | a change is in force | what | keys of RabbitMQ |\n| --- | --- | --- | --- | --- | --- |\n")
+	b.WriteString("| key and flag | value | default | a change applies | description | RabbitMQ keys |\n| --- | --- | --- | --- | --- | --- |\n")
 	for _, s := range settings {
 		kind, def := strings.ReplaceAll(s.kind, "|", ", "), "`"+s.def+"`"
 		if s.unit != "" {
@@ -38,7 +38,7 @@ func settingsTable() string {
 		}
 		switch s.rabbit.keys {
 		case peerKeys:
-			theirs = "[those of clusters](#clusters)"
+			theirs = "[see Clusters](#clusters)"
 		case distributionKeys:
 			theirs = "[`-proto_dist` and its options](#tls-between-nodes)"
 		}
@@ -47,10 +47,10 @@ func settingsTable() string {
 	return b.String()
 }
 
-// boundsTable is the table of limits that no setting changes.
+// boundsTable returns the docs' table of fixed limits.
 func boundsTable() string {
 	var b strings.Builder
-	b.WriteString("| what | at most | past it |\n| --- | --- | --- |\n")
+	b.WriteString("| what | limit | when exceeded |\n| --- | --- | --- |\n")
 	for _, l := range policy.Bounds {
 		fmt.Fprintf(&b, "| %s | %d %s | %s |\n", l.Of, l.Most, l.Unit, l.Past)
 	}
@@ -60,7 +60,7 @@ func boundsTable() string {
 func TestDocs_SettingsAreFresh(t *testing.T) { freshTable(t, "settings", settingsTable()) }
 func TestDocs_LimitsAreFresh(t *testing.T)   { freshTable(t, "limits", boundsTable()) }
 
-// freshTable holds one table of the page to what the code says, or writes it.
+// freshTable checks that a table on the page matches the code, or rewrites it with -update.
 func freshTable(t *testing.T, name, table string) {
 	t.Helper()
 	begins, ends := fmt.Sprintf(tableBegins, name), fmt.Sprintf(tableEnds, name)

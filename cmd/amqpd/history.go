@@ -16,17 +16,17 @@ import (
 	"amqpd/store"
 )
 
-// The files in store.HistoryDir. Each can be lost without the other.
+// The files in store.HistoryDir. They are independent: losing one does not affect the other.
 const (
 	ratesFile = "rates.db"
 	auditFile = "audit.db"
 )
 
-// historyHeadroom is how many bytes must be free for history to be written. The last space of a
-// disk belongs to the store, which needs it to record acknowledgements and so to free more.
+// historyHeadroom is how many bytes must be free for history to be written. The last free space is
+// reserved for the store, which needs it to record acknowledgements and so free more.
 const historyHeadroom = 8 << 20
 
-// historyFile returns one of the files of history, which is not opened yet.
+// historyFile returns one of the history databases, not yet opened.
 func historyFile(dataDir, name string, log *slog.Logger) *kv.DB {
 	return kv.New(filepath.Join(dataDir, store.HistoryDir, name), kv.Options{Log: log, MayWrite: func() error {
 		if free, err := (disk.SystemFS{}).Free(dataDir); err == nil && free < historyHeadroom {
@@ -36,8 +36,8 @@ func historyFile(dataDir, name string, log *slog.Logger) *kv.DB {
 	}})
 }
 
-// checkHistory tells of files of history that cannot be read. They are no reason for an exit code,
-// because a node starts without them.
+// checkHistory warns about unreadable history files. They do not affect the exit code, because a node
+// starts without them.
 func checkHistory(dataDir string, w io.Writer) {
 	for _, name := range []string{ratesFile, auditFile} {
 		name = filepath.Join(store.HistoryDir, name)
@@ -56,7 +56,7 @@ type audited struct {
 	trail *audit.Trail
 }
 
-// Stop stops the trail last, because a broker that stops may still add to it.
+// Stop stops the trail last, because the broker may write to it while stopping.
 func (a audited) Stop(ctx context.Context) error {
 	defer a.trail.Stop(ctx)
 	return a.Broker.Stop(ctx)

@@ -14,12 +14,12 @@ import (
 	"amqpd/disk"
 )
 
-// joinFile is the file in the data directory with the host:port that join_cluster named. The node joins at its
-// next start, which may be in another process. The file stays until a reset, because a name still leads to the
-// cluster after all addresses have changed.
+// joinFile is the file in the data directory that holds the host:port given to join_cluster. The node
+// joins at its next start, possibly in another process. The file stays until a reset, because the name
+// still finds the cluster after all addresses have changed.
 const joinFile = "join_cluster"
 
-// writeJoin makes the file, whole or not at all.
+// writeJoin writes the file atomically.
 func writeJoin(dataDir, address string) error {
 	path := filepath.Join(dataDir, joinFile)
 	f, err := os.Create(path + ".new")
@@ -44,7 +44,8 @@ func removeJoin(dataDir string) error {
 	return nil
 }
 
-// readJoin returns the address in the file, "" without a file. pending says that the node has not joined yet.
+// readJoin returns the address in the file, or "" if there is no file. pending is true if the node has
+// not joined yet.
 func readJoin(dataDir string) (address string, pending bool, err error) {
 	path := filepath.Join(dataDir, joinFile)
 	text, err := os.ReadFile(path)
@@ -55,15 +56,15 @@ func readJoin(dataDir string) (address string, pending bool, err error) {
 	}
 	address = strings.TrimSpace(string(text))
 	if _, _, err := net.SplitHostPort(address); err != nil {
-		return "", false, mistake{fmt.Errorf("%s should hold the host:port of a node to join; correct or delete it", path)}
+		return "", false, usageError{fmt.Errorf("%s should hold the host:port of a node to join; correct or delete it", path)}
 	}
 	member, err := broker.IsMember(dataDir)
 	return address, !member, err
 }
 
-// whomToJoin returns Join and Expect of the cluster's node. Until a join_cluster is done, its node counts instead of
-// the settings, and this one does not found a cluster without it.
-func (s *clusterSettings) whomToJoin(dataDir string) (join []string, expect int, err error) {
+// joinTargets returns the values for cluster.Config's Join and Expect. While a join_cluster is
+// pending, its address replaces the settings, and this node does not form a cluster alone.
+func (s *clusterSettings) joinTargets(dataDir string) (join []string, expect int, err error) {
 	told, pending, err := readJoin(dataDir)
 	switch {
 	case pending && s.expect == 1:
@@ -76,7 +77,7 @@ func (s *clusterSettings) whomToJoin(dataDir string) (join []string, expect int,
 	return s.others(), s.expect, err
 }
 
-// refuseAloneAfterJoin keeps a node from running alone that was told to join a cluster and has not done so yet.
+// refuseAloneAfterJoin keeps a node with a pending join_cluster from running standalone.
 func refuseAloneAfterJoin(dataDir string) error {
 	if told, pending, _ := readJoin(dataDir); pending {
 		return fmt.Errorf("join_cluster told this node to join %s, which needs cluster-listen and cluster-secret; to run alone, delete %s", told, filepath.Join(dataDir, joinFile))

@@ -11,51 +11,51 @@ import (
 	"time"
 )
 
-// Bounds of a line writer.
+// Limits of a line writer.
 const (
-	lineBacklog  = 1 << 20          // bytes of lines that may wait
-	lineKept     = 64 << 10         // bytes of memory kept for lines to come
-	linePiece    = 4 << 10          // bytes written at once, if a line is not longer: a pipe takes so much undivided
-	linePatience = time.Second      // that flush and close wait for a destination that takes nothing
-	lineRetry    = linePatience / 4 // between two tries at a destination that refuses
+	lineBacklog = 1 << 20         // bytes of lines that may be pending
+	lineKept    = 64 << 10        // bytes of buffer kept for reuse
+	linePiece   = 4 << 10         // bytes per write, unless one line is longer; atomic on a pipe
+	lineTimeout = time.Second     // how long flush and close wait without progress
+	lineRetry   = lineTimeout / 4 // between attempts after a failed write
 )
 
-// lineWriter writes lines in a goroutine of its own, so that nobody who logs ever
-// waits for a reader or a disk. Lines that come while lineBacklog bytes wait are
-// dropped and counted; where they are missing a line says how many.
+// lineWriter writes lines on its own goroutine, so that logging never blocks on a reader or a disk.
+// Lines that arrive while lineBacklog bytes are pending are dropped and counted, and a line in their
+// place reports how many.
 type lineWriter struct {
-	path    string                      // of the file; "" for another destination, which stays open
-	gap     func(missing uint64) []byte // makes the line that tells of missing ones; nil: nothing does
-	refused func(error)                 // is told once when the destination begins to refuse; may be nil
-	dropped atomic.Uint64               // lines, since the start
-	written atomic.Uint64               // bytes, since the start
-	wake    chan struct{}               // holds one if there is something to do
-	hurry   chan struct{}               // closed when nobody waits for the rest any more
-	ended   chan struct{}               // closed when the goroutine is over
+	path      string                      // the file's path; "" for other destinations, which are never closed
+	gap       func(missing uint64) []byte // formats the line that reports dropped lines; may be nil
+	onError   func(error)                 // called once when writes start to fail; may be nil
+	dropped   atomic.Uint64               // total lines dropped
+	written   atomic.Uint64               // total bytes written
+	wake      chan struct{}               // holds a token when there is work
+	abandoned chan struct{}               // closed when nobody waits for the remaining lines
+	ended     chan struct{}               // closed when the goroutine exits
 
 	mu      sync.Mutex
-	waiting []byte // guarded by mu: whole lines
-	marks   []mark // guarded by mu: in the order of their places
-	missing uint64 // guarded by mu: lines dropped behind those that wait
+	pending []byte // guarded by mu; complete lines
+	marks   []mark // guarded by mu; ordered by position
+	missing uint64 // guarded by mu; lines dropped after the pending ones
 
-	// These belong to the goroutine.
-	out      io.Writer
-	refusing bool // the latest write failed
-	over     bool
+	// These fields belong to the goroutine.
+	out     io.Writer
+	failing bool // the last write failed
+	closed  bool
 }
 
-// mark is something that the goroutine does between two lines.
+// mark is an action that the goroutine runs between two lines.
 type mark struct {
-	at int // bytes of waiting that come before
+	at int // offset in pending
 	do func()
 }
 
-// newLineWriter writes to out, which it never closes.
+// newLineWriter returns a writer to out, which it never closes.
 func newLineWriter(out io.Writer) *lineWriter {
-	return &lineWriter{out: out, wake: make(chan struct{}, 1), hurry: make(chan struct{}), ended: make(chan struct{})}
+	return &lineWriter{out: out, wake: make(chan struct{}, 1), abandoned: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// newFileWriter appends to the file at path and makes it if it is missing.
+// newFileWriter returns a writer that appends to the file at path, creating it if necessary.
 func newFileWriter(path string) (*lineWriter, error) {
 	file, err := appendTo(path)
 	if err != nil {
@@ -66,30 +66,30 @@ func newFileWriter(path string) (*lineWriter, error) {
 	return w, nil
 }
 
-// appendTo opens a file for lines. O_NONBLOCK makes a named pipe that nobody reads
-// an error; opening it would wait for a reader.
+// appendTo opens a file for appending. With O_NONBLOCK, a named pipe without a reader is an error
+// instead of blocking the open.
 func appendTo(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY|syscall.O_NONBLOCK, 0o640)
 }
 
-// start begins to write. The fields gap and refused stay as they are from now on.
+// start starts the goroutine. The fields gap and onError must not change afterwards.
 func (w *lineWriter) start() { go w.run() }
 
-// Write takes one line, and never fails.
+// Write queues one line. It never fails.
 func (w *lineWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.missing > 0 || len(w.waiting)+len(line) > lineBacklog {
+	if w.missing > 0 || len(w.pending)+len(line) > lineBacklog {
 		w.missing++
 		w.dropped.Add(1)
 	} else {
-		w.waiting = append(w.waiting, line...)
+		w.pending = append(w.pending, line...)
 	}
 	w.poke()
 	return len(line), nil
 }
 
-// poke tells the goroutine that there is something to do.
+// poke wakes the goroutine.
 func (w *lineWriter) poke() {
 	select {
 	case w.wake <- struct{}{}:
@@ -97,17 +97,16 @@ func (w *lineWriter) poke() {
 	}
 }
 
-// then has the goroutine call do behind the lines that wait now.
+// then makes the goroutine call do after the currently pending lines.
 func (w *lineWriter) then(do func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.marks = append(w.marks, mark{len(w.waiting), do})
+	w.marks = append(w.marks, mark{len(w.pending), do})
 	w.poke()
 }
 
-// reopen goes on in a new file under the path, after a rotation has moved the
-// old one away. failed is told if that cannot be opened; the old one stays in use
-// then.
+// reopen switches to a new file at the same path, after log rotation. If that cannot be opened, failed
+// is called and the old file stays in use.
 func (w *lineWriter) reopen(failed func(error)) {
 	if w.path == "" {
 		return
@@ -119,7 +118,7 @@ func (w *lineWriter) reopen(failed func(error)) {
 	})
 }
 
-// openAgain replaces the file by what is at its path now.
+// openAgain replaces the open file with the one that is now at its path.
 func (w *lineWriter) openAgain() error {
 	file, err := appendTo(w.path)
 	if err != nil {
@@ -130,42 +129,39 @@ func (w *lineWriter) openAgain() error {
 	return nil
 }
 
-// closeFile closes the destination if it is a file of the writer's own. An error
-// would tell nothing that the writes have not told.
+// closeFile closes the destination if the writer opened it. A close error would add nothing to the
+// write errors.
 func (w *lineWriter) closeFile() {
 	if file, ok := w.out.(*os.File); ok && w.path != "" {
 		_ = file.Close()
 	}
 }
 
-// flush waits until all lines before it are written, while some of them still
-// are.
+// flush waits until all earlier lines are written, for as long as writing makes progress.
 func (w *lineWriter) flush() error {
 	done := make(chan struct{})
 	w.then(func() { close(done) })
 	return w.await(done)
 }
 
-// close writes what waits, as flush does, and ends the writer. Lines that come
-// later are lost.
+// close flushes and then stops the writer. Later lines are lost.
 func (w *lineWriter) close() error {
-	w.then(func() { w.over = true })
+	w.then(func() { w.closed = true })
 	err := w.await(w.ended)
-	close(w.hurry)
+	close(w.abandoned)
 	return err
 }
 
-// await waits for done, but not longer than linePatience for a byte to be
-// written.
+// await waits for done. It gives up if no byte is written for lineTimeout.
 func (w *lineWriter) await(done <-chan struct{}) error {
-	patience := time.NewTicker(linePatience)
-	defer patience.Stop()
+	timeout := time.NewTicker(lineTimeout)
+	defer timeout.Stop()
 	for {
 		before := w.written.Load()
 		select {
 		case <-done:
 			return nil
-		case <-patience.C:
+		case <-timeout.C:
 			if w.written.Load() == before {
 				return errors.New("not all lines could be written")
 			}
@@ -178,15 +174,14 @@ func (w *lineWriter) run() {
 	defer close(w.ended)
 	defer w.closeFile()
 	var spare []byte
-	for !w.over {
+	for !w.closed {
 		<-w.wake
 		spare = w.turn(spare)
 	}
-	w.turn(nil) // what the writer itself had to say of the last turn
+	w.turn(nil) // lines that the writer itself logged in the last turn
 }
 
-// turn writes all that waits and does what is marked in it. It returns memory for
-// the next turn.
+// turn writes all pending lines and runs their marks. It returns the buffer for the next turn.
 func (w *lineWriter) turn(spare []byte) []byte {
 	text, marks, missing := w.take(spare)
 	at := 0
@@ -205,42 +200,42 @@ func (w *lineWriter) turn(spare []byte) []byte {
 	return text
 }
 
-// take takes all that waits, and leaves spare for what comes.
+// take returns the pending state, and installs spare as the new buffer.
 func (w *lineWriter) take(spare []byte) (text []byte, marks []mark, missing uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	text, marks, missing = w.waiting, w.marks, w.missing
-	w.waiting, w.marks, w.missing = spare[:0], nil, 0
+	text, marks, missing = w.pending, w.marks, w.missing
+	w.pending, w.marks, w.missing = spare[:0], nil, 0
 	return text, marks, missing
 }
 
-// put writes lines, however long that takes. A destination that refuses them, as
-// a full disk does or a pipe that lost its reader, is tried again.
+// put writes lines, however long that takes. It retries after errors such as a full disk or a pipe
+// without a reader.
 func (w *lineWriter) put(text []byte) {
 	for len(text) > 0 {
 		n, err := w.out.Write(text[:pieceOf(text)])
 		w.written.Add(uint64(n))
 		text = text[n:]
 		if err == nil {
-			w.refusing = false
+			w.failing = false
 			continue
 		}
-		if !w.refusing && w.refused != nil {
-			w.refused(err)
+		if !w.failing && w.onError != nil {
+			w.onError(err)
 		}
-		w.refusing = true
+		w.failing = true
 		select {
-		case <-w.hurry:
+		case <-w.abandoned:
 			return
 		case <-time.After(lineRetry):
 		}
 		if w.path != "" {
-			_ = w.openAgain() // a rotation may have moved the file to make room
+			_ = w.openAgain() // rotation may have moved the file to free space
 		}
 	}
 }
 
-// lastLine writes one line, unless it cannot be written now.
+// lastLine writes one line, but gives up if out is blocked.
 func lastLine(out io.Writer, line string) {
 	w := newLineWriter(out)
 	w.start()
@@ -248,9 +243,8 @@ func lastLine(out io.Writer, line string) {
 	_ = w.close()
 }
 
-// pieceOf is how much of text is written at once: whole lines up to linePiece, or
-// one longer line. So the lines of others who write to the same pipe or file stay
-// whole.
+// pieceOf returns how many bytes of text to write at a time: complete lines up to linePiece, or one
+// longer line. This keeps lines intact when other processes write to the same pipe or file.
 func pieceOf(text []byte) int {
 	if len(text) <= linePiece {
 		return len(text)

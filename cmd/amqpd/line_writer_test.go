@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// told is a gap line of tests.
-func told(missing uint64) []byte { return fmt.Appendf(nil, "missing %d\n", missing) }
+// gapLine is the tests' line for dropped lines.
+func gapLine(missing uint64) []byte { return fmt.Appendf(nil, "missing %d\n", missing) }
 
-// piped starts a writer to a pipe and returns the end that is read.
+// piped starts a writer to a pipe and returns the read end.
 func piped(t *testing.T) (*lineWriter, *os.File) {
 	t.Helper()
 	r, w, err := os.Pipe()
@@ -28,13 +28,13 @@ func piped(t *testing.T) (*lineWriter, *os.File) {
 	}
 	t.Cleanup(func() { r.Close(); w.Close() })
 	lines := newLineWriter(w)
-	lines.gap = told
+	lines.gap = gapLine
 	lines.start()
 	return lines, r
 }
 
-// Nobody reads: writing goes on. When somebody does, every line is there or
-// counted, in order.
+// Write does not block while nobody reads. Once the reader starts, every line arrives in order or is
+// counted as dropped.
 func TestLineWriter_FullPipe(t *testing.T) {
 	lines, r := piped(t)
 	const count = 50_000
@@ -70,8 +70,8 @@ func TestLineWriter_FullPipe(t *testing.T) {
 	}
 }
 
-// Many write while the reader is slow now and then: the lines of each come in
-// their order, and what does not come is counted.
+// With many writers and a sometimes slow reader, each writer's lines arrive in order, and missing
+// lines are counted.
 func TestLineWriter_LosesNothingUncounted(t *testing.T) {
 	lines, r := piped(t)
 	const writers, each = 8, 5000
@@ -86,7 +86,7 @@ func TestLineWriter_LosesNothingUncounted(t *testing.T) {
 	go func() {
 		writing.Wait()
 		lines.close()
-		<-lines.ended // close gives up a reader that is slow for long
+		<-lines.ended // close may give up on a slow reader
 		lines.out.(*os.File).Close()
 	}()
 	came, missing := 0, 0
@@ -108,13 +108,13 @@ func TestLineWriter_LosesNothingUncounted(t *testing.T) {
 	}
 }
 
-// A pipe that loses its reader, and a disk that is full, are tried again.
+// The writer retries after a pipe loses its reader and after a disk fills up.
 func TestLineWriter_TriesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &moody{room: 7}
+		disk := &smallDisk{room: 7}
 		lines := newLineWriter(disk)
 		told := 0
-		lines.refused = func(err error) {
+		lines.onError = func(err error) {
 			if errors.Is(err, syscall.ENOSPC) {
 				told++
 			}
@@ -130,21 +130,21 @@ func TestLineWriter_TriesAgain(t *testing.T) {
 	})
 }
 
-// moody is a disk with room for so many bytes.
-type moody struct {
+// smallDisk is a destination with a limited capacity.
+type smallDisk struct {
 	mu   sync.Mutex
 	room int
 	text string
 }
 
-func (m *moody) set(room int) {
+func (m *smallDisk) set(room int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.room = room
 }
 
-// Write takes what there is room for.
-func (m *moody) Write(b []byte) (int, error) {
+// Write accepts as much as fits.
+func (m *smallDisk) Write(b []byte) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := min(len(b), m.room)
@@ -156,7 +156,7 @@ func (m *moody) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// The end waits for a slow reader, but not for one that takes nothing.
+// close waits for a slow reader, but not for a stalled one.
 func TestLineWriter_CloseIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, test := range []struct {
@@ -164,9 +164,9 @@ func TestLineWriter_CloseIsBounded(t *testing.T) {
 			out   io.Writer
 			whole bool
 		}{
-			{"slow", pause(linePatience / 2), true},
+			{"slow", pause(lineTimeout / 2), true},
 			{"hanging", pause(time.Hour), false},
-			{"full", &moody{}, false},
+			{"full", &smallDisk{}, false},
 		} {
 			lines := newLineWriter(test.out)
 			lines.start()
@@ -175,15 +175,15 @@ func TestLineWriter_CloseIsBounded(t *testing.T) {
 			}
 			begin := time.Now()
 			err := lines.close()
-			if took := time.Since(begin); (err == nil) != test.whole || !test.whole && took > 2*linePatience {
+			if took := time.Since(begin); (err == nil) != test.whole || !test.whole && took > 2*lineTimeout {
 				t.Errorf("%s: closed with %v after %v", test.name, err, took)
 			}
 		}
-		time.Sleep(200 * time.Hour) // the hanging one ends too
+		time.Sleep(200 * time.Hour) // let the stalled write finish too
 	})
 }
 
-// pause is a destination that takes so long for each write.
+// pause is a destination that takes the given time for each write.
 type pause time.Duration
 
 func (p pause) Write(b []byte) (int, error) {
@@ -191,8 +191,8 @@ func (p pause) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// A named pipe without a reader is refused at once, and one whose reader goes away
-// is taken up again by the next.
+// Opening a named pipe without a reader fails immediately. If the reader leaves later, writing resumes
+// with the next reader.
 func TestLineWriter_NamedPipe(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -214,7 +214,7 @@ func TestLineWriter_NamedPipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused := make(chan error, 1)
-	lines.refused = func(err error) { refused <- err }
+	lines.onError = func(err error) { refused <- err }
 	lines.start()
 	r.Close()
 	fmt.Fprintln(lines, "for the next reader")

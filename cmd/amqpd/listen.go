@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// listenerKind is the listeners of one setting.
+// listenerKind describes the listeners of one setting.
 type listenerKind struct {
-	name, key string // in the ready line, and of the setting
+	name, key string // name in the ready line; key of the setting
 	on        bool
 	addresses []string
 	serve     func(net.Listener) error
-	tls       func(*certificates) *tls.Config // nil: in the clear
-	protocol  string                          // as listeners are shown
+	tls       func(*certificates) *tls.Config // nil for plain TCP
+	protocol  string                          // the protocol name in the management API
 	proxied   bool                            // connections begin with a PROXY header
 }
 
-// listenerKinds are all kinds, as c has them.
+// listenerKinds returns every kind of listener, as configured in c.
 func (p *process) listenerKinds(c *config) []listenerKind {
 	web := "http"
 	if c.httpTLS {
@@ -38,13 +38,13 @@ func (p *process) listenerKinds(c *config) []listenerKind {
 	}
 }
 
-// openListeners are the listeners of a process. Those of HTTP open and close while it runs.
+// openListeners holds a process's listeners. The HTTP listeners can be opened and closed at runtime.
 type openListeners struct {
 	mu    sync.Mutex
-	byKey map[string][]net.Listener // guarded by mu: by setting; nil: the broker takes no clients
+	byKey map[string][]net.Listener // guarded by mu; by setting; nil while the broker is stopped
 }
 
-// close closes all listeners, and lets none be opened until the broker starts again.
+// close closes all listeners. None can be opened until the broker starts again.
 func (o *openListeners) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -56,8 +56,8 @@ func (o *openListeners) close() {
 	o.byKey = nil
 }
 
-// listen opens every listener of the settings and serves on it. It returns the
-// addresses for the ready line, as they came out: "amqp=127.0.0.1:5672
+// listen opens and serves every configured listener. It returns the bound
+// addresses for the ready line: "amqp=127.0.0.1:5672
 // amqps=127.0.0.1:5671 http=127.0.0.1:15672 metrics=127.0.0.1:15692".
 func (p *process) listen(c *config) (ready string, err error) {
 	p.listeners.mu.Lock()
@@ -126,7 +126,7 @@ func (p *process) openListener(kind listenerKind, address string, headerTimeout 
 	if err != nil {
 		return nil, err
 	}
-	p.node.Announce(kind.protocol, l.Addr()) // who has read the ready line may ask for it at once
+	p.node.Announce(kind.protocol, l.Addr()) // must be listed by the time the ready line is printed
 	if kind.proxied {
 		l = newProxyListener(l, headerTimeout, p.log)
 	}
@@ -144,16 +144,16 @@ func (p *process) openListener(kind listenerKind, address string, headerTimeout 
 	return l, nil
 }
 
-// secured is a listener that speaks TLS, and says so to who shows listeners.
+// secured is a TLS listener that reports its protocol name.
 type secured struct {
 	net.Listener
 	protocol string
 }
 
-// Protocol is what RabbitMQ calls such a listener.
+// Protocol returns RabbitMQ's name for the listener's protocol.
 func (s secured) Protocol() string { return s.protocol }
 
-// either is f where wanted, else nil.
+// either returns f if wanted is true, and nil otherwise.
 func either[F any](wanted bool, f func(*certificates) F) func(*certificates) F {
 	if !wanted {
 		return nil
@@ -161,7 +161,7 @@ func either[F any](wanted bool, f func(*certificates) F) func(*certificates) F {
 	return f
 }
 
-// listenOn listens on an address of the setting key.
+// listenOn listens on an address. key names the setting in errors.
 func listenOn(key, address string) (net.Listener, error) {
 	l, err := net.Listen("tcp", address)
 	switch {
@@ -170,9 +170,9 @@ func listenOn(key, address string) (net.Listener, error) {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("%s: %s is in use by another program; stop that or choose another address", key, address)
 	case errors.Is(err, syscall.EACCES):
-		return nil, mistake{fmt.Errorf("%s: this user may not listen on %s; choose a port from 1024 on", key, address)}
+		return nil, usageError{fmt.Errorf("%s: this user may not listen on %s; choose port 1024 or higher", key, address)}
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil, fmt.Errorf("%s: %s is no address of this machine; choose one that is, or leave the host out", key, address)
+		return nil, fmt.Errorf("%s: %s is not an address of this machine; choose one that is, or leave the host out", key, address)
 	default:
 		return nil, fmt.Errorf("%s: cannot listen on %s: %w", key, address, err)
 	}

@@ -12,15 +12,15 @@ import (
 	"strings"
 )
 
-// logs are where a node writes what happens.
+// logs holds a node's log and audit log.
 type logs struct {
 	log   *slog.Logger
-	audit *slog.Logger // nil: among the lines of log
+	audit *slog.Logger // nil if audit records go to log
 
-	level, auditLevel *slog.LevelVar // from which lines are written
+	level, auditLevel *slog.LevelVar // the minimum levels
 
-	lines      *lineWriter // that log writes to
-	auditLines *lineWriter // that audit writes to; nil without it
+	lines      *lineWriter // the destination of log
+	auditLines *lineWriter // the destination of audit, or nil
 }
 
 // openLogs opens the log and the audit log.
@@ -28,8 +28,8 @@ func openLogs(c *config, stderr io.Writer) (logs, error) {
 	lines := newLineWriter(stderr)
 	if c.logFile != "" {
 		from := c.sources["log-file"]
-		if strings.HasPrefix(from, "log.") || strings.HasPrefix(from, "RABBITMQ_") { // which makes the folder
-			_ = os.MkdirAll(filepath.Dir(c.logFile), 0o750) // the file says what is wrong
+		if strings.HasPrefix(from, "log.") || strings.HasPrefix(from, "RABBITMQ_") { // RabbitMQ creates the directory
+			_ = os.MkdirAll(filepath.Dir(c.logFile), 0o750) // opening the file reports any problem
 		}
 		var err error
 		if lines, err = newFileWriter(c.logFile); err != nil {
@@ -41,7 +41,7 @@ func openLogs(c *config, stderr io.Writer) (logs, error) {
 	l.log = newLogger(c, lines, l.level)
 	l.begin(c, lines, "log")
 	if c.logFile != "" {
-		l.crashesToo()
+		l.logCrashes()
 	}
 	if c.auditLog == "" {
 		return l, nil
@@ -55,19 +55,17 @@ func openLogs(c *config, stderr io.Writer) (logs, error) {
 	return l, nil
 }
 
-// setLevel says from which level on lines are written. Those of the audit log are from
-// info on at the least.
+// setLevel sets the minimum level. The audit log always includes info.
 func (l *logs) setLevel(level slog.Level) {
 	l.level.Set(level)
 	l.auditLevel.Set(min(level, slog.LevelInfo))
 }
 
-// begin starts a log's writer. Its errors go to the log, and can be read there
-// once that can be written again.
+// begin starts a log's writer. Write errors are logged, and appear once the log is writable again.
 func (l *logs) begin(c *config, lines *lineWriter, name string) {
 	log := l.log
-	lines.refused = func(err error) {
-		log.Error("cannot write the "+name+"; its lines wait, and are dropped when too many do", "file", lines.path, "error", plainCause(err))
+	lines.onError = func(err error) {
+		log.Error("cannot write the "+name+"; lines are buffered, and dropped when the buffer is full", "file", lines.path, "error", plainCause(err))
 	}
 	lines.gap = func(missing uint64) []byte {
 		var line bytes.Buffer
@@ -77,7 +75,7 @@ func (l *logs) begin(c *config, lines *lineWriter, name string) {
 	lines.start()
 }
 
-// writers are those that there are.
+// writers returns the writers in use.
 func (l *logs) writers() []*lineWriter {
 	if l.auditLines == nil {
 		return []*lineWriter{l.lines}
@@ -85,40 +83,38 @@ func (l *logs) writers() []*lineWriter {
 	return []*lineWriter{l.lines, l.auditLines}
 }
 
-// reopen goes on under the files' names. A file that cannot be opened again
-// stays in use as it was.
+// reopen reopens the log files by name. If a file cannot be opened, the old one stays in use.
 func (l *logs) reopen() {
 	for _, w := range l.writers() {
 		w.reopen(func(err error) {
-			l.log.Error("cannot open the log file again", "file", w.path, "error", err)
+			l.log.Error("cannot reopen the log file", "file", w.path, "error", err)
 		})
 	}
 	if l.lines.path != "" {
-		l.lines.then(l.crashesToo)
+		l.lines.then(l.logCrashes)
 	}
 }
 
-// crashesToo has the runtime write a panic's text to the log file, beside
-// standard error.
-func (l *logs) crashesToo() {
+// logCrashes makes the runtime write panics to the log file as well as to standard error.
+func (l *logs) logCrashes() {
 	file, err := appendTo(l.lines.path)
 	if err != nil {
-		return // and the log says so
+		return // the log's writer reports this
 	}
 	defer file.Close()
 	if err := debug.SetCrashOutput(file, debug.CrashOptions{}); err != nil {
-		l.log.Warn("a panic's text will not be in the log file", "error", err)
+		l.log.Warn("panics will not be written to the log file", "error", err)
 	}
 }
 
-// flush waits until what was logged is written, if it can be.
+// flush waits until all logged lines are written, if possible.
 func (l *logs) flush() {
 	for _, w := range l.writers() {
-		_ = w.flush() // a log that cannot be written has nobody to tell
+		_ = w.flush() // there is nowhere to report the error
 	}
 }
 
-// dropped counts the lines that each log lacks.
+// dropped returns the number of lines dropped from each log.
 func (l *logs) dropped() (log, audit uint64) {
 	if l.auditLines != nil {
 		audit = l.auditLines.dropped.Load()
@@ -126,15 +122,14 @@ func (l *logs) dropped() (log, audit uint64) {
 	return l.lines.dropped.Load(), audit
 }
 
-// fatal ends the process because the disk cannot be trusted any more: only a
-// restart finds out what is on it.
+// fatal exits because the disk can no longer be trusted. Only a restart can find out what is on it.
 func (l *logs) fatal(err error) {
 	l.flush()
 	lastLine(os.Stderr, "FATAL: "+err.Error())
 	os.Exit(exitFailed)
 }
 
-// close writes what waits and closes the files. No line may be written after it.
+// close flushes and closes the files. Nothing may be logged afterwards.
 func (l *logs) close() error {
 	var errs []error
 	for _, w := range l.writers() {
@@ -143,7 +138,7 @@ func (l *logs) close() error {
 	return errors.Join(errs...)
 }
 
-// newLogger writes lines from level on to out, in the form of log-format.
+// newLogger returns a logger that writes to out in the configured log-format.
 func newLogger(c *config, out io.Writer, level slog.Leveler) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	if c.logFormat == "json" {

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 )
 
-// opened is openLogs for a test, which fails if it does. Logs wait a second for a line to be written, which
-// may be too short on a busy machine: so the tests have a time of their own.
+// opened calls openLogs and fails the test on error. Logs wait only a second for a write, which may be
+// too short on a busy machine, so these tests use a fake clock.
 func opened(t *testing.T, c *config, stderr *bytes.Buffer) logs {
 	t.Helper()
 	l, err := openLogs(c, stderr)
@@ -21,8 +21,7 @@ func opened(t *testing.T, c *config, stderr *bytes.Buffer) logs {
 	return l
 }
 
-// holds fails the test unless the file at path has exactly these lines, each
-// named by a part of it.
+// holds fails the test unless the file at path has exactly these lines, each given by a substring.
 func holds(t *testing.T, path string, lines ...string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -93,11 +92,11 @@ func TestLogs_FailedReopenKeepsTheOldFile(t *testing.T) {
 		if err := l.close(); err != nil {
 			t.Error(err)
 		}
-		holds(t, filepath.Join(dir+".moved", "log"), "cannot open the log file again", "still here")
+		holds(t, filepath.Join(dir+".moved", "log"), "cannot reopen the log file", "still here")
 	})
 }
 
-// The audit log has lines from info on whatever the log's level is.
+// The audit log includes info lines regardless of the log level.
 func TestLogs_AuditHasALevelOfItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// panicWhenTold ends the process as a fault in it would, at SIGUSR1.
+// panicWhenTold panics on SIGUSR1, to simulate a bug.
 func panicWhenTold() {
 	told := make(chan os.Signal, 1)
 	signal.Notify(told, syscall.SIGUSR1)
@@ -38,8 +39,7 @@ func panicWhenTold() {
 	panic("BUG: this is a test")
 }
 
-// amqpd prepares a process of the command, which is killed if it runs for more
-// than two minutes.
+// amqpd prepares a process of the command, which is killed after two minutes.
 func amqpd(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -65,14 +65,14 @@ func startProcess(t *testing.T, dir string) (cmd *exec.Cmd, stderr *bytes.Buffer
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil || !strings.HasPrefix(line, "amqpd ready amqp=127.0.0.1:") {
 		cmd.Process.Kill()
-		cmd.Wait() // so that nobody writes the log any more
+		cmd.Wait() // so that nothing writes to the log any more
 		t.Fatalf("the ready line is %q, %v; the log:\n%s", line, err, stderr)
 	}
 	return cmd, stderr
 }
 
-// A start that is refused says one sentence on standard error, says nothing on
-// standard output, and its exit code tells whether a restart may help.
+// A failed start prints one sentence on standard error and nothing on standard output. Its exit code
+// says whether a restart may help.
 func TestRun_Refusals(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -91,18 +91,18 @@ func TestRun_Refusals(t *testing.T) {
 		code int
 		want string
 	}{
-		{"flag that is not there", []string{"--chanel-max", "1"}, exitWrong, "there is no flag --chanel-max; did you mean --channel-max?"},
-		{"flag without its value", []string{"--channel-max"}, exitWrong, "flag needs an argument: --channel-max; see amqpd --help"},
-		{"command that is not there", []string{"sevre"}, exitWrong, `there is no command "sevre"; did you mean serve?`},
-		{"word after the command", []string{"serve", "now"}, exitWrong, `amqpd serve takes no argument, but was given "now"; see amqpd serve --help`},
-		{"wrong value", []string{"serve", "--sync", "never"}, exitWrong, `--sync: "never" is none of always, interval, os`},
-		{"rule between settings", []string{"--tls-verify-peer"}, exitWrong, "set tls-ca"},
+		{"flag that is not there", []string{"--chanel-max", "1"}, exitUsage, "there is no flag --chanel-max; did you mean --channel-max?"},
+		{"flag without its value", []string{"--channel-max"}, exitUsage, "flag needs an argument: --channel-max; see amqpd --help"},
+		{"command that is not there", []string{"sevre"}, exitUsage, `there is no command "sevre"; did you mean serve?`},
+		{"word after the command", []string{"serve", "now"}, exitUsage, `amqpd serve takes no argument, but was given "now"; see amqpd serve --help`},
+		{"wrong value", []string{"serve", "--sync", "never"}, exitUsage, `--sync: "never" is not one of always, interval, os`},
+		{"rule between settings", []string{"--tls-verify-peer"}, exitUsage, "set tls-ca"},
 		{"address in use", []string{"--log-level", "error", "--amqp-listen", taken.Addr().String()}, exitRefused, "is in use by another program; stop that or choose another address"},
 		{"HTTP address in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--http-listen", taken.Addr().String()}, exitRefused, "http-listen: " + taken.Addr().String() + " is in use by another program"},
 		{"metrics address in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--metrics-listen", taken.Addr().String()}, exitRefused, "metrics-listen: " + taken.Addr().String() + " is in use by another program"},
 		{"data directory in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", busy}, exitRefused, " is in use by another amqpd (pid "},
-		{"data directory that is a file", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", file}, exitWrong, "choose another --data-dir"},
-		{"definitions file missing", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--definitions", "/nowhere/d.json"}, exitWrong, "/nowhere/d.json: no such file or directory"},
+		{"data directory that is a file", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", file}, exitUsage, "choose another --data-dir"},
+		{"definitions file missing", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--definitions", "/nowhere/d.json"}, exitUsage, "/nowhere/d.json: no such file or directory"},
 		{"check without data", []string{"check", "--data-dir", "/nowhere"}, exitRefused, "data-dir: cannot read /nowhere: no such file or directory"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -179,8 +179,8 @@ func TestRun_VersionAndHelp(t *testing.T) {
 		t.Errorf("--help: code %d", code)
 	}
 	for _, s := range settings {
-		if !strings.Contains(out.String(), "--"+s.key+" ") {
-			t.Errorf("--help does not tell of --%s", s.key)
+		if !slices.Contains(strings.Fields(out.String()), "--"+s.key) {
+			t.Errorf("--help does not list --%s", s.key)
 		}
 	}
 }

@@ -13,20 +13,21 @@ import (
 	"amqpd/mgmt"
 )
 
-// membership is the process's part in a cluster. It outlasts the broker, which stop_app and start_app replace.
+// membership is the process's cluster state. It outlives the broker, which stop_app and start_app
+// replace.
 type membership struct {
 	log      *slog.Logger
 	dataDir  string
 	listen   string
 	keyring  *cluster.Keyring
-	commands func(net.Conn) // takes connections of commands on other machines
-	joining  chan *joining  // gets each node that is started, for the goroutine that runs the process
+	commands func(net.Conn) // accepts command connections from other machines
+	joining  chan *joining  // passes each started node to the goroutine that runs the process
 
 	mu      sync.Mutex
-	standby io.Closer // guarded by mu: has the cluster's port while the broker is stopped; nil otherwise
+	standby io.Closer // guarded by mu; holds the cluster port while the broker is stopped
 }
 
-// newMembership returns nil for a node that runs alone.
+// newMembership returns nil for a standalone node.
 func newMembership(c *config, commands func(net.Conn), log *slog.Logger) (*membership, error) {
 	if c.cluster.listen == "" {
 		return nil, refuseAloneAfterJoin(c.dataDir)
@@ -40,12 +41,12 @@ func newMembership(c *config, commands func(net.Conn), log *slog.Logger) (*membe
 	return m, err
 }
 
-// join starts the cluster's node for a broker that has opened the data directory.
+// join starts the cluster node for a broker that has opened the data directory.
 func (m *membership) join(s *clusterSettings, c cluster.Config) (broker.Cluster, error) {
 	c.Listen, c.Advertise, c.Witness = s.listen, s.advertise, s.witness
 	c.Keyring, c.Encrypt, c.Private, c.Commands = m.keyring, s.encrypt || s.tls.cert != "", []string{mgmt.ProxyService}, m.commands
 	var err error
-	if c.Join, c.Expect, err = s.whomToJoin(m.dataDir); err != nil {
+	if c.Join, c.Expect, err = s.joinTargets(m.dataDir); err != nil {
 		return nil, err
 	}
 	m.endStandby()
@@ -59,7 +60,8 @@ func (m *membership) join(s *clusterSettings, c cluster.Config) (broker.Cluster,
 	return j, nil
 }
 
-// started returns the channel with nodes that wait for their cluster; nil, which never has one, without a cluster.
+// started returns the channel of nodes that are waiting for their cluster. For a standalone node it
+// returns nil, which blocks forever.
 func (m *membership) started() <-chan *joining {
 	if m == nil {
 		return nil
@@ -79,11 +81,11 @@ func (m *membership) standBy() {
 	}
 	var err error
 	if m.standby, err = cluster.Standby(cluster.Config{Listen: m.listen, Keyring: m.keyring, Commands: m.commands, Log: m.log}); err != nil {
-		m.log.Warn("commands on other machines do not reach this node until start_app", "error", err)
+		m.log.Warn("commands from other machines cannot reach this node until start_app", "error", err)
 	}
 }
 
-// endStandby frees the port.
+// endStandby releases the cluster port.
 func (m *membership) endStandby() {
 	if m == nil {
 		return
@@ -91,12 +93,12 @@ func (m *membership) endStandby() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.standby != nil {
-		_ = m.standby.Close() // a listener's
+		_ = m.standby.Close() // it only closes a listener
 		m.standby = nil
 	}
 }
 
-// reload reads the secrets and the files of the certificates again. After an error the old ones stay in force.
+// reload reloads the secrets and certificate files. After an error the old ones stay in effect.
 func (m *membership) reload(c *config) error {
 	if m == nil {
 		return nil
@@ -114,15 +116,15 @@ func (m *membership) reload(c *config) error {
 		err = m.keyring.Set(credentials)
 	}
 	if err == nil {
-		m.log.Info("the cluster's credentials were read again", "secrets", len(credentials.Secrets))
+		m.log.Info("reloaded the cluster credentials", "secrets", len(credentials.Secrets))
 	}
 	return err
 }
 
-// errInterrupted ends the start of a broker that a command does not want to wait for.
-var errInterrupted = errors.New("a command has stopped the node while it waited for its cluster")
+// errInterrupted aborts a broker's start when a command stops the node.
+var errInterrupted = errors.New("a command stopped the node while it was waiting for its cluster")
 
-// joining is a cluster's node whose wait for the others can be interrupted.
+// joining is a cluster node whose wait for its peers can be interrupted.
 type joining struct {
 	*cluster.Node
 	interrupted context.Context

@@ -14,16 +14,16 @@ import (
 	"amqpd/mgmt/metrics"
 )
 
-// transientShare: transient messages may take one part in so many of the memory limit, the
-// oldest go to disk beyond that. Three quarters are for everything else, among it as much
-// again that the garbage collector has not looked at yet; so the alarm is the last resort.
+// transientShare limits transient messages to 1/transientShare of the memory limit; beyond that the
+// oldest are paged to disk. The other three quarters are for everything else, including as much again
+// in uncollected garbage, so the memory alarm is the last resort.
 const transientShare = 4
 
-// openBroker opens the broker on the data directory, and its sites.
+// openBroker opens the broker on the data directory, and creates its HTTP servers.
 func openBroker(c *config, p *process) (services, error) {
 	o := brokerOptions(c, p.logs)
-	if p.halted { // a command waits for the answer
-		o.JoinPatience = startPatience
+	if p.halted { // start_app is waiting for the result
+		o.JoinPatience = startTimeout
 	}
 	var err error
 	if o.DefinitionsText, err = fetchDefinitions(c); err != nil {
@@ -33,18 +33,18 @@ func openBroker(c *config, p *process) (services, error) {
 	o.Audit = slog.New(slog.NewMultiHandler(cmp.Or(o.Audit, o.Log).Handler(), trail))
 	b, err := broker.Open(o)
 	if errors.Is(err, broker.ErrWeakPassword) {
-		err = mistake{err}
+		err = usageError{err}
 	}
 	if err != nil {
 		return services{}, err
 	}
 	trail.Start()
 	if err := c.cluster.rename(b); err != nil {
-		p.log.Warn("the cluster keeps its name", "name", b.ClusterName(), "wanted", c.cluster.name, "error", err)
+		p.log.Warn("could not rename the cluster", "name", b.ClusterName(), "wanted", c.cluster.name, "error", err)
 	}
 	c.cluster.announce(b)
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.loopbackUsers, "guest") {
-		p.log.Warn("the user guest may log in from other machines, and everybody knows its first password", "because_of", c.sources["loopback-users"])
+		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.sources["loopback-users"])
 	}
 	if b.Definitions().Counts().Users == 0 {
 		p.log.Warn("there are no users, so nobody can log in; add one to the definitions, or with rabbitmqctl add_user")
@@ -62,7 +62,7 @@ func openBroker(c *config, p *process) (services, error) {
 	}, nil
 }
 
-// brokerOptions are the settings as the broker takes them.
+// brokerOptions converts the settings to broker.Options.
 func brokerOptions(c *config, l logs) broker.Options {
 	first := c.first
 	first.Permission, first.NoUser = &c.permission, c.withoutGuest()
@@ -102,8 +102,8 @@ func brokerOptions(c *config, l logs) broker.Options {
 	}
 }
 
-// orForever turns the setting's 0, for ever, into the broker's, which is below
-// 0 because its 0 is the default.
+// orForever converts the setting's "no timeout", which is 0, to the broker's, which is negative
+// because 0 selects its default.
 func orForever(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1

@@ -11,14 +11,13 @@ import (
 	"time"
 )
 
-// profiler serves /debug/pprof on a listener of its own, away from everything
-// a client can reach.
+// profiler serves /debug/pprof on its own listener, separate from everything that clients can reach.
 type profiler struct {
 	server  *http.Server
 	serving sync.WaitGroup
 }
 
-// startProfiler serves on l until stop.
+// startProfiler serves on l until stop is called.
 func startProfiler(l net.Listener, log *slog.Logger) *profiler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
@@ -36,8 +35,7 @@ func startProfiler(l net.Listener, log *slog.Logger) *profiler {
 	return p
 }
 
-// stop ends the listener and waits for it. A profile that is being taken gets
-// until ctx is done.
+// stop closes the listener and waits for the server. A running profile may continue until ctx is done.
 func (p *profiler) stop(ctx context.Context) {
 	if p.server.Shutdown(ctx) != nil {
 		p.server.Close()

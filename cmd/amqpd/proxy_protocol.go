@@ -16,13 +16,13 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// proxyListener accepts connections that begin with a header of the PROXY protocol, version 1
-// or 2, and gives them the addresses in that header. Each header is read by a goroutine of its
-// own, so a connection that sends none delays no other.
+// proxyListener accepts connections that start with a PROXY protocol header, version 1 or 2, and
+// reports the header's addresses for them. Each header is read on its own goroutine, so a connection
+// that sends none does not delay others.
 type proxyListener struct {
 	net.Listener
 	log     *slog.Logger
-	timeout time.Duration // for a header
+	timeout time.Duration // for reading a header
 
 	closed  context.Context
 	stop    context.CancelFunc
@@ -38,8 +38,8 @@ type accepted struct {
 }
 
 func newProxyListener(inner net.Listener, timeout time.Duration, log *slog.Logger) *proxyListener {
-	// The broker keeps descriptors free for its files by counting its connections, and
-	// does not know of these yet. So they get a small share.
+	// The broker reserves file descriptors for its files by counting its connections, and does not
+	// know about these yet. They therefore get only a small share.
 	var descriptors syscall.Rlimit
 	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &descriptors)
 	slots := min(max(descriptors.Cur/32, 16), 1<<16)
@@ -65,14 +65,14 @@ func (l *proxyListener) acceptAll() {
 		}
 		l.running.Go(func() {
 			defer func() { <-l.slots }()
-			if proxied := l.introduce(conn.(*net.TCPConn)); proxied == nil || !l.deliver(accepted{proxied, nil}) {
+			if proxied := l.readHeader(conn.(*net.TCPConn)); proxied == nil || !l.deliver(accepted{proxied, nil}) {
 				_ = conn.Close()
 			}
 		})
 	}
 }
 
-// deliver hands a result to Accept, unless the listener is closed first.
+// deliver passes a result to Accept, unless the listener is closed first.
 func (l *proxyListener) deliver(a accepted) bool {
 	select {
 	case l.ready <- a:
@@ -82,13 +82,13 @@ func (l *proxyListener) deliver(a accepted) bool {
 	}
 }
 
-// introduce reads the header of a connection; nil: there is no valid one.
-func (l *proxyListener) introduce(conn *net.TCPConn) net.Conn {
+// readHeader reads a connection's PROXY header. It returns nil if the header is invalid.
+func (l *proxyListener) readHeader(conn *net.TCPConn) net.Conn {
 	defer context.AfterFunc(l.closed, func() { _ = conn.Close() })()
 	_ = conn.SetReadDeadline(time.Now().Add(l.timeout))
 	header, err := readProxyHeader(conn)
 	if err != nil {
-		// A load balancer checks health by connecting and closing.
+		// Load balancers check health by connecting and closing.
 		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && l.closed.Err() == nil {
 			l.log.Warn("connection refused: proxy-protocol is on, and it has no valid PROXY header", "peer", conn.RemoteAddr().String(), "error", err)
 		}
@@ -104,13 +104,12 @@ func (l *proxyListener) introduce(conn *net.TCPConn) net.Conn {
 
 // Sizes of a header, in bytes.
 const (
-	proxyV1Shortest = 15  // PROXY UNKNOWN and a line end
-	proxyV1Longest  = 107 // with its line end
+	proxyV1Shortest = 15  // "PROXY UNKNOWN" and CRLF
+	proxyV1Longest  = 107 // including CRLF
 	proxyV2Fixed    = 16  // ends with the length of the rest
 )
 
-// readProxyHeader reads a header and not a byte more, so that the connection needs no buffer
-// afterwards.
+// readProxyHeader reads exactly the header, so that the connection needs no buffer afterwards.
 func readProxyHeader(r io.Reader) (*proxyproto.Header, error) {
 	var raw []byte
 	read := func(n int) error {
@@ -166,6 +165,6 @@ type proxiedConn struct {
 func (c *proxiedConn) RemoteAddr() net.Addr { return c.client }
 func (c *proxiedConn) LocalAddr() net.Addr  { return c.server }
 
-// ProxyAddr is the address of the load balancer, by which the broker decides whether a client
-// is on this machine.
+// ProxyAddr returns the load balancer's address, which the broker uses to decide whether a client is
+// local.
 func (c *proxiedConn) ProxyAddr() *net.TCPAddr { return c.TCPConn.RemoteAddr().(*net.TCPAddr) }

@@ -14,18 +14,18 @@ import (
 	"amqpd/textfile"
 )
 
-// rabbitFiles reads a configuration of RabbitMQ: rabbitmq.conf or the older rabbitmq.config,
-// and as RabbitMQ does also conf.d, advanced.config and enabled_plugins. They are looked for beside
-// it, and in the folder usual unless that is "". The file that is read last decides. With a folder
-// come the variables of its rabbitmq-env.conf, behind the real ones. A path that nobody has asked
-// for is a folder that need not exist.
+// rabbitFiles reads a RabbitMQ configuration: rabbitmq.conf or the older rabbitmq.config and, as
+// RabbitMQ does, conf.d, advanced.config and enabled_plugins. These are looked for beside the main
+// file, and in the directory usual unless that is "". Later files override earlier ones. For a
+// directory, the variables of its rabbitmq-env.conf are read too; the real environment overrides them.
+// If asked is false, path is a default directory that need not exist.
 func rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) string, error) {
-	isFolder := !asked || isDir(path)
-	folders := []string{filepath.Dir(path)}
-	if isFolder {
-		folders, usual = []string{path}, path
-	} else if usual != "" && filepath.Clean(usual) != folders[0] {
-		folders = append(folders, usual)
+	isDirectory := !asked || isDir(path)
+	dirs := []string{filepath.Dir(path)}
+	if isDirectory {
+		dirs, usual = []string{path}, path
+	} else if usual != "" && filepath.Clean(usual) != dirs[0] {
+		dirs = append(dirs, usual)
 	}
 	variables, err := os.Getenv, error(nil)
 	if named := os.Getenv("RABBITMQ_CONF_ENV_FILE"); usual != "" || named != "" {
@@ -33,57 +33,57 @@ func rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) st
 			return nil, nil, err
 		}
 	}
-	files, err := mainFile(path, isFolder, variables)
+	files, err := mainFile(path, isDirectory, variables)
 	if err != nil {
 		return nil, nil, err
 	}
-	more, err := moreFiles(folders, variables("RABBITMQ_CONFIG_FILES"))
+	more, err := moreFiles(dirs, variables("RABBITMQ_CONFIG_FILES"))
 	if err != nil {
 		return nil, nil, err
 	}
-	// The first folder that has a file counts; one that none has is expected in the last.
+	// The first directory that has the file wins. If none has it, it is expected in the last.
 	locate := func(variable, name string) string {
-		paths := make([]string, len(folders))
-		for i, folder := range folders {
-			paths[i] = filepath.Join(folder, name)
+		paths := make([]string, len(dirs))
+		for i, dir := range dirs {
+			paths[i] = filepath.Join(dir, name)
 		}
 		return firstOf(variables(variable), append(existing(paths...), paths[len(paths)-1])[0])
 	}
 	plugins := locate("RABBITMQ_ENABLED_PLUGINS_FILE", "enabled_plugins")
-	if absolute, err := filepath.Abs(plugins); err == nil { // commands change it from another directory
+	if absolute, err := filepath.Abs(plugins); err == nil { // commands edit it from another working directory
 		plugins = absolute
 	}
 	c, err := readAll(slices.Concat(files, more, existing(locate("RABBITMQ_ADVANCED_CONFIG_FILE", "advanced.config"), plugins)), plugins)
 	return c.With([]rabbitmq.Entry{{Key: pluginsFileKey, Value: plugins, Terms: true}}), variables, err
 }
 
-// mainFile gives the main file of a configuration at path, or none if that is a folder without one.
-func mainFile(path string, isFolder bool, variables func(string) string) ([]string, error) {
+// mainFile returns the main configuration file at path, or nothing if path is a directory without one.
+func mainFile(path string, isDirectory bool, variables func(string) string) ([]string, error) {
 	main := []string{path}
-	if isFolder {
+	if isDirectory {
 		main = existing(filepath.Join(path, "rabbitmq.conf"), filepath.Join(path, "rabbitmq.config"))
 		if named := variables("RABBITMQ_CONFIG_FILE"); os.Getenv("RABBITMQ_CONFIG_FILE") == "" && named != "" {
 			main = append(existing(named, named+".conf", named+".config"), main...)
 		}
-	} else if filepath.Ext(path) == "" { // earlier releases put the end on it
+	} else if filepath.Ext(path) == "" { // older RabbitMQ releases append the extension
 		main = existing(path+".conf", path+".config")
 	}
 	main = main[:min(1, len(main))]
-	if len(main) == 1 && filepath.Ext(main[0]) != ".conf" && filepath.Ext(main[0]) != ".config" || len(main) == 0 && !isFolder {
-		return nil, fmt.Errorf("--config: the name of %s tells no format; end it in .yaml, .yml or .toml, or as RabbitMQ's in .conf or .config", path)
+	if len(main) == 1 && filepath.Ext(main[0]) != ".conf" && filepath.Ext(main[0]) != ".config" || len(main) == 0 && !isDirectory {
+		return nil, fmt.Errorf("--config: cannot tell the format of %s from its name; end it in .yaml, .yml or .toml, or in .conf or .config for RabbitMQ's formats", path)
 	}
 	return main, nil
 }
 
-// moreFiles lists the files of named, a folder or a pattern, or else those of conf.d in each of
-// folders, the first folder's last. A folder that cannot be listed is an error, because it may
-// hold restrictions.
-func moreFiles(folders []string, named string) (files []string, err error) {
+// moreFiles lists the files of named, which is a directory or a glob. If named is "", it lists conf.d
+// in each directory, with the first directory's files last. An unreadable directory is an error,
+// because it may contain restrictions.
+func moreFiles(dirs []string, named string) (files []string, err error) {
 	places := []string{named}
 	if named == "" {
 		places = nil
-		for _, folder := range slices.Backward(folders) {
-			places = append(places, filepath.Join(folder, "conf.d"))
+		for _, dir := range slices.Backward(dirs) {
+			places = append(places, filepath.Join(dir, "conf.d"))
 		}
 	}
 	for _, place := range places {
@@ -105,7 +105,7 @@ func moreFiles(folders []string, named string) (files []string, err error) {
 	return files, nil
 }
 
-// readAll reads files in their order. One of them may be plugins, the list of enabled plugins.
+// readAll reads files in order. One of them may be plugins, the list of enabled plugins.
 func readAll(files []string, plugins string) (c rabbitmq.Conf, err error) {
 	for _, file := range files {
 		read := rabbitmq.Read
@@ -129,14 +129,14 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// exists tells whether there is a file. One that may not be looked at counts, so that reading it
+// exists reports whether a file exists. An inaccessible file counts as existing, so that reading it
 // fails and the node does not start without it.
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil || errors.Is(err, fs.ErrPermission)
 }
 
-// existing leaves out files that are not there.
+// existing returns the paths that exist.
 func existing(paths ...string) []string {
 	var there []string
 	for _, path := range paths {
@@ -147,14 +147,14 @@ func existing(paths ...string) []string {
 	return there
 }
 
-// withShellFile runs a script that sets variables, as RabbitMQ does, and reads them. RABBITMQ_
-// may be left out of their names. The environment's own go first.
+// withShellFile runs a script that sets variables, as RabbitMQ does, and returns a lookup function.
+// The script may omit the RABBITMQ_ prefix. The real environment takes precedence.
 func withShellFile(path string) (func(string) string, error) {
 	if !exists(path) {
 		return os.Getenv, nil
 	}
 	script, err := textfile.Lines(path)
-	if place := (*textfile.PlaceError)(nil); errors.As(err, &place) { // the shell takes any encoding in a comment
+	if place := (*textfile.PlaceError)(nil); errors.As(err, &place) { // the shell accepts any encoding in a comment
 		script, err = os.ReadFile(path)
 	}
 	if err != nil {
@@ -170,13 +170,13 @@ func withShellFile(path string) (func(string) string, error) {
 	set := map[string]string{}
 	for line := range strings.SplitSeq(string(text), "\x00") {
 		name, value, _ := strings.Cut(line, "=")
-		if value != os.Getenv(name) { // USERNAME is somebody else's where the file does not set it
+		if value != os.Getenv(name) { // skip inherited variables such as USERNAME
 			set["RABBITMQ_"+strings.TrimPrefix(name, "RABBITMQ_")] = strings.TrimRight(value, "\r")
 		}
 	}
 	return func(name string) string {
 		inFile := set["RABBITMQ_"+strings.TrimPrefix(name, "RABBITMQ_")]
-		if slices.Contains(rabbitArguments, name) { // RabbitMQ may take either, so neither is dropped
+		if slices.Contains(rabbitArguments, name) { // RabbitMQ may use either, so keep both
 			return strings.TrimSpace(inFile + " " + os.Getenv(name))
 		}
 		return firstOf(os.Getenv(name), inFile)

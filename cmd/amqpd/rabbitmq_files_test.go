@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// folderOf writes files into a new folder.
-func folderOf(t *testing.T, files map[string]string) string {
+// dirOf writes files into a new directory.
+func dirOf(t *testing.T, files map[string]string) string {
 	t.Helper()
 	folder := t.TempDir()
 	for name, text := range files {
@@ -29,8 +29,8 @@ func folderOf(t *testing.T, files map[string]string) string {
 func TestLoadConfig_Substitution(t *testing.T) {
 	t.Setenv("PW", "s3#c$(ret)")
 	t.Setenv("BEAT", "7")
-	secret := filepath.Join(folderOf(t, map[string]string{"secret": "$(PW)\n"}), "secret")
-	c, err := load(t, "", "", "--config", folderOf(t, map[string]string{
+	secret := filepath.Join(dirOf(t, map[string]string{"secret": "$(PW)\n"}), "secret")
+	c, err := load(t, "", "", "--config", dirOf(t, map[string]string{
 		"rabbitmq.conf": "default_pass = $(PW)\nheartbeat = 1$( BEAT )\ncluster_name = '$(default_user)#$BEAT'\ndefault_vhost = $(<" + secret + ")",
 		"conf.d/a.conf": "default_user = app$(BEAT)",
 	}))
@@ -45,7 +45,7 @@ func TestLoadConfig_Substitution(t *testing.T) {
 	}
 }
 
-// Every kind of file means the same however an editor has saved it.
+// Every kind of file is read the same way regardless of encoding and line endings.
 func TestLoadConfig_LineEndsAndEncodings(t *testing.T) {
 	wide := func(text string) string {
 		saved := []byte{0xff, 0xfe}
@@ -63,7 +63,7 @@ func TestLoadConfig_LineEndsAndEncodings(t *testing.T) {
 	} {
 		crlf := strings.ReplaceAll(text, "\n", "\r\n")
 		for _, saved := range []string{strings.ReplaceAll(text, "\n", "\r"), crlf, "\ufeff" + crlf, wide(crlf)} {
-			path := folderOf(t, map[string]string{name: saved})
+			path := dirOf(t, map[string]string{name: saved})
 			if strings.HasPrefix(name, "amqpd") {
 				path = filepath.Join(path, name)
 			}
@@ -90,13 +90,13 @@ func TestLoadConfig_TextStaysAsTyped(t *testing.T) {
 	}
 }
 
-// RABBITMQ_CONFIG_FILE moves one file; the others stay in the usual folder.
+// RABBITMQ_CONFIG_FILE moves only the main file; the others stay in the default directory.
 func TestLoadConfig_MainFileElsewhere(t *testing.T) {
-	usual := folderOf(t, map[string]string{
+	usual := dirOf(t, map[string]string{
 		"rabbitmq.conf": "channel_max = 1", "conf.d/a.conf": "default_user = app", "enabled_plugins": "[rabbitmq_prometheus].",
 		"advanced.config": "[{rabbit, [{frame_max, 5000}]}].", "rabbitmq-env.conf": "DEFAULT_VHOST=shop",
 	})
-	t.Setenv("RABBITMQ_CONFIG_FILE", filepath.Join(folderOf(t, map[string]string{"main.conf": "heartbeat = 3"}), "main"))
+	t.Setenv("RABBITMQ_CONFIG_FILE", filepath.Join(dirOf(t, map[string]string{"main.conf": "heartbeat = 3"}), "main"))
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	addSettings(flags, settings)
 	flags.Lookup(fileFlag).Value = &flagText{text: usual}
@@ -105,7 +105,7 @@ func TestLoadConfig_MainFileElsewhere(t *testing.T) {
 }
 
 func TestLoadConfig_AListInTermsReplacesTheWholeList(t *testing.T) {
-	c, err := load(t, "", "", "--config", folderOf(t, map[string]string{
+	c, err := load(t, "", "", "--config", dirOf(t, map[string]string{
 		"rabbitmq.conf":   "listeners.tcp.default = 5672\nssl_options.versions.1 = tlsv1.3\nssl_options.versions.2 = tlsv1.2",
 		"advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5673}]}, {ssl_options, [{versions, ['tlsv1.3']}]}]}].`,
 	}))
@@ -121,7 +121,7 @@ func TestLoadConfig_Plugins(t *testing.T) {
 		"[rabbitmq_management_agent].":   "management=false",
 		"[rabbitmq_auth_mechanism_ssl].": "auth-mechanisms=EXTERNAL,PLAIN",
 	} {
-		c, err := load(t, "", "", "--config", folderOf(t, map[string]string{"enabled_plugins": plugins, "rabbitmq.conf": conf}))
+		c, err := load(t, "", "", "--config", dirOf(t, map[string]string{"enabled_plugins": plugins, "rabbitmq.conf": conf}))
 		wantTexts(t, c, err, want)
 	}
 	c, err := load(t, "r.conf", conf)
@@ -145,7 +145,7 @@ func TestLoadConfig_TLSVariablesOfOldImages(t *testing.T) {
 }
 
 func TestLoadConfig_ErlangFlagsThatRestrict(t *testing.T) {
-	folder := folderOf(t, map[string]string{"more.config": "[{rabbit, [{loopback_users, [<<\"app\">>]}]}]."})
+	folder := dirOf(t, map[string]string{"more.config": "[{rabbit, [{loopback_users, [<<\"app\">>]}]}]."})
 	t.Setenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-config "+folder+"/more -ssl protocol_version 'tlsv1.3'")
 	c, err := load(t, "", "")
 	wantTexts(t, c, err, "loopback-users=app tls-versions=tlsv1.3")

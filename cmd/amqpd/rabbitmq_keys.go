@@ -13,15 +13,15 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// rabbitKeys says which keys of RabbitMQ's configuration fill a setting.
+// rabbitKeys lists the keys of RabbitMQ's configuration that supply a setting.
 type rabbitKeys struct {
-	keys string // patterns as rabbitmq.Match takes them, separated by blanks
-	// text makes the setting's text of the entries that are there, in the order of keys;
-	// false: they leave it as it is. nil takes the first value.
+	keys string // space-separated patterns for rabbitmq.Match
+	// text builds the setting's value from the entries found, which are in the order of keys. It
+	// returns false if they do not set it. If text is nil, the first value is used.
 	text func(found []rabbitmq.Entry) (string, bool)
 }
 
-// find gives the text that c has for the setting, and the entry that it comes from.
+// find returns the setting's value in c, and the entry that it comes from.
 func (t rabbitKeys) find(c rabbitmq.Conf) (text string, from rabbitmq.Entry, is bool) {
 	found := c.Find(strings.Fields(t.keys))
 	if len(found) == 0 {
@@ -33,12 +33,12 @@ func (t rabbitKeys) find(c rabbitmq.Conf) (text string, from rabbitmq.Entry, is 
 	return text, found[0], is
 }
 
-// each takes the first value, changed by f.
+// each returns a text function that applies f to the first value.
 func each(f func(string) string) func([]rabbitmq.Entry) (string, bool) {
 	return func(found []rabbitmq.Entry) (string, bool) { return f(found[0].Value), true }
 }
 
-// valueOf is the value of the first entry whose key ends so, "" without one.
+// valueOf returns the value of the first entry whose key has the given suffix, or "".
 func valueOf(found []rabbitmq.Entry, end string) string {
 	for _, e := range found {
 		if strings.HasSuffix(e.Key, end) {
@@ -48,7 +48,7 @@ func valueOf(found []rabbitmq.Entry, end string) string {
 	return ""
 }
 
-// listeners takes ports and addresses. The word none is none at all.
+// listeners converts ports and addresses to a list of addresses. The value "none" disables all.
 func listeners(found []rabbitmq.Entry) (string, bool) {
 	var all []string
 	for _, e := range found {
@@ -60,15 +60,15 @@ func listeners(found []rabbitmq.Entry) (string, bool) {
 	return strings.Join(all, ","), true
 }
 
-// address joins a host, "" for every interface, to a port, which may have one already.
+// address joins a host, or "" for all interfaces, to a port, which may already include a host.
 func address(host, port string) string {
-	if colon := strings.LastIndexByte(port, ':'); colon >= 0 { // ::1:5672 is one, too
+	if colon := strings.LastIndexByte(port, ':'); colon >= 0 { // also matches ::1:5672
 		host, port = port[:colon], port[colon+1:]
 	}
 	return net.JoinHostPort(strings.Trim(host, "[]"), port)
 }
 
-// webAddress takes port and ip below one beginning of a key, or the word none.
+// webAddress builds an address from a group's port and ip keys. The value "none" disables it.
 func webAddress(port string) func([]rabbitmq.Entry) (string, bool) {
 	return func(found []rabbitmq.Entry) (string, bool) {
 		if found[0].Value == "none" {
@@ -78,12 +78,12 @@ func webAddress(port string) func([]rabbitmq.Entry) (string, bool) {
 	}
 }
 
-// webKeys are where RabbitMQ's management listens, in its later and earlier form.
+// webKeys are the listener keys of RabbitMQ's management plugin, in their current and old forms.
 const webKeys = "management.tcp.port management.tcp.ip management.listener.port management.listener.ip management.listener.ssl " +
 	"management.ssl.port management.ssl.ip management.ssl.certfile"
 
-// web takes what listens there with TLS, or what does without it. As in RabbitMQ the one
-// with TLS alone leaves no other.
+// web returns the management listener with TLS, or the one without. As in RabbitMQ, configuring only
+// the TLS listener disables the plain one.
 func web(secure bool) func([]rabbitmq.Entry) (string, bool) {
 	return func(found []rabbitmq.Entry) (string, bool) {
 		var plain, tls []rabbitmq.Entry
@@ -106,8 +106,8 @@ func web(secure bool) func([]rabbitmq.Entry) (string, bool) {
 	}
 }
 
-// chosen lists the last parts of the keys that are not switched off, and the names that
-// stand behind a key without such a part; none where there are none.
+// chosen lists the names that are enabled, either as key.NAME = true or as key = NAME. It returns
+// "none" if there are none.
 func chosen(found []rabbitmq.Entry) (string, bool) {
 	var names []string
 	for _, e := range found {
@@ -125,7 +125,8 @@ func chosen(found []rabbitmq.Entry) (string, bool) {
 	return strings.Join(names, ","), true
 }
 
-// milliseconds is a time; RabbitMQ has words for none, and people write a century.
+// milliseconds converts a timeout. RabbitMQ's words for no timeout, and values of about a year or
+// more, become 0.
 func milliseconds(text string) string {
 	if ms, err := strconv.ParseFloat(text, 64); text == "undefined" || text == "infinity" || err == nil && ms > 3e10 {
 		return "0"
@@ -133,7 +134,7 @@ func milliseconds(text string) string {
 	return text + "ms"
 }
 
-// longest is a time to wait, of which there has to be one here.
+// longest converts a timeout that amqpd cannot disable: "infinity" becomes one hour.
 func longest(text string) string {
 	if text == "infinity" {
 		return "1h"
@@ -141,8 +142,8 @@ func longest(text string) string {
 	return text + "ms"
 }
 
-// amount writes out what RabbitMQ means by k, M and G alone, by Mi and Gi as Kubernetes
-// has them, and by a share in percent.
+// amount converts RabbitMQ's size suffixes (k, M, G), those of Kubernetes (Mi, Gi) and percentages to
+// amqpd's syntax.
 func amount(text string) string {
 	if percent, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64); err == nil && strings.HasSuffix(text, "%") {
 		return strconv.FormatFloat(percent/100, 'f', -1, 64)
@@ -156,7 +157,7 @@ func amount(text string) string {
 	return text
 }
 
-// memoryLimitOf is a size or a share of the memory. More than all of it is all of it here.
+// memoryLimitOf returns a size or a fraction of the memory. A fraction above 1 is capped at 1.
 func memoryLimitOf(found []rabbitmq.Entry) (string, bool) {
 	if share, err := strconv.ParseFloat(found[0].Value, 64); err == nil && share > 1 && strings.HasSuffix(found[0].Key, ".relative") {
 		return "1", true
@@ -164,7 +165,8 @@ func memoryLimitOf(found []rabbitmq.Entry) (string, bool) {
 	return amount(found[0].Value), true
 }
 
-// hashing is how new passwords are kept. With MD5 only imported ones are.
+// hashing converts the hash algorithm for new passwords. MD5 is supported only for imported hashes, so
+// it becomes SHA-256.
 func hashing(text string) string {
 	if text == meta.HashMD5 {
 		return meta.HashSHA256
@@ -172,7 +174,7 @@ func hashing(text string) string {
 	return text
 }
 
-// unlimited turns a 0, RabbitMQ's no limit, into the highest value that there is.
+// unlimited converts 0, which means no limit in RabbitMQ, to the maximum value.
 func unlimited(most string) func(string) string {
 	return func(text string) string {
 		if text == "0" {
@@ -182,7 +184,7 @@ func unlimited(most string) func(string) string {
 	}
 }
 
-// diskSpace is a size, or one that goes by the memory of the machine.
+// diskSpace returns a size, which RabbitMQ may specify relative to the machine's memory.
 func diskSpace(found []rabbitmq.Entry) (string, bool) {
 	if share, err := strconv.ParseFloat(found[0].Value, 64); err == nil && strings.HasSuffix(found[0].Key, ".relative") {
 		return strconv.FormatUint(uint64(share*float64(memory.Total())), 10), true
@@ -190,7 +192,7 @@ func diskSpace(found []rabbitmq.Entry) (string, bool) {
 	return amount(found[0].Value), true
 }
 
-// levels are RabbitMQ's words for how important a line is.
+// levels maps RabbitMQ's log levels to amqpd's.
 var levels = map[string]string{
 	"notice": "info", "warning": "warn", "critical": "error", "alert": "error", "emergency": "error", "none": "error",
 }
@@ -202,7 +204,7 @@ func level(text string) string {
 	return text
 }
 
-// logFormatOf is the form of a line. In Erlang terms it is a module with its options.
+// logFormatOf returns the log format. In Erlang terms it is given as a module with options.
 func logFormatOf(found []rabbitmq.Entry) (string, bool) {
 	switch e := found[0]; {
 	case e.Terms && strings.Contains(e.Value, "json_fmt"):
@@ -214,7 +216,7 @@ func logFormatOf(found []rabbitmq.Entry) (string, bool) {
 	}
 }
 
-// logFile is where lines go. A container's log is read from its standard error.
+// logFile returns the log file, or "" for standard error, which is where containers log.
 func logFile(found []rabbitmq.Entry) (string, bool) {
 	file := valueOf(found, "log.file")
 	if file == "" || file == "-" || strings.EqualFold(file, "false") || valueOf(found, "log.console") == "true" {
@@ -230,13 +232,13 @@ func logFile(found []rabbitmq.Entry) (string, bool) {
 	return file, true
 }
 
-// partitionHandling takes what there is here; anything else of RabbitMQ's leaves the setting as it is.
+// partitionHandling accepts the strategies that amqpd supports. Others leave the setting unchanged.
 func partitionHandling(found []rabbitmq.Entry) (string, bool) {
 	_, lacks := found[0].NotHere()
 	return found[0].Value, !lacks
 }
 
-// fullName completes a name without a host, as RabbitMQ does.
+// fullName appends the host to a node name that has none, as RabbitMQ does.
 func fullName(text string) string {
 	if strings.Contains(text, "@") {
 		return text
@@ -244,10 +246,11 @@ func fullName(text string) string {
 	return text + "@<hostname>"
 }
 
-// below keeps a node's data in a folder of its own, beside what RabbitMQ left there.
-func below(dir string) string { return filepath.Join(dir, "amqpd") }
+// ownSubdir returns amqpd's own data directory inside RabbitMQ's.
+func ownSubdir(dir string) string { return filepath.Join(dir, "amqpd") }
 
-// placeOf names an entry in an error. A variable has one value, a file many.
+// placeOf names an entry in an error message: a variable by its name, and a file entry by key and
+// file.
 func placeOf(e rabbitmq.Entry) string {
 	if os.Getenv(e.Place) == e.Value {
 		return e.Place

@@ -11,12 +11,12 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// keysTable has a line for each key in the schema files of RabbitMQ 4.2.5 and 3.10.8 and of their
-// plugins: the key, its name in Erlang terms, and what amqpd does with it. The first two columns
-// come from those files; go test -run Docs -update writes the third.
+// keysTable has a line for each key in the schema files of RabbitMQ 4.2.5 and 3.10.8 and their
+// plugins: the key, its name in Erlang terms, and how amqpd treats it. The first two columns come from
+// the schemas; go test -run Docs -update writes the third.
 const keysTable = "testdata/rabbitmq-keys.tsv"
 
-// classOf says what a start does with a key whose value is none that amqpd has by itself.
+// classOf describes how a start treats a key whose value differs from amqpd's built-in behaviour.
 func classOf(e rabbitmq.Entry) string {
 	s := &sources{Conf: rabbitmq.Conf{e, {Key: "distributed_cookie"}}}
 	why, err := s.withoutEffect(e)
@@ -39,7 +39,7 @@ func classOf(e rabbitmq.Entry) string {
 	return "unknown"
 }
 
-// keyRows are the lines of keysTable.
+// keyRows returns the lines of keysTable.
 func keyRows(t *testing.T) (rows [][]string) {
 	t.Helper()
 	text, err := os.ReadFile(keysTable)
@@ -52,7 +52,7 @@ func keyRows(t *testing.T) (rows [][]string) {
 	return rows
 }
 
-// example is a key that a pattern of the schema means.
+// example returns a key that matches a schema pattern.
 func example(pattern string) string {
 	return regexp.MustCompile(`\$[a-z_]+`).ReplaceAllString(pattern, "1")
 }
@@ -77,7 +77,7 @@ func TestDocs_EveryKeyOfRabbitMQIsClassified(t *testing.T) {
 	}
 }
 
-// A restriction must not get lost because advanced.config has another name for it.
+// A restriction must also be recognised under its name in advanced.config.
 func TestKeys_RestrictionsInErlangTerms(t *testing.T) {
 	restricting := regexp.MustCompile(`^refused|tls-|http-no-|login|listen|max-|password|loopback|mechanisms|queue-types|default-(configure|read|write|vhost-limits)|proxy|session|definitions`)
 	for _, row := range keyRows(t) {
@@ -105,7 +105,7 @@ func TestKeys_RestrictionsInErlangTerms(t *testing.T) {
 	}
 }
 
-// What cannot be obeyed stops the start, with the key in the error.
+// A restriction that amqpd cannot enforce aborts the start, and the error names its key.
 func TestLoadConfig_RestrictionsThatAreRefused(t *testing.T) {
 	for _, test := range []struct{ file, text, names string }{
 		{"r.conf", "auth_backends.1 = http", "auth_backends.1"},
@@ -149,7 +149,7 @@ func TestLoadConfig_RestrictionsThatAreRefused(t *testing.T) {
 	}
 }
 
-// wantTexts compares settings, given as key=value separated by blanks.
+// wantTexts checks settings, given as space-separated key=value pairs.
 func wantTexts(t *testing.T, c *config, err error, wanted string) {
 	t.Helper()
 	if err != nil {

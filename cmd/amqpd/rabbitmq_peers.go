@@ -10,46 +10,48 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// Nodes of a cluster find each other on the port that RabbitMQ has for it, unless portKey names one.
+// clusterPort is RabbitMQ's inter-node port, which is used unless portKey sets another.
 const clusterPort = "25672"
 
-// namedPeers are keys that lead to other nodes.
+// namedPeers are the keys that name other nodes.
 const namedPeers = "cluster_formation.classic_config.nodes.$node cluster_formation.dns.hostname"
 
-// peerKeys are how RabbitMQ finds other nodes, and what they know in common. Without
-// that its nodes cannot join each other either.
+// peerKeys are RabbitMQ's peer discovery keys and its cookie, without which its nodes cannot join
+// either.
 const peerKeys = namedPeers + " cluster_formation.k8s.hostname_suffix cluster_formation.k8s.service_name cluster_formation.k8s.ordinal_start distributed_cookie " +
 	portKey + " " + interfaceKeys + " " + backendKey + " cluster_formation.target_cluster_size_hint nodename"
 
 const (
 	backendKey = "cluster_formation.peer_discovery_backend"
-	// portKey is where a node listens for others, whether it knows of any or not.
+	// portKey sets the port on which a node listens for peers, whether or not it knows any.
 	portKey = "distribution.listener.port_range.min"
-	// interfaceKeys name the only IP address on which it does.
+	// interfaceKeys restrict that listener to one IP address.
 	interfaceKeys = "distribution.listener.interface erlang.distribution.interface"
 )
 
-// Why keys that lead to other nodes have no effect.
+// Reasons why peer discovery keys have no effect.
 const (
 	noCookie = "without a cookie this node joins no others and runs alone: give all nodes the same one, in RABBITMQ_ERLANG_COOKIE or ~/.erlang.cookie"
-	noSearch = "amqpd does not look for its cluster there, and runs alone unless it is told of others: name them in " +
-		"cluster_formation.classic_config.nodes, or in cluster_formation.dns.hostname a DNS name that has the addresses of all"
+	noSearch = "this peer discovery backend is not supported, so the node runs alone unless " +
+		"its peers are named: list them in cluster_formation.classic_config.nodes, or set cluster_formation.dns.hostname " +
+		"to a DNS name that resolves to all of them"
 )
 
-// lacksCookie tells whether an entry leads to other nodes, and nothing proves that this one belongs to them.
+// lacksCookie reports whether an entry names other nodes while no cookie is configured.
 func lacksCookie(e rabbitmq.Entry, c rabbitmq.Conf) bool {
 	return len(c.Find([]string{"distributed_cookie"})) == 0 && len(rabbitmq.Conf{e}.Find(strings.Fields(namedPeers+" cluster_formation.k8s.$what"))) > 0
 }
 
-// peerAddress joins the port of all nodes of a cluster to a host.
+// peerAddress appends the cluster port, which is the same on all nodes, to a host.
 func peerAddress(host string, found []rabbitmq.Entry) string {
 	return net.JoinHostPort(host, firstOf(valueOf(found, portKey), clusterPort))
 }
 
-// sizeHint is how many nodes the cluster is to have, "" where nothing says it.
+// sizeHint returns the intended cluster size, or "" if it is not configured.
 func sizeHint(found []rabbitmq.Entry) string { return valueOf(found, ".target_cluster_size_hint") }
 
-// peers are the addresses of the nodes, and which of them begins the cluster alone, "" none.
+// peers returns the addresses of all nodes, and that of the node that bootstraps the cluster alone, or
+// "".
 func peers(found []rabbitmq.Entry) (all []string, first string) {
 	if valueOf(found, "distributed_cookie") == "" {
 		return nil, ""
@@ -73,13 +75,13 @@ func peers(found []rabbitmq.Entry) (all []string, first string) {
 	return all, first
 }
 
-// inKubernetes tells whether the nodes are pods of a StatefulSet.
+// inKubernetes reports whether the nodes are pods of a StatefulSet.
 func inKubernetes(found []rabbitmq.Entry) bool {
 	backend := valueOf(found, backendKey)
 	return strings.HasSuffix(backend, "k8s") || backend == "kubernetes"
 }
 
-// isFirst tells whether this node is the first one.
+// isFirst reports whether this node is the one that bootstraps the cluster.
 func isFirst(first string, found []rabbitmq.Entry) bool {
 	own := ownHost(found)
 	if inKubernetes(found) {
@@ -92,8 +94,9 @@ func isFirst(first string, found []rabbitmq.Entry) bool {
 // ordinal is the number at the end of the name of a StatefulSet's pod.
 var ordinal = regexp.MustCompile(`-[0-9]+$`)
 
-// ownPod is this pod of a StatefulSet in Kubernetes, and the headless service whose name has the addresses
-// of all. A node's name says both, rabbit@POD.SERVICE.NAMESPACE; else keys and variables name the service.
+// ownPod returns this pod's name in its StatefulSet, and the headless service that resolves to all
+// pods. Both come from a node name of the form rabbit@POD.SERVICE.NAMESPACE. Otherwise keys and
+// variables name the service.
 func ownPod(found []rabbitmq.Entry) (pod, service string) {
 	host := ownHost(found)
 	pod, service, _ = strings.Cut(host, ".")
@@ -105,7 +108,7 @@ func ownPod(found []rabbitmq.Entry) (pod, service string) {
 	return pod, firstOf(service, strings.TrimPrefix(suffix, "."), os.Getenv("K8S_SERVICE_NAME"), valueOf(found, ".service_name"), "rabbitmq")
 }
 
-// ownHost is this machine as the others call it.
+// ownHost returns the host name by which peers know this machine.
 func ownHost(found []rabbitmq.Entry) string {
 	if _, host, named := strings.Cut(valueOf(found, "nodename"), "@"); named {
 		return host
@@ -120,14 +123,15 @@ func join(found []rabbitmq.Entry) (string, bool) {
 	return strings.Join(all, ","), len(all) > 0
 }
 
-// listenForPeers is on where there are others, or may be: a port and a cookie are given.
+// listenForPeers enables the cluster listener if peers are configured, or if a port and a cookie are.
 func listenForPeers(found []rabbitmq.Entry) (string, bool) {
 	all, _ := peers(found)
 	may := valueOf(found, portKey) != "" && valueOf(found, "distributed_cookie") != ""
 	return peerAddress(ipOf(valueOf(found, ".interface")), found), may || len(all) > 0
 }
 
-// ipOf writes an IPv6 address that was an Erlang tuple, 0.0.0.0.0.0.0.1, in its usual form. Others stay as they are.
+// ipOf converts an IPv6 address that was an Erlang tuple, such as 0.0.0.0.0.0.0.1, to the usual form.
+// Other values are unchanged.
 func ipOf(text string) string {
 	groups := strings.Split(text, ".")
 	if len(groups) != 8 {
@@ -141,8 +145,8 @@ func ipOf(text string) string {
 	return strings.Join(groups, ":")
 }
 
-// expected is how many nodes begin a cluster. The first begins it alone, because the others are often
-// started when that one is healthy; they do not begin one without it.
+// expected returns the value of cluster-expect. The first node forms the cluster alone, because the
+// others are often started only once it is healthy. The others do not form a cluster without it.
 func expected(found []rabbitmq.Entry) (string, bool) {
 	all, first := peers(found)
 	switch {
@@ -150,11 +154,11 @@ func expected(found []rabbitmq.Entry) (string, bool) {
 		return "", false
 	case isFirst(first, found):
 		return "1", true
-	case inKubernetes(found): // the name may have only some of the pods at first, and not the first one
+	case inKubernetes(found): // DNS may at first list only some pods, without the first
 		return neverForms, true
 	case sizeHint(found) != "":
 		return sizeHint(found), true
-	case len(all) == 1: // itself, another one, or many behind one name
+	case len(all) == 1: // this node, another node, or a name for many
 		return "", false
 	}
 	return strconv.Itoa(len(all)), true

@@ -9,17 +9,17 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// pluginsKey is in a configuration that says which plugins are enabled, even if none is.
-// Without it all of amqpd is on.
+// pluginsKey is present if the configuration has a list of enabled plugins, even an empty one. Without
+// it, all of amqpd's features are on.
 const pluginsKey = "enabled_plugins"
 
-// pluginsFileKey has the path at which the node looks for that list, whether or not it is there.
+// pluginsFileKey holds the path of that list, whether or not the file exists.
 const pluginsFileKey = "enabled_plugins_file"
 
 // pluginKeys are pluginsKey and the key of each enabled plugin.
 const pluginKeys = pluginsKey + " " + rabbitmq.PluginKey + "$name"
 
-// pluginEnabled tells whether the entries of pluginKeys leave a plugin on.
+// pluginEnabled reports whether the entries of pluginKeys enable a plugin.
 func pluginEnabled(found []rabbitmq.Entry, plugin string) bool {
 	var enabled []string
 	for _, e := range found {
@@ -30,14 +30,14 @@ func pluginEnabled(found []rabbitmq.Entry, plugin string) bool {
 	return len(rabbitmq.Conf(found).Find([]string{pluginsKey})) == 0 || rabbitmq.Enables(enabled, plugin)
 }
 
-// byPlugin fills a switch that is on where RabbitMQ has a plugin enabled.
+// byPlugin maps a RabbitMQ plugin's enabled state to a boolean setting.
 func byPlugin(plugin string) rabbitKeys {
 	return rabbitKeys{keys: pluginKeys, text: func(found []rabbitmq.Entry) (string, bool) {
 		return strconv.FormatBool(pluginEnabled(found, plugin)), true
 	}}
 }
 
-// withPluginList gives c with the plugins that a variable lists in the place of its own.
+// withPluginList returns c with its plugin list replaced by that of an environment variable.
 func withPluginList(c rabbitmq.Conf, variable, names string) rabbitmq.Conf {
 	c = slices.DeleteFunc(slices.Clone(c), func(e rabbitmq.Entry) bool { return strings.HasPrefix(e.Key, pluginsKey) })
 	if names == "ALL" {
@@ -50,10 +50,10 @@ func withPluginList(c rabbitmq.Conf, variable, names string) rabbitmq.Conf {
 	return c
 }
 
-// logIdle warns of what in RabbitMQ's configuration has no effect: of each plugin, and of the
-// other keys by reason.
-func logIdle(log *slog.Logger, idle []idleKey) {
-	var keys []idleKey
+// logUnused warns about the parts of RabbitMQ's configuration that have no effect: one line per
+// plugin, and one per reason for the other keys.
+func logUnused(log *slog.Logger, idle []unusedKey) {
+	var keys []unusedKey
 	for _, k := range idle {
 		if plugin, is := strings.CutPrefix(k.key, rabbitmq.PluginKey); is {
 			log.Warn("this plugin is enabled, and amqpd does not have it", "plugin", plugin, "enabled_in", k.place, "consequence", k.why)
@@ -62,6 +62,6 @@ func logIdle(log *slog.Logger, idle []idleKey) {
 		}
 	}
 	for why, keys := range byReason(keys) {
-		log.Warn("keys of RabbitMQ's configuration have no effect here; amqpd config tells where they stand", "keys", strings.Join(keys, " "), "why", why)
+		log.Warn("keys of RabbitMQ's configuration have no effect here; amqpd config shows where they are set", "keys", strings.Join(keys, " "), "why", why)
 	}
 }

@@ -13,12 +13,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// programs are the names of RabbitMQ's programs that this one does the work of. Each is a
-// command, too.
+// programs lists the RabbitMQ programs that this binary replaces. Each is also a subcommand.
 var programs = []string{"rabbitmq-server", "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins", "rabbitmq-queues", "rabbitmq-upgrade"}
 
-// byName gives the command line with the command that the binary was started as, by a link
-// with the name of one of RabbitMQ's programs.
+// byName returns the command line's arguments. If the binary was run through a symlink named after a
+// RabbitMQ program, that name is prepended as the subcommand.
 func byName(args []string) []string {
 	name := filepath.Base(args[0])
 	if !slices.Contains(programs, name) {
@@ -31,8 +30,8 @@ func byName(args []string) []string {
 	return append([]string{name}, args...)
 }
 
-// usual are RabbitMQ's defaults, where they are others and somebody would miss them.
-var usual = map[string]string{
+// rabbitDefaults holds RabbitMQ's defaults, where they differ from amqpd's in a way that matters.
+var rabbitDefaults = map[string]string{
 	fileFlag:    "/etc/rabbitmq",
 	"data-dir":  "/var/lib/rabbitmq/amqpd",
 	"node-name": "rabbit@<hostname>",
@@ -40,24 +39,24 @@ var usual = map[string]string{
 	"ssl-cert-login-from": "distinguished_name",
 }
 
-// rabbitmqServerCommand runs a node where RabbitMQ's was.
+// rabbitmqServerCommand runs a node as a drop-in replacement for RabbitMQ.
 func rabbitmqServerCommand() *cobra.Command {
 	cmd := serveCommand()
 	cmd.Use = "rabbitmq-server"
-	cmd.Short = "Run the broker with RabbitMQ's files and folders"
-	cmd.Long = "Run the broker in the place of a RabbitMQ node: with the files of /etc/rabbitmq, and its data beside RabbitMQ's.\n" +
-		"A link of this name does the same.\n\n" + settingsHelp
+	cmd.Short = "Run the broker with RabbitMQ's files and directories"
+	cmd.Long = "Run the broker as a drop-in replacement for a RabbitMQ node: it reads /etc/rabbitmq " +
+		"and keeps its\ndata beside RabbitMQ's. A symlink named rabbitmq-server does the same.\n\n" + settingsHelp
 	show := configCommand()
-	inItsPlace(cmd)
-	inItsPlace(show)
+	useRabbitDefaults(cmd)
+	useRabbitDefaults(show)
 	cmd.AddCommand(show)
-	detached := cmd.Flags().Bool("detached", false, "go on in the background")
+	detached := cmd.Flags().Bool("detached", false, "run in the background")
 	serve := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *detached {
-			return startBehind(cmd)
+			return startDetached(cmd)
 		}
-		if c, err := loadConfig(cmd.Flags(), settings); err == nil { // else serve says what is wrong
+		if c, err := loadConfig(cmd.Flags(), settings); err == nil { // otherwise serve reports the error
 			if err := writePID(c.nodeName); err != nil {
 				fmt.Fprintln(cmd.ErrOrStderr(), "amqpd: rabbitmqctl wait will not find this node:", err)
 			}
@@ -67,7 +66,7 @@ func rabbitmqServerCommand() *cobra.Command {
 	return cmd
 }
 
-// writePID leaves the number of this process where scripts wait for it.
+// writePID writes the PID file that scripts wait for.
 func writePID(node string) error {
 	path := os.Getenv("RABBITMQ_PID_FILE")
 	if path == "" {
@@ -79,18 +78,18 @@ func writePID(node string) error {
 	return os.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o640)
 }
 
-// inItsPlace gives a command that takes settings RabbitMQ's places as defaults.
-func inItsPlace(cmd *cobra.Command) {
-	for key, value := range usual {
+// useRabbitDefaults returns a command's flags RabbitMQ's defaults.
+func useRabbitDefaults(cmd *cobra.Command) {
+	for key, value := range rabbitDefaults {
 		flag := cmd.Flags().Lookup(key)
 		flag.DefValue = value
 		flag.Value = &flagText{value, flag.Value.Type()}
 	}
 }
 
-// forErlang takes what rabbitmq-server hands on to Erlang, such as -rabbit heartbeat 60,
-// out of a command line, and leaves it where the settings are read from. -detached is a
-// flag here.
+// forErlang removes the arguments that rabbitmq-server passes to Erlang, such as -rabbit heartbeat 60,
+// and appends them to RABBITMQ_SERVER_START_ARGS, from which settings are read. -detached becomes
+// --detached.
 func forErlang(args []string) []string {
 	from := slices.IndexFunc(args, func(a string) bool {
 		return len(a) > 2 && (a[0] == '+' || a[0] == '-' && a[1] != '-')
@@ -107,8 +106,8 @@ func forErlang(args []string) []string {
 	return ours
 }
 
-// startBehind starts the same again in a session of its own, and does not wait for it.
-func startBehind(cmd *cobra.Command) error {
+// startDetached runs the same command in a new session, without waiting for it.
+func startDetached(cmd *cobra.Command) error {
 	self, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("cannot find this program: %w", err)

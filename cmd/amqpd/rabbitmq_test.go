@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// kubernetes is what a chart or the operator writes for its pods.
+// kubernetes is the configuration that a Helm chart or the operator writes for its pods.
 const kubernetes = "distributed_cookie = s\ncluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s\n" +
 	"cluster_formation.k8s.host = kubernetes.default\ncluster_formation.k8s.address_type = hostname\n"
 
-// What a rabbitmq.conf means, by setting.
+// The keys of rabbitmq.conf map to the right settings.
 func TestLoadConfig_RabbitMQ(t *testing.T) {
 	for _, test := range []struct{ conf, want string }{
 		{"listeners.tcp.default = 5673", "amqp-listen=:5673"},
@@ -80,56 +80,56 @@ func TestLoadConfig_RabbitMQ(t *testing.T) {
 	}
 }
 
-// A key without effect is told with its reason, one that nobody has ends the start.
+// A key without effect is reported with its reason, and an unknown key aborts the start.
 func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
 	c, err := load(t, "rabbitmq.conf", "mqtt.allow_anonymous = true\nauth_backends.1 = internal\nauth_backends.2 = ldap\n")
 	reasons := 0
-	for _, keys := range byReason(append(c.idle, c.idle...)) {
+	for _, keys := range byReason(append(c.unused, c.unused...)) {
 		if reasons++; len(keys) != 2 {
 			t.Errorf("the keys of one reason are %q", keys)
 		}
 	}
-	if err != nil || reasons != 2 || len(c.idle) != 2 || c.idle[0].why != "amqpd speaks AMQP 0-9-1 alone" || !strings.HasSuffix(c.idle[1].place, "rabbitmq.conf:3") {
+	if err != nil || reasons != 2 || len(c.unused) != 2 || c.unused[0].why != "amqpd supports only AMQP 0-9-1" || !strings.HasSuffix(c.unused[1].place, "rabbitmq.conf:3") {
 		t.Errorf("%+v, %v", c, err)
 	}
 	c, err = load(t, "rabbitmq.conf", "cluster_partition_handling = pause_if_all_down")
-	if err != nil || len(c.idle) != 1 || !strings.Contains(c.idle[0].why, "pause_minority pauses") {
+	if err != nil || len(c.unused) != 1 || !strings.Contains(c.unused[0].why, "pause_minority pauses") {
 		t.Errorf("%+v, %v", c, err)
 	}
 	c, err = load(t, "rabbitmq.config", "[{rabbit, [{cluster_partition_handling, {pause_if_all_down, [rabbit@a], ignore}}]}].")
-	if err != nil || len(c.idle) != 1 || c.texts["cluster-partition-handling"] != "ignore" {
+	if err != nil || len(c.unused) != 1 || c.texts["cluster-partition-handling"] != "ignore" {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for text, want := range map[string]string{
-		"cluster_partition_handling = pause":   "is none of ignore, autoheal, pause_minority",
+		"cluster_partition_handling = pause":   "is not one of ignore, autoheal, pause_minority",
 		"listener.tcp.default = 5672":          "rabbitmq.conf:1: neither RabbitMQ nor amqpd has a key listener.tcp.default; did you mean listeners.tcp.default?",
 		"\nvm_memory_highwatermark.relative=1": "did you mean vm_memory_high_watermark.relative?",
-		"auth_mechanisms.1 = PLANE":            "names PLANE, which is none of PLAIN, AMQPLAIN, EXTERNAL",
-		"auth_mechanisms.1 = ANONYMOUS":        "names no mechanism that is here",
+		"auth_mechanisms.1 = PLANE":            "names PLANE, which is not one of PLAIN, AMQPLAIN, EXTERNAL",
+		"auth_mechanisms.1 = ANONYMOUS":        "names no supported mechanism",
 		"heartbeat = soon":                     `rabbitmq.conf:1: "soon" is not a whole number`,
 		"default_pass = encrypted:uL+A4nxX":    "is encrypted by RabbitMQ",
-		"heartbeat: 12":                        "rabbitmq.conf: line 1, column 1: there is no key = value",
+		"heartbeat: 12":                        "rabbitmq.conf: line 1, column 1: expected key = value",
 	} {
 		if _, err := load(t, "rabbitmq.conf", text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v; want ... %s", text, err, want)
 		}
 	}
-	// Where a node would be alone that is to be one of several, somebody is told.
+	// A node that is meant to be in a cluster but would run alone gets a warning.
 	c, err = load(t, "rabbitmq.conf", "cluster_formation.dns.hostname = all.example")
-	if err != nil || len(c.idle) != 1 || c.idle[0].why != noCookie {
+	if err != nil || len(c.unused) != 1 || c.unused[0].why != noCookie {
 		t.Errorf("%+v, %v", c, err)
 	}
 	c, err = load(t, "rabbitmq.conf", "distributed_cookie = s\ncluster_formation.peer_discovery_backend = rabbit_peer_discovery_consul")
-	if err != nil || c.check() != nil || len(c.idle) != 1 || c.idle[0].why != noSearch {
+	if err != nil || c.check() != nil || len(c.unused) != 1 || c.unused[0].why != noSearch {
 		t.Errorf("%+v, %v", c, err)
 	}
-	if c, err := load(t, "rabbitmq.config", "[{rabbit, [{heartbeat, 30}, {never_heard_of, 1}]}]."); err != nil || c.heartbeat != 30 || len(c.idle) != 1 {
+	if c, err := load(t, "rabbitmq.config", "[{rabbit, [{heartbeat, 30}, {never_heard_of, 1}]}]."); err != nil || c.heartbeat != 30 || len(c.unused) != 1 {
 		t.Errorf("%+v, %v", c, err)
 	}
 }
 
-// A folder is read as RabbitMQ reads /etc/rabbitmq, and its variables decide over files.
-func TestLoadConfig_RabbitMQsFolder(t *testing.T) {
+// A directory is read the way RabbitMQ reads /etc/rabbitmq, and variables override files.
+func TestLoadConfig_RabbitMQsDirectory(t *testing.T) {
 	folder := t.TempDir()
 	for name, text := range map[string]string{
 		"rabbitmq.conf":           "heartbeat = 1\nchannel_max = 1\nframe_max = 5001\nmax_message_size = 1\n",
@@ -153,7 +153,7 @@ func TestLoadConfig_RabbitMQsFolder(t *testing.T) {
 	t.Setenv("RABBITMQ_DEFAULT_PASS_FILE", filepath.Join(folder, "pass"))
 	t.Setenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", `-rabbitmq_management load_definitions "/d.json" -rabbit heartbeat 7`)
 	t.Setenv("AMQPD_MAX_MESSAGE_SIZE", "9")
-	t.Setenv("USERNAME", "nobody") // Bitnami's RABBITMQ_USERNAME is not this one
+	t.Setenv("USERNAME", "nobody") // not to be mistaken for Bitnami's RABBITMQ_USERNAME
 	c, err := load(t, "", "", "--config", folder)
 	if err != nil {
 		t.Fatal(err)
@@ -164,12 +164,12 @@ func TestLoadConfig_RabbitMQsFolder(t *testing.T) {
 		c.first.Vhost != "shop" || c.cluster.name != "warren" || c.first.User != "guest" {
 		t.Errorf("%+v", c)
 	}
-	if len(c.idle) != 1 || c.idle[0].key != "enabled_plugins.rabbitmq_shovel" || c.idle[0].why != "shovels are kept and move nothing" {
-		t.Errorf("without effect: %+v", c.idle)
+	if len(c.unused) != 1 || c.unused[0].key != "enabled_plugins.rabbitmq_shovel" || c.unused[0].why != "shovel definitions are stored, but move no messages" {
+		t.Errorf("without effect: %+v", c.unused)
 	}
 }
 
-// A container that has RabbitMQ's cookie and a port for others can be in a cluster.
+// A container with RabbitMQ's cookie and a cluster port can join a cluster.
 func TestLoadConfig_CookieFile(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
@@ -192,7 +192,7 @@ func TestLoadConfig_CookieFile(t *testing.T) {
 	}
 }
 
-// A secret is the same one whichever editor has saved its file.
+// A secret file gives the same secret regardless of encoding and line endings.
 func TestSecret_FromAFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	for _, saved := range []string{"abc", "abc\r\n", "\xef\xbb\xbfabc\n", "\xff\xfea\x00b\x00c\x00\r\x00\n\x00"} {
@@ -205,7 +205,7 @@ func TestSecret_FromAFile(t *testing.T) {
 	}
 }
 
-// The variables of Bitnami's image mean what they mean there, and RabbitMQ's own decide.
+// The variables of Bitnami's image keep their meaning, and RabbitMQ's own override them.
 func TestLoadConfig_BitnamisVariables(t *testing.T) {
 	for name, value := range map[string]string{
 		"RABBITMQ_USERNAME": "app", "RABBITMQ_PASSWORD": "s3cret", "RABBITMQ_VHOST": "shop", "RABBITMQ_DEFAULT_VHOST": "store",
@@ -227,12 +227,12 @@ func TestLoadConfig_BitnamisVariables(t *testing.T) {
 			t.Errorf("%s is %q, want %q", key, c.texts[key], want)
 		}
 	}
-	if len(c.idle) != 0 {
-		t.Errorf("without effect: %+v", c.idle)
+	if len(c.unused) != 0 {
+		t.Errorf("without effect: %+v", c.unused)
 	}
 }
 
-// The variable has a share or an amount, and decides over the file.
+// The variable holds a fraction or a size, and overrides the file.
 func TestLoadConfig_MemoryVariable(t *testing.T) {
 	for text, want := range map[string]string{"0.49": "0.49", "1073741824": "1073741824", "512MiB": "512MiB"} {
 		t.Setenv("RABBITMQ_VM_MEMORY_HIGH_WATERMARK", text)
@@ -244,7 +244,7 @@ func TestLoadConfig_MemoryVariable(t *testing.T) {
 	}
 }
 
-// Started as rabbitmq-server it has RabbitMQ's places, which need not be there.
+// As rabbitmq-server, the node uses RabbitMQ's paths, which need not exist.
 func TestRabbitMQServer(t *testing.T) {
 	t.Setenv("RABBITMQ_SERVER_START_ARGS", "")
 	if got := byName([]string{"/usr/sbin/rabbitmq-server", "-detached", "-rabbit", "heartbeat", "5"}); !slices.Equal(got, []string{"rabbitmq-server", "--detached"}) {

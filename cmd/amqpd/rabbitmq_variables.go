@@ -13,11 +13,10 @@ import (
 	"amqpd/textfile"
 )
 
-// rabbitNames are the environment variables of RabbitMQ and its container image, with the
-// key that each stands for. With _FILE behind its name a variable names a file that has
-// the value. Later ones decide.
+// rabbitNames maps the environment variables of RabbitMQ and its container image to their keys. With
+// the suffix _FILE, a variable names a file that contains the value. Later rows take precedence.
 var rabbitNames = []struct{ variable, key string }{
-	// Bitnami's image has names of its own.
+	// Bitnami's image has its own names.
 	{"RABBITMQ_USERNAME", "default_user"},
 	{"RABBITMQ_PASSWORD", "default_pass"},
 	{"RABBITMQ_VHOST", "default_vhost"},
@@ -43,8 +42,8 @@ var rabbitNames = []struct{ variable, key string }{
 	{"RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_DIR"},
 }
 
-// cookieFile gives what RabbitMQ keeps in its home for its cluster, where a node knows of others or
-// has a port for them, and nothing else names a cookie.
+// cookieFile reads ~/.erlang.cookie if peers or a cluster port are configured and no cookie is set
+// elsewhere.
 func cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
 	path := filepath.Join(os.Getenv("HOME"), ".erlang.cookie")
 	if len(c.Find([]string{"distributed_cookie"})) > 0 || len(c.Find(strings.Fields(namedPeers+" "+backendKey+" "+portKey))) == 0 {
@@ -57,12 +56,12 @@ func cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
 	return nil
 }
 
-// rabbitArguments are the variables with arguments for Erlang; later ones decide.
+// rabbitArguments lists the variables that hold Erlang arguments. Later ones take precedence.
 var rabbitArguments = []string{
 	"ERL_AFLAGS", "RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "RABBITMQ_SERVER_START_ARGS", "ERL_FLAGS", "ERL_ZFLAGS",
 }
 
-// withVariables gives c with what RabbitMQ's variables say on top.
+// withVariables returns c, overridden by RabbitMQ's environment variables.
 func withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, error) {
 	set, err := rabbitVariables(get)
 	if err != nil {
@@ -76,14 +75,14 @@ func withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, err
 	return c.With(tlsVariables(get)).With(set), nil
 }
 
-// isYes tells whether a variable's value means yes to a container image.
+// isYes reports whether container images treat a variable's value as true.
 func isYes(value string) bool {
 	return slices.Contains([]string{"yes", "true", "1"}, strings.ToLower(value))
 }
 
-// tlsVariables gives what RABBITMQ_SSL_CERTFILE and the like mean to RabbitMQ's image up to 3.8,
-// and to Bitnami's. In the first a client needs a certificate unless a variable says otherwise,
-// and the management API takes the same files unless it has its own.
+// tlsVariables translates RABBITMQ_SSL_CERTFILE and related variables, as used by RabbitMQ's image up
+// to 3.8 and by Bitnami's. In RabbitMQ's image, clients need a certificate by default, and the
+// management API uses the same files unless it has its own.
 func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
 	bitnami := firstOf(get("BITNAMI_APP_NAME"), get("RABBITMQ_USERNAME"), get("RABBITMQ_PASSWORD")) != ""
 	for _, g := range []struct{ prefix, group, listener, port, verify string }{
@@ -116,7 +115,7 @@ func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
 	return c
 }
 
-// rabbitVariables gives what RabbitMQ's variables say.
+// rabbitVariables returns the entries that RabbitMQ's environment variables set.
 func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
 	var c rabbitmq.Conf
 	for _, n := range rabbitNames {

@@ -12,36 +12,35 @@ import (
 	"amqpd/mgmt"
 )
 
-// running is the settings of a node that runs. Its sources can be read again,
-// and one setting can be given another value until the next start.
+// running holds the settings of a running node. They can be reloaded from their sources, and a single
+// setting can be overridden until the next start.
 type running struct {
 	log *slog.Logger
-	// read reads flags, environment and settings file again; nil: they cannot be.
+	// read rereads flags, environment and settings file. It is nil if that is not possible.
 	read func() (*config, error)
-	// apply brings settings in force. With an error some of them are not.
+	// apply puts settings into effect. After an error, only some of them may be.
 	apply func(*config) error
 
 	mu      sync.Mutex
-	now     *config           // guarded by mu: in force; never changed, only replaced
-	sources map[string]string // guarded by mu: texts as the sources had them when they were last read
+	now     *config           // guarded by mu; the settings in effect; replaced, never modified
+	sources map[string]string // guarded by mu; the values last read from the sources
 }
 
-// newRunning begins with c in force.
+// newRunning starts with c in effect.
 func newRunning(c *config, log *slog.Logger, apply func(*config) error) *running {
 	return &running{log: log, read: c.again, apply: apply, now: c, sources: c.texts}
 }
 
-// inForce gives the settings as they are.
-func (r *running) inForce() *config {
+// inEffect returns the current settings.
+func (r *running) inEffect() *config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.now
 }
 
-// reload takes over what has changed in the sources since they were last read, so
-// a value that was set over HTTP stays. A setting that needs a restart is named
-// while it differs. Certificates and the size of memory are looked at again in
-// any case.
+// reload applies the settings that have changed in the sources since they were last read, so a value
+// set over HTTP survives. A changed setting that needs a restart is logged on each reload.
+// Certificates and the memory size are always reread.
 func (r *running) reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,7 +66,7 @@ func (r *running) reload() error {
 	return r.change(changes)
 }
 
-// change brings other values in force, and names them in the log. REQUIRES mu.
+// change applies new values and logs them. The caller holds mu.
 func (r *running) change(changes map[string]string) error {
 	next := *r.now
 	next.texts = maps.Clone(r.now.texts)
@@ -128,7 +127,7 @@ func (r *running) Set(name, value string) error {
 	return r.change(map[string]string{name: value})
 }
 
-// apply brings settings in force that can change while the node runs.
+// apply applies the settings that can change at runtime.
 func (p *process) apply(c *config) error {
 	p.logs.setLevel(c.logLevel)
 	budget := memoryBudget(c, p.log)

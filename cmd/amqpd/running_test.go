@@ -18,7 +18,7 @@ import (
 	"amqpd/mgmt"
 )
 
-// changing is a node whose settings file can be written anew.
+// changing is a node whose settings file can be rewritten.
 type changing struct {
 	*served
 	t         *testing.T
@@ -26,7 +26,7 @@ type changing struct {
 	api       string
 }
 
-// startChanging starts a node with a settings file of this text.
+// startChanging starts a node with the given settings file content.
 func startChanging(t *testing.T, text string) *changing {
 	t.Helper()
 	dir := t.TempDir()
@@ -48,7 +48,7 @@ func (n *changing) write(text string) {
 	}
 }
 
-// reload sends SIGHUP and waits until the log has a line that it did not have.
+// reload sends SIGHUP and waits for a new log line that contains line.
 func (n *changing) reload(line string) {
 	n.t.Helper()
 	lines := func() int {
@@ -65,7 +65,7 @@ func (n *changing) reload(line string) {
 	}
 }
 
-// ask sends a request and returns its status and answer.
+// ask sends a request and returns the response's status and body.
 func (n *changing) ask(method, path, body string) (status int, text string) {
 	n.t.Helper()
 	r, err := http.NewRequestWithContext(n.t.Context(), method, n.api+path, strings.NewReader(body))
@@ -85,7 +85,7 @@ func (n *changing) ask(method, path, body string) (status int, text string) {
 	return answer.StatusCode, string(all)
 }
 
-// node is a figure of the node as the API shows it.
+// node returns one field of the node from the API.
 func (n *changing) node(key string) string {
 	n.t.Helper()
 	_, text := n.ask("GET", "/nodes?columns="+key, "")
@@ -111,8 +111,8 @@ func (n *changing) stop() {
 	}
 }
 
-// SIGHUP takes over what changed in the file. A setting that was made over HTTP stays until the
-// file has another value for it.
+// SIGHUP applies what changed in the file. A value set over HTTP stays until the file's value for it
+// changes.
 func TestServe_SettingsChange(t *testing.T) {
 	n := startChanging(t, "memory-limit: 3GB\ndisk-free-limit: 1MB\nlog-level: info\n")
 	defer n.stop()
@@ -147,13 +147,13 @@ func TestServe_SettingsOverHTTP(t *testing.T) {
 	for _, test := range []struct {
 		name, value string
 		status      int
-		want        string // in the answer, or the value then
+		want        string // part of the response, or the resulting value
 	}{
 		{"memory-limit", `"1GiB"`, 204, "1GiB"},
 		{"heartbeat", `7`, 204, "7"},
 		{"loopback-users", `["guest","ops"]`, 204, "guest,ops"},
 		{"heartbeat", `"often"`, 400, "is not a whole number from 0 to 65535"},
-		{"tls-verify-peer", `true`, 400, "tls-verify-peer needs the authorities to verify against"},
+		{"tls-verify-peer", `true`, 400, "tls-verify-peer needs a CA to verify against"},
 		{"data-dir", `"/x"`, 400, "cannot change while the node runs"},
 		{"heartbeat", `{"a":1}`, 400, "must be a string, a number"},
 		{"heartbaet", `1`, 404, "Not Found"},
@@ -181,8 +181,7 @@ func TestServe_SettingsOverHTTP(t *testing.T) {
 	}
 }
 
-// Every setting says from when on a change counts, and those that can change are
-// read by what apply does.
+// Every setting declares when a change takes effect, and apply uses those that can change at runtime.
 func TestSettings_SayWhenTheyChange(t *testing.T) {
 	for _, s := range settings {
 		if s.changes == "" {

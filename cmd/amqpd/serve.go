@@ -21,89 +21,88 @@ import (
 	"amqpd/memory"
 )
 
-// stopTimeout is what a clean stop may take before connections are dropped. It
-// is below the ten seconds after which container runtimes kill.
+// stopTimeout is how long a clean stop may take before connections are dropped. It is below the ten
+// seconds after which container runtimes send SIGKILL.
 const stopTimeout = 8 * time.Second
 
-// node is what serve needs of a broker.
+// node is the part of a broker that serve uses.
 type node interface {
-	// Serve accepts clients until l is closed, then returns nil. It knows a
-	// *tls.Conn when it accepts one.
+	// Serve accepts clients until l is closed, then returns nil. It recognises a *tls.Conn.
 	Serve(l net.Listener) error
-	// Announce shows an address among those that the node listens on.
+	// Announce adds an address to the node's list of listeners.
 	Announce(protocol string, a net.Addr)
-	// Withdraw takes that back.
+	// Withdraw removes an address from that list.
 	Withdraw(a net.Addr)
-	// Stop tells the clients, waits for them until ctx is done, and closes the
-	// store. Nothing confirmed is lost, whatever it returns.
+	// Stop notifies the clients, waits for them until ctx is done, and closes the store. No confirmed
+	// message is lost, even if it returns an error.
 	Stop(ctx context.Context) error
 	// SetAlarm turns an alarm on or off; publishers are blocked while one is on.
 	SetAlarm(a broker.Alarm, on bool)
-	// SetLimits tells what the alarms are set to.
+	// SetLimits reports the alarm thresholds to the broker.
 	SetLimits(l broker.Limits)
-	// Tune changes options while clients are served.
+	// Tune changes options at runtime.
 	Tune(o broker.Options)
-	// Membership tells which cluster it is in, "" none, and how many others are.
+	// Membership returns the cluster's ID, or "", and the number of other members.
 	Membership() (cluster string, others int)
-	// Yield has these decide without the node, which is about to stop.
+	// Yield lets the other members make decisions without this node, which is about to stop.
 	Yield(ctx context.Context) error
 }
 
-// site is what serve needs of what answers HTTP: the management API, metrics.
-type site interface {
-	// Serve answers requests on l until Stop, then returns nil.
+// httpServer is the part of the management API and the metrics server that serve uses.
+type httpServer interface {
+	// Serve handles requests on l until Stop is called, then returns nil.
 	Serve(l net.Listener) error
-	// Stop waits for requests that are being answered until ctx is done.
+	// Stop waits for requests in progress until ctx is done.
 	Stop(ctx context.Context)
 }
 
-// managed is a site that commands reach, too.
-type managed interface {
-	site
+// apiServer is an httpServer that commands can also reach.
+type apiServer interface {
+	httpServer
 	http.Handler
-	// Depart has the other members of the cluster forget the node, which has stopped.
+	// Depart asks the other cluster members to remove the stopped node.
 	Depart(ctx context.Context) error
 }
 
-// services are a node and what answers HTTP for it.
+// services is a broker with its HTTP servers.
 type services struct {
 	node    node
-	api     managed // the management API
-	metrics site    // for Prometheus
+	api     apiServer  // the management API
+	metrics httpServer // for Prometheus
 }
 
-// opener opens the node of a data directory, and its sites.
+// opener opens the broker of a data directory and creates its HTTP servers.
 type opener func(*config, *process) (services, error)
 
-// process is a started node with everything around it that has to be ended.
+// process is a started node and everything around it that must be shut down.
 type process struct {
 	opener     opener
 	control    *control
-	membership *membership // nil: the node runs alone
+	membership *membership // nil for a standalone node
 	supervisor supervisor
-	announce   func()      // tells the world, once, that the node is ready
-	postponed  chan *order // holds one that has interrupted a start, and is yet to be obeyed
-	halted     bool        // the broker is stopped and the process goes on
-	member     string      // the cluster that it was in when the broker was stopped, "" none
-	others     int         // members of that, without this one
-	ready      string      // where it takes clients, for the ready line
+	announce   func()      // reports readiness, once
+	postponed  chan *order // holds an order that interrupted a start and is still to be handled
+	halted     bool        // the broker is stopped but the process is running
+	member     string      // the cluster's ID when the broker was stopped, or ""
+	others     int         // the number of other members of that cluster
+	ready      string      // the listeners' addresses, for the ready line
 	log        *slog.Logger
 	logs       logs
-	certs      *certificates // nil: no TLS listener
+	certs      *certificates // nil without TLS listeners
 	settings   *running
 	services
-	watcher   *watcher
-	profiler  *profiler // nil: off
-	listeners openListeners
-	reloading sync.Mutex     // held while files are read again
-	asked     bool           // SIGHUP came before there was a node
-	serving   sync.WaitGroup // one Serve for each listener
-	broken    chan error     // what a Serve returned before the stop
+	watcher       *watcher
+	profiler      *profiler // nil if disabled
+	listeners     openListeners
+	reloading     sync.Mutex     // held during a reload
+	reloadPending bool           // SIGHUP arrived before the broker was running
+	serving       sync.WaitGroup // one Serve call per listener
+	broken        chan error     // an error that Serve returned before the stop
 }
 
-// serve runs a node from its settings to the end of its stop. The ready line
-// goes to stdout, logs to stderr unless a log-file is set; neither is ever waited
-// for. Signals come in on a channel so that a test can send them.
+// serve runs a node from start to stop. The ready line goes to stdout, and logs go to stderr unless
+// log-file is set. Writing to either never blocks. Signals arrive on a channel so that tests can send
+// them.
 func serve(c *config, stdout, stderr io.Writer, signals <-chan os.Signal, open opener) error {
 	begin := time.Now()
 	p, err := prepare(c, stderr)
@@ -118,9 +117,9 @@ func serve(c *config, stdout, stderr io.Writer, signals <-chan os.Signal, open o
 	out.start()
 	defer out.close()
 	p.announce = sync.OnceFunc(func() {
-		p.logs.flush() // a script that has read the ready line finds what was logged before
+		p.logs.flush() // earlier log lines must be visible before the ready line
 		fmt.Fprintf(out, "amqpd ready %s node=%s in %v\n", p.ready, c.nodeName, time.Since(begin).Round(time.Millisecond))
-		tellSupervisor("READY=1", p.log)
+		notifySupervisor("READY=1", p.log)
 	})
 	switch err := p.start(c, signals); {
 	case errors.Is(err, errSignalled):
@@ -131,18 +130,18 @@ func serve(c *config, stdout, stderr io.Writer, signals <-chan os.Signal, open o
 	return p.untilStopped(signals)
 }
 
-// prepare does what can be refused without touching the data directory.
+// prepare does the startup steps that can fail without touching the data directory.
 func prepare(c *config, stderr io.Writer) (*process, error) {
 	certs, err := loadCertificates(c)
 	if err != nil {
-		return nil, mistake{err}
+		return nil, usageError{err}
 	}
 	l, err := openLogs(c, stderr)
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.ENXIO): // a full disk, a pipe that nobody reads yet
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.ENXIO): // a full disk, or a pipe without a reader yet
 		return nil, err
 	case err != nil:
-		return nil, mistake{err}
+		return nil, usageError{err}
 	}
 	p := &process{
 		log:    l.log,
@@ -150,19 +149,19 @@ func prepare(c *config, stderr io.Writer) (*process, error) {
 		certs:  certs,
 		broken: make(chan error, 1),
 	}
-	logIdle(p.log, c.idle)
+	logUnused(p.log, c.unused)
 	p.settings = newRunning(c, p.log, p.apply)
 	p.supervisor.log, p.postponed = p.log, make(chan *order, 1)
 	if p.membership, err = newMembership(c, func(conn net.Conn) { p.control.takeRemote(conn) }, p.log); err != nil {
 		p.closeLog()
-		return nil, mistake{err}
+		return nil, usageError{err}
 	}
 	c.cluster.membership = p.membership
 	p.control = startControl(c.nodeName, c.pluginsFile, p.settings, p.log)
 	return p, nil
 }
 
-// start opens the broker and has it take clients.
+// start opens the broker and starts accepting clients.
 func (p *process) start(c *config, signals <-chan os.Signal) error {
 	begin := time.Now()
 	budget := memoryBudget(c, p.log)
@@ -184,27 +183,27 @@ func (p *process) start(c *config, signals <-chan os.Signal) error {
 	}
 	p.control.open(p.api)
 	p.log.Info("ready", "node", c.nodeName, "data_dir", c.dataDir, "version", version, "memory_limit", budget, "took", time.Since(begin).Round(time.Millisecond))
-	p.log.Info("Server startup complete") // RabbitMQ's words, which test suites wait for
+	p.log.Info("Server startup complete") // RabbitMQ's text, which test suites wait for
 	p.announce()
-	if p.asked {
-		p.asked = false
+	if p.reloadPending {
+		p.reloadPending = false
 		p.reload(p.readAgain)
 	}
 	return nil
 }
 
-// memoryBudget gives the memory limit in bytes, 0 for none, and sets the
-// garbage collector to it.
+// memoryBudget returns the memory limit in bytes, or 0 for none, and configures the garbage collector
+// for it.
 func memoryBudget(c *config, log *slog.Logger) uint64 {
 	limit := c.memoryLimit.of(memory.Total())
 	if limit == 0 {
-		log.Warn("no memory alarm: this system does not tell how much memory it has; set memory-limit to a size")
+		log.Warn("no memory alarm: cannot determine the system's memory size; set memory-limit to a size")
 	}
 	boundHeap(limit, os.Getenv("GOMEMLIMIT"))
 	return limit
 }
 
-// gauges are the alarms this node watches for, budget being the limit on memory in bytes.
+// gauges returns the gauges behind the node's alarms. budget is the memory limit in bytes.
 func (p *process) gauges(c *config, budget uint64) []*gauge {
 	free := func(uint64) (uint64, error) { return disk.SystemFS{}.Free(c.dataDir) }
 	return []*gauge{
@@ -215,8 +214,7 @@ func (p *process) gauges(c *config, budget uint64) []*gauge {
 	}
 }
 
-// untilStopped waits for the signal, the order or the failure that ends the node, and
-// ends it.
+// untilStopped handles signals and orders until one of them, or a listener failure, stops the node.
 func (p *process) untilStopped(signals <-chan os.Signal) error {
 	for {
 		orders := p.control.orders
@@ -226,12 +224,12 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 		select {
 		case o := <-orders:
 			if o.what == ctl.Stop {
-				p.log.Info("stopping: told to by a command")
+				p.log.Info("stopping as requested by a command")
 				err := p.stopUnless(signals)
-				o.done <- err // scripts start the next process then
+				o.done <- err // scripts start the next process after this reply
 				return err
 			}
-			err := p.obey(o, signals)
+			err := p.handleOrder(o, signals)
 			if errors.Is(err, errSignalled) {
 				o.done <- err
 				return nil
@@ -249,7 +247,7 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 				p.reload(p.readAgain)
 				continue
 			}
-			p.log.Info("stopping; a second signal stops at once", "signal", s.String())
+			p.log.Info("stopping; a second signal stops immediately", "signal", s.String())
 			return p.stopUnless(signals)
 		case err := <-p.broken:
 			p.log.Error("stopping: a listener failed", "error", err)
@@ -258,7 +256,7 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 	}
 }
 
-// stopUnless stops cleanly, unless a second signal asks to leave at once.
+// stopUnless stops cleanly, unless a second signal forces an immediate exit.
 func (p *process) stopUnless(signals <-chan os.Signal) error {
 	stopped := make(chan error, 1)
 	go func() { stopped <- p.stop() }()
@@ -272,14 +270,14 @@ func (p *process) stopUnless(signals <-chan os.Signal) error {
 			return nil
 		case s := <-signals:
 			if s != syscall.SIGHUP {
-				return failure{fmt.Errorf("stopped at once by a second signal (%v)", s)}
+				return failure{fmt.Errorf("stopped immediately by a second signal (%v)", s)}
 			}
 		}
 	}
 }
 
-// stop ends everything in the reverse order of the start: no new clients, the
-// old ones told, the data directory closed.
+// stop shuts down in the reverse order of the start: it stops accepting clients, notifies the
+// connected ones, and closes the data directory.
 func (p *process) stop() error {
 	if p.halted {
 		return nil
@@ -289,7 +287,7 @@ func (p *process) stop() error {
 	defer cancel()
 	p.listeners.close()
 	p.watcher.stop()
-	p.stopSites(ctx)
+	p.stopHTTP(ctx)
 	err := p.node.Stop(ctx)
 	p.serving.Wait()
 	if p.profiler != nil {
@@ -302,8 +300,8 @@ func (p *process) stop() error {
 	return nil
 }
 
-// stopSites leaves most of the time that a stop has to AMQP clients.
-func (p *process) stopSites(ctx context.Context) {
+// stopHTTP stops the HTTP servers, leaving most of stopTimeout for AMQP clients.
+func (p *process) stopHTTP(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout/4)
 	defer cancel()
 	p.api.Stop(ctx)
@@ -311,11 +309,11 @@ func (p *process) stopSites(ctx context.Context) {
 	p.metrics.Stop(ctx)
 }
 
-// reloadPatience is how long a reload may keep other signals waiting.
-const reloadPatience = time.Second
+// reloadTimeout is how long a reload may delay the handling of other signals.
+const reloadTimeout = time.Second
 
-// reload does what SIGHUP asks for. A file that cannot be read again stays in
-// use as it was. Files on a disk that hangs are waited for without the caller.
+// reload handles SIGHUP. A file that cannot be reread stays in use unchanged. If the disk hangs, the
+// reload continues in the background.
 func (p *process) reload(read func()) {
 	done := make(chan struct{})
 	go func() {
@@ -326,29 +324,28 @@ func (p *process) reload(read func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(reloadPatience):
+	case <-time.After(reloadTimeout):
 	}
 }
 
-// readAgain reads again what can change while the node runs. REQUIRES reloading.
+// readAgain reloads everything that can change at runtime. The caller holds reloading.
 func (p *process) readAgain() {
 	p.logs.reopen()
-	if err := cmp.Or(p.settings.reload(), p.membership.reload(p.settings.inForce())); err != nil {
-		p.log.Error("not everything could be read again", "error", err)
+	if err := cmp.Or(p.settings.reload(), p.membership.reload(p.settings.inEffect())); err != nil {
+		p.log.Error("reload failed in part", "error", err)
 		return
 	}
 	p.log.Info("reloaded on SIGHUP")
 }
 
-// readCredentials is the part of readAgain that needs no broker: a node may be waiting because of a wrong secret.
-// REQUIRES reloading.
+// readCredentials is the part of readAgain that needs no broker: a node may be waiting because its
+// secret is wrong. The caller holds reloading.
 func (p *process) readCredentials() {
 	p.logs.reopen()
-	if err := p.membership.reload(p.settings.inForce()); err != nil {
-		p.log.Error("the cluster's credentials stay as they were", "error", err)
+	if err := p.membership.reload(p.settings.inEffect()); err != nil {
+		p.log.Error("could not reload the cluster credentials; keeping the old ones", "error", err)
 	}
 }
 
-// closeLog closes the log files, if there are any. There is nobody left to tell
-// of an error.
+// closeLog closes the log files, if any. There is nowhere left to report an error.
 func (p *process) closeLog() { _ = p.logs.close() }

@@ -28,8 +28,8 @@ import (
 // fakeNode is a node that greets each client with "hello" and can be made to
 // fail or to hang.
 type fakeNode struct {
-	serveErr error         // what Serve returns at once, if not nil
-	hang     chan struct{} // Stop waits for it to close, if not nil
+	serveErr error         // if not nil, Serve returns it immediately
+	hang     chan struct{} // if not nil, Stop waits until it is closed
 	stopErr  error
 
 	mu        sync.Mutex
@@ -38,7 +38,7 @@ type fakeNode struct {
 	announced []string // protocols
 }
 
-// Serve greets until l is closed.
+// Serve greets clients until l is closed.
 func (f *fakeNode) Serve(l net.Listener) error {
 	if f.serveErr != nil {
 		return f.serveErr
@@ -53,7 +53,7 @@ func (f *fakeNode) Serve(l net.Listener) error {
 	}
 }
 
-// Announce remembers.
+// Announce records the protocol.
 func (f *fakeNode) Announce(protocol string, _ net.Addr) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -63,7 +63,7 @@ func (f *fakeNode) Announce(protocol string, _ net.Addr) {
 // Withdraw does nothing.
 func (f *fakeNode) Withdraw(net.Addr) {}
 
-// Stop counts.
+// Stop counts its calls.
 func (f *fakeNode) Stop(context.Context) error {
 	f.mu.Lock()
 	f.stopped++
@@ -77,16 +77,16 @@ func (f *fakeNode) Stop(context.Context) error {
 // SetLimits does nothing.
 func (f *fakeNode) SetLimits(broker.Limits) {}
 
-// Membership is none.
+// Membership reports no cluster.
 func (f *fakeNode) Membership() (string, int) { return "", 0 }
 
-// Yield has nobody to yield to.
+// Yield does nothing.
 func (f *fakeNode) Yield(context.Context) error { return nil }
 
 // Tune does nothing.
 func (f *fakeNode) Tune(broker.Options) {}
 
-// SetAlarm remembers.
+// SetAlarm records the alarm.
 func (f *fakeNode) SetAlarm(a broker.Alarm, on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,11 +96,11 @@ func (f *fakeNode) SetAlarm(a broker.Alarm, on bool) {
 	f.alarms[a] = on
 }
 
-// fakeSite answers nobody.
-type fakeSite struct{}
+// fakeHTTPServer is an HTTP server that serves nothing.
+type fakeHTTPServer struct{}
 
 // Serve waits until l is closed.
-func (fakeSite) Serve(l net.Listener) error {
+func (fakeHTTPServer) Serve(l net.Listener) error {
 	for {
 		c, err := l.Accept()
 		if err != nil {
@@ -111,15 +111,15 @@ func (fakeSite) Serve(l net.Listener) error {
 }
 
 // Stop does nothing.
-func (fakeSite) Stop(context.Context) {}
+func (fakeHTTPServer) Stop(context.Context) {}
 
-// Depart has nobody to tell.
-func (fakeSite) Depart(context.Context) error { return nil }
+// Depart does nothing.
+func (fakeHTTPServer) Depart(context.Context) error { return nil }
 
-// ServeHTTP finds everything well.
-func (fakeSite) ServeHTTP(http.ResponseWriter, *http.Request) {}
+// ServeHTTP responds with 200.
+func (fakeHTTPServer) ServeHTTP(http.ResponseWriter, *http.Request) {}
 
-// served is a serve that runs in the background.
+// served is a call of serve that runs in the background.
 type served struct {
 	ready   string // the ready line
 	signals chan os.Signal
@@ -131,11 +131,11 @@ type served struct {
 func startServe(t *testing.T, n *fakeNode, args ...string) *served {
 	t.Helper()
 	return startServing(t, func(*config, *process) (services, error) {
-		return services{node: n, api: fakeSite{}, metrics: fakeSite{}}, nil
+		return services{node: n, api: fakeHTTPServer{}, metrics: fakeHTTPServer{}}, nil
 	}, args...)
 }
 
-// startServing is startServe with whatever open opens.
+// startServing is like startServe, with a custom opener.
 func startServing(t *testing.T, open opener, args ...string) *served {
 	t.Helper()
 	c, err := load(t, "", "", append([]string{"--data-dir", t.TempDir(), "--node-name", "n@h", "--amqp-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:0", "--log-level", "error"}, args...)...)
@@ -153,7 +153,7 @@ func startServing(t *testing.T, open opener, args ...string) *served {
 	return s
 }
 
-// greeting is what the server at address says to a new client.
+// greeting returns what the server at address sends to a new client.
 func greeting(t *testing.T, address string) string {
 	t.Helper()
 	c, err := net.Dial("tcp", address)
@@ -222,8 +222,7 @@ func TestServe_SeveralListenersAndTLS(t *testing.T) {
 	}
 }
 
-// Listeners with TLS are shown as such, and the check of certificates knows
-// when theirs ends.
+// TLS listeners are listed as such, and the certificate health check knows their expiry.
 func TestServe_TLSIsShown(t *testing.T) {
 	a, files, _ := tlsFiles(t)
 	s := startServing(t, openBroker, "--amqps-listen", "127.0.0.1:0", "--http-tls", "--tls-cert", files.tls.cert, "--tls-key", files.tls.key)
@@ -271,7 +270,7 @@ func TestServe_TLSIsShown(t *testing.T) {
 	}
 }
 
-// peerName is the common name on the certificate that address shows.
+// peerName returns the common name of the certificate presented at address.
 func peerName(t *testing.T, address string, config *tls.Config) string {
 	t.Helper()
 	c, err := tls.Dial("tcp", address, config)
@@ -290,7 +289,7 @@ func TestServe_SecondSignalLeavesAtOnce(t *testing.T) {
 	s.signals <- syscall.SIGHUP // changes nothing
 	s.signals <- syscall.SIGTERM
 	err := <-s.result
-	if failed := (failure{}); !errors.As(err, &failed) || !strings.Contains(err.Error(), "at once by a second signal") {
+	if failed := (failure{}); !errors.As(err, &failed) || !strings.Contains(err.Error(), "immediately by a second signal") {
 		t.Errorf("ended with %v", err)
 	}
 }
@@ -323,7 +322,7 @@ func TestServe_AddressRefusalsCloseTheNode(t *testing.T) {
 	for _, test := range []struct{ flag, address, want string }{
 		{"amqp-listen", address, "amqp-listen: " + address + " is in use by another program; stop that or choose another address"},
 		{"pprof-listen", address, "pprof-listen: " + address + " is in use by another program; stop that or choose another address"},
-		{"amqp-listen", "192.0.2.1:0", "amqp-listen: 192.0.2.1:0 is no address of this machine; choose one that is, or leave the host out"},
+		{"amqp-listen", "192.0.2.1:0", "amqp-listen: 192.0.2.1:0 is not an address of this machine; choose one that is, or leave the host out"},
 	} {
 		n := &fakeNode{}
 		s := startServe(t, n, "--"+test.flag, test.address)
@@ -364,7 +363,7 @@ func TestServe_SignalWhileOpening(t *testing.T) {
 	signals <- syscall.SIGTERM
 	err = serve(c, io.Discard, io.Discard, signals, func(*config, *process) (services, error) {
 		<-release
-		return services{node: &fakeNode{}, api: fakeSite{}, metrics: fakeSite{}}, nil
+		return services{node: &fakeNode{}, api: fakeHTTPServer{}, metrics: fakeHTTPServer{}}, nil
 	})
 	close(release)
 	if err != nil {
@@ -383,7 +382,7 @@ func TestServe_RefusalsBeforeTheDataDirectory(t *testing.T) {
 		}
 		err = serve(c, io.Discard, io.Discard, nil, func(*config, *process) (services, error) {
 			t.Errorf("%q: the data directory was opened", args)
-			return services{node: &fakeNode{}, api: fakeSite{}, metrics: fakeSite{}}, nil
+			return services{node: &fakeNode{}, api: fakeHTTPServer{}, metrics: fakeHTTPServer{}}, nil
 		})
 		if err == nil {
 			t.Errorf("%q: no error", args)

@@ -15,373 +15,372 @@ import (
 	"amqpd/store"
 )
 
-// config is one node's settings, read and checked. The settings table fills
-// every field; nothing else writes them.
+// config holds one node's parsed settings. Only the settings table writes its fields.
 type config struct {
-	dataDir       string         // directory of all that the node keeps
+	dataDir       string         // the directory for all of the node's data
 	nodeName      string         // name@host
-	definitions   string         // path of a definitions file or of a folder of them, or a URL; "" none
+	definitions   string         // a definitions file, a directory of them, a URL, or ""
 	skipUnchanged bool           // import them only when they have changed
-	lenient       bool           // leave out of them what cannot be
-	first         broker.Default // what a first start makes
-	sync          store.SyncMode // when a confirm may leave
-	segmentSize   uint32         // bytes of a file of the log
+	lenient       bool           // skip unsupported definitions
+	first         broker.Default // what the first start creates
+	sync          store.SyncMode // when a confirm may be sent
+	segmentSize   uint32         // bytes per file of the message store
 
-	amqpListen       []string // host:port each, empty off
-	amqpsListen      []string // host:port each, empty off
-	httpListen       []string // host:port each, empty off
+	amqpListen       []string // host:port list; empty means off
+	amqpsListen      []string // host:port list; empty means off
+	httpListen       []string // host:port list; empty means off
 	httpTLS          bool     // httpListen speaks TLS
-	httpPrefix       string   // "" or as /broker
-	httpsListen      []string // host:port each, empty off
-	metricsListen    []string // host:port each, empty off
-	metricsTLSListen []string // host:port each, empty off
+	httpPrefix       string   // "" or a path such as /broker
+	httpsListen      []string // host:port list; empty means off
+	metricsListen    []string // host:port list; empty means off
+	metricsTLSListen []string // host:port list; empty means off
 	proxyProtocol    bool     // AMQP connections begin with a PROXY header
 
-	management, prometheus bool   // their listeners are open
-	pluginsFile            string // path of RabbitMQ's enabled_plugins, which need not exist; "" none is read
+	management, prometheus bool   // whether their listeners are open
+	pluginsFile            string // RabbitMQ's enabled_plugins, which need not exist; "" if none is read
 
-	metricsPath      string // as /metrics
-	metricsPerObject bool   // metricsPath has a line for each queue
+	metricsPath      string // such as /metrics
+	metricsPerObject bool   // metricsPath has a series per queue
 	metricsLogin     bool   // the metrics need a password
 
 	tls, webTLS, metricsTLS, definitionsTLS tlsSettings
-	tlsVerifyPeer                           bool // AMQP clients must show a certificate that tls.ca signed
+	tlsVerifyPeer                           bool // AMQP clients need a certificate signed by tls.ca
 	crlCheck                                crlCheck
-	crl                                     []string // files and folders with revocation lists
-	definitionsVerify                       bool     // the certificate of the server with the definitions is checked
+	crl                                     []string // files and directories with revocation lists
+	definitionsVerify                       bool     // verify the certificate of the definitions server
 
 	permission       auth.Permission // of the default user
-	passwordLength   uint16          // characters, at least
-	passwordPattern  *policy.Pattern // nil: any password
+	passwordLength   uint16          // minimum length in characters
+	passwordPattern  *policy.Pattern // nil allows any password
 	restrictions     mgmt.Restrictions
 	caps             broker.Caps
 	vhostLimits      []broker.VhostLimits
-	queueTypes       []string // that can be declared
-	defaultQueueType string   // "" classic
+	queueTypes       []string // the types that may be declared
+	defaultQueueType string   // "" means classic
 	targetSize       uint16   // members that the startup probe waits for
 
-	mechanisms []string // that AMQP clients may log in with
+	mechanisms []string // SASL mechanisms offered to AMQP clients
 
-	certificateName auth.CertificateName // which name in a client's certificate logs in
+	certificateName auth.CertificateName // which name in a client certificate is the user
 	cluster         clusterSettings
 
 	memoryLimit   memoryLimit // resident memory above which publishers are blocked
-	diskFreeLimit uint64      // free bytes below which publishers are blocked, 0 never
+	diskFreeLimit uint64      // free bytes below which publishers are blocked; 0 disables
 
 	channelMax       uint16        // highest channel number offered
-	frameMax         uint32        // bytes of a whole frame offered
-	heartbeat        uint16        // seconds suggested
-	maxMessageSize   uint32        // bytes of a body
+	frameMax         uint32        // maximum frame size offered, in bytes
+	heartbeat        uint16        // suggested interval, in seconds
+	maxMessageSize   uint32        // maximum body size, in bytes
 	handshakeTimeout time.Duration // from accept to connection.open
-	consumerTimeout  time.Duration // an unacknowledged delivery may take, 0 for ever
+	consumerTimeout  time.Duration // limit for acknowledging a delivery; 0 disables
 	loopbackUsers    []string      // users who may only connect from this machine
 
 	passwordHashing string // algorithm for new passwords
 
 	logLevel    slog.Level
 	logFormat   string // "text" or "json"
-	logFile     string // path, "" stderr
-	auditLog    string // path, "" with the other lines
-	pprofListen string // host:port, "" off
+	logFile     string // path; "" means stderr
+	auditLog    string // path; "" means the main log
+	pprofListen string // host:port; "" means off
 
-	texts   map[string]string // by key, as they were written
-	sources map[string]string // by key, where the text stands
-	idle    []idleKey         // what RabbitMQ's configuration has without effect here
-	// again reads flags, environment and settings file once more; nil in tests.
+	texts   map[string]string // the unparsed values, by key
+	sources map[string]string // where each value came from, by key
+	unused  []unusedKey       // keys of RabbitMQ's configuration that have no effect
+	// again rereads flags, environment and settings file. It is nil in tests.
 	again func() (*config, error)
 }
 
-// change says from when on a setting is in force that changes while the node runs.
+// change says when a setting that is changed at runtime takes effect.
 type change string
 
-// From when on a changed value is in force.
+// When a changed value takes effect. The management API returns these texts.
 const (
 	atStart     change = "at the next start"
-	atOnce      change = "at once"
+	immediately change = "at once"
 	connections change = "for new connections"
 	channels    change = "for new channels"
-	onSIGHUP    change = "after SIGHUP" // and not over HTTP
+	onSIGHUP    change = "after SIGHUP" // cannot be set over HTTP
 )
 
 // setting is one row of the table. Its flag is --key and its environment
 // variable AMQPD_KEY with - as _.
 type setting struct {
 	key  string
-	kind string // the form of a value as help and docs name it
-	def  string // the default, in the form a user would write
-	unit string // what a bare number counts, "" where the form says it
-	doc  string // one or two sentences, no full stop at the end
-	// changes says what a change waits for while the node runs.
+	kind string // the value's syntax, as named in help and docs
+	def  string // the default, as a user would write it
+	unit string // the unit of a bare number; "" if the syntax includes it
+	doc  string // one or two sentences, without a final full stop
+	// changes says when a change at runtime takes effect.
 	changes change
-	secret  bool // nobody is shown the value
-	// rabbit are the keys of RabbitMQ that the setting takes its value from.
+	secret  bool // the value is never shown
+	// rabbit lists the RabbitMQ keys that supply the value.
 	rabbit rabbitKeys
-	// set parses and checks text and stores it. Its error is the end of a
-	// sentence that starts with the source and the quoted text: "is not ...".
+	// set parses, validates and stores text. Its error completes a sentence that starts with the
+	// source and the quoted text: "is not ...".
 	set func(c *config, text string) error
 }
 
-// settings is every setting there is, in the order of help and docs. Flags,
-// environment, file keys, --help and docs/configuration.md follow from it; a
-// new setting is a row here, a field in config and the code that acts on it.
+// settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
+// --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
+// config and the code that uses it.
 var settings = slices.Concat(listenRows, tlsRows, loginRows, definitionsTLS.rows(), firstStartRows, accessRows, nodeRows)
 
-// listenRows say where the node is and where it listens.
+// listenRows configure the node's identity and listeners.
 var listenRows = []setting{
 	{
 		key: "data-dir", kind: "path", def: "./amqpd-data",
 		changes: atStart,
-		doc:     "directory for all data of the node; made if missing, used by one node at a time",
-		rabbit:  rabbitKeys{keys: "RABBITMQ_MNESIA_DIR RABBITMQ_MNESIA_BASE", text: each(below)},
+		doc:     "directory for all of the node's data; created if missing; only one node may use it at a time",
+		rabbit:  rabbitKeys{keys: "RABBITMQ_MNESIA_DIR RABBITMQ_MNESIA_BASE", text: each(ownSubdir)},
 		set:     into(func(c *config) *string { return &c.dataDir }, nonEmpty),
 	},
 	{
 		key: "node-name", kind: "name", def: "amqpd@<hostname>",
 		changes: atStart,
-		doc:     "the node's name, <hostname> standing for this machine's",
+		doc:     "the node's name; <hostname> is replaced by the machine's host name",
 		rabbit:  rabbitKeys{keys: "nodename", text: each(fullName)},
 		set:     into(func(c *config) *string { return &c.nodeName }, nodeName),
 	},
 	{
 		key: "amqp-listen", kind: "addresses", def: ":5672",
 		changes: atStart,
-		doc:     "where AMQP clients connect, host:port separated by commas; empty is off, port 0 takes a free one",
+		doc:     "comma-separated host:port list for AMQP clients; empty disables it, port 0 picks a free port",
 		rabbit:  rabbitKeys{keys: "listeners.tcp listeners.tcp.$name", text: listeners},
 		set:     into(func(c *config) *[]string { return &c.amqpListen }, addresses),
 	},
 	{
 		key: "amqps-listen", kind: "addresses",
 		changes: atStart,
-		doc:     "where AMQP clients connect with TLS, usually :5671; needs tls-cert and tls-key; empty is off",
+		doc:     "host:port list for AMQP clients with TLS, usually :5671; needs tls-cert and tls-key; empty disables it",
 		rabbit:  rabbitKeys{keys: "listeners.ssl listeners.ssl.$name", text: listeners},
 		set:     into(func(c *config) *[]string { return &c.amqpsListen }, addresses),
 	},
 	{
 		key: "proxy-protocol", kind: "switch", def: "false",
 		changes: atStart,
-		doc:     "each AMQP connection has to begin with a PROXY header, version 1 or 2, whose client address then counts; let only the load balancer reach the port",
+		doc:     "require a PROXY header, version 1 or 2, on each AMQP connection and use its client address; let only the load balancer reach the port",
 		rabbit:  rabbitKeys{keys: "proxy_protocol"},
 		set:     into(func(c *config) *bool { return &c.proxyProtocol }, yesOrNo),
 	},
 	{
 		key: "management", kind: "switch", def: "true",
-		changes: atOnce,
-		doc:     "open http-listen and https-listen; off if RabbitMQ's list of plugins leaves out rabbitmq_management, unless a flag or AMQPD_ variable names the address",
+		changes: immediately,
+		doc:     "open http-listen and https-listen; off if RabbitMQ's plugin list omits rabbitmq_management, unless a flag or AMQPD_ variable sets the address",
 		rabbit:  byPlugin("rabbitmq_management"),
 		set:     into(func(c *config) *bool { return &c.management }, yesOrNo),
 	},
 	{
 		key: "http-listen", kind: "addresses", def: ":15672",
 		changes: atStart,
-		doc:     "where the management API and the console are served, host:port separated by commas; empty is off",
+		doc:     "comma-separated host:port list for the management API and the console; empty disables it",
 		rabbit:  rabbitKeys{keys: webKeys, text: web(false)},
 		set:     into(func(c *config) *[]string { return &c.httpListen }, addresses),
 	},
 	{
 		key: "https-listen", kind: "addresses",
 		changes: atStart,
-		doc:     "where the management API and the console are served with TLS, usually :15671; needs tls-cert and tls-key, or http-tls-cert and http-tls-key; empty is off",
+		doc:     "host:port list for the management API and the console with TLS, usually :15671; needs tls-cert and tls-key, or http-tls-cert and http-tls-key; empty disables it",
 		rabbit:  rabbitKeys{keys: webKeys, text: web(true)},
 		set:     into(func(c *config) *[]string { return &c.httpsListen }, addresses),
 	},
 	{
 		key: "http-tls", kind: "switch", def: "false",
 		changes: atStart,
-		doc:     "serve http-listen with TLS; needs a certificate as https-listen does",
+		doc:     "serve http-listen with TLS; needs a certificate, like https-listen",
 		set:     into(func(c *config) *bool { return &c.httpTLS }, yesOrNo),
 	},
 	{
 		key: "http-prefix", kind: "path",
 		changes: atStart,
-		doc:     "additional path of the management API and the console, such as /broker, for a proxy that does not remove it",
+		doc:     "additional path prefix for the management API and the console, such as /broker, for a reverse proxy that does not strip it",
 		rabbit:  rabbitKeys{keys: "management.path_prefix"},
 		set:     into(func(c *config) *string { return &c.httpPrefix }, pathPrefix),
 	},
 	{
 		key: "prometheus", kind: "switch", def: "true",
-		changes: atOnce,
-		doc:     "open metrics-listen and metrics-tls-listen; off if RabbitMQ's list of plugins leaves out rabbitmq_prometheus, unless a flag or AMQPD_ variable names the address",
+		changes: immediately,
+		doc:     "open metrics-listen and metrics-tls-listen; off if RabbitMQ's plugin list omits rabbitmq_prometheus, unless a flag or AMQPD_ variable sets the address",
 		rabbit:  byPlugin("rabbitmq_prometheus"),
 		set:     into(func(c *config) *bool { return &c.prometheus }, yesOrNo),
 	},
 	{
 		key: "metrics-listen", kind: "addresses", def: ":15692",
 		changes: atStart,
-		doc:     "where Prometheus scrapes /metrics, host:port separated by commas; without metrics-login let only the monitoring reach it; empty is off",
+		doc:     "comma-separated host:port list for Prometheus metrics; without metrics-login, let only your monitoring reach it; empty disables it",
 		rabbit:  rabbitKeys{keys: "prometheus.tcp.listener prometheus.tcp prometheus.tcp.port prometheus.tcp.ip", text: webAddress("15692")},
 		set:     into(func(c *config) *[]string { return &c.metricsListen }, addresses),
 	},
 	{
 		key: "metrics-tls-listen", kind: "addresses",
 		changes: atStart,
-		doc:     "the same with TLS, usually :15691; needs metrics-tls-cert or tls-cert; empty is off",
+		doc:     "host:port list for Prometheus metrics with TLS, usually :15691; needs metrics-tls-cert or tls-cert; empty disables it",
 		rabbit:  rabbitKeys{keys: "prometheus.ssl prometheus.ssl.port prometheus.ssl.ip prometheus.ssl.certfile", text: webAddress("15691")},
 		set:     into(func(c *config) *[]string { return &c.metricsTLSListen }, addresses),
 	},
 	{
 		key: "metrics-path", kind: "path", def: "/metrics",
 		changes: atStart,
-		doc:     "the path of the metrics",
+		doc:     "URL path of the metrics",
 		rabbit:  rabbitKeys{keys: "prometheus.path"},
 		set:     into(func(c *config) *string { return &c.metricsPath }, pathPrefix),
 	},
 	switchRow("metrics-per-object", "prometheus.return_per_object_metrics", func(c *config) *bool { return &c.metricsPerObject },
-		"/metrics has a line for each queue, connection and channel in the place of their sums, as /metrics/per-object has"),
+		"make /metrics report each queue, connection and channel instead of their sums, like /metrics/per-object"),
 }
 
-// loginRows say how clients log in, and where users and other definitions come from.
+// loginRows configure how clients log in, and where users and other definitions come from.
 var loginRows = []setting{
 	{
 		key: "auth-mechanisms", kind: "list", def: strings.Join(auth.MechanismNames(true), ","),
 		changes: connections,
-		doc:     "the SASL mechanisms that AMQP clients may log in with, separated by commas; EXTERNAL alone lets nobody in with a password, but to the management API",
+		doc:     "comma-separated SASL mechanisms for AMQP clients; EXTERNAL alone requires certificates for AMQP, while the management API still takes passwords",
 		rabbit:  rabbitKeys{keys: mechanismKeys, text: mechanismsOf},
 		set:     into(func(c *config) *[]string { return &c.mechanisms }, mechanisms),
 	},
 	{
 		key: "ssl-cert-login-from", kind: strings.Join(auth.CertificateNames, "|"), def: auth.CertificateNames[0],
 		changes: connections,
-		doc:     "the name in a client's certificate that logs in with EXTERNAL; RabbitMQ's default is distinguished_name",
+		doc:     "which name in a client certificate is the user name for EXTERNAL; RabbitMQ's default is distinguished_name",
 		rabbit:  rabbitKeys{keys: "ssl_cert_login_from"},
 		set:     into(func(c *config) *string { return &c.certificateName.From }, oneOf(words(auth.CertificateNames))),
 	},
 	{
 		key: "ssl-cert-login-san-type", kind: strings.Join(auth.SANTypes, "|"), def: "dns",
 		changes: connections,
-		doc:     "the type of alternative name that ssl-cert-login-from uses",
+		doc:     "type of subject alternative name that ssl-cert-login-from uses",
 		rabbit:  rabbitKeys{keys: "ssl_cert_login_san_type"},
 		set:     into(func(c *config) *string { return &c.certificateName.SANType }, oneOf(words(auth.SANTypes))),
 	},
 	{
 		key: "ssl-cert-login-san-index", kind: "number", def: "0",
 		changes: connections,
-		doc:     "which alternative name of that type, the first being 0",
+		doc:     "index of the subject alternative name among those of that type, from 0",
 		rabbit:  rabbitKeys{keys: "ssl_cert_login_san_index"},
 		set:     into(func(c *config) *uint16 { return &c.certificateName.SANIndex }, number[uint16](0, 65535)),
 	},
 	{
 		key: "definitions", kind: "path",
 		changes: atStart,
-		doc:     "file of RabbitMQ definitions (JSON: vhosts, users, queues, policies and so on) loaded at each start, or a folder of them, or an https:// URL",
+		doc:     "RabbitMQ definitions (JSON with vhosts, users, queues, policies and so on) to load at each start: a file, a directory of files, or an https:// URL",
 		rabbit:  rabbitKeys{keys: definitionsKeys, text: definitionsOf},
 		set:     into(func(c *config) *string { return &c.definitions }, definitionsSource),
 	},
 	switchRow("definitions-skip-unchanged", "definitions.skip_if_unchanged", func(c *config) *bool { return &c.skipUnchanged },
-		"import the definitions only when their content has changed, so that a restart brings back no deleted user or old password"),
+		"import the definitions only when their content has changed, so that a restart does not restore deleted users or old passwords"),
 	{
 		key: "definitions-lenient", kind: "switch", def: "false",
-		changes: atOnce,
-		doc:     "leave out definitions that amqpd cannot keep, such as streams, and log them; otherwise one of them refuses the whole file",
+		changes: immediately,
+		doc:     "skip and log definitions that amqpd does not support, such as streams, instead of rejecting the whole file",
 		set:     into(func(c *config) *bool { return &c.lenient }, yesOrNo),
 	},
 	{
 		key: "definitions-tls-verify", kind: "switch", def: "true",
 		changes: atStart,
-		doc:     "check the certificate of the server with the definitions; without that, whoever can intercept the request chooses the users",
+		doc:     "verify the certificate of the definitions server; without this, anyone who can intercept the request controls the users",
 		rabbit:  rabbitKeys{keys: "definitions.tls.verify", text: each(func(text string) string { return strconv.FormatBool(text != "verify_none") })},
 		set:     into(func(c *config) *bool { return &c.definitionsVerify }, yesOrNo),
 	},
 }
 
-// firstStartRows say what a new node begins with.
+// firstStartRows configure what a new node creates at its first start.
 var firstStartRows = []setting{
 	{
 		key: "default-user", kind: "name", def: "guest",
 		changes: atStart,
-		doc:     "the user that a first start makes, unless the definitions make users",
+		doc:     "user created at the first start, unless the definitions create users",
 		rabbit:  rabbitKeys{keys: "default_user"},
 		set:     into(func(c *config) *string { return &c.first.User }, nonEmpty),
 	},
 	{
 		key: "default-pass", kind: "text", def: "guest", secret: true,
 		changes: atStart,
-		doc:     "the password of default-user",
+		doc:     "password of default-user",
 		rabbit:  rabbitKeys{keys: "default_pass"},
 		set:     into(func(c *config) *string { return &c.first.Password }, password),
 	},
 	{
 		key: "default-user-tags", kind: "list", def: "administrator",
 		changes: atStart,
-		doc:     "the tags of default-user, separated by commas; none is no tag",
+		doc:     "comma-separated tags of default-user; none means no tags",
 		rabbit:  rabbitKeys{keys: "default_user_tags default_user_tags.$tag", text: chosen},
 		set:     into(func(c *config) *[]string { return &c.first.Tags }, users),
 	},
 	{
 		key: "default-vhost", kind: "name", def: "/",
 		changes: atStart,
-		doc:     "the virtual host that a first start makes for default-user",
+		doc:     "virtual host created at the first start for default-user",
 		rabbit:  rabbitKeys{keys: "default_vhost"},
 		set:     into(func(c *config) *string { return &c.first.Vhost }, nonEmpty),
 	},
 }
 
-// nodeRows are about the cluster, queues, connections and logs.
+// nodeRows configure the cluster, queues, connections and logs.
 var nodeRows = []setting{
 	{
 		key: "cluster-target-size", kind: "number", def: "0", unit: "nodes",
 		changes: atStart,
-		doc:     "how many members the cluster must have before the health check reached-target-cluster-size passes",
+		doc:     "number of cluster members needed for the reached-target-cluster-size health check to pass",
 		rabbit:  rabbitKeys{keys: "cluster_formation.target_cluster_size_hint"},
 		set:     into(func(c *config) *uint16 { return &c.targetSize }, number[uint16](0, 65535)),
 	},
 	{
 		key: "cluster-name", kind: "name",
 		changes: atStart,
-		doc:     "the cluster's name, set at each start; empty keeps the present one, which is at first the node's name",
+		doc:     "the cluster's name, set at each start; empty keeps the current name, which is initially the node's name",
 		rabbit:  rabbitKeys{keys: "cluster_name"},
 		set:     into(func(c *config) *string { return &c.cluster.name }, anyText),
 	},
 	{
 		key: "cluster-listen", kind: "address",
 		changes: atStart,
-		doc:     "host:port where other nodes of a cluster reach this one, TCP and UDP; the next port, TCP, is opened for nodes of earlier releases; needs cluster-secret; empty: the node runs alone",
+		doc:     "host:port for other nodes of the cluster, TCP and UDP; the next TCP port is also opened, for nodes of earlier releases; needs cluster-secret; empty runs a standalone node",
 		rabbit:  rabbitKeys{keys: peerKeys, text: listenForPeers},
 		set:     into(func(c *config) *string { return &c.cluster.listen }, optionalAddress),
 	},
 	{
 		key: "cluster-advertise", kind: "address",
 		changes: atStart,
-		doc:     "host, host:port or :port at which other nodes reach cluster-listen, where a port is published or forwarded; empty: the node finds out",
+		doc:     "host, host:port or :port at which other nodes reach cluster-listen, if the port is published or forwarded; empty detects it",
 		set:     into(func(c *config) *string { return &c.cluster.advertise }, advertised),
 	},
 	{
 		key: "cluster-join", kind: "list",
 		changes: atStart,
-		doc:     "cluster-listen of other nodes, host:port separated by commas, or one DNS name with many addresses; without a port it is this node's; the node's own address is ignored; needs cluster-listen",
+		doc:     "comma-separated cluster-listen addresses of other nodes, or one DNS name with several addresses; the port defaults to this node's; the node's own address is ignored; needs cluster-listen",
 		rabbit:  rabbitKeys{keys: peerKeys, text: join},
 		set:     into(func(c *config) *[]string { return &c.cluster.join }, func(text string) ([]string, error) { return list(text), nil }),
 	},
 	{
 		key: "cluster-expect", kind: "number", def: "0", unit: "nodes",
 		changes: atStart,
-		doc:     "how many nodes have to find each other before they form a new cluster, this one included; never: this one waits until it can join a cluster; 0: more than half of cluster-join and this one, two at least, or this one alone if cluster-join names no other",
+		doc:     "number of nodes, including this one, that must find each other to form a new cluster; never: only join an existing cluster; 0: a majority of cluster-join and this node, at least two, or this node alone if cluster-join names no other",
 		rabbit:  rabbitKeys{keys: peerKeys, text: expected},
 		set:     into(func(c *config) *int { return &c.cluster.expect }, formingNodes),
 	},
 	{
 		key: "cluster-secret", kind: "text", secret: true,
 		changes: onSIGHUP,
-		doc:     "the secret that all nodes of a cluster share, or @ and the path of a file with it",
+		doc:     "secret shared by all nodes of a cluster, or @ followed by the path of a file that contains it",
 		rabbit:  rabbitKeys{keys: "distributed_cookie"},
 		set:     into(func(c *config) *string { return &c.cluster.secret }, secret),
 	},
 	{
 		key: "cluster-extra-secrets", kind: "list", secret: true,
 		changes: onSIGHUP,
-		doc:     "secrets that are accepted besides cluster-secret while it is rotated: separated by commas, or @ and the path of a file with one on each line",
+		doc:     "additional secrets accepted while cluster-secret is rotated: comma-separated, or @ followed by the path of a file with one per line",
 		set:     into(func(c *config) *[]string { return &c.cluster.extraSecrets }, secrets),
 	},
 	{
 		key: "cluster-encrypt", kind: "switch", def: "false",
 		changes: atStart,
-		doc:     "also encrypt messages between this node and others, and refuse connections without encryption; definitions and HTTP requests are always encrypted",
+		doc:     "also encrypt message traffic between nodes, and reject unencrypted connections; definitions and HTTP requests are always encrypted",
 		rabbit:  rabbitKeys{keys: distributionKeys, text: encryptsDistribution},
 		set:     into(func(c *config) *bool { return &c.cluster.encrypt }, yesOrNo),
 	},
 	{
 		key: "cluster-tls-cert", kind: "path",
 		changes: atStart,
-		doc:     "PEM file with the certificate that this node shows to other nodes, followed by its chain; turns cluster-encrypt on; SIGHUP reads it again, as it does the key and the authorities",
+		doc:     "PEM file with the certificate that this node presents to other nodes, followed by its chain; implies cluster-encrypt; SIGHUP reloads it, its key and the CA",
 		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Certificate }),
 		set:     into(func(c *config) *string { return &c.cluster.tls.cert }, anyText),
 	},
@@ -395,21 +394,21 @@ var nodeRows = []setting{
 	{
 		key: "cluster-tls-key-password", kind: "text", secret: true,
 		changes: atStart,
-		doc:     "the password of cluster-tls-key",
+		doc:     "password of cluster-tls-key",
 		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Password }),
 		set:     into(func(c *config) *string { return &c.cluster.tls.password }, optionalPassword),
 	},
 	{
 		key: "cluster-tls-ca", kind: "path",
 		changes: atStart,
-		doc:     "PEM file with authorities: other nodes have to show a certificate that one of them signed, besides knowing the secret; empty asks for none",
+		doc:     "PEM file with CA certificates; other nodes then need a certificate signed by one of them, in addition to the secret; empty requires no certificate",
 		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Authorities }),
 		set:     into(func(c *config) *string { return &c.cluster.tls.ca }, anyText),
 	},
 	{
 		key: "cluster-tls-depth", kind: "number",
 		changes: atStart,
-		doc:     "how many intermediate certificates may stand between another node's and cluster-tls-ca; empty is any number",
+		doc:     "maximum number of intermediate certificates between another node's certificate and cluster-tls-ca; empty allows any",
 		rabbit:  distribution(func(d rabbitmq.DistributionTLS) string { return d.Depth }),
 		set:     into(func(c *config) **int { return &c.cluster.tls.depth }, chainDepth),
 	},
@@ -422,135 +421,135 @@ var nodeRows = []setting{
 	{
 		key: "cluster-partition-handling", kind: "ignore|autoheal|pause_minority", def: "ignore",
 		changes: atStart,
-		doc:     "what the node does when it has not reached a majority of its cluster for 10 s: ignore goes on with the definitions that it knows, pause_minority serves no clients until it reaches one; autoheal is the same as ignore, because nodes find each other again by themselves",
+		doc:     "what the node does after 10 s without a majority of its cluster: ignore continues with the definitions it has, pause_minority serves no clients until the majority is back; autoheal equals ignore, because nodes reconnect automatically",
 		rabbit:  rabbitKeys{keys: "cluster_partition_handling", text: partitionHandling},
 		set:     into(func(c *config) *bool { return &c.cluster.pauses }, pausesMinority),
 	},
 	{
 		key: "default-queue-type", kind: "classic|quorum", def: "classic",
-		changes: atOnce,
-		doc:     "the type of durable queues that are declared or imported without one, in virtual hosts without a default of their own",
+		changes: immediately,
+		doc:     "type of durable queues that are declared or imported without one, in virtual hosts that have no default of their own",
 		rabbit:  rabbitKeys{keys: "default_queue_type", text: each(queueTypeOf)},
 		set:     into(func(c *config) *string { return &c.defaultQueueType }, oneOf([]choice[string]{{"classic", ""}, {"quorum", "quorum"}})),
 	},
 	{
 		key: "sync", kind: "always|interval|os", def: "always",
 		changes: atStart,
-		doc:     "when a publish is confirmed: always after fdatasync, interval after the write and a sync every 10 ms, os after the write",
+		doc:     "when a publish is confirmed: always waits for fdatasync; interval confirms after the write and syncs every 10 ms; os confirms after the write and leaves syncing to the system",
 		set:     into(func(c *config) *store.SyncMode { return &c.sync }, oneOf(syncModes)),
 	},
 	{
 		key: "segment-size", kind: "size", def: "64MiB", unit: "bytes",
 		changes: atStart,
-		doc:     "size of the log's files; smaller if the disk has no space for eight of them; a file is given back when no message in it is needed",
+		doc:     "size of the message store's files, reduced if the disk cannot hold eight of them; a file is freed when none of its messages is needed",
 		set:     into(func(c *config) *uint32 { return &c.segmentSize }, narrow(size(64<<10, 1<<30))),
 	},
 	{
 		key: "memory-limit", kind: "limit", def: "0.6", unit: "bytes above 1",
-		changes: atOnce,
+		changes: immediately,
 		doc:     "resident memory above which publishers are blocked: a fraction of the machine's or container's memory, or a size",
 		rabbit:  rabbitKeys{keys: "RABBITMQ_VM_MEMORY_HIGH_WATERMARK vm_memory_high_watermark.relative vm_memory_high_watermark.absolute", text: memoryLimitOf},
 		set:     into(func(c *config) *memoryLimit { return &c.memoryLimit }, parseMemoryLimit),
 	},
 	{
 		key: "disk-free-limit", kind: "size", def: "50MB", unit: "bytes",
-		changes: atOnce,
-		doc:     "free space of the data directory's disk below which publishers are blocked; 0 is never",
+		changes: immediately,
+		doc:     "free space on the data directory's disk below which publishers are blocked; 0 disables the alarm",
 		rabbit:  rabbitKeys{keys: "disk_free_limit.relative disk_free_limit.absolute", text: diskSpace},
 		set:     into(func(c *config) *uint64 { return &c.diskFreeLimit }, size(0, 1<<62)),
 	},
 	{
 		key: "channel-max", kind: "number", def: "2047", unit: "channels",
 		changes: connections,
-		doc:     "channels of a connection, as offered in connection.tune",
+		doc:     "maximum channels per connection, as offered in connection.tune",
 		rabbit:  rabbitKeys{keys: "channel_max max_channels_per_connection", text: each(unlimited("65535"))},
 		set:     into(func(c *config) *uint16 { return &c.channelMax }, number[uint16](1, 65535)),
 	},
 	{
 		key: "frame-max", kind: "size", def: "131072", unit: "bytes",
 		changes: connections,
-		doc:     "largest frame, as offered in connection.tune",
+		doc:     "maximum frame size, as offered in connection.tune",
 		rabbit:  rabbitKeys{keys: "frame_max", text: each(unlimited("134217728"))},
 		set:     into(func(c *config) *uint32 { return &c.frameMax }, narrow(size(4096, 1<<27))),
 	},
 	{
 		key: "heartbeat", kind: "number", def: "60", unit: "seconds",
 		changes: connections,
-		doc:     "heartbeat suggested in connection.tune; the client's answer decides, 0 suggests none",
+		doc:     "heartbeat interval suggested in connection.tune; the client's reply decides; 0 suggests no heartbeats",
 		rabbit:  rabbitKeys{keys: "heartbeat"},
 		set:     into(func(c *config) *uint16 { return &c.heartbeat }, number[uint16](0, 65535)),
 	},
 	{
 		key: "max-message-size", kind: "size", def: "134217728", unit: "bytes",
 		changes: channels,
-		doc:     "largest message body; a larger one closes the channel with 406",
+		doc:     "maximum size of a message body; a larger one closes the channel with 406",
 		rabbit:  rabbitKeys{keys: "max_message_size"},
 		set:     into(func(c *config) *uint32 { return &c.maxMessageSize }, narrow(size(1, 1<<29))),
 	},
 	{
 		key: "handshake-timeout", kind: "duration", def: "10s",
 		changes: connections,
-		doc:     "time from the accepted socket to connection.open",
+		doc:     "time limit from accepting a socket to connection.open",
 		rabbit:  rabbitKeys{keys: "handshake_timeout", text: each(longest)},
 		set:     into(func(c *config) *time.Duration { return &c.handshakeTimeout }, duration(time.Millisecond, time.Hour)),
 	},
 	{
 		key: "consumer-timeout", kind: "duration", def: "30m",
-		changes: atOnce,
-		doc:     "time a consumer may hold a delivery unacknowledged before its channel is closed; 0 is for ever",
+		changes: immediately,
+		doc:     "time a consumer may leave a delivery unacknowledged before its channel is closed; 0 disables the limit",
 		rabbit:  rabbitKeys{keys: "consumer_timeout", text: each(milliseconds)},
 		set:     into(func(c *config) *time.Duration { return &c.consumerTimeout }, duration(0, 365*24*time.Hour)),
 	},
 	{
 		key: "loopback-users", kind: "list", def: "guest",
 		changes: connections,
-		doc:     "users who may only connect from this machine, separated by commas; none is nobody",
+		doc:     "comma-separated users who may connect only from localhost; none means no such users",
 		rabbit:  rabbitKeys{keys: "loopback_users loopback_users.$user", text: chosen},
 		set:     into(func(c *config) *[]string { return &c.loopbackUsers }, users),
 	},
 	{
 		key: "password-hashing", kind: strings.Join(auth.NewHashings(), "|"), def: auth.DefaultHashing,
-		changes: atOnce,
-		doc:     "how new passwords are stored; users with a hash that begins with rabbit_ can also log in at RabbitMQ after an export",
+		changes: immediately,
+		doc:     "hash algorithm for new passwords; hashes whose name begins with rabbit_ also work in RabbitMQ after an export",
 		rabbit:  rabbitKeys{keys: "password_hashing_module", text: each(hashing)},
 		set:     into(func(c *config) *string { return &c.passwordHashing }, oneOf(words(auth.NewHashings()))),
 	},
 	{
 		key: "log-level", kind: "debug|info|warn|error", def: "info",
-		changes: atOnce,
-		doc:     "the least important lines that are logged",
+		changes: immediately,
+		doc:     "minimum level of logged lines",
 		rabbit:  rabbitKeys{keys: "log.console.level log.file.level log.default.level", text: each(level)},
 		set:     into(func(c *config) *slog.Level { return &c.logLevel }, oneOf(logLevels)),
 	},
 	{
 		key: "log-format", kind: "text|json", def: "text",
 		changes: atStart,
-		doc:     "the form of a log line",
+		doc:     "format of log lines",
 		rabbit:  rabbitKeys{keys: "log.console.formatter log.file.formatter", text: logFormatOf},
 		set:     into(func(c *config) *string { return &c.logFormat }, oneOf(logFormats)),
 	},
 	{
 		key: "log-file", kind: "path",
 		changes: atStart,
-		doc:     "file that log lines are appended to, opened again on SIGHUP; empty is standard error",
+		doc:     "file that log lines are appended to, reopened on SIGHUP; empty means standard error",
 		rabbit:  rabbitKeys{keys: "log.file log.dir log.console", text: logFile},
 		set:     into(func(c *config) *string { return &c.logFile }, anyText),
 	},
 	{
 		key: "audit-log", kind: "path",
 		changes: atStart,
-		doc:     "file for the audit log: who changed what, and who was refused; opened again on SIGHUP; empty: its lines go to the other log",
+		doc:     "file for the audit log of changes and denied requests, reopened on SIGHUP; empty sends its lines to the main log",
 		set:     into(func(c *config) *string { return &c.auditLog }, anyText),
 	},
 	{
 		key: "pprof-listen", kind: "address",
 		changes: atStart,
-		doc:     "host:port that serves Go's /debug/pprof; it has no password, so keep it on loopback; empty is off",
+		doc:     "host:port for Go's /debug/pprof; it has no password, so keep it on loopback; empty disables it",
 		set:     into(func(c *config) *string { return &c.pprofListen }, optionalAddress),
 	},
 }
 
-// shown is a value of the setting as it may be read by others.
+// shown returns a value with its secrets hidden, for display.
 func (s *setting) shown(text string) string {
 	if s.secret && text != "" {
 		return "********"
@@ -558,7 +557,7 @@ func (s *setting) shown(text string) string {
 	return withoutSecrets(text)
 }
 
-// into joins a parser to the field that holds its result.
+// into combines a parser with the field that stores its result.
 func into[T any](field func(*config) *T, parse func(string) (T, error)) func(*config, string) error {
 	return func(c *config, text string) error {
 		v, err := parse(text)

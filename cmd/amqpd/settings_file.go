@@ -16,9 +16,9 @@ import (
 	"amqpd/textfile"
 )
 
-// readSettingsFile reads a YAML or TOML file. One file may serve every command, so each key of
-// the whole table is welcome. A key that is no setting is an error, because a setting that is
-// silently not in force is worse than a node that does not start.
+// readSettingsFile reads a YAML or TOML file. One file may serve every command, so all keys of the
+// full table are accepted. An unknown key is an error, because a silently ignored setting is worse
+// than a node that does not start.
 func readSettingsFile(path string) (*viper.Viper, error) {
 	codecs := viper.NewCodecRegistry()
 	for _, format := range []string{"yaml", "yml"} {
@@ -50,14 +50,15 @@ func readSettingsFile(path string) (*viper.Viper, error) {
 	return v, nil
 }
 
-// textual tells whether the value of a setting is text, whatever it looks like.
+// textual reports whether a setting's value is a string, even if it looks like a number.
 func textual(key string) bool {
 	return slices.ContainsFunc(settings, func(s setting) bool {
 		return s.key == strings.ToLower(key) && slices.Contains([]string{"text", "name", "path", "list"}, s.kind)
 	})
 }
 
-// asTyped tells whether a value, printed again, is a word of the file. TOML makes 1.1 of 1.10.
+// asTyped reports whether a parsed value, when formatted again, appears literally in the file. TOML
+// turns 1.10 into 1.1.
 func asTyped(value any, file []byte) bool {
 	switch value := value.(type) {
 	case string, map[string]any, nil:
@@ -92,11 +93,11 @@ func (yamlAsTyped) Decode(text []byte, values map[string]any) error {
 	return nil
 }
 
-// octal is what YAML reads in base 8, and people mean in base 10.
+// octal matches numbers that YAML reads as octal although users mean decimal.
 var octal = regexp.MustCompile(`^0[0-9]+$`)
 
-// keepText marks the scalars in the value of a setting as strings where YAML would change them.
-// A password that is empty, as it is behind an unquoted #, stays empty and does not become the default.
+// keepText marks the scalars of a setting's value as strings if YAML would otherwise change them. An
+// empty password, as caused by an unquoted #, stays empty instead of becoming the default.
 func keepText(node *yaml.Node, key string) {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias

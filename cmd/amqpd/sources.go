@@ -15,17 +15,17 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// sources are all places that settings are read from. The first one that has a value
-// decides: flag, AMQPD_ variable, RabbitMQ's variables and files, settings file.
+// sources holds everything that settings are read from. The first source with a value wins: flag,
+// AMQPD_ variable, RabbitMQ's variables and files, settings file.
 type sources struct {
 	flags *pflag.FlagSet
 	rabbitmq.Conf
-	file string       // path of the settings file, "" without one
-	own  *viper.Viper // what is in it
+	file string       // path of the settings file, or ""
+	own  *viper.Viper // the contents of that file
 }
 
-// openSources reads what there is. The file that --config names is a settings file or one
-// of RabbitMQ's, or a folder of those.
+// openSources reads all sources. --config may name a settings file, a RabbitMQ configuration file, or
+// a directory of RabbitMQ's files.
 func openSources(flags *pflag.FlagSet) (*sources, error) {
 	s := &sources{flags: flags, own: viper.New()}
 	flag := flags.Lookup(fileFlag)
@@ -33,7 +33,7 @@ func openSources(flags *pflag.FlagSet) (*sources, error) {
 	if !asked {
 		named := firstOf(os.Getenv(variable(fileFlag)), os.Getenv("RABBITMQ_CONFIG_FILE"))
 		if named != "" && os.Getenv(variable(fileFlag)) == "" {
-			usual = path // RabbitMQ's variable moves one file, and the others stay
+			usual = path // RabbitMQ's variable moves only the main file
 		}
 		path, asked = firstOf(named, path), named != ""
 	}
@@ -57,10 +57,10 @@ func openSources(flags *pflag.FlagSet) (*sources, error) {
 	return s, nil
 }
 
-// value is the value of one of RabbitMQ's keys, "" if it is not set.
+// value returns the value of a RabbitMQ key, or "" if it is not set.
 func (s *sources) value(key string) string { return valueOf(s.Find([]string{key}), key) }
 
-// firstOf gives the first text that is not empty.
+// firstOf returns the first non-empty text.
 func firstOf(texts ...string) string {
 	for _, text := range texts {
 		if text != "" {
@@ -70,8 +70,8 @@ func firstOf(texts ...string) string {
 	return ""
 }
 
-// find gives a setting's text and where it stands, as an error's subject. An environment
-// variable that is set but empty counts as not set.
+// find returns a setting's text and its source, worded as the subject of an error message. An empty
+// environment variable counts as not set.
 func (s *sources) find(row setting) (text, place string, err error) {
 	if s.flags.Changed(row.key) {
 		return s.flags.Lookup(row.key).Value.String(), "--" + row.key, nil
@@ -92,23 +92,23 @@ func (s *sources) find(row setting) (text, place string, err error) {
 	return s.flags.Lookup(row.key).Value.String(), byDefault, nil
 }
 
-// listenersOf are the addresses that belong to a plugin's switch. Whoever names one in amqpd's
-// own way wants it open, whatever RabbitMQ's list of plugins says.
+// listenersOf lists the address settings that belong to each plugin's switch. Setting one of them
+// through amqpd's own sources opens it, regardless of RabbitMQ's plugin list.
 var listenersOf = map[string][]string{"management": {"http-listen", "https-listen"}, "prometheus": {"metrics-listen", "metrics-tls-listen"}}
 
-// setHere tells whether a flag, an AMQPD_ variable or the settings file gives a setting a value.
+// setHere reports whether a flag, an AMQPD_ variable or the settings file sets a key.
 func (s *sources) setHere(key string) bool {
 	return s.flags.Changed(key) && s.flags.Lookup(key).Value.String() != "" || os.Getenv(variable(key)) != "" || s.own.GetString(key) != ""
 }
 
-// byDefault is the place of what nobody has set.
+// byDefault is the source of a setting that is not set.
 const byDefault = "default"
 
-// idleKey is a key of RabbitMQ's configuration that has no effect here.
-type idleKey struct{ key, place, why string }
+// unusedKey is a key of RabbitMQ's configuration that has no effect in amqpd.
+type unusedKey struct{ key, place, why string }
 
-// byReason gives the keys that have the same reason, in the order of the first of them.
-func byReason(idle []idleKey) iter.Seq2[string, []string] {
+// byReason groups keys by reason, in order of first appearance.
+func byReason(idle []unusedKey) iter.Seq2[string, []string] {
 	return func(yield func(string, []string) bool) {
 		keys := map[string][]string{}
 		var reasons []string
@@ -126,23 +126,23 @@ func byReason(idle []idleKey) iter.Seq2[string, []string] {
 	}
 }
 
-// idle lists the keys that no setting takes. One that restricts access is an error, and so is
-// one that RabbitMQ does not have either.
-func (s *sources) idle() ([]idleKey, error) {
-	var idle []idleKey
+// unused lists the keys that no setting uses. A key that restricts access is an error, and so is one
+// that RabbitMQ does not know either.
+func (s *sources) unused() ([]unusedKey, error) {
+	var idle []unusedKey
 	for _, e := range s.Conf {
 		why, err := s.withoutEffect(e)
 		if err != nil {
 			return nil, err
 		}
 		if why != "" {
-			idle = append(idle, idleKey{e.Key, e.Place, why})
+			idle = append(idle, unusedKey{e.Key, e.Place, why})
 		}
 	}
 	return idle, nil
 }
 
-// withoutEffect says why an entry has no effect, "" if it is obeyed.
+// withoutEffect returns why an entry has no effect, or "" if it has one.
 func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	plugin, isPlugin := strings.CutPrefix(e.Key, rabbitmq.PluginKey)
 	taken := !isPlugin && slices.ContainsFunc(settings, func(row setting) bool { return row.rabbit.has(e.Key) })
@@ -153,7 +153,7 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 		return "", fmt.Errorf("%s: %s restricts access and cannot be obeyed: %s", e.Place, e.Key, why)
 	}
 	if plugin == "rabbitmq_peer_discovery_k8s" || plugin == "rabbitmq_peer_discovery_common" {
-		return "", nil // pods find each other without them
+		return "", nil // pods find each other without these plugins
 	}
 	if isPlugin {
 		why, _ = ctl.Lacks(plugin)
@@ -176,13 +176,13 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	return firstOf(why, "amqpd does not know it"), nil
 }
 
-// has tells whether the setting takes key.
+// has reports whether the setting uses key.
 func (t rabbitKeys) has(key string) bool {
 	return slices.ContainsFunc(strings.Fields(t.keys), func(p string) bool { return rabbitmq.Match(p, key) })
 }
 
-// keysLike lists the keys that a mistyped one may mean. A part that stands for any name
-// is taken from the mistyped key.
+// keysLike lists the candidates for a mistyped key. Wildcard parts of a pattern are filled in from the
+// mistyped key.
 func keysLike(mistyped string) []string {
 	patterns := rabbitmq.Keys()
 	for _, row := range settings {

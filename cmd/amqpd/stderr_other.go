@@ -7,5 +7,5 @@ import (
 	"os"
 )
 
-// splitStandardError returns what log lines are written to.
+// splitStandardError returns the writer for log lines.
 func splitStandardError() io.Writer { return os.Stderr }

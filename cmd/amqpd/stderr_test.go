@@ -16,8 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// muted starts a node whose standard error is a pipe, and returns the end that is
-// read and the address for clients.
+// muted starts a node whose standard error is a pipe, and returns the read end and the AMQP address.
 func muted(t *testing.T, args ...string) (cmd *exec.Cmd, stderr *os.File, address string) {
 	t.Helper()
 	cmd = amqpd(t, append([]string{"--data-dir", t.TempDir(), "--amqp-listen", "127.0.0.1:0"}, args...)...)
@@ -44,7 +43,7 @@ func muted(t *testing.T, args ...string) (cmd *exec.Cmd, stderr *os.File, addres
 	return cmd, stderr, match[1]
 }
 
-// visit connects and leaves so often that what is logged of it fills a pipe.
+// visit connects and disconnects until the resulting log lines fill a pipe.
 func visit(t *testing.T, address string) {
 	t.Helper()
 	for i := range 300 {
@@ -58,7 +57,7 @@ func visit(t *testing.T, address string) {
 	}
 }
 
-// endsWith waits for the end of a process and compares its exit code.
+// endsWith waits for a process to exit and checks its exit code.
 func endsWith(t *testing.T, cmd *exec.Cmd, code int) {
 	t.Helper()
 	late := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
@@ -68,8 +67,7 @@ func endsWith(t *testing.T, cmd *exec.Cmd, code int) {
 	}
 }
 
-// Nobody reads the log, or its reader has ended: clients are served, and SIGTERM
-// ends the node.
+// If the log's reader stalls or exits, clients are still served and SIGTERM still stops the node.
 func TestLog_NobodyReads(t *testing.T) {
 	for _, gone := range []bool{false, true} {
 		cmd, stderr, address := muted(t)
@@ -82,8 +80,8 @@ func TestLog_NobodyReads(t *testing.T) {
 	}
 }
 
-// The text of a panic is on standard error and in the log file, behind what was
-// logged; a pipe without room for it does not keep the process from ending.
+// A panic is written to standard error and to the log file, after the earlier log lines. A full pipe
+// does not keep the process from exiting.
 func TestLog_Panic(t *testing.T) {
 	const text = "panic: BUG: this is a test"
 	file := filepath.Join(t.TempDir(), "log")
@@ -104,7 +102,7 @@ func TestLog_Panic(t *testing.T) {
 	endsWith(t, cmd, exitPanic)
 }
 
-// A log on a full disk changes nothing for clients either.
+// A log on a full disk does not affect clients either.
 func TestLog_FullDisk(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); errors.Is(err, os.ErrNotExist) {
 		t.Skip("this system has no /dev/full")

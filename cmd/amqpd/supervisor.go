@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// supervisor passes the node's state on to systemd, where that started the node and waits for it (Type=notify).
+// supervisor reports the node's state to systemd, if systemd started the node with Type=notify.
 type supervisor struct {
 	log   *slog.Logger
 	shown string // the status line that was sent last
@@ -17,12 +17,12 @@ type supervisor struct {
 func (s *supervisor) status(text string) {
 	if text = oneLine(text); text != s.shown {
 		s.shown = text
-		tellSupervisor("STATUS="+text, s.log)
+		notifySupervisor("STATUS="+text, s.log)
 	}
 }
 
-// tellSupervisor sends one assignment of sd_notify(3).
-func tellSupervisor(state string, log *slog.Logger) {
+// notifySupervisor sends one sd_notify(3) assignment.
+func notifySupervisor(state string, log *slog.Logger) {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
 		return
@@ -30,10 +30,10 @@ func tellSupervisor(state string, log *slog.Logger) {
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err == nil {
 		defer c.Close()
-		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // a socket takes any
+		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // cannot fail on a socket
 		_, err = c.Write([]byte(state))
 	}
 	if err != nil {
-		log.Warn("systemd does not know the node's state", "state", state, "error", err)
+		log.Warn("could not report the node's state to systemd", "state", state, "error", err)
 	}
 }

@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// certificates is what TLS listeners show and demand. It can be read again
-// while they run: each handshake takes what is current, so that a renewed
-// certificate needs no restart and breaks no connection.
+// certificates holds the TLS configuration of the listeners. It can be reloaded at runtime. Each
+// handshake uses the current configuration, so renewing a certificate needs no restart and breaks no
+// connection.
 type certificates struct {
-	amqp, web, metrics atomic.Pointer[shown] // nil where no such listener has TLS
+	amqp, web, metrics atomic.Pointer[serverTLS] // nil if no listener of that kind uses TLS
 }
 
-// shown is what one kind of listener shows.
-type shown struct {
+// serverTLS is the TLS configuration of one kind of listener.
+type serverTLS struct {
 	file   string // path of the certificate
 	config *tls.Config
 }
 
-// loadCertificates reads the files that the TLS settings of the listeners name. It gives nil
-// when no TLS listener is set.
+// loadCertificates reads the files named by the listeners' TLS settings. It returns nil if there is no
+// TLS listener.
 func loadCertificates(c *config) (*certificates, error) {
 	if len(c.amqpsListen) == 0 && !c.webHasTLS() && len(c.metricsTLSListen) == 0 {
 		return nil, nil
@@ -33,22 +33,23 @@ func loadCertificates(c *config) (*certificates, error) {
 	return s, s.load(c)
 }
 
-// webHasTLS tells whether a listener of the management API speaks TLS.
+// webHasTLS reports whether a listener of the management API speaks TLS.
 func (c *config) webHasTLS() bool {
 	return len(c.httpsListen) > 0 || c.httpTLS && len(c.httpListen) > 0
 }
 
-// load reads the files that settings name. On an error what was current stays so.
+// load reads the files named by the settings. After an error the previous configuration stays in
+// effect.
 func (s *certificates) load(c *config) (err error) {
-	var forAMQP, forWeb, forMetrics *shown
+	var forAMQP, forWeb, forMetrics *serverTLS
 	if len(c.amqpsListen) > 0 {
-		forAMQP, err = c.showAMQP()
+		forAMQP, err = c.tlsForAMQP()
 	}
 	if c.webHasTLS() && err == nil {
-		forWeb, err = c.showHTTP(webTLS)
+		forWeb, err = c.tlsForHTTP(webTLS)
 	}
 	if len(c.metricsTLSListen) > 0 && err == nil {
-		forMetrics, err = c.showHTTP(metricsTLS)
+		forMetrics, err = c.tlsForHTTP(metricsTLS)
 	}
 	if err != nil {
 		return err
@@ -59,8 +60,8 @@ func (s *certificates) load(c *config) (err error) {
 	return nil
 }
 
-// showAMQP is what the listeners for AMQP show.
-func (c *config) showAMQP() (*shown, error) {
+// tlsForAMQP builds the TLS configuration of the AMQP listeners.
+func (c *config) tlsForAMQP() (*serverTLS, error) {
 	var revoked func(chain []*x509.Certificate) error
 	if c.crlCheck != crlOff && c.tls.ca != "" {
 		lists, err := openRevocationLists(c.crl, c.crlCheck)
@@ -73,9 +74,8 @@ func (c *config) showAMQP() (*shown, error) {
 	if err != nil {
 		return nil, err
 	}
-	// TLS 1.3 sends session tickets behind the handshake. RabbitMQ sends none, and the
-	// non-blocking mode of its Java client loses bytes when something comes before the
-	// first AMQP frame.
+	// TLS 1.3 sends session tickets after the handshake. RabbitMQ sends none, and its Java client
+	// loses bytes in non-blocking mode if anything precedes the first AMQP frame.
 	o.SessionTicketsDisabled = true
 	switch {
 	case c.tlsVerifyPeer:
@@ -83,12 +83,12 @@ func (c *config) showAMQP() (*shown, error) {
 	case c.tls.ca != "":
 		o.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	return &shown{c.tls.cert, o}, nil
+	return &serverTLS{c.tls.cert, o}, nil
 }
 
-// showHTTP is what the HTTP listeners of a group show. They offer HTTP/2, and ask for a
-// certificate only where the group has authorities, because people log in with a password there.
-func (c *config) showHTTP(g tlsGroup) (*shown, error) {
+// tlsForHTTP builds the TLS configuration of a group's HTTP listeners. They offer HTTP/2. They request
+// a client certificate only if the group has a CA, because their users log in with a password.
+func (c *config) tlsForHTTP(g tlsGroup) (*serverTLS, error) {
 	own, pair := *g.field(c), g.prefix
 	if own.cert == "" {
 		pair = amqpTLS.prefix
@@ -102,11 +102,11 @@ func (c *config) showHTTP(g tlsGroup) (*shown, error) {
 	if s.ca != "" {
 		o.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	return &shown{s.cert, o}, nil
+	return &serverTLS{s.cert, o}, nil
 }
 
-// config reads the files of s, for a server or a client. Errors name the settings by prefix,
-// and those of the certificate and its key by pair. revoked, unless nil, refuses a chain.
+// config reads the files of s, for a server or a client. Errors name settings with prefix, or with
+// pair for the certificate and key. revoked, if not nil, can reject a chain.
 func (s tlsSettings) config(prefix, pair string, revoked func([]*x509.Certificate) error) (*tls.Config, error) {
 	versions := s.allowedVersions()
 	if len(versions) == 0 {
@@ -121,19 +121,19 @@ func (s tlsSettings) config(prefix, pair string, revoked func([]*x509.Certificat
 		o.Certificates = []tls.Certificate{certificate}
 	}
 	if s.ca != "" {
-		pool, err := readAuthorities(prefix+"ca", s.ca)
+		pool, err := readCAs(prefix+"ca", s.ca)
 		if err != nil {
 			return nil, err
 		}
 		o.ClientCAs, o.RootCAs = pool, pool
 	}
-	// Unlike VerifyPeerCertificate this also runs when a session is resumed.
+	// Unlike VerifyPeerCertificate, this also runs when a session is resumed.
 	o.VerifyConnection = func(state tls.ConnectionState) error { return s.verify(state, revoked) }
 	return o, nil
 }
 
-// allowedVersions are the versions of s for which it allows a cipher suite. Go does not let the
-// suites of TLS 1.3 be chosen, and picks AES-128 for most peers, so that version needs that suite.
+// allowedVersions returns the versions of s for which a cipher suite is allowed. Go's TLS 1.3 suites
+// are not configurable, and Go picks AES-128 for most peers, so TLS 1.3 requires that suite.
 func (s tlsSettings) allowedVersions() []uint16 {
 	return slices.DeleteFunc([]uint16{tls.VersionTLS12, tls.VersionTLS13}, func(version uint16) bool {
 		switch {
@@ -169,8 +169,8 @@ func (s tlsSettings) verify(state tls.ConnectionState, revoked func([]*x509.Cert
 	return err
 }
 
-// expiry gives what tells the file of the current certificate for AMQP, and when it expires;
-// nil without certificates.
+// expiry returns a function that reports the file and expiry of the current AMQP certificate. It
+// returns nil if there are no certificates.
 func (s *certificates) expiry() func() (file string, expires time.Time) {
 	if s == nil {
 		return nil
@@ -186,12 +186,12 @@ func (s *certificates) webExpiry() func() (file string, expires time.Time) {
 	return func() (string, time.Time) { return s.web.Load().expiry() }
 }
 
-func (s *shown) expiry() (file string, expires time.Time) {
+func (s *serverTLS) expiry() (file string, expires time.Time) {
 	return s.file, s.config.Certificates[0].Leaf.NotAfter
 }
 
-// listenerConfig is what tls.NewListener wants for AMQP: a configuration that hands
-// every handshake on to the current one.
+// listenerConfig returns the configuration for the AMQP listener, which delegates every handshake to
+// the current one.
 func (s *certificates) listenerConfig() *tls.Config { return current(&s.amqp) }
 
 // webConfig is listenerConfig for the management API.
@@ -200,7 +200,7 @@ func (s *certificates) webConfig() *tls.Config { return current(&s.web) }
 // metricsConfig is listenerConfig for the metrics.
 func (s *certificates) metricsConfig() *tls.Config { return current(&s.metrics) }
 
-func current(of *atomic.Pointer[shown]) *tls.Config {
+func current(of *atomic.Pointer[serverTLS]) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return of.Load().config, nil },

@@ -14,7 +14,7 @@ import (
 	"amqpd/textfile"
 )
 
-// readPEM reads a PEM file, whichever editor has saved it.
+// readPEM reads a PEM file, tolerating any editor's encoding and line endings.
 func readPEM(path string) ([]byte, error) {
 	text, err := textfile.Read(path)
 	if !bytes.Contains(text, []byte("\n")) {
@@ -23,7 +23,7 @@ func readPEM(path string) ([]byte, error) {
 	return text, err
 }
 
-// readPair reads a certificate and its key, whose settings begin with prefix.
+// readPair reads a certificate and its key. prefix names their settings in errors.
 func readPair(prefix, certFile, keyFile, password string) (none tls.Certificate, err error) {
 	cert, err := readPEM(certFile)
 	if err != nil {
@@ -49,8 +49,8 @@ func readPair(prefix, certFile, keyFile, password string) (none tls.Certificate,
 
 var errNoPassword = errors.New("the key has a password")
 
-// decryptKey gives the encrypted key in a PEM text without its password, or the text itself if
-// it has none. It takes PKCS #8 and the older format with a DEK-Info header.
+// decryptKey decrypts the key in a PEM text, or returns the text unchanged if it is not encrypted. It
+// supports PKCS #8 and the older format with a DEK-Info header.
 func decryptKey(text []byte, password string) ([]byte, error) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		legacy := strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED")
@@ -73,8 +73,8 @@ func decryptKey(text []byte, password string) ([]byte, error) {
 	return text, nil
 }
 
-// readAuthorities reads the certificates of a PEM file, which the setting key names.
-func readAuthorities(key, path string) (*x509.CertPool, error) {
+// readCAs reads the CA certificates in a PEM file. key names the setting in errors.
+func readCAs(key, path string) (*x509.CertPool, error) {
 	text, err := readPEM(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: cannot read %s: %w", key, path, plainCause(err))

@@ -18,10 +18,10 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// below makes an authority that a signs.
-func (a *authority) below(t *testing.T) *authority {
+// intermediate returns an intermediate CA signed by a.
+func (a *testCA) intermediate(t *testing.T) *testCA {
 	t.Helper()
-	next := &authority{key: newKey(t)}
+	next := &testCA{key: newKey(t)}
 	template := *a.cert
 	template.SerialNumber, template.RawSubject, template.Subject = big.NewInt(2), nil, pkix.Name{CommonName: "intermediate"}
 	template.PublicKey, template.SubjectKeyId = nil, nil
@@ -35,8 +35,8 @@ func (a *authority) below(t *testing.T) *authority {
 	return next
 }
 
-// client is a certificate that a has signed, followed by a's own.
-func (a *authority) client(t *testing.T) tls.Certificate {
+// client returns a certificate signed by a, followed by a's own.
+func (a *testCA) client(t *testing.T) tls.Certificate {
 	t.Helper()
 	cert, key := filepath.Join(t.TempDir(), "c"), filepath.Join(t.TempDir(), "k")
 	a.issue(t, "client", cert, key)
@@ -48,8 +48,9 @@ func (a *authority) client(t *testing.T) tls.Certificate {
 	return pair
 }
 
-// revoke replaces a file by a list of version 1, as openssl ca writes it, that lasts for a time.
-func (a *authority) revoke(t *testing.T, path string, lasts time.Duration, certificates ...*x509.Certificate) {
+// revoke replaces a file with a version 1 revocation list, as openssl ca writes it, that is valid for
+// the given time.
+func (a *testCA) revoke(t *testing.T, path string, lasts time.Duration, certificates ...*x509.Certificate) {
 	t.Helper()
 	algorithm := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
 	list := pkix.TBSCertificateList{ //nolint:staticcheck // the newer type cannot be of version 1
@@ -73,9 +74,9 @@ func (a *authority) revoke(t *testing.T, path string, lasts time.Duration, certi
 	}
 }
 
-// admits tells whether a client gets through the handshake. It uses sockets, because a pipe
-// blocks a server that refuses a client which is still writing.
-func admits(t *testing.T, server *tls.Config, a *authority, client *tls.Config) bool {
+// admits reports whether a client completes the handshake. It uses sockets, because over a pipe a
+// server would block while rejecting a client that is still writing.
+func admits(t *testing.T, server *tls.Config, a *testCA, client *tls.Config) bool {
 	t.Helper()
 	l, err := tls.Listen("tcp", "127.0.0.1:0", server)
 	if err != nil {
@@ -102,7 +103,7 @@ func showing(c tls.Certificate) *tls.Config { return &tls.Config{Certificates: [
 
 func TestTLS_VersionsCiphersAndDepthHoldOnEveryListener(t *testing.T) {
 	a, files, near := tlsFiles(t)
-	far := a.below(t).client(t)
+	far := a.intermediate(t).client(t)
 	only12 := func(suites ...uint16) *tls.Config {
 		return &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: suites}
 	}
@@ -143,7 +144,7 @@ func TestTLS_VersionsCiphersAndDepthHoldOnEveryListener(t *testing.T) {
 
 func TestTLS_Revocation(t *testing.T) {
 	a, c, good := tlsFiles(t)
-	middle := a.below(t)
+	middle := a.intermediate(t)
 	gone, far := a.client(t), middle.client(t)
 	lists := t.TempDir()
 	c.tlsVerifyPeer, c.crl = true, []string{lists}
@@ -183,7 +184,7 @@ func TestTLS_Revocation(t *testing.T) {
 	expect("the list is half written", good, true, true, true)
 	a.revoke(t, root, -time.Hour)
 	expect("the list has expired", good, false, false, true)
-	newAuthority(t).revoke(t, root, time.Hour)
+	newTestCA(t).revoke(t, root, time.Hour)
 	expect("a stranger has signed the list", good, false, false, true)
 }
 

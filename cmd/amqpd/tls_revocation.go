@@ -16,27 +16,27 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// crlCheck says which certificates of a client's chain are looked up in revocation lists.
+// crlCheck selects which certificates of a client's chain are checked against revocation lists.
 type crlCheck uint8
 
 const (
 	crlOff        crlCheck = iota
-	crlPeer                // the client's own, whose issuer must have a current list
-	crlChain               // all but the root, likewise
-	crlBestEffort          // all but the root, in the lists that are there
+	crlPeer                // the client's own; its issuer must have a current list
+	crlChain               // all but the root; each issuer must have a current list
+	crlBestEffort          // all but the root, against the available lists
 )
 
 var crlChecks = []choice[crlCheck]{{"off", crlOff}, {"peer", crlPeer}, {"chain", crlChain}, {"best-effort", crlBestEffort}}
 
-// crlCheckOf translates RabbitMQ's words for crl_check.
+// crlCheckOf translates the values of RabbitMQ's crl_check.
 func crlCheckOf(text string) string {
 	return firstOf(map[string]string{"false": "off", "true": "chain", "best_effort": "best-effort"}[text], text)
 }
 
-// crlByHTTP stands in tls-crl for RabbitMQ's source http.
+// crlByHTTP represents RabbitMQ's source "http" in tls-crl.
 const crlByHTTP = "http"
 
-// crlSourcesOf lists RabbitMQ's sources of revocation lists, if it checks them.
+// crlSourcesOf lists RabbitMQ's sources of revocation lists, if checking is enabled.
 func crlSourcesOf(found []rabbitmq.Entry) (string, bool) {
 	var sources []string
 	for _, e := range found {
@@ -48,42 +48,42 @@ func crlSourcesOf(found []rabbitmq.Entry) (string, bool) {
 	return strings.Join(sources, ","), check != "" && check != "false"
 }
 
-// crlPaths accepts a list of files and folders.
+// crlPaths parses a list of files and directories.
 func crlPaths(text string) ([]string, error) {
 	paths := list(text)
 	if slices.Contains(paths, crlByHTTP) {
-		return nil, errors.New("asks crl_check to fetch revocation lists over HTTP, which amqpd does not do; download them into a folder and name that as the only source")
+		return nil, errors.New("asks crl_check to fetch revocation lists over HTTP, which amqpd does not do; download them into a directory and name that as the only source")
 	}
 	return paths, nil
 }
 
-// revocationLists are the lists in some files and folders. A certificate authority publishes
-// new ones every few days and a job copies them there, so each check looks for changes first.
+// revocationLists holds the lists from a set of files and directories. A CA publishes new lists every
+// few days and a job copies them there, so each check first looks for changes.
 type revocationLists struct {
 	paths []string
 	mode  crlCheck
 
 	mu    sync.Mutex
-	files map[string]*crlFile // guarded by mu: by path
+	files map[string]*crlFile // guarded by mu; by path
 }
 
-// crlFile is the lists of one file, as it was when it was read.
+// crlFile holds the lists of one file, as of when it was read.
 type crlFile struct {
 	info  os.FileInfo
 	lists []*revocationList
 }
 
-// revocationList is one list, indexed.
+// revocationList is one list, indexed by serial number.
 type revocationList struct {
 	*pkix.CertificateList
 	serials map[string]bool // of the revoked certificates, in decimal
-	signers map[string]bool // whether an issuer, by its DER, has signed the list
+	signers map[string]bool // whether an issuer, keyed by its DER, signed the list
 }
 
-// openRevocationLists reads the lists, of which there has to be one unless mode is best effort.
+// openRevocationLists reads the lists. There must be at least one, unless mode is best effort.
 func openRevocationLists(paths []string, mode crlCheck) (*revocationLists, error) {
 	if len(paths) == 0 {
-		return nil, errors.New("checking revocation needs lists; name their folder in tls-crl or ssl_options.crl_sources")
+		return nil, errors.New("checking revocation needs lists; name their directory in tls-crl or ssl_options.crl_sources")
 	}
 	r := &revocationLists{paths: paths, mode: mode}
 	if err := r.refresh(); err != nil {
@@ -100,8 +100,8 @@ func openRevocationLists(paths []string, mode crlCheck) (*revocationLists, error
 	return nil, fmt.Errorf("there is no revocation list in %s, so every client would be refused", strings.Join(paths, ", "))
 }
 
-// refresh reads the files that are new or have changed. A file that is caught half written
-// keeps its earlier lists. On an error all stays as it was. REQUIRES mu, or no other user.
+// refresh reads new and changed files. A half-written file keeps its previous lists, and an error
+// changes nothing. The caller holds mu or is the only user.
 func (r *revocationLists) refresh() error {
 	files := map[string]*crlFile{}
 	for _, path := range r.paths {
@@ -117,7 +117,7 @@ func (r *revocationLists) refresh() error {
 			if err != nil && name == path {
 				return fmt.Errorf("cannot read %s: %w", name, plainCause(err))
 			}
-			if err != nil || info.IsDir() { // a link that leads nowhere, or a file that is just being replaced
+			if err != nil || info.IsDir() { // a dangling symlink, or a file that is being replaced
 				continue
 			}
 			if files[name], err = r.files[name].update(name, info); err != nil {
@@ -129,7 +129,7 @@ func (r *revocationLists) refresh() error {
 	return nil
 }
 
-// update gives the lists of a file that f, which may be nil, was read from earlier.
+// update returns the current lists of a file. f is the result of the previous read, or nil.
 func (f *crlFile) update(path string, info os.FileInfo) (*crlFile, error) {
 	if f != nil && os.SameFile(f.info, info) && f.info.ModTime().Equal(info.ModTime()) && f.info.Size() == info.Size() {
 		return f, nil
@@ -146,7 +146,7 @@ func (f *crlFile) update(path string, info os.FileInfo) (*crlFile, error) {
 	for _, der := range encoded {
 		parsed, err := x509.ParseDERCRL(der) //nolint:staticcheck // ParseRevocationList refuses version 1, which openssl ca writes by default
 		if err != nil {
-			continue // such folders hold the authorities' certificates, too
+			continue // such directories also contain CA certificates
 		}
 		l := &revocationList{parsed, map[string]bool{}, map[string]bool{}}
 		for _, entry := range parsed.TBSCertList.RevokedCertificates {
@@ -160,7 +160,7 @@ func (f *crlFile) update(path string, info os.FileInfo) (*crlFile, error) {
 	return next, nil
 }
 
-// check refuses a verified chain, which ends with its root, if it has a revoked certificate.
+// check rejects a verified chain, which ends with its root, if it contains a revoked certificate.
 func (r *revocationLists) check(chain []*x509.Certificate) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -182,8 +182,8 @@ func (r *revocationLists) check(chain []*x509.Certificate) error {
 	return nil
 }
 
-// status tells whether a list of issuer names the certificate, and whether one of its lists has
-// not expired. REQUIRES mu.
+// status reports whether one of the issuer's lists revokes the certificate, and whether one of them is
+// still valid. The caller holds mu.
 func (r *revocationLists) status(certificate, issuer *x509.Certificate, now time.Time) (revoked, current bool) {
 	for _, file := range r.files {
 		for _, l := range file.lists {
@@ -197,7 +197,8 @@ func (r *revocationLists) status(certificate, issuer *x509.Certificate, now time
 	return revoked, current
 }
 
-// signedBy checks the signature once for each issuer, because that hashes the whole list.
+// signedBy reports whether issuer signed the list. The result is cached, because checking hashes the
+// whole list.
 func (l *revocationList) signedBy(issuer *x509.Certificate) bool {
 	signed, known := l.signers[string(issuer.Raw)]
 	if !known {

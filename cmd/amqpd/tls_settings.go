@@ -15,15 +15,15 @@ import (
 // definitions.
 type tlsSettings struct {
 	cert, key string   // PEM paths
-	password  string   // of key; "" none
-	ca        string   // PEM path, "" none
-	versions  []uint16 // nil: 1.2 and 1.3
-	ciphers   []uint16 // nil: Go's choice
-	depth     *int     // most intermediate certificates in the peer's chain; nil: any number
+	password  string   // of key; may be ""
+	ca        string   // PEM path; may be ""
+	versions  []uint16 // nil means 1.2 and 1.3
+	ciphers   []uint16 // nil means Go's defaults
+	depth     *int     // maximum intermediate certificates in the peer's chain; nil means any
 }
 
-// or gives the settings of a listener that may share the certificate of another: without one
-// of its own it takes that, and also its versions and ciphers unless it has its own.
+// or returns s with fallbacks from other. If s has no certificate, it takes other's, and also other's
+// versions and ciphers unless it sets its own.
 func (s tlsSettings) or(other tlsSettings) tlsSettings {
 	if s.cert != "" {
 		return s
@@ -43,10 +43,10 @@ type tlsGroup struct {
 	prefix  string
 	field   func(*config) *tlsSettings
 	changes change
-	rabbit  string // the groups of RabbitMQ's keys that fill it, separated by blanks
+	rabbit  string // the space-separated RabbitMQ key groups that supply it
 	certDoc string
 	caDoc   string
-	// ca takes the group's cacertfile, verify and fail_if_no_peer_cert.
+	// ca derives the CA file from the group's cacertfile, verify and fail_if_no_peer_cert.
 	ca func([]rabbitmq.Entry) (string, bool)
 }
 
@@ -54,30 +54,30 @@ var (
 	amqpTLS = tlsGroup{
 		prefix: "tls-", field: func(c *config) *tlsSettings { return &c.tls }, changes: connections, rabbit: "ssl_options",
 		certDoc: "PEM file with the server's certificate, followed by its chain",
-		caDoc:   "PEM file with the authorities that may sign a client's certificate", ca: authorities,
+		caDoc:   "PEM file with the CA certificates that may sign client certificates", ca: clientCA,
 	}
 	webTLS = tlsGroup{
 		prefix: "http-tls-", field: func(c *config) *tlsSettings { return &c.webTLS }, changes: connections,
 		rabbit:  "management.ssl management.listener.ssl_opts",
-		certDoc: "the certificate of the management API and the console; empty takes tls-cert with its key, versions and ciphers",
-		caDoc:   "PEM file with authorities: a client of the management API with TLS has to show a certificate that one of them signed, beside its password; empty asks for none",
-		ca:      webAuthorities,
+		certDoc: "certificate of the management API and the console; empty uses tls-cert with its key, versions and ciphers",
+		caDoc:   "PEM file with CA certificates; TLS clients of the management API then need a certificate signed by one of them, in addition to a password; empty requires no certificate",
+		ca:      webClientCA,
 	}
 	metricsTLS = tlsGroup{
 		prefix: "metrics-tls-", field: func(c *config) *tlsSettings { return &c.metricsTLS }, changes: connections, rabbit: "prometheus.ssl",
-		certDoc: "the certificate of metrics-tls-listen; empty takes tls-cert with its key, versions and ciphers",
-		caDoc:   "PEM file with authorities: a client of metrics-tls-listen has to show a certificate that one of them signed; empty asks for none",
-		ca:      webAuthorities,
+		certDoc: "certificate of metrics-tls-listen; empty uses tls-cert with its key, versions and ciphers",
+		caDoc:   "PEM file with CA certificates; clients of metrics-tls-listen then need a certificate signed by one of them; empty requires no certificate",
+		ca:      webClientCA,
 	}
 	definitionsTLS = tlsGroup{
 		prefix: "definitions-tls-", field: func(c *config) *tlsSettings { return &c.definitionsTLS }, changes: atStart, rabbit: "definitions.tls",
-		certDoc: "the client certificate with which definitions are fetched over HTTPS; empty shows none",
-		caDoc:   "PEM file with the authorities that may sign the certificate of the server with the definitions; empty: those of the system",
+		certDoc: "client certificate for fetching definitions over HTTPS; empty presents none",
+		caDoc:   "PEM file with the CA certificates for the definitions server; empty uses the system's",
 		ca:      func(found []rabbitmq.Entry) (string, bool) { return valueOf(found, ".cacertfile"), true },
 	}
 )
 
-// keys gives RabbitMQ's keys of some options in the group, in the order of the options.
+// keys returns the group's RabbitMQ keys for the given options, in their order.
 func (g tlsGroup) keys(options string) string {
 	var keys []string
 	for option := range strings.FieldsSeq(options) {
@@ -88,7 +88,7 @@ func (g tlsGroup) keys(options string) string {
 	return strings.Join(keys, " ")
 }
 
-// rows are the settings of the group.
+// rows returns the group's settings.
 func (g tlsGroup) rows() []setting {
 	text := func(field func(*tlsSettings) *string, parse func(string) (string, error)) func(*config, string) error {
 		return into(func(c *config) *string { return field(g.field(c)) }, parse)
@@ -105,7 +105,7 @@ func (g tlsGroup) rows() []setting {
 			set:    text(func(s *tlsSettings) *string { return &s.key }, anyText),
 		},
 		{
-			key: "key-password", kind: "text", secret: true, doc: "the password of " + g.prefix + "key, if it has one",
+			key: "key-password", kind: "text", secret: true, doc: "password of " + g.prefix + "key, if it has one",
 			rabbit: rabbitKeys{keys: g.keys("password")},
 			set:    text(func(s *tlsSettings) *string { return &s.password }, optionalPassword),
 		},
@@ -115,17 +115,17 @@ func (g tlsGroup) rows() []setting {
 			set:    text(func(s *tlsSettings) *string { return &s.ca }, anyText),
 		},
 		{
-			key: "depth", kind: "number", doc: "how many intermediate certificates may be between the other side's certificate and " + g.prefix + "ca; empty is any number",
+			key: "depth", kind: "number", doc: "maximum number of intermediate certificates between the peer's certificate and " + g.prefix + "ca; empty allows any",
 			rabbit: rabbitKeys{keys: g.keys("depth")},
 			set:    into(func(c *config) **int { return &g.field(c).depth }, chainDepth),
 		},
 		{
-			key: "versions", kind: "list", doc: "the TLS versions that are allowed, of 1.2 and 1.3; empty is both",
+			key: "versions", kind: "list", doc: "allowed TLS versions, from 1.2 and 1.3; empty allows both",
 			rabbit: rabbitKeys{keys: g.keys("versions.$version") + " " + erlangVersions, text: versionsOf},
 			set:    into(func(c *config) *[]uint16 { return &g.field(c).versions }, tlsVersions),
 		},
 		{
-			key: "ciphers", kind: "list", doc: "the cipher suites that are allowed, by their standard or OpenSSL's names; empty is Go's choice",
+			key: "ciphers", kind: "list", doc: "allowed cipher suites, by IANA or OpenSSL name; empty uses Go's defaults",
 			rabbit: rabbitKeys{keys: g.keys("ciphers.$cipher"), text: joinedValues},
 			set:    into(func(c *config) *[]uint16 { return &g.field(c).ciphers }, cipherSuites),
 		},
@@ -141,58 +141,58 @@ var tlsRows = slices.Concat(amqpTLS.rows(), []setting{
 	{
 		key: "tls-verify-peer", kind: "switch", def: "false",
 		changes: connections,
-		doc:     "refuse a TLS client without a certificate that tls-ca signed; needs tls-ca",
+		doc:     "reject TLS clients without a certificate signed by tls-ca; needs tls-ca",
 		rabbit:  rabbitKeys{keys: "ssl_options.verify ssl_options.fail_if_no_peer_cert", text: mustVerify},
 		set:     into(func(c *config) *bool { return &c.tlsVerifyPeer }, yesOrNo),
 	},
 	{
 		key: "tls-crl-check", kind: "off|peer|chain|best-effort", def: "off",
 		changes: connections,
-		doc: "refuse a client whose certificate is revoked: peer checks that certificate and chain also its intermediate ones, " +
-			"and both need a current list of each issuer; best-effort checks the chain against the lists that are there",
+		doc: "reject clients with a revoked certificate: peer checks the client's certificate " +
+			"and chain also the intermediate ones, and both need a current list from each issuer; best-effort checks the " +
+			"chain against the available lists",
 		rabbit: rabbitKeys{keys: "ssl_options.crl_check", text: each(crlCheckOf)},
 		set:    into(func(c *config) *crlCheck { return &c.crlCheck }, oneOf(crlChecks)),
 	},
 	{
 		key: "tls-crl", kind: "list",
 		changes: connections,
-		doc:     "files with revocation lists in PEM or DER, or folders of them; a file that changes is read again at the next handshake",
+		doc:     "files with revocation lists in PEM or DER, or directories of them; a changed file is reread at the next handshake",
 		rabbit:  rabbitKeys{keys: "ssl_options.crl_sources.$index ssl_options.crl_sources.$index.path ssl_options.crl_check", text: crlSourcesOf},
 		set:     into(func(c *config) *[]string { return &c.crl }, crlPaths),
 	},
 }, webTLS.rows(), metricsTLS.rows())
 
-// verifies tells whether RabbitMQ would verify a client's certificate.
+// verifies reports whether RabbitMQ would verify a client's certificate.
 func verifies(found []rabbitmq.Entry) bool { return valueOf(found, ".verify") == "verify_peer" }
 
-// demandsCertificate tells whether RabbitMQ would refuse a client without a certificate.
-// Since Erlang 26 verify_peer does, unless fail_if_no_peer_cert says otherwise.
+// demandsCertificate reports whether RabbitMQ would reject a client without a certificate. Since
+// Erlang 26, verify_peer implies that unless fail_if_no_peer_cert is false.
 func demandsCertificate(found []rabbitmq.Entry) bool {
 	return verifies(found) && valueOf(found, ".fail_if_no_peer_cert") != "false"
 }
 
-// noAuthorities stands for a cacertfile that verify_peer needs and that is not set. No file
-// has this name, so the start stops.
-const noAuthorities = "(verify_peer needs a cacertfile)"
+// missingCA replaces a cacertfile that verify_peer needs but that is not set. No file has this name,
+// so the start fails.
+const missingCA = "(verify_peer needs a cacertfile)"
 
-// authorities are those that sign clients' certificates, which are looked at only where
-// RabbitMQ verifies them.
-func authorities(found []rabbitmq.Entry) (string, bool) {
+// clientCA returns the CA file for client certificates, but only if RabbitMQ would verify them.
+func clientCA(found []rabbitmq.Entry) (string, bool) {
 	return valueOf(found, ".cacertfile"), verifies(found)
 }
 
-// mustVerify is demandsCertificate as the text of a switch.
+// mustVerify returns demandsCertificate as the text of a boolean setting.
 func mustVerify(found []rabbitmq.Entry) (string, bool) {
 	return strconv.FormatBool(demandsCertificate(found)), true
 }
 
-// webAuthorities are those that have to have signed a client's certificate. One that need not be
-// there says nothing of who the client is.
-func webAuthorities(found []rabbitmq.Entry) (string, bool) {
-	return cmp.Or(valueOf(found, ".cacertfile"), noAuthorities), demandsCertificate(found)
+// webClientCA returns the CA file for HTTP clients, but only if a certificate is mandatory. An
+// optional certificate says nothing about who the client is.
+func webClientCA(found []rabbitmq.Entry) (string, bool) {
+	return cmp.Or(valueOf(found, ".cacertfile"), missingCA), demandsCertificate(found)
 }
 
-// erlangVersions are the TLS versions of all of Erlang, which count where a group has none.
+// erlangVersions are the keys of Erlang's global TLS versions, which apply if a group sets none.
 const erlangVersions = "ssl.protocol_version ssl.protocol_version.$version ssl.versions.$version"
 
 // versionsOf lists the versions of a group, or else Erlang's.
@@ -213,8 +213,8 @@ func joinedValues(found []rabbitmq.Entry) (string, bool) {
 	return strings.Join(values, ","), true
 }
 
-// tlsVersions accepts 1.2 and 1.3, also as Erlang's tlsv1.2. Older versions may be in the list,
-// and are never spoken.
+// tlsVersions parses 1.2 and 1.3, also in Erlang's form tlsv1.2. Older versions may be listed but are
+// never used.
 func tlsVersions(text string) (versions []uint16, err error) {
 	for _, name := range list(text) {
 		switch strings.TrimPrefix(strings.ToLower(name), "tlsv") {
@@ -233,8 +233,8 @@ func tlsVersions(text string) (versions []uint16, err error) {
 	return versions, nil
 }
 
-// cipherSuites gives those suites of a list that Go considers secure. The others are never
-// offered, which can only keep more clients out.
+// cipherSuites returns the listed suites that Go considers secure. The others are never offered, which
+// can only exclude more clients.
 func cipherSuites(text string) (ids []uint16, err error) {
 	for _, name := range list(text) {
 		for _, suite := range tls.CipherSuites() {
@@ -249,14 +249,13 @@ func cipherSuites(text string) (ids []uint16, err error) {
 	return ids, nil
 }
 
-// bareSuite reduces the name of a cipher suite to what its standard and OpenSSL's names have
-// in common.
+// bareSuite normalises a cipher suite's name, so that its IANA and OpenSSL names compare equal.
 func bareSuite(name string) string {
 	name = strings.NewReplacer("TLS_", "", "WITH_", "", "CBC_", "", "_", "", "-", "").Replace(strings.ToUpper(name))
 	return strings.Replace(name, "POLY1305SHA256", "POLY1305", 1)
 }
 
-// chainDepth accepts a number of certificates, or nothing.
+// chainDepth parses an optional number of certificates.
 func chainDepth(text string) (*int, error) {
 	if text == "" {
 		return nil, nil
@@ -265,7 +264,7 @@ func chainDepth(text string) (*int, error) {
 	return new(int(n)), err
 }
 
-// optionalPassword accepts what password does, and nothing.
+// optionalPassword is like password, but also accepts an empty value.
 func optionalPassword(text string) (string, error) {
 	if text == "" {
 		return "", nil

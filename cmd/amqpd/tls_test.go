@@ -25,16 +25,16 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// authority signs certificates in tests.
-type authority struct {
+// testCA signs certificates in tests.
+type testCA struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// newAuthority makes a self-signed authority.
-func newAuthority(t *testing.T) *authority {
+// newTestCA creates a self-signed CA.
+func newTestCA(t *testing.T) *testCA {
 	t.Helper()
-	a := &authority{key: newKey(t)}
+	a := &testCA{key: newKey(t)}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "authority"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
@@ -50,7 +50,7 @@ func newAuthority(t *testing.T) *authority {
 	return a
 }
 
-// newKey makes a private key.
+// newKey generates a private key.
 func newKey(t *testing.T) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -60,8 +60,8 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 	return key
 }
 
-// issue writes a certificate for name and 127.0.0.1 with its key to the paths.
-func (a *authority) issue(t *testing.T, name, certPath, keyPath string) {
+// issue writes a certificate for name and 127.0.0.1, and its key, to the given paths.
+func (a *testCA) issue(t *testing.T, name, certPath, keyPath string) {
 	t.Helper()
 	key := newKey(t)
 	template := &x509.Certificate{
@@ -82,14 +82,14 @@ func (a *authority) issue(t *testing.T, name, certPath, keyPath string) {
 	writePEM(t, keyPath, "EC PRIVATE KEY", keyDER)
 }
 
-// pool trusts the authority.
-func (a *authority) pool() *x509.CertPool {
+// pool returns a pool that trusts the CA.
+func (a *testCA) pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
 	return pool
 }
 
-// writePEM writes one block.
+// writePEM writes one PEM block.
 func writePEM(t *testing.T, path, kind string, der []byte) {
 	t.Helper()
 	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
@@ -97,12 +97,12 @@ func writePEM(t *testing.T, path, kind string, der []byte) {
 	}
 }
 
-// tlsFiles writes an authority, a server's certificate and a client's.
-func tlsFiles(t *testing.T) (a *authority, c *config, client tls.Certificate) {
+// tlsFiles writes a CA, a server certificate and a client certificate.
+func tlsFiles(t *testing.T) (a *testCA, c *config, client tls.Certificate) {
 	t.Helper()
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
-	a = newAuthority(t)
+	a = newTestCA(t)
 	a.issue(t, "server", file("cert.pem"), file("key.pem"))
 	a.issue(t, "client", file("client.pem"), file("client-key.pem"))
 	writePEM(t, file("ca.pem"), "CERTIFICATE", a.cert.Raw)
@@ -113,15 +113,14 @@ func tlsFiles(t *testing.T) (a *authority, c *config, client tls.Certificate) {
 	return a, &config{amqpsListen: []string{":0"}, tls: tlsSettings{cert: file("cert.pem"), key: file("key.pem"), ca: file("ca.pem")}}, client
 }
 
-// shake makes a TLS connection to a server with certs for AMQP.
+// shake performs a TLS handshake with an AMQP server that uses certs.
 func shake(t *testing.T, certs *certificates, client *tls.Config) (name string, err error) {
 	t.Helper()
 	return shakeWith(t, certs.listenerConfig(), client)
 }
 
-// shakeWith makes a TLS connection to a server and gives the name on
-// the server's certificate. Reading a byte brings out a refusal of the
-// client's certificate, which TLS 1.3 reports after the handshake.
+// shakeWith performs a TLS handshake and returns the name on the server's certificate. It then reads a
+// byte, because TLS 1.3 reports a rejected client certificate only after the handshake.
 func shakeWith(t *testing.T, with, client *tls.Config) (name string, err error) {
 	t.Helper()
 	near, far := net.Pipe()
@@ -147,7 +146,7 @@ func shakeWith(t *testing.T, with, client *tls.Config) (name string, err error) 
 
 func TestCertificates_ClientVersionsAndPeers(t *testing.T) {
 	a, c, client := tlsFiles(t)
-	stranger := newAuthority(t)
+	stranger := newTestCA(t)
 	strangerDir := t.TempDir()
 	stranger.issue(t, "stranger", filepath.Join(strangerDir, "c"), filepath.Join(strangerDir, "k"))
 	foreign, err := tls.LoadX509KeyPair(filepath.Join(strangerDir, "c"), filepath.Join(strangerDir, "k"))
@@ -182,13 +181,13 @@ func TestCertificates_ClientVersionsAndPeers(t *testing.T) {
 	}
 }
 
-// tickets counts the session tickets that a client got.
+// tickets counts the session tickets that a client received.
 type tickets int
 
 func (*tickets) Get(string) (*tls.ClientSessionState, bool)    { return nil, false }
 func (n *tickets) Put(_ string, state *tls.ClientSessionState) { *n += 1 }
 
-// Nothing comes between the handshake and AMQP.
+// The server sends nothing between the TLS handshake and AMQP.
 func TestCertificates_NoSessionTickets(t *testing.T) {
 	a, c, _ := tlsFiles(t)
 	certs, err := loadCertificates(c)
@@ -272,13 +271,13 @@ func TestLoadCertificates_Refusals(t *testing.T) {
 	}
 }
 
-// A client logs in by its certificate as the user that ssl-cert-login-from names.
+// A client logs in with its certificate as the user that ssl-cert-login-from selects.
 func TestServe_LoginByCertificate(t *testing.T) {
 	a, files, client := tlsFiles(t)
 	definitions := filepath.Join(t.TempDir(), "users.json")
 	for _, test := range []struct {
 		args []string
-		user string // "": refused
+		user string // "" means rejected
 	}{
 		{nil, "client"},
 		{[]string{"--ssl-cert-login-from", "distinguished_name"}, "CN=client"},
@@ -317,7 +316,7 @@ func TestServe_LoginByCertificate(t *testing.T) {
 	}
 }
 
-// With EXTERNAL alone no password opens an AMQP connection, and the management API still takes one.
+// With only EXTERNAL, AMQP rejects all passwords, while the management API still accepts them.
 func TestServe_ExternalAlone(t *testing.T) {
 	a, files, client := tlsFiles(t)
 	definitions := filepath.Join(t.TempDir(), "users.json")
@@ -363,7 +362,7 @@ func TestServe_ExternalAlone(t *testing.T) {
 	}
 }
 
-// The management API shows a certificate of its own, and asks for one where it is told to.
+// The management API presents its own certificate, and requires a client certificate if configured to.
 func TestCertificates_OfTheManagement(t *testing.T) {
 	a, c, client := tlsFiles(t)
 	c.httpsListen = []string{":0"}
@@ -373,7 +372,7 @@ func TestCertificates_OfTheManagement(t *testing.T) {
 	for _, test := range []struct {
 		cert, key, ca string
 		client        []tls.Certificate
-		name          string // "": refused
+		name          string // "" means rejected
 	}{
 		{"", "", "", nil, "server"},
 		{cert, key, "", nil, "console"},

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// unit reads the lines of packaging/amqpd.service by their key.
+// unit reads packaging/amqpd.service into a map by key.
 func unit(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("../../packaging/amqpd.service")
@@ -27,10 +27,10 @@ func unit(t *testing.T) map[string]string {
 	return keys
 }
 
-// What systemd.service(5) says of Restart=on-failure and RestartPreventExitStatus=,
-// applied to what the process does in each situation. It stands in for systemd,
+// This test applies the rules of systemd.service(5) for Restart=on-failure and
+// RestartPreventExitStatus= to the way the process exits in each situation. It stands in for systemd,
 // which a test cannot start.
-func TestUnit_RestartsWhatARestartCanMend(t *testing.T) {
+func TestUnit_RestartsOnlyWhenUseful(t *testing.T) {
 	u := unit(t)
 	if u["Restart"] != "on-failure" || u["StartLimitIntervalSec"] != "0" || !strings.Contains(u["After"]+u["Wants"], "network-online.target") {
 		t.Fatalf("the rules are others than this test knows: %v", u)
@@ -51,7 +51,7 @@ func TestUnit_RestartsWhatARestartCanMend(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		args []string
-		send os.Signal // to a running node; nil: it ends by itself
+		send os.Signal // sent to the running node; nil if it exits on its own
 		want bool
 	}{
 		{"clean stop", nil, syscall.SIGTERM, false},
@@ -81,7 +81,7 @@ func TestUnit_RestartsWhatARestartCanMend(t *testing.T) {
 	}
 }
 
-// The unit's command line is one that there is.
+// The unit's command line is valid.
 func TestUnit_Command(t *testing.T) {
 	words := strings.Fields(unit(t)["ExecStart"])
 	flags := pflag.NewFlagSet("unit", pflag.ContinueOnError)
@@ -91,8 +91,8 @@ func TestUnit_Command(t *testing.T) {
 	}
 }
 
-// The rule that rotates logs sends SIGHUP to every process named amqpd; a check
-// goes on. This one is held up by a file that is a pipe.
+// Log rotation sends SIGHUP to every process named amqpd, and a running check must survive that. The
+// test keeps the check waiting on a named pipe.
 func TestRun_CheckOutlivesSIGHUP(t *testing.T) {
 	data := t.TempDir()
 	pipe := filepath.Join(data, "FORMAT")
@@ -103,7 +103,7 @@ func TestRun_CheckOutlivesSIGHUP(t *testing.T) {
 	if err := check.Start(); err != nil {
 		t.Fatal(err)
 	}
-	in, err := os.OpenFile(pipe, os.O_WRONLY, 0) // waits until the check reads it
+	in, err := os.OpenFile(pipe, os.O_WRONLY, 0) // blocks until the check opens it
 	if err != nil {
 		t.Fatal(err)
 	}

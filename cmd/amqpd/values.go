@@ -18,10 +18,9 @@ import (
 	"amqpd/store"
 )
 
-// The parsers of the settings table: text in, checked value out. Each error is
-// the end of a sentence, see setting.set.
+// This file holds the parsers of the settings table. Each error completes a sentence; see setting.set.
 
-// choice is one word of a setting that takes one of a few.
+// choice is one allowed value of an enumerated setting.
 type choice[T any] struct {
 	word  string
 	value T
@@ -35,20 +34,20 @@ var syncModes = []choice[store.SyncMode]{
 	{"always", store.SyncAlways}, {"interval", store.SyncInterval}, {"os", store.SyncOS},
 }
 
-// partitionHandlings are RabbitMQ's words for whether a node pauses that does not reach a majority.
+// partitionHandlings maps RabbitMQ's strategies to whether a node in the minority pauses.
 var partitionHandlings = []choice[bool]{{"ignore", false}, {"autoheal", false}, {"pause_minority", true}}
 
-// pausesMinority reads one of them.
+// pausesMinority parses cluster-partition-handling.
 func pausesMinority(text string) (bool, error) {
 	if why, lacks := (rabbitmq.Entry{Key: "cluster_partition_handling", Value: text}).NotHere(); lacks {
-		return false, errors.New("does not work here: " + why)
+		return false, errors.New("is not supported: " + why)
 	}
 	return oneOf(partitionHandlings)(text)
 }
 
 var logFormats = []choice[string]{{"text", "text"}, {"json", "json"}}
 
-// words are choices that stand for themselves.
+// words returns choices whose values are their names.
 func words(names []string) (choices []choice[string]) {
 	for _, name := range names {
 		choices = append(choices, choice[string]{name, name})
@@ -67,15 +66,15 @@ func oneOf[T any](choices []choice[T]) func(string) (T, error) {
 			words = append(words, c.word)
 		}
 		var zero T
-		return zero, fmt.Errorf("is none of %s", strings.Join(words, ", "))
+		return zero, fmt.Errorf("is not one of %s", strings.Join(words, ", "))
 	}
 }
 
-// mechanisms accepts names of SASL mechanisms, one at least.
+// mechanisms parses a non-empty list of SASL mechanisms.
 func mechanisms(text string) ([]string, error) {
 	names := list(text)
 	if len(names) == 0 {
-		return nil, errors.New("names no mechanism that is here, so no client could log in")
+		return nil, errors.New("names no supported mechanism, so no client could log in")
 	}
 	for _, name := range names {
 		if _, err := oneOf(words(auth.MechanismNames(true)))(name); err != nil {
@@ -88,7 +87,7 @@ func mechanisms(text string) ([]string, error) {
 // anyText accepts everything; the code that uses the value checks it.
 func anyText(text string) (string, error) { return text, nil }
 
-// nonEmpty accepts everything but nothing.
+// nonEmpty accepts any non-empty text.
 func nonEmpty(text string) (string, error) {
 	if text == "" {
 		return "", errors.New("is empty; give it a value")
@@ -96,15 +95,15 @@ func nonEmpty(text string) (string, error) {
 	return text, nil
 }
 
-// password accepts what nonEmpty does, but not what RabbitMQ has encrypted.
+// password accepts any non-empty text, except a value encrypted by RabbitMQ.
 func password(text string) (string, error) {
 	if strings.HasPrefix(text, "encrypted:") {
-		return "", errors.New("is encrypted by RabbitMQ, and only that can read it; write the password itself, or $(<FILE) for one in a file")
+		return "", errors.New("is encrypted by RabbitMQ, and amqpd cannot decrypt it; write the password itself, or $(<FILE) to read it from a file")
 	}
 	return nonEmpty(text)
 }
 
-// pathPrefix accepts the beginning of a URL's path, with slashes at its ends or without.
+// pathPrefix parses a URL path prefix. Leading and trailing slashes are optional.
 func pathPrefix(text string) (string, error) {
 	text = strings.Trim(text, "/")
 	if text == "" {
@@ -125,7 +124,7 @@ func yesOrNo(text string) (bool, error) {
 	return v, nil
 }
 
-// number accepts whole numbers from low to high.
+// number accepts integers from low to high.
 func number[T ~uint16 | ~uint32](low, high T) func(string) (T, error) {
 	return func(text string) (T, error) {
 		n, err := strconv.ParseUint(text, 10, 64)
@@ -136,7 +135,7 @@ func number[T ~uint16 | ~uint32](low, high T) func(string) (T, error) {
 	}
 }
 
-// duration accepts Go's form from low to high; a bare 0 needs no unit.
+// duration accepts a Go duration from low to high. 0 needs no unit.
 func duration(low, high time.Duration) func(string) (time.Duration, error) {
 	return func(text string) (time.Duration, error) {
 		d, err := time.ParseDuration(text)
@@ -147,8 +146,8 @@ func duration(low, high time.Duration) func(string) (time.Duration, error) {
 	}
 }
 
-// units are the suffixes of a size. A bare M or G is refused on purpose: half
-// of all tools read it as 1000s and half as 1024s.
+// units lists the suffixes of a size. A bare M or G is rejected on purpose: some tools read it as a
+// power of 1000 and others as a power of 1024.
 var units = []choice[float64]{
 	{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30}, {"tib", 1 << 40},
 	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9}, {"tb", 1e12}, {"b", 1}, {"", 1},
@@ -168,7 +167,7 @@ func size(low, high uint64) func(string) (uint64, error) {
 	}
 }
 
-// narrow fits a size whose bounds are below 4 GiB into 32 bits.
+// narrow converts a size parser whose limits are below 4 GiB to return uint32.
 func narrow(parse func(string) (uint64, error)) func(string) (uint32, error) {
 	return func(text string) (uint32, error) {
 		n, err := parse(text)
@@ -176,7 +175,7 @@ func narrow(parse func(string) (uint64, error)) func(string) (uint32, error) {
 	}
 }
 
-// parseBytes reads a decimal number with an optional unit of the table.
+// parseBytes parses a decimal number with an optional suffix from units.
 func parseBytes(text string) (uint64, bool) {
 	lower := strings.ToLower(strings.TrimSpace(text))
 	for _, u := range units {
@@ -193,14 +192,14 @@ func parseBytes(text string) (uint64, bool) {
 	return 0, false
 }
 
-// memoryLimit is the memory-limit setting: a share of the memory there is, or
-// a number of bytes. Exactly one of the two is above 0.
+// memoryLimit is the memory-limit setting: a fraction of the available memory, or a number of bytes.
+// Exactly one of the two is above 0.
 type memoryLimit struct {
 	fraction float64 // 0 < fraction <= 1
 	bytes    uint64
 }
 
-// parseMemoryLimit accepts 0.6 (up to 1, no unit: a fraction) and 2GiB.
+// parseMemoryLimit accepts a fraction up to 1, such as 0.6, or a size, such as 2GiB.
 func parseMemoryLimit(text string) (memoryLimit, error) {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && f > 0 && f <= 1 {
 		return memoryLimit{fraction: f}, nil
@@ -212,8 +211,8 @@ func parseMemoryLimit(text string) (memoryLimit, error) {
 	return memoryLimit{bytes: n}, nil
 }
 
-// of gives the limit in bytes on a machine with total bytes of memory; 0 when
-// it is a fraction of a total that is not known.
+// of returns the limit in bytes on a machine with total bytes of memory. It returns 0 for a fraction
+// of an unknown total.
 func (l memoryLimit) of(total uint64) uint64 {
 	if l.bytes > 0 {
 		return l.bytes
@@ -221,7 +220,7 @@ func (l memoryLimit) of(total uint64) uint64 {
 	return uint64(l.fraction * float64(total))
 }
 
-// list splits at commas, without blanks and without empty items.
+// list splits text at commas, trimming spaces and dropping empty items.
 func list(text string) []string {
 	var items []string
 	for item := range strings.SplitSeq(text, ",") {
@@ -232,9 +231,8 @@ func list(text string) []string {
 	return items
 }
 
-// users accepts a list of names; the word none is the empty list, because an
-// empty environment variable counts as not set. It never returns nil, which stands
-// for the default further down.
+// users parses a list of names. "none" is the empty list, because an empty environment variable counts
+// as not set. It never returns nil, which the broker takes to mean the default.
 func users(text string) ([]string, error) {
 	if text == "none" {
 		text = ""
@@ -253,7 +251,7 @@ func addresses(text string) ([]string, error) {
 	return items, nil
 }
 
-// optionalAddress accepts one host:port or nothing.
+// optionalAddress accepts one host:port or an empty value.
 func optionalAddress(text string) (string, error) {
 	if text == "" {
 		return "", nil
@@ -261,8 +259,8 @@ func optionalAddress(text string) (string, error) {
 	return text, checkAddress(text)
 }
 
-// checkAddress tells whether a is host:port with a port number; the host may
-// be empty (every interface) and IPv6 hosts stand in brackets.
+// checkAddress checks that a is host:port with a numeric port. An empty host means all interfaces, and
+// IPv6 hosts need brackets.
 func checkAddress(a string) error {
 	_, port, err := net.SplitHostPort(a)
 	if err == nil {
@@ -274,12 +272,12 @@ func checkAddress(a string) error {
 	return nil
 }
 
-// nodeName accepts name@host, with <hostname> replaced by the machine's.
+// nodeName parses name@host, and replaces <hostname> with the machine's host name.
 func nodeName(text string) (string, error) {
 	if strings.Contains(text, "<hostname>") {
 		host, err := os.Hostname()
 		if err != nil {
-			return "", fmt.Errorf("needs this machine's host name, which it does not tell (%w); write the name out", err)
+			return "", fmt.Errorf("needs this machine's host name, which is unavailable (%w); write the name out", err)
 		}
 		text = strings.ReplaceAll(text, "<hostname>", host)
 	}
@@ -290,14 +288,13 @@ func nodeName(text string) (string, error) {
 	return text, nil
 }
 
-// plainName tells whether s is a non-empty run of characters that are safe in
-// a node's name, a file's name and a URL.
+// plainName reports whether s is non-empty and safe in a node name, a file name and a URL.
 func plainName(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
 	})
 }
 
-// nearest gives the candidate with the fewest edits from word, the first of
-// equals. There must be a candidate.
+// nearest returns the first candidate with the smallest edit distance from word. There must be at
+// least one candidate.
 func nearest(word string, candidates []string) string { return ctl.Nearest(word, candidates) }

@@ -140,8 +140,8 @@ func TestNearest(t *testing.T) {
 	}
 }
 
-// Every row is whole: a reader of help or docs never meets a blank.
-func TestSettings_RowsAreWhole(t *testing.T) {
+// Every row is complete, so that help and docs have no blanks.
+func TestSettings_RowsAreComplete(t *testing.T) {
 	seen := map[string]bool{}
 	for _, s := range settings {
 		if s.key == "" || s.kind == "" || s.doc == "" || s.set == nil {

@@ -6,12 +6,11 @@ import (
 	"runtime/debug"
 )
 
-// version is what this build calls itself. Releases set it with
-// -ldflags "-X main.version=...".
+// version is this build's version. Releases set it with -ldflags "-X main.version=...".
 var version = "0.1.0-dev"
 
-// versionLine is the answer of `amqpd version`: the version, the commit where
-// the build recorded one, the Go release and the platform.
+// versionLine returns the output of `amqpd version`: the version, the commit if the build recorded
+// one, the Go release and the platform.
 func versionLine() string {
 	commit := ""
 	if info, ok := debug.ReadBuildInfo(); ok {

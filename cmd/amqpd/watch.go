@@ -8,28 +8,27 @@ import (
 	"time"
 )
 
-// How often the gauges are read at least and at most, and how far a reading must
-// come back past the limit before its alarm goes off: a node at the limit would
-// otherwise block and unblock its publishers all the time.
+// The longest and shortest intervals between readings, and how far a reading must recover before its
+// alarm clears. Without that margin, a node at the limit would constantly block and unblock its
+// publishers.
 const (
 	watchInterval   = time.Second
 	watchShortest   = 10 * time.Millisecond
-	diskRate        = 1 << 30 // bytes a second: no disk is filled faster
-	memoryClearedAt = 0.95    // of the limit: off at or below
-	diskClearedAt   = 1.05    // of the limit: off at or above
+	diskRate        = 1 << 30 // bytes per second; no disk fills faster
+	memoryClearedAt = 0.95    // fraction of the limit at or below which the alarm clears
+	diskClearedAt   = 1.05    // fraction of the limit at or above which the alarm clears
 	releaseInterval = 10 * time.Second
 )
 
-// gauge is one reading with its limit and the alarm that follows from it.
-// The watcher guards it.
+// gauge is a monitored resource with its limit and alarm state. The watcher's mutex guards it.
 type gauge struct {
-	name  string // as the log names the alarm
-	limit uint64 // bytes; 0: never an alarm
-	// short tells whether value is beyond the limit, cleared whether it is far
-	// enough back. Between the two the alarm stays as it is.
-	short, cleared func(value, limit uint64) bool
-	// lasts is how long after a value within the limit another can be beyond it at
-	// the earliest; nil: watchInterval.
+	name  string // the alarm's name in the log
+	limit uint64 // bytes; 0 disables the alarm
+	// exceeded reports whether value is past the limit, and cleared whether it has recovered enough.
+	// In between, the alarm keeps its state.
+	exceeded, cleared func(value, limit uint64) bool
+	// lasts returns the shortest time in which value could pass the limit. If it is nil, watchInterval
+	// is used.
 	lasts      func(value, limit uint64) time.Duration
 	read       func(limit uint64) (uint64, error)
 	raise      func(on bool)
@@ -37,34 +36,34 @@ type gauge struct {
 	unreadable bool // the last reading failed, and that was logged
 }
 
-// memoryGauge raises when the process uses more than limit.
+// memoryGauge raises its alarm when the process uses more than limit.
 func memoryGauge(limit uint64, read func(limit uint64) (uint64, error), raise func(bool)) *gauge {
 	return &gauge{
 		name: "memory", limit: limit, read: read, raise: raise,
-		short:   func(used, limit uint64) bool { return used > limit },
-		cleared: func(used, limit uint64) bool { return float64(used) <= memoryClearedAt*float64(limit) },
+		exceeded: func(used, limit uint64) bool { return used > limit },
+		cleared:  func(used, limit uint64) bool { return float64(used) <= memoryClearedAt*float64(limit) },
 	}
 }
 
-// diskGauge raises when less than limit is free.
+// diskGauge raises its alarm when less than limit is free.
 func diskGauge(limit uint64, read func(limit uint64) (uint64, error), raise func(bool)) *gauge {
 	return &gauge{
 		name: "disk", limit: limit, read: read, raise: raise,
-		short:   func(free, limit uint64) bool { return free < limit },
-		cleared: func(free, limit uint64) bool { return float64(free) >= diskClearedAt*float64(limit) },
+		exceeded: func(free, limit uint64) bool { return free < limit },
+		cleared:  func(free, limit uint64) bool { return float64(free) >= diskClearedAt*float64(limit) },
 		lasts: func(free, limit uint64) time.Duration {
 			return time.Duration(float64(free-limit) / diskRate * float64(time.Second))
 		},
 	}
 }
 
-// check takes one reading and raises or clears the alarm where it changed, and
-// returns when to look again. A reading that fails changes nothing.
+// check takes one reading, raises or clears the alarm if necessary, and returns the time until the
+// next reading. A failed reading changes nothing.
 func (g *gauge) check(log *slog.Logger) (again time.Duration) {
 	if g.limit == 0 {
 		if g.on {
 			g.on = false
-			log.Info("alarm off: it has no limit any more", "alarm", g.name)
+			log.Info("alarm off: its limit was removed", "alarm", g.name)
 			g.raise(false)
 		}
 		return watchInterval
@@ -72,14 +71,14 @@ func (g *gauge) check(log *slog.Logger) (again time.Duration) {
 	value, err := g.read(g.limit)
 	if err != nil {
 		if !g.unreadable {
-			log.Error("cannot tell whether an alarm is due", "alarm", g.name, "error", err)
+			log.Error("cannot read the value that an alarm watches", "alarm", g.name, "error", err)
 		}
 		g.unreadable = true
 		return watchInterval
 	}
 	g.unreadable = false
 	switch {
-	case !g.on && g.short(value, g.limit):
+	case !g.on && g.exceeded(value, g.limit):
 		g.on = true
 		log.Warn("alarm on: publishers are blocked", "alarm", g.name, "bytes", value, "limit", g.limit)
 		g.raise(true)
@@ -94,8 +93,8 @@ func (g *gauge) check(log *slog.Logger) (again time.Duration) {
 	return min(max(g.lasts(value, g.limit), watchShortest), watchInterval)
 }
 
-// watcher reads the gauges every second, and more often while the disk may be
-// full before that, in a goroutine of its own.
+// watcher reads the gauges on its own goroutine: every second, and more often if the disk could fill
+// up sooner.
 type watcher struct {
 	mu     sync.Mutex // held while gauges are read or changed
 	gauges []*gauge
@@ -104,8 +103,8 @@ type watcher struct {
 	done   sync.WaitGroup
 }
 
-// startWatcher takes the first readings before it returns, so that a node that
-// starts short of memory or disk blocks its first publisher already.
+// startWatcher takes the first readings before it returns, so that a node that starts with too little
+// memory or disk blocks even its first publisher.
 func startWatcher(log *slog.Logger, gauges ...*gauge) *watcher {
 	ctx, end := context.WithCancel(context.Background())
 	w := &watcher{gauges: gauges, log: log, end: end}
@@ -114,7 +113,7 @@ func startWatcher(log *slog.Logger, gauges ...*gauge) *watcher {
 	return w
 }
 
-// run checks until ctx is done, for the first time after again.
+// run checks the gauges until ctx is done, the first time after the delay again.
 func (w *watcher) run(ctx context.Context, again time.Duration) {
 	due := time.NewTimer(again)
 	defer due.Stop()
@@ -128,7 +127,7 @@ func (w *watcher) run(ctx context.Context, again time.Duration) {
 	}
 }
 
-// check takes one reading of each gauge, and returns when to look again.
+// check reads each gauge once and returns the time until the next check.
 func (w *watcher) check() (again time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -139,7 +138,7 @@ func (w *watcher) check() (again time.Duration) {
 	return again
 }
 
-// setLimits changes the limits of the alarms and looks at once whether they are due.
+// setLimits changes the alarm limits and checks the gauges immediately.
 func (w *watcher) setLimits(memory, disk uint64) {
 	w.mu.Lock()
 	for _, g := range w.gauges {
@@ -149,16 +148,15 @@ func (w *watcher) setLimits(memory, disk uint64) {
 	w.check()
 }
 
-// stop ends the goroutine and waits for it. The alarms stay as they are.
+// stop stops the goroutine and waits for it. The alarms keep their state.
 func (w *watcher) stop() {
 	w.end()
 	w.done.Wait()
 }
 
-// releasing wraps a reading of resident memory: above the limit it first has the
-// runtime hand idle pages back to the system, at most once in releaseInterval,
-// and reads again. Without it memory that Go keeps for reuse would hold the
-// alarm on while nothing is queued.
+// releasing wraps a function that reads resident memory. Above the limit, it makes the runtime return
+// idle pages to the system, at most once per releaseInterval, and reads again. Otherwise memory that
+// Go keeps for reuse would hold the alarm on while nothing is queued.
 func releasing(read func() (uint64, error), release func()) func(limit uint64) (uint64, error) {
 	var last time.Time
 	return func(limit uint64) (uint64, error) {
@@ -172,11 +170,10 @@ func releasing(read func() (uint64, error), release func()) func(limit uint64) (
 	}
 }
 
-// boundHeap tells the garbage collector to work harder from 90 % of limit on,
-// so that garbage alone does not raise the alarm. GOGC keeps Go's default of
-// 100: the path of a message allocates nothing, so that rarer collections would
-// win little and cost up to twice the memory. GOMEMLIMIT in the environment
-// wins.
+// boundHeap sets the garbage collector's soft limit to 90 % of limit, so that garbage alone does not
+// raise the alarm. GOGC keeps its default of 100: the message path does not allocate, so rarer
+// collections would gain little and cost up to twice the memory. GOMEMLIMIT in the environment takes
+// precedence.
 func boundHeap(limit uint64, environment string) {
 	if environment == "" && limit > 0 {
 		debug.SetMemoryLimit(int64(limit / 10 * 9))

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// feed gives one value a reading and keeps the last.
+// feed returns one value per reading, and then repeats the last.
 func feed(values ...uint64) func(uint64) (uint64, error) {
 	return func(uint64) (uint64, error) {
 		v := values[0]
@@ -28,7 +28,7 @@ func TestGauge_HoldsBetweenTheLimits(t *testing.T) {
 		build func(uint64, func(uint64) (uint64, error), func(bool)) *gauge
 		limit uint64
 		reads []uint64
-		want  []bool // the alarm after each reading
+		want  []bool // the alarm state after each reading
 	}{
 		{"memory", memoryGauge, 1000, []uint64{999, 1000, 1001, 990, 951, 950, 1000, 1001}, []bool{false, false, true, true, true, false, false, true}},
 		{"disk", diskGauge, 1000, []uint64{1001, 1000, 999, 1010, 1049, 1050, 1000, 999}, []bool{false, false, true, true, true, false, false, true}},
@@ -94,7 +94,7 @@ func TestWatcher_ReadsAtOnceAndThenEachSecond(t *testing.T) {
 	})
 }
 
-// A fast publisher can fill what is left of a disk in much less than a second.
+// A fast publisher can fill the rest of a disk in much less than a second.
 func TestWatcher_ReadsSoonerTheLessIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 50_000_000

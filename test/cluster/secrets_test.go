@@ -46,7 +46,7 @@ func TestRemoteCommands(t *testing.T) {
 	remotely(t, c, node.Secret,
 		step{"stop_app", "", 0},
 		step{"ping", "Ping succeeded", 0},
-		step{"force_boot", "works on the machine of", 69},
+		step{"force_boot", "works only on the machine of", 69},
 		step{"join_cluster amqpd@127.0.0.2", "", 0},
 		step{"start_app", "", 0},
 		step{"await_online_nodes 2", "", 0},

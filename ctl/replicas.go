@@ -12,33 +12,34 @@ import (
 	"strings"
 )
 
-// copyFailure puts a refusal to look at or change the copies of a queue into RabbitMQ's words.
-func copyFailure(err error, classic string) error {
+// replicaError converts an API error about a queue's replicas to RabbitMQ's text. classic is the text
+// for a classic queue.
+func replicaError(err error, classic string) error {
 	switch {
-	case refused(err, http.StatusNotFound):
+	case hasStatus(err, http.StatusNotFound):
 		return errNoQueue
-	case refused(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "is not a quorum queue"):
+	case hasStatus(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "is not a quorum queue"):
 		return errors.New(classic)
 	}
 	return err
 }
 
-// statusColumns are those of quorum_status, with the management API's names for them.
+// statusColumns maps the columns of quorum_status to their keys in the management API.
 var statusColumns = [][2]string{
 	{"Node Name", "Node Name"}, {"Raft State", "Raft State"}, {"Membership", "Membership"}, {"Log Index", "Last Log Index"},
 	{"Commit Index", "Commit Index"}, {"Snapshot Index", "Snapshot Index"}, {"Term", "Term"}, {"Machine Version", "Machine Version"},
 }
 
-// copiesOf asks for the copies of the quorum queue that the first argument names.
-func (c *call) copiesOf(classic string) (copies []object, err error) {
-	err = c.get(path("queues", "quorum", c.vhost, c.args[0], "status"), &copies)
-	return copies, copyFailure(err, classic)
+// replicasOf fetches the replicas of the quorum queue named by the first argument.
+func (c *call) replicasOf(classic string) (replicas []object, err error) {
+	err = c.get(path("queues", "quorum", c.vhost, c.args[0], "status"), &replicas)
+	return replicas, replicaError(err, classic)
 }
 
-// quorumStatus is rabbitmq-queues quorum_status.
+// quorumStatus implements rabbitmq-queues quorum_status.
 func quorumStatus(c *call) error {
 	c.banner("Status of quorum queue %s on node %s ...", c.args[0], c.node.Node)
-	copies, err := c.copiesOf("Cannot get quorum status of a classic queue")
+	replicas, err := c.replicasOf("Cannot get quorum status of a classic queue")
 	if err != nil {
 		return err
 	}
@@ -46,7 +47,7 @@ func quorumStatus(c *call) error {
 	for _, col := range statusColumns {
 		r.columns = append(r.columns, col[0])
 	}
-	for _, one := range copies {
+	for _, one := range replicas {
 		row := make([]any, len(statusColumns))
 		for i, col := range statusColumns {
 			row[i] = one[col[1]]
@@ -56,23 +57,23 @@ func quorumStatus(c *call) error {
 	return c.printAs("pretty_table", r)
 }
 
-// notMembers is RabbitMQ's refusal to add a copy and to delete one.
+// notMembers is RabbitMQ's error for both adding and deleting a member of a classic queue.
 const notMembers = "Cannot add members to a classic queue"
 
-// addMember is rabbitmq-queues add_member.
+// addMember implements rabbitmq-queues add_member.
 func addMember(c *call) error {
 	c.banner("Adding a replica for queue %s on node %s...", c.args[0], c.args[1])
-	return copyFailure(c.changeCopy(true, c.vhost, c.args[0], c.args[1]), notMembers)
+	return replicaError(c.changeReplica(true, c.vhost, c.args[0], c.args[1]), notMembers)
 }
 
-// deleteMember is rabbitmq-queues delete_member.
+// deleteMember implements rabbitmq-queues delete_member.
 func deleteMember(c *call) error {
 	c.banner("Removing a replica of queue %s on node %s...", c.args[0], c.args[1])
-	return copyFailure(c.changeCopy(false, c.vhost, c.args[0], c.args[1]), notMembers)
+	return replicaError(c.changeReplica(false, c.vhost, c.args[0], c.args[1]), notMembers)
 }
 
-// changeCopy puts a copy of a quorum queue on a node, or takes it away.
-func (c *call) changeCopy(add bool, vhost, queue, node string) error {
+// changeReplica adds a replica of a quorum queue on a node, or removes it.
+func (c *call) changeReplica(add bool, vhost, queue, node string) error {
 	method, what := http.MethodPost, "add"
 	if !add {
 		method, what = http.MethodDelete, "delete"
@@ -80,20 +81,20 @@ func (c *call) changeCopy(add bool, vhost, queue, node string) error {
 	return c.node.do(c.ctx, method, path("queues", "quorum", vhost, queue, "replicas", what), object{"node": node}, nil)
 }
 
-// replicated is a queue with the nodes that have copies of it.
+// replicated is a queue with the nodes of its replicas.
 type replicated struct {
 	Vhost, Name, Type, Node string
 	Members                 []string // of a quorum queue
-	Mirrors                 []string `json:"slave_nodes"` // of a classic one that is mirrored, perhaps none
+	Mirrors                 []string `json:"slave_nodes"` // of a mirrored classic queue; may be empty
 }
 
-// replicatedQueues are all queues of the cluster.
+// replicatedQueues returns all queues of the cluster.
 func (c *call) replicatedQueues() (list []replicated, err error) {
 	err = c.get("/api/queues?columns=vhost,name,type,node,members,slave_nodes", &list)
 	return list, err
 }
 
-// patterns are the regular expressions that choose queues.
+// patterns returns the regular expressions that select queues.
 func (c *call) patterns() (vhost, queue *regexp.Regexp, err error) {
 	if vhost, err = regexp.Compile(c.text("vhost-pattern")); err == nil {
 		queue, err = regexp.Compile(c.text("queue-pattern"))
@@ -104,7 +105,7 @@ func (c *call) patterns() (vhost, queue *regexp.Regexp, err error) {
 	return vhost, queue, err
 }
 
-// grow is rabbitmq-queues grow.
+// grow implements rabbitmq-queues grow.
 func grow(c *call) error {
 	node, strategy := c.args[0], c.args[1]
 	if strategy != "all" && strategy != "even" {
@@ -115,26 +116,26 @@ func grow(c *call) error {
 		return err
 	}
 	c.banner("Growing %s quorum queues on %s...", strategy, node)
-	return c.changeCopies(true, func(q *replicated) bool {
+	return c.changeReplicas(true, func(q *replicated) bool {
 		return !slices.Contains(q.Members, node) && (strategy == "all" || len(q.Members)%2 == 0) &&
 			vhost.MatchString(q.Vhost) && queue.MatchString(q.Name)
 	})
 }
 
-// shrink is rabbitmq-queues shrink.
+// shrink implements rabbitmq-queues shrink.
 func shrink(c *call) error {
 	c.banner("Shrinking quorum queues on %s...", c.args[0])
-	return c.changeCopies(false, func(q *replicated) bool { return slices.Contains(q.Members, c.args[0]) })
+	return c.changeReplicas(false, func(q *replicated) bool { return slices.Contains(q.Members, c.args[0]) })
 }
 
-// changeCopies puts copies of the chosen quorum queues on the node of the first argument, or takes
-// them away, and lists what came of each.
-func (c *call) changeCopies(add bool, chosen func(*replicated) bool) error {
+// changeReplicas adds or removes replicas of the chosen quorum queues on the node named by the first
+// argument, and prints the result for each queue.
+func (c *call) changeReplicas(add bool, chosen func(*replicated) bool) error {
 	queues, err := c.replicatedQueues()
 	if err != nil {
 		return err
 	}
-	r := rows{columns: []string{"vhost", "name", "size", "result"}, whole: true}
+	r := rows{columns: []string{"vhost", "name", "size", "result"}, blankIfEmpty: true}
 	for i := range queues {
 		q := &queues[i]
 		if q.Type != "quorum" || !chosen(q) {
@@ -144,8 +145,8 @@ func (c *call) changeCopies(add bool, chosen func(*replicated) bool) error {
 		if add {
 			size = len(q.Members) + 1
 		}
-		err := c.changeCopy(add, q.Vhost, q.Name, c.args[0])
-		switch reason := (*refusal)(nil); {
+		err := c.changeReplica(add, q.Vhost, q.Name, c.args[0])
+		switch reason := (*apiError)(nil); {
 		case errors.As(err, &reason):
 			size, result = len(q.Members), "error: "+reason.reason
 			if reason.reason == "last_node" {
@@ -161,7 +162,7 @@ func (c *call) changeCopies(add bool, chosen func(*replicated) bool) error {
 	return c.print(r)
 }
 
-// rebalance is rabbitmq-queues rebalance.
+// rebalance implements rabbitmq-queues rebalance.
 func rebalance(c *call) error {
 	kind := c.args[0]
 	if !slices.Contains([]string{"all", "classic", "quorum"}, kind) {
@@ -203,21 +204,21 @@ func rebalance(c *call) error {
 	return c.printAs("pretty_table", r)
 }
 
-// reclaimMemory is rabbitmq-queues reclaim_quorum_memory.
+// reclaimMemory implements rabbitmq-queues reclaim_quorum_memory.
 func reclaimMemory(c *call) error {
 	c.banner("Will flush Raft WAL of quorum queue %s ...", c.args[0])
-	_, err := c.copiesOf("This operation is not applicable to classic queues")
+	_, err := c.replicasOf("This operation is not applicable to classic queues")
 	return err
 }
 
-// peekPage is how many messages are read at once on the way to the one that is wanted, and
-// peekOctets how much of its body is shown.
+// peekPage is how many messages are fetched per request while seeking to the position, and peekBytes
+// is how much of the body is shown.
 const (
-	peekPage   = 500
-	peekOctets = 64
+	peekPage  = 500
+	peekBytes = 64
 )
 
-// peek is rabbitmq-queues peek.
+// peek implements rabbitmq-queues peek.
 func peek(c *call) error {
 	position, err := strconv.Atoi(c.args[1])
 	if err != nil || position < 1 {
@@ -229,10 +230,10 @@ func peek(c *call) error {
 			Messages []object
 			Cursor   string
 		}
-		where := fmt.Sprintf("%s?state=ready&encoding=base64&truncate=%d&limit=%d&cursor=%s", path("queues", c.vhost, c.args[0], "browse"), peekOctets, min(position, peekPage), cursor)
+		where := fmt.Sprintf("%s?state=ready&encoding=base64&truncate=%d&limit=%d&cursor=%s", path("queues", c.vhost, c.args[0], "browse"), peekBytes, min(position, peekPage), cursor)
 		err := c.get(where, &page)
 		switch {
-		case refused(err, http.StatusNotFound):
+		case hasStatus(err, http.StatusNotFound):
 			return fail(exitUnavailable, "Target queue was not found in virtual host '%s'", c.vhost)
 		case err != nil:
 			return err
@@ -245,16 +246,16 @@ func peek(c *call) error {
 	}
 }
 
-// showMessage prints a message that lies in a queue.
+// showMessage prints a queued message.
 func (c *call) showMessage(m object) error {
-	payload := "payload (max " + strconv.Itoa(peekOctets) + " bytes)"
+	payload := "payload (max " + strconv.Itoa(peekBytes) + " bytes)"
 	shown := object{
 		"exchange": m["exchange"], "routing_keys": []any{m["routing_key"]}, "header.x-delivery-count": m["delivery_count"],
 	}
-	if octets, err := base64.StdEncoding.DecodeString(fmt.Sprint(m["payload"])); err == nil {
-		shown[payload] = strings.ToValidUTF8(string(octets), "\ufffd") // the last letter may be cut
+	if body, err := base64.StdEncoding.DecodeString(fmt.Sprint(m["payload"])); err == nil {
+		shown[payload] = strings.ToValidUTF8(string(body), "\ufffd") // the last character may be truncated
 	}
-	properties, _ := m["properties"].(map[string]any) // a list where there are none
+	properties, _ := m["properties"].(map[string]any) // [] if there are none
 	for name, value := range properties {
 		if headers, is := value.(map[string]any); is && name == "headers" {
 			for key, v := range headers {

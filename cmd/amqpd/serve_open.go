@@ -9,15 +9,15 @@ import (
 	"amqpd/ctl"
 )
 
-// errSignalled ends a start that a signal does not want to wait for.
+// errSignalled aborts a start when a stop signal arrives.
 var errSignalled = errors.New("told to stop before the node was ready")
 
-// statusEvery is how often a node that waits for its cluster looks whether systemd's status line is still right.
+// statusEvery is how often a node that waits for its cluster updates systemd's status line.
 const statusEvery = time.Second
 
-// open opens the data directory, and waits for the cluster if there is one. A signal that asks to stop meanwhile
-// is obeyed at once: opening changes nothing that the next start could not do again. Commands are answered from
-// when the broker has the directory and waits for the cluster, which can take for ever.
+// open opens the data directory and waits for the cluster, if any. A stop signal takes effect
+// immediately, because the next start can redo anything that opening does. Commands are served from
+// the moment the broker owns the directory and waits for the cluster, which can take forever.
 func (p *process) open(c *config, signals <-chan os.Signal) (services, error) {
 	type result struct {
 		services services
@@ -37,7 +37,7 @@ func (p *process) open(c *config, signals <-chan os.Signal) (services, error) {
 		select {
 		case r := <-opened:
 			select {
-			case <-p.membership.started(): // the wait was over before it was noticed
+			case <-p.membership.started(): // the wait ended before it was noticed
 			default:
 			}
 			return r.services, r.err
@@ -49,7 +49,7 @@ func (p *process) open(c *config, signals <-chan os.Signal) (services, error) {
 				p.supervisor.status("This node " + waiting.Waits())
 			}
 		case o := <-orders:
-			if p.obeyWaiting(o, waiting) {
+			if p.handleOrderWhileWaiting(o, waiting) {
 				orders = nil
 			}
 		case s := <-signals:
@@ -58,17 +58,17 @@ func (p *process) open(c *config, signals <-chan os.Signal) (services, error) {
 				return services{}, errSignalled
 			}
 			p.reload(p.readCredentials)
-			p.asked = true
+			p.reloadPending = true
 		}
 	}
 }
 
-// obeyWaiting answers an order while the node waits for its cluster. One that stops the broker ends the wait and is
-// postponed, because the wait may have succeeded at this moment.
-func (p *process) obeyWaiting(o *order, waiting *joining) (postponed bool) {
+// handleOrderWhileWaiting handles an order while the node waits for its cluster. An order that stops
+// the broker interrupts the wait and is postponed, because the wait may just have succeeded.
+func (p *process) handleOrderWhileWaiting(o *order, waiting *joining) (postponed bool) {
 	switch o.what {
 	case ctl.Stop, ctl.StopApp:
-		if id := waiting.Status().Cluster; id != "" { // its log may not be applied yet; who has to wait is not alone
+		if id := waiting.Status().Cluster; id != "" { // the Raft log may not be applied yet, but a waiting node has peers
 			p.member, p.others = id, max(1, len(waiting.Members())-1)
 		}
 		p.postponed <- o

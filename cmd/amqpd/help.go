@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// helpWidth is the column at which --help wraps.
+const helpWidth = 100
+
+// examples open the help of the root command.
+const examples = `  amqpd                                  run a node: AMQP on :5672, the console on :15672
+  amqpd --config /etc/amqpd/amqpd.yaml   run a node with a settings file
+  amqpd ctl list_queues                  run a rabbitmqctl command on the running node`
+
+// flagGroups are the headings of --help. A flag belongs to the group with the longest
+// prefix of its name, or to the first group if no prefix matches.
+var flagGroups = []struct{ title, prefixes string }{
+	{"General", "config data-dir node-name"},
+	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer-timeout max-message-size"},
+	{"Queues and storage", "default-queue-type queue-types sync segment-size"},
+	{"Limits", "memory-limit disk-free-limit max- default-vhost-limits"},
+	{"Cluster", "cluster-"},
+	{"Logins", "auth-mechanisms ssl-cert-login- loopback-users password-"},
+	{"First start", "default-"},
+	{"Definitions", "definitions"},
+	{"TLS", "tls-"},
+	{"Management API and console", "management http"},
+	{"Metrics", "prometheus metrics-"},
+	{"Logging and debugging", "log- audit-log pprof-"},
+}
+
+// groupOf returns the index in flagGroups of a flag, and whether a prefix matched.
+func groupOf(name string) (group int, matched bool) {
+	longest := 0
+	for i, g := range flagGroups {
+		for prefix := range strings.FieldsSeq(g.prefixes) {
+			if strings.HasPrefix(name, prefix) && len(prefix) > longest {
+				group, longest = i, len(prefix)
+			}
+		}
+	}
+	return group, longest > 0
+}
+
+// printHelp prints a command's examples, description, subcommands and flags.
+func printHelp(cmd *cobra.Command, _ []string) {
+	var b strings.Builder
+	if cmd.Example != "" {
+		fmt.Fprintf(&b, "Examples:\n%s\n\n", cmd.Example)
+	}
+	fmt.Fprintf(&b, "%s\n\nUsage:\n  %s\n", firstOf(cmd.Long, cmd.Short), cmd.UseLine())
+	if cmd.HasAvailableSubCommands() {
+		fmt.Fprintf(&b, "  %s [command]\n\nCommands:\n", cmd.CommandPath())
+		for _, sub := range slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return c.Hidden }) {
+			fmt.Fprintf(&b, "  %-17s%s\n", sub.Name(), sub.Short)
+		}
+	}
+	groups := make([]string, len(flagGroups))
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != "help" {
+			i, _ := groupOf(f.Name)
+			groups[i] += flagHelp(f)
+		}
+	})
+	for i, text := range groups {
+		if text != "" {
+			fmt.Fprintf(&b, "\n%s:\n%s", flagGroups[i].title, text)
+		}
+	}
+	fmt.Fprint(cmd.OutOrStdout(), b.String())
+}
+
+// flagHelp returns a flag's syntax and default, followed by its indented description.
+func flagHelp(f *pflag.Flag) string {
+	head := "--" + f.Name
+	if f.NoOptDefVal == "" {
+		head += " " + f.Value.Type()
+	}
+	if f.DefValue != "" && f.DefValue != "false" {
+		head += " (default " + f.DefValue + ")"
+	}
+	return wrap(head, "  ") + wrap(f.Usage, "      ")
+}
+
+// wrap breaks text into indented lines of at most helpWidth columns.
+func wrap(text, indent string) string {
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= helpWidth {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, indent+word)
+		}
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
