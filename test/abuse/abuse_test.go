@@ -16,9 +16,8 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// slack is how much more memory than at its start a node may keep: the tail of
-// the log, which is there to be read again, and what Go's heap does not give
-// back at once.
+// slack is how much more memory a node may hold than at its start. It covers the message store's
+// cached tail and the memory that Go's heap releases only later.
 const slack = (64 + 60) * node.MB
 
 // victim is a node under abuse.
@@ -27,7 +26,7 @@ type victim struct {
 	before node.Footprint
 }
 
-// start starts a node and notes what it holds once it has served somebody.
+// start starts a node, serves one client, and records the node's footprint.
 func start(t *testing.T, flags ...string) *victim {
 	t.Helper()
 	v := &victim{Node: amqpd.Start(t, flags...)}
@@ -36,8 +35,8 @@ func start(t *testing.T, flags ...string) *victim {
 	return v
 }
 
-// alive checks that a fresh client can declare, publish with a confirm and get,
-// and soon.
+// alive checks that a new client can promptly declare a queue, publish with a confirm, and get the
+// message.
 func (v *victim) alive(t *testing.T) {
 	t.Helper()
 	begin := time.Now()
@@ -82,8 +81,7 @@ func roundTrip(t *testing.T, ch *amqp.Channel, queue string) {
 	}
 }
 
-// recovers checks that the node serves others, and soon holds what it held at
-// its start.
+// recovers checks that the node serves other clients and soon returns to its initial footprint.
 func (v *victim) recovers(t *testing.T) {
 	t.Helper()
 	v.alive(t)

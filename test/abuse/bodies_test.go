@@ -12,10 +12,10 @@ import (
 	"amqpd/test/node"
 )
 
-// bodyFrame is a body frame of n bytes.
+// bodyFrame returns a body frame of n bytes.
 func bodyFrame(channel uint16, n int) []byte { return frame(nil, frameBody, channel, make([]byte, n)) }
 
-// A size that is declared is a claim, not a reason to find room for it.
+// The broker must not allocate memory for a body just because a header declares its size.
 func TestAbuse_BodyThatNeverComes(t *testing.T) {
 	v := start(t)
 	var abusers []*abuser
@@ -38,8 +38,8 @@ func TestAbuse_BodyThatNeverComes(t *testing.T) {
 	v.recovers(t)
 }
 
-// A body over max-message-size closes its channel at its header; what comes of it all the
-// same is passed over.
+// A body over max-message-size closes the channel as soon as its header arrives. Body frames that
+// follow are discarded.
 func TestAbuse_BodyOverTheLimit(t *testing.T) {
 	const limit, size = 1 << 20, 200 << 20
 	v := start(t, "--max-message-size", fmt.Sprint(limit))
@@ -51,7 +51,7 @@ func TestAbuse_BodyOverTheLimit(t *testing.T) {
 	chunk := frameMax - 8
 	for left := size; left > 0; left -= chunk {
 		if err := a.send(bodyFrame(1, min(left, chunk))); err != nil {
-			t.Fatalf("with %d octets to go: %v", left, err)
+			t.Fatalf("with %d bytes to go: %v", left, err)
 		}
 		if left%16 == 0 {
 			most = max(most, v.RSS())
@@ -68,8 +68,7 @@ func TestAbuse_BodyOverTheLimit(t *testing.T) {
 	v.recovers(t)
 }
 
-// The largest bodies that are allowed come through whole, and their memory is
-// given back.
+// Bodies of the maximum size arrive intact, and their memory is released afterwards.
 func TestAbuse_LargestBodies(t *testing.T) {
 	v := start(t)
 	ch := v.Channel()
@@ -96,7 +95,7 @@ func TestAbuse_LargestBodies(t *testing.T) {
 		}
 		d, ok, err := ch.Get(q.Name, true)
 		if err != nil || !ok || !bytes.Equal(d.Body, body) {
-			t.Fatalf("mode %d: 128 MB do not come back: %d octets, %v, %v", mode, len(d.Body), ok, err)
+			t.Fatalf("mode %d: 128 MB do not come back: %d bytes, %v, %v", mode, len(d.Body), ok, err)
 		}
 	}
 	if _, err := ch.QueueDelete(q.Name, false, false, false); err != nil {
@@ -106,7 +105,7 @@ func TestAbuse_LargestBodies(t *testing.T) {
 	v.recovers(t)
 }
 
-// Publishers that hang up inside a body leave nothing in the queue.
+// Publishers that disconnect in the middle of a body leave nothing in the queue.
 func TestAbuse_HangUpInsideBody(t *testing.T) {
 	v := start(t)
 	ch := v.Channel()
@@ -126,12 +125,12 @@ func TestAbuse_HangUpInsideBody(t *testing.T) {
 	v.recovers(t)
 	q, err := ch.QueueDeclarePassive("halves", true, false, false, false, nil)
 	if err != nil || q.Messages != 0 {
-		t.Errorf("%d messages came of halves: %v", q.Messages, err)
+		t.Errorf("incomplete bodies produced %d messages: %v", q.Messages, err)
 	}
 }
 
-// A consumer that reads nothing while 200 MB are published for it, in each way
-// that messages can be held.
+// A consumer reads nothing while 300 MB of persistent or transient messages are published to its
+// queue.
 func TestAbuse_ConsumerThatNeverReads(t *testing.T) {
 	for name, mode := range map[string]uint8{"persistent": amqp.Persistent, "transient": amqp.Transient} {
 		t.Run(name, func(t *testing.T) {
@@ -157,8 +156,8 @@ func TestAbuse_ConsumerThatNeverReads(t *testing.T) {
 	}
 }
 
-// fill publishes total bytes to a queue with confirms, others being served
-// meanwhile, and returns the most memory that the node had.
+// fill publishes total bytes to a queue with confirms, checks that other clients are served meanwhile,
+// and returns the node's highest RSS.
 func fill(t *testing.T, v *victim, queue string, mode uint8, total int) (most int64) {
 	t.Helper()
 	ch := v.Channel()
@@ -178,7 +177,7 @@ func fill(t *testing.T, v *victim, queue string, mode uint8, total int) (most in
 			ctx, cancel := context.WithTimeout(context.Background(), node.Patience)
 			for _, c := range sent {
 				if ok, err := c.WaitContext(ctx); !ok || err != nil {
-					t.Fatalf("publish %d of %d octets is not confirmed: %v", i, len(body), err)
+					t.Fatalf("publish %d of %d bytes is not confirmed: %v", i, len(body), err)
 				}
 			}
 			cancel()

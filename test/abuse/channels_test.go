@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// 10,000 channels over as few connections as may hold them.
+// Opens 10,000 channels on as few connections as possible.
 func TestAbuse_TenThousandChannels(t *testing.T) {
 	v := start(t)
 	const total = 10_000
@@ -25,9 +25,9 @@ func TestAbuse_TenThousandChannels(t *testing.T) {
 		}
 	}
 	each := (v.RSS() - v.before.RSS) / total
-	t.Logf("%d octets a channel", each)
+	t.Logf("%d bytes per channel", each)
 	if each > 8<<10 {
-		t.Errorf("an idle channel costs %d octets", each)
+		t.Errorf("an idle channel costs %d bytes", each)
 	}
 	v.alive(t)
 	for i, a := range abusers {
@@ -36,7 +36,7 @@ func TestAbuse_TenThousandChannels(t *testing.T) {
 	v.recovers(t)
 }
 
-// channel_max counts channels, and the one too many ends the connection
+// channel_max limits the number of channels, not their ids. One channel too many closes the connection
 // (amqp-behaviour §2.1).
 func TestAbuse_ChannelAboveMax(t *testing.T) {
 	v := start(t)
@@ -55,7 +55,7 @@ func TestAbuse_ChannelAboveMax(t *testing.T) {
 	v.recovers(t)
 }
 
-// A channel that is opened and closed, 50,000 times in a row on one connection.
+// Opens and closes a channel 50,000 times on one connection.
 func TestAbuse_ChannelChurn(t *testing.T) {
 	v := start(t)
 	a := login(t, v.Node)
@@ -77,8 +77,8 @@ func TestAbuse_ChannelChurn(t *testing.T) {
 	v.recovers(t)
 }
 
-// 2,000 connections that come and go: properly, at once, by reset, and with an
-// exclusive queue, a consumer and an unacknowledged message left behind.
+// Opens 2,000 connections and ends them in different ways: cleanly, abruptly, with a reset, or leaving
+// an exclusive queue, a consumer and a message behind.
 func TestAbuse_ConnectionChurn(t *testing.T) {
 	v := start(t)
 	for i := range 2000 {
@@ -106,7 +106,7 @@ func TestAbuse_ConnectionChurn(t *testing.T) {
 	}
 }
 
-// consume appends basic.consume without acknowledgements.
+// consume appends a basic.consume with no-ack set.
 func consume(b []byte, channel uint16, queue string) []byte {
 	const noAck = 2
 	return method(b, channel, basicConsume, long(append(short(short([]byte{0, 0}, queue), ""), noAck), ""))

@@ -1,17 +1,17 @@
-// Package abuse treats amqpd as the worst clients do: it sends garbage and half
-// frames, opens everything and finishes nothing, declares bodies that never
-// come, nests tables, reads nothing, and hangs up where it hurts.
+// Package abuse tests amqpd against badly behaved clients. They send garbage and partial frames, leave
+// handshakes unfinished, declare bodies that never arrive, nest tables deeply, stop reading, and
+// disconnect at the worst moment.
 //
-// Every test starts a node of its own, notes what the process holds, abuses it,
-// and then asks three things:
+// Every test starts its own node, records the process's resource usage, abuses the node, and then
+// checks three things:
 //
-//	what the abuser was told    the right error, or silence
-//	who else noticed            nobody: a fresh client publishes and gets
-//	what is left of it          nothing: memory, goroutines and files are back
+//	the abuser       gets the right error, or no reply
+//	other clients    are unaffected: a new client can publish and get
+//	the process      returns to its earlier memory, goroutines and open files
 //
 //	abuser ──bytes──> amqpd <──RabbitMQ's client── alive
 //	                     └── /proc, pprof ── Returns
 //
-// The abuser writes bytes (wire_test.go); no library would send them. What
-// single malformed frames get is in test/behaviour.
+// The abuser writes raw bytes (wire_test.go), because no client library would send them. The replies
+// to individual malformed frames are tested in test/behaviour.
 package abuse

@@ -11,13 +11,13 @@ import (
 	"amqpd/test/node"
 )
 
-// handshake is what a whole client sends up to connection.open, step by step.
+// handshake returns the steps that a correct client sends, up to connection.open.
 func handshake() [][]byte {
 	return [][]byte{[]byte(protocolHeader), startOk(), tuneOk(), openVhost()}
 }
 
-// Garbage before and after every step of the handshake, and into an open
-// channel: the node closes that connection and no other.
+// Sends garbage before and after every step of the handshake. The node must close only that
+// connection.
 func TestAbuse_Garbage(t *testing.T) {
 	v := start(t)
 	random := rand.New(rand.NewPCG(1, 2))
@@ -31,7 +31,7 @@ func TestAbuse_Garbage(t *testing.T) {
 			garbage[i] = byte(random.Uint32())
 		}
 		if i%2 == 0 {
-			garbage[0] = byte(1 + random.IntN(3)) // passes as a frame for longer
+			garbage[0] = byte(1 + random.IntN(3)) // a valid frame type, so parsing gets further
 			garbage = append(garbage, frameEnd)
 		}
 		a.send(garbage)
@@ -40,7 +40,7 @@ func TestAbuse_Garbage(t *testing.T) {
 	v.recovers(t)
 }
 
-// Frames of an honest session with bits flipped.
+// Sends the frames of a valid session with random bits flipped.
 func TestAbuse_FlippedBits(t *testing.T) {
 	v := start(t)
 	random := rand.New(rand.NewPCG(3, 4))
@@ -64,7 +64,7 @@ func TestAbuse_FlippedBits(t *testing.T) {
 			a.nc.(*net.TCPConn).CloseWrite()
 			a.nc.SetReadDeadline(time.Now().Add(node.Patience))
 			if _, err := io.Copy(io.Discard, a.nc); isTimeout(err) {
-				t.Errorf("session %d: the socket is open long after its client's end", i)
+				t.Errorf("session %d: the socket is still open long after the client closed it", i)
 			}
 		}
 		a.hangUp(i%2 == 0)
@@ -72,7 +72,7 @@ func TestAbuse_FlippedBits(t *testing.T) {
 	v.recovers(t)
 }
 
-// Every prefix of a handshake and of a publish, then the socket ends.
+// Sends every prefix of a handshake and a publish, then closes the socket.
 func TestAbuse_HalfFrames(t *testing.T) {
 	v := start(t)
 	var session []byte
@@ -90,10 +90,10 @@ func TestAbuse_HalfFrames(t *testing.T) {
 	v.recovers(t)
 }
 
-// 500 clients that stop within the handshake at once hold up nobody, and are
-// gone once the handshake's time is over.
+// 500 clients that stall in the handshake do not delay other clients, and are dropped after the
+// handshake timeout.
 func TestAbuse_UnfinishedHandshakes(t *testing.T) {
-	const timeout = 10 * time.Second // honest clients have no more
+	const timeout = 10 * time.Second // also applies to the well-behaved client
 	v := start(t, "--handshake-timeout", timeout.String())
 	begin := time.Now()
 	var abusers []*abuser
@@ -109,10 +109,10 @@ func TestAbuse_UnfinishedHandshakes(t *testing.T) {
 	for i, a := range abusers {
 		a.nc.SetReadDeadline(time.Now().Add(node.Patience))
 		if _, err := io.Copy(io.Discard, a.nc); isTimeout(err) {
-			t.Fatalf("connection %d is open %v after its handshake's time", i, time.Since(begin)-timeout)
+			t.Fatalf("connection %d is open %v after its handshake timeout", i, time.Since(begin)-timeout)
 		}
 	}
-	// The last one may go with its timeout, not before.
+	// The last connection must not be dropped before its timeout.
 	if took := time.Since(begin); took < timeout {
 		t.Errorf("all unfinished handshakes were dropped within %v of %v", took, timeout)
 	} else if late := took - opened - timeout; late > 10*time.Second {
@@ -121,13 +121,13 @@ func TestAbuse_UnfinishedHandshakes(t *testing.T) {
 	v.recovers(t)
 }
 
-// One byte at a time is slow, not wrong.
-func TestAbuse_OctetByOctet(t *testing.T) {
+// A handshake sent one byte at a time succeeds.
+func TestAbuse_ByteByByte(t *testing.T) {
 	v := start(t)
 	a := dial(t, v.Node)
 	for i, step := range handshake() {
-		for _, octet := range step {
-			a.send([]byte{octet})
+		for _, b := range step {
+			a.send([]byte{b})
 		}
 		if want := []uint32{connectionStart, connectionTune, 0, connectionOpenOk}[i]; want != 0 {
 			a.expect(want)
@@ -137,7 +137,7 @@ func TestAbuse_OctetByOctet(t *testing.T) {
 	v.recovers(t)
 }
 
-// isTimeout tells a socket that stays open from one that ended in any way.
+// isTimeout reports whether err is a timeout, which means that the socket is still open.
 func isTimeout(err error) bool {
 	var ne net.Error
 	return errors.As(err, &ne) && ne.Timeout()

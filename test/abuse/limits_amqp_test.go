@@ -12,7 +12,7 @@ import (
 	"amqpd/test/node"
 )
 
-// argument is one of a method, with its type as amqp/protocol.txt has it.
+// argument is a method argument, with its type as written in amqp/protocol.txt.
 type argument struct{ name, kind string }
 
 // clientMethod is a method that a client may send.
@@ -23,7 +23,7 @@ type clientMethod struct {
 	arguments []argument
 }
 
-// clientMethods reads the table of the protocol.
+// clientMethods reads the client's methods from amqp/protocol.txt.
 func clientMethods(t *testing.T) (all []clientMethod) {
 	t.Helper()
 	table, err := os.ReadFile("../../amqp/protocol.txt")
@@ -53,17 +53,17 @@ func clientMethods(t *testing.T) (all []clientMethod) {
 	return all
 }
 
-// plain are arguments that lead somewhere where nothing is tried.
-var plain = map[string]string{
+// defaultArguments holds valid values for the arguments that are not under test.
+var defaultArguments = map[string]string{
 	"exchange": "amq.topic", "source": "amq.topic", "destination": "amq.fanout", "queue": "n", "type": "topic",
 	"mechanism": "PLAIN", "response": "\x00guest\x00guest", "locale": "en_US", "virtual-host": "/",
 }
 
-// encode writes the arguments of a method, with v for the one called tried.
+// encode encodes the method's arguments, using v for the argument named tried.
 func (m *clientMethod) encode(tried, v string) (b []byte) {
 	bits := 0
 	for _, a := range m.arguments {
-		text := plain[a.name]
+		text := defaultArguments[a.name]
 		if a.name == tried {
 			text = v
 		}
@@ -71,7 +71,7 @@ func (m *clientMethod) encode(tried, v string) (b []byte) {
 			bits = 0
 		}
 		switch a.kind {
-		case "b": // durable queues and exchanges, so that they are exported
+		case "b": // declare durable queues and exchanges, so that they are exported
 			if bits%8 == 0 {
 				b = append(b, 0)
 			}
@@ -90,9 +90,9 @@ func (m *clientMethod) encode(tried, v string) (b []byte) {
 	return b
 }
 
-// tries are what an argument of a type is given: just below, at and past each limit
-// that it can be sent with, and what is no UTF-8.
-func tries(kind string) (all []string) {
+// boundaryValues returns test values for an argument type: just below, at and past each limit that the
+// type can express, and invalid UTF-8.
+func boundaryValues(kind string) (all []string) {
 	switch kind {
 	case "s":
 		return []string{strings.Repeat("n", policy.MaxName-1), strings.Repeat("n", policy.MaxName), "\xff\xfe"}
@@ -106,22 +106,22 @@ func tries(kind string) (all []string) {
 	return all
 }
 
-// The same for every argument of every method that takes text. Each is answered, or ends
-// its channel or connection with a reason.
+// Sends boundary values in every string and table argument of every method. Each method must be
+// answered, or close its channel or connection.
 func TestLimits_EveryMethod(t *testing.T) {
 	v, a := startCapped(t)
 	tried := 0
 	for _, m := range clientMethods(t) {
 		for _, argument := range m.arguments {
-			for _, text := range tries(argument.kind) {
+			for _, text := range boundaryValues(argument.kind) {
 				a.ready()
 				tried++
 				begin := time.Now()
 				if !m.answered(t, v, argument.name, text) {
-					t.Errorf("%s with %s of %d octets: no answer", m.name, argument.name, len(text))
+					t.Errorf("%s with %s of %d bytes: no answer", m.name, argument.name, len(text))
 				}
-				if took := time.Since(begin); took > soon {
-					t.Errorf("%s with %s of %d octets took %v", m.name, argument.name, len(text), took)
+				if took := time.Since(begin); took > replyTimeout {
+					t.Errorf("%s with %s of %d bytes took %v", m.name, argument.name, len(text), took)
 				}
 			}
 		}
@@ -131,8 +131,8 @@ func TestLimits_EveryMethod(t *testing.T) {
 	v.alive(t)
 }
 
-// answered sends the method where it belongs, and then another one. It tells whether the
-// broker says anything of them, or hangs up.
+// answered sends the method at the right point of a session, followed by a queue.declare. It reports
+// whether the broker replies or disconnects before the timeout.
 func (m *clientMethod) answered(t *testing.T, v *victim, argument, text string) bool {
 	c := dial(t, v.Node)
 	defer c.hangUp(true)

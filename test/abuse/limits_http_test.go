@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	// memoryCap is the address space that a node may have in these tests.
+	// memoryCap is the node's address space limit in these tests.
 	memoryCap = 4 << 30
-	// soon is when a refusal has to be there, on a busy machine.
-	soon = 10 * time.Second
+	// replyTimeout is the longest that a reply may take, even on a busy machine.
+	replyTimeout = 10 * time.Second
 )
 
-// value is what stands in for one part of a request: past a limit or not.
+// value is a test value for one part of a request, either within or past a limit.
 type value struct {
-	what string // as in a template: name, pattern, deep
+	what string // the template placeholder: name, pattern or deep
 	text string
 	past bool
 }
 
-// values are just below, at and past each limit of policy.Bounds that names, patterns and
-// values have.
+// values are just below, at and past each limit that policy.Bounds sets on names, patterns and nested
+// values.
 var values = func() (all []value) {
 	for _, size := range []int{policy.MaxName - 1, policy.MaxName, policy.MaxName + 1, 9000} {
 		all = append(all, value{"name", strings.Repeat("n", size), size > policy.MaxName})
@@ -41,7 +41,7 @@ var values = func() (all []value) {
 		all = append(all, value{"pattern", strings.Repeat("p", size), size > policy.MaxPattern})
 	}
 	all = append(all, value{"pattern", strings.Repeat("(a?){500}", 400), true})
-	// What is past a limit comes first: definitions pass over a queue that is there.
+	// The value past the limit comes first, because an import skips a queue that already exists.
 	for _, size := range []int{policy.MaxBody + 1, policy.MaxArguments - 1000} {
 		all = append(all, value{"deep", `{"a":"` + strings.Repeat("v", size) + `"}`, size > policy.MaxBody})
 	}
@@ -51,10 +51,10 @@ var values = func() (all []value) {
 	return all
 }()
 
-// usual is what stands in a request where nothing is tried.
-var usual = map[string]string{"name": "n", "pattern": "^p", "deep": `{"a":1}`}
+// defaultValues fills the placeholders that are not under test.
+var defaultValues = map[string]string{"name": "n", "pattern": "^p", "deep": `{"a":1}`}
 
-// variables are the parts of a path where nothing is tried; others are "n".
+// variables holds the values of path variables that are not under test. The default is "n".
 var variables = map[string]string{
 	"vhost": "%2F", "user": "n", "type": "q", "source": "amq.topic", "destination": "n", "exchange": "amq.topic", "component": "federation-upstream",
 	"properties": "~", "within": "1", "unit": "days", "port": "1",
@@ -65,8 +65,8 @@ const (
 	emptyBody  = `{}`
 )
 
-// requests has the body of each route that takes one, with $name, $pattern and $deep where
-// something is tried.
+// requests holds a body template for each route that takes a body. $name, $pattern and $deep are
+// placeholders for test values.
 var requests = map[string]string{
 	"PUT /api/vhosts/{vhost}":                                    `{"description":"$name"}`,
 	"PUT /api/users/{user}":                                      `{"password_hash":"","tags":"$name"}`,
@@ -105,7 +105,7 @@ var requests = map[string]string{
 	"POST /api/transfers/{id}/stop":                              emptyBody,
 }
 
-// api asks a node over HTTP.
+// api is a client of a node's management API.
 type api struct {
 	t    testing.TB
 	base string
@@ -129,13 +129,13 @@ func (a *api) ask(method, path, body string) (status int, answer []byte) {
 	}
 	defer got.Body.Close()
 	answer, err = io.ReadAll(got.Body)
-	if took := time.Since(begin); err != nil || took > soon {
+	if took := time.Since(begin); err != nil || took > replyTimeout {
 		a.t.Errorf("%s %.80s %.80s: answered in %v, %v", method, path, body, took, err)
 	}
 	return got.StatusCode, answer
 }
 
-// routes lists the routes of the node's own description, those that delete last.
+// routes lists the routes in the node's OpenAPI document, with the DELETE routes last.
 func (a *api) routes() (all []string) {
 	var document struct {
 		Paths map[string]map[string]json.RawMessage
@@ -145,7 +145,7 @@ func (a *api) routes() (all []string) {
 	}
 	for path, methods := range document.Paths {
 		for method := range methods {
-			if method != "parameters" && path != "/api/events" { // which has no end
+			if method != "parameters" && path != "/api/events" { // the event stream never ends
 				all = append(all, strings.ToUpper(method)+" "+path)
 			}
 		}
@@ -159,7 +159,7 @@ func (a *api) routes() (all []string) {
 	return all
 }
 
-// pathWith puts values into the variables of a path: v into the one called tried.
+// pathWith fills in the variables of a path, using v for the variable named tried.
 func pathWith(path, tried, v string) string {
 	var b strings.Builder
 	for segment := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
@@ -180,9 +180,9 @@ func pathWith(path, tried, v string) string {
 	return b.String()
 }
 
-// place puts a value into a template.
-func place(template string, v value) string {
-	for what, text := range usual {
+// fillTemplate replaces a template's placeholders with v and with default values.
+func fillTemplate(template string, v value) string {
+	for what, text := range defaultValues {
 		if what == v.what {
 			text = v.text
 		}
@@ -191,7 +191,7 @@ func place(template string, v value) string {
 	return template
 }
 
-// startCapped starts a node that may have no more than memoryCap.
+// startCapped starts a node whose address space is limited to memoryCap.
 func startCapped(t *testing.T) (*victim, *api) {
 	t.Helper()
 	v := start(t)
@@ -202,9 +202,9 @@ func startCapped(t *testing.T) (*victim, *api) {
 	return v, &api{t, "http://" + v.HTTP}
 }
 
-// Names, patterns and nested values just below, at and past each limit go to every route:
-// in its path, its query and its body. The node stays within its memory, answers soon,
-// refuses what is past a limit, and takes back what it exports.
+// Sends names, patterns and nested values just below, at and past each limit to every route, in the
+// path, the query and the body. The node must stay within its memory, answer promptly, reject values
+// past a limit, and be able to import its own export.
 func TestLimits_EveryRoute(t *testing.T) {
 	v, a := startCapped(t)
 	tried := 0
@@ -220,20 +220,20 @@ func TestLimits_EveryRoute(t *testing.T) {
 			tried++
 			status, answer := a.ask(method, path, body)
 			if status >= 500 && status != http.StatusServiceUnavailable || v.past && method != "GET" && method != "DELETE" && status < 400 {
-				t.Errorf("%s with a %s of %d octets: %d %.200s", route, v.what, len(v.text), status, answer)
+				t.Errorf("%s with a %s of %d bytes: %d %.200s", route, v.what, len(v.text), status, answer)
 			}
 			if len(answer) > 1<<20 && v.past {
-				t.Errorf("%s with a %s of %d octets answers with %d", route, v.what, len(v.text), len(answer))
+				t.Errorf("%s with a %s of %d bytes answers with %d", route, v.what, len(v.text), len(answer))
 			}
 		}
 		for _, v := range values {
 			for segment := range strings.SplitSeq(path, "/") {
 				if name, variable := strings.CutPrefix(segment, "{"); variable && v.what == "name" {
-					try(v, pathWith(path, strings.TrimSuffix(name, "}"), v.text), place(body, value{}))
+					try(v, pathWith(path, strings.TrimSuffix(name, "}"), v.text), fillTemplate(body, value{}))
 				}
 			}
-			if strings.Contains(body, "$"+v.what) && !(v.past && free[route+" "+v.what]) {
-				try(v, pathWith(path, "", ""), place(body, v))
+			if strings.Contains(body, "$"+v.what) && !(v.past && freeText[route+" "+v.what]) {
+				try(v, pathWith(path, "", ""), fillTemplate(body, v))
 			}
 			if method == "GET" && v.what != "deep" {
 				try(v, pathWith(path, "", "")+"?page=1&use_regex=true&columns=name&sort=name&name="+url.QueryEscape(v.text), "")
@@ -247,12 +247,12 @@ func TestLimits_EveryRoute(t *testing.T) {
 	v.alive(t)
 }
 
-// free are texts that are no names, so that a route takes them as long as they are.
-var free = map[string]bool{
+// freeText lists the fields that are not names, so that the name length limit does not apply.
+var freeText = map[string]bool{
 	"PUT /api/vhosts/{vhost} name": true, "PUT /api/cluster-name name": true, "PUT /api/users/{user} name": true,
 }
 
-// ready makes what the paths name, which the last route may have deleted.
+// ready creates the objects that the paths refer to, which the previous route may have deleted.
 func (a *api) ready() {
 	a.t.Helper()
 	for _, o := range [][2]string{
@@ -266,7 +266,7 @@ func (a *api) ready() {
 	}
 }
 
-// readBack imports what the node exports, and finds the same.
+// readBack imports the node's exported definitions and checks that a second export is identical.
 func (a *api) readBack(after string) {
 	a.t.Helper()
 	_, exported := a.ask("GET", "/api/definitions", "")
@@ -274,6 +274,6 @@ func (a *api) readBack(after string) {
 		a.t.Fatalf("after %s the node refuses its own definitions: %d %.300s", after, status, answer)
 	}
 	if _, again := a.ask("GET", "/api/definitions", ""); !bytes.Equal(again, exported) {
-		a.t.Errorf("after %s the node exports something else than it has read: %d octets, %d before", after, len(again), len(exported))
+		a.t.Errorf("after %s the export differs from the import: %d bytes, %d before", after, len(again), len(exported))
 	}
 }

@@ -10,12 +10,11 @@ import (
 	"amqpd/test/node"
 )
 
-// withHeaders is a property list of nothing but a headers table.
+// withHeaders returns a property list that contains only a headers table.
 func withHeaders(table string) []byte { return long([]byte{0x20, 0}, table) }
 
-// Tables nested deep in a message's headers pass through byte for byte, on
-// their own and through a headers exchange and dead-lettering, which look
-// inside (amqp-behaviour: no limit of depth but the frame's).
+// Deeply nested tables in a message's headers are delivered byte for byte (amqp-behaviour: only the
+// frame size limits the depth).
 func TestAbuse_DeepHeaders(t *testing.T) {
 	v := start(t)
 	for _, depth := range []int{1_000, 15_000} {
@@ -29,7 +28,7 @@ func TestAbuse_DeepHeaders(t *testing.T) {
 		table := nested(depth)
 		a.send(frame(header(publish(nil, 1, q), 1, 4, withHeaders(table)), frameBody, 1, []byte("deep")))
 		if got := a.contentHeader(); !bytes.Contains(got, []byte(table)) {
-			t.Errorf("headers nested %d deep came back as %d octets, not as they were sent", depth, len(got))
+			t.Errorf("headers nested %d deep came back as %d bytes, not as they were sent", depth, len(got))
 		}
 		a.hangUp(true)
 	}
@@ -44,8 +43,7 @@ func (a *abuser) contentHeader() []byte {
 	return a.payload(frameHeader)
 }
 
-// The same where something has to look inside: a headers exchange, and a
-// message that is dead-lettered and gets an x-death beside the nesting.
+// Deeply nested headers also survive dead-lettering, which has to parse them to add x-death.
 func TestAbuse_DeepHeadersRewritten(t *testing.T) {
 	v := start(t)
 	a := login(t, v.Node)
@@ -62,13 +60,13 @@ func TestAbuse_DeepHeadersRewritten(t *testing.T) {
 	a.send(frame(header(publish(nil, 1, "dying"), 1, 4, withHeaders(table)), frameBody, 1, []byte("deep")))
 	got := a.contentHeader()
 	if !bytes.Contains(got, []byte(table)) || !bytes.Contains(got, []byte("x-death")) {
-		t.Errorf("headers nested deep were dead-lettered as %d octets", len(got))
+		t.Errorf("headers nested deep were dead-lettered as %d bytes", len(got))
 	}
 	a.hangUp(true)
 	v.recovers(t)
 }
 
-// Deep nesting as a method's argument costs the channel, not the node.
+// A method argument that is nested too deeply closes the channel and does not harm the node.
 func TestAbuse_DeepArguments(t *testing.T) {
 	v := start(t)
 	for i, depth := range []int{100, 1_000, 15_000, 18_000} {
@@ -85,7 +83,7 @@ func TestAbuse_DeepArguments(t *testing.T) {
 	v.recovers(t)
 }
 
-// A frame that is larger than frame_max ends the connection, whatever it says.
+// A frame larger than frame_max closes the connection, whatever it contains.
 func TestAbuse_ArgumentsOverTheFrame(t *testing.T) {
 	v := start(t)
 	a := login(t, v.Node)
@@ -98,14 +96,14 @@ func TestAbuse_ArgumentsOverTheFrame(t *testing.T) {
 	v.recovers(t)
 }
 
-// Tables whose lengths lie, in a flood of queue.declare: each ends its
-// connection at the worst.
+// Floods the node with queue.declare methods whose tables are corrupt. At worst, each closes its own
+// connection.
 func TestAbuse_BrokenArguments(t *testing.T) {
 	v := start(t)
 	random := rand.New(rand.NewPCG(5, 6))
-	sound := "\x0dx-message-ttlI\x00\x00\x00\x64\x0ax-overflowS\x00\x00\x00\x09drop-head" + nested(5)
+	valid := "\x0dx-message-ttlI\x00\x00\x00\x64\x0ax-overflowS\x00\x00\x00\x09drop-head" + nested(5)
 	for range 1500 {
-		table := []byte(sound)
+		table := []byte(valid)
 		for range 1 + random.IntN(5) {
 			switch at := random.IntN(len(table)); random.IntN(3) {
 			case 0:
@@ -127,7 +125,7 @@ func TestAbuse_BrokenArguments(t *testing.T) {
 	v.recovers(t)
 }
 
-// Declares that are refused one after the other on one connection.
+// Sends 10,000 invalid declares in a row on one connection.
 func TestAbuse_RefusedDeclares(t *testing.T) {
 	v := start(t)
 	a := login(t, v.Node)
@@ -154,7 +152,7 @@ func TestAbuse_RefusedDeclares(t *testing.T) {
 	v.recovers(t)
 }
 
-// A flood of queues with names and arguments as long as they get, then gone.
+// Declares many exclusive queues with very long names and arguments, then disconnects.
 func TestAbuse_FatQueues(t *testing.T) {
 	v := start(t)
 	a := login(t, v.Node)

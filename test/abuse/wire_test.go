@@ -40,14 +40,15 @@ const (
 	frameBody   = 3
 	frameEnd    = 0xCE
 
-	frameMax   = 131072 // what amqpd offers
-	channelMax = 2047   // likewise
+	frameMax   = 131072 // amqpd's default
+	channelMax = 2047   // amqpd's default
 )
 
 // protocolHeader opens every connection.
 const protocolHeader = "AMQP\x00\x00\x09\x01"
 
-// short and long are AMQP's strings, or anything else that has a length.
+// short appends an AMQP short string. long appends a long string, or any other value with a 32-bit
+// length prefix.
 func short(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) }
 
 func long(b []byte, s string) []byte {
@@ -60,7 +61,7 @@ func frame(b []byte, kind byte, channel uint16, payload []byte) []byte {
 	return append(long(b, string(payload)), frameEnd)
 }
 
-// method appends a method frame; arguments are encoded already.
+// method appends a method frame with already encoded arguments.
 func method(b []byte, channel uint16, id uint32, arguments []byte) []byte {
 	return frame(b, frameMethod, channel, append(binary.BigEndian.AppendUint32(nil, id), arguments...))
 }
@@ -71,8 +72,8 @@ func publish(b []byte, channel uint16, queue string) []byte {
 	return method(b, channel, basicPublish, append(args, 0))
 }
 
-// header appends a content header that declares a body of size bytes. Its
-// property list is flags and what follows them.
+// header appends a content header that declares a body of size bytes. properties holds the property
+// flags and the property list.
 func header(b []byte, channel uint16, size uint64, properties []byte) []byte {
 	payload := binary.BigEndian.AppendUint64([]byte{0, 60, 0, 0}, size)
 	return frame(b, frameHeader, channel, append(payload, properties...))
@@ -89,8 +90,8 @@ func declare(b []byte, channel uint16, queue string, bits byte, table string) []
 	return method(b, channel, queueDeclare, long(append(short([]byte{0, 0}, queue), bits), table))
 }
 
-// nested is a table with one field, a table with one field, and so on, depth
-// of them around an empty one: 7 bytes a level.
+// nested returns a table nested depth levels deep. Each level has one field and takes 7 bytes; the
+// innermost table is empty.
 func nested(depth int) string {
 	inner := 0
 	b := make([]byte, 7*depth)
@@ -102,7 +103,7 @@ func nested(depth int) string {
 	return string(b)
 }
 
-// event is a method that came from the broker; for closes with their reason.
+// event is a method received from the broker.
 type event struct {
 	channel uint16
 	id      uint32
@@ -128,7 +129,7 @@ func dial(t testing.TB, n *node.Node) *abuser {
 	return &abuser{t: t, nc: nc, br: bufio.NewReader(nc)}
 }
 
-// login goes through the handshake as guest.
+// login performs the handshake as guest.
 func login(t testing.TB, n *node.Node) *abuser {
 	t.Helper()
 	a := dial(t, n)
@@ -163,8 +164,8 @@ func (a *abuser) open(channel uint16) {
 	a.expect(channelOpenOk)
 }
 
-// send writes bytes. A broker that hung up is no failure here: what it said
-// before is read afterwards.
+// send writes b. It does not fail the test if the broker has disconnected, because the broker's last
+// frames can still be read.
 func (a *abuser) send(b []byte) error {
 	a.nc.SetWriteDeadline(time.Now().Add(node.Patience))
 	_, err := a.nc.Write(b)
@@ -174,7 +175,7 @@ func (a *abuser) send(b []byte) error {
 	return err
 }
 
-// read reads one frame; the payload has the frame-end byte after it.
+// read reads one frame. The payload includes the frame-end byte.
 func (a *abuser) read() (kind byte, channel uint16, payload []byte, err error) {
 	a.nc.SetReadDeadline(time.Now().Add(node.Patience))
 	var head [7]byte
@@ -188,7 +189,7 @@ func (a *abuser) read() (kind byte, channel uint16, payload []byte, err error) {
 	return head[0], binary.BigEndian.Uint16(head[1:]), payload, nil
 }
 
-// next reads up to the next method.
+// next returns the next method, skipping other frames.
 func (a *abuser) next() (event, error) {
 	for {
 		kind, channel, payload, err := a.read()
@@ -207,7 +208,7 @@ func (a *abuser) next() (event, error) {
 	}
 }
 
-// payload reads the next frame, which must be of a kind.
+// payload reads the next frame, which must be of the given kind, and returns its payload.
 func (a *abuser) payload(kind byte) []byte {
 	a.t.Helper()
 	got, _, payload, err := a.read()
@@ -230,7 +231,7 @@ func (a *abuser) expect(id uint32) event {
 	return e
 }
 
-// refused reads a close with a code and a text.
+// refused expects a close method with the given reply code and text.
 func (a *abuser) refused(id uint32, code uint16, text string) {
 	a.t.Helper()
 	if e := a.expect(id); e.code != code || e.text != text {
@@ -238,8 +239,8 @@ func (a *abuser) refused(id uint32, code uint16, text string) {
 	}
 }
 
-// hangUp closes the socket with a reset where linger is false, as the kernel
-// does for a process that was killed with data unread.
+// hangUp closes the socket. If linger is false it sends a reset, as the kernel does when a process is
+// killed with unread data.
 func (a *abuser) hangUp(linger bool) {
 	if !linger {
 		a.nc.(*net.TCPConn).SetLinger(0)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Ask sends a request to the management API, or to the metrics, at an address and returns the
-// answer's body. A refusal ends the test.
+// Ask sends a request to the management API or metrics endpoint at address and returns the response
+// body. Any status other than 2xx fails the test.
 func Ask(t testing.TB, address, method, path, body string) []byte {
 	t.Helper()
 	status, text := request(t, address, method, path, body)
@@ -43,7 +43,7 @@ func (n *Node) Ask(method, path, body string) []byte {
 	return Ask(n.t, n.HTTP, method, path, body)
 }
 
-// Request is Ask for a request that may be refused.
+// Request is like Ask, but returns the status instead of failing the test on an error status.
 func (n *Node) Request(method, path, body string) (status int, text []byte) {
 	n.t.Helper()
 	return request(n.t, n.HTTP, method, path, body)

@@ -16,11 +16,11 @@ type Binary struct {
 	path string
 }
 
-// Build builds amqpd from the tree that the test belongs to, into a temporary
-// folder. With AMQPD_BINARY it takes that one: make builds it once for all packages.
+// Build builds amqpd from this source tree into a temporary directory. If AMQPD_BINARY is set, Build
+// uses that binary instead: make builds it once for all packages.
 func Build() (*Binary, error) {
 	if path := os.Getenv("AMQPD_BINARY"); path != "" {
-		_, err := os.Stat(path) // tells go test that the results depend on it
+		_, err := os.Stat(path) // makes go test's cache depend on the binary
 		return &Binary{path: path}, err
 	}
 	dir, err := os.MkdirTemp("", "amqpd-test")
@@ -36,11 +36,11 @@ func Build() (*Binary, error) {
 	return b, nil
 }
 
-// At is an amqpd that is there already, such as a released one.
+// At returns the Binary at path, for example a released version.
 func At(path string) *Binary { return &Binary{path: path} }
 
-// Run runs amqpd with arguments to its end, and returns what it printed to standard output
-// and standard error together, and its exit code.
+// Run runs amqpd with arguments until it exits, and returns its combined standard output and standard
+// error, and its exit code.
 func (b *Binary) Run(t testing.TB, arguments ...string) (out string, code int) {
 	t.Helper()
 	run := b.Command(arguments...)
@@ -54,14 +54,14 @@ func (b *Binary) Run(t testing.TB, arguments ...string) (out string, code int) {
 	return string(text), run.ProcessState.ExitCode()
 }
 
-// Command is a run of amqpd with arguments, not yet started.
+// Command returns a command that runs amqpd with arguments.
 func (b *Binary) Command(arguments ...string) *exec.Cmd { return exec.Command(b.path, arguments...) }
 
-// Remove deletes the temporary folder.
+// Remove deletes the temporary directory.
 func (b *Binary) Remove() { os.RemoveAll(b.dir) }
 
-// Main is what a package's TestMain does: it builds amqpd into *binary, runs
-// the tests and cleans up. It returns the exit code.
+// Main implements a package's TestMain: it builds amqpd into *binary, runs the tests and cleans up. It
+// returns the exit code.
 func Main(m *testing.M, binary **Binary) int {
 	built, err := Build()
 	if err != nil {

@@ -9,28 +9,28 @@ import (
 	"testing"
 )
 
-// Cluster is some nodes that act as one. Each is on a host of its own, 127.0.0.1, .2, and so on,
-// and keeps its addresses when it is started again.
+// Cluster is a cluster of amqpd processes. Each node has its own host (127.0.0.1, 127.0.0.2 and so on)
+// and keeps its addresses across restarts.
 type Cluster struct {
 	Nodes []*Node
 
 	t      testing.TB
 	binary *Binary
 	hosts  []Host
-	port   int // the first of each host's ports
+	port   int // first port of each host's port range
 	flags  []string
 }
 
 // Host is where a node of a cluster runs.
 type Host struct {
-	Address string   // an IP
-	Enter   []string // a command that runs another one there; none: here
+	Address string   // an IP address
+	Enter   []string // command prefix that runs a program on the host; empty for localhost
 }
 
-// Secret is what all nodes of these clusters know.
+// Secret is the cluster secret of every test cluster.
 const Secret = "known to all nodes of the test"
 
-// The ports of a host, counted from Cluster.port. Gossip's has to be in front of that for all else
+// Port offsets from Cluster.port. The port after the gossip port is reserved for all other traffic
 // between nodes.
 const (
 	gossipPort = iota
@@ -49,7 +49,7 @@ func (b *Binary) StartCluster(t testing.TB, n int, flags ...string) *Cluster {
 	return b.StartClusterOn(t, Loopback(n), flags...)
 }
 
-// Loopback are n addresses of this machine.
+// Loopback returns n hosts on loopback addresses.
 func Loopback(n int) []Host {
 	var hosts []Host
 	for i := range n {
@@ -71,13 +71,13 @@ func (b *Binary) StartClusterOn(t testing.TB, hosts []Host, flags ...string) *Cl
 	return c
 }
 
-// NewCluster is a cluster without nodes. Those that Add makes get the flags given.
+// NewCluster returns a cluster without nodes. Every node added with Add gets the given flags.
 func (b *Binary) NewCluster(t testing.TB, hosts []Host, flags ...string) *Cluster {
 	t.Helper()
 	return &Cluster{t: t, binary: b, hosts: hosts, port: FreePorts(t, hosts), flags: flags}
 }
 
-// Add makes one more node, on the next host, which is for the test to start.
+// Add adds a node on the next host. The caller must start the node.
 func (c *Cluster) Add(data string, flags ...string) *Node {
 	c.t.Helper()
 	i := len(c.Nodes)
@@ -97,7 +97,7 @@ func (c *Cluster) Add(data string, flags ...string) *Node {
 	return n
 }
 
-// Join is where the nodes find each other.
+// Join returns the value of --cluster-join: the gossip addresses of all hosts.
 func (c *Cluster) Join() string {
 	var all []string
 	for _, h := range c.hosts {
@@ -106,14 +106,14 @@ func (c *Cluster) Join() string {
 	return strings.Join(all, ",")
 }
 
-// FreePorts returns the first of six ports in a row that are free on all hosts, and the test's own
-// until its end, also while no node listens there. They are below those that the system gives to who
-// asks for any.
+// FreePorts returns the first of six consecutive ports that are free on all hosts. The ports are
+// reserved for the test until it ends, even while no node listens on them. They are below the
+// ephemeral port range.
 func FreePorts(t testing.TB, hosts []Host) int {
 	t.Helper()
 	for range 100 {
 		first := 20000 + ports*rand.IntN(12000/ports)
-		// No two sockets have one name, whichever test of the machine they belong to.
+		// An abstract socket name is unique on the machine, so it locks the range against other tests.
 		own, err := net.Listen("unix", fmt.Sprint("@amqpd-test-ports-", first))
 		if err != nil {
 			continue
@@ -124,7 +124,7 @@ func FreePorts(t testing.TB, hosts []Host) int {
 		}
 		own.Close()
 	}
-	t.Fatal("no ports in a row are free")
+	t.Fatal("no range of consecutive ports is free")
 	return 0
 }
 

@@ -1,18 +1,17 @@
-// Package node runs amqpd as the process that it is in production, for tests
-// that kill it, starve it or look at its memory.
+// Package node runs amqpd as a real process, for tests that kill it, starve it or measure its memory.
 //
-//	Build ──> Binary ──Start──> Node ──Kill, Stop──> (gone) ──Restart──> Node, same data
+//	Build ──> Binary ──Start──> Node ──Kill, Stop──> (down) ──Restart──> Node, same data
 //	                             │
-//	                             ├ Addr, HTTP  where it takes AMQP, and requests
-//	                             ├ RSS, Peak, CPU, from /proc
-//	                             ├ DiskUsage   of its data
-//	                             └ Goroutines  from its pprof listener
+//	                             ├ Addr, HTTP      AMQP and management addresses
+//	                             ├ RSS, Peak, CPU  from /proc
+//	                             ├ DiskUsage       size of the data directory
+//	                             └ Goroutines      from the pprof listener
 //
-// StartCluster starts several that act as one, on 127.0.0.1, .2 and so on.
+// StartCluster starts a cluster of nodes on 127.0.0.1, 127.0.0.2 and so on.
 //
-// Setting reads the numbers that make tests longer from the environment.
+// Setting reads test parameters, such as the number of rounds, from the environment.
 //
-// The end of a node's log is printed when its test fails; AMQPD_LOGS names a folder for whole logs. No node outlives its test, nor
-// the process of the test. The package needs Linux. It does not speak AMQP but
-// for Dial, a shorthand for RabbitMQ's own Go client.
+// When a test fails, the end of each node's log is printed. AMQPD_LOGS names a directory that receives
+// the complete logs. No node outlives its test or the test process. The package needs Linux. It has no
+// AMQP code of its own: Dial wraps RabbitMQ's Go client.
 package node

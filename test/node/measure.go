@@ -20,9 +20,9 @@ import (
 // MB is a megabyte, in bytes.
 const MB = 1 << 20
 
-// Footprint is what a process holds at one moment.
+// Footprint is a snapshot of a process's resource usage.
 type Footprint struct {
-	RSS        int64 // resident memory [bytes]
+	RSS        int64 // resident memory in bytes
 	Goroutines int
 	Files      int // open file descriptors
 }
@@ -31,69 +31,68 @@ func (f Footprint) String() string {
 	return fmt.Sprintf("%d MB, %d goroutines, %d files", f.RSS/MB, f.Goroutines, f.Files)
 }
 
-// RSS is the resident memory of the process in bytes.
+// RSS returns the resident memory of the process in bytes.
 func (n *Node) RSS() int64 {
 	n.t.Helper()
 	return n.status(rssLine)
 }
 
-// Peak is the highest resident memory of the process since its start or
-// ResetPeak, in bytes.
+// Peak returns the peak resident memory of the process, in bytes, since it started or since ResetPeak.
 func (n *Node) Peak() int64 {
 	n.t.Helper()
 	return n.status(peakLine)
 }
 
-// ResetPeak makes Peak start again from what is resident now.
+// ResetPeak resets Peak to the current resident memory.
 func (n *Node) ResetPeak() {
 	n.t.Helper()
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.cmd.Process.Pid), []byte("5"), 0); err != nil {
-		n.t.Fatalf("amqpd is gone: %v", err)
+		n.t.Fatalf("amqpd has exited: %v", err)
 	}
 }
 
-// CPU is the CPU time that the process has used, as the system counts it.
+// CPU returns the user and system CPU time that the node has used.
 func (n *Node) CPU() time.Duration {
 	n.t.Helper()
 	return ProcessorTime(n.t, n.cmd.Process.Pid)
 }
 
-// ProcessorTime is what a process has used, as the system counts it.
+// ProcessorTime returns the user and system CPU time that process pid has used.
 func ProcessorTime(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
-		t.Fatalf("the broker is gone: %v", err)
+		t.Fatalf("the broker has exited: %v", err)
 	}
-	_, behind, _ := strings.Cut(string(stat), ") ") // the name of the program
+	_, behind, _ := strings.Cut(string(stat), ") ") // skips the program name
 	fields := strings.Fields(behind)
 	if len(fields) < 13 {
-		t.Fatalf("the broker is gone: its stat is %s", stat)
+		t.Fatalf("the broker has exited: its stat is %s", stat)
 	}
 	user, _ := strconv.Atoi(fields[11])
 	system, _ := strconv.Atoi(fields[12])
 	return time.Duration(user+system) * time.Second / clockTicks
 }
 
-// Written is how many bytes the process has written, to files and to others.
+// Written returns the number of bytes that the process has written to files and sockets.
 func (n *Node) Written() int64 {
 	n.t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.cmd.Process.Pid))
 	if err != nil {
-		n.t.Fatalf("amqpd is gone: %v", err)
+		n.t.Fatalf("amqpd has exited: %v", err)
 	}
 	var read, written int64
 	if _, err := fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written); err != nil {
-		n.t.Fatalf("its io is %s: %v", text, err)
+		n.t.Fatalf("cannot parse /proc/PID/io %q: %v", text, err)
 	}
 	return written
 }
 
-// clockTicks is how many ticks of /proc are a second, on every Linux that Go runs on.
+// clockTicks is the number of /proc clock ticks per second, on every Linux that Go supports.
 const clockTicks = 100
 
-// Profile writes a profile of the process's CPU time over the next span
-// into a file, for `go tool pprof`, and returns the file's path.
+// Profile records a CPU profile for the duration span, writes it to a file for `go tool pprof`, and
+// returns the file's path.
 func (n *Node) Profile(span time.Duration) string {
 	n.t.Helper()
 	file := filepath.Join(n.t.TempDir(), "cpu.pprof")
@@ -104,22 +103,22 @@ func (n *Node) Profile(span time.Duration) string {
 	return file
 }
 
-// status reads a size from a line of the process's status.
+// status returns the size, in bytes, on the matching line of /proc/PID/status.
 func (n *Node) status(line *regexp.Regexp) int64 {
 	n.t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
 	if err != nil {
-		n.t.Fatalf("amqpd is gone: %v", err)
+		n.t.Fatalf("amqpd has exited: %v", err)
 	}
 	m := line.FindSubmatch(status)
 	if m == nil {
-		n.t.Fatalf("amqpd is gone: its status has no %v:\n%s", line, status)
+		n.t.Fatalf("amqpd has exited: its status has no %v:\n%s", line, status)
 	}
 	kib, _ := strconv.ParseInt(string(m[1]), 10, 64)
 	return kib << 10
 }
 
-// DiskUsage is the disk space that the data directory takes, in bytes.
+// DiskUsage returns the disk space used by the data directory, in bytes.
 func (n *Node) DiskUsage() int64 {
 	n.t.Helper()
 	total := int64(0)
@@ -133,7 +132,7 @@ func (n *Node) DiskUsage() int64 {
 		}
 		return err
 	})
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // files come and go
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node may delete files during the walk
 		n.t.Fatal(err)
 	}
 	return total
@@ -147,29 +146,28 @@ var (
 	goroutineLine = regexp.MustCompile(`goroutine profile: total (\d+)`)
 )
 
-// Files is how many file descriptors the process has open.
+// Files returns the number of file descriptors that the process has open.
 func (n *Node) Files() int {
 	n.t.Helper()
 	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.cmd.Process.Pid))
 	if err != nil {
-		n.t.Fatalf("amqpd is gone: %v", err)
+		n.t.Fatalf("amqpd has exited: %v", err)
 	}
 	return len(list)
 }
 
-// Goroutines is how many goroutines the process runs, without those that
-// answer this question.
+// Goroutines returns the number of goroutines in the process, as reported by pprof.
 func (n *Node) Goroutines() int {
 	n.t.Helper()
 	m := goroutineLine.FindSubmatch(n.profile("goroutine?debug=1"))
 	if m == nil {
-		n.t.Fatal("pprof does not say how many goroutines there are")
+		n.t.Fatal("the goroutine profile has no total")
 	}
 	total, _ := strconv.Atoi(string(m[1]))
 	return total
 }
 
-// Stacks is what every goroutine of the process does.
+// Stacks returns the stack traces of all goroutines of the process.
 func (n *Node) Stacks() string {
 	n.t.Helper()
 	return string(n.profile("goroutine?debug=1"))
@@ -181,9 +179,9 @@ func (n *Node) profile(name string) []byte {
 	return n.profileWithin(name, Patience)
 }
 
-func (n *Node) profileWithin(name string, patience time.Duration) []byte {
+func (n *Node) profileWithin(name string, timeout time.Duration) []byte {
 	n.t.Helper()
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	r, err := client.Get("http://" + n.Pprof + "/debug/pprof/" + name)
 	if err != nil {
 		n.t.Fatalf("pprof: %v", err)
@@ -196,22 +194,22 @@ func (n *Node) profileWithin(name string, patience time.Duration) []byte {
 	return body
 }
 
-// heap tells what holds most of the heap, and its totals.
+// heap describes the four largest allocation sites and the heap totals.
 func (n *Node) heap() string {
 	n.t.Helper()
 	type holder struct {
-		octets int
-		stack  string
+		size  int
+		stack string
 	}
 	var holders []holder
 	profile := string(n.profile("heap?gc=1&debug=1"))
 	for record := range strings.SplitSeq(profile, "\n\n") {
 		if m := holderLine.FindStringSubmatch(record); m != nil {
-			octets, _ := strconv.Atoi(m[1])
-			holders = append(holders, holder{octets, record})
+			size, _ := strconv.Atoi(m[1])
+			holders = append(holders, holder{size, record})
 		}
 	}
-	slices.SortFunc(holders, func(a, b holder) int { return b.octets - a.octets })
+	slices.SortFunc(holders, func(a, b holder) int { return b.size - a.size })
 	var text strings.Builder
 	for _, h := range holders[:min(len(holders), 4)] {
 		text.WriteString(h.stack + "\n\n")
@@ -226,9 +224,9 @@ func (n *Node) Footprint() Footprint {
 	return Footprint{RSS: n.RSS(), Goroutines: n.Goroutines(), Files: n.Files()}
 }
 
-// Returns waits until the process is back near what it held before: not more
-// than slack bytes of memory over it, and a handful of goroutines and files,
-// which timers and the runtime account for. It fails the test after within.
+// Returns waits until the process's resource usage is back near before: at most slack bytes more
+// memory, and a few more goroutines and files to allow for timers and the runtime. It fails the test
+// if that takes longer than within.
 func (n *Node) Returns(t testing.TB, before Footprint, slack int64, within time.Duration) {
 	t.Helper()
 	const few = 5

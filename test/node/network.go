@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-// Network is some hosts with a network namespace each. The test reaches all of them, and cuts
-// lines between them. It needs root, and the program ip.
+// Network is a set of hosts, each in its own network namespace. The test can reach every host and cut
+// the links between hosts. Network needs root and the ip program.
 type Network struct {
 	Hosts []Host
 
 	t    testing.TB
-	name string // of the bridge, and the beginning of the namespaces'
+	name string // name of the bridge, and prefix of the namespace names
 }
 
-// NewNetwork makes n hosts. An error says that this process may not.
+// NewNetwork creates a network of n hosts. It returns an error if the process lacks the privileges.
 func NewNetwork(t testing.TB, n int) (*Network, error) {
 	t.Helper()
 	number := rand.IntN(1 << 14)
@@ -29,12 +29,12 @@ func NewNetwork(t testing.TB, n int) (*Network, error) {
 	}
 	steps := []string{"addr add " + subnet + "254/24 dev " + w.name, "link set " + w.name + " up"}
 	for i := range n {
-		space, line, address := w.space(i), fmt.Sprintf("%s-%d", w.name, i), fmt.Sprint(subnet, i+1)
+		space, link, address := w.space(i), fmt.Sprintf("%s-%d", w.name, i), fmt.Sprint(subnet, i+1)
 		w.Hosts = append(w.Hosts, Host{Address: address, Enter: []string{"ip", "netns", "exec", space}})
 		steps = append(steps,
 			"netns add "+space,
-			"link add "+line+" type veth peer name eth0 netns "+space,
-			"link set "+line+" master "+w.name+" up",
+			"link add "+link+" type veth peer name eth0 netns "+space,
+			"link set "+link+" master "+w.name+" up",
 			"-n "+space+" addr add "+address+"/24 dev eth0",
 			"-n "+space+" link set eth0 up",
 			"-n "+space+" link set lo up")
@@ -49,13 +49,13 @@ func NewNetwork(t testing.TB, n int) (*Network, error) {
 
 func (w *Network) space(i int) string { return fmt.Sprintf("%s-%d", w.name, i) }
 
-// Cut has what one host sends to another get lost. Nobody is told.
+// Cut silently drops all packets from one host to another.
 func (w *Network) Cut(from, to int) {
 	w.t.Helper()
 	w.must("-n", w.space(from), "neigh", "replace", w.Hosts[to].Address, "lladdr", "02:00:00:00:00:01", "dev", "eth0", "nud", "permanent")
 }
 
-// CutOff has a host and all others hear nothing of each other.
+// CutOff isolates host i from all other hosts, in both directions.
 func (w *Network) CutOff(i int) {
 	w.t.Helper()
 	for other := range w.Hosts {
@@ -66,7 +66,7 @@ func (w *Network) CutOff(i int) {
 	}
 }
 
-// Mend mends all lines.
+// Mend restores all links.
 func (w *Network) Mend() {
 	w.t.Helper()
 	for i := range w.Hosts {

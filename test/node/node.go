@@ -18,45 +18,44 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Patience bounds every wait for something that must come.
+// Patience is the timeout for every event that a test expects.
 const Patience = 30 * time.Second
 
-// logKept is how many bytes at the end of a log are printed for a failed test.
+// logKept is the number of bytes from the end of a log that a failed test prints.
 const logKept = 16 << 10
 
-// Node is one amqpd with its data directory. Its methods are for one goroutine
-// but for Dial and the measurements.
+// Node is one amqpd process and its data directory. Only Dial and the measurement methods are safe for
+// concurrent use.
 type Node struct {
-	Addr  string // host:port of its AMQP listener; another one after each Restart
-	HTTP  string // host:port of its management API
-	Pprof string // host:port of its pprof listener
-	// Metrics is host:port of what Prometheus asks.
+	Addr  string // host:port of the AMQP listener; may change on Restart
+	HTTP  string // host:port of the management API
+	Pprof string // host:port of the pprof listener
+	// Metrics is the host:port of the Prometheus endpoint.
 	Metrics string
 
 	t      testing.TB
 	binary *Binary
 	data   string
 	flags  []string
-	listen []string // flags that say where it listens
-	enter  []string // a command that runs amqpd elsewhere; none: here
+	listen []string // flags that set the listen addresses
+	enter  []string // command prefix; see Host.Enter
 	cmd    *exec.Cmd
 	log    *tail
-	ready  io.Reader      // its standard output, until the ready line has come
-	out    sync.WaitGroup // reads its standard output
+	ready  io.Reader      // standard output, read up to the ready line
+	out    sync.WaitGroup // the goroutine that drains standard output
 }
 
-// anywhere has a node listen on any free ports of loopback.
-var anywhere = []string{"--amqp-listen", "127.0.0.1:0", "--pprof-listen", "127.0.0.1:0"}
+// anyLoopbackPorts are flags that make a node listen on free loopback ports.
+var anyLoopbackPorts = []string{"--amqp-listen", "127.0.0.1:0", "--pprof-listen", "127.0.0.1:0"}
 
-// Start starts a node on an empty data directory with the flags given besides
-// those that keep it on loopback, and waits until it is ready. It is killed at
-// the end of the test, if it still runs.
+// Start starts a node on loopback with an empty data directory and the given flags, and waits until it
+// is ready. The node is killed at the end of the test if it is still running.
 func (b *Binary) Start(t testing.TB, flags ...string) *Node {
 	t.Helper()
 	return b.StartAt(t, t.TempDir(), flags...)
 }
 
-// StartAt is Start on a data directory of the test's, which may hold something.
+// StartAt is like Start, but uses the given data directory, which need not be empty.
 func (b *Binary) StartAt(t testing.TB, data string, flags ...string) *Node {
 	t.Helper()
 	n := b.node(t, data, flags...)
@@ -64,16 +63,16 @@ func (b *Binary) StartAt(t testing.TB, data string, flags ...string) *Node {
 	return n
 }
 
-// node is a node that was not started yet.
+// node returns a node that has not been started yet.
 func (b *Binary) node(t testing.TB, data string, flags ...string) *Node {
-	n := &Node{t: t, binary: b, data: data, flags: flags, listen: anywhere, log: &tail{}}
-	if folder := os.Getenv("AMQPD_LOGS"); folder != "" {
-		file, err := os.CreateTemp(folder, "amqpd-*.log")
+	n := &Node{t: t, binary: b, data: data, flags: flags, listen: anyLoopbackPorts, log: &tail{}}
+	if dir := os.Getenv("AMQPD_LOGS"); dir != "" {
+		file, err := os.CreateTemp(dir, "amqpd-*.log")
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { file.Close() })
-		n.log.whole = file
+		n.log.full = file
 	}
 	t.Cleanup(func() {
 		n.Kill()
@@ -91,7 +90,7 @@ func (n *Node) Restart() {
 	n.AwaitReady()
 }
 
-// Launch starts the process and waits for nothing.
+// Launch starts the process without waiting for it to be ready.
 func (n *Node) Launch() {
 	n.t.Helper()
 	args := slices.Concat([]string{"--data-dir", n.data}, n.listen, n.flags)
@@ -100,7 +99,7 @@ func (n *Node) Launch() {
 		n.cmd = exec.Command(n.enter[0], slices.Concat(n.enter[1:], n.cmd.Args)...)
 	}
 	n.cmd.Env = append(os.Environ(), "AMQPD_HTTP_LISTEN=127.0.0.1:0", "AMQPD_METRICS_LISTEN=127.0.0.1:0",
-		"AMQPD_HANDSHAKE_TIMEOUT="+Patience.String()) // as long as Dial waits
+		"AMQPD_HANDSHAKE_TIMEOUT="+Patience.String()) // matches Dial's timeout
 	n.cmd.Stderr = n.log
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := n.cmd.StdoutPipe()
@@ -114,11 +113,11 @@ func (n *Node) Launch() {
 	n.ready = out
 }
 
-// AwaitReady waits until the process that Launch has started takes clients.
+// AwaitReady waits until the process started by Launch accepts clients.
 func (n *Node) AwaitReady() {
 	n.t.Helper()
 	process := n.cmd.Process
-	late := time.AfterFunc(Patience, func() { process.Signal(syscall.SIGQUIT) }) // its log says what it waits for
+	late := time.AfterFunc(Patience, func() { process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
 	var err error
 	n.Addr, n.HTTP, n.Metrics, err = readyAddrs(n.ready)
 	if !late.Stop() || err != nil {
@@ -126,13 +125,14 @@ func (n *Node) AwaitReady() {
 		n.t.Fatalf("amqpd: not ready: %v", err)
 	}
 	if n.Pprof = n.log.pprofAddr(); n.Pprof == "" {
-		n.t.Fatal("amqpd does not log where its pprof is")
+		n.t.Fatal("amqpd did not log its pprof address")
 	}
 	out := n.ready
 	n.out.Go(func() { io.Copy(io.Discard, out) })
 }
 
-// CopyData makes one directory a copy of another, as a backup or a restore does. No node runs on either.
+// CopyData replaces directory to with a copy of directory from, like a backup or restore. No node may
+// be running on either.
 func CopyData(t testing.TB, from, to string) {
 	t.Helper()
 	if err := os.RemoveAll(to); err != nil {
@@ -143,16 +143,16 @@ func CopyData(t testing.TB, from, to string) {
 	}
 }
 
-// Data is its data directory.
+// Data returns the node's data directory.
 func (n *Node) Data() string { return n.data }
 
-// Pid is the number of the process.
+// Pid returns the process's PID.
 func (n *Node) Pid() int { return n.cmd.Process.Pid }
 
-// Log is the end of what the node has logged.
+// Log returns the end of the node's log.
 func (n *Node) Log() string { return n.log.String() }
 
-// AwaitLog waits until the node has logged a text.
+// AwaitLog waits until the node's log contains text.
 func (n *Node) AwaitLog(text string) {
 	n.t.Helper()
 	for began := time.Now(); !strings.Contains(n.Log(), text); time.Sleep(20 * time.Millisecond) {
@@ -162,10 +162,10 @@ func (n *Node) AwaitLog(text string) {
 	}
 }
 
-// SetFlags replaces the flags that the node is started with from the next Restart on.
+// SetFlags replaces the node's flags, starting with the next Restart.
 func (n *Node) SetFlags(flags ...string) { n.flags = flags }
 
-// SetBinary replaces the program that the node is started with from the next Restart on.
+// SetBinary replaces the node's binary, starting with the next Restart.
 func (n *Node) SetBinary(b *Binary) { n.binary = b }
 
 // readyAddrs waits for the ready line and returns the addresses in it.
@@ -175,7 +175,7 @@ func readyAddrs(out io.Reader) (amqp, http, metrics string, err error) {
 			return m[1], m[2], m[3], nil
 		}
 	}
-	return "", "", "", fmt.Errorf("it ended without its ready line")
+	return "", "", "", fmt.Errorf("the process exited without printing the ready line")
 }
 
 var (
@@ -183,8 +183,8 @@ var (
 	pprofLine = regexp.MustCompile(`msg="pprof is on" address=(\S+)`)
 )
 
-// Kill ends the process as a crash does (SIGKILL) and waits for it. It does
-// nothing where there is none.
+// Kill sends SIGKILL to the process and waits for it to exit. It does nothing if no process is
+// running.
 func (n *Node) Kill() {
 	if n.cmd == nil || n.cmd.Process == nil {
 		return
@@ -193,19 +193,18 @@ func (n *Node) Kill() {
 	n.wait()
 }
 
-// Stop asks the process to end (SIGTERM), and fails the test unless it ends by
-// itself and with exit code 0.
+// Stop sends SIGTERM to the process, and fails the test unless it exits with code 0.
 func (n *Node) Stop() {
 	n.t.Helper()
 	n.cmd.Process.Signal(syscall.SIGTERM)
-	late := time.AfterFunc(Patience, func() { n.cmd.Process.Signal(syscall.SIGQUIT) }) // its log says where it hangs
+	late := time.AfterFunc(Patience, func() { n.cmd.Process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
 	defer late.Stop()
 	if err := n.wait(); err != nil {
 		n.t.Errorf("amqpd did not stop cleanly: %v", err)
 	}
 }
 
-// Wait waits for a process that ends by itself and returns its exit code.
+// Wait waits for the process to exit on its own and returns its exit code.
 func (n *Node) Wait() int {
 	n.t.Helper()
 	cmd := n.cmd
@@ -234,8 +233,7 @@ func (n *Node) Dial() (*amqp.Connection, error) {
 	return c, nil
 }
 
-// Channel opens a channel on a connection of its own, and fails the test if it
-// cannot.
+// Channel opens a channel on a new connection, and fails the test if it cannot.
 func (n *Node) Channel() *amqp.Channel {
 	n.t.Helper()
 	c, err := n.Dial()
@@ -249,12 +247,12 @@ func (n *Node) Channel() *amqp.Channel {
 	return ch
 }
 
-// tail keeps the end of what the processes of one node logged.
+// tail keeps the end of a node's log, across restarts.
 type tail struct {
 	mu    sync.Mutex
 	kept  []byte
 	pprof string
-	whole io.Writer // gets everything; nil: nobody wants it
+	full  io.Writer // receives the complete log; may be nil
 }
 
 func (l *tail) Write(b []byte) (int, error) {
@@ -265,8 +263,8 @@ func (l *tail) Write(b []byte) (int, error) {
 			l.pprof = string(m[1])
 		}
 	}
-	if l.whole != nil {
-		_, _ = l.whole.Write(b)
+	if l.full != nil {
+		_, _ = l.full.Write(b)
 	}
 	l.kept = append(l.kept, b...)
 	if len(l.kept) > 2*logKept {
@@ -275,14 +273,14 @@ func (l *tail) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// reset forgets the address of the process before.
+// reset forgets the previous process's pprof address.
 func (l *tail) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pprof = ""
 }
 
-// pprofAddr is where the process said that its pprof is, "" if it did not. The
+// pprofAddr returns the pprof address that the process logged, or "" on timeout. It has to wait: the
 // line is written before the ready line, but another goroutine copies it.
 func (l *tail) pprofAddr() string {
 	for began := time.Now(); time.Since(began) < Patience; time.Sleep(10 * time.Millisecond) {

@@ -5,8 +5,7 @@ import (
 	"net/http"
 )
 
-// DeclareQueues has the node make durable classic queues, all in one import of
-// definitions.
+// DeclareQueues creates durable classic queues with a single definitions import.
 func (n *Node) DeclareQueues(names []string) {
 	n.t.Helper()
 	type queue struct {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Setting reads a number from the environment, by which a make target makes a
-// test longer or plays a seed again.
+// Setting returns the number in the environment variable name, or otherwise if it is unset. Make
+// targets use such variables to lengthen a test or replay a seed.
 func Setting(t testing.TB, name string, otherwise uint64) uint64 {
 	t.Helper()
 	text := os.Getenv(name)

@@ -1,6 +1,6 @@
-// Package town runs the nodes of a cluster in the memory of a test. Their network and the time
-// are simulated: a test waits for minutes in no time, and cuts lines between nodes. Nodes are
-// counted from 0 and called amqpd@1, amqpd@2 and so on.
+// Package town runs a cluster inside the test process. The network and the clock are simulated, so a
+// test can wait for minutes instantly and can cut links between nodes. Nodes are indexed from 0 and
+// named amqpd@1, amqpd@2 and so on.
 package town
 
 import (
@@ -22,21 +22,21 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// patience bounds a wait for what must come.
-const patience = time.Minute
+// timeout is how long Eventually waits, in simulated time.
+const timeout = time.Minute
 
-// Town is some nodes of one cluster.
+// Town is an in-process test cluster.
 type Town struct {
 	T       *testing.T
 	Network *cluster.MemoryNetwork
-	Brokers []*broker.Broker // nil: stopped
+	Brokers []*broker.Broker // nil for a stopped node
 
 	dirs  []string
 	logs  []log
 	atEnd []func()
 }
 
-// log is what a node says to operators.
+// log collects a node's log output.
 type log struct {
 	mu   sync.Mutex
 	text strings.Builder // guarded by mu
@@ -48,7 +48,7 @@ func (l *log) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// Log is what a node has logged.
+// Log returns everything that node i has logged.
 func (w *Town) Log(i int) string {
 	l := &w.logs[i]
 	l.mu.Lock()
@@ -56,7 +56,7 @@ func (w *Town) Log(i int) string {
 	return l.text.String()
 }
 
-// Run has a test run in a town of so many nodes, all of which vote.
+// Run starts a cluster of size nodes, waits until its Raft voters are elected, and calls test.
 func Run(t *testing.T, size int, test func(*Town)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -78,16 +78,16 @@ func Run(t *testing.T, size int, test func(*Town)) {
 	})
 }
 
-// Dir is where a node has its data.
+// Dir returns the data directory of node i.
 func (w *Town) Dir(i int) string { return w.dirs[i] }
 
-// Host is the address of a node.
+// Host returns the IP address of node i.
 func Host(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
-// Name is the name of a node.
+// Name returns the name of node i.
 func Name(i int) string { return fmt.Sprintf("amqpd@%d", i+1) }
 
-// Open starts a node, on the data that it had.
+// Open starts node i on its existing data directory.
 func (w *Town) Open(i int) {
 	b, err := broker.Open(broker.Options{
 		NodeName: Name(i), DataDir: w.dirs[i], Log: slog.New(slog.NewTextHandler(&w.logs[i], nil)), Sync: store.SyncOS, PasswordHashing: meta.HashSHA256, LoopbackUsers: []string{},
@@ -110,7 +110,7 @@ func (w *Town) Open(i int) {
 	w.Brokers[i] = b
 }
 
-// Stop stops a node as an operator does.
+// Stop stops node i gracefully.
 func (w *Town) Stop(i int) {
 	if err := w.Brokers[i].Stop(w.T.Context()); err != nil {
 		w.T.Error(err)
@@ -118,7 +118,7 @@ func (w *Town) Stop(i int) {
 	w.Brokers[i] = nil
 }
 
-// AtEnd has f called before the nodes stop.
+// AtEnd registers f to be called at the end of the test, before the nodes stop.
 func (w *Town) AtEnd(f func()) { w.atEnd = append(w.atEnd, f) }
 
 func (w *Town) end() {
@@ -133,10 +133,10 @@ func (w *Town) end() {
 		}
 	}
 	stopping.Wait()
-	time.Sleep(time.Minute) // libraries wait for timers, which stand still when the test is over
+	time.Sleep(time.Minute) // lets library timers fire; the clock stops when the test ends
 }
 
-// Must ends the test where there is an error.
+// Must fails the test immediately if err is not nil.
 func (w *Town) Must(err error) {
 	w.T.Helper()
 	if err != nil {
@@ -144,7 +144,7 @@ func (w *Town) Must(err error) {
 	}
 }
 
-// Mirror has all nodes keep a copy of each queue.
+// Mirror sets a policy that replicates every queue to all nodes.
 func (w *Town) Mirror() {
 	w.T.Helper()
 	w.Must(w.Brokers[0].Apply(meta.PutPolicy{Policy: meta.Policy{
@@ -152,10 +152,10 @@ func (w *Town) Mirror() {
 	}}))
 }
 
-// Pass lets simulated time pass.
+// Pass advances simulated time by d.
 func (w *Town) Pass(d time.Duration) { time.Sleep(d) }
 
-// CutOff has a node and all others hear nothing of each other, until Network.Mend.
+// CutOff isolates node i from all other nodes until Network.Mend is called.
 func (w *Town) CutOff(i int) {
 	for j := range w.Brokers {
 		if j != i {
@@ -165,11 +165,11 @@ func (w *Town) CutOff(i int) {
 	}
 }
 
-// Dial connects a client to a node, and opens a channel.
+// Dial connects a client to node i and opens a channel.
 func (w *Town) Dial(i int) *amqp.Channel {
 	w.T.Helper()
 	address := Host(i) + ":5672"
-	if l, err := w.Network.Host(Host(i)).Listen(address); err == nil { // the first one
+	if l, err := w.Network.Host(Host(i)).Listen(address); err == nil { // only on the first Dial
 		go func() { _ = w.Brokers[i].Serve(l) }()
 	}
 	c, err := amqp.DialConfig("amqp://guest:guest@"+address, amqp.Config{Dial: func(_, address string) (net.Conn, error) {
@@ -181,10 +181,10 @@ func (w *Town) Dial(i int) *amqp.Channel {
 	return ch
 }
 
-// Eventually waits for a condition that others bring about.
+// Eventually polls ok until it returns true, and fails the test on timeout.
 func (w *Town) Eventually(what string, ok func() bool) {
 	w.T.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			w.T.Fatalf("never: %s", what)
 		}

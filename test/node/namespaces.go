@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Apart skips a test that runs programs in namespaces of their own, where the machine
-// allows none or lacks a program. The namespaces are flags of unshare.
+// Apart skips the test unless this machine can create the given namespaces and has the given programs.
+// The namespaces are flags of unshare.
 func Apart(t testing.TB, namespaces []string, programs ...string) {
 	t.Helper()
 	for _, name := range append(programs, "unshare", "bash", "ip") {
@@ -16,6 +16,6 @@ func Apart(t testing.TB, namespaces []string, programs ...string) {
 		}
 	}
 	if out, err := exec.Command("unshare", append(slices.Clone(namespaces), "true")...).CombinedOutput(); err != nil {
-		t.Skipf("no namespaces here: %v: %s", err, out)
+		t.Skipf("cannot create namespaces: %v: %s", err, out)
 	}
 }
