@@ -10,24 +10,24 @@ import (
 	"amqpd/test/node"
 )
 
-// audit is one look at everything that is there after a restart.
+// audit checks the contents of all queues after a restart.
 type audit struct {
-	*world
-	found map[string]map[*entry]bool // by queue
-	clean bool                       // the node was stopped, not killed
-	was   map[*entry]bool            // acknowledged before this audit
+	*harness
+	found       map[string]map[*entry]bool // by queue
+	clean       bool                       // the node was stopped gracefully, not killed
+	ackedBefore map[*entry]bool            // acknowledged before this audit
 }
 
-// audit reads every queue to its end and holds it against the ledger. Then it
-// acknowledges everything, or gives everything back.
-func (w *world) audit(clean bool) {
+// audit drains every queue and compares the messages with the ledger. It either acknowledges or
+// requeues all of them.
+func (w *harness) audit(clean bool) {
 	w.t.Helper()
-	a := &audit{world: w, found: map[string]map[*entry]bool{}, clean: clean, was: map[*entry]bool{}}
+	a := &audit{harness: w, found: map[string]map[*entry]bool{}, clean: clean, ackedBefore: map[*entry]bool{}}
 	for _, e := range w.ledger.byID {
-		a.was[e] = e.acked
+		a.ackedBefore[e] = e.acked
 	}
-	a.awaitLate()
-	a.awaitGraves()
+	a.awaitDelayed()
+	a.awaitExpired()
 	take := w.random.IntN(3) == 0
 	for _, q := range append(w.queues(), reborn) {
 		a.drain(q, take)
@@ -41,21 +41,20 @@ func (w *world) audit(clean bool) {
 	}
 }
 
-// carryOver is what the ledger knows of a message from now on: an
-// acknowledgement or a move that the crash forgot is forgotten, so that the
-// message may not be lost any more.
+// carryOver updates e to match what the audit found. If the crash undid an acknowledgement or a move,
+// the ledger forgets it too, so the message must not be lost later.
 func (a *audit) carryOver(e *entry, taken bool) {
-	there := a.somewhere(e)
-	e.gone = e.gone || !there
-	e.acked = there && taken || !there && e.acked
+	present := a.somewhere(e)
+	e.gone = e.gone || !present
+	e.acked = present && taken || !present && e.acked
 	if a.found[inbox][e] {
 		e.moving = nil
 	}
 }
 
-// awaitLate waits until everything that is delayed has come: what is delayed as much as
-// anything, and published only now, comes last.
-func (a *audit) awaitLate() {
+// awaitDelayed waits until all delayed messages have been routed. It publishes a probe with the
+// maximum delay, which arrives last.
+func (a *audit) awaitDelayed() {
 	a.t.Helper()
 	ch := a.node.Channel()
 	defer ch.Close()
@@ -70,9 +69,9 @@ func (a *audit) awaitLate() {
 	}
 }
 
-// awaitGraves waits until everything that expires has. A message is nowhere for a moment
-// while it goes from one queue to another, so they have to be empty for a while.
-func (a *audit) awaitGraves() {
+// awaitExpired waits until all messages with a TTL have expired. A message is briefly in neither queue
+// while it is dead-lettered, so the queues must stay empty for a while.
+func (a *audit) awaitExpired() {
 	a.t.Helper()
 	ch := a.node.Channel()
 	defer ch.Close()
@@ -95,7 +94,7 @@ func (a *audit) awaitGraves() {
 	a.t.Errorf("messages with a TTL of %d ms do not expire", ttl)
 }
 
-// drain reads a queue, and acknowledges it if it takes what it reads.
+// drain reads all messages of a queue, and acknowledges them if take is set.
 func (a *audit) drain(queue string, take bool) {
 	a.t.Helper()
 	c, err := a.node.Dial()
@@ -124,20 +123,20 @@ func (a *audit) drain(queue string, take bool) {
 	for i := range q.Messages {
 		d, ok := receive(deliveries)
 		if !ok {
-			a.t.Fatalf("%s says that it has %d messages, and gives %d", queue, q.Messages, i)
+			a.t.Fatalf("%s reports %d messages but delivered %d", queue, q.Messages, i)
 		}
 		e := a.ledger.received(&d, queue)
 		if e == nil {
 			continue
 		}
 		switch {
-		case found[e] && (a.clean || !copied(queue)):
+		case found[e] && (a.clean || !mayDuplicate(queue)):
 			a.t.Errorf("twice: %v in %s", e, queue)
 		case found[e]:
 			a.ledger.doubled++
 		}
 		found[e] = true
-		if !d.Redelivered || queue != voted { // which comes back where the queue likes
+		if !d.Redelivered || queue != voted { // a quorum queue may reorder requeued messages
 			a.inOrder(last, e, queue)
 		}
 		if take {
@@ -146,7 +145,7 @@ func (a *audit) drain(queue string, take bool) {
 		}
 	}
 	if q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil || q.Messages != 0 {
-		a.t.Errorf("%s has %d messages more than it said: %v", queue, q.Messages, err)
+		a.t.Errorf("%s has %d messages more than it reported: %v", queue, q.Messages, err)
 	}
 }
 
@@ -160,10 +159,11 @@ func receive(deliveries <-chan amqp.Delivery) (amqp.Delivery, bool) {
 	}
 }
 
-// inOrder checks a publisher's order in the queue that it published to.
+// inOrder checks that a publisher's messages keep their order in the queue that they were published
+// to.
 func (a *audit) inOrder(last map[string]int, e *entry, queue string) {
 	if e.queue != queue || e.delay > 0 || e.ttl > 0 {
-		return // moved by transactions, by death or by time, whose order is not the publisher's
+		return // transactions, dead-lettering and delays do not keep the publisher's order
 	}
 	publisher, number := e.place()
 	publisher = fmt.Sprint(publisher, " at ", e.priority)
@@ -173,7 +173,7 @@ func (a *audit) inOrder(last map[string]int, e *entry, queue string) {
 	last[publisher] = number
 }
 
-// place is the message's publisher and number.
+// place returns the message's publisher and sequence number.
 func (e *entry) place() (publisher string, number int) {
 	i := strings.LastIndexByte(e.id, '/')
 	for _, digit := range e.id[i+1:] {
@@ -182,7 +182,7 @@ func (e *entry) place() (publisher string, number int) {
 	return e.id[:i], number
 }
 
-// somewhere tells whether the message is in its queue or in another.
+// somewhere reports whether the message was found in any queue.
 func (a *audit) somewhere(e *entry) bool {
 	for _, found := range a.found {
 		if found[e] {
@@ -192,9 +192,8 @@ func (a *audit) somewhere(e *entry) bool {
 	return false
 }
 
-// publisher checks that nothing confirmed is lost, that nothing that was sent
-// before a message that is there is lost, and that a clean stop keeps
-// acknowledgements.
+// publisher checks one publisher's messages: no confirmed message is lost, no message is missing
+// before one that survived, and no acknowledged message returns after a clean stop.
 func (a *audit) publisher(name string, entries []*entry) {
 	last := len(entries) - 1
 	for last >= 0 && !a.somewhere(entries[last]) {
@@ -202,16 +201,16 @@ func (a *audit) publisher(name string, entries []*entry) {
 	}
 	lost := 0
 	for i, e := range entries {
-		there := a.somewhere(e)
+		present := a.somewhere(e)
 		switch {
-		case there && a.clean && a.was[e]:
+		case present && a.clean && a.ackedBefore[e]:
 			a.t.Errorf("returned: %v is back after a clean stop", e)
-		case there || e.gone || a.was[e] || e.tx != nil:
+		case present || e.gone || a.ackedBefore[e] || e.tx != nil:
 		case e.confirmed:
 			a.t.Errorf("lost: %v of %s", e, e.queue)
 			lost++
 		case i < last:
-			a.t.Errorf("hole: %v of %s is not there, number %d is", e, e.queue, last)
+			a.t.Errorf("hole: %v of %s is missing, but number %d is present", e, e.queue, last)
 			lost++
 		}
 		if lost > 10 {
@@ -221,8 +220,8 @@ func (a *audit) publisher(name string, entries []*entry) {
 	}
 }
 
-// transactions checks that each is there as a whole or not at all, and that a
-// message that one moves is in one place.
+// transactions checks that each transaction is atomic, and that a message moved by a transaction is in
+// only one queue.
 func (a *audit) transactions() {
 	checked := map[*transaction]bool{}
 	for _, e := range a.ledger.byID {
@@ -237,24 +236,24 @@ func (a *audit) transactions() {
 		}
 		if e.tx != nil && !checked[e.tx] {
 			checked[e.tx] = true
-			a.whole(e.tx)
+			a.checkAtomic(e.tx)
 		}
 	}
 }
 
-// whole checks one transaction of publishes.
-func (a *audit) whole(tx *transaction) {
-	there, may := 0, true
+// checkAtomic checks that all or none of a transaction's publishes survived.
+func (a *audit) checkAtomic(tx *transaction) {
+	present, may := 0, true
 	for _, e := range tx.entries {
 		if a.found[e.queue][e] {
-			there++
+			present++
 		}
-		may = may && !a.was[e] && !e.gone
+		may = may && !a.ackedBefore[e] && !e.gone
 	}
 	switch first := tx.entries[0]; {
-	case there > 0 && !tx.asked:
-		a.t.Errorf("uncommitted: %d of %d messages of %v are there", there, len(tx.entries), first)
-	case may && there != len(tx.entries) && (tx.committed || there > 0):
-		a.t.Errorf("torn: %d of %d messages of %v are there", there, len(tx.entries), first)
+	case present > 0 && !tx.asked:
+		a.t.Errorf("uncommitted: %d of %d messages of %v are present", present, len(tx.entries), first)
+	case may && present != len(tx.entries) && (tx.committed || present > 0):
+		a.t.Errorf("torn: %d of %d messages of %v are present", present, len(tx.entries), first)
 	}
 }

@@ -20,54 +20,54 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 // The queues of the load, all durable.
 const (
-	pairA  = "pair.a" // transactions publish to both
+	pairA  = "pair.a" // transactions publish to both pairA and pairB
 	pairB  = "pair.b"
-	inbox  = "inbox"  // transactions move messages from here
-	outbox = "outbox" // to here
-	fading = "fading" // messages have a TTL each, and expire into dying
-	dying  = "dying"  // messages expire into graves
+	inbox  = "inbox"  // source of transactional moves
+	outbox = "outbox" // destination of transactional moves
+	fading = "fading" // per-message TTL; dead-letters to dying
+	dying  = "dying"  // queue TTL; dead-letters to graves
 	graves = "graves"
-	late   = "late"   // messages come through later, which delays them
-	ranked = "ranked" // has priorities
+	late   = "late"   // receives messages from the exchange later
+	ranked = "ranked" // a priority queue
 	voted  = "voted"  // a quorum queue
 	purged = "purged"
-	reborn = "reborn" // deleted and declared again: absent at times
+	reborn = "reborn" // repeatedly deleted and declared, so it may be absent
 
-	later = "later" // the exchange that delays
+	later = "later" // the delayed-message exchange
 
-	ttl     = 100 // of dying, and at most of a message in fading [ms]
-	delay   = 300 // at most, of later [ms]
-	highest = 4   // priority
+	ttl     = 100 // TTL of dying and maximum TTL in fading, in ms
+	delay   = 300 // maximum delay, in ms
+	highest = 4   // maximum priority
 )
 
-// plain are queues that are published to and, but for the first, consumed.
+// plain lists the ordinary queues. All have publishers, and all but the first have a consumer.
 var plain = []string{"plain.0", "plain.1", "plain.2"}
 
-// fewRounds is how many crashes a test run has without CRASH_ROUNDS.
-const fewRounds = 6
+// defaultRounds is the number of crashes if CRASH_ROUNDS is not set.
+const defaultRounds = 6
 
-// segmentSize is small, so that the log goes through many segments: they are indexed,
-// carried and given back between the crashes and during them.
+// segmentSize is small so that the message store uses many segments. Indexing, compaction and deletion
+// of segments then happen between and during crashes.
 const segmentSize = "256KiB"
 
-// world is one node, its clients and what they know.
-type world struct {
+// harness holds the node under test and the clients' ledger.
+type harness struct {
 	t      *testing.T
 	node   *node.Node
 	random *rand.Rand
 	ledger *ledger
 }
 
-// queues lists the queues that are always there.
-func (w *world) queues() []string {
+// queues lists the queues that always exist.
+func (w *harness) queues() []string {
 	return append([]string{pairA, pairB, inbox, outbox, fading, dying, graves, late, ranked, voted, purged}, plain...)
 }
 
 func TestCrash_Ledger(t *testing.T) {
 	seed := node.Setting(t, "CRASH_SEED", uint64(time.Now().UnixNano()))
-	rounds := int(node.Setting(t, "CRASH_ROUNDS", fewRounds))
+	rounds := int(node.Setting(t, "CRASH_ROUNDS", defaultRounds))
 	t.Logf("CRASH_SEED=%d CRASH_ROUNDS=%d", seed, rounds)
-	w := &world{t: t, node: amqpd.Start(t, "--log-level", "info", "--segment-size", segmentSize), random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(t)}
+	w := &harness{t: t, node: amqpd.Start(t, "--log-level", "info", "--segment-size", segmentSize), random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(t)}
 	w.declare()
 	for i := 1; i <= rounds && !t.Failed(); i++ {
 		clean := w.random.IntN(5) == 0
@@ -88,7 +88,7 @@ func TestCrash_Ledger(t *testing.T) {
 	}
 }
 
-// arguments are those of the queues that have some.
+// arguments holds the declare arguments, by queue.
 var arguments = map[string]amqp.Table{
 	fading: {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dying},
 	dying:  {"x-message-ttl": ttl, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": graves},
@@ -96,8 +96,8 @@ var arguments = map[string]amqp.Table{
 	voted:  {"x-queue-type": "quorum"},
 }
 
-// declare declares the queues, and the exchange that delays.
-func (w *world) declare() {
+// declare declares the queues and the delayed-message exchange.
+func (w *harness) declare() {
 	w.t.Helper()
 	ch := w.node.Channel()
 	for _, q := range w.queues() {
@@ -107,27 +107,27 @@ func (w *world) declare() {
 	must(w.t, ch.QueueBind(late, late, later, false, nil))
 }
 
-// flags are those of the node's next life. A crash of the process loses nothing, whatever
-// sync says, and messages come from the disk as well as from memory.
-func (w *world) flags() []string {
+// flags returns the flags for the node's next start, with a random sync mode. A process crash must
+// lose nothing in any mode.
+func (w *harness) flags() []string {
 	modes := []string{"always", "always", "interval", "os"}
 	return []string{"--log-level", "info", "--segment-size", segmentSize, "--sync", modes[w.random.IntN(len(modes))]}
 }
 
 // round is the load between two crashes.
 type round struct {
-	*world
+	*harness
 	number    int
 	published atomic.Int64
-	target    int64         // messages until there are enough
-	enough    chan struct{} // closed then
-	stopped   chan struct{} // closed when the workers are to end
+	target    int64         // number of publishes after which the round ends
+	enough    chan struct{} // closed when target is reached
+	stopped   chan struct{} // closed to stop the workers
 	workers   sync.WaitGroup
 }
 
 // start starts the workers of a round.
-func (w *world) start(number int) *round {
-	r := &round{world: w, number: number, target: 200 + w.random.Int64N(4000), enough: make(chan struct{}), stopped: make(chan struct{})}
+func (w *harness) start(number int) *round {
+	r := &round{harness: w, number: number, target: 200 + w.random.Int64N(4000), enough: make(chan struct{}), stopped: make(chan struct{})}
 	for _, q := range plain {
 		r.work("first."+q, publisher(q))
 		r.work("second."+q, publisher(q))
@@ -146,11 +146,11 @@ func (w *world) start(number int) *round {
 	r.work("voter", publisher(voted))
 	r.work("consumer.voted", consumer(voted))
 	r.work("purger", purger)
-	r.work("phoenix", phoenix)
+	r.work("phoenix", redeclarer)
 	return r
 }
 
-// work starts a worker with a connection and a name of its own.
+// work starts a worker with its own connection and a unique name.
 func (r *round) work(name string, do func(*worker)) {
 	w := &worker{round: r, name: fmt.Sprintf("%s.%d", name, r.number), random: rand.New(rand.NewPCG(r.random.Uint64(), 1))}
 	w.ch = r.node.Channel()
@@ -164,8 +164,8 @@ func (r *round) count() {
 	}
 }
 
-// goes tells whether the round goes on.
-func (r *round) goes() bool {
+// running reports whether the round is still running.
+func (r *round) running() bool {
 	select {
 	case <-r.stopped:
 		return false

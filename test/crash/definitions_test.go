@@ -7,8 +7,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// What a declare-ok promises is there although the node is killed right after
-// it, and what was not to last is gone.
+// Durable definitions survive a kill right after their declare-ok. Transient, exclusive and deleted
+// ones do not.
 func TestCrash_Definitions(t *testing.T) {
 	n := amqpd.Start(t)
 	for i := range 5 {

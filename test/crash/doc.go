@@ -1,31 +1,29 @@
-// Package crash kills amqpd under load, again and again on the same data, and
-// holds what comes back against a ledger of what the clients were promised.
+// Package crash repeatedly kills amqpd under load, restarts it on the same data, and compares the
+// recovered messages with a ledger of what the broker promised its clients.
 //
 //	workers ──load──> amqpd <── SIGKILL at a random moment (or SIGTERM)
 //	   │                │ restart on the same data
 //	   v                v
-//	ledger <──compare── audit: every queue is read to its end
+//	ledger <──compare── audit: drains every queue
 //
-// The promises, of persistent messages in durable queues:
+// The guarantees for persistent messages in durable queues are:
 //
-//	confirmed            there, until it is acknowledged
-//	not acknowledged     a crash keeps a publisher's order, on each priority, and leaves no
-//	                     holes in it
-//	delivered before     comes back marked redelivered
-//	acknowledged         may come back after a crash, not after a clean stop,
-//	                     and not once it has been missing
-//	committed            wholly there; in doubt: wholly or not at all; never
-//	                     committed: not at all. An acknowledgement and a publish
-//	                     in one transaction move a message, which is in one place
-//	declared, deleted    survives, stays away; nothing of a deleted queue is in
-//	                     the next one of its name
-//	expired, delayed     in the queue or in the one that it goes to, over as many as there
-//	                     are; in both after a crash in between, never in neither
+//	confirmed            present until it is acknowledged
+//	not acknowledged     each publisher's order is kept per priority, with no gaps
+//	delivered before     comes back with the redelivered flag
+//	acknowledged         may come back after a crash, but not after a clean stop,
+//	                     and not after an audit has found it missing
+//	transaction          complete if committed, atomic if in doubt, absent if never
+//	                     committed. A message moved by an acknowledgement and a
+//	                     publish in one transaction is in exactly one queue
+//	declared, deleted    the change survives; messages of a deleted queue never
+//	                     appear in a new queue of the same name
+//	expired, delayed     in its source or its destination, over any number of hops;
+//	                     a crash in between may leave it in both, never in neither
 //
-// Each life of the node has another sync mode: a crash of the process loses nothing in any.
+// No other messages may appear, and every body must be intact. Each restart picks a random sync mode,
+// because a process crash must lose nothing in any mode.
 //
-// Nothing else may be there, and every body is what was sent.
-//
-// A run prints its seed; CRASH_SEED repeats its decisions, though not the
-// timing of the processes. CRASH_ROUNDS sets the number of crashes.
+// A run prints its seed. CRASH_SEED repeats its random decisions, but not the timing of the processes.
+// CRASH_ROUNDS sets the number of crashes.
 package crash

@@ -8,10 +8,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Messages that expire while the node is down die into their graves at its
-// start, none before the graves and the bindings to them are there, in whatever
-// order a node starts its queues. Those that die already when it is killed may come
-// twice.
+// Messages that expire while the node is down are dead-lettered at startup. That must wait until the
+// target queues and their bindings exist, in whatever order the node starts its queues. Messages that
+// were being dead-lettered at the kill may arrive twice.
 func TestCrash_ExpiredWhileDown(t *testing.T) {
 	const messages, ttl = 2000, 500
 	n := amqpd.Start(t)
@@ -43,8 +42,8 @@ func TestCrash_ExpiredWhileDown(t *testing.T) {
 	}
 }
 
-// awaitNumbers takes messages out of a queue until it has had every number from one
-// to before another, and closes the channel.
+// awaitNumbers consumes from a queue until it has seen every number in [from, to), and closes the
+// channel.
 func awaitNumbers(t *testing.T, ch *amqp.Channel, queue string, from, to int) {
 	t.Helper()
 	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
@@ -52,7 +51,7 @@ func awaitNumbers(t *testing.T, ch *amqp.Channel, queue string, from, to int) {
 	for seen := map[int]bool{}; len(seen) < to-from; {
 		d, ok := receive(deliveries)
 		if !ok {
-			t.Fatalf("%s gives %d of %d messages", queue, len(seen), to-from)
+			t.Fatalf("%s delivered %d of %d messages", queue, len(seen), to-from)
 		}
 		number, err := strconv.Atoi(string(d.Body))
 		must(t, err)

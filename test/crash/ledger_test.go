@@ -12,47 +12,47 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// entry is what the clients know of one message. Its flags say what may have
-// happened: they are set before the broker is asked, but for confirmed and
-// committed, which are set when it has answered.
+// entry is what the clients know about one message. Most flags are set before the request is sent, so
+// they mean "may have happened". The flags confirmed, dead and committed are set after the broker's
+// reply.
 type entry struct {
 	id        string // "publisher/number", unique
-	queue     string // where it was published
-	size      int    // bytes of body
+	queue     string // the queue that it was published to
+	size      int    // body size in bytes
 	priority  uint8
-	ttl       int // of its own, 0 none [ms]
-	delay     int // until it is in its queue [ms]
+	ttl       int // per-message TTL in ms; 0 for none
+	delay     int // x-delay in ms
 	confirmed bool
-	delivered bool // a client has had it
-	acked     bool // or purged, or its queue deleted
-	gone      bool // an audit has missed it: it may not come back
-	dead      bool // its queue's deletion was confirmed: it may not come back either
+	delivered bool // a client has received it
+	acked     bool // acknowledged, purged, or deleted with its queue
+	gone      bool // an audit found it missing, so it must not come back
+	dead      bool // its queue's deletion was confirmed, so it must not come back
 	tx        *transaction
-	moving    *transaction // the last one that moves it to another queue
+	moving    *transaction // the latest transaction that moves it to outbox
 }
 
-// transaction is what the client knows of one.
+// transaction is what a client knows about one transaction.
 type transaction struct {
 	asked     bool // tx.commit was sent
-	committed bool // tx.commit-ok came
+	committed bool // tx.commit-ok was received
 	entries   []*entry
 }
 
-// ledger holds every message that was ever published. It is safe for
-// concurrent use; so are entries through its methods.
+// ledger records every published message. It is safe for concurrent use, and so are entries that are
+// accessed through its methods.
 type ledger struct {
 	mu         sync.Mutex
 	t          testing.TB
 	byID       map[string]*entry
-	publishers map[string][]*entry // in the order of publishing
-	doubled    int                 // messages that a crash left in two places
+	publishers map[string][]*entry // in publish order
+	doubled    int                 // number of messages that a crash duplicated
 }
 
 func newLedger(t testing.TB) *ledger {
 	return &ledger{t: t, byID: map[string]*entry{}, publishers: map[string][]*entry{}}
 }
 
-// note changes entries together.
+// note applies change to the entries under the lock.
 func (l *ledger) note(change func(*entry), entries ...*entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,7 +61,7 @@ func (l *ledger) note(change func(*entry), entries ...*entry) {
 	}
 }
 
-// noteQueue changes all that was ever published to a queue.
+// noteQueue applies change to every message ever published to queue.
 func (l *ledger) noteQueue(change func(*entry), queue string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +76,7 @@ func confirmed(e *entry) { e.confirmed = true }
 func acked(e *entry)     { e.acked = true }
 func dead(e *entry)      { e.dead = true }
 
-// sent enters a new message.
+// sent records a new message.
 func (l *ledger) sent(publisher, queue string, size int, tx *transaction) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +89,7 @@ func (l *ledger) sent(publisher, queue string, size int, tx *transaction) *entry
 	return e
 }
 
-// message is the entry's message: its id, then bytes that follow from it.
+// message returns the entry's message. The body is its id followed by bytes derived from the id.
 func (e *entry) message() amqp.Publishing {
 	p := amqp.Publishing{DeliveryMode: amqp.Persistent, Priority: e.priority, Body: e.body()}
 	if e.ttl > 0 {
@@ -101,7 +101,7 @@ func (e *entry) message() amqp.Publishing {
 	return p
 }
 
-// route is where the message is published to.
+// route returns the exchange and routing key to publish the message with.
 func (e *entry) route() (exchange, key string) {
 	if e.delay > 0 {
 		return later, e.queue
@@ -109,9 +109,9 @@ func (e *entry) route() (exchange, key string) {
 	return "", e.queue
 }
 
-// copied tells whether messages come to a queue as a copy of what is somewhere else, which is
-// let go of after that: a crash in between leaves both.
-func copied(queue string) bool { return queue == late || queue == dying || queue == graves }
+// mayDuplicate reports whether queue receives messages by dead-lettering or after a delay. The
+// original is removed after the copy is stored, so a crash in between leaves both.
+func mayDuplicate(queue string) bool { return queue == late || queue == dying || queue == graves }
 
 func (e *entry) body() []byte {
 	hash := fnv.New64a()
@@ -125,9 +125,9 @@ func (e *entry) body() []byte {
 	return b
 }
 
-// received finds the entry of a delivery from a queue and checks what holds for
-// any delivery at any time: it was published, is whole, may still be there, and
-// says so if somebody had it before.
+// received returns the entry of a delivery from queue. It checks the rules for every delivery: the
+// message was published, is intact, is allowed to exist, and has the redelivered flag if it was
+// delivered before.
 func (l *ledger) received(d *amqp.Delivery, queue string) *entry {
 	id, _, _ := strings.Cut(string(d.Body[:min(len(d.Body), 100)]), "\n")
 	l.mu.Lock()
@@ -138,13 +138,13 @@ func (l *ledger) received(d *amqp.Delivery, queue string) *entry {
 		l.t.Errorf("invented: %q in %s was never published", id, queue)
 		return nil
 	case string(e.body()) != string(d.Body):
-		l.t.Errorf("changed: %v in %s has %d octets that were not sent", e, queue, len(d.Body))
+		l.t.Errorf("changed: %v in %s has %d bytes that were not sent", e, queue, len(d.Body))
 	case e.dead:
-		l.t.Errorf("undead: %v in %s was in a queue whose deletion was confirmed", e, queue)
+		l.t.Errorf("resurrected: %v in %s was in a queue whose deletion was confirmed", e, queue)
 	case e.gone:
-		l.t.Errorf("undead: %v in %s was missing at an earlier audit", e, queue)
-	case e.delivered && queue == e.queue && !d.Redelivered && !copied(queue):
-		l.t.Errorf("unmarked: %v in %s comes again without redelivered", e, queue)
+		l.t.Errorf("resurrected: %v in %s was missing at an earlier audit", e, queue)
+	case e.delivered && queue == e.queue && !d.Redelivered && !mayDuplicate(queue):
+		l.t.Errorf("%v in %s was delivered again without the redelivered flag", e, queue)
 	}
 	e.delivered = true
 	return e
@@ -165,7 +165,7 @@ func (e *entry) String() string {
 	return fmt.Sprintf("%s (%s)", e.id, strings.Join(flags, ", "))
 }
 
-// String counts what the ledger has, so that a run shows what it has tried.
+// String summarizes the ledger, to show what a run has exercised.
 func (l *ledger) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,9 +8,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// worker is a client that goes on until the round stops it or the broker is
-// killed under it. Every error of its connection ends it: that is what a crash
-// looks like.
+// worker is a client that runs until the round stops or the broker is killed. It exits on any
+// connection error, because that is how a client sees a crash.
 type worker struct {
 	*round
 	name   string
@@ -18,8 +17,8 @@ type worker struct {
 	ch     *amqp.Channel
 }
 
-// size is that of a body: mostly small, sometimes larger than what the broker
-// copies or reads at once.
+// size returns a random body size: mostly small, sometimes larger than the broker's copy and read
+// buffers.
 func (w *worker) size() int {
 	switch w.random.IntN(50) {
 	case 0:
@@ -36,18 +35,18 @@ type pending struct {
 	confirm *amqp.DeferredConfirmation
 }
 
-// publish publishes with a confirm to come.
+// publish publishes a message without waiting for its confirm.
 func (w *worker) publish(queue string) (pending, error) {
 	e := w.ledger.sent(w.name, queue, w.size(), nil)
-	w.dress(e)
+	w.setProperties(e)
 	exchange, key := e.route()
 	c, err := w.ch.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, false, false, e.message())
 	w.count()
 	return pending{e, c}, err
 }
 
-// dress gives a message what its queue is about.
-func (w *worker) dress(e *entry) {
+// setProperties gives a message the TTL, delay or priority that its queue is meant to test.
+func (w *worker) setProperties(e *entry) {
 	switch e.queue {
 	case fading:
 		e.ttl = 1 + w.random.IntN(ttl)
@@ -58,8 +57,7 @@ func (w *worker) dress(e *entry) {
 	}
 }
 
-// settle waits for confirms. A connection that ends resolves those that did not
-// come as not confirmed.
+// settle waits for confirms. When a connection closes, its outstanding publishes count as unconfirmed.
 func (w *worker) settle(window []pending) {
 	for _, p := range window {
 		if p.confirm != nil && p.confirm.Wait() {
@@ -75,7 +73,7 @@ func publisher(queue string) func(*worker) {
 			return
 		}
 		var window []pending
-		for w.goes() {
+		for w.running() {
 			p, err := w.publish(queue)
 			window = append(window, p)
 			if err != nil {
@@ -91,8 +89,8 @@ func publisher(queue string) func(*worker) {
 	}
 }
 
-// consumer takes from a queue and acknowledges most of it, one by one or many
-// at once, gives some back, and keeps some.
+// consumer consumes from a queue. It acknowledges most messages, singly or in batches, requeues some,
+// and leaves some unacknowledged.
 func consumer(queue string) func(*worker) {
 	return func(w *worker) {
 		if w.ch.Qos(1+w.random.IntN(100), 0, false) != nil {
@@ -103,7 +101,7 @@ func consumer(queue string) func(*worker) {
 			return
 		}
 		var held []*entry
-		for w.goes() {
+		for w.running() {
 			select {
 			case <-w.stopped:
 			case d, ok := <-deliveries:
@@ -121,7 +119,7 @@ func consumer(queue string) func(*worker) {
 	}
 }
 
-// answer settles a delivery in one of the ways there are, or holds it.
+// answer randomly acknowledges, requeues or holds a delivery, and returns the messages still held.
 func (w *worker) answer(d *amqp.Delivery, e *entry, held []*entry) []*entry {
 	switch w.random.IntN(20) {
 	case 0:
@@ -139,7 +137,7 @@ func (w *worker) answer(d *amqp.Delivery, e *entry, held []*entry) []*entry {
 	return held
 }
 
-// flush makes sure that the broker has seen what the channel sent.
+// flush waits until the broker has processed everything sent on the channel.
 func (w *worker) flush() { w.ch.Qos(1, 0, false) }
 
 // pairs publishes transactions over two queues, and rolls some back.
@@ -147,7 +145,7 @@ func pairs(w *worker) {
 	if w.ch.Tx() != nil {
 		return
 	}
-	for w.goes() {
+	for w.running() {
 		tx := &transaction{}
 		for range 1 + w.random.IntN(5) {
 			for _, q := range []string{pairA, pairB} {
@@ -168,7 +166,7 @@ func pairs(w *worker) {
 	}
 }
 
-// commit commits, and tells whether it could.
+// commit commits tx and reports whether it succeeded.
 func (w *worker) commit(tx *transaction) bool {
 	w.ledger.note(func(e *entry) { tx.asked = true }, tx.entries...)
 	if w.ch.TxCommit() != nil {
@@ -178,8 +176,8 @@ func (w *worker) commit(tx *transaction) bool {
 	return true
 }
 
-// mover moves messages from one queue to another in transactions of an
-// acknowledgement and a publish.
+// mover moves messages from inbox to outbox. Each move is an acknowledgement and a publish in the same
+// transaction.
 func mover(w *worker) {
 	if w.ch.Tx() != nil || w.ch.Qos(20, 0, false) != nil {
 		return
@@ -188,7 +186,7 @@ func mover(w *worker) {
 	if err != nil {
 		return
 	}
-	for w.goes() {
+	for w.running() {
 		tx := &transaction{}
 		for range 1 + w.random.IntN(5) {
 			select {
@@ -227,7 +225,7 @@ func purger(w *worker) {
 		return
 	}
 	var window []pending
-	for w.goes() {
+	for w.running() {
 		p, err := w.publish(purged)
 		window = append(window, p)
 		if err != nil {
@@ -245,12 +243,12 @@ func purger(w *worker) {
 	w.settle(window)
 }
 
-// phoenix declares a queue, fills it and deletes it, again and again.
-func phoenix(w *worker) {
+// redeclarer repeatedly deletes a queue, declares it again and fills it.
+func redeclarer(w *worker) {
 	if w.ch.Confirm(false) != nil {
 		return
 	}
-	for life := 0; w.goes(); life++ {
+	for life := 0; w.running(); life++ {
 		w.ledger.noteQueue(acked, reborn)
 		if _, err := w.ch.QueueDelete(reborn, false, false, false); err != nil {
 			return

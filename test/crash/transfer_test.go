@@ -13,8 +13,8 @@ import (
 	"amqpd/test/node"
 )
 
-// A node that is killed while it moves messages has each of them in one queue or
-// in both, and none in neither; the next transfer moves the rest, in order.
+// If a node is killed during a transfer, each message is in the source, the destination or both. The
+// next transfer moves the rest, in order.
 func TestCrash_Transfer(t *testing.T) {
 	const messages, kills, most = 20_000, 3, 4 * 512
 	n := amqpd.Start(t, "--segment-size", segmentSize)
@@ -61,18 +61,17 @@ func TestCrash_Transfer(t *testing.T) {
 		}
 		seen[number], highest = true, max(highest, number)
 	}
-	for number, there := range seen {
-		if !there {
+	for number, present := range seen {
+		if !present {
 			t.Errorf("message %d is lost", number)
 		}
 	}
 	if t.Logf("%d messages are doubled after %d crashes", doubled, kills); doubled > kills*most {
-		t.Errorf("%d messages are doubled; a crash should repeat those on their way, %d at most", doubled, most)
+		t.Errorf("%d messages are doubled; a crash may duplicate only those in flight, at most %d", doubled, most)
 	}
 }
 
-// numbersIn takes everything out of a queue and returns the numbers that bodies
-// begin with.
+// numbersIn drains a queue and returns the number at the start of each body.
 func numbersIn(t *testing.T, ch *amqp.Channel, name string) (numbers []int) {
 	t.Helper()
 	q, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
@@ -82,7 +81,7 @@ func numbersIn(t *testing.T, ch *amqp.Channel, name string) (numbers []int) {
 	for range q.Messages {
 		d, ok := receive(deliveries)
 		if !ok {
-			t.Fatalf("%s gives %d of %d messages", name, len(numbers), q.Messages)
+			t.Fatalf("%s delivered %d of %d messages", name, len(numbers), q.Messages)
 		}
 		word, _, _ := strings.Cut(string(d.Body), " ")
 		number, err := strconv.Atoi(word)
@@ -92,14 +91,13 @@ func numbersIn(t *testing.T, ch *amqp.Channel, name string) (numbers []int) {
 	return numbers
 }
 
-// transfer is what the API says of one.
+// transfer is the management API's view of a transfer.
 type transfer struct {
 	ID, State string
 	Moved     int
 }
 
-// beginTransfer begins to move everything, at a pace that leaves time for a
-// crash.
+// beginTransfer starts moving all messages, slowly enough to leave time for a crash.
 func beginTransfer(t *testing.T, n *node.Node) string {
 	t.Helper()
 	return callTransfers(t, n, "POST", "/api/queues/%2F/from/transfers", `{"action":"move","destination":{"queue":"to"},"rate":10000}`).ID

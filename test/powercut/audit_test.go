@@ -9,22 +9,22 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// audit is one look at everything that is in an image.
+// audit checks the contents of one disk image against the ledger.
 type audit struct {
 	t      testing.TB
 	node   *node
 	ledger *ledger
 	at     span
 	how    string
-	take   bool // acknowledge what is there
+	take   bool // acknowledge the messages found
 	wait   time.Duration
 	found  map[string]map[*message]int
-	ranks  map[string]int // of the latest message, by queue, publisher and priority
+	ranks  map[string]int // latest sequence number, by queue, publisher and priority
 	values map[string]string
 	failed int
 }
 
-// delivery is one of some queue.
+// delivery is a delivery and the queue that it came from.
 type delivery struct {
 	amqp.Delivery
 	queue string
@@ -36,7 +36,7 @@ func (a *audit) errorf(format string, args ...any) {
 	}
 }
 
-// run reads every queue to its end and holds what is there against the ledger.
+// run drains every queue and compares the messages and definitions with the ledger.
 func (a *audit) run() {
 	a.found, a.ranks = map[string]map[*message]int{}, map[string]int{}
 	a.values = lookUp(a.node)
@@ -52,7 +52,7 @@ func (a *audit) run() {
 		a.found[queue] = map[*message]int{}
 		if a.values["queue "+queue] == present {
 			awaited[queue] = a.subscribe(conn, queue, in, done)
-		} else if !roots[queue].passing {
+		} else if !roots[queue].temporary {
 			a.errorf("queue %s is gone", queue)
 		}
 	}
@@ -67,7 +67,7 @@ func (a *audit) run() {
 	}
 	for _, r := range a.ledger.registers {
 		if value := a.values[r.name]; !r.allows(value, a.at) {
-			a.errorf("%s is %q, which cannot be: %s", r.name, value, r.history())
+			a.errorf("%s is %q, which its history does not allow: %s", r.name, value, r.history())
 		}
 	}
 	if err := a.node.Verify(); err != nil {
@@ -82,7 +82,7 @@ func (r *register) history() (text string) {
 	return text
 }
 
-// subscribe consumes a queue and returns how many messages it will give at least.
+// subscribe consumes from a queue and returns the minimum number of messages to expect.
 func (a *audit) subscribe(conn *amqp.Connection, queue string, in chan<- delivery, done <-chan struct{}) int {
 	ch, err := conn.Channel()
 	if err != nil {
@@ -105,14 +105,14 @@ func (a *audit) subscribe(conn *amqp.Connection, queue string, in chan<- deliver
 			}
 		}
 	}()
-	if roots[queue].ages {
+	if roots[queue].timed {
 		return 0
 	}
 	return q.Messages
 }
 
-// collect receives until every queue gave what it announced and nothing is missing, or until it
-// has waited too long; it returns what is missing then.
+// collect receives until every queue has delivered its reported count and no message is missing, or
+// until the timeout. It returns descriptions of what is still missing.
 func (a *audit) collect(in <-chan delivery, awaited map[string]int) (missing []string) {
 	for end := time.Now().Add(a.wait); ; {
 		select {
@@ -125,7 +125,7 @@ func (a *audit) collect(in <-chan delivery, awaited map[string]int) (missing []s
 		missing = a.missing()
 		for queue, n := range awaited {
 			if n > 0 {
-				missing = append(missing, fmt.Sprintf("%s has %d messages more than it gives", queue, n))
+				missing = append(missing, fmt.Sprintf("%s delivered %d messages fewer than it reported", queue, n))
 			}
 		}
 		if len(missing) == 0 || time.Now().After(end) {
@@ -134,7 +134,7 @@ func (a *audit) collect(in <-chan delivery, awaited map[string]int) (missing []s
 	}
 }
 
-// received checks what holds for any delivery.
+// received checks the rules that apply to every delivery.
 func (a *audit) received(d *delivery) {
 	id := idOf(d.Body)
 	if id == "none" {
@@ -158,8 +158,8 @@ func (a *audit) received(d *delivery) {
 	if c == nil {
 		return
 	}
-	if c.delivered.by(a.at.from) && !d.Redelivered && !copying(d.queue) {
-		a.errorf("unmarked: %s in %s comes again without redelivered", id, d.queue)
+	if c.delivered.by(a.at.from) && !d.Redelivered && !mayDuplicate(d.queue) {
+		a.errorf("%s in %s was delivered again without the redelivered flag", id, d.queue)
 	}
 	if rank := fmt.Sprint(d.queue, m.publisher, m.priority); !roots[d.queue].unordered {
 		if last, ok := a.ranks[rank]; ok && last > m.number {
@@ -169,40 +169,40 @@ func (a *audit) received(d *delivery) {
 	}
 }
 
-// there tells whether a copy is in its queue or where its queue leads.
-func (a *audit) there(m *message, c *copied) bool {
+// survived reports whether c was found in its queue or in that queue's targets.
+func (a *audit) survived(m *message, c *queueCopy) bool {
 	if a.found[c.root][m] > 0 {
 		return true
 	}
 	r := roots[c.root]
 	some := func(queue string) bool { return a.found[queue][m] > 0 }
-	if r.every {
-		return !slices.ContainsFunc(r.leads, func(queue string) bool { return !some(queue) })
+	if r.allTargets {
+		return !slices.ContainsFunc(r.targets, func(queue string) bool { return !some(queue) })
 	}
-	return slices.ContainsFunc(r.leads, some)
+	return slices.ContainsFunc(r.targets, some)
 }
 
-// missing lists what has to be there and is not.
+// missing describes the messages that must be present but were not found.
 func (a *audit) missing() (list []string) {
 	a.ledger.mu.Lock()
 	defer a.ledger.mu.Unlock()
 	for _, messages := range a.ledger.publishers {
-		behind := map[string]bool{} // queues where a later message is
+		behind := map[string]bool{} // queues in which a later message was found
 		for _, m := range slices.Backward(messages) {
 			if !m.sent.by(a.at.to) {
 				continue
 			}
 			for _, c := range m.copies {
-				switch there := a.there(m, c); {
-				case there:
+				switch found := a.survived(m, c); {
+				case found:
 					behind[c.root] = true
 				case c.askedGone.by(a.at.to):
 				case m.confirmed.by(a.at.from):
 					list = append(list, fmt.Sprintf("lost: %s of %s was confirmed", m.id, c.root))
 				case m.tx != nil && m.tx.committed.by(a.at.from):
 					list = append(list, fmt.Sprintf("lost: %s of %s was committed", m.id, c.root))
-				case m.tx == nil && behind[c.root] && !roots[c.root].refuses && !roots[c.root].passing:
-					list = append(list, fmt.Sprintf("hole: %s of %s is not there, a later one is", m.id, c.root))
+				case m.tx == nil && behind[c.root] && !roots[c.root].mayNack && !roots[c.root].temporary:
+					list = append(list, fmt.Sprintf("hole: %s of %s is missing, but a later message is present", m.id, c.root))
 				}
 			}
 		}
@@ -210,31 +210,31 @@ func (a *audit) missing() (list []string) {
 	return list
 }
 
-// message checks that a message is nowhere where it should not be. REQUIRES the ledger's lock.
+// message checks that m is in no queue where it must not be. The caller holds the ledger's lock.
 func (a *audit) message(m *message) {
 	allowed := map[string]bool{}
 	for _, c := range m.copies {
 		allowed[c.root] = true
-		for _, queue := range roots[c.root].leads {
+		for _, queue := range roots[c.root].targets {
 			allowed[queue] = true
 		}
-		if c.gone.by(a.at.from) && a.there(m, c) {
-			a.errorf("undead: %s is back in %s", m.id, c.root)
+		if c.gone.by(a.at.from) && a.survived(m, c) {
+			a.errorf("resurrected: %s is back in %s", m.id, c.root)
 		}
 	}
 	for queue, found := range a.found {
 		switch n := found[m]; {
 		case n > 0 && !allowed[queue]:
-			a.errorf("astray: %s is in %s", m.id, queue)
-		case n > 1 && !copying(queue):
+			a.errorf("misrouted: %s is in %s", m.id, queue)
+		case n > 1 && !mayDuplicate(queue):
 			a.errorf("twice: %s is in %s", m.id, queue)
 		}
 	}
 	a.transaction(m)
 }
 
-// transaction checks that a message is there only with all others of its transaction, and not in
-// the queue that it was moved out of as well.
+// transaction checks that m is present only together with the rest of its transaction, and that a
+// moved message is not also in its source queue.
 func (a *audit) transaction(m *message) {
 	in, out := a.found["inbox"][m] > 0, a.found["outbox"][m] > 0
 	switch t := m.moving; {
@@ -245,21 +245,21 @@ func (a *audit) transaction(m *message) {
 	case out && t != nil && !t.asked.by(a.at.to):
 		a.errorf("uncommitted: %s is in the outbox", m.id)
 	}
-	if m.tx == nil || !a.there(m, m.copies[0]) {
+	if m.tx == nil || !a.survived(m, m.copies[0]) {
 		return
 	}
 	if !m.tx.asked.by(a.at.to) {
-		a.errorf("uncommitted: %s is there", m.id)
+		a.errorf("uncommitted: %s is present", m.id)
 	}
 	for _, other := range m.tx.messages {
-		if c := other.copies[0]; !c.askedGone.by(a.at.to) && !a.there(other, c) {
-			a.errorf("torn: %s is there, %s is not", m.id, other.id)
+		if c := other.copies[0]; !c.askedGone.by(a.at.to) && !a.survived(other, c) {
+			a.errorf("torn: %s is present, %s is not", m.id, other.id)
 		}
 	}
 }
 
-// carryOver makes what is there what the clients know: this image is the disk from now on, and
-// what happened on the other one did not.
+// carryOver resets the ledger to what the audit found. The test continues from this image, so anything
+// that happened after the image was taken is forgotten.
 func (a *audit) carryOver() {
 	a.ledger.note(func(now moment) {
 		for _, m := range a.ledger.byID {
@@ -275,15 +275,15 @@ func (a *audit) carryOver() {
 	})
 }
 
-func (a *audit) carryCopy(m *message, c *copied, now moment) {
+func (a *audit) carryCopy(m *message, c *queueCopy, now moment) {
 	switch r := roots[c.root]; {
-	case a.there(m, c):
+	case a.survived(m, c):
 		m.confirmed, c.delivered = now, now
 		c.askedGone, c.gone = 0, 0
 		if a.take {
 			c.askedGone = now
 		}
-	case r.ages || len(r.leads) > 0: // it may be on its way
+	case r.timed || len(r.targets) > 0: // it may be in transit
 		c.askedGone = now
 	default:
 		c.askedGone, c.gone = now, now

@@ -10,31 +10,31 @@ import (
 	"amqpd/disk"
 )
 
-// cutter takes images of the disk before changes of it.
+// cutter takes images of the disk just before write operations.
 type cutter struct {
-	ledger *ledger
-	disk   *disk.MemoryFS
-	look   func(*image) // is given each
-	every  int          // of about so many changes an image is taken
+	ledger  *ledger
+	disk    *disk.MemoryFS
+	onImage func(*image) // called with each image
+	every   int          // one in this many operations is imaged, on average
 
 	mu     sync.Mutex
 	random *rand.Rand
-	left   int           // images that are still to be taken
-	enough chan struct{} // closed when there are none; nil: nobody waits
-	frozen *span         // while the node recovers: what holds is what held in the image it recovers from
+	left   int           // images still to take
+	enough chan struct{} // closed when left reaches 0; may be nil
+	frozen *span         // during recovery, the span of the image being recovered
 }
 
-// image is what a power cut may have left, or a sync that failed.
+// image is a possible state of the disk after a power cut or a failed sync.
 type image struct {
 	disk   *disk.MemoryFS
 	at     span
 	how    string
-	failed bool // the system still has in memory what the disk does not have
+	failed bool // a sync failed: the page cache has data that the disk lacks
 }
 
-// aim has images taken of a node that has recovered. The channel is closed when there are as
-// many.
-func (c *cutter) aim(images int) (enough <-chan struct{}) {
+// arm tells the cutter that recovery is over and that it should take the given number of images. The
+// returned channel is closed when it has taken them.
+func (c *cutter) arm(images int) (enough <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.frozen, c.left, c.enough = nil, images, make(chan struct{})
@@ -52,15 +52,15 @@ func (c *cutter) before(op disk.Op) error {
 		return nil
 	}
 	if op.Kind == disk.OpSync && c.frozen == nil {
-		// An answer that does not wait for this sync has the time to arrive.
+		// Give a reply that wrongly skips this sync time to reach its client.
 		time.Sleep(time.Duration(c.random.IntN(3000)) * time.Microsecond)
 	}
 	for _, kind := range []int{0, 1 + c.random.IntN(2)} {
-		c.look(c.image(kind, fmt.Sprintf("before %+v", op)))
+		c.onImage(c.image(kind, fmt.Sprintf("before %+v", op)))
 		c.left--
 	}
 	if op.Kind == disk.OpSync {
-		c.look(c.failure(op))
+		c.onImage(c.failure(op))
 	}
 	if c.left <= 0 && c.enough != nil {
 		close(c.enough)
@@ -68,7 +68,7 @@ func (c *cutter) before(op disk.Op) error {
 	return nil
 }
 
-// failure takes an image of a sync that fails and ends the process. REQUIRES mu.
+// failure takes an image in which the sync op fails and the process exits. The caller holds mu.
 func (c *cutter) failure(op disk.Op) *image {
 	i := c.take(c.disk.Kill, fmt.Sprintf("after a failed %+v", op))
 	i.failed = true
@@ -79,24 +79,24 @@ func (c *cutter) failure(op disk.Op) *image {
 		return nil
 	}}).Open(op.Name)
 	if err == nil {
-		_ = f.Sync() // it fails
+		_ = f.Sync() // fails with EIO
 		_ = f.Close()
 	}
 	return i
 }
 
-// last takes a last image.
+// last takes the final image of a run.
 func (c *cutter) last(kind int) *image {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.left = 0
-	return c.image(kind, "at the end of a life")
+	return c.image(kind, "at the end of a run")
 }
 
-// choices are how an image is chosen: nothing that is not synced is there, any of it, or all.
+// choices names how much unsynced data an image keeps.
 var choices = []string{"nothing", "some", "all"}
 
-// image takes an image. REQUIRES mu.
+// image takes an image of a power cut. kind indexes choices. The caller holds mu.
 func (c *cutter) image(kind int, where string) *image {
 	choose := func(n int) int {
 		switch choices[kind] {
@@ -107,10 +107,10 @@ func (c *cutter) image(kind int, where string) *image {
 		}
 		return c.random.IntN(n)
 	}
-	return c.take(func() *disk.MemoryFS { return c.disk.Crash(choose) }, fmt.Sprintf("%s of what is not synced, %s", choices[kind], where))
+	return c.take(func() *disk.MemoryFS { return c.disk.Crash(choose) }, fmt.Sprintf("%s of the unsynced data, %s", choices[kind], where))
 }
 
-// take takes an image with the time that it is of. REQUIRES mu.
+// take copies the disk and records the ledger times around the copy. The caller holds mu.
 func (c *cutter) take(copied func() *disk.MemoryFS, how string) *image {
 	at := span{from: c.ledger.now()}
 	i := &image{disk: copied(), how: how}

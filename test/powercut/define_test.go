@@ -12,12 +12,12 @@ import (
 	"amqpd/policy"
 )
 
-// present is the value of what is there.
+// present is the register value of a definition that exists.
 const present = "present"
 
-// definer declares and deletes what others declare and delete at the same time.
+// definer declares and deletes queues, exchanges and bindings, racing with other definers.
 func definer(w *worker) {
-	for w.goes() {
+	for w.running() {
 		i := strconv.Itoa(w.random.IntN(2))
 		value := present
 		if w.random.IntN(2) == 0 {
@@ -34,18 +34,18 @@ func definer(w *worker) {
 	}
 }
 
-// define declares, or binds, or takes back.
-func (w *worker) define(what int, i string, there bool) (err error) {
+// define creates or deletes a queue (what is 0), an exchange (1) or a binding (2).
+func (w *worker) define(what int, i string, found bool) (err error) {
 	switch {
-	case what == 0 && there:
+	case what == 0 && found:
 		_, err = w.ch.QueueDeclare("d."+i, true, false, false, false, nil)
 	case what == 0:
 		_, err = w.ch.QueueDelete("d."+i, false, false, false)
-	case what == 1 && there:
+	case what == 1 && found:
 		err = w.ch.ExchangeDeclare("e."+i, "direct", true, false, false, false, nil)
 	case what == 1:
 		err = w.ch.ExchangeDelete("e."+i, false, false)
-	case there:
+	case found:
 		err = w.ch.QueueBind("plain.0", "k."+i, "hub", false, nil)
 	default:
 		err = w.ch.QueueUnbind("plain.0", "k."+i, "hub", nil)
@@ -53,10 +53,9 @@ func (w *worker) define(what int, i string, there bool) (err error) {
 	return err
 }
 
-// operator sets a policy that changes how many messages a queue may have, users and
-// permissions.
+// operator repeatedly changes a max-length policy, and creates and deletes users.
 func operator(w *worker) {
-	for n := 1; w.goes(); n++ {
+	for n := 1; w.running(); n++ {
 		done := w.ledger.changing("policy capping", strconv.Itoa(n))
 		w.apply(meta.PutPolicy{Policy: capping("capping", n)})
 		done()
@@ -83,9 +82,9 @@ func (w *worker) apply(c meta.Command) {
 	}
 }
 
-// importer imports definitions: all of a file, or nothing.
+// importer imports pairs of policies. Each import must be atomic.
 func importer(w *worker) {
-	for n := 1; w.goes(); n++ {
+	for n := 1; w.running(); n++ {
 		done := w.ledger.changing("imports", strconv.Itoa(n))
 		w.apply(meta.Batch{Commands: []meta.Command{
 			meta.PutPolicy{Policy: capping("import.a", -n)}, meta.PutPolicy{Policy: capping("import.b", -n)},
@@ -95,7 +94,7 @@ func importer(w *worker) {
 	}
 }
 
-// lookUp reads the value of each register out of the definitions.
+// lookUp returns the value of each register, read from the node's definitions.
 func lookUp(n *node) map[string]string {
 	view := n.Definitions()
 	values := map[string]string{}
@@ -124,11 +123,11 @@ func lookUp(n *node) map[string]string {
 	return values
 }
 
-// filler publishes to a queue that others delete if it is empty. What it was told is kept
-// apart from their purges.
+// filler publishes to a queue that other workers delete if it is empty. A publish and its confirm
+// never overlap with their purges.
 func filler(w *worker) {
 	returns := w.ch.NotifyReturn(make(chan amqp.Return, 1000))
-	for err := w.ch.Confirm(false); err == nil && w.goes(); w.pause(6) {
+	for err := w.ch.Confirm(false); err == nil && w.running(); w.pause(6) {
 		err = w.fill(returns)
 	}
 }
@@ -141,17 +140,17 @@ func (w *worker) fill(returns <-chan amqp.Return) error {
 		return err
 	}
 	select {
-	case <-returns: // which come before their confirms
-		w.ledger.lettingGo(m.copies...)
+	case <-returns: // a return arrives before its confirm
+		w.ledger.removing(m.copies...)
 	default:
-		w.ledger.isConfirmed(m)
+		w.ledger.noteConfirm(m)
 	}
 	return nil
 }
 
-// emptier tries to delete the queue, and sometimes purges it.
+// emptier tries to delete the queue with if-empty, and sometimes purges it.
 func emptier(w *worker) {
-	for w.goes() {
+	for w.running() {
 		_, err := w.ch.QueueDelete("cond", false, true, false)
 		var refused *amqp.Error
 		switch {
@@ -169,11 +168,11 @@ func emptier(w *worker) {
 	}
 }
 
-// empty purges the queue, which somebody else may have deleted.
+// empty purges the queue, which another worker may have deleted.
 func (w *worker) empty() error {
 	w.purging.Lock()
 	defer w.purging.Unlock()
-	w.ledger.lettingGo(w.ledger.copiesIn("cond")...)
+	w.ledger.removing(w.ledger.copiesIn("cond")...)
 	_, err := w.ch.QueuePurge("cond", false)
 	var missing *amqp.Error
 	if errors.As(err, &missing) && missing.Code == amqp.NotFound {
@@ -182,9 +181,9 @@ func (w *worker) empty() error {
 	return err
 }
 
-// transferrer moves messages by the management API's means.
+// transferrer moves messages with transfers, as the management API does.
 func transferrer(w *worker) {
-	for w.goes() {
+	for w.running() {
 		a, err := w.As(broker.Actor{User: "guest", Via: "http"}, "/")
 		if err != nil {
 			w.t.Error(err)
@@ -192,7 +191,7 @@ func transferrer(w *worker) {
 		}
 		to := "to"
 		v, err := a.Transfer(broker.TransferRequest{Queue: "from", Action: broker.TransferMove, ToQueue: &to, Limit: int64(1 + w.random.IntN(5))})
-		for err == nil && v.State == broker.TransferRunning && w.goes() {
+		for err == nil && v.State == broker.TransferRunning && w.running() {
 			w.pause(2)
 			v, _ = w.Transfer(v.ID)
 		}
@@ -204,9 +203,9 @@ func transferrer(w *worker) {
 	}
 }
 
-// expirer leaves queues behind that expire with what is in them, and looks whether all is well.
+// expirer creates queues that expire with messages in them, and verifies the broker's invariants.
 func expirer(w *worker) {
-	for n := 0; w.goes(); n++ {
+	for n := 0; w.running(); n++ {
 		name := fmt.Sprint("expiring.", n%3)
 		_, err := w.ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-expires": int32(5)})
 		if err == nil {

@@ -1,32 +1,32 @@
-// Package powercut cuts the power of a whole broker, again and again, and holds what is left against
-// what clients were told before. The broker runs inside the test on a disk in memory, which knows
-// what was synced: unlike after a kill (package crash), everything else may be gone, or be there in
-// parts.
+// Package powercut simulates repeated power cuts of a complete broker, and compares what survives with
+// what the broker promised its clients. The broker runs inside the test on an in-memory disk that
+// tracks what was synced. Unlike after a kill (package crash), unsynced data may be partly or
+// completely lost.
 //
-//	workers ──AMQP──> broker ──> store ──> point before each change of the disk ──> disk
-//	   │                                     │ at many of them
+//	workers ──AMQP──> broker ──> store ──> hook before each write operation ──> disk
+//	   │                                     │ at random operations
 //	   v                                     v
-//	ledger, with the time of each fact     images: nothing, all, any sectors of what is not synced,
-//	   │                                     │ or a failed sync, a start, and then the power cut
-//	   │                                     │ a broker opens each
-//	   └──────────────── compare ────────────┘ and every queue is read to its end
+//	ledger, with the time of each event    images: none, all or random sectors of the unsynced data,
+//	   │                                     │ or a failed sync, a restart, and then the power cut
+//	   │                                     │ a broker opens each image
+//	   └──────────────── compare ────────────┘ and every queue is drained
 //
-// One of the images becomes the disk of the next life, whose recovery has points too.
+// One image becomes the disk of the broker's next run, and images are taken during that recovery too.
 //
-// What was told before an image was taken holds in it; what was not asked for until it was
-// complete has not happened in it:
+// An image must reflect every reply sent before it was taken, and no request sent after it was
+// complete:
 //
-//	confirmed               there, in its queue or where it dies to, until a client asks to let go of it
-//	acknowledged            may come back; not once something asked for later on that channel is confirmed
-//	not let go of           no holes: a publisher's message is there if one behind it is, in the same queue
-//	in order                of a publisher, on each priority
-//	delivered               comes back marked redelivered
-//	committed               wholly there; in doubt: wholly or not at all; not asked for: not at all
-//	dead letters            in the queue where they died or, of those that it leads to, in all
-//	declared, bound, set    stands, and so does deleted, unbound, purged; in doubt: either
-//	                        (whoever answers, also to who found it done by somebody else)
-//	conditional deletes     take no confirmed message along
+//	confirmed               in its queue or dead-letter target, until a client asks to remove it
+//	acknowledged            may come back, unless a later request on that channel was confirmed
+//	not removed             no gaps: a message is present if the same publisher's later one is in that queue
+//	order                   kept per publisher and priority
+//	delivered               comes back with the redelivered flag
+//	transaction             complete if committed, atomic if in doubt, absent if no commit was sent
+//	dead-lettered           in its source queue or in all target queues
+//	declared, bound, set    survives, as do deletes, unbinds and purges; either state if in doubt
+//	                        (also for a client whose change another client had already made)
+//	conditional deletes     never remove a confirmed message
 //
-// POWERCUT_SEED repeats the decisions of a run, though not the timing of its goroutines;
-// POWERCUT_ROUNDS sets how many disks are tried.
+// POWERCUT_SEED repeats a run's random decisions, but not the timing of its goroutines.
+// POWERCUT_ROUNDS sets the number of disks to test.
 package powercut

@@ -12,23 +12,23 @@ import (
 	"amqpd/store"
 )
 
-// finder is a testing.TB that keeps failures instead of failing.
-type finder struct {
+// failureRecorder is a testing.TB that records failures instead of failing the test.
+type failureRecorder struct {
 	testing.TB
 
 	mu    sync.Mutex
 	found []string
 }
 
-func (f *finder) Errorf(format string, args ...any) {
+func (f *failureRecorder) Errorf(format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.found = append(f.found, fmt.Sprintf(format, args...))
 }
 
-func (f *finder) Failed() bool { return f.first() != "" }
+func (f *failureRecorder) Failed() bool { return f.first() != "" }
 
-func (f *finder) first() string {
+func (f *failureRecorder) first() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.found) == 0 {
@@ -37,40 +37,41 @@ func (f *finder) first() string {
 	return f.found[0]
 }
 
-// TestPowerCut_Notices leaves out what answers rest on: it must be found.
+// TestPowerCut_Notices disables durability mechanisms one at a time, and checks that the audit detects
+// each.
 func TestPowerCut_Notices(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		leave func(*world)
+		leave func(*harness)
 	}{
-		{"answers wait for no sync", func(w *world) { w.sync = store.SyncOS }},
-		{"the log is not synced", func(w *world) { w.forgets = func(name string) bool { return strings.HasSuffix(name, ".log") } }},
-		{"a start believes what the system shows", func(w *world) { w.believes = true }},
+		{"replies do not wait for a sync", func(w *harness) { w.sync = store.SyncOS }},
+		{"the message store is not synced", func(w *harness) { w.forgets = func(name string) bool { return strings.HasSuffix(name, ".log") } }},
+		{"a start trusts the page cache", func(w *harness) { w.skipReload = true }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(20) {
-				f := &finder{TB: t}
-				w := newWorld(f, seed)
+				f := &failureRecorder{TB: t}
+				w := newHarness(f, seed)
 				w.wait, w.images = time.Second, 4
 				c.leave(w)
-				w.live(1)
+				w.runAll(1)
 				if f.Failed() {
 					t.Logf("seed %d: %s", seed, f.first())
 					return
 				}
 			}
-			t.Error("nothing is worse without it")
+			t.Error("the audit did not detect the missing mechanism")
 		})
 	}
 }
 
-// believingFS does not ask the disk what it has.
-type believingFS struct{ *disk.MemoryFS }
+// noReloadFS ignores Reload, so that reads return the page cache instead of the disk's contents.
+type noReloadFS struct{ *disk.MemoryFS }
 
-func (believingFS) Reload(string) error { return nil }
+func (noReloadFS) Reload(string) error { return nil }
 
-// forgetfulFS leaves out the syncs of some files.
+// forgetfulFS skips the syncs of some files.
 type forgetfulFS struct {
 	*disk.MemoryFS
 	forgets func(base string) bool

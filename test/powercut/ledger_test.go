@@ -5,55 +5,56 @@ import (
 	"sync"
 )
 
-// moment is a time on the ledger's clock, which ticks with every fact. 0: it has not happened.
+// moment is a time on the ledger's logical clock, which ticks with every event. 0 means that the event
+// has not happened.
 type moment int64
 
-// by tells whether something has happened at a time.
+// by reports whether the event happened at or before at.
 func (m moment) by(at moment) bool { return m != 0 && m <= at }
 
-// message is what the clients know of one message. Facts that begin with asked are noted before
-// the broker is asked, the others when it has answered.
+// message is what the clients know about one message. The time of a request (sent, asked, askedGone)
+// is recorded before it is sent, and the other times after the broker's reply.
 type message struct {
 	id        string
 	publisher string
-	number    int // of the publisher's
+	number    int // sequence number within its publisher
 	priority  uint8
 	sent      moment
 	confirmed moment
-	tx        *transaction // that publishes it; nil: none
-	moving    *transaction // the last one that moves it from inbox to outbox
-	copies    []*copied    // one for each queue that it was published to
+	tx        *transaction // the transaction that publishes it, or nil
+	moving    *transaction // the latest transaction that moves it from inbox to outbox
+	copies    []*queueCopy // one for each queue that it was published to
 }
 
-// copied is a message in one of the queues that it was published to.
-type copied struct {
+// queueCopy is a message's state in one of the queues that it was published to.
+type queueCopy struct {
 	root      string
-	delivered moment // to a client
-	askedGone moment // acknowledged, purged, deleted with its queue
-	gone      moment // and that is durable
+	delivered moment // first delivery to a client
+	askedGone moment // a client sent an ack, a purge or a queue deletion
+	gone      moment // the removal is known to be durable
 }
 
-// transaction is what a client knows of one.
+// transaction is what a client knows about one transaction.
 type transaction struct {
 	asked, committed moment
 	messages         []*message
 }
 
-// ledger is what all clients know. Its lock guards whatever hangs on it.
+// ledger records what all clients know. Its lock guards everything reachable from it.
 type ledger struct {
 	mu         sync.Mutex
 	clock      moment
 	byID       map[string]*message
-	publishers map[string][]*message // in the order of publishing
+	publishers map[string][]*message // in publish order
 	registers  map[string]*register
-	values     map[string]string // of registers when this life began
+	values     map[string]string // register values at the start of this run
 }
 
 func newLedger() *ledger {
 	return &ledger{byID: map[string]*message{}, publishers: map[string][]*message{}, registers: map[string]*register{}}
 }
 
-// now is the time of a new fact.
+// now advances the clock and returns the new time.
 func (l *ledger) now() moment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,21 +66,21 @@ func (l *ledger) nowLocked() moment {
 	return l.clock
 }
 
-// note has facts changed at one time.
+// note calls change under the lock, with a new time.
 func (l *ledger) note(change func(now moment)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change(l.nowLocked())
 }
 
-// sending enters a message that is about to be published to queues.
+// sending records a message that is about to be published to the given queues.
 func (l *ledger) sending(publisher string, tx *transaction, roots ...string) *message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := &message{publisher: publisher, number: len(l.publishers[publisher]), sent: l.nowLocked(), tx: tx}
 	m.id = fmt.Sprintf("%s/%d", publisher, m.number)
 	for _, root := range roots {
-		m.copies = append(m.copies, &copied{root: root})
+		m.copies = append(m.copies, &queueCopy{root: root})
 	}
 	l.byID[m.id] = m
 	l.publishers[publisher] = append(l.publishers[publisher], m)
@@ -89,8 +90,8 @@ func (l *ledger) sending(publisher string, tx *transaction, roots ...string) *me
 	return m
 }
 
-// copyIn returns the copy of a message in one of the queues that it was published to, else nil.
-func (m *message) copyIn(root string) *copied {
+// copyIn returns the message's copy in the queue root, or nil if it was not published to that queue.
+func (m *message) copyIn(root string) *queueCopy {
 	for _, c := range m.copies {
 		if c.root == root {
 			return c
@@ -100,7 +101,7 @@ func (m *message) copyIn(root string) *copied {
 }
 
 // copiesIn lists the copies of all messages that were ever published to a queue.
-func (l *ledger) copiesIn(root string) (all []*copied) {
+func (l *ledger) copiesIn(root string) (all []*queueCopy) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.byID {
@@ -111,9 +112,9 @@ func (l *ledger) copiesIn(root string) (all []*copied) {
 	return all
 }
 
-// delivered notes that a client has a message from a queue. It returns its copy there, nil for
-// one that died into the queue.
-func (l *ledger) delivered(id, queue string) (c *copied) {
+// delivered records that a client received a message from queue. It returns the message's copy in that
+// queue, or nil if the message was dead-lettered into it.
+func (l *ledger) delivered(id, queue string) (c *queueCopy) {
 	l.note(func(now moment) {
 		if m := l.byID[id]; m != nil {
 			if c = m.copyIn(queue); c != nil && c.delivered == 0 {
@@ -124,8 +125,8 @@ func (l *ledger) delivered(id, queue string) (c *copied) {
 	return c
 }
 
-// lettingGo notes that the broker is about to be asked to let go of copies.
-func (l *ledger) lettingGo(copies ...*copied) {
+// removing records that a client is about to ask the broker to remove copies.
+func (l *ledger) removing(copies ...*queueCopy) {
 	l.note(func(now moment) {
 		for _, c := range copies {
 			if c != nil && c.askedGone == 0 {
@@ -135,8 +136,8 @@ func (l *ledger) lettingGo(copies ...*copied) {
 	})
 }
 
-// letGo notes that copies are durably gone.
-func (l *ledger) letGo(copies ...*copied) {
+// removed records that the removal of copies is durable.
+func (l *ledger) removed(copies ...*queueCopy) {
 	l.note(func(now moment) {
 		for _, c := range copies {
 			if c != nil && c.gone == 0 {
@@ -146,28 +147,28 @@ func (l *ledger) letGo(copies ...*copied) {
 	})
 }
 
-// isConfirmed notes a confirm.
-func (l *ledger) isConfirmed(m *message) {
+// noteConfirm records a confirm.
+func (l *ledger) noteConfirm(m *message) {
 	l.note(func(now moment) { m.confirmed = now })
 }
 
-// register is a definition that clients change: what each of them asked for, and when. Any
-// number of them may do so at the same time.
+// register is the history of one definition: the values that clients asked for, and when. Changes may
+// be concurrent.
 type register struct {
 	name    string
 	changes []*change
 }
 
-// change sets a register.
+// change is one write to a register.
 type change struct {
 	value           string
 	asked, answered moment
 }
 
-// absent is the value of what is not there.
+// absent is the register value of a definition that does not exist.
 const absent = ""
 
-// changing notes that a register is about to be set.
+// changing records that a register is about to be set. The caller calls done after the broker's reply.
 func (l *ledger) changing(name, value string) (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -181,8 +182,8 @@ func (l *ledger) changing(name, value string) (done func()) {
 	return func() { l.note(func(now moment) { c.answered = now }) }
 }
 
-// allows tells whether the register may have a value in an image: the one of a change that was
-// asked for, and that no other followed which was answered.
+// allows reports whether the register may have value in an image. The value must come from a change
+// that had been requested, and that no later, answered change had overwritten.
 func (r *register) allows(value string, in span) bool {
 	for _, c := range r.changes {
 		if c.value == value && c.asked <= in.to && !r.overtaken(c, in) {
@@ -201,5 +202,5 @@ func (r *register) overtaken(c *change, in span) bool {
 	return false
 }
 
-// span is when an image was taken.
+// span is the interval of ledger time during which an image was taken.
 type span struct{ from, to moment }

@@ -13,20 +13,20 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// load is what clients do to a node during one life.
+// load is the client traffic during one run of the broker.
 type load struct {
 	*node
 	ledger  *ledger
-	life    int
+	run     int
 	budget  atomic.Int64  // messages that may still be published
-	spent   chan struct{} // closed when there are none
-	stopped chan struct{} // closed when workers are to end
+	spent   chan struct{} // closed when budget reaches 0
+	stopped chan struct{} // closed to stop the workers
 	workers sync.WaitGroup
-	purging sync.Mutex // held by who publishes to cond, and by who purges it
+	purging sync.Mutex // serializes publishes to the queue cond with its purges
 }
 
-// worker is a client with a connection of its own. An error of it ends the worker, or begins
-// a new channel where it is an answer that it asked for.
+// worker is a client with its own connection. It exits on an unexpected error, and opens a new channel
+// after an expected one.
 type worker struct {
 	*load
 	name   string
@@ -40,13 +40,13 @@ type worker struct {
 type pending struct {
 	*message
 	confirm *amqp.DeferredConfirmation
-	acked   []*copied // on the channel before it
+	acked   []*queueCopy // acknowledged on the channel before this publish
 }
 
 // begin starts the workers.
 func (l *load) begin(seed uint64) {
 	for i, job := range jobs {
-		w := &worker{load: l, name: fmt.Sprintf("%s.%d.%d", job.name, i, l.life), random: rand.New(rand.NewPCG(seed, uint64(i)))}
+		w := &worker{load: l, name: fmt.Sprintf("%s.%d.%d", job.name, i, l.run), random: rand.New(rand.NewPCG(seed, uint64(i)))}
 		w.conn, w.ch = l.channel()
 		l.workers.Go(func() {
 			defer w.conn.Close()
@@ -62,8 +62,8 @@ func (l *load) end() {
 	l.workers.Wait()
 }
 
-// goes tells whether the worker goes on.
-func (w *worker) goes() bool {
+// running reports whether the worker should continue.
+func (w *worker) running() bool {
 	select {
 	case <-w.stopped:
 		return false
@@ -72,7 +72,7 @@ func (w *worker) goes() bool {
 	}
 }
 
-// pause waits for up to some milliseconds.
+// pause sleeps for a random time of up to most milliseconds.
 func (w *worker) pause(most int) {
 	select {
 	case <-w.stopped:
@@ -80,7 +80,7 @@ func (w *worker) pause(most int) {
 	}
 }
 
-// jobs are what the workers do.
+// jobs lists the workers to start.
 var jobs = []struct {
 	name string
 	do   func(*worker)
@@ -97,25 +97,26 @@ var jobs = []struct {
 	{"circle", publisher("circle")}, {"circle", consumer("circle")},
 	{"late", publisher("late")},
 	{"topics", publisher("topic.q")}, {"heads", publisher("heads.q")}, {"others", publisher("other.q")}, {"both", publisher("topic.q", "heads.q")},
-	{"purging", purger}, {"phoenix", phoenix},
+	{"purging", purger}, {"phoenix", redeclarer},
 	{"filling", filler}, {"emptying", emptier}, {"emptying", emptier},
 	{"from", publisher("from")}, {"transferring", transferrer},
 	{"defining", definer}, {"defining", definer}, {"defining", definer},
 	{"operating", operator}, {"importing", importer}, {"expiring", expirer},
 }
 
-// body is the message's id, then bytes that follow from it.
+// body returns a message body: the id, followed by bytes derived from it.
 func body(id string) []byte {
 	h := fnv.New32a()
 	h.Write([]byte(id))
 	n := int(h.Sum32() % 1000)
 	if n < 10 {
-		n = 20_000 // more than a segment of the log
+		n = 20_000 // larger than a segment of the message store
 	}
 	return []byte(id + "\n" + strings.Repeat(id, n/len(id)))
 }
 
-// address is how a message reaches the queues that it is for.
+// address returns the exchange and routing key that route m to its queues, and sets the properties of
+// p that those queues need.
 func (w *worker) address(m *message, p *amqp.Publishing) (exchange, key string) {
 	queue := m.copies[0].root
 	switch queue {
@@ -124,7 +125,7 @@ func (w *worker) address(m *message, p *amqp.Publishing) (exchange, key string) 
 	case "ranked":
 		p.Priority = m.priority
 	case "late":
-		p.Headers = amqp.Table{"x-delay": int32(1 + w.random.IntN(30))} // 0 would not wait, and not lie with the others
+		p.Headers = amqp.Table{"x-delay": int32(1 + w.random.IntN(30))} // a delay of 0 would bypass the delayed messages
 		return "later", "late"
 	case "topic.q":
 		p.Headers = amqp.Table{"kind": "head"}
@@ -158,13 +159,13 @@ func (w *worker) publish(m *message, mandatory bool) (*amqp.DeferredConfirmation
 	return w.ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, p)
 }
 
-// settle waits for the confirms of what was published. A connection that ends resolves those
-// that did not come as not confirmed.
+// settle waits for the outstanding confirms. When a connection closes, its outstanding publishes count
+// as unconfirmed.
 func (w *worker) settle() {
 	for _, p := range w.window {
 		if p.confirm != nil && p.confirm.Wait() {
-			w.ledger.isConfirmed(p.message)
-			w.ledger.letGo(p.acked...)
+			w.ledger.noteConfirm(p.message)
+			w.ledger.removed(p.acked...)
 		}
 	}
 	w.window = w.window[:0]
@@ -173,7 +174,7 @@ func (w *worker) settle() {
 // publisher publishes to queues with a window of confirms.
 func publisher(queues ...string) func(*worker) {
 	return func(w *worker) {
-		for err := w.ch.Confirm(false); err == nil && w.goes(); {
+		for err := w.ch.Confirm(false); err == nil && w.running(); {
 			var m *message
 			var c *amqp.DeferredConfirmation
 			m, c, err = w.send(nil, false, queues...)
@@ -186,8 +187,8 @@ func publisher(queues ...string) func(*worker) {
 	}
 }
 
-// consume takes deliveries until the worker ends.
-func (w *worker) consume(queue string, take func(d *amqp.Delivery, c *copied)) {
+// consume passes deliveries to take until the worker stops.
+func (w *worker) consume(queue string, take func(d *amqp.Delivery, c *queueCopy)) {
 	if w.ch.Qos(1+w.random.IntN(10), 0, false) != nil {
 		return
 	}
@@ -195,7 +196,7 @@ func (w *worker) consume(queue string, take func(d *amqp.Delivery, c *copied)) {
 	if err != nil {
 		return
 	}
-	for w.goes() {
+	for w.running() {
 		select {
 		case <-w.stopped:
 		case d, ok := <-deliveries:
@@ -212,27 +213,27 @@ func idOf(body []byte) string {
 	return id
 }
 
-// consumer settles what comes in all the ways there are.
+// consumer randomly acknowledges, rejects, requeues or holds each delivery.
 func consumer(queue string) func(*worker) {
 	return func(w *worker) {
-		var held []*copied
-		w.consume(queue, func(d *amqp.Delivery, c *copied) {
+		var held []*queueCopy
+		w.consume(queue, func(d *amqp.Delivery, c *queueCopy) {
 			switch w.random.IntN(10) {
 			case 0, 1:
 				_ = d.Nack(false, true)
 			case 2:
 				held = append(held, c)
 			case 3, 4:
-				if len(roots[queue].leads) == 0 {
-					w.ledger.lettingGo(c)
+				if len(roots[queue].targets) == 0 {
+					w.ledger.removing(c)
 				}
 				_ = d.Reject(false)
 			case 5:
-				w.ledger.lettingGo(append(held, c)...)
+				w.ledger.removing(append(held, c)...)
 				_ = d.Ack(true)
 				held = held[:0]
 			default:
-				w.ledger.lettingGo(c)
+				w.ledger.removing(c)
 				_ = d.Ack(false)
 			}
 			w.pause(4)
@@ -240,15 +241,15 @@ func consumer(queue string) func(*worker) {
 	}
 }
 
-// responder acknowledges and then answers, on one channel: a confirmed answer makes the
-// acknowledgements before it durable.
+// responder acknowledges messages and then publishes a reply on the same channel. The reply's confirm
+// makes the earlier acknowledgements durable.
 func responder(w *worker) {
 	if w.ch.Confirm(false) != nil {
 		return
 	}
-	var acked []*copied
-	w.consume("plain.1", func(d *amqp.Delivery, c *copied) {
-		w.ledger.lettingGo(c)
+	var acked []*queueCopy
+	w.consume("plain.1", func(d *amqp.Delivery, c *queueCopy) {
+		w.ledger.removing(c)
 		_ = d.Ack(false)
 		acked = append(acked, c)
 		if w.random.IntN(3) > 0 {
@@ -261,12 +262,12 @@ func responder(w *worker) {
 	})
 }
 
-// getter publishes, and gets some of it.
+// getter publishes messages and fetches some of them with basic.get.
 func getter(w *worker) {
 	if w.ch.Confirm(false) != nil {
 		return
 	}
-	for w.goes() {
+	for w.running() {
 		m, c, err := w.send(nil, false, "got")
 		if w.window = append(w.window, pending{message: m, confirm: c}); err != nil {
 			return
@@ -280,7 +281,7 @@ func getter(w *worker) {
 			return
 		}
 		if got := w.ledger.delivered(idOf(d.Body), "got"); ok && w.random.IntN(2) == 0 {
-			w.ledger.lettingGo(got)
+			w.ledger.removing(got)
 			_ = d.Ack(false)
 		} else if ok {
 			_ = d.Nack(false, true)
@@ -291,7 +292,7 @@ func getter(w *worker) {
 
 // pairs publishes transactions over two queues, and rolls some back.
 func pairs(w *worker) {
-	for err := w.ch.Tx(); err == nil && w.goes(); w.pause(8) {
+	for err := w.ch.Tx(); err == nil && w.running(); w.pause(8) {
 		tx := &transaction{}
 		for range 1 + w.random.IntN(4) {
 			for _, queue := range []string{"pair.a", "pair.b"} {
@@ -323,7 +324,7 @@ func mover(w *worker) {
 		return
 	}
 	tx := &transaction{}
-	w.consume("inbox", func(d *amqp.Delivery, c *copied) {
+	w.consume("inbox", func(d *amqp.Delivery, c *queueCopy) {
 		w.ledger.note(func(moment) {
 			if m := w.ledger.byID[idOf(d.Body)]; m != nil {
 				m.moving = tx
@@ -340,31 +341,31 @@ func mover(w *worker) {
 
 // purger publishes to a queue that it purges now and then.
 func purger(w *worker) {
-	for err := w.ch.Confirm(false); err == nil && w.goes(); w.pause(5) {
+	for err := w.ch.Confirm(false); err == nil && w.running(); w.pause(5) {
 		m, c, failed := w.send(nil, false, "purged")
 		w.window = append(w.window, pending{message: m, confirm: c})
 		if err = failed; err == nil && w.random.IntN(3) == 0 {
 			w.settle()
 			all := w.ledger.copiesIn("purged")
-			w.ledger.lettingGo(all...)
+			w.ledger.removing(all...)
 			if _, err = w.ch.QueuePurge("purged", false); err == nil {
-				w.ledger.letGo(all...)
+				w.ledger.removed(all...)
 			}
 		}
 	}
 }
 
-// phoenix declares a queue, fills it and deletes it, again and again.
-func phoenix(w *worker) {
-	for err := w.ch.Confirm(false); err == nil && w.goes(); w.pause(10) {
+// redeclarer repeatedly deletes a queue, declares it again and fills it.
+func redeclarer(w *worker) {
+	for err := w.ch.Confirm(false); err == nil && w.running(); w.pause(10) {
 		all := w.ledger.copiesIn("phoenix")
-		w.ledger.lettingGo(all...)
+		w.ledger.removing(all...)
 		done := w.ledger.changing("queue phoenix", absent)
 		if _, err = w.ch.QueueDelete("phoenix", false, false, false); err != nil {
 			return
 		}
 		done()
-		w.ledger.letGo(all...)
+		w.ledger.removed(all...)
 		done = w.ledger.changing("queue phoenix", present)
 		if _, err = w.ch.QueueDeclare("phoenix", true, false, false, false, nil); err != nil {
 			return

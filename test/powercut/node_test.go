@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	patience    = 30 * time.Second
-	segmentSize = 16 << 10 // small, so that the log goes through many
+	timeout     = 30 * time.Second
+	segmentSize = 16 << 10 // small, so that the message store uses many segments
 )
 
 // node is a running broker.
@@ -30,7 +30,7 @@ type node struct {
 func start(t testing.TB, drive disk.FS, sync store.SyncMode) (*node, error) {
 	b, err := broker.Open(broker.Options{
 		NodeName: "amqpd@test", DataDir: "data", FS: drive, Sync: sync, SegmentSize: segmentSize, LoopbackUsers: []string{},
-		PasswordHashing: meta.HashSHA256, HandshakeTimeout: patience, // each image is logged in to
+		PasswordHashing: meta.HashSHA256, HandshakeTimeout: timeout, // a cheap hash: the test logs in once per image
 	})
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (n *node) stop() {
 	}
 }
 
-// channel opens a channel on a connection of its own.
+// channel opens a channel on a new connection.
 func (n *node) channel() (*amqp.Connection, *amqp.Channel) {
 	n.t.Helper()
 	c, err := amqp.DialConfig("amqp://"+n.address+"/", amqp.Config{Heartbeat: time.Hour, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}})

@@ -13,48 +13,48 @@ import (
 	nodes "amqpd/test/node"
 )
 
-// world is a disk, what clients know of it, and how it is tried.
-type world struct {
+// harness holds the ledger and the test parameters for one disk.
+type harness struct {
 	t       testing.TB
 	random  *rand.Rand
 	ledger  *ledger
 	sync    store.SyncMode
-	wait    time.Duration          // for what is missing
-	images  int                    // of each life
-	forgets func(base string) bool // files that are not synced; nil: none
+	wait    time.Duration          // how long an audit waits for missing messages
+	images  int                    // images per run
+	forgets func(base string) bool // selects files whose syncs are skipped; may be nil
 
-	believes bool // a start after a failed sync does not ask the disk what it has
+	skipReload bool // a start after a failed sync trusts the page cache
 
-	checks  sync.WaitGroup
-	looking chan struct{}
-	looked  atomic.Int64
+	checks     sync.WaitGroup
+	checkSlots chan struct{}
+	audited    atomic.Int64
 }
 
-func newWorld(t testing.TB, seed uint64) *world {
-	return &world{
-		t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), wait: patience, images: 6,
-		looking: make(chan struct{}, 2),
+func newHarness(t testing.TB, seed uint64) *harness {
+	return &harness{
+		t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), wait: timeout, images: 6,
+		checkSlots: make(chan struct{}, 2),
 	}
 }
 
-// lives is how often each disk is gone on with.
-const lives = 2
+// runsPerDisk is the number of times that the broker is run under load on each disk.
+const runsPerDisk = 2
 
-// TestPowerCut: see the package's comment.
+// TestPowerCut runs the test described in the package comment.
 func TestPowerCut(t *testing.T) {
 	first := nodes.Setting(t, "POWERCUT_SEED", uint64(time.Now().UnixNano()))
 	rounds := nodes.Setting(t, "POWERCUT_ROUNDS", 1)
 	for seed := first; seed < first+rounds; seed++ {
 		t.Run(fmt.Sprint("POWERCUT_SEED=", seed), func(t *testing.T) {
-			w := newWorld(t, seed)
-			w.live(lives)
-			t.Logf("%d images looked at, %d messages published", w.looked.Load(), len(w.ledger.byID))
+			w := newHarness(t, seed)
+			w.runAll(runsPerDisk)
+			t.Logf("%d images audited, %d messages published", w.audited.Load(), len(w.ledger.byID))
 		})
 	}
 }
 
-// live goes through lives, each on what is left of the one before.
-func (w *world) live(lives int) {
+// runAll runs the broker repeatedly, each time on the final image of the previous run.
+func (w *harness) runAll(runs int) {
 	drive := disk.NewMemoryFS()
 	n := w.start(drive)
 	if err := n.declare(); err != nil {
@@ -63,14 +63,14 @@ func (w *world) live(lives int) {
 	n.stop()
 	now := w.ledger.now()
 	next := &image{disk: drive, at: span{now, now}, how: "at first"}
-	for life := 1; life <= lives && !w.t.Failed(); life++ {
-		next = w.life(life, next)
+	for run := 1; run <= runs && !w.t.Failed(); run++ {
+		next = w.runOnce(run, next)
 		w.checks.Wait()
 	}
 	w.check(next)
 }
 
-func (w *world) start(drive disk.FS) *node {
+func (w *harness) start(drive disk.FS) *node {
 	n, err := start(w.t, drive, w.sync)
 	if err != nil {
 		w.t.Fatal(err)
@@ -78,26 +78,26 @@ func (w *world) start(drive disk.FS) *node {
 	return n
 }
 
-// life goes on from an image under load, and returns the image that it ends with.
-func (w *world) life(number int, from *image) *image {
+// runOnce recovers from an image, runs the load, and returns the final image.
+func (w *harness) runOnce(number int, from *image) *image {
 	c := &cutter{
 		ledger: w.ledger, disk: from.disk, random: rand.New(rand.NewPCG(w.random.Uint64(), 1)),
-		look: w.look, every: 8, left: w.images / 4, frozen: &from.at,
+		onImage: w.checkAsync, every: 8, left: w.images / 4, frozen: &from.at,
 	}
 	var drive disk.FS = from.disk
 	if w.forgets != nil {
 		drive = &forgetfulFS{from.disk, w.forgets}
 	}
 	n := w.start(&disk.FaultyFS{FS: drive, Before: c.before})
-	c.aim(0)
+	c.arm(0)
 	w.checks.Wait()
 	a := w.audit(n, from)
 	a.take = w.random.IntN(2) == 0
 	a.run()
 	a.carryOver()
-	l := &load{node: n, ledger: w.ledger, life: number, spent: make(chan struct{}), stopped: make(chan struct{})}
+	l := &load{node: n, ledger: w.ledger, run: number, spent: make(chan struct{}), stopped: make(chan struct{})}
 	l.budget.Store(200 + w.random.Int64N(600))
-	enough := c.aim(w.images)
+	enough := c.arm(w.images)
 	l.begin(w.random.Uint64())
 	select {
 	case <-enough:
@@ -112,30 +112,30 @@ func (w *world) life(number int, from *image) *image {
 	return last
 }
 
-func (w *world) audit(n *node, i *image) *audit {
-	w.looked.Add(1)
+func (w *harness) audit(n *node, i *image) *audit {
+	w.audited.Add(1)
 	return &audit{t: w.t, node: n, ledger: w.ledger, at: i.at, how: i.how, wait: w.wait}
 }
 
-// look has an image checked, now or when others are done.
-func (w *world) look(i *image) {
+// checkAsync checks an image in the background. It blocks while too many checks are running.
+func (w *harness) checkAsync(i *image) {
 	if w.t.Failed() {
 		return
 	}
-	w.looking <- struct{}{}
+	w.checkSlots <- struct{}{}
 	w.checks.Go(func() {
-		defer func() { <-w.looking }()
+		defer func() { <-w.checkSlots }()
 		w.check(i)
 	})
 }
 
-// check opens an image and audits it. After a failed sync there is a start before that, and the
-// power is cut only then: what a node has found and built on has to be on the disk.
-func (w *world) check(i *image) {
+// check opens an image and audits it. After a failed sync, it first starts a broker and only then cuts
+// the power: any data that a node has recovered must be on the disk.
+func (w *harness) check(i *image) {
 	if i.failed {
 		var drive disk.FS = i.disk
-		if w.believes {
-			drive = believingFS{i.disk}
+		if w.skipReload {
+			drive = noReloadFS{i.disk}
 		}
 		n, err := start(w.t, drive, store.SyncAlways)
 		if err != nil {

@@ -9,13 +9,13 @@ import (
 
 // root is a queue that is published to.
 type root struct {
-	arguments amqp.Table
-	leads     []string // queues that its messages die or are moved into
-	every     bool     // into all of them
-	unordered bool     // what comes back does not go where it was, or it does not come in order
-	refuses   bool     // may not take a message, and say so
-	ages      bool     // messages leave by themselves
-	passing   bool     // is there at times
+	arguments  amqp.Table
+	targets    []string // queues that its messages are dead-lettered or moved to
+	allTargets bool     // a message goes to all targets, not just one
+	unordered  bool     // messages may arrive or be requeued out of order
+	mayNack    bool     // may nack a publish
+	timed      bool     // messages expire or are delayed
+	temporary  bool     // is deleted and declared during the test
 }
 
 // roots are the queues that are published to, all durable.
@@ -27,33 +27,33 @@ var roots = map[string]root{
 	"ranked":   {arguments: amqp.Table{"x-max-priority": int32(4)}},
 	"pair.a":   {},
 	"pair.b":   {},
-	"inbox":    {leads: []string{"outbox"}, unordered: true},
-	"fading":   {arguments: letters("dying"), leads: []string{"dying", "graves"}, ages: true, unordered: true},
-	"dying":    {arguments: with(letters("graves"), "x-message-ttl", int32(10)), leads: []string{"graves"}, ages: true, unordered: true},
-	"capped":   {arguments: with(letters("spill"), "x-max-length", int32(8)), leads: []string{"spill"}},
-	"refusing": {arguments: with(letters("spill"), "x-max-length", int32(8), "x-overflow", "reject-publish-dlx"), leads: []string{"spill"}, refuses: true},
-	"voted":    {arguments: with(letters("spill"), "x-queue-type", "quorum", "x-delivery-limit", int32(2)), leads: []string{"spill"}, unordered: true},
+	"inbox":    {targets: []string{"outbox"}, unordered: true},
+	"fading":   {arguments: deadLetterTo("dying"), targets: []string{"dying", "graves"}, timed: true, unordered: true},
+	"dying":    {arguments: with(deadLetterTo("graves"), "x-message-ttl", int32(10)), targets: []string{"graves"}, timed: true, unordered: true},
+	"capped":   {arguments: with(deadLetterTo("spill"), "x-max-length", int32(8)), targets: []string{"spill"}},
+	"refusing": {arguments: with(deadLetterTo("spill"), "x-max-length", int32(8), "x-overflow", "reject-publish-dlx"), targets: []string{"spill"}, mayNack: true},
+	"voted":    {arguments: with(deadLetterTo("spill"), "x-queue-type", "quorum", "x-delivery-limit", int32(2)), targets: []string{"spill"}, unordered: true},
 	"sure": {arguments: amqp.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "burial", "x-dead-letter-strategy": "at-least-once",
-		"x-overflow": "reject-publish"}, leads: []string{"sure.a", "sure.b"}, every: true, unordered: true},
-	"late":    {unordered: true, ages: true},
+		"x-overflow": "reject-publish"}, targets: []string{"sure.a", "sure.b"}, allTargets: true, unordered: true},
+	"late":    {unordered: true, timed: true},
 	"topic.q": {},
 	"heads.q": {},
 	"other.q": {},
 	"purged":  {},
-	"from":    {leads: []string{"to"}, unordered: true},
-	"cond":    {passing: true},
-	"phoenix": {passing: true, unordered: true},
-	"circle":  {arguments: letters("circle"), leads: []string{"circle"}, unordered: true},
+	"from":    {targets: []string{"to"}, unordered: true},
+	"cond":    {temporary: true},
+	"phoenix": {temporary: true, unordered: true},
+	"circle":  {arguments: deadLetterTo("circle"), targets: []string{"circle"}, unordered: true},
 }
 
-// ends are the queues that are not published to.
-var ends = map[string]amqp.Table{
+// sinks holds the arguments of the queues that are not published to directly.
+var sinks = map[string]amqp.Table{
 	"outbox": nil, "graves": nil, "spill": nil, "to": nil,
 	"sure.a": {"x-max-length": int32(4), "x-overflow": "reject-publish"}, "sure.b": nil,
 }
 
-// letters are arguments of a queue whose messages die into another.
-func letters(queue string) amqp.Table {
+// deadLetterTo returns the arguments that make a queue dead-letter to queue.
+func deadLetterTo(queue string) amqp.Table {
 	return amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
 }
 
@@ -70,21 +70,21 @@ func queues() (names []string) {
 	for name := range roots {
 		names = append(names, name)
 	}
-	for name := range ends {
+	for name := range sinks {
 		names = append(names, name)
 	}
 	slices.Sort(names)
 	return names
 }
 
-// copying tells whether messages come to a queue as copies of what is let go of elsewhere after
-// that: a power cut in between leaves both.
-func copying(queue string) bool {
-	_, end := ends[queue]
-	return end || roots[queue].ages || queue == "circle"
+// mayDuplicate reports whether queue receives messages that are copied from another queue and removed
+// there afterwards. A power cut in between leaves both.
+func mayDuplicate(queue string) bool {
+	_, end := sinks[queue]
+	return end || roots[queue].timed || queue == "circle"
 }
 
-// declare declares all that is always there.
+// declare declares the test's queues, exchanges and bindings.
 func (n *node) declare() error {
 	c, ch := n.channel()
 	defer c.Close()
@@ -123,5 +123,5 @@ func argumentsOf(queue string) amqp.Table {
 	if r, ok := roots[queue]; ok {
 		return r.arguments
 	}
-	return ends[queue]
+	return sinks[queue]
 }
