@@ -7,30 +7,30 @@ import (
 	"amqpd/store"
 )
 
-// batch is how many messages a read of a socket may bring.
+// batch is the number of messages that one socket read might return.
 const batch = 128
 
-// perMessage reports the time of one message, a benchmark loop being a batch.
+// perMessage reports the time per message, given that one iteration handles a batch.
 func perMessage(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/batch, "ns/msg")
 }
 
-// open is a gate as the broker's is: a call that says yes.
-type open struct{ taken int }
+// openGate is a Gate that is always open. It models the cost of calling the broker's gate.
+type openGate struct{ taken int }
 
-func (o *open) Take() bool { o.taken++; return true }
+func (o *openGate) Take() bool { o.taken++; return true }
 
 func subscribed(b *testing.B, q *Queue, cs ...*Consumer) {
 	for _, c := range cs {
-		c.Gate = new(open)
+		c.Gate = new(openGate)
 		if err := q.Subscribe(1, c, new(Effects)); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
-// BenchmarkPublishDeliverAck: persistent messages through a durable queue to
-// consumers that acknowledge in ranges.
+// BenchmarkPublishDeliverAck sends persistent messages through a durable queue to consumers that
+// acknowledge in ranges.
 func BenchmarkPublishDeliverAck(b *testing.B) {
 	for name, s := range map[string]policy.Settings{
 		"classic": classic(), "quorum": policy.NewSettings(policy.Quorum),
@@ -55,8 +55,8 @@ func BenchmarkPublishDeliverAck(b *testing.B) {
 	}
 }
 
-// BenchmarkPublishDispatch is its first half, for transient messages and four
-// consumers in turn.
+// BenchmarkPublishDispatch measures only publishing and delivery, with transient messages and four
+// consumers.
 func BenchmarkPublishDispatch(b *testing.B) {
 	q, fx := New(1, true, classic()), new(Effects)
 	cs := []*Consumer{{Tag: "1"}, {Tag: "2"}, {Tag: "3"}, {Tag: "4"}}
@@ -83,8 +83,8 @@ func BenchmarkPublishDispatch(b *testing.B) {
 	perMessage(b)
 }
 
-// BenchmarkSettle: acknowledgement of 10,000 logged messages, as one range and,
-// as with two consumers in turn, as ranges of one.
+// BenchmarkSettle acknowledges 10,000 logged messages, both as one range and as single-message ranges,
+// which two alternating consumers produce.
 func BenchmarkSettle(b *testing.B) {
 	const n = 10_000
 	for name, step := range map[string]uint64{"range": n, "single": 1} {
@@ -113,8 +113,7 @@ func BenchmarkSettle(b *testing.B) {
 	}
 }
 
-// BenchmarkBacklog: pushing to the end and getting from the front of a queue
-// with a million messages.
+// BenchmarkBacklog publishes to and gets from a queue that holds a million messages.
 func BenchmarkBacklog(b *testing.B) {
 	q, fx := New(1, true, classic()), new(Effects)
 	for range 1_000_000 {
@@ -134,7 +133,7 @@ func BenchmarkBacklog(b *testing.B) {
 	perMessage(b)
 }
 
-// BenchmarkPassThrough: a message that is only counted.
+// BenchmarkPassThrough measures the fast path, which only counts the message.
 func BenchmarkPassThrough(b *testing.B) {
 	q := New(1, false, classic())
 	subscribed(b, q, &Consumer{NoAck: true}, &Consumer{NoAck: true})
@@ -147,7 +146,7 @@ func BenchmarkPassThrough(b *testing.B) {
 	perMessage(b)
 }
 
-// BenchmarkPingPong: a queue that is empty after every message.
+// BenchmarkPingPong measures a queue that becomes empty after every message.
 func BenchmarkPingPong(b *testing.B) {
 	q, fx := New(1, false, classic()), new(Effects)
 	c := &Consumer{Prefetch: 1}
@@ -165,7 +164,7 @@ func BenchmarkPingPong(b *testing.B) {
 	perMessage(b)
 }
 
-// BenchmarkRequeue: a consumer that gives everything back.
+// BenchmarkRequeue measures a consumer that requeues every message.
 func BenchmarkRequeue(b *testing.B) {
 	for _, kind := range []policy.Kind{policy.Classic, policy.Quorum} {
 		b.Run(kind.String(), func(b *testing.B) {

@@ -10,10 +10,9 @@ import (
 	"amqpd/store"
 )
 
-// broker performs effects as the real one does, as far as one queue is
-// concerned: it counts references, keeps the log and what is outstanding, and
-// refuses everything that the contract of Effects forbids. Both the scripts and
-// the random test run the queue through it.
+// broker is a fake broker that performs the effects of one queue. It counts references, tracks logged
+// entries and outstanding deliveries, and fails on any violation of the Effects contract. The scripts
+// and the random test both use it.
 type broker struct {
 	q        *Queue
 	settings policy.Settings
@@ -21,15 +20,15 @@ type broker struct {
 	fx       Effects
 
 	names  map[store.Pos]string
-	refs   map[store.Pos]int // references that somebody holds
+	refs   map[store.Pos]int // reference count per position
 	log    map[uint64]store.Entry
 	logged uint64 // highest Seq ever logged
-	upTo   uint64 // entries before it may have been delivered
+	upTo   uint64 // entries below it may have been delivered
 	out    map[*Consumer][]store.Pos
-	seqs   map[store.Pos]uint64 // of what is outstanding
+	seqs   map[store.Pos]uint64 // sequence numbers of outstanding deliveries
 	err    error
 
-	letters []Dead // dead, and entries of the queue still
+	letters []Dead // dead-lettered messages that are still entries
 }
 
 func newBroker(s policy.Settings, durable bool) *broker {
@@ -46,7 +45,7 @@ func (b *broker) fail(format string, args ...any) {
 	}
 }
 
-// message makes a position for a name, with one reference.
+// message allocates a position with one reference for a named message.
 func (b *broker) message(name string) store.Pos {
 	p := store.Pos(len(b.names) + 1)
 	b.names[p] = name
@@ -54,7 +53,7 @@ func (b *broker) message(name string) store.Pos {
 	return p
 }
 
-// pos is the youngest message of a name.
+// pos returns the position of the newest message with that name.
 func (b *broker) pos(name string) store.Pos {
 	for p := store.Pos(len(b.names)); p > 0; p-- {
 		if b.names[p] == name {
@@ -71,7 +70,7 @@ func (b *broker) release(p store.Pos) {
 	delete(b.refs, p)
 }
 
-// handed notes an outstanding delivery.
+// handed records an outstanding delivery.
 func (b *broker) handed(c *Consumer, d Delivery) {
 	if d.Seq == 0 {
 		b.fail("%s is outstanding under no number", b.names[d.Pos])
@@ -95,7 +94,7 @@ func (b *broker) take(c *Consumer, ps []store.Pos) []store.Range {
 	return f.Settled
 }
 
-// leaving takes everything from consumers, nil for what was got, that end together.
+// leaving builds a Leaving from consumers and all their deliveries. A nil consumer stands for Get.
 func (b *broker) leaving(cs []*Consumer, unsent []store.Pos) (l Leaving) {
 	ranges := func(ps []store.Pos) []store.Range {
 		var f Effects
@@ -117,8 +116,8 @@ func (b *broker) leaving(cs []*Consumer, unsent []store.Pos) (l Leaving) {
 	return l
 }
 
-// perform does what the queue asks for, in the order that Effects demands, and
-// describes it line by line.
+// perform carries out the pending effects in the order that Effects requires and returns a
+// line-by-line description.
 func (b *broker) perform() []string {
 	b.written()
 	var lines []string
@@ -156,7 +155,7 @@ func (b *broker) perform() []string {
 	return lines
 }
 
-// written ends deliveries that nobody will acknowledge.
+// written removes the no-ack deliveries that stayed in the queue.
 func (b *broker) written() {
 	for i := range b.fx.Deliver {
 		b.end(&b.fx.Deliver[i])
@@ -176,7 +175,7 @@ func (b *broker) performPersist() (items []string) {
 			b.fail("seq %d is logged after %d", e.Seq, b.logged)
 		}
 		if b.refs[e.Pos] == 0 {
-			b.fail("%s is logged and gone", b.names[e.Pos])
+			b.fail("%s is logged after its release", b.names[e.Pos])
 		}
 		b.logged = e.Seq
 		b.log[e.Seq] = e
@@ -185,8 +184,8 @@ func (b *broker) performPersist() (items []string) {
 	return items
 }
 
-// entryText shows an entry as name@seq, then what is not 0: level, earlier
-// deliveries, deadline, and ! when it may have been delivered.
+// entryText formats an entry as name@seq, followed by its level, delivery count and deadline if they
+// are not 0, and by ! if it may have been delivered.
 func (b *broker) entryText(e store.Entry) string {
 	s := fmt.Sprintf("%s@%d", b.names[e.Pos], e.Seq)
 	if e.Priority > 0 {
@@ -208,7 +207,7 @@ func (b *broker) performDead() (items []string) {
 	for _, d := range b.fx.DeadLetter {
 		_, inLog := b.log[d.Seq]
 		if d.Persistent != inLog {
-			b.fail("%s dies persistent %t, logged %t", b.names[d.Pos], d.Persistent, inLog)
+			b.fail("%s is dead-lettered with persistent %t, logged %t", b.names[d.Pos], d.Persistent, inLog)
 		}
 		items = append(items, fmt.Sprintf("%s:%s", b.names[d.Pos], d.Reason))
 		if d.Stays {
@@ -237,7 +236,7 @@ func (b *broker) performDeliver() (items []string) {
 	for _, d := range b.fx.Deliver {
 		items = append(items, d.Consumer.Tag+"<-"+b.deliveryText(d))
 		if b.refs[d.Pos] == 0 {
-			b.fail("%s is delivered and gone", b.names[d.Pos])
+			b.fail("%s is delivered after its release", b.names[d.Pos])
 		}
 		if !d.Consumer.NoAck {
 			b.handed(d.Consumer, d)
@@ -246,8 +245,7 @@ func (b *broker) performDeliver() (items []string) {
 	return items
 }
 
-// deliveryText shows a delivery as name, ! when marked redelivered, and how
-// often it came back.
+// deliveryText formats a delivery as its name, ! if it is redelivered, and its delivery count.
 func (b *broker) deliveryText(d Delivery) string {
 	s := b.names[d.Pos]
 	if d.Redelivered {
@@ -259,8 +257,7 @@ func (b *broker) deliveryText(d Delivery) string {
 	return s
 }
 
-// verify compares the queue with what the broker holds: every reference is in
-// an entry, every logged entry in the log.
+// verify checks that every reference belongs to an entry and that every logged entry is in the log.
 func (b *broker) verify() {
 	n, logged := 0, 0
 	for e := range b.q.Entries() {
@@ -286,7 +283,7 @@ func (b *broker) verify() {
 	}
 }
 
-// restart makes the queue anew from the log.
+// restart rebuilds the queue from the log.
 func (b *broker) restart() {
 	entries, next := b.recovered()
 	b.refs, b.out, b.letters = map[store.Pos]int{}, map[*Consumer][]store.Pos{}, nil
@@ -301,7 +298,7 @@ func (b *broker) restart() {
 	b.q.Touch(b.now)
 }
 
-// recovered is what the store would hand over after a crash.
+// recovered returns the entries that the store would recover after a crash.
 func (b *broker) recovered() (entries []store.Entry, next uint64) {
 	for _, e := range b.log {
 		if e.Seq < b.upTo {
@@ -313,7 +310,7 @@ func (b *broker) recovered() (entries []store.Entry, next uint64) {
 	return entries, b.logged + 1
 }
 
-// tokens is a gate that lets n deliveries through.
+// tokens is a gate that allows n deliveries.
 type tokens struct{ n int }
 
 func (t *tokens) Take() bool {

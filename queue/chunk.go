@@ -7,41 +7,40 @@ import (
 
 const (
 	slotBits      = 6
-	slotsPerChunk = 1 << slotBits // as many as a bitmap of one word can describe
+	slotsPerChunk = 1 << slotBits // one bit per slot in a uint64 bitmap
 	slotMask      = slotsPerChunk - 1
 )
 
 type slots [slotsPerChunk]entry
 
-// slotPool holds the slots that no queue needs at the moment. Chunks wander
-// between all queues of the process, so that a queue which empties after every
-// message costs no allocation and an idle one holds nothing. Contents of slots
-// taken from it are garbage. The pool has no influence on what a queue does.
+// slotPool holds unused slot arrays. All queues of the process share it, so a queue that empties after
+// every message allocates nothing and an idle queue holds no memory. Slots taken from the pool are not
+// zeroed. The pool does not affect the behaviour of a queue.
 var slotPool = sync.Pool{New: func() any { return new(slots) }}
 
-// chunk describes 64 consecutive sequence numbers of a ring.
+// chunk holds the entries for 64 consecutive sequence numbers of a ring.
 //
-// A place is free (neither bit), ready (both bits) or unacknowledged (live
-// only). Invariants: ready is a subset of live; of slots and packed one is set,
-// neither in a hole, which has nothing live. The chunk being filled is not packed.
+// A slot is free (neither bit set), ready (both bits) or unacknowledged (live only). Invariants: ready
+// is a subset of live. Exactly one of slots and packed is set, except in a hole, which has neither and
+// no live entries. The chunk being filled is never packed.
 type chunk struct {
 	num    uint64 // its first sequence number >> slotBits
-	ready  uint64 // waits for a consumer
-	live   uint64 // belongs to the queue
+	ready  uint64 // bitmap of entries waiting for a consumer
+	live   uint64 // bitmap of slots in use
 	slots  *slots
-	packed packed // the same in little room, see cold.go
+	packed packed // compressed form of slots; see cold.go
 }
 
-// hole says that there is nothing in c.
+// hole reports whether c has no storage, and therefore no entries.
 func (c *chunk) hole() bool { return c.slots == nil && c.packed == nil }
 
-// seq is the sequence number of a place.
+// seq returns the sequence number of a slot.
 func (c *chunk) seq(slot uint64) uint64 { return c.num<<slotBits | slot }
 
-// unacked is the set of places whose messages are with a consumer.
+// unacked returns the bitmap of the unacknowledged slots.
 func (c *chunk) unacked() uint64 { return c.live &^ c.ready }
 
-// free gives the slots back and makes c a hole. REQUIRES: live is 0.
+// free releases the storage of c, which becomes a hole. REQUIRES: live is 0.
 func (c *chunk) free() {
 	if c.live != 0 {
 		panic("BUG: queue: a chunk with live entries is freed")
@@ -55,7 +54,7 @@ func (c *chunk) free() {
 	}
 }
 
-// within is the set of places of chunk num whose sequence numbers lie in from..to.
+// within returns the bitmap of the slots of chunk num whose sequence numbers are in from..to.
 func within(num, from, to uint64) uint64 {
 	set := ^uint64(0)
 	if from>>slotBits >= num {
@@ -67,8 +66,8 @@ func within(num, from, to uint64) uint64 {
 	return set
 }
 
-// lowest is the number of the lowest place in a set that is not empty.
+// lowest returns the lowest slot in a non-empty bitmap.
 func lowest(set uint64) uint64 { return uint64(bits.TrailingZeros64(set)) }
 
-// highest is the number of the highest place in a set that is not empty.
+// highest returns the highest slot in a non-empty bitmap.
 func highest(set uint64) uint64 { return uint64(63 - bits.LeadingZeros64(set)) }

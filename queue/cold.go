@@ -1,33 +1,31 @@
 package queue
 
-// A backlog is cold between its ends: nobody looks at an entry from the time
-// when it is some thousand behind the tail until it is about to be delivered.
-// Those chunks are packed (pack.go), to a byte or two for each entry.
+// The middle of a backlog is cold: an entry is not accessed from the time it is a few thousand
+// entries behind the tail until it is about to be delivered. Those chunks are packed (pack.go) to
+// a byte or two per entry.
 //
 //	head                                                      tail
 //	[chunk][chunk][packed][packed][packed] ... [packed][chunk][chunk]
 //	|-- near.head -----|                              |-- near.tail -|
 //
-// A chunk is packed when the tail has moved on, with what is unacknowledged in
-// it, and unpacked by touch when one of its entries is needed: because the head
-// is there, or its consumer settles it. The chunks that were unpacked last are
-// remembered; what is left of the one before those is packed again. A priority
-// queue needs that, since each level comes by for its part of a chunk, and a
-// queue whose consumers keep very many messages.
+// A chunk is packed, including its unacknowledged entries, once the tail has moved on. touch
+// unpacks it when the head reaches it or a consumer settles one of its entries. Only the most
+// recently unpacked chunks stay unpacked; older ones are packed again. This matters in a priority
+// queue, where each level visits the chunk separately, and when consumers hold very many messages.
 //
-// A queue that is shorter than both ends never packs anything.
+// A queue shorter than the two ends together is never packed.
 
-// near is how many chunks at each end of a ring are not packed, and how many
-// that were unpacked stay so. Tests make it small.
+// near gives the number of chunks that stay unpacked at each end of a ring, and the number of recently
+// unpacked chunks that are kept that way. Tests lower these values.
 var near = struct{ tail, head, warm int }{tail: 32, head: 32, warm: 64}
 
-// warmChunks are the numbers of the chunks that were unpacked last, in a circle.
+// warmChunks is a circular buffer of the numbers of the most recently unpacked chunks.
 type warmChunks struct {
 	nums []uint64
-	at   int // the oldest, when the circle is full
+	at   int // index of the oldest number once the buffer is full
 }
 
-// note adds the number of a chunk and returns the one that it replaces.
+// note adds a chunk number. If the buffer was full, it returns the evicted number.
 func (w *warmChunks) note(num uint64) (old uint64, full bool) {
 	if len(w.nums) < near.warm {
 		w.nums = append(w.nums, num)
@@ -39,8 +37,8 @@ func (w *warmChunks) note(num uint64) (old uint64, full bool) {
 	return old, true
 }
 
-// cool packs the chunk that the tail has just left behind far enough, unless the
-// head is near it.
+// cool packs the chunk that is near.tail chunks before the tail, unless that chunk is close to the
+// head.
 func (r *ring) cool() {
 	i := len(r.dir) - 1 - near.tail
 	if i < r.first {
@@ -51,8 +49,8 @@ func (r *ring) cool() {
 	}
 }
 
-// touch makes c, which is not a hole, usable. It may pack another chunk, so no
-// entry of one may be held over it, but those of the chunk being filled.
+// touch unpacks c if necessary; c must not be a hole. It may pack another chunk, which invalidates
+// pointers to entries of any chunk except the one being filled.
 func (r *ring) touch(c *chunk) {
 	if c.slots == nil {
 		r.warmUp(c)
@@ -73,7 +71,7 @@ func (r *ring) warmUp(c *chunk) {
 	}
 }
 
-// cool packs the chunk, if it has entries and that is worth it.
+// cool packs the chunk if it has entries and packing saves enough memory.
 func (c *chunk) cool() {
 	if c.slots == nil || c.live == 0 {
 		return
@@ -84,8 +82,8 @@ func (c *chunk) cool() {
 	}
 }
 
-// view returns the entries of c, which is not a hole, to be looked at: in spare
-// if c is packed.
+// view returns the entries of c for reading; c must not be a hole. A packed chunk is decoded into
+// spare.
 func (c *chunk) view(spare *slots) *slots {
 	if c.slots != nil {
 		return c.slots

@@ -13,8 +13,8 @@ import (
 	"amqpd/store"
 )
 
-// TestMain makes the ends of a ring that are not packed so short that all tests
-// of this package pack and unpack. Benchmarks measure what a node has.
+// TestMain shortens the unpacked ends of a ring so that all tests exercise packing. Benchmarks use the
+// production values.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" {
@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// asShipped gives a test the ends that a node has.
-func asShipped(t testing.TB) {
+// useProductionEnds restores the production value of near for one test.
+func useProductionEnds(t testing.TB) {
 	was := near
 	near.tail, near.head, near.warm = 32, 32, 64
 	t.Cleanup(func() { near = was })
@@ -39,14 +39,14 @@ func (r *ring) coolAll() {
 	}
 }
 
-// cool packs what the queue of the random test has.
+// cool is the random test's operation that packs the queue.
 func (p *pair) cool(*rapid.T) { p.q.ring.coolAll() }
 
-// TestPack packs chunks of any content and compares what comes out.
+// TestPack checks that chunks with arbitrary content survive packing and unpacking.
 func TestPack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		live := rapid.Uint64Min(1).Draw(t, "live")
-		odd := rapid.IntRange(0, 10).Draw(t, "how odd") // of ten entries differ from the one before
+		odd := rapid.IntRange(0, 10).Draw(t, "how odd") // entries out of ten that differ from the previous one
 		var in, out slots
 		e := entry{pos: store.Pos(rapid.Uint64().Draw(t, "pos"))}
 		for i := range in {
@@ -65,10 +65,10 @@ func TestPack(t *testing.T) {
 		}
 		p := pack(&in, live)
 		if p == nil {
-			return // too little to be saved
+			return // packing would save too little
 		}
 		if len(p) > packedMax {
-			t.Fatalf("packed to %d octets, at most %d make sense", len(p), packedMax)
+			t.Fatalf("packed to %d bytes, at most %d make sense", len(p), packedMax)
 		}
 		p.unpack(&out, live)
 		for i := range in {
@@ -79,7 +79,7 @@ func TestPack(t *testing.T) {
 	})
 }
 
-// footprint is what the ring holds, in bytes.
+// footprint returns the memory used by the ring, in bytes.
 func (r *ring) footprint() int {
 	n := cap(r.dir) * int(unsafe.Sizeof(chunk{}))
 	for i := r.first; i < len(r.dir); i++ {
@@ -98,10 +98,9 @@ func (r *ring) footprint() int {
 	return n
 }
 
-// TestBacklogTakesLittle holds what docs/performance.md says about the memory
-// that a message in a backlog takes.
+// TestBacklogTakesLittle checks the memory per backlog message that docs/performance.md states.
 func TestBacklogTakesLittle(t *testing.T) {
-	asShipped(t)
+	useProductionEnds(t)
 	const n = 500_000
 	priorities := classic()
 	priorities.MaxPriority = 9
@@ -111,7 +110,7 @@ func TestBacklogTakesLittle(t *testing.T) {
 		name   string
 		s      policy.Settings
 		size   func(int) uint32
-		queues int // that are filled at the same time
+		queues int // number of queues filled concurrently
 		most   float64
 	}{
 		{"one size", classic(), func(int) uint32 { return 1024 }, 1, 2},
@@ -137,9 +136,9 @@ func TestBacklogTakesLittle(t *testing.T) {
 			}
 		}
 		got := float64(q.ring.footprint()) / n
-		t.Logf("%s: %.2f octets for each message", c.name, got)
+		t.Logf("%s: %.2f bytes for each message", c.name, got)
 		if got > c.most {
-			t.Errorf("%s: %.2f octets for each message, want at most %v", c.name, got, c.most)
+			t.Errorf("%s: %.2f bytes for each message, want at most %v", c.name, got, c.most)
 		}
 		if err := q.Verify(); err != nil {
 			t.Error(err)
@@ -147,10 +146,10 @@ func TestBacklogTakesLittle(t *testing.T) {
 	}
 }
 
-// TestUnpackedIsPackedAgain takes messages of all priorities from a long queue:
-// each level leaves chunks behind in which there is something for the others.
+// TestUnpackedIsPackedAgain consumes a long priority queue. Each level unpacks chunks that still hold
+// entries of other levels, and those chunks must be packed again.
 func TestUnpackedIsPackedAgain(t *testing.T) {
-	asShipped(t)
+	useProductionEnds(t)
 	s := classic()
 	s.MaxPriority = 9
 	q, fx := New(1, true, s), &Effects{}

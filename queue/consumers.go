@@ -1,13 +1,12 @@
 package queue
 
-// Gate says whether a consumer's channel and connection can take one delivery
-// more: it stands for the channel-wide prefetch limit and for the room in the
-// connection's output buffer.
+// Gate reports whether a consumer's channel and connection can take another delivery. It represents
+// the channel-wide prefetch limit and the free space in the connection's output buffer.
 type Gate interface {
-	// Take reserves room for one delivery, or reports that there is none. It is
-	// asked only when there is a message to deliver, and each true is followed
-	// by that delivery. After false the queue does not ask again for this
-	// consumer until Wake or Dispatch. It must not call the queue.
+	// Take reserves room for one delivery and reports whether it succeeded. It is called only when
+	// there is a message to deliver, and a true result is always followed by that delivery. After a
+	// false result the queue does not call it again for this consumer until Wake or Dispatch. Take
+	// must not call the queue.
 	Take() bool
 }
 
@@ -17,44 +16,44 @@ type Gate interface {
 type Consumer struct {
 	Tag       string
 	NoAck     bool  // deliveries need no acknowledgement; Prefetch does not apply
-	Exclusive bool  // no other consumer wanted
-	Priority  int64 // x-priority: higher ones are served first
-	Prefetch  int   // unacknowledged messages at a time; 0: the kind's default
-	Gate      Gate  // nil: always open
-	Owner     any   // the broker's
+	Exclusive bool  // must be the queue's only consumer
+	Priority  int64 // x-priority; higher values are served first
+	Prefetch  int   // maximum unacknowledged messages; 0 means the queue type's default
+	Gate      Gate  // nil means always open
+	Owner     any   // for the broker's own use
 
-	place      place
-	limit      int       // effective prefetch; 0: unlimited
-	unacked    int       // deliveries that are not settled; also after Cancel
-	group      *group    // of its priority, while subscribed and not standby
-	prev, next *Consumer // in its queue, while waiting or gated
+	state      consumerState
+	limit      int       // effective prefetch limit; 0 means unlimited
+	unacked    int       // unsettled deliveries; still counted after Cancel
+	group      *group    // its priority group; nil if unsubscribed or on standby
+	prev, next *Consumer // list links while waiting or gated
 }
 
-// place is where a consumer stands.
-type place uint8
+// consumerState is the scheduling state of a consumer.
+type consumerState uint8
 
 const (
-	away    place = iota // not subscribed
-	waiting              // in the line of its group: it is served in turn
-	full                 // at its prefetch limit: Settle brings it back
-	gated                // its gate was closed: Wake and Dispatch bring it back
-	standby              // another one is the single active consumer
+	unsubscribed consumerState = iota
+	waiting                    // in its group's waiting list, served round-robin
+	full                       // at its prefetch limit until Settle
+	gated                      // blocked by its gate until Wake or Dispatch
+	standby                    // another consumer is the single active consumer
 )
 
-// Unacked is the number of deliveries that the consumer has not settled.
+// Unacked returns the number of deliveries that the consumer has not settled.
 func (c *Consumer) Unacked() int { return c.unacked }
 
-// Active says that the consumer is served: it is subscribed, and no other one
-// is the single active consumer.
-func (c *Consumer) Active() bool { return c.place != away && c.place != standby }
+// Active reports whether the consumer is subscribed and not on standby behind a single active
+// consumer.
+func (c *Consumer) Active() bool { return c.state != unsubscribed && c.state != standby }
 
-// Subscribe adds a consumer and serves it. The broker says consume-ok before it
-// performs the effects. Errors: ErrExclusive (amqp-behaviour §5.4), ErrDeleted.
+// Subscribe adds a consumer and starts delivering to it. The broker must send consume-ok before it
+// performs the effects. The error is ErrExclusive (amqp-behaviour §5.4) or ErrDeleted.
 func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	switch {
 	case q.deleted:
 		return ErrDeleted
-	case c.place != away:
+	case c.state != unsubscribed:
 		panic("BUG: queue: a consumer is subscribed twice")
 	case q.kind.exclusive && (q.exclusive != nil || c.Exclusive && (q.singleActive || len(q.consumers) > 0)):
 		return ErrExclusive
@@ -65,7 +64,7 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	c.limit = q.prefetch(c)
 	q.consumers = append(q.consumers, c)
 	if q.singleActive && q.active != nil {
-		c.place = standby
+		c.state = standby
 		return nil
 	}
 	q.activate(c)
@@ -73,7 +72,7 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	return nil
 }
 
-// prefetch is the limit on unacknowledged deliveries (amqp-behaviour §2.1).
+// prefetch returns the effective limit on c's unacknowledged deliveries (amqp-behaviour §2.1).
 func (q *Queue) prefetch(c *Consumer) int {
 	switch {
 	case c.NoAck:
@@ -84,27 +83,27 @@ func (q *Queue) prefetch(c *Consumer) int {
 	return c.Prefetch
 }
 
-// activate lets c be served.
+// activate adds c to the delivery rotation.
 func (q *Queue) activate(c *Consumer) {
 	if q.singleActive {
 		q.active = c
 	}
-	q.line.join(c)
+	q.rotation.join(c)
 }
 
-// successor is the consumer that becomes the single active one: the oldest, or
-// on kinds with seniority the oldest of those with the highest priority.
+// successor returns the next single active consumer. That is the oldest consumer or, if the queue type
+// has activeByPriority, the oldest with the highest priority.
 func (q *Queue) successor() *Consumer {
 	var next *Consumer
 	for _, c := range q.consumers {
-		if next == nil || q.kind.seniority && c.Priority > next.Priority {
+		if next == nil || q.kind.activeByPriority && c.Priority > next.Priority {
 			next = c
 		}
 	}
 	return next
 }
 
-// Consumers is the number of subscriptions.
+// Consumers returns the number of subscriptions.
 func (q *Queue) Consumers() int { return len(q.consumers) }
 
 // EachConsumer calls f with every consumer, the oldest first, until f returns
@@ -117,8 +116,8 @@ func (q *Queue) EachConsumer(f func(*Consumer) bool) {
 	}
 }
 
-// ExclusiveConsumer is the consumer that keeps others out, or nil.
+// ExclusiveConsumer returns the exclusive consumer, or nil.
 func (q *Queue) ExclusiveConsumer() *Consumer { return q.exclusive }
 
-// ActiveConsumer is the single active consumer, or nil.
+// ActiveConsumer returns the single active consumer, or nil.
 func (q *Queue) ActiveConsumer() *Consumer { return q.active }

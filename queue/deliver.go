@@ -2,30 +2,30 @@ package queue
 
 import "amqpd/store"
 
-// Dispatch tries again for all consumers whose gate was closed. Wake does it
-// for one of them.
+// Dispatch retries delivery to all consumers whose gate was closed. Wake does the same for a single
+// consumer.
 func (q *Queue) Dispatch(now int64, fx *Effects) {
-	for c := q.line.gated.first; c != nil; c = q.line.gated.first {
-		q.line.rejoin(c)
+	for c := q.rotation.gated.first; c != nil; c = q.rotation.gated.first {
+		q.rotation.rejoin(c)
 	}
 	q.dispatch(now, fx)
 }
 
-// Wake tries again for one consumer whose gate was closed and is open now.
-// Without effect for other consumers.
+// Wake retries delivery to a consumer whose gate has reopened. It does nothing if the consumer was not
+// blocked by its gate.
 func (q *Queue) Wake(now int64, c *Consumer, fx *Effects) {
-	if c.place == gated {
-		q.line.rejoin(c)
+	if c.state == gated {
+		q.rotation.rejoin(c)
 		q.dispatch(now, fx)
 	}
 }
 
-// dispatch delivers until nothing is ready or nobody can take it. Every
-// operation ends with it where it may have changed one or the other. It leaves the
-// rest to Tick if very much has expired.
+// dispatch delivers until no message is ready or no consumer has room. Every operation that may change
+// either condition ends by calling it. After expiring maxExpireBatch messages it stops and leaves the
+// rest to Tick.
 func (q *Queue) dispatch(now int64, fx *Effects) {
-	left := expireAtOnce
-	for q.ring.ready > 0 && q.line.front() != nil && left > 0 {
+	left := maxExpireBatch
+	for q.ring.ready > 0 && q.rotation.front() != nil && left > 0 {
 		level := q.ring.top()
 		if q.deadlines {
 			if n := q.expireHead(level, now, left, fx); n > 0 {
@@ -37,7 +37,7 @@ func (q *Queue) dispatch(now int64, fx *Effects) {
 		if q.held(level) {
 			return
 		}
-		c := q.line.next()
+		c := q.rotation.next()
 		if c == nil {
 			return
 		}
@@ -48,19 +48,19 @@ func (q *Queue) dispatch(now int64, fx *Effects) {
 	}
 }
 
-// delivered notes a delivery to c, whose turn it was.
+// delivered counts a delivery to c and advances the rotation.
 func (q *Queue) delivered(c *Consumer) {
 	if c.NoAck {
 		q.counts.DeliveredNoAck++
 	} else {
 		q.counts.Delivered++
 	}
-	q.line.served(c)
+	q.rotation.served(c)
 }
 
-// takeHead takes the head of a level, out of the queue when nobody will
-// acknowledge it, else it becomes unacknowledged, and says in d what it is. In a queue
-// with copies it is always that at first: another copy may have bytes that are damaged here.
+// takeHead takes the head of a level for delivery and describes it in d. The entry becomes
+// unacknowledged, or with noAck is removed. A replicated queue keeps even a noAck entry for now,
+// because if the local bytes turn out to be damaged, another replica may have them intact.
 func (q *Queue) takeHead(d *Delivery, level int, noAck bool, fx *Effects) {
 	c, slot := q.ring.head(level)
 	e := &c.slots[slot&slotMask]
@@ -83,12 +83,12 @@ func (q *Queue) takeHead(d *Delivery, level int, noAck bool, fx *Effects) {
 	}
 }
 
-// mayBeSeen tells whether a consumer may have had an entry before.
+// mayBeSeen reports whether the entry may have been delivered before.
 func (q *Queue) mayBeSeen(e *entry, seq uint64) bool {
 	return e.flags&flagRedelivered != 0 || seq < q.seen
 }
 
-// noteDelivered has the log know that an entry may have been seen.
+// noteDelivered asks the store to record that entry seq may have been delivered.
 func (q *Queue) noteDelivered(seq uint64, fx *Effects) {
 	if seq >= q.horizon {
 		q.horizon = seq + 1
@@ -96,9 +96,8 @@ func (q *Queue) noteDelivered(seq uint64, fx *Effects) {
 	}
 }
 
-// handOver delivers a message that was just published. Only a consumer that
-// acknowledges makes it take a place in the queue, and then the log is told at
-// once that it was delivered.
+// handOver delivers a newly published message directly to c. The message becomes an entry only if c
+// acknowledges, and in that case it is logged as already delivered.
 func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	d := grow(&fx.Deliver)
 	d.Consumer, d.Seq, d.Pos, d.Size = c, 0, m.Pos, m.Size
@@ -110,7 +109,7 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 		d.Seq = q.ring.next
 		d.Redelivered = m.Redelivered || d.Seq < q.seen
 		q.handed, q.reached = d.Seq+1, d.Seq+1
-		e := q.place(now, m, false)
+		e := q.appendEntry(now, m, false)
 		q.unackedBytes += int64(m.Size)
 		if q.logs(m) {
 			q.log(e, d.Seq, store.FlagRedelivered, fx)
@@ -122,17 +121,16 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	q.delivered(c)
 }
 
-// PassThrough counts a message of size bytes as published to the queue and
-// delivered to the consumer that it returns, who acknowledges nothing, and
-// whose Gate has reserved room. The message is none of the queue's business any
-// more: the broker may write its bytes straight from where they were read. It
-// returns nil when that cannot be; then the message goes through Publish.
+// PassThrough is the fast path to a no-ack consumer. It counts a message of size bytes as published
+// and delivered, and returns the consumer, whose Gate has reserved room. The queue keeps no record of
+// the message, so the broker may write it straight from the read buffer. If PassThrough returns nil,
+// the caller must use Publish.
 func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 	if q.ring.ready != 0 || q.rules.rejects && q.refuses(size) {
 		return nil
 	}
 	for {
-		c := q.line.front()
+		c := q.rotation.front()
 		if c == nil || !c.NoAck {
 			return nil
 		}
@@ -140,27 +138,26 @@ func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 			q.counts.Published++
 			q.counts.DeliveredNoAck++
 			q.passed = q.ring.next
-			c.group.line.turn()
+			c.group.line.rotate()
 			return c
 		}
-		q.line.leave(c, gated)
+		q.rotation.leave(c, gated)
 	}
 }
 
-// Get takes one message for basic.get (amqp-behaviour §5.3); false: there is
-// none. It is use of the queue, but not limited by anybody's prefetch. A
-// message that nobody will acknowledge is in fx.Release, to be given back when
-// the answer is written, or Stays; others are settled with a nil Consumer. Ready is the
-// message-count of the answer.
+// Get takes one message for basic.get (amqp-behaviour §5.3) and reports whether there was one. It
+// counts as use of the queue and ignores prefetch limits. With noAck the message either has Stays set
+// or is listed in fx.Release, to be released after the reply is written. Otherwise it is settled later
+// with a nil Consumer. Ready gives the message-count for the reply.
 //
-// Which queues refuse basic.get (streams, quorum with single active consumer)
-// is the broker's to know.
+// The broker decides which queues refuse basic.get (streams, and quorum queues with a single active
+// consumer).
 func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 	if q.deleted {
 		return Delivery{}, false
 	}
 	q.Touch(now)
-	for q.expireHeads(now, fx) { // all of it: empty has to be true
+	for q.expireHeads(now, fx) { // expire everything due, so that get-empty is accurate
 	}
 	if q.ring.ready == 0 || q.held(q.ring.top()) {
 		q.counts.GotNothing++

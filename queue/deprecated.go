@@ -2,8 +2,8 @@ package queue
 
 import "amqpd/store"
 
-// Return gives back what a consumer had when its channel or connection ended: it goes to the
-// front of any kind of queue, marked as redelivered.
+// Return requeues the deliveries that a consumer held when its channel or connection closed. In every
+// queue type they go to the front and are marked as redelivered.
 //
 // Deprecated: Use [Queue.Leave], which also cancels the consumers.
 func (q *Queue) Return(now int64, c *Consumer, rs []store.Range, fx *Effects) {

@@ -1,68 +1,63 @@
-// Package queue is the order and the limits of one queue, as a state machine:
-// operations and the time go in, Effects come out. There is no I/O, no clock,
-// no goroutine and no lock in it, and the same operations give the same
-// effects, which is what the golden scripts, the random model and the mirrors
-// rest on.
+// Package queue implements the ordering and limits of one queue as a state machine: operations and the
+// current time go in, and Effects come out. It has no I/O, clock, goroutines or locks. The same
+// operations always produce the same effects, which the golden scripts, the model test and replication
+// rely on.
 //
-// # Words
+// # Terms
 //
-// An entry is a message in a queue: 24 bytes that say where the message lies,
-// in the middle of a backlog packed to a few.
-// It is ready while it waits, unacknowledged while a consumer has it. The head
-// is the ready entry to be delivered next. A sequence number (Seq) is the place
-// of an entry: unique in the queue for ever, growing in order of arrival. A
-// level is a priority; with levels, each has its own head, and the highest head
-// is the queue's. A deadline is when an entry expires. A logged entry is one
-// that Effects.Persist named and Effects.Settled did not yet.
+// An entry is a message in a queue: 24 bytes that locate the message in the store, packed to a few
+// bytes in the middle of a backlog. An entry is ready while it waits for delivery and unacknowledged
+// while a consumer holds it. The head is the next ready entry to be delivered. A sequence number (Seq)
+// identifies an entry; the numbers grow in order of arrival and are never reused in a queue. A level
+// is a priority. Each level has its own head, and the head of the highest non-empty level is the head
+// of the queue. A deadline is the time at which an entry expires. An entry is logged from when
+// Effects.Persist lists it until Effects.Settled does.
 //
 // # Life of a message
 //
 //	        Publish ---------------------------> refused (reject-publish)
 //	           |
-//	nobody is ready | somebody is
-//	   +------------+-------------+
+//	no consumer free | a consumer is free
+//	   +-------------+------------+
 //	   v        Dispatch, Get     v        Ack
 //	 ready ----------------> unacknowledged ------------> released
-//	 |  ^                     |   |    no acknowledgement
-//	 |  |  Requeue, Leave     |   |      wanted: at once
+//	 |  ^                     |   |    (immediately
+//	 |  |  Requeue, Leave     |   |     with no-ack)
 //	 |  +---------------------+   | Discard: rejected
-//	 |     quorum: counted,       | delivery limit
-//	 |     and at another place   v
+//	 |     quorum: counted        | delivery limit
+//	 |     and moved              v
 //	 +----------------------> dead-lettered, or released without an exchange
 //	 |    expired, maxlen
 //	 +----------------------> released
 //	      Purge
 //
-// PassThrough is the short way for a queue with nothing ready and a consumer
-// that acknowledges nothing: the message never becomes an entry.
+// PassThrough is the fast path for a queue with no ready messages and a no-ack consumer: the message
+// never becomes an entry.
 //
-// Consumers that end together leave together (leave.go), so that none of them gets
-// what another one held.
+// The consumers of a closing channel or connection are removed in one step (leave.go), so that none of
+// them receives a message that another one held.
 //
-// # Copies
+// # Replicas
 //
-// A queue may have copies on other nodes, each a Queue of its own. The copy that
-// leads is used as described; the others only take entries in and lose them, until
-// they lead (mirrored.go).
+// A queue may have replicas on other nodes, each a separate Queue. The leader works as described
+// above. Followers only add and remove entries until they become the leader (mirrored.go).
 //
 // # References
 //
-// A position in the store is counted by reference, and each entry owns one. It
-// comes with Publish and Restore and leaves through Effects.Release or inside
-// an element of Effects.DeadLetter; each is given back exactly once.
+// Positions in the store are reference-counted, and each entry owns one reference. The queue receives
+// it in Publish or Restore and returns it exactly once, through Effects.Release or an element of
+// Effects.DeadLetter.
 //
 // # Cost
 //
-// Publishing, delivering and settling take constant time and allocate nothing
-// per message, apart from the lists of Effects, which are used again. Entries
-// lie in chunks of 64 (ring.go), packed where nobody will look for a while
-// (cold.go, pack.go); consumers that can take nothing are in no list
-// that is walked (rotation.go). An empty queue holds no chunk.
+// Publishing, delivering and settling take constant time and allocate nothing per message, apart from
+// the lists in Effects, which are reused. Entries are stored in chunks of 64 (ring.go), which are
+// packed in the middle of a backlog (cold.go, pack.go). Blocked consumers are never scanned
+// (rotation.go). An empty queue holds no chunks.
 //
-// # What it does not do
+// # Out of scope
 //
-// It knows no exchange, no channel and no connection: dead letters leave as an
-// effect, channel-wide limits come in as a Gate. It does not decide about
-// auto-delete, permissions and which methods a kind of queue refuses. It does
-// not keep streams.
+// The package knows nothing of exchanges, channels or connections: dead-lettered messages leave as an
+// effect, and channel-wide limits enter as a Gate. The broker handles auto-delete, permissions and the
+// methods that a queue type refuses. Streams are not implemented here.
 package queue

@@ -2,20 +2,19 @@ package queue
 
 import "amqpd/store"
 
-// Reason says why a message died (amqp-behaviour §5.8).
+// Reason is the reason why a message is dead-lettered (amqp-behaviour §5.8).
 type Reason uint8
 
-// The reasons for which a message is dead-lettered. The zero value, settled,
-// stands for an entry that simply leaves: acknowledged, purged or delivered to
-// a consumer that does not acknowledge.
+// The reasons for dead-lettering a message. The zero value, settled, is for an entry that leaves
+// normally: it was acknowledged, purged or delivered to a no-ack consumer.
 const (
 	settled       Reason = iota
 	Rejected             // basic.reject or basic.nack without requeue
-	Expired              // its time to live was over
+	Expired              // its TTL ran out
 	MaxLen               // the queue was full
-	DeliveryLimit        // returned too often (quorum queues)
+	DeliveryLimit        // requeued too often (quorum queues)
 
-	Reasons int = iota // how many there are
+	Reasons int = iota // the number of reasons
 )
 
 var reasons = [...]string{
@@ -26,87 +25,87 @@ var reasons = [...]string{
 	DeliveryLimit: "delivery_limit",
 }
 
-// String is the value of the reason field of an x-death entry.
+// String returns the value for the reason field of an x-death entry.
 func (r Reason) String() string { return reasons[r] }
 
 // Delivery hands one message to one consumer, or to the caller of Get.
 type Delivery struct {
-	Consumer    *Consumer // nil: a basic.get
-	Seq         uint64    // to settle it with; 0 when nothing is to be settled and it was never stored
-	Pos         store.Pos // where its bytes are
-	Size        uint32    // bytes of the body
-	Count       uint16    // earlier deliveries, what x-delivery-count says (amqp-behaviour §5.5)
+	Consumer    *Consumer // nil for basic.get
+	Seq         uint64    // used to settle the delivery; 0 if the message never became an entry
+	Pos         store.Pos // position in the message store
+	Size        uint32    // body size in bytes
+	Count       uint16    // earlier deliveries, for x-delivery-count (amqp-behaviour §5.5)
 	Redelivered bool
-	Stays       bool // nobody will acknowledge it, and it is an entry until Queue.Remove
+	Stays       bool // a no-ack delivery that remains an entry until Queue.Remove
 }
 
-// Dead is a message to be republished to the dead-letter exchange. It owns one
-// reference to Pos, which the broker gives back when it has republished.
+// Dead is a message to be republished to the dead-letter exchange. It owns one reference to Pos, which
+// the broker releases after republishing.
 type Dead struct {
 	Pos        store.Pos
-	Seq        uint64 // 0: it never got a place in the queue
-	Expiry     int64  // deadline that it had, unix ms; 0: none
-	Size       uint32 // bytes of the body
+	Seq        uint64 // 0 if the message never became an entry
+	Expiry     int64  // its deadline in Unix ms; 0 means none
+	Size       uint32 // body size in bytes
 	Count      uint16 // earlier deliveries
 	Reason     Reason
-	Persistent bool // it was logged for this queue: its Seq is in Settled of the same Effects
-	Seen       bool // a consumer may have had it, here or under who had the queue before
-	Stays      bool // it is still an entry, and in no Settled, until Queue.EndLetters; that owns a reference of its own
+	Persistent bool // it was logged for this queue; unless Stays is set, Seq is in Settled of the same Effects
+	Seen       bool // it may have been delivered, by this leader or an earlier one
+	Stays      bool // it remains an unsettled entry, with its own reference, until Queue.EndLetters
 }
 
-// Effects is what operations on a queue ask the broker to do. Operations
-// append to it; the broker performs it and calls Reset to use it again. Several
-// operations on one queue may share one Effects before it is performed.
+// Effects collects the work that queue operations ask the broker to do. Operations append to it; the
+// broker performs the work and calls Reset to reuse it. Several operations on one queue may share an
+// Effects before it is performed.
 //
-// Deliver comes before Release, because a message delivered to a consumer that does not
-// acknowledge has left the queue already and its bytes are only held until they are
-// written, unless it Stays. Persist comes before Settled, so that a requeued message which moves is at no
-// time in neither; so does DeadLetter, so that a crash between them repeats a message and
-// does not lose it.
+// The order matters. Deliver comes before Release, because a message for a no-ack consumer has already
+// left the queue (unless Stays is set), and its bytes must be held until they are written. Persist
+// comes before Settled, so that a requeued message with a new sequence number is always in the store
+// under one of its numbers. DeadLetter also comes before Settled, so that a crash between the two
+// duplicates a message instead of losing it.
 type Effects struct {
-	// Persist lists entries to log: they belong to persistent messages in a
-	// durable queue. An entry may be in Settled of the same Effects too, when it
-	// came and went between two performances.
+	// Persist lists the entries to log, normally those of persistent messages in a durable queue. An
+	// entry that was added and removed since the last Reset is also in Settled.
 	Persist []store.Entry
-	// DeadLetter lists messages for the dead-letter exchange, in dying order.
+	// DeadLetter lists messages for the dead-letter exchange, in the order in which they left the
+	// queue.
 	DeadLetter []Dead
-	// Settled lists the sequence numbers of logged entries that are gone,
-	// neighbours joined.
+	// Settled lists the sequence numbers of logged entries that were removed. Adjacent numbers are
+	// merged into ranges.
 	Settled []store.Range
-	// Delivered, when not 0, says that entries with a smaller Seq may have been
-	// delivered; it is to be logged so that they are marked when they come back
-	// after a crash. Only logged entries raise it.
+	// Delivered, if not 0, means that entries with a smaller Seq may have been delivered. The broker
+	// logs it so that those entries are marked as redelivered after a crash. Only logged entries
+	// advance it.
 	Delivered uint64
-	// Deliver lists deliveries in the order in which they were decided. For one
-	// consumer that is the order of its delivery tags.
+	// Deliver lists deliveries in dispatch order, which for each consumer is the order of its delivery
+	// tags.
 	Deliver []Delivery
-	// Release lists positions to which the queue gives up one reference each.
+	// Release lists store positions. The broker drops one reference for each element.
 	Release []store.Pos
-	// Cancelled lists the consumers that lost their queue (Delete). They are no
-	// longer subscribed; the broker tells those that can be told.
+	// Cancelled lists the consumers that Delete or Follow unsubscribed. The broker notifies those that
+	// support cancel notifications.
 	Cancelled []*Consumer
-	// Moved says that entries got new numbers: those in Settled are among Persist again.
+	// Moved means that entries got new sequence numbers: they are in Settled under the old number and
+	// in Persist under the new one.
 	Moved bool
-	// Delete says that the queue was unused for longer than x-expires allows
-	// and wants to be deleted. The broker calls Queue.Delete; nothing of the
-	// queue has been given up yet.
+	// Delete means that the queue has been unused for longer than x-expires. The queue is still
+	// intact; the broker should call Queue.Delete.
 	Delete bool
 
-	moving []entry // scratch of Queue.requeueMoved, empty between operations
+	moving []entry // scratch space for Queue.requeueMoved; empty between operations
 }
 
-// keepMax bounds what Reset keeps for the next use (elements of each list), so
-// that one purge of a long queue does not hold its memory for ever.
+// keepMax is the largest list capacity that Reset keeps for reuse, so that purging a long queue does
+// not pin its memory for ever.
 const keepMax = 1 << 14
 
-// Reset empties f and keeps its memory, unless there is unusually much.
-// REQUIRES: nobody keeps one of the lists.
+// Reset empties f and keeps its lists for reuse, unless they are unusually large. REQUIRES: the caller
+// no longer refers to any of the lists.
 func (f *Effects) Reset() {
 	f.Persist = emptied(f.Persist)
 	f.DeadLetter = emptied(f.DeadLetter)
 	f.Settled = emptied(f.Settled)
 	f.Release = emptied(f.Release)
-	clear(f.Deliver) // it holds pointers to consumers
+	clear(f.Deliver) // drop the pointers to consumers
 	f.Deliver = emptied(f.Deliver)
 	clear(f.Cancelled)
 	f.Cancelled = emptied(f.Cancelled)
@@ -120,9 +119,8 @@ func emptied[T any](s []T) []T {
 	return s[:0]
 }
 
-// grow adds an element to a list and returns it to be filled in, all of it: it
-// holds what was there before. Large elements are cheaper to write in place than
-// to copy.
+// grow extends a list by one element and returns a pointer to it. The element may hold stale data, so
+// the caller must set every field. Filling in a large element in place is cheaper than copying it.
 func grow[T any](list *[]T) *T {
 	n := len(*list)
 	if n < cap(*list) {
@@ -134,15 +132,14 @@ func grow[T any](list *[]T) *T {
 	return &(*list)[n]
 }
 
-// Empty says that there is nothing to perform.
+// Empty reports whether there is nothing to perform.
 func (f *Effects) Empty() bool {
 	return len(f.Deliver)|len(f.Release)|len(f.Persist)|len(f.Settled)|
 		len(f.DeadLetter)|len(f.Cancelled) == 0 &&
 		f.Delivered == 0 && !f.Delete
 }
 
-// settle notes that the logged entry seq is gone, and joins it to the range
-// before where they touch.
+// settle adds seq to Settled, extending the last range if seq directly follows it.
 func (f *Effects) settle(seq uint64) {
 	if n := len(f.Settled); n > 0 && f.Settled[n-1].To+1 == seq {
 		f.Settled[n-1].To = seq

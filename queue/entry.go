@@ -2,35 +2,34 @@ package queue
 
 import "amqpd/store"
 
-// entry is one message of the queue: 24 bytes without a pointer, so that the
-// garbage collector never looks into a backlog. Between the ends of a long queue it
-// is packed (pack.go). Whether it waits or is with a
-// consumer is said by its chunk.
+// entry is one message in the queue. It takes 24 bytes and has no pointers, so the garbage collector
+// never scans a backlog. Entries in the middle of a long queue are packed (pack.go). The entry's chunk
+// records whether it is ready or unacknowledged.
 type entry struct {
-	pos        store.Pos // where its bytes are; the entry owns one reference
-	expiry     int64     // deadline, unix ms; 0: none
-	size       uint32    // bytes of the body
-	deliveries uint16    // times it came back from a consumer
+	pos        store.Pos // position in the message store; the entry owns one reference
+	expiry     int64     // deadline in Unix ms; 0 means none
+	size       uint32    // body size in bytes
+	deliveries uint16    // number of times it was requeued after a delivery
 	flags      entryFlags
-	level      uint8 // higher ones are delivered first; 0 in a queue without levels
+	level      uint8 // priority level, highest first; 0 in a queue without levels
 }
 
 type entryFlags uint8
 
 const (
-	flagRedelivered entryFlags = 1 << iota // a consumer may have seen it
-	flagLogged                             // Persist named it, so Settled must
-	flagUnsent                             // it comes back without having been delivered; only within an operation
+	flagRedelivered entryFlags = 1 << iota // it may have been delivered before
+	flagLogged                             // it was listed in Persist, so its removal goes in Settled
+	flagUnsent                             // it is being requeued without having been sent; set only during an operation
 )
 
-// expired says that the entry may no longer be delivered (amqp-behaviour §5.7).
+// expired reports whether the entry's deadline has passed (amqp-behaviour §5.7).
 func (e *entry) expired(now int64) bool { return e.expiry != 0 && now >= e.expiry }
 
 func (e *entry) logged() bool { return e.flags&flagLogged != 0 }
 
-// comesBack notes that a consumer had the entry and did not settle it. It is false for
-// one that was not sent to the consumer.
-func (e *entry) comesBack() bool {
+// markRequeued flags the entry as redelivered, counts the delivery and returns true. If the entry was
+// never sent to the consumer, it only clears flagUnsent and returns false.
+func (e *entry) markRequeued() bool {
 	if e.flags&flagUnsent != 0 {
 		e.flags &^= flagUnsent
 		return false
@@ -42,7 +41,7 @@ func (e *entry) comesBack() bool {
 	return true
 }
 
-// record writes the entry into r as the log and Peek show it.
+// record fills in r from the entry, for the store and for Peek.
 func (e *entry) record(r *store.Entry, seq uint64) {
 	r.Seq, r.Pos, r.Expiry, r.Size = seq, e.pos, e.expiry, e.size
 	r.Deliveries, r.Priority, r.Flags = e.deliveries, e.level, 0
@@ -51,7 +50,7 @@ func (e *entry) record(r *store.Entry, seq uint64) {
 	}
 }
 
-// restore makes e what the log kept as r, except for the level.
+// restore fills in e, except for its level, from the stored record r.
 func (e *entry) restore(r *store.Entry) {
 	e.pos, e.expiry, e.size = r.Pos, r.Expiry, r.Size
 	e.deliveries, e.flags = r.Deliveries, flagLogged

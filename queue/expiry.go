@@ -1,14 +1,13 @@
 package queue
 
-// Expiry of messages and of the queue itself (amqp-behaviour §5.7, §4.7).
+// This file implements message TTL and queue expiry (amqp-behaviour §5.7, §4.7).
 //
-// A deadline is fixed when a message is enqueued, and survives a requeue.
-// Messages expire only at the head of their level: one with a short time to
-// live behind one with a long one counts until it is the head, and is never
-// delivered. So the heads are all that has to be watched.
+// A deadline is set when a message is enqueued and survives a requeue. Messages expire only at the
+// head of their level, so only the heads need watching. An expired message behind an unexpired one
+// still counts until it reaches the head, but is never delivered.
 
-// deadline is when a message enqueued now expires, given that it or the queue
-// has a time to live.
+// deadline returns the expiry time of a message enqueued at now. The message or the queue must have a
+// TTL.
 func (q *Queue) deadline(now, ttl int64) int64 {
 	switch {
 	case ttl < 0:
@@ -19,32 +18,31 @@ func (q *Queue) deadline(now, ttl int64) int64 {
 	return now + ttl
 }
 
-// expireAtOnce is how many messages expire together at most. A backlog of millions
-// may be due in one moment, after a restart say, and dead letters take memory until
-// they are published. The rest has a Deadline that is over, so Tick goes on.
-const expireAtOnce = 4096
+// maxExpireBatch is the maximum number of messages that expire in one step. Millions may be due at the
+// same time, for example after a restart, and dead-lettered messages take memory until they are
+// republished. If more are due, Deadline is in the past and the next Tick continues.
+const maxExpireBatch = 4096
 
-// expireHeads removes what expired at the head of each level, and reports
-// whether anything did.
+// expireHeads removes expired messages from the head of each level and reports whether it removed any.
 func (q *Queue) expireHeads(now int64, fx *Effects) bool {
 	if !q.deadlines || q.ring.ready == 0 {
 		return false
 	}
-	left := expireAtOnce
+	left := maxExpireBatch
 	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {
 		left -= q.expireHead(level, now, left, fx)
 	}
-	if left == expireAtOnce {
+	if left == maxExpireBatch {
 		return false
 	}
 	q.trim()
 	return true
 }
 
-// expireHead does it for one level, which has something ready, and returns how many
-// went, most at the most. The caller trims.
-func (q *Queue) expireHead(level int, now int64, most int, fx *Effects) (n int) {
-	for n < most && q.ring.ready > 0 && (q.ring.levels == nil || q.ring.levels.has(level)) {
+// expireHead removes up to limit expired messages from the head of a non-empty level and returns their
+// number. The caller must call trim.
+func (q *Queue) expireHead(level int, now int64, limit int, fx *Effects) (n int) {
+	for n < limit && q.ring.ready > 0 && (q.ring.levels == nil || q.ring.levels.has(level)) {
 		c, slot := q.ring.head(level)
 		if !c.slots[slot].expired(now) {
 			break
@@ -55,37 +53,36 @@ func (q *Queue) expireHead(level int, now int64, most int, fx *Effects) (n int) 
 	return n
 }
 
-// Touch says that the queue is in use now: it was declared, also passively, or
-// somebody got from it. It restarts the clock of x-expires.
+// Touch restarts the x-expires timer. A declare, even a passive one, and a basic.get count as use of
+// the queue.
 func (q *Queue) Touch(now int64) { q.idleSince = now }
 
-// Tick does what is due: it removes expired messages from the heads, and sets
-// fx.Delete when the queue was unused for longer than x-expires. It is to be
-// called at Deadline, may be called at any time, and asks again for a queue
-// that was not deleted.
+// Tick removes expired messages from the heads and sets fx.Delete if the queue has been unused for
+// longer than x-expires. It must be called at Deadline and may be called at any time. It sets
+// fx.Delete on every call until the queue is used or deleted.
 func (q *Queue) Tick(now int64, fx *Effects) {
 	if q.deleted {
 		return
 	}
 	q.expireHeads(now, fx)
-	q.dispatch(now, fx) // it may have stopped before a message that can be delivered
+	q.dispatch(now, fx) // an earlier dispatch may have stopped at maxExpireBatch
 	if q.mayExpire() && q.idleSince == 0 {
 		q.idleSince = now
 	}
 	fx.Delete = fx.Delete || q.Unused(now)
 }
 
-// Unused says that the queue was unused for longer than x-expires allows. Before
-// it is deleted for that, ask again when nobody can use it any more.
+// Unused reports whether the queue has been unused for longer than x-expires. Before deleting the
+// queue, the caller should block new users and check again.
 func (q *Queue) Unused(now int64) bool {
 	return q.mayExpire() && q.idleSince != 0 && now >= q.idleSince+q.rules.expires
 }
 
-// mayExpire says whether the clock of x-expires runs: consumers suspend it.
+// mayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
 func (q *Queue) mayExpire() bool { return q.rules.expires >= 0 && len(q.consumers) == 0 && !q.deleted }
 
-// Deadline is when Tick must run next, unix ms; 0: not until something else
-// happens. It changes with every operation, but costs little to ask.
+// Deadline returns the time of the next required Tick in Unix ms, or 0 if none is needed. Any
+// operation may change the result, and the call is cheap.
 func (q *Queue) Deadline() int64 {
 	due := int64(0)
 	if q.mayExpire() {

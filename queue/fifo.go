@@ -2,19 +2,18 @@ package queue
 
 import "slices"
 
-// fifo holds sequence numbers in ascending order, taken from the front: a bit
-// for each, in one element for all that are in the same chunk.
+// fifo is a queue of ascending sequence numbers, stored as one bitmap per chunk.
 type fifo struct {
-	buf  []places
-	head int // buf[head:] is the content; the first has something in its set
+	buf  []slotSet
+	head int // the content is buf[head:]; its first bitmap is never empty
 }
 
-// places is a set of places of one chunk.
-type places struct{ num, set uint64 }
+// slotSet is a bitmap of slots in chunk num.
+type slotSet struct{ num, set uint64 }
 
 func (f *fifo) empty() bool { return f.head == len(f.buf) }
 
-// push adds a number larger than any before.
+// push appends seq, which must be larger than all earlier numbers.
 func (f *fifo) push(seq uint64) {
 	num, bit := seq>>slotBits, uint64(1)<<(seq&slotMask)
 	if n := len(f.buf); n > f.head && f.buf[n-1].num == num {
@@ -25,10 +24,10 @@ func (f *fifo) push(seq uint64) {
 		n := copy(f.buf, f.buf[f.head:])
 		f.buf, f.head = f.buf[:n], 0
 	}
-	f.buf = append(f.buf, places{num, bit})
+	f.buf = append(f.buf, slotSet{num, bit})
 }
 
-// front is the first number. REQUIRES: f is not empty.
+// front returns the first number. REQUIRES: f is not empty.
 func (f *fifo) front() uint64 {
 	p := &f.buf[f.head]
 	return p.num<<slotBits | lowest(p.set)
@@ -42,8 +41,7 @@ func (f *fifo) pop() {
 	}
 }
 
-// next moves the head on from an element with nothing in its set. Removals may
-// have left more of them.
+// next advances head past an emptied element, and past any following ones that remove has emptied.
 func (f *fifo) next() {
 	for f.head++; f.head < len(f.buf) && f.buf[f.head].set == 0; {
 		f.head++
@@ -53,7 +51,7 @@ func (f *fifo) next() {
 	}
 }
 
-// all lists the numbers, for checks.
+// all returns every number in f, for Verify.
 func (f *fifo) all() (seqs []uint64) {
 	for _, p := range f.buf[f.head:] {
 		for left := p.set; left != 0; left &= left - 1 {
@@ -63,10 +61,10 @@ func (f *fifo) all() (seqs []uint64) {
 	return seqs
 }
 
-// slimCap is how many elements an empty list of numbers still has room for.
+// slimCap is the largest capacity that an emptied list keeps.
 const slimCap = 16
 
-// slim empties a list, and gives its memory back when that is much.
+// slim empties a list, and frees it if its capacity exceeds slimCap.
 func slim[S ~[]E, E any](s S) S {
 	if cap(s) > slimCap {
 		return nil
@@ -74,9 +72,9 @@ func slim[S ~[]E, E any](s S) S {
 	return s[:0]
 }
 
-// find returns where chunk num is described in buf, or would be.
+// find returns the index of chunk num in buf, or the index at which to insert it.
 func (f *fifo) find(num uint64) (at int, found bool) {
-	at, found = slices.BinarySearchFunc(f.buf[f.head:], num, func(p places, num uint64) int {
+	at, found = slices.BinarySearchFunc(f.buf[f.head:], num, func(p slotSet, num uint64) int {
 		switch {
 		case p.num < num:
 			return -1
@@ -88,7 +86,7 @@ func (f *fifo) find(num uint64) (at int, found bool) {
 	return at + f.head, found
 }
 
-// remove takes a number out, wherever it is. REQUIRES: it is there.
+// remove deletes seq from any position. REQUIRES: f contains seq.
 func (f *fifo) remove(seq uint64) {
 	i, _ := f.find(seq >> slotBits)
 	p := &f.buf[i]
@@ -97,12 +95,11 @@ func (f *fifo) remove(seq uint64) {
 	}
 }
 
-// insert puts a number back to its place. REQUIRES: f is not empty, and its
-// front is smaller.
+// insert adds seq at its sorted position. REQUIRES: f is not empty, and its front is smaller than seq.
 func (f *fifo) insert(seq uint64) {
 	i, found := f.find(seq >> slotBits)
 	if !found {
-		f.buf = slices.Insert(f.buf, i, places{num: seq >> slotBits})
+		f.buf = slices.Insert(f.buf, i, slotSet{num: seq >> slotBits})
 	}
 	f.buf[i].set |= 1 << (seq & slotMask)
 }

@@ -2,7 +2,7 @@ package queue
 
 import "slices"
 
-// heap is a binary heap of numbers, the smallest first.
+// heap is a binary min-heap.
 type heap []uint64
 
 func (h *heap) push(n uint64) {
@@ -31,7 +31,7 @@ func (h *heap) pop() {
 	*h = s
 }
 
-// sink moves the number at i down to where it belongs.
+// sink moves the element at i down until the heap property holds.
 func (h heap) sink(i int) {
 	for {
 		down := 2*i + 1
@@ -49,8 +49,8 @@ func (h heap) sink(i int) {
 	}
 }
 
-// drop removes n numbers, those for which gone holds: the smallest, as long as
-// they are, one by one, and others in a pass over everything.
+// drop removes the n numbers for which gone returns true. It pops them while they are at the top, and
+// removes any others in a single pass over the heap.
 func (h *heap) drop(n int, gone func(uint64) bool) {
 	for ; n > 0 && gone((*h)[0]); n-- {
 		h.pop()

@@ -2,29 +2,27 @@ package queue
 
 import "amqpd/policy"
 
-// kind is what differs between the kinds of queues. All of it stands in the
-// table below; the code asks the row and never the name.
+// kind describes how a queue type behaves. The code checks these fields and never the type's name.
 type kind struct {
-	levels       int  // ready levels without x-max-priority; 1: none
-	priorities   bool // x-max-priority counts (amqp-behaviour §4.4)
-	exclusive    bool // exclusive consumers keep others out (§5.4)
-	seniority    bool // single active consumer: x-priority decides who is next, then age (§5.4)
-	moves        bool // what comes back gets a new place and counts as delivered once more (§5.5)
-	softLimit    bool // reject-publish holds one message more than the limit (§4.5)
-	refusesToDLX bool // reject-publish-dlx is known, otherwise it is drop-head (§4.4)
-	prefetch     int  // what prefetch 0 means; 0: unlimited (§2.1)
+	levels           int  // number of levels without x-max-priority
+	priorities       bool // x-max-priority is supported (amqp-behaviour §4.4)
+	exclusive        bool // exclusive consumers are supported (§5.4)
+	activeByPriority bool // the single active consumer is chosen by x-priority, then by age (§5.4)
+	moves            bool // a requeued message gets a new sequence number and its delivery count is kept (§5.5)
+	softLimit        bool // reject-publish admits one message more than the limit (§4.5)
+	refusesToDLX     bool // reject-publish-dlx is supported; otherwise it acts as drop-head (§4.4)
+	prefetch         int  // limit used when prefetch is 0; 0 means unlimited (§2.1)
 }
 
-// kinds lists the kinds this package keeps. A stream is not one of them: its
-// consumers read without consuming, each at its own offset, so there is no
-// single order to take messages out of.
+// kinds lists the queue types that this package implements. Streams are not included: each stream
+// consumer reads at its own offset without removing messages, so there is no single delivery order.
 var kinds = [...]kind{
 	policy.Classic: {
-		levels:       1,
-		priorities:   true,
-		exclusive:    true,
-		seniority:    true,
-		refusesToDLX: true,
+		levels:           1,
+		priorities:       true,
+		exclusive:        true,
+		activeByPriority: true,
+		refusesToDLX:     true,
 	},
 	policy.Quorum: {
 		levels:    2, // see quorum.go
@@ -34,5 +32,5 @@ var kinds = [...]kind{
 	},
 }
 
-// Keeps says whether New makes queues of kind k.
+// Keeps reports whether this package implements queues of kind k.
 func Keeps(k policy.Kind) bool { return int(k) < len(kinds) }

@@ -6,62 +6,59 @@ import (
 	"amqpd/store"
 )
 
-// Leaving is what ends together, as far as one queue is concerned: the consumers
-// of a channel, or of all channels of a connection, and what they hold.
+// Leaving describes the consumers of a queue that end together, because their channel or connection
+// closes, and the deliveries that they hold.
 type Leaving struct {
-	// Consumers that are not subscribed any more are passed over.
+	// Consumers lists the consumers to remove. Any that are already unsubscribed are ignored.
 	Consumers []*Consumer
-	// Held lists, in ascending order, deliveries that nobody settled: to these
-	// consumers, to those that were cancelled before, and to Get.
+	// Held lists the unsettled deliveries in ascending order, including those to consumers cancelled
+	// earlier and those made by Get.
 	Held []store.Range
-	// Unsent lists those of Held that no client can have seen, in ascending order. They are
-	// not counted, and not marked as redelivered unless others have overtaken them.
+	// Unsent lists, in ascending order, the deliveries in Held that never reached the client. They do
+	// not count as deliveries, and are marked as redelivered only if a later message has been
+	// delivered.
 	Unsent []store.Range
 }
 
-// Leave takes out in one step what ends together. First all the consumers go, so
-// that none of them is served once more. Then what they held comes back in its old
-// order, in front, marked as redelivered and counted once (amqp-behaviour §5.5).
-// Only then the queue goes on delivering; a single active consumer is followed by
-// the next one.
+// Leave removes a group of consumers in one step. It first unsubscribes them all, so that none gets
+// another delivery. It then requeues their messages at the front in the original order, marked as
+// redelivered and counted once (amqp-behaviour §5.5). Only then does delivery resume, with a new
+// single active consumer if necessary.
 //
-// When Consumers is 0 afterwards, the clock of x-expires runs and an auto-delete
-// queue is to be deleted by the broker.
+// If no consumers remain, the x-expires timer starts, and the broker must delete an auto-delete queue.
 func (q *Queue) Leave(now int64, l Leaving, fx *Effects) {
 	if q.deleted {
 		return
 	}
-	q.dismiss(now, l.Consumers)
-	q.comeBack(l, false, fx)
+	q.removeConsumers(now, l.Consumers)
+	q.requeueHeld(l, false, fx)
 	q.serveAgain(now, fx)
 }
 
-// Cancel ends one subscription. Deliveries that the consumer has not settled stay
-// with it: Settle and Leave take them later. A single active consumer is followed
-// by the next one at once (amqp-behaviour §5.4). Without effect for a consumer
-// that is not subscribed.
+// Cancel ends one subscription. The consumer keeps its unsettled deliveries until Settle or Leave. If
+// it was the single active consumer, the next one takes over immediately (amqp-behaviour §5.4). Cancel
+// does nothing if the consumer is not subscribed.
 func (q *Queue) Cancel(now int64, c *Consumer, fx *Effects) {
-	if c.place != away {
-		q.dismiss(now, []*Consumer{c})
+	if c.state != unsubscribed {
+		q.removeConsumers(now, []*Consumer{c})
 		q.dispatch(now, fx)
 	}
 }
 
-// Halt brings back, as Leave does, what clients hold of a node that stops. It is for
-// the next start: nothing is delivered, limits are not enforced, and no message dies of
-// its delivery limit, because it was the node that failed.
+// Halt requeues unsettled deliveries like Leave, but for a node that is shutting down. It only
+// prepares the next start, so it delivers nothing and does not enforce length limits. It also ignores
+// the delivery limit, because the messages are not at fault.
 func (q *Queue) Halt(l Leaving, fx *Effects) {
 	if !q.deleted {
-		q.comeBack(l, true, fx)
+		q.requeueHeld(l, true, fx)
 	}
 }
 
-// dismiss takes consumers out of the queue and lets the next single active one
-// take over.
-func (q *Queue) dismiss(now int64, cs []*Consumer) {
+// removeConsumers unsubscribes cs and, if necessary, activates the next single active consumer.
+func (q *Queue) removeConsumers(now int64, cs []*Consumer) {
 	gone := 0
 	for _, c := range cs {
-		if c.place != away {
+		if c.state != unsubscribed {
 			q.unsubscribe(c)
 			gone++
 		}
@@ -69,37 +66,38 @@ func (q *Queue) dismiss(now int64, cs []*Consumer) {
 	switch {
 	case gone == 0:
 		return
-	case len(cs) == 1: // of many, on a connection each: without looking at the others
+	case len(cs) == 1: // fast path for many consumers that each have their own connection
 		i := slices.Index(q.consumers, cs[0])
 		q.consumers = slices.Delete(q.consumers, i, i+1)
 	default:
-		q.consumers = slices.DeleteFunc(q.consumers, func(c *Consumer) bool { return c.place == away })
+		q.consumers = slices.DeleteFunc(q.consumers, func(c *Consumer) bool { return c.state == unsubscribed })
 	}
 	if len(q.consumers) == 0 {
 		q.consumers = nil
 		q.Touch(now)
 	}
-	if q.active != nil && q.active.place == away {
+	if q.active != nil && q.active.state == unsubscribed {
 		if q.active = q.successor(); q.active != nil {
 			q.activate(q.active)
 		}
 	}
 }
 
-// unsubscribe takes c out of the lines.
+// unsubscribe removes c from the rotation.
 func (q *Queue) unsubscribe(c *Consumer) {
 	if c == q.exclusive {
 		q.exclusive = nil
 	}
-	if c.place != standby {
-		q.line.quit(c)
+	if c.state != standby {
+		q.rotation.quit(c)
 	}
-	c.place = away
+	c.state = unsubscribed
 }
 
-// comeBack makes what is held ready again. With spare the delivery limit kills nothing.
-func (q *Queue) comeBack(l Leaving, spare bool, fx *Effects) {
-	late := q.takeBack(l.Unsent)
+// requeueHeld makes the deliveries in l.Held ready again. If spare is set, the delivery limit is not
+// enforced.
+func (q *Queue) requeueHeld(l Leaving, spare bool, fx *Effects) {
+	late := q.undoDeliveries(l.Unsent)
 	q.ring.eachUnacked(l.Unsent, func(c *chunk, set uint64) {
 		q.ring.touch(c)
 		for ; set != 0; set &= set - 1 {
@@ -113,9 +111,10 @@ func (q *Queue) comeBack(l Leaving, spare bool, fx *Effects) {
 	q.trim()
 }
 
-// takeBack says that these deliveries were not made after all. Entries before late were overtaken: a later
-// one was delivered. The order holds for those without the mark.
-func (q *Queue) takeBack(unsent []store.Range) (late uint64) {
+// undoDeliveries rewinds q.reached over deliveries that were never sent. Entries below late were
+// overtaken by a later delivery. They must be marked as redelivered, because order is guaranteed for
+// messages without that flag.
+func (q *Queue) undoDeliveries(unsent []store.Range) (late uint64) {
 	for _, r := range slices.Backward(unsent) {
 		if r.To+1 < q.reached {
 			return r.To + 1

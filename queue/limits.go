@@ -2,38 +2,36 @@ package queue
 
 import "math/bits"
 
-// refuses says whether a queue that rejects has no room for one message more
-// (amqp-behaviour §4.5). Messages with consumers do not count. A classic queue
-// refuses what would exceed a limit, a quorum queue what comes after that.
-// REQUIRES: rules.rejects.
+// refuses reports whether a reject-publish queue is too full for another message (amqp-behaviour
+// §4.5). Unacknowledged messages do not count. A classic queue refuses the message that would exceed a
+// limit; a quorum queue refuses only once a limit is exceeded. REQUIRES: rules.rejects.
 func (q *Queue) refuses(size uint32) bool {
 	count, bytes := int64(q.ring.ready+q.parked), q.readyBytes+q.parkedBytes
 	if !q.kind.softLimit {
 		count, bytes = count+1, bytes+int64(size)
 	}
-	return q.beyond(count, bytes)
+	return q.exceeds(count, bytes)
 }
 
-// Park counts n dead letters, of bytes together, against the limits of a queue
-// that refuses: they are gone from it, and wait for a place elsewhere. Negative
-// numbers say that they wait no more.
-func (q *Queue) Park(n int, octets int64) {
+// Park counts n dead-lettered messages, with a total of size bytes, against the limits of a
+// reject-publish queue while they wait for a target queue to accept them. Negative arguments undo
+// this.
+func (q *Queue) Park(n int, size int64) {
 	q.parked += n
-	q.parkedBytes += octets
+	q.parkedBytes += size
 }
 
-// Parked is how many messages count against the limits without being in the queue any
-// more, and the bytes of their bodies.
-func (q *Queue) Parked() (n int, octets int64) { return q.parked, q.parkedBytes }
+// Parked returns the number and the total body size of the messages counted by Park.
+func (q *Queue) Parked() (n int, size int64) { return q.parked, q.parkedBytes }
 
-// beyond says whether a length and a size exceed a limit.
-func (q *Queue) beyond(count, bytes int64) bool {
+// exceeds reports whether count or bytes is above the queue's limit.
+func (q *Queue) exceeds(count, bytes int64) bool {
 	return q.rules.maxLength >= 0 && count > q.rules.maxLength ||
 		q.rules.maxBytes >= 0 && bytes > q.rules.maxBytes
 }
 
-// refuse turns a message away. With reject-publish-dlx it dies here, if there
-// is a dead-letter exchange and it is nowhere else.
+// refuse rejects a published message. With reject-publish-dlx and a dead-letter exchange it also
+// dead-letters the message, unless the sender keeps it.
 func (q *Queue) refuse(m Message, fx *Effects) Outcome {
 	q.counts.Refused++
 	if !q.rules.rejectsToDLX || m.Elsewhere {
@@ -44,11 +42,13 @@ func (q *Queue) refuse(m Message, fx *Effects) Outcome {
 	return RefusedDead
 }
 
-// DeferLimits leaves it to EnforceLimits to drop what is beyond the limits after messages
-// came back: consumers may have more room once they were written what they got so far.
+// DeferLimits stops requeues from dropping messages over the length limits; the caller must call
+// EnforceLimits instead. This gives consumers a chance to take more messages once their pending
+// deliveries are written.
 func (q *Queue) DeferLimits() { q.limitsLater = true }
 
-// EnforceLimits drops it. Without effect if nothing came back.
+// EnforceLimits drops messages over the length limits. It does nothing unless a requeue or the ceiling
+// has postponed that check.
 func (q *Queue) EnforceLimits(now int64, fx *Effects) {
 	if q.limitsDue {
 		q.limitsDue = false
@@ -58,27 +58,25 @@ func (q *Queue) EnforceLimits(now int64, fx *Effects) {
 	}
 }
 
-// dropOverflow drops from the head until the queue is within its limits, unless
-// it refuses instead. The head is the next message to be delivered, so of
-// several levels the highest loses first. It reports whether anything went. While a
-// consumer waits for the ceiling to rise, the limits wait too.
+// dropOverflow drops messages from the head until a drop-head queue is within its limits, and reports
+// whether it dropped any. The head is the next message to be delivered, so the highest priority is
+// dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance.
 func (q *Queue) dropOverflow(fx *Effects) bool {
-	if !q.rules.limited || q.rules.rejects || !q.beyond(int64(q.ring.ready), q.readyBytes) {
+	if !q.rules.limited || q.rules.rejects || !q.exceeds(int64(q.ring.ready), q.readyBytes) {
 		return false
 	}
-	if q.Held() && q.line.front() != nil {
+	if q.Held() && q.rotation.front() != nil {
 		q.limitsDue = true
 		return false
 	}
-	for q.ring.ready > 0 && q.beyond(int64(q.ring.ready), q.readyBytes) {
+	for q.ring.ready > 0 && q.exceeds(int64(q.ring.ready), q.readyBytes) {
 		q.dropHead(q.ring.top(), MaxLen, fx)
 	}
 	q.trim()
 	return true
 }
 
-// dropHead removes the head of a level. The caller trims the ring when it has
-// removed all that it wants.
+// dropHead removes the head of a level. The caller must call trim after its last removal.
 func (q *Queue) dropHead(level int, why Reason, fx *Effects) {
 	c, slot := q.ring.head(level)
 	size := int64(c.slots[slot].size)
@@ -88,15 +86,15 @@ func (q *Queue) dropHead(level int, why Reason, fx *Effects) {
 	q.discard(c, 1<<slot, why, fx)
 }
 
-// discard takes unacknowledged entries out of the queue for good: as dead letters
-// when they died and there is somewhere to send them, else released. The caller
-// trims the ring.
+// discard removes unacknowledged entries from the queue. They are dead-lettered if why is a
+// dead-letter reason and the queue has a dead-letter exchange, and released otherwise. The caller must
+// call trim.
 func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 	q.counts.Dead[why] += uint64(bits.OnesCount64(set))
 	dead := why != settled && q.rules.deadLetter
 	q.ring.touch(c)
-	if dead && q.keepsLetters {
-		q.stay(c, set, why, fx)
+	if dead && q.keepsDeadLetters {
+		q.keepDeadLetters(c, set, why, fx)
 		return
 	}
 	for left := set; left != 0; left &= left - 1 {
@@ -120,7 +118,7 @@ func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 	q.ring.remove(c, set)
 }
 
-// forget notes that the log need not know e any more under this number.
+// forget tells the store that the logged entry seq is settled.
 func (q *Queue) forget(e *entry, seq uint64, fx *Effects) {
 	q.loggedCount--
 	q.loggedBytes -= int64(e.size)

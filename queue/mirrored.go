@@ -6,56 +6,56 @@ import (
 	"amqpd/store"
 )
 
-// A queue with copies on several nodes is the same queue on each of them: one leads and
-// serves consumers, the others follow. A follower has no consumer and no clock. Restore
-// brings it entries and Drop takes them, for as long as it follows; then Lead makes a
-// leader of it as it is.
+// A replicated queue has one Queue per replica. The leader serves consumers. A follower has no
+// consumers and no timers: Restore adds its entries and Drop removes them, until Lead turns it into
+// the leader.
 //
-// Of the entries that followers may have, the leader delivers only those that they know
-// may be delivered, which lie below its ceiling. So after a change of the leader no message
-// comes a second time without its mark.
+// The leader delivers a replicated entry only if it is below the ceiling, the sequence number up to
+// which the followers assume that entries may have been delivered. So after a failover no message is
+// delivered again without the redelivered flag.
 
-// NoCeiling is the ceiling of a queue at first: everything is delivered.
+// NoCeiling is the initial ceiling of a queue. It allows every entry to be delivered.
 const NoCeiling = ^uint64(0)
 
-// Lead says that new entries get numbers from next on, which must not be below those that
-// there are, and that entries before seen may have been delivered: they come marked as
-// redelivered. With seen at its highest value all do.
+// Lead makes the queue the leader. New entries are numbered from next, which must be above all
+// existing entries. Entries below seen may have been delivered and are marked as redelivered; the
+// maximum value marks all entries.
 func (q *Queue) Lead(next, seen uint64) {
 	if next < q.ring.next {
-		panic("BUG: queue: a leader's numbers begin before those of its entries")
+		panic("BUG: queue: the leader's next sequence number is below its entries")
 	}
 	q.ring.jump(next)
 	q.seen = seen
 }
 
-// SetSeen changes what Lead said of deliveries.
+// SetSeen replaces the seen value that was passed to Lead.
 func (q *Queue) SetSeen(seen uint64) { q.seen = seen }
 
-// LogAll says whether every message is logged from now on, also a transient one, and one
-// in a queue that is not durable. Effects.Settled then names entries that were not logged,
-// too. It includes KeepLetters.
+// LogAll sets whether every message is logged from now on, even if it is transient or the queue is not
+// durable. Effects.Settled then also lists entries that were never logged. LogAll(true) implies
+// KeepLetters.
 func (q *Queue) LogAll(all bool) {
 	q.logAll = all
-	q.keepsLetters = q.keepsLetters || all
+	q.keepsDeadLetters = q.keepsDeadLetters || all
 }
 
-// KeepLetters has dead letters stay entries of the queue, with nobody, until EndLetters. Those
-// who follow must have them as long as nobody else does, and so must who begins to follow while
-// they wait. So it is to be called before anything can die.
-func (q *Queue) KeepLetters() { q.keepsLetters = true }
+// KeepLetters makes dead-lettered messages remain entries of the queue, held by no consumer, until
+// EndLetters. Followers, including those that join later, must have such a message until a target
+// queue has it. Call KeepLetters before any message can be dead-lettered.
+func (q *Queue) KeepLetters() { q.keepsDeadLetters = true }
 
-// Unlogged is the number of messages that are not in the log.
+// Unlogged returns the number of entries that are not logged.
 func (q *Queue) Unlogged() int { return q.ring.live - q.loggedCount }
 
-// SetCeiling allows deliveries of entries before ceiling, and no others: Get finds none
-// then. A message that finds a consumer ready when it is published passes, and the
-// followers must not get its entry before they know of Delivered.
-// If the queue is Held after an operation, the caller is to raise the ceiling soon: if
-// something else becomes the head meanwhile, it is delivered then.
+// SetCeiling restricts deliveries, including Get, to entries below ceiling. The exception is a message
+// that is handed to a waiting consumer as it is published; followers must learn the new value of
+// Delivered before they get its entry.
+//
+// If Held is true after an operation, the caller must advance the ceiling soon. If a different entry
+// becomes the head in the meantime, that entry is delivered at that point.
 func (q *Queue) SetCeiling(now int64, ceiling uint64, fx *Effects) {
 	if q.ceiling = ceiling; ceiling != NoCeiling {
-		q.horizon = max(q.horizon, ceiling) // the log knows: Effects.Delivered need not say it
+		q.horizon = max(q.horizon, ceiling) // already logged, so Effects.Delivered need not repeat it
 	}
 	q.dispatch(now, fx)
 	if !q.limitsLater {
@@ -63,13 +63,13 @@ func (q *Queue) SetCeiling(now int64, ceiling uint64, fx *Effects) {
 	}
 }
 
-// Ceiling is what SetCeiling said last; at first it is the highest number.
+// Ceiling returns the value last passed to SetCeiling, initially NoCeiling.
 func (q *Queue) Ceiling() uint64 { return q.ceiling }
 
-// Held says that the head is not delivered because of the ceiling.
+// Held reports whether the ceiling blocks delivery of the head.
 func (q *Queue) Held() bool { return q.ring.ready > 0 && q.held(q.ring.top()) }
 
-// held says that for the head of a level. It is asked before each delivery.
+// held reports whether the ceiling blocks the head of a level. It is checked before each delivery.
 func (q *Queue) held(level int) bool { return q.ceiling != NoCeiling && q.headOf(level) >= q.ceiling }
 
 func (q *Queue) headOf(level int) uint64 {
@@ -77,7 +77,7 @@ func (q *Queue) headOf(level int) uint64 {
 	return c.seq(slot)
 }
 
-// Head is the number of the head, or of the next entry if none is ready.
+// Head returns the sequence number of the head or, if nothing is ready, of the next entry to be added.
 func (q *Queue) Head() uint64 {
 	if q.ring.ready == 0 {
 		return q.ring.next
@@ -85,19 +85,21 @@ func (q *Queue) Head() uint64 {
 	return q.headOf(q.ring.top())
 }
 
-// Delivered says that entries before it may have been delivered, or have departed, and no others.
+// Delivered returns a sequence number above all entries that may have been delivered or were passed to
+// Depart.
 func (q *Queue) Delivered() uint64 { return max(q.horizon, q.handed, q.departed) }
 
-// Depart says that an entry is about to go to other queues. For its followers that is as a delivery: who
-// leads next may have it come to them again. Dead letters that stay entries of the queue do so by themselves.
+// Depart records that an entry is about to be published to other queues. Followers treat this like a
+// delivery, because the next leader may publish the entry again. Dead-lettered messages kept by
+// KeepLetters are recorded automatically.
 func (q *Queue) Depart(seq uint64) { q.departed = max(q.departed, seq+1) }
 
-// Departed is behind the last entry that has departed, 0 if none has.
+// Departed returns one more than the highest sequence number passed to Depart, or 0 if there is none.
 func (q *Queue) Departed() uint64 { return q.departed }
 
-// Follow ends the lead: consumers lose the queue, as with Delete, and what they had is
-// ready at its place, as are dead letters that waited. Nobody is told that it comes again,
-// since this queue does not deliver it.
+// Follow turns the leader into a follower. Consumers are cancelled as by Delete. Their unacknowledged
+// messages and any pending dead-lettered messages become ready at their original positions. They are
+// not marked as redelivered, since a follower does not deliver.
 func (q *Queue) Follow(fx *Effects) {
 	for _, c := range q.consumers {
 		q.unsubscribe(c)
@@ -105,13 +107,13 @@ func (q *Queue) Follow(fx *Effects) {
 	}
 	fx.Cancelled = append(fx.Cancelled, q.consumers...)
 	q.consumers, q.exclusive, q.active, q.limitsDue = nil, nil, nil, false
-	q.unackedBytes += q.letterBytes
-	q.letters, q.letterBytes, q.parked, q.parkedBytes = 0, 0, 0, 0
+	q.unackedBytes += q.deadLetterBytes
+	q.deadLetters, q.deadLetterBytes, q.parked, q.parkedBytes = 0, 0, 0, 0
 	q.requeueInPlace([]store.Range{{From: 0, To: q.ring.next}}, false)
 }
 
-// Drop ends the ready entries among the numbers rs, wherever they stand: they are settled
-// elsewhere. Other numbers are passed over.
+// Drop removes the ready entries in rs, which the leader has settled, from any position in the queue.
+// Other numbers in rs are ignored.
 func (q *Queue) Drop(rs []store.Range, fx *Effects) {
 	emptied := 0
 	for _, s := range rs {
@@ -136,16 +138,17 @@ func (q *Queue) Drop(rs []store.Range, fx *Effects) {
 			q.discard(c, set, settled, fx)
 		}
 	}
-	q.ring.mend(emptied)
+	q.ring.reorder(emptied)
 	q.trim()
 }
 
-// stay keeps unacknowledged entries of c that died in the queue as dead letters.
-func (q *Queue) stay(c *chunk, set uint64, why Reason, fx *Effects) {
+// keepDeadLetters dead-letters unacknowledged entries of c but leaves them in the queue until
+// EndLetters.
+func (q *Queue) keepDeadLetters(c *chunk, set uint64, why Reason, fx *Effects) {
 	for ; set != 0; set &= set - 1 {
 		e := &c.slots[lowest(set)&slotMask]
-		q.letters++
-		q.letterBytes += int64(e.size)
+		q.deadLetters++
+		q.deadLetterBytes += int64(e.size)
 		q.unackedBytes -= int64(e.size)
 		q.Depart(c.seq(lowest(set)))
 		fx.DeadLetter = append(fx.DeadLetter, Dead{
@@ -156,15 +159,15 @@ func (q *Queue) stay(c *chunk, set uint64, why Reason, fx *Effects) {
 	}
 }
 
-// EndLetters ends dead letters that stayed in the queue. Ranges name no others, but for
-// numbers that are gone.
+// EndLetters removes dead-lettered messages that were kept in the queue. The ranges may also cover
+// numbers that are no longer in the queue, but no other entries.
 func (q *Queue) EndLetters(rs []store.Range, fx *Effects) {
 	q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
 		q.ring.touch(c)
 		for left := set; left != 0; left &= left - 1 {
 			size := int64(c.slots[lowest(left)&slotMask].size)
-			q.letters--
-			q.letterBytes -= size
+			q.deadLetters--
+			q.deadLetterBytes -= size
 			q.unackedBytes += size
 		}
 		q.discard(c, set, settled, fx)
@@ -172,9 +175,9 @@ func (q *Queue) EndLetters(rs []store.Range, fx *Effects) {
 	q.trim()
 }
 
-// Live yields, from the one with number from on, each 64 numbers of which the queue holds
-// one: the first of them divided by 64, and the set of those that are there. It costs no
-// look at the entries. The queue must not change meanwhile.
+// Live yields each non-empty block of 64 sequence numbers, starting with the block that contains from.
+// It yields the block number (the first sequence number divided by 64) and the bitmap of its entries,
+// and unpacks nothing. The queue must not change during the iteration.
 func (q *Queue) Live(from uint64) iter.Seq2[uint64, uint64] {
 	return func(yield func(num, set uint64) bool) {
 		r := &q.ring
@@ -186,7 +189,7 @@ func (q *Queue) Live(from uint64) iter.Seq2[uint64, uint64] {
 	}
 }
 
-// Since is about how many entries there are from a number on, and never less.
+// Since returns an upper estimate of the number of entries with a sequence number of at least from.
 func (q *Queue) Since(from uint64) int {
 	r := &q.ring
 	if from >= r.next {
@@ -196,7 +199,7 @@ func (q *Queue) Since(from uint64) int {
 	return int(min(r.next-from, uint64(min(r.live, chunks<<slotBits))))
 }
 
-// LiveAt is the set that Live yields with num, 0 if it yields none.
+// LiveAt returns the bitmap that Live yields for block num, or 0 if the block is empty.
 func (q *Queue) LiveAt(num uint64) uint64 {
 	if i := q.ring.seek(num); i < len(q.ring.dir) && q.ring.dir[i].num == num {
 		return q.ring.dir[i].live
@@ -204,7 +207,8 @@ func (q *Queue) LiveAt(num uint64) uint64 {
 	return 0
 }
 
-// AppendEntries appends the entries of a set that Live yielded, or of a part of it.
+// AppendEntries appends the entries of block num that are in set, which must be a subset of the
+// block's bitmap from Live.
 func (q *Queue) AppendEntries(to []store.Entry, num, set uint64) []store.Entry {
 	var spare slots
 	c := &q.ring.dir[q.ring.find(num)]

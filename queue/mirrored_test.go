@@ -9,8 +9,8 @@ import (
 	"amqpd/store"
 )
 
-// Part of TestAgainstModel: half of the queues have a copy, which is given what the queue
-// logs, as soon as it does. Sometimes the two change places.
+// mirror gives half of the queues in TestAgainstModel a follower, which receives everything that the
+// queue logs. Leader and follower sometimes swap roles.
 
 func (p *pair) mirror() {
 	p.follower = New(7, p.q.Durable(), p.settings)
@@ -18,7 +18,7 @@ func (p *pair) mirror() {
 	p.failoverTo(p.q, 0)
 }
 
-// failoverTo lets q lead.
+// failoverTo makes q the leader.
 func (p *pair) failoverTo(q *Queue, seen uint64) {
 	p.epoch++
 	q.Lead(p.epoch<<40|1, seen)
@@ -26,7 +26,7 @@ func (p *pair) failoverTo(q *Queue, seen uint64) {
 	p.q, p.m.seen, p.m.next = q, seen, q.NextSeq()
 }
 
-// follow brings the copy up to date with what is about to be performed.
+// follow applies the pending effects to the follower.
 func (p *pair) follow(t *rapid.T) {
 	var fx Effects
 	p.follower.Restore(p.fx.Persist, 0)
@@ -36,8 +36,8 @@ func (p *pair) follow(t *rapid.T) {
 	}
 }
 
-// raise moves the ceiling to somewhere among the entries, or takes it away.
-func (p *pair) raise(t *rapid.T) {
+// moveCeiling sets the ceiling to a random entry, or removes it.
+func (p *pair) moveCeiling(t *rapid.T) {
 	if p.follower == nil {
 		return
 	}
@@ -47,7 +47,7 @@ func (p *pair) raise(t *rapid.T) {
 		if len(numbers) > 0 && rapid.Bool().Draw(t, "among") {
 			ceiling = rapid.SampledFrom(numbers).Draw(t, "entry").Seq
 		}
-		p.upTo = max(p.upTo, ceiling) // logged ahead
+		p.upTo = max(p.upTo, ceiling) // logged in advance
 	}
 	p.m.begin()
 	p.q.SetCeiling(p.now, ceiling, &p.fx)
@@ -57,7 +57,7 @@ func (p *pair) raise(t *rapid.T) {
 	p.effects(t)
 }
 
-// endLetters has some dead letters arrive elsewhere.
+// endLetters completes some of the pending dead-lettered messages.
 func (p *pair) endLetters(t *rapid.T) {
 	if len(p.letters) == 0 {
 		return
@@ -75,7 +75,7 @@ func (p *pair) endLetters(t *rapid.T) {
 	p.effects(t)
 }
 
-// failover has the copy lead, and the queue follow it.
+// failover swaps the roles of leader and follower.
 func (p *pair) failover(t *rapid.T) {
 	if p.follower == nil || rapid.IntRange(0, 2).Draw(t, "really") > 0 {
 		return
@@ -83,14 +83,14 @@ func (p *pair) failover(t *rapid.T) {
 	var fx Effects
 	p.q.Follow(&fx)
 	if len(fx.Cancelled) != len(p.m.all) || len(fx.Release)+len(fx.Settled) > 0 {
-		t.Fatalf("the old leader gave up %+v", fx)
+		t.Fatalf("the old leader released %+v", fx)
 	}
 	old := p.q
 	p.upTo = max(p.upTo, old.Delivered())
 	p.failoverTo(p.follower, p.upTo)
 	p.follower = old
 	var has, had []uint64
-	deliveries := map[uint64]uint16{} // of a classic queue only those that this copy saw
+	deliveries := map[uint64]uint16{} // a classic queue counts only this replica's deliveries
 	for e := range p.q.Entries() {
 		has = append(has, e.Seq)
 		deliveries[e.Seq] = e.Deliveries
@@ -108,10 +108,10 @@ func (p *pair) failover(t *rapid.T) {
 		for i < min(len(has), len(had)) && has[i] == had[i] {
 			i++
 		}
-		t.Fatalf("the copy has %d entries, the queue had %d; the first difference is at %d: %x and %x", len(has), len(had), i, has[i:], had[i:])
+		t.Fatalf("the follower has %d entries, the queue had %d; the first difference is at %d: %x and %x", len(has), len(had), i, has[i:], had[i:])
 	}
 	entries, _ := p.recovered()
-	for i := range entries { // what may have been delivered is below seen
+	for i := range entries { // entries that may have been delivered are below seen
 		entries[i].Deliveries = deliveries[entries[i].Seq]
 		if e := p.log[entries[i].Seq]; e.Flags&store.FlagRedelivered == 0 {
 			entries[i].Flags = 0
@@ -130,12 +130,12 @@ func (p *pair) failover(t *rapid.T) {
 	p.effects(t)
 }
 
-// Operations of testdata/mirrored.txt, see scriptOps.
+// The operations for testdata/mirrored.txt follow; see scriptOps.
 
 func opMirrored(s *script, o options) []string {
 	s.q.Lead(uint64(o.num("lead", 1))<<40|1, uint64(o.num("seen", 0)))
 	s.q.LogAll(true)
-	return said("next is %d", s.q.NextSeq())
+	return output("next is %d", s.q.NextSeq())
 }
 
 func opCeiling(s *script, o options) []string {
@@ -144,10 +144,10 @@ func opCeiling(s *script, o options) []string {
 		ceiling = NoCeiling
 	}
 	s.q.SetCeiling(s.now, ceiling, &s.fx)
-	return said("held: %t", s.q.Held())
+	return output("held: %t", s.q.Held())
 }
 
-// numbers reads NAME... as ranges of entries.
+// numbers parses NAME... into ranges of entries.
 func (s *script) numbers(o options) []store.Range {
 	var f Effects
 	for e := range s.q.Entries() {
@@ -160,7 +160,7 @@ func (s *script) numbers(o options) []store.Range {
 
 func opEndLetters(s *script, o options) []string {
 	s.q.EndLetters(s.numbers(o), &s.fx)
-	return said("%d left", s.q.Letters())
+	return output("%d left", s.q.Letters())
 }
 
 func opRestored(s *script, o options) []string {

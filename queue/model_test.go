@@ -9,31 +9,31 @@ import (
 	"amqpd/store"
 )
 
-// model is a queue as one would write it without any regard for speed: slices
-// that are sorted and searched. It follows the reference, not the code.
+// model is a naive queue built from sorted slices. It is written from the specification, not from the
+// implementation.
 type model struct {
 	s       policy.Settings
 	durable bool
 	ready   []*modelMessage
 	unacked []*modelMessage
-	age     int              // of the next arrival
-	line    []*modelConsumer // those who can take something, in turn
+	age     int              // arrival number of the next message
+	line    []*modelConsumer // consumers that can take a message, in round-robin order
 	all     []*modelConsumer
-	active  *Consumer // of single active consumer
+	active  *Consumer // the single active consumer
 	idle    int64
 
-	// Of a queue with copies, see mirrored_test.go. next is kept by who drives both.
+	// State of a replicated queue; see mirrored_test.go. The test driver maintains next.
 	logAll              bool
 	keepsLetters        bool
 	next, ceiling, seen uint64
-	letters             []*modelMessage // dead, and entries still
-	limitsDue           bool            // limits are to be enforced when the ceiling rises
+	letters             []*modelMessage // dead-lettered messages that are still entries
+	limitsDue           bool            // enforce the limits when the ceiling advances
 
-	// reached is behind the last number that was delivered; passed was the next one when something was
-	// delivered that has none.
+	// reached is one past the last delivered sequence number. passed is the value of next at the last
+	// delivery of a message that had no sequence number.
 	reached, passed uint64
 
-	// What the last operation did.
+	// Results of the last operation.
 	delivered, dead []string
 	released        []store.Pos
 }
@@ -42,16 +42,16 @@ type modelMessage struct {
 	Message
 	seq               uint64
 	level, age, count int
-	deadline          int64 // 0: none
+	deadline          int64 // 0 means none
 	redelivered       bool
 	with              *modelConsumer
 }
 
 type modelConsumer struct {
 	c       *Consumer
-	gate    *tokens // its own copy
+	gate    *tokens // separate from the real consumer's gate
 	unacked int
-	closed  bool // found its gate closed
+	closed  bool // blocked by its gate
 }
 
 func (m *model) quorum() bool { return m.s.Kind == policy.Quorum }
@@ -67,8 +67,8 @@ func (m *model) sort() {
 	})
 }
 
-// gone ends a message.
-func (m *model) gone(msg *modelMessage, why string) {
+// finish removes a message for good.
+func (m *model) finish(msg *modelMessage, why string) {
 	if why != "" && m.s.DeadLetter {
 		m.dead = append(m.dead, fmt.Sprintf("%d:%s", msg.Pos, why))
 		if m.keepsLetters {
@@ -87,7 +87,7 @@ func (m *model) expire(now int64) {
 			if i < 0 || m.ready[i].deadline == 0 || m.ready[i].deadline > now {
 				break
 			}
-			m.gone(m.ready[i], "expired")
+			m.finish(m.ready[i], "expired")
 			m.ready = slices.Delete(m.ready, i, i+1)
 		}
 	}
@@ -104,18 +104,18 @@ func (m *model) over(length int, bytes int64) bool {
 	return m.s.MaxLength >= 0 && int64(length) > m.s.MaxLength || m.s.MaxBytes >= 0 && bytes > m.s.MaxBytes
 }
 
-// held says that the next message is above the ceiling.
+// held reports whether the ceiling blocks the next message.
 func (m *model) held() bool { return len(m.ready) > 0 && m.ready[0].seq >= m.ceiling }
 
 func (m *model) dropHead() bool {
 	dropped := false
 	if m.held() && len(m.line) > 0 && m.over(len(m.ready), m.bytes()) {
-		m.limitsDue = true // until the ceiling rises
+		m.limitsDue = true // postponed until the ceiling advances
 		return false
 	}
 	if m.s.Overflow == policy.DropHead || m.s.Overflow == policy.RejectPublishDLX && m.quorum() {
 		for len(m.ready) > 0 && m.over(len(m.ready), m.bytes()) {
-			m.gone(m.ready[0], "maxlen")
+			m.finish(m.ready[0], "maxlen")
 			m.ready = m.ready[1:]
 			dropped = true
 		}
@@ -133,8 +133,8 @@ func (m *model) refuses(size uint32) bool {
 	return m.over(len(m.ready)+1, m.bytes()+int64(size))
 }
 
-// turn is who gets a message now: the first of the highest priority in the line
-// whose gate is open. The others leave the line.
+// turn returns the first waiting consumer of the highest priority whose gate is open. Consumers found
+// with a closed gate stop waiting.
 func (m *model) turn() *modelConsumer {
 	for len(m.line) > 0 {
 		best := m.line[0]
@@ -162,7 +162,7 @@ func (m *model) hand(msg *modelMessage, mc *modelConsumer) {
 		fmt.Sprintf("%s<-%d redelivered=%t count=%d", mc.c.Tag, msg.Pos, msg.redelivered || msg.seq < m.seen, msg.count))
 	m.leave(mc)
 	if mc.c.NoAck {
-		m.gone(msg, "")
+		m.finish(msg, "")
 	} else {
 		msg.with = mc
 		m.unacked = append(m.unacked, msg)
@@ -173,7 +173,7 @@ func (m *model) hand(msg *modelMessage, mc *modelConsumer) {
 	}
 }
 
-// reach notes a delivery.
+// reach records a delivery.
 func (m *model) reach(msg *modelMessage) {
 	if msg.seq == NoCeiling {
 		m.passed = m.next
@@ -182,8 +182,8 @@ func (m *model) reach(msg *modelMessage) {
 	}
 }
 
-// takeBack marks those of the messages that no consumer got which later ones have overtaken.
-func (m *model) takeBack(unsent []*modelMessage) {
+// undoDeliveries marks unsent messages as redelivered if a later message has been delivered.
+func (m *model) undoDeliveries(unsent []*modelMessage) {
 	slices.SortFunc(unsent, func(a, b *modelMessage) int { return cmp.Compare(b.seq, a.seq) })
 	for i, x := range unsent {
 		if x.seq+1 != m.reached || x.seq < m.passed {
@@ -207,7 +207,7 @@ func (mc *modelConsumer) full(m *model) bool {
 func (m *model) dispatch(now int64) {
 	for len(m.ready) > 0 && len(m.line) > 0 {
 		if head := m.ready[0]; head.deadline != 0 && head.deadline <= now {
-			m.gone(head, "expired")
+			m.finish(head, "expired")
 			m.ready = m.ready[1:]
 			continue
 		}
@@ -246,7 +246,7 @@ func (m *model) publish(now int64, msg Message) Outcome {
 	if len(m.ready) == 0 {
 		if mc := m.turn(); mc != nil {
 			if mc.c.NoAck {
-				x.seq = NoCeiling // it never has a number
+				x.seq = NoCeiling // it never gets a sequence number
 			}
 			m.hand(x, mc)
 			return Accepted
@@ -298,7 +298,7 @@ func (m *model) take(mc *modelConsumer, ps []store.Pos) (taken []*modelMessage) 
 	return taken
 }
 
-// serves says whether mc is subscribed and not waiting for another to leave.
+// serves reports whether mc is subscribed and not on standby.
 func (m *model) serves(mc *modelConsumer) bool {
 	return slices.Contains(m.all, mc) && (!m.s.SingleActiveConsumer || mc.c == m.active)
 }
@@ -306,26 +306,26 @@ func (m *model) serves(mc *modelConsumer) bool {
 func (m *model) settle(now int64, mc *modelConsumer, ps []store.Pos, how Settlement) {
 	taken := m.take(mc, ps)
 	if how == Requeue {
-		m.giveBack(now, taken, nil, m.s.DeliveryLimit >= 0, false)
+		m.requeue(now, taken, nil, m.s.DeliveryLimit >= 0, false)
 		m.serve(now)
 		return
 	}
 	for _, x := range taken {
-		m.gone(x, map[Settlement]string{Ack: "", Discard: "rejected"}[how])
+		m.finish(x, map[Settlement]string{Ack: "", Discard: "rejected"}[how])
 	}
 	m.dispatch(now)
 }
 
-// giveBack puts what was outstanding back, in its old order. unsent are those that no
-// consumer got; with spare the delivery limit kills nothing.
-func (m *model) giveBack(now int64, taken []*modelMessage, unsent []store.Pos, front, spare bool) {
+// requeue puts outstanding messages back in their original order. unsent lists those that never
+// reached a consumer. If spare is set, the delivery limit is not enforced.
+func (m *model) requeue(now int64, taken []*modelMessage, unsent []store.Pos, front, spare bool) {
 	slices.SortStableFunc(taken, func(a, b *modelMessage) int {
 		if m.quorum() {
 			return b.level - a.level
 		}
 		return 0
 	})
-	m.takeBack(slices.DeleteFunc(slices.Clone(taken), func(x *modelMessage) bool { return !slices.Contains(unsent, x.Pos) }))
+	m.undoDeliveries(slices.DeleteFunc(slices.Clone(taken), func(x *modelMessage) bool { return !slices.Contains(unsent, x.Pos) }))
 	for _, x := range taken {
 		x.with = nil
 		if !slices.Contains(unsent, x.Pos) {
@@ -333,7 +333,7 @@ func (m *model) giveBack(now int64, taken []*modelMessage, unsent []store.Pos, f
 			x.count++
 			if m.quorum() && m.s.DeliveryLimit >= 0 && int64(x.count) > m.s.DeliveryLimit {
 				if !spare {
-					m.gone(x, "delivery_limit")
+					m.finish(x, "delivery_limit")
 					continue
 				}
 				x.count = int(m.s.DeliveryLimit)
@@ -352,7 +352,7 @@ func (m *model) giveBack(now int64, taken []*modelMessage, unsent []store.Pos, f
 	m.sort()
 }
 
-// serve goes on after something came back: limits count what nobody has room for.
+// serve resumes delivery after a requeue. Limits apply only to the messages that no consumer can take.
 func (m *model) serve(now int64) {
 	m.expire(now)
 	m.dispatch(now)
@@ -360,7 +360,7 @@ func (m *model) serve(now int64) {
 	m.enforce(now)
 }
 
-// enforce drops what is beyond the limits, if it has waited to be dropped.
+// enforce drops messages over the limits if that check was postponed.
 func (m *model) enforce(now int64) {
 	if m.limitsDue {
 		m.limitsDue = false
@@ -370,7 +370,7 @@ func (m *model) enforce(now int64) {
 	}
 }
 
-// end takes consumers out. The next single active one is known then.
+// end removes consumers and picks the next single active consumer.
 func (m *model) end(now int64, cs []*modelConsumer) {
 	active := len(m.all) > 0 && slices.ContainsFunc(cs, func(mc *modelConsumer) bool { return mc.c == m.active })
 	m.all = slices.DeleteFunc(m.all, func(x *modelConsumer) bool { return slices.Contains(cs, x) })
@@ -393,7 +393,7 @@ func (m *model) end(now int64, cs []*modelConsumer) {
 	}
 }
 
-// deadline is when somebody has to look: at the heads, and at x-expires.
+// due returns the time of the next required Tick, for message TTL or x-expires.
 func (m *model) due() int64 {
 	due, level := int64(0), -1
 	if m.s.Expires >= 0 && len(m.all) == 0 {

@@ -7,59 +7,58 @@ import (
 	"amqpd/store"
 )
 
-// A packed chunk says of each live entry how it differs from what the entry
-// before lets expect. In a queue that fills steadily that is mostly nothing: the
-// next message lies right behind the last one and is of the same kind.
+// packed is a chunk in which each live entry is stored as its difference from a prediction based
+// on the previous entry. In a steadily filled queue most differences are zero, because each
+// message directly follows the previous one in the store and has the same attributes.
 //
 //	+------------+----------------+----------------+-----+
 //	| 4 masks    | entry 0        | entry 1        | ... |   varints
 //	+------------+----------------+----------------+-----+
-//	  one for each column: bit n is set when live entry n has a difference
-//	  there; an entry is its differences, zigzag
+//	  one mask per column: bit n is set if live entry n differs in that
+//	  column; an entry is its non-zero differences, zigzag-encoded
 //
-//	column    is expected to be
-//	position  behind the body of the entry before, with the same gap as there
-//	size      that of the entry before
-//	expiry    that of the entry before
-//	rest      that of the entry before: deliveries<<16 | flags<<8 | level
+//	column    prediction
+//	position  end of the previous body, plus the previous gap
+//	size      as in the previous entry
+//	expiry    as in the previous entry
+//	rest      as in the previous entry: deliveries<<16 | flags<<8 | level
 //
-// Which places are live and ready is not in it; that stays with the chunk.
+// The live and ready bitmaps stay in the chunk.
 type packed []byte
 
 const (
 	columns = 4
-	// packedMax: a chunk that does not come out at half of what its slots take is left as
-	// it is.
+	// packedMax is half the size of a slot array. A chunk whose packed form would be larger stays
+	// unpacked.
 	packedMax = slotsPerChunk * 12
 )
 
-// outlook is what is expected of the next entry.
-type outlook struct {
+// predictor predicts the next entry from the previous ones.
+type predictor struct {
 	n    int // entries so far
 	pos  uint64
-	gap  uint64 // from the end of a body to the next message; it may be below 0 and wraps
+	gap  uint64 // from the end of one body to the next message; wraps around if negative
 	rest [columns - 1]int64
 }
 
-// position is where the next message should be.
-func (o *outlook) position() uint64 { return o.pos + uint64(o.rest[0]) + o.gap }
+// position returns the predicted store position of the next message.
+func (o *predictor) position() uint64 { return o.pos + uint64(o.rest[0]) + o.gap }
 
-// saw learns from an entry. rest is its size, its expiry and the rest.
-func (o *outlook) saw(pos uint64, rest *[columns - 1]int64) {
-	if o.n > 0 { // else there is no entry before
+// update records an entry. rest holds its size, expiry and rest columns.
+func (o *predictor) update(pos uint64, rest *[columns - 1]int64) {
+	if o.n > 0 { // the first entry has no predecessor
 		o.gap = pos - o.pos - uint64(o.rest[0])
 	}
 	o.n++
 	o.pos = pos
-	o.rest[0], o.rest[1], o.rest[2] = rest[0], rest[1], rest[2] // a wider copy would wait for the stores that made them
+	o.rest[0], o.rest[1], o.rest[2] = rest[0], rest[1], rest[2] // a wider copy would stall on the stores that wrote these values
 }
 
-// pack returns the entries of the places in live, or nil if that would save too
-// little.
+// pack encodes the entries in live. It returns nil if that would save too little.
 func pack(s *slots, live uint64) packed {
 	var buffer [columns*binary.MaxVarintLen64 + 2*packedMax]byte
 	var masks [columns]uint64
-	var o outlook
+	var o predictor
 	const head = columns * binary.MaxVarintLen64
 	p := buffer[head:head]
 	for left := live; left != 0; left &= left - 1 {
@@ -79,7 +78,7 @@ func pack(s *slots, live uint64) packed {
 				p = binary.AppendVarint(p, d)
 			}
 		}
-		o.saw(uint64(e.pos), &rest)
+		o.update(uint64(e.pos), &rest)
 	}
 	h := buffer[:0]
 	for _, m := range masks {
@@ -93,15 +92,14 @@ func pack(s *slots, live uint64) packed {
 	return all
 }
 
-// unpack writes the entries of the places in live, which are those that pack was
-// given, to s.
+// unpack decodes the entries into s. live must be the bitmap that was passed to pack.
 func (p packed) unpack(s *slots, live uint64) {
 	var masks [columns]uint64
 	for i := range masks {
 		v, n := binary.Uvarint(p)
 		masks[i], p = v, p[n:]
 	}
-	var o outlook
+	var o predictor
 	for left := live; left != 0; left &= left - 1 {
 		pos, rest := o.position(), o.rest
 		if masks[0]>>o.n&1 != 0 {
@@ -114,13 +112,13 @@ func (p packed) unpack(s *slots, live uint64) {
 				rest[i], p = rest[i]+d, p[n:]
 			}
 		}
-		o.saw(pos, &rest)
+		o.update(pos, &rest)
 		s[lowest(left)&slotMask] = entry{
 			pos: store.Pos(pos), size: uint32(rest[0]), expiry: rest[1],
 			deliveries: uint16(rest[2] >> 16), flags: entryFlags(rest[2] >> 8), level: uint8(rest[2]),
 		}
 	}
 	if len(p) != 0 || o.n != bits.OnesCount64(live) {
-		panic("BUG: queue: a packed chunk is not what was packed")
+		panic("BUG: queue: a packed chunk does not match its live bitmap")
 	}
 }

@@ -6,9 +6,8 @@ import (
 	"amqpd/store"
 )
 
-// Peek yields the ready entries in the order in which they would be delivered,
-// without taking them. Priority is the level of the entry; entries that are not
-// logged are yielded too. The queue must not change meanwhile.
+// Peek yields the ready entries, logged or not, in delivery order without removing them. Priority is
+// the entry's level. The queue must not change during the iteration.
 func (q *Queue) Peek() iter.Seq[store.Entry] {
 	return func(yield func(store.Entry) bool) {
 		if q.ring.ready == 0 {
@@ -22,8 +21,8 @@ func (q *Queue) Peek() iter.Seq[store.Entry] {
 	}
 }
 
-// Entries yields everything the queue holds, ready and unacknowledged, in the
-// order of Seq. The queue must not change meanwhile.
+// Entries yields all entries, ready and unacknowledged, in Seq order. The queue must not change during
+// the iteration.
 func (q *Queue) Entries() iter.Seq[store.Entry] {
 	return func(yield func(store.Entry) bool) {
 		q.ring.each(func(c *chunk) uint64 { return c.live }, anyLevel, yield)
@@ -32,8 +31,8 @@ func (q *Queue) Entries() iter.Seq[store.Entry] {
 
 const anyLevel = -1
 
-// each yields the entries of a level that are in the set of their chunk, in the
-// order of Seq, until yield returns false; then it does too.
+// each yields, in Seq order, the entries of a level that set selects from each chunk. It stops and
+// returns false if yield returns false.
 func (r *ring) each(set func(*chunk) uint64, level int, yield func(store.Entry) bool) bool {
 	var spare slots
 	for i := r.first; i < len(r.dir); i++ {
@@ -59,9 +58,8 @@ func (r *ring) each(set func(*chunk) uint64, level int, yield func(store.Entry) 
 	return true
 }
 
-// Browse yields what the queue holds from sequence number from on, in the order
-// of Seq, and whether it is ready or with a consumer. The queue must not change
-// meanwhile.
+// Browse yields each entry, and whether it is ready, in Seq order starting at from. The queue must not
+// change during the iteration.
 func (q *Queue) Browse(from uint64) iter.Seq2[store.Entry, bool] {
 	return func(yield func(store.Entry, bool) bool) {
 		r := &q.ring
@@ -82,8 +80,7 @@ func (q *Queue) Browse(from uint64) iter.Seq2[store.Entry, bool] {
 	}
 }
 
-// BrowseBack is Browse downwards: from sequence number from, or the newest
-// entry if from is 0, to the oldest.
+// BrowseBack is like Browse in descending order. If from is 0, it starts at the newest entry.
 func (q *Queue) BrowseBack(from uint64) iter.Seq2[store.Entry, bool] {
 	return func(yield func(store.Entry, bool) bool) {
 		r := &q.ring

@@ -2,28 +2,27 @@ package queue
 
 import "math/bits"
 
-// levels keeps the delivery order of a queue with priorities: higher levels
-// first, by sequence number inside a level (amqp-behaviour §5.9). A quorum
-// queue has two levels, the upper one for what came back (quorum.go).
+// levels keeps the delivery order of a priority queue: higher levels first, and by sequence number
+// within a level (amqp-behaviour §5.9). A quorum queue has two levels and uses the upper one for
+// requeued messages (quorum.go).
 //
-// The entries themselves are in the ring, in which all levels share the
-// sequence numbers.
+// The entries themselves are in the ring, where all levels share one range of sequence numbers.
 type levels struct {
-	at   []*level  // nil: the level was never used
-	busy [4]uint64 // bit l: level l has a ready entry
+	at   []*level  // nil for a level that was never used
+	busy [4]uint64 // bit l is set if level l has a ready entry
 }
 
-// level is the order of the ready entries of one level. Invariant: all in behind
-// are before all in waiting, since deliveries are made in order.
+// level orders the ready entries of one priority. Invariant: every number in behind is smaller than
+// every number in waiting, since deliveries are made in order.
 type level struct {
 	waiting fifo // never delivered
-	behind  heap // came back from a consumer, or were withheld until the head was past them
-	stale   int  // of behind, withheld; between levels.withhold and mend
+	behind  heap // requeued, or reinstated after the head had passed them
+	stale   int  // withheld entries still in behind, until reorder removes them
 }
 
 func newLevels(n int) *levels { return &levels{at: make([]*level, n)} }
 
-// level is level l, about to have something ready.
+// level returns level l, creating it if necessary, and marks it busy.
 func (ls *levels) level(l uint8) *level {
 	if ls.at[l] == nil {
 		ls.at[l] = new(level)
@@ -32,11 +31,11 @@ func (ls *levels) level(l uint8) *level {
 	return ls.at[l]
 }
 
-// put adds a number larger than any before.
+// put appends seq, which must be larger than all earlier numbers, to level l.
 func (ls *levels) put(l uint8, seq uint64) { ls.level(l).waiting.push(seq) }
 
-// back adds the number of an entry that came back, at its old place. Only one
-// that was withheld has something of waiting before it.
+// back returns a requeued entry to its original position. Only a withheld entry can belong after the
+// front of waiting.
 func (ls *levels) back(l uint8, seq uint64) {
 	at := ls.level(l)
 	if !at.waiting.empty() && seq > at.waiting.front() {
@@ -46,7 +45,7 @@ func (ls *levels) back(l uint8, seq uint64) {
 	at.behind.push(seq)
 }
 
-// head is the first number of a level. REQUIRES: the level is busy.
+// head returns the first sequence number of a level. REQUIRES: the level is busy.
 func (ls *levels) head(l int) uint64 {
 	at := ls.at[l]
 	if len(at.behind) > 0 {
@@ -68,7 +67,7 @@ func (ls *levels) pop(l int) {
 	}
 }
 
-// under is the highest busy level below l, -1 when there is none.
+// under returns the highest busy level below l, or -1 if there is none.
 func (ls *levels) under(l int) int {
 	if l <= 0 {
 		return -1
@@ -84,7 +83,7 @@ func (ls *levels) under(l int) int {
 	return word<<6 + 63 - bits.LeadingZeros64(set)
 }
 
-// top is the level to deliver from. REQUIRES: ready > 0.
+// top returns the level to deliver from. REQUIRES: ready > 0.
 func (r *ring) top() int {
 	if r.levels == nil {
 		return 0
@@ -92,7 +91,7 @@ func (r *ring) top() int {
 	return r.levels.under(len(r.levels.at))
 }
 
-// under is the highest level below l with a ready entry, -1 when there is none.
+// under returns the highest level below l that has a ready entry, or -1 if there is none.
 func (r *ring) under(l int) int {
 	if r.levels == nil {
 		return -1
@@ -100,7 +99,7 @@ func (r *ring) under(l int) int {
 	return r.levels.under(l)
 }
 
-// head finds the first ready entry of a level that has one, and touches its chunk.
+// head returns the first ready entry of a non-empty level and unpacks its chunk.
 func (r *ring) head(level int) (c *chunk, slot uint64) {
 	if r.levels != nil {
 		seq := r.levels.head(level)
@@ -117,12 +116,12 @@ func (r *ring) head(level int) (c *chunk, slot uint64) {
 	return c, lowest(c.ready)
 }
 
-// has says whether level l has a ready entry.
+// has reports whether level l has a ready entry.
 func (ls *levels) has(l int) bool { return ls.busy[l>>6]>>(l&63)&1 != 0 }
 
-// disorder forgets the order of what is ready: nothing is from now on. The
-// caller clears the chunks.
-func (r *ring) disorder() {
+// clearOrder empties the delivery order and sets the ready count to 0. The caller must clear the ready
+// bitmaps of the chunks.
+func (r *ring) clearOrder() {
 	r.ready = 0
 	r.behind = slim(r.behind)
 	if r.levels != nil {

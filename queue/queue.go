@@ -7,73 +7,73 @@ import (
 	"amqpd/store"
 )
 
-// The errors of Subscribe.
+// Errors returned by Subscribe.
 var (
-	// ErrExclusive: 403, RES(queue) in exclusive use (amqp-behaviour §5.4).
+	// ErrExclusive means that an exclusive consumer conflicts with another consumer. The broker
+	// answers with 403 (amqp-behaviour §5.4).
 	ErrExclusive = errors.New("queue in exclusive use")
-	// ErrDeleted: the queue was deleted between finding and locking it.
+	// ErrDeleted means that the queue was deleted after the caller looked it up and before it took the
+	// lock.
 	ErrDeleted = errors.New("queue is deleted")
 )
 
-// Queue is one queue. It is not safe for concurrent use: the broker calls it
-// under the mutex that it keeps beside the queue, performs the Effects, and
-// never calls it from a Gate.
+// Queue is the state of one queue. It is not safe for concurrent use: the broker calls it under a
+// per-queue mutex, performs the Effects, and never calls it from a Gate.
 //
-// Wherever a method takes the time, it is unix milliseconds, and it must not
-// run backwards by more than the error that one accepts in deadlines.
+// All times are Unix milliseconds. If the clock goes backwards, deadlines are late by the same amount.
 type Queue struct {
 	id           uint64
 	durable      bool
 	deleted      bool
-	singleActive bool  // one consumer is served at a time
-	kind         *kind // row of the table
+	singleActive bool  // only one consumer at a time gets messages
+	kind         *kind // element of kinds
 
 	rules rules
 	ring  ring
 
-	readyBytes   int64 // bytes of bodies that wait
-	unackedBytes int64 // bytes of bodies with consumers, without dead letters
+	readyBytes   int64 // total body size of ready messages
+	unackedBytes int64 // total body size of unacknowledged messages, excluding dead-lettered ones
 	parked       int   // see Park
 	parkedBytes  int64
-	loggedCount  int // entries that Persist named and Settled did not yet
+	loggedCount  int // entries listed in Persist and not yet in Settled
 	loggedBytes  int64
 	limitsLater  bool   // see DeferLimits
-	limitsDue    bool   // there may be more than the limits allow, for EnforceLimits
-	deadlines    bool   // since the ring was last empty an entry had a deadline
-	horizon      uint64 // what Effects.Delivered said last
-	handed       uint64 // behind the last delivered entry that needs no horizon: the log has it as delivered, or not at all
-	reached      uint64 // behind the last entry that was delivered, see takeBack
-	passed       uint64 // entries before it came before a message that was delivered and never was one
+	limitsDue    bool   // the limits may be exceeded, so EnforceLimits must check
+	deadlines    bool   // some entry has had a deadline since the ring was last empty
+	horizon      uint64 // last value of Effects.Delivered
+	handed       uint64 // one past the last delivered entry that is unlogged or was logged as delivered
+	reached      uint64 // one past the last delivered entry; see undoDeliveries
+	passed       uint64 // ring.next at the last delivery of a message that never became an entry
 
-	// These are for a queue with copies elsewhere, see mirrored.go.
-	ceiling uint64 // entries from here on are not delivered
-	seen    uint64 // entries before it are marked when they are delivered
+	// State of a replicated queue; see mirrored.go.
+	ceiling uint64 // entries at or above it are not delivered
+	seen    uint64 // entries below it are delivered as redelivered
 	logAll  bool
 
-	keepsLetters bool
-	departed     uint64 // see Depart
-	letters      int    // of the unacknowledged entries, those that are dead, see KeepLetters
-	letterBytes  int64  // bytes of their bodies
+	keepsDeadLetters bool
+	departed         uint64 // see Depart
+	deadLetters      int    // number of dead-lettered entries; see KeepLetters
+	deadLetterBytes  int64  // their total body size
 
-	line      rotation    // who is served, in which order
-	consumers []*Consumer // all of them, by age
-	exclusive *Consumer   // keeps all others out
-	active    *Consumer   // of single active consumer
-	idleSince int64       // when the queue was last used, for x-expires; 0: not known
+	rotation  rotation    // decides which consumer is served next
+	consumers []*Consumer // all consumers, oldest first
+	exclusive *Consumer   // the exclusive consumer, or nil
+	active    *Consumer   // the single active consumer, or nil
+	idleSince int64       // time of last use, for x-expires; 0 if unknown
 
 	counts Counts
 }
 
-// rules is what Configure may change.
+// rules holds the settings that Configure can change.
 type rules struct {
-	ttl           int64 // ms, -1: none
-	expires       int64 // ms, -1: none
-	maxLength     int64 // -1: none
-	maxBytes      int64 // -1: none
-	deliveryLimit int64 // -1: none
+	ttl           int64 // in ms; -1 means none
+	expires       int64 // in ms; -1 means none
+	maxLength     int64 // -1 means no limit
+	maxBytes      int64 // -1 means no limit
+	deliveryLimit int64 // -1 means no limit
 	limited       bool  // maxLength or maxBytes is set
-	rejects       bool  // a publish to a full queue is refused, else the head is dropped
-	rejectsToDLX  bool  // and dead-lettered when refused
+	rejects       bool  // a full queue refuses publishes instead of dropping its head
+	rejectsToDLX  bool  // refused messages are also dead-lettered
 	deadLetter    bool  // there is a dead-letter exchange
 }
 
@@ -83,7 +83,7 @@ func (k *kind) rules(s *policy.Settings) rules {
 		deliveryLimit: -1, deadLetter: s.DeadLetter,
 	}
 	if k.moves {
-		r.deliveryLimit = min(s.DeliveryLimit, 1<<16-2) // entries count no further
+		r.deliveryLimit = min(s.DeliveryLimit, 1<<16-2) // entry.deliveries has 16 bits
 	}
 	r.limited = r.maxLength >= 0 || r.maxBytes >= 0
 	switch s.Overflow {
@@ -96,13 +96,12 @@ func (k *kind) rules(s *policy.Settings) rules {
 	return r
 }
 
-// New returns an empty queue. The id is the one under which the store knows it;
-// durable says whether persistent messages are to be logged. Kind, MaxPriority
-// and SingleActiveConsumer are fixed here, Configure can change the rest. The
-// caller follows up with Restore, if there is something, and with Touch, which
-// starts the clock of x-expires.
+// New returns an empty queue. id identifies the queue in the store, and durable says whether
+// persistent messages are logged. Kind, MaxPriority and SingleActiveConsumer are fixed; Configure can
+// change the other settings. The caller then calls Restore if there are recovered entries, and Touch
+// to start the x-expires timer.
 //
-// It panics for a kind that it does not keep, see Keeps.
+// New panics if Keeps is false for the kind.
 func New(id uint64, durable bool, s policy.Settings) *Queue {
 	if !Keeps(s.Kind) {
 		panic("BUG: queue: a " + s.Kind.String() + " queue is not kept by this package")
@@ -120,19 +119,19 @@ func New(id uint64, durable bool, s policy.Settings) *Queue {
 	return q
 }
 
-// Restore puts back what the log knows after a start: entries in the order of
-// their Seq, and the next Seq to use. Each entry owns one reference to its Pos.
-// It is called before anything else, for a long queue several times, with some
-// of the entries each, which are not kept, and for a copy that follows as long as
-// it does; limits apply from the next operation on, Configure makes them apply at
-// once.
+// Restore adds entries recovered from the store, which must be in Seq order, and sets the next Seq to
+// use. Each entry owns one reference to its Pos. Restore does not retain the slice.
+//
+// It must be called before any other operation, and may be called repeatedly to load a long queue in
+// batches. A follower also uses it to receive entries. Limits apply from the next operation on; call
+// Configure to apply them immediately.
 func (q *Queue) Restore(entries []store.Entry, next uint64) {
 	for i := range entries {
 		r := &entries[i]
 		if r.Seq < q.ring.next {
 			panic("BUG: queue: recovered entries are not in order")
 		}
-		if i == 0 || r.Seq != q.ring.next || r.Seq&slotMask == 0 { // else it follows a ready entry of its chunk
+		if i == 0 || r.Seq != q.ring.next || r.Seq&slotMask == 0 { // no jump is needed after a ready entry in the same chunk
 			q.ring.jump(r.Seq)
 		}
 		e := q.ring.push(min(r.Priority, q.topLevel()), true)
@@ -145,9 +144,8 @@ func (q *Queue) Restore(entries []store.Entry, next uint64) {
 	q.ring.jump(max(q.ring.next, next))
 }
 
-// Configure applies changed settings (amqp-behaviour §9.1): limits drop at
-// once, x-expires starts anew when it changed, the time to live is that of
-// messages enqueued from now on.
+// Configure applies changed settings (amqp-behaviour §9.1). Length limits are enforced immediately, a
+// changed x-expires restarts its timer, and a new TTL applies only to messages enqueued afterwards.
 func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	if q.deleted {
 		return
@@ -163,38 +161,35 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	}
 }
 
-// Message is a message as offered to a queue. With Publish goes one reference
-// to Pos.
+// Message describes a message offered to a queue. Publish takes over one reference to Pos.
 type Message struct {
-	Pos         store.Pos // where its bytes are
-	TTL         int64     // its expiration property, ms; -1: none
-	Size        uint32    // bytes of the body
-	Priority    uint8     // its priority property; absent: 0
+	Pos         store.Pos // position in the message store
+	TTL         int64     // expiration property in ms; -1 means none
+	Size        uint32    // body size in bytes
+	Priority    uint8     // priority property; 0 if absent
 	Persistent  bool      // delivery mode 2
-	Redelivered bool      // a consumer may have seen it, though not from this queue object
-	Elsewhere   bool      // it stays where it comes from if it is refused: it does not die here
+	Redelivered bool      // it may have been delivered before it reached this Queue
+	Elsewhere   bool      // the sender keeps it if it is refused, so it is not dead-lettered here
 }
 
-// Outcome is what became of a published message, and of the reference that came
-// with it.
+// Outcome is the result of Publish. It also determines who owns the message's reference.
 type Outcome uint8
 
 const (
-	// Accepted: the queue has the message, or it is past the queue already:
-	// delivered, expired, dropped, dead-lettered. It is confirmed. The reference
-	// went to the queue and comes back through Effects.
+	// Accepted means that the message is to be confirmed. It is in the queue or has already been
+	// delivered, expired, dropped or dead-lettered. The queue owns the reference and returns it
+	// through Effects.
 	Accepted Outcome = iota
-	// Refused: the queue is full and refuses (amqp-behaviour §4.5); basic.nack.
-	// The reference is still the caller's.
+	// Refused means that the queue is full and the publish is to be nacked (amqp-behaviour §4.5). The
+	// caller still owns the reference.
 	Refused
-	// RefusedDead: as Refused, but the message goes to the dead-letter exchange:
-	// the last element of Effects.DeadLetter owns the reference now.
+	// RefusedDead is like Refused, but the message is also dead-lettered. The last element of
+	// Effects.DeadLetter owns the reference.
 	RefusedDead
 )
 
-// Publish puts a message into the queue, or hands it to a consumer that is
-// ready. A deleted queue accepts it and gives the reference back
-// (amqp-behaviour §5.2: queue deleted before confirm).
+// Publish enqueues a message or hands it to a waiting consumer. A deleted queue accepts the message
+// and releases its reference (amqp-behaviour §5.2: queue deleted before confirm).
 func (q *Queue) Publish(now int64, m Message, fx *Effects) Outcome {
 	if q.deleted {
 		fx.Release = append(fx.Release, m.Pos)
@@ -207,8 +202,8 @@ func (q *Queue) Publish(now int64, m Message, fx *Effects) Outcome {
 		return q.refuse(m, fx)
 	}
 	q.counts.Published++
-	if q.ring.ready == 0 { // whatever the ceiling is: no follower has it yet
-		if c := q.line.next(); c != nil {
+	if q.ring.ready == 0 { // the ceiling does not apply, since no follower has the message yet
+		if c := q.rotation.next(); c != nil {
 			q.handOver(now, c, &m, fx)
 			return Accepted
 		}
@@ -217,12 +212,12 @@ func (q *Queue) Publish(now int64, m Message, fx *Effects) Outcome {
 	return Accepted
 }
 
-// enqueue stores a message for which nobody is ready. It may be dropped or
-// expired before it is logged, and then it never is, unless it must be found in
-// the log until it has arrived elsewhere.
+// enqueue stores a message that no consumer can take now. A message that is dropped or expires
+// immediately is not logged, unless the queue has a dead-letter exchange: then the store must have it
+// until it has been republished.
 func (q *Queue) enqueue(now int64, m *Message, fx *Effects) {
 	seq := q.ring.next
-	e := q.place(now, m, true)
+	e := q.appendEntry(now, m, true)
 	expiry := e.expiry
 	q.readyBytes += int64(m.Size)
 	logs := q.logs(m)
@@ -230,7 +225,7 @@ func (q *Queue) enqueue(now int64, m *Message, fx *Effects) {
 		q.log(e, seq, 0, fx)
 	}
 	gone := q.dropOverflow(fx)
-	if gone || expiry != 0 && expiry <= now { // a new head, or a time to live of 0
+	if gone || expiry != 0 && expiry <= now { // the head changed, or the TTL is 0
 		gone = q.expireHeads(now, fx) || gone
 	}
 	if gone {
@@ -241,11 +236,11 @@ func (q *Queue) enqueue(now int64, m *Message, fx *Effects) {
 	}
 }
 
-// logs says whether a message is to be logged when it has a place.
+// logs reports whether m must be logged when it becomes an entry.
 func (q *Queue) logs(m *Message) bool { return q.durable && m.Persistent || q.logAll }
 
-// place gives a message a place at the end.
-func (q *Queue) place(now int64, m *Message, ready bool) *entry {
+// appendEntry adds an entry for m at the tail.
+func (q *Queue) appendEntry(now int64, m *Message, ready bool) *entry {
 	e := q.ring.push(q.level(m.Priority), ready)
 	e.pos, e.size, e.deliveries = m.Pos, m.Size, 0
 	e.expiry, e.flags = 0, 0
@@ -259,7 +254,7 @@ func (q *Queue) place(now int64, m *Message, ready bool) *entry {
 	return e
 }
 
-// log asks for e to be logged, with flags beyond its own.
+// log lists e in fx.Persist, with flags added to its own.
 func (q *Queue) log(e *entry, seq uint64, flags uint8, fx *Effects) {
 	e.flags |= flagLogged
 	q.counts.Logged++
@@ -270,7 +265,7 @@ func (q *Queue) log(e *entry, seq uint64, flags uint8, fx *Effects) {
 	r.Flags |= flags
 }
 
-// level is the level of a message with a priority (amqp-behaviour §5.9).
+// level returns the level for a message priority (amqp-behaviour §5.9).
 func (q *Queue) level(priority uint8) uint8 {
 	if !q.kind.priorities || q.ring.levels == nil {
 		return 0
@@ -285,7 +280,7 @@ func (q *Queue) topLevel() uint8 {
 	return uint8(len(q.ring.levels.at) - 1)
 }
 
-// trim closes a removal of entries from the ring.
+// trim cleans up after entries have been removed from the ring.
 func (q *Queue) trim() {
 	q.ring.trim()
 	if q.ring.live == 0 {

@@ -23,8 +23,7 @@ func mustPanic(t *testing.T, want string, f func()) {
 	f()
 }
 
-// TestKinds holds the table to the kinds of package policy: a stream is not
-// kept here, and no row is empty.
+// TestKinds checks the kinds table against package policy: streams are excluded and no row is empty.
 func TestKinds(t *testing.T) {
 	for k, want := range map[policy.Kind]bool{policy.Classic: true, policy.Quorum: true, policy.Stream: false} {
 		if Keeps(k) != want {
@@ -37,8 +36,8 @@ func TestKinds(t *testing.T) {
 	mustPanic(t, "BUG: queue: a stream queue", func() { New(1, true, policy.NewSettings(policy.Stream)) })
 }
 
-// TestDefaultPrefetch: 0 is no limit on a classic queue and 2000 on a quorum
-// queue (amqp-behaviour §2.1); without acknowledgement there is none.
+// TestDefaultPrefetch checks that prefetch 0 means unlimited on a classic queue and 2000 on a quorum
+// queue (amqp-behaviour §2.1), and that no-ack consumers have no limit.
 func TestDefaultPrefetch(t *testing.T) {
 	for _, test := range []struct {
 		kind     policy.Kind
@@ -71,8 +70,8 @@ func TestReasonNames(t *testing.T) {
 	}
 }
 
-// TestBlockedConsumersCostNothing: 10,000 consumers whose gate is closed are
-// asked once each and then not again until they are woken.
+// TestBlockedConsumersCostNothing checks that the closed gates of 10,000 consumers are called once
+// each, and not again until the consumers are woken.
 func TestBlockedConsumersCostNothing(t *testing.T) {
 	q, fx, asked := New(1, false, classic()), &Effects{}, 0
 	for range 10_000 {
@@ -96,8 +95,8 @@ type gateFunc func() bool
 
 func (f gateFunc) Take() bool { return f() }
 
-// TestExpiresUntouched: after a start nobody may have touched the queue; its
-// clock then starts at the first Tick, which Deadline asks for at once.
+// TestExpiresUntouched checks that a queue that was never touched asks for an immediate Tick, which
+// starts its x-expires timer.
 func TestExpiresUntouched(t *testing.T) {
 	s := classic()
 	s.Expires = 500
@@ -114,8 +113,8 @@ func TestExpiresUntouched(t *testing.T) {
 	}
 }
 
-// TestRestoreClamps: a level beyond those that the queue has now counts as the
-// highest, and numbers go on where the log says.
+// TestRestoreClamps checks that a recovered level above the queue's maximum is clamped, and that
+// numbering continues from the recovered value.
 func TestRestoreClamps(t *testing.T) {
 	q, fx := New(1, true, classic()), &Effects{}
 	q.Restore([]store.Entry{{Seq: 5, Pos: 50, Priority: 3}, {Seq: 200, Pos: 51}}, 1000)
@@ -138,27 +137,28 @@ func TestRestoreClamps(t *testing.T) {
 	})
 }
 
-// Dead letters that waited are messages like others for who follows, and for who leads then.
+// Parked dead-lettered messages become ordinary messages when the leader steps down, and stay so if it
+// leads again.
 func TestFollowForgetsParked(t *testing.T) {
 	s := classic()
 	s.MaxLength, s.Overflow = 1, policy.RejectPublish
 	q, fx := New(1, true, s), &Effects{}
 	q.Park(1, 10)
 	q.Follow(fx)
-	if n, octets := q.Parked(); n != 0 || octets != 0 {
-		t.Errorf("%d letters of %d octets are parked", n, octets)
+	if n, size := q.Parked(); n != 0 || size != 0 {
+		t.Errorf("%d messages of %d bytes are parked", n, size)
 	}
 	if got := q.Publish(1, Message{TTL: -1}, fx); got != Accepted {
-		t.Errorf("a queue with room for one takes none: %v", got)
+		t.Errorf("a queue with room for one refuses a message: %v", got)
 	}
 }
 
-// TestPeekStops: both iterators end when the caller has enough.
+// TestPeekStops checks that both iterators stop when the caller breaks.
 func TestPeekStops(t *testing.T) {
 	for _, s := range []policy.Settings{classic(), policy.NewSettings(policy.Quorum)} {
 		q, fx, n := New(1, true, s), &Effects{}, 0
 		for range q.Peek() {
-			t.Fatal("an empty queue has something to peek at")
+			t.Fatal("Peek yields an entry of an empty queue")
 		}
 		for range 100 {
 			q.Publish(1, Message{TTL: -1}, fx)
@@ -179,8 +179,7 @@ func TestPeekStops(t *testing.T) {
 	}
 }
 
-// TestMisuse: what only a mistake of the broker can bring about is not passed
-// over in silence.
+// TestMisuse checks that API misuse by the broker panics.
 func TestMisuse(t *testing.T) {
 	q, fx := New(1, true, classic()), &Effects{}
 	c := &Consumer{Prefetch: 1}
@@ -196,8 +195,8 @@ func TestMisuse(t *testing.T) {
 	})
 }
 
-// TestSettleBeyond: ranges may reach over what is not outstanding; nothing else
-// is touched by them.
+// TestSettleBeyond checks that ranges may cover numbers that are not outstanding, and that those
+// entries are unaffected.
 func TestSettleBeyond(t *testing.T) {
 	q, fx := New(1, true, classic()), &Effects{}
 	for i := range 300 {
@@ -244,19 +243,19 @@ func TestConsumerViews(t *testing.T) {
 		t.Errorf("active is %v, stopped after %v", q.ActiveConsumer(), tags)
 	}
 	if q.ID() != 9 || !q.Durable() || q.Deleted() {
-		t.Error("the queue does not know itself")
+		t.Error("the queue's accessors return wrong values")
 	}
 }
 
-// TestEffectsReset: a huge list is not kept, an ordinary one is, and neither
-// keeps consumers alive.
+// TestEffectsReset checks that Reset frees huge lists, keeps ordinary ones, and drops all pointers to
+// consumers.
 func TestEffectsReset(t *testing.T) {
 	var fx Effects
 	fx.Release = make([]store.Pos, keepMax+1)
 	fx.Deliver = append(make([]Delivery, 0, 10), Delivery{Consumer: &Consumer{}})
 	fx.Delivered = 1
 	if fx.Empty() {
-		t.Error("full effects are empty")
+		t.Error("Empty is true for non-empty effects")
 	}
 	fx.Reset()
 	if !fx.Empty() || cap(fx.Release) != 0 || cap(fx.Deliver) != 10 || fx.Deliver[:1][0].Consumer != nil {
@@ -264,8 +263,7 @@ func TestEffectsReset(t *testing.T) {
 	}
 }
 
-// TestDropsMemory: a queue that was long and is empty again is as small as a
-// new one.
+// TestDropsMemory checks that a drained long queue uses no more memory than a new one.
 func TestDropsMemory(t *testing.T) {
 	s := classic()
 	for _, s.MaxPriority = range []uint8{0, 3} {
@@ -294,14 +292,14 @@ func TestDropsMemory(t *testing.T) {
 	}
 }
 
-// TestExpiryInParts: of very many messages that are due in one moment some expire at a time;
-// Tick is asked for until all have gone, and what is behind them is delivered then.
+// TestExpiryInParts checks that many messages with the same deadline expire in batches. The queue asks
+// for Ticks until all have expired, and then delivers the message behind them.
 func TestExpiryInParts(t *testing.T) {
 	s := classic()
 	s.DeadLetter = true
 	fill := func() (*Queue, *Effects) {
 		q, fx := New(1, true, s), &Effects{}
-		for range 3*expireAtOnce + 1 {
+		for range 3*maxExpireBatch + 1 {
 			q.Publish(1, Message{TTL: 10, Persistent: true}, fx)
 		}
 		q.Publish(1, Message{TTL: -1, Pos: 7}, fx)
@@ -314,11 +312,11 @@ func TestExpiryInParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for turns := 0; len(fx.Deliver) == 0; turns++ {
-		if n := len(fx.DeadLetter); n == 0 || n > 2*expireAtOnce || turns > 3 {
-			t.Fatalf("%d messages died in turn %d", n, turns)
+		if n := len(fx.DeadLetter); n == 0 || n > 2*maxExpireBatch || turns > 3 {
+			t.Fatalf("%d messages expired in round %d", n, turns)
 		}
 		if due := q.Deadline(); due == 0 || due > now {
-			t.Fatalf("%d are left, and the next look is at %d", q.Ready(), due)
+			t.Fatalf("%d are left, and the deadline is %d", q.Ready(), due)
 		}
 		fx.Reset()
 		q.Tick(now, fx)
@@ -327,11 +325,11 @@ func TestExpiryInParts(t *testing.T) {
 		t.Error(err)
 	}
 	if fx.Deliver[0].Pos != 7 || q.Ready() != 0 || q.Deadline() != 0 {
-		t.Errorf("delivered %v, %d ready, next look at %d", fx.Deliver[0].Pos, q.Ready(), q.Deadline())
+		t.Errorf("delivered %v, %d ready, deadline %d", fx.Deliver[0].Pos, q.Ready(), q.Deadline())
 	}
 
 	q, fx = fill()
 	if d, ok := q.Get(now, true, fx); !ok || d.Pos != 7 {
-		t.Errorf("got %v, %t: what is behind the expired ones is there", d.Pos, ok)
+		t.Errorf("got %v, %t: want the message behind the expired ones", d.Pos, ok)
 	}
 }

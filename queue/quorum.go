@@ -2,37 +2,37 @@ package queue
 
 import "amqpd/store"
 
-// Quorum queues differ in how a message comes back (amqp-behaviour §5.5): it
-// counts how often, and may die of it; and it does not return to its old place.
-// It goes to the tail, or, with a delivery limit and when its consumer was lost,
-// in front of everything, behind what came back earlier. For the latter the
-// queue has a second level. Either way it gets a new sequence number, so the
-// log, which keeps numbers in order, has the new place and the new count.
+// Quorum queues requeue differently from classic queues (amqp-behaviour §5.5). They count a message's
+// deliveries and dead-letter it past the delivery limit, and the message does not return to its
+// original position. It goes to the tail or, if the queue has a delivery limit or the consumer was
+// lost, to the front, behind messages requeued there earlier. The front is a second level. Either way
+// the message gets a new sequence number, so the store, which orders entries by number, records the
+// new position and count.
 
-// returnedLevel is the level of what goes in front.
+// returnedLevel is the level of messages that are requeued at the front.
 const returnedLevel = 1
 
-// requeueMoved takes outstanding entries out of their places and puts them to a level's
-// end, in their old order. It returns how many there were, the dead included.
+// requeueMoved moves unacknowledged entries to the end of a level, keeping their order. It returns
+// their number, including those that exceeded the delivery limit.
 func (q *Queue) requeueMoved(rs []store.Range, level uint8, spare bool, fx *Effects) int {
 	lift := func(from uint8) int {
 		return q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
 			if set = q.ring.ofLevel(c, set, from); set != 0 {
-				q.lift(c, set, spare, fx)
+				q.detach(c, set, spare, fx)
 			}
 		})
 	}
-	n := lift(returnedLevel) // the rest is counted too
+	n := lift(returnedLevel) // the result counts both levels
 	lift(0)
 	fx.Moved = fx.Moved || len(fx.moving) > 0
 	for i := range fx.moving {
-		q.replace(&fx.moving[i], level, fx)
+		q.reinsert(&fx.moving[i], level, fx)
 	}
 	fx.moving = emptied(fx.moving)
 	return n
 }
 
-// ofLevel is the part of a set of places of c whose entries are of a level.
+// ofLevel returns the slots in set whose entries have the given level.
 func (r *ring) ofLevel(c *chunk, set uint64, level uint8) (of uint64) {
 	r.touch(c)
 	for ; set != 0; set &= set - 1 {
@@ -43,15 +43,14 @@ func (r *ring) ofLevel(c *chunk, set uint64, level uint8) (of uint64) {
 	return of
 }
 
-// lift takes entries out of their places, into fx.moving or, beyond the delivery
-// limit, to their end.
-func (q *Queue) lift(c *chunk, set uint64, spare bool, fx *Effects) {
+// detach moves entries from the ring to fx.moving, and discards those that exceed the delivery limit.
+func (q *Queue) detach(c *chunk, set uint64, spare bool, fx *Effects) {
 	dead := uint64(0)
 	q.ring.touch(c)
 	for left := set; left != 0; left &= left - 1 {
 		slot := lowest(left)
 		e := &c.slots[slot&slotMask]
-		failed, limit := e.comesBack(), q.rules.deliveryLimit
+		failed, limit := e.markRequeued(), q.rules.deliveryLimit
 		if failed && limit >= 0 && int64(e.deliveries) > limit {
 			if !spare {
 				dead |= 1 << slot
@@ -73,8 +72,8 @@ func (q *Queue) lift(c *chunk, set uint64, spare bool, fx *Effects) {
 	q.ring.remove(c, set&^dead)
 }
 
-// replace gives a lifted entry its new place.
-func (q *Queue) replace(e *entry, level uint8, fx *Effects) {
+// reinsert appends a detached entry under a new sequence number.
+func (q *Queue) reinsert(e *entry, level uint8, fx *Effects) {
 	seq := q.ring.next
 	at := q.ring.push(level, true)
 	*at = *e

@@ -13,11 +13,11 @@ import (
 	"amqpd/store"
 )
 
-// TestAgainstModel does random operations on a queue and on the model, and
-// compares what they ask for and what they hold after each one.
+// TestAgainstModel runs random operations on a queue and on the model, and compares their effects and
+// contents after each one.
 func TestAgainstModel(t *testing.T) { rapid.Check(t, againstModel) }
 
-// FuzzAgainstModel is the same with the operations drawn from coverage.
+// FuzzAgainstModel is TestAgainstModel with coverage-guided operations.
 func FuzzAgainstModel(f *testing.F) { f.Fuzz(rapid.MakeFuzz(againstModel)) }
 
 func againstModel(t *rapid.T) {
@@ -32,11 +32,11 @@ func againstModel(t *rapid.T) {
 		p.m.keepsLetters = true
 	}
 	t.Repeat(map[string]func(*rapid.T){
-		"ceiling":   p.raise,
+		"ceiling":   p.moveCeiling,
 		"letters":   p.endLetters,
 		"failover":  p.failover,
 		"publish":   p.publish,
-		"publish2":  p.publish, // more often than the rest
+		"publish2":  p.publish, // listed twice to make it more frequent
 		"pass":      p.pass,
 		"subscribe": p.subscribe,
 		"cancel":    p.cancel,
@@ -82,20 +82,19 @@ func settings() *rapid.Generator[policy.Settings] {
 	})
 }
 
-// pair is a queue under its broker, and the model.
+// pair holds a queue with its fake broker, and the model.
 type pair struct {
 	*broker
 	m    *model
 	tags int
-	old  []*modelConsumer // cancelled, perhaps with messages
+	old  []*modelConsumer // cancelled consumers, which may still hold messages
 
-	follower *Queue // a copy elsewhere; nil: there is none
+	follower *Queue // nil if the queue is not replicated
 	epoch    uint64
 }
 
-// some draws one of a few things; ok is false when there is none. The operation then does
-// nothing. It does not skip: to rapid a hundred skips in a row are a failure, and the fuzzer
-// finds them.
+// some draws an element of from. If from is empty, ok is false and the operation does nothing. It does
+// not skip, because rapid fails after a hundred skips in a row and the fuzzer finds such inputs.
 func some[T any](t *rapid.T, from []T, what string) (one T, ok bool) {
 	if len(from) == 0 {
 		return one, false
@@ -193,12 +192,12 @@ func (p *pair) open(t *rapid.T) {
 	dispatches := mc.closed
 	if rapid.Bool().Draw(t, "all") {
 		dispatches = true
-		// Those whose gate closed first come back first; the model asks the queue
-		// for that order and checks that it is complete.
+		// Consumers wake in the order in which their gates closed. The model takes that order from the
+		// queue and checks that it is complete.
 		woken = nil
-		for c := p.q.line.gated.first; c != nil; {
+		for c := p.q.rotation.gated.first; c != nil; {
 			woken = append(woken, p.consumer(c))
-			if c = c.next; c == p.q.line.gated.first {
+			if c = c.next; c == p.q.rotation.gated.first {
 				break
 			}
 		}
@@ -251,7 +250,7 @@ func (p *pair) get(t *rapid.T) {
 		}
 		if noAck {
 			p.end(&d)
-			p.m.gone(head, "")
+			p.m.finish(head, "")
 		} else {
 			p.m.unacked = append(p.m.unacked, head)
 			p.handed(nil, d)
@@ -260,7 +259,7 @@ func (p *pair) get(t *rapid.T) {
 	p.effects(t)
 }
 
-// outstanding draws who settles, and some of what he has, in ascending order.
+// outstanding draws a consumer and some of its deliveries, in ascending order.
 func (p *pair) outstanding(t *rapid.T, from []*modelConsumer) (mc *modelConsumer, ps []store.Pos, ok bool) {
 	holders := []*modelConsumer{}
 	for _, mc := range from {
@@ -272,7 +271,7 @@ func (p *pair) outstanding(t *rapid.T, from []*modelConsumer) (mc *modelConsumer
 		return nil, nil, false
 	}
 	ps = slices.Clone(p.out[mc.consumer()])
-	if n := rapid.IntRange(0, len(ps)).Draw(t, "n"); n < len(ps) { // else everything
+	if n := rapid.IntRange(0, len(ps)).Draw(t, "n"); n < len(ps) { // otherwise all of them
 		i := rapid.IntRange(0, len(ps)-1-n).Draw(t, "first")
 		ps = ps[i : i+n+1]
 	}
@@ -300,9 +299,8 @@ func (p *pair) settle(t *rapid.T) {
 	p.effects(t)
 }
 
-// leave ends some consumers, subscribed or cancelled before, and perhaps what was got,
-// with all that they have, some of which was never sent; or all of them, because the
-// node stops.
+// leave removes some subscribed or cancelled consumers, and possibly the deliveries made by Get. Some
+// of their deliveries count as unsent. It may also remove all consumers, as at node shutdown.
 func (p *pair) leave(t *rapid.T) {
 	halt := rapid.IntRange(0, 9).Draw(t, "halt") == 0
 	var leaving []*modelConsumer
@@ -331,16 +329,16 @@ func (p *pair) leave(t *rapid.T) {
 		p.q.Leave(p.now, Leaving{Consumers: l.Consumers}, &p.fx)
 		p.m.serve(p.now)
 		p.q.Halt(l, &p.fx)
-		p.m.giveBack(p.now, held, unsent, true, true)
+		p.m.requeue(p.now, held, unsent, true, true)
 	} else {
 		p.q.Leave(p.now, l, &p.fx)
-		p.m.giveBack(p.now, held, unsent, true, false)
+		p.m.requeue(p.now, held, unsent, true, false)
 		p.m.serve(p.now)
 	}
 	p.effects(t)
 }
 
-// withheldBy stands in broker.out for what is withheld.
+// withheldBy is the key in broker.out for withheld messages.
 var withheldBy = &Consumer{Tag: "withheld"}
 
 // withhold takes messages from anywhere in the queue, in the order of arrival.
@@ -360,7 +358,7 @@ func (p *pair) withhold(t *rapid.T) {
 	for i := 0; i < len(all); i += every {
 		wanted = append(wanted, byPos[all[i].Pos])
 	}
-	wanted = append(wanted, byPos[all[0].Pos]+1_000_000) // not there
+	wanted = append(wanted, byPos[all[0].Pos]+1_000_000) // not in the queue
 	slices.Sort(wanted)
 	p.m.begin()
 	taken := p.q.Withhold(p.now, slices.Clone(wanted))
@@ -382,7 +380,7 @@ func (p *pair) withhold(t *rapid.T) {
 	p.effects(t)
 }
 
-// withheld draws some of what is withheld, in ascending order; nothing if nothing is.
+// withheld draws some of the withheld messages, if any, in ascending order.
 func (p *pair) withheld(t *rapid.T) (ps []store.Pos, rs []store.Range) {
 	ps = slices.Clone(p.out[withheldBy])
 	if len(ps) == 0 {
@@ -422,14 +420,14 @@ func (p *pair) remove(t *rapid.T) {
 	p.m.begin()
 	p.q.Remove(rs, &p.fx)
 	for _, x := range p.m.take(nil, ps) {
-		p.m.gone(x, "")
+		p.m.finish(x, "")
 	}
 	p.effects(t)
 }
 
 func (p *pair) purge(t *rapid.T) {
 	if rapid.IntRange(0, 4).Draw(t, "really") > 0 {
-		return // not so often
+		return // make this operation rare
 	}
 	p.m.begin()
 	n, want := p.q.Purge(p.now, &p.fx), len(p.m.ready)
@@ -437,7 +435,7 @@ func (p *pair) purge(t *rapid.T) {
 		t.Fatalf("purged %d, want %d", n, want)
 	}
 	for _, x := range p.m.ready {
-		p.m.gone(x, "")
+		p.m.finish(x, "")
 	}
 	p.m.ready = nil
 	p.effects(t)
@@ -448,7 +446,7 @@ func (p *pair) tick(t *rapid.T) {
 	p.m.begin()
 	p.q.Tick(p.now, &p.fx)
 	p.m.expire(p.now)
-	p.m.dispatch(p.now) // what expired may have been above the ceiling
+	p.m.dispatch(p.now) // an expired message may have been blocked by the ceiling
 	if want := p.m.s.Expires >= 0 && len(p.m.all) == 0 && p.now >= p.m.idle+p.m.s.Expires; p.fx.Delete != want {
 		t.Fatalf("tick: delete %t, want %t", p.fx.Delete, want)
 	}
@@ -474,7 +472,7 @@ func (p *pair) configure(t *rapid.T) {
 // restart forgets consumers and everything that is not logged.
 func (p *pair) restart(t *rapid.T) {
 	if rapid.IntRange(0, 4).Draw(t, "really") > 0 {
-		return // not so often
+		return // make this operation rare
 	}
 	entries, _ := p.recovered()
 	p.broker.restart()
@@ -487,7 +485,7 @@ func (p *pair) restart(t *rapid.T) {
 	}
 }
 
-// restarted has the model find entries in the log, and nothing else.
+// restarted resets the model to the recovered entries.
 func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
 	held := slices.Concat(p.m.ready, p.m.unacked, p.m.letters)
 	p.m.ready, p.m.unacked, p.m.letters, p.m.line, p.m.all, p.old = nil, nil, nil, nil, nil, nil
@@ -502,7 +500,7 @@ func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
 			t.Fatalf("%d was delivered and the log does not say so", e.Pos)
 		default:
 			x.with, x.redelivered, x.Redelivered = nil, e.Flags&store.FlagRedelivered != 0, false
-			x.count = int(e.Deliveries) // of a classic queue the log knows no more than the flag
+			x.count = int(e.Deliveries) // for a classic queue the log keeps only the redelivered flag
 			p.m.ready = append(p.m.ready, x)
 		}
 	}
@@ -515,7 +513,7 @@ func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
 	p.m.sort()
 }
 
-// effects compares what queue and model ask for, and performs it.
+// effects compares the effects of the queue and the model, and performs them.
 func (p *pair) effects(t *rapid.T) {
 	var delivered, dead []string
 	p.written()
@@ -547,7 +545,7 @@ func (p *pair) effects(t *rapid.T) {
 	}
 }
 
-// compare compares what queue and model hold.
+// compare compares the contents of the queue and the model.
 func (p *pair) compare(t *rapid.T) {
 	var ready, want []store.Pos
 	for e := range p.q.Peek() {
@@ -561,7 +559,7 @@ func (p *pair) compare(t *rapid.T) {
 	case !slices.Equal(ready, want):
 		t.Fatalf("ready %v\nwant %v", ready, want)
 	case st.Ready != len(want) || st.Unacked != len(p.m.unacked) || st.ReadyBytes != p.m.bytes():
-		t.Fatalf("%+v\nwant %d ready of %d octets, %d unacked", st, len(want), p.m.bytes(), len(p.m.unacked))
+		t.Fatalf("%+v\nwant %d ready of %d bytes, %d unacked", st, len(want), p.m.bytes(), len(p.m.unacked))
 	case p.q.Deadline() != p.m.due():
 		t.Fatalf("deadline %d, want %d", p.q.Deadline(), p.m.due())
 	}

@@ -10,7 +10,7 @@ func (q *Queue) Purge(now int64, fx *Effects) int {
 	q.counts.Purged += uint64(n)
 	q.unackedBytes += q.readyBytes
 	q.readyBytes = 0
-	q.ring.disorder()
+	q.ring.clearOrder()
 	for i := q.ring.first; i < len(q.ring.dir); i++ {
 		c := &q.ring.dir[i]
 		if set := c.ready; set != 0 {
@@ -22,10 +22,9 @@ func (q *Queue) Purge(now int64, fx *Effects) int {
 	return n
 }
 
-// Delete ends the queue: everything it holds is released, its consumers are in
-// fx.Cancelled. It returns how many messages were ready, and dead-letters none
-// (amqp-behaviour §4.7). Settled is not filled in: the log is told that the
-// queue is gone. Later operations find a deleted queue and do nothing.
+// Delete releases every message and lists the consumers in fx.Cancelled. It returns the number of
+// ready messages and dead-letters nothing (amqp-behaviour §4.7). It leaves fx.Settled alone, because
+// the broker deletes the whole queue from the store. Later operations on the queue do nothing.
 func (q *Queue) Delete(now int64, fx *Effects) int {
 	if q.deleted {
 		return 0
@@ -57,5 +56,5 @@ func (q *Queue) Delete(now int64, fx *Effects) int {
 	return n
 }
 
-// Deleted says that Delete was called.
+// Deleted reports whether Delete has been called.
 func (q *Queue) Deleted() bool { return q.deleted }

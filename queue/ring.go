@@ -7,8 +7,8 @@ import (
 	"amqpd/store"
 )
 
-// ring keeps the entries of a queue by their sequence numbers. An entry stays
-// at its number until it is gone, so giving it back restores its place.
+// ring stores the entries of a queue by sequence number. An entry keeps its number until it is
+// removed, so requeueing it restores its position.
 //
 //	seq        64        128       192       256       320
 //	dir    [ chunk 1 ][ hole    ][ chunk 3 ][ chunk 4 ][ chunk 5 ...   next
@@ -16,33 +16,30 @@ import (
 //	              |                               |
 //	              behind: {1}                     read = 4
 //
-// Consumers are served from the front. Everything ready lies in chunk read or
-// after it, except what came back to a chunk before it; those chunks are in
-// the heap behind. So the head is found without walking over entries that are
-// with consumers, however many there are. Entries behind the head may have been
-// withheld (withhold.go). Invariant: read only grows, and when something is
-// ready in chunk read or after it, chunk read has a ready entry. A queue with
-// priorities keeps the order of each level in levels instead.
+// Consumers are served from the front. All ready entries are in chunk read or later, except those
+// requeued into an earlier chunk; such chunks are listed in the heap behind. The head is therefore
+// found without scanning unacknowledged entries. Entries after the head may be withheld
+// (withhold.go). Invariant: read only grows, and if any entry is ready in chunk read or later,
+// chunk read has a ready entry. A priority queue keeps its order in levels instead.
 //
-// Chunks without a live entry are given back at once, also in the middle: one
-// old unacknowledged message holds one chunk. The directory closes its holes
-// when they are the majority. Chunks far from both ends are packed (cold.go).
+// A chunk without live entries is freed immediately, even in the middle, so one old unacknowledged
+// message pins only one chunk. The directory is compacted when most of it is holes. Chunks far
+// from both ends are packed (cold.go).
 type ring struct {
-	dir    []chunk // ascending num from dir[first] on; before it nothing
+	dir    []chunk // dir[first:] is in use, sorted by num
 	first  int
-	holes  int    // chunks with nothing in them in dir[first:]
-	next   uint64 // sequence number of the next entry; never used before, starts at 1
-	ready  int    // entries that wait
-	live   int    // entries that wait or are unacknowledged
-	read   uint64 // with ready > 0 and no levels: see above
+	holes  int    // number of holes in dir[first:]
+	next   uint64 // next unused sequence number; starts at 1
+	ready  int    // number of ready entries
+	live   int    // number of ready and unacknowledged entries
+	read   uint64 // see above; valid only if ready > 0 and levels is nil
 	behind heap
-	levels *levels     // nil: one level, ordered by sequence number
-	warm   *warmChunks // nil: none was unpacked
+	levels *levels     // nil if there is one level, ordered by sequence number
+	warm   *warmChunks // nil until a chunk is unpacked
 }
 
-// push adds a place at the end, for the caller to fill in, whose level is known
-// here because it decides about the order. The place is valid until the ring
-// changes again.
+// push appends an entry for the caller to fill in. It needs the level now because the level determines
+// the order. The pointer is valid until the ring next changes.
 func (r *ring) push(level uint8, ready bool) *entry {
 	num, slot := r.next>>slotBits, r.next&slotMask
 	n := len(r.dir)
@@ -74,26 +71,26 @@ func (r *ring) open(num uint64) {
 	if len(r.dir) == cap(r.dir) && r.first > len(r.dir)/4 {
 		r.shift()
 	}
-	c := grow(&r.dir) // a hole: behind the end of dir there is nothing else
+	c := grow(&r.dir) // always a hole, since the spare capacity of dir holds only holes
 	c.num, c.slots = num, slotPool.Get().(*slots)
 	if r.ready >= (near.tail+near.head)<<slotBits {
 		r.cool()
 	}
 }
 
-// take makes the head of a level, at slot of c, unacknowledged.
+// take makes the head of a level, which is at slot in c, unacknowledged.
 func (r *ring) take(level int, c *chunk, slot uint64) {
 	c.ready &^= 1 << slot
 	r.ready--
 	if r.levels != nil {
 		r.levels.pop(level)
 	} else if c.ready == 0 {
-		r.pass()
+		r.advanceHead()
 	}
 }
 
-// pass moves the head on from a chunk that has no ready entry any more.
-func (r *ring) pass() {
+// advanceHead moves the head past a chunk that has no ready entries left.
+func (r *ring) advanceHead() {
 	if len(r.behind) > 0 {
 		r.behind.pop()
 		return
@@ -108,8 +105,7 @@ func (r *ring) pass() {
 	r.read = r.dir[i].num
 }
 
-// back makes the unacknowledged places of set, which is not empty, ready again.
-// REQUIRES: c was touched.
+// back makes the unacknowledged slots in the non-empty set ready again. REQUIRES: c was touched.
 func (r *ring) back(c *chunk, set uint64) {
 	if r.ready == 0 {
 		r.read = r.next >> slotBits
@@ -127,9 +123,9 @@ func (r *ring) back(c *chunk, set uint64) {
 	r.ready += bits.OnesCount64(set)
 }
 
-// remove takes unacknowledged places out of the ring. The caller calls trim when
-// it has removed all that it wants; until then c stays where it is. A chunk that
-// is not full yet is kept. REQUIRES: c was touched.
+// remove deletes unacknowledged entries from the ring. The caller must call trim after its last
+// removal; c stays valid until then. The chunk being filled is never freed here. REQUIRES: c was
+// touched.
 func (r *ring) remove(c *chunk, set uint64) {
 	c.live &^= set
 	r.live -= bits.OnesCount64(set)
@@ -139,8 +135,8 @@ func (r *ring) remove(c *chunk, set uint64) {
 	}
 }
 
-// trim forgets holes: all at the front, and those in the middle when they are
-// the majority. An empty ring holds no chunk.
+// trim drops the holes at the front, and all other holes once they are the majority. An empty ring
+// keeps no chunks.
 func (r *ring) trim() {
 	if r.live == 0 {
 		r.reset()
@@ -155,7 +151,7 @@ func (r *ring) trim() {
 	}
 }
 
-// smallDir is how many chunks an empty ring still has room to describe.
+// smallDir is the largest directory capacity that an empty ring keeps.
 const smallDir = 4
 
 func (r *ring) reset() {
@@ -168,8 +164,8 @@ func (r *ring) reset() {
 	r.dir, r.first, r.holes, r.warm = r.dir[:0], 0, 0, nil
 }
 
-// shift moves the directory to the start of its memory, a smaller one when
-// most of it is unused.
+// shift moves the directory to the start of its array, or to a smaller array if most of the capacity
+// is unused.
 func (r *ring) shift() {
 	used := r.dir[r.first:]
 	if cap(r.dir) > 64 && len(used) < cap(r.dir)/8 {
@@ -182,7 +178,7 @@ func (r *ring) shift() {
 	r.first = 0
 }
 
-// compact closes the holes.
+// compact removes all holes from the directory.
 func (r *ring) compact() {
 	n := r.first
 	for _, c := range r.dir[r.first:] {
@@ -196,7 +192,7 @@ func (r *ring) compact() {
 	r.shift()
 }
 
-// find returns where chunk num, which has a live entry, is described.
+// find returns the index in dir of chunk num, which must have a live entry.
 func (r *ring) find(num uint64) int {
 	if i := r.seek(num); i < len(r.dir) && r.dir[i].num == num {
 		return i
@@ -204,9 +200,9 @@ func (r *ring) find(num uint64) int {
 	panic("BUG: queue: a chunk with live entries is missing")
 }
 
-// seek returns where chunk num is described or, when it is gone, the first one
-// after it. Without gaps the place follows from the number, counted from the
-// front or, when an old message keeps a lone chunk there, from the back.
+// seek returns the index in dir of chunk num or, if it is missing, of the next chunk. It first tries
+// the offset from the front, then the offset from the back (for when an old message pins a lone chunk
+// at the front), and then a binary search.
 func (r *ring) seek(num uint64) int {
 	if r.first == len(r.dir) || num <= r.dir[r.first].num {
 		return r.first
@@ -215,7 +211,7 @@ func (r *ring) seek(num uint64) int {
 	if i := num - r.dir[r.first].num + uint64(r.first); i < n && r.dir[i].num == num {
 		return int(i)
 	}
-	behindLast := r.dir[n-1].num - num // wraps, and is huge, when num is after the last
+	behindLast := r.dir[n-1].num - num // wraps to a huge value if num is after the last chunk
 	if i := n - 1 - behindLast; behindLast < n && r.dir[i].num == num {
 		return int(i)
 	}
@@ -224,9 +220,8 @@ func (r *ring) seek(num uint64) int {
 	})
 }
 
-// eachUnacked calls f with every chunk that has unacknowledged entries in the ranges,
-// and the set of these, and returns how many there are. f may make them ready or
-// remove them.
+// eachUnacked calls f for every chunk with unacknowledged entries in rs, passing the bitmap of those
+// entries, and returns their total number. f may make them ready or remove them.
 func (r *ring) eachUnacked(rs []store.Range, f func(c *chunk, set uint64)) (n int) {
 	for _, s := range rs {
 		for i := r.seek(s.From >> slotBits); i < len(r.dir); i++ {
@@ -243,8 +238,8 @@ func (r *ring) eachUnacked(rs []store.Range, f func(c *chunk, set uint64)) (n in
 	return n
 }
 
-// at returns the entry with a sequence number, nil when it is gone. It is valid
-// until the ring changes, or another chunk is touched.
+// at returns the entry with sequence number seq, or nil if there is none. The pointer is valid until
+// the ring changes or another chunk is touched.
 func (r *ring) at(seq uint64) *entry {
 	i := r.seek(seq >> slotBits)
 	if i == len(r.dir) || r.dir[i].num != seq>>slotBits || r.dir[i].live>>(seq&slotMask)&1 == 0 {
@@ -254,7 +249,7 @@ func (r *ring) at(seq uint64) *entry {
 	return &r.dir[i].slots[seq&slotMask]
 }
 
-// jump makes next the next number. The rest of the last chunk stays unused.
+// jump advances the next sequence number to next, leaving the skipped numbers unused.
 func (r *ring) jump(next uint64) {
 	if n := len(r.dir); next>>slotBits != r.next>>slotBits && n > r.first {
 		if c := &r.dir[n-1]; c.live == 0 && !c.hole() {
@@ -263,7 +258,7 @@ func (r *ring) jump(next uint64) {
 		}
 	}
 	if i := r.seek(r.read); i == len(r.dir) || r.dir[i].num != r.read || r.dir[i].ready == 0 {
-		r.read = next >> slotBits // nothing is ready from there on
+		r.read = next >> slotBits // nothing is ready at or after the old read position
 	}
 	r.next = next
 }

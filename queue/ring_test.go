@@ -11,16 +11,16 @@ import (
 
 func TestEntryIsSmall(t *testing.T) {
 	if n := unsafe.Sizeof(entry{}); n != 24 {
-		t.Errorf("an entry takes %d octets, want 24", n)
+		t.Errorf("an entry takes %d bytes, want 24", n)
 	}
-	// 50,000 idle queues: what New allocates is this and nothing more.
+	// New allocates only this struct, which matters with 50,000 idle queues.
 	if n := unsafe.Sizeof(Queue{}); n > 640 {
-		t.Errorf("a queue takes %d octets, want at most 640", n)
+		t.Errorf("a queue takes %d bytes, want at most 640", n)
 	}
 }
 
-// TestRing does random operations on a ring that is some thousand entries long,
-// so that chunks die in the middle, and compares it with a sorted slice.
+// TestRing compares a ring with a sorted slice under random operations. The ring is a few thousand
+// entries long, so that chunks in the middle become empty.
 func TestRing(t *testing.T) {
 	for _, levels := range []int{1, 3} {
 		for seed := range uint64(4) {
@@ -97,7 +97,7 @@ func (rt *ringTest) take(n int) {
 	}
 }
 
-// withhold takes some of what is ready, from anywhere.
+// withhold withholds some ready entries at random positions.
 func (rt *ringTest) withhold(n int) {
 	emptied, share := 0, 1+rt.rand.IntN(3)
 	rt.ready = slices.DeleteFunc(rt.ready, func(seq uint64) bool {
@@ -112,11 +112,11 @@ func (rt *ringTest) withhold(n int) {
 		rt.unacked = slices.Insert(rt.unacked, i, seq)
 		return true
 	})
-	rt.r.mend(emptied)
+	rt.r.reorder(emptied)
 }
 
-// pick takes a run of what is unacknowledged, seldom from the very front, so
-// that old entries stay.
+// pick takes a run of unacknowledged entries. It rarely starts at the front, so that old entries
+// remain.
 func (rt *ringTest) pick(n int) []uint64 {
 	if len(rt.unacked) == 0 {
 		return nil
@@ -182,8 +182,7 @@ func (rt *ringTest) drain() {
 	}
 }
 
-// TestOldMessageHoldsOneChunk lets a million messages pass one that nobody
-// acknowledges.
+// TestOldMessageHoldsOneChunk sends a million messages past one that is never acknowledged.
 func TestOldMessageHoldsOneChunk(t *testing.T) {
 	r := &ring{next: 1}
 	r.push(0, false)
@@ -205,9 +204,8 @@ func TestOldMessageHoldsOneChunk(t *testing.T) {
 	}
 }
 
-// TestHeadIsFoundWithoutWalking gives the oldest of many unacknowledged
-// messages back again and again, with something new behind it. If the head
-// moved over the others each time this would take minutes.
+// TestHeadIsFoundWithoutWalking repeatedly requeues the oldest of many unacknowledged messages while a
+// new message is ready. If finding the head scanned the others each time, the test would take minutes.
 func TestHeadIsFoundWithoutWalking(t *testing.T) {
 	q, fx := New(1, false, classic()), &Effects{}
 	for range 500_000 {

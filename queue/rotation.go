@@ -2,29 +2,29 @@ package queue
 
 import "slices"
 
-// rotation decides who is served next: of the consumers that can take a
-// message those with the highest priority, in turn (amqp-behaviour §5.4).
+// rotation picks the next consumer: round-robin among the highest-priority consumers that can take
+// a message (amqp-behaviour §5.4).
 //
 //	groups   [ priority 10 ]  [ priority 0 ]  [ priority -5 ]
 //	          line: -           line: c3 c1 c2  line: c9
 //	                            ^ top           gated: c4 c7   (full: c5 c6, in no list)
 //
-// Consumers that cannot take a message are in no line, so they cost nothing
-// however many there are. One that comes back joins at the end.
+// Blocked consumers are in no waiting list (line), so they cost nothing however many there are. An
+// unblocked consumer rejoins at the end.
 type rotation struct {
-	groups []*group // by priority, the highest first; each has members
-	top    int      // groups before it have nobody waiting
-	gated  circle   // consumers whose gate was closed, by when it was
+	groups []*group     // non-empty groups, highest priority first
+	top    int          // no group before this index has a waiting consumer
+	gated  consumerList // consumers blocked by their gate, in the order they blocked
 }
 
-// group is the consumers of one priority.
+// group holds the consumers of one priority.
 type group struct {
 	priority int64
-	members  int    // consumers that are waiting, full or gated
-	line     circle // those that wait, the next one first
+	members  int          // consumers that are waiting, full or gated
+	line     consumerList // waiting consumers, the next to be served first
 }
 
-// front is the consumer whose turn it is, nil when nobody waits.
+// front returns the next consumer in turn, or nil if none is waiting.
 func (r *rotation) front() *Consumer {
 	for ; r.top < len(r.groups); r.top++ {
 		if c := r.groups[r.top].line.first; c != nil {
@@ -34,8 +34,8 @@ func (r *rotation) front() *Consumer {
 	return nil
 }
 
-// next is the consumer that gets a message now: its gate has reserved room.
-// Those with closed gates before it are taken out of their lines.
+// next returns the next consumer whose gate has reserved room, or nil. Consumers whose gate is closed
+// move to the gated list.
 func (r *rotation) next() *Consumer {
 	for {
 		c := r.front()
@@ -46,7 +46,7 @@ func (r *rotation) next() *Consumer {
 	}
 }
 
-// served moves on after c, who was next, got a message.
+// served advances the rotation after a delivery to c, the front consumer.
 func (r *rotation) served(c *Consumer) {
 	if !c.NoAck {
 		c.unacked++
@@ -55,10 +55,10 @@ func (r *rotation) served(c *Consumer) {
 			return
 		}
 	}
-	c.group.line.turn()
+	c.group.line.rotate()
 }
 
-// join makes c, who is not in the rotation, a member of its group, waiting.
+// join adds the new consumer c to the waiting list of its group.
 func (r *rotation) join(c *Consumer) {
 	i, found := r.search(c.Priority)
 	if !found {
@@ -68,33 +68,33 @@ func (r *rotation) join(c *Consumer) {
 	c.group.members++
 	r.top = min(r.top, i)
 	c.group.line.push(c)
-	c.place = waiting
+	c.state = waiting
 }
 
-// rejoin puts c, who is full or gated, at the end of its line.
+// rejoin moves the full or gated consumer c to the end of its waiting list.
 func (r *rotation) rejoin(c *Consumer) {
-	if c.place == gated {
+	if c.state == gated {
 		r.gated.remove(c)
 	}
 	if r.top == len(r.groups) || c.group.priority > r.groups[r.top].priority {
 		r.top, _ = r.search(c.group.priority)
 	}
 	c.group.line.push(c)
-	c.place = waiting
+	c.state = waiting
 }
 
-// leave takes c, who waits, out of its line, to be full or gated.
-func (r *rotation) leave(c *Consumer, to place) {
+// leave removes c from its waiting list and makes it full or gated.
+func (r *rotation) leave(c *Consumer, to consumerState) {
 	c.group.line.remove(c)
 	if to == gated {
 		r.gated.push(c)
 	}
-	c.place = to
+	c.state = to
 }
 
-// quit takes c out of the rotation altogether.
+// quit removes c from the rotation.
 func (r *rotation) quit(c *Consumer) {
-	switch c.place {
+	switch c.state {
 	case waiting:
 		c.group.line.remove(c)
 	case gated:
@@ -108,7 +108,7 @@ func (r *rotation) quit(c *Consumer) {
 	c.group = nil
 }
 
-// search finds the group of a priority, or where it belongs.
+// search returns the index of a priority's group, or the index at which to insert it.
 func (r *rotation) search(priority int64) (int, bool) {
 	return slices.BinarySearchFunc(r.groups, priority, func(g *group, p int64) int {
 		switch {
@@ -121,12 +121,11 @@ func (r *rotation) search(priority int64) (int, bool) {
 	})
 }
 
-// circle is a list of consumers, linked by their prev and next, whose last is
-// followed by its first.
-type circle struct{ first *Consumer }
+// consumerList is a circular list of consumers, linked through prev and next.
+type consumerList struct{ first *Consumer }
 
 // push adds c at the end.
-func (l *circle) push(c *Consumer) {
+func (l *consumerList) push(c *Consumer) {
 	if l.first == nil {
 		l.first, c.prev, c.next = c, c, c
 		return
@@ -136,8 +135,8 @@ func (l *circle) push(c *Consumer) {
 	c.next, l.first.prev = l.first, c
 }
 
-// remove takes c out.
-func (l *circle) remove(c *Consumer) {
+// remove unlinks c.
+func (l *consumerList) remove(c *Consumer) {
 	if c.next == c {
 		l.first = nil
 	} else {
@@ -149,5 +148,5 @@ func (l *circle) remove(c *Consumer) {
 	c.prev, c.next = nil, nil
 }
 
-// turn makes the first the last.
-func (l *circle) turn() { l.first = l.first.next }
+// rotate moves the first consumer to the end.
+func (l *consumerList) rotate() { l.first = l.first.next }

@@ -16,19 +16,19 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the scripts in testdata come to into them")
 
-// TestScripts runs testdata/*.txt. Each block is operations, a line of dashes,
-// and what they come to:
+// TestScripts runs testdata/*.txt. Each block consists of operations, a line of dashes, and the
+// expected results:
 //
-//	> OP            before the effects of each but the only operation
+//	> OP            precedes each operation's effects, if there are several
 //	persist a@1     entries to log, name@seq, see entryText
 //	dead a:expired  messages for the dead-letter exchange
 //	settled 1-3     numbers that the log may forget
-//	delivered <4    numbers before it may have been delivered
-//	deliver c<-a!2  consumer, message, ! redelivered, times it came back
-//	release a       references given back
+//	delivered <4    numbers below it may have been delivered
+//	deliver c<-a!2  consumer, message, ! redelivered, delivery count
+//	release a       references released
 //	= a b | c d     ready in delivery order | unacknowledged by age, then due=
 //
-// Lines with # and empty lines stay as they are. See ops for the operations.
+// Empty lines and lines that start with # are left unchanged. See scriptOps for the operations.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -48,7 +48,7 @@ func TestScripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			default:
-				t.Errorf("%s differs, see the diff after -rewrite; it came to:\n%s", file, got)
+				t.Errorf("%s differs, see the diff after -rewrite; got:\n%s", file, got)
 			}
 		})
 	}
@@ -60,7 +60,7 @@ type script struct {
 	tags map[string]*Consumer
 }
 
-// run answers text with every result replaced by what it is now.
+// run executes a script and returns its text with the actual results in place of the expected ones.
 func (s *script) run(t *testing.T, text string) string {
 	var out strings.Builder
 	var block []string
@@ -95,8 +95,8 @@ func (s *script) block(t *testing.T, line int, ops []string) string {
 		if !ok {
 			t.Fatalf("block before line %d: unknown operation %q", line+1, op)
 		}
-		said := do(s, options{t: t, line: line}.parse(args[1:]))
-		for _, l := range append(said, s.perform()...) {
+		output := do(s, options{t: t, line: line}.parse(args[1:]))
+		for _, l := range append(output, s.perform()...) {
 			fmt.Fprintln(&out, l)
 		}
 		if s.err != nil {
@@ -107,7 +107,7 @@ func (s *script) block(t *testing.T, line int, ops []string) string {
 	return out.String()
 }
 
-// state is the last line of a result.
+// state returns the last line of a result.
 func (s *script) state() string {
 	if s.q.Deleted() {
 		return "= deleted"
@@ -132,7 +132,7 @@ func (s *script) state() string {
 	return line
 }
 
-// options are the words of an operation: names, and key=value or bare flags.
+// options holds the arguments of an operation: names, key=value pairs and flags.
 type options struct {
 	t     *testing.T
 	line  int
@@ -140,7 +140,7 @@ type options struct {
 	keys  map[string]string
 }
 
-// flags are the words that are not names.
+// scriptFlags lists the bare words that are flags rather than names.
 var scriptFlags = []string{"transient", "redelivered", "noack", "exclusive", "dlx", "at-least-once", "sac"}
 
 func (o options) parse(args []string) options {
@@ -189,45 +189,45 @@ func (o options) settings(base policy.Settings) policy.Settings {
 	return s
 }
 
-// scriptOps are the operations: what they do and what they say themselves.
+// scriptOps maps each operation to its function, which returns any output of its own.
 var scriptOps = map[string]func(*script, options) []string{
 	"new":       opNew,       // as configure, and kind= transient priority= sac
 	"configure": opConfigure, // ttl= expires= max-length= max-bytes= overflow= dlx at-least-once limit=
 	"publish":   opPublish,   // NAME... ttl= size= prio= transient redelivered
 	"pass":      opPass,      // size=
 	"consume":   opConsume,   // TAG noack exclusive prefetch= priority= gate=
-	"open":      opOpen,      // TAG gate=: so much more goes through, try again
-	"dispatch":  opDispatch,  // gate=: so much more goes through each gate, try all again
+	"open":      opOpen,      // TAG gate=: allow that many more deliveries and wake the consumer
+	"dispatch":  opDispatch,  // gate=: the same for all consumers
 	"cancel":    opCancel,    // TAG
 	"get":       opGet,       // noack
 	"ack":       opSettle(Ack),
 	"requeue":   opSettle(Requeue),
-	"reject":    opSettle(Discard), // TAG NAME..., the tag - for what was got
-	"leave":     opLeave,           // TAG... unsent=NAME,NAME: with all that they hold; - for what was got
-	"halt":      opHalt,            // the same when the node stops
+	"reject":    opSettle(Discard), // TAG NAME...; the tag - stands for Get
+	"leave":     opLeave,           // TAG... unsent=NAME,NAME: leave with all deliveries; - stands for Get
+	"halt":      opHalt,            // like leave, at node shutdown
 	"withhold":  opWithhold,        // NAME...
 	"reinstate": opReinstate,       // NAME...
 	"remove":    opRemove,          // NAME...
-	"purge":     func(s *script, o options) []string { return said("purged %d", s.q.Purge(s.now, &s.fx)) },
+	"purge":     func(s *script, o options) []string { return output("purged %d", s.q.Purge(s.now, &s.fx)) },
 	"delete":    opDelete,
 	"touch":     func(s *script, o options) []string { s.q.Touch(s.now); return nil },
-	"tick":      opTick,  // MS: so much later, it is time to look
-	"after":     opAfter, // MS: so much later, but nobody looks
+	"tick":      opTick,  // MS: advance the clock and call Tick
+	"after":     opAfter, // MS: advance the clock without Tick
 	"restart":   func(s *script, o options) []string { s.restart(); return nil },
 	"entries":   opEntries,
 	"consumers": opConsumers,
-	"stats":     func(s *script, o options) []string { return said("%+v", s.q.Stats()) },
+	"stats":     func(s *script, o options) []string { return output("%+v", s.q.Stats()) },
 
-	"mirrored":   opMirrored,   // lead=EPOCH seen=: it leads, everything is logged
+	"mirrored":   opMirrored,   // lead=EPOCH seen=: become the leader and log everything
 	"ceiling":    opCeiling,    // NUMBER, or - for none
 	"endletters": opEndLetters, // NAME...
-	"unlogged":   func(s *script, o options) []string { return said("%d", s.q.Unlogged()) },
+	"unlogged":   func(s *script, o options) []string { return output("%d", s.q.Unlogged()) },
 	"follow":     func(s *script, o options) []string { s.q.Follow(&s.fx); return nil },
 	"restored":   opRestored, // NAME...
 	"drop":       opDrop,     // NAME...
 }
 
-func said(format string, args ...any) []string { return []string{fmt.Sprintf(format, args...)} }
+func output(format string, args ...any) []string { return []string{fmt.Sprintf(format, args...)} }
 
 func opNew(s *script, o options) []string {
 	kinds := map[string]policy.Kind{"": policy.Classic, "classic": policy.Classic, "quorum": policy.Quorum}
@@ -265,9 +265,9 @@ func opPublish(s *script, o options) []string {
 
 func opPass(s *script, o options) []string {
 	if c := s.q.PassThrough(s.now, uint32(o.num("size", 10))); c != nil {
-		return said("passed to %s", c.Tag)
+		return output("passed to %s", c.Tag)
 	}
-	return said("does not pass")
+	return output("does not pass")
 }
 
 func opConsume(s *script, o options) []string {
@@ -279,7 +279,7 @@ func opConsume(s *script, o options) []string {
 		c.Gate = &tokens{int(o.num("gate", 0))}
 	}
 	if err := s.q.Subscribe(s.now, c, &s.fx); err != nil {
-		return said("error: %v", err)
+		return output("error: %v", err)
 	}
 	s.tags[c.Tag] = c
 	return nil
@@ -305,23 +305,23 @@ func opDispatch(s *script, o options) []string {
 
 func opCancel(s *script, o options) []string {
 	s.q.Cancel(s.now, s.tags[o.names[0]], &s.fx)
-	return said("%d left", s.q.Consumers())
+	return output("%d left", s.q.Consumers())
 }
 
 func opGet(s *script, o options) []string {
 	d, ok := s.q.Get(s.now, o.has("noack"), &s.fx)
 	switch {
 	case !ok:
-		return said("got nothing")
+		return output("got nothing")
 	case !o.has("noack"):
 		s.handed(nil, d)
 	default:
 		s.end(&d)
 	}
-	return said("got %s, %d left", s.deliveryText(d), s.q.Ready())
+	return output("got %s, %d left", s.deliveryText(d), s.q.Ready())
 }
 
-// outstanding reads TAG NAME... as a consumer and ranges.
+// outstanding parses TAG NAME... into a consumer and ranges.
 func (s *script) outstanding(o options) (*Consumer, []store.Range) {
 	c := s.tags[o.names[0]] // nil for -
 	var ps []store.Pos
@@ -339,7 +339,7 @@ func opSettle(how Settlement) func(*script, options) []string {
 	}
 }
 
-// leaving reads TAG... as consumers that leave with all that they hold.
+// leaving parses TAG... into consumers that leave with all their deliveries.
 func (s *script) leaving(o options) Leaving {
 	var cs []*Consumer
 	for _, tag := range o.names {
@@ -356,7 +356,7 @@ func (s *script) leaving(o options) Leaving {
 
 func opLeave(s *script, o options) []string {
 	s.q.Leave(s.now, s.leaving(o), &s.fx)
-	return said("%d left", s.q.Consumers())
+	return output("%d left", s.q.Consumers())
 }
 
 func opHalt(s *script, o options) []string {
@@ -383,10 +383,10 @@ func opWithhold(s *script, o options) []string {
 		line += " " + seqs[seq]
 		s.handed(withheldBy, Delivery{Pos: s.pos(seqs[seq]), Seq: seq})
 	}
-	return said("%s", line)
+	return output("%s", line)
 }
 
-// withheld reads NAME... as ranges.
+// withheld parses NAME... into ranges.
 func (s *script) withheld(o options) []store.Range {
 	var ps []store.Pos
 	for _, name := range o.names {
@@ -408,7 +408,7 @@ func opRemove(s *script, o options) []string {
 func opDelete(s *script, o options) []string {
 	n := s.q.Delete(s.now, &s.fx)
 	s.log = map[uint64]store.Entry{}
-	return said("deleted with %d", n)
+	return output("deleted with %d", n)
 }
 
 func opTick(s *script, o options) []string {
@@ -425,7 +425,7 @@ func opAfter(s *script, o options) []string {
 		}
 		s.now += ms
 	}
-	return said("at %d", s.now)
+	return output("at %d", s.now)
 }
 
 func opEntries(s *script, o options) []string {
@@ -433,14 +433,14 @@ func opEntries(s *script, o options) []string {
 	for e := range s.q.Entries() {
 		items = append(items, s.entryText(e))
 	}
-	return said("%s", strings.Join(items, " "))
+	return output("%s", strings.Join(items, " "))
 }
 
 func opConsumers(s *script, o options) []string {
 	var lines []string
 	places := [...]string{"away", "waiting", "full", "gated", "standby"}
 	s.q.EachConsumer(func(c *Consumer) bool {
-		lines = append(lines, fmt.Sprintf("%s %s unacked=%d", c.Tag, places[c.place], c.Unacked()))
+		lines = append(lines, fmt.Sprintf("%s %s unacked=%d", c.Tag, places[c.state], c.Unacked()))
 		return true
 	})
 	return lines

@@ -7,32 +7,32 @@ import (
 	"amqpd/store"
 )
 
-// Settlement is what a client says about deliveries.
+// Settlement is a client's response to a delivery.
 type Settlement uint8
 
 // The settlements (amqp-behaviour §5.5).
 const (
-	Ack     Settlement = iota // done with it
-	Requeue                   // basic.reject, nack and recover with requeue: deliver it again
-	Discard                   // without requeue: dead-letter it, reason rejected, or drop it
+	Ack     Settlement = iota // remove the message
+	Requeue                   // basic.reject, basic.nack or basic.recover with requeue
+	Discard                   // without requeue: dead-letter the message as rejected, or drop it
 )
 
-// Held is deliveries that one consumer has, nil for those of Get.
+// Held lists deliveries to one consumer. Consumer is nil for deliveries made by Get.
 type Held struct {
 	Consumer *Consumer
 	Ranges   []store.Range
 }
 
-// Settle settles deliveries of one consumer, nil for those of Get. See SettleAll.
+// Settle settles deliveries to c, which is nil for deliveries made by Get. See SettleAll.
 func (q *Queue) Settle(now int64, c *Consumer, rs []store.Range, how Settlement, fx *Effects) {
 	q.SettleAll(now, []Held{{Consumer: c, Ranges: rs}}, how, fx)
 }
 
-// SettleAll settles deliveries that a client speaks of together, gives the consumers the
-// credit back and then goes on delivering. Consumers may have been cancelled. Messages
-// come back, or die, in the order of the queue if there are several consumers, else in
-// that of the ranges. These name deliveries of their consumer only; numbers that are not
-// outstanding are passed over, so nothing happens to a deleted queue.
+// SettleAll settles the deliveries that a client named in one method, restores the prefetch credit of
+// their consumers, and resumes delivery. The consumers may have been cancelled. With several
+// consumers, messages are requeued or dead-lettered in queue order; with one, in the order of the
+// ranges. The ranges must not cover deliveries to another consumer. Numbers that are not outstanding
+// are ignored, so the call does nothing on a deleted queue.
 func (q *Queue) SettleAll(now int64, held []Held, how Settlement, fx *Effects) {
 	if how == Ack || len(held) == 1 {
 		for i := range held {
@@ -55,8 +55,8 @@ func (q *Queue) SettleAll(now int64, held []Held, how Settlement, fx *Effects) {
 	q.dispatch(now, fx)
 }
 
-// serveAgain goes on delivering after messages came back. Limits count what nobody has
-// room for.
+// serveAgain resumes delivery after a requeue. Length limits apply only to the messages that no
+// consumer can take.
 func (q *Queue) serveAgain(now int64, fx *Effects) {
 	q.limitsDue = true
 	q.expireHeads(now, fx)
@@ -66,8 +66,7 @@ func (q *Queue) serveAgain(now int64, fx *Effects) {
 	}
 }
 
-// settleAs settles outstanding entries and returns how many there were. The caller
-// trims.
+// settleAs settles unacknowledged entries and returns their number. The caller must call trim.
 func (q *Queue) settleAs(rs []store.Range, how Settlement, fx *Effects) (n int) {
 	switch how {
 	case Requeue:
@@ -84,9 +83,8 @@ func (q *Queue) settleAs(rs []store.Range, how Settlement, fx *Effects) (n int) 
 	return n
 }
 
-// Lose drops deliveries to c, nil for those of Get, that could not be made because
-// their bytes are gone for good. They count neither as acknowledged nor as dead,
-// and are not dead-lettered: there is nothing to publish.
+// Lose drops deliveries to c (nil for Get) whose bytes are permanently lost. They count neither as
+// acknowledged nor as rejected, and are not dead-lettered, since there is nothing to publish.
 func (q *Queue) Lose(now int64, c *Consumer, rs []store.Range, fx *Effects) {
 	n := q.settle(rs, settled, fx)
 	q.counts.Lost += uint64(n)
@@ -95,23 +93,22 @@ func (q *Queue) Lose(now int64, c *Consumer, rs []store.Range, fx *Effects) {
 	q.dispatch(now, fx)
 }
 
-// SetAside takes n deliveries to c, which may be nil, off its books because they
-// could not be made though a later attempt may succeed. They stay unacknowledged,
-// with nobody to settle them, until the queue is deleted or recovered.
+// SetAside restores the credit of c, which may be nil, for n deliveries that failed but may succeed
+// later. The entries stay unacknowledged, held by no consumer, until they are reinstated or the queue
+// is deleted or recovered.
 func (q *Queue) SetAside(now int64, c *Consumer, n int, fx *Effects) {
 	q.credit(c, n)
 	q.dispatch(now, fx)
 }
 
-// settle removes outstanding entries and returns how many there were. The
-// caller trims.
+// settle removes unacknowledged entries and returns their number. The caller must call trim.
 func (q *Queue) settle(rs []store.Range, why Reason, fx *Effects) int {
 	return q.ring.eachUnacked(rs, func(c *chunk, set uint64) { q.discard(c, set, why, fx) })
 }
 
-// requeue makes outstanding entries ready again and returns how many there were. On
-// kinds that move such entries level says where to, and the delivery limit kills, but
-// for those that it is to spare. The caller trims.
+// requeue makes unacknowledged entries ready again and returns their number. If the queue type moves
+// requeued entries, they go to level, and the delivery limit applies unless spare is set. The caller
+// must call trim.
 func (q *Queue) requeue(rs []store.Range, level uint8, spare bool, fx *Effects) (n int) {
 	if q.kind.moves {
 		n = q.requeueMoved(rs, level, spare, fx)
@@ -122,15 +119,15 @@ func (q *Queue) requeue(rs []store.Range, level uint8, spare bool, fx *Effects) 
 	return n
 }
 
-// requeueInPlace makes outstanding entries ready where they are, and notes that
-// they were delivered, if they were.
+// requeueInPlace makes unacknowledged entries ready at their original positions. If delivered is set,
+// it also marks them as redelivered.
 func (q *Queue) requeueInPlace(rs []store.Range, delivered bool) int {
 	return q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
 		q.ring.touch(c)
 		for left := set; left != 0; left &= left - 1 {
 			e := &c.slots[lowest(left)&slotMask]
 			if delivered {
-				e.comesBack()
+				e.markRequeued()
 			}
 			q.unackedBytes -= int64(e.size)
 			q.readyBytes += int64(e.size)
@@ -139,15 +136,15 @@ func (q *Queue) requeueInPlace(rs []store.Range, delivered bool) int {
 	})
 }
 
-// credit notes that c, which may be nil, has n deliveries less.
+// credit subtracts n from the unacknowledged count of c, which may be nil.
 func (q *Queue) credit(c *Consumer, n int) {
 	if c == nil {
 		return
 	}
 	if c.unacked -= n; c.unacked < 0 {
-		panic("BUG: queue: a consumer settled what it did not get")
+		panic("BUG: queue: a consumer settled deliveries that it did not get")
 	}
-	if c.place == full && c.unacked < c.limit {
-		q.line.rejoin(c)
+	if c.state == full && c.unacked < c.limit {
+		q.rotation.rejoin(c)
 	}
 }

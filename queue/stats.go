@@ -2,39 +2,39 @@ package queue
 
 import "unsafe"
 
-// Counts is what happened to a queue since New. They only grow.
+// Counts holds a queue's event counters since New. They never decrease.
 type Counts struct {
-	Published      uint64 // taken; what was refused is not among them
-	Refused        uint64 // by reject-publish and reject-publish-dlx
-	Delivered      uint64 // to consumers that acknowledge
-	DeliveredNoAck uint64 // to consumers that do not
-	Got            uint64 // by basic.get, to be acknowledged
-	GotNoAck       uint64 // by basic.get, not to be acknowledged
+	Published      uint64 // accepted publishes
+	Refused        uint64 // publishes refused by reject-publish or reject-publish-dlx
+	Delivered      uint64 // deliveries to consumers that acknowledge
+	DeliveredNoAck uint64 // deliveries to no-ack consumers
+	Got            uint64 // basic.get with acknowledgement
+	GotNoAck       uint64 // basic.get with no-ack
 	GotNothing     uint64 // basic.get on an empty queue
-	Redelivered    uint64 // of the deliveries and gets, those marked so
+	Redelivered    uint64 // deliveries and gets with the redelivered flag
 	Acked          uint64
-	Requeued       uint64 // came back from consumers, however
+	Requeued       uint64 // requeued for any reason
 	Purged         uint64
 	Lost           uint64 // dropped because their bytes are damaged
-	Logged         uint64 // given to the log, again when one that came back moved
-	// Dead counts messages that died by Reason, dead-lettered or not. Those that
-	// left in the ordinary way are under 0.
+	Logged         uint64 // entries logged; a requeued entry that moves counts again
+	// Dead counts removed messages by Reason, whether or not the queue has a dead-letter exchange.
+	// Index 0 counts messages that left normally.
 	Dead [len(reasons)]uint64
 }
 
-// Stats is a queue at one moment.
+// Stats is a snapshot of a queue's counters and gauges.
 type Stats struct {
 	Counts
-	Ready           int   // messages that wait
-	Unacked         int   // messages with consumers
-	ReadyBytes      int64 // bytes of bodies that wait
-	UnackedBytes    int64 // bytes of bodies with consumers
-	Persistent      int   // messages, ready or not, that are logged
-	PersistentBytes int64 // bytes of their bodies
+	Ready           int   // messages waiting for delivery
+	Unacked         int   // messages delivered and not yet settled
+	ReadyBytes      int64 // total body size of the ready messages
+	UnackedBytes    int64 // total body size of the unacknowledged messages
+	Persistent      int   // logged messages, ready or unacknowledged
+	PersistentBytes int64 // their total body size
 	Consumers       int
 }
 
-// Stats returns the counters and gauges as they are now.
+// Stats returns the current counters and gauges.
 func (q *Queue) Stats() Stats {
 	return Stats{
 		Counts:     q.counts,
@@ -46,8 +46,8 @@ func (q *Queue) Stats() Stats {
 	}
 }
 
-// Footprint is about how many bytes of memory the index of the messages takes,
-// the messages themselves not included.
+// Footprint estimates the memory used by the message index, in bytes. It excludes the messages
+// themselves.
 func (q *Queue) Footprint() int {
 	const chunkSize, slotsSize = int(unsafe.Sizeof(chunk{})), int(unsafe.Sizeof(slots{}))
 	n := cap(q.ring.dir) * chunkSize
@@ -61,25 +61,24 @@ func (q *Queue) Footprint() int {
 	return n
 }
 
-// ID is the number under which the store knows the queue.
+// ID returns the queue's ID in the store.
 func (q *Queue) ID() uint64 { return q.id }
 
-// NextSeq is the sequence number of the next entry: those that are there have
-// smaller ones.
+// NextSeq returns the sequence number that the next entry will get. All existing entries have smaller
+// numbers.
 func (q *Queue) NextSeq() uint64 { return q.ring.next }
 
-// Durable says whether the queue logs persistent messages.
+// Durable reports whether the queue logs persistent messages.
 func (q *Queue) Durable() bool { return q.durable }
 
-// Ready is the number of messages that wait: what declare-ok, get-ok and
-// delete-ok tell the client.
+// Ready returns the number of ready messages, as reported in declare-ok, get-ok and delete-ok.
 func (q *Queue) Ready() int { return q.ring.ready }
 
-// Unacked is the number of messages with consumers.
-func (q *Queue) Unacked() int { return q.ring.live - q.ring.ready - q.letters }
+// Unacked returns the number of unacknowledged messages.
+func (q *Queue) Unacked() int { return q.ring.live - q.ring.ready - q.deadLetters }
 
-// Letters is the number of dead letters that are entries still, see KeepLetters.
-func (q *Queue) Letters() int { return q.letters }
+// Letters returns the number of dead-lettered messages that are still entries; see KeepLetters.
+func (q *Queue) Letters() int { return q.deadLetters }
 
-// ReadyBytes is the number of bytes of the bodies that wait.
+// ReadyBytes returns the total body size of the ready messages.
 func (q *Queue) ReadyBytes() int64 { return q.readyBytes }

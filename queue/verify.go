@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// Verify checks every invariant of the queue from the ground up and says which
-// one is broken. It takes time in proportion to what the queue holds.
+// Verify checks every invariant of the queue and returns an error for the first that is broken. Its
+// cost is proportional to the length of the queue.
 func (q *Queue) Verify() error {
 	for _, check := range []func() error{
-		q.ring.verifyDirectory, q.verifyOrder, q.verifyAccounts, q.verifyConsumers, q.line.verify, q.verifyRest,
+		q.ring.verifyDirectory, q.verifyOrder, q.verifyAccounts, q.verifyConsumers, q.rotation.verify, q.verifyRest,
 	} {
 		if err := check(); err != nil {
 			return fmt.Errorf("queue %d: %w", q.id, err)
@@ -26,7 +26,7 @@ func (r *ring) verifyDirectory() error {
 		c := &r.dir[i]
 		switch {
 		case i < r.first && !c.hole():
-			return fmt.Errorf("chunk %d holds something before the front", c.num)
+			return fmt.Errorf("chunk %d is before the front but is not a hole", c.num)
 		case i < r.first:
 			continue
 		case i > r.first && c.num <= r.dir[i-1].num:
@@ -34,13 +34,13 @@ func (r *ring) verifyDirectory() error {
 		case c.ready&^c.live != 0:
 			return fmt.Errorf("chunk %d: ready %x is not in live %x", c.num, c.ready, c.live)
 		case c.slots != nil && c.packed != nil:
-			return fmt.Errorf("chunk %d is packed and is not", c.num)
+			return fmt.Errorf("chunk %d is both packed and unpacked", c.num)
 		case c.packed != nil && c.num == r.next>>slotBits:
 			return fmt.Errorf("chunk %d is being filled and packed", c.num)
 		case c.hole() && c.live != 0:
 			return fmt.Errorf("chunk %d is a hole with live entries", c.num)
 		case !c.hole() && c.live == 0 && i != len(r.dir)-1:
-			return fmt.Errorf("chunk %d has room and no live entry", c.num)
+			return fmt.Errorf("chunk %d has storage but no live entry", c.num)
 		case c.live != 0 && c.seq(uint64(63-bits.LeadingZeros64(c.live))) >= r.next:
 			return fmt.Errorf("chunk %d has entries at or after next %d", c.num, r.next)
 		}
@@ -62,7 +62,7 @@ func (r *ring) verifyDirectory() error {
 	return nil
 }
 
-// verifyOrder checks that the order names exactly what is ready.
+// verifyOrder checks that the delivery order contains exactly the ready entries.
 func (q *Queue) verifyOrder() error {
 	if q.ring.levels != nil {
 		return q.verifyLevels()
@@ -83,7 +83,7 @@ func (q *Queue) verifyOrder() error {
 		return fmt.Errorf("behind is %v, want %v", got, want)
 	}
 	if r.ready > 0 && first != r.read {
-		return fmt.Errorf("read is %d, and the first that is ready is %d", r.read, first)
+		return fmt.Errorf("read is %d, and the first ready chunk is %d", r.read, first)
 	}
 	return r.behind.verify()
 }
@@ -134,7 +134,7 @@ func (h heap) verify() error {
 	return nil
 }
 
-// verifyAccounts adds up what the queue keeps sums of.
+// verifyAccounts recomputes the queue's running totals and compares them.
 func (q *Queue) verifyAccounts() error {
 	var ready, unacked, loggedBytes int64
 	logged, deadlines := 0, false
@@ -164,45 +164,45 @@ func (q *Queue) verifyAccounts() error {
 		}
 	}
 	switch {
-	case ready != q.readyBytes || unacked != q.unackedBytes+q.letterBytes:
-		return fmt.Errorf("octets: counted %d ready %d unacked, kept %d %d",
-			ready, unacked, q.readyBytes, q.unackedBytes+q.letterBytes)
+	case ready != q.readyBytes || unacked != q.unackedBytes+q.deadLetterBytes:
+		return fmt.Errorf("bytes: counted %d ready %d unacked, kept %d %d",
+			ready, unacked, q.readyBytes, q.unackedBytes+q.deadLetterBytes)
 	case logged != q.loggedCount || loggedBytes != q.loggedBytes:
-		return fmt.Errorf("logged: counted %d entries of %d octets, kept %d %d",
+		return fmt.Errorf("logged: counted %d entries of %d bytes, kept %d %d",
 			logged, loggedBytes, q.loggedCount, q.loggedBytes)
 	case deadlines && !q.deadlines:
-		return fmt.Errorf("an entry has a deadline and nobody watches")
+		return fmt.Errorf("an entry has a deadline but the deadlines flag is not set")
 	case q.ring.live == 0 && q.deadlines:
-		return fmt.Errorf("an empty queue watches for deadlines")
+		return fmt.Errorf("an empty queue has the deadlines flag set")
 	}
 	return nil
 }
 
-// verifyConsumers checks each consumer against its place.
+// verifyConsumers checks that each consumer is consistent with its state.
 func (q *Queue) verifyConsumers() error {
 	unacked, places := 0, [standby + 1]int{}
 	for _, c := range q.consumers {
 		unacked += c.unacked
-		places[c.place]++
+		places[c.state]++
 		switch {
-		case c.place == away:
-			return fmt.Errorf("consumer %q is listed but away", c.Tag)
-		case (c.place == standby) != (q.singleActive && c != q.active):
-			return fmt.Errorf("consumer %q: standby is %t", c.Tag, c.place == standby)
-		case (c.place == standby) != (c.group == nil):
+		case c.state == unsubscribed:
+			return fmt.Errorf("consumer %q is listed but unsubscribed", c.Tag)
+		case (c.state == standby) != (q.singleActive && c != q.active):
+			return fmt.Errorf("consumer %q: standby is %t", c.Tag, c.state == standby)
+		case (c.state == standby) != (c.group == nil):
 			return fmt.Errorf("consumer %q: group is %v", c.Tag, c.group)
-		case (c.place == full) != (c.limit > 0 && c.unacked >= c.limit) && c.place != standby:
-			return fmt.Errorf("consumer %q has %d of %d and full is %t", c.Tag, c.unacked, c.limit, c.place == full)
+		case (c.state == full) != (c.limit > 0 && c.unacked >= c.limit) && c.state != standby:
+			return fmt.Errorf("consumer %q has %d of %d and full is %t", c.Tag, c.unacked, c.limit, c.state == full)
 		case c.NoAck && c.unacked != 0:
-			return fmt.Errorf("consumer %q acknowledges nothing and has %d", c.Tag, c.unacked)
+			return fmt.Errorf("consumer %q is no-ack but has %d unacknowledged", c.Tag, c.unacked)
 		}
 	}
 	switch {
 	case unacked > q.Unacked():
 		return fmt.Errorf("consumers have %d of %d unacknowledged", unacked, q.Unacked())
-	case q.line.count(waiting) != places[waiting] || q.line.count(gated) != places[gated]:
-		return fmt.Errorf("lines hold %d and %d consumers, want %d waiting and %d gated",
-			q.line.count(waiting), q.line.count(gated), places[waiting], places[gated])
+	case q.rotation.count(waiting) != places[waiting] || q.rotation.count(gated) != places[gated]:
+		return fmt.Errorf("lists hold %d and %d consumers, want %d waiting and %d gated",
+			q.rotation.count(waiting), q.rotation.count(gated), places[waiting], places[gated])
 	case q.exclusive != nil && len(q.consumers) != 1:
 		return fmt.Errorf("%d consumers beside an exclusive one", len(q.consumers)-1)
 	case (q.active != nil) != (q.singleActive && len(q.consumers) > 0):
@@ -220,26 +220,26 @@ func (r *rotation) verify() error {
 		case g.members <= 0 || g.line.count(nil) > g.members:
 			return fmt.Errorf("group of priority %d has %d members, %d wait", g.priority, g.members, g.line.count(nil))
 		case i < r.top && g.line.first != nil:
-			return fmt.Errorf("somebody of priority %d waits before the top", g.priority)
+			return fmt.Errorf("a consumer of priority %d waits in a group before top", g.priority)
 		}
 	}
 	return nil
 }
 
-// count is the number of consumers that wait, or that are gated.
-func (r *rotation) count(p place) int {
+// count returns the number of consumers in state p, which is waiting or gated.
+func (r *rotation) count(p consumerState) int {
 	if p == gated {
-		return r.gated.count(func(c *Consumer) bool { return c.place == gated })
+		return r.gated.count(func(c *Consumer) bool { return c.state == gated })
 	}
 	n := 0
 	for _, g := range r.groups {
-		n += g.line.count(func(c *Consumer) bool { return c.place == waiting && c.group == g })
+		n += g.line.count(func(c *Consumer) bool { return c.state == waiting && c.group == g })
 	}
 	return n
 }
 
-// count is how many of the list satisfy ok; nil: all.
-func (l *circle) count(ok func(*Consumer) bool) int {
+// count returns the number of consumers that satisfy ok, or of all consumers if ok is nil.
+func (l *consumerList) count(ok func(*Consumer) bool) int {
 	n := 0
 	for c := l.first; c != nil; {
 		if ok == nil || ok(c) {
@@ -252,11 +252,11 @@ func (l *circle) count(ok func(*Consumer) bool) int {
 	return n
 }
 
-// verifyRest checks what every operation leaves behind.
+// verifyRest checks the conditions that hold after every operation.
 func (q *Queue) verifyRest() error {
 	switch {
-	case q.ring.ready > 0 && q.line.front() != nil && q.ceiling == NoCeiling:
-		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.line.front().Tag)
+	case q.ring.ready > 0 && q.rotation.front() != nil && q.ceiling == NoCeiling:
+		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.rotation.front().Tag)
 	case q.deleted && (q.ring.live != 0 || len(q.consumers) != 0):
 		return fmt.Errorf("deleted with %d messages and %d consumers", q.ring.live, len(q.consumers))
 	}

@@ -6,14 +6,13 @@ import (
 	"amqpd/store"
 )
 
-// Withhold takes ready entries off the line, wherever they stand, without
-// delivering them: nobody gets them and nothing is counted, until Reinstate puts
-// them back or Remove ends them. So somebody can move them elsewhere. They count
-// as unacknowledged, with nobody.
+// Withhold takes ready entries out of the delivery order, at any position, so that the caller can move
+// them to another queue. They count as unacknowledged but belong to no consumer, until Reinstate puts
+// them back or Remove deletes them. No delivery is counted.
 //
-// seqs is in ascending order. Those that were taken are returned, in the memory
-// of seqs; the others are not ready, or have expired and die when they are the
-// head.
+// seqs must be in ascending order. The result lists the withheld entries and reuses the memory of
+// seqs. Entries that are not ready are skipped, as are expired ones, which are removed when they reach
+// the head.
 func (q *Queue) Withhold(now int64, seqs []uint64) (taken []uint64) {
 	taken = seqs[:0]
 	emptied := 0
@@ -28,7 +27,7 @@ func (q *Queue) Withhold(now int64, seqs []uint64) (taken []uint64) {
 			continue
 		}
 		c := &q.ring.dir[i]
-		set := q.fresh(now, c, wanted&c.ready)
+		set := q.takeUnexpired(now, c, wanted&c.ready)
 		if set == 0 {
 			continue
 		}
@@ -39,13 +38,13 @@ func (q *Queue) Withhold(now int64, seqs []uint64) (taken []uint64) {
 			taken = append(taken, c.seq(lowest(set)))
 		}
 	}
-	q.ring.mend(emptied)
+	q.ring.reorder(emptied)
 	return taken
 }
 
-// fresh is the part of a set of ready places of c that has not expired. It
-// counts it as unacknowledged.
-func (q *Queue) fresh(now int64, c *chunk, set uint64) uint64 {
+// takeUnexpired returns the unexpired entries among the ready slots in set, and counts their bytes as
+// unacknowledged.
+func (q *Queue) takeUnexpired(now int64, c *chunk, set uint64) uint64 {
 	if set == 0 {
 		return 0
 	}
@@ -63,10 +62,9 @@ func (q *Queue) fresh(now int64, c *chunk, set uint64) uint64 {
 	return set
 }
 
-// Reinstate makes withheld entries ready again, at their places and as they
-// were: not marked as redelivered, and goes on delivering. Ranges name withheld entries
-// only; numbers that are gone are passed over. A delivery that could not be made is withheld,
-// too, once SetAside was told of it.
+// Reinstate makes withheld entries ready again at their original positions, without marking them as
+// redelivered, and resumes delivery. The ranges must cover only withheld entries and numbers that are
+// no longer in the queue. A failed delivery passed to SetAside also counts as withheld.
 func (q *Queue) Reinstate(now int64, rs []store.Range, fx *Effects) {
 	if q.requeueInPlace(rs, false) == 0 {
 		return
@@ -74,9 +72,9 @@ func (q *Queue) Reinstate(now int64, rs []store.Range, fx *Effects) {
 	q.serveAgain(now, fx)
 }
 
-// Mark has withheld entries come marked as redelivered, because others have overtaken them: the
-// order holds for those without the mark. It does not count as a delivery, but the log has to know:
-// it is not told again of one that is marked.
+// Mark sets the redelivered flag on withheld entries that later messages have overtaken, because order
+// is guaranteed for messages without the flag. It does not count a delivery. The store is told now,
+// since delivering an entry that already has the flag logs nothing.
 func (q *Queue) Mark(rs []store.Range, fx *Effects) {
 	q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
 		q.ring.touch(c)
@@ -91,17 +89,16 @@ func (q *Queue) Mark(rs []store.Range, fx *Effects) {
 	})
 }
 
-// Remove ends withheld entries, which are somewhere else by now, and deliveries that Stay.
-// Ranges are as those of Reinstate.
+// Remove deletes withheld entries that have been moved, and deliveries with Stays set. The ranges
+// follow the same rules as in Reinstate.
 func (q *Queue) Remove(rs []store.Range, fx *Effects) {
 	q.settle(rs, settled, fx)
 	q.trim()
 }
 
-// withhold makes ready places of c, which was touched, unacknowledged, wherever
-// they stand in the order. The caller calls mend when it has withheld all that
-// it wants, with the number of times that this returned true; until then the
-// order cannot be used.
+// withhold makes ready slots of the touched chunk c unacknowledged, at any position in the order. The
+// order is invalid until the caller calls reorder with the number of withhold calls that returned
+// true.
 func (r *ring) withhold(c *chunk, set uint64) (emptiedBehind bool) {
 	c.ready &^= set
 	r.ready -= bits.OnesCount64(set)
@@ -115,17 +112,17 @@ func (r *ring) withhold(c *chunk, set uint64) (emptiedBehind bool) {
 	return false
 }
 
-// mend restores the order after entries were withheld: emptied chunks are to
-// leave behind, and the head moves on.
-func (r *ring) mend(emptied int) {
+// reorder repairs the delivery order after entries were withheld. It removes the emptied chunks from
+// the behind heap and advances the head.
+func (r *ring) reorder(emptied int) {
 	if r.levels != nil {
-		r.levels.mend(r.isReady)
+		r.levels.reorder(r.isReady)
 		return
 	}
 	gone := func(num uint64) bool { return r.dir[r.find(num)].ready == 0 }
 	r.behind.drop(emptied, gone)
 	if r.ready == 0 {
-		return // read begins anew with whatever is ready next
+		return // read is reset when the next entry becomes ready
 	}
 	for i := r.seek(r.read); i < len(r.dir); i++ {
 		if c := &r.dir[i]; c.ready != 0 {
@@ -136,13 +133,13 @@ func (r *ring) mend(emptied int) {
 	r.read = r.next >> slotBits
 }
 
-// isReady tells whether an entry waits.
+// isReady reports whether entry seq is ready.
 func (r *ring) isReady(seq uint64) bool {
 	i := r.seek(seq >> slotBits)
 	return i < len(r.dir) && r.dir[i].num == seq>>slotBits && r.dir[i].ready>>(seq&slotMask)&1 != 0
 }
 
-// withhold takes a number out of the order of its level, at last with mend.
+// withhold removes seq from level l. If seq is in the heap, the removal is left to reorder.
 func (ls *levels) withhold(l uint8, seq uint64) {
 	at := ls.at[l]
 	if !at.waiting.empty() && seq >= at.waiting.front() {
@@ -152,8 +149,8 @@ func (ls *levels) withhold(l uint8, seq uint64) {
 	at.stale++
 }
 
-// mend takes what is no longer ready out of the heaps.
-func (ls *levels) mend(isReady func(seq uint64) bool) {
+// reorder removes the entries that are no longer ready from the heaps.
+func (ls *levels) reorder(isReady func(seq uint64) bool) {
 	for l, at := range ls.at {
 		if at == nil {
 			continue
