@@ -8,7 +8,7 @@ import (
 	"amqpd/amqp"
 )
 
-// benchRoutes routes messages of the given keys over and over.
+// benchRoutes routes the given messages repeatedly.
 func benchRoutes(b *testing.B, r *Router, messages ...*Message) {
 	b.Helper()
 	var res Result
@@ -57,8 +57,7 @@ func BenchmarkRouteFanout(b *testing.B) {
 	}
 }
 
-// BenchmarkRouteTopic has 5,000 bindings of the shapes that people use, of
-// which a key meets three.
+// BenchmarkRouteTopic uses 5,000 bindings of typical shapes, three of which match each key.
 func BenchmarkRouteTopic(b *testing.B) {
 	r := benchRouter(b, Topic, nil)
 	for i := range 5000 {
@@ -114,8 +113,8 @@ func BenchmarkRouteChain(b *testing.B) {
 	benchRoutes(b, r, key("k"))
 }
 
-// BenchmarkBind binds to and unbinds from an exchange that holds 100,000
-// bindings already, and says how much memory each of those takes.
+// BenchmarkBind binds to and unbinds from an exchange that already has 100,000 bindings, and reports
+// the memory per binding.
 func BenchmarkBind(b *testing.B) {
 	for _, kind := range []string{Direct, Fanout, Topic, Headers, ConsistentHash} {
 		b.Run(kind, func(b *testing.B) {

@@ -6,12 +6,10 @@ import (
 	"amqpd/amqp"
 )
 
-// Bind makes a binding and reports whether it is a new one; making one that
-// exists changes nothing. The error is an *amqp.Error with RabbitMQ's text
-// for queue.bind or exchange.bind if the source is the default exchange or
-// its type refuses the binding, and wraps [ErrNoExchange] if the source or
-// the destination exchange does not exist. The destination queue is taken on
-// trust.
+// Bind adds a binding and reports whether it is new. Adding an existing binding changes nothing. If
+// the source is the default exchange or its type rejects the binding, the error is an *amqp.Error with
+// RabbitMQ's text for queue.bind or exchange.bind. If the source or destination exchange does not
+// exist, the error wraps [ErrNoExchange]. Bind does not check that a destination queue exists.
 func (r *Router) Bind(b Binding) (added bool, err error) {
 	if b.Source == "" || b.To == ToExchange && b.Destination == "" {
 		return false, OnDefault(bindMethod(b))
@@ -36,7 +34,7 @@ func (r *Router) Bind(b Binding) (added bool, err error) {
 	if b.To == ToExchange {
 		made.dest = r.exchanges[b.Destination].self
 	} else {
-		made.dest = r.places.queue(b.Destination)
+		made.dest = r.dests.queue(b.Destination)
 	}
 	n.bindings[made.identity()] = made
 	n.from.push(made)
@@ -57,9 +55,9 @@ func (r *Router) Has(b Binding) bool {
 	return r.find(b, args) != nil
 }
 
-// find returns the binding with the identity of b, nil if there is none.
+// find returns the stored binding that is identical to b, or nil.
 func (r *Router) find(b Binding, args *arguments) *bound {
-	n, dest := r.exchanges[b.Source], r.place(b.To, b.Destination)
+	n, dest := r.exchanges[b.Source], r.findDestination(b.To, b.Destination)
 	if n == nil || dest == nil {
 		return nil
 	}
@@ -70,10 +68,10 @@ func (r *Router) find(b Binding, args *arguments) *bound {
 	return n.bindings[id]
 }
 
-// place returns a known destination, nil if no binding leads there.
-func (r *Router) place(kind DestinationKind, name string) *destination {
+// findDestination returns the destination for an existing exchange or a bound queue, or nil.
+func (r *Router) findDestination(kind DestinationKind, name string) *destination {
 	if kind == ToQueue {
-		return r.places.queues[name]
+		return r.dests.queues[name]
 	}
 	if n := r.exchanges[name]; n != nil {
 		return n.self
@@ -81,8 +79,8 @@ func (r *Router) place(kind DestinationKind, name string) *destination {
 	return nil
 }
 
-// Unbind removes a binding and reports whether there was one. Afterwards the
-// source may be [Router.Spent].
+// Unbind removes a binding and reports whether it existed. The caller should then check [Router.Spent]
+// for the source.
 func (r *Router) Unbind(b Binding) (removed bool) {
 	args := newArguments(b.Arguments)
 	r.mu.Lock()
@@ -91,21 +89,21 @@ func (r *Router) Unbind(b Binding) (removed bool) {
 	if have == nil {
 		return false
 	}
-	r.cut(have)
+	r.unlink(have)
 	r.generation.Add(1)
 	return true
 }
 
-// cut removes a binding from everything that holds it.
-func (r *Router) cut(b *bound) {
+// unlink removes a binding from the matcher, the index and both chains.
+func (r *Router) unlink(b *bound) {
 	b.source.match.remove(b)
 	delete(b.source.bindings, b.identity())
 	b.source.from.remove(b)
 	b.dest.to.remove(b)
-	r.places.release(b.dest)
+	r.dests.release(b.dest)
 }
 
-// bindMethod is the method that makes a binding of b's kind.
+// bindMethod returns queue.bind or exchange.bind, depending on b's destination.
 func bindMethod(b Binding) amqp.MethodID {
 	if b.To == ToExchange {
 		return amqp.MethodExchangeBind

@@ -22,20 +22,19 @@ func (k DestinationKind) String() string {
 	return "queue"
 }
 
-// Binding is a rule that leads from an exchange to a queue or an exchange.
+// Binding routes messages from an exchange to a queue or another exchange.
 type Binding struct {
 	Source      string
 	Destination string
 	To          DestinationKind
 	Key         string
-	// Arguments are those of the bind. The router keeps and hands out the
-	// table without copying it, so nobody may change it.
+	// Arguments is the table from the bind method. The router shares it without copying, so it must
+	// not be modified.
 	Arguments amqp.Table
 }
 
-// ID returns the binding's identity: two bindings are the same exactly when
-// their ids are (amqp-behaviour §3.4). Argument types count (a byte 1 is not a
-// long 1), argument order does not. The id is not meant to be read.
+// ID returns an opaque identifier that is equal exactly for identical bindings (amqp-behaviour §3.4).
+// Argument types matter (a byte 1 is not a long 1); argument order does not.
 func (b Binding) ID() string {
 	id := make([]byte, 0, 64)
 	id = append(id, byte(b.To))
@@ -52,7 +51,7 @@ func (b Binding) ID() string {
 // arguments is a binding's table with its canonical form.
 type arguments struct {
 	table     amqp.Table
-	canonical string // equal exactly for tables that are the same binding's
+	canonical string // equal for tables that differ only in field order
 }
 
 // newArguments returns nil for an empty table, which most bindings have.

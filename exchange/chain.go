@@ -1,14 +1,14 @@
 package exchange
 
-// chain is a doubly linked list of bindings, in order of creation. A binding is in
-// two: that of its source and that of its destination.
+// chain is a doubly linked list of bindings in order of creation. Every binding is in two chains: its
+// source's and its destination's.
 type chain struct {
 	side        side
 	first, last *bound
 	count       int
 }
 
-// side says whose bindings a chain has.
+// side says whether a chain belongs to a source or a destination.
 type side uint8
 
 const (
@@ -16,51 +16,51 @@ const (
 	ofDestination
 )
 
-// neighbours are the bindings before and behind one in a chain.
+// neighbours links a binding to the previous and next ones in a chain.
 type neighbours struct{ prev, next *bound }
 
 func (c *chain) push(b *bound) {
-	b.beside[c.side].prev = c.last
+	b.links[c.side].prev = c.last
 	if c.last == nil {
 		c.first = b
 	} else {
-		c.last.beside[c.side].next = b
+		c.last.links[c.side].next = b
 	}
 	c.last = b
 	c.count++
 }
 
 func (c *chain) remove(b *bound) {
-	at := &b.beside[c.side]
+	at := &b.links[c.side]
 	if at.prev == nil {
 		c.first = at.next
 	} else {
-		at.prev.beside[c.side].next = at.next
+		at.prev.links[c.side].next = at.next
 	}
 	if at.next == nil {
 		c.last = at.prev
 	} else {
-		at.next.beside[c.side].prev = at.prev
+		at.next.links[c.side].prev = at.prev
 	}
 	*at = neighbours{}
 	c.count--
 }
 
-// list copies a chain, so that the copy can be walked without the lock.
+// list copies the chain into a slice that can be read without the lock.
 func (c *chain) list() []*bound {
 	list := make([]*bound, 0, c.count)
-	for b := c.first; b != nil; b = b.beside[c.side].next {
+	for b := c.first; b != nil; b = b.links[c.side].next {
 		list = append(list, b)
 	}
 	return list
 }
 
-// verify reports whether links, ends and count fit.
+// verify reports whether the chain's links, ends and count are consistent.
 func (c *chain) verify() bool {
 	var last *bound
 	count := 0
-	for b := c.first; b != nil; b = b.beside[c.side].next {
-		if b.beside[c.side].prev != last {
+	for b := c.first; b != nil; b = b.links[c.side].next {
+		if b.links[c.side].prev != last {
 			return false
 		}
 		last = b

@@ -16,26 +16,26 @@ const (
 	argHashProperty = "hash-property"
 )
 
-// maxWeight is the highest weight that counts; a higher binding key means the same.
+// maxWeight is the maximum weight. Larger binding keys are clamped to it.
 const maxWeight = math.MaxInt32
 
 // consistentHash spreads keys over destinations in proportion to the weights in their
 // binding keys (amqp-behaviour §3.5).
 //
-// It uses rendezvous hashing: each destination scores a key by a hash of the key and of
-// its own name, and the highest score wins. The result depends on the set of bindings
-// alone, so all nodes agree, also after a restart or an import. When a destination comes
-// or goes, only the keys that it gains or loses move. Routing costs one integer
-// hash per destination and one logarithm per distinct weight.
+// It uses rendezvous hashing: each destination scores a key with a hash of the key and its own
+// name, and the highest score wins. The result depends only on the set of bindings, so all nodes
+// agree, even after a restart or an import. Adding or removing a destination moves only the keys
+// that it gains or loses. Routing costs one integer hash per destination and one logarithm per
+// distinct weight.
 //
 // A destination that is bound several times counts once, with its lowest weight.
 type consistentHash struct {
 	hash    func(m *Message, keys [][]byte) uint64
-	groups  []weightGroup             // by ascending weight; none is empty
-	weights map[*destination][]uint64 // of each destination's bindings, ascending
+	groups  []weightGroup             // non-empty groups, by ascending weight
+	weights map[*destination][]uint64 // weights of each destination's bindings, ascending
 }
 
-// weightGroup is the destinations that have the same weight.
+// weightGroup holds the destinations that have the same weight.
 type weightGroup struct {
 	weight  uint64
 	members []member
@@ -63,7 +63,7 @@ func (c *consistentHash) remove(b *bound) {
 	c.reweigh(b.dest, slices.Delete(weights, at, at+1))
 }
 
-// reweigh moves d to the group of the first of weights, or removes d if there is none.
+// reweigh moves d to the group for weights[0], or removes d if weights is empty.
 func (c *consistentHash) reweigh(d *destination, weights []uint64) {
 	if old := c.weights[d]; len(old) > 0 {
 		i, _ := c.group(old[0])
@@ -85,7 +85,7 @@ func (c *consistentHash) reweigh(d *destination, weights []uint64) {
 	c.groups[i].members = append(c.groups[i].members, member{seed, d})
 }
 
-// group returns the index that the group of a weight has, or would have.
+// group returns the index of a weight's group, or the index at which to insert it.
 func (c *consistentHash) group(weight uint64) (i int, found bool) {
 	return slices.BinarySearchFunc(c.groups, weight, func(g weightGroup, weight uint64) int { return cmp.Compare(g.weight, weight) })
 }
@@ -120,7 +120,7 @@ func (g *weightGroup) highest(key uint64) (*destination, uint64) {
 	return g.members[at].dest, best
 }
 
-// weightOf reads a binding key that checkWeight has accepted.
+// weightOf parses a binding key that checkWeight has accepted.
 func weightOf(key string) uint64 {
 	digits := strings.TrimPrefix(key, "+")
 	weight, err := strconv.ParseUint(digits, 10, 64)
@@ -145,8 +145,8 @@ func checkWeight(_ Exchange, b Binding) string {
 	return ""
 }
 
-// hashProperties are the values of hash-property and what they hash. A
-// message without the property hashes as an empty one.
+// hashProperties maps each value of hash-property to its hash function. A missing property hashes like
+// an empty one.
 var hashProperties = map[string]func(m *Message) uint64{
 	"message_id":     func(m *Message) uint64 { return hashKey(m.MessageID) },
 	"correlation_id": func(m *Message) uint64 { return hashKey(m.CorrelationID) },
@@ -159,10 +159,8 @@ var hashProperties = map[string]func(m *Message) uint64{
 	},
 }
 
-// hashOn returns the hash that the arguments of a declaration ask for: of a
-// header, of a property, or else of the publish's routing key. A message
-// without the header hashes as one without a value, so all of those go the
-// same way.
+// hashOn returns the hash function that the exchange's arguments select: a header, a property, or by
+// default the routing key. All messages that lack the header get the same hash.
 func hashOn(args amqp.Table) func(m *Message, keys [][]byte) uint64 {
 	if v, ok := args.Get(argHashHeader); ok {
 		header, _ := v.Str()
@@ -182,8 +180,8 @@ func hashOn(args amqp.Table) func(m *Message, keys [][]byte) uint64 {
 	return func(_ *Message, keys [][]byte) uint64 { return hashKey(keys[0]) }
 }
 
-// checkHashArguments accepts one of hash-header and hash-property. RabbitMQ
-// crashes on a value that is not a long string, and so the client gets 541.
+// checkHashArguments allows at most one of hash-header and hash-property. A value that is not a long
+// string gets 541, because RabbitMQ crashes on it.
 func checkHashArguments(args amqp.Table) *amqp.Error {
 	_, hasHeader := args.Get(argHashHeader)
 	property, hasProperty := args.Get(argHashProperty)

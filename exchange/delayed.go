@@ -10,13 +10,12 @@ const (
 	argDelayedType = "x-delayed-type"
 	headerDelay    = "x-delay"
 
-	// maxDelay, in milliseconds, is the longest delay, ten years as for every time
-	// to live; a longer one is none. RabbitMQ's is 2^32 - 1, 49 days.
+	// maxDelay is the longest delay in milliseconds: ten years, as for TTLs. A longer delay is
+	// ignored. RabbitMQ's limit is 2^32 - 1, or 49 days.
 	maxDelay = 315_360_000_000
 )
 
-// innerType is the type by which an x-delayed-message exchange routes, "" if
-// its arguments do not say.
+// innerType returns the x-delayed-type of an x-delayed-message exchange, or "" if it has none.
 func innerType(args amqp.Table) string {
 	v, _ := args.Get(argDelayedType)
 	if name, ok := v.Binary(); ok {
@@ -26,11 +25,11 @@ func innerType(args amqp.Table) string {
 	return name
 }
 
-// newInner returns the matcher of the type that a delayed exchange routes by.
+// newInner returns a matcher for the x-delayed-type of a delayed exchange.
 func newInner(x Exchange, env env) matcher {
 	inner, ok := x.RoutesAs()
 	if !ok || inner.Delays {
-		return nothing{}
+		return noMatch{}
 	}
 	return inner.build(x, env)
 }
@@ -43,8 +42,7 @@ func checkInnerBinding(x Exchange, b Binding) string {
 	return inner.checkBinding(x, b)
 }
 
-// checkDelayedType checks the argument x-delayed-type and then the arguments
-// that the type it names looks at.
+// checkDelayedType checks x-delayed-type, and then runs the argument checks of the type that it names.
 func checkDelayedType(args amqp.Table) *amqp.Error {
 	v, _ := args.Get(argDelayedType)
 	if v.Kind() != amqp.KindLongStr && v.Kind() != amqp.KindBinary {
@@ -64,10 +62,9 @@ func checkDelayedType(args amqp.Table) *amqp.Error {
 	return inner.checkArguments(args)
 }
 
-// Delay reads how long a delayed exchange is to keep a message with these
-// headers (the inside of a table), in milliseconds. ok is false when the
-// message is to be routed at once: the header x-delay is absent, no number,
-// not above 0 (amqp-behaviour §3.5) or above ten years.
+// Delay returns the x-delay header in milliseconds. headers is an encoded table without its length
+// prefix. ok is false if the message should be routed immediately, because the header is absent, not a
+// number, not positive (amqp-behaviour §3.5) or above ten years.
 func Delay(headers []byte) (ms int64, ok bool) {
 	raw, ok := amqp.Lookup(headers, headerDelay)
 	if !ok {
@@ -82,7 +79,7 @@ func Delay(headers []byte) (ms int64, ok bool) {
 		}
 		ms = n
 	case raw.Kind == amqp.KindFloat || raw.Kind == amqp.KindDouble:
-		if f, _ := raw.Value().Float(); f >= 1 && f <= maxDelay { // else the conversion may not hold it
+		if f, _ := raw.Value().Float(); f >= 1 && f <= maxDelay { // avoid overflow in the conversion
 			ms = int64(f)
 		}
 	}
@@ -92,9 +89,9 @@ func Delay(headers []byte) (ms int64, ok bool) {
 	return ms, true
 }
 
-// nothing is the matcher of an exchange whose type is unknown.
-type nothing struct{}
+// noMatch is the matcher for an exchange of unknown type. It matches nothing.
+type noMatch struct{}
 
-func (nothing) add(*bound)                        {}
-func (nothing) remove(*bound)                     {}
-func (nothing) match(*Message, [][]byte, *Result) {}
+func (noMatch) add(*bound)                        {}
+func (noMatch) remove(*bound)                     {}
+func (noMatch) match(*Message, [][]byte, *Result) {}

@@ -11,7 +11,7 @@ import (
 func TestDelay(t *testing.T) {
 	for _, row := range []struct {
 		value amqp.Value
-		want  int64 // 0: routed at once
+		want  int64 // 0 means no delay
 	}{
 		{amqp.Long(5000), 5000},
 		{amqp.Byte(1), 1},

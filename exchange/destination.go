@@ -1,28 +1,28 @@
 package exchange
 
-// destination is a queue name or an exchange as a place that messages go to.
-// A queue's destination lives as long as a binding leads there, an exchange's
-// as long as the exchange. There is one per name, so pointers compare.
+// destination is a queue or exchange that bindings can point to. A queue's destination exists while it
+// has bindings, and an exchange's as long as the exchange. There is one per kind and name, so
+// destinations can be compared by pointer.
 type destination struct {
 	kind DestinationKind
 	name string
-	id   uint32 // dense within its router, reused once the destination is gone
+	id   uint32 // small and unique within the router; reused after removal
 	node *node  // the exchange itself; nil for a queue
-	to   chain  // the bindings that lead here, in order of creation
+	to   chain  // bindings to this destination, in order of creation
 }
 
-// destinations hands out the destinations of one router.
+// destinations allocates the destinations of one router and their IDs.
 type destinations struct {
 	queues map[string]*destination
 	next   uint32
-	free   []uint32 // ids of destinations that are gone
+	free   []uint32 // IDs available for reuse
 }
 
 func newDestinations() destinations {
 	return destinations{queues: map[string]*destination{}}
 }
 
-// create returns a new destination with an id of its own.
+// create returns a new destination with an unused ID.
 func (d *destinations) create(kind DestinationKind, name string) *destination {
 	made := &destination{kind: kind, name: name, to: chain{side: ofDestination}}
 	if last := len(d.free) - 1; last >= 0 {
@@ -34,10 +34,10 @@ func (d *destinations) create(kind DestinationKind, name string) *destination {
 	return made
 }
 
-// drop takes back the id of a destination that nothing refers to any more.
+// drop frees the ID of a destination that is no longer referenced.
 func (d *destinations) drop(gone *destination) { d.free = append(d.free, gone.id) }
 
-// queue returns the destination of the named queue, made if need be.
+// queue returns the destination for the named queue, creating it if necessary.
 func (d *destinations) queue(name string) *destination {
 	if have := d.queues[name]; have != nil {
 		return have
@@ -47,7 +47,7 @@ func (d *destinations) queue(name string) *destination {
 	return made
 }
 
-// release forgets a queue to which no binding leads any more.
+// release removes dst if it is a queue with no bindings left.
 func (d *destinations) release(dst *destination) {
 	if dst.kind == ToQueue && dst.to.count == 0 {
 		delete(d.queues, dst.name)
@@ -55,19 +55,18 @@ func (d *destinations) release(dst *destination) {
 	}
 }
 
-// bound is one binding as the router keeps it. Everything but the links is
-// fixed for its life, so it may be read without the router's lock
-// once it has been found under it.
+// bound is the router's record of one binding. All fields except the links are immutable, so they may
+// be read after the router's lock is released.
 type bound struct {
 	source *node
 	dest   *destination
 	key    string
-	args   *arguments // nil when there are none
+	args   *arguments // nil if there are no arguments
 
-	beside [2]neighbours // in source.from and in dest.to, by side
+	links [2]neighbours // links in source.from and dest.to, indexed by side
 }
 
-// binding is the binding as the world sees it.
+// binding returns the exported form of b.
 func (b *bound) binding() Binding {
 	out := Binding{Source: b.source.self.name, Destination: b.dest.name, To: b.dest.kind, Key: b.key}
 	if b.args != nil {
@@ -76,7 +75,7 @@ func (b *bound) binding() Binding {
 	return out
 }
 
-// canonical is the canonical form of the binding's arguments.
+// canonical returns the canonical form of the binding's arguments.
 func (b *bound) canonical() string {
 	if b.args == nil {
 		return ""

@@ -1,6 +1,6 @@
 package exchange
 
-// direct routes to the bindings whose key is the message's.
+// direct routes to the bindings whose key equals the routing key.
 type direct struct{ keys map[string]*targets }
 
 func newDirect(Exchange, env) matcher { return &direct{keys: map[string]*targets{}} }

@@ -6,7 +6,7 @@ import (
 	"amqpd/amqp"
 )
 
-// Kind names an exchange type as it goes over the wire.
+// Kind is the name of an exchange type, as sent in exchange.declare.
 type Kind string
 
 // The exchange types. The table in types.go says what each does.
@@ -22,30 +22,29 @@ const (
 	DelayedMessage = "x-delayed-message"
 )
 
-// Exchange is an exchange as it was declared.
+// Exchange is the definition of an exchange.
 type Exchange struct {
 	// Name is at most 255 bytes; "" is the default exchange.
 	Name string
-	// Type is the name of a row of types.go. An exchange of an unknown type
-	// can be kept but routes nothing.
+	// Type is the name of a type listed in types.go. An exchange of an unknown type can be stored but
+	// routes nothing.
 	Type string
-	// Durable exchanges outlive a restart of the broker.
+	// Durable exchanges survive a broker restart.
 	Durable bool
-	// AutoDelete exchanges go when the last binding from them goes.
+	// AutoDelete exchanges are deleted when their last outgoing binding is removed.
 	AutoDelete bool
 	// Internal exchanges are reached through bindings only, not by publishing.
 	Internal bool
-	// Arguments are those of the declaration. The router keeps and hands out
-	// the table without copying it, so nobody may change it.
+	// Arguments is the table from the declaration. The router shares it without copying, so it must
+	// not be modified.
 	Arguments amqp.Table
-	// Alternate is the exchange that gets what this one cannot place, from the
-	// argument alternate-exchange or a policy, whichever the caller finds in
-	// force; "" for none. It need not exist.
+	// Alternate names the exchange that receives the messages that this one cannot route, or is "".
+	// The caller resolves it from the alternate-exchange argument or a policy. The named exchange need
+	// not exist.
 	Alternate string
 }
 
-// predeclared lists the exchanges that every vhost has from its start
-// (amqp-behaviour §3.1). All are durable.
+// predeclared lists the exchanges that every vhost starts with (amqp-behaviour §3.1). All are durable.
 var predeclared = []Exchange{
 	{Name: "", Type: Direct, Durable: true},
 	{Name: "amq.direct", Type: Direct, Durable: true},
@@ -56,14 +55,13 @@ var predeclared = []Exchange{
 	{Name: "amq.rabbitmq.trace", Type: Topic, Durable: true, Internal: true},
 }
 
-// Predeclared returns the exchanges that every vhost has from its start, all
-// durable, the default exchange first (amqp-behaviour §3.1). The slice is the
-// caller's.
+// Predeclared returns a new slice of the exchanges that every vhost starts with, the default exchange
+// first (amqp-behaviour §3.1). All are durable.
 func Predeclared() []Exchange { return append([]Exchange(nil), predeclared...) }
 
-// reservedPrefix starts the names that only the broker may give.
+// reservedPrefix marks the names that only the broker may declare.
 const reservedPrefix = "amq."
 
-// Reserved reports whether name is kept for the broker's own exchanges: a
-// client may neither create nor delete it (amqp-behaviour §3.2, §3.3).
+// Reserved reports whether name is reserved for the broker's own exchanges, which a client may neither
+// create nor delete (amqp-behaviour §3.2, §3.3).
 func Reserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }

@@ -1,8 +1,7 @@
 package exchange
 
-// Hashes that decide where a message goes must give the same answer on every
-// node and after every restart, so nothing here is seeded. They need not be
-// those of RabbitMQ: which queue a key falls to is promised to nobody.
+// Routing hashes must be the same on every node and after every restart, so they are not seeded. They
+// need not match RabbitMQ's, since the mapping of keys to queues is unspecified.
 
 const (
 	fnvOffset uint64 = 14695981039346656037

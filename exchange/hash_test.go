@@ -11,8 +11,7 @@ import (
 	"amqpd/amqp"
 )
 
-// spread routes n keys and counts where they go; every key must go to exactly
-// one queue.
+// spread routes n keys and counts them per queue. Every key must reach exactly one queue.
 func spread(t *testing.T, r *Router, n int) (counts map[string]int, places []string) {
 	t.Helper()
 	counts, places = map[string]int{}, make([]string, n)
@@ -74,7 +73,7 @@ func TestConsistentHashIsConsistent(t *testing.T) {
 	if moved < 2000 || moved > 3000 {
 		t.Errorf("%d of 10000 keys moved to a fourth queue, want about 2500", moved)
 	}
-	// The layout follows from what is bound, not from what was there before.
+	// Routing depends only on the current bindings, not on earlier ones.
 	r.Unbind(Binding{Source: "x", Destination: "d", Key: "10"})
 	if _, back := spread(t, r, 10000); strings.Join(back, "") != strings.Join(before, "") {
 		t.Error("removing the fourth queue does not bring the keys back")
@@ -187,7 +186,7 @@ func TestConsistentHashBindingKey(t *testing.T) {
 	mustVerify(t, r)
 }
 
-// TestConsistentHashToExchange has an exchange own buckets.
+// TestConsistentHashToExchange uses an exchange as a destination.
 func TestConsistentHashToExchange(t *testing.T) {
 	r := hashRouter(t, ConsistentHash, nil, "a=1")
 	r.Put(Exchange{Name: "f", Type: Fanout})
@@ -239,7 +238,7 @@ func TestRandomByDefault(t *testing.T) {
 	}
 }
 
-// A restart, another node and an import each make the same bindings in another order.
+// A restart, another node and an import each create the same bindings in a different order.
 func TestHashesIgnoreTheOrderOfBinding(t *testing.T) {
 	var bindings []string
 	for i := range 12 {
@@ -286,7 +285,7 @@ func TestConsistentHashIsEvenOverManyQueues(t *testing.T) {
 	}
 }
 
-// Nodes of different releases have to agree on where a key goes.
+// Nodes running different releases must route a key to the same queue.
 func TestHashesStayTheSame(t *testing.T) {
 	for kind, want := range map[string]string{ConsistentHash: "dbdbdddadcdcdcbcbbbaaadabddbcddc", ModulusHash: "babdccbabadcadbbababbabaaabadcba"} {
 		_, places := spread(t, hashRouter(t, kind, nil, "a=1", "b=2", "c=1", "d=5"), 32)

@@ -7,9 +7,9 @@ import (
 	"amqpd/amqp"
 )
 
-// A headers exchange compares values as Erlang's == does: by what they are,
-// not by how they were sent (amqp-behaviour §3.5). appendComparable writes a
-// value such that two values are equal exactly when their bytes are:
+// A headers exchange compares values like Erlang's ==, by value and not by wire type
+// (amqp-behaviour §3.5). appendComparable encodes values so that they are equal exactly if their
+// encodings are:
 //
 //	n sign magnitude   integers, timestamps, and floats without a fraction
 //	d float64          other floats
@@ -27,8 +27,8 @@ const (
 	classEmpty  = 'E'
 )
 
-// appendComparable adds the comparable form of a valid value to dst. It
-// allocates for tables and arrays only.
+// appendComparable appends the comparable form of a valid value to dst. It allocates only for tables
+// and arrays.
 func appendComparable(dst []byte, v amqp.RawValue) []byte {
 	if n, ok := v.Int(); ok {
 		if n < 0 {
@@ -65,8 +65,8 @@ func appendFloat(dst []byte, f float64) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, classFloat), math.Float64bits(f))
 }
 
-// appendNested writes a table or array as RabbitMQ would encode it again, so
-// that aliases on the wire (L for l, any byte for true) compare equal.
+// appendNested appends a table or array as RabbitMQ would re-encode it, so that alternative encodings
+// (L for l, any non-zero byte for true) compare equal.
 func appendNested(dst []byte, v amqp.RawValue) []byte {
 	if len(v.Data) == 0 {
 		return append(dst, classEmpty)
@@ -80,7 +80,7 @@ func appendNested(dst []byte, v amqp.RawValue) []byte {
 	return table[0].Value.Append(dst)
 }
 
-// comparableForm is the comparable form of an owned value.
+// comparableForm returns the comparable form of a decoded value.
 func comparableForm(v amqp.Value) string {
 	for raw := range amqp.Elements(v.Append(nil)) {
 		return string(appendComparable(nil, raw))

@@ -11,13 +11,13 @@ const (
 	skipPrefix = "x-"
 )
 
-// headerMode is what a value of x-match means.
+// headerMode is the parsed form of x-match.
 type headerMode struct {
 	any   bool // one condition is enough
 	withX bool // arguments that begin with "x-" are conditions too
 }
 
-// headerModes are the values of x-match; without the argument it is "all".
+// headerModes lists the valid values of x-match. The default is "all".
 var headerModes = map[string]headerMode{
 	"all":        {},
 	"any":        {any: true},
@@ -40,59 +40,59 @@ func checkMatchArgument(_ Exchange, b Binding) string {
 	return ""
 }
 
-// headers routes by the message's headers (amqp-behaviour §3.5). A binding's
-// arguments are conditions: a header is present, or it is present with a
-// certain value. The matcher is an index from condition to bindings, so a
-// message costs what its headers hit and not what is bound:
+// headers routes by the message's headers (amqp-behaviour §3.5). Each argument of a binding is a
+// condition: a header must be present, or have a certain value. The matcher is an inverted index
+// from conditions to bindings, so the cost of routing depends on the number of hits and not on the
+// number of bindings:
 //
 //	"format" ── present ── posting, posting
 //	         ├─ "pdf"   ── posting
 //	         └─ "zip"   ── posting, posting, posting
 //
-// A binding that wants any of its conditions is posted under each of them,
-// and a hit is a match. A binding that wants all is posted under one, its
-// rarest at the time, and a hit makes the others be checked.
+// An "any" binding is posted under each of its conditions, and every hit is a match. An "all"
+// binding is posted only under the condition that is rarest when it is added; on a hit, its other
+// conditions are checked.
 type headers struct {
 	names  map[string]*headerName
-	ids    uint32   // name ids given out so far
-	free   []uint32 // name ids that are free
-	always postings // bindings without conditions that want all of them
+	ids    uint32   // number of name IDs allocated so far
+	free   []uint32 // name IDs available for reuse
+	always postings // "all" bindings without conditions, which match every message
 	specs  map[*bound]*headerSpec
 }
 
-// headerName is a header that conditions ask for.
+// headerName is a header that at least one condition refers to.
 type headerName struct {
 	name    string
 	id      uint32
-	refs    int // conditions on it
-	nested  int // conditions that want a table or array
+	refs    int // number of conditions on this header
+	nested  int // number of those that compare with a table or array
 	present postings
 	values  map[string]*postings // by comparable form
 }
 
-// headerSpec is a binding with its arguments understood.
+// headerSpec is a binding with its arguments parsed.
 type headerSpec struct {
 	dest       *destination
 	any        bool
 	conditions []condition
-	at         int // position in always, if it stands there
+	at         int // index in always, if it is listed there
 }
 
-// condition asks for a header and, unless value is empty, for its value.
+// condition requires a header to be present and, unless value is empty, to have that value.
 type condition struct {
 	name  *headerName
-	value string // comparable form, never empty for a value; "" asks for presence
-	at    int    // position in the list it is posted in; -1 if it is in none
+	value string // comparable form of the value; "" tests only for presence
+	at    int    // index in its posting list, or -1 if it is not posted
 }
 
-// posting is a condition in a list of the index.
+// posting is an entry of the index. It refers to one condition of a binding.
 type posting struct {
 	spec      *headerSpec
-	condition int // index in spec.conditions; -1 in the list always
+	condition int // index in spec.conditions; -1 for a posting in always
 }
 
-// postings is an unordered list from which each posting can be removed at
-// once, because its condition knows its position.
+// postings is an unordered list. Removal takes constant time, because each condition records its
+// index.
 type postings []posting
 
 func (p *postings) push(item posting) {
@@ -158,7 +158,7 @@ func (h *headers) remove(b *bound) {
 	}
 }
 
-// compile reads a binding's arguments, which checkMatchArgument has accepted.
+// compile parses a binding's arguments, which checkMatchArgument has accepted.
 func (h *headers) compile(b *bound) *headerSpec {
 	spec := &headerSpec{dest: b.dest}
 	if b.args == nil {
@@ -183,7 +183,7 @@ func (h *headers) compile(b *bound) *headerSpec {
 	return spec
 }
 
-// nameOf returns the header of that name, made if need be.
+// nameOf returns the headerName for name, creating it if necessary.
 func (h *headers) nameOf(name string) *headerName {
 	if n := h.names[name]; n != nil {
 		return n
@@ -199,7 +199,7 @@ func (h *headers) nameOf(name string) *headerName {
 	return n
 }
 
-// release counts one condition less on a header.
+// release drops one condition's reference to a header, and removes the header after the last.
 func (h *headers) release(n *headerName, nested int) {
 	n.nested -= nested
 	if n.refs--; n.refs == 0 {
@@ -208,7 +208,7 @@ func (h *headers) release(n *headerName, nested int) {
 	}
 }
 
-// nested is 1 for a condition that wants a table or array, else 0.
+// nested returns 1 if the condition compares with a table or array, and 0 otherwise.
 func (c *condition) nested() int {
 	if c.value != "" && (c.value[0] == amqp.KindTable || c.value[0] == amqp.KindArray) {
 		return 1
@@ -216,7 +216,7 @@ func (c *condition) nested() int {
 	return 0
 }
 
-// frequency is how many bindings are posted under the condition.
+// frequency returns the number of bindings posted under the condition.
 func (c *condition) frequency() int {
 	if c.value == "" {
 		return len(c.name.present)
@@ -227,7 +227,7 @@ func (c *condition) frequency() int {
 	return 0
 }
 
-// list returns the postings of the condition, made if need be.
+// list returns the condition's posting list, creating it if necessary.
 func (c *condition) list() *postings {
 	if c.value == "" {
 		return &c.name.present
@@ -240,7 +240,7 @@ func (c *condition) list() *postings {
 	return list
 }
 
-// unpost takes the condition out of its list.
+// unpost removes the condition from its posting list.
 func (c *condition) unpost() {
 	list := c.list()
 	list.removeAt(c.at)

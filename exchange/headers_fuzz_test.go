@@ -6,9 +6,9 @@ import (
 	"amqpd/amqp"
 )
 
-// FuzzHeaders takes the bytes of a header table. Whatever they are, reading
-// them must not crash; if they are a valid table, a binding with the same
-// arguments matches it, and what is read agrees with the parsed table.
+// FuzzHeaders checks that no bytes in a header table cause a panic. For a valid table it also checks
+// that a binding with the same arguments matches, and that the values read agree with the parsed
+// table.
 func FuzzHeaders(f *testing.F) {
 	for _, table := range []amqp.Table{
 		nil,
@@ -72,7 +72,7 @@ func matchItself(t *testing.T, table amqp.Table, data []byte) {
 	seen := map[string]bool{}
 	for _, f := range conditions {
 		if seen[f.Key] {
-			return // the second of two conditions on one header may fail
+			return // two conditions on one header may contradict each other
 		}
 		seen[f.Key] = true
 	}

@@ -2,11 +2,11 @@ package exchange
 
 import "amqpd/amqp"
 
-// headerWalk is the working memory of one match. The fields are those headers
-// of the message that some condition asks for.
+// headerWalk is scratch space for one match. fields holds the message's headers that some condition
+// refers to.
 //
-// position finds a field by the id of its name. It is never cleared: an entry
-// counts only if the field it points to is of that name.
+// position maps a name's ID to an index in fields. It is never cleared: an element is valid only if
+// the field that it points to has that name.
 type headerWalk struct {
 	fields   []headerField
 	position []uint32
@@ -33,11 +33,11 @@ func (h *headers) match(m *Message, _ [][]byte, res *Result) {
 			walk.follow(*list, res)
 		}
 	}
-	clear(walk.fields) // bindings may go before the Result does
+	clear(walk.fields) // do not keep removed bindings alive
 }
 
-// read fills walk with the headers that conditions ask for. Of headers with
-// the same name the first counts.
+// read fills walk with the headers that conditions refer to. If a name occurs twice, the first value
+// is used.
 func (h *headers) read(raw []byte, walk *headerWalk) {
 	walk.fields, walk.values = walk.fields[:0], walk.values[:0]
 	if missing := int(h.ids) - len(walk.position); missing > 0 {
@@ -56,9 +56,8 @@ func (h *headers) read(raw []byte, walk *headerWalk) {
 	}
 }
 
-// appendValue adds the comparable form of v. A table or array that no
-// condition on this header could want is left out, because making its form
-// costs; nothing equals it then, which is the truth.
+// appendValue appends the comparable form of v. It skips a table or array if no condition on this
+// header compares with one: the form is expensive to build and could not match.
 func (n *headerName) appendValue(dst []byte, v amqp.RawValue) []byte {
 	nested := v.Kind == amqp.KindTable || v.Kind == amqp.KindArray
 	if nested && len(v.Data) > 0 && n.nested == 0 {
@@ -67,7 +66,7 @@ func (n *headerName) appendValue(dst []byte, v amqp.RawValue) []byte {
 	return appendComparable(dst, v)
 }
 
-// field returns the message's header of that name, nil if it has none.
+// field returns the message's header with that name, or nil.
 func (w *headerWalk) field(name *headerName) *headerField {
 	at := w.position[name.id]
 	if int(at) < len(w.fields) && w.fields[at].name == name {
@@ -76,16 +75,16 @@ func (w *headerWalk) field(name *headerName) *headerField {
 	return nil
 }
 
-// follow adds to res what the bindings of a list lead to that match.
+// follow adds the destinations of the matching bindings in list to res.
 func (w *headerWalk) follow(list postings, res *Result) {
 	for _, p := range list {
-		if p.spec.any || w.holdsAll(p.spec.conditions) {
+		if p.spec.any || w.matchesAll(p.spec.conditions) {
 			res.add(p.spec.dest)
 		}
 	}
 }
 
-func (w *headerWalk) holdsAll(conditions []condition) bool {
+func (w *headerWalk) matchesAll(conditions []condition) bool {
 	for i := range conditions {
 		c := &conditions[i]
 		f := w.field(c.name)

@@ -74,13 +74,13 @@ func TestHeadersTable(t *testing.T) {
 		}
 		mustVerify(t, r)
 		if h := r.exchanges["h"].match.(*headers); len(h.names)+len(h.always)+len(h.specs) != 0 {
-			t.Errorf("%s: something stays behind after unbind", row.name)
+			t.Errorf("%s: state is left over after unbind", row.name)
 		}
 	}
 }
 
-// TestHeaderEquality groups values that a headers exchange takes for equal;
-// across groups nothing is.
+// TestHeaderEquality checks that a headers exchange treats values as equal within each group and as
+// different across groups.
 func TestHeaderEquality(t *testing.T) {
 	groups := [][]amqp.Value{
 		{amqp.Byte(1), amqp.UnsignedByte(1), amqp.Short(1), amqp.UnsignedShort(1), amqp.Int32(1),
@@ -128,7 +128,7 @@ func TestHeaderEquality(t *testing.T) {
 
 var negativeInfinity = func() float64 { zero := 0.0; return -1 / zero }()
 
-// TestHeaderAliases has values arrive in encodings that Value never writes.
+// TestHeaderAliases sends header values in encodings that Value never produces.
 func TestHeaderAliases(t *testing.T) {
 	r := NewRouter()
 	r.Put(Exchange{Name: "h", Type: Headers})
@@ -140,7 +140,7 @@ func TestHeaderAliases(t *testing.T) {
 	expectQueues(t, r, "h", &Message{Headers: []byte("\x01kA\x00\x00\x00\x0bL\x00\x00\x00\x00\x00\x00\x00\x07t\x09")}, "array")
 }
 
-// TestDeepHeader nests as deep as one frame allows.
+// TestDeepHeader uses the deepest nesting that fits in one frame.
 func TestDeepHeader(t *testing.T) {
 	deep := amqp.Void()
 	for range 100 {
@@ -184,7 +184,7 @@ func TestMatchArgument(t *testing.T) {
 	}
 }
 
-// naiveHeaders follows the rules word by word.
+// naiveHeaders is a literal implementation of the matching rules.
 func naiveHeaders(binding, message amqp.Table) bool {
 	match, _ := binding.Get("x-match")
 	mode, _ := match.Str()

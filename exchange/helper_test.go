@@ -7,7 +7,7 @@ import (
 	"amqpd/amqp"
 )
 
-// routed is Route as tests like it: sorted queues, failures fatal.
+// routed calls Route and returns the sorted queue names. It fails the test on an error.
 func routed(t testing.TB, r *Router, x string, m *Message) []string {
 	t.Helper()
 	var res Result
@@ -38,7 +38,7 @@ func mustVerify(t testing.TB, r *Router) {
 	}
 }
 
-// args makes a table of alternating keys and values.
+// args builds a table from alternating keys and values.
 func args(pairs ...any) amqp.Table {
 	var table amqp.Table
 	for i := 0; i < len(pairs); i += 2 {
@@ -63,12 +63,12 @@ func value(v any) amqp.Value {
 	panic("BUG: no amqp value for this")
 }
 
-// raw is the inside of a table as it stands in a message's properties.
+// raw encodes a table without its length prefix.
 func raw(table amqp.Table) []byte { return table.Append(nil)[4:] }
 
 func key(k string) *Message { return &Message{Key: []byte(k)} }
 
-// expectError compares an error with code, class, method and text.
+// expectError checks the code, class, method and text of an error.
 func expectError(t testing.TB, err error, code uint16, id amqp.MethodID, text string) {
 	t.Helper()
 	e, ok := err.(*amqp.Error)

@@ -2,23 +2,22 @@ package exchange
 
 import "iter"
 
-// History keeps the last items that passed an x-recent-history exchange, so that
-// they can be replayed to a queue that binds later (amqp-behaviour §3.5). The
-// caller decides what an item is, and which messages enter (see [WantsHistory]).
+// History keeps the most recent items routed through an x-recent-history exchange, for replay to a
+// queue that binds later (amqp-behaviour §3.5). The caller chooses the item type and which messages to
+// add (see [WantsHistory]).
 //
-// A History is not safe for concurrent use. Its memory grows with what it
-// holds, not with its limit, because the limit comes from a client.
+// A History is not safe for concurrent use. It grows as items are added instead of preallocating,
+// because the limit comes from a client.
 type History[T any] struct {
 	limit int
-	ring  []T // full: head is the oldest; growing: head is 0
+	ring  []T // head is the index of the oldest item, and 0 until ring is full
 	head  int
-	added uint64 // items that ever were added
+	added uint64 // total number of items ever added
 	evict func(T)
 }
 
-// NewHistory returns an empty history of at most limit items (at least 1).
-// evict, which may be nil, is called with every item that leaves, whether
-// pushed out by a newer one or by Clear.
+// NewHistory returns an empty history that holds at most limit items (at least 1). If evict is not
+// nil, it is called for every item that Add or Clear removes.
 func NewHistory[T any](limit int, evict func(T)) *History[T] {
 	if evict == nil {
 		evict = func(T) {}
@@ -26,7 +25,7 @@ func NewHistory[T any](limit int, evict func(T)) *History[T] {
 	return &History[T]{limit: max(1, limit), evict: evict}
 }
 
-// Add puts item in as the newest and lets the oldest go if there is no room.
+// Add appends item, evicting the oldest item if the history is full.
 func (h *History[T]) Add(item T) {
 	h.added++
 	if len(h.ring) < h.limit {
@@ -39,13 +38,13 @@ func (h *History[T]) Add(item T) {
 	h.evict(oldest)
 }
 
-// Len is the number of items held.
+// Len returns the number of items held.
 func (h *History[T]) Len() int { return len(h.ring) }
 
-// Added is how many items there ever were.
+// Added returns the total number of items ever added.
 func (h *History[T]) Added() uint64 { return h.added }
 
-// All yields the items, oldest first. The history must not change meanwhile.
+// All yields the items, oldest first. The history must not change during the iteration.
 func (h *History[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, item := range h.Between(0, h.added) {
@@ -56,8 +55,8 @@ func (h *History[T]) All() iter.Seq[T] {
 	}
 }
 
-// Between is All of the items that are numbered from one number up to another, without that; the first
-// item that was ever added has number 0.
+// Between yields the retained items whose numbers are in [from, to), with their numbers. Items are
+// numbered from 0 in the order in which they were added.
 func (h *History[T]) Between(from, to uint64) iter.Seq2[uint64, T] {
 	return func(yield func(uint64, T) bool) {
 		oldest := h.added - uint64(len(h.ring))
@@ -69,7 +68,7 @@ func (h *History[T]) Between(from, to uint64) iter.Seq2[uint64, T] {
 	}
 }
 
-// Clear lets every item go, oldest first.
+// Clear evicts every item, oldest first.
 func (h *History[T]) Clear() {
 	for item := range h.All() {
 		h.evict(item)

@@ -60,7 +60,7 @@ func TestHistoryIsReported(t *testing.T) {
 	mustBind(t, r, Binding{Source: "a", Destination: "h", To: ToExchange})
 	mustBind(t, r, Binding{Source: "h", Destination: "q", Key: "ignored"})
 	if !r.Replays("h") || r.Replays("a") || r.Replays("none") {
-		t.Error("the wrong exchanges are said to replay")
+		t.Error("Replays is true for the wrong exchanges")
 	}
 	for _, row := range []struct {
 		headers amqp.Table

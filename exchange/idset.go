@@ -1,22 +1,20 @@
 package exchange
 
-// linearIDs is how many ids an idset compares one by one before it turns to
-// a bitset. Most routes reach fewer destinations than this, and comparing
-// that many numbers in one cache line or two beats any table.
+// linearIDs is the size up to which an idset uses linear search instead of a bitset. Most routes reach
+// fewer destinations, and scanning one or two cache lines is faster than any table.
 const linearIDs = 32
 
-// idset is a reusable set of small dense ids that remembers insertion order.
+// idset is a reusable set of small dense IDs that remembers insertion order.
 //
-// Invariant: bits is all zero unless indexed is set, in which case exactly
-// the bits of list are one. Emptying therefore costs what was put in, not
-// what the set could hold.
+// Invariant: if indexed is set, bits has exactly the IDs in list; otherwise it is all zero. The cost
+// of reset therefore depends on the size of the set, not on its capacity.
 type idset struct {
 	list    []uint32
 	bits    []uint64
 	indexed bool
 }
 
-// add puts id in and reports whether it was missing.
+// add inserts id and reports whether it was new.
 func (s *idset) add(id uint32) bool {
 	if !s.indexed {
 		if len(s.list) < linearIDs {
@@ -38,7 +36,7 @@ func (s *idset) add(id uint32) bool {
 	return true
 }
 
-// push puts in an id that the caller knows to be missing.
+// push inserts an ID that the caller knows is not in the set.
 func (s *idset) push(id uint32) {
 	if s.indexed {
 		s.mark(id)
@@ -46,7 +44,7 @@ func (s *idset) push(id uint32) {
 	s.list = append(s.list, id)
 }
 
-// index moves the set from comparing to bits.
+// index switches the set from linear search to the bitset.
 func (s *idset) index() {
 	s.indexed = true
 	for _, id := range s.list {

@@ -2,8 +2,8 @@ package exchange
 
 import "iter"
 
-// BindingsFrom yields the bindings of an exchange in the order they were
-// made, as they are when the loop begins. The router may change meanwhile.
+// BindingsFrom yields a snapshot of an exchange's outgoing bindings, in order of creation. The router
+// may change during the iteration.
 func (r *Router) BindingsFrom(source string) iter.Seq[Binding] {
 	return r.list(func() []*bound {
 		if n := r.exchanges[source]; n != nil {
@@ -13,19 +13,19 @@ func (r *Router) BindingsFrom(source string) iter.Seq[Binding] {
 	})
 }
 
-// BindingsTo yields the bindings that lead to a queue or exchange in the order
-// they were made, as they are when the loop begins. The router may change
-// meanwhile. The implicit binding of the default exchange is not among them.
+// BindingsTo yields a snapshot of the bindings to a queue or exchange, in order of creation. The
+// router may change during the iteration. The implicit binding from the default exchange is not
+// included.
 func (r *Router) BindingsTo(kind DestinationKind, name string) iter.Seq[Binding] {
 	return r.list(func() []*bound {
-		if dest := r.place(kind, name); dest != nil {
+		if dest := r.findDestination(kind, name); dest != nil {
 			return dest.to.list()
 		}
 		return nil
 	})
 }
 
-// list yields the bindings that collect finds under the lock.
+// list calls collect under the lock and yields the result after unlocking.
 func (r *Router) list(collect func() []*bound) iter.Seq[Binding] {
 	return func(yield func(Binding) bool) {
 		r.mu.RLock()

@@ -6,35 +6,31 @@ import (
 	"amqpd/amqp"
 )
 
-// Message is what routing looks at. All slices are borrowed for the duration
-// of Route. A caller that routes often should reuse one Message, since Route
-// lets it escape to the heap.
+// Message holds the parts of a message that routing needs. Route borrows the slices only for the
+// duration of the call. A Message escapes to the heap, so callers on a hot path should reuse one.
 type Message struct {
 	// Key is the routing key of the publish.
 	Key []byte
-	// Headers is the inside of the header table as it came over the wire, nil
-	// if the message has none. It must have been validated, as
-	// amqp.ParseProperties does.
+	// Headers is the encoded header table without its length prefix, or nil. It must have been
+	// validated, for example by amqp.ParseProperties.
 	Headers []byte
-	// CC and BCC are the sender-selected keys if the caller has read them with
-	// SenderKeys. Left zero, Route reads them from Headers.
+	// CC and BCC are the sender-selected keys, if the caller has already called SenderKeys. If they
+	// are zero, Route reads them from Headers.
 	CC, BCC Keys
 	// MessageID and CorrelationID are properties, nil if absent.
 	MessageID, CorrelationID []byte
-	// Timestamp, in seconds since 1970, counts if HasTimestamp.
+	// Timestamp is in Unix seconds, and valid only if HasTimestamp is set.
 	Timestamp    uint64
 	HasTimestamp bool
 }
 
-// Keys are the routing keys of a CC or BCC header. It borrows from the headers
-// it was read from.
+// Keys holds the routing keys of a CC or BCC header. It points into the headers that it was read from.
 type Keys struct {
-	array []byte // inside of the header's array
-	read  bool   // SenderKeys made it, so that there is nothing left to read
+	array []byte // the encoded array without its length prefix
+	read  bool   // set by SenderKeys, so the headers need not be read again
 }
 
-// All yields the keys in the order of the header; elements that are not long
-// strings are passed over. It allocates nothing.
+// All yields the keys in order, skipping elements that are not long strings. It does not allocate.
 func (k Keys) All() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for v := range amqp.Elements(k.array) {
@@ -53,19 +49,18 @@ func (k Keys) Empty() bool {
 	return true
 }
 
-// Present reports whether the message had the header at all. A stored message
-// must be rid of a BCC header that is present, even one without keys.
+// Present reports whether the message had the header. A BCC header must be removed before the message
+// is stored, even if it has no keys.
 func (k Keys) Present() bool { return k.array != nil }
 
-// SenderKeys reads the CC and BCC headers, further routing keys chosen by the
-// publisher, out of the inside of a header table (amqp-behaviour §3.5). It
-// allocates nothing. The error, 406 for basic.publish, is for a header that is
-// no array.
+// SenderKeys reads the CC and BCC headers, which hold additional routing keys, from an encoded table
+// without its length prefix (amqp-behaviour §3.5). It does not allocate. If either header is not an
+// array, it returns a 406 for basic.publish.
 func SenderKeys(headers []byte) (cc, bcc Keys, err *amqp.Error) {
 	var values [len(senderHeaders)]amqp.RawValue
 	for key, v := range amqp.Fields(headers) {
 		for i, name := range senderHeaders {
-			if string(key) == name && values[i].Kind == 0 { // of duplicates the first counts
+			if string(key) == name && values[i].Kind == 0 { // the first of duplicate headers wins
 				values[i] = v
 			}
 		}
@@ -83,11 +78,11 @@ func SenderKeys(headers []byte) (cc, bcc Keys, err *amqp.Error) {
 	return keys[0], keys[1], nil
 }
 
-// senderHeaders are the headers that SenderKeys reads, in the order in which
-// RabbitMQ complains about them.
+// senderHeaders lists the headers that SenderKeys reads, in the order in which RabbitMQ checks them.
 var senderHeaders = [...]string{"CC", "BCC"}
 
-// senderKeys returns the keys that the caller has read, or reads them.
+// senderKeys returns m.CC and m.BCC if the caller has filled them in, and otherwise reads them from
+// the headers.
 func (m *Message) senderKeys() (cc, bcc Keys, err *amqp.Error) {
 	if m.CC.read || m.BCC.read || len(m.Headers) == 0 {
 		return m.CC, m.BCC, nil

@@ -1,8 +1,7 @@
 package exchange
 
-// modulusHash routes to one binding, chosen by a hash of the routing keys
-// modulo the number of bindings: the same keys go to the same place until the
-// bindings change (amqp-behaviour §3.5).
+// modulusHash routes to one binding, chosen by the hash of the routing keys modulo the number of
+// bindings. The same keys reach the same destination until the bindings change (amqp-behaviour §3.5).
 type modulusHash struct{ sorted }
 
 func newModulusHash(Exchange, env) matcher { return &modulusHash{} }

@@ -1,8 +1,7 @@
 package exchange
 
-// random routes to one binding, picked anew for each message; keys do not
-// count (amqp-behaviour §3.5). A destination that is bound twice is picked
-// twice as often.
+// random routes each message to one randomly chosen binding and ignores keys (amqp-behaviour §3.5). A
+// destination that is bound twice is chosen twice as often.
 type random struct {
 	sorted
 	pick func(n uint64) uint64

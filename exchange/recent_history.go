@@ -6,8 +6,8 @@ import (
 	"amqpd/amqp"
 )
 
-// x-recent-history routes like fanout; what is special about it happens where
-// messages are kept. This file reads what the caller needs for that.
+// An x-recent-history exchange routes like fanout. The caller stores and replays its messages; this
+// file parses the argument and the header that control that.
 
 const (
 	argHistoryLength = "x-recent-history-length"
@@ -16,8 +16,8 @@ const (
 	defaultHistoryLength = 20
 )
 
-// HistoryLength is how many messages an x-recent-history exchange declared
-// with args keeps (amqp-behaviour §3.5).
+// HistoryLength returns the number of messages that an x-recent-history exchange with these arguments
+// keeps (amqp-behaviour §3.5).
 func HistoryLength(args amqp.Table) int {
 	if v, ok := args.Get(argHistoryLength); ok {
 		if n, ok := v.Int(); ok && n > 0 {
@@ -27,8 +27,9 @@ func HistoryLength(args amqp.Table) int {
 	return defaultHistoryLength
 }
 
-// WantsHistory reports whether a message with these headers (the inside of a
-// table) may be kept for replay: all but those that say no with a true bool.
+// WantsHistory reports whether a message may be kept for replay, which it may unless
+// x-recent-history-no-store is the boolean true. headers is an encoded table without its length
+// prefix.
 func WantsHistory(headers []byte) bool {
 	v, _ := amqp.Lookup(headers, headerNoStore)
 	no, _ := v.Bool()

@@ -1,17 +1,16 @@
 package exchange
 
-// Removal is what went along with an exchange or a queue.
+// Removal describes the side effects of removing an exchange or a queue.
 type Removal struct {
-	// Bindings are the bindings that led there and, of an exchange, those that
-	// led from there.
+	// Bindings lists the removed bindings: the incoming ones and, for an exchange, the outgoing ones.
 	Bindings []Binding
-	// Spent are the auto-delete exchanges that lost their last binding by it.
-	// The caller is to remove them, which may make others spent.
+	// Spent lists the auto-delete exchanges that lost their last binding. The caller must remove them,
+	// which may in turn affect other auto-delete exchanges.
 	Spent []string
 }
 
-// Remove deletes an exchange with its bindings in both directions. Removing
-// one that does not exist does nothing.
+// Remove deletes an exchange with its incoming and outgoing bindings. It does nothing if the exchange
+// does not exist.
 func (r *Router) Remove(name string) Removal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -19,36 +18,35 @@ func (r *Router) Remove(name string) Removal {
 	if n == nil {
 		return Removal{}
 	}
-	gone := r.cutAll(n.from.list(), n)
-	inward := r.cutAll(n.self.to.list(), n)
+	gone := r.unlinkAll(n.from.list(), n)
+	inward := r.unlinkAll(n.self.to.list(), n)
 	gone.Bindings = append(gone.Bindings, inward.Bindings...)
 	gone.Spent = inward.Spent
 	delete(r.exchanges, name)
-	r.places.drop(n.self)
+	r.dests.drop(n.self)
 	r.generation.Add(1)
 	return gone
 }
 
-// RemoveQueue deletes the bindings that lead to a queue, because the queue
-// goes.
+// RemoveQueue removes all bindings to a queue that is being deleted.
 func (r *Router) RemoveQueue(name string) Removal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	dest := r.places.queues[name]
+	dest := r.dests.queues[name]
 	if dest == nil {
 		return Removal{}
 	}
 	r.generation.Add(1)
-	return r.cutAll(dest.to.list(), nil)
+	return r.unlinkAll(dest.to.list(), nil)
 }
 
-// cutAll removes bindings. An exchange that is itself being removed is not
-// reported as spent.
-func (r *Router) cutAll(list []*bound, except *node) Removal {
+// unlinkAll removes the bindings in list. except, the exchange being removed, is never reported in
+// Spent.
+func (r *Router) unlinkAll(list []*bound, except *node) Removal {
 	gone := Removal{Bindings: make([]Binding, 0, len(list))}
 	for _, b := range list {
 		gone.Bindings = append(gone.Bindings, b.binding())
-		r.cut(b)
+		r.unlink(b)
 		if b.source != except && b.source.spent() {
 			gone.Spent = append(gone.Spent, b.source.self.name)
 		}
@@ -56,8 +54,8 @@ func (r *Router) cutAll(list []*bound, except *node) Removal {
 	return gone
 }
 
-// InUse reports whether the exchange is the source of a binding, which keeps
-// exchange.delete with if-unused from deleting it (amqp-behaviour §3.3).
+// InUse reports whether the exchange is the source of a binding, in which case exchange.delete with
+// if-unused fails (amqp-behaviour §3.3).
 func (r *Router) InUse(name string) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -65,9 +63,9 @@ func (r *Router) InUse(name string) bool {
 	return n != nil && n.from.count > 0
 }
 
-// Spent reports whether the exchange is to be deleted because it is
-// auto-delete and has lost its last binding. One that was never bound is not
-// spent. Ask after Unbind; the removals report it themselves.
+// Spent reports whether the exchange is auto-delete and has lost its last binding, so that it should
+// be deleted. An exchange that never had a binding is not spent. Call Spent after Unbind; Remove and
+// RemoveQueue report spent exchanges in their result.
 func (r *Router) Spent(name string) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

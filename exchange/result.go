@@ -1,35 +1,31 @@
 package exchange
 
-// Result is what Route found. The zero value is ready; reusing one makes Route
-// free of allocations, and the caller must not use it from two goroutines at
-// once.
+// Result is the output of Route. The zero value is ready to use, and reusing a Result avoids
+// allocations. It is not safe for concurrent use.
 type Result struct {
-	// Queues are the names of the queues that get the message, each once. The
-	// slice belongs to the Result and is overwritten by its next use; the
+	// Queues lists the target queues without duplicates. The next Route overwrites the slice, but the
 	// strings may be kept.
 	Queues []string
-	// Cacheable is set when Queues follows from the exchange's name and the
-	// routing key alone, until the router's Generation changes.
+	// Cacheable means that Queues depends only on the exchange name and the routing key, until the
+	// router's Generation changes.
 	Cacheable bool
-	// History are the names of the exchanges that the message must be added to
-	// the [History] of, each once. Overwritten like Queues.
+	// History lists, without duplicates, the exchanges whose [History] should record the message. The
+	// next Route overwrites it.
 	History []string
-	// Holds are the delayed exchanges that keep the message back. Overwritten
-	// like Queues.
+	// Holds lists the delayed exchanges that hold the message back. The next Route overwrites it.
 	Holds []Hold
 
-	// hits counts the destinations that exchanges have led to, repetitions
-	// included: an exchange has placed a message even if each of its
-	// destinations has been reached before.
+	// hits counts matched destinations, including duplicates: an exchange has routed the message even
+	// if all its destinations had been reached before.
 	hits int
-	// pending are exchanges that still have to be asked.
+	// pending lists the exchanges still to be visited.
 	pending []*node
-	// seen are the ids of all destinations reached, queues and exchanges.
+	// seen holds the IDs of all queues and exchanges reached.
 	seen idset
-	// keys are the routing key and the sender-selected ones.
+	// keys holds the routing key followed by the CC and BCC keys.
 	keys [][]byte
 
-	// Working memory that only some exchange types need.
+	// Scratch space for topic and headers exchanges.
 	topic   *topicWalk
 	headers *headerWalk
 }
@@ -37,13 +33,13 @@ type Result struct {
 // Hold asks the caller to keep a message for a while and then route it from
 // the exchange, with its x-delay header negated (amqp-behaviour §3.5).
 type Hold struct {
-	// Exchange is where the message is to be routed from.
+	// Exchange names the exchange from which to route the message later.
 	Exchange string
-	// Milliseconds is how long it is to be kept, at least 1.
+	// Milliseconds is the delay, at least 1.
 	Milliseconds int64
 }
 
-// reset forgets the previous route. It lets go of borrowed memory.
+// reset clears the previous route.
 func (r *Result) reset() {
 	r.Queues, r.Cacheable = r.Queues[:0], true
 	r.History, r.Holds = r.History[:0], r.Holds[:0]
@@ -51,7 +47,7 @@ func (r *Result) reset() {
 	r.seen.reset()
 }
 
-// setKeys takes in the routing key of m and its sender-selected ones.
+// setKeys collects the routing key of m and its CC and BCC keys.
 func (r *Result) setKeys(m *Message, cc, bcc Keys) {
 	r.keys = append(r.keys[:0], m.Key)
 	for key := range cc.All() {
@@ -65,13 +61,13 @@ func (r *Result) setKeys(m *Message, cc, bcc Keys) {
 	}
 }
 
-// dropKeys lets go of the message's memory, of which the keys are a part.
+// dropKeys clears the keys, which point into the message's memory.
 func (r *Result) dropKeys() {
 	clear(r.keys)
 	r.keys = r.keys[:0]
 }
 
-// add takes in one destination.
+// add records one matched destination.
 func (r *Result) add(d *destination) {
 	r.hits++
 	if !r.seen.add(d.id) {
@@ -84,15 +80,15 @@ func (r *Result) add(d *destination) {
 	}
 }
 
-// visit has an exchange asked, unless it has been or will be.
+// visit adds an exchange to pending unless it has been reached before.
 func (r *Result) visit(n *node) {
 	if r.seen.add(n.self.id) {
 		r.pending = append(r.pending, n)
 	}
 }
 
-// addAll takes in a set of destinations. While there is no queue yet, the
-// set's queues cannot be repetitions, which makes a large fanout cheap.
+// addAll records a set of matched destinations. If Queues is still empty, it skips the duplicate check
+// for queues, which makes a large fanout cheap.
 func (r *Result) addAll(set *targets) {
 	if len(r.Queues) > 0 {
 		for i := range set.list {

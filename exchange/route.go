@@ -5,14 +5,13 @@ import (
 	"slices"
 )
 
-// Route finds the queues that a message published to exchange x gets to, and
-// leaves them in res (amqp-behaviour §3.5). It follows bindings from exchange
-// to exchange, each visited once; an exchange that leads nowhere passes the
-// message to its alternate. No queue in res is there twice.
+// Route stores in res the queues that receive a message published to exchange x, without duplicates
+// (amqp-behaviour §3.5). It follows exchange-to-exchange bindings and visits each exchange once. An
+// exchange with no matching binding passes the message to its alternate.
 //
-// The error is an *amqp.Error with RabbitMQ's text for basic.publish if a CC
-// or BCC header is no array, or wraps [ErrNoExchange] if there is no x. Then
-// res holds no route. That x may be internal is for the caller to look at.
+// If a CC or BCC header is not an array, the error is an *amqp.Error with RabbitMQ's text for
+// basic.publish. If x does not exist, the error wraps [ErrNoExchange]. After an error res is empty.
+// The caller must check whether x is internal.
 func (r *Router) Route(x string, m *Message, res *Result) error {
 	res.reset()
 	cc, bcc, refused := m.senderKeys()
@@ -37,21 +36,21 @@ func (r *Router) Route(x string, m *Message, res *Result) error {
 	for len(res.pending) > 0 {
 		last := len(res.pending) - 1
 		n := res.pending[last]
-		res.pending[last] = nil // the exchange may go before the Result does
+		res.pending[last] = nil // do not keep a removed exchange alive
 		res.pending = res.pending[:last]
 		r.routeFrom(n, m, res)
 	}
 	return nil
 }
 
-// routeFrom adds to res what one exchange leads to.
+// routeFrom adds the matching destinations of one exchange to res.
 func (r *Router) routeFrom(n *node, m *Message, res *Result) {
 	before := res.hits
 	res.Cacheable = res.Cacheable && n.cacheable
 	if n.delays {
 		if ms, ok := Delay(m.Headers); ok {
 			res.Holds = append(res.Holds, Hold{Exchange: n.x.Name, Milliseconds: ms})
-			return // where it leads, and whether to the alternate, shows when it is due
+			return // bindings and the alternate are evaluated after the delay
 		}
 	}
 	if n.history && WantsHistory(m.Headers) {
@@ -63,8 +62,7 @@ func (r *Router) routeFrom(n *node, m *Message, res *Result) {
 	}
 }
 
-// routeAlternate passes the message to the alternate of n. One that does not
-// exist is passed over.
+// routeAlternate passes the message to the alternate exchange of n, if that exists.
 func (r *Router) routeAlternate(n *node, res *Result) {
 	if n.x.Alternate == "" {
 		return
@@ -77,7 +75,7 @@ func (r *Router) routeAlternate(n *node, res *Result) {
 // routeDefault treats each key as the name of a queue, to which the default
 // exchange has an implicit binding.
 func (r *Router) routeDefault(res *Result) {
-	res.Cacheable = false // it depends on which queues there are
+	res.Cacheable = false // the result depends on which queues exist
 	for _, key := range res.keys {
 		if r.lookup == nil {
 			res.Queues = append(res.Queues, string(key))

@@ -61,8 +61,8 @@ func TestAlternates(t *testing.T) {
 	mustVerify(t, r)
 }
 
-// TestAlternateIsPerExchange: what counts is whether the exchange's own
-// bindings led anywhere, not whether a queue was reached in the end.
+// TestAlternateIsPerExchange checks that the alternate is used when an exchange's own bindings match
+// nothing, whether or not the message reaches a queue in the end.
 func TestAlternateIsPerExchange(t *testing.T) {
 	r := NewRouter()
 	r.Put(Exchange{Name: "a", Type: Fanout, Alternate: "lost"})
@@ -75,7 +75,7 @@ func TestAlternateIsPerExchange(t *testing.T) {
 	mustBind(t, r, Binding{Source: "a", Destination: "b", To: ToExchange})
 	mustBind(t, r, Binding{Source: "a", Destination: "q"})
 	expectQueues(t, r, "a", key("k"), "l", "q") // b found nothing and used its alternate
-	// An exchange that leads only to what was reached before has routed.
+	// A match counts even if its destination was already reached.
 	mustBind(t, r, Binding{Source: "b", Destination: "q", Key: "k"})
 	expectQueues(t, r, "a", key("k"), "q")
 }
@@ -112,7 +112,7 @@ func TestSenderSelected(t *testing.T) {
 	if !slices.Equal(keys, []string{"b", "nowhere"}) {
 		t.Errorf("CC holds %q", keys)
 	}
-	// Keys that the caller has read replace what the headers say.
+	// Keys supplied by the caller override the headers.
 	_, none, _ := SenderKeys(nil)
 	expectQueues(t, r, "d", &Message{Key: []byte("a"), Headers: headers, CC: none, BCC: bcc}, "a", "b", "c")
 	expectQueues(t, r, "d", &Message{Key: []byte("a"), Headers: headers, CC: none, BCC: none}, "a")
@@ -137,7 +137,7 @@ func TestSenderKeysOfWrongType(t *testing.T) {
 		refused := NewRouter().Route("", &Message{Headers: raw(row.headers)}, &res)
 		expectError(t, refused, 406, amqp.MethodBasicPublish, row.text)
 	}
-	// The first of two headers counts.
+	// The first of two headers with the same name wins.
 	cc, _, err := SenderKeys(raw(args("CC", list, "CC", 1)))
 	if err != nil || cc.Empty() {
 		t.Errorf("%v, %v", cc, err)
@@ -148,7 +148,7 @@ func TestSenderKeysOfWrongType(t *testing.T) {
 	}
 }
 
-// TestCachedRoutes follows the protocol that Generation prescribes.
+// TestCachedRoutes caches routes as the documentation of Generation describes.
 func TestCachedRoutes(t *testing.T) {
 	r := NewRouter()
 	r.Put(Exchange{Name: "d", Type: Direct})
@@ -173,11 +173,11 @@ func TestCachedRoutes(t *testing.T) {
 	r.Remove("f")
 	r.RemoveQueue("p")
 	if _, err := r.Bind(Binding{Source: "nope", Destination: "q"}); err == nil || r.Generation() != before {
-		t.Error("what changes nothing changes the generation")
+		t.Error("a no-op changed the generation")
 	}
 }
 
-// TestLargeFanout crosses from comparing to bits, twice with the same Result.
+// TestLargeFanout makes the idset switch to its bitset, twice with the same Result.
 func TestLargeFanout(t *testing.T) {
 	r := NewRouter()
 	r.Put(Exchange{Name: "a", Type: Fanout})

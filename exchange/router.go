@@ -9,76 +9,72 @@ import (
 	"sync/atomic"
 )
 
-// Router holds the exchanges and bindings of one virtual host. Any number of
-// goroutines may route and look things up while one changes it.
+// Router holds the exchanges and bindings of one virtual host. It is safe for concurrent use.
 //
-// Invariants, which Verify checks: every binding is in the identity table and
-// the chain of its source, in the chain of its destination, and in its
-// source's matcher; every destination exchange exists; a queue is known
-// exactly while a binding leads to it.
+// Invariants, checked by Verify: every binding is in its source's index, chain and matcher, and in its
+// destination's chain; every destination exchange exists; a queue has a destination exactly while it
+// has bindings.
 type Router struct {
 	generation atomic.Uint64
 	env        env
-	lookup     func(key []byte) (string, bool) // of queues; nil: see UseQueues
+	lookup     func(key []byte) (string, bool) // finds queues; may be nil, see UseQueues
 
 	mu        sync.RWMutex
 	exchanges map[string]*node
-	places    destinations
+	dests     destinations
 }
 
 // node is an exchange with its bindings.
 type node struct {
 	x        Exchange
 	match    matcher
-	self     *destination // the exchange as a place that messages go to
-	from     chain        // bindings from here, in order of creation
+	self     *destination // this exchange as a binding destination
+	from     chain        // outgoing bindings, in order of creation
 	bindings map[identity]*bound
-	used     bool // a binding has been made from here, now or earlier
+	used     bool // it has had an outgoing binding at some time
 
-	cacheable, history, delays bool // of the type, see Type
+	cacheable, history, delays bool // copied from its Type
 }
 
-// identity tells the bindings of one source apart.
+// identity identifies a binding among those of one source.
 type identity struct {
 	dest      *destination
 	key, args string
 }
 
-// NewRouter returns a router without exchanges; a vhost begins with those of
-// [Predeclared]. The default exchange routes whether or not it has been Put.
+// NewRouter returns a router with no exchanges. The caller adds those of [Predeclared]. The default
+// exchange routes even if it has not been added.
 func NewRouter() *Router {
 	return &Router{
 		env:       env{pick: rand.Uint64N},
 		exchanges: map[string]*node{},
-		places:    newDestinations(),
+		dests:     newDestinations(),
 	}
 }
 
-// UseRandom replaces the source of random numbers of x-random exchanges.
-// pick returns an even number below n, which is at least 1, and is called by
-// many goroutines. Call UseRandom before the first Put.
+// UseRandom replaces the random source of x-random exchanges. pick must return a uniformly distributed
+// number below n, which is at least 1, and be safe for concurrent use. Call UseRandom before the first
+// Put.
 func (r *Router) UseRandom(pick func(n uint64) uint64) { r.env.pick = pick }
 
-// UseQueues tells the default exchange which queues there are: lookup returns
-// the queue's own name for a routing key, so that routing need not allocate
-// one. It is called by many goroutines. Without it every key counts as a
-// queue's name. Call UseQueues before the first Route.
+// UseQueues sets the function by which the default exchange finds queues. lookup returns the queue's
+// existing name string, so that routing need not allocate, and must be safe for concurrent use.
+// Without it, every key is taken as a queue name. Call UseQueues before the first Route.
 func (r *Router) UseQueues(lookup func(key []byte) (name string, ok bool)) { r.lookup = lookup }
 
-// Generation is a number that changes whenever a route may have changed. To
-// cache results, read it before Route and keep it with the result, which
-// holds as long as Generation still returns it.
+// Generation returns a number that changes whenever a route may have changed. To cache a result, read
+// the generation before Route; the result is valid while the generation stays the same.
 func (r *Router) Generation() uint64 { return r.generation.Load() }
 
-// Put makes an exchange, or gives an existing one new attributes, for
-// instance another Alternate; bindings stay. x should have passed [Validate].
+// Put adds an exchange, or updates the attributes of an existing one and keeps its bindings. x should
+// have passed [Validate].
 func (r *Router) Put(x Exchange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.generation.Add(1)
 	n := r.exchanges[x.Name]
 	if n == nil {
-		n = &node{self: r.places.create(ToExchange, x.Name), bindings: map[identity]*bound{}}
+		n = &node{self: r.dests.create(ToExchange, x.Name), bindings: map[identity]*bound{}}
 		n.self.node = n
 		r.exchanges[x.Name] = n
 	}
@@ -86,13 +82,13 @@ func (r *Router) Put(x Exchange) {
 		n.x = x
 		return
 	}
-	n.arrange(x, r.env)
+	n.rebuild(x, r.env)
 }
 
-// arrange makes n be x and its matcher anew.
-func (n *node) arrange(x Exchange, env env) {
+// rebuild sets the definition of n to x and builds a new matcher from its bindings.
+func (n *node) rebuild(x Exchange, env env) {
 	n.x = x
-	n.match = nothing{}
+	n.match = noMatch{}
 	own, known := TypeNamed(x.Type)
 	if known {
 		n.match = own.build(x, env)
@@ -104,7 +100,7 @@ func (n *node) arrange(x Exchange, env env) {
 	}
 }
 
-// Exchange returns the exchange of that name and whether there is one.
+// Exchange returns the named exchange and whether it exists.
 func (r *Router) Exchange(name string) (Exchange, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -122,8 +118,8 @@ func (r *Router) Replays(name string) bool {
 	return n != nil && n.history
 }
 
-// Exchanges yields all exchanges as they are when the loop begins, in no
-// order. The router may change meanwhile.
+// Exchanges yields a snapshot of all exchanges in no particular order. The router may change during
+// the iteration.
 func (r *Router) Exchanges() iter.Seq[Exchange] {
 	return func(yield func(Exchange) bool) {
 		r.mu.RLock()

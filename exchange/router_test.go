@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is the router written for obviousness.
+// model is a naive router.
 type model struct {
 	exchanges map[string]Exchange
 	bindings  []Binding
@@ -25,8 +25,9 @@ func (m *model) index(b Binding) int {
 	return slices.IndexFunc(m.bindings, func(have Binding) bool { return have.ID() == b.ID() })
 }
 
-// cut removes the bindings that match and returns the spent exchanges.
-func (m *model) cut(match func(Binding) bool) (spent []string) {
+// removeBindings removes the bindings that match and returns the auto-delete exchanges that lost their
+// last binding.
+func (m *model) removeBindings(match func(Binding) bool) (spent []string) {
 	touched := map[string]bool{}
 	m.bindings = slices.DeleteFunc(m.bindings, func(b Binding) bool {
 		if match(b) {
@@ -90,7 +91,7 @@ func (m *model) route(start string, keys []string, headers amqp.Table) []string 
 	return slices.Sorted(maps.Keys(queues))
 }
 
-// pair is a router beside its model.
+// pair holds a router and its model.
 type pair struct {
 	r   *Router
 	m   model
@@ -99,7 +100,7 @@ type pair struct {
 
 var (
 	modelExchanges = []string{"e1", "e2", "e3", "e4"}
-	modelQueues    = []string{"q1", "q2", "q3", "e1"} // a queue may be called like an exchange
+	modelQueues    = []string{"q1", "q2", "q3", "e1"} // a queue may have the same name as an exchange
 	modelKeys      = []string{"", "a", "a.b", "*", "#", "a.#", "#.b", "b"}
 	modelTypes     = []string{Direct, Fanout, Topic, Headers, RecentHistory}
 )
@@ -138,7 +139,7 @@ func (p *pair) bind(t *rapid.T) {
 	_, hasDestination := p.m.exchanges[b.Destination]
 	if possible := hasSource && (b.To == ToQueue || hasDestination); !possible {
 		if !errors.Is(err, ErrNoExchange) {
-			t.Fatalf("binding what does not exist: %v", err)
+			t.Fatalf("binding a missing exchange: %v", err)
 		}
 		return
 	}
@@ -160,7 +161,7 @@ func (p *pair) unbind(t *rapid.T) {
 	if p.r.Has(b) != want || p.r.Unbind(b) != want {
 		t.Fatalf("unbind %+v, want %v", b, want)
 	}
-	p.m.cut(func(have Binding) bool { return have.ID() == b.ID() })
+	p.m.removeBindings(func(have Binding) bool { return have.ID() == b.ID() })
 }
 
 func (p *pair) remove(t *rapid.T) {
@@ -169,7 +170,7 @@ func (p *pair) remove(t *rapid.T) {
 	got := p.r.Remove(name)
 	delete(p.m.exchanges, name)
 	delete(p.m.used, name)
-	spent := p.m.cut(func(b Binding) bool { return b.Source == name || b.To == ToExchange && b.Destination == name })
+	spent := p.m.removeBindings(func(b Binding) bool { return b.Source == name || b.To == ToExchange && b.Destination == name })
 	p.compareRemoval(t, got, spent, before-len(p.m.bindings))
 }
 
@@ -177,7 +178,7 @@ func (p *pair) removeQueue(t *rapid.T) {
 	name := rapid.SampledFrom(modelQueues).Draw(t, "name")
 	before := len(p.m.bindings)
 	got := p.r.RemoveQueue(name)
-	spent := p.m.cut(func(b Binding) bool { return b.To == ToQueue && b.Destination == name })
+	spent := p.m.removeBindings(func(b Binding) bool { return b.To == ToQueue && b.Destination == name })
 	p.compareRemoval(t, got, spent, before-len(p.m.bindings))
 }
 
@@ -204,7 +205,7 @@ func (p *pair) check(t *rapid.T) {
 	}
 }
 
-// compareList also holds the order: that in which bindings were made.
+// compareList also checks that bindings are listed in order of creation.
 func (p *pair) compareList(t *rapid.T, got func(func(Binding) bool), match func(Binding) bool) {
 	at := 0
 	for b := range got {
@@ -212,7 +213,7 @@ func (p *pair) compareList(t *rapid.T, got func(func(Binding) bool), match func(
 			at++
 		}
 		if at == len(p.m.bindings) || p.m.bindings[at].ID() != b.ID() {
-			t.Fatalf("%+v is listed out of turn", b)
+			t.Fatalf("%+v is listed out of order", b)
 		}
 		at++
 	}
@@ -235,7 +236,7 @@ func (p *pair) route(t *rapid.T) {
 	err := p.r.Route(start, &Message{Key: []byte(keys[0]), Headers: raw(headers)}, &p.res)
 	if _, ok := p.m.exchanges[start]; !ok {
 		if !errors.Is(err, ErrNoExchange) {
-			t.Fatalf("routing from nowhere: %v", err)
+			t.Fatalf("routing from a missing exchange: %v", err)
 		}
 		return
 	}
@@ -248,7 +249,7 @@ func (p *pair) route(t *rapid.T) {
 	}
 }
 
-// TestRouterAgainstModel is a random life of a router.
+// TestRouterAgainstModel compares a router with the model under random operations.
 func TestRouterAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := &pair{r: NewRouter(), m: model{exchanges: map[string]Exchange{}, used: map[string]bool{}}}
@@ -269,8 +270,8 @@ func TestRouterAgainstModel(t *testing.T) {
 	})
 }
 
-// TestConcurrentUse has every reading method run while the router changes; the
-// race detector is the judge. A queue bound all the time is always reached.
+// TestConcurrentUse runs every read method while the router changes, for the race detector. A queue
+// that stays bound must always be reached.
 func TestConcurrentUse(t *testing.T) {
 	r := NewRouter()
 	for _, row := range types {
@@ -376,7 +377,7 @@ func TestBindingID(t *testing.T) {
 	same := base
 	same.Arguments = args("b", "x", "a", 1)
 	if base.ID() != same.ID() {
-		t.Error("the order of arguments counts")
+		t.Error("the ID depends on the order of arguments")
 	}
 	for name, change := range map[string]func(b *Binding){
 		"source":           func(b *Binding) { b.Source = "sd" },
@@ -391,7 +392,7 @@ func TestBindingID(t *testing.T) {
 		other := base
 		change(&other)
 		if other.ID() == base.ID() {
-			t.Errorf("%s does not count", name)
+			t.Errorf("the ID ignores %s", name)
 		}
 	}
 }

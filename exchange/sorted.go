@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// sorted is a list of bindings ordered by destination, key and arguments. The order
-// follows from the bindings alone and not from when they were made, so it is the same
-// on every node and after every restart.
+// sorted is a list of bindings ordered by destination, key and arguments. The order does not depend on
+// when the bindings were created, so it is the same on every node and after every restart.
 type sorted []*bound
 
 func compareBound(a, b *bound) int {

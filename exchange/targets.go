@@ -1,12 +1,10 @@
 package exchange
 
-// searchTargets is up to how many members a target set is searched one by
-// one; past it, it keeps an index.
+// searchTargets is the size up to which a target set uses linear search. Larger sets keep an index.
 const searchTargets = 8
 
-// targets is a set of destinations that counts how many bindings put each
-// one in: two bindings of a queue that differ only in their arguments are two
-// bindings and one target.
+// targets is a set of destinations, each with a count of its bindings. Two bindings of a queue that
+// differ only in their arguments share one target.
 type targets struct {
 	list  []target
 	index map[*destination]int // position in list; nil while the list is short
@@ -48,8 +46,7 @@ func (t *targets) add(d *destination) {
 	}
 }
 
-// remove counts one binding to d less. The last member takes the place of one
-// that goes.
+// remove drops one binding to d. If it was the last, the final element of list takes d's place.
 func (t *targets) remove(d *destination) {
 	at, ok := t.find(d)
 	if !ok {

@@ -19,20 +19,20 @@ func (t *topic) match(_ *Message, keys [][]byte, res *Result) {
 	}
 }
 
-// topicWalk is the working memory of one match.
+// topicWalk is scratch space for one match.
 type topicWalk struct {
-	here, next []uint32 // nodes reached by exactly the words so far, by word or `*`
-	stay       idset    // nodes under `#` reached so far; they stay reached
+	current, next []uint32 // nodes reached by a literal word or `*` after exactly the words so far
+	hashNodes     idset    // `#` nodes reached so far, which stay active for all later words
 }
 
-// match adds to res what the patterns that match key lead to. A key is split
-// at its dots and empty words count, but the empty key has no words.
+// match adds the destinations of all patterns that match key to res. The key is split at dots. Empty
+// words count, but the empty key has no words.
 func (t *trie) match(key []byte, walk *topicWalk, res *Result) {
-	walk.here = append(walk.here[:0], 0)
-	walk.stay.reset()
+	walk.current = append(walk.current[:0], 0)
+	walk.hashNodes.reset()
 	t.open(walk)
 	for more := len(key) > 0; more; {
-		if len(walk.here) == 0 && len(walk.stay.list) == 0 {
+		if len(walk.current) == 0 && len(walk.hashNodes.list) == 0 {
 			return
 		}
 		word := key
@@ -43,15 +43,14 @@ func (t *trie) match(key []byte, walk *topicWalk, res *Result) {
 		}
 		t.step(t.words[string(word)], walk)
 	}
-	t.collect(walk.here, res)
-	t.collect(walk.stay.list, res)
+	t.collect(walk.current, res)
+	t.collect(walk.hashNodes.list, res)
 }
 
-// step moves the walk over one word of the key, whose id is 0 when no
-// pattern knows it.
+// step advances the walk by one word of the key. id is 0 if the word is in no pattern.
 func (t *trie) step(id uint32, walk *topicWalk) {
 	next := walk.next[:0]
-	for _, at := range walk.here {
+	for _, at := range walk.current {
 		n := &t.nodes[at]
 		if n.words > 0 && id != 0 {
 			if child := t.edges[edgeOf(at, id)]; child != 0 {
@@ -63,7 +62,7 @@ func (t *trie) step(id uint32, walk *topicWalk) {
 		}
 	}
 	if id != 0 {
-		for _, at := range walk.stay.list {
+		for _, at := range walk.hashNodes.list {
 			if t.nodes[at].words == 0 {
 				continue
 			}
@@ -72,21 +71,20 @@ func (t *trie) step(id uint32, walk *topicWalk) {
 			}
 		}
 	}
-	walk.here, walk.next = next, walk.here
+	walk.current, walk.next = next, walk.current
 	t.open(walk)
 }
 
-// open reaches the `#` children of the nodes just reached: a `#` may stand
-// for no word at all.
+// open activates the `#` children of the nodes just reached, since `#` can match zero words.
 func (t *trie) open(walk *topicWalk) {
-	for _, at := range walk.here {
+	for _, at := range walk.current {
 		if hash := t.nodes[at].hash; hash != 0 {
-			walk.stay.add(hash)
+			walk.hashNodes.add(hash)
 		}
 	}
 }
 
-// collect adds to res what the patterns that end at nodes lead to.
+// collect adds to res the destinations of the patterns that end at nodes.
 func (t *trie) collect(nodes []uint32, res *Result) {
 	for _, at := range nodes {
 		if leaf := t.nodes[at].leaf; leaf != nil {
@@ -95,22 +93,22 @@ func (t *trie) collect(nodes []uint32, res *Result) {
 	}
 }
 
-// TopicPattern is the binding key of a topic exchange, to be tried on one routing key after
-// the other. It belongs to one goroutine.
+// TopicPattern matches routing keys against a single topic binding key. It is not safe for concurrent
+// use.
 type TopicPattern struct {
 	patterns *trie
 	walk     topicWalk
 	found    Result
 }
 
-// NewTopicPattern reads a pattern; every text is one.
+// NewTopicPattern compiles a pattern. Every string is a valid pattern.
 func NewTopicPattern(pattern string) *TopicPattern {
 	p := &TopicPattern{patterns: newTrie()}
 	p.patterns.add(pattern, &destination{})
 	return p
 }
 
-// Matches tells whether a binding with the pattern would get a message with that key.
+// Matches reports whether key matches the pattern.
 func (p *TopicPattern) Matches(key []byte) bool {
 	p.found.reset()
 	p.patterns.match(key, &p.walk, &p.found)

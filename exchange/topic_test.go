@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestTopicTable is the table of amqp-behaviour §3.5.
+// TestTopicTable checks the examples in amqp-behaviour §3.5.
 func TestTopicTable(t *testing.T) {
 	for _, row := range []struct {
 		pattern   string
@@ -64,8 +64,8 @@ func TestTopicTable(t *testing.T) {
 	}
 }
 
-// TestTopicKeepsIdentity holds the normal form apart from the identity: #.#
-// and # match alike and are two bindings.
+// TestTopicKeepsIdentity checks that normalisation does not merge bindings: #.# and # match the same
+// keys but are two bindings.
 func TestTopicKeepsIdentity(t *testing.T) {
 	r := NewRouter()
 	r.Put(Exchange{Name: "t", Type: Topic})
@@ -80,8 +80,8 @@ func TestTopicKeepsIdentity(t *testing.T) {
 	mustVerify(t, r)
 }
 
-// TestTopicCannotExplode routes the keys and patterns for which a
-// backtracking matcher takes longer than the universe has been there.
+// TestTopicCannotExplode uses keys and patterns on which a backtracking matcher takes exponential
+// time.
 func TestTopicCannotExplode(t *testing.T) {
 	r := NewRouter()
 	r.Put(Exchange{Name: "t", Type: Topic})
@@ -100,8 +100,8 @@ func TestTopicCannotExplode(t *testing.T) {
 	mustVerify(t, r)
 }
 
-// naiveTopic matches word lists by the definition of the wildcards: matches[n] says whether
-// the pattern, as far as it is read, matches the first n words of the key.
+// naiveTopic matches word lists directly by the definition of the wildcards. matches[n] says whether
+// the pattern so far matches the first n words of the key.
 func naiveTopic(pattern, key []string) bool {
 	matches := make([]bool, len(key)+1)
 	matches[0] = true
@@ -127,9 +127,8 @@ func splitWords(s string) []string {
 	return strings.Split(s, ".")
 }
 
-// FuzzTopic reads patterns and keys from lines: the first line is the key,
-// each further one a pattern. Bindings are made, checked, half of them
-// removed, and checked again.
+// FuzzTopic reads a key from the first line and a pattern from each further line. It binds the
+// patterns, checks the route, removes half of the bindings and checks again.
 func FuzzTopic(f *testing.F) {
 	f.Add("a.b.c\na.#\n*.b.*\n#.c\n#.#.#\na.b.c")
 	f.Add("\n#\n*\n\n#.*")
@@ -138,7 +137,7 @@ func FuzzTopic(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script string) {
 		lines := strings.Split(script, "\n")
 		if len(script) > 1000 || len(lines) > 12 {
-			return // longer scripts only take longer
+			return // longer inputs add only time
 		}
 		r := NewRouter()
 		r.Put(Exchange{Name: "t", Type: Topic})
@@ -176,7 +175,7 @@ func FuzzTopic(f *testing.F) {
 	})
 }
 
-// TestTopicAgainstNaive is the fuzz target's question with keys that hit.
+// TestTopicAgainstNaive makes the same check as FuzzTopic, with keys that are likely to match.
 func TestTopicAgainstNaive(t *testing.T) {
 	words := rapid.SampledFrom([]string{"a", "b", "", "#", "*", "a", "#", "*", "a#"})
 	phrase := rapid.Custom(func(t *rapid.T) string {

@@ -5,10 +5,9 @@ import (
 	"strings"
 )
 
-// trie holds topic patterns. Each pattern is first brought into a normal
-// form: within a run of wildcards the `*` go first and all `#` melt into one,
-// so `#.*.#` is stored as `*.#`, which matches the same keys. Hence a node
-// under a `#` edge has neither a `*` nor a `#` child.
+// trie holds topic patterns in a normal form: within a run of wildcards, all `*` come first and
+// all `#` collapse into one. So `#.*.#` is stored as `*.#`, which matches the same keys, and a
+// node under a `#` edge has no `*` or `#` child.
 //
 //	patterns a.b, a.*, a.#, #.c          0 root
 //	                                    a │    ╲ #
@@ -16,25 +15,24 @@ import (
 //	                                 b / * │ #   │ c
 //	                                  2   3  4   6
 //
-// Matching walks the key's words once with the set of nodes reached so far.
-// A node reached through words and `*` is left with the next word. A node
-// under `#` is reached once and stays: its `#` may swallow every further
-// word. So no node is entered twice for the same word however many `#` a
-// pattern has, and a match costs at most words × nodes reached.
+// Matching makes one pass over the key's words and tracks the set of active nodes. A node reached
+// through a word or `*` is active only until the next word. A node under `#` stays active, because
+// `#` can match all remaining words. No node is entered twice for the same word, however many `#`
+// a pattern has, so a match costs at most words × active nodes.
 //
-// Nodes live in one slice and edges in one map, keyed by node and word: a
-// node is 40 bytes and an edge about 20, and a lookup hashes eight bytes.
-// Words are interned, so each word of a key is hashed once.
+// Nodes are stored in one slice, and edges in one map keyed by node and word. A node takes 40
+// bytes and an edge about 20, and a lookup hashes eight bytes. Words are interned, so each word of
+// a key is hashed once.
 type trie struct {
 	nodes []trieNode // nodes[0] is the root
-	spare []uint32   // positions in nodes that are free
+	spare []uint32   // unused indexes in nodes
 	edges map[edge]uint32
-	words map[string]uint32 // ids of the words on some edge
-	texts []text            // by word id; texts[0] stands for no word
-	free  []uint32          // word ids that are free
+	words map[string]uint32 // IDs of the words that label edges
+	texts []text            // indexed by word ID; ID 0 means no word
+	free  []uint32          // word IDs available for reuse
 }
 
-// edge is a node in its upper half and a word id in its lower half.
+// edge packs a node index in its upper half and a word ID in its lower half.
 type edge uint64
 
 func edgeOf(node, word uint32) edge { return edge(uint64(node)<<32 | uint64(word)) }
@@ -46,12 +44,12 @@ type text struct {
 }
 
 type trieNode struct {
-	leaf   *targets // what the pattern that ends here leads to; nil if none does
+	leaf   *targets // destinations of the pattern that ends here, or nil
 	parent uint32
 	label  uint32 // the edge from the parent: a word's id, labelStar or labelHash
 	star   uint32 // child by `*`, 0 if none
 	hash   uint32 // child by `#`, 0 if none
-	words  uint32 // how many children by word
+	words  uint32 // number of children by literal word
 }
 
 const (
@@ -68,7 +66,7 @@ func newTrie() *trie {
 	}
 }
 
-// add makes pattern lead to d.
+// add binds d to pattern.
 func (t *trie) add(pattern string, d *destination) {
 	at := uint32(0)
 	for token := range normalTokens(pattern) {
@@ -94,7 +92,7 @@ func (t *trie) remove(pattern string, d *destination) {
 	}
 }
 
-// find walks down the edges of pattern.
+// find returns the node at which pattern ends.
 func (t *trie) find(pattern string) (at uint32, ok bool) {
 	for token := range normalTokens(pattern) {
 		switch token {
@@ -112,7 +110,7 @@ func (t *trie) find(pattern string) (at uint32, ok bool) {
 	return at, true
 }
 
-// child returns the child of node at by token, made if need be.
+// child returns the child of node at for token, creating it if necessary.
 func (t *trie) child(at uint32, token string) uint32 {
 	switch token {
 	case "*":
@@ -136,7 +134,8 @@ func (t *trie) child(at uint32, token string) uint32 {
 	return child
 }
 
-// makeNode may move nodes, so callers hold indexes, not pointers.
+// makeNode allocates a node and returns its index. It may reallocate t.nodes, so callers must not hold
+// pointers into it.
 func (t *trie) makeNode(parent, label uint32) uint32 {
 	made := trieNode{parent: parent, label: label}
 	if last := len(t.spare) - 1; last >= 0 {
@@ -149,8 +148,7 @@ func (t *trie) makeNode(parent, label uint32) uint32 {
 	return uint32(len(t.nodes) - 1)
 }
 
-// prune removes node at and those above it that neither end a pattern nor
-// lead on.
+// prune removes node at and its ancestors for as long as they have no destinations and no children.
 func (t *trie) prune(at uint32) {
 	for at != 0 {
 		n := &t.nodes[at]
@@ -173,15 +171,15 @@ func (t *trie) prune(at uint32) {
 		at = parent
 	}
 	if t.nodes[0].leaf == nil && len(t.spare) == len(t.nodes)-1 {
-		*t = *newTrie() // nothing left: give the memory back
+		*t = *newTrie() // the trie is empty: free its memory
 	}
 }
 
-// intern counts one more edge labelled token and returns the word's id.
+// intern adds a reference to the word token and returns its ID.
 func (t *trie) intern(token string) uint32 {
 	id, ok := t.words[token]
 	if !ok {
-		token = strings.Clone(token) // a word must not keep its pattern alive
+		token = strings.Clone(token) // do not keep the whole pattern alive
 		if last := len(t.free) - 1; last >= 0 {
 			id, t.free = t.free[last], t.free[:last]
 			t.texts[id].word = token
@@ -195,7 +193,7 @@ func (t *trie) intern(token string) uint32 {
 	return id
 }
 
-// unintern counts one edge labelled with the word less.
+// unintern drops a reference to a word, and frees its ID after the last.
 func (t *trie) unintern(id uint32) {
 	if t.texts[id].refs--; t.texts[id].refs > 0 {
 		return
@@ -211,7 +209,7 @@ func normalTokens(pattern string) iter.Seq[string] {
 		if pattern == "" { // no words, where Split would see one empty word
 			return
 		}
-		hash := false // a `#` is due before the next literal word
+		hash := false // a `#` is pending before the next literal word
 		for token := range strings.SplitSeq(pattern, ".") {
 			if token == "#" {
 				hash = true

@@ -2,34 +2,34 @@ package exchange
 
 import "amqpd/amqp"
 
-// Type is a row of the table of exchange types.
+// Type describes an exchange type.
 type Type struct {
-	// Name is what exchange.declare says.
+	// Name is the type's name in exchange.declare.
 	Name Kind
-	// Description is what the management API lists.
+	// Description is shown by the management API.
 	Description string
-	// Cacheable types look at nothing but the routing key.
+	// Cacheable types route by the routing key alone.
 	Cacheable bool
 	// ReplaysHistory types have their recent messages replayed to each new
 	// binding; see [History].
 	ReplaysHistory bool
-	// Delays types hold a message back that asks for it; see [Delay].
+	// Delays is set if the type holds back messages with an x-delay header; see [Delay].
 	Delays bool
 
 	// checkArguments checks a declaration; nil accepts everything.
 	checkArguments func(args amqp.Table) *amqp.Error
-	// checkBinding returns what is wrong with a binding from x, "" if nothing;
-	// nil accepts everything.
+	// checkBinding returns the error text for an invalid binding from x, or "". A nil function accepts
+	// everything.
 	checkBinding func(x Exchange, b Binding) string
 	// build returns an empty matcher for x, whose arguments have been checked.
 	build func(x Exchange, env env) matcher
 }
 
-// types is all there is to know about exchange types (amqp-behaviour §3.5).
-// A new type is a file and a row; the conformance test runs against each.
+// types lists all exchange types (amqp-behaviour §3.5). A new type needs a file and a row here;
+// TestConformance covers every row.
 //
-// The hash types see only the key, too, but their callers use many keys, each
-// a few times: caching would cost more than hashing again.
+// The hash types are not Cacheable even when they hash only the key. Their publishers use many keys,
+// each a few times, so caching would cost more than hashing.
 var types = []Type{
 	{
 		Name: Direct, Description: "AMQP direct exchange, as per the AMQP specification",
@@ -69,8 +69,8 @@ var types = []Type{
 	},
 }
 
-// typesByName indexes types. It is filled at start because the row of
-// x-delayed-message looks other rows up.
+// typesByName indexes types. It is filled by init to avoid an initialization cycle, since the
+// functions of x-delayed-message look up other types.
 var typesByName = map[string]*Type{}
 
 func init() {
@@ -79,11 +79,10 @@ func init() {
 	}
 }
 
-// Types returns the rows of the table, in its order. The slice is the
-// caller's.
+// Types returns a copy of the list of exchange types.
 func Types() []Type { return append([]Type(nil), types...) }
 
-// TypeNamed returns the row of a type and whether there is one.
+// TypeNamed returns the named type and whether it exists.
 func TypeNamed(name string) (Type, bool) {
 	if t := typesByName[name]; t != nil {
 		return *t, true
@@ -91,9 +90,8 @@ func TypeNamed(name string) (Type, bool) {
 	return Type{}, false
 }
 
-// RoutesAs returns the type by which x routes: its own, or for
-// x-delayed-message the one of its argument x-delayed-type. ok is false when
-// the type is unknown.
+// RoutesAs returns the type that x routes by: its x-delayed-type for an x-delayed-message exchange,
+// and otherwise its own type. ok is false if that type is unknown.
 func (x Exchange) RoutesAs() (t Type, ok bool) {
 	if x.Type == DelayedMessage {
 		return TypeNamed(innerType(x.Arguments))
@@ -101,22 +99,21 @@ func (x Exchange) RoutesAs() (t Type, ok bool) {
 	return TypeNamed(x.Type)
 }
 
-// env is what a matcher may need besides its exchange.
+// env holds the dependencies of a matcher.
 type env struct {
-	// pick returns an even random number below n, which is at least 1. Any
-	// number of goroutines call it at once.
+	// pick returns a uniformly distributed random number below n, which is at least 1. It is called
+	// concurrently.
 	pick func(n uint64) uint64
 }
 
-// matcher is the bindings of one exchange, arranged for its type. add, remove
-// and match on the same matcher are never concurrent with add or remove; match
-// runs concurrently with itself and keeps its working memory in the Result.
+// matcher indexes the bindings of one exchange in the way that its type needs. add and remove have
+// exclusive access. Calls of match run concurrently and keep their scratch space in the Result.
 type matcher interface {
-	// add takes in a binding that is not there yet.
+	// add inserts a new binding.
 	add(b *bound)
-	// remove forgets a binding that was added.
+	// remove deletes a binding that was added before.
 	remove(b *bound)
-	// match adds to res what m leads to. keys are the routing key and after it
-	// the sender-selected ones.
+	// match adds the destinations that match m to res. keys holds the routing key followed by the CC
+	// and BCC keys.
 	match(m *Message, keys [][]byte, res *Result)
 }

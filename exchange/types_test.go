@@ -10,8 +10,7 @@ import (
 	"amqpd/amqp"
 )
 
-// declared returns an exchange of that row's type that Validate accepts, for
-// each way in which the type routes.
+// declared returns a valid exchange of the given type for each of the type's routing modes.
 func declared(t *testing.T, row Type) []Exchange {
 	t.Helper()
 	var variants []Exchange
@@ -36,8 +35,7 @@ func declared(t *testing.T, row Type) []Exchange {
 	return variants
 }
 
-// TestConformance runs what every exchange type must do against every row of
-// the table.
+// TestConformance checks the behaviour that all exchange types share, for every type.
 func TestConformance(t *testing.T) {
 	for _, row := range Types() {
 		for _, x := range declared(t, row) {
@@ -55,8 +53,8 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// anyKey is a binding key that every type accepts and every type but direct
-// and topic matches with every message; those match this very key.
+// anyKey is a binding key that every type accepts. With direct and topic it matches only the same
+// routing key; with the other types it matches every message.
 const anyKey = "1"
 
 func newTestRouter(x Exchange) *Router {
@@ -79,10 +77,10 @@ func conformsEmpty(t *testing.T, x Exchange) {
 	}
 }
 
-// A binding is made once, and unbinding undoes exactly that.
+// Binding is idempotent, and unbinding removes exactly that binding.
 func conformsIdentity(t *testing.T, x Exchange) {
 	r := newTestRouter(x)
-	b := Binding{Source: "x", Destination: "q", Key: anyKey, Arguments: args("x-b", 1)} // no condition to headers
+	b := Binding{Source: "x", Destination: "q", Key: anyKey, Arguments: args("x-b", 1)} // a headers exchange ignores x- arguments
 	if added, err := r.Bind(b); !added || err != nil {
 		t.Fatalf("the first bind: %v, %v", added, err)
 	}
@@ -97,14 +95,13 @@ func conformsIdentity(t *testing.T, x Exchange) {
 		t.Error("another argument type found the binding")
 	}
 	if !r.Unbind(b) || r.Unbind(b) || r.Generation() == before {
-		t.Error("unbinding is not once")
+		t.Error("Unbind did not succeed exactly once")
 	}
 	expectQueues(t, r, "x", key(anyKey))
 	mustVerify(t, r)
 }
 
-// However often a queue is bound, it gets one copy, until its last binding
-// goes.
+// A queue with several bindings gets the message once, until its last binding is removed.
 func conformsSet(t *testing.T, x Exchange) {
 	r := newTestRouter(x)
 	var made []Binding
@@ -120,7 +117,7 @@ func conformsSet(t *testing.T, x Exchange) {
 	expectQueues(t, r, "x", key(anyKey))
 }
 
-// Exchange bindings are followed, cycles and self-bindings end.
+// Exchange bindings are followed, and cycles and self-bindings terminate.
 func conformsExchangeBinding(t *testing.T, x Exchange) {
 	r := newTestRouter(x)
 	mustBind(t, r, Binding{Source: "x", Destination: "inner", To: ToExchange, Key: anyKey})
@@ -134,7 +131,7 @@ func conformsExchangeBinding(t *testing.T, x Exchange) {
 	expectQueues(t, r, "x", key(anyKey))
 }
 
-// Bindings come and go in any order and nothing stays behind.
+// Adding and removing bindings in any order leaks nothing.
 func conformsChurn(t *testing.T, x Exchange) {
 	r := newTestRouter(x)
 	random := rand.New(rand.NewPCG(1, 2))
@@ -162,13 +159,13 @@ func conformsChurn(t *testing.T, x Exchange) {
 		}
 	}
 	mustVerify(t, r)
-	if len(r.places.queues) != 0 {
-		t.Errorf("%d queues are still known", len(r.places.queues))
+	if len(r.dests.queues) != 0 {
+		t.Errorf("%d queues are still known", len(r.dests.queues))
 	}
 	expectQueues(t, r, "x", key(anyKey))
 }
 
-// A cacheable result is the same whatever the headers and properties say.
+// A cacheable result does not depend on headers or properties.
 func conformsCacheable(t *testing.T, row Type, x Exchange) {
 	r := newTestRouter(x)
 	for i := range 8 {
@@ -189,7 +186,7 @@ func conformsCacheable(t *testing.T, row Type, x Exchange) {
 	}
 }
 
-// A route with a used Result allocates nothing.
+// Routing with a reused Result does not allocate.
 func conformsAllocations(t *testing.T, x Exchange) {
 	r := newTestRouter(x)
 	for i := range 100 {
@@ -232,7 +229,7 @@ func TestTypesTable(t *testing.T) {
 	}
 }
 
-// TestUnknownType keeps what a newer broker has left behind.
+// TestUnknownType checks that an exchange of a type from a newer release is kept.
 func TestUnknownType(t *testing.T) {
 	r := newTestRouter(Exchange{Name: "x", Type: "x-from-the-future", Alternate: "lost"})
 	mustBind(t, r, Binding{Source: "x", Destination: "q", Key: "k"})

@@ -6,13 +6,12 @@ import (
 	"amqpd/amqp"
 )
 
-// argAlternate names the exchange that gets what this one cannot place. It is
-// the only argument that counts when an exchange is declared again.
+// argAlternate is the argument that names the alternate exchange. It is the only argument that is
+// compared when an exchange is redeclared.
 const argAlternate = "alternate-exchange"
 
-// CheckType returns 503 for an exchange type that is not in the table. It is
-// the first check of exchange.declare, before the one for the default
-// exchange (amqp-behaviour §3.2).
+// CheckType returns a 503 for an unknown exchange type. It is the first check of exchange.declare,
+// before the check for the default exchange (amqp-behaviour §3.2).
 func CheckType(name string) error {
 	if _, ok := TypeNamed(name); !ok {
 		return errUnknownType(name)
@@ -20,10 +19,9 @@ func CheckType(name string) error {
 	return nil
 }
 
-// Validate checks the declaration of a new exchange: its type, then the type
-// of its argument alternate-exchange, then what its type asks of the
-// arguments. The error is an *amqp.Error with RabbitMQ's text for
-// exchange.declare.
+// Validate checks the declaration of a new exchange: first its type, then the type of its
+// alternate-exchange argument, then its type-specific arguments. The error is an *amqp.Error with
+// RabbitMQ's text for exchange.declare.
 func Validate(x Exchange, vhost string) error {
 	t, ok := TypeNamed(x.Type)
 	if !ok {
@@ -39,10 +37,9 @@ func Validate(x Exchange, vhost string) error {
 	return orNil(t.checkArguments(x.Arguments))
 }
 
-// Equivalent checks the declaration want of an exchange that exists as have. It
-// returns nil when they agree, else 406 for the first attribute that differs:
-// type, durable, auto_delete, internal, alternate-exchange. Other arguments do
-// not count, and policies neither (amqp-behaviour §3.2).
+// Equivalent compares the redeclaration want with the existing exchange have. It returns nil if they
+// agree, or a 406 for the first attribute that differs: type, durable, auto_delete, internal,
+// alternate-exchange. Other arguments and policies are ignored (amqp-behaviour §3.2).
 func Equivalent(have, want Exchange, vhost string) *amqp.Error {
 	name := describe(have.Name, vhost)
 	for _, attribute := range [...]struct{ name, have, want string }{
@@ -75,11 +72,10 @@ func errInequivalent(attribute, exchange, received, current string) *amqp.Error 
 
 func quote(text string) string { return "'" + text + "'" }
 
-// ValidateBinding is what the type of x asks of a binding from there: nil or
-// an *amqp.Error with RabbitMQ's text for the method id, queue.bind or
-// exchange.bind. RabbitMQ checks this before it looks whether source and
-// destination exist (amqp-behaviour §3.4), so the zero Exchange, which stands
-// for a missing source, refuses nothing.
+// ValidateBinding runs the type-specific checks for a binding from x. The error is an *amqp.Error with
+// RabbitMQ's text for method id, queue.bind or exchange.bind. RabbitMQ runs these checks before it
+// checks that source and destination exist (amqp-behaviour §3.4), so the zero Exchange, which stands
+// for a missing source, accepts every binding.
 func ValidateBinding(x Exchange, b Binding, id amqp.MethodID) error {
 	t, ok := TypeNamed(x.Type)
 	if !ok || t.checkBinding == nil {

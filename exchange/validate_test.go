@@ -11,7 +11,7 @@ func TestValidate(t *testing.T) {
 	for _, row := range []struct {
 		kind string
 		args amqp.Table
-		code uint16 // 0: accepted
+		code uint16 // 0 means accepted
 		text string
 	}{
 		{"direct", nil, 0, ""},
@@ -66,7 +66,7 @@ func TestHashArgumentOfWrongTypeIsInternal(t *testing.T) {
 		err := Validate(Exchange{Name: "x", Type: ConsistentHash, Arguments: arguments}, "/")
 		expectError(t, err, 541, 0, "")
 		if !err.(*amqp.Error).Hard {
-			t.Errorf("%v: the error is soft", arguments)
+			t.Errorf("%v: got a channel error, want a connection error", arguments)
 		}
 	}
 }

@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// Verify checks the invariants of the router and of every matcher, and
-// describes the first that does not hold. It reads everything and holds the
-// lock meanwhile, so it is for tests and diagnosis.
+// Verify checks the invariants of the router and of every matcher, and returns an error for the first
+// that is broken. It holds the lock for a full scan, so use it only in tests and diagnostics.
 func (r *Router) Verify() error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -21,7 +20,7 @@ func (r *Router) Verify() error {
 		inward += d.to.count
 		return d.verify()
 	}
-	for name, d := range r.places.queues {
+	for name, d := range r.dests.queues {
 		if d.name != name || d.kind != ToQueue || d.to.count == 0 {
 			return fmt.Errorf("queue %q is known as %q with %d bindings", d.name, name, d.to.count)
 		}
@@ -43,24 +42,24 @@ func (r *Router) Verify() error {
 		outward += n.from.count
 	}
 	if inward != outward {
-		return fmt.Errorf("%d bindings lead somewhere but %d lead from somewhere", inward, outward)
+		return fmt.Errorf("destinations have %d bindings but sources have %d", inward, outward)
 	}
-	for _, id := range r.places.free {
+	for _, id := range r.dests.free {
 		if d := owners[id]; d != nil {
-			return fmt.Errorf("the id %d of %s %q is free as well", id, d.kind, d.name)
+			return fmt.Errorf("the id %d of %s %q is also in the free list", id, d.kind, d.name)
 		}
 	}
 	return nil
 }
 
-// verify checks the chain of bindings that lead to d.
+// verify checks the chain of bindings to d.
 func (d *destination) verify() error {
 	if !d.to.verify() {
-		return fmt.Errorf("the %d bindings to %s %q are not linked well", d.to.count, d.kind, d.name)
+		return fmt.Errorf("the %d bindings to %s %q are linked incorrectly", d.to.count, d.kind, d.name)
 	}
 	for _, b := range d.to.list() {
 		if b.dest != d {
-			return fmt.Errorf("binding %+v is among those to %s %q", b.binding(), d.kind, d.name)
+			return fmt.Errorf("binding %+v is wrongly in the chain of %s %q", b.binding(), d.kind, d.name)
 		}
 	}
 	return nil
@@ -69,17 +68,17 @@ func (d *destination) verify() error {
 // verify checks the bindings from n and its matcher.
 func (n *node) verify(r *Router) error {
 	if !n.from.verify() {
-		return fmt.Errorf("its %d bindings are not linked well", n.from.count)
+		return fmt.Errorf("its %d bindings are linked incorrectly", n.from.count)
 	}
 	for _, b := range n.from.list() {
 		if b.source != n {
-			return fmt.Errorf("binding %+v is among its own", b.binding())
+			return fmt.Errorf("binding %+v is in its chain but has another source", b.binding())
 		}
 		if n.bindings[b.identity()] != b {
 			return fmt.Errorf("binding %+v is not found by its identity", b.binding())
 		}
-		if r.place(b.dest.kind, b.dest.name) != b.dest {
-			return fmt.Errorf("binding %+v leads to nothing", b.binding())
+		if r.findDestination(b.dest.kind, b.dest.name) != b.dest {
+			return fmt.Errorf("binding %+v has an unknown destination", b.binding())
 		}
 	}
 	if n.from.count != len(n.bindings) {
@@ -93,8 +92,8 @@ func (n *node) verify(r *Router) error {
 
 func (t *topic) verify(int) error { return t.patterns.verify() }
 
-// verify checks the counters of the trie against its edges, and that every
-// node is either spare or needed.
+// verify checks the counters of the trie against its edges, and that every node is either in use or
+// listed as spare.
 func (t *trie) verify() error {
 	spare := make(map[uint32]bool, len(t.spare))
 	for _, at := range t.spare {
@@ -104,7 +103,7 @@ func (t *trie) verify() error {
 	for e, child := range t.edges {
 		parent, label := uint32(e>>32), uint32(e)
 		if n := t.nodes[child]; n.parent != parent || n.label != label {
-			return fmt.Errorf("node %d hangs below %d by %d, not below %d by %d", child, n.parent, n.label, parent, label)
+			return fmt.Errorf("node %d has parent %d and label %d, want %d and %d", child, n.parent, n.label, parent, label)
 		}
 		words[parent]++
 		uses[label]++
@@ -119,7 +118,7 @@ func (t *trie) verify() error {
 			return fmt.Errorf("node %d: idle is %v and spare is %v", at, idle, spare[uint32(at)])
 		}
 		if n.label == labelHash && (n.star != 0 || n.hash != 0) {
-			return fmt.Errorf("node %d under # leads on by a wildcard", at)
+			return fmt.Errorf("node %d under # has a wildcard child", at)
 		}
 	}
 	for word, id := range t.words {
@@ -133,14 +132,14 @@ func (t *trie) verify() error {
 	return nil
 }
 
-// verify checks that every posting knows where it stands.
+// verify checks that every posting records its own index correctly.
 func (h *headers) verify(bindings int) error {
 	if len(h.specs) != bindings {
 		return fmt.Errorf("%d bindings are compiled, %d exist", len(h.specs), bindings)
 	}
 	for at, p := range h.always {
 		if p.spec.at != at {
-			return fmt.Errorf("posting %d thinks it is %d", at, p.spec.at)
+			return fmt.Errorf("posting %d records index %d", at, p.spec.at)
 		}
 	}
 	refs := map[*headerName]int{}
