@@ -2,9 +2,9 @@ package policy
 
 import "amqpd/amqp"
 
-// plain takes a value out of its wire type, as far as checks and settings look
-// into it: int64 for every integer type, uint64 for a time, string for a long
-// string, bool, float64. All else comes out as the amqp.Value that it is.
+// plain converts a value to the Go type that checks and settings use: int64 for every integer type,
+// uint64 for a timestamp, string for a long string, bool or float64. Any other value is returned
+// unchanged as an amqp.Value.
 func plain(v amqp.Value) any {
 	if n, ok := v.Int(); ok {
 		return n

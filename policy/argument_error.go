@@ -6,20 +6,18 @@ import (
 	"amqpd/amqp"
 )
 
-// ArgumentError is the fault of one argument, for the method's sender. The
-// resource that it concerns is named only when it is rendered, because the
-// checks do not know it.
+// ArgumentError reports an invalid argument to a client. The checks do not know the queue or exchange
+// concerned, so its name is supplied when the text is rendered.
 type ArgumentError struct {
 	Arg   string // name of the argument
-	Tail  string // what follows "invalid arg … for …: "
-	Whole string // the whole text where it has another form, with {arg} and {res}
+	Tail  string // text after "invalid arg … for …: "
+	Whole string // complete text, if it has another form; may contain {arg} and {res}
 	Code  uint16 // reply code: 406, or 541 where RabbitMQ's channel crashes
 }
 
-// Text renders the reply text without its code's name. The resource is given
-// in RabbitMQ's form, for instance "queue 'q1' in vhost '/'". With code 541
-// the text is empty: the peer gets the bare "INTERNAL_ERROR" and ids 0/0
-// (amqp-behaviour §0.2, §4.4).
+// Text returns the reply text without the name of the reply code. resource is in RabbitMQ's form, for
+// example "queue 'q1' in vhost '/'". For code 541 the text is empty, and the client gets a bare
+// "INTERNAL_ERROR" with IDs 0/0 (amqp-behaviour §0.2, §4.4).
 func (e *ArgumentError) Text(resource string) string {
 	if e.Code == amqp.CodeInternalError {
 		return ""
@@ -34,5 +32,5 @@ func (e *ArgumentError) render(resource string) string {
 	return "invalid arg '" + e.Arg + "' for " + resource + ": " + e.Tail
 }
 
-// Error is the text for logs, which know the resource from their context.
+// Error returns the text for logs, where the context identifies the resource.
 func (e *ArgumentError) Error() string { return e.render("the resource") }

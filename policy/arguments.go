@@ -7,11 +7,11 @@ import (
 	"amqpd/amqp"
 )
 
-// tableIndex finds rows of Table.
+// tableIndex indexes the rows of Table.
 type tableIndex struct {
 	byArgument map[string]*Row
 	byKey      map[string]*Row
-	// equivalence lists a kind's queue arguments by position.
+	// equivalence lists each kind's queue arguments in the order in which they are compared.
 	equivalence [kinds][]*Row
 	// settings lists the rows that can change a kind's settings.
 	settings [kinds][]*Row
@@ -46,11 +46,9 @@ func newIndex(table []Row) *tableIndex {
 	return x
 }
 
-// KindOf returns the kind of queue that args ask for with x-queue-type,
-// Classic if they do not. The error is an *ArgumentError. A declaration has
-// other faults that RabbitMQ reports before this one, so on error call
-// CheckArguments with the kind returned, which is Classic, and report what
-// that says (amqp-behaviour §4.1).
+// KindOf returns the queue type that x-queue-type selects, by default Classic. The error is an
+// *ArgumentError. RabbitMQ reports some other errors before this one, so on error the caller should
+// call CheckArguments with the returned kind, Classic, and report its result (amqp-behaviour §4.1).
 func KindOf(args amqp.Table) (Kind, error) {
 	row := index.byArgument["x-queue-type"]
 	if bad := row.check(args); bad != nil {
@@ -62,9 +60,8 @@ func KindOf(args amqp.Table) (Kind, error) {
 	return kind, nil
 }
 
-// CheckArguments checks the arguments of a declaration that makes a new queue
-// of kind k, in RabbitMQ's order, and returns the first fault or nil
-// (amqp-behaviour §4.1, §4.4). Unknown arguments pass.
+// CheckArguments checks the arguments of a new queue of kind k in RabbitMQ's order, and returns the
+// first error or nil (amqp-behaviour §4.1, §4.4). Unknown arguments are accepted.
 func CheckArguments(k Kind, args amqp.Table) *ArgumentError {
 	if len(args) == 0 {
 		return nil
@@ -80,16 +77,14 @@ func CheckArguments(k Kind, args amqp.Table) *ArgumentError {
 	return checkStage(OnQueue, StageCreate, k, args)
 }
 
-// CheckDeadLetterExchange is the first part of CheckArguments: the checks that
-// come before the permissions on the dead letter exchange, which in turn come
-// before the other checks (amqp-behaviour §4.1).
+// CheckDeadLetterExchange runs only the first stage of CheckArguments. RabbitMQ checks permissions on
+// the dead-letter exchange after this stage and before the others (amqp-behaviour §4.1).
 func CheckDeadLetterExchange(args amqp.Table) *ArgumentError {
 	return checkStage(OnQueue, StageResource, Classic, args)
 }
 
-// CheckConsumerArguments checks the arguments of a consumer of a queue of kind
-// k and returns the first fault or nil (amqp-behaviour §5.4, §7). Unknown
-// arguments pass.
+// CheckConsumerArguments checks the arguments of a consumer on a queue of kind k, and returns the
+// first error or nil (amqp-behaviour §5.4, §7). Unknown arguments are accepted.
 func CheckConsumerArguments(k Kind, args amqp.Table) *ArgumentError {
 	if len(args) == 0 {
 		return nil
@@ -103,17 +98,15 @@ func CheckConsumerArguments(k Kind, args amqp.Table) *ArgumentError {
 	return checkStage(OnConsumer, StageCreate, k, args)
 }
 
-// CheckExchangeArguments checks those arguments of a new exchange that every
-// type of exchange has, and returns the first fault or nil
-// (amqp-behaviour §3.2).
+// CheckExchangeArguments checks the arguments that all exchange types share, and returns the first
+// error or nil (amqp-behaviour §3.2).
 func CheckExchangeArguments(args amqp.Table) *ArgumentError {
 	return checkStage(OnExchange, StageResource, Classic, args)
 }
 
-// checkStage checks the arguments of one stage. Names of other exchanges are
-// checked whether or not the kind takes them. Where an argument is checked while
-// the queue is being created, its ordinary faults show with those of the other
-// values.
+// checkStage checks the arguments of one stage. Arguments that name an exchange are checked even if
+// the kind does not support them. Ordinary errors in a StageCreate argument are already reported in
+// StageValue.
 func checkStage(on Scope, stage Stage, k Kind, args amqp.Table) *ArgumentError {
 	for i := range Table {
 		row := &Table[i]
@@ -132,11 +125,11 @@ func checkStage(on Scope, stage Stage, k Kind, args amqp.Table) *ArgumentError {
 	return nil
 }
 
-// late reports whether the fault shows only when the queue is being created.
+// late reports whether the error is one that RabbitMQ finds only when it creates the queue.
 func (e *ArgumentError) late() bool { return e.Whole != "" || e.Code == amqp.CodeInternalError }
 
-// checkForeign refuses arguments that only other kinds take, in the order in
-// which the client sent them.
+// checkForeign rejects arguments that only other kinds support, in the order in which the client sent
+// them.
 func checkForeign(on Scope, k Kind, args amqp.Table) *ArgumentError {
 	for _, field := range args {
 		row := index.byArgument[field.Key]
@@ -150,7 +143,7 @@ func checkForeign(on Scope, k Kind, args amqp.Table) *ArgumentError {
 	return nil
 }
 
-// check checks the row's argument, if args have it.
+// check checks the row's argument if it is present in args.
 func (r *Row) check(args amqp.Table) *ArgumentError {
 	v, found := args.Get(r.Argument)
 	if !found {
@@ -158,7 +151,7 @@ func (r *Row) check(args amqp.Table) *ArgumentError {
 	}
 	f := r.Arg.check(v.TypeName(), plain(v))
 	if f.text == "" && r.Arg.Needs != "" {
-		if _, there := args.Get(r.Arg.Needs); !there {
+		if _, present := args.Get(r.Arg.Needs); !present {
 			f.text = r.Arg.Lacking
 		}
 	}

@@ -27,7 +27,7 @@ func args(pairs ...any) amqp.Table {
 	return t
 }
 
-// prefix makes the common form out of an argument and its tail.
+// prefix builds the usual "invalid arg" text from an argument name and the rest of the message.
 func prefix(arg, tail string) string {
 	return "invalid arg '" + arg + "' for " + testQueue + ": " + tail
 }
@@ -38,12 +38,12 @@ const (
 	crashed = "541"
 )
 
-// TestArgumentTexts has the lines of amqp-behaviour §4.4.
+// TestArgumentTexts checks the error texts in amqp-behaviour §4.4.
 func TestArgumentTexts(t *testing.T) {
 	tests := []struct {
 		kind Kind
 		args amqp.Table
-		want string // "" passes, crashed has code 541
+		want string // "" if valid; crashed for code 541
 	}{
 		{Classic, args("x-expires", 1), ""},
 		{Classic, args("x-expires", 0), prefix("x-expires", "{value_zero,0}")},
@@ -57,8 +57,8 @@ func TestArgumentTexts(t *testing.T) {
 		{Classic, args("x-message-ttl", 315360000001), prefix("x-message-ttl", "{value_too_large,315360000001}")},
 		{Classic, args("x-message-ttl", amqp.Byte(-5)), prefix("x-message-ttl", "{value_negative,-5}")},
 		{Classic, args(dlx, ""), ""},
-		{Classic, args(dlx, strings.Repeat("x", 256)), prefix(dlx, "longer than 255 octets")},
-		{Quorum, args(dlx, "x", dlk, strings.Repeat("k", 256)), prefix(dlk, "longer than 255 octets")},
+		{Classic, args(dlx, strings.Repeat("x", 256)), prefix(dlx, "longer than 255 bytes")},
+		{Quorum, args(dlx, "x", dlk, strings.Repeat("k", 256)), prefix(dlk, "longer than 255 bytes")},
 		{Quorum, args(dlx, "x", dlk, strings.Repeat("k", 255)), ""},
 		{Classic, args(dlx, 5), "invalid type 'long' for arg 'x-dead-letter-exchange' in " + testQueue},
 		{Stream, args(dlx, true), "invalid type 'bool' for arg 'x-dead-letter-exchange' in " + testQueue},
@@ -113,7 +113,7 @@ func TestArgumentTexts(t *testing.T) {
 			"invalid arg 'x-max-age' for " + testQueue + " of queue type rabbit_classic_queue"},
 		{Stream, args("x-stream-max-segment-size-bytes", 3000000001, "x-expires", 1),
 			"invalid arg 'x-expires' for " + testQueue + " of queue type rabbit_stream_queue"},
-		// Of two fields with one name the first counts.
+		// The first of two fields with the same name wins.
 		{Classic, args("x-expires", 1, "x-expires", 0), ""},
 	}
 	for _, test := range tests {
@@ -124,7 +124,7 @@ func TestArgumentTexts(t *testing.T) {
 	}
 }
 
-// outcome is the text of a fault, "" for none, crashed for 541.
+// outcome returns the text of an error, "" for nil, or crashed for code 541.
 func outcome(bad *ArgumentError, resource string) string {
 	switch {
 	case bad == nil:
@@ -136,7 +136,7 @@ func outcome(bad *ArgumentError, resource string) string {
 	}
 }
 
-// TestConsumerArgumentTexts has the lines of amqp-behaviour §5.4 and §7.
+// TestConsumerArgumentTexts checks the error texts in amqp-behaviour §5.4 and §7.
 func TestConsumerArgumentTexts(t *testing.T) {
 	tests := []struct {
 		kind Kind
@@ -162,7 +162,7 @@ func TestConsumerArgumentTexts(t *testing.T) {
 		{Stream, args("x-stream-offset", amqp.Double(1)), crashed},
 		{Classic, args("x-stream-offset", 7), "invalid arg 'x-stream-offset' for " + testQueue + " of queue type rabbit_classic_queue"},
 		{Classic, args("x-credit", amqp.TableOf(nil), "zzz", 1), ""},
-		// A queue argument is nothing to a consumer.
+		// A consumer ignores queue arguments.
 		{Classic, args("x-expires", 0), ""},
 	}
 	for _, test := range tests {
@@ -178,7 +178,7 @@ func TestExchangeArgumentTexts(t *testing.T) {
 		t.Errorf("text: %v", bad)
 	}
 	if bad := CheckExchangeArguments(args("alternate-exchange", strings.Repeat("x", MaxName+1))); bad == nil {
-		t.Error("an alternate exchange whose name no exchange can have is taken")
+		t.Error("an invalid alternate exchange name is accepted")
 	}
 	bad := CheckExchangeArguments(args("alternate-exchange", 5))
 	want := "invalid type 'long' for arg 'alternate-exchange' in " + resource
@@ -189,10 +189,10 @@ func TestExchangeArgumentTexts(t *testing.T) {
 
 func TestDeadLetterExchangeAlone(t *testing.T) {
 	if bad := CheckDeadLetterExchange(args("x-expires", 0, dlx, "x")); bad != nil {
-		t.Errorf("looked at more: %v", bad)
+		t.Errorf("checked other arguments too: %v", bad)
 	}
 	if CheckDeadLetterExchange(args(dlx, 5)) == nil {
-		t.Error("a number passes")
+		t.Error("a number is accepted")
 	}
 }
 
@@ -211,18 +211,18 @@ func TestKindOf(t *testing.T) {
 		t.Errorf("unknown: %v", err)
 	}
 	if err.Error() == "" {
-		t.Error("nothing for the log")
+		t.Error("Error returns no usable text")
 	}
 }
 
 func TestKindNames(t *testing.T) {
 	for _, k := range []Kind{Classic, Quorum, Stream} {
 		if got, ok := ParseKind(k.String()); got != k || !ok {
-			t.Errorf("%s does not come back", k)
+			t.Errorf("%s does not round-trip", k)
 		}
 	}
 	if _, ok := ParseKind("Classic"); ok {
-		t.Error("case does not count")
+		t.Error("ParseKind ignores case")
 	}
 	if got := Quorum.ModuleName(); got != "rabbit_quorum_queue" {
 		t.Errorf("module name %s", got)
@@ -232,7 +232,7 @@ func TestKindNames(t *testing.T) {
 	}
 }
 
-// TestInequivalentTexts has the lines of amqp-behaviour §4.2.
+// TestInequivalentTexts checks the error texts in amqp-behaviour §4.2.
 func TestInequivalentTexts(t *testing.T) {
 	const same = ""
 	form := func(arg, tail string) string {
@@ -264,7 +264,7 @@ func TestInequivalentTexts(t *testing.T) {
 			form("x-single-active-consumer", "the value 'true' of type 'bool' but current is none")},
 		{Classic, nil, args("x-overflow", amqp.ArrayOf(amqp.Long(1))),
 			form("x-overflow", "the value '[{long,1}]' of type 'array' but current is none")},
-		// The order of the kind's list, not that of the client.
+		// Arguments are compared in the queue type's order, not the client's.
 		{Classic, nil, args("x-queue-mode", "lazy", "x-expires", 5), form("x-expires", "the value '5' of type 'long' but current is none")},
 		{Quorum, nil, args("x-expires", 5, dlx, "a"), form(dlx, "the value 'a' of type 'longstr' but current is none")},
 	}

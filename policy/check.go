@@ -7,82 +7,81 @@ import (
 	"strings"
 )
 
-// Form is the shape of a value.
+// Form is the kind of value that an argument or policy key accepts.
 type Form uint8
 
-// The forms. FormAny takes every value and checks nothing.
+// The forms. FormAny accepts every value.
 const (
 	FormAny     Form = iota
 	FormInteger      // any integer type, between Min and Max
-	FormText         // a long string, or JSON text
-	FormName         // the same with at most MaxName bytes
-	FormWord         // a text out of Words
+	FormText         // a long string or JSON string
+	FormName         // a string of at most MaxName bytes
+	FormWord         // one of the strings in Words
 	FormFlag         // true or false
-	FormAge          // digits and a unit out of Y M D h m s
-	FormNodes        // what ha-params takes, which depends on ha-mode
-	FormCount        // FormInteger, or a text out of Words
-	FormOffset       // where to start in a stream
-	FormCredit       // a table, taken by the consumer's owner
+	FormAge          // digits followed by one of the units Y M D h m s
+	FormNodes        // a value of ha-params, which depends on ha-mode
+	FormCount        // FormInteger, or one of the strings in Words
+	FormOffset       // a start position in a stream
+	FormCredit       // a table, which is not checked here
 	FormNone         // the argument or policy key does not exist
 )
 
-// Stage is when the checks of one argument run on a declaration, for its first
-// fault is the one that is reported (amqp-behaviour §4.1).
+// Stage determines when an argument is checked during a declaration. The order matters because only
+// the first error is reported (amqp-behaviour §4.1).
 type Stage uint8
 
-// The stages: StageResource runs first, then StageKind, then StageValue, which
-// most arguments have. Then arguments that are foreign to the queue's kind are
-// refused, and StageCreate comes last.
+// The stages. StageResource runs first, then StageKind, then StageValue. Next, arguments that the
+// queue type does not support are rejected, and StageCreate runs last.
 const (
-	StageValue    Stage = iota // with all the others
+	StageValue    Stage = iota // most arguments
 	StageResource              // names another exchange
-	StageKind                  // decides the kind
+	StageKind                  // selects the queue type
 	StageCreate                // when the queue is created or the consumer added
 )
 
-// Check says what a value must be and what a wrong one gets. The texts are
-// tails of "invalid arg … for …: " unless Whole is set; {v} stands for the
-// value, {t} for its type, {arg} for the argument and {res} for the resource.
+// Check describes the valid values and the error texts for invalid ones. Each text is the part after
+// "invalid arg … for …: ", unless Whole is set. In the texts, {v} stands for the value, {t} for its
+// type, {arg} for the argument and {res} for the resource.
 type Check struct {
 	Form  Form
-	Min   int64    // smallest integer; below 0 is "negative" unless Min is too
-	Max   int64    // largest integer
-	Words []string // all texts of FormWord and FormCount
+	Min   int64    // smallest valid integer; unless Min is negative, a negative value gets value_negative
+	Max   int64    // largest valid integer
+	Words []string // valid strings for FormWord and FormCount
 
-	Low   string // integer below Min but not negative
-	High  string // integer above Max
-	Bad   string // text out of Words, or no age
-	Wrong string // value of another type
+	Low   string // text for a non-negative integer below Min
+	High  string // text for an integer above Max
+	Bad   string // text for a string not in Words, or an invalid age
+	Wrong string // text for a value of the wrong type
 
-	Needs   string // argument that must be there too
-	Lacking string // when it is not
+	Needs   string // another argument that must also be present
+	Lacking string // text for when Needs is missing
 
-	Whole bool  // High and Wrong are whole texts, all others still tails
-	Crash bool  // a wrong value ends the connection with 541
+	Whole bool  // High and Wrong are complete texts
+	Crash bool  // an invalid value closes the connection with 541
 	Stage Stage // when the check runs
 }
 
-// Tails that many checks share (amqp-behaviour §4.4).
+// Error texts shared by many checks (amqp-behaviour §4.4).
 const (
 	tailInteger  = `"expected integer, got {t}"`
 	tailNegative = `{value_negative,{v}}`
 	tailZero     = `{value_zero,0}`
 	tailTooLarge = `{value_too_large,{v}}`
 	tailWrong    = `{unacceptable_type,{t}}`
-	tailLong     = `longer than 255 octets`
+	tailLong     = `longer than 255 bytes`
 )
 
 // Bounds of values.
 const (
-	maxMillis  = 315_360_000_000 // ten years, in ms, of a time to live or to expire
-	maxSegment = 3_000_000_000   // bytes
-	maxCopies  = 1_000           // of one queue; more nodes than any cluster has
+	maxMillis   = 315_360_000_000 // ten years in ms; the maximum message TTL and queue expiry
+	maxSegment  = 3_000_000_000   // bytes
+	maxReplicas = 1_000           // replicas of one queue; more than the nodes of any cluster
 )
 
-// longString is the AMQP type that texts must have.
+// longString is the AMQP type required for strings.
 const longString = "longstr"
 
-// atLeast is an integer without upper bound.
+// atLeast returns the check for an integer with only a lower bound.
 func atLeast(least int64) Check {
 	return Check{Form: FormInteger, Min: least, Max: math.MaxInt64, Low: tailZero}
 }
@@ -95,15 +94,14 @@ func word(bad string, words ...string) Check {
 	return Check{Form: FormWord, Words: words, Bad: bad}
 }
 
-// fault is what a value that is not acceptable gets; its zero value means that
-// there is nothing wrong.
+// fault describes why a value is invalid. The zero value means that it is valid.
 type fault struct {
 	text  string
-	whole bool // the text is the whole text, not a tail
+	whole bool // text is complete, not the part after "invalid arg …"
 	crash bool // the channel crashes in RabbitMQ
 }
 
-// check looks at value v of type typeName.
+// check validates the value v, whose AMQP type is typeName.
 func (c *Check) check(typeName string, v any) fault {
 	f := c.fault(typeName, v)
 	if f.text != "" {
@@ -113,7 +111,7 @@ func (c *Check) check(typeName string, v any) fault {
 	return f
 }
 
-// fault is check without the placeholders filled in.
+// fault is like check but leaves the placeholders in the text.
 func (c *Check) fault(typeName string, v any) fault {
 	switch c.Form {
 	case FormInteger:
@@ -212,8 +210,8 @@ func (c *Check) offsetFault(typeName string, v any) fault {
 	return fault{text: c.Bad, crash: true}
 }
 
-// accepts reports whether a policy may carry v. Policies have no AMQP types:
-// text counts as a long string, and a refusal has one text per key.
+// accepts reports whether v is valid in a policy. Policy values have no AMQP type, so a string counts
+// as a long string. The error text comes from Row.Invalid.
 func (c *Check) accepts(v any) bool {
 	typeName := "policy value"
 	if _, isText := v.(string); isText {
@@ -222,7 +220,7 @@ func (c *Check) accepts(v any) bool {
 	return c.fault(typeName, v).text == ""
 }
 
-// ageUnits are the units of FormAge in ms.
+// ageUnits gives the length of each FormAge unit in ms.
 var ageUnits = map[string]int64{
 	"Y": 365 * 86_400_000,
 	"M": 30 * 86_400_000,
@@ -232,10 +230,9 @@ var ageUnits = map[string]int64{
 	"s": 1_000,
 }
 
-// ParseAge reads a length of time such as "7D", as x-max-age and
-// x-stream-offset take it: a count above zero and one unit out of Y (365
-// days), M (30 days), D, h, m, s. It returns milliseconds; counts too large
-// for them come out as the largest int64 (amqp-behaviour §4.4, §7).
+// ParseAge parses a duration such as "7D", as used by x-max-age and x-stream-offset: a positive count
+// followed by Y (365 days), M (30 days), D, h, m or s. It returns milliseconds, or the largest int64
+// on overflow (amqp-behaviour §4.4, §7).
 func ParseAge(text string) (ms int64, ok bool) {
 	digits := 0
 	for digits < len(text) && text[digits] >= '0' && text[digits] <= '9' {

@@ -7,12 +7,11 @@ import (
 	"strings"
 )
 
-// Definition is the body of a policy: policy keys and their values as they
-// come out of JSON, that is string, bool, nil, int64, float64, []any and
-// map[string]any. Numbers written without fraction and exponent are int64,
-// all others float64: 5.0 is not a message count (amqp-behaviour §9.3).
+// Definition is the body of a policy: its keys with their JSON values, which are string, bool, nil,
+// int64, float64, []any or map[string]any. A number without a fraction or exponent is an int64 and any
+// other is a float64, so 5.0 is not a valid message count (amqp-behaviour §9.3).
 //
-// A Definition handed to or returned by this package is shared and read only.
+// A Definition passed to or returned by this package is shared and must not be modified.
 type Definition map[string]any
 
 // Policy is one policy or operator policy of one virtual host, with the JSON
@@ -21,12 +20,12 @@ type Policy struct {
 	Vhost      string     `json:"vhost"`
 	Name       string     `json:"name"`
 	Pattern    string     `json:"pattern"`  // regular expression, not anchored
-	ApplyTo    string     `json:"apply-to"` // "" counts as "all"
+	ApplyTo    string     `json:"apply-to"` // "" means "all"
 	Priority   int        `json:"priority"` // higher wins
 	Definition Definition `json:"definition"`
 }
 
-// UnmarshalJSON decodes a definition with its integers kept whole.
+// UnmarshalJSON decodes a definition, keeping integers as int64.
 func (d *Definition) UnmarshalJSON(text []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
@@ -41,11 +40,10 @@ func (d *Definition) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Normalise turns a value from any JSON decoder into the types that a
-// Definition holds: json.Number and the Go integers become int64 or float64,
-// lists and objects are walked. Whole float64 values stay float64, because
-// only the text knows how they were written; decode with UseNumber to keep
-// the difference. The lists and objects are changed in place.
+// Normalise converts a decoded JSON value to the types that a Definition holds: json.Number becomes
+// int64 or float64, and int becomes int64. Lists and objects are converted in place. A float64 stays a
+// float64 even if it is integral, since only the source text shows how it was written; decode with
+// UseNumber to keep the difference.
 func Normalise(value any) any {
 	switch v := value.(type) {
 	case json.Number:

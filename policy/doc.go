@@ -1,6 +1,6 @@
-// Package policy knows what every argument of a queue, exchange and consumer
-// and every policy key means. It is pure: values go in, settings and texts
-// come out; there is no clock, no I/O and no state.
+// Package policy validates and interprets the arguments of queues, exchanges and consumers, and
+// the keys of policies. It is pure: values go in, and settings and error texts come out. It has no
+// clock, I/O or state.
 //
 //	arguments of a declaration      policies and operator policies of a vhost
 //	          │                                     │
@@ -12,21 +12,18 @@
 //	                               │
 //	                            Settings
 //
-// All of it follows from one table, [Table]: a row joins an argument with the
-// policy key of the same meaning and says what values both take, which kinds
-// of queue know them, how the two combine, and which setting they make. The
-// rules differ by kind in ways that nobody would guess (the argument overflow
-// wins over the policy on a classic queue and loses on a quorum queue), so
-// they stand in the row and nowhere else.
+// Everything is driven by [Table]. A row pairs an argument with the policy key of the same
+// meaning, and gives their valid values, the queue types that support them, how the two combine,
+// and the setting that they produce. The rules differ between queue types in surprising ways (the
+// overflow argument overrides the policy on a classic queue, but not on a quorum queue), so they
+// are recorded only in the table.
 //
-// Words. An argument comes with a method and never changes. A policy is a
-// pattern with a [Definition] that an administrator may change at any time. An
-// operator policy is a second one that limits what the first may say. A kind
-// is the type of a queue, a target is a kind or "exchange".
+// An argument is sent by a client in a method. A policy is a pattern with a [Definition], which an
+// administrator may change at any time. An operator policy is a second policy that constrains the
+// first. A kind is a queue type, and a target is a kind or "exchange".
 //
-// The texts are RabbitMQ's, values in Erlang's notation included, because
-// clients and tests compare them (amqp-behaviour §4.2, §4.4, §9.3).
+// Error texts match RabbitMQ's, including values in Erlang notation, because clients and tests
+// compare them (amqp-behaviour §4.2, §4.4, §9.3).
 //
-// The package does not act on any setting, does not keep policies, and does
-// not know names of queues beyond matching them.
+// The package does not act on settings or store policies, and uses queue names only for matching.
 package policy

@@ -2,11 +2,10 @@ package policy
 
 import "amqpd/amqp"
 
-// Inequivalent compares the arguments of an existing queue of kind k with
-// those of another declaration of it. It returns nil if they agree, else the
-// text of the first difference, to be rendered with the name of the queue as
-// in ArgumentError.Text; the reply code is 406. Arguments unknown to the kind
-// are not compared, and policies play no part (amqp-behaviour §4.2).
+// Inequivalent compares the arguments of an existing queue of kind k with those of a redeclaration. It
+// returns nil if they agree. Otherwise it returns a function that renders the 406 text for the first
+// difference, given the resource as in ArgumentError.Text. Policies, and arguments that the kind does
+// not know, are ignored (amqp-behaviour §4.2).
 func Inequivalent(k Kind, have, want amqp.Table) (text func(resource string) string) {
 	if len(have) == 0 && len(want) == 0 {
 		return nil
@@ -19,15 +18,15 @@ func Inequivalent(k Kind, have, want amqp.Table) (text func(resource string) str
 	return nil
 }
 
-// Changeable tells whether the argument of a queue of kind k may be changed while
-// the queue is there. One that is not known to the kind may not.
+// Changeable reports whether an argument can be changed on an existing queue of kind k. It is false
+// for arguments that the kind does not know.
 func Changeable(k Kind, argument string) bool {
 	row := index.byArgument[argument]
 	return row != nil && row.On == OnQueue && row.Running && row.Kinds[k].Position > 0
 }
 
-// InequivalentExchange is Inequivalent for an exchange, of whose arguments
-// only alternate-exchange is compared (amqp-behaviour §3.2).
+// InequivalentExchange is like Inequivalent for an exchange. It compares only alternate-exchange
+// (amqp-behaviour §3.2).
 func InequivalentExchange(have, want amqp.Table) (text func(resource string) string) {
 	return difference("alternate-exchange", have, want)
 }
@@ -51,13 +50,12 @@ func difference(name string, have, want amqp.Table) func(resource string) string
 	return nil
 }
 
-// implied reports whether leaving the argument out says the same.
+// implied reports whether the value v is equivalent to omitting the argument.
 func implied(name string, v amqp.Value) bool {
 	return name == "x-queue-type" && v == amqp.LongStr(Classic.String())
 }
 
-// quoted prints a value of which the type goes without saying. A void counts
-// as none.
+// quoted formats a value without its type. A void is shown as none.
 func quoted(v amqp.Value) string {
 	if v.Kind() == amqp.KindVoid {
 		return "none"

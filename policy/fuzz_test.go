@@ -9,8 +9,8 @@ import (
 	"amqpd/amqp"
 )
 
-// FuzzValidatePolicy checks that whatever passes can be used: it matches,
-// resolves for every kind, and survives JSON.
+// FuzzValidatePolicy checks that every valid policy can be matched, resolved for every queue type, and
+// round-tripped through JSON.
 func FuzzValidatePolicy(f *testing.F) {
 	for _, seed := range []string{
 		`{"message-ttl":5,"max-length":10}`, `{"ha-mode":"exactly","ha-params":2}`, `{"ha-mode":"nodes","ha-params":["a"]}`,
@@ -52,8 +52,8 @@ func FuzzValidatePolicy(f *testing.F) {
 	})
 }
 
-// FuzzCheckArguments checks that every table gets an answer, that a fault
-// renders, and that what passes resolves to settings in their ranges.
+// FuzzCheckArguments checks that no table causes a panic, that errors render, and that valid arguments
+// resolve to settings within range.
 func FuzzCheckArguments(f *testing.F) {
 	for _, row := range Table {
 		for _, v := range samples {

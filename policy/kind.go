@@ -2,11 +2,10 @@ package policy
 
 import "fmt"
 
-// Kind is the type of a queue, chosen once by its x-queue-type argument and
-// never changed afterwards (amqp-behaviour §4.4).
+// Kind is the type of a queue. It is set by x-queue-type and never changes (amqp-behaviour §4.4).
 type Kind uint8
 
-// The queue kinds, in the order in which tables indexed by Kind list them.
+// The queue types. Tables indexed by Kind use this order.
 const (
 	Classic Kind = iota
 	Quorum
@@ -21,8 +20,7 @@ var kindNames = [kinds]struct{ name, module, applyTo string }{
 	Stream:  {"stream", "rabbit_stream_queue", "streams"},
 }
 
-// String is the value of x-queue-type that asks for the kind: "classic",
-// "quorum" or "stream".
+// String returns the kind's x-queue-type value: "classic", "quorum" or "stream".
 func (k Kind) String() string {
 	if int(k) >= kinds {
 		return fmt.Sprintf("Kind(%d)", uint8(k))
@@ -30,8 +28,8 @@ func (k Kind) String() string {
 	return kindNames[k].name
 }
 
-// ModuleName is the name that RabbitMQ's error texts give the kind, for
-// instance "rabbit_classic_queue" (amqp-behaviour §4.4).
+// ModuleName returns the kind's name in RabbitMQ's error texts, for example "rabbit_classic_queue"
+// (amqp-behaviour §4.4).
 func (k Kind) ModuleName() string {
 	if int(k) >= kinds {
 		return k.String()
@@ -39,8 +37,8 @@ func (k Kind) ModuleName() string {
 	return kindNames[k].module
 }
 
-// ParseKind turns a value of x-queue-type into a Kind. It reports false for
-// anything but the three names, which are case-sensitive.
+// ParseKind returns the Kind for an x-queue-type value, and whether the value is valid. Names are
+// case-sensitive.
 func ParseKind(name string) (Kind, bool) {
 	for k := range kindNames {
 		if kindNames[k].name == name {

@@ -1,6 +1,6 @@
 package policy
 
-// LimitScope is what a limit is set on.
+// LimitScope says whether a limit applies to a virtual host or a user.
 type LimitScope uint8
 
 // The scopes of limits.
@@ -9,7 +9,7 @@ const (
 	UserLimits
 )
 
-// limitScopeNames are the names that texts give the scopes.
+// limitScopeNames holds the names of the scopes in error texts.
 var limitScopeNames = [...]string{VhostLimits: "limits", UserLimits: "user-limits"}
 
 // Limit is a number that an administrator may set on a virtual host or a user.
@@ -17,19 +17,18 @@ var limitScopeNames = [...]string{VhostLimits: "limits", UserLimits: "user-limit
 type Limit struct {
 	Scope LimitScope
 	Name  string
-	Doc   string // one sentence for users
+	Doc   string // one sentence of user documentation
 }
 
-// Limits is every limit there is. It is read only.
+// Limits lists all limits. It must not be modified.
 var Limits = []Limit{
-	{VhostLimits, "max-connections", "Connections that may be open to the virtual host at once."},
-	{VhostLimits, "max-queues", "Queues that the virtual host may hold."},
-	{UserLimits, "max-connections", "Connections that the user may have open at once."},
-	{UserLimits, "max-channels", "Channels that the user may have open at once, over all connections."},
+	{VhostLimits, "max-connections", "Maximum number of open connections to the virtual host."},
+	{VhostLimits, "max-queues", "Maximum number of queues in the virtual host."},
+	{UserLimits, "max-connections", "Maximum number of connections that the user may have open."},
+	{UserLimits, "max-channels", "Maximum number of channels that the user may have open, across all connections."},
 }
 
-// ValidateLimits checks a set of limits as it comes out of JSON. The error is
-// an *InvalidError.
+// ValidateLimits checks a set of limits decoded from JSON. The error is an *InvalidError.
 func ValidateLimits(scope LimitScope, limits map[string]any) error {
 	known := map[string]bool{}
 	var faults []string
@@ -38,8 +37,8 @@ func ValidateLimits(scope LimitScope, limits map[string]any) error {
 			continue
 		}
 		known[limit.Name] = true
-		v, there := limits[limit.Name]
-		if !there {
+		v, present := limits[limit.Name]
+		if !present {
 			continue
 		}
 		if _, isWhole := Normalise(v).(int64); !isWhole {

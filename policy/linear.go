@@ -5,11 +5,11 @@ import (
 	"unicode/utf8"
 )
 
-// linearMatcher finds a pattern that looks nowhere around in a name, with all ways to
-// match at once. It does what package regexp does, and counts its steps.
+// linearMatcher matches a pattern without lookarounds in linear time by simulating its NFA. It works
+// like package regexp, but counts its steps.
 type linearMatcher struct {
 	program  *syntax.Prog
-	anchored bool // it can match at the start alone
+	anchored bool // the pattern can match only at the start
 }
 
 func newLinearMatcher(root *syntax.Regexp) (*linearMatcher, error) {
@@ -20,11 +20,11 @@ func newLinearMatcher(root *syntax.Regexp) (*linearMatcher, error) {
 	return &linearMatcher{program, program.StartCond()&syntax.EmptyBeginText != 0}, nil
 }
 
-// match reports whether the pattern is found anywhere in s before steps, which it
-// counts down, are used up.
+// match reports whether the pattern matches anywhere in s. It decrements *steps as it works, and
+// returns false if they run out.
 func (m *linearMatcher) match(s string, steps *int) bool {
-	seen := make([]int, len(m.program.Inst)) // the position that each instruction was last at, from 1
-	var now, next []uint32                   // instructions that are to be followed
+	seen := make([]int, len(m.program.Inst)) // last position, from 1, at which each instruction ran
+	var now, next []uint32                   // instructions to run at this position and the next
 	before := rune(-1)
 	for position, end := 1, false; !end; position++ {
 		char, width := utf8.DecodeRuneInString(s)
@@ -56,7 +56,7 @@ func (m *linearMatcher) match(s string, steps *int) bool {
 					now = append(now, in.Out)
 				}
 			case syntax.InstFail:
-			default: // it takes a character
+			default: // consumes a character
 				if !end && in.MatchRune(char) {
 					next = append(next, in.Out)
 				}

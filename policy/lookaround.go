@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// aroundMatcher matches a pattern that holds lookarounds, by backtracking over
-// the syntax tree that Go's parser made of it.
+// aroundMatcher matches a pattern with lookarounds by backtracking over the syntax tree from Go's
+// parser.
 type aroundMatcher struct {
 	root    *syntax.Regexp
 	arounds []around
@@ -17,7 +17,7 @@ type aroundMatcher struct {
 
 func aroundName(i int) string { return aroundPrefix + strconv.Itoa(i) }
 
-// match is linearMatcher's.
+// match works like linearMatcher.match.
 func (m *aroundMatcher) match(s string, steps *int) bool {
 	run := aroundRun{aroundMatcher: m, text: s, budget: *steps}
 	defer func() { *steps = run.budget }()
@@ -34,16 +34,15 @@ func (m *aroundMatcher) match(s string, steps *int) bool {
 	return false
 }
 
-// aroundRun is one attempt to match. When its budget is used up everything
-// fails, a negative lookaround too, so that exhaustion never counts as a match.
+// aroundRun is one match attempt. Once its budget is used up every test fails, even a negative
+// lookaround, so that running out of steps never produces a match.
 type aroundRun struct {
 	*aroundMatcher
 	text   string
 	budget int
 }
 
-// at matches re at offset i and calls then with each offset where it may end,
-// until one of them returns true.
+// at matches re at offset i. It calls then with each possible end offset until a call returns true.
 func (r *aroundRun) at(re *syntax.Regexp, i int, then func(int) bool) bool {
 	r.budget--
 	if r.budget <= 0 {
@@ -77,7 +76,7 @@ func (r *aroundRun) at(re *syntax.Regexp, i int, then func(int) bool) bool {
 	}
 }
 
-// consume matches what takes characters: literals, classes and dots.
+// consume matches the operators that consume characters: literals, classes and dots.
 func (r *aroundRun) consume(re *syntax.Regexp, i int) (end int, ok bool) {
 	if re.Op == syntax.OpLiteral {
 		for _, want := range re.Rune {
@@ -111,8 +110,8 @@ func (r *aroundRun) sequence(subs []*syntax.Regexp, i int, then func(int) bool) 
 	return r.at(subs[0], i, func(end int) bool { return r.sequence(subs[1:], end, then) })
 }
 
-// repeat matches zero or more of re's operand. A round that takes nothing
-// ends the loop, or it would never end.
+// repeat matches re's operand zero or more times. An empty iteration ends the loop, which would
+// otherwise be infinite.
 func (r *aroundRun) repeat(re *syntax.Regexp, i int, then func(int) bool) bool {
 	more := func() bool {
 		return r.at(re.Sub[0], i, func(end int) bool { return end > i && r.repeat(re, end, then) })
@@ -149,7 +148,7 @@ func (r *aroundRun) capture(re *syntax.Regexp, i int, then func(int) bool) bool 
 	return r.budget > 0 && seen != look.negate && then(i)
 }
 
-// assertion checks what takes no characters.
+// assertion evaluates a zero-width operator at offset i.
 func (r *aroundRun) assertion(op syntax.Op, i int) bool {
 	before, _ := utf8.DecodeLastRuneInString(r.text[:i])
 	after, _ := utf8.DecodeRuneInString(r.text[i:])
@@ -191,7 +190,7 @@ func sameRune(a, b rune, fold bool) bool {
 	return false
 }
 
-// inClass reports whether c lies in one of the pairs of bounds of a class.
+// inClass reports whether c is in a character class, given as pairs of bounds.
 func inClass(bounds []rune, c rune) bool {
 	for i := 0; i+1 < len(bounds); i += 2 {
 		if bounds[i] <= c && c <= bounds[i+1] {

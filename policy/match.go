@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Target is what a policy may be applied to: a kind of queue, or exchanges.
+// Target is the type of object that a policy applies to: a queue type, or exchanges.
 type Target uint8
 
-// The targets. Those of queues have the numbers of their kinds.
+// The targets. A queue target has the same value as its Kind.
 const (
 	TargetClassic  = Target(Classic)
 	TargetQuorum   = Target(Quorum)
@@ -17,10 +17,10 @@ const (
 	TargetExchange = Target(kinds)
 )
 
-// Target returns the target that queues of kind k are.
+// Target returns the target for queues of kind k.
 func (k Kind) Target() Target { return Target(k) }
 
-// targetSet is a set of targets, a bit each.
+// targetSet is a bit set of targets.
 type targetSet uint8
 
 func targetsOf(targets ...Target) (set targetSet) {
@@ -32,20 +32,19 @@ func targetsOf(targets ...Target) (set targetSet) {
 
 func (s targetSet) has(t Target) bool { return s>>t&1 != 0 }
 
-// Matcher finds the policy that applies to a name. It is built from all
-// policies, or all operator policies, of one virtual host and never changes,
-// so that any number of goroutines may use it.
+// Matcher finds the policy that applies to a name. It is built from all policies, or all operator
+// policies, of one virtual host. It is immutable and safe for concurrent use.
 type Matcher struct {
-	candidates []candidate // the one that wins first
-	size       int         // of all patterns
-	idle       int         // policies for which there was no room
+	candidates []candidate // highest precedence first
+	size       int         // total size of all patterns
+	idle       int         // number of policies skipped because of MaxPatterns
 }
 
-// Size is about how many instructions the patterns compiled to.
+// Size returns the approximate number of instructions in all compiled patterns.
 func (m *Matcher) Size() int { return m.size }
 
-// Idle is how many policies match nothing because the patterns of those that win over them
-// have MaxPatterns.
+// Idle returns the number of policies that are inactive because higher-precedence policies have used
+// up MaxPatterns.
 func (m *Matcher) Idle() int { return m.idle }
 
 type candidate struct {
@@ -54,14 +53,12 @@ type candidate struct {
 	targets targetSet
 }
 
-// NewMatcher compiles policies. The order in which they are given does not
-// count: higher priority wins, then the later name in byte order. Policies
-// whose pattern or apply-to is invalid match nothing (amqp-behaviour §9.1), nor do the last
-// ones past MaxPatterns.
+// NewMatcher compiles policies, which may be in any order. The higher priority wins, and then the name
+// that sorts last by bytes. A policy matches nothing if its pattern or apply-to is invalid
+// (amqp-behaviour §9.1), or if it does not fit in MaxPatterns.
 func NewMatcher(policies []Policy) *Matcher { return (*Matcher)(nil).Renewed(policies) }
 
-// Renewed is NewMatcher where most of the policies are those of m, whose patterns
-// are compiled.
+// Renewed is like NewMatcher but reuses the patterns that m has already compiled.
 func (m *Matcher) Renewed(policies []Policy) *Matcher {
 	compiled := map[string]*Pattern{}
 	if m != nil {
@@ -91,8 +88,8 @@ func (m *Matcher) Renewed(policies []Policy) *Matcher {
 	return m
 }
 
-// targets is what the policy reaches by apply-to, less the kinds of queue that
-// do not know one of its keys: those pass over the whole policy.
+// targets returns the targets selected by apply-to, minus the queue types that do not support one of
+// the policy's keys. Those types ignore the whole policy.
 func (p *Policy) targets() targetSet {
 	set := applyTargets[p.ApplyTo]
 	for key := range p.Definition {
@@ -109,8 +106,8 @@ func (p *Policy) targets() targetSet {
 	return set
 }
 
-// PassedOver lists the keys for which queues of a kind pass over the whole policy, in
-// alphabetical order; none where they take it, or it is not for them.
+// PassedOver returns, in alphabetical order, the keys that make queues of kind k ignore the whole
+// policy. It returns nil if there are none or if apply-to excludes the kind.
 func (p *Policy) PassedOver(k Kind) (keys []string) {
 	if !applyTargets[p.ApplyTo].has(k.Target()) {
 		return nil
@@ -123,7 +120,8 @@ func (p *Policy) PassedOver(k Kind) (keys []string) {
 	return keys
 }
 
-// Named gives the policy of a name, nil if there is none whose pattern can be tried.
+// Named returns the policy with that name, or nil if it does not exist or its pattern was not
+// compiled.
 func (m *Matcher) Named(name string) *Policy {
 	if m != nil {
 		for i := range m.candidates {
@@ -135,10 +133,9 @@ func (m *Matcher) Named(name string) *Policy {
 	return nil
 }
 
-// Match returns the policy that applies to a queue or exchange, nil if none
-// does. The policy belongs to m and is read only. A nil Matcher has no
-// policies. All patterns together have maxSteps, so that a queue takes no longer
-// where many policies are slow.
+// Match returns the policy that applies to a queue or exchange, or nil. The result belongs to m and
+// must not be modified. A nil Matcher has no policies. All patterns share one budget of maxSteps, so
+// many slow policies take no longer than one.
 func (m *Matcher) Match(name string, target Target) *Policy {
 	if m == nil {
 		return nil

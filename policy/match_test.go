@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// What a definitions file brings past MaxPatterns is kept and costs nothing.
-func TestMatcher_HasRoomForSoMuch(t *testing.T) {
+// Imported policies beyond MaxPatterns are kept but not compiled.
+func TestMatcher_MaxPatterns(t *testing.T) {
 	var many []Policy
 	for i := range 300 {
 		many = append(many, Policy{Name: fmt.Sprint(i), Pattern: fmt.Sprint("(a?){1000}(a?){1000}b", i), Priority: i})
@@ -20,10 +20,10 @@ func TestMatcher_HasRoomForSoMuch(t *testing.T) {
 		t.Errorf("%d policies of %d have %d instructions, %d are idle", len(m.candidates), len(many), m.Size(), m.Idle())
 	}
 	if m.Named("299") == nil || m.Named("0") != nil {
-		t.Error("others have effect than those that win")
+		t.Error("the active policies are not those with the highest precedence")
 	}
 	if less := m.Renewed(many[:100]); less.Idle() != 0 || less.Named("0") == nil {
-		t.Errorf("%d are idle where there is room again", less.Idle())
+		t.Errorf("%d are still idle although they now fit", less.Idle())
 	}
 }
 
@@ -53,7 +53,7 @@ func TestMatch(t *testing.T) {
 		{"ab", TargetExchange, "low"},
 		{"xab", TargetClassic, ""},
 		{"t", TargetQuorum, "tie-2"},
-		{"t", TargetStream, ""}, // a stream knows no message-ttl
+		{"t", TargetStream, ""}, // streams do not support message-ttl
 		{"e", TargetExchange, "exchanges"},
 		{"e", TargetClassic, "everything"},
 		{"s", TargetQuorum, "quorum key"},
@@ -75,14 +75,14 @@ func TestMatch(t *testing.T) {
 				t.Errorf("%q as target %d: policy %q, want %q", test.name, test.target, got, test.want)
 			}
 		}
-		slices.Reverse(policies) // the order of the list does not count
+		slices.Reverse(policies) // the order of the list must not matter
 	}
 }
 
 func TestMatchWithoutPolicies(t *testing.T) {
 	var none *Matcher
 	if none.Match("a", TargetClassic) != nil || NewMatcher(nil).Match("a", TargetExchange) != nil {
-		t.Error("a policy out of nothing")
+		t.Error("an empty matcher returned a policy")
 	}
 }
 
@@ -94,8 +94,8 @@ func TestTargets(t *testing.T) {
 	}
 }
 
-// TestMatchIsTheFirstThatFits compares Match with the rule said plainly: of
-// those that fit, the one with the highest priority, then the latest name.
+// TestMatchIsTheFirstThatFits compares Match with a naive implementation: of the matching policies,
+// the highest priority wins, then the name that sorts last.
 func TestMatchIsTheFirstThatFits(t *testing.T) {
 	keys := []string{"message-ttl", "delivery-limit", "max-age", "queue-mode", "alternate-exchange"}
 	rapid.Check(t, func(t *rapid.T) {

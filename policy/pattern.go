@@ -7,33 +7,31 @@ import (
 	"strings"
 )
 
-// Pattern is a compiled regular expression of a policy or a permission. It is
-// not anchored and case-sensitive (amqp-behaviour §8, §9.1). It may be used
-// by many goroutines at once.
+// Pattern is the compiled regular expression of a policy or a permission. It is unanchored and
+// case-sensitive (amqp-behaviour §8, §9.1), and safe for concurrent use.
 //
-// RabbitMQ takes PCRE. Nearly all of it that is found in policies means the
-// same to Go's parser of regular expressions, and is matched in linear time. The
-// rest is handled here: escapes that only PCRE knows are rewritten, and
-// lookahead and lookbehind, as in "^(?!amq\.).*", are matched by backtracking.
-// Refused, though PCRE takes them: back references, possessive quantifiers, atomic
-// and conditional groups, verbs, and counts above 1000.
+// RabbitMQ uses PCRE. Nearly all patterns found in policies mean the same to Go's parser and are
+// matched in linear time. PCRE-only escapes are rewritten, and lookahead and lookbehind, as in
+// "^(?!amq\.).*", are matched by backtracking. These PCRE features are rejected: back references,
+// possessive quantifiers, atomic and conditional groups, verbs, and counts above 1000.
 //
-// MaxPattern bounds the compiled size of a pattern, and maxSteps a match, as PCRE does.
+// As in PCRE, resources are bounded: MaxPattern limits the compiled size, and maxSteps the work of one
+// match.
 type Pattern struct {
 	source string
 	size   int
-	linear *linearMatcher // nil when the pattern looks around
-	around *aroundMatcher // nil otherwise
+	linear *linearMatcher // set if the pattern has no lookarounds
+	around *aroundMatcher // set if it has lookarounds
 }
 
-// PatternError says why a text is no regular expression, in PCRE's words and
-// with the offset in bytes at which it was noticed.
+// PatternError describes an invalid regular expression with PCRE's message and the byte offset of the
+// error.
 type PatternError struct {
 	Message string
 	Offset  int
 }
 
-// Error renders the error for logs; policy validation has its own form.
+// Error returns the text for logs. Policy validation uses a different format.
 func (e *PatternError) Error() string {
 	return fmt.Sprintf("invalid regular expression at offset %d: %s", e.Offset, e.Message)
 }
@@ -41,7 +39,8 @@ func (e *PatternError) Error() string {
 // CompilePattern compiles text. Its errors are all *PatternError.
 func CompilePattern(text string) (*Pattern, error) { return compileWithin(text, MaxPattern) }
 
-// compileWithin refuses what compiles to more than so many instructions, MaxPattern at most.
+// compileWithin compiles text, unless it needs more than most instructions. most must not exceed
+// MaxPattern.
 func compileWithin(text string, most int) (*Pattern, error) {
 	root, arounds, err := parsePattern(text, most)
 	if err != nil {
@@ -57,14 +56,14 @@ func compileWithin(text string, most int) (*Pattern, error) {
 	return &Pattern{source: text, size: size(root), linear: linear}, nil
 }
 
-// CheckPattern says what CompilePattern would, for less.
+// CheckPattern returns the error that CompilePattern would return, without the cost of compiling.
 func CheckPattern(text string) error {
 	_, _, err := parsePattern(text, MaxPattern)
 	return err
 }
 
-// parsePattern reads text, and refuses what would compile to too much before anything
-// is compiled. Its errors are all *PatternError.
+// parsePattern parses text and rejects it if it would compile to more than most instructions. Its
+// errors are all *PatternError.
 func parsePattern(text string, most int) (*syntax.Regexp, []around, error) {
 	if len(text) > MaxPattern {
 		return nil, nil, tooLarge(text)
@@ -85,22 +84,22 @@ func parsePattern(text string, most int) (*syntax.Regexp, []around, error) {
 
 func tooLarge(text string) error { return patternFault(pcreMessages[syntax.ErrLarge], len(text)) }
 
-// TooLarge tells whether an error of CheckPattern says no more than that the pattern
-// is past MaxPattern. Earlier releases took such patterns.
+// TooLarge reports whether an error from CheckPattern means only that the pattern exceeds MaxPattern.
+// Earlier releases accepted such patterns.
 func TooLarge(err error) bool {
 	bad, is := err.(*PatternError)
 	return is && bad.Message == pcreMessages[syntax.ErrLarge]
 }
 
-// Size is about how many instructions it compiled to, MaxPattern at most.
+// Size returns the approximate number of compiled instructions, at most MaxPattern.
 func (p *Pattern) Size() int { return p.size }
 
-// String is the text that was compiled.
+// String returns the source text of the pattern.
 func (p *Pattern) String() string { return p.source }
 
-// maxSteps bounds what it may take to match a name, so that this takes milliseconds
-// even for patterns made to be slow. Names are at most 255 bytes: others need some
-// hundred steps. Nodes of a cluster must agree on what matches, so they must count alike.
+// maxSteps limits the work of matching one name to milliseconds, even for a malicious pattern. Names
+// have at most 255 bytes, and ordinary patterns need a few hundred steps. All nodes of a cluster must
+// count steps in the same way, so that they agree on what matches.
 const maxSteps = 200_000
 
 // MatchString reports whether the pattern is found anywhere in s. A pattern
@@ -110,8 +109,8 @@ func (p *Pattern) MatchString(s string) bool {
 	return p.match(s, &steps)
 }
 
-// match is MatchString with what is left of the steps, which it counts down. Nothing
-// matches when they are used up.
+// match is like MatchString with a caller-supplied budget, which it decrements. Nothing matches once
+// the budget is used up.
 func (p *Pattern) match(s string, steps *int) bool {
 	if p.around != nil {
 		return p.around.match(s, steps)
@@ -119,7 +118,7 @@ func (p *Pattern) match(s string, steps *int) bool {
 	return p.linear.match(s, steps)
 }
 
-// pcreMessages gives Go's error codes the words of PCRE.
+// pcreMessages maps Go's error codes to PCRE's messages.
 var pcreMessages = map[syntax.ErrorCode]string{
 	syntax.ErrInvalidCharClass:      "invalid range in character class",
 	syntax.ErrInvalidCharRange:      "range out of order in character class",
@@ -138,8 +137,8 @@ var pcreMessages = map[syntax.ErrorCode]string{
 	syntax.ErrLarge:                 "regular expression is too large",
 }
 
-// explain turns an error of Go's parser into PCRE's words. PCRE reports the
-// offset of the last byte of what it could not take.
+// explain converts an error from Go's parser to PCRE's form. PCRE reports the offset of the last byte
+// of the invalid construct.
 func explain(text string, err error) *PatternError {
 	var at *syntax.Error
 	if !errors.As(err, &at) {
@@ -167,7 +166,7 @@ func explain(text string, err error) *PatternError {
 	return &PatternError{Message: message, Offset: max(offset, 0)}
 }
 
-// outOfOrder reports whether a quantifier such as "{5,2}" counts downwards.
+// outOfOrder reports whether a quantifier's minimum exceeds its maximum, as in "{5,2}".
 func outOfOrder(quantifier string) bool {
 	var low, high int
 	n, _ := fmt.Sscanf(quantifier, "{%d,%d}", &low, &high)

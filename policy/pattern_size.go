@@ -2,15 +2,15 @@ package policy
 
 import "regexp/syntax"
 
-// size is about how many instructions re compiles to. It stops counting above
-// MaxPattern, so that repeated repetitions do not overflow.
+// size estimates the number of instructions that re compiles to. It saturates at MaxPattern+1, so that
+// nested repetitions do not overflow.
 func size(re *syntax.Regexp) int {
 	n := 1
 	switch re.Op {
 	case syntax.OpLiteral:
 		n = len(re.Rune)
 	case syntax.OpRepeat:
-		times := re.Max // {2,5}: twice, then three times perhaps
+		times := re.Max // {2,5} is two required copies and three optional ones
 		if times < 0 {
 			times = re.Min + 1
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestPatternSize has patterns just at and past what one may compile to.
+// TestPatternSize checks patterns at and just over the compiled size limit.
 func TestPatternSize(t *testing.T) {
 	names := make([]string, 300)
 	for i := range names {

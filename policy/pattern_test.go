@@ -74,8 +74,8 @@ func TestPatternMatches(t *testing.T) {
 	}
 }
 
-// TestPatternFaults has messages and offsets of RabbitMQ 3.10.8, except where
-// the message says that something is not supported.
+// TestPatternFaults checks messages and offsets against RabbitMQ 3.10.8. The "not supported" messages
+// are our own.
 func TestPatternFaults(t *testing.T) {
 	tests := []struct {
 		pattern, message string
@@ -122,7 +122,7 @@ func TestPatternFaults(t *testing.T) {
 	}
 }
 
-// TestPatternFaultLayout checks where the text of a policy's fault breaks.
+// TestPatternFaultLayout checks the line breaks in the error text for an invalid pattern.
 func TestPatternFaultLayout(t *testing.T) {
 	const start = "pattern should be regular expression but is invalid: "
 	indent := "\n" + strings.Repeat(" ", 54)
@@ -138,8 +138,8 @@ func TestPatternFaultLayout(t *testing.T) {
 	}
 }
 
-// TestPatternBudget checks that a pattern made to explode gives up, rather than
-// take for ever, and that giving up never counts as a match.
+// TestPatternBudget checks that matching a pathological pattern gives up, and that giving up never
+// counts as a match.
 func TestPatternBudget(t *testing.T) {
 	name := strings.Repeat("a", 255)
 	policies := []Policy{{Name: "all", Pattern: ".*", Priority: -1}}

@@ -2,11 +2,10 @@ package policy
 
 import "amqpd/amqp"
 
-// Resolve works out the settings of a queue of kind k from its arguments, its
-// policy and its operator policy, either of which may be nil. It also returns
-// the two policies merged, as the management API shows them: nil without
-// policies, and read only, because it may be the definition of one of them
-// (amqp-behaviour §9.2).
+// Resolve computes the settings of a queue of kind k from its arguments, its policy and its operator
+// policy. Either policy may be nil. It also returns the merged definition that the management API
+// shows, or nil if there are no policies. That definition may be shared with a policy and must not be
+// modified (amqp-behaviour §9.2).
 //
 // The policies must be those that a Matcher found for this queue.
 func Resolve(k Kind, args amqp.Table, p, operator *Policy) (settings Settings, effective Definition) {
@@ -28,8 +27,8 @@ func resolve(k Kind, args amqp.Table, effective Definition) Settings {
 	return settings
 }
 
-// ResolveExchange works out the settings of an exchange from its arguments and
-// its policy, which may be nil. Operator policies have nothing for exchanges.
+// ResolveExchange computes the settings of an exchange from its arguments and its policy, which may be
+// nil. Operator policies have no keys for exchanges.
 func ResolveExchange(args amqp.Table, p *Policy) Settings {
 	settings := NewSettings(Classic)
 	row := index.byArgument["alternate-exchange"]
@@ -40,9 +39,8 @@ func ResolveExchange(args amqp.Table, p *Policy) Settings {
 	return settings
 }
 
-// Merge joins a policy with an operator policy: keys of either side are kept,
-// and where both have a key the row says which value counts. The result is
-// read only.
+// Merge combines the keys of a policy and an operator policy. If both set a key, Row.Operator decides
+// the value. The result must not be modified.
 func Merge(p, operator *Policy) Definition {
 	switch {
 	case p == nil && operator == nil:
@@ -66,7 +64,7 @@ func Merge(p, operator *Policy) Definition {
 	return merged
 }
 
-// inForce returns the value of the row that counts, nil if nothing sets it.
+// inForce returns the effective value for the row, or nil if neither an argument nor a policy sets it.
 func (r *Row) inForce(use Use, args amqp.Table, effective Definition) any {
 	var fromPolicy, fromArgument any
 	if r.Key != "" && use.Policy > Ignored {
@@ -86,16 +84,15 @@ func (r *Row) inForce(use Use, args amqp.Table, effective Definition) any {
 	return use.Policy.choose(fromArgument, fromPolicy)
 }
 
-// unset reports whether an argument says that there is no limit: an argument
-// that nobody checks, x-delivery-limit, may be negative.
+// unset reports whether an argument is a negative number, which means no limit. Only x-delivery-limit,
+// which is not validated, can be negative.
 func unset(v any) bool {
 	n, isNumber := v.(int64)
 	return isNumber && n < 0
 }
 
-// choose returns the value that counts of an argument and a policy, or of a
-// policy and an operator policy. Numbers cannot be compared with words; the
-// second, which has the higher authority, counts then.
+// choose picks between an argument and a policy value, or between a policy value and an operator
+// policy value. Unless the rule is ArgumentWins, second wins if the two are not both numbers.
 func (r Rule) choose(first, second any) any {
 	if r == ArgumentWins {
 		return first
@@ -115,8 +112,8 @@ func (r Rule) choose(first, second any) any {
 	}
 }
 
-// reconcile replaces combinations that a quorum queue does not do by what it
-// does instead (amqp-behaviour §4.4, §5.8).
+// reconcile replaces the settings that a quorum queue does not support with their fallbacks
+// (amqp-behaviour §4.4, §5.8).
 func (s *Settings) reconcile() {
 	if s.Kind != Quorum {
 		return

@@ -7,7 +7,7 @@ import (
 	"amqpd/amqp"
 )
 
-// with returns the settings of a kind with some changes.
+// with returns the default settings of a kind, modified by change.
 func with(k Kind, change func(*Settings)) Settings {
 	s := NewSettings(k)
 	change(&s)
@@ -21,9 +21,8 @@ func policyOf(d Definition) *Policy {
 	return &Policy{Definition: d}
 }
 
-// TestEveryCombination walks all rows, kinds and rules (amqp-behaviour §9.2):
-// a setting comes from the argument alone, from the policy alone, and from
-// both in the way that the row says.
+// TestEveryCombination checks every row, kind and rule (amqp-behaviour §9.2), with the value set by
+// the argument, by the policy, and by both.
 func TestEveryCombination(t *testing.T) {
 	for i := range Table {
 		row := &Table[i]
@@ -97,7 +96,7 @@ func TestEveryCombination(t *testing.T) {
 	}
 }
 
-// sampleValues returns two values that the row takes, the smaller first.
+// sampleValues returns two valid values for the row, the smaller first.
 func sampleValues(row *Row) (low, high any) {
 	c := row.Arg
 	if c.Form == FormNone || c.Form == FormAny {
@@ -129,7 +128,7 @@ func toWire(v any) amqp.Value {
 	}
 }
 
-// TestResolve has the cases that a row alone does not show.
+// TestResolve covers the cases that involve more than a single row's rule.
 func TestResolve(t *testing.T) {
 	tests := []struct {
 		name     string

@@ -1,11 +1,10 @@
 package policy
 
-// Setter puts a value in force into its place in Settings. The value may come
-// from an argument that nobody checked (x-delivery-limit), so a value of
-// another type changes nothing. Negative numbers mean "not set".
+// Setter stores an effective value in Settings. It ignores values of the wrong type, which an
+// unvalidated argument (x-delivery-limit) may have. Negative numbers mean "not set".
 type Setter func(s *Settings, v any)
 
-func whole(field func(*Settings) *int64) Setter {
+func integer(field func(*Settings) *int64) Setter {
 	return func(s *Settings, v any) {
 		if n, ok := v.(int64); ok && n >= 0 {
 			*field(s) = n

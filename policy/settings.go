@@ -1,7 +1,6 @@
 package policy
 
-// Overflow says what a full queue does with one message more
-// (amqp-behaviour §4.5).
+// Overflow says what a full queue does when another message arrives (amqp-behaviour §4.5).
 type Overflow uint8
 
 // The ways to handle a full queue. DropHead is the default.
@@ -17,7 +16,7 @@ var overflowNames = [...]string{
 	RejectPublishDLX: "reject-publish-dlx",
 }
 
-// String is the value of x-overflow that asks for o.
+// String returns the x-overflow value for o.
 func (o Overflow) String() string {
 	if int(o) >= len(overflowNames) {
 		return "unknown"
@@ -27,24 +26,21 @@ func (o Overflow) String() string {
 
 // Values of Settings.HAMinInSync that are not a count.
 const (
-	MinInSyncDefault  = 0  // not set: 1 for two copies, a majority from three on
-	MinInSyncMajority = -1 // "majority" of the copies aimed at
+	MinInSyncDefault  = 0  // not set: 1 for two replicas, a majority for three or more
+	MinInSyncMajority = -1 // "majority" of the target number of replicas
 )
 
-// Settings is what arguments and policies come to for one queue or exchange.
-// It is a plain value: copying it is cheap and nobody else owns its parts,
-// except that HAParams may hold a list shared with a policy, which is to be
-// read only.
+// Settings holds the effective configuration of one queue or exchange, derived from its arguments and
+// policies. It is cheap to copy. HAParams may hold a shared list, which must not be modified.
 //
-// Every number that counts or measures is −1 when nothing sets it, unless its
-// comment says otherwise; every text is "" when nothing sets it.
+// An unset number is −1 unless its comment says otherwise, and an unset string is "".
 type Settings struct {
 	Kind Kind
 
-	MessageTTL int64 // ms a message may wait in the queue; 0: deliver at once or never
-	Expires    int64 // ms without consumers after which the queue goes; never 0
+	MessageTTL int64 // in ms; 0 means deliver immediately or drop
+	Expires    int64 // ms of disuse after which the queue is deleted; never 0
 	MaxLength  int64 // ready messages
-	MaxBytes   int64 // bytes of ready bodies
+	MaxBytes   int64 // total body size of ready messages
 	Overflow   Overflow
 
 	// MaxInMemoryLength (messages) and MaxInMemoryBytes (bytes) are kept for
@@ -52,10 +48,10 @@ type Settings struct {
 	MaxInMemoryLength int64
 	MaxInMemoryBytes  int64
 
-	// DeadLetter says that DeadLetterExchange is set, which may be "" for the
-	// default exchange. DeadLetterKey counts only with HasDeadLetterKey.
-	// DeadLetterStrategy is "at-most-once" or "at-least-once"; Resolve has
-	// already fallen back to the former where the overflow setting demands it.
+	// DeadLetter means that DeadLetterExchange is set; it may be "" for the default exchange.
+	// DeadLetterKey is valid only if HasDeadLetterKey is set. DeadLetterStrategy is "at-most-once" or
+	// "at-least-once". Resolve has already fallen back to the former if the overflow setting requires
+	// it.
 	DeadLetter         bool
 	DeadLetterExchange string
 	DeadLetterKey      string
@@ -64,7 +60,7 @@ type Settings struct {
 
 	MaxPriority          uint8 // highest priority; 0: not a priority queue
 	SingleActiveConsumer bool
-	DeliveryLimit        int64 // returns of a message before it is dead-lettered
+	DeliveryLimit        int64 // requeues allowed before a message is dead-lettered
 
 	QueueMode     string // "default" or "lazy"
 	QueueVersion  int    // 1 or 2; 0: not set
@@ -82,18 +78,17 @@ type Settings struct {
 	HAPromoteOnShutdown string
 	HAMinInSync         int
 
-	InitialGroupSize int // copies of a new quorum or stream queue; 0: not set
+	InitialGroupSize int // replicas of a new quorum queue or stream; 0: not set
 
 	MaxAge          int64 // ms a stream keeps a message
 	MaxSegmentBytes int64 // bytes of one stream segment
 
-	// AlternateExchange of an exchange counts only with HasAlternate.
+	// AlternateExchange is valid only if HasAlternate is set.
 	AlternateExchange string
 	HasAlternate      bool
 }
 
-// NewSettings returns the settings of a queue of kind k to which neither
-// arguments nor policies say anything.
+// NewSettings returns the settings of a queue of kind k that has no arguments or policies.
 func NewSettings(k Kind) Settings {
 	return Settings{
 		Kind:              k,
@@ -109,8 +104,8 @@ func NewSettings(k Kind) Settings {
 	}
 }
 
-// AtLeastOnce says that a dead letter stays until every queue that it leads to has
-// it (amqp-behaviour §5.8).
+// AtLeastOnce reports whether a dead-lettered message is kept until every target queue has it
+// (amqp-behaviour §5.8).
 func (s *Settings) AtLeastOnce() bool {
 	return s.DeadLetter && s.DeadLetterStrategy == "at-least-once"
 }

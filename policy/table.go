@@ -2,7 +2,7 @@ package policy
 
 import "math"
 
-// Scope is what an argument is given to.
+// Scope identifies the method that takes an argument.
 type Scope uint8
 
 // The scopes. OnPolicy rows have no argument.
@@ -13,13 +13,12 @@ const (
 	OnPolicy                // policies only
 )
 
-// Rule is how the argument and the policy key of a row come together for one
-// kind of queue (amqp-behaviour §9.2).
+// Rule says how an argument and the matching policy key are combined for one queue type
+// (amqp-behaviour §9.2).
 type Rule uint8
 
-// The rules. Refused is the zero value: a policy that has the key is not
-// applied to such a queue at all (§9.1). Ignored: it is, but the key does
-// nothing.
+// The rules. With Refused, the zero value, a policy that has the key does not apply to the queue at
+// all (§9.1). With Ignored, the policy applies but the key has no effect.
 const (
 	Refused Rule = iota
 	Ignored
@@ -29,71 +28,68 @@ const (
 	PolicyWins
 )
 
-// Use is what one kind of queue makes of a row. Position is the place of the
-// argument, from 1, in the list by which a redeclaration is compared (§4.4);
-// 0 means that the argument is refused.
+// Use says how one queue type treats a row. Position is the argument's place, from 1, in the order in
+// which a redeclaration is compared (§4.4). Position 0 means that the argument is rejected.
 type Use struct {
 	Position int
 	Policy   Rule
 }
 
-// Row is all that there is to know about an argument and the policy key of the
-// same meaning.
+// Row describes an argument and the policy key with the same meaning.
 type Row struct {
 	Argument string     // "x-message-ttl"; "" when only policies have it
 	Key      string     // "message-ttl"; "" when only arguments have it
-	Doc      string     // one sentence for users
-	On       Scope      // what takes the argument
-	Arg      Check      // what the argument must be
-	Policy   Check      // what the policy key must be
-	Invalid  string     // text for a policy that has something else (§9.3)
+	Doc      string     // one sentence of user documentation
+	On       Scope      // the method that takes the argument
+	Arg      Check      // validates the argument
+	Policy   Check      // validates the policy value
+	Invalid  string     // error text for an invalid policy value (§9.3)
 	Group    Group      // when the policy key is checked
-	Running  bool       // the argument of a queue that is there may be changed
-	Operator Rule       // how an operator's value joins a policy's; Refused: it may not set it
+	Running  bool       // the argument can be changed on an existing queue
+	Operator Rule       // how an operator policy's value is merged; Refused if it may not set the key
 	Kinds    [kinds]Use // Classic, Quorum, Stream
-	Set      Setter     // puts the value in force into Settings; nil: no setting
+	Set      Setter     // stores the effective value in Settings; nil if there is no setting
 }
 
-// Group orders the checks of a policy's keys, of which the first fault is
-// reported. Inside GroupPlain the keys are checked in alphabetical order,
-// inside GroupMirror in the order of the table.
+// Group determines the order in which policy keys are checked; only the first error is reported. Keys
+// in GroupPlain are checked alphabetically, and keys in GroupMirror in table order.
 type Group uint8
 
-// The groups in their order.
+// The groups, in the order in which they are checked.
 const (
 	GroupLocator Group = iota
 	GroupPlain
 	GroupMirror
 )
 
-// Table is every argument and every policy key. Rows stand in the order in
-// which RabbitMQ checks the arguments of one declaration. It is read only.
+// Table lists every argument and policy key, in the order in which RabbitMQ checks the arguments of a
+// declaration. It must not be modified.
 //
-// A new argument or key is a row here and the code that acts on its setting.
+// To add an argument or key, add a row here and the code that acts on its setting.
 var Table = []Row{
 	{
 		Argument: "x-expires", Key: "expires",
-		Doc:     "Milliseconds without consumers, declarations and gets after which the queue is deleted.",
+		Doc:     "Deletes the queue after this many milliseconds without a consumer, declaration or basic.get.",
 		Arg:     between(1, maxMillis, tailZero, tailTooLarge),
 		Policy:  atLeast(1),
 		Invalid: "{v} is not a valid queue expiry", Group: GroupPlain, Operator: Minimum,
 		Running: true,
 		Kinds:   [kinds]Use{Classic: {1, Minimum}, Quorum: {4, PolicyWins}},
-		Set:     whole(func(s *Settings) *int64 { return &s.Expires }),
+		Set:     integer(func(s *Settings) *int64 { return &s.Expires }),
 	},
 	{
 		Argument: "x-message-ttl", Key: "message-ttl",
-		Doc:     "Milliseconds that a message may wait in the queue; 0 delivers it at once or drops it.",
+		Doc:     "Milliseconds that a message may wait in the queue. With 0, a message is delivered immediately or dropped.",
 		Arg:     between(0, maxMillis, "", tailTooLarge),
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid message TTL", Group: GroupPlain, Operator: Minimum,
 		Running: true,
 		Kinds:   [kinds]Use{Classic: {2, Minimum}, Quorum: {14, Minimum}},
-		Set:     whole(func(s *Settings) *int64 { return &s.MessageTTL }),
+		Set:     integer(func(s *Settings) *int64 { return &s.MessageTTL }),
 	},
 	{
 		Argument: "x-dead-letter-exchange", Key: "dead-letter-exchange",
-		Doc: "Exchange to which messages go that are rejected, expire, are dropped for length or returned too often.",
+		Doc: "Exchange that receives messages that are rejected, expire, or exceed a length limit or the delivery limit.",
 		Arg: Check{
 			Form: FormName, Stage: StageResource, Whole: true,
 			Wrong: "invalid type '{t}' for arg '{arg}' in {res}",
@@ -108,7 +104,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-dead-letter-routing-key", Key: "dead-letter-routing-key",
-		Doc: "Routing key of dead-lettered messages, in place of their own.",
+		Doc: "Replaces the routing key of dead-lettered messages.",
 		Arg: Check{
 			Form: FormName, Needs: "x-dead-letter-exchange",
 			Lacking: "routing_key_but_no_dlx_defined",
@@ -123,7 +119,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-dead-letter-strategy", Key: "dead-letter-strategy",
-		Doc:     "Whether dead-lettering may lose a message (at-most-once) or repeat one (at-least-once, with overflow reject-publish only).",
+		Doc:     "Whether dead-lettering may lose a message (at-most-once) or duplicate one (at-least-once, with overflow reject-publish only).",
 		Arg:     word("invalid_dlx_strategy", "at-most-once", "at-least-once"),
 		Policy:  word("invalid", "at-most-once", "at-least-once"),
 		Invalid: "{v} is not a valid dead letter strategy", Group: GroupPlain,
@@ -133,45 +129,45 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-max-length", Key: "max-length",
-		Doc:     "Most ready messages that the queue holds before it overflows.",
+		Doc:     "Maximum number of ready messages in the queue.",
 		Arg:     atLeast(0),
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid maximum length", Group: GroupPlain, Operator: Minimum,
 		Running: true,
 		Kinds:   [kinds]Use{Classic: {5, Minimum}, Quorum: {5, Minimum}},
-		Set:     whole(func(s *Settings) *int64 { return &s.MaxLength }),
+		Set:     integer(func(s *Settings) *int64 { return &s.MaxLength }),
 	},
 	{
 		Argument: "x-max-length-bytes", Key: "max-length-bytes",
-		Doc:     "Most octets of ready message bodies that the queue holds before it overflows.",
+		Doc:     "Maximum total body size of the ready messages in the queue, in bytes.",
 		Arg:     atLeast(0),
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid maximum length in bytes", Group: GroupPlain, Operator: Minimum,
 		Running: true,
 		Kinds:   [kinds]Use{Classic: {6, Minimum}, Quorum: {6, Minimum}, Stream: {1, PolicyWins}},
-		Set:     whole(func(s *Settings) *int64 { return &s.MaxBytes }),
+		Set:     integer(func(s *Settings) *int64 { return &s.MaxBytes }),
 	},
 	{
 		Argument: "x-max-in-memory-length", Key: "max-in-memory-length",
-		Doc:     "Accepted and without effect: backlogs live on disk.",
+		Doc:     "Accepted but has no effect: backlogs are kept on disk.",
 		Arg:     atLeast(0),
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid maximum memory in bytes", Group: GroupPlain, Operator: Minimum,
 		Kinds: [kinds]Use{Classic: {0, Ignored}, Quorum: {7, Minimum}},
-		Set:   whole(func(s *Settings) *int64 { return &s.MaxInMemoryLength }),
+		Set:   integer(func(s *Settings) *int64 { return &s.MaxInMemoryLength }),
 	},
 	{
 		Argument: "x-max-in-memory-bytes", Key: "max-in-memory-bytes",
-		Doc:     "Accepted and without effect: backlogs live on disk.",
+		Doc:     "Accepted but has no effect: backlogs are kept on disk.",
 		Arg:     atLeast(0),
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid maximum memory in bytes", Group: GroupPlain, Operator: Minimum,
 		Kinds: [kinds]Use{Classic: {0, Ignored}, Quorum: {8, Minimum}},
-		Set:   whole(func(s *Settings) *int64 { return &s.MaxInMemoryBytes }),
+		Set:   integer(func(s *Settings) *int64 { return &s.MaxInMemoryBytes }),
 	},
 	{
 		Argument: "x-max-priority",
-		Doc:      "Highest priority of the queue's messages, up to 255; 0 keeps plain order.",
+		Doc:      "Highest message priority that the queue supports, up to 255; 0 disables priorities.",
 		Arg:      between(0, 255, "", "{max_value_exceeded,{v}}"),
 		Policy:   Check{Form: FormNone},
 		Kinds:    [kinds]Use{Classic: {Position: 7}},
@@ -189,7 +185,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-queue-mode", Key: "queue-mode",
-		Doc:     "Accepted and without effect: every queue keeps its backlog on disk, as lazy queues do.",
+		Doc:     "Accepted but has no effect: every queue keeps its backlog on disk, as lazy queues do.",
 		Arg:     word(`"unsupported queue mode '{v}'"`, "default", "lazy"),
 		Policy:  word("invalid", "default", "lazy"),
 		Invalid: "{v} is not a valid queue-mode value", Group: GroupPlain,
@@ -198,7 +194,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-queue-version", Key: "queue-version",
-		Doc:     "Accepted and without effect: there is one storage format.",
+		Doc:     "Accepted but has no effect: there is one storage format.",
 		Arg:     between(1, 2, `"unsupported queue version '{v}'"`, `"unsupported queue version '{v}'"`),
 		Policy:  between(1, 2, "invalid", "invalid"),
 		Invalid: "{v} is not a valid queue-version value", Group: GroupPlain,
@@ -207,7 +203,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-single-active-consumer",
-		Doc:      "Whether only one consumer at a time gets messages, the next taking over when it goes.",
+		Doc:      "Delivers to only one consumer at a time. When that consumer leaves, the next one takes over.",
 		Arg:      Check{Form: FormFlag},
 		Policy:   Check{Form: FormNone},
 		Kinds:    [kinds]Use{Classic: {Position: 11}, Quorum: {Position: 10}},
@@ -215,7 +211,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-queue-type",
-		Doc:      "Kind of the queue: classic, quorum or stream.",
+		Doc:      "Queue type: classic, quorum or stream.",
 		Arg: Check{
 			Form: FormWord, Stage: StageKind,
 			Words: []string{"classic", "quorum", "stream"},
@@ -226,7 +222,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-quorum-initial-group-size",
-		Doc:      "Number of copies of a new quorum queue.",
+		Doc:      "Number of replicas of a new quorum queue.",
 		Arg:      atLeast(1),
 		Policy:   Check{Form: FormNone},
 		Kinds:    [kinds]Use{Quorum: {Position: 12}},
@@ -234,17 +230,17 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-delivery-limit", Key: "delivery-limit",
-		Doc:     "How often a message may be returned before it is dropped or dead-lettered; a negative number never.",
+		Doc:     "Number of times a message may be requeued before it is dropped or dead-lettered; a negative number means no limit.",
 		Arg:     Check{Form: FormAny},
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid delivery limit", Group: GroupPlain, Operator: Minimum,
 		Running: true,
 		Kinds:   [kinds]Use{Quorum: {13, Minimum}},
-		Set:     whole(func(s *Settings) *int64 { return &s.DeliveryLimit }),
+		Set:     integer(func(s *Settings) *int64 { return &s.DeliveryLimit }),
 	},
 	{
 		Argument: "x-max-age", Key: "max-age",
-		Doc:     "How long a stream keeps messages: a number and one of Y, M, D, h, m, s.",
+		Doc:     "How long a stream keeps messages: a number followed by one of Y, M, D, h, m, s.",
 		Arg:     Check{Form: FormAge, Bad: "invalid_max_age"},
 		Policy:  Check{Form: FormAge, Bad: "invalid"},
 		Invalid: "{v} is not a valid max age", Group: GroupPlain,
@@ -253,7 +249,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-stream-max-segment-size-bytes", Key: "stream-max-segment-size-bytes",
-		Doc: "Octets after which a stream starts another segment, up to 3,000,000,000.",
+		Doc: "Size in bytes at which a stream starts a new segment, up to 3,000,000,000.",
 		Arg: Check{
 			Form: FormInteger, Max: maxSegment, Stage: StageCreate, Whole: true,
 			High: "Exceeded max value for {arg}",
@@ -261,11 +257,11 @@ var Table = []Row{
 		Policy:  between(0, maxSegment, "", "invalid"),
 		Invalid: "{v} is not a valid segment size", Group: GroupPlain,
 		Kinds: [kinds]Use{Stream: {4, PolicyWins}},
-		Set:   whole(func(s *Settings) *int64 { return &s.MaxSegmentBytes }),
+		Set:   integer(func(s *Settings) *int64 { return &s.MaxSegmentBytes }),
 	},
 	{
 		Argument: "x-initial-cluster-size", Key: "initial-cluster-size",
-		Doc:     "Number of copies of a new stream.",
+		Doc:     "Number of replicas of a new stream.",
 		Arg:     atLeast(1),
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid cluster size", Group: GroupPlain,
@@ -274,7 +270,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-queue-leader-locator", Key: "queue-leader-locator",
-		Doc:     "Where the leader of a new quorum queue or stream is put: client-local or balanced; random and least-leaders are old names of the latter.",
+		Doc:     "Where the leader of a new quorum queue or stream is placed: client-local or balanced. random and least-leaders are old names for balanced.",
 		Arg:     word("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders"),
 		Policy:  word("invalid", "client-local", "balanced", "random", "least-leaders"),
 		Invalid: "{v} is not a valid queue leader locator value", Group: GroupPlain,
@@ -283,7 +279,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-queue-master-locator", Key: "queue-master-locator",
-		Doc: "Where the leader of a new classic queue is put: client-local, min-masters or random.",
+		Doc: "Where the leader of a new classic queue is placed: client-local, min-masters or random.",
 		Arg: Check{
 			Form: FormWord, Stage: StageCreate, Crash: true,
 			Words: []string{"min-masters", "client-local", "random"},
@@ -296,7 +292,7 @@ var Table = []Row{
 	},
 	{
 		Key: "ha-mode", On: OnPolicy,
-		Doc:     "Which nodes hold a copy of a classic queue: all, exactly so many, or the named nodes.",
+		Doc:     "Which nodes hold a replica of a classic queue: all, exactly (a given number) or nodes (a given list).",
 		Arg:     Check{Form: FormNone},
 		Policy:  word("invalid", "all", "exactly", "nodes"),
 		Invalid: "{v} is not a valid ha-mode value", Group: GroupMirror,
@@ -305,7 +301,7 @@ var Table = []Row{
 	},
 	{
 		Key: "ha-params", On: OnPolicy,
-		Doc:    "The number of copies for ha-mode exactly, the list of node names for ha-mode nodes.",
+		Doc:    "The number of replicas for ha-mode exactly, or the list of node names for ha-mode nodes.",
 		Arg:    Check{Form: FormNone},
 		Policy: Check{Form: FormNodes},
 		Group:  GroupMirror,
@@ -314,7 +310,7 @@ var Table = []Row{
 	},
 	{
 		Key: "ha-sync-mode", On: OnPolicy,
-		Doc:     "Whether a new mirror gets what the queue holds already, while the queue goes on: automatic, which is the default, or manual, which leaves that to an operator.",
+		Doc:     "When a new mirror receives the queue's existing messages: automatic (the default) or manual (when an operator asks). The queue stays available during the sync.",
 		Arg:     Check{Form: FormNone},
 		Policy:  word("invalid", "automatic", "manual"),
 		Invalid: `ha-sync-mode must be "manual" or "automatic", got {v}`, Group: GroupMirror,
@@ -323,7 +319,7 @@ var Table = []Row{
 	},
 	{
 		Key: "ha-sync-batch-size", On: OnPolicy,
-		Doc:     "Messages that a mirror that is far behind gets at a time, at most. By default as many as fit into 1 MiB.",
+		Doc:     "Maximum number of messages per batch when a mirror catches up. The default is as many as fit in 1 MiB.",
 		Arg:     Check{Form: FormNone},
 		Policy:  atLeast(1),
 		Invalid: "ha-sync-batch-size takes an integer greater than 0, {v} given", Group: GroupMirror,
@@ -332,7 +328,7 @@ var Table = []Row{
 	},
 	{
 		Key: "ha-promote-on-shutdown", On: OnPolicy,
-		Doc:     "Whether an unsynchronised mirror may lead after a clean stop of the leader: when-synced, which is the default, or always.",
+		Doc:     "Whether an unsynchronised mirror may be promoted after the leader shuts down cleanly: when-synced (the default) or always.",
 		Arg:     Check{Form: FormNone},
 		Policy:  word("invalid", "always", "when-synced"),
 		Invalid: `ha-promote-on-shutdown must be "always" or "when-synced", got {v}`, Group: GroupMirror,
@@ -341,7 +337,7 @@ var Table = []Row{
 	},
 	{
 		Key: "ha-promote-on-failure", On: OnPolicy,
-		Doc:     "Whether an unsynchronised mirror may lead after a crash of the leader, losing messages: when-synced, which is the default, or always.",
+		Doc:     "Whether an unsynchronised mirror may be promoted after the leader crashes, which loses messages: when-synced (the default) or always.",
 		Arg:     Check{Form: FormNone},
 		Policy:  word("invalid", "always", "when-synced"),
 		Invalid: `ha-promote-on-failure must be "always" or "when-synced", got {v}`, Group: GroupMirror,
@@ -350,13 +346,13 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-ha-min-in-sync", Key: "ha-min-in-sync",
-		Doc: "Copies that must be in sync for a message to be confirmed: a number or majority; by default 1 of two copies and a majority of more.",
+		Doc: "Replicas that must be in sync for a message to be confirmed: a number or majority. The default is 1 with two replicas, and a majority with more.",
 		Arg: Check{
-			Form: FormCount, Min: 1, Max: maxCopies, Words: []string{"majority"},
+			Form: FormCount, Min: 1, Max: maxReplicas, Words: []string{"majority"},
 			Low: tailZero, High: tailTooLarge, Bad: "invalid_min_in_sync",
 		},
 		Policy: Check{
-			Form: FormCount, Min: 1, Max: maxCopies, Words: []string{"majority"},
+			Form: FormCount, Min: 1, Max: maxReplicas, Words: []string{"majority"},
 			Low: "invalid", High: "invalid", Bad: "invalid",
 		},
 		Invalid: `ha-min-in-sync takes an integer greater than 0 or "majority", {v} given`, Group: GroupMirror, Operator: Maximum,
@@ -365,7 +361,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "alternate-exchange", Key: "alternate-exchange", On: OnExchange,
-		Doc: "Exchange that gets the messages which this one cannot route.",
+		Doc: "Exchange that receives the messages that this exchange cannot route.",
 		Arg: Check{
 			Form: FormName, Stage: StageResource, Whole: true,
 			Wrong: "invalid type '{t}' for arg '{arg}' in {res}",
@@ -386,7 +382,7 @@ var Table = []Row{
 	},
 	{
 		Argument: "x-cancel-on-ha-failover", On: OnConsumer,
-		Doc:    "Whether the consumer is cancelled when another copy of the queue takes the lead.",
+		Doc:    "Whether the consumer is cancelled when the queue fails over to another replica.",
 		Arg:    Check{Form: FormFlag},
 		Policy: Check{Form: FormNone},
 		Kinds:  [kinds]Use{Classic: {Position: 1}},

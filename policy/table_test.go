@@ -21,7 +21,7 @@ var samples = []amqp.Value{
 
 func isInteger(v amqp.Value) bool { _, ok := v.Int(); return ok }
 
-// fits reports whether a value has a type that the form takes.
+// fits reports whether the form accepts the type of v.
 func (f Form) fits(v amqp.Value) bool {
 	switch f {
 	case FormInteger:
@@ -70,7 +70,7 @@ func TestTableIsComplete(t *testing.T) {
 	}
 }
 
-// TestEquivalenceLists spells out the lists of amqp-behaviour §4.4.
+// TestEquivalenceLists checks the table against the lists in amqp-behaviour §4.4.
 func TestEquivalenceLists(t *testing.T) {
 	want := [kinds]string{
 		Classic: "x-expires x-message-ttl x-dead-letter-exchange x-dead-letter-routing-key x-max-length " +
@@ -88,7 +88,7 @@ func TestEquivalenceLists(t *testing.T) {
 		for i, row := range index.equivalence[k] {
 			names = append(names, row.Argument)
 			if row.Kinds[k].Position != i+1 {
-				t.Errorf("%s: %s stands at %d, its row says %d", Kind(k), row.Argument, i+1, row.Kinds[k].Position)
+				t.Errorf("%s: %s is at position %d, its row says %d", Kind(k), row.Argument, i+1, row.Kinds[k].Position)
 			}
 		}
 		if got := strings.Join(names, " "); got != want[k] {
@@ -97,8 +97,8 @@ func TestEquivalenceLists(t *testing.T) {
 	}
 }
 
-// TestUnsupportedKeys spells out the lists of amqp-behaviour §9.1, as far as
-// the keys can be set at all.
+// TestUnsupportedKeys checks the table against the lists in amqp-behaviour §9.1, for the keys that can
+// be set.
 func TestUnsupportedKeys(t *testing.T) {
 	want := [kinds]string{
 		Classic: "dead-letter-strategy delivery-limit initial-cluster-size max-age queue-leader-locator " +
@@ -123,7 +123,7 @@ func TestUnsupportedKeys(t *testing.T) {
 	}
 }
 
-// TestOperatorKeys spells out amqp-behaviour §9.2.
+// TestOperatorKeys checks the table against amqp-behaviour §9.2.
 func TestOperatorKeys(t *testing.T) {
 	var keys []string
 	for _, row := range Table {
@@ -139,7 +139,7 @@ func TestOperatorKeys(t *testing.T) {
 	}
 }
 
-// checkFor runs the check of the row's own scope.
+// checkFor runs the check function for the row's scope.
 func checkFor(row *Row, k Kind, args amqp.Table) *ArgumentError {
 	switch row.On {
 	case OnConsumer:
@@ -151,7 +151,7 @@ func checkFor(row *Row, k Kind, args amqp.Table) *ArgumentError {
 	}
 }
 
-// withNeeds gives the row's argument v, and the argument that it needs.
+// withNeeds returns a table with the row's argument set to v, plus any argument that it requires.
 func withNeeds(row *Row, v amqp.Value) amqp.Table {
 	args := amqp.Table{{Key: row.Argument, Value: v}}
 	if row.Arg.Needs != "" {
@@ -257,8 +257,8 @@ func TestEveryForeignArgument(t *testing.T) {
 	}
 }
 
-// TestEveryPolicyValue checks that each key takes what its check says and
-// answers all else with its own text.
+// TestEveryPolicyValue checks that each key accepts its valid values and rejects all others with its
+// own text.
 func TestEveryPolicyValue(t *testing.T) {
 	values := []any{int64(-1), int64(0), int64(1), int64(2), int64(math.MaxInt64), 1.5, true, nil, "zzz", "1s", "0s", "",
 		[]any{}, []any{"a"}, map[string]any{"a": int64(1)}}

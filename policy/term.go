@@ -19,23 +19,21 @@ type atom string
 // tuple is an Erlang tuple.
 type tuple []any
 
-// lineWidth is the last column that Erlang's printer fills before it breaks a
-// line at the elements of a list or tuple.
+// lineWidth is the width beyond which Erlang's printer breaks a list or tuple into several lines.
 const lineWidth = 78
 
-// Term prints a value of a Definition on one line, as RabbitMQ's texts about
-// policies and parameters quote it: <<"x">> for "x".
+// Term formats a Definition value on one line, as in RabbitMQ's error texts for policies and
+// parameters: "x" becomes <<"x">>.
 func Term(v any) string { return term(v) }
 
-// PairsTerm prints the members of an object, by name, as a list of pairs:
-// [{<<"a">>,1}].
+// PairsTerm formats an object as a list of pairs sorted by name: [{<<"a">>,1}].
 func PairsTerm(m map[string]any) string { return pairsTerm(m, sortedKeys(m)) }
 
-// term prints v on one line. It takes the types of a Definition, and atom and
-// tuple.
+// term formats v on one line. It accepts the types of a Definition, atom and tuple.
 func term(v any) string { return string(appendTerm(nil, v)) }
 
-// appendTerm is term into one buffer: a value may nest ten thousand deep.
+// appendTerm appends term(v) to dst. It uses a single buffer because a value may be nested ten
+// thousand levels deep.
 func appendTerm(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -77,9 +75,8 @@ func appendTerms(dst []byte, list []any) []byte {
 	return dst
 }
 
-// pairsTerm prints the members of m named by keys as a list of pairs. Pairs
-// that do not fit on one line together stand on one each, and a value that
-// does not fit beside its key stands below it.
+// pairsTerm formats the given keys of m as a list of pairs. If the list is too long for one line, each
+// pair gets its own line, and a value that does not fit beside its key goes on the next line.
 func pairsTerm(m map[string]any, keys []string) string {
 	pairs := make([]string, len(keys))
 	for i, key := range keys {
@@ -97,8 +94,8 @@ func pairsTerm(m map[string]any, keys []string) string {
 	return "[" + strings.Join(pairs, ",\n ") + "]"
 }
 
-// binaryTerm prints text byte by byte: as characters if all are printable
-// in Latin-1, as a list of numbers otherwise.
+// binaryTerm formats s as an Erlang binary: as characters if all bytes are printable in Latin-1, and
+// otherwise as numbers.
 func binaryTerm(s string) string {
 	if s == "" {
 		return "<<>>"
@@ -107,15 +104,14 @@ func binaryTerm(s string) string {
 	if printable {
 		return "<<" + quoted + ">>"
 	}
-	octets := make([]string, len(s))
+	numbers := make([]string, len(s))
 	for i := range len(s) {
-		octets[i] = strconv.Itoa(int(s[i]))
+		numbers[i] = strconv.Itoa(int(s[i]))
 	}
-	return "<<" + strings.Join(octets, ",") + ">>"
+	return "<<" + strings.Join(numbers, ",") + ">>"
 }
 
-// listAsText prints a list of printable character codes as Erlang does: as a
-// quoted text.
+// listAsText formats a list of printable character codes as a quoted string, as Erlang does.
 func listAsText(list []any) (string, bool) {
 	if len(list) == 0 {
 		return "", false
@@ -140,8 +136,8 @@ func sortedKeys(m map[string]any) []string {
 	return keys
 }
 
-// plainText prints a value as RabbitMQ does between single quotes: text as it
-// stands, all else as a term.
+// plainText formats a value as RabbitMQ does between single quotes: a string verbatim, and anything
+// else as a term.
 func plainText(v any) string {
 	if s, ok := v.(string); ok {
 		return s

@@ -11,17 +11,16 @@ type around struct {
 	negate bool // (?! or (?<!
 }
 
-// aroundPrefix starts the names under which lookarounds travel through Go's
-// parser: as named groups, so that their bodies inherit the flags in force.
+// aroundPrefix starts the names of the groups that stand in for lookarounds in Go's parser. Using
+// groups lets their bodies inherit the current flags.
 const aroundPrefix = "amqpdAround"
 
-// groupOpenings lists what may follow "(" and is not Go's: lookarounds, which
-// are renamed, and groups that cannot be honoured, which are refused. The
-// first opening that fits wins.
+// groupOpenings lists the group syntax that Go lacks. Lookarounds are rewritten as named groups, and
+// the others are rejected. The first matching entry wins.
 var groupOpenings = []struct {
 	text    string
 	around  around
-	refused string // PCRE feature that is missing, "" for a lookaround
+	refused string // error message; "" for a lookaround
 }{
 	{"(?=", around{}, ""},
 	{"(?!", around{negate: true}, ""},
@@ -34,14 +33,14 @@ var groupOpenings = []struct {
 	{"(?R", around{}, "recursion is not supported"},
 }
 
-// escapeSet says what letters mean after a backslash.
+// escapeSet describes the backslash escapes of one context.
 type escapeSet struct {
-	same  string          // letters and digits that mean the same to Go
-	other map[byte]string // what PCRE has besides, in Go's words
+	same  string          // letters and digits that mean the same in Go
+	other map[byte]string // PCRE-only escapes with their Go equivalents
 }
 
-// escapes are those outside character classes, classEscapes those inside.
-// Letters known to neither stand for themselves in PCRE.
+// escapes applies outside character classes, and classEscapes inside them. Any other escaped letter is
+// a literal in PCRE.
 var (
 	escapes = escapeSet{"aAbBCdDfnpPrsStvwWxz0", map[byte]string{
 		'Z': `\z`,
@@ -59,31 +58,31 @@ var (
 	}}
 )
 
-// anchors are escapes that take no characters, so that they cannot be repeated.
+// anchors lists the zero-width escapes, which cannot be repeated.
 const anchors = "bBAzZG"
 
-// repeatable says what stands before a quantifier.
+// repeatable classifies the token before a quantifier.
 type repeatable uint8
 
 const (
-	nothing  repeatable = iota // start, anchor, opening of a group: an error
+	nothing  repeatable = iota // start, anchor or group opening: a quantifier is an error
 	item                       // something that may be repeated
-	repeated                   // a quantifier: only ? may follow, for lazy ones
+	repeated                   // a quantifier: only ? may follow, to make it lazy
 )
 
-// translator rewrites one pattern. It walks bytes, never splitting a UTF-8
-// sequence, because all that it looks for is ASCII.
+// translator rewrites one pattern. It can work on bytes without splitting UTF-8 sequences, because all
+// syntax is ASCII.
 type translator struct {
 	text    string
 	at      int
 	out     strings.Builder
-	open    int // groups not closed yet
+	open    int // number of unclosed groups
 	arounds []around
-	before  repeatable // what stands before at
+	before  repeatable // class of the token before at
 }
 
-// translate rewrites a PCRE pattern to what regexp/syntax takes, and lists its
-// lookarounds in the order of their names.
+// translate rewrites a PCRE pattern for regexp/syntax, and returns its lookarounds, indexed by the
+// number in their group names.
 func translate(text string) (string, []around, *PatternError) {
 	t := translator{text: text}
 	for t.at < len(text) {
@@ -126,8 +125,8 @@ func (t *translator) step() *PatternError {
 	return nil
 }
 
-// quantifier returns the length of the quantifier at the start of text, 0 if
-// there is none: a "{" without numbers stands for itself.
+// quantifier returns the length of the quantifier at the start of text, or 0 if there is none. A "{"
+// without numbers is a literal.
 func quantifier(text string) int {
 	switch text[0] {
 	case '*', '+', '?':
@@ -140,7 +139,7 @@ func quantifier(text string) int {
 	return 0
 }
 
-// counts reports whether text is what stands in braces: 2, 2, or 2,3.
+// counts reports whether text is valid between the braces of a quantifier: "2", "2," or "2,3".
 func counts(text string) bool {
 	low, high, _ := strings.Cut(text, ",")
 	return low != "" && digits(low) && digits(high)
@@ -155,7 +154,7 @@ func digits(text string) bool {
 	return true
 }
 
-// quantified copies a quantifier of that length.
+// quantified checks and copies a quantifier of the given length.
 func (t *translator) quantified(length int) *PatternError {
 	c := t.text[t.at]
 	switch {
@@ -181,7 +180,7 @@ func (t *translator) escape(known escapeSet) *PatternError {
 	switch {
 	case c == 'Q':
 		t.quoted()
-	case c == 'E': // ends nothing
+	case c == 'E': // a stray \E is ignored
 		t.at += 2
 	case known.other[c] != "":
 		t.out.WriteString(known.other[c])
@@ -201,7 +200,7 @@ func (t *translator) escape(known escapeSet) *PatternError {
 	return nil
 }
 
-// quoted copies what stands in \Q…\E, or after \Q, as plain text.
+// quoted copies the text between \Q and \E, or the end of the pattern, as literals.
 func (t *translator) quoted() {
 	plain, _, _ := strings.Cut(t.text[t.at+len(`\Q`):], `\E`)
 	for i := range len(plain) {
@@ -213,7 +212,7 @@ func (t *translator) quoted() {
 	t.at = min(t.at+len(`\Q`)+len(plain)+len(`\E`), len(t.text))
 }
 
-// class copies a character class. A "]" in first place is a member.
+// class copies a character class. A leading "]" is a literal.
 func (t *translator) class() *PatternError {
 	t.copy(1)
 	if t.at < len(t.text) && t.text[t.at] == '^' {
@@ -270,8 +269,7 @@ func (t *translator) group() *PatternError {
 	return t.openGo(rest)
 }
 
-// openGo copies the opening of a group that Go has too: (?:, (?flags), (?flags:
-// or a name.
+// openGo copies a group opening that Go also supports: (?:, (?flags), (?flags: or a named group.
 func (t *translator) openGo(rest string) *PatternError {
 	length := len("(?")
 	if strings.HasPrefix(rest[length:], "P<") || strings.HasPrefix(rest[length:], "<") {
@@ -286,7 +284,7 @@ func (t *translator) openGo(rest string) *PatternError {
 	if length == len(rest) || strings.IndexByte(":>)", rest[length]) < 0 {
 		return patternFault(pcreMessages[syntax.ErrInvalidPerlOp], t.at+length)
 	}
-	if rest[length] != ')' { // flags alone open nothing
+	if rest[length] != ')' { // (?flags) does not open a group
 		t.open++
 	} else if length == len("(?") { // no flags at all
 		t.at += len("(?)")
@@ -296,7 +294,7 @@ func (t *translator) openGo(rest string) *PatternError {
 	return nil
 }
 
-// flagsOf is the flags that text begins with.
+// flagsOf returns the flag characters at the start of text.
 func flagsOf(text string) string {
 	return text[:len(text)-len(strings.TrimLeft(text, "imsxUJ-"))]
 }

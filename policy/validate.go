@@ -7,19 +7,17 @@ import (
 	"amqpd/amqp"
 )
 
-// InvalidError lists what is wrong with a policy, one plain text each, in
-// RabbitMQ's order and words (amqp-behaviour §9.3). The HTTP layer puts
-// "Validation failed" before them and escapes them where RabbitMQ does.
+// InvalidError lists the errors in a policy, with RabbitMQ's texts and in its order (amqp-behaviour
+// §9.3). The HTTP layer prefixes them with "Validation failed" and escapes them where RabbitMQ does.
 type InvalidError struct {
 	Faults []string
 }
 
-// Error is the texts on lines of their own.
+// Error returns the texts, one per line.
 func (e *InvalidError) Error() string { return strings.Join(e.Faults, "\n") }
 
-// applyTargets says what each value of apply-to reaches. RabbitMQ 3.10 knows
-// the first three; the others came with 3.12 and are accepted so that its
-// definitions can be loaded.
+// applyTargets maps each apply-to value to its targets. RabbitMQ 3.10 knows the first three. The
+// others were added in 3.12 and are accepted so that its definitions can be imported.
 var applyTargets = map[string]targetSet{
 	"all":            targetsOf(TargetClassic, TargetQuorum, TargetStream, TargetExchange),
 	"queues":         targetsOf(TargetClassic, TargetQuorum, TargetStream),
@@ -30,14 +28,14 @@ var applyTargets = map[string]targetSet{
 	applyToDefault:   targetsOf(TargetClassic, TargetQuorum, TargetStream, TargetExchange),
 }
 
-// applyToDefault is the apply-to of a policy that does not say.
+// applyToDefault is the apply-to value of a policy that omits it.
 const applyToDefault = ""
 
-// ValidatePolicy returns nil if p may be set as a policy, or as an operator
-// policy, and an *InvalidError otherwise.
+// ValidatePolicy returns an *InvalidError if p is not a valid policy or, with operator set, a valid
+// operator policy.
 func ValidatePolicy(p Policy, operator bool) error {
 	var faults []string
-	faults = appendFault(faults, definitionFault(p.Definition, keys{operator: operator}))
+	faults = appendFault(faults, definitionFault(p.Definition, allowedKeys{operator: operator}))
 	if _, known := applyTargets[p.ApplyTo]; !known {
 		faults = append(faults, applyToFault(p.ApplyTo))
 	}
@@ -48,31 +46,29 @@ func ValidatePolicy(p Policy, operator bool) error {
 	return nil
 }
 
-// DecodePolicy makes and validates a policy out of a decoded JSON object with
-// the members pattern, definition, priority and apply-to, as an HTTP request
-// or a definitions file has it. The latter two may be left out; members that
-// are none of them are ignored. A fraction of the priority is cut off. The
-// values of raw are normalised in place and shared with the policy. The error
-// is an *InvalidError.
+// DecodePolicy builds and validates a policy from the JSON object of an HTTP request or a definitions
+// file. pattern and definition are required, priority and apply-to are optional, and other members are
+// ignored. A fractional priority is truncated. The values in raw are normalised in place and shared
+// with the policy. The error is an *InvalidError.
 func DecodePolicy(vhost, name string, raw map[string]any, operator bool) (Policy, error) {
-	return decodePolicy(vhost, name, raw, keys{operator: operator})
+	return decodePolicy(vhost, name, raw, allowedKeys{operator: operator})
 }
 
-// DecodeImported is DecodePolicy for a policy from another broker, whose release and
-// plugins may know more keys, or an earlier release, which took larger patterns. It keeps
-// them all; Definition.Unknown and CheckPattern tell what does nothing here.
+// DecodeImported is like DecodePolicy but also accepts unknown keys, which another broker's release or
+// plugins may define, and oversized patterns, which earlier releases allowed. Use Definition.Unknown
+// and CheckPattern to find the parts that have no effect.
 func DecodeImported(vhost, name string, raw map[string]any, operator bool) (Policy, error) {
-	return decodePolicy(vhost, name, raw, keys{operator: operator, any: true})
+	return decodePolicy(vhost, name, raw, allowedKeys{operator: operator, any: true})
 }
 
-// keys says which keys a policy may have.
-type keys struct {
-	operator bool // it is an operator policy, which may not set every key
-	any      bool // also those that nobody here knows, and patterns that are too large
+// allowedKeys says which keys a policy may have.
+type allowedKeys struct {
+	operator bool // only the keys that an operator policy may set
+	any      bool // also unknown keys, and oversized patterns
 }
 
-// takes says whether a row's key may be set.
-func (k keys) takes(row *Row) bool {
+// allows reports whether the row's key may be set. row is nil for an unknown key.
+func (k allowedKeys) allows(row *Row) bool {
 	return k.any || row != nil && !(k.operator && row.Operator == Refused)
 }
 
@@ -88,13 +84,13 @@ func (d Definition) Unknown() (keys []string) {
 	return keys
 }
 
-func decodePolicy(vhost, name string, raw map[string]any, may keys) (Policy, error) {
+func decodePolicy(vhost, name string, raw map[string]any, may allowedKeys) (Policy, error) {
 	p := Policy{Vhost: vhost, Name: name, ApplyTo: "all"}
 	var faults []string
 	fault := func(text string) { faults = appendFault(faults, text) }
 
 	fault(p.decodeDefinition(raw, may))
-	if v, there := raw["apply-to"]; there {
+	if v, present := raw["apply-to"]; present {
 		p.ApplyTo = plainText(Normalise(v))
 		if _, known := applyTargets[p.ApplyTo]; !known || p.ApplyTo == "" {
 			fault(applyToFault(p.ApplyTo))
@@ -108,9 +104,9 @@ func decodePolicy(vhost, name string, raw map[string]any, may keys) (Policy, err
 	return p, nil
 }
 
-func (p *Policy) decodeDefinition(raw map[string]any, may keys) (fault string) {
-	v, there := raw["definition"]
-	if !there {
+func (p *Policy) decodeDefinition(raw map[string]any, may allowedKeys) (fault string) {
+	v, present := raw["definition"]
+	if !present {
 		return missing("definition", p.Name)
 	}
 	switch v := Normalise(v).(type) {
@@ -134,9 +130,9 @@ func (p *Policy) decodeDefinition(raw map[string]any, may keys) (fault string) {
 	}
 }
 
-func (p *Policy) decodePattern(raw map[string]any, may keys) (fault string) {
-	v, there := raw["pattern"]
-	if !there {
+func (p *Policy) decodePattern(raw map[string]any, may allowedKeys) (fault string) {
+	v, present := raw["pattern"]
+	if !present {
 		return missing("pattern", p.Name)
 	}
 	pattern, isText := v.(string)
@@ -152,8 +148,8 @@ func (p *Policy) decodePattern(raw map[string]any, may keys) (fault string) {
 }
 
 func (p *Policy) decodePriority(raw map[string]any) (fault string) {
-	v, there := raw["priority"]
-	if !there {
+	v, present := raw["priority"]
+	if !present {
 		return ""
 	}
 	switch v := Normalise(v).(type) {
@@ -180,8 +176,8 @@ func applyToFault(v string) string {
 	return "apply-to '" + v + "' unrecognised; should be 'queues', 'exchanges' or 'all'"
 }
 
-// patternFaultText is the text for an error of CheckPattern, "" for none. The
-// offset goes to a line of its own when it does not fit on the first.
+// patternFaultText returns RabbitMQ's text for an error from CheckPattern, or "" if err is nil. The
+// offset moves to a second line if it does not fit on the first.
 func patternFaultText(err error) string {
 	if err == nil {
 		return ""
@@ -196,25 +192,25 @@ func patternFaultText(err error) string {
 	return line
 }
 
-// federationKeys are of a plugin that comes with RabbitMQ. Scripts enable it, which succeeds, and then set
-// them; they do nothing here.
+// federationKeys lists the policy keys of RabbitMQ's federation plugin. Scripts enable the plugin,
+// which succeeds, and then set these keys, so they are accepted but have no effect.
 var federationKeys = []string{"federation-upstream", "federation-upstream-set", "federation-upstream-pattern"}
 
-// definitionFault is the first fault of a policy's body, "" if there is none.
-// Unknown keys are reported only when all known ones are right.
-func definitionFault(d Definition, may keys) string {
+// definitionFault returns the first error in a policy's definition, or "". Unknown keys are reported
+// only if all known keys are valid.
+func definitionFault(d Definition, may allowedKeys) string {
 	if len(d) == 0 {
 		return "no policy provided"
 	}
 	var unknown []string
 	for _, key := range sortedKeys(d) {
-		if !may.takes(index.byKey[key]) && (may.operator || !slices.Contains(federationKeys, key)) {
+		if !may.allows(index.byKey[key]) && (may.operator || !slices.Contains(federationKeys, key)) {
 			unknown = append(unknown, key)
 		}
 	}
 	for _, row := range validationOrder {
-		v, there := d[row.Key]
-		if !there || !may.takes(row) {
+		v, present := d[row.Key]
+		if !present || !may.allows(row) {
 			continue
 		}
 		if fault := row.policyFault(v, d, may.operator); fault != "" {
@@ -227,7 +223,7 @@ func definitionFault(d Definition, may keys) string {
 	return ""
 }
 
-// validationOrder is every row with a policy key in the order of checking.
+// validationOrder lists the rows that have a policy key, in the order in which they are checked.
 var validationOrder = orderForValidation(Table)
 
 func orderForValidation(table []Row) []*Row {
@@ -249,10 +245,10 @@ func orderForValidation(table []Row) []*Row {
 	return rows
 }
 
-// policyFault is what value v of the row's key gets in policy d.
+// policyFault returns the error text for value v of the row's key in definition d, or "".
 func (r *Row) policyFault(v any, d Definition, operator bool) string {
 	if r.Group == GroupMirror && !operator {
-		if _, there := d["ha-mode"]; !there {
+		if _, present := d["ha-mode"]; !present {
 			return "ha-mode must be specified to specify ha-params, ha-sync-mode or ha-promote-on-shutdown"
 		}
 	}
@@ -268,29 +264,29 @@ func (r *Row) policyFault(v any, d Definition, operator bool) string {
 	return strings.ReplaceAll(r.Invalid, "{v}", term(v))
 }
 
-// paramsFault checks ha-params, present or not, against a known ha-mode.
+// paramsFault checks ha-params, which may be absent, against a valid ha-mode.
 func paramsFault(mode string, d Definition) string {
-	params, there := d["ha-params"]
+	params, present := d["ha-params"]
 	switch mode {
 	case "all":
-		if there {
+		if present {
 			return `ha-mode="all" does not take parameters`
 		}
 	case "exactly":
 		if n, ok := params.(int64); ok && n > 0 {
 			return ""
 		}
-		return `ha-mode="exactly" takes an integer, ` + given(params, there) + " given"
+		return `ha-mode="exactly" takes an integer, ` + given(params, present) + " given"
 	case "nodes":
-		return nodesFault(params, there)
+		return nodesFault(params, present)
 	}
 	return ""
 }
 
-func nodesFault(params any, there bool) string {
+func nodesFault(params any, present bool) string {
 	nodes, isList := params.([]any)
 	if !isList {
-		return `ha-mode="nodes" takes a list, ` + given(params, there) + " given"
+		return `ha-mode="nodes" takes a list, ` + given(params, present) + " given"
 	}
 	if len(nodes) == 0 {
 		return `ha-mode="nodes" list must be non-empty`
@@ -307,9 +303,9 @@ func nodesFault(params any, there bool) string {
 	return ""
 }
 
-// given prints a value that may be missing.
-func given(v any, there bool) string {
-	if !there {
+// given formats a value that may be missing.
+func given(v any, present bool) string {
+	if !present {
 		return "none"
 	}
 	return term(v)

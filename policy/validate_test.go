@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// decode turns the JSON form of a definition into one.
+// decode parses a definition from JSON.
 func decode(t *testing.T, text string) Definition {
 	t.Helper()
 	var d Definition
@@ -17,8 +17,8 @@ func decode(t *testing.T, text string) Definition {
 	return d
 }
 
-// TestValidationTexts has the lines of amqp-behaviour §9.3. All texts were
-// compared with those of RabbitMQ 3.10.8.
+// TestValidationTexts checks the error texts in amqp-behaviour §9.3. All were compared with RabbitMQ
+// 3.10.8.
 func TestValidationTexts(t *testing.T) {
 	tests := []struct {
 		operator   bool
@@ -123,7 +123,7 @@ func TestValidatePolicyListsAllFaults(t *testing.T) {
 	}
 }
 
-// TestDecodePolicyTexts has what only raw JSON can get wrong.
+// TestDecodePolicyTexts covers the errors that can occur only in raw JSON.
 func TestDecodePolicyTexts(t *testing.T) {
 	tests := []struct {
 		operator  bool
@@ -182,7 +182,7 @@ func TestPolicyJSON(t *testing.T) {
 		t.Errorf("definition came out as %#v", p.Definition)
 	}
 	if err := json.Unmarshal([]byte(`{"definition":5}`), &p); err == nil {
-		t.Error("a number is no definition")
+		t.Error("a number is accepted as a definition")
 	}
 	for in, want := range map[any]any{5: int64(5), json.Number("1e400"): "1e400", json.Number("99999999999999999999"): 1e20, "x": "x"} {
 		if got := Normalise(in); got != want {
