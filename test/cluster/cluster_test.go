@@ -24,7 +24,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// awaitService waits until a node says that it serves clients.
+// awaitService waits until a node's health check passes.
 func awaitService(t testing.TB, n *node.Node) {
 	t.Helper()
 	eventually(t, func() string {
@@ -35,7 +35,7 @@ func awaitService(t testing.TB, n *node.Node) {
 	})
 }
 
-// eventually waits until something holds. What it returns says what is missing.
+// eventually polls holds until it returns "". On timeout it fails the test with the last result.
 func eventually(t testing.TB, holds func() (missing string)) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
@@ -49,7 +49,7 @@ func eventually(t testing.TB, holds func() (missing string)) {
 	}
 }
 
-// definitions are what a node exports.
+// definitions returns a node's exported definitions as indented JSON.
 func definitions(t testing.TB, n *node.Node) string {
 	t.Helper()
 	var all map[string]any
@@ -59,7 +59,7 @@ func definitions(t testing.TB, n *node.Node) string {
 	return string(text)
 }
 
-// sameDefinitions waits until all nodes have the same.
+// sameDefinitions waits until all nodes have the same definitions.
 func sameDefinitions(t testing.TB, nodes ...*node.Node) {
 	t.Helper()
 	eventually(t, func() string {
@@ -92,7 +92,7 @@ func publish(t testing.TB, n *node.Node, queue string, messages ...string) {
 	must(t, ch.Close())
 }
 
-// expect gets messages from a queue, which must be these in this order, and no more.
+// expect checks that a queue holds exactly these messages, in this order, and removes them.
 func expect(t testing.TB, n *node.Node, queue string, messages ...string) {
 	t.Helper()
 	ch := n.Channel()
@@ -115,7 +115,7 @@ func queue(t testing.TB, n *node.Node, name string) {
 	must(t, ch.Close())
 }
 
-// messages counts what is in the queues that a node has itself.
+// messages returns the message count of each queue, as reported by node n.
 func messages(t testing.TB, n *node.Node) map[string]int {
 	t.Helper()
 	var queues []struct {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A command on one machine acts on queues that are on another, and says which node it is about.
+// A command run on one node can act on queues and connections of another node.
 func TestCommands_ReachTheWholeCluster(t *testing.T) {
 	c := amqpd.StartCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
@@ -19,7 +19,7 @@ func TestCommands_ReachTheWholeCluster(t *testing.T) {
 		t.Errorf("the node's own queues: %d, %s", code, out)
 	}
 	for _, step := range []struct {
-		line, says string
+		line, want string
 		code       int
 	}{
 		{"-q close_all_connections --global bye", "Closed 0 connections", 0},
@@ -35,11 +35,11 @@ func TestCommands_ReachTheWholeCluster(t *testing.T) {
 		{"start_app", "Starting node", 0},
 		{"await_startup", "", 0},
 	} {
-		// These go by what a node has said last that takes its time.
+		// These commands use statistics that other nodes report periodically, so retry them.
 		list := strings.Contains(step.line, "list_queues") || strings.Contains(step.line, "close_all")
 		eventually(t, func() string {
 			out, code := run(strings.Fields(step.line)...)
-			if code == step.code && strings.Contains(out, step.says) {
+			if code == step.code && strings.Contains(out, step.want) {
 				return ""
 			}
 			missing := fmt.Sprintf("%s: %d, %s", step.line, code, out)
@@ -51,17 +51,17 @@ func TestCommands_ReachTheWholeCluster(t *testing.T) {
 	}
 }
 
-// Copies are moved, and a node is prepared for its stop, from any node.
-func TestCommands_CopiesAndMaintenance(t *testing.T) {
+// Replica and maintenance commands work from any node.
+func TestCommands_ReplicasAndMaintenance(t *testing.T) {
 	c := amqpd.StartCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
 	first.Ask("PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
 	publish(t, first, "q", "a")
 	for _, step := range []struct {
-		line, says string
+		line, want string
 		code       int
 	}{
-		{"rabbitmq-queues grow amqpd@n2 all", "Growing all quorum queues on amqpd@n2", 0}, // it may be there already
+		{"rabbitmq-queues grow amqpd@n2 all", "Growing all quorum queues on amqpd@n2", 0}, // the replica may already exist
 		{"rabbitmq-queues -q quorum_status q --formatter json", `{"Node Name":"amqpd@n2"`, 0},
 		{"rabbitmq-queues -q shrink amqpd@n2", "/\tq\t1\tok", 0},
 		{"rabbitmq-queues -q shrink amqpd@n1", "/\tq\t1\terror: the last node cannot be removed", 0},
@@ -86,7 +86,7 @@ func TestCommands_CopiesAndMaintenance(t *testing.T) {
 		{"rabbitmqctl cluster_status --formatter json", `"name":"quorum_queue","provided_by":"rabbit"`, 0},
 	} {
 		tool, arguments, _ := strings.Cut(step.line, " ")
-		if out, code := amqpd.Run(t, append([]string{tool, "--data-dir", second.Data()}, strings.Fields(arguments)...)...); code != step.code || !strings.Contains(out, step.says) {
+		if out, code := amqpd.Run(t, append([]string{tool, "--data-dir", second.Data()}, strings.Fields(arguments)...)...); code != step.code || !strings.Contains(out, step.want) {
 			t.Errorf("%s: %d, %s", step.line, code, out)
 		}
 	}

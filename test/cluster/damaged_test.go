@@ -9,8 +9,8 @@ import (
 	"amqpd/test/node"
 )
 
-// The only node of a cluster, whose log the disk has changed, goes on when an operator says so. What was
-// declared behind the damage has lost its definition, and no message.
+// A single-node cluster with a damaged Raft log starts after force_boot. Queues declared after the
+// damaged entry lose their definitions, but not their messages.
 func TestDamagedLog_OfTheOnlyNode(t *testing.T) {
 	n := amqpd.NewCluster(t, node.Loopback(1)).Add(t.TempDir())
 	n.Restart()
@@ -36,7 +36,7 @@ func TestDamagedLog_OfTheOnlyNode(t *testing.T) {
 	t.Error("a message is lost")
 }
 
-// damage changes a byte of the cluster's log of a node that does not run, in the first text like mark.
+// damage corrupts the first occurrence of mark in the Raft log of a stopped node.
 func damage(t *testing.T, n *node.Node, mark string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(n.Data(), "consensus", "*.log"))

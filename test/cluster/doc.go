@@ -1,3 +1,3 @@
-// Package cluster runs several amqpd as one cluster of real processes: how it forms, who gets in
-// and who does not, what restarts and failures cost the clients.
+// Package cluster tests clusters of amqpd processes: how a cluster forms, which nodes may join, and
+// how restarts and failures affect clients.
 package cluster

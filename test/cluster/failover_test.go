@@ -14,13 +14,13 @@ import (
 	"amqpd/test/node"
 )
 
-// fewCopied is how many queues have copies without MANY_COPIED.
-const fewCopied = 2000
+// defaultReplicated is the number of replicated queues if MANY_COPIED is not set.
+const defaultReplicated = 2000
 
-// A node is killed that leads many queues with copies, and the cluster: all of them take messages
-// again, and have those that they had.
+// Kills a node that is the Raft leader and leads many replicated queues. All queues must accept
+// messages again and keep those that they had.
 func TestFailover(t *testing.T) {
-	total := int(node.Setting(t, "MANY_COPIED", fewCopied))
+	total := int(node.Setting(t, "MANY_COPIED", defaultReplicated))
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	awaitVotes(t, nodes)
 	nodes[0].Ask(http.MethodPut, "/api/policies/%2F/ha", `{"pattern":"","definition":{"ha-mode":"all"},"apply-to":"queues"}`)
@@ -33,9 +33,9 @@ func TestFailover(t *testing.T) {
 	began := time.Now()
 	leader.DeclareQueues(names)
 	eventually(t, func() string { return allInSync(t, leader, total) })
-	t.Logf("%d queues: declared, with copies in sync, after %v", total, time.Since(began))
+	t.Logf("%d queues: declared, with replicas in sync, after %v", total, time.Since(began))
 	publishAll(t, others, names, time.Now())
-	show(t, "before", nodes)
+	logUsage(t, "before", nodes)
 
 	leader.Kill()
 	killed := time.Now()
@@ -43,14 +43,14 @@ func TestFailover(t *testing.T) {
 	slices.Sort(waits)
 	at := func(percent int) time.Duration { return waits[(total*percent+99)/100-1].Round(time.Millisecond) }
 	t.Logf("they take messages again %v after the node was killed (median), %v (p99), %v (all)", at(50), at(99), at(100))
-	show(t, "after", others)
+	logUsage(t, "after", others)
 
 	began = time.Now()
 	leader.Restart()
 	t.Logf("the node is ready again after %v", time.Since(began))
 	eventually(t, func() string { return allInSync(t, leader, total) })
-	t.Logf("its copies are in sync after %v", time.Since(began))
-	show(t, "at the end", nodes)
+	t.Logf("its replicas are in sync after %v", time.Since(began))
+	logUsage(t, "at the end", nodes)
 	for _, name := range []string{names[0], names[total/2], names[total-1]} {
 		q, err := leader.Channel().QueueDeclarePassive(name, true, false, false, false, nil)
 		if must(t, err); q.Messages != 2 {
@@ -59,11 +59,11 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// publishAll publishes a persistent message to each queue, all at once, and returns how long after
-// began each was confirmed.
+// publishAll publishes a persistent message to each queue concurrently, and returns the time from
+// began to each confirm.
 func publishAll(t *testing.T, nodes []*node.Node, queues []string, began time.Time) (waits []time.Duration) {
 	t.Helper()
-	const perChannel = 50 // confirms of a channel wait for those before them
+	const perChannel = 50 // a channel's confirms wait for earlier ones
 	var mu sync.Mutex
 	var work sync.WaitGroup
 	i := 0
@@ -83,7 +83,7 @@ func publishAll(t *testing.T, nodes []*node.Node, queues []string, began time.Ti
 			}
 			for k, c := range confirms {
 				if !c.Wait() {
-					t.Errorf("a message to %s was refused", some[k])
+					t.Errorf("a message to %s was nacked", some[k])
 				}
 				mu.Lock()
 				waits = append(waits, time.Since(began))
@@ -98,7 +98,7 @@ func publishAll(t *testing.T, nodes []*node.Node, queues []string, began time.Ti
 	return waits
 }
 
-// allInSync says which node lacks copies, "" if none does.
+// allInSync describes a node that has too few replicas in sync, or returns "" if there is none.
 func allInSync(t *testing.T, n *node.Node, total int) string {
 	t.Helper()
 	var s struct {
@@ -110,16 +110,16 @@ func allInSync(t *testing.T, n *node.Node, total int) string {
 	must(t, json.Unmarshal(n.Ask(http.MethodGet, "/api/cluster", ""), &s))
 	for _, n := range s.Nodes {
 		if n.CopiesInSync < total {
-			return fmt.Sprintf("%s has %d copies in sync", n.Name, n.CopiesInSync)
+			return fmt.Sprintf("%s has %d replicas in sync", n.Name, n.CopiesInSync)
 		}
 	}
 	return ""
 }
 
-// show logs what nodes have used.
-func show(t *testing.T, when string, nodes []*node.Node) {
+// logUsage logs the CPU time and memory of the nodes.
+func logUsage(t *testing.T, when string, nodes []*node.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		t.Logf("%s: %v of processor, %d MB, %d MB at most", when, n.CPU(), n.RSS()/node.MB, n.Peak()/node.MB)
+		t.Logf("%s: %v of CPU time, %d MB, %d MB at most", when, n.CPU(), n.RSS()/node.MB, n.Peak()/node.MB)
 	}
 }

@@ -16,83 +16,84 @@ import (
 	"amqpd/test/node"
 )
 
-// siege is a cluster under load whose nodes and lines fail.
-type siege struct {
+// faultCluster is a cluster under load in which the test makes nodes and links fail.
+type faultCluster struct {
 	t       *testing.T
 	nodes   []*node.Node
-	network *node.Network // nil: its lines cannot be cut
+	network *node.Network // nil if links cannot be cut
 	random  *rand.Rand
 	ledger  *ledger
-	book    *book
+	ops     *opHistory
 	load    *load
 }
 
-// newSiege starts nodes, and declares the queues of the load.
-func newSiege(t *testing.T, hosts []node.Host, seed uint64, flags ...string) *siege {
+// newFaultCluster starts a cluster and declares the queues of the load.
+func newFaultCluster(t *testing.T, hosts []node.Host, seed uint64, flags ...string) *faultCluster {
 	t.Helper()
-	return newSiegeOf(t, amqpd, hosts, seed, flags...)
+	return newFaultClusterOf(t, amqpd, hosts, seed, flags...)
 }
 
-// newSiegeOf is newSiege with another binary.
-func newSiegeOf(t *testing.T, binary *node.Binary, hosts []node.Host, seed uint64, flags ...string) *siege {
+// newFaultClusterOf is like newFaultCluster, but runs the given binary.
+func newFaultClusterOf(t *testing.T, binary *node.Binary, hosts []node.Host, seed uint64, flags ...string) *faultCluster {
 	t.Helper()
-	s := &siege{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), book: &book{began: time.Now()}}
+	s := &faultCluster{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), ops: &opHistory{began: time.Now()}}
 	s.nodes = binary.StartClusterOn(t, hosts, append(flags, "--loopback-users", "none")...).Nodes
 	awaitVotes(t, s.nodes)
 	s.declare()
 	return s
 }
 
-// fault is something that goes wrong for a while and is mended.
+// fault is a temporary failure that the test injects.
 type fault struct {
 	name string
-	do   func(s *siege, i int, last time.Duration) // to node i
-	cuts bool                                      // it needs lines that can be cut
+	do   func(s *faultCluster, i int, last time.Duration) // injects the fault at node i
+	cuts bool                                             // needs network namespaces
 }
 
-// handlings are what nodes do that do not reach a majority, and how long failures last at most, so that no
-// message goes by bindings that are out of date: a node that goes on does so after 10 s.
-var handlings = []struct {
+// partitionModes lists the values of cluster-partition-handling, each with the longest fault to
+// inject. The limit prevents routing by stale bindings, which a node that ignores a partition starts
+// to do after 10 s.
+var partitionModes = []struct {
 	name string
 	most time.Duration
 }{{"ignore", 6 * time.Second}, {"pause_minority", 15 * time.Second}}
 
 var faults = []fault{
-	{"a node is killed", (*siege).kill, false},
-	{"a node is cut off", func(s *siege, i int, last time.Duration) { s.network.CutOff(i); time.Sleep(last) }, true},
-	{"a node stands still", (*siege).freeze, false},
-	{"a node is restarted", func(s *siege, i int, _ time.Duration) { s.nodes[i].Stop(); s.nodes[i].Restart() }, false},
-	{"two nodes do not hear each other", func(s *siege, i int, last time.Duration) {
+	{"a node is killed", (*faultCluster).kill, false},
+	{"a node is cut off", func(s *faultCluster, i int, last time.Duration) { s.network.CutOff(i); time.Sleep(last) }, true},
+	{"a node is frozen", (*faultCluster).freeze, false},
+	{"a node is restarted", func(s *faultCluster, i int, _ time.Duration) { s.nodes[i].Stop(); s.nodes[i].Restart() }, false},
+	{"two nodes cannot reach each other", func(s *faultCluster, i int, last time.Duration) {
 		other := (i + 1) % len(s.nodes)
 		s.network.Cut(i, other)
 		s.network.Cut(other, i)
 		time.Sleep(last)
 	}, true},
-	{"a node is heard and hears nobody", func(s *siege, i int, last time.Duration) {
+	{"a node can send but not receive", func(s *faultCluster, i int, last time.Duration) {
 		s.network.Cut((i+1)%len(s.nodes), i)
 		s.network.Cut((i+2)%len(s.nodes), i)
 		time.Sleep(last)
 	}, true},
-	{"all nodes are killed", func(s *siege, _ int, _ time.Duration) { node.KillAll(s.nodes) }, false},
+	{"all nodes are killed", func(s *faultCluster, _ int, _ time.Duration) { node.KillAll(s.nodes) }, false},
 }
 
-// Nodes are killed, stand still and are cut off while clients go on. No confirmed message is lost,
-// all nodes have the same definitions, and clients saw them change in one order.
+// Kills, freezes and isolates nodes under load. No confirmed message may be lost, all nodes must end
+// with the same definitions, and the changes of definitions must be linearizable.
 func TestFaults(t *testing.T) {
 	seed := node.Setting(t, "FAULTS_SEED", uint64(time.Now().UnixNano()))
 	span := time.Duration(node.Setting(t, "FAULTS_SECONDS", 0)) * time.Second
-	handling := handlings[seed%uint64(len(handlings))]
-	t.Logf("FAULTS_SEED=%d: without a majority nodes %s", seed, handling.name)
+	handling := partitionModes[seed%uint64(len(partitionModes))]
+	t.Logf("FAULTS_SEED=%d: partition handling %s", seed, handling.name)
 	rounds := map[string]int{}
 	hosts := node.Loopback(3)
 	network, err := node.NewNetwork(t, 3)
 	if err == nil {
 		hosts = network.Hosts
 	} else {
-		t.Logf("no lines are cut: %v", err)
+		t.Logf("no links will be cut: %v", err)
 		network = nil
 	}
-	s := newSiege(t, hosts, seed, "--cluster-partition-handling", handling.name)
+	s := newFaultCluster(t, hosts, seed, "--cluster-partition-handling", handling.name)
 	s.network = network
 	for round, began := 0, time.Now(); !t.Failed() && (round < len(faults) || time.Since(began) < span); round++ {
 		f := faults[round%len(faults)]
@@ -105,7 +106,7 @@ func TestFaults(t *testing.T) {
 		}
 		i := s.random.IntN(len(s.nodes))
 		s.load = startLoad(s.nodes, s.ledger, uint64(round))
-		s.book.startDefiners(s.load, 4)
+		s.ops.startDefiners(s.load, 4)
 		s.run(last / 4)
 		f.do(s, i, last)
 		if s.network != nil {
@@ -117,15 +118,15 @@ func TestFaults(t *testing.T) {
 		rounds[f.name]++
 		t.Logf("round %d: %s, node %d, %v; %d messages confirmed so far, %d came twice", round, f.name, i+1, last, s.ledger.total, s.ledger.twice)
 	}
-	t.Logf("%v; %d messages confirmed, %d operations on definitions looked at", rounds, s.ledger.total, s.book.total)
+	t.Logf("%v; %d messages confirmed, %d operations on definitions checked", rounds, s.ledger.total, s.ops.total)
 }
 
-// run lets clients go on for a while.
-func (s *siege) run(d time.Duration) { time.Sleep(d) }
+// run lets the load run for d.
+func (s *faultCluster) run(d time.Duration) { time.Sleep(d) }
 
-// kill kills a node. What its clients had for themselves alone is gone on the others before it is
-// back.
-func (s *siege) kill(i int, last time.Duration) {
+// kill kills a node and restarts it. The other nodes must delete its clients' exclusive queues before
+// the restart.
+func (s *faultCluster) kill(i int, last time.Duration) {
 	s.nodes[i].Kill()
 	time.Sleep(last)
 	owned := s.load.ownedOn(i)
@@ -136,7 +137,7 @@ func (s *siege) kill(i int, last time.Duration) {
 		eventually(s.t, func() string {
 			for _, name := range queueNames(s.t, n) {
 				if slices.Contains(owned, name) {
-					return fmt.Sprintf("node %d has the exclusive queue %s of node %d, which is gone", k+1, name, i+1)
+					return fmt.Sprintf("node %d has the exclusive queue %s of node %d, which is down", k+1, name, i+1)
 				}
 			}
 			return ""
@@ -145,8 +146,8 @@ func (s *siege) kill(i int, last time.Duration) {
 	s.nodes[i].Restart()
 }
 
-// freeze has a node stand still.
-func (s *siege) freeze(i int, last time.Duration) {
+// freeze suspends a node with SIGSTOP for a while.
+func (s *faultCluster) freeze(i int, last time.Duration) {
 	signal(s.t, s.nodes[i], syscall.SIGSTOP)
 	time.Sleep(last)
 	signal(s.t, s.nodes[i], syscall.SIGCONT)
@@ -157,8 +158,8 @@ func signal(t testing.TB, n *node.Node, what syscall.Signal) {
 	must(t, syscall.Kill(n.Pid(), what))
 }
 
-// declare makes the queues of the load, on all nodes in turn.
-func (s *siege) declare() {
+// declare declares the queues of the load, spread over the nodes.
+func (s *faultCluster) declare() {
 	for _, queues := range [][]string{kept, served, paired, dying} {
 		for i, q := range queues {
 			arguments := amqp.Table{}
@@ -183,14 +184,14 @@ func queueNames(t testing.TB, n *node.Node) (names []string) {
 	return names
 }
 
-// audit looks at everything when the clients are gone.
-func (s *siege) audit() {
+// audit checks definitions, history and messages after the clients have stopped.
+func (s *faultCluster) audit() {
 	s.t.Helper()
 	for _, n := range s.nodes {
 		awaitService(s.t, n)
-		eventually(s.t, func() string { // a node serves clients a moment before its queues are back for the others
+		eventually(s.t, func() string { // a node serves clients shortly before the others see its queues again
 			if nodes := string(n.Ask(http.MethodGet, "/api/nodes?columns=name,running", "")); strings.Contains(nodes, "false") {
-				return "not all nodes count as there: " + nodes
+				return "not all nodes are running: " + nodes
 			}
 			return ""
 		})
@@ -206,7 +207,7 @@ func (s *siege) audit() {
 			return ""
 		})
 	}
-	s.book.check(s.t)
+	s.ops.check(s.t)
 	s.drain()
 	if n, one := s.ledger.missing(); n > 0 {
 		s.t.Errorf("%d confirmed messages are lost, such as %s", n, one)
@@ -225,9 +226,9 @@ func (s *siege) audit() {
 	must(s.t, ch.Close())
 }
 
-// drain empties the queues, until nothing confirmed is missing and nothing comes any more. However much
-// there is, it goes on as long as it becomes less.
-func (s *siege) drain() {
+// drain empties the queues, until no confirmed message is missing and no more arrive. It times out
+// only if it stops making progress.
+func (s *faultCluster) drain() {
 	s.t.Helper()
 	ch := s.nodes[s.random.IntN(len(s.nodes))].Channel()
 	for _, q := range all {

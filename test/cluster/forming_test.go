@@ -10,7 +10,7 @@ import (
 	"amqpd/test/node"
 )
 
-// What is made on one node is on all, and messages go between them.
+// Definitions created on one node appear on all nodes, and messages are forwarded between nodes.
 func TestForming_Three(t *testing.T) {
 	began := time.Now()
 	c := amqpd.StartCluster(t, 3)
@@ -27,8 +27,9 @@ func TestForming_Three(t *testing.T) {
 	expect(t, d, "q", "1", "2")
 }
 
-// A node that has run alone becomes the first of a cluster, with what a release stored.
-func TestForming_Grown(t *testing.T) {
+// A standalone node becomes the first member of a cluster, and keeps data written by an earlier
+// release.
+func TestForming_FromStandalone(t *testing.T) {
 	data := t.TempDir()
 	if out, err := exec.Command("tar", "-C", data, "-xzf", "../upgrade/testdata/format-1-killed.tar.gz").CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v: %s", err, out)
@@ -38,7 +39,7 @@ func TestForming_Grown(t *testing.T) {
 	alone.Stop()
 
 	c := amqpd.NewCluster(t, node.Loopback(2))
-	// The other one has run alone too, but nobody has made anything there.
+	// The second node has also run standalone, but has only the default definitions.
 	second := t.TempDir()
 	amqpd.StartAt(t, second).Stop()
 	b := c.Add(second, "--cluster-expect", "2")
@@ -55,11 +56,11 @@ func TestForming_Grown(t *testing.T) {
 		t.Errorf("%v messages were in the queues, now %v", waiting, now)
 	}
 
-	// From now on it is one of the cluster.
+	// The node is now a cluster member and refuses to start standalone.
 	a.Stop()
 	out, code := amqpd.Run(t, "--data-dir", data, "--amqp-listen", "127.0.0.1:0", "--http-listen", "", "--metrics-listen", "")
 	if want := "this node is a member of a cluster, which has its definitions: start it with --cluster-listen"; code != 78 || !strings.Contains(out, want) {
-		t.Errorf("alone it ends with %d and says\n%s", code, out)
+		t.Errorf("standalone start: exit code %d, output:\n%s", code, out)
 	}
 	a.Restart()
 	if now := messages(t, a); !maps.Equal(now, waiting) {
@@ -67,7 +68,7 @@ func TestForming_Grown(t *testing.T) {
 	}
 }
 
-// Machines that were cloned from one on which the node had run are different nodes.
+// Nodes whose data directories were cloned from one node become distinct members.
 func TestForming_Clones(t *testing.T) {
 	image := amqpd.Start(t)
 	image.Stop()
@@ -83,7 +84,7 @@ func TestForming_Clones(t *testing.T) {
 	awaitVotes(t, c.Nodes)
 }
 
-// The only member of a cluster goes on where it is started to run alone, and can have others later.
+// The only member of a cluster can be started standalone, and other nodes can join it later.
 func TestForming_OnlyMember(t *testing.T) {
 	c := amqpd.StartCluster(t, 1)
 	a := c.Nodes[0]
@@ -102,8 +103,8 @@ func TestForming_OnlyMember(t *testing.T) {
 	sameDefinitions(t, a, b)
 }
 
-// A node that would lose what it has does not join.
-func TestForming_GrownComesLate(t *testing.T) {
+// A node refuses to join a cluster if it would lose its own definitions.
+func TestForming_StandaloneWithDataCannotJoin(t *testing.T) {
 	c := amqpd.StartCluster(t, 1)
 	data := t.TempDir()
 	alone := amqpd.StartAt(t, data)
@@ -112,7 +113,7 @@ func TestForming_GrownComesLate(t *testing.T) {
 	late := c.Add(data)
 	late.Launch()
 	if code := late.Wait(); code != 78 {
-		t.Errorf("it ends with %d", code)
+		t.Errorf("exit code %d", code)
 	}
 	late.AwaitLog("this node has run alone and has definitions of its own, which it would lose by joining the others")
 	alone.Restart()

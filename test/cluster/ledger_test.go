@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-// ledger is what clients know of their messages. A message's body is the name of its
-// publisher's connection, "/" and its number there.
+// ledger records what the clients know about their messages. A message's body is "connection/number":
+// the name of its publisher's connection and a sequence number.
 type ledger struct {
 	mu        sync.Mutex
-	confirmed map[string]string // queue by message
-	settled   map[string]bool   // an acknowledgement may have arrived
-	found     map[string]bool   // in the last look at the queues
-	groups    map[string]int    // messages in each queue of a transaction, by its name
-	last      map[string]int    // number found last, by connection and queue
-	total     int               // confirmed messages of all time
+	confirmed map[string]string // maps each confirmed message to its queue
+	settled   map[string]bool   // the broker may have received an ack
+	found     map[string]bool   // found by the latest audit
+	groups    map[string]int    // messages per queue, by transaction name
+	last      map[string]int    // highest number found, by connection and queue
+	total     int               // messages confirmed in all rounds
 	twice     int
 }
 
@@ -27,13 +27,13 @@ func newLedger() *ledger {
 	return l
 }
 
-// clear forgets all messages, when the queues are empty.
+// clear forgets all messages. It is called when the queues are empty.
 func (l *ledger) clear() {
 	l.confirmed, l.settled, l.found = map[string]string{}, map[string]bool{}, map[string]bool{}
 	l.groups, l.last = map[string]int{}, map[string]int{}
 }
 
-// confirm notes messages that the cluster has promised to keep.
+// confirm records that messages were confirmed.
 func (l *ledger) confirm(queue string, messages ...string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,22 +43,22 @@ func (l *ledger) confirm(queue string, messages ...string) {
 	l.total += len(messages)
 }
 
-// settle notes that a message is about to be acknowledged.
+// settle records that a message is about to be acknowledged.
 func (l *ledger) settle(message string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.settled[message] = true
 }
 
-// group notes that a transaction of that name publishes so many messages to each queue.
+// group records that the named transaction publishes n messages to each queue.
 func (l *ledger) group(name string, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.groups[name] = n
 }
 
-// find notes a message in a queue. One that was never delivered comes behind all that its
-// connection had published there before, but for dead ones.
+// find records a message found in a queue. Unless it is redelivered or dead-lettered, it must arrive
+// after the earlier messages of its connection.
 func (l *ledger) find(t testing.TB, queue, message string, redelivered bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,12 +71,13 @@ func (l *ledger) find(t testing.TB, queue, message string, redelivered bool) {
 	n, _ := strconv.Atoi(number)
 	connection += " " + queue
 	if last, ok := l.last[connection]; ok && !redelivered && n < last && queue != dying[1] {
-		t.Errorf("order: %s comes behind number %d in %s", message, last, queue)
+		t.Errorf("order: %s arrived after number %d in %s", message, last, queue)
 	}
 	l.last[connection] = max(l.last[connection], n)
 }
 
-// missing returns how many confirmed messages are neither found nor acknowledged, and one.
+// missing returns the number of confirmed messages that were neither found nor acknowledged, and an
+// example.
 func (l *ledger) missing() (n int, one string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,21 +90,21 @@ func (l *ledger) missing() (n int, one string) {
 	return n, one
 }
 
-// torn returns what is wrong with a transaction: on each node it is whole or not there, and there
-// if its commit was answered.
+// torn describes a broken transaction, or returns "". On each node a transaction must be complete or
+// absent, and complete if its commit was answered.
 func (l *ledger) torn() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name, n := range l.groups {
 		for _, queue := range paired {
-			there := 0
+			found := 0
 			for i := range n {
 				if l.found[fmt.Sprintf("%s/%d %s", name, i, queue)] {
-					there++
+					found++
 				}
 			}
-			if _, committed := l.confirmed[name+"/0"]; there != n && (there != 0 || committed) {
-				return fmt.Sprintf("%d of the %d messages of transaction %s are in %s", there, n, name, queue)
+			if _, committed := l.confirmed[name+"/0"]; found != n && (found != 0 || committed) {
+				return fmt.Sprintf("%d of the %d messages of transaction %s are in %s", found, n, name, queue)
 			}
 		}
 	}

@@ -14,31 +14,31 @@ import (
 	"amqpd/test/node"
 )
 
-// The queues of the load are durable. The first node has the first of each kind, and so on.
+// The durable queues of the load. Queue i of each kind is on node i.
 var (
-	kept   = []string{"kept.0", "kept.1", "kept.2"}     // nobody takes from them
-	served = []string{"served.0", "served.1"}           // consumers do
-	paired = []string{"paired.0", "paired.1"}           // transactions publish to both
-	dying  = []string{"dying", "grave"}                 // messages expire in the first and go to the second
-	all    = slices.Concat(kept, served, paired, dying) // of them
+	kept   = []string{"kept.0", "kept.1", "kept.2"} // no consumers
+	served = []string{"served.0", "served.1"}       // with consumers
+	paired = []string{"paired.0", "paired.1"}       // transactions publish to both
+	dying  = []string{"dying", "grave"}             // the first dead-letters expired messages to the second
+	all    = slices.Concat(kept, served, paired, dying)
 )
 
 const (
-	answerTime = 5 * time.Second // until a client takes another node
-	ttl        = 50              // of messages in dying [ms]
+	replyTimeout = 5 * time.Second // after this, a client switches to another node
+	ttl          = 50              // TTL of the queue "dying", in ms
 )
 
-// load is clients that use all nodes at once and connect anew when they lose one.
+// load is a set of clients that use all nodes concurrently and reconnect when they lose their node.
 type load struct {
 	nodes   []*node.Node
 	ledger  *ledger
 	seed    uint64
-	stopped chan struct{} // closed when the clients are to end
+	stopped chan struct{} // closed to stop the clients
 	clients sync.WaitGroup
-	serial  int // of the clients
+	serial  int // number of clients started
 
 	mu        sync.Mutex
-	exclusive map[string]int // node by queue
+	exclusive map[string]int // maps each exclusive queue to its node
 }
 
 // startLoad starts clients of each kind.
@@ -51,8 +51,8 @@ func startLoad(nodes []*node.Node, l *ledger, seed uint64) *load {
 		w.start(func(c *client) { c.consume(q) })
 	}
 	w.start((*client).commit)
-	w.start((*client).own)
-	w.start((*client).own)
+	w.start((*client).holdExclusive)
+	w.start((*client).holdExclusive)
 	return w
 }
 
@@ -62,7 +62,7 @@ func (w *load) stop() {
 	w.clients.Wait()
 }
 
-func (w *load) goes() bool {
+func (w *load) running() bool {
 	select {
 	case <-w.stopped:
 		return false
@@ -71,13 +71,13 @@ func (w *load) goes() bool {
 	}
 }
 
-// start starts a client, which goes to another node each time that do returns.
+// start starts a client that calls do repeatedly, each time connected to a random node.
 func (w *load) start(do func(*client)) {
 	w.serial++
 	serial := w.serial
 	random := rand.New(rand.NewPCG(w.seed, uint64(serial)))
 	w.clients.Go(func() {
-		for n := 0; w.goes(); n++ {
+		for n := 0; w.running(); n++ {
 			c := &client{load: w, name: fmt.Sprintf("%d.%d.%d", w.seed, serial, n), random: random, node: random.IntN(len(w.nodes))}
 			if c.connect(w.nodes[c.node].Addr) == nil {
 				do(c)
@@ -102,19 +102,19 @@ type client struct {
 	ch     *amqp.Channel
 }
 
-// connect connects to a node that may not answer.
+// connect connects to a node, with a timeout.
 func (c *client) connect(address string) error {
 	var err error
 	c.conn, err = amqp.DialConfig("amqp://guest:guest@"+address, amqp.Config{Heartbeat: 10 * time.Second, Dial: func(network, address string) (net.Conn, error) {
-		socket, err := net.DialTimeout(network, address, answerTime)
+		socket, err := net.DialTimeout(network, address, replyTimeout)
 		if err == nil {
 			c.socket = socket
-			err = socket.SetDeadline(time.Now().Add(answerTime)) // the library takes it back after the handshake
+			err = socket.SetDeadline(time.Now().Add(replyTimeout)) // the library clears it after the handshake
 		}
 		return socket, err
 	}})
 	if err == nil {
-		defer c.patient()()
+		defer c.watchdog()()
 		c.ch, err = c.conn.Channel()
 	}
 	if err != nil && c.socket != nil {
@@ -123,31 +123,30 @@ func (c *client) connect(address string) error {
 	return err
 }
 
-// patient cuts the connection if what the client does takes too long. The caller says when it is
-// done.
-func (c *client) patient() (done func()) {
-	late := time.AfterFunc(answerTime, func() { c.socket.Close() })
+// watchdog closes the connection unless the caller calls done within replyTimeout.
+func (c *client) watchdog() (done func()) {
+	late := time.AfterFunc(replyTimeout, func() { c.socket.Close() })
 	return func() { late.Stop() }
 }
 
-// leave ends the connection, with or without a word.
+// leave closes the connection, randomly with or without connection.close.
 func (c *client) leave() {
 	defer c.socket.Close()
 	if c.random.IntN(2) == 0 {
-		defer c.patient()()
+		defer c.watchdog()()
 		c.conn.Close()
 	}
 }
 
-// publish publishes some messages and notes which were confirmed.
+// publish publishes a random number of messages and records which were confirmed.
 func (c *client) publish(queue string) {
-	done := c.patient()
+	done := c.watchdog()
 	err := c.ch.Confirm(false)
 	done()
-	for number, end := 0, c.random.IntN(1000); err == nil && number < end && c.goes(); {
-		ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+	for number, end := 0, c.random.IntN(1000); err == nil && number < end && c.running(); {
+		ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
 		var confirms []*amqp.DeferredConfirmation
-		done := c.patient()
+		done := c.watchdog()
 		for range 1 + c.random.IntN(50) {
 			var confirm *amqp.DeferredConfirmation
 			if confirm, err = c.ch.PublishWithDeferredConfirm("", queue, false, false, c.message(number+len(confirms))); err != nil {
@@ -175,9 +174,9 @@ func (c *client) message(number int) amqp.Publishing {
 	return amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%s/%d", c.name, number)}
 }
 
-// consume takes messages, acknowledges some and gives some back.
+// consume consumes for a while, acknowledging most messages and requeuing the rest.
 func (c *client) consume(queue string) {
-	done := c.patient()
+	done := c.watchdog()
 	err := c.ch.Qos(1+c.random.IntN(50), 0, false)
 	var deliveries <-chan amqp.Delivery
 	if err == nil {
@@ -211,15 +210,15 @@ func (c *client) consume(queue string) {
 	}
 }
 
-// commit publishes to two nodes in transactions.
+// commit publishes transactions to queues on two nodes.
 func (c *client) commit() {
-	done := c.patient()
+	done := c.watchdog()
 	err := c.ch.Tx()
 	done()
-	for i := 0; err == nil && i < 20 && c.goes(); i++ {
+	for i := 0; err == nil && i < 20 && c.running(); i++ {
 		name, n := fmt.Sprintf("%s.%d", c.name, i), 1+c.random.IntN(20)
 		c.ledger.group(name, n)
-		done := c.patient()
+		done := c.watchdog()
 		for number := range n {
 			for _, q := range paired {
 				_ = c.ch.Publish("", q, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%s/%d", name, number)})
@@ -235,14 +234,15 @@ func (c *client) commit() {
 	}
 }
 
-// own has exclusive queues until it loses its node.
-func (c *client) own() {
+// holdExclusive declares exclusive queues and keeps them for 10 s, or until the connection or the load
+// ends.
+func (c *client) holdExclusive() {
 	for i := range 5 {
 		name := fmt.Sprintf("own.%s.%d", c.name, i)
 		c.mu.Lock()
 		c.exclusive[name] = c.node
 		c.mu.Unlock()
-		done := c.patient()
+		done := c.watchdog()
 		_, err := c.ch.QueueDeclare(name, false, false, true, false, nil)
 		done()
 		if err != nil {
@@ -256,7 +256,7 @@ func (c *client) own() {
 	}
 }
 
-// ownedOn returns the exclusive queues that clients of a node have made.
+// ownedOn returns the exclusive queues that clients of a node have declared.
 func (w *load) ownedOn(node int) (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -12,10 +12,10 @@ import (
 	"amqpd/test/node"
 )
 
-// fewQueues is how many queues there are without MANY_QUEUES.
-const fewQueues = 3000
+// defaultQueues is the number of queues if MANY_QUEUES is not set.
+const defaultQueues = 3000
 
-// What many queues cost while nothing happens, and when nodes come and go.
+// Measures the cost of many queues in an idle cluster, and when nodes restart, join and fail.
 func TestMany(t *testing.T) {
 	hosts := node.Loopback(4)
 	if network, err := node.NewNetwork(t, 4); err == nil {
@@ -29,7 +29,7 @@ func TestMany(t *testing.T) {
 		n.AwaitReady()
 	}
 	awaitVotes(t, c.Nodes)
-	total := int(node.Setting(t, "MANY_QUEUES", fewQueues))
+	total := int(node.Setting(t, "MANY_QUEUES", defaultQueues))
 	began := time.Now()
 	for i, n := range c.Nodes {
 		var names []string
@@ -40,9 +40,9 @@ func TestMany(t *testing.T) {
 	}
 	t.Logf("%d queues: declared in %v", total, time.Since(began))
 
-	if total > fewQueues {
+	if total > defaultQueues {
 		const span = 20 * time.Second
-		time.Sleep(span) // what follows the declarations is over
+		time.Sleep(span) // let the cluster settle after the declarations
 		var before []usage
 		for _, n := range c.Nodes {
 			before = append(before, usageOf(t, n))
@@ -50,7 +50,7 @@ func TestMany(t *testing.T) {
 		time.Sleep(span)
 		for i, n := range c.Nodes {
 			now := usageOf(t, n)
-			t.Logf("idle node %d: %.2f %% of a processor, %.1f kB/s sent, %d MB", i+1,
+			t.Logf("idle node %d: %.2f %% of a CPU, %.1f kB/s sent, %d MB", i+1,
 				100*(now.cpu-before[i].cpu).Seconds()/span.Seconds(), float64(now.sent-before[i].sent)/1000/span.Seconds(), n.RSS()/node.MB)
 		}
 	}
@@ -88,28 +88,28 @@ func TestMany(t *testing.T) {
 	})
 }
 
-// usage is what a process has used.
+// usage is a process's cumulative resource usage.
 type usage struct {
 	cpu  time.Duration
-	sent int64 // bytes to other hosts
+	sent int64 // bytes sent to other hosts
 }
 
-var sentOctets = regexp.MustCompile(`eth0:(?:\s+\d+){8}\s+(\d+)`)
+var sentBytes = regexp.MustCompile(`eth0:(?:\s+\d+){8}\s+(\d+)`)
 
 func usageOf(t testing.TB, n *node.Node) usage {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", n.Pid()))
 	must(t, err)
 	u := usage{cpu: n.CPU()}
-	if m := sentOctets.FindSubmatch(text); m != nil {
+	if m := sentBytes.FindSubmatch(text); m != nil {
 		u.sent, err = strconv.ParseInt(string(m[1]), 10, 64)
 		must(t, err)
 	}
 	return u
 }
 
-// standing is how a node says that the cluster stands.
-type standing struct {
+// clusterStatus is a node's response to GET /api/cluster.
+type clusterStatus struct {
 	Leader string
 	Nodes  []struct {
 		Name  string
@@ -117,16 +117,16 @@ type standing struct {
 	}
 }
 
-func standingOf(t testing.TB, n *node.Node) (s standing) {
+func statusOf(t testing.TB, n *node.Node) (s clusterStatus) {
 	t.Helper()
 	must(t, json.Unmarshal(n.Ask("GET", "/api/cluster", ""), &s))
 	return s
 }
 
-// leaderOf finds the node that leads.
+// leaderOf returns the index of the Raft leader.
 func leaderOf(t testing.TB, nodes []*node.Node) int {
 	t.Helper()
-	leader := standingOf(t, nodes[0]).Leader
+	leader := statusOf(t, nodes[0]).Leader
 	for i := range nodes {
 		if leader == fmt.Sprintf("amqpd@n%d", i+1) {
 			return i
@@ -136,12 +136,12 @@ func leaderOf(t testing.TB, nodes []*node.Node) int {
 	return 0
 }
 
-// awaitVotes waits until a majority survives the loss of any node.
+// awaitVotes waits until all nodes are voters, so that a majority survives the loss of any one.
 func awaitVotes(t testing.TB, nodes []*node.Node) {
 	t.Helper()
 	eventually(t, func() string {
 		votes := 0
-		for _, n := range standingOf(t, nodes[0]).Nodes {
+		for _, n := range statusOf(t, nodes[0]).Nodes {
 			if n.Voter {
 				votes++
 			}

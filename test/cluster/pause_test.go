@@ -12,7 +12,7 @@ import (
 	"amqpd/test/node"
 )
 
-// With pause_minority a node that does not reach a majority serves no clients until it does.
+// With pause_minority, a node serves no clients while it cannot reach a majority.
 func TestPauseMinority(t *testing.T) {
 	nodes := amqpd.StartCluster(t, 3, "--cluster-partition-handling", "pause_minority").Nodes
 	awaitVotes(t, nodes)
@@ -35,7 +35,7 @@ func TestPauseMinority(t *testing.T) {
 		t.Fatal("the node serves clients without the others")
 	}
 	if _, err := alone.Dial(); err == nil || !strings.Contains(err.Error(), "CONNECTION_FORCED") {
-		t.Errorf("a new client is told %v", err)
+		t.Errorf("a new client got %v", err)
 	}
 	if status, _ := alone.Request(http.MethodGet, "/api/health/checks/virtual-hosts", ""); status != http.StatusServiceUnavailable {
 		t.Errorf("a health check answers %d", status)

@@ -9,24 +9,24 @@ import (
 	"amqpd/test/node"
 )
 
-// step is a command on a node, and what it is to say and to end with.
+// step is a command line with its expected output and exit code.
 type step struct {
-	line, says string
+	line, want string
 	code       int
 }
 
-// run has commands done on a node, one after the other.
+// run runs commands on a node in order, and checks their results.
 func run(t *testing.T, n *node.Node, steps ...step) {
 	t.Helper()
 	for _, s := range steps {
 		out, code := amqpd.Run(t, append([]string{"ctl", "--data-dir", n.Data()}, strings.Fields(s.line)...)...)
-		if code != s.code || !strings.Contains(out, s.says) {
+		if code != s.code || !strings.Contains(out, s.want) {
 			t.Fatalf("%s: %d, %s", s.line, code, out)
 		}
 	}
 }
 
-// members are the names of the nodes that a node's cluster has, whether they run or not.
+// members returns the names of all members of a node's cluster, running or not.
 func members(t *testing.T, n *node.Node) []string {
 	t.Helper()
 	var all []struct{ Name string }
@@ -39,8 +39,8 @@ func members(t *testing.T, n *node.Node) []string {
 	return names
 }
 
-// A node that is reset leaves its cluster first, whoever of the two has the vote. The other one goes on
-// deciding, and the node can come back.
+// A node leaves its cluster before it is reset, whether or not it is the voter. The other node keeps
+// its quorum, and the reset node can rejoin.
 func TestReset_Leaves(t *testing.T) {
 	c := amqpd.StartCluster(t, 2)
 	for i, n := range c.Nodes {
@@ -67,7 +67,8 @@ func TestReset_Leaves(t *testing.T) {
 	}
 }
 
-// A node that has given its queues to others, as the manual says, is reset without a loss.
+// A node that has handed its queues to other nodes, as the manual describes, is reset without losing
+// messages.
 func TestReset_AfterLeave(t *testing.T) {
 	c := amqpd.StartCluster(t, 2)
 	n, other := c.Nodes[0], c.Nodes[1]
@@ -85,7 +86,7 @@ func TestReset_AfterLeave(t *testing.T) {
 		must(t, json.Unmarshal(n.Ask("GET", "/api/cluster", ""), &all))
 		for _, one := range all.Nodes {
 			if one.Name == "amqpd@n1" && one.CopiesInSync+one.QueuesLed > 0 {
-				return "the node still has copies of queues"
+				return "the node still has replicas"
 			}
 		}
 		return ""
@@ -93,13 +94,13 @@ func TestReset_AfterLeave(t *testing.T) {
 	run(t, n, step{"stop_app", "", 0}, step{"reset", "", 0})
 	expect(t, other, "q", "1", "2")
 
-	// Whom the others have forgotten already has nothing to ask them.
+	// A node that the cluster has already forgotten can be reset without its consent.
 	run(t, n, step{"start_app", "", 0}, step{"stop_app", "", 0})
 	run(t, other, step{"forget_cluster_node amqpd@n1", "Removing node", 0})
 	run(t, n, step{"reset", "", 0}, step{"start_app", "", 0})
 	sameDefinitions(t, n, other)
 
-	// Queues that nobody else has go with a node that is forgotten, and can be declared again.
+	// Forgetting a node deletes the queues that only it had, and they can be declared again.
 	queue(t, n, "alone")
 	run(t, n, step{"stop_app", "", 0})
 	run(t, other, step{"list_vhosts name cluster_state", "/\t[{amqpd@n2, running}]", 0},
@@ -108,7 +109,8 @@ func TestReset_AfterLeave(t *testing.T) {
 	queue(t, other, "alone")
 }
 
-// A node that cannot ask anybody is reset by force alone, and says what it waits for when it starts.
+// A node that reaches no other member can be reset only with force_reset. At its next start it reports
+// why it has to wait.
 func TestReset_Alone(t *testing.T) {
 	c := amqpd.StartCluster(t, 2)
 	n, other := c.Nodes[0], c.Nodes[1]
@@ -127,7 +129,8 @@ func TestReset_Alone(t *testing.T) {
 	}
 }
 
-// A node without cluster-join starts alone after its reset, and joins whom it is told to.
+// A node without cluster-join starts standalone after a reset, and joins the node that join_cluster
+// names.
 func TestReset_JoinsAnother(t *testing.T) {
 	c := amqpd.NewCluster(t, node.Loopback(3))
 	first := c.Add(t.TempDir(), "--cluster-join=")
@@ -154,7 +157,7 @@ func TestReset_JoinsAnother(t *testing.T) {
 	count(first, 3, "after join_cluster")
 	sameDefinitions(t, first, second, third)
 
-	// Without a word to the others it comes back in its own place.
+	// After force_reset, which does not notify the others, the node rejoins in its old place.
 	run(t, second, step{"stop_app", "", 0}, step{"force_reset", "", 0}, step{"start_app", "", 0})
 	count(first, 3, "after force_reset")
 	sameDefinitions(t, first, second, third)
@@ -163,7 +166,8 @@ func TestReset_JoinsAnother(t *testing.T) {
 	count(first, 1, "after the last reset")
 }
 
-// Scripts leave the reset out, which RabbitMQ's join_cluster does by itself, and run again at each start.
+// Scripts omit the reset, because RabbitMQ's join_cluster resets automatically, and they run
+// join_cluster again at every start.
 func TestJoin_WithoutReset(t *testing.T) {
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	first := c.Add(t.TempDir(), "--cluster-join=")
@@ -187,9 +191,9 @@ func TestJoin_WithoutReset(t *testing.T) {
 	expect(t, second, "q", "1", "2")
 }
 
-// A node whose cluster has lost all votes goes on with what it has when an operator says so, and the
-// other one joins it.
-func TestReset_OfTheOnlyVote(t *testing.T) {
+// After force_boot, a node whose cluster has lost its quorum continues with its own data, and the
+// other node joins it.
+func TestReset_OfTheOnlyVoter(t *testing.T) {
 	c := amqpd.StartCluster(t, 2)
 	left, lost := c.Nodes[0], c.Nodes[1]
 	queue(t, left, "q")

@@ -7,8 +7,8 @@ import (
 	"amqpd/test/node"
 )
 
-// All nodes go down, and the leader of a queue with copies comes back from last night's backup. The others have
-// what it lacks, and it does not make them forget that.
+// All nodes go down, and the leader of a replicated queue is restored from an old backup. The other
+// replicas must keep the messages that the backup lacks.
 func TestRestored_LeaderFromABackup(t *testing.T) {
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	a, b := nodes[0], nodes[1]

@@ -8,7 +8,7 @@ import (
 	"amqpd/test/node"
 )
 
-// outage is the longest time in which a queue took nothing from anybody.
+// outage measures the longest time during which a queue confirmed no message.
 type outage struct {
 	mu      sync.Mutex
 	last    time.Time
@@ -24,12 +24,12 @@ func (o *outage) end() {
 	o.last = time.Now()
 }
 
-// probe publishes one message after the other until its node goes, and notes when they are safe.
+// probe publishes one message at a time until a publish fails, and records the time of each confirm.
 func (o *outage) probe(c *client, queue string) {
 	if c.ch.Confirm(false) != nil {
 		return
 	}
-	for number := 0; c.goes(); number++ {
+	for number := 0; c.running(); number++ {
 		confirm, err := c.ch.PublishWithDeferredConfirm("", queue, false, false, c.message(number))
 		if err != nil || !confirm.Wait() {
 			return
@@ -39,14 +39,14 @@ func (o *outage) probe(c *client, queue string) {
 	}
 }
 
-// All nodes are restarted in turn while clients go on: nothing that was confirmed is lost, and a
-// queue is away for as long as its node takes.
+// Restarts each node in turn under load. No confirmed message may be lost. The test logs how long each
+// queue was unavailable.
 func TestRollingRestart(t *testing.T) {
-	s := newSiege(t, node.Loopback(3), 0)
+	s := newFaultCluster(t, node.Loopback(3), 0)
 	s.load = startLoad(s.nodes, s.ledger, 0)
 	outages := make([]outage, len(kept))
 	for i := range kept {
-		for range 2 { // one of them is not on the node that stops
+		for range 2 { // so that one is likely to be on a running node
 			s.load.start(func(c *client) { outages[i].probe(c, kept[i]) })
 		}
 	}
@@ -59,7 +59,7 @@ func TestRollingRestart(t *testing.T) {
 	s.load.stop()
 	s.audit()
 	for i := range kept {
-		t.Logf("%s was away for %v", kept[i], outages[i].longest)
+		t.Logf("%s was unavailable for %v", kept[i], outages[i].longest)
 	}
 	t.Logf("%d messages were confirmed, %d came twice", s.ledger.total, s.ledger.twice)
 }

@@ -12,7 +12,8 @@ import (
 	"amqpd/test/node"
 )
 
-// remotely runs rabbitmqctl as on another machine, where the first node of a cluster is amqpd@127.0.0.1.
+// remotely runs rabbitmqctl as if on another machine, against the cluster's first node,
+// amqpd@127.0.0.1.
 func remotely(t *testing.T, c *node.Cluster, cookie string, steps ...step) {
 	t.Helper()
 	_, port, err := net.SplitHostPort(strings.Split(c.Join(), ",")[0])
@@ -22,13 +23,13 @@ func remotely(t *testing.T, c *node.Cluster, cookie string, steps ...step) {
 		command := amqpd.Command(append([]string{"rabbitmqctl", "-n", "amqpd@127.0.0.1"}, strings.Fields(s.line)...)...)
 		command.Env = []string{"HOME=" + nowhere, "AMQPD_DATA_DIR=" + nowhere, "RABBITMQ_DIST_PORT=" + port, "RABBITMQ_ERLANG_COOKIE=" + cookie}
 		out, _ := command.CombinedOutput()
-		if code := command.ProcessState.ExitCode(); code != s.code || !strings.Contains(string(out), s.says) {
+		if code := command.ProcessState.ExitCode(); code != s.code || !strings.Contains(string(out), s.want) {
 			t.Fatalf("%s: %d, %s", s.line, code, out)
 		}
 	}
 }
 
-// A container with the same cookie provisions a node, and makes it join another one.
+// A container with the same cookie can provision a node and make it join another node.
 func TestRemoteCommands(t *testing.T) {
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	n, other := c.Add(t.TempDir(), "--cluster-join=", "--node-name", "amqpd@127.0.0.1"), c.Add(t.TempDir(), "--cluster-join=")
@@ -53,11 +54,11 @@ func TestRemoteCommands(t *testing.T) {
 		step{"shutdown", "successfully shut down", 0},
 	)
 	if code := n.Wait(); code != 0 {
-		t.Errorf("it ends with %d", code)
+		t.Errorf("exit code %d", code)
 	}
 }
 
-// The secret is rotated as the manual says, while messages go between the nodes.
+// Rotates the secret as the manual describes, while messages are forwarded between the nodes.
 func TestSecret_Rotation(t *testing.T) {
 	const old, next = "short", "a secret that is long enough"
 	secret, extra := filepath.Join(t.TempDir(), "secret"), filepath.Join(t.TempDir(), "extra")
@@ -71,12 +72,12 @@ func TestSecret_Rotation(t *testing.T) {
 	node.KillAll(c.Nodes)
 	a.AwaitLog("is short")
 	queue(t, a, "q")
-	reload := func(n *node.Node, says string) {
-		before := lines(n, says)
+	reload := func(n *node.Node, want string) {
+		before := lines(n, want)
 		signal(t, n, syscall.SIGHUP)
 		eventually(t, func() string {
-			if lines(n, says) == before {
-				return "the log does not say " + says
+			if lines(n, want) == before {
+				return "the log does not say " + want
 			}
 			return ""
 		})
@@ -96,10 +97,10 @@ func TestSecret_Rotation(t *testing.T) {
 		t.Errorf("setting the secret over HTTP gives %d", status)
 	}
 	if lines(a, "is down")+lines(b, "is down")+lines(a, next) > 0 {
-		t.Error("a node was missed, or the secret was logged")
+		t.Error("a node was reported down, or the secret was logged")
 	}
 
-	// A node that waits because its secret is wrong takes the right one without a restart.
+	// A node that cannot join because its secret is wrong picks up the right one without a restart.
 	write(old, "")
 	late := c.Add(t.TempDir())
 	late.Launch()

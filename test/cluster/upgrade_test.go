@@ -9,7 +9,7 @@ import (
 	"amqpd/test/node"
 )
 
-// A cluster of the release that AMQPD_RELEASED names is upgraded node by node under load.
+// Upgrades a cluster node by node under load, starting from the binary in AMQPD_RELEASED.
 func TestRollingUpgrade(t *testing.T) {
 	path := os.Getenv("AMQPD_RELEASED")
 	if path == "" {
@@ -17,7 +17,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	for _, encrypt := range []bool{false, true} {
 		t.Run("encrypt="+strconv.FormatBool(encrypt), func(t *testing.T) {
-			s := newSiegeOf(t, node.At(path), node.Loopback(3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
+			s := newFaultClusterOf(t, node.At(path), node.Loopback(3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
 			for round, n := range s.nodes {
 				s.load = startLoad(s.nodes, s.ledger, uint64(round))
 				s.run(time.Second)
@@ -34,7 +34,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
-// everyPair has each node publish to, get from, and hand an HTTP request to each other one.
+// everyPair makes each node forward a publish, a get and an HTTP request to every other node.
 func everyPair(t *testing.T, nodes []*node.Node, prefix string) {
 	t.Helper()
 	for i, home := range nodes {

@@ -16,7 +16,7 @@ func diagnose(t *testing.T, n *node.Node, command string) (out string, code int)
 	return amqpd.Run(t, "rabbitmq-diagnostics", "--data-dir", n.Data(), "-q", command)
 }
 
-// awaitPing waits until a node that was launched answers commands.
+// awaitPing waits until a launched node answers commands.
 func awaitPing(t *testing.T, n *node.Node) {
 	t.Helper()
 	eventually(t, func() string {
@@ -27,8 +27,9 @@ func awaitPing(t *testing.T, n *node.Node) {
 	})
 }
 
-// After a full stop each node is started when the one before answers ping, as a StatefulSet does. Until the first
-// has a majority it answers what RabbitMQ answers then, and tells systemd what it waits for.
+// After a full stop, each node is started once the previous one answers ping, as in a StatefulSet.
+// While the first node waits for a majority, it answers commands as RabbitMQ does and reports its
+// status to systemd.
 func TestWaiting_OrderedStart(t *testing.T) {
 	c := amqpd.StartCluster(t, 3)
 	first := c.Nodes[0]
@@ -44,7 +45,7 @@ func TestWaiting_OrderedStart(t *testing.T) {
 	systemd, err := net.ListenPacket("unixgram", filepath.Join(t.TempDir(), "notify"))
 	must(t, err)
 	defer systemd.Close()
-	told := func() string {
+	nextNotice := func() string {
 		must(t, systemd.SetDeadline(time.Now().Add(node.Patience)))
 		text := make([]byte, 4096)
 		n, _, err := systemd.ReadFrom(text)
@@ -61,13 +62,13 @@ func TestWaiting_OrderedStart(t *testing.T) {
 		}
 	}
 	for _, s := range []step{{"is_booting", "is booting", 0}, {"is_running", "not running", 0}, {"check_running", "", 69}, {"status", "to be running", 64}} {
-		if out, code := diagnose(t, first, s.line); code != s.code || !strings.Contains(out, s.says) {
+		if out, code := diagnose(t, first, s.line); code != s.code || !strings.Contains(out, s.want) {
 			t.Errorf("%s: %d, %s", s.line, code, out)
 		}
 	}
 	run(t, first, step{"eval node().", "amqpd@n1", 0}, step{"force_reset", "stop_app", 70}, step{"start_app", "", 0})
-	if status := told(); status != "STATUS=This node waits for a majority of its cluster" {
-		t.Errorf("systemd is told %q", status)
+	if status := nextNotice(); status != "STATUS=This node waits for a majority of its cluster" {
+		t.Errorf("systemd got %q", status)
 	}
 	for _, n := range c.Nodes[1:] {
 		n.Launch()
@@ -76,16 +77,17 @@ func TestWaiting_OrderedStart(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.AwaitReady()
 	}
-	for state := told(); state != "READY=1"; state = told() {
+	for state := nextNotice(); state != "READY=1"; state = nextNotice() {
 		t.Log(state)
 	}
-	if status := told(); status != "STATUS=" {
-		t.Errorf("when the node is ready systemd is told %q", status)
+	if status := nextNotice(); status != "STATUS=" {
+		t.Errorf("when the node is ready systemd got %q", status)
 	}
 	expect(t, c.Nodes[2], "q", "1")
 }
 
-// stop and stop_app end the wait. The node can then be told to go on without the others.
+// stop and stop_app interrupt the wait for a majority. The node can then be reset and started without
+// the others.
 func TestWaiting_Interrupted(t *testing.T) {
 	c := amqpd.StartCluster(t, 3)
 	n := c.Nodes[0]
@@ -96,7 +98,7 @@ func TestWaiting_Interrupted(t *testing.T) {
 	awaitPing(t, n)
 	run(t, n, step{"stop", "", 0})
 	if code := n.Wait(); code != 0 {
-		t.Errorf("it ends with %d", code)
+		t.Errorf("exit code %d", code)
 	}
 	n.SetFlags("--cluster-expect", "1")
 	n.Launch()
@@ -108,7 +110,8 @@ func TestWaiting_Interrupted(t *testing.T) {
 	}
 }
 
-// join_cluster holds for the next process too, which does not run alone while the other node is down.
+// join_cluster persists across a restart: the node does not start standalone while the other node is
+// down.
 func TestJoin_ThenStop(t *testing.T) {
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	first, second := c.Add(t.TempDir(), "--cluster-join="), c.Add(t.TempDir(), "--cluster-join=", "--cluster-expect=1")
@@ -119,7 +122,7 @@ func TestJoin_ThenStop(t *testing.T) {
 	first.Stop()
 	out, code := amqpd.Run(t, "--data-dir", second.Data(), "--amqp-listen", "127.0.0.1:0", "--http-listen", "", "--metrics-listen", "")
 	if code != 78 || !strings.Contains(out, "join_cluster told this node") {
-		t.Errorf("without cluster-listen it ends with %d and says\n%s", code, out)
+		t.Errorf("without cluster-listen the exit code is %d, output:\n%s", code, out)
 	}
 	second.Launch()
 	second.AwaitLog("waits for other nodes")

@@ -11,7 +11,7 @@ import (
 	"amqpd/test/node"
 )
 
-// tap forwards a port, as a container runtime does, and keeps what passes.
+// tap forwards a port, as a container runtime does, and records the traffic.
 type tap struct {
 	mu   sync.Mutex
 	seen []byte
@@ -30,7 +30,7 @@ func (p *tap) saw(text string) bool {
 	return bytes.Contains(p.seen, []byte(text))
 }
 
-// forward returns an address whose connections are passed on to another.
+// forward returns an address whose connections are forwarded to the address to.
 func (p *tap) forward(t *testing.T, to string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -57,8 +57,8 @@ func (p *tap) forward(t *testing.T, to string) string {
 	return l.Addr().String()
 }
 
-// Two nodes reach each other through one forwarded TCP port each. HTTP requests cannot be read there, and neither
-// can messages if one of the two has cluster-encrypt.
+// Two nodes can form a cluster through one forwarded TCP port each. Forwarded HTTP requests are always
+// encrypted, and so are messages if either node sets cluster-encrypt.
 func TestWire(t *testing.T) {
 	for _, encrypt := range []string{"false", "true"} {
 		t.Run("encrypt="+encrypt, func(t *testing.T) {

@@ -21,19 +21,19 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// broken is a disk that fails writes with something in them. It is a file that we serve over FUSE,
-// with a loop device on it.
-type broken struct {
+// faultyDisk is a disk that fails writes containing given bytes. It is a loop device on a file that
+// the test serves over FUSE.
+type faultyDisk struct {
 	fs.Inode
 	image   *os.File
-	failing atomic.Pointer[[]byte] // writes with these bytes fail; nil: none do
-	failed  atomic.Int64           // so many did
+	failing atomic.Pointer[[]byte] // writes containing these bytes fail; nil for none
+	failed  atomic.Int64           // number of failed writes
 	device  string
-	dir     string // where its file system is mounted
+	dir     string // mount point of its file system
 }
 
-// Getattr tells how large the disk is.
-func (b *broken) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+// Getattr reports the size of the disk.
+func (b *faultyDisk) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	info, err := b.image.Stat()
 	if err != nil {
 		return fs.ToErrno(err)
@@ -42,17 +42,17 @@ func (b *broken) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) 
 	return 0
 }
 
-// Open has nothing of the disk cached on the way to it.
-func (b *broken) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
+// Open requests direct I/O, so that FUSE caches nothing.
+func (b *faultyDisk) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	return nil, fuse.FOPEN_DIRECT_IO, 0
 }
 
-func (b *broken) Read(_ context.Context, _ fs.FileHandle, p []byte, off int64) (fuse.ReadResult, syscall.Errno) {
+func (b *faultyDisk) Read(_ context.Context, _ fs.FileHandle, p []byte, off int64) (fuse.ReadResult, syscall.Errno) {
 	n, _ := b.image.ReadAt(p, off)
 	return fuse.ReadResultData(p[:n]), 0
 }
 
-func (b *broken) Write(_ context.Context, _ fs.FileHandle, p []byte, off int64) (uint32, syscall.Errno) {
+func (b *faultyDisk) Write(_ context.Context, _ fs.FileHandle, p []byte, off int64) (uint32, syscall.Errno) {
 	if what := b.failing.Load(); what != nil && bytes.Contains(p, *what) {
 		b.failed.Add(1)
 		return 0, syscall.EIO
@@ -61,18 +61,18 @@ func (b *broken) Write(_ context.Context, _ fs.FileHandle, p []byte, off int64) 
 	return uint32(n), fs.ToErrno(err)
 }
 
-// Fsync has nothing to do: the disk is as durable as the test.
-func (b *broken) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno { return 0 }
+// Fsync does nothing, because the disk only has to last as long as the test.
+func (b *faultyDisk) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno { return 0 }
 
-// fail has writes with some bytes in them fail from now on.
-func (b *broken) fail(what string) {
+// fail makes all later writes fail if they contain what.
+func (b *faultyDisk) fail(what string) {
 	p := []byte(what)
 	b.failing.Store(&p)
 }
 
-// remount is what a reboot does to what the system has in memory of a disk. In between the disk
-// may be changed.
-func (b *broken) remount(t *testing.T, between func()) {
+// remount drops the kernel's cache of the disk, as a reboot does. It calls between while the disk is
+// unmounted.
+func (b *faultyDisk) remount(t *testing.T, between func()) {
 	t.Helper()
 	run := func(c ...string) {
 		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
@@ -84,9 +84,8 @@ func (b *broken) remount(t *testing.T, between func()) {
 	run("mount", b.device, b.dir)
 }
 
-// mountBroken makes a disk of a kind that can be told to fail. It takes root, FUSE and loop
-// devices.
-func mountBroken(t *testing.T, k kind) *broken {
+// mountFaulty mounts a file system of kind k on a faultyDisk. It needs root, FUSE and loop devices.
+func mountFaulty(t *testing.T, k fsKind) *faultyDisk {
 	t.Helper()
 	image := filepath.Join(t.TempDir(), "image")
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, max(k.size, 128<<20))); err != nil {
@@ -100,7 +99,7 @@ func mountBroken(t *testing.T, k kind) *broken {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.Close() })
-	b, served := &broken{image: f, dir: t.TempDir()}, t.TempDir()
+	b, served := &faultyDisk{image: f, dir: t.TempDir()}, t.TempDir()
 	root := &fs.Inode{}
 	server, err := fs.Mount(served, root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, MaxWrite: 128 << 10},
@@ -115,7 +114,7 @@ func mountBroken(t *testing.T, k kind) *broken {
 		if err := server.Unmount(); err == nil {
 			return
 		}
-		// A process that has begun meanwhile with mounts of its own may still have the loop device's.
+		// A process started meanwhile in its own mount namespace may still hold the loop device.
 		if out, err := exec.Command("umount", "--lazy", served).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v: %s", err, out)
 		}
@@ -137,9 +136,9 @@ func mountBroken(t *testing.T, k kind) *broken {
 	return b
 }
 
-// TestFailedWrite has the disk fail a write while confirmed messages die into another queue, or
-// while a queue is declared. The node ends, starts again on what the system still shows, and then on
-// what the disk has: nothing that was answered is missing.
+// TestFailedWrite fails a disk write while confirmed messages are dead-lettered, and another after a
+// queue is declared. The node is restarted first with the page cache intact and then after a remount.
+// No confirmed message or definition may be missing.
 func TestFailedWrite(t *testing.T) {
 	const messages, mark = 20, "this write fails"
 	for _, k := range kinds {
@@ -147,7 +146,7 @@ func TestFailedWrite(t *testing.T) {
 			continue
 		}
 		t.Run(k.name, func(t *testing.T) {
-			b := mountBroken(t, k)
+			b := mountFaulty(t, k)
 			n := amqpd.StartAt(t, filepath.Join(b.dir, "data"), small("--disk-free-limit", "0")...)
 			ended := func(why string) func() bool { return func() bool { return strings.Contains(n.Log(), "FATAL: "+why) } }
 			ch := n.Channel()
@@ -157,7 +156,7 @@ func TestFailedWrite(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for i := range 20 { // btrfs has small files among its own data, and ends with that
+			for i := range 20 { // btrfs inlines small files in its metadata, where a failed write is fatal
 				declare(ch, fmt.Sprint(strings.Repeat("other-", 30), i), nil)
 			}
 			declare(ch, "graves", nil)
@@ -205,7 +204,7 @@ func TestFailedWrite(t *testing.T) {
 				t.Errorf("%d of %d messages after the restart", got, messages)
 			}
 			name := strings.Repeat("declared-", 20)
-			declare(n.Channel(), name, nil) // the log has it; its table fails, which a stop writes
+			declare(n.Channel(), name, nil) // stored in the log; the table write at shutdown will fail
 			before := b.failed.Load()
 			b.fail(name)
 			if err := syscall.Kill(n.Pid(), syscall.SIGTERM); err != nil {
@@ -246,24 +245,25 @@ func TestFailedWrite(t *testing.T) {
 	}
 }
 
-// lostNumbers is what a check says of the messages that a queue has lost.
+// lostNumbers matches the range of lost messages in the output of amqpd check.
 var lostNumbers = regexp.MustCompile(`of those from (\d+) to (\d+)`)
 
-// TestDamagedDisk damages what the disk itself has of a message. btrfs notices, and refuses to read
-// the 4 KiB around it; the others give what there is. Nothing but that is lost.
+// TestDamagedDisk corrupts a message on the block device. Btrfs detects that and refuses to read the
+// surrounding 4 KiB; the other file systems return the corrupt data. Only the affected messages may be
+// lost.
 func TestDamagedDisk(t *testing.T) {
 	for _, k := range kinds {
 		if k.make == nil {
 			continue
 		}
 		t.Run(k.name, func(t *testing.T) {
-			b := mountBroken(t, k)
+			b := mountFaulty(t, k)
 			data := filepath.Join(b.dir, "data")
 			n := amqpd.StartAt(t, data, small("--disk-free-limit", "0")...)
 			fillQueue(t, n)
 			n.Stop()
 			const damaged = 300
-			b.remount(t, func() { b.damage(t, marked(damaged)[:100]) }) // whole it may not be in one place
+			b.remount(t, func() { b.damage(t, marked(damaged)[:100]) }) // a prefix: the body may not be contiguous on disk
 			out, code := amqpd.Run(t, "check", "--data-dir", data)
 			said := lostNumbers.FindStringSubmatch(out)
 			if code != 1 || said == nil {
@@ -273,9 +273,9 @@ func TestDamagedDisk(t *testing.T) {
 			last, _ := strconv.Atoi(said[2])
 			lost := []int{}
 			for number := first; number <= last; number++ {
-				lost = append(lost, number-1) // messages are numbered from 1 in a queue
+				lost = append(lost, number-1) // a queue numbers its messages from 1
 			}
-			// Btrfs refuses whole blocks, of which a message may lie in two.
+			// Btrfs refuses entire blocks, and a message may span two.
 			if !slices.Contains(lost, damaged) || len(lost) > 1 && (k.name != "btrfs" || len(lost) > 6) {
 				t.Errorf("message %d is damaged, lost are %v", damaged, lost)
 			}
@@ -291,20 +291,20 @@ func TestDamagedDisk(t *testing.T) {
 	}
 }
 
-// damage changes some bytes wherever the disk has them; btrfs leaves old copies.
-func (b *broken) damage(t *testing.T, octets []byte) {
+// damage corrupts every occurrence of pattern on the disk, because btrfs leaves old copies behind.
+func (b *faultyDisk) damage(t *testing.T, pattern []byte) {
 	t.Helper()
 	content, err := os.ReadFile(b.image.Name())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at := 0; ; at += len(octets) {
-		i := bytes.Index(content[at:], octets)
+	for at := 0; ; at += len(pattern) {
+		i := bytes.Index(content[at:], pattern)
 		if i < 0 {
 			return
 		}
 		at += i
-		if _, err := b.image.WriteAt([]byte("damage"), int64(at+len(octets)/2)); err != nil {
+		if _, err := b.image.WriteAt([]byte("damage"), int64(at+len(pattern)/2)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -17,19 +17,20 @@ import (
 
 const damagedMessages = 600
 
-// stored is a directory with the messages 0 to damagedMessages in a queue, and where they lie.
+// stored is a data directory with damagedMessages messages in one queue, and the location of each
+// message.
 type stored struct {
 	data string
 	at   map[int]place
 }
 
-// place is where a message's body is.
+// place is the location of a message's body.
 type place struct {
-	file string // of the log
+	file string // name of the segment file
 	off  int
 }
 
-// store runs a node until it has messages, and finds them in the files of its log.
+// store runs a node, fills a queue, and locates the messages in the segment files.
 func store(t *testing.T) *stored {
 	t.Helper()
 	s := &stored{data: filepath.Join(t.TempDir(), "data"), at: map[int]place{}}
@@ -53,7 +54,7 @@ func store(t *testing.T) *stored {
 	return s
 }
 
-// fillQueue publishes the messages.
+// fillQueue declares the queue and publishes damagedMessages messages.
 func fillQueue(t *testing.T, n *node.Node) {
 	t.Helper()
 	ch := n.Channel()
@@ -71,7 +72,7 @@ func fillQueue(t *testing.T, n *node.Node) {
 	}
 }
 
-// copy is the same in another directory.
+// copy copies the data to a new directory.
 func (s *stored) copy(t *testing.T) *stored {
 	t.Helper()
 	c := &stored{data: filepath.Join(t.TempDir(), "data"), at: s.at}
@@ -81,15 +82,15 @@ func (s *stored) copy(t *testing.T) *stored {
 	return c
 }
 
-// path is where a file of the log is.
+// path returns the path of a file of the message store.
 func (s *stored) path(file string) string { return filepath.Join(s.data, "log", file) }
 
-// marked is the body of a message, in which its number is all over.
+// marked returns a message body that repeats the message's number throughout.
 func marked(number int) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "<message %d>", number), 1+2000/(len("<message >")+3))
 }
 
-// files lists the files of the log of a kind, in order.
+// files lists the message store's files that have the given suffix, in order.
 func (s *stored) files(t *testing.T, suffix string) []string {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(s.data, "log", "*"+suffix))
@@ -119,11 +120,11 @@ func remove(t *testing.T, name string) {
 	}
 }
 
-// harms are what is done to files, what is lost by it, and whether the node then starts
-// before a repair. Each is a row of the table in docs/operations.md.
-var harms = []struct {
+// damageCases lists kinds of file damage, the messages that each loses, and whether the node refuses
+// to start before a repair. Each is a row of the table in docs/operations.md.
+var damageCases = []struct {
 	name   string
-	harm   func(t *testing.T, s *stored) (lost []int)
+	damage func(t *testing.T, s *stored) (lost []int)
 	refuse bool
 }{
 	{"message", func(t *testing.T, s *stored) []int {
@@ -186,23 +187,23 @@ var harms = []struct {
 	}, true},
 }
 
-// TestDamagedFiles damages the files of a stopped node. Where it starts all the same it serves
-// whatever is not damaged; the check tells of the damage before and of none after a repair,
-// which loses nothing else.
+// TestDamagedFiles damages the files of a stopped node. If the node still starts, it must serve all
+// undamaged messages. amqpd check must report the damage before a repair and none afterwards, and the
+// repair must lose nothing else.
 func TestDamagedFiles(t *testing.T) {
 	original := store(t)
-	for _, c := range harms {
+	for _, c := range damageCases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := original.copy(t)
-			lost := c.harm(t, s)
+			lost := c.damage(t, s)
 			out, code := amqpd.Run(t, "check", "--data-dir", s.data)
 			if code != 1 || strings.Count(out, "\n") < 2 {
 				t.Errorf("check: exit code %d:\n%s", code, out)
 			}
 			damaged := s.copy(t)
 			if c.refuse {
-				refused(t, damaged.data)
+				expectRefusal(t, damaged.data)
 			} else {
 				n := amqpd.StartAt(t, damaged.data)
 				serves(t, n, lost)
@@ -221,17 +222,17 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-// refused checks that a node does not start, and says what to do.
-func refused(t *testing.T, data string) {
+// expectRefusal checks that a node refuses to start and recommends a repair.
+func expectRefusal(t *testing.T, data string) {
 	t.Helper()
 	out, code := amqpd.Run(t, "--data-dir", data, "--amqp-listen", "127.0.0.1:0", "--http-listen", "", "--metrics-listen", "")
 	if code != 2 || !strings.Contains(out, "amqpd check --repair") {
-		t.Errorf("exit code %d, it says:\n%s", code, out)
+		t.Errorf("exit code %d, output:\n%s", code, out)
 	}
 }
 
-// serves checks that a node gives all messages but those that are lost, in order, and takes
-// and gives another.
+// serves checks that a node delivers all messages except the lost ones, in order, followed by a newly
+// published one.
 func serves(t *testing.T, n *node.Node, lost []int) {
 	t.Helper()
 	ch := n.Channel()
@@ -240,7 +241,7 @@ func serves(t *testing.T, n *node.Node, lost []int) {
 	}
 	c, err := ch.PublishWithDeferredConfirm("", queueName, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: marked(damagedMessages)})
 	if err != nil || !c.Wait() {
-		t.Fatalf("it takes no message: %v", err)
+		t.Fatalf("a publish was not confirmed: %v", err)
 	}
 	deliveries, err := ch.Consume(queueName, "", false, false, false, false, nil)
 	if err != nil {

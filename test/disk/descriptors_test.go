@@ -10,7 +10,7 @@ import (
 	"amqpd/test/node"
 )
 
-// limitFiles lets a node have so many more file descriptors than it has now.
+// limitFiles limits a node to its current number of file descriptors plus more, and returns the limit.
 func limitFiles(t *testing.T, n *node.Node, more int) (most int) {
 	t.Helper()
 	most = n.Files() + more
@@ -21,7 +21,7 @@ func limitFiles(t *testing.T, n *node.Node, more int) (most int) {
 	return most
 }
 
-// connect opens connections that say nothing.
+// connect opens idle connections.
 func connect(t *testing.T, address string, count int) (close func()) {
 	t.Helper()
 	var all []net.Conn
@@ -41,23 +41,23 @@ func connect(t *testing.T, address string, count int) (close func()) {
 	return close
 }
 
-// TestConnectionsLeaveFilesToTheLog opens more AMQP connections than there are descriptors:
-// the log goes on making files, and those that have to wait are served later.
+// TestConnectionsLeaveFilesToTheLog opens more AMQP connections than there are file descriptors. The
+// message store must still be able to create files, and waiting connections must be served later.
 func TestConnectionsLeaveFilesToTheLog(t *testing.T) {
-	n := amqpd.Start(t, "--segment-size", "16MiB") // few files, so that it is connections that take descriptors
+	n := amqpd.Start(t, "--segment-size", "16MiB") // few segments, so that connections use up the descriptors
 	p := publish(t, n, 0)
 	most := limitFiles(t, n, 200)
 	release := connect(t, n.Addr, most)
 	await(t, "connections wait", func() bool { return strings.Contains(n.Log(), "new connections wait until others close") })
 	before := p.confirmed.Load()
-	p.reaches(t, before+(32<<20)/bodySize)
+	p.awaitConfirms(t, before+(32<<20)/bodySize)
 	release()
 	consume(t, n, 0, p.end())
 	n.Stop()
 }
 
-// TestNoDescriptors takes every descriptor by requests that do not come: nothing is confirmed
-// once the log needs a file, and everything is when there are descriptors again.
+// TestNoDescriptors uses up all file descriptors with idle HTTP connections. Confirms stop when the
+// message store needs a new file, and resume when descriptors are available again.
 func TestNoDescriptors(t *testing.T) {
 	n := amqpd.Start(t, "--segment-size", "1MiB")
 	p := publish(t, n, 0)
@@ -66,7 +66,7 @@ func TestNoDescriptors(t *testing.T) {
 	await(t, "there are no descriptors", func() bool { return strings.Contains(n.Log(), "no file descriptors left") })
 	release()
 	held := p.confirmed.Load()
-	p.reaches(t, held+200)
+	p.awaitConfirms(t, held+200)
 	consume(t, n, 0, p.end())
 	n.Stop()
 }

@@ -1,11 +1,11 @@
-// Package disk runs amqpd on disks that are full, cannot be written or have damaged files.
+// Package disk runs amqpd on disks that are full, read-only or have damaged files.
 //
-// Full disks are real ones, but small: an ext4 in a file, or a tmpfs, that the test mounts.
-// Where that is not permitted those tests are skipped, and say so.
+// The tests mount small, real file systems: for example ext4 in a file, or tmpfs. They are skipped if
+// mounting is not permitted.
 //
-// HISTORY_FILES says how many damaged files of history a node is started on.
+//	publisher ──> amqpd ──> message store ──> 64 MB ext4
+//	                │                         └ a filler file takes the remaining space
+//	                └─> consumer: receives every confirmed message once
 //
-//	publisher ──> amqpd ──> log ──> ext4 of 64 MB
-//	                │               └ a filler beside the data directory takes the rest
-//	                └─> consumer: whatever was confirmed comes, once
+// HISTORY_FILES sets the number of damaged history files to start a node on.
 package disk

@@ -22,23 +22,23 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 const (
 	queueName = "q"
 	bodySize  = 10 << 10
-	window    = 20 // confirms that a publisher waits for at most
+	window    = 20 // maximum unconfirmed messages per publisher
 )
 
-// small are the flags of a node with files that fit a small disk.
+// small adds the flag for segments that fit a small disk.
 func small(flags ...string) []string { return append(flags, "--segment-size", "1MiB") }
 
 // publisher publishes numbered messages until it is stopped, and counts confirms.
 type publisher struct {
 	node      *node.Node
 	ch        *amqp.Channel
-	blocked   atomic.Pointer[amqp.Blocking] // what the node said last
-	confirmed atomic.Int64                  // all before this one are
+	blocked   atomic.Pointer[amqp.Blocking] // the latest connection.blocked or unblocked
+	confirmed atomic.Int64                  // all messages below this number are confirmed
 	stop      chan struct{}
 	ended     chan struct{}
 }
 
-// publish starts a publisher to the queue, whose first message has a number.
+// publish starts a publisher whose first message has the number from.
 func publish(t *testing.T, n *node.Node, from int64) *publisher {
 	t.Helper()
 	c, err := n.Dial()
@@ -66,28 +66,29 @@ func publish(t *testing.T, n *node.Node, from int64) *publisher {
 	return p
 }
 
-// hears waits until the client is told that it is blocked, or that it is not any more.
-func (p *publisher) hears(t *testing.T, want bool) {
+// awaitBlocked waits for connection.blocked if want is true, and for connection.unblocked otherwise.
+func (p *publisher) awaitBlocked(t *testing.T, want bool) {
 	t.Helper()
-	p.await(t, fmt.Sprintf("told that blocked is %v", want), func() bool {
+	p.await(t, fmt.Sprintf("notified that blocked is %v", want), func() bool {
 		b := p.blocked.Load()
 		if b == nil || b.Active != want {
 			return false
 		}
 		if want && !strings.Contains(b.Reason, "disk") {
-			t.Errorf("told %+v", b)
+			t.Errorf("unexpected notification %+v", b)
 		}
 		return true
 	})
 }
 
-// reaches waits until more than so many messages are confirmed.
-func (p *publisher) reaches(t *testing.T, number int64) {
+// awaitConfirms waits until more than number messages are confirmed.
+func (p *publisher) awaitConfirms(t *testing.T, number int64) {
 	t.Helper()
 	p.await(t, fmt.Sprintf("%d confirms", number), func() bool { return p.confirmed.Load() > number })
 }
 
-// await waits for a condition as long as the publisher gets on, however slow the disk is.
+// await waits for a condition. It times out only when confirms stop, so a slow disk does not fail the
+// test.
 func (p *publisher) await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for last, since := int64(-1), time.Now(); !condition(); time.Sleep(time.Millisecond) {
@@ -95,7 +96,7 @@ func (p *publisher) await(t *testing.T, what string, condition func() bool) {
 			last, since = now, time.Now()
 		}
 		if time.Since(since) > node.Patience {
-			t.Fatalf("no confirm for %v, and not yet: %s", node.Patience, what)
+			t.Fatalf("no confirm for %v while waiting for: %s", node.Patience, what)
 		}
 	}
 }
@@ -127,7 +128,7 @@ func (p *publisher) run(number int64) {
 	}
 }
 
-// end stops the publisher once everything that it published is confirmed.
+// end stops the publisher, waits for its outstanding confirms, and returns the confirmed count.
 func (p *publisher) end() int64 {
 	close(p.stop)
 	<-p.ended
@@ -144,12 +145,12 @@ func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for end := time.Now().Add(node.Patience); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not after %v: %s", node.Patience, what)
+			t.Fatalf("timed out after %v waiting for: %s", node.Patience, what)
 		}
 	}
 }
 
-// consume takes the messages from one number to before another, in order, each once.
+// consume expects the messages numbered [from, to), in order and once each.
 func consume(t *testing.T, n *node.Node, from, to int64) {
 	t.Helper()
 	ch := n.Channel()
@@ -181,27 +182,26 @@ func consume(t *testing.T, n *node.Node, from, to int64) {
 	}
 }
 
-// TestAlarmBeforeTheDiskIsFull: publishers are told and held while there is space left, and
-// go on when what is there has been consumed.
+// TestAlarmBeforeTheDiskIsFull checks that publishers are blocked while there is still free space, and
+// resume once the messages have been consumed.
 func TestAlarmBeforeTheDiskIsFull(t *testing.T) {
 	disk := mount(t)
 	n := amqpd.StartAt(t, filepath.Join(disk, "data"), small("--disk-free-limit", "24MiB")...)
 	p := publish(t, n, 0)
-	p.hears(t, true)
+	p.awaitBlocked(t, true)
 	if left := free(t, disk); left == 0 || strings.Contains(n.Log(), "disk full") {
-		t.Errorf("%d octets are left", left)
+		t.Errorf("%d bytes are left", left)
 	}
 	held := p.confirmed.Load()
 	consume(t, n, 0, held)
-	p.hears(t, false)
-	p.reaches(t, held+2*window)
+	p.awaitBlocked(t, false)
+	p.awaitConfirms(t, held+2*window)
 	consume(t, n, held, p.end())
 	n.Stop()
 }
 
-// TestFullDisk fills the disk without an alarm before it. Nothing is confirmed while there is
-// no space, nothing is lost, and everything goes on when there is some again, by whatever
-// it came free.
+// TestFullDisk fills the disk with the disk alarm disabled. Nothing is confirmed while the disk is
+// full, nothing is lost, and publishing resumes however space is freed.
 func TestFullDisk(t *testing.T) { eachKind(t, fullDisk) }
 
 func fullDisk(t *testing.T, disk string) {
@@ -217,11 +217,11 @@ func fullDisk(t *testing.T, disk string) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	p.reaches(t, held+5*window)
+	p.awaitConfirms(t, held+5*window)
 	fill(t, disk, 0)
 	held = stalled(t, p)
 	consume(t, n, 0, held/2)
-	p.reaches(t, held+window)
+	p.awaitConfirms(t, held+window)
 
 	stalled(t, p)
 	n.Kill()
@@ -238,27 +238,26 @@ func fullDisk(t *testing.T, disk string) {
 	}
 }
 
-// TestSmallDisk fills a disk that has no space for many files of the usual size. The publisher, which
-// waits for confirms, hears that it is blocked, and that it is not after a purge. Then as much fits as
-// before.
+// TestSmallDisk fills a disk that holds only a few segments of the default size. The publisher, which
+// waits for confirms, is blocked, and is unblocked after a purge. The space can then be used again.
 func TestSmallDisk(t *testing.T) {
 	eachKind(t, func(t *testing.T, disk string) {
 		n := amqpd.StartAt(t, filepath.Join(disk, "data"), "--disk-free-limit", "0")
 		p := publish(t, n, 0)
-		p.hears(t, true)
+		p.awaitBlocked(t, true)
 		held := stalled(t, p)
 		if room := free(t, disk); held*bodySize < room {
-			t.Errorf("%d messages fit, and %d octets are free", held, room)
+			t.Errorf("%d messages fit, and %d bytes are free", held, room)
 		}
 		if _, err := n.Channel().QueuePurge(queueName, false); err != nil {
 			t.Fatal(err)
 		}
-		p.hears(t, false)
-		p.reaches(t, held*3/2)
+		p.awaitBlocked(t, false)
+		p.awaitConfirms(t, held*3/2)
 	})
 }
 
-// stalled waits until nothing is confirmed any more, and returns how many are.
+// stalled waits until confirms stop, and returns the confirmed count.
 func stalled(t *testing.T, p *publisher) int64 {
 	t.Helper()
 	last, since := int64(-1), time.Now()
@@ -286,7 +285,8 @@ func TestStopOnAFullDisk(t *testing.T) {
 	n.Stop()
 }
 
-// TestReadOnlyDisk: the node does not start, and says why in one sentence.
+// TestReadOnlyDisk checks that a node on a read-only disk refuses to start and gives the reason in one
+// line.
 func TestReadOnlyDisk(t *testing.T) {
 	disk := mount(t)
 	used := filepath.Join(disk, "used")
@@ -297,7 +297,7 @@ func TestReadOnlyDisk(t *testing.T) {
 		out, code := amqpd.Run(t, "--data-dir", data, "--amqp-listen", "127.0.0.1:0", "--http-listen", "", "--metrics-listen", "")
 		sentence := strings.TrimSpace(out)
 		if code != 2 || strings.Contains(sentence, "\n") || !strings.Contains(sentence, "cannot be written") || !strings.Contains(sentence, data) {
-			t.Errorf("exit code %d, it says:\n%s", code, out)
+			t.Errorf("exit code %d, output:\n%s", code, out)
 		}
 	}
 	remount(t, disk, "rw")
@@ -305,8 +305,8 @@ func TestReadOnlyDisk(t *testing.T) {
 	n.Stop()
 }
 
-// TestFullDiskIsConsumed fills a disk to its end and empties it by nothing but acknowledging, with
-// a kill on the full disk in between. The second time the log goes on in files that were used.
+// TestFullDiskIsConsumed fills a disk completely, kills the node, and frees the space by
+// acknowledgements alone. In the second round the message store reuses its files.
 func TestFullDiskIsConsumed(t *testing.T) {
 	eachKind(t, func(t *testing.T, disk string) {
 		n := amqpd.StartAt(t, filepath.Join(disk, "data"), small("--disk-free-limit", "0")...)
@@ -314,13 +314,13 @@ func TestFullDiskIsConsumed(t *testing.T) {
 		first := int64(0)
 		for range 2 {
 			p := publish(t, n, 0)
-			p.hears(t, true)
+			p.awaitBlocked(t, true)
 			held := stalled(t, p)
 			n.Kill()
 			<-p.ended
 			n.Restart()
 			consume(t, n, 0, held)
-			if _, err := n.Channel().QueuePurge(queueName, false); err != nil { // what was not confirmed
+			if _, err := n.Channel().QueuePurge(queueName, false); err != nil { // removes unconfirmed messages
 				t.Fatal(err)
 			}
 			if first = max(first, held); held < first*3/4 {

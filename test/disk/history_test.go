@@ -24,7 +24,7 @@ const (
 	auditFile = "history/audit.db"
 )
 
-// trail is an answer of GET /api/audit.
+// trail is the response to GET /api/audit.
 type trail struct {
 	Problem string
 	Records []json.RawMessage
@@ -38,7 +38,8 @@ func searchTrail(t *testing.T, n *node.Node, query string) (found trail) {
 	return found
 }
 
-// publishedOver is what the chart of a queue shows as published in the last ten minutes, and its current counter.
+// publishedOver returns the publishes that a queue's chart shows for the last ten minutes, and its
+// current publish counter.
 func publishedOver(t *testing.T, n *node.Node, queue string) (chart, counter int) {
 	t.Helper()
 	var q struct {
@@ -56,7 +57,7 @@ func publishedOver(t *testing.T, n *node.Node, queue string) (chart, counter int
 	return chart, q.Stats.Publish
 }
 
-// useQueues declares so many queues, named prefix-0 and so on, and leaves a message in each.
+// useQueues declares count queues, named prefix-0 and so on, and publishes a message to each.
 func useQueues(t *testing.T, n *node.Node, prefix string, count int) {
 	t.Helper()
 	names := make([]string, count)
@@ -76,8 +77,8 @@ func useQueues(t *testing.T, n *node.Node, prefix string, count int) {
 	}
 }
 
-// awaitSaved waits until a file of a running node has a pair for which is returns true.
-func awaitSaved(t *testing.T, path string, is func(key, value []byte) bool) {
+// awaitSaved waits until a running node's database file contains a key and value that match.
+func awaitSaved(t *testing.T, path string, match func(key, value []byte) bool) {
 	t.Helper()
 	copied := filepath.Join(t.TempDir(), "copy.db")
 	await(t, path+" is written", func() (found bool) {
@@ -85,7 +86,7 @@ func awaitSaved(t *testing.T, path string, is func(key, value []byte) bool) {
 		db := kv.New(copied, kv.Options{})
 		defer db.Close()
 		_ = os.WriteFile(copied, content, 0o600)
-		_ = db.Ascend(nil, func(key, value []byte) bool { found = is(key, value); return !found })
+		_ = db.Ascend(nil, func(key, value []byte) bool { found = match(key, value); return !found })
 		return found
 	})
 }
@@ -111,20 +112,21 @@ func TestHistorySurvivesKillAndEndsWithReset(t *testing.T) {
 	}
 	n.Stop()
 	n.Restart()
-	n.DeclareQueues([]string{"kept-0"}) // with the ID that it had before
+	n.DeclareQueues([]string{"kept-0"}) // gets the same ID as before
 	if chart, _ := publishedOver(t, n, "kept-0"); chart != 0 || len(searchTrail(t, n, "text=kept-0").Records) != 1 {
 		t.Errorf("history has outlived a reset: the chart shows %d messages", chart)
 	}
 }
 
-// boltHarms damage a file of bbolt in ways that disks, power cuts and copies of running nodes do.
-var boltHarms = []struct {
-	name string
-	harm func(p []byte, page int, rnd *rand.Rand) []byte
+// boltDamage lists ways in which disk errors, power cuts and copying a running node can damage a bbolt
+// file.
+var boltDamage = []struct {
+	name   string
+	damage func(p []byte, page int, rnd *rand.Rand) []byte
 }{
 	{"a page points to itself", func(p []byte, _ int, _ *rand.Rand) []byte {
 		for at := 2 * boltPage; at < len(p); at += boltPage {
-			if binary.NativeEndian.Uint16(p[at+8:]) == 1 { // a branch: its ID becomes that of its first child
+			if binary.NativeEndian.Uint16(p[at+8:]) == 1 { // a branch page: make it its own first child
 				copy(p[at+24:], p[at:at+8])
 			}
 		}
@@ -164,7 +166,8 @@ var boltHarms = []struct {
 
 var boltPage = os.Getpagesize()
 
-// TestDamagedHistory starts a node on HISTORY_FILES directories, each with one damaged file of history.
+// TestDamagedHistory starts a node on HISTORY_FILES data directories, each with one damaged history
+// file.
 func TestDamagedHistory(t *testing.T) {
 	t.Parallel()
 	const queues = 200
@@ -179,12 +182,12 @@ func TestDamagedHistory(t *testing.T) {
 
 	setAside, files := 0, node.Setting(t, "HISTORY_FILES", 6)
 	for seed := range files {
-		rnd, file, h := rand.New(rand.NewPCG(seed, 13)), []string{ratesFile, auditFile}[seed%2], boltHarms[seed/2%uint64(len(boltHarms))]
+		rnd, file, h := rand.New(rand.NewPCG(seed, 13)), []string{ratesFile, auditFile}[seed%2], boltDamage[seed/2%uint64(len(boltDamage))]
 		t.Run(fmt.Sprint(seed, " ", filepath.Base(file), " ", h.name), func(t *testing.T) {
 			data := (&stored{data: first.Data()}).copy(t).data
 			change(t, filepath.Join(data, file), func(p []byte) []byte {
-				p = p[:(len(bytes.TrimRight(p, "\x00"))+boltPage-1)/boltPage*boltPage] // the rest was never used
-				return h.harm(p, rnd.IntN(len(p)/boltPage)*boltPage, rnd)
+				p = p[:(len(bytes.TrimRight(p, "\x00"))+boltPage-1)/boltPage*boltPage] // drop the unused pages
+				return h.damage(p, rnd.IntN(len(p)/boltPage)*boltPage, rnd)
 			})
 			said, code := amqpd.Run(t, "check", "--data-dir", data)
 			n := amqpd.StartAt(t, data, small()...)
@@ -239,7 +242,8 @@ func TestHistoryThatCannotBeWritten(t *testing.T) {
 	n.Stop()
 }
 
-// History leaves the last space of a disk to the store, and catches up when there is more.
+// On a nearly full disk, history leaves the remaining space to the message store, and catches up when
+// space is freed.
 func TestHistoryOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := mount(t)
@@ -247,7 +251,7 @@ func TestHistoryOnAFullDisk(t *testing.T) {
 	useQueues(t, n, "before", 1)
 	filler := fill(t, disk, 4<<20)
 	useQueues(t, n, "during", 1)
-	await(t, "the trail tells of the full disk", func() bool { return strings.Contains(searchTrail(t, n, "").Problem, "MiB free") })
+	await(t, "the trail reports the full disk", func() bool { return strings.Contains(searchTrail(t, n, "").Problem, "MiB free") })
 	remove(t, filler)
 	n.Stop()
 	n.Restart()

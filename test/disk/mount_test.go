@@ -11,16 +11,15 @@ import (
 	"testing"
 )
 
-// kind is a kind of file system. What it guarantees to a file whose space was taken beforehand
-// differs: ext4, XFS and tmpfs have it, btrfs writes what changes to another place, and ext3
-// cannot take any beforehand.
-type kind struct {
+// fsKind is a type of file system. The types differ in what preallocation guarantees: ext4, XFS and
+// tmpfs reserve the space, btrfs copies on write, and ext3 cannot preallocate.
+type fsKind struct {
 	name string
-	size int64    // [bytes]
-	make []string // the command that makes one in a file; none: it is mounted as it is
+	size int64    // in bytes
+	make []string // the mkfs command; nil if none is needed
 }
 
-var kinds = []kind{
+var kinds = []fsKind{
 	{"ext4", 64 << 20, []string{"mkfs.ext4", "-q", "-F", "-m", "0"}},
 	{"ext3", 64 << 20, []string{"mkfs.ext3", "-q", "-F", "-m", "0"}},
 	{"xfs", 300 << 20, []string{"mkfs.xfs", "-q", "-f"}},
@@ -41,7 +40,7 @@ func eachKind(t *testing.T, f func(t *testing.T, dir string)) {
 	}
 }
 
-// mount makes an empty disk, of the first kind that can be mounted, and returns where.
+// mount mounts an empty disk of the first kind that is available, and returns the mount point.
 func mount(t *testing.T) string {
 	t.Helper()
 	var errs []error
@@ -56,8 +55,8 @@ func mount(t *testing.T) string {
 	return ""
 }
 
-// mount makes an empty disk, which needs the program that makes it, loop devices and root.
-func (k kind) mount(t *testing.T) (dir string, err error) {
+// mount creates and mounts an empty disk. It needs the mkfs program, loop devices and root.
+func (k fsKind) mount(t *testing.T) (dir string, err error) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), k.name)
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -88,7 +87,7 @@ func unmountLater(t *testing.T, dir string) {
 	})
 }
 
-// free is the space of a disk that is not taken [bytes].
+// free returns the available space of a disk, in bytes.
 func free(t *testing.T, dir string) int64 {
 	t.Helper()
 	var fs syscall.Statfs_t
@@ -98,7 +97,7 @@ func free(t *testing.T, dir string) int64 {
 	return int64(fs.Bavail) * fs.Frsize
 }
 
-// fill takes all but some of the space of a disk, with a file that it returns the name of.
+// fill creates a file that leaves only left bytes free on a disk, and returns its name.
 func fill(t *testing.T, dir string, left int64) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))
@@ -106,7 +105,7 @@ func fill(t *testing.T, dir string, left int64) string {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	for n := free(t, dir) - left; n > 0; n -= n/8 + 1 { // the system takes some of it for the file
+	for n := free(t, dir) - left; n > 0; n -= n/8 + 1 { // the file's metadata needs space too
 		err = syscall.Fallocate(int(f.Fd()), 0, 0, n)
 		if errors.Is(err, syscall.EOPNOTSUPP) {
 			_, err = f.Write(make([]byte, n))
@@ -121,7 +120,7 @@ func fill(t *testing.T, dir string, left int64) string {
 	return f.Name()
 }
 
-// remount changes a disk to ro or rw.
+// remount remounts a disk as "ro" or "rw".
 func remount(t *testing.T, dir, how string) {
 	t.Helper()
 	if out, err := exec.Command("mount", "-o", "remount,"+how, dir).CombinedOutput(); err != nil {

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// mirrorAll is the policy that the queues have between failures.
+// mirrorAll is the queues' default policy definition.
 const mirrorAll = `{"ha-mode":"all"}`
 
-func (s *siege) putPolicy(definition string) {
+func (s *faultCluster) putPolicy(definition string) {
 	s.t.Helper()
 	s.ask(http.MethodPut, "/api/policies/%2F/ha", `{"pattern":"^ha","definition":`+definition+`,"apply-to":"queues"}`)
 }
 
-// changePolicies gives the queues other numbers of copies, on other nodes, while messages come and go.
-func (s *siege) changePolicies(leader, other int) {
+// changePolicies changes the number and placement of replicas under load.
+func (s *faultCluster) changePolicies(leader, other int) {
 	s.t.Helper()
 	for _, p := range []struct {
 		definition string
-		copies     int
+		replicas   int
 	}{
 		{`{"ha-mode":"exactly","ha-params":2}`, 2},
 		{`{"max-length":100000000}`, 1},
@@ -27,42 +27,42 @@ func (s *siege) changePolicies(leader, other int) {
 		{mirrorAll, len(s.nodes)},
 	} {
 		s.putPolicy(p.definition)
-		s.whole(p.copies, s.queues()...)
+		s.awaitInSync(p.replicas, s.queues()...)
 	}
-	s.wholePipeline()
+	s.awaitPipelineInSync()
 }
 
-// comeAndGo has a fourth node join, lead a queue, and leave for good.
-func (s *siege) comeAndGo(_, _ int) {
+// joinAndLeave makes a fourth node join the cluster, lead a queue, and leave permanently.
+func (s *faultCluster) joinAndLeave(_, _ int) {
 	s.t.Helper()
 	s.guest.Restart()
 	s.nodes = append(s.nodes, s.guest)
 	name := s.guest.Name()
-	s.whole(len(s.nodes), s.queues()...)
+	s.awaitInSync(len(s.nodes), s.queues()...)
 	s.moveLead(s.load.queues[0], name)
 	s.ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"leave"}`)
-	s.whole(len(s.nodes)-1, s.queues()...)
+	s.awaitInSync(len(s.nodes)-1, s.queues()...)
 	s.nodes = s.nodes[:len(s.nodes)-1]
-	s.wholePipeline()
+	s.awaitPipelineInSync()
 	s.guest.Stop()
-	s.eventually("nobody forgets the node", func() bool {
-		_, err := request(s.t, s.nodes[0], http.MethodDelete, "/api/nodes/"+name, "", patience)
+	s.eventually("the node cannot be removed", func() bool {
+		_, err := request(s.t, s.nodes[0], http.MethodDelete, "/api/nodes/"+name, "", timeout)
 		return err == nil
 	})
 	s.wipe(len(s.nodes))
 	if list := s.ask(http.MethodGet, "/api/cluster", ""); strings.Contains(list, name) {
-		s.t.Errorf("the node is still there: %s", list)
+		s.t.Errorf("the node is still a member: %s", list)
 	}
 }
 
-// moveLead has a node in sync lead a queue.
-func (s *siege) moveLead(queue, to string) {
+// moveLead moves a queue's leadership to the node named to, retrying until it succeeds.
+func (s *faultCluster) moveLead(queue, to string) {
 	s.t.Helper()
 	s.eventually(to+" does not lead "+queue, func() bool {
 		if s.nodes[s.leaderOf(queue)].Name() == to {
 			return true
 		}
-		_, _ = request(s.t, s.nodes[0], http.MethodPost, "/api/queues/%2F/"+queue+"/actions", fmt.Sprintf(`{"action":"lead","node":%q}`, to), patience)
+		_, _ = request(s.t, s.nodes[0], http.MethodPost, "/api/queues/%2F/"+queue+"/actions", fmt.Sprintf(`{"action":"lead","node":%q}`, to), timeout)
 		return s.nodes[s.leaderOf(queue)].Name() == to
 	})
 }

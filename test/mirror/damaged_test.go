@@ -10,9 +10,9 @@ import (
 	"amqpd/test/town"
 )
 
-// A node whose copy is damaged leads the queue, and loses nothing: the others have it whole. When they
-// are gone the copy is whole, too.
-func TestDamagedCopy(t *testing.T) {
+// A node with a damaged replica can lead the queue without losing messages, because it repairs them
+// from the other replicas. The repair persists when the other nodes become unreachable.
+func TestDamagedReplica(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		w.Mirror()
 		first := w.Dial(0)
@@ -27,10 +27,10 @@ func TestDamagedCopy(t *testing.T) {
 			}
 		}
 		w.Stop(1)
-		harm(t, w.Dir(1))
+		corruptStore(t, w.Dir(1))
 		w.Open(1)
 		queue, _ := w.Brokers[0].Definitions().Queue("/", keptQueue)
-		w.Eventually("the damaged copy leads", func() bool {
+		w.Eventually("the damaged replica leads", func() bool {
 			_ = w.Brokers[0].MoveLead(broker.Actor{}, queue, town.Name(1))
 			_, leads := w.Brokers[1].Queue("/", keptQueue)
 			return leads
@@ -40,8 +40,8 @@ func TestDamagedCopy(t *testing.T) {
 			ch := w.Dial(1)
 			deliveries, err := ch.Consume(keptQueue, "", false, false, false, false, nil)
 			w.Must(err)
-			if whole, err := keptIn(deliveries); !whole || err != nil {
-				t.Fatalf("all is there: %t, %v", whole, err)
+			if complete, err := checkKept(deliveries); !complete || err != nil {
+				t.Fatalf("complete: %t, %v", complete, err)
 			}
 			w.Must(ch.Close())
 		}

@@ -15,11 +15,12 @@ import (
 	"amqpd/test/node"
 )
 
-// diskSize is that of a node's own disk. It has room for what is waiting while a node is away.
+// diskSize is the size of each node's disk. It has room for the backlog that builds up while a node is
+// down.
 const diskSize = 2 << 30
 
-// newDisk makes a file system for one node, so that it can be filled, and returns where it is. An error
-// says that this process may not.
+// newDisk mounts a separate file system for one node, so that the test can fill it, and returns the
+// mount point. It returns an error if the process lacks the privileges.
 func newDisk(t testing.TB) (dir string, err error) {
 	t.Helper()
 	image := filepath.Join(t.TempDir(), "disk")
@@ -36,7 +37,8 @@ func newDisk(t testing.TB) (dir string, err error) {
 		}
 	}
 	t.Cleanup(func() {
-		// A process that began meanwhile with mounts of its own may still have this one.
+		// Unmount lazily: a process started meanwhile in its own mount namespace may still hold this
+		// mount.
 		if out, err := exec.Command("umount", "--lazy", dir).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v: %s", err, out)
 		}
@@ -44,25 +46,25 @@ func newDisk(t testing.TB) (dir string, err error) {
 	return dir, nil
 }
 
-// wipe empties the data directory of a node that is down: it is another node then.
-func (s *siege) wipe(i int) {
+// wipe deletes the data directory of a stopped node, which gives the node a new identity.
+func (s *faultCluster) wipe(i int) {
 	s.t.Helper()
 	if err := os.RemoveAll(s.data[i]); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// restore makes a backup of a node and has all go on for a while. Then all are killed, and that node
-// starts from its backup.
-func (s *siege) restore(i, _ int) {
+// restore backs up node i and lets the load continue for a while. Then it kills all nodes and restarts
+// them, node i from its backup.
+func (s *faultCluster) restore(i, _ int) {
 	s.t.Helper()
 	backup := s.t.TempDir()
 	defer os.RemoveAll(backup)
 	s.nodes[i].Stop()
 	node.CopyData(s.t, s.data[i], backup)
 	s.nodes[i].Restart()
-	s.whole(len(s.nodes), s.queues()...)
-	for _, q := range s.load.queues { // so that the others would follow what it has
+	s.awaitInSync(len(s.nodes), s.queues()...)
+	for _, q := range s.load.queues { // make the restored node the leader, the worst case
 		s.ask(http.MethodPost, "/api/queues/%2F/"+q+"/actions", `{"action":"lead","node":"`+s.nodes[i].Name()+`"}`)
 		s.load.ledger.progress(q)
 	}
@@ -73,8 +75,9 @@ func (s *siege) restore(i, _ int) {
 	node.KillAll(s.nodes)
 }
 
-// harm flips bytes in the log of a node that is down: in messages that are waiting, and anywhere.
-func harm(t testing.TB, data string) {
+// corruptStore corrupts bytes in the message store of a stopped node, both in queued messages and at
+// random offsets.
+func corruptStore(t testing.TB, data string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(data, "log", "*.log"))
 	if err != nil || len(files) == 0 {
@@ -108,11 +111,11 @@ func harm(t testing.TB, data string) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d messages that are waiting are damaged, and more in %d files", waiting, len(files))
+	t.Logf("damaged %d queued messages, and random bytes in %d files", waiting, len(files))
 }
 
-// fill leaves no space on the disk of a node for a while.
-func (s *siege) fill(i int, last time.Duration) {
+// fill keeps the disk of node i full for the duration last.
+func (s *faultCluster) fill(i int, last time.Duration) {
 	s.t.Helper()
 	name := filepath.Join(filepath.Dir(s.data[i]), "full")
 	f, err := os.Create(name)

@@ -1,8 +1,13 @@
-// Package mirror holds queues with copies against failures of their nodes: real processes that are killed, stopped and
-// frozen under load, whose disks are wiped and filled, whose lines are cut, and that come and go, with a ledger of every
-// message.
+// Package mirror tests replicated queues against node failures. It runs real processes under load and
+// tracks every message in a ledger. Nodes are killed, stopped and frozen, their disks are wiped and
+// filled, their links are cut, and nodes join and leave.
 //
-// There are at least MIRROR_FAULTS failures and MIRROR_MESSAGES confirmed messages. MIRROR_SEED says which failures,
-// MIRROR_ONLY has all be of one name, MIRROR_POLICY is the definition of the queues' policy. With
-// MIRROR_BROKER=rabbitmq the nodes are RabbitMQ's, whose faults are counted.
+// Environment variables:
+//
+//	MIRROR_FAULTS    minimum number of failures
+//	MIRROR_MESSAGES  minimum number of confirmed messages
+//	MIRROR_SEED      seed for the choice of failures
+//	MIRROR_ONLY      inject only the failure of this name
+//	MIRROR_POLICY    definition of the queues' policy
+//	MIRROR_BROKER    "rabbitmq" runs RabbitMQ instead, and only counts its violations
 package mirror

@@ -9,35 +9,35 @@ import (
 	"amqpd/test/node"
 )
 
-// failure is something that happens to the node that leads a queue, and how it ends. Other is another
-// node.
+// failure is a fault that is injected at a queue's leader, and the way to repair it. The argument
+// other is the index of a second node.
 type failure struct {
-	name   string
-	strike func(s *siege, leader, other int)
-	heal   func(s *siege, leader int)
-	cuts   bool // it needs lines that can be cut
-	fills  bool // it needs disks that can be filled
-	stays  bool // the leader need not change
-	ours   bool // only amqpd has to bear it
-	whole  bool // it begins when all copies are there: a disk goes, or the copies themselves are changed
+	name      string
+	strike    func(s *faultCluster, leader, other int)
+	heal      func(s *faultCluster, leader int)
+	cuts      bool // needs network namespaces
+	fills     bool // needs a separate disk per node
+	stays     bool // the leader may stay the same
+	amqpdOnly bool // not run against RabbitMQ
+	needsSync bool // wait for all replicas to be in sync first
 }
 
-func (s *siege) restart(i int) { s.nodes[i].Restart() }
-func (s *siege) mend(int)      { s.network.Mend() }
-func (s *siege) rest(int)      {}
+func (s *faultCluster) restart(i int)    { s.nodes[i].Restart() }
+func (s *faultCluster) restoreLinks(int) { s.network.Mend() }
+func (s *faultCluster) noRepair(int)     {}
 
 var failures = []failure{
-	{name: "kill -9", strike: func(s *siege, leader, _ int) { s.nodes[leader].Kill() }, heal: (*siege).restart},
-	{name: "SIGTERM", strike: func(s *siege, leader, _ int) { s.nodes[leader].Stop() }, heal: (*siege).restart},
+	{name: "kill -9", strike: func(s *faultCluster, leader, _ int) { s.nodes[leader].Kill() }, heal: (*faultCluster).restart},
+	{name: "SIGTERM", strike: func(s *faultCluster, leader, _ int) { s.nodes[leader].Stop() }, heal: (*faultCluster).restart},
 	{
 		name:   "SIGSTOP",
-		strike: func(s *siege, leader, _ int) { _ = syscall.Kill(s.nodes[leader].Pid(), syscall.SIGSTOP) },
-		heal:   func(s *siege, leader int) { _ = syscall.Kill(s.nodes[leader].Pid(), syscall.SIGCONT) },
+		strike: func(s *faultCluster, leader, _ int) { _ = syscall.Kill(s.nodes[leader].Pid(), syscall.SIGSTOP) },
+		heal:   func(s *faultCluster, leader int) { _ = syscall.Kill(s.nodes[leader].Pid(), syscall.SIGCONT) },
 	},
-	{name: "cut off", strike: func(s *siege, leader, _ int) { s.network.CutOff(leader) }, heal: (*siege).mend, cuts: true},
+	{name: "cut off", strike: func(s *faultCluster, leader, _ int) { s.network.CutOff(leader) }, heal: (*faultCluster).restoreLinks, cuts: true},
 	{
 		name: "the cluster's leader is cut off",
-		strike: func(s *siege, _, _ int) {
+		strike: func(s *faultCluster, _, _ int) {
 			var cluster struct{ Leader string }
 			if err := json.Unmarshal([]byte(s.ask(http.MethodGet, "/api/cluster", "")), &cluster); err != nil {
 				s.t.Fatal(err)
@@ -46,51 +46,51 @@ var failures = []failure{
 				s.network.CutOff(i)
 			}
 		},
-		heal: (*siege).mend, cuts: true, stays: true, ours: true,
+		heal: (*faultCluster).restoreLinks, cuts: true, stays: true, amqpdOnly: true,
 	},
 	{
 		name: "cut off from one mirror",
-		strike: func(s *siege, leader, other int) {
+		strike: func(s *faultCluster, leader, other int) {
 			s.network.Cut(leader, other)
 			s.network.Cut(other, leader)
 		},
-		heal: (*siege).mend, cuts: true, stays: true,
+		heal: (*faultCluster).restoreLinks, cuts: true, stays: true,
 	},
 	{
-		name:   "not heard by one mirror",
-		strike: func(s *siege, leader, other int) { s.network.Cut(leader, other) },
-		heal:   (*siege).mend, cuts: true, stays: true,
+		name:   "one-way loss to one mirror",
+		strike: func(s *faultCluster, leader, other int) { s.network.Cut(leader, other) },
+		heal:   (*faultCluster).restoreLinks, cuts: true, stays: true,
 	},
 	{
-		name: "nobody hears the next one",
-		strike: func(s *siege, _, _ int) {
+		name: "one-way loss around the ring",
+		strike: func(s *faultCluster, _, _ int) {
 			for i := range s.nodes {
 				s.network.Cut(i, (i+1)%len(s.nodes))
 			}
 			time.Sleep(3 * time.Second)
 			s.network.Mend()
 		},
-		heal: (*siege).rest, cuts: true, stays: true,
+		heal: (*faultCluster).noRepair, cuts: true, stays: true,
 	},
-	{name: "kill -9 of all", strike: func(s *siege, _, _ int) { node.KillAll(s.nodes) }, heal: (*siege).rest, stays: true},
+	{name: "kill -9 of all", strike: func(s *faultCluster, _, _ int) { node.KillAll(s.nodes) }, heal: (*faultCluster).noRepair, stays: true},
 	{
-		name:   "its disk is wiped",
-		strike: func(s *siege, leader, _ int) { s.nodes[leader].Kill() },
-		heal:   func(s *siege, leader int) { s.wipe(leader); s.nodes[leader].Restart() },
-		whole:  true, ours: true,
+		name:      "its disk is wiped",
+		strike:    func(s *faultCluster, leader, _ int) { s.nodes[leader].Kill() },
+		heal:      func(s *faultCluster, leader int) { s.wipe(leader); s.nodes[leader].Restart() },
+		needsSync: true, amqpdOnly: true,
 	},
 	{
-		name:   "its files are damaged",
-		strike: func(s *siege, leader, _ int) { s.nodes[leader].Stop() },
-		heal:   func(s *siege, leader int) { harm(s.t, s.data[leader]); s.nodes[leader].Restart() },
-		whole:  true, ours: true,
+		name:      "its files are damaged",
+		strike:    func(s *faultCluster, leader, _ int) { s.nodes[leader].Stop() },
+		heal:      func(s *faultCluster, leader int) { corruptStore(s.t, s.data[leader]); s.nodes[leader].Restart() },
+		needsSync: true, amqpdOnly: true,
 	},
-	{name: "kill -9 of all, and it is restored from a backup", strike: (*siege).restore, heal: (*siege).rest, stays: true, whole: true, ours: true},
+	{name: "kill -9 of all, and it is restored from a backup", strike: (*faultCluster).restore, heal: (*faultCluster).noRepair, stays: true, needsSync: true, amqpdOnly: true},
 	{
 		name:   "its disk is full for 5 s",
-		strike: func(s *siege, leader, _ int) { s.fill(leader, 5*time.Second) },
-		heal:   (*siege).rest, fills: true, stays: true, whole: true, ours: true,
+		strike: func(s *faultCluster, leader, _ int) { s.fill(leader, 5*time.Second) },
+		heal:   (*faultCluster).noRepair, fills: true, stays: true, needsSync: true, amqpdOnly: true,
 	},
-	{name: "another policy, four times", strike: (*siege).changePolicies, heal: (*siege).rest, stays: true, whole: true, ours: true},
-	{name: "a node comes, leads and leaves", strike: (*siege).comeAndGo, heal: (*siege).rest, stays: true, whole: true, ours: true},
+	{name: "four policy changes", strike: (*faultCluster).changePolicies, heal: (*faultCluster).noRepair, stays: true, needsSync: true, amqpdOnly: true},
+	{name: "a node joins, leads and leaves", strike: (*faultCluster).joinAndLeave, heal: (*faultCluster).noRepair, stays: true, needsSync: true, amqpdOnly: true},
 }

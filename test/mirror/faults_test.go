@@ -19,74 +19,77 @@ var amqpd *node.Binary
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 const (
-	// fewFaults is how many a test run has without MIRROR_FAULTS.
-	fewFaults = 3
-	// patience is how long everything may take to come that is there.
-	patience = 2 * time.Minute
+	// defaultFaults is the number of failures if MIRROR_FAULTS is not set.
+	defaultFaults = 3
+	// timeout is the longest wait for any expected event.
+	timeout = 2 * time.Minute
 )
 
-// siege is a cluster under load whose nodes, disks and lines fail.
-type siege struct {
+// faultCluster is a cluster under load in which the test makes nodes, disks and links fail.
+type faultCluster struct {
 	t       *testing.T
 	nodes   []server
-	guest   server        // joins sometimes; nil: none does
-	data    []string      // where the nodes have their data, the guest's last
-	disks   bool          // each is on a disk of its own
-	network *node.Network // nil: its lines cannot be cut
+	guest   server        // a fourth node that joins temporarily; may be nil
+	data    []string      // data directory of each node, the guest's last
+	disks   bool          // each node has its own disk
+	network *node.Network // nil if links cannot be cut
 	load    *load
-	// rabbits: it is RabbitMQ's, whose faults are counted and no errors.
-	rabbits bool
+	// isRabbitMQ is set if the nodes run RabbitMQ. Violations are then counted instead of failing the
+	// test.
+	isRabbitMQ bool
 }
 
-// TestFaults: no confirmed message is lost while the nodes that lead queues fail, none comes twice
-// without the mark, and none that nobody sent. After each failure all copies are equal.
+// TestFaults makes queue leaders fail under load. No confirmed message may be lost, none may be
+// delivered twice without the redelivered flag, and none may be invented. After a failure all replicas
+// must be equal.
 func TestFaults(t *testing.T) {
 	seed := node.Setting(t, "MIRROR_SEED", uint64(time.Now().UnixNano()))
-	faults := int(node.Setting(t, "MIRROR_FAULTS", fewFaults))
+	faults := int(node.Setting(t, "MIRROR_FAULTS", defaultFaults))
 	messages := int(node.Setting(t, "MIRROR_MESSAGES", 0))
 	t.Logf("MIRROR_SEED=%d MIRROR_FAULTS=%d MIRROR_MESSAGES=%d", seed, faults, messages)
 	random := rand.New(rand.NewPCG(seed, 0))
-	s := newSiege(t)
+	s := newFaultCluster(t)
 	s.load.start(t.Context())
 	for _, q := range s.load.queues {
 		s.load.consumer(q, false, s.load.record)
 	}
-	if !s.rabbits { // whose dead letters are not said to be safe
+	if !s.isRabbitMQ { // RabbitMQ does not guarantee safe dead-lettering here
 		pipeline := s.startPipeline(t.Context())
 		defer func() {
 			pipeline.stop()
 			pipeline.ledger.close()
-			t.Logf("%d confirmed messages went through dead letters and transactions", pipeline.ledger.answers())
+			t.Logf("%d confirmed messages went through dead-lettering and transactions", pipeline.ledger.confirmedCount())
 		}()
 	}
-	var figures figures
+	var stats failoverStats
 	defer func() {
 		s.load.stop()
 		s.load.ledger.close()
-		t.Logf("%v\n%v", s.load.ledger, &figures)
+		t.Logf("%v\n%v", s.load.ledger, &stats)
 		s.logMissing()
 	}()
-	for i := 1; i <= faults || s.load.ledger.answers() < messages; i++ {
+	for i := 1; i <= faults || s.load.ledger.confirmedCount() < messages; i++ {
 		q := s.load.queues[random.IntN(len(s.load.queues))]
 		f := s.choose(random)
-		s.suffer(i, f, q, 1+random.IntN(2), &figures)
-		if !s.rabbits && random.IntN(4) > 0 { // else the next one strikes at once
-			s.equal()
+		s.inject(i, f, q, 1+random.IntN(2), &stats)
+		if !s.isRabbitMQ && random.IntN(4) > 0 { // otherwise the next failure follows immediately
+			s.compareReplicas()
 		}
 		if t.Failed() {
 			return
 		}
 	}
-	if s.rabbits {
-		t.Logf("%d of %d messages that nobody took are there", s.left(), kept)
+	if s.isRabbitMQ {
+		t.Logf("%d of %d unconsumed messages remain", s.keptLeft(), kept)
 	}
-	if len(figures.moved) == 0 && faults >= len(failures) {
-		t.Error("no fault has changed a leader: the run counts for nothing")
+	if len(stats.moved) == 0 && faults >= len(failures) {
+		t.Error("no fault has changed a leader: the run proves nothing")
 	}
 }
 
-// logMissing tells lost messages from undelivered ones. It asks every node, since a cluster may have split.
-func (s *siege) logMissing() {
+// logMissing logs queue lengths, to distinguish lost messages from undelivered ones. It asks every
+// node, because the cluster may have split.
+func (s *faultCluster) logMissing() {
 	for _, q := range s.load.queues {
 		missing := s.load.ledger.missing(q)
 		if missing == 0 {
@@ -102,36 +105,37 @@ func (s *siege) logMissing() {
 	}
 }
 
-// newSiege starts the cluster and makes its queues.
-func newSiege(t *testing.T) *siege {
+// newFaultCluster starts the cluster and declares its queues.
+func newFaultCluster(t *testing.T) *faultCluster {
 	t.Helper()
-	s := &siege{t: t, rabbits: os.Getenv("MIRROR_BROKER") == "rabbitmq"}
+	s := &faultCluster{t: t, isRabbitMQ: os.Getenv("MIRROR_BROKER") == "rabbitmq"}
 	hosts := node.Loopback(4)
 	network, err := node.NewNetwork(t, 4)
 	switch {
 	case err == nil:
 		s.network, hosts = network, network.Hosts
-	case s.rabbits:
+	case s.isRabbitMQ:
 		t.Skipf("RabbitMQ's nodes need hosts of their own: %v", err)
 	default:
-		t.Logf("no lines are cut: %v", err)
+		t.Logf("no links will be cut: %v", err)
 	}
-	if s.rabbits {
+	if s.isRabbitMQ {
 		s.nodes = newRabbits(t, hosts[:3])
 	} else {
 		s.start(hosts)
 	}
-	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.rabbits), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
+	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.isRabbitMQ), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
 	s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
 	for i, q := range s.queues() {
 		s.ask(http.MethodPut, "/api/queues/%2F/"+q, `{"durable":true,"node":"`+s.nodes[i%len(s.nodes)].Name()+`"}`)
 	}
-	s.keep()
+	s.fillKept()
 	return s
 }
 
-// start starts amqpd's nodes, on disks of their own if that can be. The one on the last host waits.
-func (s *siege) start(hosts []node.Host) {
+// start starts the amqpd nodes, each on its own disk if possible. The node on the last host is the
+// guest and is not started yet.
+func (s *faultCluster) start(hosts []node.Host) {
 	t := s.t
 	t.Helper()
 	s.disks = true
@@ -145,7 +149,7 @@ func (s *siege) start(hosts []node.Host) {
 			dir, s.disks = t.TempDir(), false
 		}
 		s.data = append(s.data, filepath.Join(dir, "data"))
-		n := ours{c.Add(s.data[i], "--cluster-expect", "3"), "amqpd@n" + strconv.Itoa(i+1)}
+		n := amqpdServer{c.Add(s.data[i], "--cluster-expect", "3"), "amqpd@n" + strconv.Itoa(i+1)}
 		if i == len(hosts)-1 {
 			s.guest = n
 			break
@@ -156,35 +160,36 @@ func (s *siege) start(hosts []node.Host) {
 	for _, n := range s.nodes {
 		n.AwaitReady()
 	}
-	s.eventually("not all nodes vote", func() bool { // before, one failure may be too many
+	s.eventually("not all nodes vote", func() bool { // until then, one failure can cost the quorum
 		return strings.Count(s.ask(http.MethodGet, "/api/cluster", ""), `"voter":true`) == len(s.nodes)
 	})
 }
 
-// queues are all there are.
-func (s *siege) queues() []string {
+// queues returns the queues of the load and keptQueue.
+func (s *faultCluster) queues() []string {
 	return append(s.load.queues[:len(s.load.queues):len(s.load.queues)], keptQueue)
 }
 
-// choose takes a failure that can happen here.
-func (s *siege) choose(random *rand.Rand) *failure {
+// choose picks a random failure that this environment supports.
+func (s *faultCluster) choose(random *rand.Rand) *failure {
 	for {
 		f := &failures[random.IntN(len(failures))]
 		if only := os.Getenv("MIRROR_ONLY"); only != "" && f.name != only {
 			continue
 		}
-		if (!f.cuts || s.network != nil) && (!f.fills || s.disks) && (!f.ours || !s.rabbits) {
+		if (!f.cuts || s.network != nil) && (!f.fills || s.disks) && (!f.amqpdOnly || !s.isRabbitMQ) {
 			return f
 		}
 	}
 }
 
-// suffer has the leader of a queue fail, and waits until all queues are served again.
-func (s *siege) suffer(number int, f *failure, queue string, other int, figures *figures) {
+// inject applies a failure to a queue's leader, repairs it, and waits until all queues confirm
+// messages again.
+func (s *faultCluster) inject(number int, f *failure, queue string, other int, stats *failoverStats) {
 	s.t.Helper()
-	if f.whole {
-		s.whole(len(s.nodes), s.queues()...)
-		s.wholePipeline()
+	if f.needsSync {
+		s.awaitInSync(len(s.nodes), s.queues()...)
+		s.awaitPipelineInSync()
 	}
 	ledger, leader := s.load.ledger, s.leaderOf(queue)
 	began := time.Now()
@@ -194,25 +199,25 @@ func (s *siege) suffer(number int, f *failure, queue string, other int, figures 
 	now := leader
 	if answered {
 		now = s.leaderOf(queue)
-	} else if !s.rabbits {
-		s.t.Fatalf("n%d %s: publishers to %s are not answered any more: %v", leader+1, f.name, queue, ledger)
+	} else if !s.isRabbitMQ {
+		s.t.Fatalf("n%d %s: publishers to %s get no confirms: %v", leader+1, f.name, queue, ledger)
 	}
-	figures.add(f.name, took, now != leader)
+	stats.add(f.name, took, now != leader)
 	f.heal(s, leader)
 	s.t.Logf("%d: n%d %s, then n%d leads %s; confirms came after %v; %v", number, leader+1, f.name, now+1, queue, took.Round(time.Millisecond), ledger)
-	if now == leader && !f.stays && !s.rabbits {
-		s.t.Error("the queue has the leader that it had")
+	if now == leader && !f.stays && !s.isRabbitMQ {
+		s.t.Error("the queue's leader did not change")
 	}
 	for _, q := range s.load.queues {
 		if ledger.progress(q) {
 			continue
 		}
-		if s.rabbits {
-			s.t.Logf("%s does not come back by itself: all nodes are started again", q)
+		if s.isRabbitMQ {
+			s.t.Logf("%s did not recover: restarting all nodes", q)
 			node.KillAll(s.nodes)
 		}
-		if !s.rabbits || !ledger.progress(q) {
-			s.t.Fatalf("publishers to %s are not answered any more, though all is mended: %v", q, ledger)
+		if !s.isRabbitMQ || !ledger.progress(q) {
+			s.t.Fatalf("publishers to %s get no confirms after the repair: %v", q, ledger)
 		}
 	}
 }

@@ -7,11 +7,12 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Messages that nobody takes lie in a queue of their own, so that each copy can be looked at.
+// keptQueue holds a fixed set of messages that are never acknowledged, so that the test can compare
+// its replicas.
 const (
 	keptQueue = "ha.kept"
 	kept      = 1000
-	keptSize  = 1 << 10 // [bytes]
+	keptSize  = 1 << 10 // in bytes
 	keptMark  = "kept message "
 )
 
@@ -20,8 +21,8 @@ func keptBody(i int) string {
 	return text + strings.Repeat("x", keptSize-len(text))
 }
 
-// keep publishes them.
-func (s *siege) keep() {
+// fillKept publishes the messages of keptQueue.
+func (s *faultCluster) fillKept() {
 	s.t.Helper()
 	c := s.load.dial(s.t.Context())
 	defer c.Close()
@@ -40,18 +41,20 @@ func (s *siege) keep() {
 	}
 }
 
-// equal has each node lead the queue in its turn, which must have the same messages every time.
-func (s *siege) equal() {
+// compareReplicas makes each node in turn the leader of keptQueue, and checks that it has all
+// messages.
+func (s *faultCluster) compareReplicas() {
 	s.t.Helper()
-	s.whole(len(s.nodes), keptQueue)
+	s.awaitInSync(len(s.nodes), keptQueue)
 	for _, n := range s.nodes {
 		s.moveLead(keptQueue, n.Name())
-		s.eventually("nobody can look at "+keptQueue, func() bool { return s.look(n.Name()) })
+		s.eventually("cannot consume from "+keptQueue, func() bool { return s.checkReplica(n.Name()) })
 	}
 }
 
-// look holds the messages of the queue against those that were published; false: its connection was lost.
-func (s *siege) look(leader string) bool {
+// checkReplica compares the messages in keptQueue with those published. It returns false if the
+// connection was lost.
+func (s *faultCluster) checkReplica(leader string) bool {
 	c := s.load.dial(s.t.Context())
 	defer c.Close()
 	ch, err := c.Channel()
@@ -62,16 +65,17 @@ func (s *siege) look(leader string) bool {
 	if err != nil {
 		return false
 	}
-	there, err := keptIn(deliveries)
+	complete, err := checkKept(deliveries)
 	if err != nil {
-		s.t.Errorf("the copy of %s: %v", leader, err)
+		s.t.Errorf("the replica on %s: %v", leader, err)
 	}
-	return there
+	return complete
 }
 
-// keptIn holds what comes against what was published: each message comes once, and those without the
-// mark in their order. What is damaged may come later, marked. whole is false if the deliveries end.
-func keptIn(deliveries <-chan amqp.Delivery) (whole bool, err error) {
+// checkKept checks that each message of keptQueue is delivered once, and that those without the
+// redelivered flag are in order. A damaged message may arrive later, with the flag. complete is false
+// if the deliveries end early.
+func checkKept(deliveries <-chan amqp.Delivery) (complete bool, err error) {
 	seen, last := map[string]bool{}, -1
 	for range kept {
 		d, ok := receive(deliveries)
@@ -81,13 +85,13 @@ func keptIn(deliveries <-chan amqp.Delivery) (whole bool, err error) {
 		i := -1
 		_, _ = fmt.Sscanf(string(d.Body), keptMark+"%d ", &i)
 		if i < 0 || i >= kept || string(d.Body) != keptBody(i) || seen[string(d.Body)] {
-			return true, fmt.Errorf("%.30q comes, behind %d others", d.Body, len(seen))
+			return true, fmt.Errorf("unexpected message %.30q after %d others", d.Body, len(seen))
 		}
 		if seen[string(d.Body)] = true; d.Redelivered {
 			continue
 		}
 		if i < last {
-			return true, fmt.Errorf("message %d comes behind %d, without the mark", i, last)
+			return true, fmt.Errorf("message %d arrived after %d without the redelivered flag", i, last)
 		}
 		last = i
 	}

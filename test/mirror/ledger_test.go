@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// ledger knows every message: whether its publisher was told that it is safe, and who got it.
+// ledger records, for every message, whether it was confirmed and whether it was delivered.
 type ledger struct {
 	t testing.TB
 
 	mu        sync.Mutex
-	messages  map[string]*message // guarded by mu: by ID
-	last      map[string]int      // guarded by mu: number of a publisher's latest message that came without a mark
+	messages  map[string]*message // guarded by mu; by ID
+	last      map[string]int      // guarded by mu; by publisher, the last number delivered without the redelivered flag
 	confirmed int                 // guarded by mu
-	safe      map[string]int      // guarded by mu: how many were confirmed, by queue
-	refused   int                 // guarded by mu
-	repeated  int                 // guarded by mu: deliveries with the mark
-	open      map[string]int      // guarded by mu: messages that are confirmed, and nobody has got yet, by queue
-	faults    map[string]int      // guarded by mu: how many there were, by kind
-	tolerant  bool                // faults are no errors
+	safe      map[string]int      // guarded by mu; confirmed messages by queue
+	nacked    int                 // guarded by mu
+	repeated  int                 // guarded by mu; deliveries with the redelivered flag
+	open      map[string]int      // guarded by mu; confirmed but undelivered messages by queue
+	faults    map[string]int      // guarded by mu; violations by kind
+	tolerant  bool                // log violations instead of failing the test
 }
 
 type message struct {
 	confirmed, delivered bool
-	unmarked             bool // it has come without the mark
+	deliveredFresh       bool // was delivered without the redelivered flag
 }
 
 func newLedger(t testing.TB, tolerant bool) *ledger {
@@ -39,19 +39,19 @@ func newLedger(t testing.TB, tolerant bool) *ledger {
 	}
 }
 
-// sent notes a message that is about to be published.
+// sent records a message that is about to be published.
 func (l *ledger) sent(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.messages[id] = &message{}
 }
 
-// answered notes what the publisher of a message was told.
+// answered records the ack or nack of a publish.
 func (l *ledger) answered(id string, ack bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !ack {
-		l.refused++
+		l.nacked++
 		return
 	}
 	m := l.messages[id]
@@ -63,10 +63,10 @@ func (l *ledger) answered(id string, ack bool) {
 	l.safe[queueOf(id)]++
 }
 
-// queueOf is the queue that a message was published to.
+// queueOf returns the queue that a message was published to.
 func queueOf(id string) string { return id[:strings.LastIndexByte(id, '.')] }
 
-// got notes a delivery.
+// got records a delivery.
 func (l *ledger) got(id string, redelivered bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,14 +77,14 @@ func (l *ledger) got(id string, redelivered bool) {
 		return
 	case redelivered:
 		l.repeated++
-	case m.unmarked:
-		l.fault("twice without the mark", id)
+	case m.deliveredFresh:
+		l.fault("twice without the redelivered flag", id)
 	default:
-		m.unmarked = true
+		m.deliveredFresh = true
 		publisher, number, _ := strings.Cut(id, "/")
 		n, _ := strconv.Atoi(number)
 		if last, has := l.last[publisher]; has && last > n {
-			l.fault("out of order", fmt.Sprintf("%s after number %d; came before, marked: %t", id, last, m.delivered))
+			l.fault("out of order", fmt.Sprintf("%s after number %d; redelivered earlier: %t", id, last, m.delivered))
 		}
 		l.last[publisher] = n
 	}
@@ -94,7 +94,7 @@ func (l *ledger) got(id string, redelivered bool) {
 	m.delivered = true
 }
 
-// fault counts what is wrong, and reports the first ones of a kind. REQUIRES mu.
+// fault counts a violation, and reports the first five of each kind. The caller holds mu.
 func (l *ledger) fault(kind, which string) {
 	l.faults[kind]++
 	switch {
@@ -106,7 +106,7 @@ func (l *ledger) fault(kind, which string) {
 	}
 }
 
-// missing counts the confirmed messages of queues that nobody has got yet.
+// missing counts the messages of queues that are confirmed but not yet delivered.
 func (l *ledger) missing(queues ...string) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,14 +116,14 @@ func (l *ledger) missing(queues ...string) (n int) {
 	return n
 }
 
-// answers counts the messages that were confirmed.
-func (l *ledger) answers() int {
+// confirmedCount returns the number of confirmed messages.
+func (l *ledger) confirmedCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.confirmed
 }
 
-// progress waits until the publishers of a queue are answered again; false: they are not.
+// progress waits until a queue confirms new publishes, and returns false on timeout.
 func (l *ledger) progress(queue string) bool {
 	l.t.Helper()
 	confirmed := func() int {
@@ -132,15 +132,15 @@ func (l *ledger) progress(queue string) bool {
 		return l.safe[queue]
 	}
 	was := confirmed()
-	for began := time.Now(); confirmed() <= was+4*window; time.Sleep(5 * time.Millisecond) { // more than was on its way
-		if time.Since(began) > patience {
+	for began := time.Now(); confirmed() <= was+4*window; time.Sleep(5 * time.Millisecond) { // more than can have been in flight
+		if time.Since(began) > timeout {
 			return false
 		}
 	}
 	return true
 }
 
-// close reports the confirmed messages that nobody got.
+// close reports the confirmed messages that were never delivered.
 func (l *ledger) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,7 +154,7 @@ func (l *ledger) close() {
 func (l *ledger) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	text := fmt.Sprintf("%d messages, %d confirmed, %d refused, %d deliveries with the mark", len(l.messages), l.confirmed, l.refused, l.repeated)
+	text := fmt.Sprintf("%d messages, %d confirmed, %d nacked, %d redelivered", len(l.messages), l.confirmed, l.nacked, l.repeated)
 	for _, kind := range slices.Sorted(maps.Keys(l.faults)) {
 		text += fmt.Sprintf(", %d %s", l.faults[kind], kind)
 	}

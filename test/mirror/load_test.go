@@ -10,24 +10,24 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// load are clients of a cluster, which go to another node when theirs is gone.
+// load is a set of clients that reconnect to another node when their node fails.
 type load struct {
 	nodes  []server
 	ledger *ledger
 	queues []string
-	// backlog is how many confirmed messages of a queue may wait for its consumer, before publishers slow down.
-	// They never stop: lost messages would keep them waiting for ever.
+	// backlog is the number of confirmed, undelivered messages per queue above which publishers slow
+	// down. They never stop, because lost messages would then block them forever.
 	backlog int
 
-	stopped context.Context // of publishers
-	ended   context.Context // of consumers
+	stopped context.Context // cancelled to stop the publishers
+	ended   context.Context // cancelled to stop the consumers
 	finish  context.CancelFunc
 	end     context.CancelFunc
 	work    sync.WaitGroup // publishers
 	readers sync.WaitGroup // consumers
 }
 
-// start has two publishers work on each queue.
+// start starts two publishers for each queue.
 func (l *load) start(ctx context.Context) {
 	l.stopped, l.finish = context.WithCancel(ctx)
 	l.ended, l.end = context.WithCancel(ctx)
@@ -38,12 +38,12 @@ func (l *load) start(ctx context.Context) {
 	}
 }
 
-// stop ends the publishers, and the consumers when everything that was confirmed has come.
+// stop stops the publishers, and then the consumers once all confirmed messages have been delivered.
 func (l *load) stop() {
 	l.finish()
 	l.work.Wait()
 	least := l.ledger.missing(l.queues...)
-	for began := time.Now(); l.ended.Err() == nil && least > 0 && time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
+	for began := time.Now(); l.ended.Err() == nil && least > 0 && time.Since(began) < timeout; time.Sleep(50 * time.Millisecond) {
 		if now := l.ledger.missing(l.queues...); now < least {
 			least, began = now, time.Now()
 		}
@@ -52,10 +52,10 @@ func (l *load) stop() {
 	l.readers.Wait()
 }
 
-// window is how many messages a publisher has published and has no answer for.
+// window is the maximum number of unconfirmed messages per publisher.
 const window = 100
 
-// dial connects to some node that takes clients.
+// dial connects to a random node, retrying until the context ends.
 func (l *load) dial(until context.Context) *amqp.Connection {
 	for until.Err() == nil {
 		at, _ := l.nodes[rand.IntN(len(l.nodes))].Addresses()
@@ -63,17 +63,18 @@ func (l *load) dial(until context.Context) *amqp.Connection {
 		if err == nil {
 			return c
 		}
-		time.Sleep(50 * time.Millisecond) // nobody tells when a node is back
+		time.Sleep(50 * time.Millisecond) // poll until a node is back
 	}
 	return nil
 }
 
-// publisher publishes to a queue until the load stops. Each connection has a name of its own,
-// since there is no order among them: what a frozen node has read comes when it goes on.
+// publisher publishes to a queue until the load stops. Each connection gets its own name, because
+// order is not guaranteed across connections: a frozen node processes what it had read when it
+// resumes.
 func (l *load) publisher(queue, name string) {
-	for life := 0; l.stopped.Err() == nil; life++ {
+	for attempt := 0; l.stopped.Err() == nil; attempt++ {
 		if c := l.dial(l.stopped); c != nil {
-			l.publish(c, queue, fmt.Sprint(name, "@", life))
+			l.publish(c, queue, fmt.Sprint(name, "@", attempt))
 			_ = c.Close()
 		}
 	}
@@ -114,8 +115,8 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 	}
 }
 
-// receive waits for an answer; false: the connection is lost, or the node is alone and cannot
-// answer for its queues.
+// receive waits up to 10 s for a value. ok is false if the connection is lost or the node is isolated
+// and cannot answer.
 func receive[T any](answers <-chan T) (a T, ok bool) {
 	late := time.NewTimer(10 * time.Second)
 	defer late.Stop()
@@ -126,17 +127,17 @@ func receive[T any](answers <-chan T) (a T, ok bool) {
 	return a, ok
 }
 
-// work is what a consumer does with a delivery. An error ends its connection.
-type work func(*amqp.Channel, amqp.Delivery) error
+// handler processes a delivery. An error closes the consumer's connection.
+type handler func(*amqp.Channel, amqp.Delivery) error
 
-// record is the work of the plain load.
+// record is the handler of the plain load: it records and acknowledges a delivery.
 func (l *load) record(_ *amqp.Channel, d amqp.Delivery) error {
 	l.ledger.got(string(d.Body), d.Redelivered)
 	return d.Ack(false)
 }
 
-// consumer starts to take what comes from a queue until the load ends, with tx in transactions.
-func (l *load) consumer(queue string, tx bool, do work) {
+// consumer starts a consumer that runs until the load ends. If tx is set, it uses transactions.
+func (l *load) consumer(queue string, tx bool, do handler) {
 	l.readers.Go(func() {
 		for c := l.dial(l.ended); c != nil; c = l.dial(l.ended) {
 			l.consume(c, queue, tx, do)
@@ -145,7 +146,7 @@ func (l *load) consumer(queue string, tx bool, do work) {
 	})
 }
 
-func (l *load) consume(c *amqp.Connection, queue string, tx bool, do work) {
+func (l *load) consume(c *amqp.Connection, queue string, tx bool, do handler) {
 	ch, err := c.Channel()
 	if err != nil || ch.Qos(200, 0, false) != nil || tx && ch.Tx() != nil {
 		return
@@ -154,7 +155,7 @@ func (l *load) consume(c *amqp.Connection, queue string, tx bool, do work) {
 	if err != nil {
 		return
 	}
-	var commit <-chan time.Time // nil: no transaction is open
+	var commit <-chan time.Time // nil if no transaction is open
 	for {
 		select {
 		case <-commit:

@@ -13,13 +13,13 @@ import (
 	"amqpd/test/node"
 )
 
-// TestMoves: clients of all nodes use every method on their queues, and get the right answers, while policies send
-// copies and leads round the cluster.
+// TestMoves checks that clients on all nodes get correct replies to every queue method while replicas
+// and leaders move around the cluster.
 func TestMoves(t *testing.T) {
-	s := &siege{t: t}
+	s := &faultCluster{t: t}
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	for i, n := range nodes {
-		s.nodes = append(s.nodes, ours{n, fmt.Sprint("amqpd@n", i+1)})
+		s.nodes = append(s.nodes, amqpdServer{n, fmt.Sprint("amqpd@n", i+1)})
 	}
 	s.putPolicy(mirrorAll)
 	var rounds atomic.Int64
@@ -44,7 +44,7 @@ func TestMoves(t *testing.T) {
 			}
 		})
 	}
-	for i := 0; i < int(node.Setting(t, "MIRROR_FAULTS", 2*fewFaults)) && !t.Failed(); i++ {
+	for i := 0; i < int(node.Setting(t, "MIRROR_FAULTS", 2*defaultFaults)) && !t.Failed(); i++ {
 		s.putPolicy(fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.nodes[i%3].Name(), s.nodes[(i+1)%3].Name()))
 		for _, queue := range queues {
 			s.moveLead(queue, s.nodes[(i+1)%3].Name())
@@ -53,11 +53,11 @@ func TestMoves(t *testing.T) {
 	t.Logf("%d rounds of all methods", rounds.Load())
 }
 
-// useEveryMethod has one message counted, got, consumed and purged.
+// useEveryMethod publishes one message, then counts, gets, consumes and purges it.
 func useEveryMethod(ch *amqp.Channel, queue string) error {
 	confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})
 	if err != nil || !confirm.Wait() {
-		return err // a refusal promises nothing
+		return err // after a nack there is nothing to check
 	}
 	if q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil || q.Messages == 0 {
 		return errors.Join(err, errors.New("a declare counts no message"))

@@ -9,7 +9,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Beside the plain load, messages pass from queue to queue in each way that the broker answers for:
+// Alongside the plain load, a pipeline passes messages between queues in every way that the broker
+// guarantees to be safe:
 //
 //	publishers ─► rejecting ─ dead letter ─► expiring ─ dead letter ─► committing ─ transaction ─► arrived
 const (
@@ -19,13 +20,13 @@ const (
 	arrived    = "ha.arrived"
 )
 
-// startPipeline declares those queues, on different nodes, and starts their clients. Its ledger looks for lost and
-// invented messages only: a client that publishes a message again makes a new one.
-func (s *siege) startPipeline(ctx context.Context) *load {
-	const letters = `"x-dead-letter-exchange":"","x-dead-letter-routing-key":`
+// startPipeline declares the pipeline's queues on different nodes and starts their clients. Its ledger
+// checks only for lost and invented messages, because republishing creates a new message.
+func (s *faultCluster) startPipeline(ctx context.Context) *load {
+	const deadLetterTo = `"x-dead-letter-exchange":"","x-dead-letter-routing-key":`
 	for i, q := range []struct{ name, arguments string }{
-		{rejecting, letters + `"` + expiring + `"`},
-		{expiring, letters + `"` + committing + `","x-queue-type":"quorum","x-message-ttl":10`},
+		{rejecting, deadLetterTo + `"` + expiring + `"`},
+		{expiring, deadLetterTo + `"` + committing + `","x-queue-type":"quorum","x-message-ttl":10`},
 		{committing, ""},
 		{arrived, ""},
 	} {
@@ -48,11 +49,11 @@ func (s *siege) startPipeline(ctx context.Context) *load {
 	return l
 }
 
-// wholePipeline waits until those queues have all their copies.
-func (s *siege) wholePipeline() {
+// awaitPipelineInSync waits until all replicas of the pipeline's queues are in sync.
+func (s *faultCluster) awaitPipelineInSync() {
 	s.t.Helper()
-	s.whole(len(s.nodes), rejecting, committing, arrived)
-	s.eventually(expiring+" lacks a copy", func() bool {
+	s.awaitInSync(len(s.nodes), rejecting, committing, arrived)
+	s.eventually(expiring+" lacks a replica", func() bool {
 		return strings.Count(s.ask(http.MethodGet, "/api/queues/%2F/"+expiring, ""), `"in_sync":true`) == len(s.nodes)
 	})
 }

@@ -16,21 +16,21 @@ import (
 	"amqpd/test/node"
 )
 
-// rabbitServer is what starts RabbitMQ, without the wrapper that gives up root.
+// rabbitServer is RabbitMQ's start script, without the wrapper that drops root.
 const rabbitServer = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 
-// rabbit is a RabbitMQ node on a host of its own, with everything that it writes in one folder.
+// rabbit is a RabbitMQ node on its own host. All its files are in one directory.
 type rabbit struct {
 	t    testing.TB
 	host node.Host
 	dir  string
 
 	cmd   *exec.Cmd
-	ended chan struct{} // closed when the process has
+	ended chan struct{} // closed when the process has exited
 }
 
-// newRabbits starts a cluster of RabbitMQ nodes with mirrored queues. Its minority pauses in a partition,
-// as its manual advises for three nodes; everything else is as it comes.
+// newRabbits starts a RabbitMQ cluster for mirrored queues. It uses pause_minority, as RabbitMQ's
+// manual advises for three nodes, and otherwise the defaults.
 func newRabbits(t testing.TB, hosts []node.Host) (nodes []server) {
 	t.Helper()
 	if _, err := os.Stat(rabbitServer); err != nil {
@@ -51,7 +51,7 @@ func newRabbits(t testing.TB, hosts []node.Host) (nodes []server) {
 		}
 		t.Cleanup(func() {
 			r.Kill()
-			_ = r.run("epmd", "-kill").Run() // it is there even if the node never was
+			_ = r.run("epmd", "-kill").Run() // epmd runs even if the node failed to start
 		})
 		r.Launch()
 		nodes = append(nodes, r)
@@ -62,7 +62,7 @@ func newRabbits(t testing.TB, hosts []node.Host) (nodes []server) {
 	return nodes
 }
 
-// run is a command on the node's host, with the node's variables.
+// run returns a command that runs on the node's host with the node's environment.
 func (r *rabbit) run(command ...string) *exec.Cmd {
 	all := slices.Concat(r.host.Enter, command)
 	c := exec.Command(all[0], all[1:]...)
@@ -70,9 +70,9 @@ func (r *rabbit) run(command ...string) *exec.Cmd {
 	c.Env = append(os.Environ(), "HOME="+r.dir, "RABBITMQ_NODENAME="+r.Name(), "RABBITMQ_USE_LONGNAME=true",
 		"RABBITMQ_MNESIA_BASE="+at("data"), "RABBITMQ_LOG_BASE="+at("logs"), "RABBITMQ_LOGS=-", "RABBITMQ_CONFIG_FILE="+at("rabbitmq.conf"),
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+at("plugins"), "RABBITMQ_CONF_ENV_FILE="+at("environment"),
-		"RUNNING_UNDER_SYSTEMD=true", // the script becomes the node, and signals reach it
+		"RUNNING_UNDER_SYSTEMD=true", // the script execs the node, so signals reach it
 	)
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true} // Linux shares a busy machine by sessions
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true} // Linux divides CPU time between sessions
 	return c
 }
 
@@ -99,10 +99,10 @@ func (r *rabbit) Launch() {
 func (r *rabbit) AwaitReady() {
 	r.t.Helper()
 	at, _ := r.Addresses()
-	for began := time.Now(); time.Since(began) < 4*patience; time.Sleep(100 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < 4*timeout; time.Sleep(100 * time.Millisecond) {
 		select {
 		case <-r.ended:
-			r.t.Logf("%s has ended while it started, and is started again", r.Name())
+			r.t.Logf("%s exited during startup; starting it again", r.Name())
 			r.Launch()
 		default:
 		}
@@ -129,7 +129,7 @@ func (r *rabbit) end(s syscall.Signal) {
 		return
 	}
 	_ = r.cmd.Process.Signal(s)
-	late := time.AfterFunc(patience, func() { _ = r.cmd.Process.Kill() })
+	late := time.AfterFunc(timeout, func() { _ = r.cmd.Process.Kill() })
 	defer late.Stop()
 	<-r.ended
 	r.cmd = nil
@@ -143,8 +143,8 @@ func (r *rabbit) Addresses() (amqp, http string) {
 	return r.host.Address + ":5672", r.host.Address + ":15672"
 }
 
-// left is how many messages of those that nobody took are still there.
-func (s *siege) left() int {
+// keptLeft counts the messages that remain in keptQueue.
+func (s *faultCluster) keptLeft() int {
 	s.t.Helper()
 	c := s.load.dial(s.t.Context())
 	defer c.Close()

@@ -12,7 +12,7 @@ import (
 	"amqpd/test/node"
 )
 
-// server is a node of the cluster under siege: an amqpd or a RabbitMQ.
+// server is a node of the cluster under test, either amqpd or RabbitMQ.
 type server interface {
 	Launch()
 	AwaitReady()
@@ -24,17 +24,17 @@ type server interface {
 	Name() string
 }
 
-// ours is an amqpd.
-type ours struct {
+// amqpdServer is a server that runs amqpd.
+type amqpdServer struct {
 	*node.Node
 	name string
 }
 
-func (o ours) Addresses() (amqp, http string) { return o.Addr, o.HTTP }
-func (o ours) Name() string                   { return o.name }
+func (o amqpdServer) Addresses() (amqp, http string) { return o.Addr, o.HTTP }
+func (o amqpdServer) Name() string                   { return o.name }
 
-// request sends one to the management API of a server.
-func request(t testing.TB, n server, method, path, body string, patience time.Duration) (text []byte, err error) {
+// request sends a request to a server's management API.
+func request(t testing.TB, n server, method, path, body string, timeout time.Duration) (text []byte, err error) {
 	t.Helper()
 	_, at := n.Addresses()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at+path, strings.NewReader(body))
@@ -43,7 +43,7 @@ func request(t testing.TB, n server, method, path, body string, patience time.Du
 	}
 	r.SetBasicAuth("guest", "guest")
 	r.Header.Set("Content-Type", "application/json")
-	client := http.Client{Timeout: patience}
+	client := http.Client{Timeout: timeout}
 	answer, err := client.Do(r)
 	if err != nil {
 		return nil, err
@@ -55,11 +55,11 @@ func request(t testing.TB, n server, method, path, body string, patience time.Du
 	return text, err
 }
 
-// ask sends a request to the first node that does it: some may be away.
-func (s *siege) ask(method, path, body string) string {
+// ask tries a request on each node until it succeeds, because some nodes may be down.
+func (s *faultCluster) ask(method, path, body string) string {
 	s.t.Helper()
 	var err error
-	for began := time.Now(); time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < timeout; time.Sleep(50 * time.Millisecond) {
 		for _, n := range s.nodes {
 			var text []byte
 			if text, err = request(s.t, n, method, path, body, 10*time.Second); err == nil {
@@ -71,16 +71,17 @@ func (s *siege) ask(method, path, body string) string {
 	return ""
 }
 
-// standing is what a node says of a queue.
-type standing struct {
-	Node    string   // that leads it
-	State   string   // "down": nobody does
+// queueStatus is a node's view of a queue.
+type queueStatus struct {
+	Node    string   // the leader
+	State   string   // "down" if there is no leader
 	Mirrors []string `json:"slave_nodes"`
 	Synced  []string `json:"synchronised_slave_nodes"`
 }
 
-// says asks a node about a queue; false: it does not answer, or nobody leads the queue.
-func (s *siege) says(n server, queue string) (q standing, ok bool) {
+// status asks a node about a queue. ok is false if the node does not answer or the queue has no
+// leader.
+func (s *faultCluster) status(n server, queue string) (q queueStatus, ok bool) {
 	text, err := request(s.t, n, http.MethodGet, "/api/queues/%2F/"+queue, "", 2*time.Second)
 	if err != nil || json.Unmarshal(text, &q) != nil {
 		return q, false
@@ -88,8 +89,8 @@ func (s *siege) says(n server, queue string) (q standing, ok bool) {
 	return q, q.State != "down" && q.State != "stopped" && s.index(q.Node) >= 0
 }
 
-// index is which of the nodes has a name, -1 for none.
-func (s *siege) index(name string) int {
+// index returns the index of the named node, or -1.
+func (s *faultCluster) index(name string) int {
 	for i, n := range s.nodes {
 		if n.Name() == name {
 			return i
@@ -98,14 +99,14 @@ func (s *siege) index(name string) int {
 	return -1
 }
 
-// leaderOf is the node that leads a queue, as two nodes say.
-func (s *siege) leaderOf(queue string) int {
+// leaderOf waits until two nodes agree on a queue's leader, and returns its index.
+func (s *faultCluster) leaderOf(queue string) int {
 	s.t.Helper()
 	leader := -1
 	s.eventually(queue+" has no leader", func() bool {
 		said := map[string]int{}
 		for _, n := range s.nodes {
-			if q, ok := s.says(n, queue); ok {
+			if q, ok := s.status(n, queue); ok {
 				if said[q.Node]++; said[q.Node] == 2 {
 					leader = s.index(q.Node)
 					return true
@@ -117,22 +118,22 @@ func (s *siege) leaderOf(queue string) int {
 	return leader
 }
 
-// whole waits until queues have so many copies, all in sync.
-func (s *siege) whole(copies int, queues ...string) {
+// awaitInSync waits until each queue has exactly the given number of replicas, all in sync.
+func (s *faultCluster) awaitInSync(replicas int, queues ...string) {
 	s.t.Helper()
 	for _, name := range queues {
-		s.eventually(fmt.Sprintf("%s does not have %d copies in sync", name, copies), func() bool {
-			q, ok := s.says(s.nodes[s.leaderOf(name)], name)
-			return ok && len(q.Mirrors) == copies-1 && len(q.Synced) == copies-1
+		s.eventually(fmt.Sprintf("%s does not have %d replicas in sync", name, replicas), func() bool {
+			q, ok := s.status(s.nodes[s.leaderOf(name)], name)
+			return ok && len(q.Mirrors) == replicas-1 && len(q.Synced) == replicas-1
 		})
 	}
 }
 
-// eventually waits for something that has to come.
-func (s *siege) eventually(missing string, holds func() bool) {
+// eventually polls holds until it returns true. On timeout it fails the test with the message missing.
+func (s *faultCluster) eventually(missing string, holds func() bool) {
 	s.t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > patience {
+		if time.Since(began) > timeout {
 			s.t.Fatal(missing)
 		}
 	}

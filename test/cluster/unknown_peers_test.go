@@ -14,9 +14,9 @@ import (
 	"amqpd/test/node"
 )
 
-// Who does not prove the cluster's secret gets no answer on either port, and one line in the log
-// for each address.
-func TestStrangers(t *testing.T) {
+// A peer that does not prove the cluster secret gets no reply on either port. The node logs one line
+// per address.
+func TestUnknownPeers(t *testing.T) {
 	c := amqpd.NewCluster(t, node.Loopback(3))
 	a := c.Add(t.TempDir(), "--cluster-expect", "1")
 	a.Restart()
@@ -28,7 +28,7 @@ func TestStrangers(t *testing.T) {
 	without := c.Add(t.TempDir(), "--cluster-secret", "")
 	without.Launch()
 	if code := without.Wait(); code != 78 {
-		t.Errorf("a node without a secret ends with %d", code)
+		t.Errorf("a node without a secret exits with %d", code)
 	}
 	if !strings.Contains(without.Log(), "--cluster-listen needs --cluster-secret") {
 		t.Errorf("it says\n%s", without.Log())
@@ -45,7 +45,7 @@ func TestStrangers(t *testing.T) {
 		for _, text := range [][]byte{garbage, []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + strings.Repeat(" ", 100)), []byte("AMQP\x00\x00\x09\x01")} {
 			for range 5 {
 				talking.Go(func() {
-					if answer := say(t, at, text); len(answer) > 0 {
+					if answer := exchangeRaw(t, at, text); len(answer) > 0 {
 						t.Errorf("%.20q at %s is answered by %q", text, at, answer)
 					}
 				})
@@ -62,13 +62,13 @@ func TestStrangers(t *testing.T) {
 	}
 	must(t, socket.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
 	if n, err := socket.Read(make([]byte, 1000)); err == nil {
-		t.Errorf("a datagram of %d octets in answer", n)
+		t.Errorf("got a reply datagram of %d bytes", n)
 	}
 
 	const refused = "refused at a cluster port: no proof of this cluster's secret"
 	a.AwaitLog(refused)
-	if n := lines(a, refused); n != 1 { // all come from one address
-		t.Errorf("%d lines about strangers in the log", n)
+	if n := lines(a, refused); n != 1 { // all peers share one address
+		t.Errorf("%d lines about unknown peers in the log", n)
 	}
 	if nodes := a.Ask("GET", "/api/nodes?columns=name", ""); bytes.Count(nodes, []byte("name")) != 1 {
 		t.Errorf("the cluster is %s", nodes)
@@ -76,7 +76,7 @@ func TestStrangers(t *testing.T) {
 	queue(t, a, "q")
 }
 
-// lines counts the lines of a node's log that have all texts.
+// lines counts the lines of a node's log that contain all of texts.
 func lines(n *node.Node, texts ...string) (count int) {
 next:
 	for line := range strings.Lines(n.Log()) {
@@ -90,8 +90,8 @@ next:
 	return count
 }
 
-// say sends text and returns all that comes back until the other side closes.
-func say(t testing.TB, to string, text []byte) []byte {
+// exchangeRaw sends text and returns everything received until the peer closes the connection.
+func exchangeRaw(t testing.TB, to string, text []byte) []byte {
 	t.Helper()
 	conn, err := net.Dial("tcp", to)
 	if err != nil {
@@ -103,12 +103,12 @@ func say(t testing.TB, to string, text []byte) []byte {
 	if err := conn.SetReadDeadline(time.Now().Add(node.Patience)); err != nil {
 		t.Error(err)
 	}
-	answer, _ := io.ReadAll(conn) // that it is closed with a reset is no matter
+	answer, _ := io.ReadAll(conn) // a reset is fine
 	return answer
 }
 
-// Clusters with the same secret that find each other stay two, and say so once.
-func TestStrangers_OtherCluster(t *testing.T) {
+// Two clusters with the same secret that discover each other stay separate, and log that once.
+func TestUnknownPeers_OtherCluster(t *testing.T) {
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	a, b := c.Add(t.TempDir(), "--cluster-expect", "1"), c.Add(t.TempDir(), "--cluster-join", "")
 	a.Restart()
@@ -131,7 +131,7 @@ func TestStrangers_OtherCluster(t *testing.T) {
 		}
 		for _, h := range node.Loopback(2) {
 			if n := lines(n, "belongs to another cluster", "address="+h.Address); n > processes[name] {
-				t.Errorf("%s says it %d times of %s", name, n, h.Address)
+				t.Errorf("%s logged it %d times for %s", name, n, h.Address)
 			}
 		}
 	}

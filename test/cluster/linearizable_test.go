@@ -15,33 +15,34 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// wish is what a client asks about a queue, which may be bound to one exchange.
-type wish struct {
+// queueOp is a client's operation on a queue, which may be bound to one exchange.
+type queueOp struct {
 	queue  string
 	verb   string // declare, look, delete, bind, unbind, route
-	length int    // the queue's x-max-length, of declare
+	length int    // x-max-length, for declare
 }
 
-// What clients are told. Empty: nothing, so it may have been done or not, or may be yet.
+// The results of an operation. An empty result means that there was no reply, so the operation may or
+// may not take effect.
 const (
 	done      = "done"
-	different = "different" // it is there with another length
-	absent    = "absent"    // no such queue, or no way to it
+	different = "different" // the queue exists with another x-max-length
+	absent    = "absent"    // the queue or its binding does not exist
 )
 
-// definition is a queue as clients can know it.
+// definition is the state of a queue as clients can observe it.
 type definition struct {
-	length int // 0: it is not there
+	length int // 0 if the queue does not exist
 	bound  bool
 }
 
-// definitionsModel is what porcupine holds the cluster to: one node that does one thing after the
-// other.
+// definitionsModel is the sequential model for porcupine: a single node that performs one operation at
+// a time.
 var definitionsModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		by := map[string][]porcupine.Operation{}
 		for _, o := range history {
-			queue := o.Input.(wish).queue
+			queue := o.Input.(queueOp).queue
 			by[queue] = append(by[queue], o)
 		}
 		var parts [][]porcupine.Operation
@@ -52,73 +53,74 @@ var definitionsModel = porcupine.Model{
 	},
 	Init: func() any { return definition{} },
 	Step: func(state, input, output any) (bool, any) {
-		now, told := input.(wish).meets(state.(definition))
-		return output == "" || output == told, now
+		now, outcome := input.(queueOp).apply(state.(definition))
+		return output == "" || output == outcome, now
 	},
 	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v: %s", input, output) },
 }
 
-// meets returns what becomes of a queue, and what the client is told.
-func (w wish) meets(q definition) (now definition, told string) {
-	there := q.length != 0
+// apply returns the queue's new state and the operation's result.
+func (w queueOp) apply(q definition) (now definition, outcome string) {
+	exists := q.length != 0
 	switch {
-	case w.verb == "declare" && !there:
+	case w.verb == "declare" && !exists:
 		return definition{length: w.length}, done
 	case w.verb == "declare" && q.length != w.length:
 		return q, different
 	case w.verb == "delete":
 		return definition{}, done
-	case w.verb == "bind" && there:
+	case w.verb == "bind" && exists:
 		return definition{q.length, true}, done
 	case w.verb == "unbind":
 		return definition{q.length, false}, done
-	case w.verb == "route" && q.bound, w.verb == "look" && there, w.verb == "declare":
+	case w.verb == "route" && q.bound, w.verb == "look" && exists, w.verb == "declare":
 		return q, done
 	}
 	return q, absent
 }
 
-// book is what clients did with definitions, and saw.
-type book struct {
+// opHistory records the clients' operations on definitions, and their results.
+type opHistory struct {
 	began time.Time
 
 	mu      sync.Mutex
-	wishes  int
+	count   int
 	history []porcupine.Operation
-	total   int // operations of all time
+	total   int // operations checked so far
 }
 
-// wishesPerQueue is how much is asked about a queue before the clients go on to the next.
-const wishesPerQueue = 40
+// opsPerQueue is the number of operations on a queue before the clients move on to the next queue.
+const opsPerQueue = 40
 
-// verbs are what clients ask, by how often. The last ones send messages to see where they go.
+// verbs lists the operations; repeats make an operation more likely. "route" publishes a message to
+// see whether it reaches the queue.
 var verbs = []string{"declare", "declare", "look", "delete", "bind", "bind", "unbind", "route", "route"}
 
-// define has a client make and look at definitions until it loses its node.
-func (b *book) define(c *client, number int) {
-	stop := c.patient()
+// define makes a client run up to 20 random operations. It stops at the first error.
+func (b *opHistory) define(c *client, number int) {
+	stop := c.watchdog()
 	err := c.ch.Confirm(false)
 	stop()
 	returned := c.ch.NotifyReturn(make(chan amqp.Return, 1))
 	for range 20 {
-		if err != nil || !c.goes() {
+		if err != nil || !c.running() {
 			return
 		}
 		b.mu.Lock()
-		b.wishes++
-		w := wish{fmt.Sprintf("defined.%d.%d", c.seed, b.wishes/wishesPerQueue), "", 1 + c.random.IntN(2)}
+		b.count++
+		w := queueOp{fmt.Sprintf("defined.%d.%d", c.seed, b.count/opsPerQueue), "", 1 + c.random.IntN(2)}
 		b.mu.Unlock()
 		w.verb = verbs[c.random.IntN(len(verbs))]
 		o := porcupine.Operation{ClientId: number, Input: w, Call: int64(time.Since(b.began))}
-		stop := c.patient()
-		var told string
-		told, err = c.ask(w, returned)
+		stop := c.watchdog()
+		var outcome string
+		outcome, err = c.perform(w, returned)
 		stop()
-		o.Output, o.Return = told, int64(time.Since(b.began))
-		if told == "" {
+		o.Output, o.Return = outcome, int64(time.Since(b.began))
+		if outcome == "" {
 			o.Return = math.MaxInt64
 		}
-		if told != away {
+		if outcome != unreachable {
 			b.mu.Lock()
 			b.history = append(b.history, o)
 			b.mu.Unlock()
@@ -126,11 +128,12 @@ func (b *book) define(c *client, number int) {
 	}
 }
 
-// away is what clients are told of a queue whose node cannot be reached. Nothing was done then.
-const away = "away"
+// unreachable is the result of an operation on a queue whose node is down. The operation had no
+// effect.
+const unreachable = "away"
 
-// ask has a wish done, and returns what the client was told. An error ends the channel.
-func (c *client) ask(w wish, returned <-chan amqp.Return) (told string, err error) {
+// perform runs an operation and returns its result. After an error the channel is unusable.
+func (c *client) perform(w queueOp, returned <-chan amqp.Return) (outcome string, err error) {
 	switch w.verb {
 	case "declare":
 		_, err = c.ch.QueueDeclare(w.queue, true, false, false, false, amqp.Table{"x-max-length": w.length})
@@ -156,24 +159,24 @@ func (c *client) ask(w wish, returned <-chan amqp.Return) (told string, err erro
 	case refusal.Code == amqp.PreconditionFailed:
 		return different, err
 	case refusal.Code == amqp.NotFound && strings.Contains(refusal.Reason, "down or inaccessible"):
-		return away, err
+		return unreachable, err
 	case refusal.Code == amqp.NotFound && strings.Contains(refusal.Reason, "no queue"):
 		return absent, err
 	}
 	return "", err
 }
 
-// route finds out whether a message would reach a queue.
-func (c *client) route(queue string, returned <-chan amqp.Return) (told string, err error) {
+// route publishes a mandatory message to find out whether the queue is bound.
+func (c *client) route(queue string, returned <-chan amqp.Return) (outcome string, err error) {
 	confirm, err := c.ch.PublishWithDeferredConfirm("amq.direct", queue, true, false, amqp.Publishing{})
 	if err != nil {
-		return away, err
+		return unreachable, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
 	defer cancel()
 	ok, err := confirm.WaitContext(ctx)
 	if err != nil || !ok {
-		return away, errors.Join(err, errNotConfirmed)
+		return unreachable, errors.Join(err, errNotConfirmed)
 	}
 	select {
 	case <-returned:
@@ -185,17 +188,19 @@ func (c *client) route(queue string, returned <-chan amqp.Return) (told string, 
 
 var errNotConfirmed = errors.New("a message was not confirmed")
 
-// linearizable tells whether one node could have answered like this. A message may already go by a
-// change that is not answered yet, while clients of another node still see what was before. So each
-// message is looked at without the others, and counts as answered when the changes under way are.
+// linearizable reports whether a single node could have produced this history.
+//
+// One node may route by a change that is still unanswered while clients of another node see the old
+// state. So each "route" operation is checked without the other ones, and its return time is extended
+// to that of the changes in progress.
 func linearizable(part []porcupine.Operation) porcupine.CheckResult {
-	const patience = 20 * time.Second
-	if result := porcupine.CheckOperationsTimeout(definitionsModel, part, patience); result != porcupine.Illegal {
+	const timeout = 20 * time.Second
+	if result := porcupine.CheckOperationsTimeout(definitionsModel, part, timeout); result != porcupine.Illegal {
 		return result
 	}
-	routes := func(o porcupine.Operation) bool { return o.Input.(wish).verb == "route" }
+	routes := func(o porcupine.Operation) bool { return o.Input.(queueOp).verb == "route" }
 	rest := slices.DeleteFunc(slices.Clone(part), routes)
-	worst := porcupine.CheckOperationsTimeout(definitionsModel, rest, patience)
+	worst := porcupine.CheckOperationsTimeout(definitionsModel, rest, timeout)
 	for _, o := range part {
 		if worst != porcupine.Ok || !routes(o) {
 			continue
@@ -203,22 +208,22 @@ func linearizable(part []porcupine.Operation) porcupine.CheckResult {
 		seen := o.Return
 		for _, other := range rest {
 			if other.Call < seen {
-				o.Return = max(o.Return, min(other.Return, seen+int64(spreadTime)))
+				o.Return = max(o.Return, min(other.Return, seen+int64(propagationTime)))
 			}
 		}
-		worst = porcupine.CheckOperationsTimeout(definitionsModel, append(slices.Clone(rest), o), patience)
+		worst = porcupine.CheckOperationsTimeout(definitionsModel, append(slices.Clone(rest), o), timeout)
 	}
 	return worst
 }
 
-// spreadTime is how long it takes at most until all nodes have a change that one of them has: those
-// that lack it are fenced by then.
-const spreadTime = 5 * time.Second
+// propagationTime is the longest that a change takes to reach all nodes. Nodes that lack the change by
+// then are fenced.
+const propagationTime = 5 * time.Second
 
-// Messages go by all changes that were answered before, and may go by those that are under way.
+// Routing must reflect all changes that were answered earlier, and may reflect changes in progress.
 func TestLinearizable(t *testing.T) {
-	did := func(verb string, length int, told string, call, back int64) porcupine.Operation {
-		return porcupine.Operation{Input: wish{"q", verb, length}, Output: told, Call: call, Return: back}
+	did := func(verb string, length int, outcome string, call, back int64) porcupine.Operation {
+		return porcupine.Operation{Input: queueOp{"q", verb, length}, Output: outcome, Call: call, Return: back}
 	}
 	made, bound := did("declare", 2, done, 1, 2), did("bind", 0, done, 3, 4)
 	deleted := did("delete", 0, done, 10, 20)
@@ -233,7 +238,7 @@ func TestLinearizable(t *testing.T) {
 			[]porcupine.Operation{deleted, did("route", 0, done, 21, 22)}},
 		{"a publisher sees a deletion that nobody asked for yet", porcupine.Illegal,
 			[]porcupine.Operation{did("route", 0, absent, 5, 6), deleted}},
-		{"a client is told of the queue by one that others know to be gone", porcupine.Illegal,
+		{"a client sees a queue after another client has seen it deleted", porcupine.Illegal,
 			[]porcupine.Operation{deleted, did("look", 0, absent, 11, 12), did("look", 0, done, 13, 14)}},
 	} {
 		if got := linearizable(append([]porcupine.Operation{made, bound}, c.then...)); got != c.want {
@@ -242,8 +247,8 @@ func TestLinearizable(t *testing.T) {
 	}
 }
 
-// check holds what clients saw against what one node could have told them.
-func (b *book) check(t testing.TB) {
+// check checks that the recorded history is linearizable, and clears it.
+func (b *opHistory) check(t testing.TB) {
 	t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -251,21 +256,21 @@ func (b *book) check(t testing.TB) {
 		switch linearizable(part) {
 		case porcupine.Ok:
 		case porcupine.Unknown:
-			t.Logf("whether %d operations on one queue are linearizable takes too long to find out", len(part))
+			t.Logf("the linearizability check of %d operations on one queue timed out", len(part))
 		case porcupine.Illegal:
 			var text strings.Builder
 			for _, o := range part {
 				fmt.Fprintf(&text, "%d %9d-%9d %v: %v\n", o.ClientId, o.Call/1000, o.Return/1000, o.Input, o.Output)
 			}
-			t.Errorf("no single node could have answered like this [µs]:\n%s", text.String())
+			t.Errorf("the history is not linearizable (times in µs):\n%s", text.String())
 		}
 	}
 	b.total += len(b.history)
 	b.history = nil
 }
 
-// startDefiners has some clients of a load make definitions, and route by them.
-func (b *book) startDefiners(w *load, n int) {
+// startDefiners adds n clients to a load that change definitions and test their routing.
+func (b *opHistory) startDefiners(w *load, n int) {
 	for i := range n {
 		w.start(func(c *client) { b.define(c, i) })
 	}

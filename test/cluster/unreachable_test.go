@@ -11,9 +11,9 @@ import (
 	"amqpd/test/town"
 )
 
-// Who uses queues of a node that falls silent is told so as soon as that counts as away, and waits
-// for nothing that may never come.
-func TestAway_ClientsAreTold(t *testing.T) {
+// When a queue's node becomes unreachable, its clients get an error as soon as the node is declared
+// down, instead of waiting indefinitely.
+func TestUnreachable_ClientsAreNotified(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		far, near := w.Dial(1), w.Dial(0)
 		_, err := far.QueueDeclare("q", true, false, false, false, nil)
@@ -26,11 +26,11 @@ func TestAway_ClientsAreTold(t *testing.T) {
 		must(t, err)
 
 		w.CutOff(1)
-		for _, patience := range []time.Duration{10 * time.Second, 10 * time.Millisecond} { // until the fence, and behind it
+		for _, timeout := range []time.Duration{10 * time.Second, 10 * time.Millisecond} { // before and after the node is fenced
 			began := time.Now()
 			_, err = other.QueueDeclarePassive("q", true, false, false, false, nil)
 			var refusal *amqp.Error
-			if took := time.Since(began); !errors.As(err, &refusal) || refusal.Code != amqp.NotFound || took > patience {
+			if took := time.Since(began); !errors.As(err, &refusal) || refusal.Code != amqp.NotFound || took > timeout {
 				t.Errorf("after %s: %v", took, err)
 			}
 			other = w.Dial(0)
@@ -38,13 +38,14 @@ func TestAway_ClientsAreTold(t *testing.T) {
 		select {
 		case <-cancelled:
 		case <-time.After(15 * time.Second):
-			t.Error("the consumer goes on")
+			t.Error("the consumer was not cancelled")
 		}
 	})
 }
 
-// A client that first turns to a leader when that has fallen silent is served as soon as the next one leads.
-func TestAway_NewClientFindsTheNextLeader(t *testing.T) {
+// A client whose first request goes to an unreachable leader is served as soon as a new leader is
+// elected.
+func TestUnreachable_NewClientFindsTheNextLeader(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		_, err := w.Dial(1).QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum"})
 		must(t, err)
@@ -58,8 +59,9 @@ func TestAway_NewClientFindsTheNextLeader(t *testing.T) {
 	})
 }
 
-// A mandatory message without a confirm comes back if no queue is there to take it, and not while one is.
-func TestAway_MandatoryComesBack(t *testing.T) {
+// Without confirms, a mandatory message is returned if all its queues are unreachable, but not if one
+// of them is reachable.
+func TestUnreachable_MandatoryIsReturned(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		k := w.Dial(0)
 		for i, name := range []string{"here", "there"} {
@@ -77,12 +79,12 @@ func TestAway_MandatoryComesBack(t *testing.T) {
 			select {
 			case r := <-returned:
 				if r.ReplyCode != amqp.NoRoute || r.RoutingKey != "there" || r.MessageId != "m" || string(r.Body) != "to " {
-					t.Errorf("came back: %+v", r)
+					t.Errorf("returned: %+v", r)
 				}
 				returned = nil
 			case <-time.After(time.Minute):
 				if returned != nil {
-					t.Error("nothing came back")
+					t.Error("no message was returned")
 				}
 				return
 			}
@@ -90,8 +92,8 @@ func TestAway_MandatoryComesBack(t *testing.T) {
 	})
 }
 
-// A node that is cut off lets its clients wait for queues of others for some seconds, not for ever.
-func TestAway_ClientsOfTheNodeItself(t *testing.T) {
+// On an isolated node, requests for queues on other nodes fail after a few seconds instead of hanging.
+func TestUnreachable_ClientsOfTheIsolatedNode(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		_, err := w.Dial(0).QueueDeclare("q", true, false, false, false, nil)
 		must(t, err)

@@ -9,10 +9,9 @@ import (
 	"amqpd/test/town"
 )
 
-// A leader that is cut off from the others confirms nothing, and after half a minute refuses what it
-// was given; meanwhile another node leads. What was confirmed is there, and what was refused is not
-// once the node is back.
-func TestLeaderAlone(t *testing.T) {
+// An isolated leader confirms nothing, and nacks its publishes after 30 s. Meanwhile another node
+// takes over. After the partition heals, the queue has the confirmed messages and not the nacked one.
+func TestIsolatedLeader(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		w.Mirror()
 		alone, other := w.Dial(0), w.Dial(1)
@@ -33,16 +32,16 @@ func TestLeaderAlone(t *testing.T) {
 		cut := time.Now()
 		lonely, safe := publish(alone, "alone"), publish(other, "meanwhile")
 		if !safe.Wait() {
-			t.Error("the others do not go on")
+			t.Error("the other nodes did not take over")
 		}
-		if took := time.Since(cut); took > 10*time.Second { // where it led the cluster too, an election comes before its fence
-			t.Errorf("the others went on after %v", took)
+		if took := time.Since(cut); took > 10*time.Second { // if it was also the Raft leader, an election precedes the fence
+			t.Errorf("the other nodes took over after %v", took)
 		}
 		if lonely.Wait() {
-			t.Error("a node that is alone has confirmed")
+			t.Error("an isolated node confirmed a message")
 		}
 		if took := time.Since(cut); took < 29*time.Second || took > 35*time.Second {
-			t.Errorf("it was refused after %v", took)
+			t.Errorf("the message was nacked after %v", took)
 		}
 		w.Network.Mend()
 		w.Eventually("the node follows", func() bool { _, leads := w.Brokers[0].Queue("/", "q"); return !leads })

@@ -13,13 +13,14 @@ import (
 	"amqpd/test/node"
 )
 
-// Two nodes stop hearing each other, with bytes on their way in both directions. Both still reach the
-// leader, so neither is fenced. Clients are not left to wait for TCP, which would try for a quarter of an hour.
-func TestLineBetweenTwoNodesFallsSilent(t *testing.T) {
-	t.Parallel() // it only waits
+// The link between two nodes silently fails with data in flight in both directions. Both nodes still
+// reach the leader, so neither is fenced. Clients must not have to wait for TCP's timeout of about 15
+// minutes.
+func TestLinkBetweenTwoNodesFailsSilently(t *testing.T) {
+	t.Parallel() // the test mostly waits
 	network, err := node.NewNetwork(t, 3)
 	if err != nil {
-		t.Skipf("lines cannot be cut: %v", err)
+		t.Skipf("links cannot be cut: %v", err)
 	}
 	nodes := amqpd.StartClusterOn(t, network.Hosts, "--loopback-users", "none").Nodes
 	awaitVotes(t, nodes)
@@ -50,7 +51,7 @@ func TestLineBetweenTwoNodesFallsSilent(t *testing.T) {
 	go func() { _, err := consumer.QueueDeclarePassive("q", true, false, false, false, nil); answer <- err }()
 
 	if ack, err := confirm.WaitContext(ctx); ack || err != nil {
-		t.Errorf("a publish is not refused: confirmed %t, %v", ack, err)
+		t.Errorf("a publish was not nacked: confirmed %t, %v", ack, err)
 	}
 	select {
 	case err = <-answer:
