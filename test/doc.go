@@ -1,11 +1,10 @@
-// Package test holds the tests that no package can hold alone: of the tree
-// itself (which package may import which, how long a file may be), and below it
-// those of the whole broker. Tests of one package stand beside its code.
+// Package test holds the checks of the source tree itself, such as import rules and file sizes. Its
+// subdirectories test the broker as a whole. Unit tests are next to the code that they test.
 //
-//	layers_test.go   the floors: what may import what
-//	tidy_test.go     sizes, comments, leftovers
+//	layers_test.go   which package may import which
+//	tidy_test.go     sizes, comments, leftover markers
 //	docs_test.go     links and cited sections
-//	api/             the exported Go names of releases
-//	behaviour/       what a client sees on its socket, fact by fact
-//	suites/          test suites that others wrote, run against amqpd
+//	api/             the exported Go API of each release
+//	behaviour/       what a client sees on its socket, case by case
+//	suites/          third-party test suites, run against amqpd
 package test

@@ -13,19 +13,18 @@ import (
 	"testing"
 )
 
-// module is the path that our own imports begin with.
+// module is the prefix of this module's import paths.
 const module = "amqpd/"
 
-// layer is a package's place: it may import packages of lower layers, the
-// standard library but for what its rules forbid, and the modules it lists.
+// layer gives a package's level. The package may import packages of lower levels, the standard library
+// except for its bans, and the modules that it lists.
 type layer struct {
 	pkg     string
 	level   int
-	modules []string // prefixes of the import paths it may use from other modules
+	modules []string // allowed import path prefixes from other modules
 }
 
-// layers is the table in docs/architecture.md. A package that is not here
-// fails the test: give it a layer first.
+// layers mirrors the table in docs/architecture.md. A package that is not listed fails the test.
 var layers = []layer{
 	{"cmd/amqpd", 9, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8"}},
 	{"ctl", 7, []string{"github.com/spf13/pflag"}},
@@ -63,10 +62,10 @@ var layers = []layer{
 	{"web", 0, nil},
 }
 
-// testModules are what any test may import besides.
+// testModules are additional modules that any test may import.
 var testModules = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine"}
 
-// ban forbids imports to a package beyond what its level says.
+// ban forbids a package some imports that its level would allow.
 type ban struct {
 	pkg     string
 	imports []string
@@ -75,32 +74,31 @@ type ban struct {
 
 var bans = []ban{
 	{"amqp", []string{"net", "time", "os", "sync", "context", "log"}, "the codec knows only bytes: no network, no clock, no goroutine"},
-	{"policy", []string{"net", "time", "os", "sync", "context", "log"}, "what an argument means depends on nothing but the argument"},
+	{"policy", []string{"net", "time", "os", "sync", "context", "log"}, "an argument's meaning depends only on the argument"},
 	{"exchange", []string{"net", "time", "os", "context", "log"}, "routing is a function of the message and the bindings"},
-	{"schedule", []string{"net", "time", "os", "sync", "context", "log"}, "who calls says what time it is"},
+	{"schedule", []string{"net", "time", "os", "sync", "context", "log"}, "the caller passes in the time"},
 	{"queue", []string{"net", "time", "os", "context", "log"}, "operations and the time go in, effects come out"},
 	{"cluster/meta", []string{"net", "time", "os", "context", "log", "math/rand"}, "every node must compute the same state"},
-	{"disk", []string{"net"}, "a disk knows files"},
-	{"store", []string{"net"}, "the store knows files"},
+	{"disk", []string{"net"}, "package disk deals only with files"},
+	{"store", []string{"net"}, "the store deals only with files"},
 	{"mgmt", []string{module + "queue", module + "store", module + "mirror"}, "the HTTP API sees views that broker hands out, and holds no queue's lock"},
-	{"mgmt/metrics", []string{module + "queue", module + "store", module + "mirror"}, "metrics are made of what broker hands out"},
+	{"mgmt/metrics", []string{module + "queue", module + "store", module + "mirror"}, "metrics use only the views that broker returns"},
 }
 
-// pure are the packages without a goroutine and without a clock of their own.
+// pure lists the packages that start no goroutines and read no clock.
 var pure = []string{"amqp", "policy", "exchange", "queue", "schedule", "broker/xdeath", "cluster/meta", "mirror"}
 
-// forbiddenNames are folders that say nothing of what is in them.
+// forbiddenNames are directory names that do not describe their contents.
 var forbiddenNames = []string{"util", "utils", "common", "misc", "helpers", "helper", "base", "types", "interfaces", "lib", "pkg"}
 
-// goPackage is what go list tells of a package.
+// goPackage is the output of go list for one package.
 type goPackage struct {
 	ImportPath                string
 	Imports                   []string
 	TestImports, XTestImports []string
 }
 
-// packages lists the module's packages, but for those of the folder test and
-// for the programs named gen that write Go code.
+// packages lists the module's packages, except those under test/ and the code generators named gen.
 func packages(t *testing.T) []goPackage {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,TestImports,XTestImports", "./...")
@@ -154,8 +152,8 @@ func TestLayers_ArrowsPointDown(t *testing.T) {
 	}
 }
 
-// checkImport holds one import to the layers; extra are modules that it may
-// come from besides those of its layer.
+// checkImport checks one import against the layers. extra lists modules that are allowed in addition
+// to the layer's.
 func checkImport(t *testing.T, from layer, imported string, extra []string) {
 	t.Helper()
 	if pkg, ours := strings.CutPrefix(imported, module); ours {
@@ -190,8 +188,8 @@ func TestLayers_Bans(t *testing.T) {
 	}
 }
 
-// banned tells whether b forbids an import. A package forbids those below it
-// too (net forbids net/http), but sync allows sync/atomic.
+// banned reports whether b forbids an import. A ban covers subpackages (net covers net/http), except
+// that sync/atomic is always allowed.
 func banned(b ban, imported string) bool {
 	for _, name := range b.imports {
 		if imported == name || strings.HasPrefix(imported, name+"/") && imported != "sync/atomic" {
@@ -201,8 +199,8 @@ func banned(b ban, imported string) bool {
 	return false
 }
 
-// A protocol reaches the engine only through package protocol. The toy protocol is the proof that
-// this is enough, so it is held to the two packages that every protocol needs.
+// A protocol reaches the engine only through package protocol. The toy protocol proves that this is
+// enough, so it may import only the two packages that every protocol needs.
 func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
 	isProtocol := func(s *source) bool { return strings.HasPrefix(s.dir, "protocol/") || s.dir == "test/toy" && !s.test }
 	checked := 0
@@ -233,7 +231,7 @@ func TestLayers_PurePackages(t *testing.T) {
 				t.Errorf("%s starts a goroutine; package %s is pure", s.at(n.Pos()), s.dir)
 			case *ast.CallExpr:
 				if pkg, name := s.callee(n); pkg == "time" && slices.Contains(clocks, name) {
-					t.Errorf("%s reads a clock (time.%s); package %s is told the time", s.at(n.Pos()), name, s.dir)
+					t.Errorf("%s reads a clock (time.%s); package %s takes the time as an argument", s.at(n.Pos()), name, s.dir)
 				}
 			}
 			return true
@@ -241,13 +239,13 @@ func TestLayers_PurePackages(t *testing.T) {
 	})
 }
 
-// All changes of definitions wait while one is carried out, and a pattern may take long.
+// Changes of definitions are applied one at a time, so a slow pattern would delay all of them.
 func TestLayers_NoPatternIsTriedWhileDefinitionsChange(t *testing.T) {
 	eachSource(t, func(s *source) bool { return !s.test && s.dir == "cluster/meta" }, func(s *source) {
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if call, ok := n.(*ast.CallExpr); ok {
 				if pkg, name := s.callee(call); pkg == module+"policy" && (name == "NewMatcher" || name == "CompilePattern") {
-					t.Errorf("%s compiles a pattern: who proposes a command does that", s.at(n.Pos()))
+					t.Errorf("%s compiles a pattern: the proposer of a command must do that", s.at(n.Pos()))
 				}
 			}
 			return true
@@ -255,11 +253,11 @@ func TestLayers_NoPatternIsTriedWhileDefinitionsChange(t *testing.T) {
 	})
 }
 
-func TestLayers_FolderNamesSaySomething(t *testing.T) {
+func TestLayers_DirectoryNamesAreDescriptive(t *testing.T) {
 	eachSource(t, nil, func(s *source) {
 		for part := range strings.SplitSeq(s.dir, "/") {
 			if slices.Contains(forbiddenNames, part) {
-				t.Errorf("%s: a folder named %s says nothing of what is in it", s.path, part)
+				t.Errorf("%s: the directory name %s does not describe its contents", s.path, part)
 			}
 		}
 	})

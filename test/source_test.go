@@ -14,13 +14,13 @@ import (
 	"testing"
 )
 
-// root is the top of the module, seen from this package.
+// root is the module's root directory, relative to this package.
 const root = ".."
 
 // source is one Go file of the module.
 type source struct {
-	path      string // from the top of the module, with slashes
-	dir       string // likewise; "." for none
+	path      string // relative to root, with slashes
+	dir       string // directory of path; "." for the root
 	test      bool   // its name ends in _test.go
 	generated bool   // it has the "Code generated" line
 	lines     int
@@ -29,12 +29,12 @@ type source struct {
 	file      *ast.File
 }
 
-// at names a place in the file as editors and CI logs understand it.
+// at formats pos as file:line.
 func (s *source) at(pos token.Pos) string {
 	return fmt.Sprintf("%s:%d", s.path, s.fset.Position(pos).Line)
 }
 
-// line is the number of the line that pos is on.
+// line returns the line number of pos.
 func (s *source) line(pos token.Pos) int { return s.fset.Position(pos).Line }
 
 // sources parses every Go file of the module, once.
@@ -83,7 +83,7 @@ func parseSource(path string) (*source, error) {
 	return s, nil
 }
 
-// eachSource calls f with every file that keep keeps, all if it is nil.
+// eachSource calls f with every file for which keep returns true, or with all files if keep is nil.
 func eachSource(t *testing.T, keep func(*source) bool, f func(*source)) {
 	t.Helper()
 	all, err := sources()
@@ -100,8 +100,8 @@ func eachSource(t *testing.T, keep func(*source) bool, f func(*source)) {
 	}
 }
 
-// callee gives the package and the name of a call such as time.Now(), by the
-// path that the file imports the package from. Both are empty for other calls.
+// callee returns the import path and function name of a call such as time.Now(). Both are empty if the
+// call is not of an imported function.
 func (s *source) callee(call *ast.CallExpr) (pkg, name string) {
 	selector, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok {

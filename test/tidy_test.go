@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Sizes that a reader can hold in the head. A function that is one state
-// machine may be longer, if its comment begins a line with "State machine:".
+// Size limits that keep code readable. A function that is a single state machine may be longer if its
+// comment contains "State machine:".
 const (
 	maxFileLines     = 700
 	maxTestFileLines = 1000
@@ -26,7 +26,7 @@ func TestTidy_FileSizes(t *testing.T) {
 			limit = maxTestFileLines
 		}
 		if s.lines > limit {
-			t.Errorf("%s has %d lines; %d are enough for one concept", s.path, s.lines, limit)
+			t.Errorf("%s has %d lines; the limit is %d", s.path, s.lines, limit)
 		}
 	})
 }
@@ -39,14 +39,14 @@ func TestTidy_FunctionSizes(t *testing.T) {
 				continue
 			}
 			if n := s.line(f.End()) - s.line(f.Pos()) + 1; n > maxFuncLines {
-				t.Errorf("%s: %s has %d lines; the most is %d", s.at(f.Pos()), f.Name.Name, n, maxFuncLines)
+				t.Errorf("%s: %s has %d lines; the limit is %d", s.at(f.Pos()), f.Name.Name, n, maxFuncLines)
 			}
 		}
 	})
 }
 
-// A package says what it is in one place: doc.go where it has more than one
-// file, or main.go of a program.
+// Every package has exactly one package comment. In a package of several files it is in doc.go or
+// main.go.
 func TestTidy_PackageComments(t *testing.T) {
 	files, documented := map[string]int{}, map[string]string{}
 	eachSource(t, nil, func(s *source) {
@@ -72,7 +72,7 @@ func TestTidy_PackageComments(t *testing.T) {
 }
 
 func TestTidy_NothingLeftForLater(t *testing.T) {
-	// Written so that this file does not find itself.
+	// The words are split so that this file does not match.
 	leftovers := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"}
 	whole := regexp.MustCompile(`\b(` + strings.Join(leftovers, "|") + `)\b`)
 	eachSource(t, nil, func(s *source) {
@@ -87,7 +87,7 @@ func TestTidy_NothingLeftForLater(t *testing.T) {
 	})
 }
 
-// A skipped test says why, so that a run's output tells what was not tested.
+// Every skip gives a reason, so that the output shows what was not tested.
 func TestTidy_SkipsHaveReasons(t *testing.T) {
 	eachSource(t, func(s *source) bool { return s.test }, func(s *source) {
 		ast.Inspect(s.file, func(n ast.Node) bool {
@@ -112,9 +112,8 @@ func TestTidy_SkipsHaveReasons(t *testing.T) {
 	})
 }
 
-// Unit tests do not wait for time to pass: a sleep is either too short on a
-// busy machine or too long everywhere else. Files that use synctest may, where
-// it costs nothing, and so may a loop that looks again for a condition.
+// Unit tests do not sleep: a sleep is either too short on a busy machine or too long everywhere else.
+// The exceptions are files that use synctest, where sleeping is free, and polling loops.
 func TestTidy_UnitTestsDoNotSleep(t *testing.T) {
 	unit := func(s *source) bool {
 		synthetic := slices.ContainsFunc(s.file.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"testing/synctest"` })
@@ -138,8 +137,7 @@ func TestTidy_UnitTestsDoNotSleep(t *testing.T) {
 	})
 }
 
-// wellKnown are methods whose meaning an interface of the standard library has
-// documented.
+// wellKnown lists methods that need no comment because a standard library interface documents them.
 var wellKnown = []string{
 	"Error", "Unwrap", "Is", "String", "Len", "Less", "Swap", "Push", "Pop", "MarshalJSON", "UnmarshalJSON", "MarshalText", "UnmarshalText",
 }
@@ -159,8 +157,7 @@ func TestTidy_ExportedNamesAreDocumented(t *testing.T) {
 	})
 }
 
-// exportedReceiver tells whether f is a function, or a method of an exported
-// type.
+// exportedReceiver reports whether f is a function or a method of an exported type.
 func exportedReceiver(f *ast.FuncDecl) bool {
 	if f.Recv == nil {
 		return true
@@ -182,8 +179,8 @@ func exportedReceiver(f *ast.FuncDecl) bool {
 	}
 }
 
-// checkSpecs holds types, constants and variables to having a comment of their
-// own, at the end of their line, or over their group.
+// checkSpecs checks that each exported type, constant and variable has a doc comment, a line comment,
+// or a comment on its group.
 func checkSpecs(t *testing.T, s *source, d *ast.GenDecl) {
 	t.Helper()
 	if d.Tok == token.IMPORT {
@@ -208,15 +205,14 @@ func checkSpecs(t *testing.T, s *source, d *ast.GenDecl) {
 	}
 }
 
-// A queue of package broker is reached by its methods: they hold its lock, and see to it
-// that what follows from an operation is done. Only batches, which do that, look behind
-// them.
-func TestTidy_QueuesHaveOneDoor(t *testing.T) {
-	doors := []string{"localQueue", "batch"}
+// In package broker, a queue's core is accessed only through the methods of localQueue and batch. They
+// take the queue's lock and carry out the effects of each operation.
+func TestTidy_QueueCoreIsEncapsulated(t *testing.T) {
+	owners := []string{"localQueue", "batch"}
 	eachSource(t, func(s *source) bool { return s.dir == "broker" && !s.test }, func(s *source) {
 		for _, d := range s.file.Decls {
 			f, ok := d.(*ast.FuncDecl)
-			if !ok || f.Body == nil || slices.Contains(doors, receiver(f)) {
+			if !ok || f.Body == nil || slices.Contains(owners, receiver(f)) {
 				continue
 			}
 			ast.Inspect(f.Body, func(n ast.Node) bool {
@@ -233,7 +229,7 @@ func TestTidy_QueuesHaveOneDoor(t *testing.T) {
 	})
 }
 
-// receiver names the type that f is a method of, "" for a function.
+// receiver returns the name of f's receiver type, or "" for a function.
 func receiver(f *ast.FuncDecl) string {
 	if f.Recv == nil {
 		return ""

@@ -15,26 +15,26 @@ var amqpd *node.Binary
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 const (
-	fewMessages = 100_000
-	bodySize    = 1 << 10
-	queueName   = "backlog"
+	defaultMessages = 100_000
+	bodySize        = 1 << 10
+	queueName       = "backlog"
 
-	memoryMost = 300 * node.MB   // resident, at any time
-	diskMost   = 200 * node.MB   // of the data directory when all but one message is gone
-	startMost  = 5 * time.Second // of CPU time: the clock tells more about the machine
+	maxMemory   = 300 * node.MB   // peak resident memory
+	maxDisk     = 200 * node.MB   // data directory size with one message left
+	maxStartCPU = 5 * time.Second // CPU time; wall time depends too much on the machine
 )
 
-// count is how many messages the tests use.
+// count returns the number of messages to test with.
 func count(t *testing.T) int {
 	t.Helper()
-	n := int(node.Setting(t, "BACKLOG_COUNT", fewMessages))
+	n := int(node.Setting(t, "BACKLOG_COUNT", defaultMessages))
 	if n < perWrite {
-		t.Fatalf("BACKLOG_COUNT is %d: it takes %d messages or more", n, perWrite)
+		t.Fatalf("BACKLOG_COUNT is %d: it must be at least %d", n, perWrite)
 	}
 	return n / perWrite * perWrite
 }
 
-// phase is a part of a test with its own peak of memory.
+// phase is a part of a test whose peak memory is measured separately.
 type phase struct {
 	t     *testing.T
 	n     *node.Node
@@ -48,20 +48,20 @@ func begin(t *testing.T, n *node.Node, name string) phase {
 	return phase{t, n, name, time.Now(), n.CPU()}
 }
 
-// end tells how fast count messages went, 0: none did, and checks the memory.
+// end logs the phase's throughput for count messages, and checks its peak memory.
 func (p phase) end(count int) {
 	p.t.Helper()
 	took := time.Since(p.begin)
 	peak := p.n.Peak()
 	p.t.Logf("%-6s %8d messages in %7.3f s, %9.0f/s, %6.2f s CPU, memory at most %3d MB, now %3d MB, disk %6d MB", p.name, count,
 		took.Seconds(), float64(count)/took.Seconds(), (p.n.CPU() - p.cpu).Seconds(), peak/node.MB, p.n.RSS()/node.MB, p.n.DiskUsage()/node.MB)
-	if peak > memoryMost {
-		p.t.Errorf("%s: the node held %d MB, at most %d are allowed", p.name, peak/node.MB, memoryMost/node.MB)
+	if peak > maxMemory {
+		p.t.Errorf("%s: the node held %d MB, at most %d are allowed", p.name, peak/node.MB, maxMemory/node.MB)
 	}
 }
 
-// TestBacklog fills a durable queue and drains it, while another consumer keeps
-// the first message all the time.
+// TestBacklog fills a durable queue and drains it, while another client leaves the first message
+// unacknowledged throughout.
 func TestBacklog(t *testing.T) {
 	total := count(t)
 	n := amqpd.Start(t)
@@ -94,11 +94,11 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
-// TestTransient has transient messages wait in a node that may not use as much memory as
-// they take, and drains them while nothing was blocked.
+// TestTransient queues transient messages against a low memory limit, and drains them. The node must
+// stay within the limit without blocking the publisher.
 func TestTransient(t *testing.T) {
 	const limit = 256 << 20
-	total := max(count(t)/5, 2*fewMessages)
+	total := max(count(t)/5, 2*defaultMessages)
 	n := amqpd.Start(t, "--memory-limit", "256MiB")
 	c := dial(t, n.Addr)
 	c.declare(queueName)
@@ -108,7 +108,7 @@ func TestTransient(t *testing.T) {
 		do       func()
 	}{
 		{"fill", total, func() { c.fill(newLoad(queueName, bodySize, 1), 0, total) }},
-		{"idle", 0, func() { time.Sleep(2 * time.Second) }}, // the alarm looks once a second
+		{"idle", 0, func() { time.Sleep(2 * time.Second) }}, // the memory alarm is checked once a second
 		{"drain", total, func() { dial(t, n.Addr).drain(queueName, bodySize, 0, total) }},
 	} {
 		phase := begin(t, n, p.name)
@@ -124,18 +124,18 @@ func TestTransient(t *testing.T) {
 	awaitSpace(t, n)
 }
 
-// awaitSpace waits until the space of what was consumed is given back.
+// awaitSpace waits until the disk space of the consumed messages has been freed.
 func awaitSpace(t *testing.T, n *node.Node) {
 	t.Helper()
-	for end := time.Now().Add(patience); n.DiskUsage() > diskMost; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(timeout); n.DiskUsage() > maxDisk; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Errorf("the data directory takes %d MB of next to nothing, at most %d are allowed", n.DiskUsage()/node.MB, diskMost/node.MB)
+			t.Errorf("the data directory takes %d MB although the queue is almost empty, at most %d are allowed", n.DiskUsage()/node.MB, maxDisk/node.MB)
 			return
 		}
 	}
 }
 
-// TestStart fills a queue and starts the node again.
+// TestStart measures restarts of a node with a long queue.
 func TestStart(t *testing.T) {
 	total := count(t)
 	n := amqpd.Start(t)
@@ -150,8 +150,8 @@ func TestStart(t *testing.T) {
 	dial(t, n.Addr).drain(queueName, bodySize, 0, perWrite)
 }
 
-// TestStartManyQueues is TestStart with a durable queue for every hundred
-// messages, of which every hundredth holds a hundred.
+// TestStartManyQueues measures restarts with many durable queues: one per 100 messages of
+// BACKLOG_COUNT, and at least 1,000. Every hundredth queue holds 100 messages.
 func TestStartManyQueues(t *testing.T) {
 	queues := max(count(t)/100, 1000)
 	n := amqpd.Start(t)
@@ -177,9 +177,9 @@ func TestStartManyQueues(t *testing.T) {
 	})
 }
 
-// restart starts a node again after a crash and after a clean stop, bounds what
-// that takes, and has look find what it holds.
-func restart(t *testing.T, n *node.Node, holds string, look func(c *client)) {
+// restart restarts a node after a kill and after a clean stop. Each time it checks the startup CPU
+// time and calls verify. The log line describes the node's contents as holds.
+func restart(t *testing.T, n *node.Node, holds string, verify func(c *client)) {
 	t.Helper()
 	for _, stop := range []struct {
 		name string
@@ -190,10 +190,10 @@ func restart(t *testing.T, n *node.Node, holds string, look func(c *client)) {
 		n.Restart()
 		took, cpu := time.Since(start), n.CPU()
 		t.Logf("%s: ready with %s after %v, %v of them CPU, memory at most %d MB", stop.name, holds, took.Round(time.Millisecond), cpu, n.Peak()/node.MB)
-		if cpu > startMost {
-			t.Errorf("%s: the start took %v of processor time, at most %v are allowed", stop.name, cpu, startMost)
+		if cpu > maxStartCPU {
+			t.Errorf("%s: the start took %v of CPU time, at most %v are allowed", stop.name, cpu, maxStartCPU)
 		}
-		look(dial(t, n.Addr))
+		verify(dial(t, n.Addr))
 	}
 }
 

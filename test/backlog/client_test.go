@@ -10,19 +10,19 @@ import (
 	"amqpd/amqp"
 )
 
-// patience bounds the silence of a node that has something to say.
-const patience = 60 * time.Second
+// timeout limits each read, write and wait.
+const timeout = 60 * time.Second
 
 // client is a connection with one channel.
 type client struct {
 	t   testing.TB
 	nc  net.Conn
-	buf []byte // read, not parsed yet: buf[at:]
+	buf []byte // buf[at:] has been read but not parsed
 	at  int
 
-	published int          // on the channel in confirm mode
-	confirmed atomic.Int64 // of these
-	blocked   atomic.Bool  // the node said connection.blocked
+	published int          // messages published in confirm mode
+	confirmed atomic.Int64 // highest confirmed delivery tag
+	blocked   atomic.Bool  // connection.blocked was received
 }
 
 type method interface {
@@ -53,7 +53,7 @@ func dial(t testing.TB, addr string) *client {
 
 func (c *client) write(b []byte) {
 	c.t.Helper()
-	c.nc.SetWriteDeadline(time.Now().Add(patience))
+	c.nc.SetWriteDeadline(time.Now().Add(timeout))
 	if _, err := c.nc.Write(b); err != nil {
 		c.t.Fatalf("write: %v", err)
 	}
@@ -81,7 +81,7 @@ func (c *client) next() amqp.Frame {
 		if cap(c.buf)-len(c.buf) < 64<<10 {
 			c.buf = append(make([]byte, 0, 2*cap(c.buf)+128<<10), c.buf...)
 		}
-		c.nc.SetReadDeadline(time.Now().Add(patience))
+		c.nc.SetReadDeadline(time.Now().Add(timeout))
 		got, err := c.nc.Read(c.buf[len(c.buf):cap(c.buf)])
 		c.buf = c.buf[:len(c.buf)+got]
 		if err != nil {
@@ -90,7 +90,7 @@ func (c *client) next() amqp.Frame {
 	}
 }
 
-// await reads up to a method and returns its arguments.
+// await reads until the method id arrives, and returns its arguments.
 func (c *client) await(id amqp.MethodID) []byte {
 	c.t.Helper()
 	for {
@@ -115,7 +115,7 @@ func (c *client) declare(queue string) {
 	c.await(amqp.MethodQueueDeclareOk)
 }
 
-// ready asks how many messages wait.
+// ready returns the number of ready messages in a queue.
 func (c *client) ready(queue string) int {
 	c.send(1, amqp.QueueDeclare{Queue: queue, Passive: true})
 	var ok amqp.QueueDeclareOk
@@ -125,18 +125,18 @@ func (c *client) ready(queue string) int {
 	return int(ok.MessageCount)
 }
 
-// load is what publishers send: messages whose bodies start with a number.
+// load is a pre-encoded batch of messages whose bodies start with a sequence number.
 type load struct {
 	queue   string
-	size    int // of a body
+	size    int // body size
 	mode    uint8
-	frames  []byte // of perWrite messages
-	numbers []int  // where in frames the numbers stand
+	frames  []byte // perWrite encoded messages
+	numbers []int  // offsets of the sequence numbers in frames
 }
 
 const (
-	perWrite = 100  // messages
-	window   = 5000 // messages that wait for their confirms
+	perWrite = 100  // messages per socket write
+	window   = 5000 // maximum unconfirmed messages
 	prefetch = 2000
 	perAck   = 200
 )
@@ -153,7 +153,8 @@ func newLoad(queue string, size int, mode uint8) *load {
 	return l
 }
 
-// fill publishes the numbers from..to-1, a multiple of perWrite, and waits for the confirms.
+// fill publishes the messages numbered [from, to) and waits for their confirms. The count must be a
+// multiple of perWrite.
 func (c *client) fill(l *load, from, to int) {
 	c.send(1, amqp.ConfirmSelect{})
 	c.await(amqp.MethodConfirmSelectOk)
@@ -168,7 +169,7 @@ func (c *client) fill(l *load, from, to int) {
 				c.t.Errorf("confirm: %v", err)
 				return
 			}
-			c.confirmed.Store(max(c.confirmed.Load(), int64(ack.DeliveryTag))) // RabbitMQ's come in any order
+			c.confirmed.Store(max(c.confirmed.Load(), int64(ack.DeliveryTag))) // RabbitMQ confirms out of order
 			select {
 			case more <- struct{}{}:
 			default:
@@ -193,13 +194,12 @@ func (c *client) wait(more <-chan struct{}) {
 	c.t.Helper()
 	select {
 	case <-more:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		c.t.Fatal("no confirm")
 	}
 }
 
-// drain takes messages until it has had the numbers from..to-1, in this order,
-// and acknowledges them.
+// drain consumes and acknowledges the messages numbered [from, to), and checks their order.
 func (c *client) drain(queue string, size, from, to int) {
 	c.send(1, amqp.BasicQos{PrefetchCount: prefetch})
 	c.await(amqp.MethodBasicQosOk)
@@ -208,7 +208,7 @@ func (c *client) drain(queue string, size, from, to int) {
 	for n := from; n < to; n++ {
 		body := c.body()
 		if len(body) != size {
-			c.t.Fatalf("message %d has %d octets, want %d", n, len(body), size)
+			c.t.Fatalf("message %d has %d bytes, want %d", n, len(body), size)
 		}
 		if got := int(binary.BigEndian.Uint64(body)); got != n {
 			c.t.Fatalf("got message %d, want %d", got, n)
@@ -219,7 +219,7 @@ func (c *client) drain(queue string, size, from, to int) {
 	}
 }
 
-// body reads the next delivery, whose body is in one frame.
+// body returns the body of the next delivery, which must fit in one frame.
 func (c *client) body() []byte {
 	for {
 		switch f := c.next(); f.Type {

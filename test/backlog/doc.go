@@ -1,18 +1,15 @@
-// Package backlog fills queues with far more than fits into memory, and holds
-// what that takes: resident memory while they fill, rest and drain, disk space
-// afterwards, time to start.
+// Package backlog fills queues with far more messages than fit in memory. It checks resident memory
+// while the queues fill, idle and drain, disk usage afterwards, and startup time.
 //
 //	publisher ──confirms──> amqpd ──acknowledged──> consumer
-//	                          │  └──one message, never──> holder
+//	                          │  └──one message, never acknowledged──> holder
 //	                          v
-//	       RSS and its peak, size of the data directory, seconds to ready
+//	       RSS and its peak, size of the data directory, startup time
 //
-// It speaks AMQP by itself: the clients that there are take longer for a message
-// than amqpd does. The tests are short ones of 100,000 messages unless
-// BACKLOG_COUNT says how many; `make backlog` runs them with ten million, which
-// takes 12 GB of disk in the folder for temporary files and some minutes.
+// The package has its own AMQP client, because existing clients spend more time per message than amqpd
+// does. The tests use 100,000 messages unless BACKLOG_COUNT is set. `make backlog` uses ten million,
+// which takes a few minutes and 12 GB in the temporary directory.
 //
-// With the same client TestRates tells how fast messages go through one node and several.
-// What it costs to give a long queue a copy on another node is looked at by
-// `make copies`.
+// TestRates uses the same client to measure throughput with one node and with several. `make copies`
+// measures the cost of adding a replica to a long queue.
 package backlog

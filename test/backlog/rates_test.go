@@ -15,19 +15,22 @@ import (
 	"amqpd/test/node"
 )
 
-// broker is what rates are measured of: an amqpd, several, or others that run already.
+// broker is a setup to measure: one amqpd node, an amqpd cluster, or an external broker.
 type broker struct {
 	name  string
-	addrs []string // three: where is published, where the queue is, where is consumed
-	pids  []int    // whose CPU time is counted
-	// copies is where a management API tells of copies that have to be in sync; "": there are none.
-	copies string
+	addrs []string // the nodes of the publisher, the queue and the consumer
+	pids  []int    // processes whose CPU time is counted
+	// syncAPI is the management address at which to wait for replicas to be in sync. It is "" without
+	// replication.
+	syncAPI string
 }
 
-// TestRates tells how fast persistent messages go from a publisher with confirms to a consumer that
-// acknowledges them, through one node, three nodes, and a queue that three nodes have copies of;
-// and how long a publisher waits who has each message confirmed before the next one. RATES_ADDR and
-// RATES_PIDS, lists separated by commas, name the nodes of another broker, RATES_TYPE is a type of queue.
+// TestRates measures the throughput of persistent messages, with confirms and acknowledgements,
+// through one node, three nodes, and a queue replicated on three nodes. It also measures confirm
+// latency with one message in flight.
+//
+// To measure another broker, list its nodes in RATES_ADDR and RATES_PIDS, separated by commas.
+// RATES_TYPE sets the queue type.
 func TestRates(t *testing.T) {
 	count := int(node.Setting(t, "RATES_COUNT", 5000)) / perWrite * perWrite
 	for _, b := range brokers(t) {
@@ -37,15 +40,15 @@ func TestRates(t *testing.T) {
 			at := dial(t, b.addrs[1])
 			b.declare(at, queue)
 			publisher, consumer := dial(t, b.addrs[0]), dial(t, b.addrs[2])
-			began, before := time.Now(), b.processor(t)
+			began, before := time.Now(), b.cpuTime(t)
 			var draining sync.WaitGroup
 			draining.Go(func() { consumer.drain(queue, size, 0, count) })
 			publisher.fill(l, 0, count)
 			draining.Wait()
-			took, used := time.Since(began), b.processor(t)-before
+			took, used := time.Since(began), b.cpuTime(t)-before
 			at.send(1, amqp.QueueDelete{Queue: queue})
 			at.await(amqp.MethodQueueDeleteOk)
-			t.Logf("%-16s %4d octets %8.0f/s %8.2f µs of processor time each", b.name, size,
+			t.Logf("%-16s %4d bytes %8.0f/s %8.2f µs of CPU time each", b.name, size,
 				float64(count)/took.Seconds(), float64(used.Microseconds())/float64(count))
 		}
 		waits := b.confirms(t, max(count/100, 100))
@@ -53,7 +56,8 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// brokers are those that RATES_ADDR says, or amqpd alone, as three nodes, and with copies.
+// brokers returns the broker in RATES_ADDR if that is set. Otherwise it starts three setups: one node,
+// three nodes, and three nodes with replication.
 func brokers(t *testing.T) []broker {
 	if other := os.Getenv("RATES_ADDR"); other != "" {
 		b := broker{name: "another broker", addrs: strings.Split(other, ",")}
@@ -72,17 +76,17 @@ func brokers(t *testing.T) []broker {
 	for _, n := range three {
 		apart.addrs, apart.pids = append(apart.addrs, n.Addr), append(apart.pids, n.Pid())
 	}
-	copied := amqpd.StartCluster(t, 3).Nodes
-	copies := broker{name: "ha-mode all"}
-	for _, n := range copied {
-		copies.addrs, copies.pids = append(copies.addrs, copied[0].Addr), append(copies.pids, n.Pid())
+	replicaNodes := amqpd.StartCluster(t, 3).Nodes
+	replicated := broker{name: "ha-mode all"}
+	for _, n := range replicaNodes {
+		replicated.addrs, replicated.pids = append(replicated.addrs, replicaNodes[0].Addr), append(replicated.pids, n.Pid())
 	}
-	copies.copies = copied[0].HTTP
-	node.Ask(t, copies.copies, http.MethodPut, "/api/policies/%2F/ha", `{"pattern": "", "definition": {"ha-mode": "all"}}`)
-	return []broker{{name: "one node", addrs: slices.Repeat([]string{one.Addr}, 3), pids: []int{one.Pid()}}, apart, copies}
+	replicated.syncAPI = replicaNodes[0].HTTP
+	node.Ask(t, replicated.syncAPI, http.MethodPut, "/api/policies/%2F/ha", `{"pattern": "", "definition": {"ha-mode": "all"}}`)
+	return []broker{{name: "one node", addrs: slices.Repeat([]string{one.Addr}, 3), pids: []int{one.Pid()}}, apart, replicated}
 }
 
-// declare makes a queue, and waits until its copies are in sync.
+// declare declares a queue and waits until its replicas are in sync.
 func (b *broker) declare(c *client, queue string) {
 	c.t.Helper()
 	var arguments amqp.Table
@@ -91,19 +95,19 @@ func (b *broker) declare(c *client, queue string) {
 	}
 	c.send(1, amqp.QueueDeclare{Queue: queue, Durable: true, Arguments: arguments})
 	c.await(amqp.MethodQueueDeclareOk)
-	for synced := 0; b.copies != "" && synced < 2; time.Sleep(10 * time.Millisecond) {
+	for synced := 0; b.syncAPI != "" && synced < 2; time.Sleep(10 * time.Millisecond) {
 		var q struct {
 			Synced []string `json:"synchronised_slave_nodes"`
 		}
-		if err := json.Unmarshal(node.Ask(c.t, b.copies, http.MethodGet, "/api/queues/%2F/"+queue, ""), &q); err != nil {
+		if err := json.Unmarshal(node.Ask(c.t, b.syncAPI, http.MethodGet, "/api/queues/%2F/"+queue, ""), &q); err != nil {
 			c.t.Fatal(err)
 		}
 		synced = len(q.Synced)
 	}
 }
 
-// processor is the CPU time that the nodes have used.
-func (b *broker) processor(t *testing.T) (sum time.Duration) {
+// cpuTime returns the total CPU time that the nodes have used.
+func (b *broker) cpuTime(t *testing.T) (sum time.Duration) {
 	t.Helper()
 	for _, pid := range b.pids {
 		sum += node.ProcessorTime(t, pid)
@@ -111,7 +115,7 @@ func (b *broker) processor(t *testing.T) (sum time.Duration) {
 	return sum
 }
 
-// confirms publishes messages one by one, and returns how long each took to be confirmed, in order.
+// confirms publishes messages one at a time, and returns their confirm latencies, sorted.
 func (b *broker) confirms(t *testing.T, count int) (waits []time.Duration) {
 	t.Helper()
 	const queue = "rates.confirms"

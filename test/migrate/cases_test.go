@@ -14,13 +14,13 @@ import (
 	"amqpd/migrate"
 )
 
-const exitLeft = 69 // some queue keeps messages on the source
+const exitLeft = 69 // exit code if messages remain on the source
 
 var quorum = amqp.Table{"x-queue-type": "quorum"}
 
 func limited(n int) amqp.Table { return amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": n} }
 
-// has fails unless the queue q has these messages on each node.
+// has checks that the queue "q" holds exactly these messages on the source and on the target.
 func (p *pair) has(onSource, onTarget []string) {
 	p.t.Helper()
 	eventually(p.t, "the source has lost messages", func() bool { return p.source.length("q") >= len(onSource) })
@@ -29,18 +29,18 @@ func (p *pair) has(onSource, onTarget []string) {
 	}
 }
 
-// strike is runWith for a fault that has to happen.
-func (p *pair) strike(f fault, flags ...string) string {
+// inject is like runWith, but fails the test if the fault is not triggered.
+func (p *pair) inject(f fault, flags ...string) string {
 	p.t.Helper()
 	out, happened := p.runWith(f, flags...)
 	if !happened {
-		p.t.Fatalf("the run has not come to %+v: %s", f, out)
+		p.t.Fatalf("the fault %+v was not triggered: %s", f, out)
 	}
 	return out
 }
 
 var cases = map[string]func(t *testing.T, p *pair){
-	"a dry run changes nothing, and tells what a run would leave": func(t *testing.T, p *pair) {
+	"a dry run changes nothing, and reports what a run would leave behind": func(t *testing.T, p *pair) {
 		p.source.fill("q", true, nil, numbered(3))
 		p.source.fill("strict", false, limited(1), numbered(2))
 		p.expect(exitLeft, []string{"--dry-run"}, "'q' in vhost '"+p.source.vhost+"': 3 messages", "delivery limit is 1")
@@ -57,14 +57,14 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"identical messages arrive once, whether the acknowledgement was lost or not": func(_ *testing.T, p *pair) {
 		same := slices.Repeat([]string{"same"}, 1200)
 		p.source.fill("q", false, nil, same)
-		p.strike(fault{Method: basicAck, Do: "kill"})
-		p.strike(fault{Method: basicAck, Skip: 1, Do: "kill", Delivered: true})
+		p.inject(fault{Method: basicAck, Do: "kill"})
+		p.inject(fault{Method: basicAck, Skip: 1, Do: "kill", Delivered: true})
 		p.expect(0, nil)
 		p.has(nil, same)
 	},
 	"where identical messages cannot be told apart they arrive twice, with a warning": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, nil, []string{"same", "same", "other"})
-		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.inject(fault{Method: basicAck, Do: "kill"})
 		p.source.fill("q", false, nil, []string{"late"})
 		p.expect(0, nil, "2 messages may have arrived twice")
 		p.has(nil, []string{"same", "same", "other", "same", "same", "late"})
@@ -72,7 +72,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"an auto-delete queue survives every interruption": func(_ *testing.T, p *pair) {
 		p.source.fill("q", true, nil, numbered(600))
 		for _, do := range []string{"interrupt", "kill", "cut"} {
-			p.strike(fault{Method: basicCancel, Skip: 3, Do: do})
+			p.inject(fault{Method: basicCancel, Skip: 3, Do: do})
 		}
 		p.expect(0, nil)
 		p.has(nil, numbered(600))
@@ -91,9 +91,9 @@ var cases = map[string]func(t *testing.T, p *pair){
 	},
 	"a quorum queue keeps its order through interruptions in a row": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, limited(20), numbered(700))
-		p.strike(fault{Method: basicCancel, Skip: 1, Do: "kill"})
-		p.strike(fault{Method: basicCancel, Do: "cut"})
-		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.inject(fault{Method: basicCancel, Skip: 1, Do: "kill"})
+		p.inject(fault{Method: basicCancel, Do: "cut"})
+		p.inject(fault{Method: basicAck, Do: "kill"})
 		p.expect(0, nil)
 		p.has(nil, numbered(700))
 	},
@@ -108,11 +108,11 @@ var cases = map[string]func(t *testing.T, p *pair){
 		p.source.fill("q", false, nil, numbered(40))
 		p.target.ask("PUT", "operator-policies/{}/others", object{"pattern": "^[^q]", "priority": 7, "definition": object{"max-length": 0}}, nil)
 		p.source.ask("PUT", "policies/{}/others", object{"pattern": "^[^q]", "priority": 99, "definition": object{"message-ttl": 0}}, nil)
-		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.inject(fault{Method: basicAck, Do: "kill"})
 		p.expect(0, nil)
 		p.has(nil, numbered(40))
 	},
-	"a full queue moves whole": func(_ *testing.T, p *pair) {
+	"a full queue is moved completely": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, amqp.Table{"x-queue-type": "quorum", "x-max-length": 9, "x-overflow": "reject-publish"}, numbered(10))
 		p.expect(0, nil)
 		p.has(nil, numbered(10))
@@ -127,29 +127,29 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"a batch that the target refuses stays on the source": func(_ *testing.T, p *pair) {
 		arguments := amqp.Table{"x-max-length": 3, "x-overflow": "reject-publish"}
 		p.source.fill("q", false, arguments, numbered(3))
-		p.strike(fault{Method: basicCancel, call: func() { p.target.fill("q", false, arguments, []string{"a", "b", "c"}) }})
+		p.inject(fault{Method: basicCancel, call: func() { p.target.fill("q", false, arguments, []string{"a", "b", "c"}) }})
 		p.expect(exitLeft, nil, "length limit")
 		p.target.drain("q")
 		p.expect(0, nil)
 		p.has(nil, numbered(3))
 	},
-	"a queue that is deleted on the target takes no batch with it": func(_ *testing.T, p *pair) {
+	"a queue that is deleted on the target loses no batch": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(3))
-		p.strike(fault{Method: basicCancel, call: func() { p.target.ask("DELETE", "queues/{}/q", nil, nil) }})
+		p.inject(fault{Method: basicCancel, call: func() { p.target.ask("DELETE", "queues/{}/q", nil, nil) }})
 		p.expect(0, nil)
 		p.has(nil, numbered(3))
 	},
-	"a consumer that comes meanwhile ends the move": func(t *testing.T, p *pair) {
+	"a new consumer stops the move": func(t *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(1200))
 		ch, done := p.source.connect()
 		must(t, ch.Qos(1, 0, false))
-		out := p.strike(fault{Method: basicAck, call: func() { _, _ = ch.Consume("q", "", false, false, false, false, nil) }})
+		out := p.inject(fault{Method: basicAck, call: func() { _, _ = ch.Consume("q", "", false, false, false, false, nil) }})
 		done()
 		if n := p.target.length("q"); n > 500 || !strings.Contains(out, "it has consumers") {
 			t.Fatalf("%d messages were moved: %s", n, out)
 		}
 	},
-	"queues that cannot be moved are named, and hold up no other": func(t *testing.T, p *pair) {
+	"queues that cannot be moved are reported and do not block the others": func(t *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(3))
 		ch, done := p.source.connect()
 		defer done()
@@ -173,7 +173,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 		for _, s := range []side{p.source, p.target} {
 			s.ask("PUT", "vhosts/{}", object{"default_queue_type": "quorum"}, nil)
 		}
-		p.strike(fault{Method: basicAck, Do: "kill"})
+		p.inject(fault{Method: basicAck, Do: "kill"})
 		p.expect(0, nil)
 		var q struct{ Type string }
 		if p.target.ask("GET", "queues/{}/q", nil, &q); q.Type != "classic" {
@@ -209,14 +209,15 @@ var cases = map[string]func(t *testing.T, p *pair){
 	},
 }
 
-// legacy goes on with a migration of six identical messages in batches of two, as the release with numbered marks left it after
-// committing the second batch on the target and so many on the source.
+// legacy resumes a migration that was started by the release with numbered checkpoints. There are six
+// identical messages in batches of two. The target has committed two batches, and the source has
+// committed the acks of acknowledged batches.
 func legacy(t *testing.T, p *pair, acknowledged int) {
 	same := slices.Repeat([]string{"x"}, 6)
 	p.source.fill("q", false, nil, same[2*acknowledged:])
 	p.target.fill("q", false, nil, same[:4])
 	ch, done := p.source.connect()
-	for range 2 { // it held the next batch as well
+	for range 2 { // that release also held the next batch
 		_, _, err := ch.Get("q", false)
 		must(t, err)
 	}
@@ -227,15 +228,16 @@ func legacy(t *testing.T, p *pair, acknowledged int) {
 		s.fill(marks, false, amqp.Table{"x-max-length": 1}, nil)
 		ch, done := s.connect()
 		must(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(number), "count": int64(2), "digest": hex.EncodeToString(digest[:])}}))
-		eventually(t, "the mark does not arrive", func() bool { return s.length(marks) == 1 })
+		eventually(t, "the checkpoint does not arrive", func() bool { return s.length(marks) == 1 })
 		done()
 	}
 	p.expect(0, nil)
 	p.has(nil, same)
-	eventually(t, "a mark is left", func() bool { return len(p.source.leftovers())+len(p.target.leftovers()) == 0 })
+	eventually(t, "a checkpoint is left", func() bool { return len(p.source.leftovers())+len(p.target.leftovers()) == 0 })
 }
 
-// A cluster commits a transaction on each node apart: here the queue is on another node than the checkpoint.
+// A cluster commits a transaction separately on each node. Here the queue and the checkpoint are on
+// different nodes.
 func TestMigrate_IntoCluster(t *testing.T) {
 	cluster := amqpd.StartCluster(t, 2, "--sync", "os")
 	n := startNodes(t)
@@ -246,9 +248,9 @@ func TestMigrate_IntoCluster(t *testing.T) {
 	other.amqp = "amqp://guest:guest@" + cluster.Nodes[1].Addr
 	other.fill("q", false, nil, nil)
 	p.source.fill("q", false, nil, numbered(1200))
-	p.strike(fault{Method: basicAck, Do: "kill"})
-	if os.Getenv("MIGRATE_ROUNDS") != "" { // the commit waits half a minute for the node that is down
-		p.strike(fault{Method: basicCancel, Skip: 1, call: cluster.Nodes[1].Stop})
+	p.inject(fault{Method: basicAck, Do: "kill"})
+	if os.Getenv("MIGRATE_ROUNDS") != "" { // slow: the commit waits 30 s for the stopped node
+		p.inject(fault{Method: basicCancel, Skip: 1, call: cluster.Nodes[1].Stop})
 		cluster.Nodes[1].Restart()
 	}
 	eventually(t, "the migration does not end", func() bool {
@@ -261,7 +263,7 @@ func TestMigrate_IntoCluster(t *testing.T) {
 func TestMigrate_Cases(t *testing.T) {
 	for name, run := range cases {
 		t.Run(name, func(t *testing.T) {
-			if os.Getenv("MIGRATE_FROM") == "" { // a RabbitMQ would be shared
+			if os.Getenv("MIGRATE_FROM") == "" { // parallel tests would share the RabbitMQ
 				t.Parallel()
 			}
 			run(t, startNodes(t, "--max-message-size", "64KiB").pair(t))

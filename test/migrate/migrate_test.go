@@ -19,8 +19,8 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// world is a source and a target, and what is to be moved.
-type world struct {
+// migration is a source, a target, and the number of queues and messages to move.
+type migration struct {
 	t           *testing.T
 	from, api   string // the source's URLs
 	data        string // the target's data directory
@@ -28,13 +28,13 @@ type world struct {
 	queues, all int
 }
 
-func (w *world) name(i int) string { return fmt.Sprintf("migrated-%d", i) }
+func (w *migration) name(i int) string { return fmt.Sprintf("migrated-%d", i) }
 
-// message is the one of a queue that was published as its number j.
-func (w *world) message(i, j int) amqp.Publishing {
+// message returns message j of queue i.
+func (w *migration) message(i, j int) amqp.Publishing {
 	m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%d/%d", i, j), UserId: "guest"}
 	switch i % 4 {
-	case 0: // all the same: nothing but their number tells them apart
+	case 0: // identical messages, which can only be counted
 		m.Body = []byte("the same")
 	case 1:
 		m.Headers = amqp.Table{"CC": []any{w.name(0)}, "n": int64(j)}
@@ -46,9 +46,9 @@ func (w *world) message(i, j int) amqp.Publishing {
 	return m
 }
 
-// fill publishes everything to the source, by way of an exchange with a key for each queue. What
-// CC says is no key there, but is one of the default exchange.
-func (w *world) fill() {
+// fill publishes all messages to the source through a direct exchange, with one routing key per queue.
+// The CC header matches no binding there, but would match a queue on the default exchange.
+func (w *migration) fill() {
 	conn, err := amqp.Dial(w.from)
 	if err != nil {
 		w.t.Fatal(err)
@@ -81,7 +81,7 @@ func (w *world) fill() {
 }
 
 // start starts amqpd migrate.
-func (w *world) start() (*exec.Cmd, *strings.Builder) {
+func (w *migration) start() (*exec.Cmd, *strings.Builder) {
 	w.t.Helper()
 	c := amqpd.Command("migrate", "--from", w.from, "--from-http", w.api, "--data-dir", w.data)
 	var out strings.Builder
@@ -92,22 +92,22 @@ func (w *world) start() (*exec.Cmd, *strings.Builder) {
 	return c, &out
 }
 
-// arrived is how many messages the target has.
-func (w *world) arrived() (n int) {
+// arrived returns the number of messages on the target.
+func (w *migration) arrived() (n int) {
 	ch := w.target.Channel()
 	defer ch.Close()
 	for i := range w.queues {
 		q, err := ch.QueueDeclarePassive(w.name(i), false, false, false, false, nil)
 		if err != nil {
-			return n // not there yet, which has closed the channel
+			return n // the queue does not exist yet, and the error closed the channel
 		}
 		n += q.Messages
 	}
 	return n
 }
 
-func TestMigrate_KilledAndContinued(t *testing.T) {
-	w := &world{t: t, from: os.Getenv("MIGRATE_FROM"), api: os.Getenv("MIGRATE_FROM_HTTP"), data: t.TempDir(),
+func TestMigrate_KilledAndResumed(t *testing.T) {
+	w := &migration{t: t, from: os.Getenv("MIGRATE_FROM"), api: os.Getenv("MIGRATE_FROM_HTTP"), data: t.TempDir(),
 		queues: int(node.Setting(t, "MIGRATE_QUEUES", 8)), all: int(node.Setting(t, "MIGRATE_MESSAGES", 40_000))}
 	if w.from == "" {
 		source := amqpd.Start(t, "--sync", "os")
@@ -137,7 +137,7 @@ func TestMigrate_KilledAndContinued(t *testing.T) {
 }
 
 // check takes a queue's messages from the target and compares each with what was published.
-func (w *world) check(i int) {
+func (w *migration) check(i int) {
 	w.t.Helper()
 	ch := w.target.Channel()
 	defer ch.Close()
@@ -165,8 +165,8 @@ func (w *world) check(i int) {
 	}
 }
 
-// What is published while a queue is moved comes along, if the source has delivered it.
-func TestMigrate_MessagesThatComeMeanwhile(t *testing.T) {
+// Messages published during a move are moved too, if the source delivers them.
+func TestMigrate_MessagesPublishedDuringTheMove(t *testing.T) {
 	source, target := amqpd.Start(t, "--sync", "os"), amqpd.Start(t, "--sync", "os")
 	from, to := source.Channel(), target.Channel()
 	for _, ch := range []*amqp.Channel{from, to} {

@@ -109,7 +109,7 @@ func (s side) fill(name string, autoDelete bool, arguments amqp.Table, bodies []
 	}
 }
 
-// length is the number of ready messages of a queue, 0 if it does not exist.
+// length returns the number of ready messages in a queue, or 0 if it does not exist.
 func (s side) length(name string) int {
 	s.t.Helper()
 	ch, done := s.connect()
@@ -118,7 +118,7 @@ func (s side) length(name string) int {
 	return q.Messages
 }
 
-// drain takes the bodies of all ready messages.
+// drain consumes all ready messages and returns their bodies.
 func (s side) drain(name string) (bodies []string) {
 	s.t.Helper()
 	n := s.length(name)
@@ -140,7 +140,7 @@ func (s side) drain(name string) (bodies []string) {
 	return bodies
 }
 
-// leftovers names what the command has made for itself and not removed.
+// leftovers lists the temporary objects that the command created and did not remove.
 func (s side) leftovers() (names []string) {
 	s.t.Helper()
 	for _, path := range []string{"queues/{}", "policies/{}", "operator-policies/{}", "users"} {
@@ -168,7 +168,7 @@ type nodes struct {
 	target    *node.Node
 }
 
-// startNodes starts a target with the flags given, and a source unless the environment names one.
+// startNodes starts a target with the given flags, and a source unless MIGRATE_FROM names one.
 func startNodes(t *testing.T, flags ...string) nodes {
 	n := nodes{os.Getenv("MIGRATE_FROM"), os.Getenv("MIGRATE_FROM_HTTP"), amqpd.Start(t, append(flags, "--sync", "os")...)}
 	if n.from == "" {
@@ -203,14 +203,14 @@ func (p *pair) command(from string, flags []string) *exec.Cmd {
 	return amqpd.Command(append([]string{"migrate", "--from", from, "--from-http", p.source.api, "--data-dir", p.data}, flags...)...)
 }
 
-// run runs the command to its end, and returns its output and exit code.
+// run runs the command until it exits, and returns its output and exit code.
 func (p *pair) run(flags ...string) (string, int) {
 	c := p.command(p.source.amqp, flags)
 	out, _ := c.CombinedOutput()
 	return string(out), c.ProcessState.ExitCode()
 }
 
-// expect runs the command, which has to end with that code and print those texts.
+// expect runs the command, and checks that it exits with code and prints all of texts.
 func (p *pair) expect(code int, flags []string, texts ...string) {
 	p.t.Helper()
 	out, got := p.run(flags...)
@@ -223,22 +223,23 @@ func (p *pair) expect(code int, flags []string, texts ...string) {
 
 // The methods at which a run is interrupted, as class and method number.
 const (
-	basicCancel = 60<<16 | 30 // a batch is held, and not on the target
-	basicGet    = 60<<16 | 70 // counts as basicCancel: it is how an auto-delete queue is read
+	basicCancel = 60<<16 | 30 // a batch has been read but is not yet on the target
+	basicGet    = 60<<16 | 70 // used for auto-delete queues; treated as basicCancel
 	basicAck    = 60<<16 | 80 // a batch is on both nodes
 )
 
-// fault is something that happens when the command sends a method to the source.
+// fault is an event that is triggered when the command sends Method to the source.
 type fault struct {
 	Method    uint32
-	Skip      int  // so many of them pass before
-	Delivered bool // the source still gets the method
+	Skip      int  // number of occurrences to let pass first
+	Delivered bool // the method still reaches the source
 	// Do is "kill", "interrupt" or "cut", which breaks the connection.
 	Do   string
-	call func() // is called in place of Do
+	call func() // called if Do is empty
 }
 
-// runWith runs the command through a proxy that causes a fault, and tells whether it has come to that.
+// runWith runs the command through a proxy that injects a fault. happened reports whether the fault
+// was triggered.
 func (p *pair) runWith(f fault, flags ...string) (output string, happened bool) {
 	p.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -252,7 +253,7 @@ func (p *pair) runWith(f fault, flags ...string) (output string, happened bool) 
 	c.Stdout, c.Stderr = &out, &out
 	must(p.t, c.Start())
 	var seen atomic.Int64
-	// pass decides about one frame: whether to forward it, and whether to keep the connection.
+	// pass decides whether to forward a frame and whether to keep the connection open.
 	pass := func(frame []byte) (forward, keep bool) {
 		if methodOf(frame) != f.Method || seen.Add(1) != int64(f.Skip)+1 {
 			return true, true
@@ -285,7 +286,7 @@ func (p *pair) runWith(f fault, flags ...string) (output string, happened bool) 
 	return out.String(), seen.Load() > int64(f.Skip)
 }
 
-// methodOf is the class and method of a frame, 0 for a frame of another type.
+// methodOf returns the class and method of a method frame, or 0 for other frames.
 func methodOf(frame []byte) uint32 {
 	if frame[0] != 1 {
 		return 0
@@ -296,7 +297,8 @@ func methodOf(frame []byte) uint32 {
 	return basicCancel
 }
 
-// relay forwards a connection, the client's side frame by frame. It returns when the broker has closed its side.
+// relay proxies a connection, passing each client frame through pass. It returns when the broker has
+// closed its side.
 func relay(client net.Conn, upstream string, pass func(frame []byte) (forward, keep bool)) {
 	defer client.Close()
 	broker, err := net.Dial("tcp", upstream)

@@ -13,7 +13,7 @@ import (
 	"amqpd/test/node"
 )
 
-// drawnQueue is a queue of the source, and what was published to it.
+// drawnQueue is a randomly generated source queue and its messages.
 type drawnQueue struct {
 	name       string
 	autoDelete bool
@@ -24,7 +24,7 @@ type drawnQueue struct {
 
 func (q drawnQueue) quorum() bool { return q.arguments["x-queue-type"] == "quorum" }
 
-// drawQueue draws a queue in which nothing expires or overflows by itself during a test.
+// drawQueue generates a queue whose messages neither expire nor overflow during a test.
 func drawQueue(t *rapid.T, name string) drawnQueue {
 	q := drawnQueue{name: name, arguments: amqp.Table{}, bodies: numbered(rapid.SampledFrom([]int{600, 40, 1100, 17, 1, 0}).Draw(t, "messages"))}
 	if rapid.Bool().Draw(t, "identical") {
@@ -51,7 +51,8 @@ func drawQueue(t *rapid.T, name string) drawnQueue {
 			}
 		}
 	}
-	// The consumer's own leaving must cost nothing, so that every loss is the command's.
+	// Add a consumer only if its disconnect cannot drop a message, so that any loss is the command's
+	// fault.
 	q.consumer = !q.autoDelete && q.arguments["x-delivery-limit"] != 0 && rapid.IntRange(0, 7).Draw(t, "consumer") == 7
 	return q
 }
@@ -62,7 +63,7 @@ var (
 		{"message-ttl": 3_600_000, "expires": 3_600_000}, {"delivery-limit": 1}, {"delivery-limit": 25, "dead-letter-exchange": "amq.fanout"},
 	}
 	operatorPolicies = []object{nil, {"max-length": 100_000}, {"delivery-limit": 3}, {"message-ttl": 3_600_000}}
-	// Limits that the target has and the source has not.
+	// targetPolicies are limits that apply only on the target.
 	targetPolicies = []object{nil, nil, nil, {"max-length": 30}, {"max-length": 30, "overflow": "reject-publish"}, {"max-length-bytes": 100}, {"message-ttl": 1}}
 
 	faults = rapid.Custom(func(t *rapid.T) fault {
@@ -74,8 +75,8 @@ var (
 	})
 )
 
-// Whatever the queues and policies are and however runs end, each message is on the target or still on the source,
-// once and in order, and the last run names exactly the queues that it has left.
+// For any queues, policies and interruptions, each message ends up on the target or stays on the
+// source, exactly once and in order. The last run names exactly the queues that it did not move.
 func TestMigrate_LosesNothing(t *testing.T) {
 	n := startNodes(t)
 	must(t, flag.Set("rapid.checks", fmt.Sprint(node.Setting(t, "MIGRATE_ROUNDS", 8))))
@@ -140,7 +141,7 @@ func TestMigrate_LosesNothing(t *testing.T) {
 			queues, moved, left = queues+1, moved+len(arrived), left+len(stayed)
 		}
 		if dead := p.source.length("dead") + p.target.length("dead"); dead > 0 || (code == 0) != (named == 0) {
-			t.Fatalf("%d dead letters; exit code %d with %d queues left", dead, code, named)
+			t.Fatalf("%d dead-lettered messages; exit code %d with %d queues left", dead, code, named)
 		}
 		eventually(t, "the command has left something behind", func() bool {
 			return len(p.source.leftovers()) == 0 && (code != 0 || len(p.target.leftovers()) == 0)
@@ -150,7 +151,7 @@ func TestMigrate_LosesNothing(t *testing.T) {
 	t.Logf("%d cases, %d queues, %d interruptions: %d messages moved, %d left on the source", cases, queues, interruptions, moved, left)
 }
 
-// tight tells whether one of these delivery limits is below RabbitMQ's default.
+// tight reports whether any of the delivery limits is below RabbitMQ's default.
 func tight(limits ...any) bool {
 	return slices.ContainsFunc(limits, func(limit any) bool {
 		n, isSet := limit.(int)

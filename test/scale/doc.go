@@ -1,15 +1,13 @@
-// Package scale measures what a node's management costs where there is much to
-// manage: lists of ten thousand queues, twenty thousand with two thousand
-// connections under load, the sampler with fifty thousand.
+// Package scale measures the cost of the management API on a large node: listing 10,000 queues,
+// listing 20,000 queues with 2,000 busy connections, and sampling 50,000 queues.
 //
 //	definitions ──import──> amqpd <──publish, consume── connections
 //	                          │
-//	    lists, overview, metrics: time and CPU time of each
-//	    rate of messages with and without somebody who polls
-//	    the sampler's share of a core, memory for each queue
+//	    lists, overview, metrics: latency and CPU time of each
+//	    message rate with and without polling
+//	    the sampler's share of a core, memory per queue
 //
-// It prints a table, which docs/performance.md has. The tests are short ones of
-// 2,000 queues unless SCALE_QUEUES says how many; `make scale` runs them with
-// 50,000. Only the long form holds bounds in time: the short one shows that
-// what is measured is there.
+// It prints the table that appears in docs/performance.md. The tests use 2,000 queues unless
+// SCALE_QUEUES is set; `make scale` uses 50,000. Only the long run enforces the latency limits. The
+// short run checks that the measurements work.
 package scale

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestHistoryCost measures what a node spends while few or all of its queues change, and how long it
-// takes to stop and start with their history. AMQPD_BINARY may name a release to compare with.
+// TestHistoryCost measures a node's CPU time, writes and memory while none, some or all of its queues
+// are active, and how long it takes to stop and start with their history. Set AMQPD_BINARY to compare
+// with a release.
 func TestHistoryCost(t *testing.T) {
 	s := sizes(t)
 	if !s.long() {
@@ -14,7 +15,7 @@ func TestHistoryCost(t *testing.T) {
 	}
 	n := amqpd.Start(t, "--memory-limit", "4GB")
 	(&client{t: t, n: n}).declare(0, s.queues)
-	time.Sleep(5 * time.Second) // the import's own writes
+	time.Sleep(5 * time.Second) // let the import's writes finish
 	for _, active := range []int{0, s.active, s.queues} {
 		stop := startActivity(t, n, active)
 		cpu, written := n.CPU(), n.Written()
@@ -27,6 +28,6 @@ func TestHistoryCost(t *testing.T) {
 	n.Stop()
 	stopped := time.Since(begin)
 	n.Restart()
-	t.Logf("the stop takes %v, the start %v of processor time; %d MB on disk", stopped.Round(time.Millisecond), n.CPU(), n.DiskUsage()/1e6)
+	t.Logf("the stop takes %v, the start %v of CPU time; %d MB on disk", stopped.Round(time.Millisecond), n.CPU(), n.DiskUsage()/1e6)
 	n.Stop()
 }

@@ -11,7 +11,7 @@ import (
 	"amqpd/test/node"
 )
 
-// channel opens a channel on a connection of its own.
+// channel opens a channel on a new connection.
 func channel(t *testing.T, n *node.Node) *amqp.Channel {
 	t.Helper()
 	c, err := n.Dial()
@@ -29,9 +29,9 @@ func publish(ch *amqp.Channel, queue string, body []byte) error {
 	return ch.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{Body: body})
 }
 
-// startClients opens the connections and keeps two queues as busy as the machine
-// allows. Of the connections, half consume from a queue of their own and half
-// publish to it once a second.
+// startClients opens the connections and keeps two queues as busy as the machine allows. Half of the
+// connections each consume from their own queue, and the other half publish to those queues once a
+// second.
 func startClients(t *testing.T, n *node.Node, s size) (stop func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -83,7 +83,7 @@ func startClients(t *testing.T, n *node.Node, s size) (stop func()) {
 	}
 }
 
-// consume counts what it gets, until the connection ends.
+// consume counts deliveries until the connection closes.
 func consume(t *testing.T, ch *amqp.Channel, queue string) {
 	t.Helper()
 	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
@@ -97,7 +97,7 @@ func consume(t *testing.T, ch *amqp.Channel, queue string) {
 	}()
 }
 
-// startActivity publishes to each of so many queues once a second.
+// startActivity publishes once a second to each of the given number of queues.
 func startActivity(t *testing.T, n *node.Node, queues int) (stop func()) {
 	t.Helper()
 	done := make(chan struct{})

@@ -12,7 +12,7 @@ import (
 	"amqpd/test/node"
 )
 
-// client asks a node what a console and Prometheus ask.
+// client sends a node the requests that a console and Prometheus send.
 type client struct {
 	t *testing.T
 	n *node.Node
@@ -20,7 +20,7 @@ type client struct {
 
 const page = "page=1&page_size=100"
 
-// listPaths are those that cost more with every queue.
+// listPaths are the paths whose cost grows with the number of queues.
 var listPaths = []string{
 	"/api/overview",
 	"/api/queues?" + page,
@@ -33,7 +33,7 @@ var listPaths = []string{
 	"/metrics",
 }
 
-// allPaths are those and what is asked for connections.
+// allPaths adds the paths whose cost grows with the number of connections.
 var allPaths = slices.Concat(listPaths, []string{
 	"/api/connections?" + page,
 	"/api/connections?" + page + "&sort=recv_oct_details.rate&sort_reverse=true",
@@ -44,7 +44,7 @@ var allPaths = slices.Concat(listPaths, []string{
 	"/metrics/per-object",
 })
 
-// polled is what a console that is open and Prometheus ask every pollEvery.
+// polled lists the paths that an open console and Prometheus request every pollEvery.
 var polled = []string{
 	"/api/overview?msg_rates_age=60&msg_rates_incr=5&lengths_age=60&lengths_incr=5",
 	"/api/queues?" + page + "&sort=name",
@@ -53,7 +53,7 @@ var polled = []string{
 
 const pollEvery = 5 * time.Second
 
-// url is where a path is served.
+// url returns the full URL of a path.
 func (c *client) url(path string) string {
 	if strings.HasPrefix(path, "/metrics") {
 		return "http://" + c.n.Metrics + path
@@ -61,8 +61,7 @@ func (c *client) url(path string) string {
 	return "http://" + c.n.HTTP + path
 }
 
-// ask gets what is served at a URL and returns how long it is. Any answer that is
-// no success ends the test.
+// ask fetches a URL and returns the length of the response. An error status fails the test.
 func (c *client) ask(url string) int64 {
 	c.t.Helper()
 	r, err := http.NewRequest(http.MethodGet, url, http.NoBody)
@@ -83,54 +82,53 @@ func (c *client) ask(url string) int64 {
 	return n
 }
 
-// table asks for each path some times and logs how long it took and what of the
-// processor the node used meanwhile, for whatever it did. On a machine with other
-// work an answer is late through no fault of the node, so most bounds the smaller
-// of the quickest answer and the CPU time; 0 bounds nothing.
-func (c *client) table(paths []string, s size, most time.Duration) {
+// table requests each path several times, and logs the latency and the node's total CPU time per
+// request. On a shared machine latency is noisy, so limit applies to the smaller of the best latency
+// and the CPU time. A limit of 0 disables the check.
+func (c *client) table(paths []string, s size, limit time.Duration) {
 	c.t.Helper()
 	for _, path := range paths {
 		var took []time.Duration
-		octets, before := int64(0), c.n.CPU()
-		for range s.asked {
+		length, before := int64(0), c.n.CPU()
+		for range s.repeats {
 			begin := time.Now()
-			octets = c.ask(c.url(path))
+			length = c.ask(c.url(path))
 			took = append(took, time.Since(begin))
 		}
-		cpu := (c.n.CPU() - before) / time.Duration(s.asked)
+		cpu := (c.n.CPU() - before) / time.Duration(s.repeats)
 		slices.Sort(took)
-		c.t.Logf("  %-86s %8d octets, median %6.1f ms, worst %6.1f ms, processor %4d ms", path, octets,
+		c.t.Logf("  %-86s %8d bytes, median %6.1f ms, worst %6.1f ms, CPU %4d ms", path, length,
 			ms(took[len(took)/2]), ms(took[len(took)-1]), cpu.Milliseconds())
-		if s.long() && most > 0 && min(took[0], cpu) > most {
-			c.t.Errorf("%s takes %v at best, %v of them processor time", path, took[0], cpu)
+		if s.long() && limit > 0 && min(took[0], cpu) > limit {
+			c.t.Errorf("%s takes %v at best, %v of them CPU time", path, took[0], cpu)
 		}
 	}
 }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// pollingCost compares the rate of messages while somebody polls with that while
-// nobody does, in turns so that what else happens on the machine counts for both.
+// pollingCost compares the message rate with and without polling. The runs alternate, so that other
+// load on the machine affects both.
 func (c *client) pollingCost(s size) {
 	c.t.Helper()
-	var with, without, dear, cheap []float64
+	var with, without, costWith, costWithout []float64
 	for range 3 {
 		rate, cost := c.rate(s.window)
-		without, cheap = append(without, rate), append(cheap, cost)
+		without, costWithout = append(without, rate), append(costWithout, cost)
 		stop := c.poll()
 		rate, cost = c.rate(s.window)
 		stop()
-		with, dear = append(with, rate), append(dear, cost)
+		with, costWith = append(with, rate), append(costWith, cost)
 	}
 	change := func(from, to []float64) float64 { return 100 * (median(to) - median(from)) / median(from) }
-	c.t.Logf("  without polling %.0f messages/s, %.2f µs of processor time each; polling every %v %.0f/s (%+.1f %%), %.2f µs (%+.1f %%)",
-		median(without), median(cheap), pollEvery, median(with), change(without, with), median(dear), change(cheap, dear))
-	c.t.Logf("  the runs: %.0f and %.0f messages/s, %.2f and %.2f µs", without, with, cheap, dear)
+	c.t.Logf("  without polling %.0f messages/s, %.2f µs of CPU time each; polling every %v %.0f/s (%+.1f %%), %.2f µs (%+.1f %%)",
+		median(without), median(costWithout), pollEvery, median(with), change(without, with), median(costWith), change(costWithout, costWith))
+	c.t.Logf("  the runs: %.0f and %.0f messages/s, %.2f and %.2f µs", without, with, costWithout, costWith)
 }
 
 func median(of []float64) float64 { return slices.Sorted(slices.Values(of))[len(of)/2] }
 
-// poll asks for what is polled until the function returned is called.
+// poll requests the paths in polled periodically, until stop is called.
 func (c *client) poll() (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -151,11 +149,11 @@ func (c *client) poll() (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-// consumed counts what the clients of startClients got.
+// consumed counts the deliveries to the clients of startClients.
 var consumed atomic.Int64
 
-// rate is the messages consumed in a second, over a span, and the microseconds of
-// CPU time that the node used for each, for all that it did.
+// rate measures for span. It returns the messages consumed per second, and the node's total CPU time
+// per message in microseconds.
 func (c *client) rate(span time.Duration) (rate, cost float64) {
 	before, used, begin := consumed.Load(), c.n.CPU(), time.Now()
 	time.Sleep(span)

@@ -7,15 +7,14 @@ import (
 	"strings"
 )
 
-// samplerLine is the row of the goroutine that takes samples: its own time, its
-// share, the sum, the time of all that it calls.
+// samplerLine matches the sampler's row in the output of pprof -top, and captures its cumulative time.
 var samplerLine = regexp.MustCompile(`(?m)^.*?\s(\S+)\s+\S+%\s+amqpd/mgmt\.\(\*sampler\)\.sample$`)
 
-// samplerCost tells which share of a core samples take, from a profile, and which
-// the whole node.
+// samplerCost profiles the node and logs the share of a core used by the sampler and by the entire
+// node.
 func (c *client) samplerCost(s size, what string) {
 	c.t.Helper()
-	span := max(3*s.window, 12e9) // two samples at least
+	span := max(3*s.window, 12e9) // at least two samples
 	before := c.n.CPU()
 	file := c.n.Profile(span)
 	node := (c.n.CPU() - before).Seconds() / span.Seconds()
@@ -32,7 +31,7 @@ func (c *client) samplerCost(s size, what string) {
 		share = took / 1000 / span.Seconds()
 	}
 	c.t.Logf("%d queues, %s: the sampler takes %.2f %% of a core, the node %.1f %%", s.queues, what, 100*share, 100*node)
-	if share > samplerMost {
-		c.t.Errorf("the sampler takes %.1f %% of a core, %.1f %% are allowed", 100*share, 100*samplerMost)
+	if share > maxSamplerShare {
+		c.t.Errorf("the sampler takes %.1f %% of a core, %.1f %% are allowed", 100*share, 100*maxSamplerShare)
 	}
 }

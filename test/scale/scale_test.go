@@ -14,40 +14,40 @@ var amqpd *node.Binary
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 const (
-	fewQueues  = 2_000
-	manyQueues = 50_000 // from here on bounds are held
+	defaultQueues = 2_000
+	manyQueues    = 50_000 // latency limits apply from this size
 
-	listMost    = 200 * time.Millisecond // for a list of 10,000 queues
-	samplerMost = 0.02                   // of a core
+	maxListTime     = 200 * time.Millisecond // to list 10,000 queues
+	maxSamplerShare = 0.02                   // share of a core
 )
 
-// size is how much of everything there is.
+// size holds the dimensions of a run.
 type size struct {
-	queues      int // at the end
-	listed      int // for the lists
-	busy        int // with connections
+	queues      int // total queues
+	listed      int // queues when lists are measured
+	busy        int // queues when connections are measured
 	connections int
-	active      int // queues that something happens to
+	active      int // queues that receive messages
 	window      time.Duration
-	asked       int // times that each path is asked for
+	repeats     int // requests per path
 }
 
 func sizes(t *testing.T) size {
 	t.Helper()
-	queues := int(node.Setting(t, "SCALE_QUEUES", fewQueues))
+	queues := int(node.Setting(t, "SCALE_QUEUES", defaultQueues))
 	if queues < 1000 {
-		t.Fatalf("SCALE_QUEUES is %d: it takes 1000 queues or more", queues)
+		t.Fatalf("SCALE_QUEUES is %d: it must be at least 1000", queues)
 	}
-	s := size{queues: queues, listed: queues / 5, busy: queues * 2 / 5, connections: queues / 25, active: queues / 50, window: 2 * time.Second, asked: 2}
+	s := size{queues: queues, listed: queues / 5, busy: queues * 2 / 5, connections: queues / 25, active: queues / 50, window: 2 * time.Second, repeats: 2}
 	if s.long() {
-		s.window, s.asked = 20*time.Second, 5
+		s.window, s.repeats = 20*time.Second, 5
 	}
 	return s
 }
 
 func (s size) long() bool { return s.queues >= manyQueues }
 
-// TestScale is one node that grows.
+// TestScale measures one node at increasing sizes.
 func TestScale(t *testing.T) {
 	s := sizes(t)
 	n := amqpd.Start(t, "--memory-limit", "4GB")
@@ -56,7 +56,7 @@ func TestScale(t *testing.T) {
 
 	c.declare(0, s.listed)
 	t.Logf("%d queues, nothing else:", s.listed)
-	c.table(listPaths, s, listMost)
+	c.table(listPaths, s, maxListTime)
 
 	c.declare(s.listed, s.busy)
 	stop := startClients(t, n, s)
@@ -67,14 +67,14 @@ func TestScale(t *testing.T) {
 
 	c.declare(s.busy, s.queues)
 	full := n.Footprint()
-	t.Logf("%d queues: %d octets of memory each", s.queues, (full.RSS-empty.RSS)/int64(s.queues))
+	t.Logf("%d queues: %d bytes of memory each", s.queues, (full.RSS-empty.RSS)/int64(s.queues))
 	c.samplerCost(s, "idle")
 	stop = startActivity(t, n, s.active)
 	c.samplerCost(s, fmt.Sprintf("%d of them in use", s.active))
 	stop()
 }
 
-// declare declares the queues from the one number to the other.
+// declare declares the queues numbered [from, to).
 func (c *client) declare(from, to int) {
 	c.t.Helper()
 	names := make([]string, 0, to-from)

@@ -15,21 +15,22 @@ import (
 	"time"
 )
 
-// api is the management API of the node.
+// api is a client of the node's management API.
 type api struct {
 	addr   string // host:port
 	client http.Client
 }
 
-// answer is what came back.
+// answer is an HTTP response.
 type answer struct {
 	status string
 	header http.Header
-	value  any // the body as JSON, nil for none
+	value  any // the decoded JSON body; nil if empty
 	err    error
 }
 
-// ask sends a request that is filled in. user "" sends no credentials.
+// ask sends a request whose placeholders are already filled in. If user is "", it sends no
+// credentials.
 func (a *api) ask(method, path, body, user, password string, headers [][2]string) (answer, error) {
 	r, err := http.NewRequest(method, "http://"+a.addr+path, strings.NewReader(body))
 	if err != nil {
@@ -61,7 +62,7 @@ func (a *api) ask(method, path, body, user, password string, headers [][2]string
 	return found, nil
 }
 
-// decode reads JSON and keeps numbers as they are written.
+// decode parses JSON and preserves the spelling of numbers.
 func decode(text []byte) (v any, err error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -71,13 +72,13 @@ func decode(text []byte) (v any, err error) {
 	return v, nil
 }
 
-// errUnnamed says that a request cannot be made in this run.
-var errUnnamed = errors.New("not made")
+// errUnnamed means that a request was not sent because a placeholder has no value.
+var errUnnamed = errors.New("request not sent")
 
-// errStatus says that asking again is of no use.
-var errStatus = errors.New("another status")
+// errStatus means that the status was wrong, so retrying is pointless.
+var errStatus = errors.New("unexpected status")
 
-// try makes a request and compares what comes back.
+// try sends a request once and compares the response with the recording.
 func (r *run) try(q *request) ([]fault, error) {
 	path, err := r.names.fill(q.path, inPath)
 	if err != nil {
@@ -119,7 +120,7 @@ func (r *run) credentials(q *request) (user, pw string, err error) {
 	return user, password + q.password, err
 }
 
-// judge compares an answer with the right status.
+// judge checks the headers and body of a response that has the expected status.
 func (r *run) judge(q *request, got answer) (faults []fault, err error) {
 	wrong := func(format string, args ...any) { faults = append(faults, fault{text: fmt.Sprintf(format, args...)}) }
 	for _, h := range q.gives {
@@ -143,7 +144,7 @@ func (r *run) judge(q *request, got answer) (faults []fault, err error) {
 		}
 	}
 	if q.like != nil {
-		value, err := r.mine(q, got.value)
+		value, err := r.ownItems(q, got.value)
 		if err != nil {
 			wrong("%v", err)
 		}
@@ -152,8 +153,9 @@ func (r *run) judge(q *request, got answer) (faults []fault, err error) {
 	return faults, nil
 }
 
-// mine keeps of a list what the run made, and finds a list empty that must not be.
-func (r *run) mine(q *request, value any) (any, error) {
+// ownItems filters a list down to the objects that this run created. It returns an error if a list
+// that must have items is empty.
+func (r *run) ownItems(q *request, value any) (any, error) {
 	list, _ := value.([]any)
 	page, _ := value.(map[string]any)
 	if page != nil {
@@ -172,7 +174,7 @@ func (r *run) mine(q *request, value any) (any, error) {
 		}
 	}
 	if len(kept) == 0 && !q.maybeNone {
-		return value, errors.New("the list has nothing of what was made")
+		return value, errors.New("the list has none of this run's objects")
 	}
 	if page == nil {
 		return kept, nil
@@ -181,18 +183,18 @@ func (r *run) mine(q *request, value any) (any, error) {
 	return page, nil
 }
 
-// settle asks again while an answer is not as recorded but for its status, because
-// statistics follow what happens within seconds. It returns what is not meant.
+// settle retries a request while its status is right but the response differs from the recording,
+// because statistics lag by a few seconds. It returns the unexpected differences.
 func (r *run) settle(q *request) ([]string, error) {
-	const patience, pause = 20 * time.Second, time.Second
+	const timeout, pause = 20 * time.Second, time.Second
 	for {
 		faults, err := r.try(q)
-		unmeant := r.differs.unmeant(faults)
-		if err != nil || q.like == nil || len(unmeant) == 0 || time.Since(r.looking) > patience {
+		unexpected := r.differs.unexpected(faults)
+		if err != nil || q.like == nil || len(unexpected) == 0 || time.Since(r.sectionStart) > timeout {
 			if errors.Is(err, errStatus) {
 				err = nil
 			}
-			return unmeant, err
+			return unexpected, err
 		}
 		time.Sleep(pause)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// differences are what is meant to differ, and why.
+// differences lists the intended differences from RabbitMQ, with their reasons.
 type differences struct {
 	fields   map[string]string // reason by field name
 	requests map[string]string // reason by request
@@ -26,11 +26,11 @@ func readDifferences(text string) (*differences, error) {
 		kind, list, _ := strings.Cut(what, " ")
 		into := map[string]map[string]string{"field": d.fields, "request": d.requests}[kind]
 		if !ok || into == nil || reason == "" {
-			return nil, fmt.Errorf("line %d: %q is no difference", i+1, line)
+			return nil, fmt.Errorf("line %d: %q is not a difference", i+1, line)
 		}
 		for name := range strings.SplitSeq(list, ", ") {
 			if into[name] != "" {
-				return nil, fmt.Errorf("line %d: %s is there twice", i+1, name)
+				return nil, fmt.Errorf("line %d: %s is defined twice", i+1, name)
 			}
 			into[name] = reason
 		}
@@ -38,8 +38,8 @@ func readDifferences(text string) (*differences, error) {
 	return d, nil
 }
 
-// unmeant is the faults that are not meant.
-func (d *differences) unmeant(faults []fault) []string {
+// unexpected returns the faults that are not intended differences.
+func (d *differences) unexpected(faults []fault) []string {
 	var list []string
 	for _, f := range faults {
 		if d.fields[f.field] == "" {
@@ -51,7 +51,7 @@ func (d *differences) unmeant(faults []fault) []string {
 	return list
 }
 
-// unused is what is listed and did not differ.
+// unused returns the listed differences that did not occur.
 func (d *differences) unused() []string {
 	var list []string
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(d.fields)), slices.Collect(maps.Keys(d.requests))) {

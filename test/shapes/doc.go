@@ -1,33 +1,34 @@
-// Command shapes asks a node everything that was recorded of RabbitMQ 3.10.8's
-// management API, and compares the answers: the status, each field and its type,
-// headers, the texts of errors. test/suites/shapes.sh runs it.
+// Command shapes replays a recorded session with RabbitMQ 3.10.8's management API against a node, and
+// compares the responses: status, fields and their types, headers, and error texts.
+// test/suites/shapes.sh runs it.
 //
 //	go run ./test/shapes --http 127.0.0.1:15672 --amqp 127.0.0.1:5672
 //
-// It makes two virtual hosts and some users, publishes and consumes while it
-// looks, and removes what it made.
+// It creates two virtual hosts and some users, generates AMQP traffic during the session, and cleans
+// up afterwards.
 //
-// Words:
+// Terms:
 //
-//	shape       what a value looks like: its types, its fields, their shapes
-//	request     one line of the session: what is asked and what must come back
+//	shape       the structure of a value: its types, its fields and their shapes
+//	request     one entry of the session: a request and the expected response
 //	section     setup, look, refuse, probe and teardown, in this order
-//	name        {v}, {u_amqp}, {conn}: filled in for this run      names.go
-//	difference  a field or a request that is meant to differ, with the reason
+//	name        a placeholder such as {v}, {u_amqp} or {conn}; see names.go
+//	difference  a field or request that differs on purpose, with the reason
 //
-// The record is in testdata, as text that is read beside the code:
+// The recording is in three text files in testdata:
 //
-//	shapes.txt   shape NAME TYPES, and below it one line a field, indented by tabs:
-//	             NAME TYPES [sometimes|may] [in A|B]. TYPES is @SHAPE, or JSON
-//	             types with | between them, an array's followed by "of TYPES".
-//	             A field is in every object of an answer; "sometimes" in one at
-//	             least; "may" be absent. "*" stands for all other fields;
-//	             "when KEY=VALUE" for further fields of objects with that value.
-//	session.txt  ID METHOD PATH STATUS, and below it the attributes of
-//	             attributes in session.go.
-//	differs.txt  field NAME: reason, request ID: reason. What is listed and does not
-//	             differ fails the run, so that the list stays true.
+//	shapes.txt   shape NAME TYPES, followed by one tab-indented line per field:
+//	             NAME TYPES [sometimes|may] [in A|B]. TYPES is @SHAPE, or JSON types
+//	             separated by |; an array type is followed by "of TYPES".
+//	             By default a field must be in every object of a response. With
+//	             "sometimes" it must be in at least one; with "may" it is optional.
+//	             "*" stands for all other fields. "when KEY=VALUE" lists the extra
+//	             fields of objects that have that value.
+//	session.txt  ID METHOD PATH STATUS, followed by attribute lines; see the
+//	             variable attributes in session.go.
+//	differs.txt  "field NAME: reason" or "request ID: reason". An entry that does
+//	             not differ fails the run, which keeps the list accurate.
 //
-// What it does not do: it compares no numbers, and allows fields that were not
-// recorded, because clients do.
+// The command does not compare numeric values. Like real clients, it tolerates fields that were not
+// recorded.
 package main

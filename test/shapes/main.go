@@ -22,12 +22,12 @@ var differsText string
 
 // run is one pass through the session.
 type run struct {
-	api     api
-	record  record
-	differs *differences
-	names   names
-	proven  map[string]bool
-	looking time.Time // when the section began
+	api          api
+	record       record
+	differs      *differences
+	names        names
+	proven       map[string]bool
+	sectionStart time.Time // when the current section began
 
 	passed, failed, skipped int
 }
@@ -42,7 +42,7 @@ func main() {
 	}
 }
 
-// check runs the session and prints what came of it.
+// check runs the session and prints the results.
 func check(httpAddr, amqpAddr string) error {
 	shapes, err := readShapes(shapesText)
 	if err != nil {
@@ -85,9 +85,9 @@ func check(httpAddr, amqpAddr string) error {
 	return nil
 }
 
-// section makes the requests of a section in their order.
+// section sends the requests of a section in order.
 func (r *run) section(s *section) {
-	r.looking = time.Now()
+	r.sectionStart = time.Now()
 	for i := range s.requests {
 		q := &s.requests[i]
 		if q.needs != "" && !r.proven[q.needs] {
@@ -120,7 +120,7 @@ func (r *run) fail(id, fault string) {
 	fmt.Println("FAIL", id+":", fault)
 }
 
-// clean removes what the run made, in case that the session did not.
+// clean deletes the objects that the run created, in case the session did not.
 func (r *run) clean() {
 	var paths []string
 	for name := range r.names {
@@ -154,7 +154,7 @@ func (r *run) list(path string) []map[string]any {
 	return objects
 }
 
-// learnNode asks what the node and the cluster are called.
+// learnNode fetches the names of the node and the cluster.
 func (r *run) learnNode() error {
 	got, err := r.api.ask(http.MethodGet, "/api/overview", "", r.names["me"], "guest", nil)
 	if err != nil {
@@ -171,12 +171,11 @@ func (r *run) learnNode() error {
 	return nil
 }
 
-// learnNames finds what only the node knows: the names of connections, channels
-// and of a binding with arguments. A name that is not found fails where it is
-// needed.
+// learnNames fetches the names that the node chooses: those of connections, channels, and a binding
+// with arguments. If a name is not found, the requests that use it fail.
 func (r *run) learnNames() {
-	const patience, pause = 10 * time.Second, 200 * time.Millisecond
-	for begin := time.Now(); time.Since(begin) < patience; time.Sleep(pause) {
+	const timeout, pause = 10 * time.Second, 200 * time.Millisecond
+	for begin := time.Now(); time.Since(begin) < timeout; time.Sleep(pause) {
 		for _, c := range r.list("/api/connections") {
 			properties, _ := c["client_properties"].(map[string]any)
 			switch properties["connection_name"] {

@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// matching compares one answer with its shape. The same field of all items of a
-// list is one place, so that a list of a hundred that lacks a field says so once.
+// matching compares one response with its shape. A field is tallied across all items of a list, so
+// that a field missing from a hundred items is reported once.
 type matching struct {
 	record record
 	places map[string]*place
-	faults map[string]fault // by path, the first one
+	faults map[string]fault // the first fault at each path
 }
 
-// fault is one difference between an answer and the record.
+// fault is one difference between a response and the recording.
 type fault struct {
-	field string // the name of the field that differs, "" for none
+	field string // name of the differing field, if any
 	text  string
 }
 
-// place is a field at its path.
+// place tallies the occurrences of a field at one path.
 type place struct {
 	name          string
 	presence      presence
-	objects, seen int // that should have it; that have it
+	objects, seen int // objects that should have the field, and that have it
 }
 
-// compare tells what is wrong with the value, by path.
+// compare returns the differences between v and the shape s, sorted by path.
 func (r record) compare(v any, s *shape) []fault {
 	m := matching{record: r, places: map[string]*place{}, faults: map[string]fault{}}
 	m.value(v, s, "")
@@ -79,7 +79,7 @@ func (m *matching) object(v map[string]any, s *shape, path string) {
 			m.places[at] = p
 		}
 		p.objects++
-		if value, there := v[f.name]; there {
+		if value, present := v[f.name]; present {
 			p.seen++
 			m.value(value, f.shape, at)
 		}
@@ -91,9 +91,8 @@ func (m *matching) object(v map[string]any, s *shape, path string) {
 	}
 }
 
-// fieldsOf is the fields that the object should have. A field that belongs to
-// one of the shape's cases is a place of its own: *path gets the value that it
-// depends on.
+// fieldsOf returns the fields that the object should have. If the shape has cases, it appends the
+// object's case to *path, so that each case is tallied separately.
 func (m *matching) fieldsOf(v map[string]any, s *shape, path *string) []field {
 	if len(s.cases) == 0 {
 		return s.fields
@@ -117,8 +116,8 @@ func (m *matching) fault(path, format string, args ...any) {
 	}
 }
 
-// isOf tells whether the value is of the JSON type. An integer is a number
-// without a point: many clients are strict there.
+// isOf reports whether v has the JSON type kind. An integer is a number without a decimal point or
+// exponent, because many clients are strict about that.
 func isOf(v any, kind string) bool {
 	switch v := v.(type) {
 	case nil:
@@ -136,7 +135,7 @@ func isOf(v any, kind string) bool {
 	}
 }
 
-// text is the beginning of a value as JSON.
+// text returns v as JSON, truncated to 120 characters.
 func text(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {

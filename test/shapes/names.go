@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// password is that of every user of the run.
+// password is the password of every user that the run creates.
 const password = "seven-Seas"
 
-// names are what the session's {words} stand for in this run.
+// names maps the session's {placeholders} to their values in this run.
 type names map[string]string
 
-// newNames are those known before anything is asked.
+// newNames returns the names that are known before the first request.
 func newNames(amqpAddr string) names {
 	const vhost, second = "shapes", "shapes/2 x" // a slash and a space: both must be encoded in paths
 	n := names{
@@ -32,8 +32,8 @@ func newNames(amqpAddr string) names {
 
 var users = []string{"amqp", "none", "mgmt", "mon", "pol", "tmp"}
 
-// passwordHash is password as RabbitMQ stores it: a salt of four bytes, and
-// SHA-256 of the salt and the password.
+// passwordHash returns password as RabbitMQ stores it: a four-byte salt, followed by the SHA-256 of
+// the salt and the password.
 func passwordHash() string {
 	salt := "salt"
 	digest := sha256.Sum256([]byte(salt + password))
@@ -42,8 +42,8 @@ func passwordHash() string {
 
 var placeholder = regexp.MustCompile(`\{[a-z_0-9]+\}`)
 
-// fill replaces the {words} of the text by their names, written as encode says.
-// A word without a name is an error.
+// fill replaces each {placeholder} in text with its value, escaped by encode. An unknown placeholder
+// is an error.
 func (n names) fill(text string, encode func(string) string) (string, error) {
 	var missing error
 	filled := placeholder.ReplaceAllStringFunc(text, func(word string) string {
@@ -56,11 +56,11 @@ func (n names) fill(text string, encode func(string) string) (string, error) {
 	return filled, missing
 }
 
-// plain, inPath and inJSON write a name into text of that kind.
+// plain, inPath and inJSON escape a name for plain text, a URL path and a JSON string.
 func plain(name string) string  { return name }
 func inPath(name string) string { return url.PathEscape(name) }
 
-// inJSON leaves out the quotes: the text has them.
+// inJSON omits the quotes, which the surrounding text already has.
 func inJSON(name string) string {
 	quoted := text(name)
 	return quoted[1 : len(quoted)-1]
@@ -68,8 +68,8 @@ func inJSON(name string) string {
 
 func unquoted(text string) (string, error) { return strconv.Unquote(text) }
 
-// ours tells whether the item of a list was made by this run. The path leads to
-// its virtual host, user or name.
+// ours reports whether this run created a list item. path selects the item's virtual host, user or
+// name.
 func (n names) ours(item any, path string) bool {
 	words := strings.Split(path, ".")
 	for _, word := range words {

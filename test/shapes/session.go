@@ -10,28 +10,28 @@ type request struct {
 	id, method, path string
 	statuses         []string
 
-	as, password string // who asks: a name; "nobody" sends no credentials
-	needs        string // it is only made if a request proved this
-	proves       string // what it proves if it succeeds
+	as, password string // the user to send it as; "nobody" sends no credentials
+	needs        string // feature that an earlier request must have proved
+	proves       string // feature that it proves if it succeeds
 	body         string
 	headers      [][2]string
-	only         string // the path to the field by which the run's items are told from others
+	only         string // path of the field that identifies this run's items
 	maybeNone    bool   // the list may have none of the run's items
 	some         bool   // the list must not be empty
 	like         *shape
 	gives        [][2]string // header, regular expression
-	says         string      // the answer, as JSON
+	says         string      // the exact response, as JSON
 }
 
-// section is the requests between two headings.
+// section is a named group of requests.
 type section struct {
 	name     string
 	requests []request
 }
 
-// attributes are what the lines below a request may say.
+// attributes maps each attribute that may follow a request to its parser.
 var attributes = map[string]func(*request, string) error{
-	// as {NAME} [wrong]: with that user's password, or a wrong one; or nobody
+	// as {NAME} [wrong]: authenticate as that user, optionally with a wrong password; or "as nobody"
 	"as": func(r *request, text string) error {
 		r.as, r.password, _ = strings.Cut(text, " ")
 		return nil
@@ -39,7 +39,7 @@ var attributes = map[string]func(*request, string) error{
 	"needs":  func(r *request, text string) error { r.needs = text; return nil },
 	"proves": func(r *request, text string) error { r.proves = text; return nil },
 	"json":   func(r *request, text string) error { r.body = text; return nil },
-	// text "...": the same, for a body that is no JSON: quoted as a Go string
+	// text "...": a body that is not JSON, quoted as a Go string
 	"text": func(r *request, text string) (err error) { r.body, err = unquoted(text); return err },
 	"send": func(r *request, text string) error { r.headers = append(r.headers, pair(text)); return nil },
 	// only FIELD [may be none]: vhost, user, name, or a path to one of them
@@ -86,17 +86,17 @@ func (s *section) readLine(line string, ids map[string]bool) error {
 		name, rest, _ := strings.Cut(attribute, " ")
 		set := attributes[name]
 		if set == nil || len(s.requests) == 0 {
-			return fmt.Errorf("%q is no attribute", line)
+			return fmt.Errorf("%q is not an attribute", line)
 		}
 		return set(&s.requests[len(s.requests)-1], rest)
 	}
 	words := strings.Fields(line)
 	if len(words) != 4 {
-		return fmt.Errorf("%q is no request", line)
+		return fmt.Errorf("%q is not a request", line)
 	}
 	id := s.name + "/" + words[0]
 	if ids[id] {
-		return fmt.Errorf("%s is there twice", id)
+		return fmt.Errorf("%s is defined twice", id)
 	}
 	ids[id] = true
 	s.requests = append(s.requests, request{id: id, method: words[1], path: words[2], statuses: strings.Split(words[3], "|")})

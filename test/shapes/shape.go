@@ -6,24 +6,25 @@ import (
 	"strings"
 )
 
-// presence says in how many objects of an answer a field is.
+// presence says how many objects of a response must have a field.
 type presence int
 
 const (
 	always    presence = iota
-	sometimes          // in one at least
-	may                // in any number
+	sometimes          // at least one
+	may                // any number, including none
 )
 
-// shape is what a value looks like. A shape with a name is nothing else.
+// shape describes the structure of a JSON value. If name is set, the shape is a reference to the shape
+// of that name.
 type shape struct {
-	name     string // of the shape that this one stands for, "" for none
+	name     string // name of the referenced shape, or ""
 	types    []string
-	presence presence // as a field
-	values   []string // that a string may have; nil for any
+	presence presence // applies if the shape is a field's
+	values   []string // allowed string values; nil for any
 	fields   []field
-	others   *shape // of the fields that are not listed; nil for any
-	items    *shape // of an array; nil for any
+	others   *shape // shape of unlisted fields; nil for any
+	items    *shape // shape of an array's items; nil for any
 	cases    []shapeCase
 }
 
@@ -33,16 +34,16 @@ type field struct {
 	shape *shape
 }
 
-// shapeCase is what objects have besides if their field key says value.
+// shapeCase holds the extra fields of objects whose field key equals value.
 type shapeCase struct {
 	key, value string
 	shape      *shape
 }
 
-// record is the shapes by name.
+// record holds the recorded shapes by name.
 type record map[string]*shape
 
-// resolve follows the names of a shape to what they stand for.
+// resolve follows references until it reaches an actual shape.
 func (r record) resolve(s *shape) *shape {
 	for s.name != "" {
 		s = r[s.name]
@@ -53,7 +54,7 @@ func (r record) resolve(s *shape) *shape {
 // readShapes reads the notation that doc.go describes.
 func readShapes(text string) (record, error) {
 	found := record{}
-	var open []*shape // the shape that lines of each indent belong to
+	var open []*shape // the enclosing shape at each indentation level
 	for i, line := range strings.Split(text, "\n") {
 		content := strings.TrimLeft(line, "\t")
 		if content == "" || content[0] == '#' {
@@ -76,17 +77,17 @@ func readShapes(text string) (record, error) {
 	return found, found.check()
 }
 
-// readLine adds one line to the shape that it belongs to, nil for none. It
-// returns the shape that deeper lines belong to.
+// readLine adds one line to the shape within, which is nil at the top level. It returns the shape that
+// more deeply indented lines belong to.
 func (r record) readLine(within *shape, line string) (*shape, error) {
 	name, rest, _ := strings.Cut(line, " ")
 	if within == nil {
 		if name != "shape" {
-			return nil, fmt.Errorf("%q is no shape", line)
+			return nil, fmt.Errorf("%q is not a shape", line)
 		}
 		name, rest, _ = strings.Cut(rest, " ")
 		if r[name] != nil {
-			return nil, fmt.Errorf("shape %s is there twice", name)
+			return nil, fmt.Errorf("shape %s is defined twice", name)
 		}
 	}
 	if name == "when" {
@@ -111,7 +112,7 @@ func (r record) readLine(within *shape, line string) (*shape, error) {
 	return s.innermost(), err
 }
 
-// readTypes reads what follows the name in a line.
+// readTypes parses the part of a line after the name.
 func readTypes(text string) (*shape, error) {
 	top := &shape{}
 	text, values, limited := strings.Cut(text, " in ")
@@ -139,7 +140,8 @@ func readTypes(text string) (*shape, error) {
 	return top, nil
 }
 
-// innermost is the shape that deeper lines describe: an array's items.
+// innermost returns the shape that more deeply indented lines describe: for an array, that of its
+// items.
 func (s *shape) innermost() *shape {
 	for s.items != nil {
 		s = s.items
@@ -149,7 +151,7 @@ func (s *shape) innermost() *shape {
 
 var jsonTypes = []string{"null", "boolean", "integer", "number", "string", "array", "object"}
 
-// check finds types that JSON does not have and names of no shape.
+// check returns an error for an unknown JSON type or a reference to an undefined shape.
 func (r record) check() error {
 	for name, s := range r {
 		if err := s.each(func(s *shape) error {
@@ -169,7 +171,7 @@ func (r record) check() error {
 	return nil
 }
 
-// each calls f for the shape and those in it, until one fails.
+// each calls f for s and every shape nested in it, and stops at the first error.
 func (s *shape) each(f func(*shape) error) error {
 	if s == nil {
 		return nil

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// The record is read whole, and what the session and the differences refer to is
-// there.
+// The recording parses, and every shape and request that it refers to exists.
 func TestRecord_IsSound(t *testing.T) {
 	shapes, err := readShapes(shapesText)
 	if err != nil {
@@ -41,7 +40,7 @@ func TestRecord_IsSound(t *testing.T) {
 	}
 	for id := range differs.requests {
 		if !asked[id] {
-			t.Errorf("differs.txt: nothing is called %s", id)
+			t.Errorf("differs.txt: there is no request %s", id)
 		}
 	}
 	for _, s := range shapes {
@@ -49,7 +48,7 @@ func TestRecord_IsSound(t *testing.T) {
 	}
 	for name := range shapes {
 		if !used[name] {
-			t.Errorf("shapes.txt: nothing is like %s", name)
+			t.Errorf("shapes.txt: shape %s is unused", name)
 		}
 	}
 }
@@ -90,7 +89,7 @@ func TestCompare(t *testing.T) {
 		{"a value that is none of them", `[{` + strings.Replace(classic, "idle", "gone", 1) + `,"stats":{"rate":0}}]`, `[]<classic>.state is "gone", want one of ["idle" "disk space"]`},
 		{"other fields", `[{` + strings.Replace(classic, `{}`, `{"a":1,"b":1.5}`, 1) + `,"stats":{"rate":0}}]`, "[]<classic>.arguments.* is 1.5, want integer or string"},
 		{"null where it may be", `[{` + classic + `,"stats":{"rate":0},"owner":null}]`, ""},
-		{"of what stands behind a name", `[{` + classic + `,"stats":{"rate":0},"owner":{}}]`, "[]<classic>.owner.pid is in 0 of 1"},
+		{"a referenced shape", `[{` + classic + `,"stats":{"rate":0},"owner":{}}]`, "[]<classic>.owner.pid is in 0 of 1"},
 		{"deep in a list", `[{` + strings.Replace(classic, `[]`, `[{"tag":"a"},{}]`, 1) + `,"stats":{"rate":0}}]`, "[]<classic>.tags[].tag is in 1 of 2"},
 		{"no object at all", `[5]`, "[] is 5, want object"},
 	} {
@@ -116,7 +115,7 @@ func TestIsOf_IntegersHaveNoPoint(t *testing.T) {
 	}
 }
 
-func TestReading_RefusesWhatItDoesNotKnow(t *testing.T) {
+func TestReading_RejectsInvalidInput(t *testing.T) {
 	for _, text := range []string{"name string", "shape a object\n\t\tdeep string", "shape a text", "shape a @b", "shape a any\nshape a any", "shape a object\n\tb string often", "shape a object\n\twhen kind @a"} {
 		if _, err := readShapes(text); err == nil {
 			t.Errorf("shapes %q are read", text)
@@ -134,20 +133,20 @@ func TestReading_RefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-func TestDifferences_TellWhatIsOfNoUse(t *testing.T) {
+func TestDifferences_ReportUnusedEntries(t *testing.T) {
 	d, err := readDifferences("field a, b: no Erlang\nrequest look/x: no plugin")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := d.unmeant([]fault{{"a", "no a"}, {"c", "no c"}}); !slices.Equal(got, []string{"no c"}) {
-		t.Errorf("%q is not meant, want c alone", got)
+	if got := d.unexpected([]fault{{"a", "no a"}, {"c", "no c"}}); !slices.Equal(got, []string{"no c"}) {
+		t.Errorf("unexpected: %q, want only c", got)
 	}
 	if got := d.unused(); !slices.Equal(got, []string{"b", "look/x"}) {
-		t.Errorf("of no use: %q", got)
+		t.Errorf("unused: %q", got)
 	}
 }
 
-func TestNames_AreWrittenAsTheirPlaceAsks(t *testing.T) {
+func TestNames_AreEscapedForTheirContext(t *testing.T) {
 	n := names{"v": `a/b "c"`, "u_x": "x"}
 	for _, c := range []struct {
 		text   string
@@ -163,6 +162,6 @@ func TestNames_AreWrittenAsTheirPlaceAsks(t *testing.T) {
 		}
 	}
 	if _, err := n.fill("{nobody}", plain); err == nil {
-		t.Error("a word without a name was filled in")
+		t.Error("an unknown placeholder was filled in")
 	}
 }

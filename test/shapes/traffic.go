@@ -9,16 +9,16 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// The name of the run's connections, and a prefetch count that one channel has,
-// by which they are found.
+// The connection names and the prefetch count by which the run finds its connections and channels in
+// the API.
 const (
 	publisherName    = "shapes publisher"
 	consumerName     = "shapes consumer"
 	consumerPrefetch = "20"
 )
 
-// beat is the pause between two rounds of publishing and getting.
-const beat = 50 * time.Millisecond
+// tickInterval is the pause between two rounds of publishing and getting.
+const tickInterval = 50 * time.Millisecond
 
 // traffic is three connections with channels in every mode.
 type traffic struct {
@@ -29,8 +29,8 @@ type traffic struct {
 	opened []*amqp.Connection
 }
 
-// startTraffic connects and keeps messages moving until the function that it
-// returns is called. It leaves out what the session proved not to be there.
+// startTraffic connects and keeps messages moving until stop is called. It uses only the optional
+// features that are in proven.
 func startTraffic(addr string, n names, proven map[string]bool) (stop func(), err error) {
 	t := &traffic{addr: addr, names: n, done: make(chan struct{})}
 	stop = func() {
@@ -47,7 +47,7 @@ func startTraffic(addr string, n names, proven map[string]bool) (stop func(), er
 	return stop, err
 }
 
-// connect opens a connection of the run's user with a name of its own.
+// connect opens a named connection as the run's user.
 func (t *traffic) connect(vhost, name string) (*amqp.Connection, error) {
 	properties := amqp.NewConnectionProperties()
 	properties.SetClientConnectionName(name)
@@ -74,11 +74,11 @@ func channels(c *amqp.Connection, n int) ([]*amqp.Channel, error) {
 	return list, nil
 }
 
-// every calls f each beat with a count until the run is over or f fails, which
-// it does when the session closes its connection.
+// every calls f with a counter on every tick, until the run ends or f fails. f fails when the session
+// closes its connection.
 func (t *traffic) every(f func(n int) error) {
 	t.work.Go(func() {
-		clock := time.NewTicker(beat)
+		clock := time.NewTicker(tickInterval)
 		defer clock.Stop()
 		for n := 1; ; n++ {
 			if f(n) != nil {
@@ -93,8 +93,8 @@ func (t *traffic) every(f func(n int) error) {
 	})
 }
 
-// publisher publishes with confirms, without, and what nobody gets; a third
-// channel has a transaction that is never committed.
+// publisher publishes with and without confirms, including unroutable messages. A third channel has a
+// transaction that is never committed.
 func (t *traffic) publisher() error {
 	c, err := t.connect(t.names["v"], publisherName)
 	if err != nil {
@@ -109,7 +109,7 @@ func (t *traffic) publisher() error {
 		return err
 	}
 	go func() {
-		for range confirming.NotifyReturn(make(chan amqp.Return)) { // drained so that the client goes on
+		for range confirming.NotifyReturn(make(chan amqp.Return)) { // drain returns, or the client blocks
 		}
 	}()
 	t.every(func(n int) error {
@@ -134,7 +134,7 @@ func send(ch *amqp.Channel, exchange, key string, mandatory bool, priority uint8
 	})
 }
 
-// getAndAck acknowledges in a transaction, which is not committed.
+// getAndAck gets and acknowledges one message. Its caller uses a transaction that is never committed.
 func getAndAck(ch *amqp.Channel, queue string) error {
 	d, ok, err := ch.Get(queue, false)
 	if err != nil || !ok {
@@ -143,8 +143,8 @@ func getAndAck(ch *amqp.Channel, queue string) error {
 	return d.Ack(false)
 }
 
-// consumer consumes in every way: late acknowledgements, none, a global
-// prefetch, an exclusive queue, a single active consumer, a quorum queue.
+// consumer starts every kind of consumer: with late acknowledgements, with no-ack, with a global
+// prefetch, on an exclusive queue, as a single active consumer, and on a quorum queue.
 func (t *traffic) consumer(proven map[string]bool) error {
 	c, err := t.connect(t.names["v"], consumerName)
 	if err != nil {
@@ -182,18 +182,18 @@ func (t *traffic) consumer(proven map[string]bool) error {
 	return err
 }
 
-// autoAck is the tag of the consumer that does not acknowledge.
+// autoAck is the tag of the no-ack consumer.
 const autoAck = "no acknowledgements"
 
 func ack(d *amqp.Delivery) error { return d.Ack(false) }
 
-// consume starts a consumer whose deliveries are handed to f, until one fails.
+// consume starts a consumer that passes deliveries to f until f fails.
 func (t *traffic) consume(ch *amqp.Channel, queue, tag string, arguments amqp.Table, f func(*amqp.Delivery) error) error {
 	deliveries, err := ch.Consume(queue, tag, tag == autoAck, tag == "alone", false, false, arguments)
 	if err != nil {
 		return err
 	}
-	go func() { // it ends with the connection
+	go func() { // exits when the connection closes
 		for d := range deliveries {
 			if err == nil {
 				err = f(&d)
@@ -203,8 +203,8 @@ func (t *traffic) consume(ch *amqp.Channel, queue, tag string, arguments amqp.Ta
 	return nil
 }
 
-// getOften gets in every way: with and without an acknowledgement, given back,
-// and from an empty queue.
+// getOften uses basic.get in every way: with no-ack, with an ack, with a requeue, and on an empty
+// queue.
 func getOften(ch *amqp.Channel, n int) error {
 	_, _, automatic := ch.Get("c-get", true)
 	_, _, empty := ch.Get("c-empty", true)
@@ -217,7 +217,7 @@ func getOften(ch *amqp.Channel, n int) error {
 	return errors.Join(automatic, empty, err)
 }
 
-// second keeps a queue of its own busy in the other virtual host.
+// second keeps an exclusive queue busy in the second virtual host.
 func (t *traffic) second() error {
 	c, err := t.connect(t.names["v2"], "shapes second")
 	if err != nil {
