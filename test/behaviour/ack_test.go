@@ -5,52 +5,52 @@ import (
 	"slices"
 )
 
-// unknownTag expects a settling method to be refused.
+// unknownTag sends the settling method spec with tag, and expects an "unknown delivery tag" error.
 func (c *client) unknownTag(tag uint64, spec string) {
 	c.t.Helper()
 	c.refuse(406, fmt.Sprintf("unknown delivery tag %d", tag), spec, "delivery-tag", tag)
 }
 
-// settling are the methods that name a delivery tag.
+// settling lists the methods that settle a delivery tag.
 var settling = []string{"basic.ack", "basic.nack", "basic.reject"}
 
-func unknownTagFacts() []fact {
-	var facts []fact
+func unknownTagCases() []specCase {
+	var cases []specCase
 	for _, name := range settling {
-		facts = append(facts,
-			fact{name: "§5.5 " + name + " of an unknown tag", run: func(c *client) { c.unknownTag(7, name) }},
-			fact{name: "§5.5 " + name + " of a tag already settled", run: func(c *client) {
-				tag := c.take(c.window(1))
+		cases = append(cases,
+			specCase{name: "§5.5 " + name + " of an unknown tag", run: func(c *client) { c.unknownTag(7, name) }},
+			specCase{name: "§5.5 " + name + " of a tag already settled", run: func(c *client) {
+				tag := c.take(c.filled(1))
 				c.send("basic.ack", "delivery-tag", tag)
 				c.unknownTag(tag, name)
 			}},
-			fact{name: "§5.5 " + name + " of a delivery without ack", run: func(c *client) {
-				c.get(c.window(1), "delivery-tag", 1)
+			specCase{name: "§5.5 " + name + " of a delivery without ack", run: func(c *client) {
+				c.get(c.filled(1), "delivery-tag", 1)
 				c.unknownTag(1, name)
 			}},
-			fact{name: "§5.5 " + name + " of another channel's tag", run: func(c *client) {
-				c.take(c.window(1))
+			specCase{name: "§5.5 " + name + " of another channel's tag", run: func(c *client) {
+				c.take(c.filled(1))
 				c.sibling().unknownTag(1, name)
 			}},
-			fact{name: "§5.5 " + name + " of tag 0", run: func(c *client) {
-				c.take(c.window(1))
+			specCase{name: "§5.5 " + name + " of tag 0", run: func(c *client) {
+				c.take(c.filled(1))
 				c.unknownTag(0, name)
 			}})
 	}
-	return facts
+	return cases
 }
 
-// taken takes n messages of a new queue, tags 1 to n.
+// taken fills a new queue with n messages and gets them all, unacknowledged, with tags 1 to n.
 func (c *client) taken(n int) string {
 	c.t.Helper()
-	q := c.window(n)
+	q := c.filled(n)
 	for range n {
 		c.take(q)
 	}
 	return q
 }
 
-var settleFacts = []fact{
+var settleCases = []specCase{
 	{name: "§5.5 an acked message is gone", run: func(c *client) {
 		q := c.taken(1)
 		c.send("basic.ack", "delivery-tag", 1)
@@ -105,14 +105,14 @@ var settleFacts = []fact{
 		c.call("channel.flow active")
 	}},
 	{name: "§5.5 reject requeue: back to its position, redelivered", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.take(q, "redelivered", false)
 		c.send("basic.reject requeue", "delivery-tag", 1)
 		c.get(q, "body", "1", "redelivered", true)
 		c.get(q, "body", "2", "redelivered", false)
 	}},
 	{name: "§5.5 nack requeue in the middle: back to its position", run: func(c *client) {
-		q := c.window(4)
+		q := c.filled(4)
 		for range 3 {
 			c.take(q)
 		}
@@ -125,8 +125,8 @@ var settleFacts = []fact{
 		c.send("basic.nack multiple requeue", "delivery-tag", 3)
 		c.drain(q, "1", "2", "3")
 	}},
-	{name: "§5.5 a requeued message may go to the same consumer at once", run: func(c *client) {
-		q := c.window(1)
+	{name: "§5.5 a requeued message may go to the same consumer immediately", run: func(c *client) {
+		q := c.filled(1)
 		tag := c.consume(q)
 		c.send("basic.reject requeue", "delivery-tag", c.deliver("redelivered", false))
 		c.deliver("body", "1", "redelivered", true, "consumer-tag", tag, "delivery-tag", 2)
@@ -142,7 +142,7 @@ var settleFacts = []fact{
 		c.empty(q)
 	}},
 	{name: "§5.5 a multiple ack spans queues", run: func(c *client) {
-		q, r := c.window(1), c.window(1)
+		q, r := c.filled(1), c.filled(1)
 		c.take(q)
 		c.take(r)
 		c.send("basic.ack multiple", "delivery-tag", 2)
@@ -163,7 +163,7 @@ var settleFacts = []fact{
 		c.get(q, "body", "3", "redelivered", false)
 	}},
 	{name: "§5.5 a message delivered to a closing channel is redelivered to another consumer", run: func(c *client) {
-		q := c.window(1)
+		q := c.filled(1)
 		s := c.sibling()
 		s.consume(q)
 		s.delivers("1")
@@ -173,7 +173,7 @@ var settleFacts = []fact{
 	}},
 }
 
-var recoverFacts = []fact{
+var recoverCases = []specCase{
 	{name: "§5.5 recover requeue: everything of the channel, in order", run: func(c *client) {
 		q := c.taken(3)
 		c.call("basic.recover requeue")
@@ -181,7 +181,7 @@ var recoverFacts = []fact{
 		c.drain(q, "2", "3")
 	}},
 	{name: "§5.5 recover requeue redelivers to the consumer", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		c.consume(q)
 		c.delivers("1", "2")
 		c.send("basic.recover requeue")
@@ -216,7 +216,7 @@ var recoverFacts = []fact{
 	}},
 }
 
-// quorum declares a quorum queue, with further arguments, and publishes to it with confirms.
+// quorum declares a quorum queue with the extra args, and publishes bodies to it with confirms.
 func (c *client) quorum(args table, bodies ...string) string {
 	c.t.Helper()
 	q := c.queue("durable", append(args, quorumQueue...))
@@ -228,7 +228,7 @@ func (c *client) quorum(args table, bodies ...string) string {
 	return q
 }
 
-var quorumSettleFacts = []fact{
+var quorumSettleCases = []specCase{
 	{name: "§5.5 quorum: without a delivery limit a requeued message goes to the tail", run: func(c *client) {
 		q := c.quorum(nil, "1", "2")
 		c.send("basic.nack requeue", "delivery-tag", c.take(q, "body", "1"))
@@ -306,4 +306,4 @@ var quorumSettleFacts = []fact{
 	}},
 }
 
-var ackFacts = slices.Concat(unknownTagFacts(), settleFacts, recoverFacts, quorumSettleFacts)
+var ackCases = slices.Concat(unknownTagCases(), settleCases, recoverCases, quorumSettleCases)

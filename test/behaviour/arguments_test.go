@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// invalidArg is the text for a value that an argument does not take.
+// invalidArg returns the error text for an invalid value of a queue argument.
 func invalidArg(arg, tail string) string {
 	return "invalid arg '" + arg + "' for RES(queue): " + tail
 }
 
-// Texts that say what is wrong with a value.
+// notInteger and badType return the end of the error text for a value of the wrong type.
 func notInteger(kind string) string { return `"expected integer, got ` + kind + `"` }
 func badType(kind string) string    { return "{unacceptable_type," + kind + "}" }
 
@@ -20,12 +20,13 @@ const (
 	tooBig = "{value_too_large,315360000001}"
 )
 
-// argumentRows are queue arguments with values that are accepted and values that are refused with their texts.
+// argumentRows lists the arguments of classic queues, with valid values, and invalid values with their
+// error texts.
 var argumentRows = []struct {
 	arg     string
-	with    table // further arguments of the declare
+	with    table // other arguments that the declare needs
 	good    []any
-	refused []any // alternating value and text after the prefix
+	refused []any // pairs of a value and the end of its error text
 }{
 	{"x-expires", nil, []any{60000, int64(315360000000)}, []any{0, zero, -1, minus1, int64(315360000001), tooBig, "1", notInteger("longstr")}},
 	{"x-message-ttl", nil, []any{0, 1, int64(315360000000)}, []any{-1, minus1, int64(315360000001), tooBig, "1", notInteger("longstr")}},
@@ -43,7 +44,7 @@ var argumentRows = []struct {
 	{"x-whatever", nil, []any{"text", 1, nil, array{1, "a"}, table{"k", 1.5}}, nil},
 }
 
-// quorumRows are the same for quorum queues.
+// quorumRows is like argumentRows, for quorum queues.
 var quorumRows = []struct {
 	arg     string
 	with    table
@@ -62,7 +63,7 @@ var quorumRows = []struct {
 	{"x-expires", nil, []any{60000}, []any{0, zero}},
 }
 
-// foreign are arguments that a queue type does not take, with a value that another type takes.
+// foreign lists arguments that a queue type rejects, with values that are valid for another type.
 var foreign = []struct {
 	kind, arg string
 	value     any
@@ -85,7 +86,8 @@ var foreign = []struct {
 	{"quorum", "x-initial-cluster-size", 1},
 }
 
-// integerTypes are one number in every field type, with the type's name where it is no integer.
+// integerTypes holds a value of every field type. kind is the type's name in the error text, or "" for
+// an integer type.
 var integerTypes = []struct {
 	value any
 	kind  string
@@ -95,8 +97,9 @@ var integerTypes = []struct {
 	{nil, "void"}, {[]byte("5"), "binary"}, {table{}, "table"}, {array{5}, "array"},
 }
 
-// takes declares new queues with each good value and is refused each bad one.
-func (c *client) takes(spec, arg string, with table, good, refused []any) {
+// checkValues declares a new queue with each value of arg. The good values must succeed and the
+// refused ones must fail.
+func (c *client) checkValues(spec, arg string, with table, good, refused []any) {
 	c.t.Helper()
 	for _, v := range good {
 		c.call(spec, "queue", c.name(), "arguments", append(table{arg, v}, with...))
@@ -106,20 +109,20 @@ func (c *client) takes(spec, arg string, with table, good, refused []any) {
 	}
 }
 
-func argumentRowFacts() []fact {
-	var facts []fact
+func argumentRowCases() []specCase {
+	var cases []specCase
 	for _, r := range argumentRows {
-		facts = append(facts, fact{name: "§4.4 classic: values of " + r.arg, run: func(c *client) {
-			c.takes("queue.declare", r.arg, r.with, r.good, r.refused)
+		cases = append(cases, specCase{name: "§4.4 classic: values of " + r.arg, run: func(c *client) {
+			c.checkValues("queue.declare", r.arg, r.with, r.good, r.refused)
 		}})
 	}
 	for _, r := range quorumRows {
-		facts = append(facts, fact{name: "§4.4 quorum: values of " + r.arg, run: func(c *client) {
-			c.takes("queue.declare durable", r.arg, append(r.with, quorumQueue...), r.good, r.refused)
+		cases = append(cases, specCase{name: "§4.4 quorum: values of " + r.arg, run: func(c *client) {
+			c.checkValues("queue.declare durable", r.arg, append(r.with, quorumQueue...), r.good, r.refused)
 		}})
 	}
 	for _, f := range foreign {
-		facts = append(facts, fact{name: "§4.4 " + f.kind + " does not take " + f.arg, run: func(c *client) {
+		cases = append(cases, specCase{name: "§4.4 " + f.kind + " does not take " + f.arg, run: func(c *client) {
 			c.refuse(406, "invalid arg '"+f.arg+"' for RES(queue) of queue type rabbit_"+f.kind+"_queue", "queue.declare durable",
 				"queue", c.name(), "arguments", table{"x-queue-type", f.kind, f.arg, f.value})
 		}})
@@ -127,19 +130,19 @@ func argumentRowFacts() []fact {
 	for _, i := range integerTypes {
 		what := fmt.Sprintf("§4.4 x-max-length as %T", i.value)
 		if i.kind == "" {
-			facts = append(facts, fact{name: what + " is accepted", run: func(c *client) { c.queue(table{"x-max-length", i.value}) }})
+			cases = append(cases, specCase{name: what + " is accepted", run: func(c *client) { c.queue(table{"x-max-length", i.value}) }})
 			continue
 		}
-		facts = append(facts, fact{name: what + " is refused", run: func(c *client) {
+		cases = append(cases, specCase{name: what + " is refused", run: func(c *client) {
 			c.refuse(406, invalidArg("x-max-length", notInteger(i.kind)), "queue.declare", "queue", c.name(),
 				"arguments", table{"x-max-length", i.value})
 		}})
 	}
-	return facts
+	return cases
 }
 
-var argumentFacts = slices.Concat(argumentRowFacts(), []fact{
-	{name: "§4.4 x-dead-letter-exchange that is no string", run: func(c *client) {
+var argumentCases = slices.Concat(argumentRowCases(), []specCase{
+	{name: "§4.4 x-dead-letter-exchange that is not a string", run: func(c *client) {
 		c.refuse(406, "invalid type 'signedint' for arg 'x-dead-letter-exchange' in RES(queue)", "queue.declare",
 			"queue", c.name(), "arguments", table{"x-dead-letter-exchange", 1})
 	}},
@@ -147,7 +150,7 @@ var argumentFacts = slices.Concat(argumentRowFacts(), []fact{
 		c.send("queue.declare", "queue", c.name(), "arguments", table{"x-queue-master-locator", "nearest"})
 		c.hard(541, "", "")
 	}},
-	{name: "§4.4 x-queue-master-locator that is no string crashes the channel", run: func(c *client) {
+	{name: "§4.4 x-queue-master-locator that is not a string crashes the channel", run: func(c *client) {
 		c.send("queue.declare", "queue", c.name(), "arguments", table{"x-queue-master-locator", 1})
 		c.hard(541, "", "")
 	}},

@@ -1,11 +1,11 @@
 package behaviour_test
 
-// ends are the arguments for exchange.bind and exchange.unbind.
-func ends(destination, source, key string) []any {
+// bindArgs returns the arguments of exchange.bind and exchange.unbind.
+func bindArgs(destination, source, key string) []any {
 	return []any{"destination", destination, "source", source, "routing-key", key}
 }
 
-var bindingFacts = []fact{
+var bindingCases = []specCase{
 	{name: "§3.4 binding a queue to the default exchange", run: func(c *client) {
 		c.refuse(403, noDefault, "queue.bind", "queue", c.queue(), "exchange", "", "routing-key", "k")
 	}},
@@ -14,13 +14,13 @@ var bindingFacts = []fact{
 		c.refuse(403, noDefault, "queue.unbind", "queue", q, "exchange", "", "routing-key", q)
 	}},
 	{name: "§3.4 binding an exchange to the default exchange", run: func(c *client) {
-		c.refuse(403, noDefault, "exchange.bind", ends(c.exchange("fanout"), "", "k")...)
+		c.refuse(403, noDefault, "exchange.bind", bindArgs(c.exchange("fanout"), "", "k")...)
 	}},
 	{name: "§3.4 binding the default exchange to an exchange", run: func(c *client) {
-		c.refuse(403, noDefault, "exchange.bind", ends("", "amq.direct", "k")...)
+		c.refuse(403, noDefault, "exchange.bind", bindArgs("", "amq.direct", "k")...)
 	}},
 	{name: "§3.4 unbinding the default exchange", run: func(c *client) {
-		c.refuse(403, noDefault, "exchange.unbind", ends("", "amq.direct", "k")...)
+		c.refuse(403, noDefault, "exchange.unbind", bindArgs("", "amq.direct", "k")...)
 	}},
 	{name: "§3.4 bind, exchange and queue missing: the exchange is named", run: func(c *client) {
 		c.refuse(404, "no RES(exchange)", "queue.bind", "queue", c.name(), "exchange", c.name(), "routing-key", "k")
@@ -32,10 +32,10 @@ var bindingFacts = []fact{
 		c.refuse(404, "no RES(queue)", "queue.bind", "queue", c.name(), "exchange", "amq.direct", "routing-key", "k")
 	}},
 	{name: "§3.4 exchange.bind, source missing", run: func(c *client) {
-		c.refuse(404, "no RES(source)", "exchange.bind", ends(c.exchange("fanout"), c.name(), "k")...)
+		c.refuse(404, "no RES(source)", "exchange.bind", bindArgs(c.exchange("fanout"), c.name(), "k")...)
 	}},
 	{name: "§3.4 exchange.bind, destination missing", run: func(c *client) {
-		c.refuse(404, "no RES(destination)", "exchange.bind", ends(c.name(), "amq.direct", "k")...)
+		c.refuse(404, "no RES(destination)", "exchange.bind", bindArgs(c.name(), "amq.direct", "k")...)
 	}},
 	{name: "§3.4 queue.unbind of a missing binding", run: func(c *client) {
 		c.call("queue.unbind", "queue", c.queue(), "exchange", "amq.direct", "routing-key", "none")
@@ -47,7 +47,7 @@ var bindingFacts = []fact{
 		c.call("queue.unbind", "queue", c.queue(), "exchange", c.name(), "routing-key", "none")
 	}},
 	{name: "§3.4 exchange.unbind of missing exchanges", run: func(c *client) {
-		c.call("exchange.unbind", ends(c.name(), c.name(), "none")...)
+		c.call("exchange.unbind", bindArgs(c.name(), c.name(), "none")...)
 	}},
 	{name: "§3.4 binding twice gives one binding", run: func(c *client) {
 		x := c.exchange("direct")
@@ -100,14 +100,14 @@ var bindingFacts = []fact{
 	{name: "§3.4 an exchange may be bound to itself", run: func(c *client) {
 		x := c.exchange("fanout")
 		q := c.bound(x, "")
-		c.call("exchange.bind", ends(x, x, "")...)
+		c.call("exchange.bind", bindArgs(x, x, "")...)
 		c.publish(x, "", "m")
 		c.drain(q, "m")
 	}},
-	{name: "§3.4 a cycle of exchanges gives one copy a queue", run: func(c *client) {
+	{name: "§3.4 a cycle of exchanges gives one copy per queue", run: func(c *client) {
 		x, y := c.exchange("fanout"), c.exchange("fanout")
-		c.call("exchange.bind", ends(x, y, "")...)
-		c.call("exchange.bind", ends(y, x, "")...)
+		c.call("exchange.bind", bindArgs(x, y, "")...)
+		c.call("exchange.bind", bindArgs(y, x, "")...)
 		q, r := c.bound(x, ""), c.bound(y, "")
 		c.publish(x, "", "m")
 		c.drain(q, "m")
@@ -115,7 +115,7 @@ var bindingFacts = []fact{
 	}},
 	{name: "§3.4 an internal exchange may be destination and source", run: func(c *client) {
 		in, x := c.exchange("fanout"), c.exchange("fanout", "internal")
-		c.call("exchange.bind", ends(x, in, "")...)
+		c.call("exchange.bind", bindArgs(x, in, "")...)
 		q := c.bound(x, "")
 		c.publish(in, "", "m")
 		c.drain(q, "m")
@@ -123,10 +123,10 @@ var bindingFacts = []fact{
 	{name: "§3.4 exchange.bind and unbind", run: func(c *client) {
 		x, y := c.exchange("direct"), c.exchange("fanout")
 		q := c.bound(y, "")
-		c.call("exchange.bind", ends(y, x, "k")...)
+		c.call("exchange.bind", bindArgs(y, x, "k")...)
 		c.publish(x, "k", "m")
 		c.drain(q, "m")
-		c.call("exchange.unbind", ends(y, x, "k")...)
+		c.call("exchange.unbind", bindArgs(y, x, "k")...)
 		c.publish(x, "k", "m")
 		c.empty(q)
 	}},
@@ -139,10 +139,10 @@ var bindingFacts = []fact{
 	{name: "§3.4 exchange.bind and unbind nowait: no reply", run: func(c *client) {
 		x, y := c.exchange("direct"), c.exchange("fanout")
 		q := c.bound(y, "")
-		c.send("exchange.bind nowait", ends(y, x, "k")...)
+		c.send("exchange.bind nowait", bindArgs(y, x, "k")...)
 		c.publish(x, "k", "m")
 		c.drain(q, "m")
-		c.send("exchange.unbind nowait", ends(y, x, "k")...)
+		c.send("exchange.unbind nowait", bindArgs(y, x, "k")...)
 		c.publish(x, "k", "m")
 		c.empty(q)
 	}},

@@ -19,23 +19,23 @@ import (
 
 var (
 	addr   string // the broker under test
-	rabbit bool   // it is a real RabbitMQ, not amqpd
+	rabbit bool   // the broker is RabbitMQ, not amqpd
 )
 
-// parallelFacts is how many facts run at once: most of them wait.
-const parallelFacts = "64"
+// parallelCases is the number of cases that run concurrently. It is high because most cases just wait.
+const parallelCases = "64"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	chosen := false
 	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
 	if !chosen {
-		flag.Set("test.parallel", parallelFacts)
+		flag.Set("test.parallel", parallelCases)
 	}
 	os.Exit(runAgainstBroker(m))
 }
 
-// runAgainstBroker runs the tests against AMQP_ADDR, or against an amqpd of its own.
+// runAgainstBroker runs the tests against AMQP_ADDR, or starts an amqpd if that is not set.
 func runAgainstBroker(m *testing.M) int {
 	addr = os.Getenv("AMQP_ADDR")
 	if addr != "" {
@@ -80,7 +80,7 @@ func startAmqpd(dir string) (stop func(), err error) {
 	}
 	stop = func() {
 		cmd.Process.Signal(syscall.SIGTERM)
-		kill := time.AfterFunc(patience, func() { cmd.Process.Kill() })
+		kill := time.AfterFunc(timeout, func() { cmd.Process.Kill() })
 		defer kill.Stop()
 		cmd.Wait()
 		binary.Remove()
@@ -104,8 +104,9 @@ func readyAddr(out io.Reader) (string, error) {
 	return "", fmt.Errorf("ended without its ready line: %v", lines.Err())
 }
 
-// litter are the names that facts have used; on a broker that outlives the tests they are deleted at the end.
-var litter names
+// usedNames collects the names that the cases have used. On an external broker, those objects are
+// deleted at the end.
+var usedNames names
 
 type names struct {
 	mu   sync.Mutex
@@ -118,12 +119,12 @@ func (n *names) add(name string) {
 	n.list = append(n.list, name)
 }
 
-// sweep deletes every queue and exchange that a fact may have left behind.
+// sweep deletes every queue and exchange that a case may have left behind.
 func sweep(t *testing.T) {
-	c := &client{t: t, in: &world{}}
+	c := &client{t: t, shared: &caseState{}}
 	for _, vhost := range []string{"/", "behaviour"} {
 		v := c.as("guest", vhost)
-		for _, name := range litter.list {
+		for _, name := range usedNames.list {
 			v.call("queue.delete", "queue", name)
 			v.call("exchange.delete", "exchange", name)
 		}

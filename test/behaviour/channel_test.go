@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-var flowAndCloseFacts = []fact{
+var flowAndCloseCases = []specCase{
 	{name: "§2 channel.flow active=true", run: func(c *client) {
 		c.send("channel.flow active")
 		c.expect("channel.flow-ok", "active", true)
@@ -76,7 +76,7 @@ var flowAndCloseFacts = []fact{
 		c.silent(100 * time.Millisecond)
 		c.refuseHard(504, "expected 'channel.open'", "channel.close", "code", 200)
 	}},
-	{name: "§2 methods behind channel.close are dropped", run: func(c *client) {
+	{name: "§2 methods after channel.close are dropped", run: func(c *client) {
 		q := c.name()
 		c.use()
 		c.write(append(c.encode("channel.close", "code", 200), c.encode("queue.declare", "queue", q)...))
@@ -102,8 +102,8 @@ var flowAndCloseFacts = []fact{
 	}},
 }
 
-// window publishes n messages to a new queue and returns its name.
-func (c *client) window(n int) string {
+// filled declares a queue, publishes the messages "1" to n, and returns the queue's name.
+func (c *client) filled(n int) string {
 	c.t.Helper()
 	q := c.queue()
 	for i := range n {
@@ -118,14 +118,14 @@ func (c *client) qos(spec string, count int) {
 	c.call("basic.qos "+spec, "prefetch-count", count)
 }
 
-var qosFacts = []fact{
+var qosCases = []specCase{
 	{name: "§2.1 without qos everything is delivered", run: func(c *client) {
-		q := c.window(4)
+		q := c.filled(4)
 		c.consume(q)
 		c.delivers("1", "2", "3", "4")
 	}},
 	{name: "§2.1 the count limits each later consumer", run: func(c *client) {
-		q, r := c.window(4), c.window(4)
+		q, r := c.filled(4), c.filled(4)
 		c.qos("", 2)
 		c.consume(q)
 		c.delivers("1", "2")
@@ -135,7 +135,7 @@ var qosFacts = []fact{
 		c.nothing(r)
 	}},
 	{name: "§2.1 an ack makes room for one more", run: func(c *client) {
-		q := c.window(4)
+		q := c.filled(4)
 		c.qos("", 1)
 		c.consume(q)
 		tag := c.deliver("body", "1")
@@ -145,7 +145,7 @@ var qosFacts = []fact{
 		c.nothing(q)
 	}},
 	{name: "§2.1 a later per-consumer count leaves existing consumers alone", run: func(c *client) {
-		q := c.window(4)
+		q := c.filled(4)
 		c.qos("", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -155,7 +155,7 @@ var qosFacts = []fact{
 		c.delivers("2", "3", "4")
 	}},
 	{name: "§2.1 global: one limit for all consumers of the channel", run: func(c *client) {
-		q, r := c.window(2), c.window(2)
+		q, r := c.filled(2), c.filled(2)
 		c.qos("global", 3)
 		c.consume(q)
 		c.delivers("1", "2")
@@ -163,8 +163,8 @@ var qosFacts = []fact{
 		c.delivers("1")
 		c.nothing(r)
 	}},
-	{name: "§2.1 raising the global limit releases messages at once", run: func(c *client) {
-		q := c.window(4)
+	{name: "§2.1 raising the global limit releases messages immediately", run: func(c *client) {
+		q := c.filled(4)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -174,7 +174,7 @@ var qosFacts = []fact{
 		c.nothing(q)
 	}},
 	{name: "§2.1 a global limit counts what is already unacknowledged", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		c.consume(q)
 		c.delivers("1", "2")
 		c.qos("global", 2)
@@ -184,7 +184,7 @@ var qosFacts = []fact{
 		c.delivers("3")
 	}},
 	{name: "§2.1 global with count 0 removes the channel's limit", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -193,7 +193,7 @@ var qosFacts = []fact{
 		c.delivers("2", "3")
 	}},
 	{name: "§2.1 global with count 0 keeps the per-consumer limit", run: func(c *client) {
-		q := c.window(4)
+		q := c.filled(4)
 		c.qos("", 2)
 		c.qos("global", 1)
 		c.consume(q)
@@ -204,7 +204,7 @@ var qosFacts = []fact{
 		c.nothing(q)
 	}},
 	{name: "§2.1 global=false removes a global limit", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -213,7 +213,7 @@ var qosFacts = []fact{
 		c.delivers("2", "3")
 	}},
 	{name: "§2.1 a per-consumer and a global limit both apply", run: func(c *client) {
-		q, r, s := c.window(3), c.window(3), c.window(3)
+		q, r, s := c.filled(3), c.filled(3), c.filled(3)
 		c.qos("", 1)
 		c.qos("global", 2)
 		c.consume(q)
@@ -229,7 +229,7 @@ var qosFacts = []fact{
 		c.refuseHard(540, "prefetch_size!=0 (1024)", "basic.qos", "prefetch-size", 1024)
 	}},
 	{name: "§2.1 a nack and a requeue make room", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		c.qos("", 1)
 		c.consume(q)
 		c.send("basic.nack", "delivery-tag", c.deliver("body", "1"))
@@ -237,7 +237,7 @@ var qosFacts = []fact{
 		c.deliver("body", "2", "redelivered", true)
 	}},
 	{name: "§2.1 a multiple ack makes room for as many", run: func(c *client) {
-		q := c.window(6)
+		q := c.filled(6)
 		c.qos("", 3)
 		c.consume(q)
 		c.delivers("1", "2", "3")
@@ -245,8 +245,8 @@ var qosFacts = []fact{
 		c.delivers("4", "5")
 		c.nothing(q)
 	}},
-	{name: "§2.1 cancel gives the room of a global limit back only on ack", run: func(c *client) {
-		q, r := c.window(2), c.window(2)
+	{name: "§2.1 after cancel, only an ack frees room under a global limit", run: func(c *client) {
+		q, r := c.filled(2), c.filled(2)
 		c.qos("global", 1)
 		tag := c.consume(q)
 		c.delivers("1")
@@ -257,14 +257,14 @@ var qosFacts = []fact{
 		c.delivers("1")
 	}},
 	{name: "§2.1 no_ack consumers are not limited", run: func(c *client) {
-		q := c.window(4)
+		q := c.filled(4)
 		c.qos("", 1)
 		c.qos("global", 1)
 		c.consume(q, "no-ack")
 		c.delivers("1", "2", "3", "4")
 	}},
 	{name: "§2.1 no_ack consumers wait while the global limit is reached", run: func(c *client) {
-		q, r := c.window(1), c.window(1)
+		q, r := c.filled(1), c.filled(1)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -274,21 +274,21 @@ var qosFacts = []fact{
 		c.delivers("1")
 	}},
 	{name: "§2.1 basic.get is not limited by a per-consumer limit", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.qos("", 1)
 		for _, body := range []string{"1", "2", "3"} {
 			c.take(q, "body", body)
 		}
 	}},
 	{name: "§2.1 basic.get is not limited by a global limit", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.qos("global", 1)
 		for _, body := range []string{"1", "2", "3"} {
 			c.take(q, "body", body)
 		}
 	}},
-	{name: "§2.1 what basic.get took under a global limit does not count against it", run: func(c *client) {
-		q := c.window(4)
+	{name: "§2.1 messages fetched with basic.get under a global limit do not count against it", run: func(c *client) {
+		q := c.filled(4)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -296,8 +296,8 @@ var qosFacts = []fact{
 		c.send("basic.ack", "delivery-tag", 1)
 		c.delivers("3")
 	}},
-	{name: "§2.1 a commit gives the room of a global limit back", run: func(c *client) {
-		q := c.window(2)
+	{name: "§2.1 a commit frees room under a global limit", run: func(c *client) {
+		q := c.filled(2)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -336,14 +336,14 @@ var qosFacts = []fact{
 		}
 	}},
 	{name: "§2.1 outstanding gets count for a global limit set afterwards", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.take(q, "body", "1")
 		c.qos("global", 1)
 		c.consume(q)
 		c.nothing(q)
 	}},
 	{name: "§2.1 outstanding gets do not count for a per-consumer limit", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.take(q, "body", "1")
 		c.qos("", 1)
 		c.consume(q)
@@ -351,7 +351,7 @@ var qosFacts = []fact{
 		c.nothing(q)
 	}},
 	{name: "§2.1 the limit is the channel's, not the connection's", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.qos("global", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -371,4 +371,4 @@ var qosFacts = []fact{
 	}},
 }
 
-var channelFacts = slices.Concat(flowAndCloseFacts, qosFacts)
+var channelCases = slices.Concat(flowAndCloseCases, qosCases)

@@ -13,37 +13,37 @@ import (
 	"time"
 )
 
-// client is one channel of a connection: what the steps of a fact are written with. The client a fact is given has no
-// connection until its first step, which logs in as guest to vhost "/" and opens channel 1.
+// client is one channel of a connection. Its methods are the steps that cases are written in. A case's
+// client connects at its first step: it logs in as guest to vhost "/" and opens channel 1.
 type client struct {
 	*conn
-	t  testing.TB
-	in *world
-	ch uint16
+	t      testing.TB
+	shared *caseState
+	ch     uint16
 }
 
-// world is what the clients of one fact share.
-type world struct {
+// caseState is the state shared by all clients of one case.
+type caseState struct {
 	prefix   string
 	names    int
 	channels uint16 // highest channel number handed out by sibling
 }
 
-// like is a wanted value given as a regular expression over the printed value.
+// like is an expected value given as a regular expression, which is matched against the printed value.
 type like string
 
-// absent is the wanted value of a property that must not be there.
+// absent is the expected value of a property that must not be set.
 type absent struct{}
 
-// name makes a name for a queue, an exchange or a tag that no other fact uses.
+// name returns a unique name for a queue, an exchange or a consumer tag.
 func (c *client) name() string {
-	c.in.names++
-	name := fmt.Sprintf("%s.%d", c.in.prefix, c.in.names)
-	litter.add(name)
+	c.shared.names++
+	name := fmt.Sprintf("%s.%d", c.shared.prefix, c.shared.names)
+	usedNames.add(name)
 	return name
 }
 
-// use makes the default connection at the first step.
+// use returns the client's connection, and opens it on first use.
 func (c *client) use() *conn {
 	if c.conn == nil {
 		first := c.login(login{})
@@ -88,7 +88,7 @@ func knows(m *method, name string) bool {
 	return name == "body"
 }
 
-// encode makes the frames of a method, with its content if it carries one.
+// encode returns the frames of a method, including its content if it has any.
 func (c *client) encode(spec string, kv ...any) []byte {
 	m, values := arguments(spec, kv)
 	b := appendFrame(nil, frameMethod, c.ch, encodeMethod(m, values))
@@ -121,7 +121,7 @@ func (c *client) sendFrame(kind byte, payload string) {
 	c.write(appendFrame(nil, kind, c.ch, []byte(payload)))
 }
 
-// expect waits for a method and checks the given arguments, properties and body of it.
+// expect waits for a method and checks the arguments, properties and body given in kv.
 func (c *client) expect(name string, kv ...any) event {
 	c.t.Helper()
 	ev, err := c.use().next(c.ch, deadline())
@@ -139,7 +139,7 @@ func (c *client) call(spec string, kv ...any) event {
 	return c.expect(strings.Fields(spec)[0] + "-ok")
 }
 
-// check compares an event with what is wanted of it.
+// check compares an event with the expected method name and values.
 func (c *client) check(ev event, name string, kv ...any) {
 	c.t.Helper()
 	if ev.name != name {
@@ -160,7 +160,8 @@ func (c *client) check(ev event, name string, kv ...any) {
 	}
 }
 
-// equal says whether a decoded value is the wanted one. Tables and arrays must agree byte for byte.
+// equal reports whether a decoded value matches the expected one. Tables and arrays must be equal byte
+// for byte.
 func equal(want, got any) bool {
 	switch want := want.(type) {
 	case like:
@@ -184,24 +185,24 @@ func equal(want, got any) bool {
 	return reflect.DeepEqual(want, got)
 }
 
-// late is how much behind its time the end of a socket may come: enough for a machine with other work, too little for
-// an end after silence to be taken for one after handshakeTime.
-const late = 6500 * time.Millisecond
+// closeSlack is how late the broker may close a socket. It is long enough for a busy machine, and
+// short enough to distinguish a close after silence from one after handshakeTime.
+const closeSlack = 6500 * time.Millisecond
 
-// eof waits for the end of the socket, which must come without any further method; heartbeats are overlooked. The
-// socket must have been there for least, and must not be there for longer than that and late from now on.
+// eof waits for the broker to close the socket without sending another method; heartbeats are ignored.
+// The socket must be at least least old by then, and must close within least plus closeSlack from now.
 func (c *client) eof(least time.Duration) {
 	c.t.Helper()
-	ev, err := c.use().next(c.ch, time.Now().Add(least+late))
+	ev, err := c.use().next(c.ch, time.Now().Add(least+closeSlack))
 	if !errors.Is(err, io.EOF) {
 		c.fail("wanted the end of the socket, got %s %v, %v", ev.name, ev.values, err)
 	}
-	if age := time.Since(c.born); age < least {
+	if age := time.Since(c.dialedAt); age < least {
 		c.fail("socket ended at the age of %v, wanted %v", age.Round(time.Millisecond), least)
 	}
 }
 
-// drops waits for the end of the socket, which must come soon and without a close method.
+// drops expects the broker to close the socket promptly, without a close method.
 func (c *client) drops() {
 	c.t.Helper()
 	c.zero().eof(0)
@@ -216,8 +217,8 @@ func (c *client) silent(d time.Duration) {
 	}
 }
 
-// nothing checks that the queue has nothing to send on this channel: it asks the queue and then the channel, which
-// must be answered without anything in between, and listens a little longer.
+// nothing checks that the queue has nothing to deliver on this channel. It makes a round trip to the
+// queue and one to the channel, which no delivery may precede, and then listens a little longer.
 func (c *client) nothing(queue string) {
 	c.t.Helper()
 	c.call("queue.declare passive", "queue", queue)
@@ -225,12 +226,12 @@ func (c *client) nothing(queue string) {
 	c.silent(40 * time.Millisecond)
 }
 
-// eventually polls a condition that must become true.
+// eventually polls holds until it returns true, and fails the case on timeout.
 func (c *client) eventually(what string, holds func() bool) {
 	c.t.Helper()
 	for end := deadline(); !holds(); {
 		if time.Now().After(end) {
-			c.fail("still not: %s", what)
+			c.fail("timed out waiting for: %s", what)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

@@ -8,21 +8,22 @@ import (
 	"reflect"
 )
 
-// Go types that stand for field types without a Go type of their own. The others: bool t, int8 b, uint8 B, int16 s,
-// uint16 u, int and int32 I, uint32 i, int64 l, float32 f, float64 d, string S, []byte x, nil V, table F, array A.
+// Go types for the AMQP field types that have no natural Go type. The others map as follows: bool t,
+// int8 b, uint8 B, int16 s, uint16 u, int and int32 I, uint32 i, int64 l, float32 f, float64 d, string
+// S, []byte x, nil V.
 type (
-	table   []any                         // F: alternating keys and values
-	array   []any                         // A
-	stamp   uint64                        // T: seconds
-	longL   int64                         // L: as int64, with the other code
-	decimal struct{ scale, value uint64 } // D: u8 scale, u32 value
-	oddity  struct {
+	table    []any                         // F: alternating keys and values
+	array    []any                         // A
+	stamp    uint64                        // T: seconds
+	longL    int64                         // L: an int64 with the alternative type code
+	decimal  struct{ scale, value uint64 } // D: u8 scale, u32 value
+	rawValue struct {
 		code    byte
 		payload string
-	} // any code with any bytes after it
+	} // any type code, followed by arbitrary bytes
 )
 
-var errShort = errors.New("octets end too early")
+var errShort = errors.New("unexpected end of data")
 
 func appendShort(b []byte, s string) []byte {
 	return append(append(b, byte(len(s))), s...)
@@ -87,7 +88,7 @@ func appendValue(b []byte, v any) []byte {
 			body = appendValue(body, e)
 		}
 		return appendLong(append(b, 'A'), string(body))
-	case oddity:
+	case rawValue:
 		return append(append(b, v.code), v.payload...)
 	}
 	panic(fmt.Sprintf("BUG: no field type for %T", v))
@@ -100,7 +101,7 @@ func bit(v bool) byte {
 	return 0
 }
 
-// reader decodes from b; the first shortage sticks in err and every later read gives zero values.
+// reader decodes from b. Reading past the end sets err, and all later reads return zero values.
 type reader struct {
 	b   []byte
 	err error
@@ -143,7 +144,7 @@ func (r *reader) array() array {
 	return a
 }
 
-// value decodes one typed value into the Go type that appendValue gives the same code.
+// value decodes one typed value. It is the inverse of appendValue.
 func (r *reader) value() any {
 	switch code := r.u8(); code {
 	case 'V':
@@ -243,14 +244,14 @@ func integer(v any) uint64 {
 // decodeFields is the reverse of encodeFields; integers come back as uint64.
 func decodeFields(r *reader, fields []field) map[string]any {
 	values := map[string]any{}
-	var octet byte
+	var packed byte
 	bits := 0
 	for _, f := range fields {
 		if f.kind == 'b' {
 			if bits%8 == 0 {
-				octet = r.u8()
+				packed = r.u8()
 			}
-			values[f.name] = octet>>(bits%8)&1 == 1
+			values[f.name] = packed>>(bits%8)&1 == 1
 			bits++
 			continue
 		}
@@ -278,7 +279,7 @@ func decodeArgument(r *reader, f field) any {
 	return r.u64()
 }
 
-// encodeHeader makes the payload of a content header frame from the properties found in values.
+// encodeHeader returns the payload of a content header frame with the properties in values.
 func encodeHeader(size uint64, values map[string]any) []byte {
 	var flags uint16
 	var present []field
@@ -291,7 +292,7 @@ func encodeHeader(size uint64, values map[string]any) []byte {
 	return rawHeader(size, flags, string(encodeFields(nil, present, values)))
 }
 
-// rawHeader makes the payload of a content header frame of class basic from its parts.
+// rawHeader assembles the payload of a content header frame of class basic.
 func rawHeader(size uint64, flags uint16, props string) []byte {
 	b := []byte{0, 60, 0, 0}
 	b = binary.BigEndian.AppendUint64(b, size)
@@ -313,7 +314,7 @@ func decodeHeader(payload []byte) (size uint64, props map[string]any, err error)
 	}
 	props = decodeFields(r, present)
 	if class != 60 || weight != 0 || len(r.b) != 0 || r.err != nil {
-		return 0, nil, fmt.Errorf("content header %x: class %d, weight %d, %d octets left, %v", payload, class, weight, len(r.b), r.err)
+		return 0, nil, fmt.Errorf("content header %x: class %d, weight %d, %d bytes left, %v", payload, class, weight, len(r.b), r.err)
 	}
 	return size, props, nil
 }

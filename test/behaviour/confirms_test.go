@@ -1,7 +1,7 @@
 package behaviour_test
 
-// confirmFacts are about publisher confirms (amqp-behaviour §5.2).
-var confirmFacts = []fact{
+// confirmCases cover publisher confirms (amqp-behaviour §5.2).
+var confirmCases = []specCase{
 	{name: "§5.2 numbering starts at 1 with the first publish after select", run: func(c *client) {
 		q := c.queue()
 		c.put(q, "before")
@@ -31,7 +31,7 @@ var confirmFacts = []fact{
 		c.call("confirm.select")
 		c.refuse(406, "cannot switch from confirm to tx mode", "tx.select")
 	}},
-	{name: "§5.2 unroutable: ack at once", run: func(c *client) {
+	{name: "§5.2 unroutable: ack immediately", run: func(c *client) {
 		c.call("confirm.select")
 		c.publish("", c.name(), "m")
 		c.expect("basic.ack", "delivery-tag", 1)
@@ -114,7 +114,7 @@ var confirmFacts = []fact{
 		}
 		c.settled(300)
 	}},
-	{name: "§5.2 the queue is deleted before the confirm: ack all the same", run: func(c *client) {
+	{name: "§5.2 the queue is deleted before the confirm: still acked", run: func(c *client) {
 		q := c.queue("durable")
 		s := c.sibling()
 		c.call("confirm.select")
@@ -156,7 +156,7 @@ var confirmFacts = []fact{
 			ch.expect("basic.ack", "delivery-tag", 1)
 		}
 	}},
-	{name: "§5.2 publisher tags and delivery tags are numbered apart", run: func(c *client) {
+	{name: "§5.2 publisher tags and delivery tags are numbered separately", run: func(c *client) {
 		q := c.queue()
 		c.call("confirm.select")
 		c.put(q, "1", "2")

@@ -15,11 +15,11 @@ import (
 	"time"
 )
 
-// patience bounds every wait for something that must come.
-const patience = 20 * time.Second
+// timeout is the longest wait for any expected event.
+const timeout = 20 * time.Second
 
-// deadline is when patience with a wait that begins now ends.
-func deadline() time.Time { return time.Now().Add(patience) }
+// deadline returns the deadline for a wait that starts now.
+func deadline() time.Time { return time.Now().Add(timeout) }
 
 const (
 	frameMethod    = 1
@@ -48,29 +48,29 @@ type event struct {
 type conn struct {
 	t          testing.TB
 	nc         net.Conn
-	born       time.Time // not after the connect
+	dialedAt   time.Time // taken just before the connect
 	br         *bufio.Reader
 	vhost      string
-	frameMax   int // body frames are cut to it
+	frameMax   int // maximum size of the body frames sent
 	stash      map[uint16][]frame
 	heartbeats int      // heartbeat frames seen
-	trace      []string // what went over the socket, for a failing fact
-	readErr    error    // sticks once the socket has ended
+	trace      []string // traffic log, printed when a case fails
+	readErr    error    // set once the socket is closed
 }
 
 func dial(t testing.TB, addr string) *conn {
 	t.Helper()
-	born := time.Now()
+	dialedAt := time.Now()
 	nodes := strings.Split(addr, ",")
-	nc, err := net.DialTimeout("tcp", nodes[rand.IntN(len(nodes))], patience)
+	nc, err := net.DialTimeout("tcp", nodes[rand.IntN(len(nodes))], timeout)
 	if err != nil {
 		t.Fatalf("dial: %v", err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	return &conn{t: t, nc: nc, born: born, br: bufio.NewReaderSize(nc, 64<<10), vhost: "/", frameMax: 4096, stash: map[uint16][]frame{}}
+	return &conn{t: t, nc: nc, dialedAt: dialedAt, br: bufio.NewReaderSize(nc, 64<<10), vhost: "/", frameMax: 4096, stash: map[uint16][]frame{}}
 }
 
-// fail ends the fact with a message and the connection's trace.
+// fail fails the case with a message and the connection's trace.
 func (k *conn) fail(format string, args ...any) {
 	k.t.Helper()
 	trace := k.trace
@@ -88,11 +88,12 @@ func (k *conn) note(format string, args ...any) {
 	k.trace = append(k.trace, line)
 }
 
-// write sends bytes as they are. A write error is only noted: what matters is what can be read afterwards.
+// write sends raw bytes. A write error is only traced, because cases check what can be read
+// afterwards.
 func (k *conn) write(b []byte) {
-	k.nc.SetWriteDeadline(time.Now().Add(patience))
+	k.nc.SetWriteDeadline(time.Now().Add(timeout))
 	if _, err := k.nc.Write(b); err != nil {
-		k.note("> %d octets: %v", len(b), err)
+		k.note("> %d bytes: %v", len(b), err)
 	}
 }
 
@@ -103,8 +104,8 @@ func appendFrame(b []byte, kind byte, channel uint16, payload []byte) []byte {
 	return append(b, frameEnd)
 }
 
-// read returns the next frame of any channel, or what ended the socket (io.EOF for any way of closing it, a timeout
-// at the deadline).
+// read returns the next frame of any channel. It returns io.EOF however the socket was closed, and a
+// timeout error at the deadline.
 func (k *conn) read(deadline time.Time) (frame, error) {
 	if k.readErr != nil {
 		return frame{}, k.readErr
@@ -116,18 +117,18 @@ func (k *conn) read(deadline time.Time) (frame, error) {
 	}
 	f := frame{kind: head[0], channel: binary.BigEndian.Uint16(head[1:])}
 	size := int(binary.BigEndian.Uint32(head[3:]))
-	whole := make([]byte, 7+size+1)
-	if _, err := io.ReadFull(k.br, whole); err != nil {
-		return frame{}, fmt.Errorf("inside a frame of type %d and %d octets: %w", f.kind, size, err)
+	raw := make([]byte, 7+size+1)
+	if _, err := io.ReadFull(k.br, raw); err != nil {
+		return frame{}, fmt.Errorf("inside a frame of type %d and %d bytes: %w", f.kind, size, err)
 	}
-	if whole[7+size] != frameEnd {
-		return frame{}, fmt.Errorf("frame ends in %#x", whole[7+size])
+	if raw[7+size] != frameEnd {
+		return frame{}, fmt.Errorf("frame ends in %#x", raw[7+size])
 	}
-	f.payload = whole[7 : 7+size]
+	f.payload = raw[7 : 7+size]
 	return f, nil
 }
 
-// ended turns every kind of lost socket into io.EOF and remembers it.
+// ended maps every kind of socket closure to io.EOF, and stores the error unless it is a timeout.
 func (k *conn) ended(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
@@ -139,8 +140,8 @@ func (k *conn) ended(err error) error {
 	return err
 }
 
-// frameOf returns the next frame of one channel. Frames of other channels are kept for later; a connection.close ends
-// the wait of every channel.
+// frameOf returns the next frame of one channel, and stashes the frames of other channels. A
+// connection.close interrupts the wait on any channel.
 func (k *conn) frameOf(channel uint16, deadline time.Time) (frame, error) {
 	for {
 		if q := k.stash[channel]; len(q) > 0 {
@@ -227,7 +228,7 @@ func decodeMethod(f frame) (event, error) {
 	}
 	ev := event{name: m.name, values: decodeFields(r, m.fields)}
 	if r.err != nil || len(r.b) != 0 {
-		return ev, fmt.Errorf("%s: %d octets left, %v", m.name, len(r.b), r.err)
+		return ev, fmt.Errorf("%s: %d bytes left, %v", m.name, len(r.b), r.err)
 	}
 	return ev, nil
 }

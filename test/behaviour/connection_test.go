@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// midHandshake sends a method where another is due and expects 3 s of silence and the end.
+// midHandshake sends a method out of order during the handshake, and expects the socket to close after
+// 3 s of silence.
 func (c *client) midHandshake(s *client, channel uint16, spec string, kv ...any) {
 	c.t.Helper()
 	s.number(channel).send(spec, kv...)
@@ -15,17 +16,17 @@ func (c *client) midHandshake(s *client, channel uint16, spec string, kv ...any)
 const wrongInOpening = "unexpected method in connection state opening"
 const wrongInRunning = "unexpected method in connection state running"
 
-var stateFacts = []fact{
-	{name: "§1.6 connection.open where start-ok is due: silence, then the end", run: func(c *client) {
+var stateCases = []specCase{
+	{name: "§1.6 connection.open where start-ok is due: silence, then a disconnect", run: func(c *client) {
 		c.midHandshake(c.started(), 0, "connection.open", "virtual-host", "/")
 	}},
-	{name: "§1.6 tune-ok where start-ok is due: silence, then the end", run: func(c *client) {
+	{name: "§1.6 tune-ok where start-ok is due: silence, then a disconnect", run: func(c *client) {
 		c.midHandshake(c.started(), 0, "connection.tune-ok", "channel-max", 1, "frame-max", 4096)
 	}},
-	{name: "§1.6 channel.open where start-ok is due: silence, then the end", run: func(c *client) {
+	{name: "§1.6 channel.open where start-ok is due: silence, then a disconnect", run: func(c *client) {
 		c.midHandshake(c.started(), 1, "channel.open")
 	}},
-	{name: "§1.6 connection.open where tune-ok is due: silence, then the end", run: func(c *client) {
+	{name: "§1.6 connection.open where tune-ok is due: silence, then a disconnect", run: func(c *client) {
 		c.midHandshake(c.tuning(login{}), 0, "connection.open", "virtual-host", "/")
 	}},
 	{name: "§1.6 a second tune-ok", run: func(c *client) {
@@ -101,7 +102,7 @@ var stateFacts = []fact{
 	}},
 }
 
-var closingFacts = []fact{
+var closingCases = []specCase{
 	{name: "§1.8 connection.close is answered with close-ok", run: func(c *client) {
 		c.use()
 		c.zero().call("connection.close", "code", 200, "text", "bye")
@@ -120,7 +121,7 @@ var closingFacts = []fact{
 		c.zero().call("connection.close", "code", 200)
 		other.get(q, "body", "m", "redelivered", true)
 	}},
-	{name: "§1.8 after close-ok the socket waits for the client: the heartbeat's seconds", run: func(c *client) {
+	{name: "§1.8 after close-ok the socket waits for the client: one heartbeat interval", run: func(c *client) {
 		s := c.opened(login{heartbeat: 4})
 		s.call("connection.close", "code", 200)
 		s.eof(4 * time.Second)
@@ -130,7 +131,7 @@ var closingFacts = []fact{
 		s.call("connection.close", "code", 200)
 		s.eof(30 * time.Second)
 	}},
-	{name: "§1.8 a server's close that stays unanswered ends the socket after the heartbeat's seconds", run: func(c *client) {
+	{name: "§1.8 a server's close that stays unanswered ends the socket after one heartbeat interval", run: func(c *client) {
 		s := c.opened(login{heartbeat: 4})
 		s.send("channel.open")
 		s.expect("connection.close")
@@ -146,7 +147,7 @@ var closingFacts = []fact{
 			s.fail("no heartbeat")
 		}
 	}},
-	{name: "§1.8 close-ok from the client ends the socket at once", run: func(c *client) {
+	{name: "§1.8 close-ok from the client ends the socket immediately", run: func(c *client) {
 		s := c.opened(login{})
 		s.refuseHard(504, wrongInRunning, "channel.open")
 		s.eof(0)
@@ -177,7 +178,7 @@ var closingFacts = []fact{
 		c.nc.Close()
 		other.eventually("the queue is gone", func() bool {
 			other.send("queue.declare passive", "queue", q)
-			code := integer(other.expect("channel.close").values["code"]) // 405 as long as it is locked
+			code := integer(other.expect("channel.close").values["code"]) // 405 while the queue still exists
 			other.send("channel.close-ok")
 			other.call("channel.open")
 			return code == 404
@@ -197,11 +198,11 @@ var closingFacts = []fact{
 	}},
 }
 
-var heartbeatFacts = []fact{
+var heartbeatCases = []specCase{
 	{name: "§1.9 the first heartbeat arrives after half an interval", run: func(c *client) {
 		s := c.opened(login{heartbeat: 8})
 		f, err := s.read(time.Now().Add(8 * time.Second))
-		if age := time.Since(s.born); err != nil || f.kind != frameHeartbeat || age < 4*time.Second {
+		if age := time.Since(s.dialedAt); err != nil || f.kind != frameHeartbeat || age < 4*time.Second {
 			s.fail("frame %v, %v at the age of %v", f, err, age)
 		}
 	}},
@@ -226,7 +227,7 @@ var heartbeatFacts = []fact{
 		}
 		s.call("connection.close", "code", 200)
 	}},
-	{name: "§1.9 any octets keep the connection", run: func(c *client) {
+	{name: "§1.9 any bytes keep the connection", run: func(c *client) {
 		s := c.login(login{heartbeat: 4})
 		for range 9 {
 			s.call("channel.flow active")
@@ -252,7 +253,7 @@ var heartbeatFacts = []fact{
 	}},
 }
 
-var limitFacts = []fact{
+var limitCases = []specCase{
 	{name: "§1.10 handshake timeout before the protocol header", run: func(c *client) { c.socket().eof(handshakeTime) }},
 	{name: "§1.10 handshake timeout after connection.start", run: func(c *client) { c.started().eof(handshakeTime) }},
 	{name: "§1.10 handshake timeout after connection.tune", run: func(c *client) { c.tuning(login{}).eof(handshakeTime) }},
@@ -281,7 +282,7 @@ var limitFacts = []fact{
 	}},
 }
 
-var clientPropertyFacts = []fact{
+var clientPropertyCases = []specCase{
 	{name: "§1.11 consumer_cancel_notify: basic.cancel when the queue is deleted", run: func(c *client) {
 		q := c.queue()
 		tag := c.consume(q)
@@ -331,11 +332,11 @@ var clientPropertyFacts = []fact{
 	{name: "§1.12 update-secret before the connection runs", run: func(c *client) {
 		c.tuned(login{}).refuseHard(504, wrongInOpening, "connection.update-secret", "new-secret", "s")
 	}},
-	{name: "§1.12 channels go on after update-secret", run: func(c *client) {
+	{name: "§1.12 channels keep working after update-secret", run: func(c *client) {
 		q := c.queue()
 		c.zero().call("connection.update-secret", "new-secret", "secret")
 		c.ready(q, 0)
 	}},
 }
 
-var connectionFacts = slices.Concat(stateFacts, closingFacts, heartbeatFacts, limitFacts, clientPropertyFacts)
+var connectionCases = slices.Concat(stateCases, closingCases, heartbeatCases, limitCases, clientPropertyCases)

@@ -1,7 +1,7 @@
-// Package behaviour holds a table of facts about what an AMQP 0-9-1 client sees
-// on its socket, each asserted against a running broker.
+// Package behaviour is a table of cases that specify what an AMQP 0-9-1 client sees on its socket.
+// Each case is checked against a running broker.
 //
-// A fact is a name and a few steps:
+// A case is a name and a few steps:
 //
 //	{name: "§4.2 durable differs", run: func(c *client) {
 //		q := c.queue("durable")
@@ -9,19 +9,18 @@
 //			"queue.declare", "queue", q)
 //	}},
 //
-// The name begins with the section of docs/rabbitmq/amqp-behaviour.md that states the fact. The table was validated against RabbitMQ 3.10.8; a fact
-// that is meant to differ from it says why in its differs field and is skipped
-// there.
+// The name begins with the section of docs/rabbitmq/amqp-behaviour.md that describes the behaviour.
+// The table was validated against RabbitMQ 3.10.8. Where amqpd differs on purpose, the case gives the
+// reason in its differs field and is skipped on RabbitMQ.
 //
-//	fact ──steps──> client (one channel) ──> conn (socket, frames) ──> broker
+//	case ──steps──> client (one channel) ──> conn (socket, frames) ──> broker
 //	                   │                        │
 //	                   └ methods, contents      └ own encoder and decoder
 //
-// The client shares no code with the broker, so a wrong codec cannot agree with
-// itself. By default the broker is amqpd, built and started by the tests; with
-// AMQP_ADDR=host:port the same facts run against any broker that has loaded
-// testdata/definitions.json. With several addresses, separated by commas, each
-// connection goes to one at random, as behind a load balancer.
+// The client shares no code with the broker, so a codec bug cannot cancel itself out. By default the
+// tests build and start amqpd. With AMQP_ADDR=host:port they run against any broker that has loaded
+// testdata/definitions.json. If AMQP_ADDR lists several addresses, separated by commas, each
+// connection picks one at random, as behind a load balancer.
 //
-// The package does not test failures of nodes, the HTTP API, TLS or performance.
+// The package does not test node failures, the HTTP API, TLS or performance.
 package behaviour

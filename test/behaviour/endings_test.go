@@ -1,9 +1,10 @@
 package behaviour_test
 
-// endingFacts are about consumers that end with what they hold, alone or with others (amqp-behaviour §5.4, §5.5).
-var endingFacts = []fact{
-	{name: "§5.5 consumers that end together get nothing of each other", differs: "RabbitMQ goes on serving those that end a moment later", run: func(c *client) {
-		q := c.window(2)
+// endingCases cover consumers that end with unacknowledged messages, alone or together (amqp-behaviour
+// §5.4, §5.5).
+var endingCases = []specCase{
+	{name: "§5.5 consumers that end together do not receive each other's messages", differs: "RabbitMQ keeps delivering to the consumers that end a moment later", run: func(c *client) {
+		q := c.filled(2)
 		s := c.peer()
 		s.consume(q)
 		s.delivers("1", "2")
@@ -15,7 +16,7 @@ var endingFacts = []fact{
 		c.get(q, "body", "1", "redelivered", true)
 		c.drain(q, "2")
 	}},
-	{name: "§5.5 quorum: the end of a connection with several consumers counts once", differs: "RabbitMQ goes on serving those that end a moment later", run: func(c *client) {
+	{name: "§5.5 quorum: the end of a connection with several consumers counts once", differs: "RabbitMQ keeps delivering to the consumers that end a moment later", run: func(c *client) {
 		q := c.quorum(table{"x-delivery-limit", 1}, "1", "2", "3")
 		s := c.peer()
 		s.qos("", 3)
@@ -30,7 +31,7 @@ var endingFacts = []fact{
 			c.get(q, "body", body, "headers", table{"x-delivery-count", int64(1)})
 		}
 	}},
-	{name: "§5.4 single active consumer: the next one gets what the first one held, then the rest", run: func(c *client) {
+	{name: "§5.4 single active consumer: the next consumer gets the unacknowledged messages first", run: func(c *client) {
 		q := c.queue(table{"x-single-active-consumer", true})
 		s := c.peer()
 		s.qos("", 2)
@@ -42,7 +43,7 @@ var endingFacts = []fact{
 		s.call("channel.close", "code", 200)
 		next.delivers("1", "2", "3", "4")
 	}},
-	{name: "§5.4 quorum, single active consumer: the next one gets what the first one held, then the rest", run: func(c *client) {
+	{name: "§5.4 quorum, single active consumer: the next consumer gets the unacknowledged messages first", run: func(c *client) {
 		q := c.quorum(table{"x-single-active-consumer", true}, "1", "2", "3", "4")
 		s := c.peer()
 		s.qos("", 2)
@@ -53,12 +54,13 @@ var endingFacts = []fact{
 		s.nc.Close()
 		next.delivers("1", "2", "3", "4")
 	}},
-	{name: "§4.5 quorum: what comes back to a full queue is dropped only if no consumer has room", run: func(c *client) { c.fullAgain(quorumQueue...) }},
-	{name: "§4.5 what comes back to a full queue is dropped only if no consumer has room", differs: "RabbitMQ drops the head of a classic queue before it serves", run: func(c *client) { c.fullAgain() }},
+	{name: "§4.5 quorum: a message requeued to a full queue is dropped only if no consumer has room", run: func(c *client) { c.requeueToFull(quorumQueue...) }},
+	{name: "§4.5 a message requeued to a full queue is dropped only if no consumer has room", differs: "RabbitMQ drops the head of a classic queue before it delivers", run: func(c *client) { c.requeueToFull() }},
 }
 
-// fullAgain returns messages to a queue that is full by then.
-func (c *client) fullAgain(args ...any) {
+// requeueToFull requeues messages to a queue that has filled up meanwhile, and checks that none is
+// dropped.
+func (c *client) requeueToFull(args ...any) {
 	c.t.Helper()
 	q := c.queue("durable", append(table{"x-max-length", 2}, args...))
 	s := c.peer()

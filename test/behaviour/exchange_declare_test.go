@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// predeclared are the exchanges of every vhost (amqp-behaviour §3.1).
+// predeclared lists the exchanges that every vhost has (amqp-behaviour §3.1).
 var predeclared = []struct {
 	name, kind string
 	internal   bool
@@ -18,8 +18,8 @@ var predeclared = []struct {
 	{"amq.rabbitmq.trace", "topic", true},
 }
 
-func predeclaredFacts() []fact {
-	facts := []fact{{name: "§3.1 the default exchange routes by queue name", run: func(c *client) {
+func predeclaredCases() []specCase {
+	cases := []specCase{{name: "§3.1 the default exchange routes by queue name", run: func(c *client) {
 		q := c.queue()
 		c.put(q, "m")
 		c.get(q, "exchange", "", "routing-key", q, "body", "m")
@@ -29,31 +29,32 @@ func predeclaredFacts() []fact {
 		if x.internal {
 			spec += " internal"
 		}
-		facts = append(facts,
-			fact{name: "§3.1 " + x.name + " is a durable " + x.kind + " exchange", run: func(c *client) {
+		cases = append(cases,
+			specCase{name: "§3.1 " + x.name + " is a durable " + x.kind + " exchange", run: func(c *client) {
 				c.call(spec, "exchange", x.name, "type", x.kind)
 			}},
-			fact{name: "§3.1 " + x.name + " is not transient", run: func(c *client) {
+			specCase{name: "§3.1 " + x.name + " is not transient", run: func(c *client) {
 				c.refuse(406, inequivalent("durable", "RES(exchange)", "false", "true"),
 					strings.Replace(spec, " durable", "", 1), "exchange", x.name, "type", x.kind)
 			}})
 	}
-	return facts
+	return cases
 }
 
-// inequivalent is the text for an attribute that differs from that of the existing object.
+// inequivalent returns the error text for an attribute that differs from the existing object's.
 func inequivalent(arg, resource, received, current string) string {
 	return "inequivalent arg '" + arg + "' for " + resource + ": received '" + received + "' but current is '" + current + "'"
 }
 
-// inequivalentPresence is the text for an argument that only one side has: received and current say which and what.
+// inequivalentPresence returns the error text for an argument that only one of the two declarations
+// has.
 func inequivalentPresence(arg, resource, received, current string) string {
 	return "inequivalent arg '" + arg + "' for " + resource + ": received " + received + " but current is " + current
 }
 
 const noDefault = "operation not permitted on the default exchange"
 
-var exchangeDeclareFacts = []fact{
+var exchangeDeclareCases = []specCase{
 	{name: "§3.2 an unknown type", run: func(c *client) {
 		c.refuseHard(503, "unknown exchange type 'x-none-such'", "exchange.declare", "exchange", c.name(), "type", "x-none-such")
 	}},
@@ -118,7 +119,7 @@ var exchangeDeclareFacts = []fact{
 		c.call("exchange.delete", "exchange", "\n"+x)
 		c.refuse(404, "no RES(exchange)", "exchange.declare passive", "exchange", x)
 	}},
-	{name: "§3.2 a name of 255 octets", run: func(c *client) {
+	{name: "§3.2 a name of 255 bytes", run: func(c *client) {
 		x := c.name()
 		x += strings.Repeat("n", 255-len(x))
 		c.call("exchange.declare auto-delete", "exchange", x, "type", "fanout")
@@ -132,7 +133,7 @@ var exchangeDeclareFacts = []fact{
 		c.get(q, "exchange", x)
 		c.call("exchange.delete", "exchange", x)
 	}},
-	{name: "§3.2 alternate-exchange that is no string", run: func(c *client) {
+	{name: "§3.2 alternate-exchange that is not a string", run: func(c *client) {
 		c.refuse(406, "invalid type 'signedint' for arg 'alternate-exchange' in RES(exchange)",
 			"exchange.declare", "exchange", c.name(), "type", "direct", "arguments", table{"alternate-exchange", 1})
 	}},
@@ -153,7 +154,7 @@ const (
 	theValueAltA = "the value 'alt-a' of type 'longstr'"
 )
 
-var exchangeEquivalenceFacts = []fact{
+var exchangeEquivalenceCases = []specCase{
 	{name: "§3.2 redeclare with another type", run: func(c *client) {
 		c.refuse(406, inequivalent("type", "RES(exchange)", "topic", "direct"),
 			"exchange.declare", "exchange", c.exchange("direct"), "type", "topic")
@@ -197,7 +198,7 @@ var exchangeEquivalenceFacts = []fact{
 	}},
 }
 
-var exchangeDeleteFacts = []fact{
+var exchangeDeleteCases = []specCase{
 	{name: "§3.3 deleting a missing exchange succeeds", run: func(c *client) {
 		c.call("exchange.delete", "exchange", c.name())
 	}},
@@ -267,17 +268,17 @@ var exchangeDeleteFacts = []fact{
 		c.call("exchange.delete", "exchange", to)
 		c.refuse(404, "no RES(exchange)", "exchange.declare passive", "exchange", x)
 	}},
-	{name: "§3.3 auto-delete: stays when a binding to it goes", run: func(c *client) {
+	{name: "§3.3 auto-delete: stays when a binding to it is removed", run: func(c *client) {
 		x, from := c.exchange("direct", "auto-delete"), c.exchange("fanout")
 		c.call("exchange.bind", "destination", x, "source", from)
 		c.call("exchange.unbind", "destination", x, "source", from)
 		c.call("exchange.declare passive", "exchange", x)
 	}},
-	{name: "§3.3 auto-delete: one never bound stays", run: func(c *client) {
+	{name: "§3.3 auto-delete: an exchange that was never bound stays", run: func(c *client) {
 		x := c.exchange("direct", "auto-delete")
 		c.publish(x, "k", "m")
 		c.call("exchange.declare passive", "exchange", x)
 	}},
 }
 
-var exchangeFacts = slices.Concat(predeclaredFacts(), exchangeDeclareFacts, exchangeEquivalenceFacts, exchangeDeleteFacts)
+var exchangeCases = slices.Concat(predeclaredCases(), exchangeDeclareCases, exchangeEquivalenceCases, exchangeDeleteCases)

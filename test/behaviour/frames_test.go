@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-var framingFacts = []fact{
+var framingCases = []specCase{
 	{name: "§0.1 bits are packed from the lowest", run: func(c *client) {
 		q := c.name() // byte after the name: passive 1, durable 2, exclusive 4, auto-delete 8, nowait 16
 		payload := "\x00\x32\x00\x0a\x00\x00" + string(appendShort(nil, q)) + "\x0c\x00\x00\x00\x00"
@@ -25,13 +25,13 @@ var framingFacts = []fact{
 		}
 		c.get(q, "body", "next")
 	}},
-	{name: "§0.1 a body is split at frame_max less 8 octets", run: func(c *client) {
+	{name: "§0.1 a body is split at frame_max less 8 bytes", run: func(c *client) {
 		s := c.login(login{frameMax: 4096})
 		q := s.queue()
 		s.put(q, strings.Repeat("x", 4088+10))
 		ev := s.get(q)
 		if len(ev.body) != 2 || len(ev.body[0]) != 4088 || len(ev.body[1]) != 10 {
-			s.fail("%d body frames, the first of %d octets", len(ev.body), len(ev.body[0]))
+			s.fail("%d body frames, the first of %d bytes", len(ev.body), len(ev.body[0]))
 		}
 	}},
 	{name: "§0.1 a body is split for the reader's frame_max, not the writer's", run: func(c *client) {
@@ -44,7 +44,7 @@ var framingFacts = []fact{
 			s.fail("%d body frames", len(ev.body))
 		}
 	}},
-	{name: "§0.1 a body of a million octets round-trips", run: func(c *client) {
+	{name: "§0.1 a body of a million bytes round-trips", run: func(c *client) {
 		q := c.queue()
 		body := strings.Repeat("0123456789", 100_000)
 		c.put(q, body)
@@ -58,7 +58,7 @@ var framingFacts = []fact{
 			c.fail("header % x, want % x", ev.header, want)
 		}
 	}},
-	{name: "§0.2 a reply-text over 255 octets is cut to 252 and three dots", run: func(c *client) {
+	{name: "§0.2 a reply-text over 255 bytes is cut to 252 and three dots", run: func(c *client) {
 		long := strings.Repeat("n", 250)
 		c.send("queue.declare passive", "queue", long)
 		c.expect("channel.close", "text", ("NOT_FOUND - no queue '" + long)[:252]+"...")
@@ -102,12 +102,12 @@ var framingFacts = []fact{
 // raw sends a method payload given as bytes.
 func (c *client) raw(payload string) { c.sendFrame(frameMethod, payload) }
 
-// publishHead is the payload of basic.publish to a queue, its content is still to come.
+// publishHead returns the payload of a basic.publish to queue, without its content.
 func publishHead(queue string) string {
 	return string(encodeMethod(lookup("basic.publish"), map[string]any{"routing-key": queue}))
 }
 
-// afterHead sends basic.publish without content and one frame, which must be answered with 505.
+// afterHead sends a basic.publish method followed by the given frame, and expects error 505.
 func (c *client) afterHead(text string, kind byte, payload string) {
 	c.t.Helper()
 	c.raw(publishHead("q"))
@@ -115,7 +115,8 @@ func (c *client) afterHead(text string, kind byte, payload string) {
 	c.hard(505, text, "basic.publish")
 }
 
-// afterHeader sends basic.publish, a header for a body of 4 bytes and one frame, which must be answered with 505.
+// afterHeader sends a basic.publish, a header for a 4-byte body, and the given frame, and expects
+// error 505.
 func (c *client) afterHeader(kind byte, payload string) {
 	c.t.Helper()
 	c.raw(publishHead("q"))
@@ -130,7 +131,7 @@ const (
 	flowFrame = "\x00\x14\x00\x14\x01"
 )
 
-var contentFacts = []fact{
+var contentCases = []specCase{
 	{name: "§1.7 a header when no publish is pending", run: func(c *client) {
 		c.sendFrame(frameHeader, string(rawHeader(0, 0, "")))
 		c.hard(505, noMethod, "")
@@ -183,7 +184,7 @@ var contentFacts = []fact{
 		c.get(q, "body", "first")
 		c.get(q, "body", "body")
 	}},
-	{name: "§1.7 a declared size of 1 TiB is refused before octets arrive", differs: "RabbitMQ waits for them", run: func(c *client) {
+	{name: "§1.7 a declared size of 1 TiB is refused before bytes arrive", differs: "RabbitMQ waits for them", run: func(c *client) {
 		c.raw(publishHead("q"))
 		c.sendFrame(frameHeader, string(rawHeader(1<<40, 0, "")))
 		c.soft(406, "message size 1099511627776 is larger than configured max size 134217728", "basic.publish")
@@ -195,7 +196,7 @@ var contentFacts = []fact{
 	}},
 }
 
-var frameErrorFacts = []fact{
+var frameErrorCases = []specCase{
 	{name: "§1.7 an unknown method id drops the socket", run: func(c *client) {
 		c.raw("\x00\x3c\x00\xfe")
 		c.drops()
@@ -205,14 +206,14 @@ var frameErrorFacts = []fact{
 		c.drops()
 	}},
 	{name: "§1.7 an unknown field type in a method's table drops the socket", run: func(c *client) {
-		c.send("queue.declare", "queue", c.name(), "arguments", table{"k", oddity{'?', "x"}})
+		c.send("queue.declare", "queue", c.name(), "arguments", table{"k", rawValue{'?', "x"}})
 		c.drops()
 	}},
 	{name: "§1.7 a method payload that is too short", run: func(c *client) {
 		c.raw("\x00\x14\x00\x14")
 		c.hard(501, "cannot decode <<>>", "channel.flow")
 	}},
-	{name: "§1.7 a method payload with trailing octets", run: func(c *client) {
+	{name: "§1.7 a method payload with trailing bytes", run: func(c *client) {
 		c.raw("\x00\x14\x00\x14\x01\x02\x03")
 		c.hard(501, "cannot decode <<1,2,3>>", "channel.flow")
 	}},
@@ -228,11 +229,11 @@ var frameErrorFacts = []fact{
 		c.sendFrame(0, "abc")
 		c.hard(501, `type 0, all octets = <<"abc">>: unknown_frame`, "")
 	}},
-	{name: "§1.7 an unknown frame type with a payload of other octets", run: func(c *client) {
+	{name: "§1.7 an unknown frame type with a payload of other bytes", run: func(c *client) {
 		c.sendFrame(9, "\x01\x02\x03")
 		c.hard(501, "type 9, all octets = <<1,2,3>>: unknown_frame", "")
 	}},
-	{name: "§1.7 a payload over 16 octets is shown by its first 16", run: func(c *client) {
+	{name: "§1.7 a payload over 16 bytes is shown by its first 16", run: func(c *client) {
 		c.sendFrame(9, "0123456789abcdefXYZ")
 		c.hard(501, `type 9, first 16 octets = <<"0123456789abcdef">>: unknown_frame`, "")
 	}},
@@ -259,7 +260,7 @@ var frameErrorFacts = []fact{
 		c.sendFrame(frameHeader, "head")
 		c.hard(501, `type 2, all octets = <<"head">>: unknown_frame`, "")
 	}},
-	{name: "§1.7 a wrong end octet, then 3 s until the end", run: func(c *client) {
+	{name: "§1.7 a wrong end byte, then a disconnect after 3 s", run: func(c *client) {
 		c.use()
 		b := appendFrame(nil, frameMethod, 1, []byte(flowFrame))
 		b[len(b)-1] = 0x11
@@ -275,7 +276,7 @@ var frameErrorFacts = []fact{
 		s.sendFrame(frameBody, strings.Repeat("z", 4096))
 		s.get(q, "body", strings.Repeat("z", 4096))
 	}},
-	{name: "§1.7 a payload over frame_max is noticed at its 7 octet head", run: func(c *client) {
+	{name: "§1.7 a payload over frame_max is noticed at its 7-byte header", run: func(c *client) {
 		s := c.login(login{frameMax: 4096})
 		s.write([]byte("\x03\x00\x01\x00\x00\x10\x01"))
 		s.hard(501, "type 3, all octets = <<>>: {frame_too_large,4097,4088}", "")
@@ -286,7 +287,7 @@ var frameErrorFacts = []fact{
 		c.hard(501, "type 3, all octets = <<>>: {frame_too_large,2130706432,131064}", "")
 		c.zero().eof(silence)
 	}},
-	{name: "§1.7 a payload over 4096 before tune-ok: silence, then the end", run: func(c *client) {
+	{name: "§1.7 a payload over 4096 before tune-ok: silence, then a disconnect", run: func(c *client) {
 		s := c.started()
 		s.send("connection.start-ok", login{properties: table{"long", strings.Repeat("x", 4096)}}.startOk()...)
 		s.eof(silence)
@@ -305,4 +306,4 @@ var frameErrorFacts = []fact{
 	}},
 }
 
-var frameFacts = slices.Concat(framingFacts, contentFacts, frameErrorFacts)
+var frameCases = slices.Concat(framingCases, contentCases, frameErrorCases)

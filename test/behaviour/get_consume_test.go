@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-var getFacts = []fact{
+var getCases = []specCase{
 	{name: "§5.3 get-ok counts the ready messages that remain", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		for i := range 3 {
 			c.take(q, "body", fmt.Sprint(i+1), "message-count", 2-i, "redelivered", false, "exchange", "", "routing-key", q)
 		}
@@ -18,7 +18,7 @@ var getFacts = []fact{
 		c.refuse(404, "no RES(queue)", "basic.get", "queue", c.name())
 	}},
 	{name: "§5.3 a queue with an exclusive consumer", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		c.qos("", 1)
 		c.consume(q, "exclusive")
 		c.delivers("1")
@@ -44,7 +44,7 @@ var getFacts = []fact{
 		c.get(q, "body", "m", "redelivered", false, "headers", table{"x-delivery-count", int64(0)})
 	}},
 	{name: "§5.3 one sequence of delivery tags for consumers and gets, with and without ack", run: func(c *client) {
-		q, r := c.queue(), c.window(3)
+		q, r := c.queue(), c.filled(3)
 		c.consume(q)
 		c.take(r, "delivery-tag", 1)
 		c.put(q, "m")
@@ -55,14 +55,14 @@ var getFacts = []fact{
 		c.take(r, "delivery-tag", 5)
 	}},
 	{name: "§5.3 delivery tags are the channel's own", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		c.take(q, "delivery-tag", 1)
 		c.sibling().take(q, "delivery-tag", 1)
 	}},
-	{name: "§5.3 get takes messages in order", run: func(c *client) { c.drain(c.window(5), "1", "2", "3", "4", "5") }},
+	{name: "§5.3 get takes messages in order", run: func(c *client) { c.drain(c.filled(5), "1", "2", "3", "4", "5") }},
 }
 
-var consumeFacts = []fact{
+var consumeCases = []specCase{
 	{name: "§5.4 an empty tag: the server makes one", run: func(c *client) {
 		c.send("basic.consume", "queue", c.queue())
 		c.expect("basic.consume-ok", "consumer-tag", like(`^amq\.ctag-[A-Za-z0-9_-]{22}$`))
@@ -120,7 +120,7 @@ var consumeFacts = []fact{
 		c.delivers("mine")
 	}},
 	{name: "§5.4 nowait: no consume-ok, deliveries start", run: func(c *client) {
-		q := c.window(1)
+		q := c.filled(1)
 		c.send("basic.consume nowait", "queue", q, "consumer-tag", "t")
 		c.deliver("body", "1", "consumer-tag", "t")
 	}},
@@ -142,7 +142,7 @@ var consumeFacts = []fact{
 	{name: "§5.4 x-cancel-on-ha-failover", run: func(c *client) {
 		c.consume(c.queue(), table{"x-cancel-on-ha-failover", true})
 	}},
-	{name: "§5.4 x-cancel-on-ha-failover that is no bool", run: func(c *client) {
+	{name: "§5.4 x-cancel-on-ha-failover that is not a bool", run: func(c *client) {
 		c.refuse(406, invalidArg("x-cancel-on-ha-failover", badType("longstr")), "basic.consume", "queue", c.queue(),
 			"arguments", table{"x-cancel-on-ha-failover", "yes"})
 	}},
@@ -160,7 +160,7 @@ var consumeFacts = []fact{
 		c.consumers(q, 0)
 	}},
 	{name: "§5.4 consume-ok comes before the first delivery", run: func(c *client) {
-		q := c.window(100)
+		q := c.filled(100)
 		c.consume(q)
 		c.deliver("body", "1", "delivery-tag", 1, "redelivered", false, "routing-key", q)
 	}},
@@ -184,7 +184,7 @@ var consumeFacts = []fact{
 		c.consumers(q, 0)
 	}},
 	{name: "§5.4 after cancel unacknowledged messages may be acked", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		tag := c.consume(q)
 		c.delivers("1", "2")
 		c.call("basic.cancel", "consumer-tag", tag)
@@ -193,7 +193,7 @@ var consumeFacts = []fact{
 		c.drain(q, "2")
 	}},
 	{name: "§5.4 no ack: messages are gone when delivered", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		s := c.sibling()
 		s.consume(q, "no-ack")
 		s.delivers("1", "2")
@@ -201,7 +201,7 @@ var consumeFacts = []fact{
 		c.empty(q)
 	}},
 	{name: "§5.4 no ack takes a long backlog", run: func(c *client) {
-		q := c.window(500)
+		q := c.filled(500)
 		c.consume(q, "no-ack")
 		for i := range 500 {
 			c.deliver("body", fmt.Sprint(i+1), "delivery-tag", i+1)
@@ -209,8 +209,8 @@ var consumeFacts = []fact{
 	}},
 }
 
-// rounds publishes n messages and counts which consumer got how many.
-func (c *client) rounds(q string, n int) map[string]int {
+// distribution publishes n messages and returns the number delivered to each consumer tag.
+func (c *client) distribution(q string, n int) map[string]int {
 	c.t.Helper()
 	for i := range n {
 		c.put(q, fmt.Sprint(i))
@@ -222,11 +222,11 @@ func (c *client) rounds(q string, n int) map[string]int {
 	return got
 }
 
-var sharingFacts = []fact{
+var sharingCases = []specCase{
 	{name: "§5.4 consumers of equal priority take turns", run: func(c *client) {
 		q := c.queue()
 		a, b, d := c.consume(q), c.consume(q), c.consume(q)
-		if got := c.rounds(q, 30); got[a] != 10 || got[b] != 10 || got[d] != 10 {
+		if got := c.distribution(q, 30); got[a] != 10 || got[b] != 10 || got[d] != 10 {
 			c.fail("%v", got)
 		}
 	}},
@@ -252,17 +252,17 @@ var sharingFacts = []fact{
 		q := c.queue()
 		c.consume(q, table{"x-priority", -1})
 		usual := c.consume(q)
-		if got := c.rounds(q, 5); got[usual] != 5 {
+		if got := c.distribution(q, 5); got[usual] != 5 {
 			c.fail("%v", got)
 		}
 	}},
-	{name: "§5.4 a consumer without room is passed over", run: func(c *client) {
+	{name: "§5.4 a consumer at its prefetch limit is skipped", run: func(c *client) {
 		q := c.queue()
 		c.qos("", 1)
 		a := c.consume(q)
 		c.qos("", 0)
 		b := c.consume(q)
-		if got := c.rounds(q, 5); got[a] != 1 || got[b] != 4 {
+		if got := c.distribution(q, 5); got[a] != 1 || got[b] != 4 {
 			c.fail("%v", got)
 		}
 	}},
@@ -270,7 +270,7 @@ var sharingFacts = []fact{
 		q := c.queue(table{"x-single-active-consumer", true})
 		a := c.consume(q)
 		c.consume(q)
-		if got := c.rounds(q, 10); got[a] != 10 {
+		if got := c.distribution(q, 10); got[a] != 10 {
 			c.fail("%v", got)
 		}
 	}},
@@ -297,7 +297,7 @@ var sharingFacts = []fact{
 		q := c.queue(table{"x-single-active-consumer", true})
 		a := c.consume(q)
 		c.consume(q, table{"x-priority", 10})
-		if got := c.rounds(q, 4); got[a] != 4 {
+		if got := c.distribution(q, 4); got[a] != 4 {
 			c.fail("%v", got)
 		}
 	}},
@@ -324,4 +324,4 @@ var sharingFacts = []fact{
 	}},
 }
 
-var deliveryFacts = slices.Concat(getFacts, consumeFacts, sharingFacts)
+var deliveryCases = slices.Concat(getCases, consumeCases, sharingCases)

@@ -7,13 +7,15 @@ import (
 	"time"
 )
 
-// How long a broker waits: behind a refusal before it ends the socket, and for a handshake.
+// silence is how long the broker waits after a refusal before it closes the socket. handshakeTime is
+// its handshake timeout.
 const (
 	silence       = 3 * time.Second
 	handshakeTime = 10 * time.Second
 )
 
-// refusedHeaders are first bytes that are answered with the header of the version that is spoken here.
+// refusedHeaders lists invalid protocol headers. The broker answers each with the header of the
+// version that it supports.
 var refusedHeaders = []struct{ what, header string }{
 	{"AMQP 1.0 (id 0)", "AMQP\x00\x01\x00\x00"},
 	{"AMQP 1.0 SASL", "AMQP\x03\x01\x00\x00"},
@@ -21,11 +23,11 @@ var refusedHeaders = []struct{ what, header string }{
 	{"version 0-9-2", "AMQP\x00\x00\x09\x02"},
 	{"lower case letters", "amqp\x00\x00\x09\x01"},
 	{"an HTTP request", "GET / HT"},
-	{"eight zero octets", "\x00\x00\x00\x00\x00\x00\x00\x00"},
+	{"eight zero bytes", "\x00\x00\x00\x00\x00\x00\x00\x00"},
 }
 
-func headerFacts() []fact {
-	facts := []fact{
+func headerCases() []specCase {
+	cases := []specCase{
 		{name: "§1.1 0-9-1 is answered with connection.start 0-9", run: func(c *client) {
 			s := c.socket()
 			s.write([]byte(protocolHeader))
@@ -36,10 +38,10 @@ func headerFacts() []fact {
 			s.write([]byte("AMQP\x01\x01\x00\x09"))
 			s.expect("connection.start", "version-major", 0, "version-minor", 9)
 		}},
-		{name: "§1.1 0-8 gets the header 0-9-1 and the end", differs: "amqpd does not speak 0-8, RabbitMQ still does", run: func(c *client) {
+		{name: "§1.1 0-8 gets the 0-9-1 header and a disconnect", differs: "amqpd does not speak 0-8, RabbitMQ still does", run: func(c *client) {
 			s := c.socket()
 			s.write([]byte("AMQP\x01\x01\x08\x00"))
-			if got := s.octets(8); got != protocolHeader {
+			if got := s.readBytes(8); got != protocolHeader {
 				s.fail("got %q", got)
 			}
 			s.eof(0)
@@ -51,33 +53,33 @@ func headerFacts() []fact {
 			}
 			s.expect("connection.start")
 		}},
-		{name: "§1.1 fewer than 8 octets wait for the handshake timeout", run: func(c *client) {
+		{name: "§1.1 fewer than 8 bytes wait for the handshake timeout", run: func(c *client) {
 			s := c.socket()
 			s.write([]byte("AMQP\x00\x00\x09"))
 			s.eof(handshakeTime)
 		}},
 	}
 	for _, r := range refusedHeaders {
-		facts = append(facts, fact{name: "§1.1 " + r.what + " gets the header 0-9-1 and the end", run: func(c *client) {
+		cases = append(cases, specCase{name: "§1.1 " + r.what + " gets the 0-9-1 header and a disconnect", run: func(c *client) {
 			s := c.socket()
 			s.write([]byte(r.header))
-			if got := s.octets(8); got != protocolHeader {
+			if got := s.readBytes(8); got != protocolHeader {
 				s.fail("got %q", got)
 			}
 			s.eof(0)
 		}})
 	}
-	return facts
+	return cases
 }
 
-// serverCapabilities are announced in this order, all true.
+// serverCapabilities are the capabilities that the broker announces, in order.
 var serverCapabilities = table{
 	"publisher_confirms", true, "exchange_exchange_bindings", true, "basic.nack", true, "consumer_cancel_notify", true,
 	"connection.blocked", true, "consumer_priorities", true, "authentication_failure_close", true,
 	"per_consumer_qos", true, "direct_reply_to", true,
 }
 
-var startFacts = []fact{
+var startCases = []specCase{
 	{name: "§1.2 server-properties keys come in ascending order with their types", run: func(c *client) {
 		s := c.socket()
 		s.write([]byte(protocolHeader))
@@ -122,7 +124,7 @@ var startFacts = []fact{
 	}},
 }
 
-// amqplain is an AMQPLAIN response: a table's entries without the length in front.
+// amqplain returns an AMQPLAIN response: a table without its length prefix.
 func amqplain(user, password string) string {
 	return string(appendTable(nil, table{"LOGIN", user, "PASSWORD", password})[4:])
 }
@@ -130,7 +132,7 @@ func amqplain(user, password string) string {
 const loginRefused = "ACCESS_REFUSED - Login was refused using authentication mechanism %s. " +
 	"For details see the broker logfile."
 
-var authFacts = []fact{
+var authCases = []specCase{
 	{name: "§1.3 PLAIN", run: func(c *client) { c.login(login{mechanism: "PLAIN"}) }},
 	{name: "§1.3 AMQPLAIN", run: func(c *client) {
 		c.login(login{mechanism: "AMQPLAIN", response: amqplain("guest", "guest")})
@@ -140,10 +142,10 @@ var authFacts = []fact{
 		c.login(login{mechanism: "AMQPLAIN", response: response})
 	}},
 	{name: "§1.3 AMQPLAIN with a length prefix fails", run: func(c *client) {
-		c.mute(login{mechanism: "AMQPLAIN", response: string(appendTable(nil, table{"LOGIN", "guest", "PASSWORD", "guest"}))})
+		c.droppedLogin(login{mechanism: "AMQPLAIN", response: string(appendTable(nil, table{"LOGIN", "guest", "PASSWORD", "guest"}))})
 	}},
-	{name: "§1.3 AMQPLAIN without PASSWORD: silence, then the end", run: func(c *client) {
-		c.mute(login{mechanism: "AMQPLAIN", response: string(appendTable(nil, table{"LOGIN", "guest"})[4:])})
+	{name: "§1.3 AMQPLAIN without PASSWORD: silence, then a disconnect", run: func(c *client) {
+		c.droppedLogin(login{mechanism: "AMQPLAIN", response: string(appendTable(nil, table{"LOGIN", "guest"})[4:])})
 	}},
 	{name: "§1.3 wrong password with authentication_failure_close: 403", run: func(c *client) {
 		c.refusedLogin(login{password: "wrong"}, "PLAIN")
@@ -157,43 +159,43 @@ var authFacts = []fact{
 	{name: "§1.3 an empty password is refused", run: func(c *client) {
 		c.refusedLogin(login{response: "\x00guest\x00"}, "PLAIN")
 	}},
-	{name: "§1.3 the 403 close unanswered: the end after 3 s", run: func(c *client) {
+	{name: "§1.3 an unanswered 403 close: disconnect after 3 s", run: func(c *client) {
 		s := c.started()
 		s.send("connection.start-ok", login{password: "wrong"}.startOk()...)
 		s.expect("connection.close")
 		s.eof(silence)
 	}},
-	{name: "§1.3 wrong password without the capability: 3 s of silence, then the end", run: func(c *client) {
-		c.mute(login{password: "wrong", caps: table{}})
+	{name: "§1.3 wrong password without the capability: 3 s of silence, then a disconnect", run: func(c *client) {
+		c.droppedLogin(login{password: "wrong", caps: table{}})
 	}},
-	{name: "§1.3 unknown user without the capability: 3 s of silence, then the end", run: func(c *client) {
-		c.mute(login{user: "no-such-user", caps: table{}})
+	{name: "§1.3 unknown user without the capability: 3 s of silence, then a disconnect", run: func(c *client) {
+		c.droppedLogin(login{user: "no-such-user", caps: table{}})
 	}},
-	{name: "§1.3 an unknown mechanism: 3 s of silence, then the end", run: func(c *client) {
-		c.mute(login{mechanism: "SCRAM-SHA-256"})
+	{name: "§1.3 an unknown mechanism: 3 s of silence, then a disconnect", run: func(c *client) {
+		c.droppedLogin(login{mechanism: "SCRAM-SHA-256"})
 	}},
-	{name: "§1.3 EXTERNAL is not offered: 3 s of silence, then the end", run: func(c *client) {
-		c.mute(login{mechanism: "EXTERNAL"})
+	{name: "§1.3 EXTERNAL is not offered: 3 s of silence, then a disconnect", run: func(c *client) {
+		c.droppedLogin(login{mechanism: "EXTERNAL"})
 	}},
-	{name: "§1.3 mechanism names are case-sensitive", run: func(c *client) { c.mute(login{mechanism: "plain"}) }},
-	{name: "§1.3 PLAIN without NUL: 3 s of silence, then the end", run: func(c *client) {
-		c.mute(login{response: "guest guest"})
+	{name: "§1.3 mechanism names are case-sensitive", run: func(c *client) { c.droppedLogin(login{mechanism: "plain"}) }},
+	{name: "§1.3 PLAIN without NUL: 3 s of silence, then a disconnect", run: func(c *client) {
+		c.droppedLogin(login{response: "guest guest"})
 	}},
 	{name: "§1.3 PLAIN with an authorization id is malformed", run: func(c *client) {
-		c.mute(login{response: "guest\x00guest\x00guest"})
+		c.droppedLogin(login{response: "guest\x00guest\x00guest"})
 	}},
-	{name: "§1.3 PLAIN with one NUL is malformed", run: func(c *client) { c.mute(login{response: "\x00guest"}) }},
+	{name: "§1.3 PLAIN with one NUL is malformed", run: func(c *client) { c.droppedLogin(login{response: "\x00guest"}) }},
 }
 
-// mute logs in and expects 3 s of silence and the end of the socket.
-func (c *client) mute(l login) {
+// droppedLogin logs in and expects the socket to close after 3 s of silence.
+func (c *client) droppedLogin(l login) {
 	c.t.Helper()
 	s := c.started()
 	s.send("connection.start-ok", l.startOk()...)
 	s.eof(silence)
 }
 
-// refusedLogin logs in and expects the 403 close with ids 0/0.
+// refusedLogin logs in and expects a connection.close with code 403 and class and method 0.
 func (c *client) refusedLogin(l login, mechanism string) {
 	c.t.Helper()
 	s := c.started()
@@ -203,7 +205,8 @@ func (c *client) refusedLogin(l login, mechanism string) {
 	s.eof(0)
 }
 
-// tune answers connection.tune and then opens the vhost, or expects 3 s of silence and the end.
+// tune answers connection.tune. If accepted is set it then opens the vhost; otherwise it expects the
+// socket to close after 3 s of silence.
 func (c *client) tune(accepted bool, channelMax, frameMax, heartbeat int) {
 	c.t.Helper()
 	s := c.tuning(login{})
@@ -216,7 +219,7 @@ func (c *client) tune(accepted bool, channelMax, frameMax, heartbeat int) {
 	s.expect("connection.open-ok")
 }
 
-var tuneFacts = []fact{
+var tuneCases = []specCase{
 	{name: "§1.4 the server proposes 2047 channels, frames of 131072 and a heartbeat of 60", run: func(c *client) {
 		s := c.started()
 		s.send("connection.start-ok", login{}.startOk()...)
@@ -224,12 +227,12 @@ var tuneFacts = []fact{
 	}},
 	{name: "§1.4 frame_max 131072", run: func(c *client) { c.tune(true, 2047, 131072, 60) }},
 	{name: "§1.4 frame_max 4096", run: func(c *client) { c.tune(true, 2047, 4096, 60) }},
-	{name: "§1.4 frame_max 4095 is refused in silence", run: func(c *client) { c.tune(false, 2047, 4095, 60) }},
-	{name: "§1.4 frame_max 0 is refused in silence", run: func(c *client) { c.tune(false, 2047, 0, 60) }},
-	{name: "§1.4 frame_max 131073 is refused in silence", run: func(c *client) { c.tune(false, 2047, 131073, 60) }},
+	{name: "§1.4 frame_max 4095 is silently refused", run: func(c *client) { c.tune(false, 2047, 4095, 60) }},
+	{name: "§1.4 frame_max 0 is silently refused", run: func(c *client) { c.tune(false, 2047, 0, 60) }},
+	{name: "§1.4 frame_max 131073 is silently refused", run: func(c *client) { c.tune(false, 2047, 131073, 60) }},
 	{name: "§1.4 channel_max 1", run: func(c *client) { c.tune(true, 1, 131072, 60) }},
-	{name: "§1.4 channel_max 0 is refused in silence", run: func(c *client) { c.tune(false, 0, 131072, 60) }},
-	{name: "§1.4 channel_max 2048 is refused in silence", run: func(c *client) { c.tune(false, 2048, 131072, 60) }},
+	{name: "§1.4 channel_max 0 is silently refused", run: func(c *client) { c.tune(false, 0, 131072, 60) }},
+	{name: "§1.4 channel_max 2048 is silently refused", run: func(c *client) { c.tune(false, 2048, 131072, 60) }},
 	{name: "§1.4 heartbeat 0", run: func(c *client) { c.tune(true, 2047, 131072, 0) }},
 	{name: "§1.4 heartbeat 65535", run: func(c *client) { c.tune(true, 2047, 131072, 65535) }},
 	{name: "§1.4 heartbeat 600 is above the proposal and accepted", run: func(c *client) { c.tune(true, 2047, 131072, 600) }},
@@ -243,7 +246,7 @@ func (c *client) refusedOpen(l login, text string) {
 	s.hard(530, text, "connection.open")
 }
 
-var openFacts = []fact{
+var openCases = []specCase{
 	{name: "§1.5 a missing vhost", run: func(c *client) {
 		c.refusedOpen(login{vhost: "no-such-vhost"}, "vhost no-such-vhost not found")
 	}},
@@ -274,4 +277,4 @@ var openFacts = []fact{
 	}},
 }
 
-var handshakeFacts = slices.Concat(headerFacts(), startFacts, authFacts, tuneFacts, openFacts)
+var handshakeCases = slices.Concat(headerCases(), startCases, authCases, tuneCases, openCases)

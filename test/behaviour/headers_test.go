@@ -1,6 +1,7 @@
 package behaviour_test
 
-// headerMatches are binding arguments of a headers exchange with headers that match them and headers that do not.
+// headerMatches lists bindings of a headers exchange, each with message headers that match it and
+// headers that do not.
 var headerMatches = []struct {
 	what            string
 	binding         table
@@ -26,18 +27,18 @@ var headerMatches = []struct {
 	{"a void value matches presence", table{"a", nil}, []table{{"a", 1}, {"a", "x"}, {"a", nil}}, []table{{"b", 1}}},
 	{"the numeric type does not matter", table{"a", 1},
 		[]table{{"a", int8(1)}, {"a", int64(1)}, {"a", uint16(1)}, {"a", 1.0}, {"a", stamp(1)}}, []table{{"a", 2}, {"a", 1.5}}},
-	{"a bool is no number", table{"a", true}, []table{{"a", true}}, []table{{"a", 1}, {"a", false}, {"a", "true"}}},
-	{"a string is no number", table{"a", "1"}, []table{{"a", "1"}}, []table{{"a", 1}}},
+	{"a bool is not a number", table{"a", true}, []table{{"a", true}}, []table{{"a", 1}, {"a", false}, {"a", "true"}}},
+	{"a string is not a number", table{"a", "1"}, []table{{"a", "1"}}, []table{{"a", 1}}},
 	{"strings and binaries compare equal", table{"a", "x"}, []table{{"a", []byte("x")}, {"a", "x"}}, []table{{"a", []byte("y")}}},
 	{"strings are case-sensitive", table{"a", "x"}, []table{{"a", "x"}}, []table{{"a", "X"}}},
 	{"nested tables compare with inner types", table{"a", table{"k", 1}},
 		[]table{{"a", table{"k", 1}}}, []table{{"a", table{"k", int64(1)}}, {"a", table{"k", 2}}, {"a", table{}}}},
 }
 
-func headerMatchFacts() []fact {
-	var facts []fact
+func headerMatchCases() []specCase {
+	var cases []specCase
 	for _, m := range headerMatches {
-		facts = append(facts, fact{name: "§3.5 headers: " + m.what, run: func(c *client) {
+		cases = append(cases, specCase{name: "§3.5 headers: " + m.what, run: func(c *client) {
 			x := c.exchange("headers")
 			q := c.bound(x, "", m.binding...)
 			for _, h := range m.misses {
@@ -52,16 +53,16 @@ func headerMatchFacts() []fact {
 			c.empty(q)
 		}})
 	}
-	return facts
+	return cases
 }
 
-// refusedMatch binds a queue to a headers exchange with a bad x-match.
+// refusedMatch binds a queue to a headers exchange with an invalid x-match, and expects error 406.
 func (c *client) refusedMatch(value any, text string) {
 	c.t.Helper()
 	c.refuse(406, text, "queue.bind", "queue", c.queue(), "exchange", c.exchange("headers"), "arguments", table{"x-match", value})
 }
 
-var headersFacts = append(headerMatchFacts(), []fact{
+var headersCases = append(headerMatchCases(), []specCase{
 	{name: "§3.5 headers: a message without any headers", run: func(c *client) {
 		x := c.exchange("headers")
 		q, r := c.bound(x, ""), c.bound(x, "", "a", 1)
@@ -78,7 +79,7 @@ var headersFacts = append(headerMatchFacts(), []fact{
 	{name: "§3.5 headers: an unknown x-match", run: func(c *client) {
 		c.refusedMatch("some", `Invalid x-match field value <<"some">>; expected all, any, all-with-x, or any-with-x`)
 	}},
-	{name: "§3.5 headers: x-match that is no string", run: func(c *client) {
+	{name: "§3.5 headers: x-match that is not a string", run: func(c *client) {
 		c.refusedMatch(1, "Invalid x-match field type signedint (value 1); expected longstr")
 	}},
 	{name: "§3.5 headers: x-match that is a bool", run: func(c *client) {

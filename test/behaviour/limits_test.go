@@ -1,6 +1,7 @@
 package behaviour_test
 
-// putConfirmed publishes to a queue on a confirm channel and expects a verdict a letter: a ack, n nack.
+// putConfirmed publishes one message per letter of verdicts on a confirm channel. It expects an ack
+// for "a" and a nack for "n".
 func (c *client) putConfirmed(queue, verdicts string) {
 	c.t.Helper()
 	for i, v := range verdicts {
@@ -13,8 +14,8 @@ func (c *client) putConfirmed(queue, verdicts string) {
 	}
 }
 
-// lengthFacts are about x-max-length, x-max-length-bytes and x-overflow (amqp-behaviour §4.5).
-var lengthFacts = []fact{
+// lengthCases cover x-max-length, x-max-length-bytes and x-overflow (amqp-behaviour §4.5).
+var lengthCases = []specCase{
 	{name: "§4.5 drop-head keeps the newest", run: func(c *client) {
 		q := c.queue(table{"x-max-length", 2})
 		c.put(q, "1", "2", "3", "4")
@@ -35,7 +36,7 @@ var lengthFacts = []fact{
 		c.put(q, "3", "4")
 		c.drain(q, "4")
 	}},
-	{name: "§4.5 bytes: body octets count", run: func(c *client) {
+	{name: "§4.5 bytes: body bytes count", run: func(c *client) {
 		q := c.queue(table{"x-max-length-bytes", 10})
 		c.put(q, "12345", "67890")
 		c.ready(q, 2)
@@ -47,7 +48,7 @@ var lengthFacts = []fact{
 		c.publish("", q, "12", "headers", table{"long", "a long header value"}, "message-id", "id")
 		c.drain(q, "12")
 	}},
-	{name: "§4.5 bytes: a message over the limit empties the queue and goes itself", run: func(c *client) {
+	{name: "§4.5 bytes: a message over the limit empties the queue and is dropped too", run: func(c *client) {
 		q := c.queue(table{"x-max-length-bytes", 5})
 		c.put(q, "1", "2", "123456")
 		c.drain(q)
@@ -71,7 +72,7 @@ var lengthFacts = []fact{
 		ev := c.get(d, "body", "2")
 		c.header(ev, "x-first-death-reason", "maxlen")
 	}},
-	{name: "§4.5 drop-head holds on requeue too: the head goes", run: func(c *client) {
+	{name: "§4.5 drop-head also applies on requeue", run: func(c *client) {
 		q := c.queue(table{"x-max-length", 2})
 		c.put(q, "1", "2")
 		tag := c.take(q, "body", "1")
@@ -91,7 +92,7 @@ var lengthFacts = []fact{
 		c.put(q, "1", "2")
 		c.drain(q, "1")
 	}},
-	{name: "§4.5 reject-publish takes again after a get", run: func(c *client) {
+	{name: "§4.5 reject-publish accepts again after a get", run: func(c *client) {
 		q := c.queue(table{"x-max-length", 1, "x-overflow", "reject-publish"})
 		c.call("confirm.select")
 		c.putConfirmed(q, "an")

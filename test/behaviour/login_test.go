@@ -3,18 +3,19 @@ package behaviour_test
 // protocolHeader opens an AMQP 0-9-1 conversation.
 const protocolHeader = "AMQP\x00\x00\x09\x01"
 
-// capabilities are those that a usual client announces.
+// capabilities are the capabilities that a typical client announces.
 var capabilities = table{
 	"publisher_confirms", true, "exchange_exchange_bindings", true, "basic.nack", true, "consumer_cancel_notify", true,
 	"connection.blocked", true, "authentication_failure_close", true,
 }
 
-// login says how to connect; the zero value is guest in vhost "/", frames of 131072 bytes and no heartbeat.
+// login holds connection parameters. The zero value means guest in vhost "/", frames of 131072 bytes
+// and no heartbeat.
 type login struct {
 	user, password, vhost string
 	mechanism, response   string
-	caps                  table // nil: capabilities; empty: none
-	properties            table // further client properties
+	caps                  table // nil for the default capabilities; empty for none
+	properties            table // additional client properties
 	channelMax            uint16
 	frameMax              uint32
 	heartbeat             uint16
@@ -29,7 +30,7 @@ func or[T comparable](v, other T) T {
 	return v
 }
 
-// startOk are the arguments of connection.start-ok for a login.
+// startOk returns the arguments of connection.start-ok.
 func (l login) startOk() []any {
 	user := or(l.user, "guest")
 	caps := l.caps
@@ -44,13 +45,13 @@ func (l login) startOk() []any {
 	}
 }
 
-// socket opens a connection on which nothing has been sent, seen from channel 0.
+// socket opens a connection, sends nothing, and returns its channel 0.
 func (c *client) socket() *client {
 	c.t.Helper()
-	return &client{conn: dial(c.t, addr), t: c.t, in: c.in}
+	return &client{conn: dial(c.t, addr), t: c.t, shared: c.shared}
 }
 
-// started is a connection that has received connection.start.
+// started returns a connection that has received connection.start.
 func (c *client) started() *client {
 	c.t.Helper()
 	s := c.socket()
@@ -59,7 +60,7 @@ func (c *client) started() *client {
 	return s
 }
 
-// tuning is a connection that has logged in and received connection.tune.
+// tuning returns a connection that has logged in and received connection.tune.
 func (c *client) tuning(l login) *client {
 	c.t.Helper()
 	s := c.started()
@@ -68,7 +69,7 @@ func (c *client) tuning(l login) *client {
 	return s
 }
 
-// tuned is a connection that has answered connection.tune and must now open a vhost.
+// tuned returns a connection that has sent connection.tune-ok but not yet opened a vhost.
 func (c *client) tuned(l login) *client {
 	c.t.Helper()
 	s := c.tuning(l)
@@ -77,7 +78,7 @@ func (c *client) tuned(l login) *client {
 	return s
 }
 
-// opened is a connection ready for use, seen from channel 0.
+// opened returns channel 0 of a fully open connection.
 func (c *client) opened(l login) *client {
 	c.t.Helper()
 	s := c.tuned(l)
@@ -87,7 +88,7 @@ func (c *client) opened(l login) *client {
 	return s
 }
 
-// login is channel 1 of a new connection.
+// login opens a new connection and returns its channel 1.
 func (c *client) login(l login) *client {
 	c.t.Helper()
 	s := c.opened(l).number(1)
@@ -95,15 +96,15 @@ func (c *client) login(l login) *client {
 	return s
 }
 
-// bytes reads exactly n bytes.
-func (k *conn) octets(n int) string {
+// readBytes reads exactly n bytes.
+func (k *conn) readBytes(n int) string {
 	k.t.Helper()
 	k.nc.SetReadDeadline(deadline())
 	b := make([]byte, n)
 	for got := 0; got < n; {
 		m, err := k.br.Read(b[got:])
 		if got += m; err != nil {
-			k.fail("read %d octets of %d: %v", got, n, err)
+			k.fail("read %d bytes of %d: %v", got, n, err)
 		}
 	}
 	return string(b)

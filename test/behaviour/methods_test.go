@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// methodTable is the protocol as this client knows it (amqp-behaviour §0.3): name, ids and arguments with their types
-// (o u8, h u16, l u32, L u64, s shortstr, S longstr, F table, b bit). A trailing star: the method carries content.
+// methodTable is this client's definition of the protocol (amqp-behaviour §0.3). Each row has a
+// method's name, ids and typed arguments (o u8, h u16, l u32, L u64, s shortstr, S longstr, F table, b
+// bit). A trailing star marks a method that carries content.
 const methodTable = `
 connection.start 10/10 o:version-major o:version-minor F:server-properties S:mechanisms S:locales
 connection.start-ok 10/11 F:client-properties s:mechanism S:response s:locale
@@ -112,7 +113,7 @@ func parseMethods() map[string]*method {
 	return all
 }
 
-// methodOf finds a method by its ids, or nil.
+// methodOf returns the method with the given ids, or nil.
 func methodOf(class, id uint16) *method {
 	for _, m := range methods {
 		if m.class == class && m.id == id {
@@ -144,12 +145,13 @@ func parseFields(words []string) []field {
 func number(s string) uint16 {
 	n, err := strconv.ParseUint(s, 10, 16)
 	if err != nil {
-		panic(fmt.Sprintf("BUG: %q in methodTable is no number", s))
+		panic(fmt.Sprintf("BUG: %q in methodTable is not a number", s))
 	}
 	return uint16(n)
 }
 
-// lookup finds a method by name and panics on a name that methodTable does not have: a mistake in a fact.
+// lookup returns the named method. It panics if methodTable lacks the name, which is a bug in the
+// calling case.
 func lookup(name string) *method {
 	m := methods[name]
 	if m == nil {

@@ -5,19 +5,21 @@ import (
 	"strings"
 )
 
-// In vhost "behaviour" the user alice may configure what has a c after the colon in its name, write what has a w and
-// read what has an r. bob may configure names with "Part" in them and write ":w" and the default exchange. nobody has
-// a row of empty expressions. tom and pat are ruled by topic permissions on ruled.topic.
+// Users in vhost "behaviour":
+//   - alice may configure, write or read a resource if its name has a c, w or r after the colon.
+//   - bob may configure names that contain "Part", and write to ":w" and the default exchange.
+//   - nobody has empty permission patterns.
+//   - tom and pat have topic permissions on ruled.topic.
 
-// grant is a new name on which alice has these permissions.
+// grant returns a new name on which alice has the permissions in letters.
 func (c *client) grant(letters string) string {
 	name := c.name() + ":" + letters
-	litter.add(name)
+	usedNames.add(name)
 	return name
 }
 
-// made declares a queue or an exchange as guest, on which alice has these permissions.
-func (c *client) made(kind, letters string) string {
+// declared declares, as guest, a queue or an exchange on which alice has the permissions in letters.
+func (c *client) declared(kind, letters string) string {
 	c.t.Helper()
 	name := c.grant(letters)
 	owner := c.as("guest", "behaviour")
@@ -29,7 +31,8 @@ func (c *client) made(kind, letters string) string {
 	return name
 }
 
-// denied is the text for a user without permission on what a method names in arg.
+// denied returns the error text for a user who lacks permission on the resource in the method's
+// argument arg.
 func denied(arg, user string) string {
 	return "access to RES(" + arg + ") refused for user '" + user + "'"
 }
@@ -40,20 +43,20 @@ func (c *client) alice() *client {
 	return c.as("alice", "behaviour")
 }
 
-var configureFacts = []fact{
+var configureCases = []specCase{
 	{name: "§8 queue.declare needs configure", run: func(c *client) {
 		a := c.alice()
 		a.refuse(403, denied("queue", "alice"), "queue.declare", "queue", c.grant("wr"))
 		a.call("queue.declare", "queue", c.grant("c"))
 	}},
 	{name: "§8 queue.declare of an existing queue needs configure", run: func(c *client) {
-		c.alice().refuse(403, denied("queue", "alice"), "queue.declare", "queue", c.made("queue", "wr"))
+		c.alice().refuse(403, denied("queue", "alice"), "queue.declare", "queue", c.declared("queue", "wr"))
 	}},
 	{name: "§8 queue.declare passive needs nothing", run: func(c *client) {
-		c.alice().call("queue.declare passive", "queue", c.made("queue", ""))
+		c.alice().call("queue.declare passive", "queue", c.declared("queue", ""))
 	}},
 	{name: "§8 exchange.declare passive needs nothing", run: func(c *client) {
-		c.alice().call("exchange.declare passive", "exchange", c.made("direct", ""))
+		c.alice().call("exchange.declare passive", "exchange", c.declared("direct", ""))
 	}},
 	{name: "§8 queue.delete needs configure, also for a missing queue", run: func(c *client) {
 		a := c.alice()
@@ -96,21 +99,21 @@ var configureFacts = []fact{
 	}},
 }
 
-var readWriteFacts = []fact{
+var readWriteCases = []specCase{
 	{name: "§8 queue.purge needs read", run: func(c *client) {
 		a := c.alice()
-		a.refuse(403, denied("queue", "alice"), "queue.purge", "queue", c.made("queue", "cw"))
-		a.call("queue.purge", "queue", c.made("queue", "r"))
+		a.refuse(403, denied("queue", "alice"), "queue.purge", "queue", c.declared("queue", "cw"))
+		a.call("queue.purge", "queue", c.declared("queue", "r"))
 	}},
 	{name: "§8 basic.get needs read", run: func(c *client) {
 		a := c.alice()
-		a.refuse(403, denied("queue", "alice"), "basic.get", "queue", c.made("queue", "cw"))
-		a.empty(c.made("queue", "r"))
+		a.refuse(403, denied("queue", "alice"), "basic.get", "queue", c.declared("queue", "cw"))
+		a.empty(c.declared("queue", "r"))
 	}},
 	{name: "§8 basic.consume needs read", run: func(c *client) {
 		a := c.alice()
-		a.refuse(403, denied("queue", "alice"), "basic.consume", "queue", c.made("queue", "cw"))
-		a.consume(c.made("queue", "r"))
+		a.refuse(403, denied("queue", "alice"), "basic.consume", "queue", c.declared("queue", "cw"))
+		a.consume(c.declared("queue", "r"))
 	}},
 	{name: "§8 read is checked before existence", run: func(c *client) {
 		a := c.alice()
@@ -120,46 +123,46 @@ var readWriteFacts = []fact{
 	}},
 	{name: "§8 basic.publish needs write", run: func(c *client) {
 		a := c.alice()
-		a.refuse(403, denied("exchange", "alice"), "basic.publish", "exchange", c.made("direct", "cr"))
-		a.publish(c.made("direct", "w"), "k", "m")
+		a.refuse(403, denied("exchange", "alice"), "basic.publish", "exchange", c.declared("direct", "cr"))
+		a.publish(c.declared("direct", "w"), "k", "m")
 		a.call("channel.flow active")
 	}},
 	{name: "§8 write is checked before existence", run: func(c *client) {
 		c.alice().refuse(403, denied("exchange", "alice"), "basic.publish", "exchange", c.grant("cr"))
 	}},
 	{name: "§8 the default exchange is checked as amq.default", run: func(c *client) {
-		a, q := c.alice(), c.made("queue", "crw")
+		a, q := c.alice(), c.declared("queue", "crw")
 		a.refuse(403, "access to exchange 'amq.default' in vhost 'behaviour' refused for user 'alice'", "basic.publish", "routing-key", q)
 		b := c.as("bob", "behaviour")
 		b.publish("", q, "m")
 		b.get(q, "body", "m")
 	}},
 	{name: "§8 queue.bind needs write on the queue", run: func(c *client) {
-		c.alice().refuse(403, denied("queue", "alice"), "queue.bind", "queue", c.made("queue", "cr"), "exchange", c.made("direct", "cwr"))
+		c.alice().refuse(403, denied("queue", "alice"), "queue.bind", "queue", c.declared("queue", "cr"), "exchange", c.declared("direct", "cwr"))
 	}},
 	{name: "§8 queue.bind needs read on the exchange", run: func(c *client) {
-		c.alice().refuse(403, denied("exchange", "alice"), "queue.bind", "queue", c.made("queue", "cwr"), "exchange", c.made("direct", "cw"))
+		c.alice().refuse(403, denied("exchange", "alice"), "queue.bind", "queue", c.declared("queue", "cwr"), "exchange", c.declared("direct", "cw"))
 	}},
 	{name: "§8 queue.bind with both", run: func(c *client) {
-		c.alice().call("queue.bind", "queue", c.made("queue", "w"), "exchange", c.made("direct", "r"))
+		c.alice().call("queue.bind", "queue", c.declared("queue", "w"), "exchange", c.declared("direct", "r"))
 	}},
 	{name: "§8 queue.unbind needs write on the queue", run: func(c *client) {
-		c.alice().refuse(403, denied("queue", "alice"), "queue.unbind", "queue", c.made("queue", "cr"), "exchange", c.made("direct", "cwr"))
+		c.alice().refuse(403, denied("queue", "alice"), "queue.unbind", "queue", c.declared("queue", "cr"), "exchange", c.declared("direct", "cwr"))
 	}},
 	{name: "§8 queue.unbind needs read on the exchange", run: func(c *client) {
-		c.alice().refuse(403, denied("exchange", "alice"), "queue.unbind", "queue", c.made("queue", "cwr"), "exchange", c.made("direct", "cw"))
+		c.alice().refuse(403, denied("exchange", "alice"), "queue.unbind", "queue", c.declared("queue", "cwr"), "exchange", c.declared("direct", "cw"))
 	}},
 	{name: "§8 exchange.bind needs write on the destination", run: func(c *client) {
-		c.alice().refuse(403, denied("destination", "alice"), "exchange.bind", ends(c.made("fanout", "cr"), c.made("fanout", "cwr"), "")...)
+		c.alice().refuse(403, denied("destination", "alice"), "exchange.bind", bindArgs(c.declared("fanout", "cr"), c.declared("fanout", "cwr"), "")...)
 	}},
 	{name: "§8 exchange.bind needs read on the source", run: func(c *client) {
-		c.alice().refuse(403, denied("source", "alice"), "exchange.bind", ends(c.made("fanout", "cwr"), c.made("fanout", "cw"), "")...)
+		c.alice().refuse(403, denied("source", "alice"), "exchange.bind", bindArgs(c.declared("fanout", "cwr"), c.declared("fanout", "cw"), "")...)
 	}},
 	{name: "§8 exchange.unbind needs read on the source", run: func(c *client) {
-		c.alice().refuse(403, denied("source", "alice"), "exchange.unbind", ends(c.made("fanout", "cwr"), c.made("fanout", "cw"), "")...)
+		c.alice().refuse(403, denied("source", "alice"), "exchange.unbind", bindArgs(c.declared("fanout", "cwr"), c.declared("fanout", "cw"), "")...)
 	}},
 	{name: "§8 the destination is checked before the source", run: func(c *client) {
-		c.alice().refuse(403, denied("destination", "alice"), "exchange.bind", ends(c.grant(""), c.grant(""), "")...)
+		c.alice().refuse(403, denied("destination", "alice"), "exchange.bind", bindArgs(c.grant(""), c.grant(""), "")...)
 	}},
 	{name: "§8 qos, cancel, confirm, tx and flow need nothing", run: func(c *client) {
 		n := c.as("nobody", "behaviour")
@@ -192,13 +195,14 @@ var readWriteFacts = []fact{
 	}},
 }
 
-// topicDenied is the text for a topic permission that is missing.
+// topicDenied returns the error text for a missing topic permission.
 func topicDenied(key, exchange, user string) string {
 	return "access to topic '" + key + "' in exchange '" + exchange + "' in vhost 'behaviour' refused for user '" + user + "'"
 }
 
-// ruled is a channel of a user with topic permissions and a queue of its own.
-func (c *client) ruled(user string) (*client, string) {
+// topicUser opens a channel as user and declares an exclusive queue, for the cases on topic
+// permissions.
+func (c *client) topicUser(user string) (*client, string) {
 	c.t.Helper()
 	s := c.as(user, "behaviour")
 	return s, s.queue("exclusive")
@@ -206,57 +210,57 @@ func (c *client) ruled(user string) (*client, string) {
 
 const ruledTopic = "ruled.topic"
 
-var topicPermissionFacts = []fact{
+var topicPermissionCases = []specCase{
 	{name: "§8 topic: write on the publish key", run: func(c *client) {
-		s, _ := c.ruled("tom")
+		s, _ := c.topicUser("tom")
 		s.publish(ruledTopic, "w.key", "m")
 		s.refuse(403, topicDenied("x.key", ruledTopic, "tom"), "basic.publish", "exchange", ruledTopic, "routing-key", "x.key")
 	}},
 	{name: "§8 topic: read on the binding key", run: func(c *client) {
-		s, q := c.ruled("tom")
+		s, q := c.topicUser("tom")
 		s.bind(q, ruledTopic, "r.#")
 		s.refuse(403, topicDenied("x.#", ruledTopic, "tom"), "queue.bind", "queue", q, "exchange", ruledTopic, "routing-key", "x.#")
 	}},
 	{name: "§8 topic: read on the key of an unbind", run: func(c *client) {
-		s, q := c.ruled("tom")
+		s, q := c.topicUser("tom")
 		s.refuse(403, topicDenied("x.#", ruledTopic, "tom"), "queue.unbind", "queue", q, "exchange", ruledTopic, "routing-key", "x.#")
 	}},
 	{name: "§8 topic: read on the key of exchange.bind with that source", run: func(c *client) {
-		s, _ := c.ruled("tom")
+		s, _ := c.topicUser("tom")
 		x := s.exchange("fanout", "auto-delete")
-		s.call("exchange.bind", ends(x, ruledTopic, "r.a")...)
-		s.refuse(403, topicDenied("x.a", ruledTopic, "tom"), "exchange.bind", ends(x, ruledTopic, "x.a")...)
+		s.call("exchange.bind", bindArgs(x, ruledTopic, "r.a")...)
+		s.refuse(403, topicDenied("x.a", ruledTopic, "tom"), "exchange.bind", bindArgs(x, ruledTopic, "x.a")...)
 	}},
 	{name: "§8 topic: the permissions of the resource come first", run: func(c *client) {
 		c.as("nobody", "behaviour").refuse(403, denied("exchange", "nobody"), "basic.publish", "exchange", ruledTopic, "routing-key", "x")
 	}},
 	{name: "§8 topic: no row for the exchange allows everything", run: func(c *client) {
-		s, q := c.ruled("tom")
+		s, q := c.topicUser("tom")
 		key := c.name()
 		s.bind(q, "amq.topic", key)
 		s.publish("amq.topic", key, "m")
 		s.get(q, "body", "m")
 	}},
 	{name: "§8 topic: no row for the user allows everything", run: func(c *client) {
-		s, q := c.ruled("guest")
+		s, q := c.topicUser("guest")
 		key := c.name()
 		s.bind(q, ruledTopic, key)
 		s.publish(ruledTopic, key, "m")
 		s.get(q, "body", "m")
 	}},
 	{name: "§8 topic: rows apply to topic exchanges only", run: func(c *client) {
-		s, q := c.ruled("tom")
+		s, q := c.topicUser("tom")
 		key := c.name()
 		s.bind(q, "ruled.direct", key)
 		s.publish("ruled.direct", key, "m")
 		s.get(q, "body", "m")
 	}},
 	{name: "§8 topic: keys in CC and BCC are checked", differs: "RabbitMQ 3.10 routes by them unchecked; 4.x checks them too", run: func(c *client) {
-		g, q := c.ruled("guest")
+		g, q := c.topicUser("guest")
 		key := "x." + strings.ReplaceAll(c.name(), ".", "-")
 		g.bind(q, ruledTopic, key)
 		for _, header := range []string{"CC", "BCC"} {
-			s, _ := c.ruled("tom")
+			s, _ := c.topicUser("tom")
 			s.publish(ruledTopic, "w.a", "m", "headers", table{header, array{"w.b"}})
 			s.call("channel.flow active")
 			s.publish(ruledTopic, "w.a", "m", "headers", table{header, array{"w.b", key}})
@@ -265,10 +269,10 @@ var topicPermissionFacts = []fact{
 		g.empty(q)
 	}},
 	{name: "§8 topic: {username} and {vhost} are expanded", run: func(c *client) {
-		s, _ := c.ruled("pat")
+		s, _ := c.topicUser("pat")
 		s.publish(ruledTopic, "pat.behaviour.a", "m")
 		s.refuse(403, topicDenied("tom.behaviour.a", ruledTopic, "pat"), "basic.publish", "exchange", ruledTopic, "routing-key", "tom.behaviour.a")
 	}},
 }
 
-var permissionFacts = slices.Concat(configureFacts, readWriteFacts, topicPermissionFacts)
+var permissionCases = slices.Concat(configureCases, readWriteCases, topicPermissionCases)

@@ -1,7 +1,8 @@
 package behaviour_test
 
-// priorityFacts are about x-max-priority and about headers that the broker adds or edits (amqp-behaviour §5.9, §5.10).
-var priorityFacts = []fact{
+// priorityCases cover x-max-priority and the headers that the broker adds or edits (amqp-behaviour
+// §5.9, §5.10).
+var priorityCases = []specCase{
 	{name: "§5.9 higher first, first in first out inside a level", run: func(c *client) {
 		q := c.queue(table{"x-max-priority", 5})
 		for _, m := range []struct {
@@ -41,7 +42,7 @@ var priorityFacts = []fact{
 		c.get(q, "body", "low", "priority", 1)
 		c.get(q, "body", "high", "priority", 9)
 	}},
-	{name: "§5.9 x-max-priority 0 is no priority queue", run: func(c *client) {
+	{name: "§5.9 x-max-priority 0 is not a priority queue", run: func(c *client) {
 		q := c.queue(table{"x-max-priority", 0})
 		c.publish("", q, "low", "priority", 1)
 		c.publish("", q, "high", "priority", 9)
@@ -56,7 +57,7 @@ var priorityFacts = []fact{
 			c.get(q, "priority", p)
 		}
 	}},
-	{name: "§5.9 a consumer gets the highest of what waits", run: func(c *client) {
+	{name: "§5.9 a consumer gets the highest waiting priority", run: func(c *client) {
 		q := c.queue(table{"x-max-priority", 3})
 		c.publish("", q, "low", "priority", 1)
 		c.publish("", q, "high", "priority", 3)

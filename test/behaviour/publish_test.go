@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// contentWith publishes to a queue with a header payload made of flags and bytes as given.
+// contentWith publishes to a queue with raw property flags and property bytes.
 func (c *client) contentWith(queue string, flags uint16, props string) {
 	c.raw(publishHead(queue))
 	c.sendFrame(frameHeader, string(rawHeader(1, flags, props)))
 	c.sendFrame(frameBody, "m")
 }
 
-// badContent publishes properties that cannot be decoded and expects the channel's crash.
+// badContent publishes properties that cannot be decoded, and expects the connection to close with
+// error 541.
 func (c *client) badContent(flags uint16, props string) {
 	c.t.Helper()
 	c.contentWith(c.queue(), flags, props)
 	c.hard(541, "", "")
 }
 
-// headerOctets is a headers property with one entry "k" of the given typed value bytes.
-func headerOctets(value string) string {
+// rawHeaders encodes a headers property with the single key "k". value is its type code and raw bytes.
+func rawHeaders(value string) string {
 	return string(appendLong(nil, string(appendShort(nil, "k"))+value))
 }
 
@@ -33,20 +34,20 @@ func (c *client) refusedExpiration(value, reason string) {
 	c.refuse(406, "invalid expiration '"+value+"': "+reason, "basic.publish", "routing-key", c.queue(), "expiration", value)
 }
 
-// expirations are refused values with their reasons.
+// expirations lists invalid expiration values with the reasons in their error texts.
 var expirations = []struct{ value, reason string }{
 	{"", "no_integer"}, {"abc", "no_integer"}, {" 10", "no_integer"}, {"10.5", `{leftover_string,".5"}`},
 	{"10abc", `{leftover_string,"abc"}`}, {"1e3", `{leftover_string,"e3"}`}, {"-1", minus1}, {"315360000001", tooBig},
 }
 
-func expirationFacts() []fact {
-	var facts []fact
+func expirationCases() []specCase {
+	var cases []specCase
 	for _, e := range expirations {
-		facts = append(facts, fact{name: "§5.1 expiration '" + e.value + "'", run: func(c *client) {
+		cases = append(cases, specCase{name: "§5.1 expiration '" + e.value + "'", run: func(c *client) {
 			c.refusedExpiration(e.value, e.reason)
 		}})
 	}
-	return append(facts, fact{name: "§5.1 expirations +5000, 00010000 and the greatest are valid", run: func(c *client) {
+	return append(cases, specCase{name: "§5.1 expirations +5000, 00010000 and the greatest are valid", run: func(c *client) {
 		q := c.queue()
 		for _, e := range []string{"+5000", "00010000", "315360000000"} {
 			c.publish("", q, "m", "expiration", e)
@@ -55,14 +56,14 @@ func expirationFacts() []fact {
 	}})
 }
 
-// everyProperty is a message with all properties set.
+// everyProperty sets all message properties.
 var everyProperty = []any{
 	"content-type", "text/plain", "content-encoding", "utf-8", "headers", table{"h", "v"}, "delivery-mode", 2, "priority", 9,
 	"correlation-id", "corr", "reply-to", "reply", "expiration", "60000", "message-id", "id", "timestamp", uint64(1700000000),
 	"type", "kind", "user-id", "guest", "app-id", "app", "cluster-id", "cluster",
 }
 
-var publishFacts = slices.Concat(expirationFacts(), []fact{
+var publishCases = slices.Concat(expirationCases(), []specCase{
 	{name: "§5.1 immediate", run: func(c *client) {
 		c.refuseHard(540, "immediate=true", "basic.publish immediate", "routing-key", c.queue())
 	}},
@@ -134,7 +135,7 @@ var publishFacts = slices.Concat(expirationFacts(), []fact{
 		c.publish("", q, "m", "content-type", "", "headers", table{}, "message-id", "")
 		c.get(q, "content-type", "", "headers", table{}, "message-id", "", "type", absent{})
 	}},
-	{name: "§5.1 properties of 255 octets round-trip", run: func(c *client) {
+	{name: "§5.1 properties of 255 bytes round-trip", run: func(c *client) {
 		q := c.queue()
 		long := strings.Repeat("p", 255)
 		c.publish("", q, "m", "message-id", long, "app-id", long)
@@ -152,14 +153,14 @@ var publishFacts = slices.Concat(expirationFacts(), []fact{
 		}
 	}},
 	{name: "§5.1 truncated properties", run: func(c *client) { c.badContent(1<<15, "\x05abc") }},
-	{name: "§5.1 trailing octets after the properties", run: func(c *client) { c.badContent(1<<15, "\x01axyz") }},
+	{name: "§5.1 trailing bytes after the properties", run: func(c *client) { c.badContent(1<<15, "\x01axyz") }},
 	{name: "§5.1 the continuation flag", run: func(c *client) { c.badContent(1<<15|1, "\x01a\x00\x00") }},
-	{name: "§5.1 an unknown field type in the headers", run: func(c *client) { c.badContent(flagHeaders, headerOctets("?x")) }},
+	{name: "§5.1 an unknown field type in the headers", run: func(c *client) { c.badContent(flagHeaders, rawHeaders("?x")) }},
 	{name: "§5.1 a NaN in the headers", run: func(c *client) {
-		c.badContent(flagHeaders, headerOctets("d\x7f\xf8\x00\x00\x00\x00\x00\x00"))
+		c.badContent(flagHeaders, rawHeaders("d\x7f\xf8\x00\x00\x00\x00\x00\x00"))
 	}},
 	{name: "§5.1 an infinity in the headers", run: func(c *client) {
-		c.badContent(flagHeaders, headerOctets("f\x7f\x80\x00\x00"))
+		c.badContent(flagHeaders, rawHeaders("f\x7f\x80\x00\x00"))
 	}},
 	{name: "§5.1 mandatory and unroutable: the message comes back", run: func(c *client) {
 		key := c.name()
@@ -181,7 +182,7 @@ var publishFacts = slices.Concat(expirationFacts(), []fact{
 		c.silent(100 * time.Millisecond)
 		c.call("channel.flow active")
 	}},
-	{name: "§5.1 a body over the maximum size is refused at its header, and what comes of it passed over", differs: "RabbitMQ takes all of it first", run: func(c *client) {
+	{name: "§5.1 a body over the maximum size is refused at its header, and its frames are discarded", differs: "RabbitMQ reads the entire body first", run: func(c *client) {
 		const limit = 134217728
 		c.raw(publishHead(c.queue()))
 		c.sendFrame(frameHeader, string(rawHeader(limit+1, 0, "")))

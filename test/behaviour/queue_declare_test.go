@@ -7,7 +7,7 @@ import (
 
 var quorumQueue = table{"x-queue-type", "quorum"}
 
-var queueDeclareFacts = []fact{
+var queueDeclareCases = []specCase{
 	{name: "§4.1 an empty name: the server makes one", run: func(c *client) {
 		c.send("queue.declare exclusive")
 		c.expect("queue.declare-ok", "queue", like(`^amq\.gen-[A-Za-z0-9_-]{22}$`), "message-count", 0, "consumer-count", 0)
@@ -79,7 +79,7 @@ var queueDeclareFacts = []fact{
 		c.call("queue.delete", "queue", q+"\r")
 		c.missing(q)
 	}},
-	{name: "§4.1 a name of 255 octets", run: func(c *client) {
+	{name: "§4.1 a name of 255 bytes", run: func(c *client) {
 		q := c.name()
 		q += strings.Repeat("q", 255-len(q))
 		c.send("queue.declare exclusive", "queue", q)
@@ -133,7 +133,8 @@ var queueDeclareFacts = []fact{
 	}},
 }
 
-// redeclared makes a queue with one argument table and declares it again with another.
+// redeclared returns a case that declares a queue with the arguments old and then with again. It
+// expects the error text, or success if text is "".
 func redeclared(old, again table, text string) func(*client) {
 	return func(c *client) {
 		q := c.queue(old)
@@ -145,7 +146,8 @@ func redeclared(old, again table, text string) func(*client) {
 	}
 }
 
-// added, leftOut and changed are the texts for an argument that only the new, only the old, or both declares have.
+// added, leftOut and changed return the error texts for an argument that only the new declaration has,
+// that only the old one has, or that differs.
 func added(arg, value, kind string) string {
 	return inequivalentPresence(arg, "RES(queue)", "the value '"+value+"' of type '"+kind+"'", isNone)
 }
@@ -158,7 +160,7 @@ func changed(arg, received, current string) string {
 	return inequivalent(arg, "RES(queue)", received, current)
 }
 
-var queueEquivalenceFacts = []fact{
+var queueEquivalenceCases = []specCase{
 	{name: "§4.2 equal declare", run: func(c *client) {
 		q := c.queue("durable", "auto-delete", table{"x-max-length", 3})
 		c.call("queue.declare durable auto-delete", "queue", q, "arguments", table{"x-max-length", 3})
@@ -176,10 +178,10 @@ var queueEquivalenceFacts = []fact{
 		c.refuse(406, changed("durable", "true", "false"), "queue.declare durable auto-delete", "queue", c.queue(),
 			"arguments", table{"x-max-length", 1})
 	}},
-	{name: "§4.2 exclusive declared again without, by its owner", run: func(c *client) {
+	{name: "§4.2 an exclusive queue redeclared as non-exclusive by its owner", run: func(c *client) {
 		c.refuse(405, lockText, "queue.declare", "queue", c.queue("exclusive"))
 	}},
-	{name: "§4.2 not exclusive declared again with", run: func(c *client) {
+	{name: "§4.2 a non-exclusive queue redeclared as exclusive", run: func(c *client) {
 		c.refuse(405, lockText, "queue.declare exclusive", "queue", c.queue())
 	}},
 	{name: "§4.2 exclusive is compared before durable", run: func(c *client) {
@@ -219,21 +221,21 @@ var queueEquivalenceFacts = []fact{
 	}},
 }
 
-// lastDeclared are the methods for which an empty queue name means the last declared queue.
+// lastDeclared lists the methods in which an empty queue name means the last declared queue.
 var lastDeclared = []string{"basic.get", "basic.consume", "queue.bind", "queue.unbind", "queue.purge", "queue.delete"}
 
-func lastDeclaredFacts() []fact {
-	var facts []fact
+func lastDeclaredCases() []specCase {
+	var cases []specCase
 	for _, name := range lastDeclared {
 		var kv []any
 		if strings.HasSuffix(name, "bind") {
 			kv = []any{"exchange", "amq.direct", "routing-key", "k"}
 		}
-		facts = append(facts,
-			fact{name: "§4.3 " + name + " with an empty name and no queue declared", run: func(c *client) {
+		cases = append(cases,
+			specCase{name: "§4.3 " + name + " with an empty name and no queue declared", run: func(c *client) {
 				c.refuse(404, "no previously declared queue", name, kv...)
 			}},
-			fact{name: "§4.3 " + name + " with an empty name takes the channel's last declared queue", run: func(c *client) {
+			specCase{name: "§4.3 " + name + " with an empty name takes the channel's last declared queue", run: func(c *client) {
 				c.queue()
 				c.send(name, append(kv, "queue", c.queue())...)
 				explicit, err := c.next(c.ch, deadline())
@@ -244,7 +246,7 @@ func lastDeclaredFacts() []fact {
 				}
 			}})
 	}
-	return append(facts, []fact{
+	return append(cases, []specCase{
 		{name: "§4.3 the last declared queue is the one meant", run: func(c *client) {
 			first, last := c.queue(), c.queue()
 			c.put(first, "first")
@@ -274,18 +276,18 @@ func lastDeclaredFacts() []fact {
 	}...)
 }
 
-// locked are the methods that another connection's exclusive queue refuses.
+// locked lists the methods that fail on another connection's exclusive queue.
 var locked = []string{"queue.declare", "queue.declare exclusive", "queue.declare passive", "basic.consume", "basic.get",
 	"queue.purge", "queue.delete"}
 
-func exclusiveFacts() []fact {
-	var facts []fact
+func exclusiveCases() []specCase {
+	var cases []specCase
 	for _, spec := range locked {
-		facts = append(facts, fact{name: "§4.6 " + spec + " of another connection's exclusive queue", run: func(c *client) {
+		cases = append(cases, specCase{name: "§4.6 " + spec + " of another connection's exclusive queue", run: func(c *client) {
 			c.refuse(405, lockText, spec, "queue", c.peer().queue("exclusive"))
 		}})
 	}
-	return append(facts, []fact{
+	return append(cases, []specCase{
 		{name: "§4.6 publishing to another connection's exclusive queue is allowed", run: func(c *client) {
 			other := c.peer()
 			q := other.queue("exclusive")
@@ -316,4 +318,4 @@ func exclusiveFacts() []fact {
 	}...)
 }
 
-var queueFacts = slices.Concat(queueDeclareFacts, queueEquivalenceFacts, lastDeclaredFacts(), exclusiveFacts(), queueEndFacts)
+var queueCases = slices.Concat(queueDeclareCases, queueEquivalenceCases, lastDeclaredCases(), exclusiveCases(), queueEndCases)

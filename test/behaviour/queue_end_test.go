@@ -2,8 +2,8 @@ package behaviour_test
 
 import "time"
 
-// queueEndFacts are about everything that ends queues or empties them.
-var queueEndFacts = []fact{
+// queueEndCases cover the deletion, expiry and purging of queues.
+var queueEndCases = []specCase{
 	{name: "§4.7 deleting a missing queue", run: func(c *client) {
 		c.send("queue.delete", "queue", c.name())
 		c.expect("queue.delete-ok", "message-count", 0)
@@ -13,7 +13,7 @@ var queueEndFacts = []fact{
 		c.expect("queue.delete-ok", "message-count", 0)
 	}},
 	{name: "§4.7 delete-ok counts ready messages", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.take(q)
 		c.send("queue.delete", "queue", q)
 		c.expect("queue.delete-ok", "message-count", 2)
@@ -25,7 +25,7 @@ var queueEndFacts = []fact{
 		c.missing(q)
 	}},
 	{name: "§4.7 if-empty and not empty", run: func(c *client) {
-		c.refuse(406, "RES(queue) not empty", "queue.delete if-empty", "queue", c.window(1))
+		c.refuse(406, "RES(queue) not empty", "queue.delete if-empty", "queue", c.filled(1))
 	}},
 	{name: "§4.7 if-empty and empty", run: func(c *client) { c.call("queue.delete if-empty", "queue", c.queue()) }},
 	{name: "§4.7 if-unused with a consumer", run: func(c *client) {
@@ -33,9 +33,9 @@ var queueEndFacts = []fact{
 		c.consume(q)
 		c.refuse(406, "RES(queue) in use", "queue.delete if-unused", "queue", q)
 	}},
-	{name: "§4.7 if-unused without consumers", run: func(c *client) { c.call("queue.delete if-unused", "queue", c.window(1)) }},
+	{name: "§4.7 if-unused without consumers", run: func(c *client) { c.call("queue.delete if-unused", "queue", c.filled(1)) }},
 	{name: "§4.7 if-empty is checked before if-unused", run: func(c *client) {
-		q := c.window(2)
+		q := c.filled(2)
 		c.qos("", 1)
 		c.consume(q)
 		c.delivers("1")
@@ -58,7 +58,7 @@ var queueEndFacts = []fact{
 		c.refuse(404, "no RES(queue)", "queue.purge", "queue", c.name())
 	}},
 	{name: "§4.7 purge removes ready messages and counts them", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		tag := c.take(q)
 		c.send("queue.purge", "queue", q)
 		c.expect("queue.purge-ok", "message-count", 2)
@@ -67,7 +67,7 @@ var queueEndFacts = []fact{
 		c.drain(q, "1")
 	}},
 	{name: "§4.7 purge nowait: no reply", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.send("queue.purge nowait", "queue", q)
 		c.empty(q)
 	}},
@@ -91,7 +91,7 @@ var queueEndFacts = []fact{
 		c.expect("basic.cancel", "consumer-tag", tag, "nowait", true)
 	}},
 	{name: "§4.7 after delete unacknowledged deliveries may still be acked", run: func(c *client) {
-		q := c.window(1)
+		q := c.filled(1)
 		tag := c.take(q)
 		c.call("queue.delete", "queue", q)
 		c.send("basic.ack", "delivery-tag", tag)
@@ -181,8 +181,8 @@ var queueEndFacts = []fact{
 	}},
 }
 
-// expires waits until a queue with x-expires is gone. A passive declare starts the interval again, so it asks after
-// twice the interval.
+// expires waits until a queue with x-expires is deleted. A passive declare restarts the interval, so
+// it waits twice the interval between checks.
 func (c *client) expires(queue string, interval time.Duration) {
 	c.t.Helper()
 	c.eventually("queue "+queue+" gone", func() bool {
@@ -191,7 +191,8 @@ func (c *client) expires(queue string, interval time.Duration) {
 	})
 }
 
-// consumeLimited starts a consumer that takes one message and returns its tag.
+// consumeLimited starts a consumer with a prefetch of 1, waits for one delivery, and returns the
+// consumer tag.
 func (c *client) consumeLimited(queue string) string {
 	c.t.Helper()
 	c.qos("", 1)

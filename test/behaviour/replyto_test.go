@@ -9,7 +9,8 @@ import (
 // replyQueue is the pseudo queue of direct reply-to (amqp-behaviour §12).
 const replyQueue = "amq.rabbitmq.reply-to"
 
-// requester consumes replies and returns the name that a message published by it carries.
+// requester starts a reply consumer, publishes a request, and returns the reply-to name that the
+// broker put in the request.
 func (c *client) requester() string {
 	c.t.Helper()
 	c.call("basic.consume no-ack", "queue", replyQueue, "consumer-tag", "replies")
@@ -19,7 +20,7 @@ func (c *client) requester() string {
 	return ev.values["reply-to"].(string)
 }
 
-var replyFacts = []fact{
+var replyCases = []specCase{
 	{name: "§12 a request's reply_to is rewritten and the reply arrives", run: func(c *client) {
 		name := c.requester()
 		other := c.peer()
@@ -85,7 +86,7 @@ var replyFacts = []fact{
 		s.delivers("reply")
 	}},
 	{name: "§12 a reply's delivery tag is the next one and is not used up", run: func(c *client) {
-		name := c.requester() // its get was delivery tag 1
+		name := c.requester() // its basic.get used delivery tag 1
 		c.put(name, "reply1", "reply2")
 		c.deliver("body", "reply1", "delivery-tag", 2)
 		c.deliver("body", "reply2", "delivery-tag", 2)
@@ -128,21 +129,21 @@ var replyFacts = []fact{
 	}},
 }
 
-// credited consumes with an initial credit.
+// credited starts a consumer with an initial credit.
 func (c *client) credited(queue string, credit int, drain bool) string {
 	c.t.Helper()
 	return c.consume(queue, table{"x-credit", table{"credit", int64(credit), "drain", drain}})
 }
 
-var creditFacts = []fact{
+var creditCases = []specCase{
 	{name: "§12 x-credit: deliveries stop at the credit", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		c.credited(q, 2, false)
 		c.delivers("1", "2")
 		c.nothing(q)
 	}},
 	{name: "§12 basic.credit adds and is answered with the ready count", run: func(c *client) {
-		q := c.window(3)
+		q := c.filled(3)
 		tag := c.credited(q, 1, false)
 		c.delivers("1")
 		c.send("basic.credit", "consumer-tag", tag, "credit", 1)
@@ -164,4 +165,4 @@ var creditFacts = []fact{
 	}},
 }
 
-var extensionFacts = slices.Concat(replyFacts, creditFacts)
+var extensionCases = slices.Concat(replyCases, creditCases)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-var routingFacts = []fact{
+var routingCases = []specCase{
 	{name: "§3.5 direct: the exact key", run: func(c *client) {
 		x := c.exchange("direct")
 		q := c.bound(x, "key")
@@ -31,8 +31,8 @@ var routingFacts = []fact{
 	}},
 	{name: "§3.5 several ways to a queue give one copy", run: func(c *client) {
 		x, y, z := c.exchange("fanout"), c.exchange("fanout"), c.exchange("fanout")
-		c.call("exchange.bind", ends(y, x, "")...)
-		c.call("exchange.bind", ends(z, x, "")...)
+		c.call("exchange.bind", bindArgs(y, x, "")...)
+		c.call("exchange.bind", bindArgs(z, x, "")...)
 		q := c.bound(y, "")
 		c.bind(q, z, "")
 		c.bind(q, x, "")
@@ -41,7 +41,7 @@ var routingFacts = []fact{
 	}},
 	{name: "§3.5 delivered exchange and key are those of the publish", run: func(c *client) {
 		x, y := c.exchange("direct"), c.exchange("fanout")
-		c.call("exchange.bind", ends(y, x, "k")...)
+		c.call("exchange.bind", bindArgs(y, x, "k")...)
 		q := c.bound(y, "other")
 		c.publish(x, "k", "m")
 		c.get(q, "exchange", x, "routing-key", "k")
@@ -56,7 +56,7 @@ var routingFacts = []fact{
 	}},
 }
 
-var alternateFacts = []fact{
+var alternateCases = []specCase{
 	{name: "§3.5 alternate-exchange takes what is not routed", run: func(c *client) {
 		alt := c.exchange("fanout")
 		x := c.exchange("direct", table{"alternate-exchange", alt})
@@ -98,7 +98,7 @@ var alternateFacts = []fact{
 		alt := c.exchange("fanout")
 		second := c.exchange("direct", table{"alternate-exchange", alt})
 		first := c.exchange("fanout")
-		c.call("exchange.bind", ends(second, first, "")...)
+		c.call("exchange.bind", bindArgs(second, first, "")...)
 		q, lost := c.bound(first, ""), c.bound(alt, "")
 		c.publish(first, "none", "m")
 		c.drain(q, "m")
@@ -106,7 +106,7 @@ var alternateFacts = []fact{
 	}},
 }
 
-var senderSelectedFacts = []fact{
+var senderSelectedCases = []specCase{
 	{name: "§3.5 CC keys are additional routing keys and stay in the headers", run: func(c *client) {
 		q, r, s := c.queue(), c.queue(), c.queue()
 		c.publish("", q, "m", "headers", table{"CC", array{r, s}})
@@ -135,7 +135,7 @@ var senderSelectedFacts = []fact{
 		c.publish("", q, "m", "headers", table{"CC", array{q, q}})
 		c.drain(q, "m")
 	}},
-	{name: "§3.5 CC elements that are no strings are ignored", run: func(c *client) {
+	{name: "§3.5 CC elements that are not strings are ignored", run: func(c *client) {
 		q, r := c.queue(), c.queue()
 		c.publish("", q, "m", "headers", table{"CC", array{1, r, true}})
 		c.drain(q, "m")
@@ -147,11 +147,11 @@ var senderSelectedFacts = []fact{
 		c.drain(q, "m")
 		c.empty(r)
 	}},
-	{name: "§3.5 CC that is no array", run: func(c *client) {
+	{name: "§3.5 CC that is not an array", run: func(c *client) {
 		c.refuse(406, `invalid message: {unacceptable_type_in_header,"CC",longstr}`,
 			"basic.publish", "routing-key", c.queue(), "headers", table{"CC", "key"})
 	}},
-	{name: "§3.5 BCC that is no array", run: func(c *client) {
+	{name: "§3.5 BCC that is not an array", run: func(c *client) {
 		c.refuse(406, `invalid message: {unacceptable_type_in_header,"BCC",signedint}`,
 			"basic.publish", "routing-key", c.queue(), "headers", table{"BCC", 1})
 	}},
@@ -175,8 +175,8 @@ func (c *client) hashed(x string, n int, queues ...string) []int {
 	return counts
 }
 
-var hashFacts = []fact{
-	{name: "§3.5 consistent hash: shares follow the weights, one copy a message", run: func(c *client) {
+var hashCases = []specCase{
+	{name: "§3.5 consistent hash: shares follow the weights, one copy per message", run: func(c *client) {
 		x := c.exchange("x-consistent-hash")
 		counts := c.hashed(x, 1200, c.bound(x, "1"), c.bound(x, "2"), c.bound(x, "3"))
 		for i, want := range []int{200, 400, 600} {
@@ -195,7 +195,7 @@ var hashFacts = []fact{
 			c.fail("%d and %d", a, b)
 		}
 	}},
-	{name: "§3.5 consistent hash: a key that is no integer", run: func(c *client) {
+	{name: "§3.5 consistent hash: a key that is not an integer", run: func(c *client) {
 		c.refusedWeight("abc", `The binding key must be an integer: <<"abc">>`)
 	}},
 	{name: "§3.5 consistent hash: an empty key", run: func(c *client) {
@@ -243,7 +243,7 @@ var hashFacts = []fact{
 		c.refuse(406, "hash-header and hash-property are mutually exclusive", "exchange.declare", "exchange", c.name(),
 			"type", "x-consistent-hash", "arguments", table{"hash-header", "h", "hash-property", "message_id"})
 	}},
-	{name: "§3.5 consistent hash: hash-header that is no string", run: func(c *client) {
+	{name: "§3.5 consistent hash: hash-header that is not a string", run: func(c *client) {
 		c.send("exchange.declare", "exchange", c.name(), "type", "x-consistent-hash", "arguments", table{"hash-header", 1})
 		c.hard(541, "", "")
 	}},
@@ -255,7 +255,8 @@ var hashFacts = []fact{
 	}},
 }
 
-// refusedWeight binds a queue to a consistent hash exchange with a bad key.
+// refusedWeight binds a queue to a consistent hash exchange with an invalid key, and expects error
+// 406.
 func (c *client) refusedWeight(key, text string) {
 	c.t.Helper()
 	c.refuse(406, text, "queue.bind", "queue", c.queue(), "exchange", c.exchange("x-consistent-hash"), "routing-key", key)
@@ -279,7 +280,7 @@ func (c *client) all(queue string) []string {
 	}
 }
 
-var historyFacts = []fact{
+var historyCases = []specCase{
 	{name: "§3.5 recent history: a fanout that replays to new bindings, oldest first", run: func(c *client) {
 		x := c.exchange("x-recent-history")
 		q := c.bound(x, "")
@@ -318,7 +319,7 @@ var historyFacts = []fact{
 		x, y := c.exchange("x-recent-history"), c.exchange("fanout")
 		c.publish(x, "k", "m")
 		q := c.bound(y, "")
-		c.call("exchange.bind", ends(y, x, "")...)
+		c.call("exchange.bind", bindArgs(y, x, "")...)
 		c.drain(q, "m")
 	}},
 	{name: "§3.5 recent history: binding again replays nothing, another key replays again", run: func(c *client) {
@@ -333,7 +334,7 @@ var historyFacts = []fact{
 	}},
 }
 
-const delayedHere = "amqpd has the delayed exchange built in, a stock RabbitMQ has no such type"
+const delayedIsBuiltIn = "amqpd has the delayed exchange built in, a stock RabbitMQ has no such type"
 
 // delayed declares a delayed exchange that routes as a fanout.
 func (c *client) delayed() string {
@@ -341,14 +342,14 @@ func (c *client) delayed() string {
 	return c.exchange("x-delayed-message", table{"x-delayed-type", "fanout"})
 }
 
-var delayedFacts = []fact{
-	{name: "§3.5 delayed: without x-delay the message is routed at once", differs: delayedHere, run: func(c *client) {
+var delayedCases = []specCase{
+	{name: "§3.5 delayed: without x-delay the message is routed immediately", differs: delayedIsBuiltIn, run: func(c *client) {
 		x := c.delayed()
 		q := c.bound(x, "")
 		c.publish(x, "k", "m")
 		c.get(q, "body", "m")
 	}},
-	{name: "§3.5 delayed: x-delay holds a message back and comes negated", differs: delayedHere, run: func(c *client) {
+	{name: "§3.5 delayed: x-delay holds a message back and is delivered negated", differs: delayedIsBuiltIn, run: func(c *client) {
 		x := c.delayed()
 		q := c.bound(x, "")
 		c.consume(q)
@@ -357,32 +358,32 @@ var delayedFacts = []fact{
 		c.delivers("now")
 		c.deliver("body", "late", "exchange", x, "routing-key", "k", "headers", table{"x-delay", -3000})
 	}},
-	{name: "§3.5 delayed: a mandatory message that waits is not returned", differs: delayedHere, run: func(c *client) {
+	{name: "§3.5 delayed: a mandatory message that waits is not returned", differs: delayedIsBuiltIn, run: func(c *client) {
 		x := c.delayed()
 		c.bound(x, "")
 		c.call("confirm.select")
 		c.send("basic.publish mandatory", "exchange", x, "body", "m", "headers", table{"x-delay", 5000})
 		c.acked(1)
 	}},
-	{name: "§3.5 delayed: a confirm is an immediate ack", differs: delayedHere, run: func(c *client) {
+	{name: "§3.5 delayed: a confirm is an immediate ack", differs: delayedIsBuiltIn, run: func(c *client) {
 		x := c.delayed()
 		c.bound(x, "")
 		c.call("confirm.select")
 		c.publish(x, "k", "m", "headers", table{"x-delay", 60000})
 		c.acked(1)
 	}},
-	{name: "§3.5 delayed: x-delayed-type is required", differs: delayedHere, run: func(c *client) {
+	{name: "§3.5 delayed: x-delayed-type is required", differs: delayedIsBuiltIn, run: func(c *client) {
 		c.refuse(406, "Invalid argument, 'x-delayed-type' must be an existing exchange type",
 			"exchange.declare", "exchange", c.name(), "type", "x-delayed-message")
 	}},
-	{name: "§3.5 delayed: x-delayed-type may not be delayed itself", differs: delayedHere, run: func(c *client) {
+	{name: "§3.5 delayed: x-delayed-type may not be delayed itself", differs: delayedIsBuiltIn, run: func(c *client) {
 		c.refuse(406, "Invalid argument, 'x-delayed-message' can't be used for 'x-delayed-type'", "exchange.declare",
 			"exchange", c.name(), "type", "x-delayed-message", "arguments", table{"x-delayed-type", "x-delayed-message"})
 	}},
-	{name: "§3.5 delayed: an unknown x-delayed-type", differs: delayedHere, run: func(c *client) {
+	{name: "§3.5 delayed: an unknown x-delayed-type", differs: delayedIsBuiltIn, run: func(c *client) {
 		c.refuseHard(503, "unknown exchange type 'x-none-such'", "exchange.declare",
 			"exchange", c.name(), "type", "x-delayed-message", "arguments", table{"x-delayed-type", "x-none-such"})
 	}},
 }
 
-var exchangeTypeFacts = slices.Concat(routingFacts, alternateFacts, senderSelectedFacts, hashFacts, historyFacts, delayedFacts)
+var exchangeTypeCases = slices.Concat(routingCases, alternateCases, senderSelectedCases, hashCases, historyCases, delayedCases)

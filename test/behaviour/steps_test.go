@@ -12,13 +12,14 @@ var codeNames = map[int]string{
 	506: "RESOURCE_ERROR", 530: "NOT_ALLOWED", 540: "NOT_IMPLEMENTED", 541: "INTERNAL_ERROR",
 }
 
-// res names a resource the way error texts do.
+// res formats a resource as error texts do.
 func (c *client) res(kind, name string) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, c.use().vhost)
 }
 
-// replyText is the whole reply-text for an error: its name, a dash and the text, cut to 255 bytes. A text of type
-// like stays a pattern, and an empty one is the bare name of a crash.
+// replyText returns the complete reply-text of an error: the code's name, a dash and text, truncated
+// to 255 bytes. A text of type like stays a pattern. An empty text gives only the name, as for an
+// internal error.
 func replyText(code int, text any) any {
 	name := codeNames[code]
 	switch text := text.(type) {
@@ -37,7 +38,8 @@ func replyText(code int, text any) any {
 	return text
 }
 
-// closing checks a close method: code, text and the ids of the method it names ("" for 0/0).
+// closing expects a close method with the given code and text. culprit is the method that it must
+// name, or "" for ids 0/0.
 func (c *client) closing(name string, code int, text any, culprit string) {
 	c.t.Helper()
 	var m method
@@ -63,15 +65,15 @@ func (c *client) hard(code int, text any, culprit string) {
 	z.send("connection.close-ok")
 }
 
-// refuse sends a method that must be answered by closing the channel. In text, RES(arg) stands for the resource that
-// the method names in that argument.
+// refuse sends a method and expects the broker to close the channel. In text, RES(arg) stands for the
+// resource in the method's argument arg.
 func (c *client) refuse(code int, text any, spec string, kv ...any) {
 	c.t.Helper()
 	c.send(spec, kv...)
 	c.soft(code, c.expand(text, spec, kv), strings.Fields(spec)[0])
 }
 
-// refuseHard is refuse for a method that must be answered by closing the connection.
+// refuseHard is like refuse, but expects the broker to close the connection.
 func (c *client) refuseHard(code int, text any, spec string, kv ...any) {
 	c.t.Helper()
 	c.send(spec, kv...)
@@ -91,36 +93,36 @@ func (c *client) expand(text any, spec string, kv []any) any {
 	return plain
 }
 
-// zero is the connection's channel 0.
+// zero returns channel 0 of the connection.
 func (c *client) zero() *client { return c.number(0) }
 
-// number is a channel of the same connection that has not been opened.
+// number returns channel ch of the same connection, without opening it.
 func (c *client) number(ch uint16) *client {
-	return &client{conn: c.use(), t: c.t, in: c.in, ch: ch}
+	return &client{conn: c.use(), t: c.t, shared: c.shared, ch: ch}
 }
 
-// sibling is another open channel of the same connection.
+// sibling opens another channel on the same connection.
 func (c *client) sibling() *client {
 	c.t.Helper()
-	c.in.channels = max(c.in.channels, 1) + 1
-	s := c.number(c.in.channels)
+	c.shared.channels = max(c.shared.channels, 1) + 1
+	s := c.number(c.shared.channels)
 	s.call("channel.open")
 	return s
 }
 
-// peer is a channel of another connection of guest.
+// peer opens a channel on a new connection, as guest.
 func (c *client) peer() *client {
 	c.t.Helper()
 	return c.login(login{})
 }
 
-// as is a channel of another connection, of that user (password equal to the name) in that vhost.
+// as opens a channel on a new connection, as user in vhost. The password equals the user name.
 func (c *client) as(user, vhost string) *client {
 	c.t.Helper()
 	return c.login(login{user: user, vhost: vhost})
 }
 
-// split divides options of queue and exchange into bits for the spec and the argument table.
+// split appends the string options to spec as bits, and returns the table option as the arguments.
 func split(spec string, opts []any) (string, table) {
 	var args table
 	for _, o := range opts {
@@ -134,7 +136,8 @@ func split(spec string, opts []any) (string, table) {
 	return spec, args
 }
 
-// queue declares a queue of a new name. Options are bits ("durable") and a table of arguments.
+// queue declares a queue with a new name. Options are bits, such as "durable", and a table of
+// arguments.
 func (c *client) queue(opts ...any) string {
 	c.t.Helper()
 	spec, args := split("queue.declare", opts)
@@ -144,7 +147,7 @@ func (c *client) queue(opts ...any) string {
 	return name
 }
 
-// exchange declares an exchange of a new name.
+// exchange declares an exchange with a new name.
 func (c *client) exchange(kind string, opts ...any) string {
 	c.t.Helper()
 	spec, args := split("exchange.declare", opts)
@@ -179,21 +182,21 @@ func (c *client) put(queue string, bodies ...string) {
 	}
 }
 
-// get takes the next message of a queue, without acknowledgement, and checks it.
+// get fetches the next message of a queue with no-ack, and checks it against kv.
 func (c *client) get(queue string, kv ...any) event {
 	c.t.Helper()
 	c.send("basic.get no-ack", "queue", queue)
 	return c.expect("basic.get-ok", kv...)
 }
 
-// take gets the next message of a queue to be acknowledged, checks it and returns its delivery tag.
+// take is like get, but leaves the message unacknowledged and returns its delivery tag.
 func (c *client) take(queue string, kv ...any) uint64 {
 	c.t.Helper()
 	c.send("basic.get", "queue", queue)
 	return integer(c.expect("basic.get-ok", kv...).values["delivery-tag"])
 }
 
-// drain gets the bodies of all ready messages of a queue and checks them.
+// drain checks that a queue's ready messages have exactly these bodies, and removes them.
 func (c *client) drain(queue string, bodies ...string) {
 	c.t.Helper()
 	for _, b := range bodies {
@@ -209,15 +212,15 @@ func (c *client) empty(queue string) {
 	c.expect("basic.get-empty", "cluster-id", "")
 }
 
-// count asks for a number that declare-ok reports, "message-count" (ready messages) or "consumer-count".
+// count returns a field of declare-ok: "message-count" (ready messages) or "consumer-count".
 func (c *client) count(queue, what string) int {
 	c.t.Helper()
 	c.send("queue.declare passive", "queue", queue)
 	return int(integer(c.expect("queue.declare-ok").values[what]))
 }
 
-// ready waits until a queue has n ready messages. RabbitMQ lets a declare overtake publishes, so one question is not
-// enough.
+// ready waits until a queue has n ready messages. It polls, because in RabbitMQ a declare can overtake
+// publishes.
 func (c *client) ready(queue string, n int) {
 	c.t.Helper()
 	c.eventually(fmt.Sprint(n, " messages in ", queue), func() bool { return c.count(queue, "message-count") == n })
@@ -253,7 +256,7 @@ func (c *client) delivers(bodies ...string) {
 	}
 }
 
-// acked expects a confirm of tags up to and including tag.
+// acked reads confirms until tag is acked.
 func (c *client) acked(tag uint64) {
 	c.t.Helper()
 	for {
@@ -272,13 +275,13 @@ func (c *client) missing(queue string) {
 	c.refuse(404, "no RES(queue)", "queue.declare passive", "queue", queue)
 }
 
-// gone waits until a queue does not exist any more.
+// gone waits until a queue no longer exists.
 func (c *client) gone(queue string) {
 	c.t.Helper()
 	c.eventually("queue "+queue+" gone", func() bool { return !c.exists(queue) })
 }
 
-// exists asks for a queue.
+// exists reports whether a queue exists.
 func (c *client) exists(queue string) bool {
 	c.t.Helper()
 	c.send("queue.declare passive", "queue", queue)
@@ -294,6 +297,6 @@ func (c *client) exists(queue string) bool {
 	return false
 }
 
-// lockText refuses what another connection's exclusive queue is asked for (amqp-behaviour §4.6).
+// lockText is the error text for access to another connection's exclusive queue (amqp-behaviour §4.6).
 const lockText = "cannot obtain exclusive access to locked RES(queue). It could be originally declared on another " +
 	"connection or the exclusive property value does not match that of the original declaration."

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// tableValues are header values that must come back byte for byte (amqp-behaviour §11).
+// tableValues lists header values that must be delivered byte for byte (amqp-behaviour §11).
 var tableValues = []struct {
 	what  string
 	value any
@@ -19,18 +19,18 @@ var tableValues = []struct {
 	{"long", int64(math.MinInt64)}, {"long L", longL(-1)},
 	{"float", float32(1.5)}, {"double", 2.25},
 	{"decimal", decimal{2, 4000000000}}, {"timestamp", stamp(math.MaxUint64)},
-	{"string", "text"}, {"empty string", ""}, {"string that is no UTF-8", "\xff\xfe\x00"},
+	{"string", "text"}, {"empty string", ""}, {"string that is not UTF-8", "\xff\xfe\x00"},
 	{"binary", []byte{0, 1, 255}}, {"void", nil},
 	{"empty array", array{}}, {"array of mixed types", array{1, "a", true, nil, array{2.5}, table{"k", int64(1)}}},
 	{"empty table", table{}}, {"nested tables", table{"a", table{"b", table{"c", array{table{}}}}}},
-	{"bool octet 7", oddity{'t', "\x07"}},
-	{"string of 70000 octets", strings.Repeat("v", 70000)},
+	{"bool byte 7", rawValue{'t', "\x07"}},
+	{"string of 70000 bytes", strings.Repeat("v", 70000)},
 }
 
-func tableFacts() []fact {
-	var facts []fact
+func tableCases() []specCase {
+	var cases []specCase
 	for _, v := range tableValues {
-		facts = append(facts, fact{name: "§11 a header value round-trips: " + v.what, run: func(c *client) {
+		cases = append(cases, specCase{name: "§11 a header value round-trips: " + v.what, run: func(c *client) {
 			q := c.queue()
 			c.publish("", q, "m", "headers", table{"k", v.value})
 			want := string(encodeHeader(1, map[string]any{"headers": table{"k", v.value}}))
@@ -39,10 +39,10 @@ func tableFacts() []fact {
 			}
 		}})
 	}
-	return facts
+	return cases
 }
 
-// nested is a table inside a table, depth times.
+// nested returns a table nested depth levels deep.
 func nested(depth int) table {
 	t := table{}
 	for range depth {
@@ -51,8 +51,8 @@ func nested(depth int) table {
 	return t
 }
 
-var headerTableFacts = slices.Concat(tableFacts(), []fact{
-	{name: "§11 keys of 0 and of 255 octets, and duplicates, pass through in order", run: func(c *client) {
+var headerTableCases = slices.Concat(tableCases(), []specCase{
+	{name: "§11 keys of 0 and of 255 bytes, and duplicates, pass through in order", run: func(c *client) {
 		q := c.queue()
 		h := table{"", 1, strings.Repeat("k", 255), 2, "dup", 1, "dup", "again", "a", nil}
 		c.publish("", q, "m", "headers", h)
@@ -82,17 +82,17 @@ var headerTableFacts = slices.Concat(tableFacts(), []fact{
 	}},
 	{name: "§11 edited headers are re-encoded: L becomes l, a bool 0 or 1", run: func(c *client) {
 		q := c.queue()
-		c.publish("", q, "m", "headers", table{"BCC", array{}, "b", oddity{'t', "\x07"}, "l", longL(5)})
+		c.publish("", q, "m", "headers", table{"BCC", array{}, "b", rawValue{'t', "\x07"}, "l", longL(5)})
 		want := string(encodeHeader(1, map[string]any{"headers": table{"b", true, "l", int64(5)}}))
 		if ev := c.get(q); string(ev.header) != want {
 			c.fail("got  % x\nwant % x", ev.header, want)
 		}
 	}},
 	{name: "§11 dead-lettering re-encodes every type to an equal value", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		var h table
 		for i, v := range tableValues {
-			if _, odd := v.value.(oddity); !odd && v.value != any(longL(-1)) {
+			if _, odd := v.value.(rawValue); !odd && v.value != any(longL(-1)) {
 				h = append(h, fmt.Sprintf("a%02d", i), v.value)
 			}
 		}
@@ -114,13 +114,13 @@ var headerTableFacts = slices.Concat(tableFacts(), []fact{
 		c.bound(c.exchange("direct"), "k", args...)
 	}},
 	{name: "§11 the upper case I is signed", run: func(c *client) {
-		c.refuse(406, invalidArg("x-max-length", minus1), "queue.declare", "queue", c.name(), "arguments", table{"x-max-length", oddity{'I', "\xff\xff\xff\xff"}})
+		c.refuse(406, invalidArg("x-max-length", minus1), "queue.declare", "queue", c.name(), "arguments", table{"x-max-length", rawValue{'I', "\xff\xff\xff\xff"}})
 	}},
 	{name: "§11 the lower case i is unsigned", run: func(c *client) {
-		c.queue(table{"x-max-length", oddity{'i', "\xff\xff\xff\xff"}})
+		c.queue(table{"x-max-length", rawValue{'i', "\xff\xff\xff\xff"}})
 	}},
 	{name: "§11 s is a 16 bit integer", run: func(c *client) {
-		c.queue(table{"x-max-length", oddity{'s', "\x00\x05"}})
+		c.queue(table{"x-max-length", rawValue{'s', "\x00\x05"}})
 	}},
 	{name: "§11 L is signed", run: func(c *client) {
 		c.refuse(406, invalidArg("x-max-length", minus1), "queue.declare", "queue", c.name(), "arguments", table{"x-max-length", longL(-1)})

@@ -2,7 +2,8 @@ package behaviour_test
 
 import "strings"
 
-// topicPatterns are binding keys with the routing keys they match and do not match (amqp-behaviour §3.5).
+// topicPatterns lists binding keys, each with routing keys that match it and keys that do not
+// (amqp-behaviour §3.5).
 var topicPatterns = []struct {
 	pattern         string
 	matches, misses []string
@@ -36,10 +37,10 @@ var topicPatterns = []struct {
 	{"#.#.a.#.#", []string{"a", "x.y.a", "a.z"}, []string{"", "b"}},
 }
 
-func topicPatternFacts() []fact {
-	var facts []fact
+func topicPatternCases() []specCase {
+	var cases []specCase
 	for _, p := range topicPatterns {
-		facts = append(facts, fact{name: "§3.5 topic pattern '" + p.pattern + "'", run: func(c *client) {
+		cases = append(cases, specCase{name: "§3.5 topic pattern '" + p.pattern + "'", run: func(c *client) {
 			x := c.exchange("topic")
 			q := c.bound(x, p.pattern)
 			for _, key := range p.misses {
@@ -54,10 +55,10 @@ func topicPatternFacts() []fact {
 			c.empty(q)
 		}})
 	}
-	return facts
+	return cases
 }
 
-var topicFacts = append(topicPatternFacts(), []fact{
+var topicCases = append(topicPatternCases(), []specCase{
 	{name: "§3.5 topic: several matching patterns give a queue one copy", run: func(c *client) {
 		x := c.exchange("topic")
 		q := c.bound(x, "a.#")
@@ -83,7 +84,7 @@ var topicFacts = append(topicPatternFacts(), []fact{
 		c.drain(r, "m")
 		c.drain(s)
 	}},
-	{name: "§3.5 topic: a key of 255 octets and 128 words", run: func(c *client) {
+	{name: "§3.5 topic: a key of 255 bytes and 128 words", run: func(c *client) {
 		x := c.exchange("topic")
 		q, r := c.bound(x, "#.w"), c.bound(x, "*.#.*")
 		key := strings.Repeat("w.", 127) + "w"

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-var ttlFacts = []fact{
+var ttlCases = []specCase{
 	{name: "§5.7 x-message-ttl", run: func(c *client) {
 		q := c.queue(table{"x-message-ttl", 3000})
 		c.put(q, "m")
@@ -25,12 +25,12 @@ var ttlFacts = []fact{
 		c.publish("", q, "m", "expiration", "20000")
 		c.get(q, "body", "m", "expiration", "20000")
 	}},
-	{name: "§5.7 the smaller of queue and message counts: the message's", run: func(c *client) {
+	{name: "§5.7 the smaller TTL applies: the message's", run: func(c *client) {
 		q := c.queue(table{"x-message-ttl", 60000})
 		c.publish("", q, "m", "expiration", "100")
 		c.ready(q, 0)
 	}},
-	{name: "§5.7 the smaller of queue and message counts: the queue's", run: func(c *client) {
+	{name: "§5.7 the smaller TTL applies: the queue's", run: func(c *client) {
 		q := c.queue(table{"x-message-ttl", 100})
 		c.publish("", q, "m", "expiration", "60000")
 		c.ready(q, 0)
@@ -44,7 +44,7 @@ var ttlFacts = []fact{
 		c.send("basic.ack", "delivery-tag", 1)
 		c.call("channel.flow active")
 	}},
-	{name: "§5.7 requeue keeps the deadline: expired on return is gone at once", run: func(c *client) {
+	{name: "§5.7 requeue keeps the deadline: expired on return is gone immediately", run: func(c *client) {
 		q := c.queue(table{"x-message-ttl", 150})
 		c.consume(q)
 		c.put(q, "m")
@@ -64,7 +64,7 @@ var ttlFacts = []fact{
 		c.get(q, "body", "long")
 		c.empty(q)
 	}},
-	{name: "§5.7 without TTL behind one with: only the head goes", run: func(c *client) {
+	{name: "§5.7 a message without TTL behind one with a TTL: only the first expires", run: func(c *client) {
 		q := c.queue()
 		c.publish("", q, "short", "expiration", "50")
 		c.publish("", q, "none")
@@ -106,8 +106,8 @@ var ttlFacts = []fact{
 	}},
 }
 
-// lettered declares a queue that dead-letters to another queue d, and d.
-func (c *client) lettered(args ...any) (q, d string) {
+// deadLettering declares a queue q that dead-letters to a new queue d.
+func (c *client) deadLettering(args ...any) (q, d string) {
 	c.t.Helper()
 	d = c.queue()
 	return c.queue(append(table{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", d}, args...)), d
@@ -119,11 +119,12 @@ func (c *client) reject(queue string) {
 	c.send("basic.reject", "delivery-tag", c.take(queue))
 }
 
-// anyTime stands for the time of an x-death entry, once it has been found plausible.
+// anyTime replaces the time of an x-death entry after it has been checked.
 const anyTime = stamp(0)
 
-// death returns the entries of x-death with anyTime for their time.
-func (c *client) death(ev event) array {
+// xDeath returns the entries of x-death. It checks that each time is recent and replaces it with
+// anyTime.
+func (c *client) xDeath(ev event) array {
 	c.t.Helper()
 	headers, _ := ev.values["headers"].(table)
 	var deaths array
@@ -147,49 +148,50 @@ func (c *client) death(ev event) array {
 	return deaths
 }
 
-// deaths checks x-death.
-func (c *client) deaths(ev event, want ...any) {
+// checkXDeath compares the entries of x-death with want.
+func (c *client) checkXDeath(ev event, want ...any) {
 	c.t.Helper()
-	if got := c.death(ev); !equal(array(want), got) {
+	if got := c.xDeath(ev); !equal(array(want), got) {
 		c.fail("x-death:\n  got  %v\n  want %v", got, want)
 	}
 }
 
-// first is an x-death entry as made by the first death; again has the order of an entry that was touched later.
-func first(count int64, reason, queue, exchange string, keys ...any) table {
+// firstEntry returns an x-death entry in the field order of a first dead-lettering. sortedEntry has
+// the field order of an entry written by a later one.
+func firstEntry(count int64, reason, queue, exchange string, keys ...any) table {
 	return table{"count", count, "reason", reason, "queue", queue, "time", anyTime, "exchange", exchange,
 		"routing-keys", array(keys)}
 }
 
-func again(count int64, reason, queue, exchange string, keys ...any) table {
+func sortedEntry(count int64, reason, queue, exchange string, keys ...any) table {
 	return table{"count", count, "exchange", exchange, "queue", queue, "reason", reason, "routing-keys", array(keys),
 		"time", anyTime}
 }
 
-var deadLetterFacts = []fact{
+var deadLetterCases = []specCase{
 	{name: "§5.8 reason rejected, by reject and by nack", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.put(q, "1", "2")
 		c.reject(q)
 		c.send("basic.nack", "delivery-tag", c.take(q))
 		c.ready(d, 2)
-		c.deaths(c.get(d, "body", "1"), first(1, "rejected", q, "", q))
+		c.checkXDeath(c.get(d, "body", "1"), firstEntry(1, "rejected", q, "", q))
 		c.header(c.get(d, "body", "2"), "x-first-death-reason", "rejected")
 	}},
 	{name: "§5.8 reason expired", run: func(c *client) {
-		q, d := c.lettered("x-message-ttl", 50)
+		q, d := c.deadLettering("x-message-ttl", 50)
 		c.put(q, "m")
 		c.ready(d, 1)
-		c.deaths(c.get(d), first(1, "expired", q, "", q))
+		c.checkXDeath(c.get(d), firstEntry(1, "expired", q, "", q))
 	}},
 	{name: "§5.8 reason maxlen", run: func(c *client) {
-		q, d := c.lettered("x-max-length", 1)
+		q, d := c.deadLettering("x-max-length", 1)
 		c.put(q, "1", "2")
 		c.ready(d, 1)
-		c.deaths(c.get(d, "body", "1"), first(1, "maxlen", q, "", q))
+		c.checkXDeath(c.get(d, "body", "1"), firstEntry(1, "maxlen", q, "", q))
 	}},
 	{name: "§5.8 requeue does not dead-letter", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.put(q, "m")
 		c.send("basic.reject requeue", "delivery-tag", c.take(q))
 		c.ready(q, 1)
@@ -233,42 +235,42 @@ var deadLetterFacts = []fact{
 			c.ready(queue, 1)
 			ev := c.get(queue, "routing-key", "key")
 			c.header(ev, "CC", array{q, "cc"})
-			c.deaths(ev, first(1, "rejected", q, "amq.direct", "key", q, "cc"))
+			c.checkXDeath(ev, firstEntry(1, "rejected", q, "amq.direct", "key", q, "cc"))
 		}
 	}},
 	{name: "§5.8 with a dead-letter routing key CC is removed", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "headers", table{"CC", array{"cc"}, "a", 1})
 		c.reject(q)
 		c.ready(d, 1)
 		ev := c.get(d)
-		c.deaths(ev, first(1, "rejected", q, "", q, "cc"))
+		c.checkXDeath(ev, firstEntry(1, "rejected", q, "", q, "cc"))
 		c.noHeader(ev, "CC")
 		c.header(ev, "a", 1)
 	}},
 	{name: "§5.8 BCC keys are not in routing-keys", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "headers", table{"BCC", array{"bcc"}})
 		c.reject(q)
 		c.ready(d, 1)
-		c.deaths(c.get(d), first(1, "rejected", q, "", q))
+		c.checkXDeath(c.get(d), firstEntry(1, "rejected", q, "", q))
 	}},
 	{name: "§5.8 expiration is removed and kept as original-expiration", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "expiration", "60000")
 		c.reject(q)
 		c.ready(d, 1)
-		c.deaths(c.get(d, "expiration", absent{}), append(first(1, "rejected", q, "", q), "original-expiration", "60000"))
+		c.checkXDeath(c.get(d, "expiration", absent{}), append(firstEntry(1, "rejected", q, "", q), "original-expiration", "60000"))
 	}},
 	{name: "§5.8 an expired message does not expire again where it is dead-lettered", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "expiration", "30")
 		c.ready(d, 1)
 		c.silent(200 * time.Millisecond)
 		c.get(d, "expiration", absent{})
 	}},
 	{name: "§5.8 first death headers", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.put(q, "m")
 		c.reject(q)
 		c.ready(d, 1)
@@ -278,7 +280,7 @@ var deadLetterFacts = []fact{
 		c.header(ev, "x-first-death-reason", "rejected")
 	}},
 	{name: "§5.8 the whole header table is sorted by key", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "headers", table{"z", 1, "b", 2, "B", 3, "y", "v", "a", true})
 		c.reject(q)
 		c.ready(d, 1)
@@ -288,7 +290,7 @@ var deadLetterFacts = []fact{
 		}
 	}},
 	{name: "§5.8 other properties are kept", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "content-type", "t", "delivery-mode", 2, "priority", 4, "correlation-id", "c", "reply-to", "r",
 			"message-id", "i", "timestamp", 7, "type", "y", "user-id", "guest", "app-id", "a")
 		c.reject(q)
@@ -319,7 +321,7 @@ var deadLetterFacts = []fact{
 	}},
 }
 
-// keys are the header keys of a message in their order.
+// keys returns the header keys of a message, in order.
 func (c *client) keys(ev event) []string {
 	headers, _ := ev.values["headers"].(table)
 	var keys []string
@@ -336,8 +338,8 @@ func (c *client) noHeader(ev event, key string) {
 	}
 }
 
-var repeatedDeathFacts = []fact{
-	{name: "§5.8 a repeated death counts up its entry, whose fields are then sorted", run: func(c *client) {
+var repeatedDeathCases = []specCase{
+	{name: "§5.8 repeated dead-lettering increments its entry, whose fields are then sorted", run: func(c *client) {
 		x := c.exchange("fanout")
 		q := c.queue(table{"x-dead-letter-exchange", x})
 		c.bind(q, x, "")
@@ -347,10 +349,10 @@ var repeatedDeathFacts = []fact{
 			c.ready(q, 1)
 		}
 		ev := c.get(q)
-		c.deaths(ev, again(3, "rejected", q, "", q))
+		c.checkXDeath(ev, sortedEntry(3, "rejected", q, "", q))
 		c.header(ev, "x-first-death-exchange", "")
 	}},
-	{name: "§5.8 an entry a queue and reason, newest first", run: func(c *client) {
+	{name: "§5.8 one entry per queue and reason, newest first", run: func(c *client) {
 		last := c.queue()
 		r := c.queue(table{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", last})
 		q := c.queue(table{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", r})
@@ -360,29 +362,29 @@ var repeatedDeathFacts = []fact{
 		c.reject(r)
 		c.ready(last, 1)
 		ev := c.get(last)
-		c.deaths(ev, again(1, "rejected", r, "", r), first(1, "rejected", q, "", q))
+		c.checkXDeath(ev, sortedEntry(1, "rejected", r, "", r), firstEntry(1, "rejected", q, "", q))
 		c.header(ev, "x-first-death-queue", q)
 	}},
 	{name: "§5.8 an x-death of the publisher is continued and there are no first-death headers", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "headers", table{"x-death", array{table{"count", int64(7), "queue", q, "reason", "rejected",
 			"time", stamp(time.Now().Unix()), "exchange", "", "routing-keys", array{q}}}})
 		c.reject(q)
 		c.ready(d, 1)
 		ev := c.get(d)
-		c.deaths(ev, again(8, "rejected", q, "", q))
+		c.checkXDeath(ev, sortedEntry(8, "rejected", q, "", q))
 		c.noHeader(ev, "x-first-death-queue")
 	}},
 	{name: "§5.8 several entries of the publisher for one queue and reason become one that counts them", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		old := table{"reason", "expired", "time", stamp(time.Now().Unix()), "exchange", "", "routing-keys", array{"k"}, "queue", "elsewhere"}
 		c.publish("", q, "m", "headers", table{"x-death", array{old, old}})
 		c.reject(q)
 		c.ready(d, 1)
-		c.deaths(c.get(d), again(1, "rejected", q, "", q),
+		c.checkXDeath(c.get(d), sortedEntry(1, "rejected", q, "", q),
 			table{"count", int64(2), "reason", "expired", "time", anyTime, "exchange", "", "routing-keys", array{"k"}, "queue", "elsewhere"})
 	}},
-	{name: "§5.8 the newest death comes first, however many there were", differs: "RabbitMQ turns the entries behind the first round at each death", run: func(c *client) {
+	{name: "§5.8 the newest death comes first, however many there were", differs: "RabbitMQ reverses all entries but the first at each dead-lettering", run: func(c *client) {
 		last := c.queue()
 		to := last
 		queues := make([]string, 4)
@@ -397,25 +399,25 @@ var repeatedDeathFacts = []fact{
 		}
 		c.ready(last, 1)
 		var got []string
-		for _, entry := range c.death(c.get(last)) {
+		for _, entry := range c.xDeath(c.get(last)) {
 			got = append(got, entry.(table)[5].(string))
 		}
 		if !slices.Equal(got, queues) {
-			c.fail("x-death tells of %q, want %q", got, queues)
+			c.fail("x-death lists %q, want %q", got, queues)
 		}
 	}},
-	{name: "§5.8 an x-death that is no array is replaced, without first-death headers", run: func(c *client) {
-		q, d := c.lettered()
+	{name: "§5.8 an x-death that is not an array is replaced, without first-death headers", run: func(c *client) {
+		q, d := c.deadLettering()
 		c.publish("", q, "m", "headers", table{"x-death", "text"})
 		c.reject(q)
 		c.ready(d, 1)
 		ev := c.get(d)
-		if got := c.death(ev); len(got) != 1 {
+		if got := c.xDeath(ev); len(got) != 1 {
 			c.fail("%v", got)
 		}
 		c.noHeader(ev, "x-first-death-queue")
 	}},
-	{name: "§5.8 deaths before the last publish are no cycle", differs: "RabbitMQ 3.10 drops the message; 4.x delivers it", run: func(c *client) {
+	{name: "§5.8 deaths before the last publish are not a cycle", differs: "RabbitMQ 3.10 drops the message; 4.x delivers it", run: func(c *client) {
 		work := c.queue()
 		into := work
 		for range 2 {
@@ -461,17 +463,17 @@ var repeatedDeathFacts = []fact{
 		}
 		c.ready(work, 1)
 		ev := c.get(work)
-		c.deaths(ev, again(4, "expired", wait, "", wait), again(4, "rejected", work, "", work))
+		c.checkXDeath(ev, sortedEntry(4, "expired", wait, "", wait), sortedEntry(4, "rejected", work, "", work))
 	}},
 	{name: "§5.8 quorum: dead-lettering looks the same", run: func(c *client) {
 		d := c.queue()
 		q := c.quorum(table{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", d}, "m")
 		c.reject(q)
 		c.ready(d, 1)
-		c.deaths(c.get(d, "body", "m"), first(1, "rejected", q, "", q))
+		c.checkXDeath(c.get(d, "body", "m"), firstEntry(1, "rejected", q, "", q))
 	}},
-	{name: "§5.8 dead letters keep their order", run: func(c *client) {
-		q, d := c.lettered("x-message-ttl", 30)
+	{name: "§5.8 dead-lettered messages keep their order", run: func(c *client) {
+		q, d := c.deadLettering("x-message-ttl", 30)
 		for _, b := range []string{"1", "2", "3", "4", "5"} {
 			c.put(q, b)
 		}
@@ -480,4 +482,4 @@ var repeatedDeathFacts = []fact{
 	}},
 }
 
-var deathFacts = slices.Concat(ttlFacts, deadLetterFacts, repeatedDeathFacts)
+var deathCases = slices.Concat(ttlCases, deadLetterCases, repeatedDeathCases)

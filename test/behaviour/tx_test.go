@@ -1,7 +1,7 @@
 package behaviour_test
 
-// txFacts are about transactions (amqp-behaviour §6).
-var txFacts = []fact{
+// txCases cover transactions (amqp-behaviour §6).
+var txCases = []specCase{
 	{name: "§6 tx.select is repeatable", run: func(c *client) {
 		c.call("tx.select")
 		c.call("tx.select")
@@ -69,7 +69,7 @@ var txFacts = []fact{
 		c.call("channel.open")
 		c.get(q, "body", "1", "redelivered", true)
 	}},
-	{name: "§6 an acked tag leaves the outstanding set at once", run: func(c *client) {
+	{name: "§6 an acked tag leaves the outstanding set immediately", run: func(c *client) {
 		c.taken(1)
 		c.call("tx.select")
 		c.send("basic.ack", "delivery-tag", 1)
@@ -98,7 +98,7 @@ var txFacts = []fact{
 		c.get(q, "body", "1", "redelivered", true)
 	}},
 	{name: "§6 reject dead-letters at commit", run: func(c *client) {
-		q, d := c.lettered()
+		q, d := c.deadLettering()
 		c.put(q, "m")
 		c.call("tx.select")
 		c.call("tx.commit")
@@ -107,7 +107,7 @@ var txFacts = []fact{
 		c.call("tx.commit")
 		c.ready(d, 1)
 	}},
-	{name: "§6 what is sent behind tx.commit waits for it", differs: "RabbitMQ closes the connection, amqpd answers in order", run: func(c *client) {
+	{name: "§6 methods sent after tx.commit wait for it", differs: "RabbitMQ closes the connection, amqpd answers in order", run: func(c *client) {
 		q := c.queue("durable")
 		c.call("tx.select")
 		c.publish("", q, "m", "delivery-mode", 2)
@@ -145,14 +145,14 @@ var txFacts = []fact{
 		c.empty(q)
 	}},
 	{name: "§6 a get without ack is not transactional", run: func(c *client) {
-		q := c.window(1)
+		q := c.filled(1)
 		c.call("tx.select")
 		c.get(q, "body", "1")
 		c.call("tx.rollback")
 		c.empty(q)
 	}},
 	{name: "§6 consumers deliver inside a transaction", run: func(c *client) {
-		q := c.window(1)
+		q := c.filled(1)
 		c.call("tx.select")
 		c.consume(q)
 		c.delivers("1")

@@ -9,25 +9,25 @@ import (
 	"time"
 )
 
-// fact is one row of the reference, asserted.
-type fact struct {
-	name    string          // "§section what holds", unique
-	run     func(c *client) // its steps
-	differs string          // why amqpd is meant to differ from RabbitMQ here; such a fact is skipped on RabbitMQ
+// specCase checks one statement of docs/rabbitmq/amqp-behaviour.md.
+type specCase struct {
+	name    string          // "§section description"; unique
+	run     func(c *client) // the steps
+	differs string          // why amqpd differs from RabbitMQ; if set, the case is skipped on RabbitMQ
 }
 
-// chapters are all facts, one table a file.
-var chapters = [][]fact{
-	handshakeFacts, connectionFacts, frameFacts, channelFacts, exchangeFacts, bindingFacts,
-	topicFacts, headersFacts, exchangeTypeFacts, queueFacts, argumentFacts, lengthFacts,
-	publishFacts, confirmFacts, deliveryFacts, ackFacts, endingFacts, deathFacts, priorityFacts, txFacts,
-	permissionFacts, policyFacts, headerTableFacts, extensionFacts,
+// chapters holds all cases, one table per topic.
+var chapters = [][]specCase{
+	handshakeCases, connectionCases, frameCases, channelCases, exchangeCases, bindingCases,
+	topicCases, headersCases, exchangeTypeCases, queueCases, argumentCases, lengthCases,
+	publishCases, confirmCases, deliveryCases, ackCases, endingCases, deathCases, priorityCases, txCases,
+	permissionCases, policyCases, headerTableCases, extensionCases,
 }
 
-// leastFacts is how many facts there must be at least.
-const leastFacts = 400
+// minCases is the minimum number of cases, to catch a table that is not a longer listed.
+const minCases = 400
 
-// sections are the sections of the reference that a fact may name.
+// sections lists the sections of the reference that a case may name.
 var sections = map[string]string{
 	"0.1": "framing and constants", "0.2": "error text rule", "0.3": "method table",
 	"1.1": "protocol header", "1.2": "connection.start", "1.3": "authentication", "1.4": "tune", "1.5": "open",
@@ -43,13 +43,13 @@ var sections = map[string]string{
 	"11": "tables and strings", "12": "related extensions",
 }
 
-func TestFacts(t *testing.T) {
+func TestCases(t *testing.T) {
 	rabbit = isRabbitMQ(t)
 	run := fmt.Sprintf("b%x", time.Now().UnixMilli()&0xffffff)
-	t.Run("facts", func(t *testing.T) {
+	t.Run("cases", func(t *testing.T) {
 		n := 0
-		for _, facts := range chapters {
-			for _, f := range facts {
+		for _, cases := range chapters {
+			for _, f := range cases {
 				n++
 				prefix := fmt.Sprintf("%s-%d", run, n)
 				t.Run(f.name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestFacts(t *testing.T) {
 					if f.differs != "" && rabbit {
 						t.Skip("amqpd differs: " + f.differs)
 					}
-					f.run(&client{t: t, in: &world{prefix: prefix}})
+					f.run(&client{t: t, shared: &caseState{prefix: prefix}})
 				})
 			}
 		}
@@ -67,9 +67,10 @@ func TestFacts(t *testing.T) {
 	}
 }
 
-// isRabbitMQ asks the broker what it runs on: both name the same product.
+// isRabbitMQ reports whether the broker is RabbitMQ. It checks the platform, because amqpd reports the
+// same product name.
 func isRabbitMQ(t *testing.T) bool {
-	s := (&client{t: t, in: &world{}}).socket()
+	s := (&client{t: t, shared: &caseState{}}).socket()
 	s.write([]byte(protocolHeader))
 	properties, _ := s.expect("connection.start").values["server-properties"].(table)
 	for i := 0; i+1 < len(properties); i += 2 {
@@ -80,33 +81,34 @@ func isRabbitMQ(t *testing.T) bool {
 	return false
 }
 
-// TestFactNames holds that every fact names an existing section, that names are unique and that no table got lost.
-func TestFactNames(t *testing.T) {
+// TestCaseNames checks that every case names an existing section, that names are unique, and that no
+// table is missing.
+func TestCaseNames(t *testing.T) {
 	form := regexp.MustCompile(`^§([0-9.]+) \S`)
 	seen := map[string]bool{}
 	covered := map[string]bool{}
-	for _, facts := range chapters {
-		for _, f := range facts {
+	for _, cases := range chapters {
+		for _, f := range cases {
 			m := form.FindStringSubmatch(f.name)
 			if m == nil || sections[m[1]] == "" {
-				t.Errorf("fact %q names no section", f.name)
+				t.Errorf("case %q names no section", f.name)
 				continue
 			}
 			if seen[f.name] {
-				t.Errorf("fact %q occurs twice", f.name)
+				t.Errorf("case %q occurs twice", f.name)
 			}
 			if f.run == nil {
-				t.Errorf("fact %q has no steps", f.name)
+				t.Errorf("case %q has no steps", f.name)
 			}
 			seen[f.name], covered[m[1]] = true, true
 		}
 	}
 	for number, title := range sections {
 		if !covered[number] {
-			t.Errorf("no fact about §%s %s", number, title)
+			t.Errorf("no case for §%s %s", number, title)
 		}
 	}
-	if len(seen) < leastFacts {
-		t.Errorf("%d facts, want at least %d", len(seen), leastFacts)
+	if len(seen) < minCases {
+		t.Errorf("%d cases, want at least %d", len(seen), minCases)
 	}
 }
