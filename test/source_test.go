@@ -21,7 +21,7 @@ const root = ".."
 type source struct {
 	path      string // relative to root, with slashes
 	dir       string // directory of path; "." for the root
-	test      bool   // its name ends in _test.go
+	test      bool   // a test file
 	generated bool   // it has the "Code generated" line
 	lines     int
 	text      []byte

@@ -130,7 +130,7 @@ func (b *opHistory) define(c *client, number int) {
 
 // unreachable is the result of an operation on a queue whose node is down. The operation had no
 // effect.
-const unreachable = "away"
+const unreachable = "unreachable"
 
 // perform runs an operation and returns its result. After an error the channel is unusable.
 func (c *client) perform(w queueOp, returned <-chan amqp.Return) (outcome string, err error) {

@@ -42,11 +42,11 @@ type answer struct {
 
 // block is one command line or client action, with its expected result.
 type block struct {
-	comment []string // lines above it that begin with #
-	line    string   // as written in the file, including its $ or @
-	real    answer   // RabbitMQ's result
-	why     string   // why amqpd's result differs; "" if it does not
-	ours    answer   // amqpd's result, if why is set
+	comment  []string // lines above it that begin with #
+	line     string   // as written in the file, including its $ or @
+	rabbitMQ answer   // RabbitMQ's result
+	reason   string   // why amqpd's result differs; "" if it does not
+	amqpd    answer   // amqpd's result, if reason is set
 }
 
 // readBlocks parses a file in testdata.
@@ -70,10 +70,10 @@ func readBlocks(t *testing.T, path string) (blocks []*block) {
 			comment = append(comment, line)
 		case "$ ", "@ ":
 			b := &block{comment: comment, line: line}
-			blocks, comment, to = append(blocks, b), nil, &b.real
+			blocks, comment, to = append(blocks, b), nil, &b.rabbitMQ
 		case "~ ":
 			b := blocks[len(blocks)-1]
-			b.why, to = rest, &b.ours
+			b.reason, to = rest, &b.amqpd
 		case "  ":
 			to.out = append(to.out, rest)
 		case "! ":
@@ -106,22 +106,22 @@ func (a answer) String() string {
 
 // String formats a block for a file in testdata.
 func (b *block) String() string {
-	text := strings.Join(append(b.comment, b.line), "\n") + "\n" + b.real.String()
-	if b.why != "" {
-		text += "~ " + b.why + "\n" + b.ours.String()
+	text := strings.Join(append(b.comment, b.line), "\n") + "\n" + b.rabbitMQ.String()
+	if b.reason != "" {
+		text += "~ " + b.reason + "\n" + b.amqpd.String()
 	}
 	return text
 }
 
 // session is a shell that runs commands against a node, and an AMQP client of that node.
 type session struct {
-	t    *testing.T
-	dir  string // the shell's working directory
-	env  []string
-	own  *strings.Replacer // maps the node's addresses to RabbitMQ's; nil when recording
-	back *strings.Replacer
-	conn *amqp.Connection
-	ch   *amqp.Channel
+	t            *testing.T
+	dir          string // the shell's working directory
+	env          []string
+	toRecorded   *strings.Replacer // maps the node's addresses to RabbitMQ's; nil when recording
+	fromRecorded *strings.Replacer
+	conn         *amqp.Connection
+	ch           *amqp.Channel
 }
 
 // run runs a command line.
@@ -129,8 +129,8 @@ func (s *session) run(line string) answer {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*node.Patience)
 	defer cancel()
-	if s.back != nil {
-		line = s.back.Replace(line)
+	if s.fromRecorded != nil {
+		line = s.fromRecorded.Replace(line)
 	}
 	sh := exec.CommandContext(ctx, "sh", "-c", line)
 	var out, stderr bytes.Buffer
@@ -147,17 +147,17 @@ func (s *session) lines(text string) []string {
 	if text == "" {
 		return nil
 	}
-	if s.own != nil {
-		text = s.own.Replace(text)
+	if s.toRecorded != nil {
+		text = s.toRecorded.Replace(text)
 	}
-	for _, v := range vary {
+	for _, v := range variableParts {
 		text = v.found.ReplaceAllString(text, v.spelling)
 	}
 	return strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 }
 
-// vary lists the patterns that differ between runs, and their placeholders.
-var vary = []struct {
+// variableParts lists the patterns that differ between runs, and their placeholders.
+var variableParts = []struct {
 	found    *regexp.Regexp
 	spelling string
 }{
@@ -251,7 +251,7 @@ func recordFile(t *testing.T, path string, blocks []*block) {
 			s.connect(blocks, os.Getenv("AMQP_ADDR"))
 			s.act(b.line[2:])
 		} else {
-			b.real = s.run(b.line[2:])
+			b.rabbitMQ = s.run(b.line[2:])
 		}
 	}
 	writeBlocks(t, path, blocks)
@@ -282,23 +282,23 @@ func compare(t *testing.T, blocks []*block) {
 	}
 	s := &session{t: t, dir: t.TempDir(), env: append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"), "AMQPD_DATA_DIR="+data,
 		"HOME="+t.TempDir(), "RABBITMQ_ERLANG_COOKIE=")} // without a cookie, commands use only the local socket
-	s.own, s.back = places(n)
+	s.toRecorded, s.fromRecorded = addressReplacers(n)
 	for _, b := range blocks {
 		if b.line[0] == '@' {
 			s.connect(blocks, n.Addr)
 			s.act(b.line[2:])
 			continue
 		}
-		want, got := b.real, s.run(b.line[2:])
+		want, got := b.rabbitMQ, s.run(b.line[2:])
 		if _, err := exec.LookPath("python3"); err != nil && strings.Contains(b.line, "python3") {
 			t.Logf("not compared, because python3 is missing: %s", b.line) // make system compares it
 			continue
 		}
-		if b.why != "" {
+		if b.reason != "" {
 			if *update {
-				b.ours = got
+				b.amqpd = got
 			}
-			want = b.ours
+			want = b.amqpd
 		}
 		if want.code != got.code || !slices.Equal(unordered(want.out), unordered(got.out)) || !slices.Equal(want.stderr, got.stderr) {
 			t.Errorf("%s\nwanted:\n%sgot:\n%s", b.line, want, got)
@@ -306,9 +306,9 @@ func compare(t *testing.T, blocks []*block) {
 	}
 }
 
-// places returns replacers between the node's listeners, which use free loopback ports, and RabbitMQ's
+// addressReplacers returns replacers between the node's listeners, which use free loopback ports, and RabbitMQ's
 // default listeners.
-func places(n *node.Node) (own, back *strings.Replacer) {
+func addressReplacers(n *node.Node) (toRecorded, fromRecorded *strings.Replacer) {
 	to := []string{"interface: 127.0.0.1", "interface: [::]", "Interface: 127.0.0.1", "Interface: [::]", `"interface":"127.0.0.1"`, `"interface":"[::]"`}
 	from := []string{}
 	for port, address := range map[string]string{"5672": n.Addr, "15672": n.HTTP, "15692": n.Metrics} {

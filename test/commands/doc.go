@@ -12,7 +12,7 @@
 //	@ publish orders 3                a client action
 //
 // Values that differ between runs, such as ports and PIDs, are normalized before the comparison (see
-// vary).
+// variableParts).
 //
 // To record again, set RABBITMQ_COMMANDS to the directory of RabbitMQ's commands, which must find a
 // fresh node in their environment, and AMQP_ADDR to that node's address:

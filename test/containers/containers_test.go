@@ -40,12 +40,12 @@ type service struct {
 
 func TestContainers(t *testing.T) {
 	node.Apart(t, namespaces(), "curl", "jq")
-	folders, err := filepath.Glob("testdata/*/compose.yaml")
-	if err != nil || len(folders) < 10 {
-		t.Fatalf("%d setups: %v", len(folders), err)
+	files, err := filepath.Glob("testdata/*/compose.yaml")
+	if err != nil || len(files) < 10 {
+		t.Fatalf("%d setups: %v", len(files), err)
 	}
 	ours := install(t)
-	for _, file := range folders {
+	for _, file := range files {
 		setup := filepath.Dir(file)
 		outcome := filepath.Join(setup, "outcome.txt")
 		t.Run(filepath.Base(setup), func(t *testing.T) {
@@ -101,7 +101,7 @@ func namespaces(command ...string) []string {
 func run(t *testing.T, setup, programs string) string {
 	t.Helper()
 	s := broker(t, setup)
-	folder, err := filepath.Abs(setup)
+	dir, err := filepath.Abs(setup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,8 +111,8 @@ func run(t *testing.T, setup, programs string) string {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 12*node.Patience)
 	defer cancel()
-	c := exec.CommandContext(ctx, "unshare", namespaces("bash", script, folder, programs, or(s.Hostname, "container"), health(s))...)
-	c.Env = append(environment(t, &s.Environment), "PATH="+os.Getenv("PATH"), "MOUNTS="+mounts(folder, s.Volumes))
+	c := exec.CommandContext(ctx, "unshare", namespaces("bash", script, dir, programs, or(s.Hostname, "container"), health(s))...)
+	c.Env = append(environment(t, &s.Environment), "PATH="+os.Getenv("PATH"), "MOUNTS="+mounts(dir, s.Volumes))
 	var out, stderr bytes.Buffer
 	c.Stdout, c.Stderr = &out, &stderr
 	if err := c.Run(); err != nil {
@@ -169,11 +169,11 @@ func environment(t *testing.T, from *yaml.Node) (list []string) {
 
 // mounts returns one line for each bind mount of a setup, with its source and target. Named volumes
 // are left out, so they start empty.
-func mounts(folder string, volumes []string) string {
+func mounts(dir string, volumes []string) string {
 	var lines []string
 	for _, v := range volumes {
 		if parts := strings.Split(v, ":"); strings.HasPrefix(parts[0], ".") {
-			lines = append(lines, filepath.Join(folder, parts[0])+"\t"+parts[1])
+			lines = append(lines, filepath.Join(dir, parts[0])+"\t"+parts[1])
 		}
 	}
 	return strings.Join(lines, "\n")

@@ -37,13 +37,13 @@ func main() {
 }
 
 func run(args []string) error {
-	folder, err := os.MkdirTemp("", "pauses")
+	dir, err := os.MkdirTemp("", "pauses")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(folder)
-	overlay, binary := filepath.Join(folder, "overlay.json"), filepath.Join(folder, "amqpd")
-	if err := change(folder, overlay); err != nil {
+	defer os.RemoveAll(dir)
+	overlay, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "amqpd")
+	if err := instrument(dir, overlay); err != nil {
 		return err
 	}
 	seed := cmp.Or(os.Getenv(lull.SeedEnv), strconv.Itoa(int(rand.Uint32())))
@@ -63,9 +63,9 @@ func run(args []string) error {
 	return nil
 }
 
-// change writes the modified source files to a directory, and the overlay file that lists them for the
+// instrument writes the modified source files to a directory, and the overlay file that lists them for the
 // go command.
-func change(folder, overlay string) error {
+func instrument(dir, overlay string) error {
 	files, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, "./...").Output()
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func change(folder, overlay string) error {
 		if changed == nil {
 			continue
 		}
-		replace[path] = filepath.Join(folder, strconv.Itoa(i)+".go")
+		replace[path] = filepath.Join(dir, strconv.Itoa(i)+".go")
 		if err := os.WriteFile(replace[path], changed, 0o600); err != nil {
 			return err
 		}

@@ -26,22 +26,22 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &binary)) }
 // timeout is long enough for RabbitMQ on a busy machine; amqpd needs a second.
 const timeout = 10 * time.Minute
 
-// ask is one request to the management API and its expected response.
-type ask struct {
+// request is one request to the management API and its expected response.
+type request struct {
 	login, method, path string
 	status              int
-	holds               string // expected in the response body
+	wantBody            string // expected in the response body
 }
 
 // setup is one way to configure a node. In its files and variables, $DIR is the directory of the
 // files, and $AMQP and $HTTP are ports.
 type setup struct {
-	name      string
-	files     map[string]string
-	variables []string
-	asks      []ask
-	again     []ask  // sent after a restart on the same data
-	refused   string // if set, the node must fail to start with this message
+	name         string
+	files        map[string]string
+	variables    []string
+	requests     []request
+	afterRestart []request // sent after a restart on the same data
+	refused      string    // if set, the node must fail to start with this message
 }
 
 // ports is the beginning of every rabbitmq.conf in these tests.
@@ -53,7 +53,7 @@ const definitions = `{
  "queues": [{"name": "orders", "vhost": "shop", "durable": true, "auto_delete": false, "arguments": {}}]}`
 
 // loaded checks that the definitions were imported and that no guest user was created.
-var loaded = []ask{
+var loaded = []request{
 	{"boss:s3cret", "GET", "/api/queues/shop", 200, `"orders"`},
 	{"guest:guest", "GET", "/api/whoami", 401, ""},
 }
@@ -63,41 +63,41 @@ var setups = []setup{
 		name:      "a first user by variables",
 		files:     map[string]string{"rabbitmq.conf": ports},
 		variables: []string{"RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=s3cret", "RABBITMQ_DEFAULT_VHOST=shop"},
-		asks: []ask{
+		requests: []request{
 			{"app:s3cret", "GET", "/api/whoami", 200, `"administrator"`}, {"app:s3cret", "GET", "/api/vhosts", 200, `"shop"`},
 			{"guest:guest", "GET", "/api/whoami", 401, ""},
 		},
 	},
 	{
-		name:  "definitions in rabbitmq.conf",
-		files: map[string]string{"rabbitmq.conf": ports + "load_definitions = $DIR/definitions.json\n", "definitions.json": definitions},
-		asks:  loaded,
+		name:     "definitions in rabbitmq.conf",
+		files:    map[string]string{"rabbitmq.conf": ports + "load_definitions = $DIR/definitions.json\n", "definitions.json": definitions},
+		requests: loaded,
 	},
 	{
 		name:      "definitions beside a first user",
 		variables: []string{"RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=s3cret"},
 		files:     map[string]string{"rabbitmq.conf": ports + "load_definitions = $DIR/definitions.json\n", "definitions.json": definitions},
-		asks:      append([]ask{{"app:s3cret", "GET", "/api/whoami", 401, ""}}, loaded...),
+		requests:  append([]request{{"app:s3cret", "GET", "/api/whoami", 401, ""}}, loaded...),
 	},
 	{
-		name:  "definitions under the older key",
-		files: map[string]string{"rabbitmq.conf": ports + "management.load_definitions = $DIR/definitions.json\n", "definitions.json": definitions},
-		asks:  loaded,
+		name:     "definitions under the older key",
+		files:    map[string]string{"rabbitmq.conf": ports + "management.load_definitions = $DIR/definitions.json\n", "definitions.json": definitions},
+		requests: loaded,
 	},
 	{
 		name:      "definitions in the arguments of Erlang",
 		files:     map[string]string{"rabbitmq.conf": ports, "definitions.json": definitions},
 		variables: []string{`RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbitmq_management load_definitions "$DIR/definitions.json"`},
-		asks:      loaded,
+		requests:  loaded,
 	},
 	{
-		name:      "a folder of definitions, and conf.d",
+		name:      "a directory of definitions, and conf.d",
 		variables: []string{"RABBITMQ_CONFIG_FILES=$DIR/conf.d"},
 		files: map[string]string{
 			"rabbitmq.conf": ports + "heartbeat = 10\n", "conf.d/10.conf": "load_definitions = $DIR/d\n",
 			"d/10.json": `{"vhosts": [{"name": "shop"}]}`, "d/20.json": definitions,
 		},
-		asks: loaded,
+		requests: loaded,
 	},
 	{
 		name: "the older rabbitmq.config",
@@ -105,7 +105,7 @@ var setups = []setup{
 [{rabbit, [{tcp_listeners, [$AMQP]}, {loopback_users, []}, {default_user, <<"app">>}, {default_pass, <<"s3cret">>}, {hipe_compile, false},
            {log, [{console, [{enabled, true}]}]}]},
  {rabbitmq_management, [{listener, [{port, $HTTP}]}, {load_definitions, "$DIR/definitions.json"}]}].`, "definitions.json": definitions},
-		asks: loaded,
+		requests: loaded,
 	},
 	{
 		name:      "advanced.config over rabbitmq.conf",
@@ -114,13 +114,13 @@ var setups = []setup{
 			"rabbitmq.conf":   ports + "default_user = nobody\ndefault_pass = s3cret\n",
 			"advanced.config": `[{rabbit, [{default_user, <<"app">>}, {consumer_timeout, undefined}]}].`,
 		},
-		asks: []ask{{"app:s3cret", "GET", "/api/whoami", 200, `"app"`}},
+		requests: []request{{"app:s3cret", "GET", "/api/whoami", 200, `"app"`}},
 	},
 	{
 		name:      "a name and limits",
 		variables: []string{"RABBITMQ_NODENAME=hare@localhost"},
 		files:     map[string]string{"rabbitmq.conf": ports + "vm_memory_high_watermark.absolute = 512MB\ndisk_free_limit.absolute = 1M # mebibyte\ncluster_name = warren\n"},
-		asks: []ask{
+		requests: []request{
 			{"guest:guest", "GET", "/api/cluster-name", 200, `"warren"`},
 			{"guest:guest", "GET", "/api/overview", 200, `"node":"hare@localhost"`},
 			{"guest:guest", "GET", "/api/nodes", 200, `"mem_limit":512000000,`},
@@ -128,20 +128,20 @@ var setups = []setup{
 		},
 	},
 	{
-		name:  "keys of other plugins",
-		files: map[string]string{"rabbitmq.conf": ports + "mqtt.allow_anonymous = false\ncluster_partition_handling = pause_minority\nauth_backends.1 = internal\n"},
-		asks:  []ask{{"guest:guest", "GET", "/api/whoami", 200, `"guest"`}},
+		name:     "keys of other plugins",
+		files:    map[string]string{"rabbitmq.conf": ports + "mqtt.allow_anonymous = false\ncluster_partition_handling = pause_minority\nauth_backends.1 = internal\n"},
+		requests: []request{{"guest:guest", "GET", "/api/whoami", 200, `"guest"`}},
 	},
 	{
-		name:  "a log file, in the folder of logs",
-		files: map[string]string{"rabbitmq.conf": ports + "log.file = r.log\nlog.file.level = info\nlog.file.rotation.size = 10485760\n"},
-		asks:  []ask{{"guest:guest", "GET", "/api/whoami", 200, `"guest"`}},
+		name:     "a log file, in the log directory",
+		files:    map[string]string{"rabbitmq.conf": ports + "log.file = r.log\nlog.file.level = info\nlog.file.rotation.size = 10485760\n"},
+		requests: []request{{"guest:guest", "GET", "/api/whoami", 200, `"guest"`}},
 	},
 	{
-		name:  "a volume that outlives the node",
-		files: map[string]string{"rabbitmq.conf": ports},
-		asks:  []ask{{"guest:guest", "PUT", "/api/queues/%2F/kept", 201, ""}},
-		again: []ask{{"guest:guest", "GET", "/api/queues/%2F/kept", 200, `"durable":true`}},
+		name:         "a volume that outlives the node",
+		files:        map[string]string{"rabbitmq.conf": ports},
+		requests:     []request{{"guest:guest", "PUT", "/api/queues/%2F/kept", 201, ""}},
+		afterRestart: []request{{"guest:guest", "GET", "/api/queues/%2F/kept", 200, `"durable":true`}},
 	},
 	{
 		name:    "a mistyped key",
@@ -174,15 +174,15 @@ func TestSetups(t *testing.T) {
 			if pid, err := filepath.Glob(filepath.Join(r.dir, "data", "*.pid")); len(pid) != 1 && s.refused == "" {
 				t.Errorf("rabbitmqctl wait finds no process: %v, %v", pid, err)
 			}
-			for _, a := range s.asks {
-				r.ask(t, a)
+			for _, a := range s.requests {
+				r.check(t, a)
 			}
-			if len(s.again) > 0 {
+			if len(s.afterRestart) > 0 {
 				r.stop()
 				r.start(t, "")
 			}
-			for _, a := range s.again {
-				r.ask(t, a)
+			for _, a := range s.afterRestart {
+				r.check(t, a)
 			}
 		})
 	}
@@ -296,23 +296,23 @@ func (r *run) stop() {
 	r.cmd = nil
 }
 
-// ask repeats a request until the response is as expected, because RabbitMQ updates some statistics
+// check repeats a request until the response is as expected, because RabbitMQ updates some statistics
 // only after seconds.
-func (r *run) ask(t *testing.T, a ask) {
+func (r *run) check(t *testing.T, a request) {
 	t.Helper()
 	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		status, text := r.answer(t, a)
-		if status == a.status && strings.Contains(text, a.holds) {
+		if status == a.status && strings.Contains(text, a.wantBody) {
 			return
 		}
 		if status != a.status || time.Since(begin) > 20*time.Second {
-			t.Errorf("%s %s as %s: %d %s; want %d, %s", a.method, a.path, a.login, status, text, a.status, a.holds)
+			t.Errorf("%s %s as %s: %d %s; want %d, %s", a.method, a.path, a.login, status, text, a.status, a.wantBody)
 			return
 		}
 	}
 }
 
-func (r *run) answer(t *testing.T, a ask) (status int, text string) {
+func (r *run) answer(t *testing.T, a request) (status int, text string) {
 	t.Helper()
 	var sent io.Reader
 	if a.method == http.MethodPut {

@@ -79,7 +79,7 @@ func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for end := time.Now().Add(node.Patience); !condition(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not after %v: %s", node.Patience, what)
+			t.Fatalf("timed out after %v waiting for: %s", node.Patience, what)
 		}
 	}
 }
