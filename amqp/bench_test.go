@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// publishBuffer is a read buffer full of messages as a typical client sends
-// them: a persistent one has a delivery mode and a content type.
+// publishBuffer returns a read buffer full of publishes as a typical client sends them.
 func publishBuffer(messages, bodySize int, list PropertyList) []byte {
 	var buf []byte
 	for range messages {
@@ -17,8 +16,7 @@ func publishBuffer(messages, bodySize int, list PropertyList) []byte {
 	return buf
 }
 
-// BenchmarkParseMessages is the floor of the read loop: frames and arguments
-// only.
+// BenchmarkParseMessages measures the minimum work of the read loop: parsing frames and arguments.
 func BenchmarkParseMessages(b *testing.B) {
 	const messages = 1000
 	buf := publishBuffer(messages, 16, PropertyList{})
@@ -47,8 +45,7 @@ func BenchmarkParseMessages(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*messages), "ns/message")
 }
 
-// BenchmarkAssembleMessages is the same through an Assembler, with properties
-// validated.
+// BenchmarkAssembleMessages adds an Assembler and property validation to BenchmarkParseMessages.
 func BenchmarkAssembleMessages(b *testing.B) {
 	for _, bench := range []struct {
 		name string

@@ -1,10 +1,9 @@
 package amqp
 
-// Same reports whether RabbitMQ takes two values for equal when it matches
-// headers (amqp-behaviour §3.5): numbers by what they count, whatever their
-// type (byte 1, long 1, double 1.0 and timestamp 1 are the same), long strings
-// and binaries by their bytes. A bool is no number, and what nests must agree
-// in its types.
+// Same reports whether RabbitMQ considers two values equal when it matches headers (amqp-behaviour
+// §3.5). Numbers are compared by value, so byte 1, long 1, double 1.0 and timestamp 1 are equal. Long
+// strings and binaries are compared by their bytes. A bool is not a number, and nested values must
+// have the same types.
 func (v Value) Same(w Value) bool {
 	if fieldTypes[v.kind].width == sized || fieldTypes[w.kind].width == sized {
 		return sameSized(v.kind, w.kind) && v.str == w.str
@@ -17,8 +16,7 @@ func (v Value) Same(w Value) bool {
 	return v.kind == w.kind && v.num == w.num
 }
 
-// Same is [Value.Same] without making a Value. It allocates nothing. Nested
-// values must agree byte for byte.
+// Same is like [Value.Same] but does not allocate. Nested values must be identical byte for byte.
 func (v RawValue) Same(w Value) bool {
 	if fieldTypes[v.Kind].width == sized {
 		return sameSized(v.Kind, w.kind) && string(v.Data) == w.str
@@ -26,14 +24,14 @@ func (v RawValue) Same(w Value) bool {
 	return rawToValue(v, "").Same(w)
 }
 
-// Equivalent reports whether RabbitMQ takes two values of an argument for equal
-// when a queue or exchange is declared again (amqp-behaviour §4.2): like Same,
-// but a whole number never equals a floating point one.
+// Equivalent reports whether RabbitMQ considers two argument values equal when a queue or exchange is
+// redeclared (amqp-behaviour §4.2). It is like Same, except that an integer never equals a
+// floating-point number.
 func (v Value) Equivalent(w Value) bool {
 	return fieldTypes[v.kind].number == floating == (fieldTypes[w.kind].number == floating) && v.Same(w)
 }
 
-// sameSized reports whether values of these two types may be the same.
+// sameSized reports whether length-prefixed values of types a and b can be equal.
 func sameSized(a, b byte) bool {
 	if a == KindBinary {
 		a = KindLongStr
@@ -44,14 +42,14 @@ func sameSized(a, b byte) bool {
 	return a == b
 }
 
-// number is a number of any type, such that equal numbers are ==.
+// number represents a number of any wire type so that equal numbers compare equal with ==.
 type number struct {
 	negative  bool
-	magnitude uint64  // whole numbers
-	fraction  float64 // all others, and 0 for whole ones
+	magnitude uint64  // absolute value of an integer
+	fraction  float64 // value of a non-integer, otherwise 0
 }
 
-// number returns what the value counts, and whether it is a number at all.
+// number returns the numeric value of v and whether v is a number.
 func (v Value) number() (number, bool) {
 	switch t := fieldTypes[v.kind]; {
 	case v.kind == KindTimestamp || t.number == unsigned:

@@ -2,30 +2,28 @@ package amqp
 
 import "math"
 
-// Content is a method with its header and body, as an Assembler put it
-// together. Everything borrows: from the read buffer or from the Assembler,
-// until the next call of the Assembler or the reuse of the read buffer.
+// Content is a method with its header and body, as collected by an Assembler. Its slices point into
+// the read buffer or the Assembler, and are valid until the next call on the Assembler or the reuse of
+// the read buffer.
 type Content struct {
-	// Method says which method it came with, basic.publish in a broker.
+	// Method is the method that carried the content; in a broker, basic.publish.
 	Method MethodID
-	// Args is the method's arguments.
+	// Args holds the method's encoded arguments.
 	Args []byte
-	// Publish is Args, parsed; set when Method is basic.publish.
+	// Publish is the parsed form of Args if Method is basic.publish.
 	Publish Publish
-	// Header is the header. Its properties are not validated yet.
+	// Header is the content header. Its properties have not been validated.
 	Header Header
-	// HeaderPayload is the whole payload of the header frame, to be forwarded
-	// as it is.
+	// HeaderPayload is the complete payload of the header frame, for forwarding unchanged.
 	HeaderPayload []byte
-	// Body is the body, nil when TooLarge.
+	// Body is the message body, or nil if TooLarge is set.
 	Body []byte
-	// TooLarge: the body had Header.BodySize bytes, more than the limit, and
-	// was dropped.
+	// TooLarge means that the body exceeded Assembler.Max and was discarded. Header.BodySize gives its
+	// size.
 	TooLarge bool
 }
 
-// keepBuffer is the largest buffer that an Assembler holds on to between
-// contents, in bytes.
+// keepBuffer is the size in bytes of the largest buffer that an Assembler keeps between contents.
 const keepBuffer = 32 << 10
 
 // Assembler gathers the content that follows a method on one channel:
@@ -35,63 +33,59 @@ const keepBuffer = 32 << 10
 //	                               \                                  /
 //	                                `--- empty body -----------------'
 //
-// Octets stay where they are as long as they can: a content that lies whole in
-// the read buffer is not copied at all. A caller that is about to reuse the
-// buffer calls Keep on every Assembler that is Pending. Memory follows what has
-// arrived, never what a header announces (amqp-behaviour §1.7: a declared 1 TiB
-// is accepted and costs nothing).
+// It avoids copying: a content that is entirely in the read buffer, with a single body frame, is
+// never copied. Before reusing the buffer, the caller must call Keep on every Assembler that is
+// Pending. Memory use depends on the bytes received, never on the size that a header announces
+// (amqp-behaviour §1.7: an announced 1 TiB is accepted and costs nothing).
 //
-// After an error the connection is lost, and so is the Assembler; Reset makes
-// it usable again. The zero value is ready and takes bodies of any size. It is
-// not safe for concurrent use.
+// An error is fatal to the connection, and the Assembler is unusable until Reset. The zero value
+// is ready to use and accepts bodies of any size. An Assembler is not safe for concurrent use.
 type Assembler struct {
-	// Max is the largest body, in bytes, 0 for any. Larger ones are counted
-	// and dropped, so that the caller can answer 406 when the body has arrived,
-	// as RabbitMQ does (amqp-behaviour §5.1).
+	// Max is the maximum body size in bytes; 0 means no limit. A larger body is counted and discarded,
+	// so that the caller can answer 406 once it has arrived, as RabbitMQ does (amqp-behaviour §5.1).
 	Max uint64
-	// Memory lends the buffers of bodies that come in pieces; nil is the heap.
+	// Memory supplies buffers for bodies that span several frames. If it is nil, they are allocated on
+	// the heap.
 	Memory Memory
 
-	wants byte // frame type due next: FrameHeader, FrameBody, or 0 when idle
-	// received is how many bytes of body came, up to the announced size.
+	wants byte // next expected frame type: FrameHeader, FrameBody, or 0 when idle
+	// received counts the body bytes so far, up to the announced size.
 	received uint64
-	// overshot: more bytes came than announced, see Body.
+	// overshot means that more bytes arrived than were announced; see Body.
 	overshot bool
 	content  Content
-	// owned says that content.Args and HeaderPayload lie in frames.
+	// owned means that content.Args and HeaderPayload have been copied into frames.
 	owned  bool
 	frames []byte
 	body   []byte
 }
 
-// Memory lends buffers. A buffer may not be used after Put.
+// Memory is a buffer pool. A buffer must not be used after Put.
 type Memory interface {
-	// Get returns an empty buffer with room for n bytes, and for twice as many at
-	// most.
+	// Get returns an empty buffer with a capacity between n and 2n bytes.
 	Get(n int) []byte
-	// Spare is Get where that takes no new memory, and nil otherwise.
+	// Spare is like Get, but returns nil instead of allocating.
 	Spare(n int) []byte
-	// Put takes a buffer back, nil and those that are not from Get included.
+	// Put returns a buffer to the pool. It also accepts nil and buffers that did not come from Get.
 	Put(b []byte)
 }
 
-// heap lends new memory and leaves the rest to the garbage collector.
+// heap is a Memory that always allocates and relies on the garbage collector.
 type heap struct{}
 
 func (heap) Get(n int) []byte { return make([]byte, 0, n) }
 func (heap) Spare(int) []byte { return nil }
 func (heap) Put([]byte)       {}
 
-// Pending reports whether a header or body is due.
+// Pending reports whether a header or body frame is expected.
 func (a *Assembler) Pending() bool { return a.wants != 0 }
 
-// Size is how many bytes the assembler keeps of the content.
+// Size returns the capacity of the Assembler's own buffers, in bytes.
 func (a *Assembler) Size() int { return cap(a.frames) + cap(a.body) }
 
-// Method takes a method frame of the channel, any method. When the method
-// carries content, its args are borrowed, and a basic.publish is parsed. The
-// error is the 505 for a method where content is due, or the 501 for a
-// basic.publish that cannot be decoded.
+// Method must be called for every method frame on the channel. If the method carries content, the
+// Assembler borrows args, and parses them for a basic.publish. The error is a 505 if a content frame
+// was expected, or a 501 if a basic.publish cannot be decoded.
 func (a *Assembler) Method(id MethodID, args []byte) error {
 	if a.wants != 0 {
 		return a.unexpected()
@@ -109,8 +103,8 @@ func (a *Assembler) Method(id MethodID, args []byte) error {
 	return nil
 }
 
-// begin forgets the last content, field by field: this runs for every message,
-// and clearing the whole struct costs more than all the rest.
+// begin starts a new content. It resets fields one by one, because it runs for every message and
+// zeroing the whole struct would cost more than the rest of the work.
 func (a *Assembler) begin(id MethodID, args []byte) {
 	c := &a.content
 	if c.Method != id {
@@ -129,8 +123,8 @@ func (a *Assembler) begin(id MethodID, args []byte) {
 	}
 }
 
-// Release gives back the memory of a large body. The content that was done is
-// valid until then, or until the next one begins.
+// Release returns the buffer of a large body to the pool. A completed content is valid until Release
+// is called or the next content begins.
 func (a *Assembler) Release() {
 	if cap(a.body) > keepBuffer {
 		a.memory().Put(a.body)
@@ -146,9 +140,9 @@ func (a *Assembler) memory() Memory {
 	return a.Memory
 }
 
-// Header takes the payload of a header frame, which is borrowed. done says that
-// the content is complete, because its body is empty. The error is the 505 for
-// a header that is not due, has a weight or belongs to another class.
+// Header processes a header frame and borrows its payload. done means that the content is complete
+// because its body is empty. The error is a 505 if the header is unexpected, has a non-zero weight or
+// belongs to another class.
 func (a *Assembler) Header(payload []byte) (done bool, err error) {
 	if a.wants != FrameHeader {
 		return false, a.unexpected()
@@ -175,13 +169,12 @@ func (a *Assembler) Header(payload []byte) (done bool, err error) {
 	return false, nil
 }
 
-// Body takes the payload of a body frame, which is borrowed when it is the
-// whole body and copied otherwise. done says that the content is complete. The
-// error is the 505 for a body that is not due.
+// Body processes a body frame. It borrows the payload if that is the whole body, and otherwise copies
+// it. done means that the content is complete. The error is a 505 if no body frame was expected.
 //
-// A body frame that exceeds the announced size is no error in RabbitMQ 3.10: it
-// and all further body frames are swallowed, until any other frame of the
-// channel is answered with the 505 (amqp-behaviour §1.7).
+// RabbitMQ 3.10 does not report a body frame that exceeds the announced size. It discards that frame
+// and all further body frames, and answers the next other frame on the channel with a 505
+// (amqp-behaviour §1.7). Body does the same.
 func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	if a.wants != FrameBody {
 		return false, a.unexpected()
@@ -209,9 +202,9 @@ func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	return done, nil
 }
 
-// grow makes room for n more bytes: in a buffer for all that is announced where
-// one is spare, else in one that at least doubles, so that each byte is copied
-// about twice. New memory is four times what has arrived at most.
+// grow makes room for n more bytes. It uses a pooled buffer of the full announced size if one is free.
+// Otherwise it at least doubles the buffer, so that each byte is copied about twice. It allocates at
+// most four times the size received so far.
 func (a *Assembler) grow(n int) {
 	need := len(a.body) + n
 	if need <= cap(a.body) {
@@ -228,12 +221,11 @@ func (a *Assembler) grow(n int) {
 	a.body = b
 }
 
-// Content returns the content that Header or Body called done, or what there
-// is of it until then.
+// Content returns the current content, which is complete once Header or Body has reported done.
 func (a *Assembler) Content() *Content { return &a.content }
 
-// Keep copies what is still borrowed, so that the read buffer may be reused
-// while a content is Pending. It does nothing when none is.
+// Keep copies the borrowed parts of a pending content, so that the read buffer can be reused. It does
+// nothing if no content is pending.
 func (a *Assembler) Keep() {
 	if a.wants != 0 && !a.owned {
 		a.frames = a.frames[:0]
@@ -242,7 +234,7 @@ func (a *Assembler) Keep() {
 	}
 }
 
-// own moves what the content borrows into frames.
+// own copies the borrowed parts of the content into frames.
 //
 //	frames: | args | header payload |
 func (a *Assembler) own() {
@@ -254,7 +246,7 @@ func (a *Assembler) own() {
 	a.frames = append(a.frames[:args], c.HeaderPayload...)
 	c.Args = a.frames[:args:args]
 	if c.Method == MethodBasicPublish {
-		c.Publish.parse(c.Args) // it was parsed before, from the same bytes
+		c.Publish.parse(c.Args) // cannot fail: the same bytes were parsed before
 	}
 	if header > 0 {
 		c.HeaderPayload = a.frames[args : args+header]
@@ -262,13 +254,13 @@ func (a *Assembler) own() {
 	}
 }
 
-// Reset forgets whatever was under way and every borrowed byte.
+// Reset discards any partial content and all references to borrowed memory.
 func (a *Assembler) Reset() {
 	a.Release()
 	*a = Assembler{Max: a.Max, Memory: a.Memory, frames: emptied(a.frames), body: a.body}
 }
 
-// emptied returns buf for reuse, unless it is too large to hold on to.
+// emptied truncates buf for reuse, or returns nil if it is too large to keep.
 func emptied(buf []byte) []byte {
 	if cap(buf) > keepBuffer {
 		return nil
@@ -276,7 +268,7 @@ func emptied(buf []byte) []byte {
 	return buf[:0]
 }
 
-// unexpected is the 505 for a frame that is not the one due.
+// unexpected returns the 505 for a frame of the wrong type.
 func (a *Assembler) unexpected() *Error {
 	id := a.content.Method
 	switch a.wants {

@@ -9,14 +9,14 @@ import (
 
 var testPublish = argsOf(&BasicPublish{Exchange: "x", RoutingKey: "k", Mandatory: true})
 
-// headerPayload is a header without properties.
+// headerPayload returns a content header without properties.
 func headerPayload(class, weight uint16, size uint64) []byte {
 	p := appendHeaderStart(nil, size, 0)
 	p[0], p[1], p[2], p[3] = byte(class>>8), byte(class), byte(weight>>8), byte(weight)
 	return p
 }
 
-// step is one frame given to an Assembler: exactly one field is set.
+// step is one frame for an Assembler. Exactly one field is set.
 type step struct {
 	method MethodID
 	header []byte
@@ -132,8 +132,8 @@ func TestAssemblerRefusesMalformedPublish(t *testing.T) {
 	}
 }
 
-// TestAssemblerBorrowsAndKeeps: nothing is copied while the read buffer stays,
-// and nothing is lost when it goes.
+// TestAssemblerBorrowsAndKeeps checks that nothing is copied while the read buffer is valid, and that
+// the content survives its reuse after Keep.
 func TestAssemblerBorrowsAndKeeps(t *testing.T) {
 	args, header, body := bytes.Clone(testPublish), headerPayload(60, 0, 4), []byte("body")
 	var a Assembler
@@ -210,7 +210,7 @@ func TestAssemblerLimit(t *testing.T) {
 	}
 }
 
-// TestAssemblerMemoryFollowsArrival: what a header announces costs nothing.
+// TestAssemblerMemoryFollowsArrival checks that the announced body size alone allocates nothing.
 func TestAssemblerMemoryFollowsArrival(t *testing.T) {
 	for _, size := range []uint64{1 << 40, math.MaxUint64} {
 		var a Assembler
@@ -223,7 +223,7 @@ func TestAssemblerMemoryFollowsArrival(t *testing.T) {
 				t.Fatal(done, err)
 			}
 			if cap(a.body) > 4*arrived {
-				t.Fatalf("%d octets arrived, buffer of %d", arrived, cap(a.body))
+				t.Fatalf("%d bytes arrived, buffer of %d", arrived, cap(a.body))
 			}
 		}
 	}

@@ -5,24 +5,22 @@ import (
 	"math/bits"
 )
 
-// Edit is what a broker changes about a message's properties: dead-lettering
-// rewrites headers and drops the expiration, direct reply-to rewrites reply-to.
-// All that it does not name keeps its bytes. The zero Edit changes nothing.
+// Edit describes changes to a message's properties. Dead-lettering rewrites the headers and removes
+// the expiration, and direct reply-to rewrites reply-to. All other properties keep their exact bytes.
+// The zero Edit changes nothing.
 type Edit struct {
-	// Headers replaces the headers when it is not nil; an empty table is sent
-	// as an empty table.
+	// Headers, if not nil, replaces the headers. An empty table is encoded, not omitted.
 	Headers *Table
-	// RemoveHeaders takes the headers away; it must not meet Headers.
+	// RemoveHeaders removes the headers. It must not be combined with Headers.
 	RemoveHeaders bool
-	// RemoveExpiration takes the expiration away.
+	// RemoveExpiration removes the expiration.
 	RemoveExpiration bool
-	// ReplyTo replaces reply-to, or adds it, when it is not nil.
+	// ReplyTo, if not nil, sets the reply-to property.
 	ReplyTo *string
 }
 
-// Append adds to dst the payload of a header frame that is payload, edited.
-// dst and payload must not overlap. On an error, which is ErrHeader,
-// ErrProperties or ErrLongString, it returns dst as it was.
+// Append appends an edited copy of a header frame's payload to dst. dst and payload must not overlap.
+// On error (ErrHeader, ErrProperties or ErrLongString) it returns dst unchanged.
 func (e Edit) Append(dst, payload []byte) ([]byte, error) {
 	h, err := ParseHeader(payload)
 	if err != nil {
@@ -59,7 +57,7 @@ func (e Edit) Append(dst, payload []byte) ([]byte, error) {
 	return out, nil
 }
 
-// flags returns what flags become by the edit.
+// flags returns the property flags after the edit.
 func (e Edit) flags(flags uint16) uint16 {
 	if e.RemoveHeaders {
 		flags &^= FlagHeaders
@@ -76,7 +74,7 @@ func (e Edit) flags(flags uint16) uint16 {
 	return flags
 }
 
-// check returns ErrLongString when something new does not fit.
+// check returns ErrLongString if the new reply-to or a new header name is too long.
 func (e Edit) check() error {
 	var list PropertyList
 	if e.Headers != nil {
@@ -88,7 +86,7 @@ func (e Edit) check() error {
 	return list.Check()
 }
 
-// appendProperty adds the new value of a property, or its old bytes.
+// appendProperty appends the property's new value, or its old bytes if it is unchanged.
 func (e Edit) appendProperty(dst []byte, flag uint16, old []byte) []byte {
 	switch {
 	case flag == FlagHeaders && e.Headers != nil:

@@ -13,8 +13,8 @@ import (
 // lineLength is where ~p breaks lines.
 const lineLength = 80
 
-// decimalBinary prints b as ~w does: <<0,20,0,10>>. It stops when the text
-// exceeds any reply text.
+// decimalBinary prints b as ~w does: <<0,20,0,10>>. It stops once the output is too long for a reply
+// text.
 func decimalBinary(b []byte) string {
 	out := []byte("<<")
 	for i, c := range b {
@@ -29,9 +29,9 @@ func decimalBinary(b []byte) string {
 	return string(append(out, ">>"...))
 }
 
-// PrintBinary prints b as ~p does when the cursor stands at the 1-based
-// column: as a quoted string when all of it is printable, else as numbers,
-// broken under the first number when they do not fit.
+// PrintBinary prints b as ~p does, starting at the given 1-based column. The result is a quoted string
+// if all of b is printable. Otherwise it is a list of numbers, with continuation lines aligned under
+// the first number.
 func PrintBinary(b []byte, column int) string {
 	if quoted, ok := QuoteTerm(string(b)); ok && len(b) > 0 {
 		return "<<" + quoted + ">>"
@@ -45,7 +45,7 @@ func PrintBinary(b []byte, column int) string {
 	return "<<" + breakNumbers(b, room, "\n"+strings.Repeat(" ", inner-1)) + ">>"
 }
 
-// breakNumbers writes the bytes of b with commas, room characters a line.
+// breakNumbers prints the bytes of b as comma-separated numbers, with room characters per line.
 func breakNumbers(b []byte, room int, newLine string) string {
 	var out strings.Builder
 	left := room
@@ -86,8 +86,8 @@ var escapes = map[byte]string{
 	'"': `\"`, '\\': `\\`,
 }
 
-// QuoteTerm writes s as ~p does a string, if it shows s as one: Latin-1 without most control
-// characters.
+// QuoteTerm quotes s as ~p quotes a string. printable is false if ~p would not show s as a string,
+// which requires Latin-1 without most control characters.
 func QuoteTerm(s string) (quoted string, printable bool) {
 	out := []byte{'"'}
 	for i := range len(s) {
@@ -122,7 +122,7 @@ func printFloat(f float64) string {
 	return sign + placePoint(digits, e+1, f)
 }
 
-// placePoint writes digits with the decimal point after place of them.
+// placePoint formats digits with the decimal point after the first place digits.
 func placePoint(digits string, place int, f float64) string {
 	if place == 0 {
 		return "0." + digits

@@ -46,18 +46,18 @@ func TestReplyTextFitsAndIsUTF8(t *testing.T) {
 	const prefix = "NOT_FOUND - "
 	fits := NotFound(0, "%s", strings.Repeat("x", 255-len(prefix))).ReplyText()
 	if len(fits) != 255 || strings.HasSuffix(fits, "...") {
-		t.Errorf("255 octets became %q", fits)
+		t.Errorf("255 bytes became %q", fits)
 	}
 	cut := NotFound(0, "%s", strings.Repeat("é", 200)).ReplyText()
 	if want := prefix + strings.Repeat("é", 120) + "..."; len(cut) != 255 || cut != want {
-		t.Errorf("cut to %d octets: %q", len(cut), cut)
+		t.Errorf("cut to %d bytes: %q", len(cut), cut)
 	}
 	odd := NotFound(0, "x%s", strings.Repeat("é", 200)).ReplyText()
 	if want := prefix + "x" + strings.Repeat("é", 119) + "..."; odd != want {
 		t.Errorf("cut inside a character: %q", odd)
 	}
 	if got := NotFound(0, "%s", strings.Repeat("a\xff\xfe", 100)).ReplyText(); !utf8.ValidString(got) || len(got) > 255 || !strings.HasSuffix(got, "...") {
-		t.Errorf("of octets that are no text: %q", got)
+		t.Errorf("with invalid UTF-8: %q", got)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // A read buffer is parsed in place, frame by frame.
 func ExampleParseFrame() {
 	buffer := amqp.QueueDeclare{Queue: "orders", Durable: true}.Append(nil, 1)
-	buffer = append(buffer, 1, 0, 1) // the next frame has only begun
+	buffer = append(buffer, 1, 0, 1) // the next frame is incomplete
 
 	for {
 		frame, n, err := amqp.ParseFrame(buffer, amqp.FrameMinSize)

@@ -23,19 +23,18 @@ const (
 	KindVoid          byte = 'V'
 )
 
-// fieldType is what there is to know about a type byte.
+// fieldType describes a field type.
 type fieldType struct {
 	name string // as in error texts; "" marks an unknown type
-	// width is the size of the value, or sized when a four byte length stands
-	// before it.
+	// width is the size of the value in bytes, or sized if it has a four-byte length prefix.
 	width  int8
 	number numberClass
 }
 
-// sized marks values that bring their own length.
+// sized is the width of length-prefixed types.
 const sized = -1
 
-// numberClass says how the bytes of a fixed width value are read.
+// numberClass says how the bytes of a fixed-width value are interpreted.
 type numberClass uint8
 
 const (
@@ -67,13 +66,12 @@ var fieldTypes = [256]fieldType{
 	KindVoid:          {"void", 0, notNumber},
 }
 
-// TypeName returns the name that RabbitMQ's texts use for a type byte
-// (amqp-behaviour §4.2): "longstr", "signedint", "long" and so on, or "" for an
-// unknown one.
+// TypeName returns the name of a field type in RabbitMQ's error texts (amqp-behaviour §4.2), such as
+// "longstr" or "signedint". It returns "" for an unknown type.
 func TypeName(kind byte) string { return fieldTypes[kind].name }
 
-// readNumber reads the bytes of a fixed width value, sign-extended for signed
-// types, so that the low bytes are always those on the wire.
+// readNumber decodes a fixed-width value. Signed types are sign-extended, so the low bytes of the
+// result are always the wire bytes.
 func readNumber(kind byte, b []byte) uint64 {
 	var n uint64
 	for _, c := range b {
@@ -86,8 +84,8 @@ func readNumber(kind byte, b []byte) uint64 {
 	return n
 }
 
-// finite reports whether the bytes of a float or double are neither NaN nor
-// infinite: an exponent of all ones is one of the two.
+// finite reports whether an encoded float or double is neither NaN nor infinite. Both have an exponent
+// of all ones.
 func finite(kind byte, b []byte) bool {
 	if kind == KindFloat {
 		return b[0]&0x7F != 0x7F || b[1]&0x80 == 0

@@ -6,14 +6,13 @@ import (
 	"strings"
 )
 
-// MaxDepth is how deep tables and arrays may nest where they are printed or
-// turned into JSON and back, and so in all that is defined. The wire knows no limit.
+// MaxDepth is the maximum nesting of tables and arrays in formatted text and JSON, and therefore in
+// definitions. The wire format has no limit.
 const MaxDepth = 200
 
-// Format prints a value as RabbitMQ does in its texts: strings as they are,
-// numbers in decimal, a void as undefined, nested values as Erlang terms. Those
-// it breaks at column 80, which is not imitated; below MaxDepth they become
-// "...".
+// Format prints a value as in RabbitMQ's error texts: strings verbatim, numbers in decimal, void as
+// undefined, and nested values as Erlang terms. Unlike RabbitMQ, it does not wrap terms at column 80.
+// Values nested deeper than MaxDepth become "...".
 func (v Value) Format() string {
 	if v.kind == KindLongStr || v.kind == KindBinary {
 		return v.str
@@ -21,10 +20,10 @@ func (v Value) Format() string {
 	return v.term(0)
 }
 
-// Term prints a value as an Erlang term on one line, in which a string is <<"a">>.
+// Term prints a value as a one-line Erlang term; the string a becomes <<"a">>.
 func (v Value) Term() string { return v.term(0) }
 
-// String is Format, for %v.
+// String returns the same text as Format.
 func (v Value) String() string { return v.Format() }
 
 // Describe returns the form in which inequivalent arguments are reported
@@ -33,7 +32,7 @@ func (v Value) Describe() string {
 	return fmt.Sprintf("the value '%s' of type '%s'", v.Format(), v.TypeName())
 }
 
-// term prints a value as an Erlang term at that depth.
+// term prints a value at the given nesting depth as an Erlang term.
 func (v Value) term(depth int) string {
 	if depth > MaxDepth {
 		return "..."
@@ -62,7 +61,7 @@ func (v Value) term(depth int) string {
 	return "undefined"
 }
 
-// binaryTerm prints a string on one line.
+// binaryTerm prints a string as a one-line Erlang binary.
 func binaryTerm(s string) string {
 	if quoted, ok := QuoteTerm(s); ok && s != "" {
 		return "<<" + quoted + ">>"

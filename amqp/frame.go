@@ -2,7 +2,7 @@ package amqp
 
 import "encoding/binary"
 
-// Frame types, marks and sizes (amqp-behaviour §0.1).
+// Frame types and sizes (amqp-behaviour §0.1).
 const (
 	FrameMethod    = 1
 	FrameHeader    = 2
@@ -11,7 +11,7 @@ const (
 
 	// FrameEnd is the last byte of every frame.
 	FrameEnd = 0xCE
-	// FrameOverhead is what a frame takes besides its payload.
+	// FrameOverhead is the size of a frame without its payload.
 	FrameOverhead = 8
 	// FrameMinSize is the smallest frame-max that may be negotiated, and the
 	// limit before tune-ok.
@@ -20,10 +20,10 @@ const (
 	frameHeaderSize   = 7
 	methodIDSize      = 4
 	contentHeaderSize = 12 // class, weight and body size
-	flagsSize         = 2  // the property flags after it
+	flagsSize         = 2  // the property flags that follow
 )
 
-// Frame is one frame as it stands in a read buffer.
+// Frame is a parsed frame that points into a read buffer.
 type Frame struct {
 	// Type is one of FrameMethod, FrameHeader, FrameBody, FrameHeartbeat.
 	Type byte
@@ -33,17 +33,15 @@ type Frame struct {
 	Payload []byte
 }
 
-// ParseFrame reads the frame at the front of b. n is its size on the wire; n
-// of 0 without an error means that more bytes are needed, see [FrameSize].
+// ParseFrame parses the frame at the start of b and returns its size on the wire as n. If n is 0 and
+// err is nil, more bytes are needed; see [FrameSize].
 //
-// maxPayload is the largest payload let through, 0 for any. RabbitMQ lets the
-// payload alone reach frame_max, so frame_max itself is what to pass
-// (amqp-behaviour §1.7).
+// maxPayload limits the payload size; 0 means no limit. Pass frame_max itself, because RabbitMQ allows
+// the payload alone to be that large (amqp-behaviour §1.7).
 //
-// The frame is complete: a method has its ids, a header its class, weight and
-// body size, a heartbeat is empty. Anything else is a *FrameError. Only
-// UnknownType leaves the stream in step, and only with it are f and n set, so
-// that a closing connection may skip such a frame.
+// A returned method frame has its IDs, a header frame has its class, weight and body size, and a
+// heartbeat is empty. Any other frame is a *FrameError. Parsing can continue only after UnknownType.
+// For that kind f and n are set, so that a closing connection can skip the frame.
 func ParseFrame(b []byte, maxPayload uint32) (f Frame, n int, err error) {
 	if len(b) < frameHeaderSize {
 		return Frame{}, 0, nil
@@ -66,7 +64,7 @@ func ParseFrame(b []byte, maxPayload uint32) (f Frame, n int, err error) {
 	return f, int(end) + 1, nil
 }
 
-// wellFormed reports whether a payload of that size can be of that type.
+// wellFormed reports whether size is a valid payload size for the frame type.
 func wellFormed(typ byte, size uint32) bool {
 	switch typ {
 	case FrameBody:
@@ -81,9 +79,8 @@ func wellFormed(typ byte, size uint32) bool {
 	return false
 }
 
-// FrameSize returns how many bytes the frame at the front of b takes on the
-// wire, or 0 while its header is incomplete. It promises nothing about the
-// frame; a reader sizes its buffer with it after ParseFrame asked for more.
+// FrameSize returns the wire size of the frame at the start of b, or 0 if its header is incomplete. It
+// validates nothing. Readers use it to size their buffer when ParseFrame needs more bytes.
 func FrameSize(b []byte) uint64 {
 	if len(b) < frameHeaderSize {
 		return 0
@@ -91,33 +88,31 @@ func FrameSize(b []byte) uint64 {
 	return uint64(binary.BigEndian.Uint32(b[3:])) + FrameOverhead
 }
 
-// FrameErrorKind tells the ways in which a frame can be wrong.
+// FrameErrorKind classifies a FrameError.
 type FrameErrorKind uint8
 
 // The kinds of FrameError.
 const (
-	// FrameTooLarge: the announced size exceeds the limit. Raised as soon as
-	// the seven bytes of the frame header are there.
+	// FrameTooLarge means that the announced size exceeds the limit. It is reported as soon as the
+	// seven-byte frame header has arrived.
 	FrameTooLarge FrameErrorKind = iota + 1
-	// BadEnd: the byte after the payload is not FrameEnd.
+	// BadEnd means that the byte after the payload is not FrameEnd.
 	BadEnd
-	// UnknownType: no such frame type, or a payload that the type cannot have.
+	// UnknownType means that the frame type is unknown, or the payload size is invalid for it.
 	UnknownType
 )
 
-// FrameError is a frame that cannot be read. Its Error is the text that
-// RabbitMQ puts into its 501, and Close is that answer.
+// FrameError describes a malformed frame. Error returns RabbitMQ's text for the 501, and Close returns
+// the 501 itself.
 type FrameError struct {
 	Kind FrameErrorKind
 	// Type is the frame's first byte.
 	Type byte
-	// Size is the announced size of the payload, Max the limit that it passed
-	// (FrameTooLarge).
+	// Size is the announced payload size. Max is the limit that it exceeded, for FrameTooLarge.
 	Size, Max uint32
-	// Payload is a copy of the first bytes of the payload, 16 at most: enough
-	// for the text.
+	// Payload is a copy of up to the first 16 bytes of the payload, which the error text quotes.
 	Payload []byte
-	// End is what stood where FrameEnd should be (BadEnd).
+	// End is the byte found in place of FrameEnd, for BadEnd.
 	End byte
 }
 
@@ -128,5 +123,5 @@ func newFrameError(kind FrameErrorKind, f Frame, end byte) *FrameError {
 	}
 }
 
-// Close returns the connection.close for the error: 501, ids 0/0.
+// Close returns the connection error to send: 501 with IDs 0/0.
 func (e *FrameError) Close() *Error { return FrameErr(0, "%s", e.Error()) }

@@ -12,14 +12,14 @@ func TestParseFrameAsksForMore(t *testing.T) {
 	for n := range frame {
 		f, used, err := ParseFrame(frame[:n], FrameMinSize)
 		if used != 0 || err != nil || f.Payload != nil {
-			t.Errorf("%d octets: %+v, %d, %v", n, f, used, err)
+			t.Errorf("%d bytes: %+v, %d, %v", n, f, used, err)
 		}
 		want := uint64(len(frame))
 		if n < frameHeaderSize {
 			want = 0
 		}
 		if size := FrameSize(frame[:n]); size != want {
-			t.Errorf("%d octets: size %d, want %d", n, size, want)
+			t.Errorf("%d bytes: size %d, want %d", n, size, want)
 		}
 	}
 	f, n, err := ParseFrame(append(frame, "next"...), FrameMinSize)
@@ -39,7 +39,7 @@ func TestParseFrameErrors(t *testing.T) {
 		{"heartbeat with payload", "\x08\x00\x00\x00\x00\x00\x01x\xce", 4096, 9, `type 8, all octets = <<"x">>: unknown_frame`},
 		{"method without ids", "\x01\x00\x01\x00\x00\x00\x03\x00\x14\x00\xce", 4096, 11, `type 1, all octets = <<0,20,0>>: unknown_frame`},
 		{"short header", "\x02\x00\x01\x00\x00\x00\x00\xce", 4096, 8, `type 2, all octets = <<>>: unknown_frame`},
-		{"too large with 7 octets", "\x03\x00\x01\x00\x03\x0d\x40", 131072, 0, `type 3, all octets = <<>>: {frame_too_large,200000,131064}`},
+		{"too large with 7 bytes", "\x03\x00\x01\x00\x03\x0d\x40", 131072, 0, `type 3, all octets = <<>>: {frame_too_large,200000,131064}`},
 		{"too large before the type", "\xff\x00\x01\x00\x00\x10\x01", 4096, 0, `type 255, all octets = <<>>: {frame_too_large,4097,4088}`},
 		{"end before the type", "\x09\x00\x01\x00\x00\x00\x01xy", 4096, 0, `type 9, all octets = <<"x">>: {invalid_frame_end_marker,121}`},
 		{"end", "\x01\x00\x01\x00\x00\x00\x0d\x00\x32\x00\x0a\x00\x00\x01q\x00\x00\x00\x00\x00\x00", 0, 0,
@@ -52,7 +52,7 @@ func TestParseFrameErrors(t *testing.T) {
 			continue
 		}
 		if n != tc.used || (f.Payload != nil) != (n > 0) {
-			t.Errorf("%s: frame %+v of %d octets, want %d", tc.name, f, n, tc.used)
+			t.Errorf("%s: frame %+v of %d bytes, want %d", tc.name, f, n, tc.used)
 		}
 		if e := fe.Close(); e.Code != CodeFrameError || !e.Hard || e.ID() != 0 || e.Text != tc.text {
 			t.Errorf("%s: answer %+v", tc.name, e)
@@ -60,8 +60,7 @@ func TestParseFrameErrors(t *testing.T) {
 	}
 }
 
-// TestFrameErrorOwnsItsPayload: the read buffer is reused before the error is
-// reported.
+// TestFrameErrorOwnsItsPayload reuses the read buffer before it formats the error.
 func TestFrameErrorOwnsItsPayload(t *testing.T) {
 	in := []byte("\x09\x00\x01\x00\x00\x00\x01x\xce")
 	_, _, err := ParseFrame(in, 0)
@@ -124,11 +123,11 @@ func TestAppendBodyFrames(t *testing.T) {
 			wire = wire[n:]
 		}
 		if !bytes.Equal(joined, body[:tc.size]) || len(sizes) != len(tc.frames) {
-			t.Errorf("%+v: frames of %v octets", tc, sizes)
+			t.Errorf("%+v: frames of %v bytes", tc, sizes)
 		}
 		for i, n := range tc.frames {
 			if sizes[i] != n {
-				t.Errorf("%+v: frames of %v octets", tc, sizes)
+				t.Errorf("%+v: frames of %v bytes", tc, sizes)
 			}
 		}
 	}

@@ -2,11 +2,11 @@ package amqp
 
 import "strconv"
 
-// snippetSize is how much of a payload RabbitMQ quotes.
+// snippetSize is the number of payload bytes that RabbitMQ quotes.
 const snippetSize = 16
 
-// frameText begins RabbitMQ's texts about a frame: its type and all of its
-// payload, or the first 16 bytes of it.
+// frameText returns the start of RabbitMQ's error texts about a frame: its type and up to 16 bytes of
+// its payload.
 func frameText(typ byte, payload []byte, size int) string {
 	which := "all"
 	if size > snippetSize {
@@ -19,10 +19,10 @@ func frameText(typ byte, payload []byte, size int) string {
 
 // Error returns RabbitMQ's text for the 501, without the name of the code:
 //
-//	type 9, all bytes = <<"x">>: unknown_frame
-//	type 3, all bytes = <<>>: {frame_too_large,200000,131064}
-//	type 1, first 16 bytes = <<0,20,...>>: {invalid_frame_end_marker,
-//	                                         0}
+//	type 9, all octets = <<"x">>: unknown_frame
+//	type 3, all octets = <<>>: {frame_too_large,200000,131064}
+//	type 1, first 16 octets = <<0,20,...>>: {invalid_frame_end_marker,
+//	                                          0}
 func (e *FrameError) Error() string {
 	switch e.Kind {
 	case FrameTooLarge:
@@ -35,9 +35,9 @@ func (e *FrameError) Error() string {
 	return frameText(e.Type, e.Payload, int(e.Size)) + ": unknown_frame"
 }
 
-// UnexpectedFrameType is the 505 for a frame that may not stand on its channel:
-// a heartbeat beside channel 0, a header or body on it, any frame of a channel
-// before open-ok (amqp-behaviour §1.6, §1.7).
+// UnexpectedFrameType returns the 505 for a frame that is not allowed on its channel: a heartbeat on a
+// channel other than 0, a header or body on channel 0, or any channel frame before open-ok
+// (amqp-behaviour §1.6, §1.7).
 func UnexpectedFrameType(f Frame) *Error {
 	return UnexpectedFrame(0, "%s", frameText(f.Type, f.Payload, len(f.Payload)))
 }

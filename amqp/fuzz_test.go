@@ -22,14 +22,14 @@ func FuzzParseFrame(f *testing.F) {
 		switch {
 		case errors.As(err, &fe):
 			if text := fe.Close().ReplyText(); len(text) > 255 {
-				t.Fatalf("reply text of %d octets", len(text))
+				t.Fatalf("reply text of %d bytes", len(text))
 			}
 			if (fe.Kind == UnknownType) != (n > 0) {
-				t.Fatalf("kind %d with %d octets", fe.Kind, n)
+				t.Fatalf("kind %d with %d bytes", fe.Kind, n)
 			}
 		case n == 0:
 			if need := FrameSize(in); need != 0 && uint64(len(in)) >= need {
-				t.Fatalf("asks for more than %d octets, the frame has %d", len(in), need)
+				t.Fatalf("asks for more than %d bytes, the frame has %d", len(in), need)
 			}
 		default:
 			again := append(AppendFrameHeader(nil, frame.Type, frame.Channel, uint32(len(frame.Payload))), frame.Payload...)
@@ -43,7 +43,7 @@ func FuzzParseFrame(f *testing.F) {
 	})
 }
 
-// FuzzMethods: what parses appends to something that parses the same.
+// FuzzMethods checks that a parsed method survives encoding and parsing again.
 func FuzzMethods(f *testing.F) {
 	for _, line := range golden(f, "methods.golden") {
 		b := unhex(f, line[1])
@@ -73,7 +73,7 @@ func FuzzMethods(f *testing.F) {
 		}
 		_, again := SplitMethod(frame.Payload)
 		if len(again) != len(args) {
-			t.Fatalf("%d octets became %d", len(args), len(again))
+			t.Fatalf("%d bytes became %d", len(args), len(again))
 		}
 		back := NewMethod(id)
 		if err := back.Parse(again); err != nil || !reflect.DeepEqual(m, back) {
@@ -85,7 +85,7 @@ func FuzzMethods(f *testing.F) {
 	})
 }
 
-// fuzzPublish: the parser of the hot path agrees with the generated one.
+// fuzzPublish checks that ParsePublish agrees with the generated parser.
 func fuzzPublish(t *testing.T, m *BasicPublish, args []byte) {
 	p, err := ParsePublish(args)
 	if err != nil || string(p.Exchange) != m.Exchange || string(p.RoutingKey) != m.RoutingKey || p.Mandatory != m.Mandatory || p.Immediate != m.Immediate {
@@ -112,13 +112,13 @@ func FuzzTable(f *testing.F) {
 			if !errors.Is(err, ErrTable) {
 				t.Fatal(err)
 			}
-			for range Fields(raw) { // must end and not panic
+			for range Fields(raw) { // must terminate without a panic
 			}
 			return
 		}
 		again := fieldsOf(table)
 		if len(again) != len(raw) {
-			t.Fatalf("%d octets became %d", len(raw), len(again))
+			t.Fatalf("%d bytes became %d", len(raw), len(again))
 		}
 		back, err := ParseTable(again)
 		if err != nil || !back.Equal(table) || !bytes.Equal(fieldsOf(back), again) {
@@ -129,7 +129,8 @@ func FuzzTable(f *testing.F) {
 	})
 }
 
-// fuzzFields: the raw view shows the same fields, and values equal themselves.
+// fuzzFields checks that the raw view has the same fields as the parsed table, and that each value
+// equals itself.
 func fuzzFields(t *testing.T, raw []byte, table Table) {
 	i := 0
 	for key, v := range Fields(raw) {
@@ -142,7 +143,7 @@ func fuzzFields(t *testing.T, raw []byte, table Table) {
 			t.Fatalf("%q is %v, want %v", key, v.Value(), f.Value)
 		}
 		if !f.Value.Same(f.Value) || !f.Value.Equivalent(f.Value) {
-			t.Fatalf("%v is not itself", f.Value)
+			t.Fatalf("%v does not equal itself", f.Value)
 		}
 		if first, ok := Lookup(raw, f.Key); !ok || !nested && first.Kind != KindLongAlias && mustGet(t, table, f.Key).Kind() != first.Kind {
 			t.Fatalf("%q is looked up as %v, %t", key, first, ok)
@@ -171,7 +172,7 @@ func fuzzJSON(t *testing.T, table Table) {
 		return
 	}
 	if !json.Valid(text) {
-		t.Fatalf("%s is no JSON", text)
+		t.Fatalf("%s is not valid JSON", text)
 	}
 	for _, f := range table {
 		_ = f.Value.Describe()
@@ -193,8 +194,7 @@ func FuzzTableFromJSON(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Keys that differ only in what is not UTF-8 become one, so compare
-		// from the second turn on.
+		// Keys that differ only in invalid UTF-8 are merged, so compare from the second round trip on.
 		once, err := TableFromJSON(again)
 		if err != nil {
 			t.Fatalf("%s: %v", again, err)
@@ -217,7 +217,7 @@ func FuzzProperties(f *testing.F) {
 		}
 		same, editErr := Edit{}.Append(nil, payload)
 		if editErr == nil && !bytes.Equal(same, payload) {
-			t.Fatalf("%x edited to nothing is %x", payload, same)
+			t.Fatalf("%x after an empty edit is %x", payload, same)
 		}
 		p, err := ParseProperties(h.Flags, h.Props)
 		if err != nil {
@@ -232,7 +232,7 @@ func FuzzProperties(f *testing.F) {
 		}
 		again := AppendHeaderPayload(nil, h.BodySize, &list)
 		if len(again) != len(payload) {
-			t.Fatalf("%d octets became %d", len(payload), len(again))
+			t.Fatalf("%d bytes became %d", len(payload), len(again))
 		}
 		reply := "r"
 		edited, err := Edit{RemoveHeaders: true, RemoveExpiration: true, ReplyTo: &reply}.Append(nil, payload)
@@ -250,18 +250,17 @@ func FuzzProperties(f *testing.F) {
 	})
 }
 
-// FuzzAssembler feeds frames cut from the input to two Assemblers, one of which
-// loses its read buffer after every frame, and compares them with each other
-// and with what the body must be.
+// FuzzAssembler feeds the same frames to two Assemblers, one of which loses its read buffer after
+// every frame. It compares their results with each other and with the expected body.
 func FuzzAssembler(f *testing.F) {
 	f.Add([]byte("phbb"), uint8(2), uint8(0), []byte("body"))
 	f.Add([]byte("phpphbmb"), uint8(4), uint8(3), []byte("bodybody"))
 	f.Add([]byte("phz"), uint8(0), uint8(0), []byte{})
-	f.Fuzz(func(t *testing.T, script []byte, cut, limit uint8, octets []byte) {
+	f.Fuzz(func(t *testing.T, script []byte, cut, limit uint8, data []byte) {
 		borrow, keep := Assembler{Max: uint64(limit)}, Assembler{Max: uint64(limit)}
 		var sent []byte
 		for _, step := range script {
-			frame := octets[:min(len(octets), int(cut))]
+			frame := data[:min(len(data), int(cut))]
 			feed := func(a *Assembler, frame []byte) (bool, error) {
 				switch step {
 				case 'p':
@@ -269,7 +268,7 @@ func FuzzAssembler(f *testing.F) {
 				case 'm':
 					return false, a.Method(MethodBasicAck, nil)
 				case 'h':
-					return a.Header(headerPayload(60, 0, uint64(len(octets))))
+					return a.Header(headerPayload(60, 0, uint64(len(data))))
 				}
 				return a.Body(frame)
 			}
@@ -298,7 +297,7 @@ func FuzzAssembler(f *testing.F) {
 			keep.Keep()
 			clear(lost)
 			if cap(keep.body) > 2*len(sent)+keepBuffer {
-				t.Fatalf("%d octets in a buffer of %d", len(sent), cap(keep.body))
+				t.Fatalf("%d bytes in a buffer of %d", len(sent), cap(keep.body))
 			}
 		}
 	})
@@ -310,7 +309,7 @@ func compareContents(t *testing.T, borrow, keep *Assembler, sent []byte) {
 		t.Fatalf("%+v borrowed, %+v kept", b, k)
 	}
 	if b.TooLarge != (borrow.Max != 0 && uint64(len(sent)) > borrow.Max) {
-		t.Fatalf("%d octets of at most %d: too large %t", len(sent), borrow.Max, b.TooLarge)
+		t.Fatalf("%d bytes of at most %d: too large %t", len(sent), borrow.Max, b.TooLarge)
 	}
 	if !b.TooLarge && !bytes.Equal(b.Body, sent) {
 		t.Fatalf("body %x, sent %x", b.Body, sent)

@@ -49,8 +49,8 @@ func sampleTable() Table {
 	}
 }
 
-// sampleMethod fills every field of a method with the values of the golden
-// file: strings hold the argument's name, every other argument's bit is set.
+// sampleMethod fills in a method with the golden file's values: each string is its argument's name,
+// and alternate bit arguments are set.
 func sampleMethod(id MethodID) Method {
 	m := NewMethod(id)
 	v := reflect.ValueOf(m).Elem()
@@ -138,7 +138,7 @@ func TestMethodsAgainstGolden(t *testing.T) {
 	}
 }
 
-// sampleProperties are the contents of headers.golden.
+// sampleProperties returns the properties that headers.golden encodes.
 func sampleProperties() map[string]PropertyList {
 	return map[string]PropertyList{
 		"none": {},

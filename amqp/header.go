@@ -5,12 +5,11 @@ import (
 	"errors"
 )
 
-// ErrProperties: the properties of a message cannot be decoded. RabbitMQ
-// answers 541 INTERNAL_ERROR, see [InternalError] (amqp-behaviour §5.1).
+// ErrProperties means that a message's properties cannot be decoded. RabbitMQ answers with 541; see
+// [InternalError] (amqp-behaviour §5.1).
 var ErrProperties = errors.New("amqp: malformed message properties")
 
-// ErrHeader: the payload of a header frame is shorter than class, weight and
-// body size.
+// ErrHeader means that a header frame is too short to hold the class, weight and body size.
 var ErrHeader = errors.New("amqp: malformed content header")
 
 // ClassBasic is the only class with content.
@@ -23,22 +22,21 @@ const ClassBasic uint16 = 60
 //	| class | weight | body size | flags | properties |
 //	+-------+--------+-----------+-------+------------+
 type Header struct {
-	// Class is 60 for every content there is.
+	// Class is 60 for all valid content.
 	Class uint16
 	// Weight must be 0.
 	Weight uint16
-	// BodySize is how many bytes of body the sender announces.
+	// BodySize is the announced size of the body in bytes.
 	BodySize uint64
-	// Flags says which properties follow, a Flag constant each.
+	// Flags has a Flag constant set for each property that is present.
 	Flags uint16
-	// Props is the properties, for ParseProperties. It borrows.
+	// Props holds the encoded properties, for ParseProperties. It points into the payload.
 	Props []byte
 }
 
-// ParseHeader reads the payload of a header frame. It returns ErrHeader when
-// there is no body size, and ErrProperties when only the flags are missing;
-// all else is then set, and Flags is FlagContinued, which ParseProperties
-// refuses as well.
+// ParseHeader parses the payload of a header frame. It returns ErrHeader if the body size is missing.
+// If only the flags are missing, it returns ErrProperties with the other fields set and Flags equal to
+// FlagContinued, which ParseProperties also rejects.
 func ParseHeader(payload []byte) (h Header, err error) {
 	if !h.parse(payload) {
 		return Header{}, ErrHeader
@@ -49,7 +47,7 @@ func ParseHeader(payload []byte) (h Header, err error) {
 	return h, nil
 }
 
-// parse sets all of h, or nothing and returns false.
+// parse fills in h. On failure it returns false and leaves h unchanged.
 func (h *Header) parse(payload []byte) bool {
 	if len(payload) < contentHeaderSize {
 		return false
@@ -66,7 +64,7 @@ func (h *Header) parse(payload []byte) bool {
 	return true
 }
 
-// appendHeaderStart adds the payload of a header frame up to the flags.
+// appendHeaderStart appends the payload of a header frame up to and including the flags.
 func appendHeaderStart(dst []byte, bodySize uint64, flags uint16) []byte {
 	dst = append(dst, byte(ClassBasic>>8), byte(ClassBasic), 0, 0)
 	dst = binary.BigEndian.AppendUint64(dst, bodySize)

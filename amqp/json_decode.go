@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// ErrNull is what the management API says to a null in a table.
+// ErrNull is the management API's error for a null in a table.
 var ErrNull = errors.New("null_not_allowed")
 
-// TableFromJSON reads a table as RabbitMQ's management API does: whole numbers
-// become long, others double, strings long string, then bool, array and table.
-// null is ErrNull, an empty array counts as an empty object. Fields keep the
-// order of the text; of a repeated key the last value counts.
+// TableFromJSON decodes a table as RabbitMQ's management API does. Integers become long, other numbers
+// double, and strings long string; bools, arrays and objects map to their AMQP counterparts. null
+// causes ErrNull, and an empty array is accepted in place of an empty object. Fields keep their order,
+// and the last value of a repeated key wins.
 //
-// Other errors: ErrLongString for a key, ErrDepth, whole numbers beyond 64 bits
-// and doubles beyond their range, and what is no JSON object.
+// It also fails on an overlong key (ErrLongString), too deep nesting (ErrDepth), numbers out of range,
+// and input that is not a JSON object.
 func TableFromJSON(data []byte) (Table, error) {
 	v, err := decodeJSON(data, false)
 	if err != nil {
@@ -28,9 +28,8 @@ func TableFromJSON(data []byte) (Table, error) {
 	return jsonTable(v)
 }
 
-// UnmarshalJSON is [TableFromJSON], but reads null as void, and a whole number that
-// is too large for a long as the timestamp that it was, so that what MarshalJSON
-// wrote can be read.
+// UnmarshalJSON is like [TableFromJSON], but accepts everything that MarshalJSON writes: null becomes
+// void, and an integer too large for a long becomes a timestamp.
 func (t *Table) UnmarshalJSON(data []byte) error {
 	v, err := decodeJSON(data, true)
 	if err != nil {
@@ -44,13 +43,13 @@ func (t *Table) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// UnmarshalJSON reads a value as in a table; null becomes void.
+// UnmarshalJSON decodes a single value by the rules of [Table.UnmarshalJSON].
 func (v *Value) UnmarshalJSON(data []byte) (err error) {
 	*v, err = decodeJSON(data, true)
 	return err
 }
 
-// jsonTable returns the table that v is, or that RabbitMQ takes it for.
+// jsonTable converts v to a table. Like RabbitMQ, it treats an empty array as an empty table.
 func jsonTable(v Value) (Table, error) {
 	if t, ok := v.Table(); ok {
 		return t, nil
@@ -58,13 +57,13 @@ func jsonTable(v Value) (Table, error) {
 	if v == ArrayOf() {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("amqp: a JSON %s is no table", v.TypeName())
+	return nil, fmt.Errorf("amqp: a JSON %s is not a table", v.TypeName())
 }
 
 // jsonDecoder builds values from the tokens of one JSON text.
 type jsonDecoder struct {
 	tokens *json.Decoder
-	own    bool // MarshalJSON wrote it: null is a void, a number beyond long a timestamp
+	own    bool // accept MarshalJSON's output: null as void, huge integers as timestamps
 	depth  int
 }
 
@@ -102,7 +101,7 @@ func (d *jsonDecoder) value() (Value, error) {
 	return Void(), nil
 }
 
-// nested reads what follows an opening bracket.
+// nested decodes an object or array after its opening bracket.
 func (d *jsonDecoder) nested(open json.Delim) (v Value, err error) {
 	if d.depth++; d.depth > MaxDepth {
 		return Value{}, ErrDepth

@@ -8,13 +8,12 @@ import (
 	"strings"
 )
 
-// ErrDepth: a value nests deeper than MaxDepth.
+// ErrDepth means that a value is nested deeper than MaxDepth.
 var ErrDepth = errors.New("amqp: value nests too deep")
 
-// MarshalJSON writes the table as RabbitMQ's management API does: an object,
-// {} when empty; of fields with the same key the last one. Strings that are
-// not UTF-8 are repaired, a timestamp is its number, a void is null. ErrDepth
-// for what could not be read back.
+// MarshalJSON encodes the table as an object, as RabbitMQ's management API does. The last field with a
+// given key wins. Invalid UTF-8 is replaced, a timestamp becomes a number, and void becomes null. It
+// returns ErrDepth for a table that is too deep to be decoded again.
 func (t Table) MarshalJSON() ([]byte, error) {
 	if t.Deep() {
 		return nil, ErrDepth
@@ -22,7 +21,7 @@ func (t Table) MarshalJSON() ([]byte, error) {
 	return t.AppendJSON(nil), nil
 }
 
-// MarshalJSON writes the value as in a table.
+// MarshalJSON encodes a single value by the rules of [Table.MarshalJSON].
 func (v Value) MarshalJSON() ([]byte, error) {
 	if v.deep(0) {
 		return nil, ErrDepth
@@ -30,7 +29,7 @@ func (v Value) MarshalJSON() ([]byte, error) {
 	return v.appendJSON(nil, 0), nil
 }
 
-// Deep tells whether the table nests deeper than MaxDepth, itself included.
+// Deep reports whether the table is nested deeper than MaxDepth, counting the table itself.
 func (t Table) Deep() bool { return t.deep(1) }
 
 func (t Table) deep(depth int) bool {
@@ -45,7 +44,7 @@ func (t Table) deep(depth int) bool {
 	return false
 }
 
-// deep is Deep of a value within depth levels.
+// deep reports whether v, which is already depth levels down, exceeds MaxDepth.
 func (v Value) deep(depth int) bool {
 	switch v.kind {
 	case KindTable:
@@ -65,8 +64,8 @@ func (v Value) deep(depth int) bool {
 	return false
 }
 
-// AppendJSON adds what MarshalJSON writes to dst. It never fails: what nests deeper
-// than MaxDepth is null.
+// AppendJSON is like MarshalJSON but appends to dst and never fails. Values nested deeper than
+// MaxDepth become null.
 func (t Table) AppendJSON(dst []byte) []byte { return t.appendJSON(dst, 1) }
 
 func (t Table) appendJSON(dst []byte, depth int) []byte {
@@ -93,7 +92,7 @@ func (t Table) appendJSON(dst []byte, depth int) []byte {
 	return append(dst, '}')
 }
 
-// appendJSON adds a value within depth levels.
+// appendJSON appends a value that is depth levels down.
 func (v Value) appendJSON(dst []byte, depth int) []byte {
 	if n, ok := v.Int(); ok {
 		return strconv.AppendInt(dst, n, 10)
@@ -135,8 +134,7 @@ func (v Value) appendJSONArray(dst []byte, depth int) []byte {
 	return append(dst, ']')
 }
 
-// appendJSONFloat writes f such that it reads back as a double: with a
-// fraction or an exponent.
+// appendJSONFloat appends f with a fraction or an exponent, so that it is decoded as a double.
 func appendJSONFloat(dst []byte, f float64) []byte {
 	text := strconv.FormatFloat(f, 'g', -1, 64)
 	if !strings.ContainsAny(text, ".e") {
@@ -145,7 +143,7 @@ func appendJSONFloat(dst []byte, f float64) []byte {
 	return append(dst, text...)
 }
 
-// decimalText writes unscaled / 10^scale without an exponent.
+// decimalText formats unscaled / 10^scale without an exponent.
 func decimalText(scale uint8, unscaled uint32) string {
 	digits := strconv.FormatUint(uint64(unscaled), 10)
 	if scale == 0 {
@@ -158,8 +156,7 @@ func decimalText(scale uint8, unscaled uint32) string {
 	return digits[:point] + "." + digits[point:]
 }
 
-// appendJSONString writes s as a JSON string. The encoder replaces what is not
-// UTF-8 by U+FFFD.
+// appendJSONString appends s as a JSON string. Invalid UTF-8 is replaced with U+FFFD.
 func appendJSONString(dst []byte, s string) []byte {
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)

@@ -26,7 +26,7 @@ func TestTableToJSON(t *testing.T) {
 			t.Errorf("%v: %s, %v, want %s", tc.t, have, err, tc.want)
 		}
 		if !json.Valid(have) {
-			t.Errorf("%s is no JSON", have)
+			t.Errorf("%s is not valid JSON", have)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestTableFromJSONErrors(t *testing.T) {
 	deep := strings.Repeat(`{"a":`, MaxDepth+1) + "1" + strings.Repeat("}", MaxDepth+1)
 	for _, tc := range []struct {
 		in   string
-		want error // nil: any
+		want error // nil accepts any error
 	}{
 		{`{"a":null}`, ErrNull}, {`{"a":[null]}`, ErrNull}, {`null`, ErrNull},
 		{deep, ErrDepth},
@@ -96,6 +96,6 @@ func TestJSONRoundTrip(t *testing.T) {
 		t.Errorf("null: %v, %v", out.Arguments, err)
 	}
 	if err := json.Unmarshal([]byte(`{"Arguments":"x"}`), &out); err == nil {
-		t.Error("a string is a table")
+		t.Error("a string is accepted as a table")
 	}
 }

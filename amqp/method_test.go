@@ -6,28 +6,27 @@ import (
 	"testing"
 )
 
-// argsOf returns the arguments of an appended method.
+// argsOf returns the encoded arguments of a method.
 func argsOf(m Method) []byte {
 	frame := m.Append(nil, 1)
 	return frame[frameHeaderSize+methodIDSize : len(frame)-1]
 }
 
-func TestMethodTruncatedAtEveryOctet(t *testing.T) {
+func TestMethodTruncatedAtEveryByte(t *testing.T) {
 	for id, name := range methodNames {
 		args := argsOf(sampleMethod(id))
 		for n := range args {
 			if err := NewMethod(id).Parse(args[:n:n]); err != ErrMalformed {
-				t.Errorf("%s: %d of %d octets: %v, want ErrMalformed", name, n, len(args), err)
+				t.Errorf("%s: %d of %d bytes: %v, want ErrMalformed", name, n, len(args), err)
 			}
 		}
 		if err := NewMethod(id).Parse(append(args, 0)); err != ErrMalformed {
-			t.Errorf("%s: trailing octet: %v, want ErrMalformed", name, err)
+			t.Errorf("%s: trailing byte: %v, want ErrMalformed", name, err)
 		}
 	}
 }
 
-// TestMethodStrings: RabbitMQ checks the strings of methods without content
-// only.
+// TestMethodStrings checks that, as in RabbitMQ, only methods without content require UTF-8 strings.
 func TestMethodStrings(t *testing.T) {
 	for id, name := range methodNames {
 		m := sampleMethod(id)
@@ -56,7 +55,7 @@ func TestMethodErrorsInOrder(t *testing.T) {
 	for _, tc := range []struct {
 		name, args string
 		want       error
-		text       string // "" when the connection is dropped without one
+		text       string // "" if the connection is dropped without a reply
 	}{
 		{"string", "\x00\x00" + short + "\x00\x00\x00\x00\x00", ErrUTF8, "501 FRAME_ERROR - Malformed UTF-8 in shortstr"},
 		{"string before table", "\x00\x00" + short + "\x00" + table, ErrUTF8, "501 FRAME_ERROR - Malformed UTF-8 in shortstr"},
@@ -79,7 +78,7 @@ func TestMethodErrorsInOrder(t *testing.T) {
 		}
 	}
 	if !errors.Is(ErrFieldType, ErrTable) {
-		t.Error("an unknown field type is no malformed table")
+		t.Error("ErrFieldType does not wrap ErrTable")
 	}
 }
 
@@ -93,7 +92,7 @@ func TestDecodeErrorNamesTheMethodOnlyForItsOwnFault(t *testing.T) {
 	}
 	long := make([]byte, 1<<20)
 	if text := DecodeError(MethodTxSelect, long, ErrMalformed).ReplyText(); len(text) != 255 {
-		t.Errorf("reply text of %d octets", len(text))
+		t.Errorf("reply text of %d bytes", len(text))
 	}
 }
 

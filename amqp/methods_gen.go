@@ -27,7 +27,7 @@ const (
 	CodeInternalError      uint16 = 541
 )
 
-// replyCodes says for each reply code how it is called and whom it closes.
+// replyCodes gives the name of each reply code, and whether it closes the connection.
 var replyCodes = []replyCode{
 	{CodeReplySuccess, "REPLY_SUCCESS", false},
 	{CodeContentTooLarge, "CONTENT_TOO_LARGE", false},
@@ -50,7 +50,7 @@ var replyCodes = []replyCode{
 	{CodeInternalError, "INTERNAL_ERROR", true},
 }
 
-// Method ids (amqp-behaviour §0.3).
+// Method IDs (amqp-behaviour §0.3).
 const (
 	MethodConnectionStart          MethodID = 10<<16 | 10
 	MethodConnectionStartOk        MethodID = 10<<16 | 11
@@ -123,7 +123,7 @@ const (
 	MethodTxRollbackOk             MethodID = 90<<16 | 31
 )
 
-// methodNames names every method.
+// methodNames maps each method to its protocol name.
 var methodNames = map[MethodID]string{
 	MethodConnectionStart:          "connection.start",
 	MethodConnectionStartOk:        "connection.start-ok",
@@ -196,8 +196,8 @@ var methodNames = map[MethodID]string{
 	MethodTxRollbackOk:             "tx.rollback-ok",
 }
 
-// NewMethod returns an empty struct of the method, to call Parse on, or nil when
-// there is no such method.
+// NewMethod returns a new zero struct for the method, ready for Parse, or nil if
+// the ID is unknown.
 func NewMethod(id MethodID) Method {
 	switch id {
 	case MethodConnectionStart:
@@ -420,8 +420,8 @@ func KnownMethod(id MethodID) bool {
 	return false
 }
 
-// ClientMay reports whether a client may send the method. One that only a server
-// may send is answered 503 "unimplemented method" (amqp-behaviour §1.6).
+// ClientMay reports whether a client may send the method. A server-only method
+// is answered with 503 "unimplemented method" (amqp-behaviour §1.6).
 func ClientMay(id MethodID) bool {
 	switch id {
 	case MethodConnectionStartOk,
@@ -1694,7 +1694,7 @@ func (m BasicCancelOk) Append(dst []byte, channel uint16) []byte {
 }
 
 // BasicPublish is basic.publish, sent by a client.
-// A content follows it.
+// It is followed by a content header and body.
 type BasicPublish struct {
 	Ticket     uint16 // short
 	Exchange   string // shortstr
@@ -1729,7 +1729,7 @@ func (m BasicPublish) Append(dst []byte, channel uint16) []byte {
 }
 
 // BasicReturn is basic.return, sent by a server.
-// A content follows it.
+// It is followed by a content header and body.
 type BasicReturn struct {
 	ReplyCode  uint16 // short
 	ReplyText  string // shortstr
@@ -1761,7 +1761,7 @@ func (m BasicReturn) Append(dst []byte, channel uint16) []byte {
 }
 
 // BasicDeliver is basic.deliver, sent by a server.
-// A content follows it.
+// It is followed by a content header and body.
 type BasicDeliver struct {
 	ConsumerTag string // shortstr
 	DeliveryTag uint64 // longlong
@@ -1826,7 +1826,7 @@ func (m BasicGet) Append(dst []byte, channel uint16) []byte {
 }
 
 // BasicGetOk is basic.get-ok, sent by a server.
-// A content follows it.
+// It is followed by a content header and body.
 type BasicGetOk struct {
 	DeliveryTag  uint64 // longlong
 	Redelivered  bool   // bit

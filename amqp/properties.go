@@ -5,8 +5,7 @@ import (
 	"math/bits"
 )
 
-// The flags of the properties, in the order in which they follow each other
-// (amqp-behaviour §5.1).
+// Property flags, in the order in which the properties are encoded (amqp-behaviour §5.1).
 const (
 	FlagContentType     uint16 = 1 << 15
 	FlagContentEncoding uint16 = 1 << 14
@@ -22,26 +21,25 @@ const (
 	FlagUserID          uint16 = 1 << 4
 	FlagAppID           uint16 = 1 << 3
 	FlagClusterID       uint16 = 1 << 2
-	// FlagUnused means nothing, is not refused and stays where it is.
+	// FlagUnused has no meaning. It is accepted and preserved.
 	FlagUnused uint16 = 1 << 1
-	// FlagContinued announces more flags, which no property needs.
+	// FlagContinued announces another flags word, which no property needs.
 	FlagContinued uint16 = 1 << 0
 
 	flagProperties = ^(FlagUnused | FlagContinued)
 )
 
-// Properties shows the properties of one message. All slices borrow from the
-// bytes that were parsed; nil for what is absent, but ask Has, for an empty
-// string may be present.
+// Properties is a view of one message's properties. All slices point into the parsed bytes. An absent
+// property is nil, but use Has to test for presence, since a property may be present and empty.
 type Properties struct {
-	// Flags says what is present.
+	// Flags says which properties are present.
 	Flags           uint16
-	DeliveryMode    byte // as sent: 1 transient, 2 persistent, others are refused by the broker
+	DeliveryMode    byte // as sent: 1 is transient, 2 persistent; the broker rejects other values
 	Priority        byte
 	ContentType     []byte
 	ContentEncoding []byte
-	// Headers is the inside of the headers table, without its length, for
-	// Lookup, Fields and ParseTable.
+	// Headers is the encoded headers table without its length prefix, for Lookup, Fields and
+	// ParseTable.
 	Headers       []byte
 	CorrelationID []byte
 	ReplyTo       []byte
@@ -54,27 +52,25 @@ type Properties struct {
 	ClusterID     []byte
 }
 
-// Has reports whether the property of that flag is present.
+// Has reports whether the property with that flag is present.
 func (p *Properties) Has(flag uint16) bool { return p.Flags&flag != 0 }
 
-// ParseProperties reads the properties that flags announce. The whole of raw is
-// validated in one scan, nested headers included, without recursion and without
-// allocation. It returns ErrProperties for whatever RabbitMQ cannot decode
-// (amqp-behaviour §5.1): a truncated property, bytes left over, FlagContinued,
-// an unknown field type or a NaN among the headers. Strings are not checked for
-// UTF-8 (amqp-behaviour §1.7).
+// ParseProperties parses the properties listed in flags. It validates all of raw, including nested
+// headers, in one pass without recursion or allocation. It returns ErrProperties for anything that
+// RabbitMQ cannot decode (amqp-behaviour §5.1): a truncated property, trailing bytes, FlagContinued,
+// or an unknown field type or NaN in the headers. Strings are not checked for UTF-8 (amqp-behaviour
+// §1.7).
 func ParseProperties(flags uint16, raw []byte) (Properties, error) {
 	var p Properties
 	err := p.Parse(flags, raw)
 	return p, err
 }
 
-// Parse is ParseProperties into an existing struct, which must be zero or come
-// from Parse, for callers that look at every message and would rather not copy
-// it. After an error the struct may only be parsed into again.
+// Parse is like ParseProperties but reuses p, which avoids a copy on hot paths. p must be zero or the
+// result of an earlier Parse. After an error, p is valid only for another Parse.
 func (p *Properties) Parse(flags uint16, raw []byte) error {
-	// The old flags of p say what is to be cleared: clearing the whole struct costs
-	// more than reading a message that has two properties.
+	// Clear only the properties that the previous message had. Zeroing the whole struct costs more
+	// than parsing a message with two properties.
 	for left := p.Flags &^ flags & flagProperties; left != 0; left &= left - 1 {
 		p.clear(left & -left)
 	}
@@ -100,8 +96,8 @@ func (p *Properties) Parse(flags uint16, raw []byte) error {
 	return nil
 }
 
-// propertySize returns how many bytes the property of that flag takes at the
-// front of raw, or -1 when raw ends before.
+// propertySize returns the encoded size of the flag's property at the start of raw, or -1 if it is
+// truncated.
 func propertySize(flag uint16, raw []byte) int {
 	var size uint64
 	switch flag {
@@ -126,26 +122,26 @@ func propertySize(flag uint16, raw []byte) int {
 	return int(size)
 }
 
-// set stores a property from its bytes on the wire.
-func (p *Properties) set(flag uint16, octets []byte) bool {
+// set stores an encoded property and reports whether it is valid.
+func (p *Properties) set(flag uint16, encoded []byte) bool {
 	switch flag {
 	case FlagDeliveryMode:
-		p.DeliveryMode = octets[0]
+		p.DeliveryMode = encoded[0]
 	case FlagPriority:
-		p.Priority = octets[0]
+		p.Priority = encoded[0]
 	case FlagTimestamp:
-		p.Timestamp = binary.BigEndian.Uint64(octets)
+		p.Timestamp = binary.BigEndian.Uint64(encoded)
 	case FlagHeaders:
-		p.Headers = octets[4:]
+		p.Headers = encoded[4:]
 		_, err := checkTable(p.Headers)
 		return err == nil
 	default:
-		*p.text(flag) = octets[1:]
+		*p.text(flag) = encoded[1:]
 	}
 	return true
 }
 
-// clear forgets a property.
+// clear zeroes a property.
 func (p *Properties) clear(flag uint16) {
 	switch flag {
 	case FlagDeliveryMode:
@@ -161,7 +157,7 @@ func (p *Properties) clear(flag uint16) {
 	}
 }
 
-// text returns the field of a short string property.
+// text returns a pointer to the field for a short string property.
 func (p *Properties) text(flag uint16) *[]byte {
 	switch flag {
 	case FlagContentType:
@@ -185,5 +181,5 @@ func (p *Properties) text(flag uint16) *[]byte {
 	case FlagClusterID:
 		return &p.ClusterID
 	}
-	panic("BUG: flag of no short string")
+	panic("BUG: flag is not a short string property")
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// headerOf appends a list and takes the payload apart.
+// headerOf encodes a property list and parses the resulting header.
 func headerOf(t testing.TB, list PropertyList) (payload []byte, h Header) {
 	t.Helper()
 	payload = AppendHeaderPayload(nil, 77, &list)
@@ -17,15 +17,15 @@ func headerOf(t testing.TB, list PropertyList) (payload []byte, h Header) {
 	return payload, h
 }
 
-func TestParsePropertiesTruncatedAtEveryOctet(t *testing.T) {
+func TestParsePropertiesTruncatedAtEveryByte(t *testing.T) {
 	_, h := headerOf(t, sampleProperties()["all"])
 	for n := range h.Props {
 		if _, err := ParseProperties(h.Flags, h.Props[:n:n]); err != ErrProperties {
-			t.Errorf("%d of %d octets: %v", n, len(h.Props), err)
+			t.Errorf("%d of %d bytes: %v", n, len(h.Props), err)
 		}
 	}
 	if _, err := ParseProperties(h.Flags, append(bytes.Clone(h.Props), 0)); err != ErrProperties {
-		t.Errorf("trailing octet: %v", err)
+		t.Errorf("trailing byte: %v", err)
 	}
 }
 
@@ -35,10 +35,10 @@ func TestParsePropertiesErrors(t *testing.T) {
 		flags uint16
 		raw   string
 	}{
-		{"octets without flags", 0, "x"},
+		{"bytes without flags", 0, "x"},
 		{"continued flags", FlagContinued, ""},
 		{"continued flags with more", FlagDeliveryMode | FlagContinued, "\x02\x00\x00"},
-		{"missing octet", FlagPriority, ""},
+		{"missing byte", FlagPriority, ""},
 		{"short timestamp", FlagTimestamp, "1234567"},
 		{"table length", FlagHeaders, "\x00\x00\x00"},
 		{"table beyond the end", FlagHeaders, "\x00\x00\x00\x01"},
@@ -52,7 +52,7 @@ func TestParsePropertiesErrors(t *testing.T) {
 	}
 }
 
-func TestParsePropertiesKeepsWhatIsOdd(t *testing.T) {
+func TestParsePropertiesKeepsUnusualValues(t *testing.T) {
 	p, err := ParseProperties(FlagContentType|FlagUnused, []byte("\x02\xff\xfe"))
 	if err != nil || string(p.ContentType) != "\xff\xfe" || !p.Has(FlagUnused) || p.Has(FlagHeaders) {
 		t.Errorf("%+v, %v", p, err)
@@ -69,14 +69,14 @@ func TestParseHeader(t *testing.T) {
 		h, err := ParseHeader(payload[:n])
 		switch {
 		case n < 12 && err != ErrHeader:
-			t.Errorf("%d octets: %v", n, err)
+			t.Errorf("%d bytes: %v", n, err)
 		case n == 12 || n == 13:
 			_, propsErr := ParseProperties(h.Flags, h.Props)
 			if err != ErrProperties || h.BodySize != 77 || propsErr != ErrProperties {
-				t.Errorf("%d octets: %+v, %v, %v", n, h, err, propsErr)
+				t.Errorf("%d bytes: %+v, %v, %v", n, h, err, propsErr)
 			}
 		case n == 14 && (err != nil || h.Flags != FlagDeliveryMode):
-			t.Errorf("%d octets: %+v, %v", n, h, err)
+			t.Errorf("%d bytes: %+v, %v", n, h, err)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestPropertyListCheck(t *testing.T) {
 		"property": {AppID: long}, "header": {Headers: Table{{long, Void()}}},
 	} {
 		if list.Check() == nil {
-			t.Errorf("%s of 256 octets passes", name)
+			t.Errorf("%s of 256 bytes passes", name)
 		}
 	}
 	ok := sampleProperties()["all"]
@@ -160,8 +160,8 @@ func TestEdit(t *testing.T) {
 	}
 }
 
-// TestEditKeepsOctets: an edit does not re-encode what it leaves alone.
-func TestEditKeepsOctets(t *testing.T) {
+// TestEditKeepsBytes checks that an edit does not re-encode unchanged properties.
+func TestEditKeepsBytes(t *testing.T) {
 	payload := append(appendHeaderStart(nil, 5, FlagHeaders|FlagExpiration|FlagUnused),
 		"\x00\x00\x00\x04\x01bt\x07"+"\x0210"...)
 	have, err := Edit{RemoveExpiration: true}.Append(nil, payload)
@@ -183,7 +183,7 @@ func TestEditErrors(t *testing.T) {
 		"no header":       {Edit{}, payload[:5]},
 		"no flags":        {Edit{}, payload[:12]},
 		"truncated":       {Edit{}, payload[:len(payload)-1]},
-		"trailing octet":  {Edit{}, append(bytes.Clone(payload), 0)},
+		"trailing byte":   {Edit{}, append(bytes.Clone(payload), 0)},
 		"continued flags": {Edit{}, appendHeaderStart(nil, 1, FlagContinued)},
 	} {
 		dst := []byte("kept")
@@ -193,7 +193,7 @@ func TestEditErrors(t *testing.T) {
 	}
 }
 
-// TestPropertiesReused: nothing of an earlier message shows through.
+// TestPropertiesReused checks that a reused Properties keeps nothing from the previous message.
 func TestPropertiesReused(t *testing.T) {
 	samples := sampleProperties()
 	var reused Properties
@@ -210,7 +210,7 @@ func TestPropertiesReused(t *testing.T) {
 				}
 			}
 			if reused.Parse(flagProperties, nil) == nil {
-				t.Fatal("properties of no octets")
+				t.Fatal("empty input yields properties")
 			}
 		}
 	}
@@ -220,6 +220,6 @@ func TestAppendHeaderFrame(t *testing.T) {
 	payload := make([]byte, 2*FrameMinSize)
 	f, n, err := ParseFrame(AppendHeaderFrame(nil, 9, payload), 0)
 	if err != nil || n != len(payload)+FrameOverhead || f.Type != FrameHeader || f.Channel != 9 || !bytes.Equal(f.Payload, payload) {
-		t.Errorf("%d octets on channel %d, type %d, %v", n, f.Channel, f.Type, err)
+		t.Errorf("%d bytes on channel %d, type %d, %v", n, f.Channel, f.Type, err)
 	}
 }

@@ -6,9 +6,8 @@ import (
 	"math/bits"
 )
 
-// PropertyList is a message's properties as owned Go values, to build a header
-// from. A field that is not zero is sent; Present adds those that are zero and
-// sent all the same.
+// PropertyList holds a message's properties as ordinary Go values, for building a header. Non-zero
+// fields are encoded, as are zero fields listed in Present.
 type PropertyList struct {
 	ContentType     string
 	ContentEncoding string
@@ -24,11 +23,11 @@ type PropertyList struct {
 	UserID          string
 	AppID           string
 	ClusterID       string
-	// Present is a set of flags to send whatever the field holds.
+	// Present holds the flags of the properties to encode even if they are zero.
 	Present uint16
 }
 
-// Flags returns the flags of the properties that are sent.
+// Flags returns the flags of the properties that will be encoded.
 func (p *PropertyList) Flags() uint16 {
 	flags := p.Present & flagProperties
 	for _, number := range []struct {
@@ -53,27 +52,27 @@ func (p *PropertyList) Flags() uint16 {
 	return flags
 }
 
-// flagTexts is the flags of all short string properties.
+// flagTexts is the mask of all short string properties.
 const flagTexts = flagProperties &^ (FlagHeaders | FlagDeliveryMode | FlagPriority | FlagTimestamp)
 
-// Check returns ErrLongString when a property or a header's name does not fit
-// into a short string. AppendHeaderPayload must not be called then.
+// Check returns ErrLongString if a property or a header name is too long for a short string. Such a
+// list must not be passed to AppendHeaderPayload.
 func (p *PropertyList) Check() error {
 	for left := flagTexts; left != 0; left &= left - 1 {
 		if n := len(*p.text(left & -left)); n > MaxShortString {
-			return fmt.Errorf("%w: a property has %d", ErrLongString, n)
+			return fmt.Errorf("%w: a property has %d bytes", ErrLongString, n)
 		}
 	}
 	for _, f := range p.Headers {
 		if len(f.Key) > MaxShortString {
-			return fmt.Errorf("%w: a header's name has %d", ErrLongString, len(f.Key))
+			return fmt.Errorf("%w: a header name has %d bytes", ErrLongString, len(f.Key))
 		}
 	}
 	return nil
 }
 
-// AppendHeaderPayload adds the payload of a content header frame to dst. It
-// allocates nothing else.
+// AppendHeaderPayload appends the payload of a content header frame to dst. It allocates only to grow
+// dst.
 func AppendHeaderPayload(dst []byte, bodySize uint64, p *PropertyList) []byte {
 	flags := p.Flags()
 	dst = appendHeaderStart(dst, bodySize, flags)
@@ -96,8 +95,8 @@ func AppendHeaderPayload(dst []byte, bodySize uint64, p *PropertyList) []byte {
 	return dst
 }
 
-// List returns an owned copy of the properties. The error is that of
-// ParseTable for headers that were never validated.
+// List returns a deep copy of the properties. It fails only if the headers were never validated and
+// ParseTable rejects them.
 func (p *Properties) List() (PropertyList, error) {
 	headers, err := ParseTable(p.Headers)
 	list := PropertyList{
@@ -111,7 +110,7 @@ func (p *Properties) List() (PropertyList, error) {
 	return list, err
 }
 
-// text returns the field of a short string property.
+// text returns a pointer to the field for a short string property.
 func (p *PropertyList) text(flag uint16) *string {
 	switch flag {
 	case FlagContentType:
@@ -135,5 +134,5 @@ func (p *PropertyList) text(flag uint16) *string {
 	case FlagClusterID:
 		return &p.ClusterID
 	}
-	panic("BUG: flag of no short string")
+	panic("BUG: flag is not a short string property")
 }

@@ -2,12 +2,12 @@ package amqp
 
 import "unicode/utf8"
 
-// Publish is the arguments of a basic.publish without the unused ticket. All
-// slices borrow from the frame.
+// Publish holds the arguments of a basic.publish, except the unused ticket. All slices point into the
+// frame.
 type Publish struct {
 	Exchange, RoutingKey []byte
-	// Envelope is exchange and routing key as two short strings, exactly the
-	// bytes of the frame. AppendDeliver, AppendGetOk and AppendReturn take it.
+	// Envelope is the exchange and routing key as they are encoded in the frame, two short strings.
+	// AppendDeliver, AppendGetOk and AppendReturn take this form.
 	Envelope             []byte
 	Mandatory, Immediate bool
 }
@@ -19,12 +19,10 @@ const (
 	ticketSize       = 2
 )
 
-// ParsePublish reads the arguments of a basic.publish. The only error is
-// ErrMalformed.
+// ParsePublish parses the arguments of a basic.publish. The only error is ErrMalformed.
 //
-// RabbitMQ 3.10 does not look whether the two names are UTF-8, as it does for
-// every method without content: legacy clients publish binary routing keys,
-// and they pass. ValidUTF8 answers for who wants to know.
+// RabbitMQ 3.10 checks strings for UTF-8 only in methods without content, so legacy clients can
+// publish binary routing keys. ParsePublish accepts them too; use ValidUTF8 to check.
 func ParsePublish(args []byte) (p Publish, err error) {
 	if !p.parse(args) {
 		return Publish{}, ErrMalformed
@@ -32,7 +30,7 @@ func ParsePublish(args []byte) (p Publish, err error) {
 	return p, nil
 }
 
-// parse sets all of p, or nothing and returns false.
+// parse fills in p. On failure it returns false and leaves p unchanged.
 func (p *Publish) parse(args []byte) bool {
 	if len(args) < ticketSize+1 {
 		return false
@@ -59,9 +57,8 @@ func (p Publish) ValidUTF8() bool {
 	return utf8.Valid(p.Exchange) && utf8.Valid(p.RoutingKey)
 }
 
-// AppendEnvelope adds exchange and routing key as two short strings, for
-// messages that did not come as a basic.publish. It returns ErrLongString when
-// one does not fit.
+// AppendEnvelope encodes an exchange and a routing key as two short strings, for messages that did not
+// arrive in a basic.publish. It returns ErrLongString if either is too long.
 func AppendEnvelope(dst []byte, exchange, routingKey string) ([]byte, error) {
 	if len(exchange) > MaxShortString || len(routingKey) > MaxShortString {
 		return dst, ErrLongString
@@ -69,8 +66,8 @@ func AppendEnvelope(dst []byte, exchange, routingKey string) ([]byte, error) {
 	return appendShortStr(appendShortStr(dst, exchange), routingKey), nil
 }
 
-// SplitEnvelope takes an envelope apart. It returns ErrMalformed when it is
-// not exactly two short strings. Both results borrow from envelope.
+// SplitEnvelope returns the two parts of an envelope, as slices of it. It returns ErrMalformed unless
+// the envelope is exactly two short strings.
 func SplitEnvelope(envelope []byte) (exchange, routingKey []byte, err error) {
 	if len(envelope) == 0 {
 		return nil, nil, ErrMalformed

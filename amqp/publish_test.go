@@ -31,19 +31,19 @@ func TestParsePublish(t *testing.T) {
 		}
 		for n := range args {
 			if _, err := ParsePublish(args[:n:n]); err != ErrMalformed {
-				t.Errorf("%+v: %d octets: %v", tc, n, err)
+				t.Errorf("%+v: %d bytes: %v", tc, n, err)
 			}
 		}
 		if _, err := ParsePublish(append(args, 0)); err != ErrMalformed {
-			t.Errorf("%+v: trailing octet: %v", tc, err)
+			t.Errorf("%+v: trailing byte: %v", tc, err)
 		}
 		for n := range envelope {
 			if _, _, err := SplitEnvelope(envelope[:n:n]); err != ErrMalformed {
-				t.Errorf("%+v: envelope of %d octets: %v", tc, n, err)
+				t.Errorf("%+v: envelope of %d bytes: %v", tc, n, err)
 			}
 		}
 		if _, _, err := SplitEnvelope(append(envelope, 0)); err != ErrMalformed {
-			t.Errorf("%+v: envelope with a trailing octet: %v", tc, err)
+			t.Errorf("%+v: envelope with a trailing byte: %v", tc, err)
 		}
 	}
 	if _, err := AppendEnvelope(nil, string(make([]byte, 256)), ""); err != ErrLongString {
@@ -53,8 +53,8 @@ func TestParsePublish(t *testing.T) {
 
 func (m BasicPublish) copy() *BasicPublish { return &m }
 
-// TestHotAppendsEqualTheMethods: the functions of the hot path write what the
-// generated methods write.
+// TestHotAppendsEqualTheMethods checks that the hand-written encoders produce the same bytes as the
+// generated ones.
 func TestHotAppendsEqualTheMethods(t *testing.T) {
 	envelope, _ := AppendEnvelope(nil, "logs", "a.b.c")
 	for _, redelivered := range []bool{false, true} {

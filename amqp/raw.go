@@ -5,19 +5,18 @@ import (
 	"iter"
 )
 
-// RawValue is a field's value as it stands on the wire. It borrows, and costs
-// nothing to make. The functions that yield one walk tables that have been
-// validated, by [ParseTable] or [ParseProperties]; of any other they show what
-// stands before the damage.
+// RawValue is an encoded field value that points into the table it came from. The functions that
+// return one expect a table validated by [ParseTable] or [ParseProperties]. On a malformed table they
+// stop at the first error.
 type RawValue struct {
 	// Kind is the type byte.
 	Kind byte
-	// Data is the value without its length prefix: the string, the inside of
-	// the table or array, or the bytes of the number.
+	// Data is the value without any length prefix: the string, the contents of the table or array, or
+	// the bytes of the number.
 	Data []byte
 }
 
-// nextValue takes a value with its type byte off the front of raw.
+// nextValue parses the type byte and value at the start of raw.
 func nextValue(raw []byte) (v RawValue, rest []byte, ok bool) {
 	if len(raw) == 0 {
 		return RawValue{}, nil, false
@@ -38,7 +37,7 @@ func nextValue(raw []byte) (v RawValue, rest []byte, ok bool) {
 	return RawValue{Kind: kind, Data: rest[:size:size]}, rest[size:], true
 }
 
-// nextField takes a key and a value off the front of raw.
+// nextField parses the key and value at the start of raw.
 func nextField(raw []byte) (key []byte, v RawValue, rest []byte, ok bool) {
 	if len(raw) == 0 {
 		return nil, RawValue{}, nil, false
@@ -51,8 +50,8 @@ func nextField(raw []byte) (key []byte, v RawValue, rest []byte, ok bool) {
 	return raw[1:n:n], v, rest, ok
 }
 
-// Lookup returns the value of the first field with that key in the inside of a
-// table, and whether there is one. It allocates nothing.
+// Lookup returns the value of the first field with that key, and whether one exists. rawTable is an
+// encoded table without its length prefix. Lookup does not allocate.
 func Lookup(rawTable []byte, key string) (RawValue, bool) {
 	for rest := rawTable; ; {
 		k, v, next, ok := nextField(rest)
@@ -66,8 +65,8 @@ func Lookup(rawTable []byte, key string) (RawValue, bool) {
 	}
 }
 
-// Fields yields the fields of the inside of a table, in wire order. It
-// allocates nothing.
+// Fields yields, in wire order, the fields of an encoded table without its length prefix. It does not
+// allocate.
 func Fields(rawTable []byte) iter.Seq2[[]byte, RawValue] {
 	return func(yield func([]byte, RawValue) bool) {
 		key, v, rest, ok := nextField(rawTable)
@@ -77,7 +76,7 @@ func Fields(rawTable []byte) iter.Seq2[[]byte, RawValue] {
 	}
 }
 
-// Elements yields the values of the inside of an array. It allocates nothing.
+// Elements yields the values of an encoded array without its length prefix. It does not allocate.
 func Elements(rawArray []byte) iter.Seq[RawValue] {
 	return func(yield func(RawValue) bool) {
 		v, rest, ok := nextValue(rawArray)
@@ -87,8 +86,7 @@ func Elements(rawArray []byte) iter.Seq[RawValue] {
 	}
 }
 
-// Int returns the number and true for every integer type; L counts as signed,
-// as in RabbitMQ.
+// Int returns the value and true if v has an integer type. Type L is signed, as in RabbitMQ.
 func (v RawValue) Int() (int64, bool) {
 	switch fieldTypes[v.Kind].number {
 	case signed, unsigned:
@@ -97,7 +95,7 @@ func (v RawValue) Int() (int64, bool) {
 	return 0, false
 }
 
-// Str returns the bytes and true for a long string.
+// Str returns the bytes and true if v is a long string.
 func (v RawValue) Str() ([]byte, bool) {
 	if v.Kind == KindLongStr {
 		return v.Data, true
@@ -105,7 +103,7 @@ func (v RawValue) Str() ([]byte, bool) {
 	return nil, false
 }
 
-// Bool returns the truth and true for a bool.
+// Bool returns the value and true if v is a bool.
 func (v RawValue) Bool() (value, ok bool) {
 	if v.Kind == KindBool {
 		return v.Data[0] != 0, true
@@ -113,8 +111,7 @@ func (v RawValue) Bool() (value, ok bool) {
 	return false, false
 }
 
-// Value returns an owned copy. Data must be valid, as it is when it comes from
-// a validated table.
+// Value returns a copy of v that does not point into the table. v must come from a validated table.
 func (v RawValue) Value() Value {
 	switch fieldTypes[v.Kind].width {
 	case sized:
@@ -123,7 +120,8 @@ func (v RawValue) Value() Value {
 	return rawToValue(v, "")
 }
 
-// rawToValue makes the value whose bytes, if it is sized, are text.
+// rawToValue converts v to a Value. For a length-prefixed type, text must hold the same bytes as
+// v.Data.
 func rawToValue(v RawValue, text string) Value {
 	switch v.Kind {
 	case KindLongAlias:

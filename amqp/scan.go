@@ -2,36 +2,35 @@ package amqp
 
 import "encoding/binary"
 
-// level is a table or array that a scan is inside of. It ends at end.
+// level is a table or array that the scanner has entered. end is the offset at which it ends.
 type level struct {
 	end   int
 	array bool
 }
 
-// scanner walks the inside of a table or array, however deep, without recursion
-// and without building anything. RabbitMQ knows no limit of depth
-// (amqp-behaviour §11), so neither does this: 15,000 nested tables are a valid
-// header.
+// scanner validates an encoded table or array of any depth, without recursion and without building
+// values. Like RabbitMQ, it has no depth limit (amqp-behaviour §11): a header of 15,000 nested tables
+// is valid.
 //
 // Invariant: pos <= top.end <= the end of every outer level <= len(raw).
 type scanner struct {
 	raw []byte
 	pos int
 	top level
-	// The levels around top, innermost last: depth of them in near, then far.
-	// Together they make a stack that needs no memory for sane tables.
+	// The stack of levels that enclose top, innermost last. The first depth levels are in near and the
+	// rest in far, so ordinary tables need no allocation.
 	near  [8]level
 	depth int
 	far   []level
-	// rewrite makes the scan write what RabbitMQ writes when it encodes a
-	// value again: L as l, any true as 1. Neither changes a length.
+	// rewrite makes the scan normalise values in place as RabbitMQ does when it re-encodes them: L
+	// becomes l, and every true becomes 1. Neither changes a length.
 	rewrite bool
-	// aliases is set when rewrite would have changed something.
+	// aliases is set if the scan found a value that rewrite would change.
 	aliases bool
 }
 
-// checkTable returns nil when raw is the inside of a table, else ErrTable or
-// ErrFieldType. aliases says whether normalize would change it.
+// checkTable validates an encoded table without its length prefix. The error is ErrTable or
+// ErrFieldType. aliases reports whether normalize would change the table.
 func checkTable(raw []byte) (aliases bool, err error) {
 	s := scanner{raw: raw, top: level{end: len(raw)}}
 	err = s.run()
@@ -62,13 +61,13 @@ func (s *scanner) run() error {
 	}
 }
 
-// skipKey passes the key and makes sure that a type byte follows.
+// skipKey skips a key and reports whether a type byte follows.
 func (s *scanner) skipKey() bool {
 	s.pos += 1 + int(s.raw[s.pos])
 	return s.pos < s.top.end
 }
 
-// value passes one value with its type byte, or enters it.
+// value skips a type byte and its value, or enters the value if it is a table or array.
 func (s *scanner) value() error {
 	kind := s.raw[s.pos]
 	t := &fieldTypes[kind]
@@ -93,7 +92,7 @@ func (s *scanner) value() error {
 	return nil
 }
 
-// alias notes or rewrites the value whose bytes begin at at.
+// alias records, and optionally rewrites, the non-canonical value at offset at.
 func (s *scanner) alias(kind byte, at int) {
 	s.aliases = true
 	if !s.rewrite {
@@ -120,8 +119,8 @@ func (s *scanner) sizedValue(kind byte) error {
 		s.pos = end
 		return nil
 	}
-	// A level whose last value this is has nothing left to do, and need not be
-	// remembered: nesting alone takes no memory.
+	// If this is the last value of the current level, the level need not be pushed, so nesting alone
+	// takes no memory.
 	if end != s.top.end {
 		s.enter()
 	}
@@ -129,7 +128,7 @@ func (s *scanner) sizedValue(kind byte) error {
 	return nil
 }
 
-// enter remembers top as a level that goes on after the next one.
+// enter pushes top, to be resumed after the nested level.
 func (s *scanner) enter() {
 	if s.depth < len(s.near) {
 		s.near[s.depth] = s.top
@@ -139,7 +138,7 @@ func (s *scanner) enter() {
 	s.far = append(s.far, s.top)
 }
 
-// leave goes back to the level around top; false when there is none.
+// leave pops the enclosing level into top. It returns false if there is none.
 func (s *scanner) leave() bool {
 	if n := len(s.far); n > 0 {
 		s.top, s.far = s.far[n-1], s.far[:n-1]

@@ -16,9 +16,9 @@ type Field struct {
 	Value Value
 }
 
-// ParseTable reads the inside of a table, without its length prefix. It
-// returns ErrTable or ErrFieldType. The table owns all that it holds, in two
-// allocations; nested tables stay encoded in it, see [Value].
+// ParseTable parses an encoded table without its length prefix. The error is ErrTable or ErrFieldType.
+// The result takes two allocations and does not point into raw. Nested tables stay encoded; see
+// [Value].
 func ParseTable(raw []byte) (Table, error) {
 	if len(raw) == 0 {
 		return nil, nil
@@ -34,8 +34,8 @@ func ParseTable(raw []byte) (Table, error) {
 	return splitTable(raw, string(raw)), nil
 }
 
-// splitTable makes the fields of the valid inside of a table. text has the same
-// bytes as raw; keys and strings share it.
+// splitTable decodes the fields of a validated table. text must hold the same bytes as raw; keys and
+// string values are substrings of it.
 func splitTable(raw []byte, text string) Table {
 	count := 0
 	for range Fields(raw) {
@@ -55,7 +55,7 @@ func splitTable(raw []byte, text string) Table {
 	return t
 }
 
-// splitArray makes the values of the valid inside of an array, as splitTable.
+// splitArray is like splitTable for an array.
 func splitArray(raw []byte, text string) []Value {
 	var values []Value
 	for rest := raw; len(rest) > 0; {
@@ -67,7 +67,7 @@ func splitArray(raw []byte, text string) []Value {
 	return values
 }
 
-// Append adds the table with its four byte length to dst.
+// Append appends the encoded table, with its four-byte length prefix, to dst.
 func (t Table) Append(dst []byte) []byte {
 	at := len(dst)
 	dst = t.appendFields(append(dst, 0, 0, 0, 0))
@@ -82,7 +82,8 @@ func (t Table) appendFields(dst []byte) []byte {
 	return dst
 }
 
-// MarshalBinary implements encoding.BinaryMarshaler: the fields as on the wire.
+// MarshalBinary implements encoding.BinaryMarshaler. It returns the wire encoding without the length
+// prefix.
 func (t Table) MarshalBinary() ([]byte, error) { return t.appendFields(nil), nil }
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
@@ -91,8 +92,7 @@ func (t *Table) UnmarshalBinary(b []byte) (err error) {
 	return err
 }
 
-// Get returns the value of the first field with that key, and whether there is
-// one.
+// Get returns the value of the first field with that key, and whether one exists.
 func (t Table) Get(key string) (Value, bool) {
 	for i := range t {
 		if t[i].Key == key {
@@ -102,8 +102,8 @@ func (t Table) Get(key string) (Value, bool) {
 	return Value{}, false
 }
 
-// With returns a copy of t in which key has that value: the first field of
-// that name is replaced in place, or a new one added at the end.
+// With returns a copy of t with key set to v. It replaces the first field with that key, or appends a
+// new field.
 func (t Table) With(key string, v Value) Table {
 	t = slices.Clone(t)
 	for i := range t {
@@ -120,8 +120,7 @@ func (t Table) Without(key string) Table {
 	return slices.DeleteFunc(slices.Clone(t), func(f Field) bool { return f.Key == key })
 }
 
-// Sort puts the fields in the order of their keys' bytes; equal keys keep
-// their order.
+// Sort sorts the fields by key, bytewise. Fields with equal keys keep their order.
 func (t Table) Sort() {
 	slices.SortStableFunc(t, func(a, b Field) int { return strings.Compare(a.Key, b.Key) })
 }
@@ -130,10 +129,9 @@ func (t Table) Sort() {
 // types included.
 func (t Table) Equal(u Table) bool { return slices.Equal(t, u) }
 
-// Canonical returns the encoded fields of a sorted copy of t. Two bindings
-// between the same ends are one when their routing keys and the Canonical of
-// their arguments are equal (amqp-behaviour §3.4): the order of arguments does
-// not count, their types do. The result can be a map key.
+// Canonical returns the encoding of t with its fields sorted, for use as a map key. Two bindings with
+// the same source and destination are identical if their routing keys and canonical arguments are
+// equal (amqp-behaviour §3.4), so argument types matter but argument order does not.
 func (t Table) Canonical() string {
 	if len(t) == 0 {
 		return ""

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// fieldsOf returns the inside of a table.
+// fieldsOf encodes a table without its length prefix.
 func fieldsOf(t Table) []byte { return t.Append(nil)[4:] }
 
 func TestTableRoundTrip(t *testing.T) {
@@ -27,9 +27,9 @@ func TestTableRoundTrip(t *testing.T) {
 		t.Errorf("the table borrows from the buffer: %v", v)
 	}
 	for n := range raw {
-		// Some prefixes are tables, none may equal the whole.
+		// Some prefixes are valid tables, but none may equal the full table.
 		if p, err := ParseTable(fieldsOf(sampleTable())[:n]); err == nil && p.Equal(have) {
-			t.Errorf("%d octets are the whole table", n)
+			t.Errorf("%d bytes are the whole table", n)
 		}
 	}
 	if empty, err := ParseTable(nil); empty != nil || err != nil {
@@ -77,8 +77,8 @@ func TestParseTableErrors(t *testing.T) {
 	}
 }
 
-// TestTableAliases: L and odd truths are read, and written as RabbitMQ writes
-// them, also where they nest.
+// TestTableAliases checks that type L and true values other than 1 are accepted and normalised as in
+// RabbitMQ, also in nested values.
 func TestTableAliases(t *testing.T) {
 	inner := "\x01nL\xff\xff\xff\xff\xff\xff\xff\xfe\x01bt\x07"
 	raw := []byte(inner + "\x01tF\x00\x00\x00\x0f" + inner + "\x01aA\x00\x00\x00\x0b" + "L\x00\x00\x00\x00\x00\x00\x00\x05t\xff")
@@ -103,7 +103,7 @@ func TestTableAliases(t *testing.T) {
 	}
 }
 
-// nest wraps a field in depth tables, or arrays.
+// nest wraps a field in depth levels of tables or arrays.
 func nest(depth int, kind byte) []byte {
 	var raw []byte
 	for range depth {
@@ -129,13 +129,13 @@ func TestTableDepth(t *testing.T) {
 			t.Fatal(err)
 		}
 		if again := fieldsOf(table); !bytes.Equal(again, raw) {
-			t.Error("15,000 levels do not come back")
+			t.Error("15,000 levels do not round-trip")
 		}
 		if _, err := table.MarshalJSON(); err != ErrDepth {
 			t.Errorf("as JSON: %v", err)
 		}
 		if text := table[0].Value.Format(); !strings.Contains(text, "...") {
-			t.Error("printed without an end")
+			t.Error("deep nesting is not truncated when printed")
 		}
 		p, err := ParseProperties(FlagHeaders, table.Append(nil))
 		if err != nil || len(p.Headers) != len(raw) {
@@ -144,8 +144,8 @@ func TestTableDepth(t *testing.T) {
 	}
 }
 
-// TestScanMemory: neither plain nesting nor a wide table makes the scan
-// allocate; only levels that go on after a nested one are remembered.
+// TestScanMemory checks that neither plain nesting nor a wide table makes the scan allocate. Only
+// levels that continue after a nested value are pushed.
 func TestScanMemory(t *testing.T) {
 	wide := fieldsOf(slices.Repeat(sampleTable(), 50))
 	for name, raw := range map[string][]byte{"deep": nest(1000, KindTable), "wide": wide} {
@@ -163,7 +163,7 @@ func TestScanMemory(t *testing.T) {
 		tail = append(tail, "\x00V"...)
 	}
 	if _, err := ParseTable(tail); err != nil {
-		t.Errorf("levels that go on: %v", err)
+		t.Errorf("levels that continue after a nested value: %v", err)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestTableEditing(t *testing.T) {
 		t.Errorf("Get finds %v", v)
 	}
 	if _, ok := table.Get("c"); ok {
-		t.Error("Get finds what is not there")
+		t.Error("Get finds a missing key")
 	}
 	if have, want := table.With("b", Long(9)), (Table{{"b", Long(9)}, {"a", Long(2)}, {"b", Long(3)}}); !have.Equal(want) {
 		t.Errorf("With: %v", have)
@@ -211,7 +211,7 @@ func TestTableCanonical(t *testing.T) {
 		}
 	}
 	if (Table{}).Canonical() != Table(nil).Canonical() {
-		t.Error("an empty table is not like none")
+		t.Error("an empty table differs from a nil table")
 	}
 	if a[0].Key != "x" {
 		t.Error("Canonical sorted the table itself")
@@ -285,7 +285,7 @@ func TestRawTable(t *testing.T) {
 		t.Errorf("Lookup does not find the first: %v", v)
 	}
 	if _, ok := Lookup(raw, "no"); ok {
-		t.Error("Lookup finds what is not there")
+		t.Error("Lookup finds a missing key")
 	}
 	list, _ := Lookup(raw, "list")
 	var kinds []byte
@@ -304,7 +304,7 @@ func TestRawTable(t *testing.T) {
 		t.Errorf("%t, %t", b, ok)
 	}
 	for range Fields([]byte("\x01aS\x00\x00")) {
-		t.Error("a field without its octets")
+		t.Error("a truncated field is accepted")
 	}
 }
 

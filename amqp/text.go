@@ -5,12 +5,12 @@ import (
 	"unicode/utf8"
 )
 
-// MaxShortString is what a short string holds, in bytes: names, routing keys,
-// reply texts.
+// MaxShortString is the maximum length in bytes of a short string, such as a name, a routing key or a
+// reply text.
 const MaxShortString = 255
 
-// UTF8Keys tells whether the names of all fields, nested ones too, are UTF-8. Nothing on
-// the wire asks for it.
+// UTF8Keys reports whether all field names, including nested ones, are valid UTF-8. The wire format
+// does not require this.
 func (t Table) UTF8Keys() bool {
 	for i := range t {
 		if !utf8.ValidString(t[i].Key) || !t[i].Value.utf8Keys() {
@@ -36,9 +36,8 @@ func (v Value) utf8Keys() bool {
 	return true
 }
 
-// Cut makes text from outside fit for a place that takes UTF-8 of at most so many
-// bytes: what is none becomes U+FFFD, and the end of what is longer becomes "...".
-// No character is cut in two.
+// Cut converts untrusted text to valid UTF-8 of at most most bytes. Invalid sequences become U+FFFD,
+// and text that is too long is truncated at a character boundary and ends in "...".
 func Cut(text string, most int) string {
 	text = strings.ToValidUTF8(text, string(utf8.RuneError))
 	if len(text) <= most {

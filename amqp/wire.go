@@ -7,41 +7,37 @@ import (
 	"unicode/utf8"
 )
 
-// Errors of Parse, besides those that carry data. RabbitMQ answers each in its
-// own way, see [DecodeError].
+// Encoding and decoding errors. [DecodeError] maps the errors of Parse to RabbitMQ's replies.
 var (
-	// ErrMalformed: the arguments are too short, or bytes follow them.
+	// ErrMalformed means that the arguments are truncated or followed by extra bytes.
 	ErrMalformed = errors.New("amqp: malformed method arguments")
-	// ErrUTF8: a short string is not UTF-8.
+	// ErrUTF8 means that a short string is not valid UTF-8.
 	ErrUTF8 = errors.New("amqp: malformed UTF-8 in short string")
-	// ErrTable: a table or array is broken inside, or holds a NaN or an
-	// infinite number.
+	// ErrTable means that a table or array is malformed, or contains NaN or infinity.
 	ErrTable = errors.New("amqp: malformed table")
-	// ErrFieldType: a table or array holds a type byte that nobody knows. It
-	// is an ErrTable too.
+	// ErrFieldType means that a table or array contains an unknown type byte. It wraps ErrTable.
 	ErrFieldType = fmt.Errorf("%w: unknown field type", ErrTable)
-	// ErrLongString: a short string would exceed 255 bytes.
-	ErrLongString = errors.New("amqp: short string exceeds 255 octets")
+	// ErrLongString means that a string is too long to encode as a short string.
+	ErrLongString = errors.New("amqp: short string exceeds 255 bytes")
 )
 
-// Method is what every method struct of methods_gen.go offers.
+// Method is implemented by every method struct in methods_gen.go.
 type Method interface {
-	// ID returns class and method id.
+	// ID returns the class and method ID.
 	ID() MethodID
-	// Parse reads the arguments: the frame's payload after the four bytes of
-	// ids. It returns ErrMalformed, ErrUTF8, ErrTable or ErrFieldType, and then
-	// the struct's contents mean nothing. Nothing in it borrows from args.
+	// Parse decodes the arguments, which are the frame's payload after the four ID bytes. The error is
+	// ErrMalformed, ErrUTF8, ErrTable or ErrFieldType; after an error the struct's contents are
+	// undefined. Parse does not retain args.
 	Parse(args []byte) error
-	// Append adds the whole frame to dst, from its type to its end byte.
+	// Append appends the complete frame to dst.
 	Append(dst []byte, channel uint16) []byte
 }
 
-// argReader takes arguments off the front of a method's payload. Reading past
-// the end yields zero values and is remembered.
+// argReader reads a method's arguments in sequence. Reading past the end returns zero values and makes
+// done fail.
 //
-// RabbitMQ first matches all lengths and only then looks into strings and
-// tables, so ErrMalformed wins over what was found inside, and of those the
-// first in argument order wins.
+// RabbitMQ checks all lengths before it validates strings and tables. ErrMalformed therefore takes
+// precedence, followed by the first other error in argument order.
 type argReader struct {
 	rest  []byte
 	short bool
@@ -87,8 +83,8 @@ func (r *argReader) longlong() uint64 {
 	return 0
 }
 
-// anyShortStr is for methods that carry content: RabbitMQ does not look into
-// their strings.
+// anyShortStr reads a short string without checking for UTF-8, as RabbitMQ does in methods that carry
+// content.
 func (r *argReader) anyShortStr() string {
 	return string(r.take(int(r.octet())))
 }
@@ -101,7 +97,7 @@ func (r *argReader) shortStr() string {
 	return string(b)
 }
 
-// block takes a four byte length and that many bytes.
+// block reads a four-byte length and that many bytes.
 func (r *argReader) block() []byte {
 	n := r.long()
 	if uint64(n) > uint64(len(r.rest)) {
@@ -131,25 +127,25 @@ func (r *argReader) done() error {
 	return r.inner
 }
 
-// beginMethod opens a method frame; the caller appends the arguments and hands
-// both results to endFrame.
+// beginMethod starts a method frame. The caller appends the arguments and passes both results to
+// endFrame.
 func beginMethod(dst []byte, channel uint16, id MethodID) ([]byte, int) {
 	at := len(dst)
 	return append(dst, FrameMethod, byte(channel>>8), byte(channel), 0, 0, 0, 0,
 		byte(id>>24), byte(id>>16), byte(id>>8), byte(id)), at
 }
 
-// endFrame writes the size of the frame that begins at dst[at] and closes it.
+// endFrame fills in the size of the frame that starts at dst[at] and appends FrameEnd.
 func endFrame(dst []byte, at int) []byte {
 	binary.BigEndian.PutUint32(dst[at+3:], uint32(len(dst)-at-frameHeaderSize))
 	return append(dst, FrameEnd)
 }
 
-// appendShortStr adds a length byte and s. Names come from short strings or
-// have been checked, so a longer one is a mistake in this program.
+// appendShortStr appends a length byte and s. It panics if s is too long, which is a bug: every name
+// either came from a short string or has been checked.
 func appendShortStr(dst []byte, s string) []byte {
 	if len(s) > MaxShortString {
-		panic(fmt.Sprintf("BUG: short string of %d octets", len(s)))
+		panic(fmt.Sprintf("BUG: short string of %d bytes", len(s)))
 	}
 	return append(append(dst, byte(len(s))), s...)
 }

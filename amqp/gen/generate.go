@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// goTypes is the Go type of each argument type.
+// goTypes maps each argument type to its Go type.
 var goTypes = map[byte]string{
 	'o': "uint8", 'h': "uint16", 'l': "uint32", 'L': "uint64",
 	's': "string", 'S': "string", 'F': "Table", 'b': "bool",
 }
 
-// readers is the argReader call for each argument type but bits.
+// readers maps each argument type except bit to its argReader method.
 var readers = map[byte]string{
 	'o': "octet", 'h': "short16", 'l': "long", 'L': "longlong",
 	's': "shortStr", 'S': "longStr", 'F': "table",
 }
 
-// appenders is the expression that appends argument m.%s, but for bits.
+// appenders maps each argument type except bit to the expression that appends argument m.%s.
 var appenders = map[byte]string{
 	'o': "append(dst, m.%s)",
 	'h': "binary.BigEndian.AppendUint16(dst, m.%s)",
@@ -47,7 +47,7 @@ func generate(p *protocol) ([]byte, error) {
 	return format.Source(w.Bytes())
 }
 
-// all is every method of every class, in the order of protocol.txt.
+// all returns the methods of all classes, in the order of protocol.txt.
 func all(classes []class) []method {
 	var ms []method
 	for _, c := range classes {
@@ -56,7 +56,7 @@ func all(classes []class) []method {
 	return ms
 }
 
-// writer collects source; format.Source puts it in order.
+// writer collects unformatted source for format.Source.
 type writer struct{ bytes.Buffer }
 
 func (w *writer) line(format string, args ...any) {
@@ -69,7 +69,7 @@ func (w *writer) codes(codes []code) {
 		w.line("\tCode%s uint16 = %d", goName(c.name), c.number)
 	}
 	w.line(")")
-	w.line("\n// replyCodes says for each reply code how it is called and whom it closes.")
+	w.line("\n// replyCodes gives the name of each reply code, and whether it closes the connection.")
 	w.line("var replyCodes = []replyCode{")
 	for _, c := range codes {
 		w.line("\t{Code%s, %q, %t},", goName(c.name), c.name, c.scope == "hard")
@@ -78,7 +78,7 @@ func (w *writer) codes(codes []code) {
 }
 
 func (w *writer) methodIDs(classes []class) {
-	w.line("\n// Method ids (amqp-behaviour §0.3).\nconst (")
+	w.line("\n// Method IDs (amqp-behaviour §0.3).\nconst (")
 	for _, c := range classes {
 		for _, m := range c.methods {
 			w.line("\tMethod%s MethodID = %d<<16 | %d", m.goType(), c.id, m.id)
@@ -87,17 +87,17 @@ func (w *writer) methodIDs(classes []class) {
 	w.line(")")
 }
 
-// lookups writes the functions that answer something about an id.
+// lookups writes the tables and functions that are keyed by method ID.
 func (w *writer) lookups(classes []class) {
-	w.line("\n// methodNames names every method.")
+	w.line("\n// methodNames maps each method to its protocol name.")
 	w.line("var methodNames = map[MethodID]string{")
 	for _, m := range all(classes) {
 		w.line("Method%s: %q,", m.goType(), m.wireName())
 	}
 	w.line("}")
 
-	w.line("\n// NewMethod returns an empty struct of the method, to call Parse on, or nil when")
-	w.line("// there is no such method.")
+	w.line("\n// NewMethod returns a new zero struct for the method, ready for Parse, or nil if")
+	w.line("// the ID is unknown.")
 	w.line("func NewMethod(id MethodID) Method {\nswitch id {")
 	for _, m := range all(classes) {
 		w.line("case Method%[1]s:\n return new(%[1]s)", m.goType())
@@ -106,8 +106,8 @@ func (w *writer) lookups(classes []class) {
 
 	w.predicate(classes, "KnownMethod reports whether the protocol has a method with this id. RabbitMQ\n"+
 		"// drops the TCP connection for any other (amqp-behaviour §1.7).", "KnownMethod", func(method) bool { return true })
-	w.predicate(classes, "ClientMay reports whether a client may send the method. One that only a server\n"+
-		"// may send is answered 503 \"unimplemented method\" (amqp-behaviour §1.6).", "ClientMay", func(m method) bool { return m.sender != "server" })
+	w.predicate(classes, "ClientMay reports whether a client may send the method. A server-only method\n"+
+		"// is answered with 503 \"unimplemented method\" (amqp-behaviour §1.6).", "ClientMay", func(m method) bool { return m.sender != "server" })
 	w.predicate(classes, "HasContent reports whether a header frame and a body follow the method.",
 		"HasContent", func(m method) bool { return m.content })
 }
@@ -129,7 +129,7 @@ func (w *writer) method(m method) {
 	name := m.goType()
 	w.line("\n// %s is %s, sent by %s.", name, m.wireName(), senderDocs[m.sender])
 	if m.content {
-		w.line("// A content follows it.")
+		w.line("// It is followed by a content header and body.")
 	}
 	w.line("type %s struct {", name)
 	for _, a := range m.args {
@@ -180,7 +180,7 @@ func (w *writer) append(m method) {
 	w.line("return endFrame(dst, at)\n}")
 }
 
-// bitOf is the position of bit argument i in its octet.
+// bitOf returns the position of bit argument i within its byte.
 func bitOf(args []arg, i int) int {
 	n := 0
 	for i > 0 && args[i-1].typ == 'b' {
@@ -190,7 +190,8 @@ func bitOf(args []arg, i int) int {
 	return n % 8
 }
 
-// bitsAssign declares the octet variable once in a method.
+// bitsAssign returns the assignment to the bits variable, which only the first run of bits in a method
+// declares.
 func bitsAssign(args []arg, i int) string {
 	for _, a := range args[:i] {
 		if a.typ == 'b' {
@@ -200,7 +201,7 @@ func bitsAssign(args []arg, i int) string {
 	return "bits :="
 }
 
-// bitsExpr packs the run of bits that starts at args[i] into one octet.
+// bitsExpr returns the expression that packs the run of bits starting at args[i] into one byte.
 func bitsExpr(args []arg, i int) string {
 	var terms []string
 	for n := 0; n < 8 && i+n < len(args) && args[i+n].typ == 'b'; n++ {

@@ -1,6 +1,5 @@
-// Command gen writes methods_gen.go, the constants and method structs of
-// package amqp, from protocol.txt. It is run by `go generate` in the package's
-// folder.
+// Command gen generates methods_gen.go, the constants and method structs of package amqp, from
+// protocol.txt. `go generate` runs it in the package's directory.
 package main
 
 import (

@@ -25,11 +25,11 @@ func TestGeneratedFileIsFresh(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, want) {
-		t.Errorf("%s is not what %s yields; run go generate ./amqp", output, input)
+		t.Errorf("%s is out of date with %s; run go generate ./amqp", output, input)
 	}
 }
 
-func TestProtocolMistakesAreReported(t *testing.T) {
+func TestProtocolErrorsAreReported(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
 		{"code 404 soft", "code 404: want scope and name"},
 		{"code 404 mild NOT_FOUND", `scope "mild"`},
@@ -50,8 +50,8 @@ func TestProtocolMistakesAreReported(t *testing.T) {
 	}
 }
 
-// TestBitRuns holds the packing of runs that the protocol does not have today:
-// two runs in one method, and more than eight bits.
+// TestBitRuns checks bit packing that the current protocol does not need: two runs in one method, and
+// a run of more than eight bits.
 func TestBitRuns(t *testing.T) {
 	p, err := parseProtocol("class 1 c\nmethod 2 n client content\nmethod 1 m client - a:b x:o " + strings.Repeat("b:b ", 9))
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// protocol is protocol.txt, parsed.
+// protocol is the parsed form of protocol.txt.
 type protocol struct {
 	codes   []code
 	classes []class
@@ -38,7 +38,7 @@ type arg struct {
 	typ  byte // one of typeNames
 }
 
-// typeNames are the argument types and how they are called in comments.
+// typeNames maps each argument type to its name in the AMQP specification.
 var typeNames = map[byte]string{
 	'o': "octet", 'h': "short", 'l': "long", 'L': "longlong",
 	's': "shortstr", 'S': "longstr", 'F': "table", 'b': "bit",
@@ -60,10 +60,10 @@ func goName(wire string) string {
 	return b.String()
 }
 
-// goType is the name of the method's struct: QueueDeclareOk.
+// goType returns the name of the method's struct, such as QueueDeclareOk.
 func (m method) goType() string { return goName(m.class) + goName(m.name) }
 
-// wireName is what the protocol calls the method: queue.declare-ok.
+// wireName returns the method's protocol name, such as queue.declare-ok.
 func (m method) wireName() string { return m.class + "." + m.name }
 
 func parseProtocol(text string) (*protocol, error) {
@@ -82,7 +82,7 @@ func parseProtocol(text string) (*protocol, error) {
 	return p, nil
 }
 
-// addLine takes one line that is neither blank nor a comment.
+// addLine parses one line that is neither blank nor a comment.
 func (p *protocol) addLine(f []string) error {
 	if len(f) < 3 {
 		return fmt.Errorf("%q: too few fields", strings.Join(f, " "))

@@ -189,7 +189,7 @@ func TestImportFaults(t *testing.T) {
 		{queue(`"auto_delete":"no","durable":true`),
 			`definitions: queues[0], queue 'q' in vhost '/', field "auto_delete": expected a boolean, got a string`},
 		{queue(`"auto_delete":false,"durable":true,"arguments":[1]`),
-			`definitions: queues[0], queue 'q' in vhost '/', field "arguments": amqp: a JSON array is no table`},
+			`definitions: queues[0], queue 'q' in vhost '/', field "arguments": amqp: a JSON array is not a table`},
 		{queue(`"auto_delete":false,"durable":true,"arguments":{"x-message-ttl":-1}`),
 			`definitions: queues[0], queue 'q' in vhost '/', field "arguments": invalid arg 'x-message-ttl' for the resource: {value_negative,-1}`},
 		{queue(`"auto_delete":false,"durable":true,"arguments":{"x-queue-type":"fast"}`),
