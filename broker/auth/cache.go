@@ -1,15 +1,15 @@
 package auth
 
-// cacheSize is how many decisions of each sort a channel remembers, as in
+// cacheSize is the number of resource decisions, and of topic decisions, that a channel caches, as in
 // RabbitMQ (amqp-behaviour §8).
 const cacheSize = 12
 
-// Cache remembers what one channel's user was allowed in the channel's virtual
-// host, so that a publish to the same exchange is not decided again. Refusals
-// are not remembered. It belongs to one goroutine; the zero value is empty.
+// Cache holds the successful permission checks of one channel, so that repeated publishes to an
+// exchange are checked only once. Refusals are not cached. The zero value is an empty cache. It is not
+// safe for concurrent use.
 //
-// A permission that is revoked keeps working until Clear is called: when the
-// channel has been idle, and when permissions have changed.
+// A revoked permission keeps working until Clear is called, which the broker does when the channel has
+// been idle and when permissions change.
 type Cache struct {
 	resources ring[resourceKey]
 	topics    ring[topicKey]
@@ -26,8 +26,8 @@ type topicKey struct {
 	exchange, key string
 }
 
-// Authorize is Authorizer.Authorize with memory. The user and virtual host
-// must be the same in every call.
+// Authorize is a cached Authorizer.Authorize. The user and virtual host must be the same in every
+// call.
 func (c *Cache) Authorize(a *Authorizer, user, vhost string, access Access, kind Kind, name string) error {
 	key := resourceKey{access, kind, name}
 	if c.resources.has(key) {
@@ -40,7 +40,7 @@ func (c *Cache) Authorize(a *Authorizer, user, vhost string, access Access, kind
 	return nil
 }
 
-// AuthorizeTopic is Authorizer.AuthorizeTopic with memory.
+// AuthorizeTopic is a cached Authorizer.AuthorizeTopic.
 func (c *Cache) AuthorizeTopic(a *Authorizer, user, vhost string, access Access, exchange, routingKey string) error {
 	key := topicKey{access, exchange, routingKey}
 	if c.topics.has(key) {
@@ -53,15 +53,15 @@ func (c *Cache) AuthorizeTopic(a *Authorizer, user, vhost string, access Access,
 	return nil
 }
 
-// Clear forgets everything.
+// Clear empties the cache.
 func (c *Cache) Clear() { *c = Cache{} }
 
-// ring keeps the latest cacheSize keys. Its zero value is empty.
+// ring holds the last cacheSize keys added. Its zero value is empty.
 type ring[K comparable] struct {
 	keys   [cacheSize]K
-	used   int // keys that are valid
-	oldest int // where the next one goes once all are used
-	latest int // the one found or added last: most often it is asked again
+	used   int // number of valid keys
+	oldest int // index to overwrite next once the ring is full
+	latest int // index of the key last found or added, which is checked first
 }
 
 func (r *ring[K]) has(key K) bool {

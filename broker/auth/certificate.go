@@ -9,20 +9,21 @@ import (
 	"strings"
 )
 
-// CertificateName says which name in a client's certificate logs in with EXTERNAL.
-// The words are those of RabbitMQ's ssl_cert_login_from, ssl_cert_login_san_type and
+// CertificateName selects the part of a client certificate that is the user name for EXTERNAL. Its
+// fields correspond to RabbitMQ's ssl_cert_login_from, ssl_cert_login_san_type and
 // ssl_cert_login_san_index.
 type CertificateName struct {
-	From     string // one of CertificateNames; "" is common_name
-	SANType  string // for subject_alternative_name: one of SANTypes; "" is dns
-	SANIndex uint16 // which of that type, from 0
+	From     string // one of CertificateNames; "" means common_name
+	SANType  string // for subject_alternative_name: one of SANTypes; "" means dns
+	SANIndex uint16 // index among the names of that type, from 0
 }
 
-// CertificateNames are the names there are. subject_alt_name is another word for
+// CertificateNames lists the valid values of CertificateName.From. subject_alt_name is an alias for
 // subject_alternative_name.
 var CertificateNames = []string{"common_name", "distinguished_name", "subject_alternative_name", "subject_alt_name"}
 
-// SANTypes are the types of alternative names, by the tag of their GeneralName.
+// SANTypes lists the types of subject alternative names. sanTags has their GeneralName tags in the
+// same order.
 var SANTypes = []string{"other_name", "email", "dns", "ip", "uri"}
 
 var sanTags = []int{0, 1, 2, 7, 6}
@@ -32,7 +33,7 @@ var (
 	oidSAN        = asn1.ObjectIdentifier{2, 5, 29, 17}
 )
 
-// Of gives the name in a certificate, "" where it has none of that sort.
+// Of returns the selected name from c, or "" if c has no such name.
 func (n CertificateName) Of(c *x509.Certificate) string {
 	switch n.From {
 	case "", "common_name":
@@ -43,7 +44,7 @@ func (n CertificateName) Of(c *x509.Certificate) string {
 	return n.alternative(c)
 }
 
-// alternative gives the alternative name that is asked for.
+// alternative returns the selected subject alternative name.
 func (n CertificateName) alternative(c *x509.Certificate) string {
 	tag := sanTags[max(0, slices.Index(SANTypes, cmp.Or(n.SANType, "dns")))]
 	left := n.SANIndex
@@ -64,11 +65,11 @@ func (n CertificateName) alternative(c *x509.Certificate) string {
 	return ""
 }
 
-// alternativeText is a GeneralName as a user would be called.
+// alternativeText converts a GeneralName to a user name.
 func alternativeText(name asn1.RawValue) string {
 	switch name.Tag {
-	case 0: // AnotherName: its type, and its value in a tag of its own
-		parts := inside(name.Bytes)
+	case 0: // AnotherName: a type, then an explicitly tagged value
+		parts := parseValues(name.Bytes)
 		if len(parts) != 2 {
 			return ""
 		}
@@ -88,23 +89,23 @@ func alternativeText(name asn1.RawValue) string {
 	return string(name.Bytes)
 }
 
-// attribute is one name in a distinguished name.
+// attribute is one component of a distinguished name.
 type attribute struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue
 }
 
-// elements are what a SEQUENCE or SET holds, nothing where der is none.
+// elements returns the members of a DER SEQUENCE or SET, or nil if der is malformed.
 func elements(der []byte) []asn1.RawValue {
 	var outer asn1.RawValue
 	if _, err := asn1.Unmarshal(der, &outer); err != nil {
 		return nil
 	}
-	return inside(outer.Bytes)
+	return parseValues(outer.Bytes)
 }
 
-// inside are values that follow each other.
-func inside(der []byte) (values []asn1.RawValue) {
+// parseValues parses consecutive DER values. It returns nil if one is malformed.
+func parseValues(der []byte) (values []asn1.RawValue) {
 	for len(der) > 0 {
 		var value asn1.RawValue
 		rest, err := asn1.Unmarshal(der, &value)
@@ -116,7 +117,7 @@ func inside(der []byte) (values []asn1.RawValue) {
 	return values
 }
 
-// attributesOf takes a distinguished name apart: a list of sets of attributes.
+// attributesOf parses a distinguished name into its list of attribute sets.
 func attributesOf(name []byte) (sets [][]attribute) {
 	for _, set := range elements(name) {
 		var list []attribute
@@ -131,8 +132,7 @@ func attributesOf(name []byte) (sets [][]attribute) {
 	return sets
 }
 
-// commonNames gives the common name in a distinguished name; several are joined with
-// commas.
+// commonNames returns the common names in a distinguished name, joined with commas.
 func commonNames(name []byte) string {
 	var names []string
 	for _, set := range attributesOf(name) {

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// answers calls f with what RabbitMQ 3.10.8 made of names in certificates. A line is
-// the name in DER, in hexadecimal, and then texts, the last ones quoted.
+// answers calls f for each line of a file with RabbitMQ 3.10.8's results for certificate names. A line
+// has the DER name in hexadecimal, followed by text fields, the last of which are quoted.
 func answers(t *testing.T, file string, f func(der []byte, fields []string)) {
 	t.Helper()
 	in, err := os.Open("testdata/" + file)
@@ -53,7 +53,8 @@ func TestCertificateName_SubjectsAsInRabbitMQ(t *testing.T) {
 	})
 }
 
-// An address logs in as text here. RabbitMQ takes its bytes, which no user is called.
+// amqpd uses the text form of an IP address as the user name. RabbitMQ uses its raw bytes, which match
+// no user.
 func TestCertificateName_AlternativesAsInRabbitMQ(t *testing.T) {
 	answers(t, "alternative_names.txt", func(der []byte, want []string) {
 		kind, index, _ := strings.Cut(want[0], " ")
@@ -75,7 +76,7 @@ func TestCertificateName_AlternativesAsInRabbitMQ(t *testing.T) {
 	})
 }
 
-// Whatever is in a certificate, it is a name or none.
+// No certificate content may cause a panic.
 func FuzzCertificateName(f *testing.F) {
 	f.Add([]byte{48, 13, 49, 11, 48, 9, 6, 3, 85, 4, 3, 12, 2, 97, 98})
 	f.Fuzz(func(_ *testing.T, der []byte) {

@@ -10,8 +10,8 @@ import (
 	"amqpd/amqp"
 )
 
-// attributeNames are what RabbitMQ calls the attributes of a distinguished name.
-// Others go by their numbers, as 2.5.4.9.
+// attributeNames maps attribute OIDs to RabbitMQ's names for them. Other attributes are written as
+// their OID, such as 2.5.4.9.
 var attributeNames = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.4": "SN", "2.5.4.5": "SERIALNUMBER", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST",
 	"2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.12": "TITLE", "2.5.4.42": "GIVENNAME", "2.5.4.43": "INITIALS",
@@ -19,8 +19,8 @@ var attributeNames = map[string]string{
 	"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
 }
 
-// DistinguishedName writes a name in a certificate exactly as RabbitMQ does, so that
-// its users of that name log in here: CN=client,OU=Billing,O=Example\, Inc.
+// DistinguishedName formats a DER-encoded name exactly as RabbitMQ does, so that users imported from
+// RabbitMQ can log in. An example is CN=client,OU=Billing,O=Example\, Inc.
 func DistinguishedName(name []byte) string {
 	sets := attributesOf(name)
 	parts := make([]string, len(sets))
@@ -34,8 +34,8 @@ func DistinguishedName(name []byte) string {
 	return strings.Join(parts, ",")
 }
 
-// escapeName marks what would be taken for a part of the name's form. Bytes that are
-// not plain ASCII are written in hexadecimal, ~ among them.
+// escapeName escapes the characters that are special in a distinguished name. Bytes outside printable
+// ASCII, and ~, are written in hexadecimal.
 func escapeName(text string) string {
 	var b strings.Builder
 	for i := range len(text) {
@@ -53,9 +53,9 @@ func escapeName(text string) string {
 	return b.String()
 }
 
-// text is the value of an attribute in UTF-8. RabbitMQ reads other forms of text, which
-// mail addresses and domains have, in attributes that Erlang knows: all that have a
-// name here but UID.
+// text returns the attribute's value in UTF-8. RabbitMQ decodes other string types, such as those of
+// email addresses and domains, only in attributes that Erlang knows, which are all in attributeNames
+// except UID.
 func (a attribute) text() string {
 	if text, ok := directoryText(a.Value); ok {
 		return text
@@ -66,7 +66,7 @@ func (a attribute) text() string {
 	return amqp.PrintBinary(a.Value.FullBytes, 1)
 }
 
-// directoryText decodes the forms of text that a DirectoryString may have.
+// directoryText decodes the string types that a DirectoryString allows.
 func directoryText(v asn1.RawValue) (text string, ok bool) {
 	if v.Class != asn1.ClassUniversal {
 		return "", false
@@ -74,7 +74,7 @@ func directoryText(v asn1.RawValue) (text string, ok bool) {
 	switch v.Tag {
 	case asn1.TagUTF8String, asn1.TagPrintableString:
 		return string(v.Bytes), true
-	case asn1.TagT61String: // taken for Latin-1, as everybody does
+	case asn1.TagT61String: // treated as Latin-1, as is customary
 		return text32(v.Bytes, 1), true
 	case asn1.TagBMPString:
 		return text16(v.Bytes), true
@@ -84,20 +84,20 @@ func directoryText(v asn1.RawValue) (text string, ok bool) {
 	return "", false
 }
 
-// text32 decodes characters of so many bytes each.
+// text32 decodes big-endian characters of width bytes each.
 func text32(b []byte, width int) string {
 	var text strings.Builder
 	for ; len(b) >= width; b = b[width:] {
 		c := rune(0)
-		for _, octet := range b[:width] {
-			c = c<<8 | rune(octet)
+		for _, part := range b[:width] {
+			c = c<<8 | rune(part)
 		}
 		text.WriteRune(c)
 	}
 	return text.String()
 }
 
-// text16 decodes UTF-16, the larger byte first.
+// text16 decodes big-endian UTF-16.
 func text16(b []byte) string {
 	units := make([]uint16, len(b)/2)
 	for i := range units {

@@ -1,6 +1,6 @@
-// Package auth decides who a client is and what it may do. It knows no
-// connections: a response, an address and a name go in, a user or a refusal
-// comes out.
+// Package auth authenticates clients and checks their permissions. It knows nothing of
+// connections: it takes a SASL response, an address or a resource name, and returns a user or a
+// refusal.
 //
 //	start-ok response ──► mechanism ──► Credentials ──► Login ──► User
 //	                      (sasl.go)                      │
@@ -8,17 +8,16 @@
 //
 //	operation ──► Cache of the channel ──► Authorize ──► Permission's regex
 //
-// Words. An algorithm is a way to keep passwords; RabbitMQ's are here under
-// their own names, so that users move over with their passwords. A mechanism
-// is a way to send them (SASL). A permission holds three regular expressions
-// for one user and virtual host; a topic permission narrows it on routing
-// keys. A refusal is a lack of permission with RabbitMQ's text.
+// A hashing scheme defines how passwords are stored. RabbitMQ's schemes are supported under their
+// own names, so that users can migrate with their passwords. A mechanism defines how credentials
+// are sent (SASL). A permission holds three regular expressions for one user and virtual host, and
+// a topic permission further restricts routing keys. A refusal reports a missing permission with
+// RabbitMQ's text.
 //
-// Three tables: [Algorithms], [Mechanisms] and the tags in tags.go. What each
-// AMQP method needs is the business of those who handle it
-// (amqp-behaviour §8); all of them ask [Authorizer.Authorize] through the
-// channel's [Cache].
+// The package is driven by three tables: [Hashings], [Mechanisms] and the tags in tags.go. The
+// handler of each AMQP method decides which permissions it needs (amqp-behaviour §8) and calls
+// [Authorizer.Authorize] through the channel's [Cache].
 //
-// Users and permissions come from a [Directory], the cluster's metadata. The
-// package stores nothing, speaks to no other service, and closes nothing.
+// Users and permissions come from a [Directory], which is the cluster's metadata. The package
+// persists nothing, contacts no other service and closes no connections.
 package auth

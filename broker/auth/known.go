@@ -8,17 +8,15 @@ import (
 	"sync"
 )
 
-// maxKnown bounds the logins that a memory holds, 32 bytes each. When it is
-// reached the memory starts afresh: a broker with more users than this works out
-// some hashes again.
+// maxKnown is the capacity of a knownLogins cache, whose entries take 32 bytes each. A full cache is
+// cleared, so a broker with more users recomputes some hashes.
 const maxKnown = 4096
 
-// knownLogins remembers logins whose password was checked, as a keyed digest over
-// name, password and stored hash. A changed password, and a deleted user, therefore
-// stop matching by themselves; a core dump or a swapped page shows nothing that can
-// be tried offline without the key beside it.
+// knownLogins caches password checks, each as an HMAC of the user name, the password and the stored
+// hash. An entry therefore stops matching when the password changes or the user is deleted. An entry
+// in a core dump or swap file cannot be attacked offline without the key.
 type knownLogins struct {
-	key [32]byte // random, new in every process
+	key [32]byte // random for each process
 
 	mu      sync.RWMutex
 	digests map[[sha256.Size]byte]struct{}
@@ -26,11 +24,12 @@ type knownLogins struct {
 
 func newKnownLogins() *knownLogins {
 	k := &knownLogins{digests: map[[sha256.Size]byte]struct{}{}}
-	copy(k.key[:], randomOctets(len(k.key)))
+	copy(k.key[:], randomBytes(len(k.key)))
 	return k
 }
 
-// digest covers each part with its length, so that parts cannot run together.
+// digest returns the cache key for a login. Each part is prefixed with its length, so that the
+// boundaries are unambiguous.
 func (k *knownLogins) digest(u User, password string) (sum [sha256.Size]byte) {
 	mac := hmac.New(sha256.New, k.key[:])
 	for _, part := range []string{u.Name, u.HashingAlgorithm, u.PasswordHash, password} {
@@ -52,7 +51,7 @@ func (k *knownLogins) has(u User, password string) bool {
 	return known
 }
 
-// add remembers a login.
+// add caches a login.
 func (k *knownLogins) add(u User, password string) {
 	digest := k.digest(u, password)
 	k.mu.Lock()
@@ -63,15 +62,15 @@ func (k *knownLogins) add(u User, password string) {
 	k.digests[digest] = struct{}{}
 }
 
-// nobody is a user with a hash that no password fits.
-var nobody = sync.OnceValue(func() User {
-	algorithm, hash, err := HashPassword(DefaultHashing, string(randomOctets(32)))
+// dummyUser returns a user whose hash matches no password.
+var dummyUser = sync.OnceValue(func() User {
+	algorithm, hash, err := HashPassword(DefaultHashing, string(randomBytes(32)))
 	if err != nil {
 		panic("BUG: the default hash cannot be made: " + err.Error())
 	}
 	return User{PasswordHash: hash, HashingAlgorithm: algorithm}
 })
 
-// hashSlots is how many slow hashes may run at a time: half of the processors,
-// so that a storm of logins leaves the rest to messages.
+// hashSlots returns the number of password hashes that may be computed concurrently. It is half of the
+// CPUs, so that a login storm leaves the rest for messages.
 func hashSlots() int { return max(1, runtime.GOMAXPROCS(0)/2) }

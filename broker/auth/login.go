@@ -10,81 +10,78 @@ import (
 	"amqpd/amqp"
 )
 
-// Errors of Login. All but ErrMalformed and ErrMechanism are answered
-// with RefusalText; which one it was goes only to the log
-// (amqp-behaviour §1.3).
+// Reasons for refusing a login. The client gets RefusalText for all of them, and the reason is only
+// logged (amqp-behaviour §1.3).
 var (
-	// ErrRefused: no such user, or not that user's password.
+	// ErrRefused means that the user does not exist or the password is wrong.
 	ErrRefused = errors.New("invalid credentials")
-	// ErrLoopbackOnly: the user may log in from this machine only.
+	// ErrLoopbackOnly means that the user may log in only from this machine.
 	ErrLoopbackOnly = errors.New("user can only connect via localhost")
-	// ErrNameless: the client's certificate has no name of the sort that logs in.
-	ErrNameless = errors.New("the certificate has no name of the sort that ssl-cert-login-from asks for")
-	// ErrThrottled: too many different passwords were wrong from this address;
-	// nothing was checked.
+	// ErrNameless means that the client's certificate lacks the name that is configured for logins.
+	ErrNameless = errors.New("the certificate has no name of the type that ssl-cert-login-from selects")
+	// ErrThrottled means that the password was not checked, because too many different wrong passwords
+	// came from this address.
 	ErrThrottled = errors.New("too many failed logins from this address")
 )
 
-// LoginError is a login that was decided and refused. Its text names the user.
+// LoginError reports a refused login.
 type LoginError struct {
-	User string // as the client named itself; there need not be such a user
+	User string // the name that the client sent; the user need not exist
 	Err  error  // ErrRefused, ErrLoopbackOnly, ErrNameless or ErrThrottled
 }
 
-// Error names the user, as far as a name may be long, and the reason.
+// Error returns the user name, truncated to 255 bytes, and the reason.
 func (e *LoginError) Error() string {
 	return fmt.Sprintf("user '%s': %v", amqp.Cut(e.User, amqp.MaxShortString), e.Err)
 }
 
-// Unwrap gives the reason.
+// Unwrap returns the reason.
 func (e *LoginError) Unwrap() error { return e.Err }
 
-// RefusalText is the text of the 403 that refuses a login.
+// RefusalText returns the text of the 403 for a refused login.
 func RefusalText(mechanism string) string {
 	return "Login was refused using authentication mechanism " + mechanism +
 		". For details see the broker logfile."
 }
 
-// Attempt is what a client sends to log in, and where it comes from.
+// Attempt is a client's login request and its origin.
 type Attempt struct {
 	Mechanism string // as chosen by the client
-	Response  []byte // of start-ok; borrowed for the call
-	// Certified peers have shown a TLS certificate that was verified. External is the
-	// name in it, see CertificateName, "" if it has none.
+	Response  []byte // from start-ok; not retained after the call
+	// Certified means that the peer presented a verified TLS certificate. External is the name in that
+	// certificate (see CertificateName), or "" if it has none.
 	Certified bool
 	External  string
-	// Peer is the peer's address. Nil is a peer inside this process, which
-	// counts as loopback.
+	// Peer is the client's address. Nil means an in-process client, which counts as loopback.
 	Peer net.IP
 }
 
-// local reports whether the peer is on this machine. Its address counts, not the
-// name by which it called us.
+// local reports whether the peer is on this machine. Only its source address matters, not the host
+// name that it dialled.
 func local(peer net.IP) bool { return peer == nil || peer.IsLoopback() }
 
-// Options of an Authenticator.
+// Options configures an Authenticator.
 type Options struct {
-	// LoopbackUsers may log in from loopback only. Nil stands for "guest"
-	// alone, an empty list for nobody.
+	// LoopbackUsers lists the users that may log in only from loopback. Nil means just "guest"; an
+	// empty list restricts no user.
 	LoopbackUsers []string
 }
 
-// Authenticator decides logins. It remembers passwords that were right, under a key
-// that only this process knows, so that a slow hash is worked out once per user and
-// not once per connection. It remembers wrong ones too: a program that repeats its
-// wrong password costs nothing and is no guesser. Guessers are slowed down. All
-// memories are bounded. It is safe for many goroutines.
+// Authenticator checks logins. It caches correct passwords under a per-process key, so that PBKDF2
+// runs once per user and not once per connection. It also caches wrong passwords, so a client that
+// repeats one costs nothing and does not count as guessing. Password guessing is throttled. All caches
+// are bounded. An Authenticator is safe for concurrent use.
 type Authenticator struct {
 	directory Directory
 	loopback  atomic.Pointer[[]string]
 	right     *knownLogins
 	wrong     *knownLogins
 	throttle  *throttle
-	slots     chan struct{} // one per slow hash that may run at a time
-	hashed    atomic.Int64  // hashes worked out, for tests
+	slots     chan struct{} // semaphore that limits concurrent hash computations
+	hashed    atomic.Int64  // number of hashes computed, for tests
 }
 
-// NewAuthenticator returns an authenticator of the users in directory.
+// NewAuthenticator returns an Authenticator for the users in directory.
 func NewAuthenticator(directory Directory, options Options) *Authenticator {
 	a := &Authenticator{
 		directory: directory,
@@ -106,8 +103,7 @@ func (a *Authenticator) SetLoopbackUsers(names []string) {
 	a.loopback.Store(&names)
 }
 
-// Login decides an attempt. Errors: ErrMechanism and ErrMalformed, wrapped; a
-// *LoginError.
+// Login checks a login attempt. The error is a *LoginError, or wraps ErrMechanism or ErrMalformed.
 func (a *Authenticator) Login(attempt Attempt) (User, error) {
 	claim, err := parseResponse(attempt)
 	if err != nil {
@@ -116,8 +112,7 @@ func (a *Authenticator) Login(attempt Attempt) (User, error) {
 	return a.decide(claim, attempt.Peer)
 }
 
-// LoginPassword decides a login with user and password, as HTTP has it.
-// Its error is a *LoginError.
+// LoginPassword checks a user name and password, for HTTP logins. The error is a *LoginError.
 func (a *Authenticator) LoginPassword(name, password string, peer net.IP) (User, error) {
 	return a.decide(Credentials{User: name, Password: password}, peer)
 }
@@ -128,7 +123,7 @@ func (a *Authenticator) decide(claim Credentials, peer net.IP) (User, error) {
 	}
 	user, found := a.directory.User(claim.User)
 	if !claim.Proven {
-		user.Name = claim.User // where there is no such user it is refused by that name
+		user.Name = claim.User // so that an unknown user is cached and throttled by name too
 		if err := a.proveByPassword(user, found, claim.Password, peer); err != nil {
 			return User{}, &LoginError{claim.User, err}
 		}
@@ -142,12 +137,11 @@ func (a *Authenticator) decide(claim Credentials, peer net.IP) (User, error) {
 	return user, nil
 }
 
-// proveByPassword checks a password, when it is not known yet and the throttle lets
-// it.
+// proveByPassword checks a password, waiting for its turn if the peer's address is throttled.
 func (a *Authenticator) proveByPassword(user User, found bool, password string, peer net.IP) error {
 	right, checked := a.check(user, found, password, peer, false)
 	if !checked && !a.throttle.blocked(peer, user.Name) {
-		leave, ok := a.throttle.lineUp(peer)
+		leave, ok := a.throttle.waitTurn(peer)
 		if !ok {
 			return ErrThrottled
 		}
@@ -163,14 +157,15 @@ func (a *Authenticator) proveByPassword(user User, found bool, password string, 
 	return ErrThrottled
 }
 
-// check finds out whether a password is right. It is not checked while its user is
-// blocked, and while its address guesses only if it is its turn.
+// check reports whether a password is right, and whether it could be checked. An uncached password is
+// not checked while the user is blocked for this address, nor while the address is throttled unless
+// turn is set.
 func (a *Authenticator) check(user User, found bool, password string, peer net.IP, turn bool) (right, checked bool) {
 	if right, known := a.known(user, password); known {
 		return right, true
 	}
-	// Only so many hashes run at a time: 2,000 connections of one user that come back
-	// at once find, when their slot comes, that the first has done the work.
+	// Limit concurrent hashing. If 2,000 connections of one user reconnect together, the first fills
+	// the cache, and the others find the result once they get a slot.
 	a.slots <- struct{}{}
 	defer func() { <-a.slots }()
 	if right, known := a.known(user, password); known {
@@ -189,7 +184,7 @@ func (a *Authenticator) check(user User, found bool, password string, peer net.I
 	return true, true
 }
 
-// known tells whether the password was checked before, and how that ended.
+// known returns the cached result for a password, if there is one.
 func (a *Authenticator) known(user User, password string) (right, known bool) {
 	if a.right.has(user, password) {
 		return true, true
@@ -197,13 +192,12 @@ func (a *Authenticator) known(user User, password string) (right, known bool) {
 	return false, a.wrong.has(user, password)
 }
 
-// verify works out the hash of a password.
+// verify hashes a password and compares it with the user's.
 func (a *Authenticator) verify(user User, found bool, password string) bool {
 	a.hashed.Add(1)
 	if !found {
-		// As much work as for a user there is, so that the time does not tell
-		// which names exist.
-		VerifyPassword(nobody(), password)
+		// Do the same work as for an existing user, so that timing does not reveal which names exist.
+		VerifyPassword(dummyUser(), password)
 		return false
 	}
 	return VerifyPassword(user, password)

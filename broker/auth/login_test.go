@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// directory is a Directory in maps.
+// directory is an in-memory Directory.
 type directory struct {
 	mu          sync.Mutex
 	users       map[string]User
@@ -110,7 +110,7 @@ func TestLoopbackUsersAreASetting(t *testing.T) {
 	d.put(t, "u", "p", fast)
 	none := NewAuthenticator(d, Options{LoopbackUsers: []string{}})
 	if _, err := none.LoginPassword("guest", "guest", far); err != nil {
-		t.Errorf("nobody is tied to loopback: %v", err)
+		t.Errorf("with no loopback users: %v", err)
 	}
 	other := NewAuthenticator(d, Options{LoopbackUsers: []string{"u"}})
 	if _, err := other.LoginPassword("u", "p", far); !errors.Is(err, ErrLoopbackOnly) {
@@ -118,8 +118,8 @@ func TestLoopbackUsersAreASetting(t *testing.T) {
 	}
 }
 
-// TestSlowHashOnce lets 2,000 connections of one user come back at once.
-func TestSlowHashOnce(t *testing.T) {
+// TestPBKDF2RunsOnce reconnects 2,000 connections of one user concurrently.
+func TestPBKDF2RunsOnce(t *testing.T) {
 	d := &directory{}
 	d.put(t, "u", "p", slow)
 	a := NewAuthenticator(d, Options{})
@@ -133,7 +133,7 @@ func TestSlowHashOnce(t *testing.T) {
 	}
 	wait.Wait()
 	if n := a.hashed.Load(); n > int64(cap(a.slots)) {
-		t.Errorf("%d hashes were worked out, want at most one for each of %d slots", n, cap(a.slots))
+		t.Errorf("%d hashes were computed, want at most one for each of %d slots", n, cap(a.slots))
 	}
 }
 
@@ -150,15 +150,15 @@ func TestKnownLoginsForget(t *testing.T) {
 	}
 	d.put(t, "u", "new", fast)
 	if login("old") || !login("new") {
-		t.Error("a changed password is not taken over at once")
+		t.Error("a changed password does not take effect immediately")
 	}
-	d.put(t, "u", "old", fast) // the same password under another salt
+	d.put(t, "u", "old", fast) // the same password with a new salt
 	if !login("old") {
 		t.Error("the old password set again is refused")
 	}
 	delete(d.users, "u")
 	if login("old") {
-		t.Error("a deleted user gets in")
+		t.Error("a deleted user can log in")
 	}
 }
 
@@ -171,18 +171,18 @@ func TestKnownLoginsAreBounded(t *testing.T) {
 		t.Errorf("%d remembered", len(v.digests))
 	}
 	if !v.has(User{Name: fmt.Sprint(maxKnown + 9), PasswordHash: "h"}, "p") {
-		t.Error("the latest is forgotten")
+		t.Error("the latest login is not cached")
 	}
 }
 
-// TestKnownPartsDoNotRunTogether checks that no two logins share a digest
-// because their parts add up to the same text.
+// TestKnownPartsDoNotRunTogether checks that two logins whose parts concatenate to the same string
+// have different digests.
 func TestKnownPartsDoNotRunTogether(t *testing.T) {
 	v := newKnownLogins()
 	v.add(User{Name: "ab", HashingAlgorithm: "c", PasswordHash: "d"}, "e")
 	for _, u := range []User{{Name: "a", HashingAlgorithm: "bc", PasswordHash: "d"}, {Name: "ab", HashingAlgorithm: "", PasswordHash: "cd"}} {
 		if v.has(u, "e") {
-			t.Errorf("%+v is taken for another", u)
+			t.Errorf("%+v has the digest of another login", u)
 		}
 	}
 	if newKnownLogins().digest(User{Name: "a"}, "b") == v.digest(User{Name: "a"}, "b") {

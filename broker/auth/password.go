@@ -15,34 +15,34 @@ import (
 	"slices"
 )
 
-// Hashing is a way to keep passwords. A hash is text: the base64 form of the
-// bytes that derive makes and verify compares with.
+// Hashing is a password hashing scheme. A stored hash is the base64 encoding of the bytes that derive
+// produces and verify checks.
 type Hashing struct {
-	Name string // what the setting password-hashing calls it
-	// Algorithm is what a user's hashing_algorithm calls it: RabbitMQ's name of the
-	// digest. The length of a hash tells how the digest was used.
+	Name string // value of the password-hashing setting
+	// Algorithm is the user's hashing_algorithm, which is RabbitMQ's name for the digest. Schemes that
+	// share a digest are told apart by the length of the hash.
 	Algorithm string
-	Doc       string // one sentence for users
-	// ImportOnly ones are too weak for new passwords.
+	Doc       string // one sentence of user documentation
+	// ImportOnly marks a scheme that is too weak for new passwords.
 	ImportOnly bool
 
-	size   int                                       // bytes of a hash
-	derive func(password string, n int) []byte       // one of n at once
+	size   int                                       // size of a hash in bytes
+	derive func(password string, n int) []byte       // n is the batch size; see HashPasswordOf
 	verify func(stored []byte, password string) bool // stored has size bytes
 }
 
-// RabbitMQ's names of its digests (management-api §12).
+// RabbitMQ's names for its digests (management-api §12).
 const (
 	rabbitSHA256 = "rabbit_password_hashing_sha256"
 	rabbitSHA512 = "rabbit_password_hashing_sha512"
 	rabbitMD5    = "rabbit_password_hashing_md5"
 )
 
-// DefaultHashing is for new passwords, unless the node is set to another.
+// DefaultHashing is the scheme for new passwords, unless the node is configured otherwise.
 const DefaultHashing = "pbkdf2_sha256"
 
-// Hashings is every way there is, RabbitMQ's under its own names so that its
-// definitions can be loaded and served. It is read only.
+// Hashings lists all schemes. RabbitMQ's keep their names, so that its definitions can be imported and
+// exported. The list must not be modified.
 var Hashings = []Hashing{
 	pbkdf2SHA256(DefaultHashing, 100_000),
 	salted(rabbitSHA256, func(b []byte) []byte { h := sha256.Sum256(b); return h[:] }),
@@ -50,13 +50,13 @@ var Hashings = []Hashing{
 	importOnly(salted(rabbitMD5, func(b []byte) []byte { h := md5.Sum(b); return h[:] })),
 }
 
-// Errors about hashes.
+// Errors returned by HashPassword.
 var (
 	ErrUnknownHashing = errors.New("unknown password hashing algorithm")
 	ErrImportOnly     = errors.New("password hashing algorithm is for imported hashes only")
 )
 
-// NewHashings names what new passwords may be hashed with, the default first.
+// NewHashings returns the names of the schemes allowed for new passwords, the default first.
 func NewHashings() (names []string) {
 	for i := range Hashings {
 		if h := &Hashings[i]; !h.ImportOnly {
@@ -66,16 +66,15 @@ func NewHashings() (names []string) {
 	return names
 }
 
-// HashPassword hashes a new password with a fresh salt and gives what a user's
-// hashing_algorithm and password_hash are then. An empty name is the default
-// one. Errors: ErrUnknownHashing, ErrImportOnly.
+// HashPassword hashes a new password with a fresh salt, and returns the values for the user's
+// hashing_algorithm and password_hash. An empty name selects DefaultHashing. The error wraps
+// ErrUnknownHashing or ErrImportOnly.
 func HashPassword(name, password string) (algorithm, hash string, err error) {
 	return HashPasswordOf(name, password, 1)
 }
 
-// HashPasswordOf is HashPassword for one of n passwords that come at once: a slow
-// algorithm spends on all of them what it does on one, though no less than
-// minRounds each.
+// HashPasswordOf is like HashPassword for one password in a batch of n. PBKDF2 divides its rounds by
+// n, but uses at least minRounds, so that the batch takes about as long as a single password.
 func HashPasswordOf(name, password string, n int) (algorithm, hash string, err error) {
 	if name == "" {
 		name = DefaultHashing
@@ -91,8 +90,8 @@ func HashPasswordOf(name, password string, n int) (algorithm, hash string, err e
 	return h.Algorithm, base64.StdEncoding.EncodeToString(h.derive(password, n)), nil
 }
 
-// hashingOf finds how a stored hash was made, nil for none that is known. A user
-// without an algorithm comes from a RabbitMQ before 3.6, which knew only MD5.
+// hashingOf returns the scheme of a stored hash, or nil if it is unknown. A user without an algorithm
+// comes from RabbitMQ before 3.6, which had only MD5.
 func hashingOf(algorithm string, stored []byte) *Hashing {
 	if algorithm == "" {
 		algorithm = rabbitMD5
@@ -105,9 +104,8 @@ func hashingOf(algorithm string, stored []byte) *Hashing {
 	return nil
 }
 
-// VerifyPassword reports whether password is that of the user, in time that
-// does not depend on how much of it is right. A user without a hash has no
-// password, and an empty password never fits, as in RabbitMQ.
+// VerifyPassword reports whether password is the user's, using a constant-time comparison. As in
+// RabbitMQ, it is always false for an empty password or a user without a hash.
 func VerifyPassword(u User, password string) bool {
 	if password == "" || u.PasswordHash == "" {
 		return false
@@ -135,7 +133,7 @@ func salted(name string, digest func([]byte) []byte) Hashing {
 		Doc:       "RabbitMQ's salted hash, one round.",
 		size:      rabbitSalt + len(digest(nil)),
 		derive: func(password string, _ int) []byte {
-			salt := randomOctets(rabbitSalt)
+			salt := randomBytes(rabbitSalt)
 			return append(salt, sum(salt, password)...)
 		},
 		verify: func(stored []byte, password string) bool {
@@ -158,13 +156,12 @@ const (
 	saltLen   = 16
 	keyLen    = sha256.Size
 	minRounds = 1000
-	maxRounds = 10_000_000 // or a stored hash could stop the node
+	maxRounds = 10_000_000 // limits the CPU time that a stored hash can demand
 )
 
-// pbkdf2SHA256 stretches passwords. The rounds for new hashes are a balance:
-// the users of a broker are programs that all come back at once after a
-// failure, mostly with long random passwords. Stored hashes name their own
-// rounds, so the number may change.
+// pbkdf2SHA256 returns the PBKDF2 scheme. The number of rounds is a compromise: a broker's users are
+// programs, which mostly have long random passwords and all reconnect together after a failure. Each
+// stored hash records its own rounds, so the number can be changed.
 func pbkdf2SHA256(name string, rounds uint32) Hashing {
 	key := func(password string, salt []byte, rounds uint32) []byte {
 		k, err := pbkdf2.Key(sha256.New, password, salt, int(rounds), keyLen)
@@ -176,10 +173,10 @@ func pbkdf2SHA256(name string, rounds uint32) Hashing {
 	return Hashing{
 		Name:      name,
 		Algorithm: rabbitSHA256,
-		Doc:       "PBKDF2 with HMAC-SHA-256 and a salt of 16 octets.",
+		Doc:       "PBKDF2 with HMAC-SHA-256 and a salt of 16 bytes.",
 		size:      roundsLen + saltLen + keyLen,
 		derive: func(password string, n int) []byte {
-			salt := randomOctets(saltLen)
+			salt := randomBytes(saltLen)
 			rounds := max(rounds/uint32(max(n, 1)), minRounds)
 			out := binary.BigEndian.AppendUint32(nil, rounds)
 			out = append(out, salt...)
@@ -196,8 +193,8 @@ func pbkdf2SHA256(name string, rounds uint32) Hashing {
 	}
 }
 
-func randomOctets(n int) []byte {
+func randomBytes(n int) []byte {
 	b := make([]byte, n)
-	rand.Read(b) // never fails: it ends the process instead
+	rand.Read(b) // never returns an error; it crashes the process instead
 	return b
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestRabbitHashes has hashes that RabbitMQ 3.10.8 made. The first is the
-// example of its documentation.
+// TestRabbitHashes verifies hashes produced by RabbitMQ 3.10.8. The first is the example in its
+// documentation.
 func TestRabbitHashes(t *testing.T) {
 	tests := []struct{ algorithm, hash, password string }{
 		{"rabbit_password_hashing_sha256", "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "test12"},
@@ -48,7 +48,7 @@ func TestEveryHashing(t *testing.T) {
 		}
 		u := User{PasswordHash: hash, HashingAlgorithm: algorithm}
 		if !VerifyPassword(u, "secret") || VerifyPassword(u, "Secret") || VerifyPassword(u, "") {
-			t.Errorf("%s does not tell right from wrong", h.Name)
+			t.Errorf("%s does not distinguish right and wrong passwords", h.Name)
 		}
 		if _, again, _ := HashPassword(h.Name, "secret"); again == hash {
 			t.Errorf("%s: two hashes without salt", h.Name)
@@ -57,29 +57,29 @@ func TestEveryHashing(t *testing.T) {
 		for n := range len(stored) {
 			short := base64.StdEncoding.EncodeToString(stored[:n])
 			if VerifyPassword(User{PasswordHash: short, HashingAlgorithm: algorithm}, "secret") {
-				t.Errorf("%s: a hash of %d octets lets in", h.Name, n)
+				t.Errorf("%s: a hash of %d bytes is accepted", h.Name, n)
 			}
 		}
 	}
 }
 
-// TestHashingsAreToldApart: an algorithm and a length are one way to verify.
+// TestHashingsAreToldApart checks that algorithm and hash length identify a scheme uniquely.
 func TestHashingsAreToldApart(t *testing.T) {
 	for i := range Hashings {
 		h := &Hashings[i]
 		if got := hashingOf(h.Algorithm, make([]byte, h.size)); got != h {
-			t.Errorf("a hash of %s is taken for one of %v", h.Name, got)
+			t.Errorf("a hash of %s is identified as %v", h.Name, got)
 		}
 	}
 }
 
-// TestDefaultHashing: new passwords are stretched, under a name that RabbitMQ's
-// tools know.
+// TestDefaultHashing checks that new passwords use PBKDF2, under an algorithm name that RabbitMQ's
+// tools accept.
 func TestDefaultHashing(t *testing.T) {
 	algorithm, hash, err := HashPassword("", "x")
 	stored, _ := base64.StdEncoding.DecodeString(hash)
 	if err != nil || algorithm != rabbitSHA256 || len(stored) != roundsLen+saltLen+keyLen {
-		t.Errorf("the default is %s with %d octets: %v", algorithm, len(stored), err)
+		t.Errorf("the default is %s with %d bytes: %v", algorithm, len(stored), err)
 	}
 }
 
@@ -96,11 +96,11 @@ func TestBadHashes(t *testing.T) {
 		{HashingAlgorithm: "nonsense", PasswordHash: good},
 		{HashingAlgorithm: algorithm, PasswordHash: "!"},
 		{HashingAlgorithm: algorithm, PasswordHash: rounds("\x00\x00\x00\x00")},
-		{HashingAlgorithm: algorithm, PasswordHash: rounds("\xff\xff\xff\xff")}, // would stop the node for minutes
+		{HashingAlgorithm: algorithm, PasswordHash: rounds("\xff\xff\xff\xff")}, // would take minutes of CPU time
 		{HashingAlgorithm: algorithm},
 	} {
 		if VerifyPassword(u, "x") {
-			t.Errorf("%s %q lets in", u.HashingAlgorithm, u.PasswordHash)
+			t.Errorf("%s %q is accepted", u.HashingAlgorithm, u.PasswordHash)
 		}
 	}
 	if _, _, err := HashPassword("nonsense", "x"); !errors.Is(err, ErrUnknownHashing) {
@@ -136,7 +136,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// Many passwords at once cost as much as one, and each is still stretched.
+// A batch of passwords costs about as much as a single one, and each still uses PBKDF2.
 func TestHashPasswordOf(t *testing.T) {
 	for n, want := range map[int]uint32{0: 100_000, 1: 100_000, 4: 25_000, 100: 1000, 5000: 1000} {
 		algorithm, hash, err := HashPasswordOf(DefaultHashing, "secret", n)

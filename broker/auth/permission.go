@@ -10,8 +10,8 @@ import (
 	"amqpd/policy"
 )
 
-// Access is what an operation needs to do with a queue or exchange. Which
-// operation needs what is the table of amqp-behaviour §8.
+// Access is the kind of permission that an operation needs on a queue or exchange. amqp-behaviour §8
+// lists it for each operation.
 type Access uint8
 
 // The kinds of access.
@@ -23,7 +23,7 @@ const (
 
 var accessNames = [...]string{Configure: "configure", Write: "write", Read: "read"}
 
-// String is "configure", "write" or "read".
+// String returns "configure", "write" or "read".
 func (a Access) String() string {
 	if int(a) >= len(accessNames) {
 		return fmt.Sprintf("Access(%d)", uint8(a))
@@ -31,7 +31,7 @@ func (a Access) String() string {
 	return accessNames[a]
 }
 
-// pattern returns the regular expression of a permission for an access.
+// pattern returns the regular expression that governs access a.
 func (p Permission) pattern(a Access) string {
 	switch a {
 	case Configure:
@@ -44,7 +44,7 @@ func (p Permission) pattern(a Access) string {
 	return ""
 }
 
-// Kind is the kind of a resource, as error texts call it.
+// Kind is the type of a resource, as it is named in error texts.
 type Kind string
 
 // The kinds of resources.
@@ -53,19 +53,19 @@ const (
 	Queue    Kind = "queue"
 )
 
-// defaultExchange is the name under which permissions know the exchange "".
+// defaultExchange is the name of the exchange "" in permission checks.
 const defaultExchange = "amq.default"
 
-// ErrAccessRefused is what every Refusal wraps.
+// ErrAccessRefused is wrapped by every Refusal.
 var ErrAccessRefused = errors.New("access refused")
 
-// Refusal is a lack of permission. The reply code is 403 for resources and
-// topics (amqp-behaviour §8) and 530 for a virtual host (§1.5).
+// Refusal reports a missing permission. The reply code is 403 for resources and topics (amqp-behaviour
+// §8) and 530 for a virtual host (§1.5).
 type Refusal struct {
-	Text string // for the peer, without the code's name
+	Text string // reply text without the name of the reply code
 }
 
-// Error is the text.
+// Error returns Text.
 func (r *Refusal) Error() string { return r.Text }
 
 // Unwrap returns ErrAccessRefused.
@@ -75,21 +75,20 @@ func refuse(format string, args ...any) error {
 	return &Refusal{Text: fmt.Sprintf(format, args...)}
 }
 
-// Authorizer decides what users may do. It keeps compiled regular expressions,
-// a bounded number of them, and no decisions; for those see Cache. It is safe
-// for many goroutines.
+// Authorizer checks permissions. It caches a bounded number of compiled regular expressions, but not
+// decisions; see Cache for those. It is safe for concurrent use.
 type Authorizer struct {
 	directory Directory
 	patterns  patternCache
 }
 
-// NewAuthorizer returns an authorizer of the permissions in directory.
+// NewAuthorizer returns an Authorizer for the permissions in directory.
 func NewAuthorizer(directory Directory) *Authorizer {
 	return &Authorizer{directory: directory}
 }
 
-// AuthorizeVhost decides whether a user may enter a virtual host: anyone may
-// who has a permission for it, even an empty one. The error is a *Refusal.
+// AuthorizeVhost checks that a user may open a virtual host. Any permission for it is enough, even an
+// empty one. The error is a *Refusal.
 func (a *Authorizer) AuthorizeVhost(user, vhost string) error {
 	if _, found := a.directory.Permission(user, vhost); !found {
 		return refuse("access to vhost '%s' refused for user '%s'", vhost, user)
@@ -97,8 +96,8 @@ func (a *Authorizer) AuthorizeVhost(user, vhost string) error {
 	return nil
 }
 
-// Authorize decides whether a user may access a queue or an exchange, which
-// need not exist. The error is a *Refusal.
+// Authorize checks that a user may access a queue or exchange, which need not exist. The error is a
+// *Refusal.
 func (a *Authorizer) Authorize(user, vhost string, access Access, kind Kind, name string) error {
 	if kind == Exchange && name == "" {
 		name = defaultExchange
@@ -110,10 +109,9 @@ func (a *Authorizer) Authorize(user, vhost string, access Access, kind Kind, nam
 	return nil
 }
 
-// AuthorizeTopic decides whether a user may publish with a routing key to a
-// topic exchange (Write), or bind from it with one (Read). Call it for topic
-// exchanges only, after Authorize. Without a row for the user and exchange
-// everything is allowed. The error is a *Refusal.
+// AuthorizeTopic checks that a user may publish (Write) or bind (Read) with a routing key on a topic
+// exchange. Call it only for topic exchanges, after Authorize. If the user has no topic permission for
+// the exchange, every key is allowed. The error is a *Refusal.
 func (a *Authorizer) AuthorizeTopic(user, vhost string, access Access, exchange, key string) error {
 	for _, row := range a.directory.TopicPermissions(user, vhost) {
 		if row.Exchange != exchange {
@@ -132,9 +130,8 @@ func (a *Authorizer) AuthorizeTopic(user, vhost string, access Access, exchange,
 	return nil
 }
 
-// expand puts the user and the virtual host into a topic permission. Their
-// names stand for themselves: a user called ".*" gains nothing by it. RabbitMQ
-// puts them in as regular expressions.
+// expand substitutes {username} and {vhost} in a topic permission. Unlike RabbitMQ, it escapes the
+// names, so a user called ".*" gains no extra access.
 func expand(pattern, user, vhost string) string {
 	if !strings.Contains(pattern, "{") {
 		return pattern
@@ -145,8 +142,8 @@ func expand(pattern, user, vhost string) string {
 	).Replace(pattern)
 }
 
-// CheckPatterns reports the first regular expression of a permission that does
-// not compile, nil if all do. The error is a *policy.PatternError.
+// CheckPatterns returns a *policy.PatternError for the first pattern that does not compile, or nil if
+// all do.
 func CheckPatterns(patterns ...string) error {
 	for _, pattern := range patterns {
 		if err := policy.CheckPattern(pattern); err != nil {
@@ -156,24 +153,22 @@ func CheckPatterns(patterns ...string) error {
 	return nil
 }
 
-// maxPatterns bounds the compiled regular expressions that are kept, and
-// maxPatternSizes what they take, in instructions of some 40 bytes. When one is
-// reached the cache starts afresh.
+// maxPatterns limits the number of cached regular expressions, and maxPatternSizes their total size in
+// instructions of about 40 bytes. The cache is cleared when it reaches either limit.
 const (
 	maxPatterns     = 4096
 	maxPatternSizes = 64 * policy.MaxPattern
 )
 
-// patternCache keeps compiled regular expressions by their text. The zero
-// value is empty and ready.
+// patternCache caches compiled regular expressions by their source. The zero value is ready to use.
 type patternCache struct {
 	mu       sync.RWMutex
-	patterns map[string]*policy.Pattern // nil for a text that does not compile
-	sizes    int                        // of all patterns
+	patterns map[string]*policy.Pattern // nil for a pattern that does not compile
+	sizes    int                        // total size of all patterns
 }
 
-// match reports whether name matches. The empty expression matches nothing but
-// the empty name, one that does not compile nothing at all.
+// match reports whether name matches pattern. An empty pattern matches only the empty name, and an
+// invalid pattern matches nothing.
 func (c *patternCache) match(pattern, name string) bool {
 	switch pattern {
 	case "":

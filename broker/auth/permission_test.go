@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// refusal is the text of an error, "" for none.
+// refusal returns the text of a Refusal, or "" if err is nil.
 func refusal(t *testing.T, err error) string {
 	t.Helper()
 	if err == nil {
@@ -15,7 +15,7 @@ func refusal(t *testing.T, err error) string {
 	}
 	var r *Refusal
 	if !errors.As(err, &r) || !errors.Is(err, ErrAccessRefused) || r.Text != err.Error() {
-		t.Errorf("%v is no refusal", err)
+		t.Errorf("%v is not a Refusal", err)
 	}
 	return err.Error()
 }
@@ -34,7 +34,7 @@ func TestAuthorize(t *testing.T) {
 		access Access
 		kind   Kind
 		name   string
-		want   string // kind and name as the refusal has them, "" if allowed
+		want   string // kind and name in the refusal text; "" if allowed
 	}{
 		{"u", Configure, Queue, "c1", ""},
 		{"u", Configure, Queue, "xc", "queue 'xc'"},
@@ -57,7 +57,7 @@ func TestAuthorize(t *testing.T) {
 		{"broken", Read, Queue, "a", "queue 'a'"},
 		{"stranger", Read, Queue, "a", "queue 'a'"},
 	}
-	for range 2 { // the second time from the cache of patterns
+	for range 2 { // the second pass uses the pattern cache
 		for _, test := range tests {
 			want := ""
 			if test.want != "" {
@@ -73,7 +73,7 @@ func TestAuthorize(t *testing.T) {
 func TestAuthorizeVhost(t *testing.T) {
 	a := NewAuthorizer(&directory{permissions: map[[2]string]Permission{{"u", "/"}: {}}})
 	if err := a.AuthorizeVhost("u", "/"); err != nil {
-		t.Errorf("an empty permission lets in: %v", err)
+		t.Errorf("an empty permission should open the vhost: %v", err)
 	}
 	if got := refusal(t, a.AuthorizeVhost("u", "v")); got != "access to vhost 'v' refused for user 'u'" {
 		t.Errorf("got %s", got)
@@ -101,7 +101,7 @@ func TestAuthorizeTopic(t *testing.T) {
 		{"u", "no.row", Write, "anything", true},
 		{"u", "empty", Write, "a", false},
 		{"u", "empty", Write, "", true},
-		{".*", "amq.topic", Write, "u.x", false}, // the name is no expression
+		{".*", "amq.topic", Write, "u.x", false}, // the user name is matched literally
 		{".*", "amq.topic", Write, ".*.x", true},
 	}
 	for _, test := range tests {
@@ -116,9 +116,9 @@ func TestAuthorizeTopic(t *testing.T) {
 	}
 }
 
-// TestOperations walks the table of amqp-behaviour §8: with the accesses of an
-// operation it is allowed, without any one of them it is not, and the first
-// that is missing is named.
+// TestOperations checks the table in amqp-behaviour §8. Each operation is allowed with all the
+// permissions that it needs and refused without any one of them, and the refusal names the first that
+// is missing.
 func TestOperations(t *testing.T) {
 	type need struct {
 		access Access
@@ -177,7 +177,7 @@ func TestCheckPatterns(t *testing.T) {
 		t.Error(err)
 	}
 	if CheckPatterns(".*", "(") == nil {
-		t.Error("an open parenthesis passes")
+		t.Error("an unclosed parenthesis is accepted")
 	}
 }
 
@@ -196,7 +196,7 @@ func TestAccessNames(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	if (Permission{".*", ".*", ".*"}).pattern(Access(9)) != "" {
-		t.Error("an access that is none is allowed")
+		t.Error("an invalid access is allowed")
 	}
 }
 
@@ -210,14 +210,14 @@ func TestCache(t *testing.T) {
 	}
 	d.permissions[[2]string{"u", "/"}] = Permission{}
 	if !write("x") {
-		t.Error("forgotten at once")
+		t.Error("the decision was not cached")
 	}
 	if write("y") || c.Authorize(a, "u", "/", Read, Exchange, "x") == nil || c.Authorize(a, "u", "/", Write, Queue, "x") == nil {
-		t.Error("remembered for another name, access or kind")
+		t.Error("cached for another name, access or kind")
 	}
 	c.Clear()
 	if write("x") {
-		t.Error("Clear does not forget")
+		t.Error("Clear did not empty the cache")
 	}
 
 	d.permissions[[2]string{"u", "/"}] = Permission{Write: ".*"}
@@ -227,7 +227,7 @@ func TestCache(t *testing.T) {
 	write("one too many")
 	d.permissions[[2]string{"u", "/"}] = Permission{}
 	if write("0") || !write("1") || !write("11") || !write("one too many") {
-		t.Error("not the latest 12 are remembered")
+		t.Error("the cache does not hold the latest 12 decisions")
 	}
 }
 
@@ -237,11 +237,11 @@ func TestCacheOfTopics(t *testing.T) {
 	var c Cache
 	ask := func(access Access, key string) bool { return c.AuthorizeTopic(a, "u", "/", access, "x", key) == nil }
 	if !ask(Write, "a") || ask(Write, "b") || !ask(Read, "b") || ask(Read, "a") {
-		t.Error("not decided as the authorizer does")
+		t.Error("the cache disagrees with the authorizer")
 	}
 	d.topics[[2]string{"u", "/"}] = []TopicPermission{{Exchange: "x"}}
 	if !ask(Write, "a") || ask(Write, "aa") {
-		t.Error("remembers too little or too much")
+		t.Error("the cache holds the wrong decisions")
 	}
 }
 

@@ -8,41 +8,39 @@ import (
 	"amqpd/amqp"
 )
 
-// ErrMalformed says that a SASL response is not of its mechanism's form. The
-// connection then ends without a close (amqp-behaviour §1.3).
+// ErrMalformed means that a SASL response is invalid for its mechanism. The connection is then dropped
+// without a connection.close (amqp-behaviour §1.3).
 var ErrMalformed = errors.New("malformed SASL response")
 
-// ErrMechanism says that the client chose a mechanism that was not
-// offered to it. The connection then ends without a close.
+// ErrMechanism means that the client chose a mechanism that it was not offered. The connection is then
+// dropped without a connection.close.
 var ErrMechanism = errors.New("unknown SASL mechanism")
 
-// Credentials are what a response claims.
+// Credentials is the content of a SASL response.
 type Credentials struct {
 	User     string
 	Password string
-	// Proven says that another layer has proven who the user is, as TLS does
-	// for EXTERNAL; there is no password then.
+	// Proven means that another layer has authenticated the user, as TLS does for EXTERNAL. Password
+	// is then empty.
 	Proven bool
 }
 
-// Mechanism is a way to log in.
+// Mechanism is a SASL mechanism.
 type Mechanism struct {
 	Name string // case-sensitive
-	Doc  string // one sentence for users
-	// NeedsCertificate mechanisms are offered only to peers that showed a
-	// certificate which was verified.
+	Doc  string // one sentence of user documentation
+	// NeedsCertificate restricts the mechanism to peers that presented a verified certificate.
 	NeedsCertificate bool
-	// Parse reads the response of start-ok. The certificate's name is that of
-	// the peer, "" if it has none. Errors wrap ErrMalformed.
+	// Parse parses the response in start-ok. certificateName is the name in the peer's certificate, or
+	// "". Errors wrap ErrMalformed.
 	Parse func(response []byte, certificateName string) (Credentials, error)
 }
 
-// Mechanisms is every mechanism there is, in the order in which they are
-// offered. It is read only.
+// Mechanisms lists all mechanisms in the order in which they are offered. It must not be modified.
 var Mechanisms = []Mechanism{
 	{
 		Name:  "PLAIN",
-		Doc:   "User and password, separated by NUL octets (RFC 4616).",
+		Doc:   "User and password, separated by NUL bytes (RFC 4616).",
 		Parse: parsePlain,
 	},
 	{
@@ -58,8 +56,8 @@ var Mechanisms = []Mechanism{
 	},
 }
 
-// MechanismNames returns the names of the mechanisms that a peer may use, in
-// the order of connection.start. The flag says that it showed a certificate.
+// MechanismNames returns the mechanisms to offer in connection.start. certificate says whether the
+// peer presented a verified certificate.
 func MechanismNames(certificate bool) []string {
 	var names []string
 	for _, m := range Mechanisms {
@@ -70,8 +68,8 @@ func MechanismNames(certificate bool) []string {
 	return names
 }
 
-// parseResponse finds the mechanism and parses the response with it. Errors:
-// ErrMechanism, ErrMalformed.
+// parseResponse parses the response with the chosen mechanism. The error wraps ErrMechanism or
+// ErrMalformed.
 func parseResponse(a Attempt) (Credentials, error) {
 	for _, m := range Mechanisms {
 		if m.Name == a.Mechanism && (a.Certified || a.External != "" || !m.NeedsCertificate) {
@@ -81,8 +79,8 @@ func parseResponse(a Attempt) (Credentials, error) {
 	return Credentials{}, fmt.Errorf("%w %q", ErrMechanism, a.Mechanism)
 }
 
-// parsePlain reads NUL user NUL password. An authorization id in front, and a
-// NUL inside either part, are malformed.
+// parsePlain parses NUL user NUL password. It rejects an authorization identity before the first NUL,
+// and a NUL in the user or password.
 func parsePlain(response []byte, _ string) (Credentials, error) {
 	parts := bytes.Split(response, []byte{0})
 	if len(parts) != 3 || len(parts[0]) != 0 {
@@ -91,7 +89,7 @@ func parsePlain(response []byte, _ string) (Credentials, error) {
 	return Credentials{User: string(parts[1]), Password: string(parts[2])}, nil
 }
 
-// parseAMQPlain reads the inside of a table, without its length.
+// parseAMQPlain parses an encoded table without its length prefix.
 func parseAMQPlain(response []byte, _ string) (Credentials, error) {
 	table, err := amqp.ParseTable(response)
 	if err != nil {
@@ -109,7 +107,7 @@ func parseAMQPlain(response []byte, _ string) (Credentials, error) {
 	return c, nil
 }
 
-// parseExternal ignores the response: the certificate says it all.
+// parseExternal ignores the response and takes the user from the certificate.
 func parseExternal(_ []byte, certificateName string) (Credentials, error) {
 	return Credentials{User: certificateName, Proven: true}, nil
 }

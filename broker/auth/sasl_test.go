@@ -9,12 +9,12 @@ import (
 	"amqpd/amqp"
 )
 
-// amqplain is the inside of a table, as the mechanism sends it.
+// amqplain encodes an AMQPLAIN response: a table without its length prefix.
 func amqplain(fields ...amqp.Field) []byte { return amqp.Table(fields).Append(nil)[4:] }
 
 func field(key string, v amqp.Value) amqp.Field { return amqp.Field{Key: key, Value: v} }
 
-// TestMechanisms has amqp-behaviour §1.3.
+// TestMechanisms checks the cases in amqp-behaviour §1.3.
 func TestMechanisms(t *testing.T) {
 	login, password := field("LOGIN", amqp.LongStr("u")), field("PASSWORD", amqp.LongStr("p"))
 	good := Credentials{User: "u", Password: "p"}

@@ -2,11 +2,11 @@ package auth
 
 import "strings"
 
-// Tags is what a user's tags allow beyond AMQP (management-api §3). The zero
-// value allows nothing.
+// Tags is the set of privileges that a user's tags grant (management-api §3). The zero value grants
+// none.
 type Tags uint8
 
-// The tags that have a meaning; tagTable says what each includes.
+// The known tags. tagTable lists the privileges that each implies.
 const (
 	Administrator Tags = 1 << iota
 	Monitoring
@@ -15,7 +15,7 @@ const (
 	Impersonator
 )
 
-// tagTable says what each tag includes.
+// tagTable maps each tag to the privileges that it implies.
 var tagTable = []struct {
 	name     string
 	includes Tags
@@ -27,8 +27,8 @@ var tagTable = []struct {
 	{"impersonator", Impersonator},
 }
 
-// ParseTags adds up what a list of tags allows. Names are case-sensitive;
-// unknown ones are ignored.
+// ParseTags returns the combined privileges of a list of tags. Names are case-sensitive, and unknown
+// names are ignored.
 func ParseTags(names []string) (tags Tags) {
 	for _, name := range names {
 		for _, row := range tagTable {
@@ -40,11 +40,11 @@ func ParseTags(names []string) (tags Tags) {
 	return tags
 }
 
-// Has reports whether all of want is allowed.
+// Has reports whether t includes all privileges in want.
 func (t Tags) Has(want Tags) bool { return t&want == want }
 
-// SplitTags splits the old form of a user's tags, one text with commas, into
-// the list that User has: "administrator, monitoring" and "" are valid.
+// SplitTags converts the old comma-separated form of a user's tags, such as "administrator,
+// monitoring" or "", to a list.
 func SplitTags(text string) []string {
 	names := []string{}
 	for name := range strings.SplitSeq(text, ",") {

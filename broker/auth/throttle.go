@@ -8,29 +8,27 @@ import (
 	"time"
 )
 
-// Throttling of wrong passwords. Only different ones count: a program that repeats
-// the same is no guesser.
+// Throttling of wrong passwords. Only distinct passwords count, because a client that repeats the same
+// one is not guessing.
 //
-// After freeFailures for one user from one address, that user's passwords are not
-// checked from there for firstBlock, then twice as long after each further failure,
-// up to lastBlock. Other users of the address are not touched.
+// After freeFailures failures for one user from one address, that user's passwords from that address
+// are not checked for firstBlock. The block doubles with each further failure, up to lastBlock. Other
+// users at the address are unaffected.
 //
-// An address from which many users are tried has freeGuesses, and then one guess in
-// guessInterval. Meanwhile new logins from there are checked one after the other, as
-// they came. Right passwords use no guesses up, so they wait for a moment, at most
-// linePatience. A login that is remembered never waits.
+// Across all users, an address gets freeGuesses failures and then one per guessInterval. While it is
+// limited, its logins are checked one at a time in order of arrival. Correct passwords do not use up
+// guesses, but they do wait for their turn, for at most turnTimeout. A cached login never waits.
 //
-// Loopback is not throttled, because all clients of a proxy on this machine come from
-// there.
+// Loopback is not throttled, because all clients behind a local proxy come from there.
 const (
 	freeFailures  = 10
 	firstBlock    = time.Second
 	lastBlock     = 30 * time.Second
-	forgetAfter   = 10 * time.Minute // without a failure
+	forgetAfter   = 10 * time.Minute // time without a failure after which the count resets
 	freeGuesses   = 100
 	guessInterval = 100 * time.Millisecond
-	linePatience  = 5 * time.Second // less than a handshake may take
-	maxFailing    = 8192            // pairs of address and user, and addresses, remembered at a time
+	turnTimeout   = 5 * time.Second // shorter than the handshake timeout
+	maxFailing    = 8192            // maximum number of tracked pairs, and of tracked addresses
 )
 
 type throttle struct {
@@ -41,31 +39,30 @@ type throttle struct {
 	sources map[netip.Addr]*source // guarded by mu
 }
 
-// pair is a user from an address. Names are hashed, since clients choose their
-// length.
+// pair identifies a user at an address. The name is hashed, because the client controls its length.
 type pair struct {
 	source netip.Addr
 	user   uint64
 }
 
-// failures are what is known of a pair.
+// failures records the failed logins of a pair.
 type failures struct {
-	count int       // in a row
-	last  time.Time // of the latest
+	count int       // consecutive failures
+	last  time.Time // time of the latest failure
 }
 
-// source is an address from which passwords were wrong.
+// source tracks an address that has sent wrong passwords.
 type source struct {
-	paid  time.Time     // guarded by throttle.mu: when its guesses are paid for
-	front chan struct{} // holds one while a login is at the front of the line
+	refilled time.Time     // guarded by throttle.mu: when its allowance of guesses is full again
+	front    chan struct{} // holds a token while a login has its turn
 }
 
 func newThrottle() *throttle {
 	return &throttle{seed: maphash.MakeSeed(), pairs: map[pair]failures{}, sources: map[netip.Addr]*source{}}
 }
 
-// sourceOf is the address by which a peer is counted: whole networks of 64
-// bits for IPv6, because an attacker has all of one.
+// sourceOf returns the address under which a peer is tracked. For IPv6 it is the /64 prefix, because
+// an attacker usually controls a whole one.
 func sourceOf(peer net.IP) (key netip.Addr, counted bool) {
 	address, ok := netip.AddrFromSlice(peer)
 	if !ok || local(peer) {
@@ -78,13 +75,13 @@ func sourceOf(peer net.IP) (key netip.Addr, counted bool) {
 	return netip.PrefixFrom(address, 64).Masked().Addr(), true
 }
 
-// pairOf is the pair by which a user from a peer is counted.
+// pairOf returns the key under which a user at a peer is tracked.
 func (t *throttle) pairOf(peer net.IP, user string) (key pair, counted bool) {
 	source, counted := sourceOf(peer)
 	return pair{source, maphash.String(t.seed, user)}, counted
 }
 
-// block is how long a pair is held after its latest failure.
+// block returns how long the pair is blocked after its latest failure.
 func (f failures) block() time.Duration {
 	if f.count < freeFailures {
 		return 0
@@ -96,7 +93,7 @@ func (f failures) block() time.Duration {
 	return min(firstBlock<<doublings, lastBlock)
 }
 
-// blocked tells whether passwords of the user are not checked now.
+// blocked reports whether the user is currently blocked for this peer.
 func (t *throttle) blocked(peer net.IP, user string) bool {
 	key, counted := t.pairOf(peer, user)
 	if !counted {
@@ -108,15 +105,14 @@ func (t *throttle) blocked(peer net.IP, user string) bool {
 	return failing && time.Since(f.last) < f.block()
 }
 
-// debt is how long the guesses of a source beyond the free ones take to be paid for.
+// debt returns the time until s may make another guess. It is not positive while s has guesses left.
 func (t *throttle) debt(s *source) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return time.Until(s.paid) - (freeGuesses-1)*guessInterval
+	return time.Until(s.refilled) - (freeGuesses-1)*guessInterval
 }
 
-// find returns the source of a peer, nil for one that is not counted or did not
-// fail.
+// find returns the source for a peer, or nil if the peer is exempt or has no failures.
 func (t *throttle) find(peer net.IP) *source {
 	key, _ := sourceOf(peer)
 	t.mu.Lock()
@@ -124,31 +120,31 @@ func (t *throttle) find(peer net.IP) *source {
 	return t.sources[key]
 }
 
-// guessing tells whether the peer's address has used up its free guesses.
+// guessing reports whether the peer's address has used up its free guesses.
 func (t *throttle) guessing(peer net.IP) bool {
 	s := t.find(peer)
 	return s != nil && t.debt(s) > 0
 }
 
-// lineUp waits until it is a login's turn, and returns what ends that. ok is false
-// when that would take too long.
-func (t *throttle) lineUp(peer net.IP) (leave func(), ok bool) {
+// waitTurn waits until a login from peer may be checked, and returns a function that ends its turn. ok
+// is false after turnTimeout.
+func (t *throttle) waitTurn(peer net.IP) (leave func(), ok bool) {
 	s := t.find(peer)
 	if s == nil {
 		return func() {}, true
 	}
-	patience := time.NewTimer(linePatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(turnTimeout)
+	defer timeout.Stop()
 	select {
 	case s.front <- struct{}{}:
-	case <-patience.C:
+	case <-timeout.C:
 		return nil, false
 	}
 	time.Sleep(t.debt(s))
 	return func() { <-s.front }, true
 }
 
-// failed counts a wrong password that was not tried before.
+// failed records a wrong password that has not been tried before.
 func (t *throttle) failed(peer net.IP, user string) {
 	key, counted := t.pairOf(peer, user)
 	if !counted {
@@ -166,18 +162,17 @@ func (t *throttle) failed(peer net.IP, user string) {
 
 	from := t.sources[key.source]
 	if from == nil {
-		makeRoom(t.sources, key.source, func(s *source) bool { return s.paid.Before(now) })
+		makeRoom(t.sources, key.source, func(s *source) bool { return s.refilled.Before(now) })
 		from = &source{front: make(chan struct{}, 1)}
 		t.sources[key.source] = from
 	}
-	if from.paid.Before(now) {
-		from.paid = now
+	if from.refilled.Before(now) {
+		from.refilled = now
 	}
-	from.paid = from.paid.Add(guessInterval)
+	from.refilled = from.refilled.Add(guessInterval)
 }
 
-// succeeded forgets the failures of a pair. The guesses of its address go on to
-// count.
+// succeeded clears the failures of a pair. The guesses of its address still count.
 func (t *throttle) succeeded(peer net.IP, user string) {
 	key, counted := t.pairOf(peer, user)
 	if !counted {
@@ -188,14 +183,14 @@ func (t *throttle) succeeded(peer net.IP, user string) {
 	delete(t.pairs, key)
 }
 
-// makeRoom keeps m within maxFailing when key comes in: it drops what is over, and
-// one more if that was not enough.
-func makeRoom[K comparable, V any](m map[K]V, key K, over func(V) bool) {
+// makeRoom makes space for key in m, which is limited to maxFailing entries. If m is full, it deletes
+// the expired entries, or an arbitrary entry if none has expired.
+func makeRoom[K comparable, V any](m map[K]V, key K, expired func(V) bool) {
 	if _, known := m[key]; known || len(m) < maxFailing {
 		return
 	}
 	for k, v := range m {
-		if over(v) {
+		if expired(v) {
 			delete(m, k)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// gate is an authenticator with the users u0 to u99, whose password is "right".
-func gate(t *testing.T) *Authenticator {
+// newTestAuthenticator returns an authenticator with the users u0 to u99, whose password is "right".
+func newTestAuthenticator(t *testing.T) *Authenticator {
 	t.Helper()
 	d := &directory{}
 	for i := range 100 {
@@ -20,7 +20,7 @@ func gate(t *testing.T) *Authenticator {
 	return NewAuthenticator(d, Options{})
 }
 
-// expect fails the test unless a login ends as it should.
+// expect attempts a login and fails the test unless the result is want.
 func expect(t *testing.T, a *Authenticator, user, password string, peer net.IP, want error) {
 	t.Helper()
 	if _, err := a.LoginPassword(user, password, peer); !errors.Is(err, want) || (err == nil) != (want == nil) {
@@ -28,11 +28,11 @@ func expect(t *testing.T, a *Authenticator, user, password string, peer net.IP, 
 	}
 }
 
-// Programs behind one address repeat a wrong password, or the name of a user who is
-// gone. Nobody else notices, not even another program with the same name.
-func TestThrottle_RepeatedPasswordHoldsNobody(t *testing.T) {
+// Clients behind one address repeat a wrong password or the name of a deleted user. No other client is
+// affected, even one with the same user name.
+func TestThrottle_RepeatedPasswordBlocksNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := gate(t)
+		a := newTestAuthenticator(t)
 		begin := time.Now()
 		for range 500 {
 			expect(t, a, "u1", "wrong", far, ErrRefused)
@@ -52,7 +52,7 @@ func TestThrottle_RepeatedPasswordHoldsNobody(t *testing.T) {
 
 func TestThrottle_OneUserIsGuessed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := gate(t)
+		a := newTestAuthenticator(t)
 		expect(t, a, "u2", "right", far, nil)
 		tries := 0
 		guess := func(want error) {
@@ -78,15 +78,15 @@ func TestThrottle_OneUserIsGuessed(t *testing.T) {
 		guess(ErrThrottled) // twice as long now
 		time.Sleep(firstBlock)
 		expect(t, a, "u1", "right", far, nil)
-		guess(ErrRefused) // a clean sheet
+		guess(ErrRefused) // the failure count was reset
 	})
 }
 
-// Somebody tries many users from an address, with many connections at a time. The
-// others there get in, and the guesses are few.
+// An attacker tries many users from one address over many connections. Legitimate clients at that
+// address still log in, and few guesses are checked.
 func TestThrottle_ManyUsersAreGuessed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := gate(t)
+		a := newTestAuthenticator(t)
 		const long, guessers = time.Minute, 20
 		var over atomic.Bool
 		for g := range guessers {
@@ -106,8 +106,9 @@ func TestThrottle_ManyUsersAreGuessed(t *testing.T) {
 			}
 		}
 		over.Store(true)
-		time.Sleep(time.Minute) // until all are out of the line
-		// Without a limit it would be 60,000. Whoever was in line at the end is among them.
+		time.Sleep(time.Minute) // until no login is waiting
+		// Without throttling there would be 60,000. The count includes logins that were still waiting
+		// at the end.
 		if n, most := a.hashed.Load(), int64(freeGuesses+long/guessInterval)*3/2; n > most {
 			t.Errorf("%d passwords were checked in %v; want %d at most", n, long, most)
 		}
@@ -130,11 +131,11 @@ func TestThrottle_Limits(t *testing.T) {
 		fail(far, 1000)
 		time.Sleep(lastBlock - 1)
 		if !th.blocked(far, "u") {
-			t.Error("not blocked for as long as it may be")
+			t.Error("the block is shorter than the maximum")
 		}
 		time.Sleep(time.Nanosecond)
 		if th.blocked(far, "u") {
-			t.Error("blocked for longer than it may be")
+			t.Error("the block is longer than the maximum")
 		}
 		fail(net.ParseIP("2001:db8::1"), freeFailures)
 		if !th.blocked(net.ParseIP("2001:db8::2"), "u") || th.blocked(net.ParseIP("2001:db8:0:1::1"), "u") {
