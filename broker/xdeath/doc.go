@@ -1,10 +1,10 @@
-// Package xdeath keeps the header x-death, which says where and why a message died
-// (amqp-behaviour §5.8). Publishers can write that header too, so nothing in it is taken
-// for granted.
+// Package xdeath maintains the x-death header, which records from which queues a message was
+// dead-lettered and why (amqp-behaviour §5.8). Publishers can set this header too, so its content
+// is not trusted.
 //
-//	content header ─► Death.Record ─► dead letter's content header, Deaths ─► Cycle
-//	a client's content header ─► Republished ─► the same, its deaths no longer a cycle
-//	dead letter's content header ─► Revive ─► as before the first death
+//	content header ─► Death.Record ─► dead-lettered header, Deaths ─► Cycle
+//	published header ─► Republished ─► header whose entries no longer form a cycle
+//	dead-lettered header ─► Revive ─► header without x-death
 //
-// It knows no queue and no exchange but by name, and publishes nothing.
+// The package knows queues and exchanges only by name, and publishes nothing.
 package xdeath

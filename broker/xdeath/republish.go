@@ -7,18 +7,18 @@ import (
 	"amqpd/amqp"
 )
 
-// A client that retries a message often publishes it with the x-death that it came with.
-// Those deaths keep their counts, by which retry loops end, but they are no cycle: a client
-// was in between. So the entries that a publish brings are marked.
+// A client that retries a message often republishes it with its x-death header. Those entries keep
+// their counts, which retry loops rely on, but they must not count as a dead-letter cycle, because a
+// client intervened. So the entries in a published message are marked.
 //
-// The mark has to travel with the message, through the log and through nodes of earlier
-// releases, and consumers must get the headers that were published. It is therefore the
-// order of an entry's fields, which has no meaning in AMQP: a marked entry ends with its
-// queue. An entry that Record writes or raises never does.
+// The mark must survive the message store and nodes of earlier releases, and consumers must get the
+// headers that were published. The mark is therefore the order of an entry's fields, which has no
+// meaning in AMQP: a marked entry has "queue" as its last field. An entry that Record writes or
+// increments never does.
 
-// Republished returns the content header of a message that a client publishes, with its
-// deaths marked as earlier than that publish. headers is the inside of its header table.
-// Without an x-death it returns header itself and allocates nothing.
+// Republished returns the content header of a message published by a client, with its x-death entries
+// marked as predating the publish. headers is its encoded header table without the length prefix. If
+// there is no x-death, Republished returns header itself and does not allocate.
 func Republished(header, headers []byte) []byte {
 	if !bytes.Contains(headers, []byte("\x07x-death")) {
 		return header
@@ -47,7 +47,7 @@ func Republished(header, headers []byte) []byte {
 	return edited
 }
 
-// beforePublish tells whether an entry has the mark of Republished.
+// beforePublish reports whether Republished has marked the entry.
 func beforePublish(entry amqp.Table) bool {
 	return len(entry) > 0 && entry[len(entry)-1].Key == "queue"
 }

@@ -7,7 +7,7 @@ import (
 	"amqpd/amqp"
 )
 
-// republished gives the properties that a message has once a client has published it.
+// republished returns a message's properties after a client has published it.
 func republished(t *testing.T, p amqp.PropertyList) amqp.PropertyList {
 	t.Helper()
 	return properties(t, Republished(amqp.AppendHeaderPayload(nil, 5, &p), p.Headers.Append(nil)[4:]))
@@ -18,13 +18,13 @@ func TestOnlyDeathsSinceThePublishMakeACycle(t *testing.T) {
 	var seen Deaths
 	for try := range int64(3) {
 		p = republished(t, p)
-		p, seen = died(t, Death{Reason: expired, Queue: "a"}, p, false)
+		p, seen = deadLetter(t, Death{Reason: expired, Queue: "a"}, p, false)
 		if seen.Cycle("b", expired) {
 			t.Fatalf("try %d is dropped on its way from a to b", try)
 		}
-		p, seen = died(t, Death{Reason: expired, Queue: "b"}, p, false)
+		p, seen = deadLetter(t, Death{Reason: expired, Queue: "b"}, p, false)
 		if !seen.Cycle("a", expired) || !seen.Cycle("b", expired) {
-			t.Fatalf("try %d could go round for ever", try)
+			t.Fatalf("try %d could loop for ever", try)
 		}
 		if got := count(t, seen[0]); got != try+1 {
 			t.Errorf("try %d has the count %d", try, got)
@@ -33,7 +33,7 @@ func TestOnlyDeathsSinceThePublishMakeACycle(t *testing.T) {
 }
 
 func TestRepublishedKeepsTheMeaningOfTheHeaders(t *testing.T) {
-	p, _ := died(t, Death{Reason: expired, Queue: "a", Exchange: "x", Key: "k"}, amqp.PropertyList{Expiration: "5"}, false)
+	p, _ := deadLetter(t, Death{Reason: expired, Queue: "a", Exchange: "x", Key: "k"}, amqp.PropertyList{Expiration: "5"}, false)
 	deaths, _ := p.Headers.Get("x-death")
 	entries, _ := deaths.Array()
 	for _, v := range []amqp.Value{
@@ -47,7 +47,7 @@ func TestRepublishedKeepsTheMeaningOfTheHeaders(t *testing.T) {
 	}
 }
 
-// unordered prints the elements of an array, tables without the order of their fields.
+// unordered formats the elements of an array, ignoring the order of table fields.
 func unordered(v amqp.Value) (texts []string) {
 	entries, _ := v.Array()
 	for _, e := range entries {

@@ -7,15 +7,15 @@ import (
 	"amqpd/amqp"
 )
 
-// ErrNone is the error of Revive.
-var ErrNone = errors.New("its x-death does not say where it died")
+// ErrNone is returned by Revive if x-death does not identify a source queue and routing key.
+var ErrNone = errors.New("its x-death header does not name a source queue")
 
-// Redriven is the header that keeps what x-death said before Revive.
+// Redriven is the header to which Revive moves the old x-death.
 const Redriven = "x-redriven"
 
-// Revive finds the first death of a message in its headers, and takes all of
-// them out: whoever counts deaths begins anew, and so does the rule against
-// cycles. They are kept under another name.
+// Revive returns the first dead-lettering event of a message, and its content header without x-death
+// and x-first-death-*. This resets retry counts and cycle detection. The old x-death is kept in the
+// Redriven header.
 func Revive(header []byte) (first Death, revived []byte, err error) {
 	headers, _, err := parse(header)
 	if err != nil {
@@ -40,8 +40,8 @@ func Revive(header []byte) (first Death, revived []byte, err error) {
 	return first, revived, err
 }
 
-// first is the event that x-first-death-* names or, without them, the last of
-// the list. REQUIRES: there is one.
+// first returns the entry that x-first-death-* identifies, or else the last entry. REQUIRES: ds is not
+// empty.
 func (ds Deaths) first(headers amqp.Table) amqp.Table {
 	queue, reason := text(headers, "x-first-death-queue"), text(headers, "x-first-death-reason")
 	for _, entry := range slices.Backward(ds) {

@@ -6,21 +6,21 @@ import (
 	"amqpd/amqp"
 )
 
-// Death is one event of dead-lettering.
+// Death describes one dead-lettering event.
 type Death struct {
 	Reason, Queue string
-	Exchange, Key string // that the message had been published with
+	Exchange, Key string // the exchange and routing key that the message was published with
 	At            int64  // seconds since 1970
 }
 
 // Deaths is a message's x-death header, newest event first.
 type Deaths []amqp.Table
 
-// rejected is the reason of a message that a client has rejected.
+// rejected is the x-death reason for a message that a client rejected.
 const rejected = "rejected"
 
-// Cycle tells whether a message that died for reason must not enter a queue
-// again: it died there before, and no client has rejected or published it since.
+// Cycle reports whether routing a message dead-lettered for reason to queue would form a cycle: it was
+// dead-lettered from that queue before, and no client has rejected or republished it since.
 func (ds Deaths) Cycle(queue, reason string) bool {
 	if reason == rejected {
 		return false
@@ -36,16 +36,17 @@ func (ds Deaths) Cycle(queue, reason string) bool {
 	return false
 }
 
-// text is a string field of an x-death entry, "" if there is none.
+// text returns a string field of an x-death entry, or "" if it is missing.
 func text(entry amqp.Table, key string) string {
 	v, _ := entry.Get(key)
 	s, _ := v.Str()
 	return s
 }
 
-// Record returns the content header of a message that died: x-death and
-// x-first-death-* updated, the expiration and, where a dead-letter routing key takes
-// the place of its own, CC and BCC removed, the headers sorted. seen is the new x-death.
+// Record returns the content header for a dead-lettered message. It updates x-death and
+// x-first-death-*, removes the expiration and sorts the headers. If otherKey is set, because a
+// dead-letter routing key replaces the message's own, it also removes CC and BCC. seen is the new
+// x-death.
 func (d Death) Record(header []byte, otherKey bool) (edited []byte, seen Deaths, err error) {
 	headers, p, err := parse(header)
 	if err != nil {
@@ -72,7 +73,7 @@ func (d Death) Record(header []byte, otherKey bool) (edited []byte, seen Deaths,
 	return edited, seen, err
 }
 
-// parse gives the headers and the properties of a content header.
+// parse returns the headers and the properties in a content header.
 func parse(header []byte) (headers amqp.Table, p amqp.Properties, err error) {
 	h, err := amqp.ParseHeader(header)
 	if err == nil {
@@ -84,7 +85,7 @@ func parse(header []byte) (headers amqp.Table, p amqp.Properties, err error) {
 	return headers, p, err
 }
 
-// entry is the x-death entry of a first death, in RabbitMQ's order of fields.
+// entry returns a new x-death entry for d, with RabbitMQ's field order.
 func (d Death) entry(headers amqp.Table, p amqp.Properties) amqp.Table {
 	keys := []amqp.Value{amqp.LongStr(d.Key)}
 	if cc, ok := headers.Get("CC"); ok {
@@ -110,8 +111,8 @@ func (d Death) entry(headers amqp.Table, p amqp.Properties) amqp.Table {
 	return t
 }
 
-// Read reads x-death as it came, which a publisher may have made up: what
-// is no array of tables is as good as absent.
+// Read parses an x-death value. A publisher may have forged it, so anything other than tables in an
+// array is ignored.
 func Read(v amqp.Value) Deaths {
 	entries, _ := v.Array()
 	var ds Deaths
@@ -123,14 +124,14 @@ func Read(v amqp.Value) Deaths {
 	return ds
 }
 
-// cause is what two entries of x-death may not have in common.
+// cause identifies an x-death entry. No two entries may have the same cause.
 type cause struct{ queue, reason string }
 
 func causeOf(entry amqp.Table) cause { return cause{text(entry, "queue"), text(entry, "reason")} }
 
-// grouped has one entry for each queue and reason, the first there is. If that has
-// no count, it counts as many as there were: RabbitMQ before 3.6 added one each
-// time that a message died. An entry that is alone stays as it is.
+// grouped keeps only the first entry for each queue and reason. If that entry has no count, it gets
+// the number of entries with its cause, because RabbitMQ before 3.6 added an entry for every event. A
+// list of one entry is returned unchanged.
 func (ds Deaths) grouped() Deaths {
 	if len(ds) < 2 {
 		return ds
@@ -155,9 +156,9 @@ func (ds Deaths) grouped() Deaths {
 	return one
 }
 
-// add puts a death in front: the entry of the same queue and reason moves up
-// with its count raised, or fresh is a new one. An entry that is not the very
-// first has its fields sorted, as RabbitMQ does.
+// add puts d at the front of ds. An existing entry with the same queue and reason moves there with its
+// count incremented; otherwise fresh is inserted. As in RabbitMQ, the entry's fields are sorted unless
+// it records the message's first event.
 func (d Death) add(ds Deaths, fresh amqp.Table) Deaths {
 	ds = ds.grouped()
 	own := cause{d.Queue, d.Reason}

@@ -9,9 +9,8 @@ import (
 	"amqpd/amqp"
 )
 
-// died records a death of a message with these properties and returns the new
-// properties and x-death.
-func died(t *testing.T, d Death, p amqp.PropertyList, otherKey bool) (amqp.PropertyList, Deaths) {
+// deadLetter records d for a message with properties p, and returns the new properties and x-death.
+func deadLetter(t *testing.T, d Death, p amqp.PropertyList, otherKey bool) (amqp.PropertyList, Deaths) {
 	t.Helper()
 	header, seen, err := d.Record(amqp.AppendHeaderPayload(nil, 5, &p), otherKey)
 	if err != nil {
@@ -20,7 +19,7 @@ func died(t *testing.T, d Death, p amqp.PropertyList, otherKey bool) (amqp.Prope
 	return properties(t, header), seen
 }
 
-// properties reads a content header, whose body size has to be 5 still.
+// properties parses a content header and checks that its body size is still 5.
 func properties(t *testing.T, header []byte) amqp.PropertyList {
 	t.Helper()
 	if h, err := amqp.ParseHeader(header); err != nil || h.BodySize != 5 {
@@ -37,7 +36,7 @@ func properties(t *testing.T, header []byte) amqp.PropertyList {
 	return list
 }
 
-// canonical prints the fields of an entry in their order.
+// canonical formats the fields of an entry in their order.
 func canonical(t *testing.T, ds Deaths, i int) string {
 	t.Helper()
 	if i >= len(ds) {
@@ -69,7 +68,7 @@ func count(t *testing.T, entry amqp.Table) int64 {
 
 func TestFirstDeath(t *testing.T) {
 	d := Death{Reason: expired, Queue: "q", Exchange: "x", Key: "k", At: 1234}
-	p, seen := died(t, d, amqp.PropertyList{
+	p, seen := deadLetter(t, d, amqp.PropertyList{
 		Expiration: "100", Priority: 7, UserID: "u", DeliveryMode: 2,
 		Headers: amqp.Table{
 			{Key: "z", Value: amqp.Long(1)},
@@ -108,7 +107,7 @@ func TestFirstDeath(t *testing.T) {
 func TestCCGoesWithADeadLetterKey(t *testing.T) {
 	in := amqp.PropertyList{Headers: amqp.Table{{Key: "CC", Value: amqp.ArrayOf(amqp.LongStr("c"))}}}
 	for _, hasKey := range []bool{false, true} {
-		p, seen := died(t, Death{Reason: "maxlen", Queue: "q"}, in, hasKey)
+		p, seen := deadLetter(t, Death{Reason: "maxlen", Queue: "q"}, in, hasKey)
 		if _, there := p.Headers.Get("CC"); there == hasKey {
 			t.Errorf("dead-letter key %t: CC there %t", hasKey, there)
 		}
@@ -123,7 +122,7 @@ func TestRepeatedDeaths(t *testing.T) {
 	var p amqp.PropertyList
 	var seen Deaths
 	die := func(reason string, name string) {
-		p, seen = died(t, Death{Reason: reason, Queue: name, Exchange: "x", Key: "k", At: 10}, p, false)
+		p, seen = deadLetter(t, Death{Reason: reason, Queue: name, Exchange: "x", Key: "k", At: 10}, p, false)
 	}
 	die(expired, "a")
 	if got := canonical(t, seen, 0); got != firstOrder {
@@ -136,7 +135,7 @@ func TestRepeatedDeaths(t *testing.T) {
 	if got := canonical(t, seen, 1); got != firstOrder {
 		t.Errorf("first entry behind it %s", got)
 	}
-	p, seen = died(t, Death{Reason: expired, Queue: "a", Exchange: "y", Key: "other", At: 99}, p, false)
+	p, seen = deadLetter(t, Death{Reason: expired, Queue: "a", Exchange: "y", Key: "other", At: 99}, p, false)
 	if got := canonical(t, seen, 0); got != sortedOrder || len(seen) != 2 {
 		t.Errorf("%d entries, the first %s", len(seen), got)
 	}
@@ -146,7 +145,7 @@ func TestRepeatedDeaths(t *testing.T) {
 	if v, _ := seen[0].Get("time"); v != amqp.Timestamp(10) {
 		t.Errorf("time is not that of the first death: %v", v)
 	}
-	die(rejected, "a") // another reason is another entry
+	die(rejected, "a") // a different reason gets its own entry
 	if len(seen) != 3 || text(seen[0], "reason") != "rejected" {
 		t.Errorf("%d entries, the first %s", len(seen), seen[0].Canonical())
 	}
@@ -156,7 +155,7 @@ func TestRepeatedDeaths(t *testing.T) {
 	}
 }
 
-// Publishers may make x-death up: an array is trusted, anything else replaced.
+// A publisher may forge x-death. An array is trusted, and anything else is replaced.
 func TestDeathsMadeByThePublisher(t *testing.T) {
 	entry := func(n amqp.Value) amqp.Value {
 		return amqp.TableOf(amqp.Table{
@@ -177,7 +176,7 @@ func TestDeathsMadeByThePublisher(t *testing.T) {
 		{"empty", amqp.ArrayOf(), 1, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			p, seen := died(t, Death{Reason: expired, Queue: "q"}, amqp.PropertyList{
+			p, seen := deadLetter(t, Death{Reason: expired, Queue: "q"}, amqp.PropertyList{
 				Headers: amqp.Table{{Key: "x-death", Value: row.value}},
 			}, false)
 			if len(seen) != row.entries || count(t, seen[0]) != row.count {
@@ -190,7 +189,7 @@ func TestDeathsMadeByThePublisher(t *testing.T) {
 	}
 }
 
-// Entries of a publisher for other queues are one each as well, in their order.
+// A publisher's entries for other queues are also merged, and keep their order.
 func TestDeathsOfOtherQueuesAreGrouped(t *testing.T) {
 	entry := func(name string, more ...amqp.Field) amqp.Table {
 		return append(amqp.Table{{Key: "reason", Value: amqp.LongStr("expired")}, {Key: "queue", Value: amqp.LongStr(name)}}, more...)
@@ -212,7 +211,7 @@ func TestDeathsOfOtherQueuesAreGrouped(t *testing.T) {
 			for _, e := range row.old {
 				old = append(old, amqp.TableOf(e))
 			}
-			_, seen := died(t, Death{Reason: expired, Queue: "q"}, amqp.PropertyList{
+			_, seen := deadLetter(t, Death{Reason: expired, Queue: "q"}, amqp.PropertyList{
 				Headers: amqp.Table{{Key: "x-death", Value: amqp.ArrayOf(old...)}},
 			}, false)
 			var told []string
@@ -256,8 +255,8 @@ func TestCycleRule(t *testing.T) {
 	}
 }
 
-// What was redriven may die and go round as if it had never been dead, and
-// remembers what it went through.
+// A redriven message can be dead-lettered again as if for the first time, and keeps its history in
+// x-redriven.
 func TestRevive(t *testing.T) {
 	list := amqp.PropertyList{DeliveryMode: 2, Headers: amqp.Table{{Key: "mine", Value: amqp.Long(1)}}}
 	var seen Deaths
@@ -266,26 +265,26 @@ func TestRevive(t *testing.T) {
 		{Reason: expired, Queue: "wait", Exchange: "dlx", Key: "q"},
 		{Reason: "maxlen", Queue: "q", Exchange: "", Key: "q"},
 	} {
-		list, seen = died(t, d, list, false)
+		list, seen = deadLetter(t, d, list, false)
 	}
 	if !seen.Cycle("q", expired) {
-		t.Fatal("the rule against cycles has nothing to say")
+		t.Fatal("no cycle is detected")
 	}
 	first, header, err := Revive(amqp.AppendHeaderPayload(nil, 5, &list))
 	if err != nil || first.Queue != "q" || first.Exchange != "x" || first.Key != "k" {
-		t.Fatalf("it first died as %+v, %v", first, err)
+		t.Fatalf("the first event is %+v, %v", first, err)
 	}
 	again := properties(t, header)
 	kept, _ := again.Headers.Get(Redriven)
 	if len(again.Headers) != 2 || len(Read(kept)) != 3 || again.DeliveryMode != 2 {
-		t.Errorf("it comes back with %s", again.Headers.Canonical())
+		t.Errorf("the revived message has %s", again.Headers.Canonical())
 	}
-	if _, seen = died(t, Death{Reason: expired, Queue: "other"}, again, false); seen.Cycle("q", expired) || len(seen) != 1 {
-		t.Errorf("it is still held to its past: %v", seen)
+	if _, seen = deadLetter(t, Death{Reason: expired, Queue: "other"}, again, false); seen.Cycle("q", expired) || len(seen) != 1 {
+		t.Errorf("old events still count: %v", seen)
 	}
 }
 
-// Publishers can write any x-death.
+// Revive must handle any x-death that a publisher can write.
 func TestRevive_MadeUp(t *testing.T) {
 	entry := func(fields ...amqp.Field) amqp.Value { return amqp.ArrayOf(amqp.TableOf(fields)) }
 	queueField := amqp.Field{Key: "queue", Value: amqp.LongStr("q")}
@@ -309,6 +308,6 @@ func TestRevive_MadeUp(t *testing.T) {
 	}
 	list := amqp.PropertyList{Headers: amqp.Table{{Key: "x-death", Value: entry(queueField, keys(amqp.Long(5)))}}}
 	if first, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list)); err != nil || first.Queue != "q" || first.Key != "" {
-		t.Errorf("a key that is no text: %+v %v", first, err)
+		t.Errorf("a key that is not a string: %+v %v", first, err)
 	}
 }
