@@ -438,9 +438,9 @@ func opEntries(s *script, o options) []string {
 
 func opConsumers(s *script, o options) []string {
 	var lines []string
-	places := [...]string{"away", "waiting", "full", "gated", "standby"}
+	states := [...]string{"unsubscribed", "waiting", "full", "gated", "standby"}
 	s.q.EachConsumer(func(c *Consumer) bool {
-		lines = append(lines, fmt.Sprintf("%s %s unacked=%d", c.Tag, places[c.state], c.Unacked()))
+		lines = append(lines, fmt.Sprintf("%s %s unacked=%d", c.Tag, states[c.state], c.Unacked()))
 		return true
 	})
 	return lines

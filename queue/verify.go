@@ -180,10 +180,10 @@ func (q *Queue) verifyAccounts() error {
 
 // verifyConsumers checks that each consumer is consistent with its state.
 func (q *Queue) verifyConsumers() error {
-	unacked, places := 0, [standby + 1]int{}
+	unacked, states := 0, [standby + 1]int{}
 	for _, c := range q.consumers {
 		unacked += c.unacked
-		places[c.state]++
+		states[c.state]++
 		switch {
 		case c.state == unsubscribed:
 			return fmt.Errorf("consumer %q is listed but unsubscribed", c.Tag)
@@ -200,9 +200,9 @@ func (q *Queue) verifyConsumers() error {
 	switch {
 	case unacked > q.Unacked():
 		return fmt.Errorf("consumers have %d of %d unacknowledged", unacked, q.Unacked())
-	case q.rotation.count(waiting) != places[waiting] || q.rotation.count(gated) != places[gated]:
+	case q.rotation.count(waiting) != states[waiting] || q.rotation.count(gated) != states[gated]:
 		return fmt.Errorf("lists hold %d and %d consumers, want %d waiting and %d gated",
-			q.rotation.count(waiting), q.rotation.count(gated), places[waiting], places[gated])
+			q.rotation.count(waiting), q.rotation.count(gated), states[waiting], states[gated])
 	case q.exclusive != nil && len(q.consumers) != 1:
 		return fmt.Errorf("%d consumers beside an exclusive one", len(q.consumers)-1)
 	case (q.active != nil) != (q.singleActive && len(q.consumers) > 0):

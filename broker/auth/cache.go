@@ -1,15 +1,15 @@
 package auth
 
-// cacheSize is the number of resource decisions, and of topic decisions, that a channel caches, as in
+// cacheSize is the number of resource decisions, and of topic decisions, that a Cache holds, as in
 // RabbitMQ (amqp-behaviour §8).
 const cacheSize = 12
 
-// Cache holds the successful permission checks of one channel, so that repeated publishes to an
-// exchange are checked only once. Refusals are not cached. The zero value is an empty cache. It is not
-// safe for concurrent use.
+// Cache holds the successful permission checks of one connection, so that repeated publishes to an
+// exchange are checked only once. Refusals are not cached. The zero value is an empty cache. It is
+// not safe for concurrent use.
 //
-// A revoked permission keeps working until Clear is called, which the broker does when the channel has
-// been idle and when permissions change.
+// A revoked permission keeps working until Clear is called, which the broker does when users or
+// permissions change.
 type Cache struct {
 	resources ring[resourceKey]
 	topics    ring[topicKey]

@@ -24,8 +24,8 @@ type TopicPermission struct {
 	Read     string // regular expression for the key of a binding
 }
 
-// Directory looks up users and permissions. It must be safe for concurrent use, and fast, because it
-// is called on every miss in a channel's Cache.
+// Directory looks up users and permissions. It must be safe for concurrent use, and fast, because
+// it is called on every Cache miss.
 type Directory interface {
 	// User returns the named user and whether it exists.
 	User(name string) (User, bool)

@@ -6,7 +6,7 @@
 //	                      (sasl.go)                      │
 //	                                    verified logins, throttle, loopback
 //
-//	operation ──► Cache of the channel ──► Authorize ──► Permission's regex
+//	operation ──► connection's Cache ──► Authorize ──► Permission's regex
 //
 // A hashing scheme defines how passwords are stored. RabbitMQ's schemes are supported under their
 // own names, so that users can migrate with their passwords. A mechanism defines how credentials
@@ -16,7 +16,7 @@
 //
 // The package is driven by three tables: [Hashings], [Mechanisms] and the tags in tags.go. The
 // handler of each AMQP method decides which permissions it needs (amqp-behaviour §8) and calls
-// [Authorizer.Authorize] through the channel's [Cache].
+// [Authorizer.Authorize] through the connection's [Cache].
 //
 // Users and permissions come from a [Directory], which is the cluster's metadata. The package
 // persists nothing, contacts no other service and closes no connections.

@@ -104,7 +104,7 @@ func TestFirstDeath(t *testing.T) {
 	}
 }
 
-func TestCCGoesWithADeadLetterKey(t *testing.T) {
+func TestDeadLetterKeyRemovesCC(t *testing.T) {
 	in := amqp.PropertyList{Headers: amqp.Table{{Key: "CC", Value: amqp.ArrayOf(amqp.LongStr("c"))}}}
 	for _, hasKey := range []bool{false, true} {
 		p, seen := deadLetter(t, Death{Reason: "maxlen", Queue: "q"}, in, hasKey)
@@ -156,7 +156,7 @@ func TestRepeatedDeaths(t *testing.T) {
 }
 
 // A publisher may forge x-death. An array is trusted, and anything else is replaced.
-func TestDeathsMadeByThePublisher(t *testing.T) {
+func TestEntriesForgedByThePublisher(t *testing.T) {
 	entry := func(n amqp.Value) amqp.Value {
 		return amqp.TableOf(amqp.Table{
 			{Key: "reason", Value: amqp.LongStr("expired")}, {Key: "queue", Value: amqp.LongStr("q")}, {Key: "count", Value: n},
@@ -285,7 +285,7 @@ func TestRevive(t *testing.T) {
 }
 
 // Revive must handle any x-death that a publisher can write.
-func TestRevive_MadeUp(t *testing.T) {
+func TestRevive_ForgedHeader(t *testing.T) {
 	entry := func(fields ...amqp.Field) amqp.Value { return amqp.ArrayOf(amqp.TableOf(fields)) }
 	queueField := amqp.Field{Key: "queue", Value: amqp.LongStr("q")}
 	keys := func(v ...amqp.Value) amqp.Field {
