@@ -169,7 +169,7 @@ func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 		}
 		shows("the message is the queue's again", 0, 1)
 		w.Network.Mend()
-		shows("the consumer goes on", 1, 0)
+		shows("the consumer continues", 1, 0)
 		w.Eventually("it is acknowledged", func() bool {
 			select {
 			case d := <-deliveries: // repeats if the node learns late that it was declared down
@@ -313,15 +313,15 @@ func TestStandings_Partition(t *testing.T) {
 		defer stop()
 		w.CutOff(2)
 		began := time.Now()
-		w.Eventually("the node is away", func() bool {
+		w.Eventually("the node is down", func() bool {
 			_, nodes := a.standings()
 			return strings.HasPrefix(nodes, "amqpd@1 needed 1 1, amqpd@2 needed 1 1, amqpd@3 away")
 		})
 		c, _ := a.standings()
 		if since := time.UnixMilli(c.Nodes[2].Since); since.Before(began) || since.After(time.Now()) || c.QueuesDown != 1 {
-			t.Errorf("it is away since %v, %d queues are down", since, c.QueuesDown)
+			t.Errorf("it has been down since %v, %d queues are down", since, c.QueuesDown)
 		}
-		w.Eventually("the other side hears nobody", func() bool {
+		w.Eventually("the other side reaches no node", func() bool {
 			c, nodes := cut.standings()
 			return c.Leader == "" && strings.Count(nodes, "unheard") == 2
 		})
@@ -334,7 +334,7 @@ func TestStandings_Partition(t *testing.T) {
 		})
 		w.Network.Mend()
 		for _, n := range apis {
-			w.Eventually("all are there again", func() bool { _, nodes := n.standings(); return nodes == whole })
+			w.Eventually("all are up again", func() bool { _, nodes := n.standings(); return nodes == whole })
 		}
 		for i, lines := range map[int][]string{
 			0: {`msg="a node of the cluster is down" node=amqpd@3`, `has an in-sync replica" node=amqpd@3 queues=1`, `msg="queues are available again: their node is back" node=amqpd@3 queues=1`},

@@ -222,7 +222,7 @@ func TestEvents_End(t *testing.T) {
 			t.Errorf("%s: %v", c.reason, e.data)
 		}
 		if _, ok := one.next(); ok {
-			t.Errorf("%s: the stream goes on", c.reason)
+			t.Errorf("%s: the stream continues", c.reason)
 		}
 		other.stop()
 	}

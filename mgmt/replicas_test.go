@@ -85,7 +85,7 @@ func TestCopies_LeadMoves(t *testing.T) {
 			w.Eventually("another node leads", func() bool { q := n.queue("m"); return q.Node == "amqpd@2" && q.Messages == 3 })
 		}
 		w.Stop(0)
-		w.Eventually("a mirror is away", func() bool { return slices.Equal(b.queue("m").Mirrors, []string{"amqpd@3"}) })
+		w.Eventually("a mirror is down", func() bool { return slices.Equal(b.queue("m").Mirrors, []string{"amqpd@3"}) })
 		if q := c.queue("m"); !slices.Equal(q.Recoverable, []string{"amqpd@1", "amqpd@3"}) || q.Copies[0].Running || q.State != "running" {
 			t.Errorf("without the mirror: %+v", q)
 		}
@@ -178,7 +178,7 @@ func TestCopies_CancelSync(t *testing.T) {
 	}
 }
 
-// An operator drains a node before stopping it, and removes it once it is gone for good.
+// An operator drains a node before stopping it, and removes it once it is permanently down.
 func TestNodeActions(t *testing.T) {
 	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a, b := apis[0], apis[1]
@@ -215,7 +215,7 @@ func TestNodeActions(t *testing.T) {
 
 		b.want(400, `{"error":"bad_request","reason":"node 'amqpd@3' is running: stop it first"}`, "DELETE", "/api/nodes/amqpd@3", "")
 		w.Stop(2)
-		w.Eventually("it is away", func() bool { return strings.Contains(led(), "amqpd@3 away") })
+		w.Eventually("it is down", func() bool { return strings.Contains(led(), "amqpd@3 away") })
 		b.want(204, "", "POST", "/api/queues/%2F/lost/actions", `{"action":"force_lead","node":"amqpd@1"}`)
 		w.Eventually("another node leads without its messages", func() bool { q := b.queue("lost"); return q.Node == "amqpd@1" && q.State == "running" })
 		b.want(400, `{"error":"bad_request","reason":"no other node has all messages of queue 'alone' in vhost '/'; queues=true deletes such queues"}`,

@@ -136,7 +136,7 @@ func addOption(entries Conf, side, option, value, place string) (Conf, error) {
 // -proto_dist selects TLS.
 type DistributionTLS struct {
 	Certificate, Key, Password string
-	Authorities                string // "" where peers' certificates are not checked
+	Authorities                string // the CA file; empty if peers' certificates are not verified
 	Depth                      string // maximum number of intermediate certificates in a peer's chain; empty for no limit
 }
 
@@ -159,15 +159,15 @@ func (c Conf) DistributionTLS(side string) (DistributionTLS, error) {
 			d.Certificate, d.Key, d.Password = option("certfile"), cmp.Or(option("keyfile"), option("certfile")), option("password")
 		}
 		// Since Erlang 26 a client verifies certificates by default.
-		authorities, verify := option("cacertfile"), option("verify")
+		caFile, verify := option("cacertfile"), option("verify")
 		switch {
-		case verify == "verify_none", verify == "" && (s == "server" || authorities == ""):
-		case authorities == "":
+		case verify == "verify_none", verify == "" && (s == "server" || caFile == ""):
+		case caFile == "":
 			return d, fmt.Errorf("-proto_dist: the %s option verify_peer needs a cacertfile", s)
-		case d.Authorities != "" && !sameContent(d.Authorities, authorities):
+		case d.Authorities != "" && !sameContent(d.Authorities, caFile):
 			return d, errors.New("-proto_dist: server and client have different cacertfiles, but amqpd uses one certificate for both; give both the same file")
 		default:
-			d.Authorities, d.Depth = authorities, cmp.Or(d.Depth, option("depth"))
+			d.Authorities, d.Depth = caFile, cmp.Or(d.Depth, option("depth"))
 		}
 	}
 	return d, nil

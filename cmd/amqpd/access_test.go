@@ -21,15 +21,15 @@ import (
 // configured is a real node, started from a directory of RabbitMQ's files.
 type configured struct {
 	*served
-	t           *testing.T
-	folder, dir string
+	t            *testing.T
+	confDir, dir string
 }
 
 // startConfigured starts a node from a rabbitmq.conf, on free ports. It runs until the test ends.
 func startConfigured(t *testing.T, conf string, args ...string) *configured {
 	t.Helper()
-	n := &configured{t: t, dir: t.TempDir(), folder: dirOf(t, map[string]string{"rabbitmq.conf": conf})}
-	n.served = startServing(t, openBroker, append([]string{"--config", n.folder, "--data-dir", n.dir, "--sync", "os", "--password-hashing", "rabbit_password_hashing_sha256"}, args...)...)
+	n := &configured{t: t, dir: t.TempDir(), confDir: dirOf(t, map[string]string{"rabbitmq.conf": conf})}
+	n.served = startServing(t, openBroker, append([]string{"--config", n.confDir, "--data-dir", n.dir, "--sync", "os", "--password-hashing", "rabbit_password_hashing_sha256"}, args...)...)
 	if n.ready == "" {
 		t.Fatal(<-n.result)
 	}
@@ -205,7 +205,7 @@ func TestPlugins_CommandsOpenAndClosePorts(t *testing.T) {
 	listening := func() string { return n.command("rabbitmq-diagnostics", "listeners") }
 	n.command("rabbitmq-plugins", "enable", "rabbitmq_shovel_management")
 	n.command("rabbitmq-plugins", "disable", "rabbitmq_management")
-	if text, _ := os.ReadFile(filepath.Join(n.folder, "enabled_plugins")); string(text) != "[rabbitmq_auth_mechanism_ssl,rabbitmq_prometheus].\n" {
+	if text, _ := os.ReadFile(filepath.Join(n.confDir, "enabled_plugins")); string(text) != "[rabbitmq_auth_mechanism_ssl,rabbitmq_prometheus].\n" {
 		t.Errorf("the list is %q", text)
 	}
 	if shown := listening(); strings.Contains(shown, "protocol: http,") || !strings.Contains(shown, "http/prometheus") {

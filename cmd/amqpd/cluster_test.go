@@ -94,7 +94,7 @@ func TestCluster_ProtoDist(t *testing.T) {
 			}
 			t.Setenv(variable, "-proto_dist inet_tls -ssl_dist_opt server_verify verify_peer")
 			if _, err := clusterOf(t); !strings.Contains(fmt.Sprint(err), "verify_peer needs a cacertfile") {
-				t.Errorf("without authorities: %v", err)
+				t.Errorf("without CAs: %v", err)
 			}
 		})
 	}

@@ -241,7 +241,7 @@ func TestPieceOf_WholeLines(t *testing.T) {
 		strings.TrimSuffix(long, "\n"): len(long) - 1,
 	} {
 		if got := pieceOf([]byte(text)); got != want {
-			t.Errorf("%d of %d octets; want %d", got, len(text), want)
+			t.Errorf("%d of %d bytes; want %d", got, len(text), want)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 // dirOf writes files into a new directory.
 func dirOf(t *testing.T, files map[string]string) string {
 	t.Helper()
-	folder := t.TempDir()
+	confDir := t.TempDir()
 	for name, text := range files {
-		path := filepath.Join(folder, name)
+		path := filepath.Join(confDir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -23,7 +23,7 @@ func dirOf(t *testing.T, files map[string]string) string {
 			t.Fatal(err)
 		}
 	}
-	return folder
+	return confDir
 }
 
 func TestLoadConfig_Substitution(t *testing.T) {
@@ -145,8 +145,8 @@ func TestLoadConfig_TLSVariablesOfOldImages(t *testing.T) {
 }
 
 func TestLoadConfig_ErlangFlagsThatRestrict(t *testing.T) {
-	folder := dirOf(t, map[string]string{"more.config": "[{rabbit, [{loopback_users, [<<\"app\">>]}]}]."})
-	t.Setenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-config "+folder+"/more -ssl protocol_version 'tlsv1.3'")
+	confDir := dirOf(t, map[string]string{"more.config": "[{rabbit, [{loopback_users, [<<\"app\">>]}]}]."})
+	t.Setenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-config "+confDir+"/more -ssl protocol_version 'tlsv1.3'")
 	c, err := load(t, "", "")
 	wantTexts(t, c, err, "loopback-users=app tls-versions=tlsv1.3")
 }

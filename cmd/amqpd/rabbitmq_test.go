@@ -130,19 +130,19 @@ func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
 
 // A directory is read the way RabbitMQ reads /etc/rabbitmq, and variables override files.
 func TestLoadConfig_RabbitMQsDirectory(t *testing.T) {
-	folder := t.TempDir()
+	confDir := t.TempDir()
 	for name, text := range map[string]string{
 		"rabbitmq.conf":           "heartbeat = 1\nchannel_max = 1\nframe_max = 5001\nmax_message_size = 1\n",
 		"conf.d/10-defaults.conf": "channel_max = 2\nframe_max = 5002\nmax_message_size = 2\n",
 		"conf.d/20-more.conf":     "frame_max = 5003\n",
 		"conf.d/readme":           "not read",
 		"advanced.config":         "[{rabbit, [{max_message_size, 4}]}].",
-		"rabbitmq-env.conf":       "# ours\nNODENAME=$(echo hare)\nexport RABBITMQ_NODE_PORT='5679' # free\nDEFAULT_VHOST=${NOBODY:-shop}\nCONFIG_FILE=" + folder + "/main\n",
+		"rabbitmq-env.conf":       "# ours\nNODENAME=$(echo hare)\nexport RABBITMQ_NODE_PORT='5679' # free\nDEFAULT_VHOST=${NOBODY:-shop}\nCONFIG_FILE=" + confDir + "/main\n",
 		"main.conf":               "heartbeat = 1\nchannel_max = 1\ncluster_name = warren\n",
 		"pass":                    "s3cret\n",
 		"enabled_plugins":         "\ufeff[rabbitmq_management,rabbitmq_shovel].",
 	} {
-		path := filepath.Join(folder, name)
+		path := filepath.Join(confDir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -150,11 +150,11 @@ func TestLoadConfig_RabbitMQsDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("RABBITMQ_DEFAULT_PASS_FILE", filepath.Join(folder, "pass"))
+	t.Setenv("RABBITMQ_DEFAULT_PASS_FILE", filepath.Join(confDir, "pass"))
 	t.Setenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", `-rabbitmq_management load_definitions "/d.json" -rabbit heartbeat 7`)
 	t.Setenv("AMQPD_MAX_MESSAGE_SIZE", "9")
 	t.Setenv("USERNAME", "nobody") // not to be mistaken for Bitnami's RABBITMQ_USERNAME
-	c, err := load(t, "", "", "--config", folder)
+	c, err := load(t, "", "", "--config", confDir)
 	if err != nil {
 		t.Fatal(err)
 	}

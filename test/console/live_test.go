@@ -34,7 +34,7 @@ func TestStreamResumes(t *testing.T) {
 	p.until("live updates", live)
 	away := func() { p.t.Helper(); p.eval(lookAway, new(bool)); p.until("the stream to end", "!"+live) }
 	back := func() { p.t.Helper(); p.eval(lookBack, new(bool)); p.until("live updates to resume", live) }
-	p.wait("a stream that goes on", func() (bool, string) {
+	p.wait("a stream that resumes", func() (bool, string) {
 		away() // succeeds once the list has arrived as an event
 		back()
 		return p.resumed() > 0, ""
@@ -47,6 +47,6 @@ func TestStreamResumes(t *testing.T) {
 	n.must(http.MethodDelete, "/queues/%2F/before", nil)
 	p.until("what is gone to go", "!document.querySelector('main tbody').innerText.includes('before')")
 	if p.resumed() == resumed {
-		t.Error("the stream began anew")
+		t.Error("the stream restarted")
 	}
 }

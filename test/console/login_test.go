@@ -117,7 +117,7 @@ func TestNodeDown(t *testing.T) {
 	p.says("The node is not responding")
 	var role string
 	if p.eval("document.querySelector('[role=alert]')?.innerText || ''", &role); !strings.Contains(role, "The node is not responding") {
-		t.Errorf("a screen reader is not told that the node is away, but %q", role)
+		t.Errorf("a screen reader is not told that the node is down, but %q", role)
 	}
 	p.is("kept")
 	p.press("Exchanges") // its module may not be loaded yet

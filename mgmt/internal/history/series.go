@@ -165,8 +165,8 @@ func (s *series) hasHistory() bool {
 }
 
 // hasHistoryOf reports whether any of the given metrics has history. s may be nil.
-func (s *series) hasHistoryOf(figures ...Metric) bool {
-	return s != nil && slices.ContainsFunc(s.entries, func(l entry) bool { return l.tracks != nil && slices.Contains(figures, l.metric) })
+func (s *series) hasHistoryOf(metrics ...Metric) bool {
+	return s != nil && slices.ContainsFunc(s.entries, func(l entry) bool { return l.tracks != nil && slices.Contains(metrics, l.metric) })
 }
 
 // size returns the approximate memory use of the series, in bytes.

@@ -69,14 +69,14 @@ func TestSeries_Cost(t *testing.T) {
 		busy.put(retainBasic, now, 1, n)
 	}
 	if len(idle.entries) != 0 {
-		t.Errorf("an idle figure takes %d lines", len(idle.entries))
+		t.Errorf("an idle metric takes %d lines", len(idle.entries))
 	}
 	size := int(unsafe.Sizeof(entry{}))
 	for _, tr := range busy.entries[0].tracks {
 		size += int(unsafe.Sizeof(tr)) + cap(tr.buf)
 	}
 	if size > 2<<10 {
-		t.Errorf("a busy figure takes %d bytes", size)
+		t.Errorf("a busy metric takes %d bytes", size)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestSeries_Encoding(t *testing.T) {
 		w := &Window{last: now, step: span.step, n: int(span.age / span.step)}
 		for _, f := range [][]Metric{{1}, {Ready}} {
 			if !ok || !reflect.DeepEqual(back.values(retainGlobal, f, w, now*1000), s.values(retainGlobal, f, w, now*1000)) {
-				t.Errorf("figure %d differs in %v", f, span)
+				t.Errorf("metric %d differs in %v", f, span)
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import { follow, canFollow, isLive, onState, watchObjects } from './live.js';
 const fallback = 5000; // polling interval in ms when live updates are unavailable
 
 /** The refresh intervals on offer: live, or milliseconds; 0 means manually. */
-export const paces = [['live', 'live'], [2000, 'every 2 s'], [5000, 'every 5 s'], [10000, 'every 10 s'], [30000, 'every 30 s'], [0, 'manually']];
+export const paces = [['live', 'real time'], [2000, 'every 2 s'], [5000, 'every 5 s'], [10000, 'every 10 s'], [30000, 'every 30 s'], [0, 'manually']];
 
 /** Polls everything on the page again, after a change. */
 export function refresh() {

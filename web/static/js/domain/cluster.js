@@ -43,7 +43,7 @@ export function clusterProblems({ clustered, leader, nodes }) {
   for (const n of nodes.filter((one) => !one.running)) {
     found.push({
       id: `away ${n.name}`, tone: n.queues_alone ? 'bad' : 'warn', title: `${n.name} is down`,
-      next: `${n.queues_alone ? `${loss(n, true)}, because no other node has all its messages.` : 'No queue depends on it.'} Start it, or check its log and network.`,
+      next: `${n.queues_alone ? `${loss(n, true)}, because no other node has an in-sync replica.` : 'No queue depends on it.'} Start it, or check its log and network.`,
     });
   }
   const unheard = nodes.filter((n) => n.running && !n.heard).map((n) => n.name);

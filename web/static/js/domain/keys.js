@@ -55,11 +55,11 @@ const keys = [
   },
   {
     arg: 'x-max-length', key: 'max-length', label: 'Max length', badge: 'Lim', group: 'Limits',
-    say: (v) => `at most ${plural(v, 'message')} wait`,
+    say: (v) => `holds at most ${plural(v, 'message')}`,
   },
   {
     arg: 'x-max-length-bytes', key: 'max-length-bytes', type: 'bytes', label: 'Max length in bytes', badge: 'Lim B', group: 'Limits',
-    say: (v) => `at most ${bytes(v)} of message bodies wait`,
+    say: (v) => `holds at most ${bytes(v)} of message bodies`,
   },
   {
     arg: 'x-overflow', key: 'overflow', label: 'Overflow', badge: 'Ovfl', group: 'Limits',

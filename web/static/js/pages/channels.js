@@ -7,7 +7,7 @@ import { Page, State, Empty, Badge } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
 import { useScope } from '../ui/shell.js';
 
-const figure = (id, label, on, extra) => ({ id, label, on, num: true, sort: id, cell: (c) => count(c[id]), ...extra });
+const countColumn = (id, label, on, extra) => ({ id, label, on, num: true, sort: id, cell: (c) => count(c[id]), ...extra });
 const speed = (key, label, on) => ({
   id: key, label, on, num: true, group: 'Message rates', sort: `message_stats.${key}_details.rate`, cell: (c) => rate(rateOf(c.message_stats, key)),
 });
@@ -33,10 +33,10 @@ export const channelColumns = (several, clustered) => [
   { id: 'mode', label: 'Mode', on: true, cell: (c) => html`<${Mode} channel=${c} />` },
   { id: 'state', label: 'State', on: true, sort: 'state', cell: (c) => html`<${State} object=${c} />` },
   { id: 'consumers', label: 'Consumers', num: true, on: true, sort: 'consumer_count', cell: (c) => count(c.consumer_count) },
-  figure('messages_unconfirmed', 'Unconfirmed', true),
+  countColumn('messages_unconfirmed', 'Unconfirmed', true),
   { id: 'prefetch', label: 'Prefetch', on: true, num: true, sort: 'prefetch_count', cell: prefetch },
-  figure('messages_unacknowledged', 'Unacked', true),
-  figure('messages_uncommitted', 'Uncommitted', false), figure('acks_uncommitted', 'Uncommitted acks', false),
+  countColumn('messages_unacknowledged', 'Unacked', true),
+  countColumn('messages_uncommitted', 'Uncommitted', false), countColumn('acks_uncommitted', 'Uncommitted acks', false),
   speed('publish', 'Publish', true), speed('confirm', 'Confirm', true),
   speed('drop_unroutable', 'Unroutable (drop)', true), speed('return_unroutable', 'Unroutable (return)', false),
   speed('deliver_get', 'Deliver / get', true), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', true),

@@ -47,7 +47,7 @@ const columns = [
   { id: 'name', label: 'Name', by: (n) => n.name, cell: (n) => html`<a class="strong" href=${href(['nodes', n.name])}>${n.name}</a>` },
   { id: 'state', label: 'State', by: (n) => n.running, cell: (n) => html`<${Standing} node=${n} />` },
   { id: 'part', label: 'Role', cell: (n) => html`<${Parts} node=${n} />` },
-  { id: 'leads', label: 'Queues led', num: true, by: (n) => n.queues_led, cell: (n) => count(n.queues_led) },
+  { id: 'leads', label: 'Leaders', num: true, by: (n) => n.queues_led, cell: (n) => count(n.queues_led) },
   {
     id: 'copies', label: 'Replicas', num: true, by: (n) => n.copies_in_sync,
     cell: (n) => html`<span title="In sync">${count(n.copies_in_sync)}</span>${n.copies_behind > 0 && html` <span class="muted">and ${count(n.copies_behind)} behind</span>`}`,

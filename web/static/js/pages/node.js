@@ -80,8 +80,8 @@ const details = (n) => [
 ];
 
 function seriesOf(node, key, label, rates) {
-  const figures = node[`${key}_details`];
-  return { label, details: figures, rates, now: rates ? figures?.rate : node[key] };
+  const details = node[`${key}_details`];
+  return { label, details, rates, now: rates ? details?.rate : node[key] };
 }
 
 function Charts({ id, title, node, charts, open = false }) {

@@ -55,7 +55,7 @@ const columns = (sort, several, all, allowed) => [
   { id: 'pattern', label: 'Matches', on: true, by: (p) => p.pattern, cell: (p) => html`<code class="clip">${p.pattern}</code>` },
   { id: 'apply', label: 'Applies to', on: true, by: (p) => p['apply-to'], cell: (p) => p['apply-to'].replaceAll('_', ' ') },
   {
-    id: 'definition', label: 'What it does', on: true,
+    id: 'definition', label: 'Effect', on: true,
     cell: (p) => html`<span class="clip medium" title=${JSON.stringify(p.definition, null, 1)}>${sentence(p.definition)}</span>`,
   },
   { id: 'raw', label: 'Definition', cell: (p) => html`<code class="clip">${JSON.stringify(p.definition)}</code>` },
@@ -96,7 +96,7 @@ function List({ kind, query }) {
         <//>`}
       ${allowed && vhosts.length > 0 && (query.edit && !rows ? html`<${Loading} />` : html`
         <${Card} title=${edited ? `Edit policy “${edited.name}”` : sort.add}
-          actions=${edited && html`<a class="btn small" href=${href([sort.path])}>Add another instead</a>`}>
+          actions=${edited && html`<a class="btn small" href=${href([sort.path])}>New policy</a>`}>
           <${PolicyForm} key=${edited ? `${edited.vhost} ${edited.name}` : ''} policy=${edited} operator=${kind === 'operator'}
             all=${rows || []} vhosts=${vhosts} vhost=${vhost} />
         <//>`)}

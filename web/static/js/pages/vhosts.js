@@ -14,12 +14,12 @@ import { say } from '../ui/dialog.js';
 // vhostState is the worst state of a virtual host on its nodes.
 const vhostState = (v) => Object.values(v.cluster_state || {}).find((s) => s !== 'running') || 'running';
 
-const number = (id, label, figure, format) => ({ id, label, on: true, num: true, by: (v) => figure(v) ?? 0, cell: (v) => format(figure(v) ?? 0) });
-const nobody = html`<${Badge} tone="warn">No users<//>`;
+const number = (id, label, valueOf, format) => ({ id, label, on: true, num: true, by: (v) => valueOf(v) ?? 0, cell: (v) => format(valueOf(v) ?? 0) });
+const noUsers = html`<${Badge} tone="warn">No users<//>`;
 
 const columns = [
   { id: 'name', label: 'Name', fixed: true, by: (v) => v.name, cell: (v) => html`<a class="strong clip" href=${href(['vhosts', v.name])}>${v.name}</a>` },
-  { id: 'users', label: 'Users', on: true, cell: (v) => (v.users.length ? html`<span class="clip">${v.users.join(', ')}</span>` : nobody) },
+  { id: 'users', label: 'Users', on: true, cell: (v) => (v.users.length ? html`<span class="clip">${v.users.join(', ')}</span>` : noUsers) },
   { id: 'state', label: 'State', on: true, by: vhostState, cell: (v) => html`<${State} state=${vhostState(v)} />` },
   { id: 'description', label: 'Description', on: true, by: (v) => v.description, cell: (v) => html`<span class="clip">${v.description}</span>` },
   { id: 'tags', label: 'Tags', on: false, cell: (v) => tagList(v.tags).map((t) => html`<${Badge}>${t}<//> `) },

@@ -22,7 +22,7 @@ const columns = (of) => [
   { id: 'arguments', label: 'Arguments', cell: (c) => Object.entries(c.arguments || {}).map(([k, v]) => html`<code>${k}: ${JSON.stringify(v)}</code> `) },
 ];
 
-const nobody = {
+const emptyHints = {
   queue: 'Messages wait in this queue until a client subscribes to it with basic.consume.',
   channel: 'This channel has no consumers.',
 };
@@ -30,4 +30,4 @@ const nobody = {
 /** @param {{rows: object[], of: 'queue'|'channel'}} props */
 export const Consumers = ({ rows, of }) => html`
   <${SmallTable} label="Consumers" columns=${columns(of)} rows=${rows} keyOf=${(c) => `${c.channel_details?.name} ${c.consumer_tag} ${c.queue?.name}`}
-    empty=${html`<${Empty} icon="user" title="No consumers">${nobody[of]}<//>`} />`;
+    empty=${html`<${Empty} icon="user" title="No consumers">${emptyHints[of]}<//>`} />`;
