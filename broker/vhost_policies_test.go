@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -106,25 +107,26 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 		t.Errorf("%d times patterns were tried where others wait", held.Load())
 	}
 	mu.Lock()
-	defer mu.Unlock()
+	counts := maps.Clone(tried) // the nodes may still be matching, and see needs mu
+	mu.Unlock()
 	for i := range queues {
-		if name := fmt.Sprint("q", i); tried[name] < 2 {
-			t.Fatalf("patterns were tried %d times for %s", tried[name], name)
+		if name := fmt.Sprint("q", i); counts[name] < 2 {
+			t.Fatalf("patterns were tried %d times for %s", counts[name], name)
 		}
 	}
 	for _, n := range nodes {
 		view := n.state.View()
 		for p := range view.Placements() {
 			if q, _ := view.QueueByID(p.Queue); p.Target.Len() != 3 && !strings.HasPrefix(q.Name, "more") {
-				t.Fatalf("%s is to have copies on %b", q.Name, p.Target)
+				t.Fatalf("%s is to have replicas on %b", q.Name, p.Target)
 			}
 		}
 		q, _ := view.Queue("other", "q0")
 		if p, _ := view.Placement(q.ID); p.Version != 1 {
-			t.Error("a queue that came behind its policy got its copies later")
+			t.Error("a queue declared after its policy got its replicas later")
 		}
 	}
-	eventually(t, "queues that came while the policy did have their copies", func() bool {
+	eventually(t, "queues declared during the policy change have their replicas", func() bool {
 		for p := range nodes[0].state.View().Placements() {
 			if p.Target.Len() != 3 {
 				return false
