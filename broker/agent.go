@@ -219,7 +219,7 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 		}
 		ch.c.batch.flush()
 		a.b.awaitDurable(a.b.store.End())
-		if others := ch.pendingRemoteAcks(); others != nil && !a.b.awaitAcks(others, ch.c.agent.sentTo...) {
+		if others := ch.pendingRemoteAcks(); others != nil && !a.b.awaitAll(others, ch.c.agent.sentTo...) {
 			p.Refused, p.Away = true, true // the queues' nodes did not acknowledge in time
 			return nil
 		}
@@ -232,7 +232,7 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 
 // pendingRemoteAcks returns the acks from other nodes that the channel's only publish waits for, or
 // nil.
-func (ch *channel) pendingRemoteAcks() *remoteAcks {
+func (ch *channel) pendingRemoteAcks() *ackList {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -41,14 +41,12 @@ type batch struct {
 	use     use // toPublish or toForward, for the queues' barriers
 
 	// Publishes that involve other nodes.
-	remote      []remoteLink // messages for remote queues, in publish order
-	forwarded   int          // number of those already handed to forwarders
-	congested   *forwarder   // a forwarder whose buffer is full, or nil
-	acks        *remoteAcks  // acks that msgs wait for, or nil
-	acksOpen    bool         // more waiters may join acks; see remoteAcks
-	bypassHolds bool         // send to the current leader even if a forwarder holds the queue
-	receiver    *receiver    // set for forwarded messages, which are never forwarded again
-	misrouted   bool         // a forwarded message found that its queue has moved
+	remote      []remoteLink    // messages for remote queues, in publish order
+	forwarded   int             // number of those already handed to forwarders
+	congested   <-chan struct{} // closed when a forwarder that was full has room again, or nil
+	bypassHolds bool            // send to the current leader even if a forwarder holds the queue
+	receiver    *receiver       // set for forwarded messages, which are never forwarded again
+	misrouted   bool            // a forwarded message found that its queue has moved
 
 	// Effects of the locked queue and of its replication leader.
 	fx       queue.Effects
@@ -236,7 +234,7 @@ func (t *batch) publishToQueues() {
 	for i := range t.touched {
 		t.touched[i].q.publish(t, t.touched[i].first)
 	}
-	t.sendToPeers(false)
+	t.forward(false)
 	t.storeDelayed()
 }
 
@@ -246,7 +244,7 @@ func (t *batch) tick() { t.now = t.b.clock() }
 // reset drops the collected messages.
 func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
-	t.remote, t.forwarded, t.acks = emptied(t.remote), 0, nil
+	t.remote, t.forwarded = emptied(t.remote), 0
 	switch n := len(t.index); {
 	case n > retainedCap:
 		t.index = nil

@@ -31,7 +31,7 @@ type batchMessage struct {
 	nodeDown     bool        // an internal message that is nacked because its queue's node is down
 	keptBySender bool        // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
 	redelivered  bool        // a queue may already have it
-	remote       *remoteAcks // acks from other nodes that it waits for, or nil
+	remote       *ackList    // acks from other nodes that it waits for, or nil
 	deadLetter   *deadLetter // set if it is a dead letter
 	holds        int32       // number of its entries in batch.held, which are the last ones until it is added
 }

@@ -244,6 +244,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.store.Unthrottle()
 	inTime := context.AfterFunc(ctx, b.abandon)
 	b.life.readers.Wait()
+	b.peers.forwarders.drain()
 	b.life.endWaits()
 	b.peers.incoming.close()
 	b.peers.incoming.all.Wait()

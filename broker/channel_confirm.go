@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/protocol"
@@ -13,20 +14,36 @@ import (
 // up to and including upTo.
 type confirmRun struct {
 	upTo   uint64
-	lsn    store.LSN   // store position that must be durable first, or 0
-	remote *remoteAcks // acks from other nodes that must arrive first, or nil
+	lsn    store.LSN // store position that must be durable first, or 0
+	remote *ackList  // acks from other nodes that must arrive first, or nil
 	nack   bool
 }
 
+// lateRun is an overtaken run, which starts at the tag from.
+type lateRun struct {
+	confirmRun
+	from uint64
+}
+
+const (
+	// overtakeAfter is how long a run may wait for another node before later runs overtake it.
+	overtakeAfter = 200 * time.Millisecond
+	// overtakeCheck is the interval at which waiting runs are checked without an ack having arrived.
+	overtakeCheck = 50 * time.Millisecond
+)
+
 // confirms holds a channel's pending publisher confirms. They are sent in publish order, combined into
-// runs, and each after the basic.return of its message (amqp-behaviour §5.2).
+// runs, and each after the basic.return of its message (amqp-behaviour §5.2). The one exception to the
+// order is a run that waits too long for another node: later runs overtake it.
 type confirms struct {
 	// The reader owns selected, which means confirm mode, and published, the tag of the last publish.
 	selected  bool
 	published uint64
 
 	pending []confirmRun // guarded by output.mu; upTo increases, and lsn never decreases
-	sent    uint64       // guarded by output.mu: last tag confirmed or nacked
+	sent    uint64       // guarded by output.mu: last tag confirmed, nacked or overtaken
+	late    []lateRun    // guarded by output.mu: overtaken runs, in order
+	stalled map[any]bool // guarded by output.mu: destinations that late waits for; see remoteAcks.to
 	waits   bool         // guarded by output.mu: the channel is in conn.lists.awaiting
 	nacked  []uint64     // guarded by output.mu: tags that other nodes nacked, in order
 
@@ -36,7 +53,7 @@ type confirms struct {
 
 // add records the outcome of the publishes up to tag upTo. A run waits for the store at least as long
 // as the run before it. REQUIRES output.mu.
-func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *remoteAcks) {
+func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *ackList) {
 	if k := len(c.pending); k > 0 {
 		last := &c.pending[k-1]
 		lsn = max(lsn, last.lsn)
@@ -49,41 +66,113 @@ func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *remoteAcks
 }
 
 // ready reports whether the run's outcome may be sent.
-func (r *confirmRun) ready(durable store.LSN) bool { return r.lsn <= durable && r.remote.complete() }
+func (r *confirmRun) ready(durable store.LSN) bool {
+	r.remote = r.remote.incomplete()
+	return r.lsn <= durable && r.remote == nil
+}
+
+// outstanding reports whether some publishes have no outcome yet. REQUIRES output.mu.
+func (c *confirms) outstanding() bool { return len(c.pending)+len(c.late) > 0 }
 
 // emit encodes the acks and nacks for channel ch that are ready once the store is durable up to
-// durable, and appends them to b. REQUIRES output.mu.
+// durable, and appends them to b. Of the late runs it checks only the oldest. REQUIRES output.mu.
 func (c *confirms) emit(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
-	n := 0
-	for ; n < len(c.pending) && c.pending[n].ready(durable); n++ {
-		run := c.pending[n]
-		for len(c.nacked) > 0 && c.nacked[0] <= run.upTo {
-			b = c.appendOutcome(b, enc, ch, c.nacked[0]-1, run.nack)
-			b = c.appendOutcome(b, enc, ch, c.nacked[0], true)
-			c.nacked = c.nacked[1:]
+	for len(c.late) > 0 && c.late[0].ready(durable) {
+		b = c.appendRun(b, enc, ch, c.late[0], false)
+		if c.late = c.late[1:]; len(c.late) == 0 {
+			c.late, c.stalled = nil, nil
 		}
-		if n+1 < len(c.pending) && c.pending[n+1].nack == run.nack && c.pending[n+1].ready(durable) {
+	}
+	n := 0
+	for ; n < len(c.pending); n++ {
+		run := &c.pending[n]
+		more := n+1 < len(c.pending)
+		if !run.ready(durable) {
+			if !more || !c.overtake(run) {
+				break
+			}
 			continue
 		}
-		b = c.appendOutcome(b, enc, ch, run.upTo, run.nack)
+		if more && c.pending[n+1].nack == run.nack && c.pending[n+1].ready(durable) {
+			continue
+		}
+		b = c.appendRun(b, enc, ch, lateRun{*run, c.sent + 1}, len(c.late) > 0)
+		c.sent = run.upTo
 	}
-	c.pending = append(c.pending[:0], c.pending[n:]...)
+	c.pending = slices.Delete(c.pending, 0, n)
 	return b
 }
 
-// appendOutcome appends one ack or nack for all unanswered publishes up to tag upTo. REQUIRES
-// output.mu.
-func (c *confirms) appendOutcome(b []byte, enc protocol.Encoder, ch uint16, upTo uint64, nack bool) []byte {
-	if upTo <= c.sent {
-		return b
+// overtake moves the first unanswered run to late if it has waited too long for a destination, or if an
+// earlier run still waits for the same one. REQUIRES output.mu.
+func (c *confirms) overtake(run *confirmRun) bool {
+	if run.remote == nil {
+		return false // it only waits for the local disk, as the later runs do
 	}
-	if nack {
-		c.refused += upTo - c.sent
+	if a := run.remote.acks; !c.stalled[a.to] && !a.overdue() {
+		return false
+	}
+	c.addLate(lateRun{*run, c.sent + 1})
+	c.sent = run.upTo
+	return true
+}
+
+// addLate appends a run that is not ready to late. A destination counts as stalled only while one of its
+// runs is overdue, so the order returns when it recovers. REQUIRES output.mu.
+func (c *confirms) addLate(run lateRun) {
+	c.late = append(c.late, run)
+	if run.remote != nil && run.remote.acks.overdue() {
+		if c.stalled == nil {
+			c.stalled = map[any]bool{}
+		}
+		c.stalled[run.remote.acks.to] = true
+	}
+}
+
+// emitLate is emit for all late runs, which complete in any order if they wait for several
+// destinations. REQUIRES output.mu.
+func (c *confirms) emitLate(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
+	all := c.late
+	c.late = all[:0]
+	clear(c.stalled)
+	for _, run := range all {
+		if run.ready(durable) {
+			b = c.appendRun(b, enc, ch, run, len(c.late) > 0)
+		} else {
+			c.addLate(run)
+		}
+	}
+	clear(all[len(c.late):])
+	return b
+}
+
+// appendRun appends the outcome of a run, with a nack for each of its publishes that another node
+// nacked. overtakes means that an earlier publish has no outcome yet. REQUIRES output.mu.
+func (c *confirms) appendRun(b []byte, enc protocol.Encoder, ch uint16, run lateRun, overtakes bool) []byte {
+	report := func(upTo uint64, nack bool) {
+		if upTo < run.from {
+			return
+		}
+		if nack {
+			c.refused += upTo - run.from + 1
+		} else {
+			c.acked += upTo - run.from + 1
+		}
+		b = enc.AppendConfirm(b, ch, protocol.Confirm{First: run.from, Last: upTo, Nack: nack, Overtakes: overtakes})
+		run.from = upTo + 1
+	}
+	first, _ := slices.BinarySearch(c.nacked, run.from)
+	end := first
+	for ; end < len(c.nacked) && c.nacked[end] <= run.upTo; end++ {
+		report(c.nacked[end]-1, run.nack)
+		report(c.nacked[end], true)
+	}
+	if first == 0 {
+		c.nacked = c.nacked[end:] // the usual case needs no copy
 	} else {
-		c.acked += upTo - c.sent
+		c.nacked = slices.Delete(c.nacked, first, end)
 	}
-	b = enc.AppendConfirm(b, ch, c.sent+1, upTo, !nack)
-	c.sent = upTo
+	report(run.upTo, run.nack)
 	return b
 }
 
@@ -106,7 +195,8 @@ func (c *conn) sendConfirms(chs []*channel) {
 
 // await keeps ch in c.awaiting for as long as it has pending confirms. REQUIRES c's output.mu.
 func (c *conn) await(ch *channel) {
-	waits := len(ch.confirms.pending) > 0
+	c.scheduleOvertaking(ch)
+	waits := ch.confirms.outstanding()
 	switch {
 	case waits && !ch.confirms.waits:
 		c.lists.awaiting = append(c.lists.awaiting, ch)
@@ -116,11 +206,37 @@ func (c *conn) await(ch *channel) {
 	ch.confirms.waits = waits
 }
 
+// scheduleOvertaking starts the periodic check if one of ch's runs is late or may become so. REQUIRES c's
+// output.mu.
+func (c *conn) scheduleOvertaking(ch *channel) {
+	k := &ch.confirms
+	if !c.lists.overtaking && (len(k.late) > 0 || len(k.pending) > 1 && k.pending[0].remote != nil) {
+		c.lists.overtaking = true
+		time.AfterFunc(overtakeCheck, c.checkOvertaking)
+	}
+}
+
+// checkOvertaking sends the confirms that no ack or commit would send: those behind a run that has
+// become late, and those of late runs other than the oldest.
+func (c *conn) checkOvertaking() {
+	o, durable := &c.out, c.b.store.Durable()
+	o.mu.Lock()
+	c.lists.overtaking = false
+	for _, ch := range c.lists.awaiting {
+		if len(ch.confirms.late) > 0 && !o.closed {
+			o.setTail(ch.confirms.emitLate(o.tail(confirmRoom), c.codec, ch.id, durable))
+		}
+	}
+	o.mu.Unlock()
+	c.confirmDurable(durable)
+	c.awaitLog()
+}
+
 // mute stops other goroutines from sending replies, cancels and confirms on a closing channel, because
 // its number may have been reused by then. REQUIRES output.mu.
 func (ch *channel) mute() {
 	ch.ended = true
-	ch.confirms.pending, ch.confirms.nacked = nil, nil
+	ch.confirms.pending, ch.confirms.late, ch.confirms.stalled, ch.confirms.nacked = nil, nil, nil, nil
 	ch.c.await(ch)
 }
 
@@ -147,11 +263,22 @@ func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	for _, ch := range c.lists.awaiting {
-		if first := ch.confirms.pending[0].lsn; !waits || first < lsn {
+		if first := ch.confirms.nextLSN(); !waits || first < lsn {
 			lsn, waits = first, true
 		}
 	}
 	return lsn, waits
+}
+
+// nextLSN returns the store position that the next run in order waits for. REQUIRES output.mu.
+func (c *confirms) nextLSN() store.LSN {
+	switch {
+	case len(c.pending) > 0:
+		return c.pending[0].lsn
+	case len(c.late) > 0:
+		return c.late[len(c.late)-1].lsn
+	}
+	return 0
 }
 
 // confirmDurable sends the confirms that are ready once the store is durable up to durable. It is
@@ -166,7 +293,8 @@ func (c *conn) confirmDurable(durable store.LSN) {
 	still := c.lists.awaiting[:0]
 	for _, ch := range c.lists.awaiting {
 		o.setTail(ch.confirms.emit(o.tail(confirmRoom), c.codec, ch.id, durable))
-		if ch.confirms.waits = len(ch.confirms.pending) > 0; ch.confirms.waits {
+		if ch.confirms.waits = ch.confirms.outstanding(); ch.confirms.waits {
+			c.scheduleOvertaking(ch)
 			still = append(still, ch)
 		}
 	}

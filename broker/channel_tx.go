@@ -143,7 +143,7 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGr
 // awaitAccepted waits for other nodes to acknowledge a transaction's messages, and reports whether
 // none has been nacked.
 func (t *batch) awaitAccepted() bool {
-	t.sendToPeers(true)
+	t.forward(true)
 	t.awaitPeers(true)
 	return !slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.refused })
 }

@@ -102,10 +102,11 @@ type traffic struct {
 
 // connLists holds the parts of a connection that other goroutines iterate over. Guarded by output.mu.
 type connLists struct {
-	channels  []*channel  // in the order in which they were opened
-	consumers []*consumer // local consumers of all channels
-	awaiting  []*channel  // channels with pending confirms
-	waiting   atomic.Bool // the connection is in Broker.waiters
+	channels   []*channel  // in the order in which they were opened
+	consumers  []*consumer // local consumers of all channels
+	awaiting   []*channel  // channels with pending confirms
+	overtaking bool        // a call of checkOvertaking is scheduled
+	waiting    atomic.Bool // the connection is in Broker.waiters
 }
 
 // remoteState holds a connection's use of other nodes. Both maps are by node ID, and nil until needed.
@@ -245,20 +246,36 @@ func (c *conn) endBatch() {
 	c.out.flush()
 }
 
-// awaitForwarder blocks a publisher while a forwarder's buffer is full, for example because its node
-// is down. An operator can still close the connection.
+// awaitForwarder blocks a publisher while a forwarder's buffer is full. The client gets
+// connection.blocked if that lasts longer than ordinary back-pressure. An operator can still close the
+// connection.
 func (c *conn) awaitForwarder() error {
 	if c.batch == nil || c.batch.congested == nil {
 		return nil
 	}
-	room := c.batch.congested.full()
+	room := c.batch.congested
 	c.batch.congested = nil
-	if room == nil {
-		return nil
-	}
 	c.noteBlocked(false)
-	return c.hold(room)
+	waits := true
+	notice := time.AfterFunc(blockedNoticeAfter, func() {
+		c.post(func() {
+			if waits {
+				c.notifyBlocked("waiting for another node")
+			}
+		})
+	})
+	err := c.hold(room)
+	notice.Stop()
+	waits = false
+	if c.flow.toldBlocked {
+		c.notifyUnblocked()
+		c.out.flush()
+	}
+	return err
 }
+
+// blockedNoticeAfter is how long a publisher waits for another node before it is told.
+const blockedNoticeAfter = time.Second
 
 // stall pauses a publisher for up to publishStall while the output o drains.
 func (c *conn) stall(o *output) {

@@ -1,13 +1,14 @@
 package broker
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -51,6 +52,10 @@ const (
 	forwardTimeout = 30 * time.Second
 	// forwardPause is the pause between two connection attempts.
 	forwardPause = 100 * time.Millisecond
+	// forwardPoll is the interval of the checks that have no wake-up of their own.
+	forwardPoll = 10 * time.Millisecond
+	// forwardDrainTimeout limits how long a stopping node waits for its last acks.
+	forwardDrainTimeout = 5 * time.Second
 )
 
 var (
@@ -77,10 +82,11 @@ type forwarder struct {
 	unconfirmed []unconfirmed         // guarded by mu: in order
 	conn        net.Conn              // guarded by mu; nil while disconnected
 	downSince   time.Time             // guarded by mu: zero while connected
-	room        chan struct{}         // guarded by mu: closed when the backlog is low again; nil if no one waits
+	room        chan struct{}         // guarded by mu: closed when publishers may continue; nil if none waits
+	overflowed  bool                  // guarded by mu: shed has logged a full buffer since the last connection
 	holds       map[*queueRef]uint64  // guarded by mu: moved queues, with the number of their last message here
 	moving      bool                  // guarded by mu: placements are being changed
-	mayReroute  bool                  // guarded by mu: since the last change, some messages may belong to other nodes
+	mayReroute  bool                  // guarded by mu: since the last change, reroute may have work to do
 	cancelDial  func()                // guarded by mu: aborts the current dial
 	running     bool                  // guarded by mu: the goroutine run exists
 	ended       bool                  // guarded by mu
@@ -101,36 +107,49 @@ type remoteLink struct {
 	by  *forwarder // set by forward until that forwarder has taken the message
 }
 
-// forward hands the batch's messages for remote queues to their forwarders.
+// forward hands the batch's remaining messages for remote queues to their forwarders. With grouped,
+// each node stores its share atomically. No lock may be held.
 func (t *batch) forward(grouped bool) {
-	a := t.remoteAcks()
 	for i := t.forwarded; i < len(t.remote); i++ {
 		l := &t.remote[i]
 		m := &t.msgs[l.msg]
 		only := !m.routed && (i+1 == len(t.remote) || t.remote[i+1].msg != l.msg)
 		m.returnable = only && m.mandatory && m.ch != nil && m.tag == 0
-		m.routed, m.remote = true, a
-		switch {
-		case m.ch == nil && !l.q.home().led:
-			m.refused, m.nodeDown = true, true // an internal message: its source keeps it and retries
+		m.routed = true
+		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led {
+			m.refuseForNodeDown() // only a client's publishes wait for the node to return
 			continue
-		case m.ch != nil && m.ch.c.agent != nil && !l.q.home().led:
-			m.refused, m.ch.c.agent.missed = true, true
-			continue
-		case m.tag != 0:
-			a.c = m.ch.c
-			if a.c.agent != nil {
-				a.c.agent.sentTo = append(a.c.agent.sentTo, l.q)
-			}
+		}
+		if m.tag != 0 && m.ch.c.agent != nil {
+			m.ch.c.agent.sentTo = append(m.ch.c.agent.sentTo, l.q)
 		}
 		l.by = t.forwarderFor(i)
 	}
 	for i := t.forwarded; i < len(t.remote); i++ {
 		for t.remote[i].by != nil {
-			t.remote[i].by.take(t, a, grouped)
+			t.remote[i].by.take(t, grouped)
 		}
 	}
 	t.forwarded = len(t.remote)
+}
+
+// refuseForNodeDown nacks a message that is not forwarded because its queue's node is down.
+func (m *batchMessage) refuseForNodeDown() {
+	m.refused = true
+	switch {
+	case m.ch == nil:
+		m.nodeDown = true
+	case m.ch.c.agent != nil:
+		m.ch.c.agent.missed = true
+	case m.returnable:
+		m.routed = false
+	}
+}
+
+// isRetried reports whether m is an internal message of this node, which its source keeps and retries
+// after a nack.
+func (t *batch) isRetried(m *batchMessage) bool {
+	return m.ch == nil && t.receiver == nil && !t.bypassHolds
 }
 
 // forwarderFor returns the forwarder for t.remote[i]. It reuses the previous link's if that is for the
@@ -144,7 +163,8 @@ func (t *batch) forwarderFor(i int) *forwarder {
 
 // take buffers the batch's messages for this forwarder's node. A message is sent once for all its
 // queues there.
-func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
+func (f *forwarder) take(t *batch, grouped bool) {
+	a := newRemoteAcks(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range t.remote {
@@ -152,6 +172,7 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 			l.by = t.forwarderFor(i) // the queue may have just moved
 		}
 	}
+	f.shed(t)
 	latest := -1
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
@@ -169,21 +190,27 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 		if m.ch != nil {
 			m.ch.c.noteForwarded(f.node, f.last)
 		}
-		f.await(m, uint64(msg), a, grouped)
+		f.await(t, msg, a, grouped)
 	}
+	a.left.Add(-1) // waitFor has counted each range, and no ack can arrive while mu is held
 	if latest >= 0 && grouped {
 		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardGroup // the last message ends the group
 	}
+	mustWait := false
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
 			l.by = nil
 			if _, held := f.holds[l.q]; held {
 				f.holds[l.q] = f.last
 			}
+			mustWait = mustWait || f.bytes >= forwardHigh && !f.overflows(l.q)
 		}
 	}
-	if f.bytes >= forwardHigh {
-		t.congested = f
+	if mustWait && !f.ended {
+		if f.room == nil {
+			f.room = make(chan struct{})
+		}
+		t.congested = f.room
 	}
 	if !f.running && !f.ended {
 		f.running = true
@@ -191,6 +218,43 @@ func (f *forwarder) take(t *batch, a *remoteAcks, grouped bool) {
 	}
 	f.more.Signal()
 }
+
+// shed nacks the batch's messages that must not wait for an unreachable node: internal messages, whose
+// sender has other work to do, and those that overflow. REQUIRES mu.
+func (f *forwarder) shed(t *batch) {
+	if !f.unreachable() && f.bytes < forwardHigh {
+		return
+	}
+	for i := range t.remote {
+		l := &t.remote[i]
+		m := &t.msgs[l.msg]
+		switch {
+		case l.by != f:
+			continue
+		case f.unreachable() && t.isRetried(m) && f.keeps(l.q):
+		case !f.overflows(l.q):
+			continue
+		case !f.overflowed:
+			f.overflowed = true
+			f.b.log.Warn("the buffer for a node that is down is full: publishes to its queues are nacked",
+				slog.String("node", f.b.nodeName(f.node)))
+		}
+		l.by = nil
+		m.refuseForNodeDown()
+	}
+}
+
+// overflows reports whether the buffer is full and the cluster knows that q is down with its node. A
+// publisher does not wait for room then, because that would starve its other queues. REQUIRES mu.
+func (f *forwarder) overflows(q *queueRef) bool {
+	return f.bytes >= forwardHigh && f.fenced() && f.keeps(q)
+}
+
+// unreachable reports whether the last attempt to connect to another node failed. REQUIRES mu.
+func (f *forwarder) unreachable() bool { return !f.downSince.IsZero() && f.node != f.b.id }
+
+// fenced reports whether the cluster considers the forwarder's node down.
+func (f *forwarder) fenced() bool { return !isUp(f.b.state.View(), f.node) }
 
 // add buffers m for those links that belong to this forwarder. It returns the offset of the message's
 // flags in the last chunk. REQUIRES mu.
@@ -244,18 +308,24 @@ func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload .
 	return flagsAt
 }
 
-// await registers the waiter, if any, for the ack of the message added last. REQUIRES mu.
-func (f *forwarder) await(m *batchMessage, msg uint64, a *remoteAcks, grouped bool) {
-	tag, ch := m.tag, m.ch
-	if ch == nil || grouped {
-		tag, ch = msg, nil
-	} else if tag == 0 {
+// await registers the waiter, if any, for the ack of the message added last, which is t.msgs[msg].
+// REQUIRES mu.
+func (f *forwarder) await(t *batch, msg int32, a *remoteAcks, grouped bool) {
+	m := &t.msgs[msg]
+	w := ackRange{from: f.last, to: f.last, acks: a}
+	switch {
+	case m.ch == nil || grouped:
+		w.tag, w.retried = uint64(msg), t.isRetried(m)
+	case m.tag != 0:
+		w.ch, w.tag, a.c = m.ch, m.tag, m.ch.c
+	default:
 		if m.returnable {
-			f.unconfirmed = append(f.unconfirmed, unconfirmed{f.last, ch})
+			f.unconfirmed = append(f.unconfirmed, unconfirmed{f.last, m.ch})
 		}
 		return
 	}
-	f.waitFor(ackRange{from: f.last, to: f.last, ch: ch, tag: tag, acks: a})
+	m.remote = a.prependTo(m.remote)
+	f.waitFor(w)
 }
 
 // waitFor appends the waiter for one message, merging it with the previous range if possible. REQUIRES
@@ -263,7 +333,7 @@ func (f *forwarder) await(m *batchMessage, msg uint64, a *remoteAcks, grouped bo
 func (f *forwarder) waitFor(one ackRange) {
 	if k := len(f.waiting) - 1; k >= 0 {
 		w := &f.waiting[k]
-		if w.acks == one.acks && w.ch == one.ch && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
+		if w.acks == one.acks && w.ch == one.ch && w.retried == one.retried && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
 			w.to = one.to
 			return
 		}
@@ -272,17 +342,12 @@ func (f *forwarder) waitFor(one ackRange) {
 	f.waiting = append(f.waiting, one)
 }
 
-// full returns nil if the forwarder has room, and otherwise a channel that is closed when it has.
-func (f *forwarder) full() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.bytes < forwardHigh || f.ended {
-		return nil
+// releasePublishers lets the publishers continue that wait for room. REQUIRES mu.
+func (f *forwarder) releasePublishers() {
+	if f.room != nil {
+		close(f.room)
+		f.room = nil
 	}
-	if f.room == nil {
-		f.room = make(chan struct{})
-	}
-	return f.room
 }
 
 // forwarders holds the node's forwarders.
@@ -322,6 +387,24 @@ func (s *forwarders) all() []*forwarder {
 	return slices.Collect(maps.Values(s.m))
 }
 
+// drain waits until the other nodes have acknowledged all messages, so that an orderly stop loses no
+// publishes of clients without confirms. It does not wait for unreachable nodes, nor longer than
+// forwardDrainTimeout.
+func (s *forwarders) drain() {
+	ctx, cancel := context.WithTimeout(s.b.life.ending, forwardDrainTimeout)
+	defer cancel()
+	for ctx.Err() == nil && slices.ContainsFunc(s.all(), (*forwarder).sending) {
+		time.Sleep(forwardPoll)
+	}
+}
+
+// sending reports whether a node that may reply has yet to acknowledge messages.
+func (f *forwarder) sending() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.latest() > f.acked && !f.unreachable()
+}
+
 // stop ends all forwarders and nacks their unacknowledged messages.
 func (s *forwarders) stop() {
 	all := s.all()
@@ -331,172 +414,5 @@ func (s *forwarders) stop() {
 	for _, f := range all {
 		f.work.Wait()
 		f.refuseAll()
-	}
-}
-
-// A batch with messages for remote or replicated queues waits for acks from other nodes:
-//
-//	batch.remoteAcks ─► forwarder.take, awaitReplicas ─► sendToPeers ─► other nodes
-//	confirmRun.ready, batch.awaitPeers ◄─ remoteAcks.end ◄─────────────────┘
-//
-// For a client's publishes no goroutine waits: the last ack sends the confirms. Internal publishes and
-// agents block in awaitAcks.
-
-// ackRange is a range of message numbers together with the waiter for their acks.
-type ackRange struct {
-	from, to uint64
-	ch       *channel // channel to confirm on, or nil if the batch checks the result itself
-	tag      uint64   // confirm tag of the first message, or its index in batch.msgs; the rest are consecutive
-	acks     *remoteAcks
-}
-
-// remoteAcks counts the acks that one batch expects from other nodes.
-type remoteAcks struct {
-	left    atomic.Int32  // ranges that are not acknowledged yet
-	unknown atomic.Bool   // some messages were nacked because their outcome is unknown
-	c       *conn         // connection whose confirms wait, or nil
-	done    chan struct{} // closed by the last ack
-
-	mu      sync.Mutex
-	refused map[uint64]bool // guarded by mu: nacked messages without a channel, by index in batch.msgs
-}
-
-// end counts n ranges as acknowledged. The last one sends the waiting confirms.
-func (a *remoteAcks) end(n int32) {
-	if a.left.Add(-n) > 0 {
-		return
-	}
-	close(a.done)
-	if a.c != nil {
-		a.c.confirmDurable(a.c.b.store.Durable())
-	}
-}
-
-// complete reports whether all acks have arrived. It is true for a nil a.
-func (a *remoteAcks) complete() bool { return a == nil || a.left.Load() == 0 }
-
-// wasRefused reports whether the internal message at index msg was nacked.
-func (a *remoteAcks) wasRefused(msg uint64) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.refused[msg]
-}
-
-// refuse records that the other node nacked the message with the given number.
-func (w *ackRange) refuse(number uint64) {
-	tag := w.tag + number - w.from
-	if w.ch != nil {
-		o := &w.ch.c.out
-		o.mu.Lock()
-		w.ch.confirms.nack(tag)
-		o.mu.Unlock()
-		return
-	}
-	w.acks.mu.Lock()
-	if w.acks.refused == nil {
-		w.acks.refused = map[uint64]bool{}
-	}
-	w.acks.refused[tag] = true
-	w.acks.mu.Unlock()
-}
-
-// giveUp nacks all messages in the range, because their outcome is unknown.
-func (w *ackRange) giveUp() {
-	for n := w.from; n <= w.to; n++ {
-		w.refuse(n)
-	}
-	w.acks.unknown.Store(true)
-}
-
-// newRemoteAcks returns a counter that starts at one. The caller ends that one.
-func newRemoteAcks() *remoteAcks {
-	a := &remoteAcks{done: make(chan struct{})}
-	a.left.Store(1)
-	return a
-}
-
-// remoteAcks returns the batch's ack counter. The batch holds one count itself until sendToPeers, so
-// that early acks cannot complete it.
-func (t *batch) remoteAcks() *remoteAcks {
-	if !t.acksOpen {
-		t.acks, t.acksOpen = newRemoteAcks(), true
-	}
-	return t.acks
-}
-
-// sendToPeers forwards the batch's remaining remote messages and releases the batch's own count. No
-// lock may be held.
-func (t *batch) sendToPeers(grouped bool) {
-	if len(t.remote) > t.forwarded {
-		t.forward(grouped)
-	}
-	if t.acksOpen {
-		t.acksOpen = false
-		t.acks.end(1)
-	}
-}
-
-// awaitAcks waits for a to complete. It returns false on a timeout or if an outcome is unknown. It
-// also gives up as soon as one of the given queues has no leader.
-func (b *Broker) awaitAcks(a *remoteAcks, queues ...*queueRef) bool {
-	select {
-	case <-a.done:
-		return !a.unknown.Load()
-	default:
-	}
-	late := time.NewTimer(forwardTimeout)
-	defer late.Stop()
-	var look <-chan time.Time
-	if len(queues) > 0 {
-		tick := time.NewTicker(forwardPause)
-		defer tick.Stop()
-		look = tick.C
-	}
-	for {
-		select {
-		case <-a.done:
-			return !a.unknown.Load()
-		case <-look:
-			if slices.ContainsFunc(queues, func(q *queueRef) bool { return q.here() == nil && !q.home().led }) {
-				return false
-			}
-		case <-late.C:
-			return false
-		case <-b.life.ending.Done():
-			return false
-		}
-	}
-}
-
-// awaitPeers waits for the acks of the batch's internal messages, and with all also for those of
-// clients. It marks the messages that were nacked or not acknowledged.
-func (t *batch) awaitPeers(all bool) {
-	if t.acks == nil {
-		return
-	}
-	var waited *remoteAcks // messages share one counter, and so one timeout
-	known := false
-	for i := range t.msgs {
-		m := &t.msgs[i]
-		if m.remote == nil || m.ch != nil && !all {
-			continue
-		}
-		if !m.refused {
-			if m.remote != waited {
-				waited, known = m.remote, t.b.awaitAcks(m.remote)
-			}
-			m.refused = !m.remote.complete() || m.remote.wasRefused(uint64(i))
-			m.nodeDown = m.refused && !known
-			m.redelivered = m.redelivered || m.nodeDown
-		}
-		if m.nodeDown && m.deadLetter != nil {
-			m.deadLetter.missed(t.queueOf(int32(i)).id, m.redelivered)
-		}
-	}
-	for i := range t.remote {
-		l := &t.remote[i]
-		if m := &t.msgs[l.msg]; m.deadLetter != nil && !m.refused {
-			m.deadLetter.accepted(l.q.id)
-		}
 	}
 }

@@ -32,7 +32,7 @@ func (f *forwarder) run() {
 			return
 		}
 		f.mu.Lock()
-		f.conn, f.downSince = conn, time.Time{}
+		f.conn, f.downSince, f.overflowed = conn, time.Time{}, false
 		f.skipRerouted()
 		f.rewind()
 		f.mu.Unlock()
@@ -77,8 +77,9 @@ func (f *forwarder) wait(err error) bool {
 	if f.node == f.b.id && len(f.chunks) == 0 {
 		f.downSince = time.Now() // the queue that was moving here has arrived
 	}
-	if f.downSince.IsZero() {
-		f.downSince = time.Now()
+	first := f.downSince.IsZero()
+	if first {
+		f.downSince, f.mayReroute = time.Now(), true // reroute gives internal messages back
 		if f.mayReturn() {
 			f.b.log.Warn("another node is unreachable: publishes to its queues are buffered",
 				slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
@@ -96,6 +97,9 @@ func (f *forwarder) wait(err error) bool {
 	}
 	if f.stopIfIdle() {
 		return false
+	}
+	if first {
+		return true
 	}
 	time.Sleep(forwardPause)
 	return true
@@ -299,9 +303,8 @@ func (f *forwarder) drop(upTo uint64) {
 	if f.chunk -= n; f.chunk < 0 {
 		f.chunk, f.offset = 0, 0
 	}
-	if f.room != nil && f.bytes <= forwardHigh/2 {
-		close(f.room)
-		f.room = nil
+	if f.bytes <= forwardHigh/2 {
+		f.releasePublishers()
 	}
 }
 

@@ -221,7 +221,7 @@ func (in *receiver) flush() {
 	t.receiver = in // only for these messages; resulting dead letters are local publishes
 	if in.grouped {
 		t.commit(nil)
-		t.sendToPeers(true)
+		t.forward(true)
 		in.grouped = false
 	} else {
 		t.publishToQueues()
@@ -244,7 +244,7 @@ func (in *receiver) flush() {
 // q.mu.
 func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 	t := in.t
-	w := queueWait{queue: q.id, replicas: newRemoteAcks()}
+	w := queueWait{queue: q.id, replicas: newRemoteAcks(q)}
 	if !q.leader.AwaitPublished(t.now, &replicaWait{acks: w.replicas}) {
 		return
 	}
@@ -258,7 +258,7 @@ func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 // pendingAck returns the ack for the batch, after its queues have taken it.
 func (in *receiver) pendingAck() pendingAck {
 	t := in.t
-	a := pendingAck{upTo: in.numbers[len(in.numbers)-1], at: t.now, lsn: t.b.definedAt(), waits: in.waits, lateAcks: in.lateAcks}
+	a := pendingAck{upTo: in.numbers[len(in.numbers)-1], size: len(in.numbers), at: t.now, lsn: t.b.definedAt(), waits: in.waits, lateAcks: in.lateAcks}
 	logged := false
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {
@@ -267,13 +267,13 @@ func (in *receiver) pendingAck() pendingAck {
 		case m.refused:
 			a.refused = append(a.refused, in.numbers[i])
 		}
+		if l := t.msgs[i].remote; l != nil {
+			a.passedOn = append(a.passedOn, passedOn{msg: i, number: in.numbers[i], acks: l})
+		}
 		logged = logged || t.msgs[i].logged
 	}
 	if logged {
 		a.lsn = t.b.store.End()
-	}
-	if t.acks != nil {
-		a.remote, a.numbers = t.acks, slices.Clone(in.numbers)
 	}
 	return a
 }
@@ -300,20 +300,44 @@ const (
 	// postponeAfter is how long an ack waits for replicas before it is postponed, in milliseconds. It
 	// is a little longer than a leader waits for a replica that it can do without.
 	postponeAfter = 2000
+	// postponeEarly replaces postponeAfter while the acks of other messages are held up. It is not
+	// used otherwise, because the sender cannot resend a postponed message after a failover.
+	postponeEarly = 50
 )
 
 // pendingAck is the ack for one batch, until it can be sent.
 type pendingAck struct {
 	upTo     uint64
+	size     int   // number of messages
 	at       int64 // when the queues took the batch, in unix ms
 	lateAcks bool  // see forwardLateAcks
 	refused  []uint64
 	unknown  []store.Range // nacked because their outcome is unknown
 
-	lsn     store.LSN
-	waits   []queueWait
-	remote  *remoteAcks // acks from nodes that messages were forwarded on to, or nil
-	numbers []uint64    // numbers of all messages, if remote is not nil
+	lsn      store.LSN
+	waits    []queueWait
+	passedOn []passedOn
+}
+
+// passedOn is a received message that was forwarded to yet another node, because its queue has moved.
+type passedOn struct {
+	msg    int // index in its batch
+	number uint64
+	acks   *ackList
+}
+
+// isHeldUp reports whether some messages of the batch wait for no replica, or no longer.
+func (a *pendingAck) isHeldUp() bool {
+	waiting := len(a.passedOn)
+	for _, w := range a.waits {
+		if w.replicas.complete() {
+			continue
+		}
+		for _, r := range w.numbers {
+			waiting += int(r.To - r.From + 1)
+		}
+	}
+	return waiting < a.size
 }
 
 // queueWait is the part of a batch that waits for the replicas of one queue.
@@ -363,7 +387,7 @@ func (s *ackWriter) run() {
 	var look <-chan time.Time // nil while no ticket is open
 	for s.send() {
 		if look == nil && len(s.postponed) > 0 {
-			look = time.After(forwardPause)
+			look = time.After(forwardPoll)
 		}
 		select {
 		case <-s.ended:
@@ -388,7 +412,7 @@ func (s *ackWriter) ackDue() bool {
 	s.mu.Unlock()
 	for i := range list {
 		a := &list[i]
-		if !s.ready(a) && (!s.send() || !s.await(a)) {
+		if !s.ready(a) && (!s.send() || !s.await(list[i:])) {
 			return false
 		}
 		s.nackUnknown(a)
@@ -401,47 +425,60 @@ func (s *ackWriter) ackDue() bool {
 
 // ready reports whether an ack can be sent without waiting.
 func (s *ackWriter) ready(a *pendingAck) bool {
-	return a.remote == nil && len(a.waits) == 0 && a.lsn <= s.b.store.Durable()
+	return len(a.passedOn) == 0 && len(a.waits) == 0 && a.lsn <= s.b.store.Durable()
 }
 
-// await blocks until an ack can be sent. It returns false if the broker is stopping.
-func (s *ackWriter) await(a *pendingAck) bool {
+// await blocks until the first ack of list can be sent. It returns false if the broker is stopping.
+func (s *ackWriter) await(list []pendingAck) bool {
+	a := &list[0]
 	s.b.awaitDurable(a.lsn)
 	for _, w := range a.waits {
 		switch {
-		case a.lateAcks && !s.inTime(a, w):
+		case a.lateAcks && !s.inTime(list, w):
 			w.ticket = s.postpone(w.numbers)
 			s.postponed[w.queue], s.slow[w.queue] = append(s.postponed[w.queue], w), true
 		case !s.b.awaitAcks(w.replicas):
 			a.unknown = append(a.unknown, w.numbers...)
 		}
 	}
-	if a.remote != nil {
-		known := s.b.awaitAcks(a.remote)
-		for i, number := range a.numbers {
-			if !known {
-				a.unknown = appendSeq(a.unknown, number)
-			} else if a.remote.wasRefused(uint64(i)) {
-				a.refused = append(a.refused, number)
-			}
+	for _, m := range a.passedOn {
+		if !s.b.awaitAll(m.acks) {
+			a.unknown = appendSeq(a.unknown, m.number)
+		} else if m.acks.refused(m.msg) {
+			a.refused = append(a.refused, m.number)
 		}
 	}
 	return s.b.life.ending.Err() == nil // without an ack the sender keeps them for the next leader
 }
 
-// inTime waits up to postponeAfter for a queue's replicas and reports whether the wait is over. It
-// does not wait if they were late last time.
-func (s *ackWriter) inTime(a *pendingAck, w queueWait) bool {
-	if !s.slow[w.queue] && !w.replicas.complete() {
-		late := time.NewTimer(time.Duration(min(a.at-s.b.clock(), 0)+postponeAfter) * time.Millisecond)
-		defer late.Stop()
+// inTime waits for the replicas of one queue in the batch list[0], until its ack should be postponed. It
+// reports whether they have replied. It does not wait if they were late last time.
+func (s *ackWriter) inTime(list []pendingAck, w queueWait) bool {
+	if s.slow[w.queue] || w.replicas.complete() {
+		return w.replicas.complete()
+	}
+	waited := max(s.b.clock()-list[0].at, 0)
+	for waited < postponeEarly || waited < postponeAfter && !s.holdsUpOthers(list) {
+		pause := max(postponeEarly-waited, forwardPoll.Milliseconds())
 		select {
 		case <-w.replicas.done:
-		case <-late.C:
+			return true
+		case <-time.After(time.Duration(pause) * time.Millisecond):
+			waited += pause
 		case <-s.b.life.ending.Done():
+			return false
 		}
 	}
 	return w.replicas.complete()
+}
+
+// holdsUpOthers reports whether list, or the acks that were queued since, cover a message that only
+// waits for its turn.
+func (s *ackWriter) holdsUpOthers(list []pendingAck) bool {
+	heldUp := func(a pendingAck) bool { return a.isHeldUp() }
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(list, heldUp) || slices.ContainsFunc(s.due, heldUp)
 }
 
 // postpone issues a ticket for the given messages.

@@ -67,14 +67,16 @@ func (s *forwarders) moved() {
 }
 
 // disconnectDown closes the connections to nodes that the cluster considers down, because no ack will
-// come from them.
+// come from them, and lets the publishers continue that wait for those nodes.
 func (s *forwarders) disconnectDown(view *meta.View) {
 	for _, f := range s.all() {
 		if isUp(view, f.node) {
 			continue
 		}
 		f.mu.Lock()
+		f.mayReroute = true // the node's exclusive and non-durable queues are gone
 		f.disconnect()
+		f.releasePublishers()
 		f.mu.Unlock()
 	}
 }
@@ -206,7 +208,8 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
 }
 
 // split buffers a message again for the queues that stay with this node, and returns it for the other
-// queues. stays points to the flags of the buffered message, or is nil. REQUIRES mu.
+// queues. stays points to the flags of the buffered message, or is nil. Nothing waits for a deleted
+// queue, and an internal message for an unreachable node goes back to its source. REQUIRES mu.
 func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted, stays *byte) {
 	flags, n := one[8], int(binary.BigEndian.Uint16(one[9:]))
 	payload := one[forwardHead+8*n:]
@@ -216,9 +219,17 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 		id := binary.BigEndian.Uint64(ids)
 		if r := f.b.queueByID(id); r != nil && !f.keeps(r) {
 			l.queues = append(l.queues, r)
-		} else {
+		} else if _, exists := f.b.state.View().QueueByID(id); exists || id == 0 {
 			kept = append(kept, id)
 		}
+	}
+	switch {
+	case who == nil || len(kept) == 0:
+	case who.retried && f.unreachable():
+		who.giveUp()
+		kept = nil
+	case kept[0] == 0 && f.fenced():
+		who = nil // a direct reply is confirmed whether or not its requester gets it
 	}
 	if number <= f.sent {
 		flags |= forwardResent
@@ -249,13 +260,13 @@ func (f *forwarder) publishAgain(left []rerouted) {
 	t.bypassHolds = true
 	t.publishToQueues()
 	t.bypassHolds = false
-	refused := make([]bool, len(left))
+	refused, remote := make([]bool, len(left)), make([]*ackList, len(left))
 	logged := false
 	for i := range t.msgs {
-		refused[i] = t.msgs[i].refused
+		refused[i], remote[i] = t.msgs[i].refused, t.msgs[i].remote
 		logged = logged || t.msgs[i].logged
 	}
-	answers, lsn := t.acks, store.LSN(0)
+	lsn := store.LSN(0)
 	if logged {
 		lsn = f.b.store.End()
 	}
@@ -265,12 +276,12 @@ func (f *forwarder) publishAgain(left []rerouted) {
 	f.b.release(t)
 	f.work.Go(func() {
 		f.b.awaitDurable(lsn)
-		known := answers == nil || f.b.awaitAcks(answers)
 		for i, l := range left {
 			if l.waiter == nil {
 				continue
 			}
-			if refused[i] || !known || answers != nil && answers.wasRefused(uint64(i)) {
+			known := f.b.awaitAll(remote[i])
+			if refused[i] || !known || remote[i].refused(i) {
 				l.waiter.refuse(l.number)
 			}
 			if !known {

@@ -126,7 +126,7 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 
 // A ticket covers only the messages that it lists, and not others in the same batch.
 func TestForward_TicketForAPartOfABatch(t *testing.T) {
-	f, a := &forwarder{last: 19}, newRemoteAcks()
+	f, a := &forwarder{last: 19}, newRemoteAcks(nil)
 	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
 	s := new(ackWriter)
 	ticket := s.postpone([]store.Range{{From: 8, To: 10}, {From: 14, To: 15}, {From: 19, To: 19}})
@@ -336,8 +336,7 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
 	var address string
 	nodes[1].replies.Range(func(name, _ any) bool { address = name.(string); return false })
-	still := nodes[1].cluster.(*testNode)
-	still.Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+	freeze(nodes[1])
 	serves.confirms(1)
 	serves.publish(1, "", address, nil, "answer")
 	f := nodes[0].peers.forwarders.to(nodes[1].id)
@@ -349,9 +348,8 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 		}
 	}
 	eventually(t, "the reply is on its way", connected(true))
-	still.Handle(serviceForward, nil)
-	if _, err := nodes[0].cluster.Propose(t.Context(), still.config.Fence(nodes[1].id, still.process)); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "it is kept until it is refused", connected(false))
+	nodes[1].cluster.Handle(serviceForward, nil)
+	fence(t, nodes[0], nodes[1])
+	want[amqp.BasicAck](serves, 1)
+	eventually(t, "the reply is kept in case the node returns", connected(false))
 }

@@ -36,15 +36,14 @@ func (t *batch) awaitReplicas(q *localQueue, first int32) {
 		t.receiver.awaitReplicas(q, first)
 		return
 	}
-	w := &replicaWait{acks: t.remoteAcks()}
+	w := &replicaWait{acks: newRemoteAcks(q)}
 	if !q.leader.AwaitPublished(t.now, w) {
 		return
 	}
-	w.acks.left.Add(1)
 	for i := first; i >= 0; i = t.links[i].next {
 		n := uint64(t.links[i].msg)
 		m := &t.msgs[n]
-		m.remote = w.acks
+		m.remote = w.acks.prependTo(m.remote)
 		tag, ch := n, m.ch
 		if m.tag != 0 {
 			tag, w.acks.c = m.tag, ch.c
@@ -161,7 +160,7 @@ func giveUp(waits []mirror.Waiter, fx *mirror.Effects) {
 // awaitChanges waits until the replicas have all settlements so far. It returns false on a timeout or
 // a change of leader.
 func (q *localQueue) awaitChanges(t *batch) bool {
-	w := &replicaWait{acks: newRemoteAcks()}
+	w := &replicaWait{acks: newRemoteAcks(q)}
 	q.mu.Lock()
 	waits := q.leader != nil && !q.gone && q.leader.AwaitChanges(t.now, w)
 	if waits {
@@ -178,7 +177,7 @@ const horizonTimeout = time.Second
 // awaitHorizon unlocks mu and waits up to horizonTimeout for the replicas to receive the leader's
 // delivery horizon. REQUIRES mu and a leader.
 func (q *localQueue) awaitHorizon(t *batch) {
-	w := &replicaWait{acks: newRemoteAcks()}
+	w := &replicaWait{acks: newRemoteAcks(q)}
 	waits := q.leader.AwaitChanges(t.now, w)
 	q.armLeader(t.now)
 	q.mu.Unlock()

@@ -238,7 +238,7 @@ func (discardCodec) Decode([]byte) (protocol.Progress, error) {
 func (discardCodec) Close(*amqp.Error)                                              {}
 func (discardCodec) CloseChannel(uint16, *amqp.Error)                               {}
 func (discardCodec) AppendDelivery(b []byte, _ uint16, _ *protocol.Delivery) []byte { return b }
-func (discardCodec) AppendConfirm(b []byte, _ uint16, _, _ uint64, _ bool) []byte   { return b }
+func (discardCodec) AppendConfirm(b []byte, _ uint16, _ protocol.Confirm) []byte    { return b }
 func (discardCodec) AppendReturn(b []byte, _ uint16, _ protocol.Message) []byte     { return b }
 func (discardCodec) AppendMethod(b []byte, _ uint16, _ protocol.Method) []byte      { return b }
 func (discardCodec) AppendHeartbeat(b []byte) []byte                                { return b }

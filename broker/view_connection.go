@@ -372,8 +372,12 @@ func (ch *channel) view(v *ChannelView, s *session) {
 		v.IdleSince = time.UnixMilli(ch.activeAt)
 	}
 	v.Unacknowledged, v.Stats = ch.unacked.live, ch.countsLocked()
-	if k := len(ch.confirms.pending); k > 0 {
-		v.Unconfirmed = int(ch.confirms.pending[k-1].upTo - ch.confirms.sent)
+	if c := &ch.confirms; c.outstanding() {
+		last := c.sent
+		if k := len(c.pending); k > 0 {
+			last = c.pending[k-1].upTo
+		}
+		v.Unconfirmed = int(last - c.acked - c.refused)
 	}
 }
 

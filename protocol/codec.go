@@ -43,9 +43,8 @@ type Encoder interface {
 	// AppendDelivery appends a message for a consumer, or the reply to basic.get.
 	AppendDelivery(b []byte, channel uint16, d *Delivery) []byte
 
-	// AppendConfirm appends the outcome of the publishes numbered first to last: confirmed if ok,
-	// otherwise nacked. Numbers start at 1 after confirm.select, and each is reported once.
-	AppendConfirm(b []byte, channel uint16, first, last uint64, ok bool) []byte
+	// AppendConfirm appends the outcome of consecutive publishes.
+	AppendConfirm(b []byte, channel uint16, c Confirm) []byte
 
 	// AppendReturn appends a mandatory message that reached no queue.
 	AppendReturn(b []byte, channel uint16, m Message) []byte
@@ -83,4 +82,13 @@ type Delivery struct {
 	Tag         uint64 // delivery tag, for Channel.Settle
 	Left        uint32 // for basic.get, the number of messages still in the queue
 	Redelivered bool
+}
+
+// Confirm is the outcome of the publishes numbered First to Last. Numbers start at 1 after
+// confirm.select, and each is reported once.
+type Confirm struct {
+	First, Last uint64
+	Nack        bool
+	// Overtakes means that an earlier publish has no outcome yet, because it waits for another node.
+	Overtakes bool
 }

@@ -23,13 +23,21 @@ func (c *conn) AppendReturn(b []byte, channel uint16, m protocol.Message) []byte
 	return amqp.AppendBodyFrames(b, channel, m.Body, c.frameMax)
 }
 
-// AppendConfirm implements [protocol.Encoder]. The flags are RabbitMQ's (amqp-behaviour §5.2). They
-// cover all earlier publishes, which is right as long as the broker reports outcomes in order.
-func (*conn) AppendConfirm(b []byte, channel uint16, first, last uint64, ok bool) []byte {
-	if ok {
-		return amqp.BasicAck{DeliveryTag: last, Multiple: last > first}.Append(b, channel)
+// AppendConfirm implements [protocol.Encoder]. The flags are RabbitMQ's (amqp-behaviour §5.2). The flag
+// multiple covers all earlier publishes, so a confirm that overtakes takes one frame per publish.
+func (*conn) AppendConfirm(b []byte, channel uint16, c protocol.Confirm) []byte {
+	first := c.Last
+	if c.Overtakes {
+		first = c.First
 	}
-	return amqp.BasicNack{DeliveryTag: last, Multiple: true, Requeue: true}.Append(b, channel)
+	for tag := first; tag <= c.Last; tag++ {
+		if c.Nack {
+			b = amqp.BasicNack{DeliveryTag: tag, Multiple: !c.Overtakes, Requeue: true}.Append(b, channel)
+		} else {
+			b = amqp.BasicAck{DeliveryTag: tag, Multiple: first > c.First}.Append(b, channel)
+		}
+	}
+	return b
 }
 
 // AppendMethod implements [protocol.Encoder].

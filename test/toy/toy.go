@@ -123,12 +123,12 @@ func (*codec) AppendDelivery(b []byte, _ uint16, d *protocol.Delivery) []byte {
 	return fmt.Appendf(b, "message %d %t %s\n", d.Tag, d.Redelivered, d.Body)
 }
 
-func (*codec) AppendConfirm(b []byte, _ uint16, first, last uint64, ok bool) []byte {
+func (*codec) AppendConfirm(b []byte, _ uint16, c protocol.Confirm) []byte {
 	outcome := "confirmed"
-	if !ok {
+	if c.Nack {
 		outcome = "nacked"
 	}
-	for n := first; n <= last; n++ {
+	for n := c.First; n <= c.Last; n++ {
 		b = fmt.Appendf(b, "%s %d\n", outcome, n)
 	}
 	return b

@@ -1,0 +1,342 @@
+package broker
+
+import (
+	"io"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/cluster"
+	"amqpd/protocol/amqp091"
+)
+
+// freeze makes a node accept forwarded messages and never acknowledge them.
+func freeze(b *Broker) {
+	b.cluster.Handle(serviceForward, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+}
+
+// crash makes a node refuse forwarders, while the cluster still considers it up.
+func crash(b *Broker) {
+	b.cluster.Handle(serviceForward, nil)
+	b.cluster.(*testNode).cut()
+}
+
+// revive undoes freeze and crash.
+func revive(b *Broker) {
+	b.cluster.Handle(serviceForward, b.serveForward)
+	b.cluster.(*testNode).cut()
+}
+
+// fence makes the cluster declare a node down.
+func fence(t *testing.T, by, node *Broker) {
+	t.Helper()
+	n := node.cluster.(*testNode)
+	if _, err := by.cluster.Propose(t.Context(), n.config.Fence(node.id, n.process)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// declareOn declares a durable queue that b leads.
+func declareOn(t *testing.T, b *Broker, name string) {
+	t.Helper()
+	k := dial(t, b).guest()
+	k.durable(1, name, nil)
+	k.bye()
+}
+
+// A message for a frozen node delays no confirm of a local queue or a third node, even in the same read.
+func TestConfirms_OvertakeAFrozenNode(t *testing.T) {
+	nodes := new(testCluster).settle(t, 3)
+	for i, name := range []string{"local", "healthy", "frozen"} {
+		declareOn(t, nodes[i], name)
+	}
+	freeze(nodes[2])
+	k := dial(t, nodes[0]).guest()
+	k.confirms(1)
+	var all []byte
+	for _, name := range []string{"frozen", "healthy", "local", "local", "frozen", "healthy"} {
+		all = append(all, publishing(1, "", name, false, persistent, "m")...)
+	}
+	k.write(all)
+	acks := func(tags ...uint64) {
+		t.Helper()
+		left := map[uint64]bool{}
+		for _, tag := range tags {
+			left[tag] = true
+		}
+		for len(left) > 0 {
+			m := want[amqp.BasicAck](k, 1)
+			if !left[m.DeliveryTag] || m.Multiple {
+				t.Fatalf("got %+v, want single acks of %v", m, left)
+			}
+			delete(left, m.DeliveryTag)
+		}
+	}
+	acks(2, 3, 4, 6)
+	revive(nodes[2])
+	acks(1, 5)
+	k.bye()
+}
+
+// Whatever the order in which destinations reply, each publish gets its own outcome once, and none before
+// its destinations have replied.
+func TestConfirms_OvertakingReportsEachPublishOnce(t *testing.T) {
+	for seed := range uint64(100) {
+		synctest.Test(t, func(t *testing.T) { overtakeAtRandom(t, seed) })
+	}
+}
+
+func overtakeAtRandom(t *testing.T, seed uint64) {
+	type publish struct {
+		remote *ackList
+		nack   bool
+	}
+	var (
+		rnd        = rand.New(rand.NewPCG(seed, 0))
+		enc        = amqp091.Protocol().NewCodec(nil)
+		c          confirms
+		last       uint64
+		unanswered = map[uint64]publish{}
+		open       []*remoteAcks
+	)
+	answer := func(tag uint64, multiple, nack bool) {
+		if _, known := unanswered[tag]; !known {
+			t.Fatalf("seed %d: tag %d is answered twice", seed, tag)
+		}
+		for n, p := range unanswered {
+			if n == tag || multiple && n < tag {
+				if p.remote.incomplete() != nil || p.nack != nack {
+					t.Fatalf("seed %d: tag %d: nack %t, want %+v", seed, n, nack, p)
+				}
+				delete(unanswered, n)
+			}
+		}
+	}
+	read := func(b []byte) {
+		for _, m := range methodsOf(t, b) {
+			switch m := m.(type) {
+			case *amqp.BasicAck:
+				answer(m.DeliveryTag, m.Multiple, false)
+			case *amqp.BasicNack:
+				answer(m.DeliveryTag, m.Multiple, true)
+			}
+		}
+	}
+	for range 200 {
+		var remote *ackList
+		for range rnd.IntN(3) {
+			a := newRemoteAcks(rnd.IntN(4))
+			open, remote = append(open, a), a.prependTo(remote)
+		}
+		nack := rnd.IntN(8) == 0
+		for range 1 + rnd.IntN(3) {
+			last++
+			nackedThere := remote != nil && rnd.IntN(8) == 0
+			if nackedThere {
+				c.nack(last)
+			}
+			unanswered[last] = publish{remote, nack || nackedThere}
+		}
+		c.add(last, 0, nack, remote)
+		if len(open) > 0 {
+			i := rnd.IntN(len(open))
+			open[i].end(1)
+			open = append(open[:i], open[i+1:]...)
+		}
+		time.Sleep(time.Duration(rnd.Int64N(int64(overtakeCheck))))
+		if rnd.IntN(4) == 0 {
+			read(c.emitLate(nil, enc, 5, 0))
+		}
+		read(c.emit(nil, enc, 5, 0))
+	}
+	time.Sleep(overtakeAfter)
+	read(c.emit(c.emitLate(nil, enc, 5, 0), enc, 5, 0))
+	for tag, p := range unanswered {
+		if p.remote.incomplete() == nil {
+			t.Fatalf("seed %d: tag %d waits for nothing and has no answer", seed, tag)
+		}
+	}
+	for _, a := range open {
+		a.end(1)
+	}
+	read(c.emit(nil, enc, 5, 0))
+	if len(unanswered) > 0 || c.outstanding() || len(c.nacked)+len(c.stalled) > 0 || c.acked+c.refused != last {
+		t.Fatalf("seed %d: %d publishes have no answer: %+v", seed, len(unanswered), c)
+	}
+}
+
+// Confirms keep publish order while no destination is late.
+func TestConfirms_KeepOrderUntilADestinationIsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c confirms
+		enc := amqp091.Protocol().NewCodec(nil)
+		c.add(1, 0, false, newRemoteAcks("slow").prependTo(nil))
+		c.add(2, 0, false, nil)
+		time.Sleep(overtakeAfter - time.Millisecond)
+		if got := methodsOf(t, c.emit(nil, enc, 5, 0)); len(got) > 0 {
+			t.Fatalf("too early: %+v", got)
+		}
+		time.Sleep(time.Millisecond)
+		if got := methodsOf(t, c.emit(nil, enc, 5, 0)); len(got) != 1 || *got[0].(*amqp.BasicAck) != (amqp.BasicAck{DeliveryTag: 2}) {
+			t.Fatalf("got %+v", got)
+		}
+		// A destination that is known to be late costs later confirms no further wait.
+		c.add(3, 0, false, newRemoteAcks("slow").prependTo(nil))
+		c.add(4, 0, false, nil)
+		if got := methodsOf(t, c.emit(nil, enc, 5, 0)); len(got) != 1 || *got[0].(*amqp.BasicAck) != (amqp.BasicAck{DeliveryTag: 4}) {
+			t.Fatalf("got %+v", got)
+		}
+	})
+}
+
+// A dead letter for a crashed node holds up neither the worker that rejected it nor the timers, before
+// the cluster has noticed the crash. It arrives once when the node is back.
+func TestDeadLetter_DoesNotWaitForACrashedNode(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[1], "dead")
+	k := dial(t, nodes[0]).guest()
+	to := func(queue string) amqp.Table {
+		return amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr(queue)}}
+	}
+	ttl := amqp.Field{Key: "x-message-ttl", Value: amqp.Long(1)}
+	k.durable(1, "work", to("dead"))
+	k.durable(1, "near", nil)
+	k.durable(1, "to-dead", append(to("dead"), ttl))
+	k.durable(1, "to-near", append(to("near"), ttl))
+	crash(nodes[1])
+
+	k.publish(1, "", "work", persistent, "rejected")
+	k.send(1, &amqp.BasicReject{DeliveryTag: k.awaitHeld(1, "work")})
+	k.publish(1, "", "to-dead", persistent, "expired")
+	eventually(t, "both letters wait", func() bool { return nodes[0].DeadLettersWaiting() == 2 })
+	k.publish(1, "", "to-near", persistent, "on time")
+	if d := k.awaitGet(1, "near"); d.body != "on time" {
+		t.Errorf("got %q", d.body)
+	}
+
+	revive(nodes[1])
+	eventually(t, "no letter waits", func() bool { return nodes[0].queue("/", "work").done() && nodes[0].queue("/", "to-dead").done() })
+	if n, _ := nodes[1].queue("/", "dead").counters(); n != 2 {
+		t.Errorf("%d dead letters arrived, want 2", n)
+	}
+	k.bye()
+}
+
+// awaitHeld gets a message without acknowledging it, and returns its delivery tag.
+func (k *client) awaitHeld(ch uint16, queue string) uint64 {
+	k.t.Helper()
+	d, ok := k.get(ch, queue, false)
+	if !ok {
+		k.t.Fatalf("%s is empty", queue)
+	}
+	return d.DeliveryTag
+}
+
+// A publish to a queue that went down with its node is confirmed as soon as the cluster has deleted the
+// queue.
+func TestForward_QueueDeletedWithItsNode(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	asks, serves := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
+	call[amqp.QueueDeclareOk](asks, 1, &amqp.QueueDeclare{Queue: "replies", Exclusive: true})
+	crash(nodes[1])
+	serves.confirms(1)
+	serves.publish(1, "", "replies", nil, "answer")
+	call[amqp.BasicQosOk](serves, 1, &amqp.BasicQos{})
+	fence(t, nodes[0], nodes[1])
+	want[amqp.BasicAck](serves, 1)
+	serves.bye()
+}
+
+// A publisher that fills the buffer for a silent node is told that it is blocked. Once the cluster knows
+// that the node is down, it continues and its other queues get their messages.
+func TestForward_FullBufferForANodeThatIsDown(t *testing.T) {
+	t.Run("the buffer fills first", func(t *testing.T) { fillForwarder(t, false) })
+	t.Run("the node is fenced first", func(t *testing.T) { fillForwarder(t, true) })
+}
+
+func fillForwarder(t *testing.T, fenced bool) {
+	nodes := new(testCluster).settle(t, 2)
+	k := dial(t, nodes[0]).guest()
+	for i, name := range []string{"healthy", "down"} {
+		declareOn(t, nodes[i], name)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: name, Exchange: "amq.fanout"})
+	}
+	crash(nodes[1])
+	if fenced {
+		fence(t, nodes[0], nodes[1])
+	}
+	k.confirms(1)
+	const size = 64 << 10
+	const n = forwardHigh/size + 50
+	one := publishing(1, "amq.fanout", "", false, nil, strings.Repeat("m", size))
+	go func() {
+		for range n {
+			_, _ = k.nc.Write(one)
+		}
+	}()
+	if !fenced {
+		want[amqp.ConnectionBlocked](k, 0)
+		fence(t, nodes[0], nodes[1])
+		want[amqp.ConnectionUnblocked](k, 0)
+	}
+	for tag := uint64(0); tag < n; {
+		m := want[amqp.BasicNack](k, 1)
+		if tag = m.DeliveryTag; m.Multiple || tag < forwardHigh/size {
+			t.Fatalf("%+v covers a message that is still buffered", m)
+		}
+	}
+	if got, _ := nodes[0].queue("/", "healthy").counters(); got != n {
+		t.Errorf("the healthy queue has %d of %d messages", got, n)
+	}
+	f := nodes[0].peers.forwarders.to(nodes[1].id)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.bytes > forwardHigh+2*batchBytes {
+		t.Errorf("the buffer has grown to %d bytes", f.bytes)
+	}
+}
+
+// An orderly stop first sends what clients without confirms have published.
+func TestStop_SendsBufferedPublishes(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[1], "q")
+	nodes[1].cluster.Handle(serviceForward, func(peer cluster.Peer, conn net.Conn) {
+		for !nodes[0].isStopping() {
+			time.Sleep(time.Millisecond)
+		}
+		nodes[1].serveForward(peer, conn)
+	})
+	k := dial(t, nodes[0]).guest()
+	const n = 300 // more than the sockets hold
+	for range n {
+		k.publish(1, "", "q", nil, strings.Repeat("m", 64<<10))
+	}
+	k.bye()
+	stop(t, nodes[0])
+	if got, _ := nodes[1].queue("/", "q").counters(); got != n {
+		t.Errorf("%d of %d messages arrived", got, n)
+	}
+}
+
+// An ack is postponed early only if that lets the ack of another message through.
+func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
+	for others, want := range map[bool]time.Duration{false: postponeAfter * time.Millisecond, true: postponeEarly * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			b := new(Broker)
+			b.life.ending = t.Context()
+			s, began := newAckWriter(b, nil), time.Now()
+			w := queueWait{queue: 1, numbers: appendSeq(nil, 1), replicas: newRemoteAcks(nil)}
+			if others {
+				s.add(pendingAck{upTo: 2, size: 1})
+			}
+			inTime := s.inTime([]pendingAck{{upTo: 1, size: 1, at: b.clock(), waits: []queueWait{w}}}, w)
+			if took := time.Since(began); inTime || took != want {
+				t.Errorf("others wait: %t: postponed: %t after %v, want %v", others, !inTime, took, want)
+			}
+		})
+	}
+}
