@@ -257,6 +257,15 @@ func (ch *channel) recover(id amqp.MethodID, requeue bool) error {
 		return amqp.NotImplemented(id, "requeue=false")
 	}
 	ch.requeueAll()
+	for rc := range ch.relayChannels() {
+		// The other node holds the requeues until a commit. It has no other settlements, because those
+		// of the client's transaction are sent only with its tx.commit.
+		if rc.transactional {
+			if _, err := rc.call(&amqp.TxCommit{}, false); err != nil && err != errRelayLost {
+				return err
+			}
+		}
+	}
 	return nil
 }
 

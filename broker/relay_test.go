@@ -128,3 +128,27 @@ func TestRelay_CloseIsDoneEverywhere(t *testing.T) {
 		_ = k.nc.Close()
 	}
 }
+
+// basic.recover on a transactional channel redelivers immediately, wherever the queue is. It leaves alone
+// what the open transaction has settled.
+func TestRelay_RecoverInATransaction(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[0], "q")
+	k := dial(t, nodes[1]).guest()
+	k.publish(1, "", "q", nil, "acked")
+	k.publish(1, "", "q", nil, "recovered")
+	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+	k.send(1, &amqp.BasicAck{DeliveryTag: k.awaitHeld(1, "q")})
+	k.awaitHeld(1, "q")
+	for _, body := range []string{"recovered", "acked"} {
+		call[amqp.BasicRecoverOk](k, 1, &amqp.BasicRecover{Requeue: true})
+		if d, _ := k.get(1, "q", true); d.body != body || !d.Redelivered {
+			t.Errorf("got %+v, want %q redelivered", d, body)
+		}
+		if d, ok := k.get(1, "q", true); ok {
+			t.Errorf("%q was requeued too", d.body)
+		}
+		call[amqp.TxRollbackOk](k, 1, &amqp.TxRollback{})
+	}
+	k.bye()
+}
