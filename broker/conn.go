@@ -77,6 +77,7 @@ type origin struct {
 	node    string       // name of the node that the client is connected to
 	relayed bool         // that is another node; see relay.go
 	peer    cluster.Peer // that node's process, if relayed
+	stops   bool         // that node has closed the relay because it shuts down
 }
 
 // flow holds a connection's back-pressure state.

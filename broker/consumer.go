@@ -181,6 +181,7 @@ type leaving struct {
 	consumers []*consumer
 	held      []store.Range // unacknowledged deliveries
 	unsent    []store.Range // those among them that never reached the socket
+	nodeStops bool          // the client is on another node, which shuts down
 }
 
 // leavingSet holds a leaving for each affected queue.
@@ -240,7 +241,9 @@ func (c *conn) endChannels(chs ...*channel) {
 	var unused []*localQueue
 	l := c.detach(chs)
 	for i := range l.list {
-		if part := &l.list[i]; part.queue.leave(t, part) {
+		part := &l.list[i]
+		part.nodeStops = c.origin.stops
+		if part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}
 	}
@@ -292,7 +295,7 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	if q.gone {
 		return false
 	}
-	l := queue.Leaving{Held: part.held, Unsent: part.unsent}
+	l := queue.Leaving{Held: part.held, Unsent: part.unsent, NodeStops: part.nodeStops}
 	for _, k := range part.consumers {
 		l.Consumers = append(l.Consumers, &k.Consumer)
 		l.Held = append(l.Held, k.unsent...)

@@ -267,7 +267,11 @@ func (r *relay) end() {
 	r.c.out.mu.Lock()
 	r.ended = true
 	r.c.out.mu.Unlock()
-	r.out.append(methodRoom, func(b []byte) []byte { return amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}.Append(b, 0) })
+	m := amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}
+	if r.c.b.life.held.halting.Load() {
+		m.ReplyCode = amqp.CodeConnectionForced // see relayed.PeerStops
+	}
+	r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, 0) })
 	r.out.flush()
 	_ = r.nc.SetReadDeadline(time.Now().Add(relayTimeout))
 }

@@ -103,7 +103,7 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	}
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
 	c.caps = capabilities{cancelNotify: true}
-	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), c.awaitForwarded)
+	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), relayed{c})
 	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
 	c.session.Store(&session{
 		in: v, id: ConnectionID{Name: c.name, PeerHost: text(introPeerHost), PeerPort: int(number(introPeerPort))},
@@ -211,11 +211,17 @@ func (f *forwarder) isAcked(number uint64) bool {
 	return number <= f.acked
 }
 
-// awaitForwarded handles the control frame that orderAfterPublishes sends.
-func (c *conn) awaitForwarded(payload []byte) error {
+// relayed implements amqp091.Relay for a connection that serves a relay.
+type relayed struct{ c *conn }
+
+// Control handles the control frame that orderAfterPublishes sends.
+func (r relayed) Control(payload []byte) error {
 	if len(payload) != 8 {
 		return protocol.ErrHangUp
 	}
-	c.b.peers.arrivals.await(c.origin.peer, binary.BigEndian.Uint64(payload), c.life.gone)
+	r.c.b.peers.arrivals.await(r.c.origin.peer, binary.BigEndian.Uint64(payload), r.c.life.gone)
 	return nil
 }
+
+// PeerStops exempts the client's deliveries from the delivery limit.
+func (r relayed) PeerStops() { r.c.origin.stops = true }

@@ -152,3 +152,27 @@ func TestRelay_RecoverInATransaction(t *testing.T) {
 	}
 	k.bye()
 }
+
+// Stopping a consumer's node does not count towards the delivery limit, but closing its connection does.
+func TestRelay_StopIsNoFailedDelivery(t *testing.T) {
+	for stops, want := range map[bool]int{true: 1, false: 0} {
+		nodes := new(testCluster).settle(t, 2)
+		home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+		home.durable(1, "q", amqp.Table{
+			{Key: "x-queue-type", Value: amqp.LongStr("quorum")}, {Key: "x-quorum-initial-group-size", Value: amqp.Long(1)},
+			{Key: "x-delivery-limit", Value: amqp.Long(0)},
+		})
+		home.publish(1, "", "q", persistent, "m")
+		home.bye()
+		k.consume(1, "q", false)
+		k.deliver(1)
+		if stops {
+			stop(t, nodes[1])
+		} else {
+			k.bye()
+		}
+		if ready, consumers := nodes[0].queue("/", "q").counters(); ready != want || consumers != 0 {
+			t.Errorf("the node stops: %t: %d messages and %d consumers are left, want %d and 0", stops, ready, consumers, want)
+		}
+	}
+}

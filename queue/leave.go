@@ -18,6 +18,9 @@ type Leaving struct {
 	// not count as deliveries, and are marked as redelivered only if a later message has been
 	// delivered.
 	Unsent []store.Range
+	// NodeStops means that the consumers leave because their node shuts down. Leave then ignores the
+	// delivery limit, as Halt does.
+	NodeStops bool
 }
 
 // Leave removes a group of consumers in one step. It first unsubscribes them all, so that none gets
@@ -31,7 +34,7 @@ func (q *Queue) Leave(now int64, l Leaving, fx *Effects) {
 		return
 	}
 	q.removeConsumers(now, l.Consumers)
-	q.requeueHeld(l, false, fx)
+	q.requeueHeld(l, l.NodeStops, fx)
 	q.serveAgain(now, fx)
 }
 

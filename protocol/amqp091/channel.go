@@ -141,7 +141,7 @@ func (ch *channel) methodWhileClosing(id amqp.MethodID, args []byte) error {
 	case amqp.MethodChannelClose:
 		ch.send(&amqp.ChannelCloseOk{})
 	case amqp.MethodChannelOpen:
-		if ch.c.control == nil {
+		if ch.c.relay == nil {
 			return secondOpen()
 		}
 		ch.free() // a relay does not wait for close-ok

@@ -97,8 +97,12 @@ func (c *conn) closeOnError(e *amqp.Error, linger time.Duration) {
 // connectionClose handles the client's connection.close. Channels and exclusive queues are gone
 // before close-ok is sent (amqp-behaviour §1.8).
 func (c *conn) connectionClose(args []byte) error {
-	if err := parse(new(amqp.ConnectionClose), args); err != nil {
+	var m amqp.ConnectionClose
+	if err := parse(&m, args); err != nil {
 		return c.fail(0, err)
+	}
+	if c.relay != nil && m.ReplyCode == amqp.CodeConnectionForced {
+		c.relay.PeerStops()
 	}
 	c.close(&amqp.ConnectionCloseOk{}, c.linger())
 	c.broker.Log().Info("connection closed by client")

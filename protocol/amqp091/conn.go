@@ -15,11 +15,18 @@ func Protocol() protocol.Protocol {
 	}}
 }
 
+// Relay is the broker's side of a connection from another node.
+type Relay interface {
+	// Control handles the payload of a content frame on channel 0.
+	Control(payload []byte) error
+	// PeerStops is called before Conn.Close if the other node closes with 320, because it shuts down.
+	PeerStops()
+}
+
 // NewRelay returns the codec of a connection from another node, which has no handshake. That node
-// may reopen a channel without waiting for close-ok, and sends control messages as content frames
-// on channel 0, whose payloads are passed to control.
-func NewRelay(broker protocol.Conn, frameMax uint32, control func(payload []byte) error) protocol.Codec {
-	return &conn{broker: broker, state: running, frameMax: frameMax, control: control}
+// may reopen a channel without waiting for close-ok.
+func NewRelay(broker protocol.Conn, frameMax uint32, relay Relay) protocol.Codec {
+	return &conn{broker: broker, state: running, frameMax: frameMax, relay: relay}
 }
 
 // state is the stage that a connection has reached. It only moves forward.
@@ -38,9 +45,9 @@ const (
 // conn is the codec of one connection. The reader goroutine owns all fields. The encoder reads only
 // frameMax, which is fixed before the first channel opens.
 type conn struct {
-	broker  protocol.Conn
-	control func(payload []byte) error // nil unless this is a relay
-	state   state
+	broker protocol.Conn
+	relay  Relay // nil unless this is a relay
+	state  state
 
 	// Negotiated in the handshake.
 	proposed  amqp.ConnectionTune
@@ -118,8 +125,8 @@ func (c *conn) connectionFrame(f amqp.Frame) error {
 	case amqp.FrameHeartbeat:
 		return nil
 	case amqp.FrameHeader, amqp.FrameBody:
-		if c.control != nil {
-			return c.control(f.Payload)
+		if c.relay != nil {
+			return c.relay.Control(f.Payload)
 		}
 		return c.fail(0, amqp.UnexpectedFrameType(f))
 	}
