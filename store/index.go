@@ -79,6 +79,7 @@ func (x *index) seal(spans []span) {
 			p, off = p[size:], off+uint32(size)
 		}
 	}
+	x.d, x.entries = decoder{}, entryReader{} // they point into a chunk, which may be as large as a message
 }
 
 // appliers maps a record kind to its effect on the index. Messages and marks have none.

@@ -15,6 +15,9 @@ const (
 	messageMax = 1<<31 - 1
 	// kickSize is the number of appended bytes that triggers a commit even if no caller is waiting.
 	kickSize = 1 << 20
+	// largeChunk is the size above which a commit closes the current chunk. That chunk cannot be
+	// evicted, so a quiet log would keep the buffer of its last large message whatever the budget.
+	largeChunk = 4 << 20
 )
 
 // appendLog is the in-memory tail of the log, to which records are appended.
@@ -49,6 +52,9 @@ type appendLog struct {
 	resident struct { // log chunks in memory, oldest first
 		chunks []*chunk
 		bytes  int
+		// keepFrom is the end of the last replica message in a chunk larger than largeChunk. Chunks leave
+		// in order, so all that start before it are evicted, even within the budget.
+		keepFrom LSN
 	}
 }
 
@@ -129,7 +135,7 @@ func (l *appendLog) appendLocked(k kind, p []byte) LSN {
 func (l *appendLog) put(a, b, c []byte) Pos {
 	n := len(a) + len(b) + len(c)
 	if n > copyOutside {
-		return l.putLarge(a, b, c, n)
+		return l.putLarge(a, b, c, n, 0)
 	}
 	l.mu.Lock()
 	pos := l.putLocked(a, b, c, n)
@@ -138,16 +144,13 @@ func (l *appendLog) put(a, b, c []byte) Pos {
 }
 
 // putCopy is like put, for a replica's message, which is unlikely to be read.
-func (l *appendLog) putCopy(message []byte) (pos Pos) {
-	large := len(message) > copyOutside
-	if large {
-		pos = l.putLarge(message, nil, nil, len(message))
+func (l *appendLog) putCopy(message []byte) Pos {
+	if len(message) > copyOutside {
+		return l.putLarge(message, nil, nil, len(message), uint32(len(message)))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !large {
-		pos = l.putLocked(message, nil, nil, len(message))
-	}
+	pos := l.putLocked(message, nil, nil, len(message))
 	l.chunk.copied += uint32(len(message))
 	return pos
 }
@@ -164,8 +167,9 @@ func (l *appendLog) putLocked(a, b, c []byte, n int) Pos {
 }
 
 // putLarge reserves a record and copies the message after releasing the lock. This is safe because the
-// committer waits for the copy, and no other goroutine knows the position yet.
-func (l *appendLog) putLarge(a, b, c []byte, n int) Pos {
+// committer waits for the copy, and no other goroutine knows the position yet. copied is added to
+// chunk.copied with the reservation, because another chunk may be open once the copy is done.
+func (l *appendLog) putLarge(a, b, c []byte, n int, copied uint32) Pos {
 	if n > messageMax {
 		panic("BUG: message longer than the log can hold")
 	}
@@ -173,6 +177,10 @@ func (l *appendLog) putLarge(a, b, c []byte, n int) Pos {
 	off, p := l.record(kindMessage, n)
 	l.seg.retain(1)
 	l.seg.messages++
+	l.chunk.copied += copied
+	if copied > 0 && len(l.chunk.mem.b) > largeChunk {
+		l.resident.keepFrom = l.endLocked()
+	}
 	pos := makePos(l.seg.id, off)
 	running := l.copies
 	running.running.Add(1)
@@ -284,6 +292,9 @@ func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, 
 	if l.endLocked() == l.takenEnd {
 		return spans, l.takenEnd, fresh
 	}
+	if len(l.chunk.mem.b) > largeChunk && len(l.free) >= recordHeaderSize+markSize { // otherwise the mark closes it
+		l.newChunk(recordHeaderSize + markSize)
+	}
 	_, p := l.record(kindMark, markSize)
 	binary.LittleEndian.PutUint64(p, uint64(synced))
 	for _, c := range l.waiting {
@@ -323,14 +334,15 @@ func (l *appendLog) finish() *segment {
 }
 
 // evict frees the oldest synced chunks until the rest fit into budget. It also frees chunks that hold
-// mostly replica messages. Evicted messages are read from the file.
+// mostly replica messages, and those up to a large one. Evicted messages are read from the file.
 func (l *appendLog) evict(budget int, synced LSN) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := 0
 	for ; n < len(l.resident.chunks); n++ {
 		c := l.resident.chunks[n]
-		if l.resident.bytes <= budget && c.copied < (c.end.Load()-c.base)/2 || c == l.chunk || c.owner.base+LSN(c.end.Load()) > synced {
+		wanted := c.copied < (c.end.Load()-c.base)/2 && c.owner.base+LSN(c.base) >= l.resident.keepFrom
+		if wanted && l.resident.bytes <= budget || c == l.chunk || c.owner.base+LSN(c.end.Load()) > synced {
 			break
 		}
 		l.resident.bytes -= len(c.mem.b)

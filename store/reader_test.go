@@ -93,6 +93,41 @@ func TestReplicaMessagesAreEvicted(t *testing.T) {
 	}
 }
 
+// TestLargeMessageIsEvicted checks that a large message leaves memory although little is appended
+// after it: a replica's always, and a local one if it exceeds the budget.
+func TestLargeMessageIsEvicted(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		size, tail int
+		replica    bool
+	}{
+		{"replica, pooled buffer", 5 << 20, defaultTailMemory, true},
+		{"replica, buffer of its own", 17 << 20, defaultTailMemory, true},
+		{"local", 5 << 20, 1 << 20, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			o := testOptions(t, "data")
+			o.FS, o.TailMemory, o.SegmentSize = disk.NewMemoryFS(), c.tail, 20<<20
+			s := open(t, o)
+			s.RecoveryDone()
+			s.PutDurable([]byte("an older local message"), nil, nil)
+			want, put := bytes.Repeat([]byte("x"), c.size), func(b []byte) Pos { return s.PutDurable(b, nil, nil) }
+			if c.replica {
+				put = s.PutCopy
+			}
+			pos := put(want)
+			awaitEviction(s)
+			if n := s.Stats().Memory; n > 1<<20 {
+				t.Errorf("%d bytes are in memory", n)
+			}
+			if read(t, s, pos) != string(want) {
+				t.Error("the message was read back changed")
+			}
+			verify(t, s)
+		})
+	}
+}
+
 // TestReadersShareNothing reads the same messages from disk in different orders.
 func TestReadersShareNothing(t *testing.T) {
 	o := testOptions(t, t.TempDir())
