@@ -23,9 +23,14 @@ func serve(conn io.Closer, read, write func() error, end func()) error {
 	return errors.Join(err, <-written)
 }
 
-// minReadBuffer is the normal size of a connection's read buffer. The buffer grows temporarily for a
-// larger message.
-const minReadBuffer = 64 << 10
+const (
+	// minReadBuffer is the normal size of a connection's read buffer. The buffer grows temporarily for
+	// a larger message.
+	minReadBuffer = 64 << 10
+	// maxKeptBuffer is the largest buffer that either end keeps for later batches. Batches of ordinary
+	// messages stay well below it, so they reuse their buffer.
+	maxKeptBuffer = 4 * batchBytes
+)
 
 // readMessages calls f for each incoming message, until the connection ends or f fails. A message is
 // valid only during the call.
@@ -58,7 +63,7 @@ func readMessages(conn io.Reader, f func(mirror.Message) error) error {
 func room(buf []byte, from, to int) ([]byte, int, int) {
 	need := max(minReadBuffer, mirror.Size(buf[from:to]))
 	switch {
-	case need > len(buf), need < len(buf)/4 && len(buf) > 4*batchBytes:
+	case need > len(buf), need < len(buf)/4 && len(buf) > maxKeptBuffer:
 		larger := make([]byte, need)
 		return larger, 0, copy(larger, buf[from:to])
 	case from == to:

@@ -7,5 +7,6 @@
 //
 // A node has one connection to each node that leads a queue it mirrors. A batch is about 1 MiB, unless
 // a single message is larger. Batches flow as fast as the mirror's disk accepts them (Store.Throttle),
-// and the connection applies back pressure to the leader's node.
+// and the connection applies back pressure to the leader's node. Neither end keeps a buffer of more than
+// 4 MiB after the batch that needed it.
 package link

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -48,9 +49,12 @@ func (c counted) Write(b []byte) (int, error) {
 
 const theQueue = 7
 
-func newNode(t testing.TB, number uint8) *node {
+func newNode(t testing.TB, number uint8) *node { return newNodeWithTail(t, number, 0) }
+
+// newNodeWithTail returns a node whose store has the given Options.TailMemory.
+func newNodeWithTail(t testing.TB, number uint8, tail int) *node {
 	n := &node{number: number, done: make(chan struct{}, 1<<20)}
-	s, err := store.Open(store.Options{Dir: t.TempDir(), Durable: func(store.LSN) {
+	s, err := store.Open(store.Options{Dir: t.TempDir(), TailMemory: tail, Durable: func(store.LSN) {
 		if r := n.receiver.Load(); r != nil {
 			r.Durable()
 		}
@@ -463,6 +467,31 @@ func TestLargeMessagesGoOneByOne(t *testing.T) {
 	}
 	if buf, _, _ = room(buf, len(buf), len(buf)); len(buf) != minReadBuffer {
 		t.Errorf("%d bytes are kept after a large message", len(buf))
+	}
+}
+
+// TestIdleLinkKeepsNoLargeBuffer sends one large message, which exceeds the tail that the leader's
+// store keeps in memory. Neither end may keep a copy of it, although nothing follows.
+func TestIdleLinkKeepsNoLargeBuffer(t *testing.T) {
+	const size = 12 << 20
+	p := &meta.Placement{Queue: theQueue, Version: 1, Epoch: 1, Leader: 1, InSync: meta.Nodes(1, 2), Target: meta.Nodes(1, 2), Min: 2, MinWanted: 2}
+	leader, follower := newNodeWithTail(t, 1, 1<<20), newNode(t, 2)
+	leader.lead(p)
+	defer connect(t, leader, follower, p)()
+	heap := func() int64 {
+		runtime.GC()
+		runtime.GC() // the second collection empties the pools
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	leader.publish([][]byte{make([]byte, size)})
+	<-leader.done
+	for deadline := time.Now().Add(time.Minute); heap()-before > size/2; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d bytes are kept after a message of %d bytes", heap()-before, size)
+		}
 	}
 }
 

@@ -17,10 +17,10 @@ import (
 func (s *Sender) write() error {
 	var pack mirror.Packer
 	reader := s.store.NewReader()
-	defer reader.Done()
 	for range s.wake {
 		for {
 			some, err := s.pack(&pack, reader)
+			reader.Done() // its chunk may be as large as a message, and the link may now block or go idle
 			if err != nil {
 				return err
 			}
@@ -30,8 +30,12 @@ func (s *Sender) write() error {
 			if pack.Empty() {
 				continue
 			}
-			if _, err := s.conn.Write(pack.End()); err != nil {
+			batch := pack.End()
+			if _, err := s.conn.Write(batch); err != nil {
 				return fmt.Errorf("sending to a mirror: %w", err)
+			}
+			if cap(batch) > maxKeptBuffer {
+				pack = mirror.Packer{}
 			}
 		}
 	}
