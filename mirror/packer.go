@@ -76,6 +76,19 @@ func (k *Packer) Message(pos store.Pos, read func(store.Pos) ([]byte, error)) (b
 	}
 }
 
+// has reports whether the batch has the message at pos. A nil Packer has none.
+func (k *Packer) has(pos store.Pos) bool {
+	if k == nil || len(k.where) == 0 {
+		return false
+	}
+	for i := k.slot(pos); k.where[i].round == k.round; i = (i + 1) & uint64(len(k.where)-1) {
+		if k.where[i].pos == pos {
+			return true
+		}
+	}
+	return false
+}
+
 // slot returns the first slot to probe for pos.
 func (k *Packer) slot(pos store.Pos) uint64 {
 	return uint64(pos) * 0x9E3779B97F4A7C15 >> (64 - bits.TrailingZeros(uint(len(k.where))))

@@ -10,6 +10,12 @@ import (
 // positions in p.Entries refer to the leader's store, and the caller must retain them before unlocking
 // the queue. Pass at to Synced once the mirror has the part on disk.
 func (l *Leader) Part(node uint8, most, bytes int, p *Part) (at Place, some bool) {
+	return l.PartFor(nil, node, most, bytes, p)
+}
+
+// PartFor is like Part, for a part that goes into the batch k. Once bytes is used up, it continues with
+// the entries whose messages k already has, because they add no body. If bytes is 0, it takes only those.
+func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Place, some bool) {
 	f := l.follower(node)
 	if f == nil {
 		return at, false
@@ -29,7 +35,7 @@ func (l *Leader) Part(node uint8, most, bytes int, p *Part) (at Place, some bool
 	}
 	f.greeted = true
 	l.cut(f)
-	l.walk(f, most, bytes, p)
+	l.walk(f, k, most, bytes, p)
 	if f.due.mark != 0 && f.sent.Next >= f.due.mark && !l.partial(f) {
 		p.Level, p.Gone, f.sent.Changes = true, f.due.gone, f.due.changes
 		f.due, f.rebuilding = notice{}, false
@@ -53,7 +59,7 @@ func (l *Leader) unfollow(node uint8) {
 const keepFactor = 16
 
 // walk skips the entries that the mirror has and adds those that it lacks to p.
-func (l *Leader) walk(f *follower, most, bytes int, p *Part) {
+func (l *Leader) walk(f *follower, k *Packer, most, bytes int, p *Part) {
 	next, kept := l.core.NextSeq(), 0
 	for word, set := range l.core.Live(f.sent.Next) {
 		set &^= below(word, f.sent.Next)
@@ -63,13 +69,13 @@ func (l *Leader) walk(f *follower, most, bytes int, p *Part) {
 		}
 		end := (word + 1) << wordBits
 		if lacks := f.gap.pass(word, set&^has); lacks != 0 {
-			end = min(end, l.gather(word, lacks, most, &bytes, p))
+			end = min(end, l.gather(k, word, lacks, most, &bytes, p))
 		}
 		if has &= set & below(word, end); f.rebuilding && has != 0 {
 			p.Keep.AddWord(word, has)
 			kept += bits.OnesCount64(has)
 		}
-		if len(p.Entries) >= most || bytes <= 0 || kept >= most*keepFactor {
+		if len(p.Entries) >= most || end < (word+1)<<wordBits || kept >= most*keepFactor {
 			next = min(next, end)
 			break
 		}
@@ -79,12 +85,12 @@ func (l *Leader) walk(f *follower, most, bytes int, p *Part) {
 	}
 }
 
-// gather adds the entries of one word to p until it has most entries or bytes is used up. It returns
-// the sequence number of the first entry not added.
-func (l *Leader) gather(word, set uint64, most int, bytes *int, p *Part) (left uint64) {
+// gather adds the entries of one word to p until it has most entries or bytes is used up and k lacks
+// the next message. It returns the sequence number of the first entry not added.
+func (l *Leader) gather(k *Packer, word, set uint64, most int, bytes *int, p *Part) (left uint64) {
 	l.scratch = l.core.AppendEntries(l.scratch[:0], word, set)
 	for i := range l.scratch {
-		if *bytes <= 0 || len(p.Entries) >= most {
+		if len(p.Entries) >= most || *bytes <= 0 && !k.has(l.scratch[i].Pos) {
 			return l.scratch[i].Seq
 		}
 		p.Entries = append(p.Entries, Entry{Entry: l.scratch[i]})

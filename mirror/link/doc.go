@@ -2,11 +2,12 @@
 // acknowledgements back. Package mirror implements the protocol rules; this package adds the
 // connections, goroutines and stores.
 //
-//	Effects.Wake ─► Sender.Wake ─► Leader.Part ─► Batch ═══► Copy.Take ─► log ─► disk
-//	Leader.Join, Synced ◄─────────────── Sender ◄═══ Want, Synced ◄── Receiver ◄──┘
+//	Effects.Wake ─► Sender.Wake ─► Leader.PartFor ─► Batch ═══► Copy.Take ─► log ─► disk
+//	Leader.Join, Synced ◄────────────────── Sender ◄═══ Want, Synced ◄── Receiver ◄──┘
 //
 // A node has one connection to each node that leads a queue it mirrors. A batch is about 1 MiB, unless
-// a single message is larger. Batches flow as fast as the mirror's disk accepts them (Store.Throttle),
-// and the connection applies back pressure to the leader's node. Neither end keeps a buffer of more than
-// 4 MiB after the batch that needed it.
+// a single message is larger, plus up to 1 MiB of entries of other queues that share its messages.
+// Batches flow as fast as the mirror's disk accepts them (Store.Throttle), and the connection applies
+// back pressure to the leader's node. Neither end keeps a buffer of more than 4 MiB after the batch that
+// needed it.
 package link

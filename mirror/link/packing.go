@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"amqpd/mirror"
@@ -62,16 +63,18 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 		queue := s.ready[0]
 		s.ready = s.ready[1:]
 		s.mu.Unlock()
-		next, _ := s.addPart(k, r, queue, partEntries)
+		next, _ := s.addPart(k, r, queue, partEntries, batchBytes-k.Size())
 		s.mu.Lock()
 		s.giveTurn(queue, next)
 	}
+	s.share(k, r, soon)
 	if before := k.Size(); paced && before < batchBytes {
 		queue, began, log := s.slow[0], time.Now(), s.store.End()
 		s.slow = s.slow[1:]
 		s.mu.Unlock()
 		next := s.catchUp(k, r, queue)
 		s.mu.Lock()
+		s.share(k, r, whenPaced)
 		s.giveTurn(queue, next)
 		if !k.Empty() { // an empty batch is not sent, so it would never be acknowledged
 			if pause := s.pace.note(began, time.Now(), log, s.store.End(), n, k.Size()-before); pause > 0 {
@@ -101,27 +104,77 @@ func (s *Sender) giveTurn(queue uint64, next turn) {
 	}
 }
 
-// catchUp fills the rest of the batch with one queue's catch-up data.
-func (s *Sender) catchUp(k *mirror.Packer, r *store.Reader, queue uint64) (next turn) {
-	most := 0
+// share offers the bodies in the batch to the queues that wait for the given turn, so that a message in
+// many queues is sent and stored once. It adds no bodies, and about batchBytes of entries at most.
+// Queues that take nothing keep their place in line. The caller holds mu, which share releases
+// meanwhile: other goroutines only append to the line.
+func (s *Sender) share(k *mirror.Packer, r *store.Reader, waiting turn) {
+	line := &s.ready
+	if waiting == whenPaced {
+		line = &s.slow
+	}
+	limit, misses := k.Size()+batchBytes, k.Size()/bytesPerMiss
+	asked, kept := 0, 0
+	for end := len(*line); asked < end && misses >= 0 && k.Size() < limit; asked++ {
+		queue := (*line)[asked]
+		s.mu.Unlock()
+		next, entries := s.addShared(k, r, queue, waiting, limit)
+		s.mu.Lock()
+		if entries == 0 {
+			misses--
+		}
+		if entries == 0 && next == waiting {
+			(*line)[kept] = queue
+			kept++
+		} else {
+			s.giveTurn(queue, next)
+		}
+	}
+	*line = slices.Delete(*line, kept, asked)
+}
+
+// addShared adds a queue's next entries while the batch has their messages and is smaller than limit.
+func (s *Sender) addShared(k *mirror.Packer, r *store.Reader, queue uint64, waiting turn, limit int) (next turn, entries int) {
+	most := math.MaxInt
+	if waiting == whenPaced {
+		most = s.catchUpEntries(queue)
+	}
+	for {
+		var sent int
+		next, sent = s.addPart(k, r, queue, min(partEntries, most-entries), 0)
+		if entries += sent; sent < partEntries || next == whenWoken || entries == most || k.Size() >= limit {
+			return next, entries
+		}
+	}
+}
+
+// catchUpEntries returns how many of a queue's entries one batch of catch-up data may have.
+func (s *Sender) catchUpEntries(queue uint64) (most int) {
 	s.leads.Leader(queue, func(_ int64, l *mirror.Leader, _ *mirror.Effects) { most, _ = l.CatchesUp(s.node) })
 	if most == 0 {
-		most = math.MaxInt
+		return math.MaxInt
 	}
+	return most
+}
+
+// catchUp fills the rest of the batch with one queue's catch-up data.
+func (s *Sender) catchUp(k *mirror.Packer, r *store.Reader, queue uint64) (next turn) {
+	most := s.catchUpEntries(queue)
 	for next = whenPaced; next == whenPaced && most > 0 && k.Size() < batchBytes; {
 		var sent int
-		next, sent = s.addPart(k, r, queue, min(partEntries, most))
+		next, sent = s.addPart(k, r, queue, min(partEntries, most), batchBytes-k.Size())
 		most -= sent
 	}
 	return next
 }
 
-// addPart adds a queue's next part, with up to most entries, and returns the number of entries.
-func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most int) (next turn, entries int) {
+// addPart adds a queue's next part, with up to most entries and about bytes of new bodies, and returns
+// the number of entries.
+func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, bytes int) (next turn, entries int) {
 	part, some := &s.work, false
 	var at mirror.Place
 	s.leads.Leader(queue, func(_ int64, l *mirror.Leader, _ *mirror.Effects) {
-		if at, some = l.Part(s.node, most, batchBytes-k.Size(), part); some {
+		if at, some = l.PartFor(k, s.node, most, bytes, part); some {
 			s.places = s.places[:0]
 			for i := range part.Entries {
 				s.places = append(s.places, part.Entries[i].Pos)

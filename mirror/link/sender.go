@@ -51,10 +51,13 @@ type Sender struct {
 }
 
 const (
-	// batchBytes is the approximate maximum size of a batch, unless a single message is larger.
+	// batchBytes is the size at which a batch takes no more bodies. A single message may be larger.
 	batchBytes = 1 << 20
 	// partEntries is the maximum number of entries in a part. It bounds how long the queue is locked.
 	partEntries = 512
+	// bytesPerMiss limits the search for queues that share a batch's messages. For so many bytes of the
+	// batch one queue may be asked in vain, which costs less than sending them.
+	bytesPerMiss = 4 << 10
 	// settleDelay is how long settlements wait to be batched with other data. It matches their delay
 	// to the leader's own disk.
 	settleDelay = 10 * time.Millisecond
