@@ -219,7 +219,8 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 		}
 		ch.c.batch.flush()
 		a.b.awaitDurable(a.b.store.End())
-		if others := ch.pendingRemoteAcks(); others != nil && !a.b.awaitAll(others, ch.c.agent.sentTo...) {
+		hopeless := func() bool { return slices.ContainsFunc(ch.c.agent.sentTo, (*queueRef).leaderless) }
+		if !a.b.awaitAll(ch.pendingRemoteAcks(), hopeless) {
 			p.Refused, p.Away = true, true // the queues' nodes did not acknowledge in time
 			return nil
 		}

@@ -347,7 +347,7 @@ func (d *deadLetter) waitsBehind(queue uint64) bool {
 // unavailable reports whether a target queue has too few replicas in sync to confirm. If so, d waits
 // for it, because publishing would block a client or all timers.
 func (d *deadLetter) unavailable(q *queueRef) bool {
-	if !q.replicated.Load() || !d.q.b.state.View().Minority(q.id) {
+	if !q.minority() {
 		return false
 	}
 	d.missed(q.id, d.redelivered)

@@ -262,6 +262,11 @@ func (d *delayedExchange) putBack() {
 func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 	o := d.retries.targets[e.Seq]
 	owed := o.queue != 0
+	if owed && d.retries.queues[o.queue].at <= t.now {
+		if q := d.b.queueByID(o.queue); q != nil && q.minority() { // it would take the message and not confirm it
+			d.retries.queues[o.queue].at = t.now + delayNodeDown
+		}
+	}
 	if owed && d.retries.queues[o.queue].at > t.now { // the queue's node was down a moment ago
 		d.postpone(e, d.retries.queues[o.queue].at)
 		return
@@ -299,7 +304,7 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 	n := len(queues)
 	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
 		_, behind := d.retries.queues[q.id]
-		if behind { // keep it behind the queue's earlier retries
+		if behind = behind || q.minority(); behind { // keep it behind the queue's earlier retries
 			d.retryFor(t, e, &m, q.id)
 		}
 		return behind

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -127,42 +126,46 @@ func (w *ackRange) giveUp() {
 }
 
 // awaitAcks waits for a to complete. It returns false on a timeout or if an outcome is unknown. It
-// also gives up as soon as one of the given queues has no leader.
-func (b *Broker) awaitAcks(a *remoteAcks, queues ...*queueRef) bool {
-	select {
-	case <-a.done:
+// also gives up as soon as hopeless, which may be nil, returns true.
+func (b *Broker) awaitAcks(a *remoteAcks, hopeless func() bool) bool {
+	if a.complete() {
 		return !a.unknown.Load()
-	default:
 	}
 	late := time.NewTimer(forwardTimeout - time.Since(a.since))
 	defer late.Stop()
 	var look <-chan time.Time
-	if len(queues) > 0 {
+	if hopeless != nil {
 		tick := time.NewTicker(forwardPause)
 		defer tick.Stop()
 		look = tick.C
 	}
-	for {
+	for hopeless == nil || !hopeless() {
 		select {
 		case <-a.done:
 			return !a.unknown.Load()
 		case <-look:
-			if slices.ContainsFunc(queues, func(q *queueRef) bool { return q.here() == nil && !q.home().led }) {
-				return false
-			}
 		case <-late.C:
 			return false
 		case <-b.life.ending.Done():
 			return false
 		}
 	}
+	return false
+}
+
+// leaderless reports whether no node leads the queue.
+func (r *queueRef) leaderless() bool { return r.here() == nil && !r.home().led }
+
+// minority reports whether the queue has too few replicas in sync to confirm a message.
+func (r *queueRef) minority() bool {
+	return r.replicated.Load() && r.vhost.b.state.View().Minority(r.id)
 }
 
 // awaitAll calls awaitAcks for each counter of l, and reports whether all outcomes are known.
-func (b *Broker) awaitAll(l *ackList, queues ...*queueRef) (known bool) {
+func (b *Broker) awaitAll(l *ackList, hopeless func() bool) (known bool) {
 	known = true
 	for ; l != nil; l = l.next {
-		known = b.awaitAcks(l.acks, queues...) && known
+		known = b.awaitAcks(l.acks, hopeless) && known
 	}
 	return known
 }
@@ -179,7 +182,11 @@ func (t *batch) awaitPeers(all bool) {
 			continue
 		}
 		if m.remote != nil && !m.refused {
-			known := t.b.awaitAll(m.remote)
+			var hopeless func() bool
+			if m.ch == nil && m.remote.incomplete() != nil {
+				hopeless = t.queueOf(int32(i)).minority // the source retries, and has other work meanwhile
+			}
+			known := t.b.awaitAll(m.remote, hopeless)
 			m.refused = m.remote.incomplete() != nil || m.remote.refused(i)
 			m.nodeDown = m.refused && !known
 			m.redelivered = m.redelivered || m.nodeDown

@@ -340,3 +340,36 @@ func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 		})
 	}
 }
+
+// Dead letters and delayed messages stop waiting for a queue's replicas once the cluster knows that too
+// few are left, and are not published again until there are enough.
+func TestInternalMessages_DoNotWaitForAMinority(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "short", bothReplicas)
+	k.durable(1, "in", amqp.Table{
+		{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("short")},
+		{Key: "x-message-ttl", Value: amqp.Long(1)},
+	})
+	declareDelayed(k)
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "short", Exchange: "later"})
+	inSync(t, nodes[0], "short", 2)
+	stallReplicas(nodes[0])
+	k.publish(1, "", "in", persistent, "letter")
+	k.publish(1, "later", "", delay(1), "delayed")
+	size := func() int { n, _ := nodes[0].queue("/", "short").counters(); return n }
+	eventually(t, "both wait for the replica", func() bool { return size() == 2 })
+
+	fence(t, nodes[0], nodes[1])
+	d := nodes[0].vhost("/").delayedExchange("later")
+	eventually(t, "the letter is retried", nodes[0].queue("/", "in").failing)
+	for range 3 {
+		eventually(t, "the delayed message waits for a retry", d.owes(1))
+		d.now()
+	}
+	if n := size(); n != 2 {
+		t.Errorf("the queue has %d messages, want 2", n)
+	}
+	k.bye()
+}

@@ -437,12 +437,12 @@ func (s *ackWriter) await(list []pendingAck) bool {
 		case a.lateAcks && !s.inTime(list, w):
 			w.ticket = s.postpone(w.numbers)
 			s.postponed[w.queue], s.slow[w.queue] = append(s.postponed[w.queue], w), true
-		case !s.b.awaitAcks(w.replicas):
+		case !s.b.awaitAcks(w.replicas, nil):
 			a.unknown = append(a.unknown, w.numbers...)
 		}
 	}
 	for _, m := range a.passedOn {
-		if !s.b.awaitAll(m.acks) {
+		if !s.b.awaitAll(m.acks, nil) {
 			a.unknown = appendSeq(a.unknown, m.number)
 		} else if m.acks.refused(m.msg) {
 			a.refused = append(a.refused, m.number)

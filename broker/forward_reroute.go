@@ -209,7 +209,7 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
 
 // split buffers a message again for the queues that stay with this node, and returns it for the other
 // queues. stays points to the flags of the buffered message, or is nil. Nothing waits for a deleted
-// queue, and an internal message for an unreachable node goes back to its source. REQUIRES mu.
+// queue, and an internal message for a node that is down goes back to its source. REQUIRES mu.
 func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted, stays *byte) {
 	flags, n := one[8], int(binary.BigEndian.Uint16(one[9:]))
 	payload := one[forwardHead+8*n:]
@@ -225,7 +225,7 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 	}
 	switch {
 	case who == nil || len(kept) == 0:
-	case who.retried && f.unreachable():
+	case who.retried && (f.unreachable() || f.fenced()):
 		who.giveUp()
 		kept = nil
 	case kept[0] == 0 && f.fenced():
@@ -280,7 +280,7 @@ func (f *forwarder) publishAgain(left []rerouted) {
 			if l.waiter == nil {
 				continue
 			}
-			known := f.b.awaitAll(remote[i])
+			known := f.b.awaitAll(remote[i], nil)
 			if refused[i] || !known || remote[i].refused(i) {
 				l.waiter.refuse(l.number)
 			}

@@ -168,7 +168,7 @@ func (q *localQueue) awaitChanges(t *batch) bool {
 		q.armLeader(t.now)
 	}
 	q.mu.Unlock()
-	return !waits || t.b.awaitAcks(w.acks)
+	return !waits || t.b.awaitAcks(w.acks, nil)
 }
 
 // horizonTimeout limits one wait for the replicas to learn that messages are leaving the queue.
