@@ -559,14 +559,14 @@ func TestCluster_NodeDownAndBack(t *testing.T) {
 	b.bye()
 }
 
-// A publisher that is blocked by a full forwarder to a dead node can still be closed.
+// A publisher that is blocked by a full forwarder to a frozen node can still be closed.
 func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
 	home.bye()
-	stop(t, nodes[1])
+	freeze(nodes[1])
 	body := strings.Repeat("m", 1<<20)
 	for range forwardHigh >> 20 {
 		k.publish(1, "", "q", nil, body)
@@ -577,6 +577,7 @@ func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
 	if m := k.closed(); m.ReplyCode != amqp.CodeConnectionForced {
 		t.Errorf("the client is told %+v", m)
 	}
+	crash(nodes[1]) // so that Stop does not wait for it
 }
 
 // A node with an empty disk replaces a lost one. The queues that only the lost node had can then be
