@@ -191,6 +191,7 @@ func (b *Broker) serveNodes() {
 		serviceForward:     b.serveForward,
 		serviceRelay:       b.serveRelay,
 		serviceReplicaEnds: serveRequests(b, replicaEndsTimeout, b.mirrors.ends),
+		serviceMoveLeaders: serveRequests(b, moveLeadersTimeout, b.moveLeaders),
 		serviceOpenCounts:  serveRequests(b, openCountsTimeout, b.openLocally),
 		serviceMessage:     serveRequests(b, repairTimeout, b.mirrors.message),
 		serviceHistory:     serveRequests(b, historyTimeout, b.localHistory),

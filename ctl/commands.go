@@ -126,7 +126,7 @@ var groups = []struct {
 		{in: queues, use: "grow <node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--errors-only]", minArgs: 2, maxArgs: 2, run: grow, doc: "Add replicas on a node for all quorum queues, or for those with an even number of replicas"},
 		{in: queues, use: "peek [--vhost <vhost>] <queue> <position>", timed: true, minArgs: 2, maxArgs: 2, run: peek, doc: "Show the ready message at a position in a queue, counting from 1"},
 		{in: queues, use: "quorum_status [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: quorumStatus, doc: "Show a quorum queue's replicas and its leader"},
-		{in: queues, use: "rebalance < all | classic | quorum > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", minArgs: 1, maxArgs: 1, run: rebalance, doc: "Spread replicas and leaders over the nodes in the background; applies to all queue types"},
+		{in: queues, use: "rebalance < all | classic | quorum > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", minArgs: 1, maxArgs: 1, run: rebalance, doc: "Spread the replicas and leaders of the matching queues over the nodes in the background"},
 		{in: queues, use: "reclaim_quorum_memory [--vhost <vhost>] <quorum queue>", minArgs: 1, maxArgs: 1, run: reclaimMemory, doc: "Does nothing: memory is freed automatically"},
 		{in: queues, use: "shrink <node> [--errors-only]", minArgs: 1, maxArgs: 1, run: shrink, doc: "Remove all quorum queue replicas from a node"},
 	}},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -169,12 +170,13 @@ func rebalance(c *call) error {
 		return fail(exitUnavailable, "type %s is not supported. Try one of all, classic, quorum.", kind)
 	}
 	c.banner("Re-balancing leaders of %s queues...", kind)
-	for _, flag := range []string{"vhost-pattern", "queue-pattern"} {
+	query := url.Values{"type": {kind}}
+	for flag, parameter := range map[string]string{"vhost-pattern": "vhost_pattern", "queue-pattern": "queue_pattern"} {
 		if text := c.text(flag); text != "" && text != ".*" {
-			return fail(exitUnavailable, "amqpd spreads all queues together; leave --%s out", flag)
+			query.Set(parameter, text)
 		}
 	}
-	if err := c.post("/api/rebalance/queues", nil); err != nil {
+	if err := c.post("/api/rebalance/queues?"+query.Encode(), nil); err != nil {
 		return err
 	}
 	nodes, err := c.nodes()

@@ -1,8 +1,10 @@
 package mgmt
 
 import (
+	"cmp"
 	"errors"
 	"net"
+	"net/http"
 	"runtime"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
+	"amqpd/policy"
 	"amqpd/rabbitmq"
 )
 
@@ -263,6 +266,9 @@ func deleteNode(c *call) error {
 // rebalance handles POST /api/rebalance/queues. Replicas move in the background, and each node hands
 // over the leadership of its excess queues.
 func rebalance(c *call) error {
+	if kind := cmp.Or(c.query("type"), "all"); kind != "all" || c.query("vhost_pattern") != "" || c.query("queue_pattern") != "" {
+		return rebalanceSelected(c, kind)
+	}
 	if !c.proxied() {
 		if err := c.apply(meta.SpreadQueues{}); err != nil {
 			return err
@@ -272,4 +278,27 @@ func rebalance(c *call) error {
 		c.s.broker.SpreadLeads()
 		return c.noContent()
 	})(c)
+}
+
+// rebalanceSelected rebalances only the queues of one type, or of all, that match the query's patterns.
+func rebalanceSelected(c *call, kind string) error {
+	if kind != "all" && kind != "classic" && kind != "quorum" {
+		return badRequest("type must be all, classic or quorum")
+	}
+	vhosts, err := policy.CompilePattern(c.query("vhost_pattern"))
+	if err != nil {
+		return badRequest("vhost_pattern: %s", err)
+	}
+	names, err := policy.CompilePattern(c.query("queue_pattern"))
+	if err != nil {
+		return badRequest("queue_pattern: %s", err)
+	}
+	c.catchUp()
+	err = c.s.broker.Rebalance(c.actor(), func(q *meta.Queue) bool {
+		return (kind == "all" || kind == q.Kind) && vhosts.MatchString(q.Vhost) && names.MatchString(q.Name)
+	})
+	if err != nil {
+		return &apiError{http.StatusServiceUnavailable, "service_unavailable", str(err.Error())}
+	}
+	return c.noContent()
 }

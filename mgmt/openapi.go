@@ -146,6 +146,11 @@ var routeQueries = map[string][]input{
 		{name: "if-empty", kind: "boolean", doc: "Delete only if it has no messages"}, {name: "if-unused", kind: "boolean", doc: "Delete only if it has no consumers"},
 	},
 	"DELETE /api/exchanges/{vhost}/{exchange}": {{name: "if-unused", kind: "boolean", doc: "Delete only if it is the source of no binding"}},
+	"POST /api/rebalance/queues": {
+		{name: "type", kind: "string", doc: "The type of the queues to rebalance: all, classic or quorum; default all. Not in RabbitMQ"},
+		{name: "vhost_pattern", kind: "string", doc: "A regular expression that the virtual host must match. Not in RabbitMQ"},
+		{name: "queue_pattern", kind: "string", doc: "A regular expression that the queue's name must match. Not in RabbitMQ"},
+	},
 	"GET /api/events": {
 		{name: "topic", kind: "array", doc: "Up to 16 paths of GET routes below /api to subscribe to, with their queries"},
 		{name: "objects", kind: "string", doc: "Comma-separated kinds of objects whose creation and deletion is reported, or all"},

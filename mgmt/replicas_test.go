@@ -227,6 +227,48 @@ func TestNodeActions(t *testing.T) {
 	})
 }
 
+// A rebalance with a type or patterns spreads the matching queues and moves no other.
+func TestRebalance_OnlySelected(t *testing.T) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		a, b := apis[0], apis[1]
+		a.want(201, "", "PUT", "/api/policies/%2F/ha", `{"pattern":"^mirrored","definition":{"ha-mode":"all"}}`)
+		groups := []string{"quorum", "mirrored", "plain", "other"}
+		for _, group := range groups {
+			arguments := "{}"
+			if group == "quorum" {
+				arguments = `{"x-queue-type":"quorum"}`
+			}
+			for i := range 3 {
+				a.want(201, "", "PUT", fmt.Sprint("/api/queues/%2F/", group, i), `{"durable":true,"node":"amqpd@1","arguments":`+arguments+`}`)
+			}
+		}
+		for _, bad := range []string{"type=stream", "queue_pattern=(", "vhost_pattern=("} {
+			b.want(400, "", "POST", "/api/rebalance/queues?"+bad, "")
+		}
+		for _, step := range []struct {
+			query string
+			nodes []int // for each group, the number of nodes that lead its queues
+		}{
+			{"vhost_pattern=elsewhere", []int{1, 1, 1, 1}},
+			{"type=classic&queue_pattern=^(plain|quorum)", []int{1, 1, 3, 1}},
+			{"type=quorum", []int{3, 1, 3, 1}},
+			{"vhost_pattern=^/$&queue_pattern=mirrored", []int{3, 3, 3, 1}},
+		} {
+			b.want(204, "", "POST", "/api/rebalance/queues?"+step.query, "")
+			w.Pass(10 * time.Second)
+			for g, group := range groups {
+				leaders := map[string]bool{}
+				for i := range 3 {
+					leaders[b.queue(fmt.Sprint(group, i)).Node] = true
+				}
+				if len(leaders) != step.nodes[g] || !leaders["amqpd@1"] {
+					t.Errorf("after %s the %s queues are led by %v, want %d nodes", step.query, group, leaders, step.nodes[g])
+				}
+			}
+		}
+	})
+}
+
 // A queue of any type reports "minority" if it has too few replicas to confirm messages.
 func TestCopies_Minority(t *testing.T) {
 	inCluster(t, 3, func(w *town.Town, apis []*fixture) {

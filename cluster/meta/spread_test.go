@@ -123,3 +123,28 @@ func TestSpread_Random(t *testing.T) {
 		}
 	})
 }
+
+// A plan for some queues balances those, and changes neither the view nor other queues.
+func TestReplicaMovesAmong(t *testing.T) {
+	s := clustered(t, "abc")
+	var some []*Queue
+	for i := range 12 {
+		name := fmt.Sprintf("q%02d", i)
+		declare(t, s, name, "")
+		if q, _ := s.View().Queue("/", name); i < 6 {
+			some = append(some, q)
+		}
+	}
+	view := s.View()
+	moves := view.ReplicaMovesAmong(some)
+	if copies, _ := copiesOf(s); len(moves) != 4 || copies["a"] != 12 || view.cluster.members[0].replicas != 12 {
+		t.Fatalf("the plan is %v, and the nodes have %v", moves, copies)
+	}
+	apply(t, s, Batch{Commands: moves})
+	if copies, _ := copiesOf(s); copies["a"] != 8 || copies["b"] != 2 || copies["c"] != 2 {
+		t.Errorf("the nodes have %v", copies)
+	}
+	if again := s.View().ReplicaMovesAmong(some); len(again) > 0 {
+		t.Errorf("the second plan is %v", again)
+	}
+}

@@ -1,0 +1,75 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"amqpd/cluster/meta"
+)
+
+// serviceMoveLeaders asks a node to hand over some of the queues that it leads.
+const serviceMoveLeaders = "move-leaders"
+
+// moveLeadersTimeout limits a request to serviceMoveLeaders.
+const moveLeadersTimeout = 10 * time.Second
+
+// Rebalance spreads the replicas and leaders of the selected queues evenly over the nodes, and leaves
+// all other queues where they are. The moves finish in the background. It fails if a node that has to
+// hand over a leader does not answer, in which case the other moves still take place.
+func (b *Broker) Rebalance(who Actor, selected func(*meta.Queue) bool) error {
+	if b.cluster == nil {
+		return nil
+	}
+	var queues []*meta.Queue
+	for q := range b.state.View().QueuesByID() {
+		if selected(q) {
+			queues = append(queues, q)
+		}
+	}
+	for some := range slices.Chunk(b.state.View().ReplicaMovesAmong(queues), commandsPerProposal) {
+		if err := b.moveReplicas(who, some); err != nil {
+			return err
+		}
+	}
+	view, byLeader := b.state.View(), map[string]map[uint64]uint8{}
+	for id, to := range view.LeadMovesAmong(queues) {
+		leader, _, _ := view.HomeOf(id)
+		if byLeader[leader.ID] == nil {
+			byLeader[leader.ID] = map[uint64]uint8{}
+		}
+		byLeader[leader.ID][id] = to
+	}
+	var failed error
+	for node, moves := range byLeader {
+		if node == b.id {
+			b.moveLeaders(moves)
+		} else if _, err := ask[bool](b, node, serviceMoveLeaders, moveLeadersTimeout, moves); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("node '%s' is down or runs a release that can only rebalance all queues: %w", b.nodeName(node), err))
+		}
+	}
+	return failed
+}
+
+// moveReplicas commits planned moves. It skips those that the cluster refuses, because their queue was
+// deleted or its policy or nodes changed after the plan was made.
+func (b *Broker) moveReplicas(who Actor, moves []meta.Command) error {
+	for len(moves) > 0 {
+		var refused *meta.BatchError
+		if err := b.ApplyFor(who, meta.Batch{Commands: moves}); !errors.As(err, &refused) {
+			return err
+		}
+		moves = slices.Concat(moves[:refused.Index], moves[refused.Index+1:])
+	}
+	return nil
+}
+
+// moveLeaders starts the handover of local queues, given the number of the next leader by queue ID. It
+// always returns true, as the reply of serviceMoveLeaders.
+func (b *Broker) moveLeaders(moves map[uint64]uint8) bool {
+	for id, to := range moves {
+		b.moveLeader(id, to)
+	}
+	return true
+}
