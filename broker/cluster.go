@@ -126,6 +126,7 @@ func (b *Broker) join() error {
 	b.readPeerAlarms()
 	b.serveNodes()
 	b.life.background.Go((&clusterMonitor{b: b}).run)
+	b.life.background.Go(b.watchDelayed)
 	if b.initial.PauseMinority {
 		b.life.background.Go(b.pauseMinority)
 	}
@@ -289,16 +290,24 @@ func (b *Broker) nodeName(id string) string {
 }
 
 // Forget permanently removes a node that is down from the cluster. It fails with an error of package
-// meta if that node has the last complete replica of a queue, unless withQueues allows deleting such
-// queues.
+// meta if that node has the last complete replica of a queue or holds delayed messages, unless
+// withQueues allows losing them.
 func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues bool) error {
 	n, known := b.state.View().NodeNamed(name)
 	id := ""
 	if known {
 		id = n.ID
+		if !withQueues && b.state.View().HoldsDelayed(id) {
+			if n.Alive {
+				return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name}
+			}
+			return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name, Why: fmt.Sprintf(
+				"node '%s' holds delayed messages that no other node has: start it and wait until they are due", name)}
+		}
 		if err := b.ApplyFor(who, meta.ForgetNode{ID: id, Queues: withQueues}); err != nil {
 			return err
 		}
+		_ = b.recordDelayed(ctx, id, false) // a leftover record is harmless
 	} else if b.cluster != nil { // an earlier attempt may have stopped halfway
 		members := b.cluster.Members()
 		if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name }); i >= 0 {

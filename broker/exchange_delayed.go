@@ -31,10 +31,24 @@ const (
 // delays holds the timers of all delayed exchanges on the node.
 type delays struct {
 	timers  timers
-	pending atomic.Int64 // messages held by all delayed exchanges
+	pending atomic.Int64  // messages held by all delayed exchanges
+	first   chan struct{} // capacity 1; signals that pending is no longer 0
 }
 
-func (d *delays) init(b *Broker) { d.timers.init(b) }
+func (d *delays) init(b *Broker) {
+	d.timers.init(b)
+	d.first = make(chan struct{}, 1)
+}
+
+// add counts a new message, and wakes watchDelayed if it is the only one.
+func (d *delays) add() {
+	if d.pending.Add(1) == 1 {
+		select {
+		case d.first <- struct{}{}:
+		default:
+		}
+	}
+}
 
 // delayedExchange holds the messages of one x-delayed-message exchange until they are due. A durable
 // exchange stores persistent messages under its ID, like a queue, so they survive a restart. All other
@@ -159,7 +173,7 @@ func (d *delayedExchange) hold(t *batch, hs []holding) {
 			e.Pos = uint64(t.b.store.PutTransient(m.env, h.header, m.body))
 		}
 		d.pending.Add(e)
-		d.b.delays.pending.Add(1)
+		d.b.delays.add()
 	}
 	if len(t.entries) > 0 {
 		t.log.Enqueue(d.id, t.entries)
@@ -216,6 +230,7 @@ func (d *delayedExchange) tick(t *batch) {
 // postpone reschedules e for due, and clears e.Pos so that forget keeps the message.
 func (d *delayedExchange) postpone(e *schedule.Entry, due int64) {
 	d.later = append(d.later, schedule.Entry{Due: due, Seq: e.Seq, Pos: e.Pos})
+	d.b.delays.pending.Add(1) // before forget uncounts e, so that the node never seems to hold nothing
 	e.Pos = 0
 }
 
@@ -249,10 +264,10 @@ func (d *delayedExchange) putBack() {
 			d.pending.Add(e)
 		}
 	}
-	if !d.gone {
-		d.b.delays.pending.Add(int64(len(d.later)))
-		d.arm()
+	if d.gone {
+		d.b.delays.pending.Add(-int64(len(d.later)))
 	}
+	d.arm()
 	d.later = emptied(d.later)
 }
 
@@ -500,6 +515,7 @@ func (d *delayedExchange) logRetries(t *batch) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.b.delays.pending.Add(int64(len(fresh)))
 	logged := t.entries[:0]
 	for i := range fresh {
 		e := &fresh[i]

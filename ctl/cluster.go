@@ -81,7 +81,7 @@ func enableFeatureFlag(c *call) error {
 
 // forgetNode implements rabbitmqctl forget_cluster_node. As in RabbitMQ, queues that were only on that
 // node are deleted. A queue with a replica elsewhere is not: force_lead can recover what the replica
-// has.
+// has. A node that holds delayed messages is not removed either.
 func forgetNode(c *call) error {
 	name := c.args[0]
 	c.banner("Removing node %s from the cluster", name)
@@ -103,9 +103,21 @@ func forgetNode(c *call) error {
 	if err := c.get("/api/queues?columns=node,copies", &queues); err != nil {
 		return err
 	}
-	isReplicated := false
-	for _, q := range queues {
-		isReplicated = isReplicated || q.Node == name && len(q.Copies) > 0
+	var cluster struct {
+		Nodes []struct {
+			Name         string
+			HoldsDelayed bool `json:"holds_delayed_messages"`
+		}
 	}
-	return c.delete(path("nodes", name) + fmt.Sprintf("?queues=%t", !isReplicated))
+	if err := c.get("/api/cluster", &cluster); err != nil {
+		return err
+	}
+	keep := false
+	for _, q := range queues {
+		keep = keep || q.Node == name && len(q.Copies) > 0
+	}
+	for _, n := range cluster.Nodes {
+		keep = keep || n.Name == name && n.HoldsDelayed
+	}
+	return c.delete(path("nodes", name) + fmt.Sprintf("?queues=%t", !keep))
 }

@@ -61,6 +61,7 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"copies_in_sync", func(n *nodes.Standing) value { return integer(n.InSync) }},
 	{"copies_behind", func(n *nodes.Standing) value { return integer(n.Behind) }},
 	{"queues_alone", func(n *nodes.Standing) value { return integer(n.Alone) }},
+	{"holds_delayed_messages", func(n *nodes.Standing) value { return boolean(n.HoldsDelayed) }},
 }
 
 // unixMillis returns t in Unix milliseconds, or missing for the zero time.

@@ -252,8 +252,12 @@ func postNodeAction(c *call) error {
 
 // deleteNode handles DELETE /api/nodes/{node}, which removes the node from the cluster.
 func deleteNode(c *call) error {
+	c.catchUp() // the node may have recorded delayed messages as it stopped
 	err := c.s.broker.Forget(c.r.Context(), c.actor(), c.path("node"), c.query("queues") == "true")
 	if refused := (*meta.Error)(nil); errors.As(err, &refused) && errors.Is(refused, meta.ErrInUse) {
+		if refused.Why != "" {
+			return badRequest("%s; queues=true discards them", refused.Why)
+		}
 		if refused.Kind == "node" {
 			return badRequest("node '%s' "+stopFirst, refused.Name)
 		}

@@ -320,6 +320,25 @@ func (c ForgetNode) apply(t *txn) error {
 	return nil
 }
 
+// delayedPrefix, followed by a node's ID, names the global parameter that exists while that node holds
+// delayed messages. It is a parameter because every release can apply and store those.
+const delayedPrefix = "internal_delayed_messages_on_"
+
+// RecordDelayed returns the command that records whether the node with the given ID holds delayed
+// messages.
+func RecordDelayed(node string, holds bool) Command {
+	if !holds {
+		return DeleteGlobalParameter{Name: delayedPrefix + node}
+	}
+	return PutGlobalParameter{Parameter: GlobalParameter{Name: delayedPrefix + node, Value: []byte("true")}}
+}
+
+// HoldsDelayed reports whether the node with the given ID is recorded as holding delayed messages.
+func (v *View) HoldsDelayed(node string) bool {
+	_, holds := v.globals.get(delayedPrefix + node)
+	return holds
+}
+
 func noNode(id string) error { return &Error{Err: ErrNotFound, Kind: "node", Name: id} }
 
 // Nodes iterates over the cluster members in number order.

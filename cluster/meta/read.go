@@ -1,6 +1,9 @@
 package meta
 
-import "iter"
+import (
+	"iter"
+	"strings"
+)
 
 // Vhosts iterates over the virtual hosts in name order.
 func (v *View) Vhosts() iter.Seq[*Vhost] {
@@ -185,8 +188,17 @@ func (v *View) Parameter(vhost, component, name string) (*Parameter, bool) {
 	return nil, false
 }
 
-// GlobalParameters iterates over the global parameters in name order.
-func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] { return v.globals.all() }
+// GlobalParameters iterates over the global parameters in name order. It omits those of
+// RecordDelayed, which are not definitions.
+func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
+	return func(yield func(*GlobalParameter) bool) {
+		for p := range v.globals.all() {
+			if !strings.HasPrefix(p.Name, delayedPrefix) && !yield(p) {
+				return
+			}
+		}
+	}
+}
 
 // GlobalParameter looks up a global parameter.
 func (v *View) GlobalParameter(name string) (*GlobalParameter, bool) { return v.globals.get(name) }

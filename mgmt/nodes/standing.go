@@ -12,6 +12,7 @@ type Standing struct {
 	meta.Share
 	Draining, Leaving bool // see meta.Node
 	Needed            bool // losing it would cost the cluster its majority
+	HoldsDelayed      bool // delayed exchanges hold messages on it, which no other node has
 }
 
 // Group is the state of the cluster as this node sees it.
@@ -32,14 +33,14 @@ func Standings(b *broker.Broker) Group {
 			Member: cluster.Member{
 				ID: b.ID(), Name: b.NodeName(), Version: broker.Version, Self: true, Leader: true, Voter: true, Present: true, Since: b.Started(),
 			},
-			Share: meta.Share{Leads: all, InSync: all, Alone: all}, Needed: true,
+			Share: meta.Share{Leads: all, InSync: all, Alone: all}, Needed: true, HoldsDelayed: b.Delayed() > 0,
 		}}}
 	}
 	g := Group{Status: group.Status(), Queues: all, Down: all}
 	shares := view.Shares()
 	voters, present := 0, 0
 	for _, m := range group.Members() {
-		s := Standing{Member: m}
+		s := Standing{Member: m, HoldsDelayed: view.HoldsDelayed(m.ID)}
 		if n, known := view.Node(m.ID); known {
 			s.Share, s.Draining, s.Leaving = shares[n.Number], n.Draining, n.Leaving
 		}
