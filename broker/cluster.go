@@ -220,6 +220,48 @@ func (b *Broker) awaitRegistered() error {
 	return b.cluster.Registered(ctx)
 }
 
+const (
+	// plannedNodesTimeout limits awaitPlannedNodes, because a listed node may never start.
+	plannedNodesTimeout = 10 * time.Second
+	// plannedNodesPause is the time between two checks of awaitPlannedNodes.
+	plannedNodesPause = 20 * time.Millisecond
+)
+
+// awaitPlannedNodes waits until the nodes that start together with this one have registered. A queue
+// is placed once, on the nodes that the cluster has at that moment, so the first node of a new cluster
+// would otherwise lead every queue of a definitions file.
+func (b *Broker) awaitPlannedNodes() {
+	c, estimates := b.cluster.(interface{ PlannedSize(context.Context) int })
+	if !estimates {
+		return
+	}
+	ctx, cancel := context.WithTimeout(b.life.ending, plannedNodesTimeout)
+	defer cancel()
+	for planned := c.PlannedSize(ctx); ; {
+		nodes := len(slices.Collect(b.state.View().Nodes()))
+		if nodes >= planned {
+			return
+		}
+		select {
+		case <-time.After(plannedNodesPause):
+		case <-ctx.Done():
+			b.log.Info("some nodes have not joined yet: the queues of the definitions file are placed without them",
+				slog.Int("nodes", nodes), slog.Int("expected", planned))
+			return
+		}
+	}
+}
+
+// createsQueue reports whether c declares a queue that does not exist yet.
+func (b *Broker) createsQueue(c meta.Command) bool {
+	put, declares := c.(meta.PutQueue)
+	if !declares {
+		return false
+	}
+	_, exists := b.state.View().Queue(put.Queue.Vhost, put.Queue.Name)
+	return !exists
+}
+
 // bootstrap writes the initial definitions of a new cluster: those that this node had as a single
 // node, or else the defaults of a first start.
 func (b *Broker) bootstrap(own *meta.State, w io.Writer) error {

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"amqpd/broker/auth"
 	"amqpd/cluster"
@@ -252,24 +253,22 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	t := b.acquire()
 	defer b.release(t)
 	t.who = who
-	_, err := b.importFrom(t, r, o)
-	return err
-}
-
-// importFrom applies a definitions file and waits for the store once. It returns the number of
-// commands.
-func (b *Broker) importFrom(t *batch, r io.Reader, o ImportOptions) (changes int, err error) {
 	commands, err := b.readDefinitions(r, o)
 	if err != nil {
-		return 0, err
+		return err
 	}
+	return b.importCommands(t, commands)
+}
+
+// importCommands applies the commands of a definitions file and waits for the store once.
+func (b *Broker) importCommands(t *batch, commands []meta.Command) error {
 	for some := range slices.Chunk(commands, commandsPerProposal) {
 		if err := b.merge(t, some); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	b.awaitDurable(b.store.End())
-	return len(commands), nil
+	return nil
 }
 
 // merge commits commands, splitting them if they exceed the size of a Raft entry. It does not wait for
@@ -285,7 +284,7 @@ func (b *Broker) merge(t *batch, commands []meta.Command) error {
 	if err != nil {
 		return err
 	}
-	todo.lsn = 0 // importFrom waits once for all
+	todo.lsn = 0 // importCommands waits once for all
 	b.finish(t, todo, nil)
 	t.publishDeadLetters()
 	return nil
@@ -368,12 +367,19 @@ const importedHash = "imported_definition_hash"
 
 // importDefinitions imports each file of Options.Definitions.
 func (b *Broker) importDefinitions() error {
+	awaitNodes := sync.OnceFunc(b.awaitPlannedNodes)
 	return b.eachDefinitionsFile(func(name string, f io.Reader) error {
+		commands, err := b.readDefinitions(f, ImportOptions{})
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(commands, b.createsQueue) {
+			awaitNodes()
+		}
 		t := b.acquire()
 		defer b.release(t)
-		changes, err := b.importFrom(t, f, ImportOptions{})
-		if err == nil {
-			b.log.Info("definitions loaded", slog.String("file", name), slog.Int("changes", changes))
+		if err = b.importCommands(t, commands); err == nil {
+			b.log.Info("definitions loaded", slog.String("file", name), slog.Int("changes", len(commands)))
 		}
 		return err
 	})

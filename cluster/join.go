@@ -38,6 +38,15 @@ func (n *Node) expected(ctx context.Context, answered map[string]string) int {
 	if n.config.Expect != 0 {
 		return n.config.Expect
 	}
+	others := n.listedOthers(ctx, answered)
+	if others == 0 {
+		return 1
+	}
+	return max(2, (others+1)/2+1)
+}
+
+// listedOthers returns the number of other nodes that Join lists.
+func (n *Node) listedOthers(ctx context.Context, answered map[string]string) int {
 	own := n.addressesNow()
 	answered[own.local], answered[own.advertised] = n.config.ID, n.config.ID
 	others := map[string]bool{}
@@ -47,10 +56,23 @@ func (n *Node) expected(ctx context.Context, answered map[string]string) int {
 		}
 	}
 	delete(others, n.config.ID)
-	if len(others) == 0 {
-		return 1
+	return len(others)
+}
+
+// PlannedSize estimates how many nodes the cluster has once all have joined: Config.Expect or, without
+// it, the nodes that Config.Join lists, and at least the nodes that gossip has found.
+func (n *Node) PlannedSize(ctx context.Context) int {
+	found, answered := 1, map[string]string{}
+	for _, p := range n.gossip.peers() {
+		if p.id != n.config.ID {
+			found++
+			answered[p.address] = p.id
+		}
 	}
-	return max(2, (len(others)+1)/2+1)
+	if n.config.Expect > 0 {
+		return max(found, n.config.Expect)
+	}
+	return max(found, n.listedOthers(ctx, answered)+1)
 }
 
 // nodes returns the nodes that the entry resolves to, by ID if they have answered and otherwise by
