@@ -22,5 +22,11 @@ if [ "${AMQPD_BINARY##*/}" = elsewhere ]; then
 	alone=(-skip '^TestClusterPage_NodeAlone$')
 	skip "TestClusterPage_NodeAlone: no node is alone that has its queues elsewhere"
 fi
-go_tests -timeout 9m "${alone[@]}" ./test/console
+# Chromium aborts its requests whenever an interface of the machine changes, and other tests create and delete
+# some. So it gets a network namespace of its own where that is allowed.
+isolated=()
+if unshare --net ip link set lo up 2>/dev/null; then
+	isolated=(-exec "unshare --net sh -c 'ip link set lo up && exec \"\$@\"' sh")
+fi
+go_tests -timeout 9m "${isolated[@]}" "${alone[@]}" ./test/console
 summary
