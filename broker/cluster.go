@@ -11,6 +11,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +47,9 @@ type peers struct {
 	mayHaveLostData bool        // see dataLossKey; set before the node registers
 	isolation       isolation
 	paused          atomic.Bool // see pauseMinority; set under registry.mu
+
+	features        atomic.Uint64 // one bit for each feature that is on
+	readingFeatures sync.Mutex    // orders the calls of readFeatures
 
 	incoming   incoming
 	forwarders forwarders
@@ -123,6 +127,7 @@ func (b *Broker) join() error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.peers.joined.Store(true)
+	b.readFeatures()
 	b.readPeerAlarms()
 	b.serveNodes()
 	b.life.background.Go((&clusterMonitor{b: b}).run)
@@ -138,6 +143,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.id, Name: b.initial.NodeName, Version: Version, Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
+		Features: featureNames[:],
 		Register: func(process uint64) []byte {
 			e := raftEntry{command: meta.RegisterNode{ID: b.id, Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
 			return e.encode()
@@ -158,6 +164,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 		},
 		Changed: func() {
 			if b.peers.joined.Load() {
+				b.readFeatures()
 				b.readPeerAlarms()
 				around.update(b.cluster.Members())
 			}

@@ -36,6 +36,8 @@ type Config struct {
 	Name string
 	// Version is the program version shown to other nodes.
 	Version string
+	// Features names the caller's features, for Member.Features. A name has no comma.
+	Features []string
 	// Dir is the directory for the Raft log and snapshots. It is created if necessary.
 	Dir string
 

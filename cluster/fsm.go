@@ -46,7 +46,7 @@ type fsm struct {
 // registration is the information that a process publishes about its node.
 type registration struct {
 	Name    string
-	Version string
+	Version string // includes the features; see release
 	Address string // address of the gossip port
 	Witness bool   `json:",omitempty"`
 }

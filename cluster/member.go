@@ -25,6 +25,8 @@ type Member struct {
 	Leader  bool
 	Voter   bool
 	Witness bool
+	// Features is the Config.Features of the member's latest process. All nodes agree on this value.
+	Features []string
 	// Present is set if the member is up: its process is registered and not fenced. All nodes agree on
 	// this value.
 	Present bool
@@ -63,10 +65,11 @@ func (n *Node) Members() []Member {
 	var all []Member
 	for id, s := range n.fsm.memberStates() {
 		m := Member{
-			ID: id, Name: s.About.Name, Version: s.About.Version, Address: s.About.Address,
+			ID: id, Name: s.About.Name, Address: s.About.Address,
 			Self: id == n.config.ID, Leader: id == leader, Voter: slices.Contains(voters, id), Witness: s.About.Witness,
 			Present: s.Present, Since: s.Since,
 		}
+		m.Version, m.Features = s.About.release()
 		if i := slices.IndexFunc(heard, func(h gossipPeer) bool { return h.id == id }); i >= 0 {
 			h := heard[i]
 			m.Heard, m.Address, m.Version, m.News, m.RoundTrip = true, h.address, h.Version, h.News, h.trip

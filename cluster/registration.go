@@ -48,7 +48,8 @@ func (n *Node) keepRegistered() {
 
 func (n *Node) register() error {
 	about, err := json.Marshal(registration{
-		Name: n.config.Name, Version: n.config.Version, Address: n.gossipAddress(), Witness: n.config.Witness,
+		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness,
+		Version: withFeatures(n.config.Version, n.config.Features),
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"log/slog"
+	"strings"
+
+	"amqpd/cluster"
+)
+
+// feature is a change to what nodes say to each other. A node always understands its features, but
+// uses one only while every member has it (Broker.enabled). The answer can change at any time, and
+// nodes learn of that at different moments, so a connection keeps the form in which it was opened.
+type feature uint8
+
+const (
+	featureQuickFailover feature = iota
+	featureSharedRelays
+	featureReattach
+	featureResendOnce
+	featureSplitMessages
+)
+
+// featureNames has the names by which nodes announce their features. A name is never reused.
+var featureNames = [...]string{
+	featureQuickFailover: "quick-failover",
+	featureSharedRelays:  "shared-relays",
+	featureReattach:      "reattach",
+	featureResendOnce:    "resend-once",
+	featureSplitMessages: "split-messages",
+}
+
+// enabled reports whether every member of the cluster has f.
+func (b *Broker) enabled(f feature) bool { return b.peers.features.Load()&(1<<f) != 0 }
+
+// readFeatures updates the result of enabled from the cluster's members.
+func (b *Broker) readFeatures() {
+	b.peers.readingFeatures.Lock()
+	defer b.peers.readingFeatures.Unlock()
+	members := b.cluster.Members()
+	var on uint64
+	var off, lacking []string
+	for f, name := range featureNames {
+		nodes := cluster.Lacking(members, name)
+		if len(nodes) == 0 {
+			on |= 1 << f
+			continue
+		}
+		if off = append(off, name); len(nodes) > len(lacking) {
+			lacking = nodes
+		}
+	}
+	const read = 1 << 63 // tells the first call from later ones
+	switch before := b.peers.features.Swap(on | read); {
+	case before == on|read:
+	case len(off) > 0:
+		b.log.Info("some cluster features are off until all nodes are upgraded",
+			slog.String("features", strings.Join(off, ",")), slog.String("nodes", strings.Join(lacking, ",")))
+	case before != 0:
+		b.log.Info("all nodes are upgraded: all cluster features are on")
+	}
+}
