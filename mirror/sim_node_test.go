@@ -22,6 +22,7 @@ type simNode struct {
 	gate    bool // this process's registration has been applied
 	lease   bool // the controller receives its heartbeats
 	leased  bool // it has also applied all it missed; otherwise another node may be the leader
+	refused bool // it was fenced during its lease, and still trusts that lease
 
 	state   *meta.State
 	applied int
@@ -82,6 +83,7 @@ const (
 // boot starts a process from the contents of the disk.
 func (n *simNode) boot() {
 	n.up, n.gate, n.lease, n.leased = true, false, true, true
+	n.refused = false
 	n.process++
 	n.queues = map[uint64]*replica{}
 	n.waiting = map[uint64]map[uint8]*simWant{}
@@ -178,6 +180,9 @@ func (n *simNode) learn() {
 	if r, ok := command.(meta.RegisterNode); ok && r.ID == n.name {
 		defer func() { n.leased = n.lease }() // it has now caught up on what happened while it was fenced
 	}
+	if f, ok := command.(meta.FenceNode); ok && f.ID == n.name && n.refused {
+		n.hear(n.lease)
+	}
 	for _, p := range result.Placed {
 		if now, ok := n.state.View().Placement(p.Queue); ok && now.Version == p.Version {
 			n.placed(p)
@@ -187,6 +192,9 @@ func (n *simNode) learn() {
 
 // hear connects this node to the controller or disconnects it. A fenced process registers again.
 func (n *simNode) hear(heard bool) {
+	if n.refused { // the lease has expired, or the node has learned of the fence
+		n.refused, n.leased = false, false
+	}
 	n.lease = heard
 	at, ok := n.s.state.View().Node(n.name)
 	switch {

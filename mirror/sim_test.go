@@ -57,7 +57,7 @@ type simMessage struct {
 	confirmed bool
 	settled   bool // a consumer has acknowledged the message
 	delivered int
-	loose     bool // delivered without a lease, or after the horizon timed out
+	loose     bool // delivered without a lease, after a false refusal, or after the horizon timed out
 	fresh     int  // deliveries without the redelivered flag
 }
 
@@ -208,9 +208,9 @@ func (s *sim) delivered(r *replica, d queue.Delivery) {
 	if !d.Redelivered {
 		m.fresh++
 		s.check(m.fresh == 1, "message %d was delivered twice without the redelivered flag", value)
-		s.check(m.delivered == 0 || m.loose, "message %d was delivered without the redelivered flag, and not for the first time", value)
+		s.check(m.delivered == 0 || m.loose || r.n.refused, "message %d was delivered without the redelivered flag, and not for the first time", value)
 	}
-	m.loose = m.loose || r.leader.stalled || !r.n.leased
+	m.loose = m.loose || r.leader.stalled || !r.n.leased || r.n.refused
 	m.delivered++
 	m.settled = m.settled || d.Consumer != nil && d.Consumer.NoAck
 	s.seen["delivered"]++
@@ -608,6 +608,12 @@ func (s *sim) harm(n *simNode, what int) {
 	case what < 6 && !n.up:
 		s.tell("%s starts", n)
 		n.boot()
+	case what < 9 && n.up && n.leased && s.rnd.IntN(3) == 0: // a firewall refuses: the node is fenced during its lease
+		if at, ok := s.state.View().Node(n.name); ok && at.Alive {
+			n.refused = true
+			s.propose(meta.FenceNode{ID: n.name, Process: at.Process})
+			s.seen["refusals"]++
+		}
 	case what < 9: // fence the node, rightly or not; its lease has already expired
 		if at, ok := s.state.View().Node(n.name); ok && at.Alive {
 			if n.up {
@@ -809,7 +815,7 @@ func TestSimulation(t *testing.T) {
 			seen[what] += n
 		}
 	}
-	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences proposals anew moves loose got gaps unreadable") {
+	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences refusals proposals anew moves loose got gaps unreadable") {
 		if seen[what] == 0 {
 			t.Errorf("no run had a %q event", what)
 		}

@@ -39,9 +39,10 @@ func (s *state) give(l, n uint8) {
 			d.answered(^(1 << m))
 		}
 	}
-	deposed := bounds.strict && !without.lease && s.now().epoch != s.view(l).epoch
+	deposed := bounds.strict && !without.lease && !s.leased(l)
+	first := bounds.strict && (d.refused == 0 || bounds.alwaysFirst) // the new leader may have been faster
 	if marked := n < d.flagged || (s.marked|d.gave)>>n&1 != 0 || deposed; !marked {
-		if has(s.fresh, v) || bounds.strict && has(s.delivered, v) {
+		if has(s.fresh, v) || first && has(s.delivered, v) {
 			s.again = 1
 		}
 		s.fresh |= 1 << v

@@ -32,6 +32,11 @@ var safeBounds = []struct {
 	{"-min 2 -values 1 -deliveries 2 -crashes 1 -fences 1 -numbers 1 -strict", false},
 	{"-min 1 -copies 2 -values 1 -deliveries 2 -fences 1 -transfers 1 -changes 1 -numbers 1 -strict", false},
 	{"-min 2 -values 1 -deliveries 2 -fences 1 -repeats 1 -epochs 2", false},
+	// A leader that is fenced while it is running and has a lease.
+	{"-min 2 -refusals 1 -values 1 -deliveries 2 -numbers 1 -epochs 2 -strict", true},
+	{"-min 2 -refusals 2 -values 1 -changes 1 -commits 1", false},
+	{"-min 1 -refusals 1 -values 1 -crashes 1 -changes 1", false},
+	{"-min 2 -refusals 1 -values 1 -deliveries 2 -repeats 1 -numbers 1 -epochs 2", false},
 	// A leader that knows only what was reported and sent, and connections that break.
 	{"-min 2 -links -breaks 1 -values 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 2 -links -breaks 1 -values 1 -fences 1 -transfers 1 -moves 1", false},
@@ -117,6 +122,15 @@ var leftOut = []struct {
 	{"has-horizon", "-min 1 -copies 2 -transfers 1 -changes 1 -deliveries 2 -values 1", true},
 	{"mark-repeats", "-transfers 1 -deliveries 2 -repeats 1 -values 1 -epochs 2", true},
 	{"lease", "-strict -fences 1 -deliveries 2 -values 1 -epochs 2", false},
+	{"lease-awaited", "-refusals 1 -values 1", false},
+}
+
+// A falsely refused leader can deliver a message without the flag after its successor has delivered it
+// with the flag. docs/replication.md §12 states this exception.
+func TestFalseRefusalCostsTheFirstDelivery(t *testing.T) {
+	if end := explore(t, "-refusals 1 -values 1 -deliveries 2 -numbers 1 -epochs 2 -strict -alwaysfirst", 22); end.broken == "" {
+		t.Error(end)
+	}
 }
 
 // Each rule is necessary: without it, a message is lost or is redelivered without the flag.
