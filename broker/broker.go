@@ -260,6 +260,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
 	b.mirrors.stop()
+	b.peers.shared.Close()
 	inTime()
 	if b.cluster != nil {
 		if err := b.cluster.Close(); err != nil {

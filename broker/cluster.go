@@ -18,6 +18,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
+	"amqpd/internal/mux"
 	"amqpd/store"
 )
 
@@ -55,6 +56,7 @@ type peers struct {
 	forwarders forwarders
 	arrivals   arrivals
 	relays     relays
+	shared     mux.Pool[sharedKey]
 
 	// noHistoryFrom holds, by node number, the process whose failure to return a history was already logged.
 	noHistoryFrom [meta.MaxNodes + 1]atomic.Uint64
@@ -194,9 +196,9 @@ func (b *Broker) startMember(a *raftAgreement) error {
 
 // serveNodes registers the services that other nodes call.
 func (b *Broker) serveNodes() {
+	b.cluster.Handle(serviceMirror, b.mirrors.serve)
+	b.cluster.Handle(serviceForward, b.serveForward)
 	for service, serve := range map[string]func(cluster.Peer, net.Conn){
-		serviceMirror:      b.mirrors.serve,
-		serviceForward:     b.serveForward,
 		serviceRelay:       b.serveRelay,
 		serviceReplicaEnds: serveRequests(b, replicaEndsTimeout, b.mirrors.ends),
 		serviceMoveLeaders: serveRequests(b, moveLeadersTimeout, b.moveLeaders),
@@ -204,7 +206,7 @@ func (b *Broker) serveNodes() {
 		serviceMessage:     serveRequests(b, repairTimeout, b.mirrors.message),
 		serviceHistory:     serveRequests(b, historyTimeout, b.localHistory),
 	} {
-		b.cluster.Handle(service, serve)
+		b.handleShared(service, serve)
 	}
 }
 

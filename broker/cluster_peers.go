@@ -85,7 +85,7 @@ func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, quest
 	}
 	ctx, cancel := context.WithTimeout(b.life.ending, timeout)
 	defer cancel()
-	conn, err := b.cluster.Dial(ctx, node, service)
+	conn, err := b.dialShared(ctx, node, service)
 	if err != nil {
 		return answer, err
 	}

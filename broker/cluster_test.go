@@ -168,7 +168,7 @@ func (n *testNode) Members() (list []cluster.Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.nodes {
-		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Present: true, News: other.news})
+		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Present: true, News: other.news, Features: other.config.Features})
 	}
 	return list
 }

@@ -119,9 +119,9 @@ func TestHistories_WithoutANode(t *testing.T) {
 		logged int
 	}{
 		{"it is down", func(b *Broker) { stop(t, b) }, 0},
-		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle(serviceHistory, nil) }, 1},
+		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle(sharedPrefix+serviceHistory, nil) }, 1},
 		{"it ends in the middle", func(b *Broker) {
-			b.cluster.Handle(serviceHistory, serveRequests(b, testTimeout, func(w historyRequest) historyPart {
+			b.handleShared(serviceHistory, serveRequests(b, testTimeout, func(w historyRequest) historyPart {
 				if w.From > 0 {
 					b.cluster.(*testNode).cut()
 				}
@@ -131,7 +131,7 @@ func TestHistories_WithoutANode(t *testing.T) {
 			}))
 		}, 1},
 		{"it says nothing", func(b *Broker) {
-			b.cluster.Handle(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+			b.handleShared(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 		}, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestHistories_Long(t *testing.T) {
 	}
 	answers(t, other, small+large)
 	var asked atomic.Int32
-	nodes[1].cluster.Handle(serviceHistory, serveRequests(nodes[1], testTimeout, func(w historyRequest) historyPart {
+	nodes[1].handleShared(serviceHistory, serveRequests(nodes[1], testTimeout, func(w historyRequest) historyPart {
 		asked.Add(1)
 		return nodes[1].localHistory(w)
 	}))

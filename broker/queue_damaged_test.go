@@ -241,7 +241,7 @@ func newAiling(t *testing.T) *repairRig {
 	a.Cleanup(a.mayAnswer)
 	looked := make(chan struct{})
 	var questions atomic.Int32
-	a.other.cluster.Handle(serviceMessage, serveRequests(a.other, testTimeout, func(m messageRequest) []byte {
+	a.other.handleShared(serviceMessage, serveRequests(a.other, testTimeout, func(m messageRequest) []byte {
 		switch questions.Add(1) {
 		case 1: // the node scans its replicas at start
 			close(looked)

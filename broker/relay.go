@@ -51,7 +51,7 @@ type relay struct {
 func (c *conn) connectRelay(node string) (*relay, error) {
 	ctx, cancel := context.WithTimeout(c.b.peers.relays.whileUp(c.b, node), relayTimeout)
 	defer cancel()
-	nc, err := c.b.cluster.Dial(ctx, node, serviceRelay)
+	nc, err := c.b.dialShared(ctx, node, serviceRelay)
 	if err != nil {
 		return nil, err
 	}
@@ -438,6 +438,7 @@ func (s *relays) disconnectUnreachable(b *Broker) {
 		nc, err := b.cluster.Dial(ctx, node, serviceReplicaEnds)
 		cancel()
 		if err != nil {
+			b.dropShared(node)
 			s.end(node)
 			continue
 		}

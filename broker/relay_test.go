@@ -88,7 +88,7 @@ func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	nodes[0].cluster.Handle(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
+	nodes[0].handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	home, k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	home.bye()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"syscall"
 )
 
@@ -22,6 +23,13 @@ var errWrongNode = errors.New("another node has that address")
 
 // dial connects to the node at address, trying each secret until one is accepted.
 func (s *streams) dial(ctx context.Context, address string, r request) (peer introduction, conn *dialled, err error) {
+	if strings.HasPrefix(r.service, callerPrefix) {
+		done, err := s.awaitDial(ctx, route{address, r.service})
+		if err != nil {
+			return peer, nil, err
+		}
+		defer done()
+	}
 	candidates := s.keyring.all()
 	if r.label != "" {
 		candidates = s.keyring.labelled(r.label)
@@ -36,6 +44,31 @@ func (s *streams) dial(ctx context.Context, address string, r request) (peer int
 		s.met(peer, meeting{dialled: address, sought: r.to != ""})
 	}
 	return peer, conn, err
+}
+
+// maxDials is the maximum number of concurrent handshakes for one route. The rest of a burst waits
+// here, where no handshake timeout runs and the peer's maxHandshakes stays free for Raft.
+const maxDials = 32
+
+// route is a service at an address.
+type route struct{ address, service string }
+
+// awaitDial waits until fewer than maxDials handshakes are in progress for r. The caller calls done
+// after its own.
+func (s *streams) awaitDial(ctx context.Context, r route) (done func(), err error) {
+	s.mu.Lock()
+	places := s.dialling[r]
+	if places == nil {
+		places = make(chan struct{}, maxDials)
+		s.dialling[r] = places
+	}
+	s.mu.Unlock()
+	select {
+	case places <- struct{}{}:
+		return func() { <-places }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // hungUp reports whether the peer closed the connection without answering, as it does for an unknown

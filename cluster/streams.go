@@ -29,14 +29,21 @@ type streams struct {
 	services map[string]func(Peer, net.Conn)
 	open     map[net.Conn]struct{} // the connections that close will close
 	serving  sync.WaitGroup
-	waiting  chan struct{} // semaphore for handshakes in progress
+	waiting  chan struct{}           // semaphore for handshakes in progress
+	dialling map[route]chan struct{} // semaphores for outgoing handshakes; see awaitDial
 
 	over context.Context // cancelled by cut
 	end  context.CancelFunc
 }
 
-// maxHandshakes is the maximum number of concurrent handshakes.
-const maxHandshakes = 256
+const (
+	// maxHandshakes is the maximum number of concurrent handshakes of accepted connections.
+	maxHandshakes = 256
+	// handshakePatience is how long a further connection waits for one of them to end. In a burst from
+	// other nodes that takes a moment. If none ends, idle connections hold the places, and new ones are
+	// closed at once so that they do not pile up in the kernel.
+	handshakePatience = 2 * time.Second
+)
 
 // newStreams returns streams with an empty introduction. A node sets self afterwards.
 func newStreams(network Network, keyring *Keyring, log *slog.Logger) *streams {
@@ -45,6 +52,7 @@ func newStreams(network Network, keyring *Keyring, log *slog.Logger) *streams {
 		over: over, end: end, network: network, keyring: keyring, log: log, rejections: rejectionLog{log: log},
 		self: func() introduction { return introduction{} }, met: func(introduction, meeting) {},
 		services: map[string]func(Peer, net.Conn){}, open: map[net.Conn]struct{}{}, waiting: make(chan struct{}, maxHandshakes),
+		dialling: map[route]chan struct{}{},
 	}
 }
 
@@ -66,6 +74,7 @@ func (s *streams) handleCommands(take func(net.Conn)) {
 // listen serves the connections from listener until it is closed.
 func (s *streams) listen(listener net.Listener) {
 	s.serving.Go(func() {
+		patience := handshakePatience
 		for {
 			conn, err := listener.Accept()
 			if errors.Is(err, net.ErrClosed) {
@@ -75,14 +84,31 @@ func (s *streams) listen(listener net.Listener) {
 				time.Sleep(100 * time.Millisecond)
 				continue
 			}
-			select {
-			case s.waiting <- struct{}{}:
-				s.serving.Go(func() { s.serve(conn) })
-			default:
+			if !s.awaitHandshake(patience) {
 				conn.Close()
+				patience = 0
+				continue
 			}
+			patience = handshakePatience
+			s.serving.Go(func() { s.serve(conn) })
 		}
 	})
+}
+
+// awaitHandshake takes a place in waiting. It returns false if none becomes free within patience.
+func (s *streams) awaitHandshake(patience time.Duration) bool {
+	select {
+	case s.waiting <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case s.waiting <- struct{}{}:
+		return true
+	case <-time.After(patience):
+	case <-s.over.Done():
+	}
+	return false
 }
 
 // serve authenticates an accepted connection and runs its service.

@@ -54,6 +54,7 @@ var layers = []layer{
 	{"audit", 1, nil},
 	{"rabbitmq", 1, nil},
 	{"amqp", 0, nil},
+	{"internal/mux", 0, []string{"golang.org/x/sys/unix"}},
 	{"disk", 0, []string{"golang.org/x/sys/unix"}},
 	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},

@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"context"
+	"net"
+
+	"amqpd/cluster"
+	"amqpd/internal/mux"
+)
+
+// Relays and requests come in bursts and grow with the number of clients, so they are streams on a
+// shared connection. Each service has its own connection, so that a request does not wait behind
+// deliveries. Nodes of earlier releases know only the form with one connection per stream.
+
+// sharedPrefix turns the name of a service into that of its shared form.
+const sharedPrefix = "shared/"
+
+// sharedKey identifies a shared connection.
+type sharedKey struct{ node, service string }
+
+// handleShared offers a service in both forms.
+func (b *Broker) handleShared(service string, serve func(cluster.Peer, net.Conn)) {
+	b.cluster.Handle(service, serve)
+	b.cluster.Handle(sharedPrefix+service, func(peer cluster.Peer, conn net.Conn) {
+		mux.Serve(conn, func(stream net.Conn) { serve(peer, stream) })
+	})
+}
+
+// dialShared connects to a service that a node offers with handleShared. Success does not show that
+// the node is responsive, because opening a stream takes no round trip.
+func (b *Broker) dialShared(ctx context.Context, node, service string) (net.Conn, error) {
+	if !b.enabled(featureSharedRelays) {
+		return b.cluster.Dial(ctx, node, service)
+	}
+	return b.peers.shared.Open(ctx, sharedKey{node, service}, func(ctx context.Context) (net.Conn, error) {
+		return b.cluster.Dial(ctx, node, sharedPrefix+service)
+	})
+}
+
+// dropShared closes the shared connections to a node that is down or unreachable, so that the next
+// stream does not use a connection that is dead.
+func (b *Broker) dropShared(node string) {
+	b.peers.shared.Drop(func(k sharedKey) bool { return k.node == node })
+}
