@@ -35,6 +35,8 @@ type mirrors struct {
 	// timers runs the leaders' deadlines. It is separate from Broker.timers, whose functions may wait
 	// for replicas.
 	timers   timers
+	speeds   mirror.Speeds
+	hasLed   atomic.Bool                                    // this node has led a replicated queue, so its syncs are timed
 	senders  [meta.MaxNodes + 1]atomic.Pointer[link.Sender] // by the follower's node number
 	requests worker                                         // proposes changes of in-sync sets and leaders, and does other background work
 	backoff  [meta.MaxNodes + 1]atomic.Pointer[backoff]     // by node number; see askMessage

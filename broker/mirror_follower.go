@@ -215,8 +215,11 @@ func (m *mirrors) list() []*link.Receiver {
 }
 
 // durable tells the receivers that the store has synced, so that they can acknowledge to their
-// leaders.
+// leaders. It also times the sync.
 func (m *mirrors) durable() {
+	if m.hasLed.Load() {
+		m.speeds.Disk(m.b.clock(), m.b.store)
+	}
 	if list := m.receivers.Load(); list != nil {
 		for _, r := range *list {
 			r.Durable()

@@ -113,6 +113,7 @@ func (t *batch) enactLeader(q *localQueue) {
 func (q *localQueue) withLeader(f func(now int64, l *mirror.Leader, fx *mirror.Effects)) (led bool) {
 	t := q.b.acquire()
 	defer q.b.release(t)
+	q.b.mirrors.speeds.Disk(t.now, q.b.store)
 	q.mu.Lock()
 	if q.leader == nil && !q.gone {
 		q.startLeader(t)

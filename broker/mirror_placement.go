@@ -133,6 +133,8 @@ func (q *localQueue) startLeader(t *batch) {
 		return
 	}
 	q.leader = mirror.Lead(q.core, self.Number, p, q.deliveredBefore)
+	q.leader.SetSpeeds(&q.b.mirrors.speeds)
+	q.b.mirrors.hasLed.Store(true)
 	q.setSync(t)
 	q.leader.Placed(t.now, p, &t.leaderFx)
 	t.enactLeader(q)

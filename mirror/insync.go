@@ -2,13 +2,13 @@ package mirror
 
 import "amqpd/cluster/meta"
 
-// The controller decides the in-sync set and the leader. A leader proposes removing a mirror that does
-// not acknowledge while a caller is waiting, and adding a mirror that has caught up. From the moment a
+// The controller decides the in-sync set and the leader. A leader proposes removing a mirror that is
+// much slower than the others (slow.go), and adding a mirror that has caught up. From the moment a
 // mirror becomes a candidate until the controller has decided, the leader confirms nothing without it.
 
 // consider checks whether there is a change to propose to the controller.
 func (l *Leader) consider(now int64, fx *Effects) {
-	l.checked = now
+	l.checked, l.recheckAt = now, 0
 	l.updateHeld(now)
 	l.stalled = l.held != 0 && (l.stalled || now-l.held >= horizonTimeout)
 	switch {
@@ -26,8 +26,10 @@ func (l *Leader) consider(now int64, fx *Effects) {
 			l.ask(now, fx)
 		}
 	case l.nominate(now, fx):
-	default:
+	case !l.placement.Target.Has(l.self):
 		l.moveAway(now, fx)
+	default:
+		l.leaveSlowDisk(now, fx)
 	}
 }
 
@@ -55,7 +57,9 @@ func (l *Leader) endCandidacy(now int64) {
 	switch {
 	case f == nil || !l.placement.Target.Has(l.candidate) || l.moving != 0:
 		l.candidate = 0
-	case now-l.since >= mirrorTimeout && !f.has.covers(l.goal):
+	case l.probe(f.node).slow:
+		l.candidate = 0
+	case now-l.since >= mirrorTimeout+lateFactor*l.probe(f.node).took && !f.has.covers(l.goal):
 		f.later = now + mirrorTimeout
 		l.candidate = 0
 	}
@@ -65,12 +69,11 @@ func (l *Leader) endCandidacy(now int64) {
 func (l *Leader) nominate(now int64, fx *Effects) bool {
 	for i := range l.followers {
 		f := &l.followers[i]
-		wanted := l.placement.Target.Has(f.node) && !l.placement.InSync.Has(f.node)
 		if f.gap.end != 0 && f.later != 0 && now >= f.later && !l.staysBehind(f.node) {
 			l.fillGap(f)
 			l.wake(fx)
 		}
-		if !wanted || f.rebuilding || l.heldBack(f) || !f.greeted || now < f.later || f.sent.Next+uint64(maxLag) < l.core.NextSeq() {
+		if l.placement.InSync.Has(f.node) || !l.nearlyCaughtUp(f) || now < f.later || !l.mayReturn(now, f) {
 			continue
 		}
 		l.candidate, l.since = f.node, now
@@ -83,13 +86,18 @@ func (l *Leader) nominate(now int64, fx *Effects) bool {
 	return false
 }
 
-// shrink proposes removing the mirrors that are no longer targets or that are stalling, as long as Min
+// nearlyCaughtUp reports whether a target mirror has been sent all but the latest entries.
+func (l *Leader) nearlyCaughtUp(f *follower) bool {
+	return l.placement.Target.Has(f.node) && !f.rebuilding && !l.heldBack(f) && f.greeted && f.sent.Next+uint64(maxLag) >= l.core.NextSeq()
+}
+
+// shrink proposes removing the mirrors that are no longer targets or that are slow, as long as Min
 // members remain.
 func (l *Leader) shrink(now int64, fx *Effects) bool {
 	less := l.placement.InSync
 	for node := range (l.placement.InSync &^ meta.Nodes(l.self)).All() {
 		without := less &^ meta.Nodes(node)
-		if without.Len() >= int(l.placement.Min) && (!l.placement.Target.Has(node) || l.stalls(now, node)) {
+		if without.Len() >= int(l.placement.Min) && (!l.placement.Target.Has(node) || l.probe(node).slow) {
 			less = without
 		}
 	}
@@ -101,22 +109,9 @@ func (l *Leader) shrink(now int64, fx *Effects) bool {
 	return true
 }
 
-// stalls reports whether a waiter or a delivery has waited too long for a mirror.
-func (l *Leader) stalls(now int64, node uint8) bool {
-	has := Place{}
-	if f := l.follower(node); f != nil {
-		has = f.has
-	}
-	late := func(list []waiting, has uint64) bool {
-		return len(list) > 0 && list[0].need > has && now-list[0].at >= mirrorTimeout
-	}
-	return late(l.published, has.Next) || late(l.changed, has.Changes) ||
-		has.Horizon < l.horizon && l.held != 0 && now-l.held >= mirrorTimeout // deliveries are waiting
-}
-
-// moveAway transfers leadership to a target node if this node is no longer a target.
+// moveAway transfers leadership to a target node, because this node is no longer one.
 func (l *Leader) moveAway(now int64, fx *Effects) {
-	if l.placement.Target.Has(l.self) || !l.enoughInSync() || now < l.stay {
+	if !l.enoughInSync() || now < l.stay {
 		return
 	}
 	for i := range l.followers {
@@ -176,6 +171,9 @@ func (l *Leader) Tick(now int64, fx *Effects) { l.update(now, fx) }
 func (l *Leader) Deadline() int64 {
 	due := int64(0)
 	at := func(when int64) {
+		if when <= l.checked { // the last check could not act on this timeout
+			when = l.checked + recheckDelay
+		}
 		if due == 0 || when < due {
 			due = when
 		}
@@ -202,8 +200,16 @@ func (l *Leader) Deadline() int64 {
 	if l.stay > l.checked && !l.placement.Target.Has(l.self) {
 		at(l.stay)
 	}
-	if due != 0 && due <= l.checked { // the last check could not act on this timeout
-		due = l.checked + recheckDelay
+	for i := range l.probes {
+		if p := &l.probes[i]; p.due != 0 {
+			at(p.due)
+		}
+	}
+	if l.held != 0 && l.held+lateMargin > l.checked { // its probe begins with the next check
+		at(l.held + lateMargin)
+	}
+	if l.recheckAt != 0 {
+		at(l.recheckAt)
 	}
 	return due
 }

@@ -114,7 +114,9 @@ func TestCandidate_NeedsWhatMoves(t *testing.T) {
 	const later = 10 // by then the mirror may be a candidate
 	b.follower(2).later = later
 	send(0)
-	b.publish(2)
+	b.publish(1)
+	b.AwaitPublished(1, nil) // the mirror answers this in time
+	b.publish(1)
 	send(later)
 	if b.candidate != 2 {
 		t.Fatalf("the candidate is %d", b.candidate)
@@ -156,10 +158,10 @@ func TestMirrorHasTimeToComeBack(t *testing.T) {
 	b.Placed(began, &b.at, &b.fx)
 	away("behind a change of the leader", began)
 
-	b.at.Version++ // the controller has refused the proposal
-	b.Placed(began, &b.at, &b.fx)
 	b.follow(t, 1)
 	answer(b.Leader, began, 1, &b.fx)
+	b.at.Version++ // the controller has refused the proposal
+	b.Placed(began, &b.at, &b.fx)
 	b.Apply(began, &b.done)
 	b.fx.Reset()
 	b.Leave(began+hour, 2, &b.fx)

@@ -46,6 +46,12 @@ type Leader struct {
 
 	checked int64 // when consider was last called
 
+	// The speed of the replicas; see slow.go.
+	shared    *Speeds
+	probes    []probe
+	active    int64 // when the latest wait began
+	recheckAt int64 // when a probation ends or the disk becomes late; 0 if neither is pending
+
 	manual bool // the policy sends new mirrors only new entries
 	batch  int  // maximum entries sent at a time to a mirror that is catching up; 0 for no limit
 
@@ -87,8 +93,8 @@ type notice struct {
 }
 
 const (
-	// mirrorTimeout is how long a waiter may wait for a mirror before the leader proposes removing it
-	// from the in-sync set. It also limits how long a candidate may take to catch up.
+	// mirrorTimeout is how long the leader waits for a mirror that it cannot compare with another one. It
+	// also limits how long a candidate may take to catch up.
 	mirrorTimeout = 1500
 	// proposalRetry is the interval at which a proposal to the controller is repeated.
 	proposalRetry = 2000
@@ -113,7 +119,7 @@ func Lead(core *queue.Queue, self uint8, p *meta.Placement, took uint64) *Leader
 
 // begin starts an epoch.
 func (l *Leader) begin(p *meta.Placement) {
-	l.placement, l.changes, l.followers = *p, 1, nil
+	l.placement, l.changes, l.followers, l.probes = *p, 1, nil, nil
 	l.proposed, l.moving, l.candidate, l.held = 0, 0, 0, 0
 	for i := range l.changed { // every mirror that joins from now on learns of these with change 1
 		l.changed[i].need = 1
@@ -154,11 +160,7 @@ func (l *Leader) awaited() meta.NodeSet {
 func (l *Leader) floor() Place {
 	floor := maxPlace
 	for node := range l.awaited().All() {
-		has := Place{}
-		if f := l.follower(node); f != nil {
-			has = f.has
-		}
-		floor = floor.min(has)
+		floor = floor.min(l.has(node))
 	}
 	return floor
 }
@@ -179,6 +181,7 @@ func (l *Leader) Join(now int64, node uint8, process uint64, w *Want, fx *Effect
 		return false
 	}
 	l.unfollow(node)
+	l.speeds().joined(node, process)
 	f := follower{node: node, process: process, join: w.Join, held: w.Has, end: w.End}
 	for word, set := range l.core.Live(0) {
 		if f.rebuilding || word<<wordBits >= w.End {
@@ -328,6 +331,8 @@ func (l *Leader) Synced(now int64, node uint8, join uint32, at Place, fx *Effect
 // update completes the waiters whose data is now replicated, and checks whether the in-sync set should
 // change.
 func (l *Leader) update(now int64, fx *Effects) {
+	l.updateHeld(now)
+	l.checkProbes(now)
 	l.endCandidacy(now)
 	if l.enoughInSync() {
 		floor := l.floor()

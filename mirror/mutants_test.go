@@ -75,15 +75,15 @@ func (m *mutant) without(t *testing.T, dir string) (overlay string) {
 }
 
 // TestMutants runs the simulator without each rule in turn. That takes ten minutes of CPU time, so by
-// default it only checks that the edits still match the source.
+// default it only checks that the edits still match the source. MUTANT selects rules by name, with commas.
 func TestMutants(t *testing.T) {
 	long := os.Getenv("AMQPD_LONG") != ""
 	for _, m := range mutants(t) {
 		overlay := m.without(t, t.TempDir())
-		if !long || os.Getenv("MUTANT") != "" && os.Getenv("MUTANT") != m.name {
+		if !long || os.Getenv("MUTANT") != "" && !slices.Contains(strings.Split(os.Getenv("MUTANT"), ","), m.name) {
 			continue
 		}
-		out, err := exec.Command("go", "test", "-overlay", overlay, "-timeout", "4h", "-run", "Simulation", "-sim.seeds=100000", ".").CombinedOutput()
+		out, err := exec.Command("go", "test", "-overlay", overlay, "-timeout", "4h", "-failfast", "-run", "Simulation", "-sim.seeds=100000", ".").CombinedOutput()
 		at := strings.Index(string(out), "seed ")
 		if err == nil || at < 0 {
 			t.Errorf("the simulator did not detect mutant %s: %v\n%s", m.name, err, out)

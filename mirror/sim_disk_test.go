@@ -188,6 +188,8 @@ func (d *simDisk) WriteDefinitions(cs []store.Change) store.LSN {
 
 func (d *simDisk) End() store.LSN { return d.end }
 
+func (d *simDisk) Durable() store.LSN { return d.synced }
+
 // number returns the number of a queue's replica in this state, or 0 if there is none.
 func (s *simState) number(queue uint64) uint64 {
 	if len(s.definitions) == 0 {

@@ -31,6 +31,7 @@ type simNode struct {
 	queues  map[uint64]*replica
 	in      Copies
 	numbers uint64
+	speeds  *Speeds
 	waiting map[uint64]map[uint8]*simWant // Wants for epochs that this node does not know yet
 }
 
@@ -85,6 +86,7 @@ func (n *simNode) boot() {
 	n.up, n.gate, n.lease, n.leased = true, false, true, true
 	n.refused = false
 	n.process++
+	n.speeds = new(Speeds)
 	n.queues = map[uint64]*replica{}
 	n.waiting = map[uint64]map[uint8]*simWant{}
 	n.disk.appends, n.disk.moved = n.logged, func() { n.s.moved = true }
@@ -230,6 +232,7 @@ func (n *simNode) placed(p *meta.Placement) {
 		r.copy.Lead(&n.in)
 		r.core, r.number = r.copy.Core, r.copy.Number
 		r.leader = Lead(r.core, n.number, p, r.copy.Horizon)
+		r.leader.SetSpeeds(n.speeds)
 		r.copy = nil
 		r.core.Configure(n.s.now, n.s.settings(p.Queue), &r.fx)
 	case !toldToDrop && r.copy != nil && !(p.InSync | p.Target).Has(n.number):
@@ -282,6 +285,9 @@ func (n *simNode) wanted(c *simConn, w *Want) {
 func (r *replica) react(fx *Effects) {
 	if r.leader.stalled {
 		r.n.s.seen["loose"]++
+	}
+	if slices.ContainsFunc(r.leader.probes, func(p probe) bool { return p.slow }) {
+		r.n.s.seen["slow"]++
 	}
 	for {
 		r.leader.Apply(r.n.s.now, &r.fx)
@@ -450,6 +456,7 @@ func (p *Part) String() string {
 // the disk.
 func (n *simNode) synced() {
 	n.disk.sync()
+	n.speeds.Disk(n.s.now, n.disk)
 	for _, c := range n.s.conns {
 		if c.mirror == n && !c.cut {
 			n.answer(c)
@@ -499,6 +506,7 @@ func (n *simNode) ended(c *simConn) {
 func (n *simNode) each(id uint64, f func(*Leader, *Effects)) {
 	if r := n.queues[id]; r != nil && r.leader != nil {
 		var fx Effects
+		n.speeds.Disk(n.s.now, n.disk)
 		f(r.leader, &fx)
 		r.react(&fx)
 	}

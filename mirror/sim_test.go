@@ -815,7 +815,7 @@ func TestSimulation(t *testing.T) {
 			seen[what] += n
 		}
 	}
-	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences refusals proposals anew moves loose got gaps unreadable") {
+	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences refusals proposals anew moves loose got gaps unreadable slow") {
 		if seen[what] == 0 {
 			t.Errorf("no run had a %q event", what)
 		}

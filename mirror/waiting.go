@@ -13,6 +13,7 @@ type waiting struct {
 // already do, it returns false instead.
 func (l *Leader) AwaitPublished(now int64, w Waiter) bool {
 	need := l.core.NextSeq()
+	l.startProbes(now, Place{Next: need})
 	if l.enoughInSync() && len(l.published) == 0 && l.floor().Next >= need {
 		return false
 	}
@@ -26,6 +27,7 @@ func (l *Leader) AwaitChanges(now int64, w Waiter) bool {
 	if l.enoughInSync() && len(l.changed) == 0 && l.floor().Changes >= l.changes {
 		return false
 	}
+	l.startProbes(now, Place{Changes: l.changes})
 	l.changed = append(l.changed, waiting{l.changes, now, w})
 	return true
 }
