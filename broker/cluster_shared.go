@@ -18,6 +18,9 @@ const sharedPrefix = "shared/"
 // sharedKey identifies a shared connection.
 type sharedKey struct{ node, service string }
 
+// sharedStream is a stream of a shared connection. Like a socket, it can be written without blocking.
+type sharedStream interface{ WriteNow(p []byte) int }
+
 // handleShared offers a service in both forms.
 func (b *Broker) handleShared(service string, serve func(cluster.Peer, net.Conn)) {
 	b.cluster.Handle(service, serve)

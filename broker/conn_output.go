@@ -111,7 +111,7 @@ func (o *output) flush() {
 	}
 	o.writing = true
 	o.mu.Unlock()
-	if o.raw == nil {
+	if _, shared := o.conn.(sharedStream); o.raw == nil && !shared {
 		go o.drain(nil, 0)
 		return
 	}
@@ -183,7 +183,7 @@ const (
 func (o *output) writeSlowly(b []byte) (written int, err error) {
 	for written < len(b) {
 		piece := b[written:]
-		if o.raw == nil {
+		if _, shared := o.conn.(sharedStream); o.raw == nil && !shared {
 			piece = piece[:min(len(piece), tlsRecordSize)]
 		}
 		if o.writeTimeout > 0 {
@@ -203,26 +203,8 @@ func (o *output) writeSlowly(b []byte) (written int, err error) {
 // chunks and the number of bytes written of the first, also after an error.
 func (o *output) writeNow(chunks [][]byte) (rest [][]byte, sent int, err error) {
 	for i, c := range chunks {
-		sent = 0
-		werr := o.raw.Write(func(fd uintptr) bool {
-			for sent < len(c) {
-				n, e := syscall.Write(int(fd), c[sent:])
-				if e == syscall.EINTR {
-					continue
-				}
-				if e == syscall.EAGAIN {
-					return true
-				}
-				if e != nil {
-					err = e
-					return true
-				}
-				sent += n
-			}
-			return true
-		})
-		if werr != nil || err != nil {
-			return chunks[i:], sent, cmp.Or(err, werr)
+		if sent, err = o.tryWrite(c); err != nil {
+			return chunks[i:], sent, err
 		}
 		if sent < len(c) {
 			if sent > 0 {
@@ -234,6 +216,32 @@ func (o *output) writeNow(chunks [][]byte) (rest [][]byte, sent int, err error) 
 		buffers.Put(c)
 	}
 	return nil, 0, nil
+}
+
+// tryWrite writes as much of c as the socket or stream takes without blocking.
+func (o *output) tryWrite(c []byte) (int, error) {
+	if stream, shared := o.conn.(sharedStream); shared {
+		return stream.WriteNow(c), nil
+	}
+	var sent int
+	var err error
+	werr := o.raw.Write(func(fd uintptr) bool {
+		for sent < len(c) {
+			n, e := syscall.Write(int(fd), c[sent:])
+			if e == syscall.EINTR {
+				continue
+			}
+			if e != nil {
+				if e != syscall.EAGAIN {
+					err = e
+				}
+				break
+			}
+			sent += n
+		}
+		return true
+	})
+	return sent, cmp.Or(err, werr)
 }
 
 // progress accounts for n written bytes, and wakes consumers and waiters once the backlog is low.

@@ -94,6 +94,22 @@ func (st *stream) Write(p []byte) (int, error) {
 	return n, nil
 }
 
+// WriteNow writes as much of p as the stream takes without waiting, and returns that number of bytes.
+// It leaves errors to the next Write.
+func (st *stream) WriteNow(p []byte) int {
+	st.s.mu.Lock()
+	defer st.s.mu.Unlock()
+	if st.writing || st.writeError() != nil {
+		return 0
+	}
+	st.sending = p
+	st.s.turns.push(st)
+	st.s.fill()
+	n := len(p) - len(st.sending)
+	st.sending = nil
+	return n
+}
+
 // writeError returns the reason why nothing can be written, or nil. REQUIRES mu.
 func (st *stream) writeError() error {
 	switch {
