@@ -180,6 +180,12 @@ SPAN ?= 600
 cluster-faults:
 	FAULTS_SECONDS=$(SPAN) go test -count=1 -timeout 4h -v -run Faults ./test/cluster
 
+# NODES nodes that start at the same moment must form one cluster.
+NODES ?= 25
+cluster-at-once:
+	FORM_NODES=$(NODES) go test -count=1 -v -run Forming_AtOnce ./test/cluster
+.PHONY: cluster-at-once
+
 # Makes the leaders of replicated queues fail FAULTS times under load. Needs root.
 FAULTS ?= 200
 mirror-faults:

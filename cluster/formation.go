@@ -25,6 +25,10 @@ import (
 // has yielded neither bootstraps nor yields to another node, and a bootstrapping node never yields.
 // Two nodes that can reach each other therefore never both bootstrap: the one that started listening
 // later has queried the other, and found it waiting, yielding, bootstrapping or done.
+//
+// Every question costs a TLS handshake, and their number grows with the square of the nodes. So among
+// many nodes, one that has found a better candidate asks mostly that one (follow). It still queries
+// every node before it bootstraps.
 
 // serviceMeet answers a single question from a node that may not be a member yet.
 const serviceMeet = "meet"
@@ -46,10 +50,12 @@ const (
 
 // question is a request to the meet service.
 type question struct {
-	Ask    string // who, yield, join or remove
+	Ask    string // who, yield, withdraw, join or remove
 	Name   string
 	Empty  bool   `json:",omitempty"` // the joining node has no Raft log
 	Target string `json:",omitempty"` // ID of the member to remove
+	// Attempt numbers the attempts of a process to bootstrap, for yield and withdraw.
+	Attempt uint64 `json:",omitempty"`
 }
 
 // reply is the answer to a question.
@@ -99,9 +105,16 @@ type formation struct {
 
 	expected atomic.Int64 // latest result of expect
 
+	// candidate is the node that this one expects to bootstrap, and the only one that it queries until
+	// surveyAt. Only run uses them.
+	candidate *reply
+	surveyAt  time.Time
+	attempts  uint64 // number of this process's attempts to bootstrap
+
 	mu            sync.Mutex
 	bootstrapping bool
 	yieldedTo     string
+	yieldedFor    attempt   // the latest attempt of that node
 	until         time.Time // when the yield expires
 
 	last string               // latest message passed to logWaiting; guarded by mu
@@ -114,8 +127,11 @@ var (
 	errAgain = errors.New("not yet")
 )
 
+// attempt identifies one of a node's attempts to bootstrap.
+type attempt struct{ process, number uint64 }
+
 // yield answers a node that wants to bootstrap a cluster.
-func (f *formation) yield(to string) (refused string) {
+func (f *formation) yield(to string, a attempt) (refused string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -124,15 +140,29 @@ func (f *formation) yield(to string) (refused string) {
 	case f.yieldedTo != "" && f.yieldedTo != to && time.Now().Before(f.until):
 		return "has yielded to another node"
 	}
+	if f.yieldedTo != to || cmp.Or(cmp.Compare(a.process, f.yieldedFor.process), cmp.Compare(a.number, f.yieldedFor.number)) > 0 {
+		f.yieldedFor = a
+	}
 	f.yieldedTo, f.until = to, time.Now().Add(yieldTime)
 	return ""
 }
 
-// busy reports whether this node is bootstrapping or has yielded to another.
-func (f *formation) busy() bool {
+// withdraw ends the yield for an attempt that has failed. Otherwise two nodes that try at once would
+// each keep some yields until these expire. A late request must not end the yield for a later attempt.
+func (f *formation) withdraw(from string, a attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.bootstrapping || f.yieldedTo != "" && time.Now().Before(f.until)
+	if f.yieldedTo == from && f.yieldedFor == a {
+		f.until = time.Time{}
+	}
+}
+
+// busy reports whether this node is bootstrapping or has yielded to a node other than asker. A node
+// whose attempt failed must not wait for the yields that it got itself.
+func (f *formation) busy(asker string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.bootstrapping || f.yieldedTo != "" && f.yieldedTo != asker && time.Now().Before(f.until)
 }
 
 // begin reports whether this node may try to bootstrap. If so, the node stops yielding to others.
@@ -166,26 +196,36 @@ func (f *formation) run(ctx context.Context) (cluster string, err error) {
 	}
 }
 
-// round queries every node once, and then joins, bootstraps or returns errAgain.
+// round queries the other nodes once, and then joins, bootstraps or returns errAgain.
 func (f *formation) round(ctx context.Context, waited time.Duration) (cluster string, err error) {
+	switch r := f.askCandidate(ctx); {
+	case r == nil:
+	case r.Leader == "":
+		return "", errAgain
+	default:
+		f.candidate = nil // if joining fails, the leader may have a better address
+		return f.enter(ctx, r)
+	}
+	began := time.Now()
 	unanswered := f.silent(ctx) // read first: addresses resolved later are not queried in this round
-	others, missing, answered := f.survey(ctx)
+	others, missing, answered := f.survey(ctx, func(r *reply) bool { return r.Leader != "" })
 	for _, other := range others {
-		if other.Cluster == "" {
-			continue
+		if other.Cluster != "" {
+			if other.Leader == "" {
+				f.follow(other, len(missing)+len(answered), time.Since(began))
+			}
+			return f.enter(ctx, other)
 		}
-		if f.hasUserData {
-			return "", fmt.Errorf("%w (%s is in a cluster)", ErrGrown, other.Name)
-		}
-		if err := f.join(ctx, other, true); err != nil {
-			f.logWaiting("waits to be admitted to the cluster", "by", other.Name, "because", err)
-			return "", errAgain
-		}
-		return other.Cluster, nil
 	}
 	self := &reply{id: f.id, Grown: f.hasUserData}
 	expected := f.expect(ctx, answered)
 	f.expected.Store(int64(expected))
+	better := slices.DeleteFunc(slices.Clone(others), func(o *reply) bool {
+		return bootstrapOrder(self, o) < 0 || !o.outranks(self, max(expected, len(others)+1))
+	})
+	if len(better) > 0 {
+		f.follow(slices.MinFunc(better, bootstrapOrder), len(missing)+len(answered), time.Since(began))
+	}
 	switch {
 	case f.joinOnly:
 		f.logWaiting("waits for a member of its cluster, because its Raft log was damaged; if no other member is left, run 'rabbitmqctl force_boot' and restart this node to continue with the readable part of the log")
@@ -210,38 +250,77 @@ func (f *formation) round(ctx context.Context, waited time.Duration) (cluster st
 	return "", errAgain
 }
 
+// enter joins the cluster of member, and returns its ID.
+func (f *formation) enter(ctx context.Context, member *reply) (cluster string, err error) {
+	if f.hasUserData {
+		return "", fmt.Errorf("%w (%s is in a cluster)", ErrGrown, member.Name)
+	}
+	if err := f.join(ctx, member, true); err != nil {
+		f.logWaiting("waits to be admitted to the cluster", "by", member.Name, "because", err)
+		return "", errAgain
+	}
+	return member.Cluster, nil
+}
+
+// follow makes the next rounds query only candidate, if the last survey had many addresses. The longer
+// that survey took, the busier the machines are, and the later the next one comes.
+func (f *formation) follow(candidate *reply, addresses int, took time.Duration) {
+	if addresses > pacedWidth {
+		f.candidate, f.surveyAt = candidate, time.Now().Add(time.Duration(addresses)*discoveryPause+2*took)
+	}
+}
+
+// askCandidate returns the candidate's reply, or nil if it is time for a survey.
+func (f *formation) askCandidate(ctx context.Context) *reply {
+	if f.candidate != nil && time.Now().Before(f.surveyAt) {
+		if r, err := f.askOne(ctx, f.candidate.address, question{Ask: "who"}); err == nil && r.id == f.candidate.id {
+			return r
+		}
+	}
+	f.candidate = nil
+	return nil
+}
+
+// findLeader is like discover, but stops at a member of cluster that knows its leader.
+func (f *formation) findLeader(ctx context.Context, cluster string) []*reply {
+	others, _, _ := f.survey(ctx, func(r *reply) bool { return r.Cluster == cluster && r.Leader != "" })
+	return others
+}
+
 // discover queries all candidate addresses. missing holds the error for each address that did not
 // answer.
 func (f *formation) discover(ctx context.Context) (others []*reply, missing map[string]error) {
-	others, missing, _ = f.survey(ctx)
+	others, missing, _ = f.survey(ctx, func(*reply) bool { return false })
 	return others, missing
 }
 
 // survey is like discover, and also returns the ID that answered at each address, including this
 // node's own. The leader comes first in others, because the address at which it answered is more
-// reliable than the one that others report.
-func (f *formation) survey(ctx context.Context) (others []*reply, missing map[string]error, answered map[string]string) {
+// reliable than the one that others report. No further address is queried after a reply that is enough.
+func (f *formation) survey(ctx context.Context, enough func(*reply) bool) (others []*reply, missing map[string]error, answered map[string]string) {
 	missing, answered = map[string]error{}, map[string]string{}
 	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for _, address := range f.addresses(ctx) {
-		asking.Go(func() {
-			r, err := f.askOne(ctx, address, question{Ask: "who"})
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				missing[address] = err
-				return
-			}
-			answered[address] = r.id
-			if r.id != f.id && !slices.ContainsFunc(others, func(o *reply) bool { return o.id == r.id }) {
-				others = append(others, r)
-			}
-		})
-	}
-	asking.Wait()
+	var done atomic.Bool
+	addresses := f.addresses(ctx)
+	paced(addresses, func(address string) {
+		if done.Load() && len(addresses) > pacedWidth {
+			return
+		}
+		r, err := f.askOne(ctx, address, question{Ask: "who"})
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			missing[address] = err
+			return
+		}
+		answered[address] = r.id
+		if r.id != f.id && !slices.ContainsFunc(others, func(o *reply) bool { return o.id == r.id }) {
+			others = append(others, r)
+			done.CompareAndSwap(false, enough(r))
+		}
+	})
 	slices.SortFunc(others, func(a, b *reply) int {
-		return cmp.Or(-compareBool(a.Leader == a.address, b.Leader == b.address), cmp.Compare(a.id, b.id))
+		return cmp.Or(-compareBool(a.Leader == a.address, b.Leader == b.address), -compareBool(a.Leader != "", b.Leader != ""), cmp.Compare(a.id, b.id))
 	})
 	return others, missing, answered
 }
@@ -297,16 +376,38 @@ func (f *formation) try(ctx context.Context, others []*reply) error {
 		return err
 	}
 	began := f.clock.now()
-	for _, other := range others {
-		r, err := f.askOne(ctx, other.address, question{Ask: "yield"})
-		if err != nil || r.Refused != "" || r.Cluster != "" {
-			return errAgain
-		}
+	if !f.allYield(ctx, others) {
+		return errAgain
 	}
 	if f.clock.now()-began > yieldTime/2 { // this process was paused, and the yields may have expired
 		return errAgain
 	}
 	return f.bootstrap()
+}
+
+// allYield asks others to yield. At the first that does not, it stops and withdraws its requests.
+func (f *formation) allYield(ctx context.Context, others []*reply) bool {
+	f.attempts++
+	var mu sync.Mutex
+	var yielded []*reply
+	var refused atomic.Bool
+	paced(others, func(other *reply) {
+		if refused.Load() {
+			return
+		}
+		r, err := f.askOne(ctx, other.address, question{Ask: "yield", Attempt: f.attempts})
+		if err != nil || r.Refused != "" || r.Cluster != "" {
+			refused.Store(true)
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		yielded = append(yielded, other)
+	})
+	if refused.Load() {
+		paced(yielded, func(other *reply) { f.askOne(ctx, other.address, question{Ask: "withdraw", Attempt: f.attempts}) })
+	}
+	return !refused.Load()
 }
 
 // logRepeatInterval is the minimum time between identical messages from logWaiting.

@@ -9,8 +9,10 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -120,7 +122,7 @@ func TestFormation_NodeWithUserData(t *testing.T) {
 func TestFormation_FounderDies(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {
 		b, c := w.start("b", expect(2)), w.start("c", func(c *Config) { c.Expect = 5 })
-		if refused := b.formation.yield("id-a") + c.formation.yield("id-a"); refused != "" {
+		if refused := b.formation.yield("id-a", attempt{}) + c.formation.yield("id-a", attempt{}); refused != "" {
 			t.Fatal(refused)
 		}
 		began := time.Now()
@@ -215,4 +217,78 @@ func TestFormation_FirstOfASet(t *testing.T) {
 		w.ready(again)
 		w.same(a, b, again)
 	})
+}
+
+// countingNetwork counts its dials.
+type countingNetwork struct {
+	Network
+	dials *atomic.Int64
+}
+
+func (c countingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	c.dials.Add(1)
+	return c.Network.Dial(ctx, address)
+}
+
+// Nodes that wait for the last of many do not all keep asking each other, which would starve a busy
+// machine.
+func TestFormation_ManyNodesAskLittle(t *testing.T) {
+	const count, waits = 10, 2 * time.Second
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		var dials atomic.Int64
+		var nodes []*testNode
+		for i := range count {
+			if i == count-1 {
+				pass(waits)
+				if n, all := dials.Load(), int64(count*count*(waits/discoveryPause)); n > all/2 {
+					t.Errorf("%d dials; every node asking every other in each round takes %d", n, all)
+				}
+			}
+			nodes = append(nodes, w.start(string(rune('a'+i)), func(c *Config) {
+				c.Expect, c.Network, c.Join = count, countingNetwork{c.Network, &dials}, nil
+				for k := range count {
+					c.Join = append(c.Join, hostOf(string(rune('a'+k)))+":7946")
+				}
+			}))
+		}
+		w.ready(nodes...)
+		w.same(nodes...)
+	})
+}
+
+// A node whose attempt to bootstrap failed halfway tries again without waiting for the yields to expire.
+func TestFormation_OwnYieldsDoNotHoldBack(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		b := w.start("b", expect(2))
+		b.formation.yield("id-a", attempt{})
+		began := time.Now()
+		w.ready(w.start("a", expect(2)), b)
+		if took := time.Since(began); took > yieldTime/2 {
+			t.Errorf("it took %s", took)
+		}
+	})
+}
+
+// A failed attempt frees the nodes that yielded to it, but not from a later attempt.
+func TestFormation_Withdraw(t *testing.T) {
+	free, taken := &formation{}, &formation{bootstrapping: true}
+	f := &formation{ask: func(_ context.Context, address string, q question) (*reply, error) {
+		to, a := map[string]*formation{"free": free, "taken": taken}[address], attempt{1, q.Attempt}
+		if q.Ask == "withdraw" {
+			to.withdraw("a", a)
+			return &reply{}, nil
+		}
+		for to == taken && !free.busy("b") { // the refusal comes last
+			runtime.Gosched()
+		}
+		return &reply{Refused: to.yield("a", a)}, nil
+	}}
+	if f.allYield(t.Context(), []*reply{{address: "free"}, {address: "taken"}}) || free.busy("b") {
+		t.Error("a yield outlasts its attempt")
+	}
+	free.yield("a", attempt{1, 2})
+	free.yield("a", attempt{1, 1})
+	if free.withdraw("a", attempt{1, 1}); !free.busy("b") {
+		t.Error("late requests of the first attempt ended the yield for the second")
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -153,16 +154,21 @@ func (g *gossip) run(rekeyed <-chan struct{}) {
 }
 
 // join exchanges state over TCP with the nodes at addresses, given as IP:port. It skips nodes that
-// answer UDP probes. Metadata therefore spreads, more slowly, even if only the TCP port is open.
+// answer UDP probes. Metadata therefore spreads, more slowly, even if only the TCP port is open. One
+// exchange tells of all nodes that the peer knows, so only a few of the known nodes are contacted.
 func (g *gossip) join(addresses []string) {
 	var joining sync.WaitGroup
 	for _, p := range g.poolsNow() {
-		heard := g.peersIn(p)
-		for _, address := range addresses {
-			if !slices.ContainsFunc(heard, func(h gossipPeer) bool { return h.address == address && h.trip > 0 }) {
-				joining.Go(func() { p.list.Join([]string{address}) })
-			}
-		}
+		joining.Go(func() {
+			var known atomic.Int32
+			paced(addresses, func(address string) {
+				heard := g.peersIn(p)
+				i := slices.IndexFunc(heard, func(h gossipPeer) bool { return h.address == address })
+				if i < 0 || heard[i].trip == 0 && known.Add(1) <= pacedWidth {
+					p.list.Join([]string{address})
+				}
+			})
+		})
 	}
 	joining.Wait()
 }

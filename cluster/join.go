@@ -185,9 +185,12 @@ func (n *Node) serveMeet(peer Peer, conn net.Conn) {
 	}
 	r := &reply{Name: n.config.Name, Cluster: n.clusterID(), Grown: n.formation.hasUserData}
 	if r.Cluster == "" {
-		r.Founding, r.Expected = n.formation.busy(), int(n.formation.expected.Load())
-		if q.Ask == "yield" {
-			r.Refused = n.formation.yield(peer.ID)
+		r.Founding, r.Expected = n.formation.busy(peer.ID), int(n.formation.expected.Load())
+		switch a := (attempt{peer.Process, q.Attempt}); q.Ask {
+		case "yield":
+			r.Refused = n.formation.yield(peer.ID, a)
+		case "withdraw":
+			n.formation.withdraw(peer.ID, a)
 		}
 	} else {
 		n.mu.Lock()

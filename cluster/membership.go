@@ -93,8 +93,7 @@ func (n *Node) keepMembership() {
 		if time.Since(n.LeaseUntil()) < silenceLimit {
 			continue
 		}
-		others, _ := n.formation.discover(n.ctx)
-		for _, other := range others {
+		for _, other := range n.formation.findLeader(n.ctx, n.clusterID()) {
 			if other.Cluster != n.clusterID() || other.Leader == "" {
 				continue
 			}

@@ -13,7 +13,8 @@ func TestStreams_BurstOfDials(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b, _ := w.three()
 		var most atomic.Int32
-		b.Handle("s", func(Peer, net.Conn) {
+		b.Handle("s", func(_ Peer, conn net.Conn) {
+			defer conn.Read(make([]byte, 1))
 			if len(b.streams.waiting) > maxHandshakes/2 {
 				most.Store(int32(len(b.streams.waiting)))
 			}
@@ -40,7 +41,7 @@ func TestStreams_BurstOfDials(t *testing.T) {
 func TestStreams_HandshakeWaitsForAPlace(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {
 		a, b, _ := w.three()
-		b.Handle("s", func(Peer, net.Conn) {})
+		b.Handle("s", func(_ Peer, conn net.Conn) { conn.Read(make([]byte, 1)) })
 		for range maxHandshakes {
 			b.streams.waiting <- struct{}{}
 		}

@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"amqpd/test/node"
+)
+
+// Nodes that all start at the same moment form one cluster. FORM_NODES sets their number, and
+// FORM_EXPECT their cluster-expect.
+func TestForming_AtOnce(t *testing.T) {
+	count := int(node.Setting(t, "FORM_NODES", 7))
+	c := amqpd.NewCluster(t, node.Loopback(count))
+	began := time.Now()
+	for range count {
+		c.Add(t.TempDir(), "--cluster-expect", strconv.Itoa(int(node.Setting(t, "FORM_EXPECT", uint64(count))))).Launch()
+	}
+	for _, n := range c.Nodes {
+		n.AwaitReady()
+	}
+	var used time.Duration
+	for _, n := range c.Nodes {
+		used += n.CPU()
+	}
+	t.Logf("%d nodes were ready after %v and %v of CPU time", count, time.Since(began).Round(time.Millisecond), used)
+	for _, n := range c.Nodes {
+		eventually(t, func() string {
+			if members := len(statusOf(t, n).Nodes); members != count {
+				return fmt.Sprintf("%s knows %d members", n.Addr, members)
+			}
+			return ""
+		})
+	}
+}
