@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"slices"
 
 	"amqpd/exchange"
@@ -17,7 +18,10 @@ type queueChain struct {
 }
 
 // chainLink is one message in a queueChain. next is -1 at the end.
-type chainLink struct{ msg, next int32 }
+type chainLink struct {
+	msg, next int32
+	stamp     uint64 // see forward_stamp.go; 0 if it has none
+}
 
 // batch is the working memory of a goroutine that operates on queues. It collects publishes, carries
 // out the queues' effects and remembers which outputs to flush. Each connection has one, and other
@@ -46,6 +50,7 @@ type batch struct {
 	congested   <-chan struct{} // closed when a forwarder that was full has room again, or nil
 	bypassHolds bool            // send to the current leader even if a forwarder holds the queue
 	receiver    *receiver       // set for forwarded messages, which are never forwarded again
+	origin      uint64          // the process that stamped the messages
 	misrouted   bool            // a forwarded message found that its queue has moved
 
 	// Effects of the locked queue and of its replication leader.
@@ -89,7 +94,10 @@ func newBatch(b *Broker) *batch {
 
 // add copies a message into the batch for the given queues. The caller flushes the batch when it is
 // full.
-func (t *batch) add(original *batchMessage, queues []*queueRef) {
+func (t *batch) add(original *batchMessage, queues []*queueRef) { t.addStamped(original, queues, nil) }
+
+// addStamped is add for a message that was forwarded. stamps is empty or has a stamp for each queue.
+func (t *batch) addStamped(original *batchMessage, queues []*queueRef, stamps []uint64) {
 	i := int32(len(t.msgs))
 	t.msgs = append(t.msgs, *original)
 	m := &t.msgs[i]
@@ -102,11 +110,15 @@ func (t *batch) add(original *batchMessage, queues []*queueRef) {
 	for k := len(t.held) - int(m.holds); k < len(t.held); k++ {
 		t.held[k].msg = i
 	}
-	for _, q := range queues {
+	for k, q := range queues {
+		stamp := uint64(0)
+		if len(stamps) > 0 {
+			stamp = stamps[k]
+		}
 		if here := q.here(); here != nil {
-			t.link(here, i)
+			t.link(here, i, stamp)
 		} else {
-			t.remote = append(t.remote, remoteLink{msg: i, q: q})
+			t.remote = append(t.remote, remoteLink{msg: i, q: q, stamp: stamp})
 		}
 	}
 }
@@ -139,9 +151,9 @@ func (t *batch) queueOf(msg int32) *queueRef {
 }
 
 // link appends message i to q's chain.
-func (t *batch) link(q *localQueue, i int32) {
+func (t *batch) link(q *localQueue, i int32, stamp uint64) {
 	n := int32(len(t.links))
-	t.links = append(t.links, chainLink{msg: i, next: -1})
+	t.links = append(t.links, chainLink{msg: i, next: -1, stamp: stamp})
 	if k := t.find(q); k >= 0 {
 		t.links[t.touched[k].last].next = n
 		t.touched[k].last = n
@@ -162,7 +174,7 @@ func (t *batch) relinkLocal() {
 	left := slices.DeleteFunc(t.remote[t.forwarded:], func(l remoteLink) bool {
 		here := l.q.here()
 		if here != nil {
-			t.link(here, l.msg)
+			t.link(here, l.msg, l.stamp)
 		}
 		return here != nil
 	})
@@ -176,13 +188,13 @@ func (t *batch) relinkLocal() {
 
 // sortChain sorts the chain that starts at link first into publish order.
 func (t *batch) sortChain(first int32) {
-	var msgs []int32
+	var sorted []chainLink
 	for i := first; i >= 0; i = t.links[i].next {
-		msgs = append(msgs, t.links[i].msg)
+		sorted = append(sorted, t.links[i])
 	}
-	slices.Sort(msgs)
+	slices.SortFunc(sorted, func(a, b chainLink) int { return cmp.Compare(a.msg, b.msg) })
 	for i := first; i >= 0; i = t.links[i].next {
-		t.links[i].msg, msgs = msgs[0], msgs[1:]
+		t.links[i].msg, t.links[i].stamp, sorted = sorted[0].msg, sorted[0].stamp, sorted[1:]
 	}
 }
 

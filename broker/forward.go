@@ -19,14 +19,15 @@ import (
 //	                  └─ kept until acked ◄──┘
 //
 // Messages are numbered and acknowledged in order. If the connection is lost, the unacknowledged ones
-// are resent on the next connection, flagged and ahead of newer ones.
+// are resent on the next connection, flagged and ahead of newer ones. A queue drops those that it already
+// has (forward_stamp.go).
 //
 // A message on the wire is
 //
-//	size u32 of what follows, number u64, flags u8, queue count u16, queue IDs u64,
+//	size u32 of what follows, number u64, flags u8, count u16, queue IDs and stamps u64,
 //	envelope, content header, body
 //
-// The acks are described in forward_receive.go.
+// The acks are described in forward_answer.go.
 
 // serviceForward is the service that forwarders connect to.
 const serviceForward = "forward"
@@ -37,6 +38,7 @@ const (
 	forwardKeptBySender             // the sender keeps it if it is nacked
 	forwardGroup                    // stored atomically with the next message
 	forwardLateAcks                 // the sender understands postponed acks, unlike the first release
+	forwardStamped                  // the queue IDs are followed by a stamp for each
 )
 
 const (
@@ -68,30 +70,31 @@ type forwarder struct {
 	b    *Broker
 	node string // node ID
 
-	mu          sync.Mutex
-	more        sync.Cond             // signalled when there is data to write, or conn or ended changes
-	chunks      []forwardBuffer       // guarded by mu: unacknowledged messages, in order
-	bytes       int                   // guarded by mu: total size of chunks
-	chunk       int                   // guarded by mu: index of the chunk being written
-	offset      int                   // guarded by mu: start of the next write in that chunk
-	last        uint64                // guarded by mu: number of the newest message
-	acked       uint64                // guarded by mu
-	sent        uint64                // guarded by mu: highest number that may have been written
-	waiting     []ackRange            // guarded by mu: waiters for acks, in order
-	postponed   map[uint64][]ackRange // guarded by mu: waiters for postponed acks, by ticket
-	unconfirmed []unconfirmed         // guarded by mu: in order
-	conn        net.Conn              // guarded by mu; nil while disconnected
-	downSince   time.Time             // guarded by mu: zero while connected
-	room        chan struct{}         // guarded by mu: closed when publishers may continue; nil if none waits
-	overflowed  bool                  // guarded by mu: shed has logged a full buffer since the last connection
-	holds       map[*queueRef]uint64  // guarded by mu: moved queues, with the number of their last message here
-	moving      bool                  // guarded by mu: placements are being changed
-	mayReroute  bool                  // guarded by mu: since the last change, reroute may have work to do
-	cancelDial  func()                // guarded by mu: aborts the current dial
-	running     bool                  // guarded by mu: the goroutine run exists
-	ended       bool                  // guarded by mu
-	ids         []uint64              // scratch space for add
-	work        sync.WaitGroup
+	mu             sync.Mutex
+	more           sync.Cond            // signalled when there is data to write, or conn or ended changes
+	chunks         []forwardBuffer      // guarded by mu: unacknowledged messages, in order
+	bytes          int                  // guarded by mu: total size of chunks
+	chunk          int                  // guarded by mu: index of the chunk being written
+	offset         int                  // guarded by mu: start of the next write in that chunk
+	last           uint64               // guarded by mu: number of the newest message
+	acked          uint64               // guarded by mu
+	sent           uint64               // guarded by mu: highest number that may have been written
+	waiting        []ackRange           // guarded by mu: waiters for acks, in order
+	postponed      map[uint64]*ticket   // guarded by mu: postponed acks, by ticket number
+	postponedBytes int                  // guarded by mu: total size of the messages in postponed
+	unconfirmed    []unconfirmed        // guarded by mu: in order
+	conn           net.Conn             // guarded by mu; nil while disconnected
+	downSince      time.Time            // guarded by mu: zero while connected
+	room           chan struct{}        // guarded by mu: closed when publishers may continue; nil if none waits
+	overflowed     bool                 // guarded by mu: shed has logged a full buffer since the last connection
+	holds          map[*queueRef]uint64 // guarded by mu: moved queues, with the number of their last message here
+	moving         bool                 // guarded by mu: placements are being changed
+	mayReroute     bool                 // guarded by mu: since the last change, reroute may have work to do
+	cancelDial     func()               // guarded by mu: aborts the current dial
+	running        bool                 // guarded by mu: the goroutine run exists
+	ended          bool                 // guarded by mu
+	ids            []uint64             // scratch space for add
+	work           sync.WaitGroup
 }
 
 // forwardBuffer holds a sequence of complete messages.
@@ -102,9 +105,10 @@ type forwardBuffer struct {
 
 // remoteLink pairs a message of a batch with a queue on another node.
 type remoteLink struct {
-	msg int32
-	q   *queueRef
-	by  *forwarder // set by forward until that forwarder has taken the message
+	msg   int32
+	q     *queueRef
+	by    *forwarder // set by forward until that forwarder has taken the message
+	stamp uint64     // set if it was forwarded before
 }
 
 // forward hands the batch's remaining messages for remote queues to their forwarders. With grouped,
@@ -186,7 +190,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 			continue
 		}
 		m := &t.msgs[msg]
-		latest = f.add(m, t.remote[first:i], grouped)
+		latest = f.add(t, m, t.remote[first:i], grouped)
 		if m.ch != nil {
 			m.ch.c.noteForwarded(f.node, f.last)
 		}
@@ -258,7 +262,7 @@ func (f *forwarder) fenced() bool { return !isUp(f.b.state.View(), f.node) }
 
 // add buffers m for those links that belong to this forwarder. It returns the offset of the message's
 // flags in the last chunk. REQUIRES mu.
-func (f *forwarder) add(m *batchMessage, links []remoteLink, grouped bool) (flagsAt int) {
+func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped bool) (flagsAt int) {
 	f.last++
 	flags := byte(forwardLateAcks)
 	if m.keptBySender {
@@ -276,6 +280,10 @@ func (f *forwarder) add(m *batchMessage, links []remoteLink, grouped bool) (flag
 			f.ids = append(f.ids, links[i].q.id)
 		}
 	}
+	if f.ids[0] != 0 && f.b.enabled(featureResendOnce) { // 0 stands for a direct reply
+		flags |= forwardStamped
+		f.ids = f.appendStamps(f.ids, t, links)
+	}
 	return f.append(f.last, flags, f.ids, m.env, m.forQueue(), m.body)
 }
 
@@ -286,12 +294,8 @@ func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload .
 	for _, part := range payload {
 		size += len(part)
 	}
-	k := len(f.chunks) - 1
-	if k < 0 || len(f.chunks[k].bytes)+4+size > cap(f.chunks[k].bytes) {
-		f.chunks = append(f.chunks, forwardBuffer{bytes: buffers.Get(max(forwardChunk, 4+size))})
-		k++
-	}
-	b := f.chunks[k].bytes
+	c := f.chunkFor(4 + size)
+	b := c.bytes
 	b = binary.BigEndian.AppendUint32(b, uint32(size))
 	b = binary.BigEndian.AppendUint64(b, number)
 	flagsAt = len(b)
@@ -303,9 +307,17 @@ func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload .
 	for _, part := range payload {
 		b = append(b, part...)
 	}
-	f.chunks[k].bytes, f.chunks[k].upTo = b, number
+	c.bytes, c.upTo = b, number
 	f.bytes += 4 + size
 	return flagsAt
+}
+
+// chunkFor returns the last chunk, after adding one if it has no room for size bytes. REQUIRES mu.
+func (f *forwarder) chunkFor(size int) *forwardBuffer {
+	if k := len(f.chunks) - 1; k < 0 || len(f.chunks[k].bytes)+size > cap(f.chunks[k].bytes) {
+		f.chunks = append(f.chunks, forwardBuffer{bytes: buffers.Get(max(forwardChunk, size))})
+	}
+	return &f.chunks[len(f.chunks)-1]
 }
 
 // await registers the waiter, if any, for the ack of the message added last, which is t.msgs[msg].

@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
-	"sort"
 	"time"
 
 	"amqpd/amqp"
@@ -41,6 +39,7 @@ func (f *forwarder) run() {
 		f.write(conn)
 		_ = conn.Close()
 		err = <-lost
+		f.resendPostponed()
 		f.mu.Lock()
 		f.conn = nil
 		ended := f.ended
@@ -192,7 +191,6 @@ func (f *forwarder) unsent() (pieces net.Buffers) {
 // listen reads acks until the connection fails.
 func (f *forwarder) listen(conn net.Conn) error {
 	err := f.readAcks(conn)
-	f.refusePostponed()
 	f.mu.Lock()
 	if f.conn == conn {
 		f.conn = nil
@@ -313,8 +311,10 @@ func (f *forwarder) refuseAll() {
 	f.mu.Lock()
 	returned := f.returnUnconfirmed()
 	var refused []byte
-	for n := f.acked + 1; n <= f.last; n++ {
-		refused = binary.BigEndian.AppendUint64(refused, n)
+	for _, w := range f.waiting {
+		for n := w.from; n <= w.to; n++ {
+			refused = binary.BigEndian.AppendUint64(refused, n)
+		}
 	}
 	if k := len(f.chunks); k > 0 {
 		f.chunk, f.offset = k-1, len(f.chunks[k-1].bytes)
@@ -346,57 +346,6 @@ func (f *forwarder) disconnect() {
 	}
 	if f.cancelDial != nil {
 		f.cancelDial()
-	}
-}
-
-// A forwarder does not keep messages whose ack was postponed, so that one slow queue cannot use up the
-// buffer for all others. It keeps only their waiters.
-
-// postpone makes the waiters of some messages also wait for a ticket. ranges holds pairs of first and
-// last number.
-func (f *forwarder) postpone(ticket uint64, ranges []byte) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.postponed == nil {
-		f.postponed = map[uint64][]ackRange{}
-	}
-	for ; len(ranges) >= 16; ranges = ranges[16:] {
-		from, to := binary.BigEndian.Uint64(ranges), binary.BigEndian.Uint64(ranges[8:])
-		first := sort.Search(len(f.waiting), func(i int) bool { return f.waiting[i].to >= from })
-		for _, w := range f.waiting[first:] {
-			if w.from > to {
-				break
-			}
-			skipped := max(from, w.from) - w.from
-			w.from, w.to, w.tag = w.from+skipped, min(w.to, to), w.tag+skipped
-			w.acks.left.Add(1)
-			f.postponed[ticket] = append(f.postponed[ticket], w)
-		}
-	}
-}
-
-// lateAck completes a ticket. If taken is false, the outcome of its messages is unknown and they are
-// nacked.
-func (f *forwarder) lateAck(ticket uint64, taken bool) {
-	f.mu.Lock()
-	waiting := f.postponed[ticket]
-	delete(f.postponed, ticket)
-	f.mu.Unlock()
-	for _, w := range waiting {
-		if !taken {
-			w.giveUp()
-		}
-		w.acks.end(1)
-	}
-}
-
-// refusePostponed nacks all open tickets, because a ticket is valid only on its connection.
-func (f *forwarder) refusePostponed() {
-	f.mu.Lock()
-	tickets := slices.Sorted(maps.Keys(f.postponed))
-	f.mu.Unlock()
-	for _, ticket := range tickets {
-		f.lateAck(ticket, false)
 	}
 }
 

@@ -90,7 +90,7 @@ func (f *forwarder) releaseHolds() {
 	for r, upTo := range f.holds {
 		at := r.home()
 		back, deleted := r.here() == nil && at.node == f.node, f.b.queueByID(r.id) == nil
-		if !back && !deleted && (!at.led || upTo > f.acked) {
+		if !back && !deleted && (!at.led || upTo > f.acked || f.mayResendTo(r.id)) {
 			continue
 		}
 		delete(f.holds, r)
@@ -115,6 +115,7 @@ func (f *forwarder) keeps(r *queueRef) bool {
 type rerouted struct {
 	batchMessage
 	queues []*queueRef
+	stamps []uint64 // one for each queue, or none
 	number uint64
 	waiter *ackRange // nil if no one waits for its ack
 }
@@ -176,10 +177,7 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
 			}
 			var who *ackRange
 			if len(waiting) > 0 && waiting[0].from <= number {
-				w := waiting[0]
-				w.tag += number - w.from
-				w.from, w.to = number, number
-				who = &w
+				who = new(waiting[0].only(number))
 			}
 			l, stays := f.split(one, number, who)
 			if len(l.queues) > 0 {
@@ -214,13 +212,14 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 	flags, n := one[8], int(binary.BigEndian.Uint16(one[9:]))
 	payload := one[forwardHead+8*n:]
 	l = rerouted{number: number, waiter: who}
-	var kept []uint64
-	for ids := one[forwardHead : forwardHead+8*n]; len(ids) > 0; ids = ids[8:] {
-		id := binary.BigEndian.Uint64(ids)
+	var kept, keptStamps []uint64
+	ids, stamps := splitStamps(flags, one[forwardHead:forwardHead+8*n])
+	for at := 0; at < len(ids); at += 8 {
+		id := binary.BigEndian.Uint64(ids[at:])
 		if r := f.b.queueByID(id); r != nil && !f.keeps(r) {
-			l.queues = append(l.queues, r)
+			l.queues, l.stamps = append(l.queues, r), appendStamp(l.stamps, stamps, at)
 		} else if _, exists := f.b.state.View().QueueByID(id); exists || id == 0 {
-			kept = append(kept, id)
+			kept, keptStamps = append(kept, id), appendStamp(keptStamps, stamps, at)
 		}
 	}
 	switch {
@@ -235,7 +234,7 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 		flags |= forwardResent
 	}
 	if len(kept) > 0 {
-		at := f.append(number, flags, kept, payload)
+		at := f.append(number, flags, append(kept, keptStamps...), payload)
 		stays = &f.chunks[len(f.chunks)-1].bytes[at]
 		if who != nil {
 			f.waitFor(*who)
@@ -253,9 +252,9 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 // waiters once they are stored there.
 func (f *forwarder) publishAgain(left []rerouted) {
 	t := f.b.acquire()
-	t.use = toForward
+	t.use, t.origin = toForward, f.b.origin()
 	for i := range left {
-		t.add(&left[i].batchMessage, left[i].queues)
+		t.addStamped(&left[i].batchMessage, left[i].queues, left[i].stamps)
 	}
 	t.bypassHolds = true
 	t.publishToQueues()

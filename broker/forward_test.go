@@ -109,15 +109,11 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 				want[amqp.BasicAck](other, 1)
 			}
 			call[amqp.BasicQosOk](waits, 1, &amqp.BasicQos{}) // no confirm precedes the reply
-			if end == "the replica returns" {
-				resume()
-				for want[amqp.BasicAck](waits, 1).DeliveryTag < n {
-				}
-			} else {
+			if end == "the connection is lost" {
 				nodes[0].cluster.(*testNode).cut()
-				for want[amqp.BasicNack](waits, 1).DeliveryTag < n {
-				}
 			}
+			resume()
+			wantAcks(waits, n)
 			waits.bye()
 			other.bye()
 		})

@@ -97,13 +97,15 @@ func (b *Broker) becomeFollower(r *queueRef, p *meta.Placement) {
 func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	var core *queue.Queue
 	var took uint64
+	var receipts *mirror.Receipts
 	if c := b.mirrors.take(r.id); c != nil {
-		core, took = c.Core, c.Horizon
+		core, took, receipts = c.Core, c.Horizon, c.Receipts
 	} else { // the replica was deleted, which means that another node had all messages
 		core = r.newCore(b.mirrors.number(r.id))
 	}
 	f := r.policies.Load()
 	q := newLocalQueue(r, core)
+	q.receipts = receipts
 	q.deliveredBefore, q.inheritedBefore, q.awaitsForwarded = took, core.NextSeq(), r.forwarder.Load() != nil
 	q.mu.Lock()
 	var before QueueCounts // counts from this node's last term as leader
@@ -135,6 +137,10 @@ func (q *localQueue) startLeader(t *batch) {
 	q.leader = mirror.Lead(q.core, self.Number, p, q.deliveredBefore)
 	q.leader.SetSpeeds(&q.b.mirrors.speeds)
 	q.b.mirrors.hasLed.Store(true)
+	if q.receipts == nil {
+		q.receipts = new(mirror.Receipts)
+	}
+	q.leader.SetReceipts(q.receipts)
 	q.setSync(t)
 	q.leader.Placed(t.now, p, &t.leaderFx)
 	t.enactLeader(q)
@@ -193,7 +199,7 @@ func (q *localQueue) depose(t *batch) {
 	q.b.mirrors.timers.cancel(&q.leaderTimer)
 	q.local.Store(nil)
 	q.vhost.epoch.Add(1)
-	q.b.mirrors.add(&mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon})
+	q.b.mirrors.add(&mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon, Receipts: q.receipts})
 }
 
 // deposed reports whether another node has taken over the queue. An operation that found it gone or
@@ -234,7 +240,7 @@ func (t *batch) forwardChain(r *queueRef, first int32) {
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
-		t.remote = append(t.remote, remoteLink{msg: t.links[i].msg, q: r})
+		t.remote = append(t.remote, remoteLink{msg: t.links[i].msg, q: r, stamp: t.links[i].stamp})
 	}
 	slices.SortStableFunc(t.remote[t.forwarded:], func(a, b remoteLink) int { return cmp.Compare(a.msg, b.msg) })
 }
@@ -245,6 +251,7 @@ func (q *localQueue) dropTransient(t *batch) {
 	if q.core.Unlogged() == 0 {
 		return
 	}
+	q.receipts = nil // some may be for these messages
 	var gone []store.Range
 	for e := range q.core.Entries() {
 		if e.Pos.Transient() {

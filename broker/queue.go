@@ -33,6 +33,7 @@ type queueRef struct {
 	replicated atomic.Bool                // it has or is getting replicas, so all its messages go to disk
 	place      atomic.Pointer[place]      // nil on a single node
 	forwarder  atomic.Pointer[forwarder]  // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
+	stamp      atomic.Uint64              // of the last message forwarded to it; see forward_stamp.go
 }
 
 // place is the location of a queue in the cluster.
@@ -118,6 +119,8 @@ type localQueue struct {
 	leaderArmed     int64          // guarded by mu: when leaderTimer is due in unix ms, or 0
 	leaderTimer     timer          // next deadline of leader
 
+	receipts *mirror.Receipts // guarded by mu: the forwarded messages that it has accepted, or nil
+
 	appliedPolicies appliedPolicies // guarded by mu
 	usage           usage           // guarded by mu
 
@@ -169,7 +172,11 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 	size := 0
 	for i := first; i >= 0; i = t.links[i].next {
 		m := &t.msgs[t.links[i].msg]
-		q.publishOne(t, m)
+		if stamp := t.links[i].stamp; stamp != 0 {
+			q.publishStamped(t, m, stamp)
+		} else {
+			q.publishOne(t, m)
+		}
 		if size += len(m.body) + deliverOverhead; size >= outputHigh {
 			t.performDeliveries(q)
 			size = 0

@@ -63,10 +63,12 @@ func (l *Leader) cut(f *follower) {
 // mirror's acknowledgement of p does not count. Settlements are withheld until the gap is closed,
 // because the mirror may hold the same message under an earlier sequence number.
 func (l *Leader) Unsent(now int64, node uint8, p *Part, seq uint64) {
+	p.Receipts = nil // one of them may be for that message
 	f := l.follower(node)
 	if f == nil || f.join != p.Join {
 		return
 	}
+	l.resendReceipts(f)
 	f.gap.mixed = f.gap.first != 0
 	if !f.gap.mixed || seq < f.gap.first {
 		f.gap.first = seq

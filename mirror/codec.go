@@ -41,6 +41,8 @@ type Part struct {
 	Level   bool    // all entries that precede the settlements in Gone have been sent
 	Gone    Numbers // entries that the mirror has and the leader no longer has
 	Delete  bool    // the mirror must delete its replica
+	// Receipts lists forwarded messages that the mirror has, or that were settled, once it has taken the part.
+	Receipts []Receipt
 }
 
 // Entry is a queue entry whose message is at Bodies[Body] instead of at Pos.
@@ -70,6 +72,7 @@ const (
 	kindWant byte = 1 + iota
 	kindBatch
 	kindSynced
+	kindReceiptBatch // a batch with receipts, which older releases would misread
 )
 
 // Flags in the byte before each entry of a part, which say which fields follow.
@@ -88,6 +91,7 @@ const (
 	partLevel
 	partDelete
 	partFirst
+	partReceipts
 )
 
 // Append appends the encoding of w to p.
@@ -143,7 +147,16 @@ func (q *Part) append(p []byte) []byte {
 	p = binary.AppendUvarint(p, uint64(q.Epoch))
 	p = binary.AppendUvarint(p, uint64(q.Join))
 	p = binary.AppendUvarint(p, q.Horizon)
-	p = append(p, bit(q.Anew, partAnew)|bit(q.Level, partLevel)|bit(q.Delete, partDelete)|bit(q.First, partFirst))
+	p = append(p, bit(q.Anew, partAnew)|bit(q.Level, partLevel)|bit(q.Delete, partDelete)|bit(q.First, partFirst)|
+		bit(len(q.Receipts) > 0, partReceipts))
+	if len(q.Receipts) > 0 {
+		p = binary.AppendUvarint(p, uint64(len(q.Receipts)))
+		for _, r := range q.Receipts {
+			p = binary.LittleEndian.AppendUint64(p, r.Origin)
+			p = binary.LittleEndian.AppendUint64(p, r.From)
+			p = binary.AppendUvarint(p, r.To-r.From)
+		}
+	}
 	if q.Anew {
 		p = q.Keep.append(p)
 	}
@@ -213,7 +226,7 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 	switch kind := p[4]; kind {
 	case kindWant:
 		m = d.want()
-	case kindBatch:
+	case kindBatch, kindReceiptBatch:
 		m = d.batch()
 	case kindSynced:
 		m = d.synced()
@@ -342,16 +355,31 @@ func (d *decoder) batch() *Batch {
 	return b
 }
 
-// The minimum encoded sizes of a part and of an entry, in bytes.
+func (d *decoder) receipts() []Receipt {
+	list := make([]Receipt, d.count(minReceiptSize))
+	for i := range list {
+		r := &list[i]
+		r.Origin, r.From = d.uint64(), d.uint64()
+		r.To = r.From + d.uvarint()
+		d.bad = d.bad || r.From == 0 || r.To < r.From
+	}
+	return list
+}
+
+// The minimum encoded sizes of a part, an entry and a receipt, in bytes.
 const (
-	minPartSize  = 6
-	minEntrySize = 2
+	minReceiptSize = 17
+	minPartSize    = 6
+	minEntrySize   = 2
 )
 
 func (d *decoder) part(bodies int) Part {
 	q := Part{Queue: d.uvarint(), Epoch: d.uvarint32(), Join: d.uvarint32(), Horizon: d.number()}
 	flags := d.uint8()
 	q.Anew, q.Level, q.Delete, q.First = flags&partAnew != 0, flags&partLevel != 0, flags&partDelete != 0, flags&partFirst != 0
+	if flags&partReceipts != 0 {
+		q.Receipts = d.receipts()
+	}
 	if q.Anew {
 		q.Keep = d.numbers()
 	}

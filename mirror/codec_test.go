@@ -29,6 +29,7 @@ var messages = []Message{
 			}},
 			{Queue: 1, Epoch: 1, Join: 1, Anew: true, Keep: set(store.Range{From: 3, To: 9}), Level: true, Gone: set(store.Range{From: 64, To: 127}), Horizon: 99},
 			{Queue: 2, Epoch: 1, Join: 9, Delete: true},
+			{Queue: 3, Epoch: 1, Join: 1, Receipts: []Receipt{{1 << 60, 1<<63 + 5, 1<<63 + 900}, {7, 1, 1}}},
 		},
 	},
 	&Synced{N: 12, Refused: []Refusal{{300, 2}, {1, 1}}},

@@ -34,10 +34,13 @@ type Copy struct {
 	Core   *queue.Queue // holds everything that was logged, even if not yet on disk
 	// Horizon is the sequence number below which entries may have been delivered.
 	Horizon uint64
+	// Receipts lists the forwarded messages that the replica has or had. It may be nil.
+	Receipts *Receipts
 
-	epoch   uint32
-	join    uint32 // ID of the current Want
-	rebuild *rebuild
+	levelled bool // a Level part has answered the current Want
+	epoch    uint32
+	join     uint32 // ID of the current Want
+	rebuild  *rebuild
 }
 
 // scratch is Take's working memory. It is pooled because a node may have many replicas, few of which
@@ -73,7 +76,7 @@ type Copies struct {
 // an earlier Want are refused from then on.
 func (c *Copy) Follow(p *meta.Placement, in *Copies) *Want {
 	c.abortRebuild(in)
-	c.epoch, c.join = p.Epoch, in.joins.Add(1)
+	c.epoch, c.join, c.levelled = p.Epoch, in.joins.Add(1), false
 	w := &Want{Queue: c.Queue, Epoch: p.Epoch, Version: p.Version, Join: c.join, End: c.Core.NextSeq()}
 	for word, set := range c.Core.Live(0) {
 		w.Has.AddWord(word, set)
@@ -161,6 +164,7 @@ func (c *Copy) Take(p *Part, bodies []store.Pos, in *Copies) (taken bool, err er
 	if p.Level {
 		c.settle(core, number, p, &with.fx, in)
 	}
+	c.takeReceipts(p)
 	return true, nil
 }
 

@@ -57,6 +57,8 @@ type Leader struct {
 
 	stalled bool // the horizon timed out, so deliveries continue with the redelivered flag
 
+	receipts *Receipts // the queue's, or nil
+
 	scratch []store.Entry
 }
 
@@ -83,6 +85,9 @@ type follower struct {
 	kept  Numbers // settled, but withheld until the gap is closed
 	due   notice
 	later int64 // not to be a candidate before this time
+
+	levelled bool            // a Level part has been sent since the Want
+	receipts []unsentReceipt // by ascending mark
 }
 
 // notice is a set of settlements to send once all entries below mark have been sent.
@@ -197,6 +202,7 @@ func (l *Leader) Join(now int64, node uint8, process uint64, w *Want, fx *Effect
 			f.gone.AddWord(word, set&^l.core.LiveAt(word))
 		}
 	}
+	l.resendReceipts(&f)
 	l.followers = append(l.followers, f)
 	l.wake(fx)
 	l.update(now, fx)
@@ -236,6 +242,9 @@ func (l *Leader) Performed(now int64, done *queue.Effects, fx *Effects) {
 			f := &l.followers[i]
 			if done.Moved && f.unsent(done.Settled) {
 				f.due.mark = l.core.NextSeq()
+			}
+			if done.Moved {
+				f.delayReceipts(l.core.NextSeq())
 			}
 			f.forget(done.Settled)
 		}
@@ -299,7 +308,8 @@ func (f *follower) wake(urgent bool, fx *Effects) {
 
 // hasPending reports whether Part has data for a mirror.
 func (l *Leader) hasPending(f *follower) bool {
-	return !f.greeted || f.sent.Next != l.core.NextSeq() || f.sent.Changes != l.changes && !l.partial(f) || f.again && !f.rebuilding
+	return !f.greeted || f.sent.Next != l.core.NextSeq() || f.sent.Changes != l.changes && !l.partial(f) || f.again && !f.rebuilding ||
+		len(f.receipts) > 0 && l.takesReceipts(f)
 }
 
 // Behind reports whether Part has more data for a mirror. After it returns false, Effects.Wake signals

@@ -23,7 +23,9 @@ func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Pl
 	if f.again && !f.rebuilding { // only now is it known what the last part left out
 		l.fillGap(f)
 	}
+	receipts := p.Receipts
 	*p = Part{Queue: l.placement.Queue, Epoch: l.placement.Epoch, Join: f.join, Horizon: l.horizon, Anew: f.rebuilding, First: f.first, Entries: p.Entries[:0]}
+	p.Receipts = receipts[:0]
 	if !l.keeps(node) {
 		p.Delete = true
 		l.unfollow(node)
@@ -38,13 +40,14 @@ func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Pl
 	l.walk(f, k, most, bytes, p)
 	if f.due.mark != 0 && f.sent.Next >= f.due.mark && !l.partial(f) {
 		p.Level, p.Gone, f.sent.Changes = true, f.due.gone, f.due.changes
-		f.due, f.rebuilding = notice{}, false
+		f.due, f.rebuilding, f.levelled = notice{}, false, true
 	}
 	f.sent.Horizon = l.horizon
 	if !f.rebuilding && !l.heldBack(f) { // the old replica counts until the rebuild is complete
 		at = f.sent
 	}
-	some = p.Level || len(p.Entries) > 0 || !p.Keep.Empty()
+	l.addReceipts(f, p)
+	some = p.Level || len(p.Entries) > 0 || !p.Keep.Empty() || len(p.Receipts) > 0
 	f.first = f.first && !some
 	return at, some
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -233,6 +234,7 @@ func (n *simNode) placed(p *meta.Placement) {
 		r.core, r.number = r.copy.Core, r.copy.Number
 		r.leader = Lead(r.core, n.number, p, r.copy.Horizon)
 		r.leader.SetSpeeds(n.speeds)
+		r.leader.SetReceipts(cmp.Or(r.copy.Receipts, new(Receipts)))
 		r.copy = nil
 		r.core.Configure(n.s.now, n.s.settings(p.Queue), &r.fx)
 	case !toldToDrop && r.copy != nil && !(p.InSync | p.Target).Has(n.number):
@@ -244,7 +246,7 @@ func (n *simNode) placed(p *meta.Placement) {
 			n.s.lostLeader(r)
 			horizon := r.leader.Horizon()
 			r.core.Follow(&r.fx)
-			r.copy = &Copy{Queue: r.id, Number: r.number, Core: r.core, Horizon: horizon}
+			r.copy = &Copy{Queue: r.id, Number: r.number, Core: r.core, Horizon: horizon, Receipts: r.leader.receipts}
 			r.fx.Reset()
 			r.leader, r.core, r.consumer, r.out = nil, nil, nil, nil
 		}
@@ -445,6 +447,9 @@ func (p *Part) String() string {
 	}
 	if p.Level {
 		text += fmt.Sprintf(", level, gone %x", slices.Collect(p.Gone.Ranges()))
+	}
+	if len(p.Receipts) > 0 {
+		text += fmt.Sprintf(", receipts %d", p.Receipts)
 	}
 	if p.Delete {
 		text += ", delete"

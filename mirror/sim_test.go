@@ -54,6 +54,7 @@ type sim struct {
 // simMessage is the clients' view of a message. Its value is its index in sim.messages.
 type simMessage struct {
 	queue     uint64
+	stamp     uint64 // 0 if the sender's release has none
 	confirmed bool
 	settled   bool // a consumer has acknowledged the message
 	delivered int
@@ -67,6 +68,7 @@ type sender struct {
 	queue uint64
 	to    *Leader
 	open  []int
+	stamp uint64 // the last one
 }
 
 // openTicket is a ticket that is still waiting for the leader's disk.
@@ -257,15 +259,19 @@ func (s *sim) publish(p *sender) {
 		if len(p.open) > 0 && !r.n.leased { // the node must first learn of any leader in between
 			return
 		}
-		for _, value := range p.open {
+		p.to = r.leader
+		for _, value := range slices.Clone(p.open) { // a recognised message may be confirmed at once
 			s.tell("message %d is said again to %s", value, r.n)
 			s.enqueue(r, p, value, true)
 		}
-		p.to = r.leader
 	}
 	if !s.calm && len(s.messages) < 1<<15 {
 		value := len(s.messages)
 		s.messages = append(s.messages, &simMessage{queue: p.queue})
+		if s.rnd.IntN(4) > 0 {
+			p.stamp++
+			s.messages[value].stamp = p.stamp
+		}
 		p.open = append(p.open, value)
 		s.tell("message %d goes to %s for queue %d", value, r.n, p.queue)
 		s.enqueue(r, p, value, false)
@@ -285,9 +291,7 @@ func (s *sim) leading(number uint8, id uint64) *replica {
 }
 
 func (s *sim) enqueue(r *replica, p *sender, value int, again bool) {
-	pos := r.n.disk.PutDurable([]byte{byte(value >> 8)}, []byte{byte(value)}, nil)
-	s.tell("%s: message %d gets number %x", r.n, value, r.core.NextSeq())
-	r.core.Publish(s.now, queue.Message{Pos: pos, TTL: -1, Size: 2, Persistent: s.rnd.IntN(2) == 0, Redelivered: again}, &r.fx)
+	s.accept(r, value, again)
 	to := r.leader
 	s.wait(r, r.leader.AwaitPublished, func() {
 		i := slices.Index(p.open, value)
@@ -703,6 +707,7 @@ func (s *sim) verify() {
 					s.check(live[value], "message %d was confirmed but dropped by %s, which is in sync", value, n)
 				}
 			}
+			s.verifyReceipts(n, id, live)
 			for at := range s.ended {
 				s.check(at[0] != id || !n.disk.live.has(at) && !n.disk.durable.has(at), "number %x is back at %s, and its settlement was answered", at[1], n)
 			}
@@ -780,6 +785,9 @@ func (s *sim) unsettled() string {
 			if !slices.Equal(has, want) {
 				return fmt.Sprintf("queue %d: %s has %x, the leader %x", id, n, has, want)
 			}
+			if !q.receipts().includes(r.receipts()) {
+				return fmt.Sprintf("queue %d: %s lacks receipts", id, n)
+			}
 		}
 	}
 	for _, n := range s.nodes {
@@ -815,7 +823,7 @@ func TestSimulation(t *testing.T) {
 			seen[what] += n
 		}
 	}
-	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences refusals proposals anew moves loose got gaps unreadable slow") {
+	for _, what := range strings.Fields("confirmed committed delivered crashes stops fences refusals proposals anew moves loose got gaps unreadable slow recognised") {
 		if seen[what] == 0 {
 			t.Errorf("no run had a %q event", what)
 		}

@@ -25,6 +25,7 @@ func (q *Queue) Lead(next, seen uint64) {
 		panic("BUG: queue: the leader's next sequence number is below its entries")
 	}
 	q.ring.jump(next)
+	q.firstLed = next
 	q.seen = seen
 }
 

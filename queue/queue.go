@@ -52,6 +52,7 @@ type Queue struct {
 
 	keepsDeadLetters bool
 	departed         uint64 // see Depart
+	firstLed         uint64 // the first sequence number of this leader
 	deadLetters      int    // number of dead-lettered entries; see KeepLetters
 	deadLetterBytes  int64  // their total body size
 
@@ -202,7 +203,9 @@ func (q *Queue) Publish(now int64, m Message, fx *Effects) Outcome {
 		return q.refuse(m, fx)
 	}
 	q.counts.Published++
-	if q.ring.ready == 0 { // the ceiling does not apply, since no follower has the message yet
+	// The ceiling does not apply, since no follower has the message yet. But one may have the original of a
+	// resent message from an earlier leader, and must first learn to flag it.
+	if q.ring.ready == 0 && (!m.Redelivered || q.ceiling >= q.firstLed) {
 		if c := q.rotation.next(); c != nil {
 			q.handOver(now, c, &m, fx)
 			return Accepted

@@ -191,12 +191,15 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 	if some {
 		entries = len(part.Entries)
 		if unsent := s.fill(k, part, r); len(unsent) > 0 {
-			at = mirror.Place{}
+			at, part.Receipts = mirror.Place{}, nil // also if this node no longer leads the queue
 			s.leads.Leader(queue, func(now int64, l *mirror.Leader, _ *mirror.Effects) {
 				for _, seq := range unsent {
 					l.Unsent(now, s.node, part, seq)
 				}
 			})
+		}
+		if len(part.Receipts) > 0 && !s.forms().Receipts {
+			part.Receipts = part.Receipts[:0]
 		}
 		s.mu.Lock()
 		s.flight.Note(part, at)

@@ -28,6 +28,7 @@ type Sender struct {
 	conn    io.ReadWriteCloser
 	store   *store.Store
 	leads   Leads
+	forms   func() Forms
 
 	// joining is held while a Want is processed. It is taken before any queue lock.
 	joining sync.Mutex
@@ -68,11 +69,19 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 	sender := &Sender{
 		node: node, process: process, conn: conn, store: s, leads: leads,
 		wants: map[uint64]*mirror.Want{}, joined: map[uint64]struct{}{}, wake: make(chan struct{}, 1),
-		timed: true,
+		timed: true, forms: func() Forms { return Forms{} },
 	}
 	sender.later = time.AfterFunc(settleDelay, sender.settle)
 	return sender
 }
+
+// Forms lists what a Sender may send beyond what every release understands.
+type Forms struct {
+	Receipts bool // mirror.Part.Receipts
+}
+
+// Allow makes the Sender ask forms what it may send. Call it before Run.
+func (s *Sender) Allow(forms func() Forms) { s.forms = forms }
 
 // Run serves the connection until it ends, and returns the cause. By then, no leader counts the
 // acknowledgements from this connection. A new connection from the same node must not be served until

@@ -37,6 +37,12 @@ var safeBounds = []struct {
 	{"-min 2 -refusals 2 -values 1 -changes 1 -commits 1", false},
 	{"-min 1 -refusals 1 -values 1 -crashes 1 -changes 1", false},
 	{"-min 2 -refusals 1 -values 1 -deliveries 2 -repeats 1 -numbers 1 -epochs 2", false},
+	// Resends that are recognised.
+	{"-min 2 -receipts -values 1 -transfers 2", true},
+	{"-min 2 -receipts -values 1 -crashes 1 -fences 1 -changes 1", false},
+	{"-min 2 -receipts -values 1 -moves 1 -repeats 1 -transfers 1 -epochs 2", false},
+	{"-min 1 -receipts -values 2 -settles 1 -fences 1", false},
+	{"-min 2 -receipts -fresh -values 1 -drops 1 -fences 1 -transfers 1 -changes 1", false},
 	// A leader that knows only what was reported and sent, and connections that break.
 	{"-min 2 -links -breaks 1 -values 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 2 -links -breaks 1 -values 1 -fences 1 -transfers 1 -moves 1", false},
@@ -123,6 +129,10 @@ var leftOut = []struct {
 	{"mark-repeats", "-transfers 1 -deliveries 2 -repeats 1 -values 1 -epochs 2", true},
 	{"lease", "-strict -fences 1 -deliveries 2 -values 1 -epochs 2", false},
 	{"lease-awaited", "-refusals 1 -values 1", false},
+	{"resend-waits", "-receipts -values 1", false},
+	{"receipts-last", "-receipts -transfers 1 -values 2", false},
+	{"receipts-replaced", "-receipts -transfers 2 -values 1", false},
+	{"receipts-volatile", "-receipts -crashes 1 -values 1", false},
 }
 
 // A falsely refused leader can deliver a message without the flag after its successor has delivered it
