@@ -68,6 +68,7 @@ type batch struct {
 
 	// Scratch space, each for one function.
 	delivery   protocol.Delivery // argument of writeDelivery; cleared by finish
+	envelope   []byte            // withSeq
 	targets    []*queueRef       // routing, like the next two fields
 	routing    exchange.Message
 	routed     exchange.Result

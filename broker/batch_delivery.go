@@ -172,6 +172,9 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	if redelivered {
 		counts[Redeliver]++
 	}
+	if c.served = true; c.ch.c.origin.extended {
+		env = t.withSeq(env, seq)
+	}
 	d := &t.delivery
 	d.Envelope, d.Header, d.Body = env, header, body
 	d.Consumer, d.Tag, d.Redelivered = c.Tag, tag, redelivered

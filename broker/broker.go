@@ -40,9 +40,11 @@ type Broker struct {
 	replies      sync.Map // *replyConsumer by reply address
 
 	// Work on queues that no client waits for.
-	timers  timers
-	expired expired
-	workers workers
+	timers      timers
+	expired     expired
+	autoDeletes autoDeletes
+	takeovers   takeovers
+	workers     workers
 
 	// Sources of internal publishes.
 	delays    delays
@@ -86,6 +88,8 @@ type registry struct {
 type workers struct {
 	deletions worker // deletes expired and orphaned queues
 	emptying  worker // finishes changes that other nodes proposed
+	detached  worker // requeues what clients held of queues that their nodes found elsewhere
+	consumed  worker // tells other nodes which auto-delete queues have had a consumer
 	policies  worker // applies policies that other nodes changed
 }
 
@@ -112,6 +116,7 @@ func Open(o Options) (*Broker, error) {
 	b.mirrors.init(b)
 	b.definitions.agreement = localAgreement{b}
 	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
+	b.workers.detached.b, b.workers.consumed.b = b, b
 	b.peers.forwarders.b, b.outputBudget.b = b, b
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
@@ -252,6 +257,9 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.transfers.stop()
 	b.life.ticker.Stop()
 	b.life.background.Wait()
+	b.takeovers.stop()
+	b.workers.detached.stop()
+	b.workers.consumed.stop()
 	b.delays.timers.stop()
 	b.timers.stop()
 	b.workers.deletions.stop()

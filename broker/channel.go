@@ -31,13 +31,15 @@ type channel struct {
 	viewState viewState
 	tx        *transaction // nil outside transaction mode
 
-	consumers map[string]*consumer
-	remote    map[string]*relayChannel // consumers of queues on other nodes, by tag
-	stranded  map[string]*stranded     // consumers waiting for their queue's next leader, by tag
-	rotation  []*consumer              // local consumers, in the order in which they get room under limit
-	prefetch  uint16                   // limit for new consumers
-	limit     atomic.Int64             // channel-wide prefetch (basic.qos with global), or 0
-	counted   atomic.Int64             // unacknowledged deliveries that count against limit
+	consumers   map[string]*consumer
+	remote      map[string]*remoteConsumer // consumers of queues on other nodes, by tag; written under output.mu
+	rotation    []*consumer                // local consumers, in the order in which they get room under limit
+	prefetch    uint16                     // limit for new consumers
+	limit       atomic.Int64               // channel-wide prefetch (basic.qos with global), or 0
+	counted     atomic.Int64               // unacknowledged deliveries that count against limit
+	remoteFirst bool                       // other nodes get the next room under limit before the local consumers
+	allowance   allowance
+	failover    failover
 
 	unacked  unacked  // guarded by output.mu
 	counts   Counters // guarded by output.mu; publishes are counted in published
@@ -337,7 +339,7 @@ const (
 
 // updateView copies the channel's state to viewState. Only the reader calls it.
 func (ch *channel) updateView() {
-	modes := uint64(len(ch.consumers)+len(ch.remote)+len(ch.stranded))<<32 | uint64(ch.prefetch)<<8
+	modes := uint64(len(ch.consumers)+len(ch.remote)+len(ch.failover.byTag))<<32 | uint64(ch.prefetch)<<8
 	var uncommitted uint64
 	if ch.confirms.selected {
 		modes |= viewConfirm

@@ -59,7 +59,7 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	if m.ConsumerTag == "" {
 		m.ConsumerTag = randomName("amq.ctag-")
 	}
-	if ch.consumers[m.ConsumerTag] != nil || ch.remote[m.ConsumerTag] != nil || ch.stranded[m.ConsumerTag] != nil ||
+	if ch.consumers[m.ConsumerTag] != nil || ch.remote[m.ConsumerTag] != nil || ch.failover.byTag[m.ConsumerTag] != nil ||
 		ch.reply != nil && ch.reply.tag == m.ConsumerTag {
 		return amqp.NotAllowed(id, "attempt to reuse consumer tag '%s'", m.ConsumerTag)
 	}
@@ -74,21 +74,21 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
 	}
 	for here := ch.find(q); here != nil; here = ch.find(q) {
+		ch.shareLimit(true)
 		if err := ch.subscribe(here, m, ch.prefetch); err == nil || !here.deposed() {
 			return err
 		}
 	}
-	return ch.consumeRemote(q, m, ch.prefetch)
+	return ch.consumeRemote(q, &subscription{*m, ch.prefetch, time.Now().UnixMicro()})
 }
 
-// subscribe adds a consumer to a local queue. consume-ok is written under the queue's lock, so it
-// precedes the first delivery.
-func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
+// newConsumer returns a consumer of a local queue, which is listed on the channel but not subscribed.
+func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uint16) *consumer {
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
-	k.source = source{queue: q, consumer: k, counted: !m.NoAck && q.kind != policy.Quorum}
+	k.source = *ch.newSource(q, k, !m.NoAck && q.countsAgainstLimit())
 	k.Consumer = queue.Consumer{
 		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive,
-		Prefetch: int(prefetch), Gate: k, Owner: k,
+		Prefetch: int(prefetch), Gate: k, Owner: k, Since: time.Now().UnixMicro(),
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
 		k.Priority, _ = v.Int()
@@ -109,6 +109,13 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 	if ch.c.life.ending.Load() {
 		k.retired.Store(true)
 	}
+	return k
+}
+
+// subscribe adds a consumer to a local queue. consume-ok is written under the queue's lock, so it
+// precedes the first delivery.
+func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
+	k := ch.newConsumer(q, m, prefetch)
 	ready := func() {
 		if !m.NoWait {
 			ch.send(&amqp.BasicConsumeOk{ConsumerTag: k.Tag})
@@ -134,7 +141,7 @@ func (ch *channel) basicCancel(m *amqp.BasicCancel) error {
 	if ch.remote[m.ConsumerTag] != nil {
 		return ch.cancelRemote(m)
 	}
-	delete(ch.stranded, m.ConsumerTag)
+	ch.cancelStranded(m.ConsumerTag)
 	k := ch.consumers[m.ConsumerTag]
 	last := k != nil && ch.remove(k)
 	if k == nil && ch.reply != nil && ch.reply.tag == m.ConsumerTag {
@@ -218,6 +225,9 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 	if d.Redelivered {
 		ch.counts[Redeliver]++
 	}
+	if ch.c.origin.extended {
+		env = t.withSeq(env, d.Seq)
+	}
 	t.delivery = protocol.Delivery{
 		Message: protocol.Message{Envelope: env, Header: header, Body: body},
 		Tag:     tag, Left: uint32(remaining), Redelivered: d.Redelivered,
@@ -233,7 +243,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 func (ch *channel) getSource(q *localQueue) *source {
 	counted := ch.limit.Load() == 0
 	if ch.lastGetSource == nil || ch.lastGetSource.queue != q || ch.lastGetSource.counted != counted {
-		ch.lastGetSource = &source{queue: q, counted: counted}
+		ch.lastGetSource = ch.newSource(q, nil, counted)
 	}
 	return ch.lastGetSource
 }
@@ -272,8 +282,8 @@ func (ch *channel) recover(id amqp.MethodID, requeue bool) error {
 // basicCredit sets the credit of a consumer that was started with x-credit (amqp-behaviour §12). With
 // drain, credit that the queue cannot use immediately is removed and reported.
 func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
-	if rc := ch.remote[m.ConsumerTag]; rc != nil {
-		_, err := rc.call(m, true)
+	if k := ch.remote[m.ConsumerTag]; k != nil {
+		_, err := k.remote.call(m, true)
 		return err
 	}
 	k := ch.consumers[m.ConsumerTag]

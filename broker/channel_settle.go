@@ -9,7 +9,7 @@ import (
 	"amqpd/store"
 )
 
-// settled collects the sequence numbers that one method settles for one source.
+// settled collects the deliveries that one method settles for one source; see outstanding.number.
 type settled struct {
 	src    *source
 	ranges []store.Range
@@ -20,12 +20,22 @@ type settled struct {
 func (ch *channel) settle(id amqp.MethodID, tag uint64, multiple bool, how queue.Settlement) error {
 	o := &ch.c.out
 	o.mu.Lock()
-	u := &ch.unacked
-	from, to, ok := u.span(tag, multiple)
+	from, to, ok := ch.unacked.span(tag, multiple)
 	if !ok {
 		o.mu.Unlock()
 		return amqp.PreconditionFailed(id, "unknown delivery tag %d", tag)
 	}
+	ch.gatherSpan(from, to, how)
+	o.mu.Unlock()
+	ch.settleGathered(how)
+	return nil
+}
+
+// gatherSpan adds the deliveries in the slots [from, to) to the current settlement, or to the
+// transaction. REQUIRES output.mu.
+func (ch *channel) gatherSpan(from, to int, how queue.Settlement) {
+	u := &ch.unacked
+	ch.forgetOld(ch.c.batch.now)
 	for i := from; i < to && u.live > 0; i++ {
 		d := &u.list[i]
 		if !d.waits() {
@@ -35,14 +45,12 @@ func (ch *channel) settle(id amqp.MethodID, tag uint64, multiple bool, how queue
 			ch.tx.hold(d, how)
 			continue
 		}
+		ch.remember(d.src, d.seq, how)
 		ch.gather(u.take(i))
 		if how == queue.Ack {
 			ch.counts[Ack]++
 		}
 	}
-	o.mu.Unlock()
-	ch.settleGathered(how)
-	return nil
 }
 
 // requeueAll requeues the channel's unacknowledged deliveries, except those that an open transaction
@@ -68,7 +76,7 @@ func (ch *channel) gather(o outstanding) {
 	}
 	if i := o.src.gathered; i < len(ch.acks) && ch.acks[i].src == o.src {
 		s := &ch.acks[i]
-		s.ranges = appendSeq(s.ranges, o.seq)
+		s.ranges = appendSeq(s.ranges, o.number())
 		return
 	}
 	n := len(ch.acks)
@@ -79,7 +87,7 @@ func (ch *channel) gather(o outstanding) {
 		ch.acks = append(ch.acks, settled{})
 	}
 	s := &ch.acks[n]
-	s.src, s.ranges = o.src, append(s.ranges[:0], store.Range{From: o.seq, To: o.seq})
+	s.src, s.ranges = o.src, append(s.ranges[:0], store.Range{From: o.number(), To: o.number()})
 }
 
 // settleGathered applies the gathered settlements, and wakes consumers that the channel-wide limit
@@ -113,6 +121,11 @@ func (ch *channel) settleGathered(how queue.Settlement) {
 // redispatch wakes all of the channel's consumers. It rotates their order, so that no consumer takes
 // all the room under a channel-wide limit.
 func (ch *channel) redispatch() {
+	if ch.remoteFirst = !ch.remoteFirst; ch.remoteFirst {
+		ch.allowRemote()
+	} else {
+		defer ch.allowRemote()
+	}
 	for _, k := range ch.rotation {
 		k.queue.wake(ch.c.batch, k)
 	}
@@ -123,25 +136,53 @@ func (ch *channel) redispatch() {
 	}
 }
 
-// source is the origin of a delivery: its queue and its consumer, which is nil for basic.get.
+// source is the origin of a delivery: a local queue, a queue on another node, or one that has lost its
+// leader. With none of the three the delivery is lost: the queue has taken it back, and settling it
+// has no effect.
 type source struct {
-	queue    *localQueue
-	consumer *consumer
-	remote   *relayChannel // set for a queue on another node, in which case queue and consumer are nil
-	// counted means that the delivery counts against the channel-wide prefetch limit.
-	counted bool
+	ref      *queueRef
+	queue    *localQueue   // set for a local queue
+	consumer *consumer     // set for a local queue, except for basic.get
+	remote   *relayChannel // set for a queue on another node
+	stranded *stranded     // set while the queue's next leader is awaited
 	// gathered is the source's index in channel.acks, during a settlement.
 	gathered int
+
+	counted    bool // the delivery counts against the channel-wide prefetch limit
+	subscribed bool // it is a consumer's, and not from basic.get
+	claimable  bool // this node claims the delivery from the queue's next leader
+	served     bool // guarded by output.mu: the consumer has had a delivery
+	cancelled  bool // guarded by output.mu: a relay that is not extended has cancelled the consumer
 }
+
+// newSource returns a source for deliveries from a local queue to k, which is nil for basic.get.
+func (ch *channel) newSource(q *localQueue, k *consumer, counted bool) *source {
+	return &source{
+		ref: q.queueRef, queue: q, consumer: k, counted: counted, subscribed: k != nil,
+		claimable: q.b.cluster != nil && !ch.c.origin.relayed,
+	}
+}
+
+// lost reports whether the source stands for deliveries that could not be claimed.
+func (s *source) lost() bool { return s.queue == nil && s.remote == nil && s.stranded == nil }
 
 // outstanding is an unacknowledged delivery.
 type outstanding struct {
-	tag uint64
-	src *source // nil once it is settled
-	seq uint64  // the message's sequence number in its queue
+	tag      uint64
+	src      *source // nil once it is settled
+	seq      uint64  // the message's sequence number in its queue; 0 from a relay that is not extended
+	relayTag uint64  // the other node's delivery tag, if the queue is remote
 	// held means that an uncommitted transaction has settled it. The client cannot settle the tag
 	// again unless it rolls back (amqp-behaviour §6).
 	held bool
+}
+
+// number returns the number by which o's source knows it.
+func (o *outstanding) number() uint64 {
+	if o.src.remote != nil {
+		return o.relayTag
+	}
+	return o.seq
 }
 
 // unacked lists a channel's unacknowledged deliveries by delivery tag.
@@ -228,6 +269,17 @@ func (u *unacked) span(tag uint64, multiple bool) (from, to int, ok bool) {
 		return u.first, i + 1, true
 	}
 	return i, i + 1, true
+}
+
+// between returns the index range [from, to) of the slots with tags from first to last.
+func (u *unacked) between(first, last uint64) (from, to int) {
+	byTag := func(o outstanding, tag uint64) int { return cmp.Compare(o.tag, tag) }
+	from, _ = slices.BinarySearchFunc(u.list[u.first:], first, byTag)
+	from += u.first
+	for to = from; to < len(u.list) && u.list[to].tag <= last; {
+		to++
+	}
+	return from, to
 }
 
 // waits reports whether the client may settle o.

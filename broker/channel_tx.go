@@ -79,6 +79,9 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 		return amqp.PreconditionFailed(amqp.MethodTxCommit, "channel is not transactional")
 	}
 	tx := ch.tx
+	if !ch.awaitLeaders(tx) {
+		return partialTx()
+	}
 	ch.tx = &transaction{}
 	t := ch.c.batch
 	if len(tx.messages) > 0 {
@@ -91,7 +94,7 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 		t.countRouted(m.into, len(m.queues))
 		t.add(&m.batchMessage, m.queues)
 	}
-	lsn, remote, whole := ch.commitGathered(tx)
+	lsn, here, remote, whole := ch.commitGathered(tx)
 	if ch.limit.Load() > 0 {
 		ch.redispatch()
 	}
@@ -104,26 +107,82 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	if err := ch.commitRemote(remote); err != nil {
 		return err
 	}
+	if !ch.settleMoved(append(here, remote...)) {
+		return partialTx()
+	}
 	ch.send(&amqp.TxCommitOk{})
 	return nil
+}
+
+// awaitLeaders waits until the deliveries that tx settles are claimed from their queues' current
+// leaders. It returns false if one from a replicated queue is lost. The commit must then not publish,
+// because the message is delivered again.
+func (ch *channel) awaitLeaders(tx *transaction) bool {
+	if ch.c.b.cluster == nil || ch.c.origin.relayed {
+		return true
+	}
+	settles := func(match func(*source) bool) bool {
+		ch.c.out.mu.Lock()
+		defer ch.c.out.mu.Unlock()
+		return slices.ContainsFunc(tx.settled, func(s txSettlement) bool { return match(ch.unacked.list[ch.unacked.find(s.tag)].src) })
+	}
+	ready := func() bool {
+		return !settles(func(s *source) bool { return s.stranded != nil || s.claimable && s.stale() })
+	}
+	return (ready() || ch.awaitReattached(ready)) && !settles(func(s *source) bool { return s.lost() && s.ref.replicated.Load() })
+}
+
+// settleMoved repeats the committed settlements of queues that have moved during the commit, and
+// reports whether their new leaders have them on all replicas. On an extended relay it leaves that to
+// the client's node.
+func (ch *channel) settleMoved(settled []txGroup) bool {
+	c := ch.c
+	if c.b.cluster == nil {
+		return true
+	}
+	moved := map[*queueRef]bool{}
+	c.out.mu.Lock()
+	for _, g := range settled {
+		if (g.src.claimable || g.src.queue != nil) && g.src.stale() {
+			moved[g.src.ref] = true
+		}
+	}
+	c.out.mu.Unlock()
+	if c.origin.extended {
+		for q := range moved {
+			ch.send(movedNotice(q))
+		}
+		return true
+	}
+	if len(moved) == 0 || c.origin.relayed {
+		return len(moved) == 0
+	}
+	c.strandMoved()
+	var waits []*stranded
+	for _, p := range ch.failover.waiting {
+		if moved[p.ref] && p.ref.hadReplicas.Load() {
+			p.durable, waits = true, append(waits, p)
+		}
+	}
+	return ch.awaitReattached(func() bool { return !slices.ContainsFunc(waits, func(p *stranded) bool { return !p.ended }) }) &&
+		!slices.ContainsFunc(waits, func(p *stranded) bool { return !p.settled })
 }
 
 // partialTx returns the error for a commit that was partly nacked or whose outcome is partly unknown.
 func partialTx() error { return amqp.PreconditionFailed(amqp.MethodTxCommit, "partial tx completion") }
 
 // commitGathered publishes the batch to local and remote queues, and settles the local deliveries. It
-// returns the settlements for other nodes.
+// returns the settlements for this node and for the others.
 //
 // If several nodes take part, the messages are on all their disks before anything is settled. If a
 // message is nacked, nothing is settled and the deliveries are requeued when the channel closes,
 // because they may be the only remaining copy of the data.
-func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGroup, whole bool) {
+func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, here, remote []txGroup, whole bool) {
 	t := ch.c.batch
 	replicated := ch.isReplicated(tx)
 	if replicated {
 		t.b.awaitDurable(t.commit(nil))
 	}
-	var here []txGroup
 	if whole = t.awaitAccepted(); whole {
 		here, remote = splitRemote(ch.releaseHeld(tx))
 	}
@@ -137,7 +196,7 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, remote []txGr
 		lsn = t.commit(here)
 		whole = t.awaitSettled(here)
 	}
-	return lsn, remote, whole
+	return lsn, here, remote, whole
 }
 
 // awaitAccepted waits for other nodes to acknowledge a transaction's messages, and reports whether
@@ -163,10 +222,10 @@ func (ch *channel) isReplicated(tx *transaction) bool {
 }
 
 // awaitSettled waits until the replicas have the settlements. It returns false if some may never get
-// them.
+// them, except for a queue that has moved; see settleMoved.
 func (t *batch) awaitSettled(settled []txGroup) bool {
 	for i, g := range settled {
-		if (i == 0 || g.src.queue != settled[i-1].src.queue) && !g.src.queue.awaitChanges(t) {
+		if (i == 0 || g.src.queue != settled[i-1].src.queue) && !g.src.queue.awaitChanges(t) && !g.src.queue.deposed() {
 			return false
 		}
 	}
@@ -178,7 +237,7 @@ func splitRemote(all []txGroup) (here, remote []txGroup) {
 	for _, g := range all {
 		if g.src.remote != nil {
 			remote = append(remote, g)
-		} else {
+		} else if g.src.queue != nil {
 			here = append(here, g)
 		}
 	}
@@ -199,9 +258,11 @@ func (ch *channel) commitRemote(settled []txGroup) error {
 		if rc.lost() {
 			continue // that node has already requeued the deliveries
 		}
-		if _, err := rc.call(&amqp.TxCommit{}, false); err == errRelayLost {
+		_, err := rc.call(&amqp.TxCommit{}, false)
+		final := func(g txGroup) bool { return g.src.remote == rc && !(g.src.claimable && g.src.ref.hadReplicas.Load()) }
+		if err == errRelayLost && slices.ContainsFunc(settled, final) { // settleMoved repeats the others
 			return partialTx()
-		} else if err != nil {
+		} else if err != nil && err != errRelayLost {
 			return err
 		}
 	}
@@ -237,15 +298,17 @@ func (ch *channel) releaseHeld(tx *transaction) (groups []txGroup) {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	ch.forgetOld(ch.c.batch.now)
 	for _, s := range tx.settled {
 		d := ch.unacked.take(ch.unacked.find(s.tag))
+		ch.remember(d.src, d.seq, s.how)
 		if d.src.counted {
 			ch.counted.Add(-1)
 		}
 		if s.how == queue.Ack {
 			ch.counts[Ack]++
 		}
-		r := store.Range{From: d.seq, To: d.seq}
+		r := store.Range{From: d.number(), To: d.number()}
 		if k := len(groups); k > 0 && groups[k-1].src == d.src && groups[k-1].how == s.how {
 			groups[k-1].ranges = append(groups[k-1].ranges, r)
 			continue

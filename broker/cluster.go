@@ -52,6 +52,8 @@ type peers struct {
 	features        atomic.Uint64 // one bit for each feature that is on
 	readingFeatures sync.Mutex    // orders the calls of readFeatures
 
+	moves atomic.Uint64 // how often a queue has changed its node
+
 	incoming   incoming
 	forwarders forwarders
 	arrivals   arrivals
@@ -204,6 +206,8 @@ func (b *Broker) serveNodes() {
 		serviceMoveLeaders: serveRequests(b, moveLeadersTimeout, b.moveLeaders),
 		serviceOpenCounts:  serveRequests(b, openCountsTimeout, b.openLocally),
 		serviceMessage:     serveRequests(b, repairTimeout, b.mirrors.message),
+		serviceTakeover:    serveRequests(b, takeoverTimeout, b.answerTakeover),
+		serviceConsumed:    serveRequests(b, consumedTimeout, b.noteConsumed),
 		serviceHistory:     serveRequests(b, historyTimeout, b.localHistory),
 	} {
 		b.handleShared(service, serve)

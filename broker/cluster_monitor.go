@@ -210,6 +210,11 @@ func (b *Broker) SpreadLeads() {
 // moveLeader starts a planned handover of a queue: the leader finishes its pending operations, and
 // then node to takes over.
 func (b *Broker) moveLeader(id uint64, to uint8) {
+	if r := b.queueByID(id); r != nil {
+		if q := r.here(); q != nil && q.postponeHandover(to) {
+			return
+		}
+	}
 	b.mirrors.Leader(id, func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 		if !l.Closed() {
 			l.Move(now, to, fx)

@@ -98,7 +98,7 @@ func stallReplicas(leader *Broker) (resume func()) {
 // too.
 var bothReplicas = amqp.Table{{Key: "x-ha-min-in-sync", Value: amqp.Long(2)}}
 
-// A deposed leader does not acknowledge a purge or commit that its replicas never received.
+// A purge or commit that the replicas never received is completed by the next leader.
 func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
@@ -125,8 +125,9 @@ func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
 	if _, n := nodes[1].queue("/", "purged").extent(); n != 0 {
 		t.Errorf("%d messages are there behind purge-ok", n)
 	}
-	if m := want[amqp.ChannelClose](tx, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
-		t.Errorf("%+v", m)
+	want[amqp.TxCommitOk](tx, 1)
+	if _, n := nodes[1].queue("/", "acked").extent(); n != 0 {
+		t.Errorf("%d messages are there behind commit-ok", n)
 	}
 	k.bye()
 	tx.bye()

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -181,15 +180,14 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 	}
 }
 
-// A node that stays cut off cancels the consumers of queues that it cannot reach, because another node
-// may be able to serve them. Other consumers continue.
+// A node that stays cut off cancels the consumers of unreplicated queues that it cannot reach. Those of
+// replicated queues wait, and continue when it is back.
 func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	home, remote := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "alone", nil)
-	mirrorAll(t, nodes[0])
-	home.durable(1, "copied", nil)
+	home.durable(1, "copied", replicated(nil))
 	inSync(t, nodes[0], "copied", len(nodes))
 	remote.consume(1, "alone", true)
 	remote.consume(1, "copied", true)
@@ -205,9 +203,14 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 		t.Errorf("got %q", d.body)
 	}
 	nodes[1].cluster.(*testNode).unreachable.Store(true)
-	ended := []string{want[amqp.BasicCancel](remote, 1).ConsumerTag, want[amqp.BasicCancel](remote, 1).ConsumerTag}
-	if slices.Sort(ended); !slices.Equal(ended, []string{"alone", "copied"}) {
-		t.Errorf("the ends of %v are told", ended)
+	if m := want[amqp.BasicCancel](remote, 1); m.ConsumerTag != "alone" {
+		t.Errorf("%+v", m)
+	}
+	nodes[1].cluster.(*testNode).unreachable.Store(false)
+	w.catchUp(t, nodes[1], nodes[0])
+	home.publish(1, "", "copied", persistent, "later")
+	if d := remote.deliver(1); d.body != "later" {
+		t.Errorf("got %q", d.body)
 	}
 }
 

@@ -74,10 +74,12 @@ type connLife struct {
 
 // origin says where a connection's client is.
 type origin struct {
-	node    string       // name of the node that the client is connected to
-	relayed bool         // that is another node; see relay.go
-	peer    cluster.Peer // that node's process, if relayed
-	stops   bool         // that node has closed the relay because it shuts down
+	node     string       // name of the node that the client is connected to
+	relayed  bool         // that is another node; see relay.go
+	extended bool         // the relay is an extended one; see relay_control.go
+	peer     cluster.Peer // that node's process, if relayed
+	closed   bool         // that node has closed the relay, as opposed to having lost it
+	stops    bool         // that node has closed the relay because it shuts down
 }
 
 // flow holds a connection's back-pressure state.
@@ -114,6 +116,8 @@ type connLists struct {
 type remoteState struct {
 	relays        map[string]*relay
 	lastForwarded map[string]uint64 // number of the last forwarded message; see relay_serve.go
+	movesSeen     uint64            // peers.moves at the last followMoves
+	followDue     atomic.Bool       // a call of followMoves is posted
 }
 
 // exclusiveQueues holds the exclusive queues that a connection owns. Guarded by Broker.definitions.

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
-	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -43,6 +42,9 @@ type consumer struct {
 func (c *consumer) undo(seq uint64, lost bool) {
 	if c.counted {
 		c.ch.counted.Add(-1)
+		if c.ch.allowance.metered.Load() {
+			c.ch.returnAllowance()
+		}
 	}
 	if c.credit != nil {
 		c.credit.Add(1)
@@ -56,6 +58,13 @@ func (c *consumer) undo(seq uint64, lost bool) {
 		c.missed++
 	}
 	c.queue.behind = append(c.queue.behind, c)
+}
+
+// subscription returns the parameters that c was started with.
+func (c *consumer) subscription() *subscription {
+	return &subscription{prefetch: uint16(c.Prefetch), since: c.Since, consume: amqp.BasicConsume{
+		Queue: c.queue.name, ConsumerTag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Arguments: c.arguments,
+	}}
 }
 
 // core returns the queue's part of c. It returns nil for a nil c, which stands for basic.get.
@@ -95,9 +104,9 @@ func (c *consumer) Take() bool {
 func (c *consumer) withinLimit() bool {
 	limit := c.ch.limit.Load()
 	if !c.counted {
-		return limit == 0 || c.queue.kind == policy.Quorum || c.ch.counted.Load() < limit
+		return limit == 0 || !c.queue.countsAgainstLimit() || c.ch.counted.Load() < limit
 	}
-	if c.ch.counted.Add(1) > limit && limit > 0 {
+	if n := c.ch.counted.Add(1); limit > 0 && (n > limit || c.ch.allowance.metered.Load() && !c.ch.takeAllowance()) {
 		c.ch.counted.Add(-1)
 		return false
 	}
@@ -234,7 +243,6 @@ func (c *conn) endChannels(chs ...*channel) {
 	t.flush()
 	t.tick()
 	for _, ch := range chs {
-		ch.remote, ch.stranded = nil, nil
 		ch.tx = nil
 		ch.consumers, ch.rotation = nil, nil
 	}
@@ -249,6 +257,10 @@ func (c *conn) endChannels(chs ...*channel) {
 	}
 	t.publishDeadLetters()
 	t.finish()
+	if c.origin.relayed && c.life.ending.Load() && !c.origin.closed { // the client may still be there
+		c.b.deleteAbandoned(unused...)
+		return
+	}
 	c.b.deleteUnused(t, unused...)
 }
 
@@ -266,7 +278,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 		u := &ch.unacked
 		for i := u.first; i < len(u.list); i++ {
 			d := &u.list[i]
-			if d.src == nil || d.src.remote != nil || aboutToGo(d.src.queue) {
+			if d.src == nil || d.src.queue == nil || aboutToGo(d.src.queue) {
 				continue
 			}
 			part := l.of(d.src.queue)
@@ -276,6 +288,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 			}
 		}
 		*u = unacked{next: u.next}
+		ch.remote, ch.failover = nil, failover{}
 	}
 	c.lists.consumers = slices.DeleteFunc(c.lists.consumers, func(k *consumer) bool {
 		if k.ch.ended && !aboutToGo(k.queue) {

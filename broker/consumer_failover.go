@@ -1,142 +1,466 @@
 package broker
 
 import (
+	"encoding/json"
+	"iter"
+	"maps"
+	"slices"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/queue"
 )
 
-// When a replicated queue fails over, the client's node subscribes its consumers again on the new
-// leader. The client notices only that its unacknowledged messages come again, with the redelivered
-// flag. The same happens if only the connection between the nodes was lost.
+// When a queue gets another leader, the client's node reattaches the client there, so the client
+// notices only a pause. It claims what the client holds, repeats its latest settlements and subscribes
+// its consumers. The same happens if only the connection between the nodes was lost.
+//
+//	source ─ stale ─► strand ─► stranded ─► reattach ─► claim ─► new source
+//	                                                       └───► lost: delivered again, flagged
+//
+// Any goroutine may notice a move, but only the client's reader acts on it (followMoves). The new
+// leader waits for that before it delivers (queue_takeover.go).
 //
 // The client gets basic.cancel instead if it asked for x-cancel-on-ha-failover, if an unreplicated
-// queue's node is down, if the queue refuses the consumer, or if the client's own node is cut off, so
-// that another node could serve it better.
+// queue's node is down, or if the queue refuses the consumer.
 
 // subscription holds the parameters needed to start a consumer again.
 type subscription struct {
-	q        *queueRef
 	consume  amqp.BasicConsume
 	prefetch uint16 // the channel's prefetch when the consumer started
+	since    int64  // when that was, in unix microseconds
 }
 
-// stranded is a consumer that is waiting for its queue's next leader.
+// stranded is a consumer, or a queue's deliveries without one, that waits for the queue's next leader.
+// It is the source of those deliveries meanwhile.
 type stranded struct {
-	subscription
-	ch    *channel
-	timer timer
+	source
+	sub  *subscription // nil if there is no consumer
+	from issuer
+
+	durable bool // a commit waits for the settlements
+	ended   bool // it is reattached or given up
+	settled bool // the settlements have taken effect; valid once ended
+
+	// The outcome, from the claim until channel.release.
+	next   *source // nil if the deliveries are lost
+	result claimResult
+}
+
+// failover holds a channel's state for changes of leader.
+type failover struct {
+	waiting []*stranded          // written by the reader under output.mu
+	byTag   map[string]*stranded // those that have a consumer
+	retry   *timer
+	recent  recentSettlements // guarded by output.mu
 }
 
 // rejoinPause is the time between two checks for a new leader, in milliseconds.
 const rejoinPause = 50
 
-// moved resubscribes a local consumer after its queue has moved to another node. REQUIRES the queue's
-// mu.
-func (k *consumer) moved(t *batch) {
-	k.retired.Store(true)
-	if k.ch.c.origin.relayed { // the client's own node resubscribes it
-		k.cancelled(t)
-		return
+// stale reports whether the source's queue is no longer where the source has it. REQUIRES output.mu.
+func (s *source) stale() bool {
+	if rc := s.remote; rc != nil && rc.r.extended {
+		_, moved := rc.moved[s.ref.id]
+		return moved || rc.isLost() || s.ref.home().node != rc.r.node
 	}
-	p := &stranded{ch: k.ch, subscription: subscription{q: k.queue.queueRef, prefetch: uint16(k.Prefetch), consume: amqp.BasicConsume{
-		Queue: k.queue.name, ConsumerTag: k.Tag, NoAck: k.NoAck, Exclusive: k.Exclusive, Arguments: k.arguments,
-	}}}
-	k.ch.c.post(func() {
-		if k.ch.consumers[k.Tag] == k {
-			k.ch.unlist(k)
-			p.wait()
+	return s.detached()
+}
+
+// detached reports whether a stale source can have no more deliveries. REQUIRES output.mu.
+func (s *source) detached() bool {
+	if rc := s.remote; rc != nil {
+		return s.cancelled || rc.moved[s.ref.id] || rc.isLost()
+	}
+	return s.queue != nil && s.queue.here() != s.queue
+}
+
+// followed reports whether this node reattaches the source after a move.
+func (s *source) followed() bool {
+	return s.claimable || s.remote != nil && s.subscribed || s.stranded != nil
+}
+
+// sources iterates over the sources that this node reattaches, some of them repeatedly. REQUIRES
+// output.mu.
+func (c *conn) sources() iter.Seq2[*channel, *source] {
+	return func(yield func(*channel, *source) bool) {
+		var last *source
+		more := true
+		visit := func(ch *channel, s *source) {
+			if more && s != nil && s != last && s.followed() {
+				last, more = s, yield(ch, s)
+			}
 		}
+		for _, k := range c.lists.consumers {
+			visit(k.ch, &k.source)
+		}
+		for _, ch := range c.lists.channels {
+			for _, k := range ch.remote {
+				visit(ch, &k.source)
+			}
+			for _, p := range ch.failover.waiting {
+				visit(ch, &p.source)
+			}
+			for i := range ch.unacked.list {
+				visit(ch, ch.unacked.list[i].src)
+			}
+			for i := range ch.failover.recent.list {
+				visit(ch, ch.failover.recent.list[i].src)
+			}
+		}
+	}
+}
+
+// followMovesSoon makes the reader call followMoves. It is safe for concurrent use.
+func (c *conn) followMovesSoon() {
+	if !c.remote.followDue.Swap(true) {
+		c.post(func() {
+			c.remote.followDue.Store(false)
+			c.followMoves()
+		})
+	}
+}
+
+// followMoves reattaches the client to the queues that have moved, as far as they have leaders. Only
+// the reader calls it.
+func (c *conn) followMoves() {
+	c.strandMoved()
+	for _, ch := range c.channels {
+		ch.reattach()
+	}
+}
+
+// strandMoved replaces the connection's stale sources with stranded ones.
+func (c *conn) strandMoved() {
+	c.remote.movesSeen = c.b.peers.moves.Load()
+	affected := map[*channel]struct{}{}
+	c.out.mu.Lock()
+	for ch, s := range c.sources() {
+		if !s.stale() {
+			continue
+		}
+		affected[ch] = struct{}{}
+		if !s.detached() {
+			s.remote.noteMoved(s.ref.id)
+		}
+	}
+	for _, r := range c.remote.relays {
+		for _, rc := range r.channels {
+			if len(rc.moved) > 0 {
+				affected[rc.ch] = struct{}{}
+			}
+		}
+	}
+	c.out.mu.Unlock()
+	for ch := range affected {
+		for rc := range ch.relayChannels() {
+			rc.detachMoved()
+		}
+		ch.strand()
+	}
+}
+
+// strand replaces the channel's detached sources with stranded ones.
+func (ch *channel) strand() {
+	o, f := &ch.c.out, &ch.failover
+	known := len(f.waiting)
+	bySource, byQueue := map[*source]*stranded{}, map[*queueRef]*stranded{}
+	add := func(s *source, sub *subscription) *stranded {
+		p := &stranded{sub: sub, from: ch.c.b.issuerOf(s)}
+		p.source = source{ref: s.ref, stranded: p, counted: s.counted, served: s.served}
+		f.waiting, bySource[s] = append(f.waiting, p), p
+		return p
+	}
+	var local []*consumer
+	o.mu.Lock()
+	for _, k := range ch.rotation {
+		if k.claimable && k.detached() {
+			add(&k.source, k.subscription())
+			local = append(local, k)
+		}
+	}
+	for tag, k := range ch.remote {
+		if k.detached() && !k.deleted {
+			add(&k.source, &k.subscription)
+			k.remote.forgetLocked(tag)
+		}
+	}
+	ch.replaceSources(func(s *source, _ *outstanding) *source {
+		if p := bySource[s]; p != nil && s.claimable {
+			return &p.source
+		}
+		if !s.claimable || !s.detached() {
+			return s
+		}
+		if p := byQueue[s.ref]; p == nil || p.from != ch.c.b.issuerOf(s) {
+			byQueue[s.ref] = add(s, nil)
+		}
+		return &byQueue[s.ref].source
 	})
-}
-
-// failOver resubscribes a remote consumer whose relay was lost. Only the client's reader calls it.
-func (ch *channel) failOver(tag string, rc *relayChannel, k *remoteConsumer) {
-	if ch.remote[tag] == rc {
-		delete(ch.remote, tag)
-		(&stranded{ch: ch, subscription: k.subscription}).wait()
+	for _, r := range ch.c.remote.relays {
+		if rc := r.channels[ch.id]; rc != nil {
+			maps.DeleteFunc(rc.moved, func(_ uint64, detached bool) bool { return detached })
+		}
 	}
-}
-
-// failOverClosed resubscribes the consumers on relay channels that the other node has closed.
-func (ch *channel) failOverClosed() {
-	o := &ch.c.out
-	for tag, rc := range ch.remote {
-		o.mu.Lock()
-		k, ended := rc.consumers[tag], rc.ended
-		o.mu.Unlock()
-		if ended && k != nil {
-			ch.failOver(tag, rc, k)
+	o.mu.Unlock()
+	for _, k := range local {
+		ch.unlist(k)
+	}
+	for _, p := range f.waiting[known:] {
+		if p.sub != nil {
+			if f.byTag == nil {
+				f.byTag = map[string]*stranded{}
+			}
+			f.byTag[p.sub.consume.ConsumerTag] = p
 		}
 	}
 }
 
-// wait lists the consumer as stranded and starts looking for the leader. Only the client's reader
-// calls it.
-func (p *stranded) wait() {
-	if p.ch.stranded == nil {
-		p.ch.stranded = map[string]*stranded{}
+// issuerOf returns the process that makes a source's deliveries.
+func (b *Broker) issuerOf(s *source) issuer {
+	if s.remote != nil {
+		return issuer{s.remote.r.node, s.remote.r.process}
 	}
-	p.ch.stranded[p.consume.ConsumerTag] = p
-	p.timer.run = func(*batch) { p.ch.c.post(p.rejoin) }
-	p.rejoin()
+	return issuer{b.id, b.processOf(b.id)}
 }
 
-// rejoin tries to subscribe the consumer. It cancels it, or schedules another attempt, if that is not
-// possible. Only the client's reader calls it.
-func (p *stranded) rejoin() {
-	ch, tag := p.ch, p.consume.ConsumerTag
-	if ch.stranded[tag] != p || ch.closing {
-		return
+// processOf returns the latest process of a node that this node knows of, or 0.
+func (b *Broker) processOf(node string) uint64 {
+	if n, known := b.state.View().Node(node); known {
+		return n.Process
 	}
-	v, told := p.consume.Arguments.Get("x-cancel-on-ha-failover")
-	if told {
-		told, _ = v.Bool()
+	return 0
+}
+
+// replaceSources gives each unacknowledged delivery and each recent settlement the source that f
+// returns. d is nil for a settlement. REQUIRES output.mu.
+func (ch *channel) replaceSources(f func(s *source, d *outstanding) *source) {
+	for i := range ch.unacked.list {
+		d := &ch.unacked.list[i]
+		if d.src == nil {
+			continue
+		}
+		was := d.src.counted
+		switch d.src = f(d.src, d); {
+		case d.src.counted && !was:
+			ch.counted.Add(1)
+		case was && !d.src.counted:
+			ch.counted.Add(-1)
+		}
 	}
-	here := p.q.here()
-	if told || ch.c.vhost.queue(p.q.name) != p.q || here == nil && ch.c.b.cutOff() {
-		p.end()
+	for i := range ch.failover.recent.list {
+		r := &ch.failover.recent.list[i]
+		r.src = f(r.src, nil)
+	}
+}
+
+// reattach tries to reattach everything that is stranded on the channel. It gives up what cannot be
+// reattached, and schedules another attempt for what has no leader yet.
+func (ch *channel) reattach() {
+	f, b := &ch.failover, ch.c.b
+	if len(f.waiting) == 0 || ch.closing {
 		return
 	}
 	ch.c.batch.tick()
-	if here == nil && !ch.reaches(p.q) {
-		if p.q.replicated.Load() || p.q.home().led {
-			p.again()
-		} else {
-			p.end()
+	claims, cutOff := ch.claims(), b.cutOff()
+	byNode, reached := map[string][]*stranded{}, map[string]bool{}
+	reaches := func(q *queueRef, at place) bool {
+		if _, tried := reached[at.node]; !tried && at.led && !cutOff {
+			reached[at.node] = ch.reaches(q)
 		}
+		return at.led && reached[at.node]
+	}
+	for _, p := range f.waiting {
+		q := p.ref
+		switch here, at := q.here(), q.home(); {
+		case ch.c.vhost.queue(q.name) != q, p.sub != nil && p.sub.cancelsOnFailover():
+			p.ended = true
+		case here != nil:
+			ch.shareLimit(p.sub != nil)
+			p.next, p.result = ch.acceptClaim(here, claims[p])
+			p.ended = p.result.Accepted
+		case reaches(q, at):
+			byNode[at.node] = append(byNode[at.node], p)
+		default:
+			p.ended = !q.replicated.Load() && (!at.led || cutOff)
+		}
+	}
+	for node, some := range byNode {
+		ch.reattachRemote(node, some, claims)
+	}
+	ch.release()
+	if len(f.waiting) > 0 {
+		if f.retry == nil {
+			f.retry = &timer{run: func(*batch) { ch.c.post(ch.reattach) }}
+		}
+		b.mirrors.timers.set(f.retry, b.clock()+rejoinPause)
+	}
+}
+
+// cancelsOnFailover reports whether the client asked for basic.cancel at a failover.
+func (s *subscription) cancelsOnFailover() bool {
+	v, _ := s.consume.Arguments.Get("x-cancel-on-ha-failover")
+	cancels, _ := v.Bool()
+	return cancels
+}
+
+// claims returns the claim of everything that is stranded on the channel.
+func (ch *channel) claims() map[*stranded]*claim {
+	claims := make(map[*stranded]*claim, len(ch.failover.waiting))
+	for _, p := range ch.failover.waiting {
+		c := &claim{Queue: p.ref.id, Issuer: p.from, Durable: p.durable, Active: p.served}
+		if p.sub != nil {
+			frame := p.sub.consume.Append(nil, 0)
+			c.Consume = frame[amqp.FrameOverhead-1+4 : len(frame)-1] // without the framing and the method ID
+			c.Prefetch, c.Since = p.sub.prefetch, p.sub.since
+		}
+		claims[p] = c
+	}
+	ch.c.out.mu.Lock()
+	defer ch.c.out.mu.Unlock()
+	for _, d := range ch.unacked.list {
+		if d.src != nil && d.src.stranded != nil {
+			c := claims[d.src.stranded]
+			c.Held, c.Active = appendSeq(c.Held, d.seq), true
+		}
+	}
+	for _, r := range ch.failover.recent.list {
+		switch c := claims[r.src.stranded]; {
+		case c == nil:
+		case r.how == queue.Ack:
+			c.Acked = append(c.Acked, r.seqs)
+		default:
+			c.Discarded = append(c.Discarded, r.seqs)
+		}
+	}
+	return claims
+}
+
+// reattachRemote sends the claims for queues that one other node leads.
+func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*stranded]*claim) {
+	if r := ch.c.remote.relays[node]; r != nil {
+		r.hurry()
+		defer r.urgent.Store(false)
+	}
+	rc, err := ch.relayTo(amqp.MethodBasicConsume, some[0].ref)
+	if err != nil {
 		return
 	}
-	delete(ch.stranded, tag)
-	m := p.consume
-	m.NoWait = true
-	var err error
-	if here != nil {
-		err = ch.subscribe(here, &m, p.prefetch)
-	} else {
-		err = ch.consumeRemote(p.q, &m, p.prefetch)
+	if !rc.r.extended {
+		ch.resubscribe(some)
+		return
 	}
-	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeAccessRefused { // exclusive consumer, or no permission
-		p.end()
-	} else if err != nil { // the queue has moved again
-		ch.stranded[tag] = p
-		p.again()
+	rc.syncPrefetch(rc.prefetch)
+	list := make([]*claim, len(some))
+	for i, p := range some {
+		list[i] = claims[p]
+		if p.sub == nil {
+			p.next = rc.newSource(p.ref, p.counted)
+		} else {
+			p.next = &rc.addConsumer(p.ref, p.sub).source
+		}
 	}
-	ch.updateView()
+	var results []claimResult
+	reply, err := rc.call(request{requestReattach, toJSON(list)}, false)
+	lost := err != nil || json.Unmarshal(reply.args, &results) != nil || len(results) != len(some)
+	for i, p := range some {
+		if !lost {
+			p.result = results[i]
+		}
+		if p.ended = p.result.Accepted; p.sub != nil && !p.result.Subscribed {
+			rc.forget(p.sub.consume.ConsumerTag)
+		}
+	}
 }
 
-func (p *stranded) again() {
-	b := p.ch.c.b
-	b.mirrors.timers.set(&p.timer, b.clock()+rejoinPause)
+// resubscribe starts consumers on a node that accepts no claims, because the relay was opened before
+// all nodes were upgraded. Their deliveries are lost.
+func (ch *channel) resubscribe(some []*stranded) {
+	for _, p := range some {
+		if p.next, p.ended = nil, true; p.sub == nil {
+			continue
+		}
+		sub := *p.sub
+		sub.consume.NoWait = true
+		err := ch.consumeRemote(p.ref, &sub)
+		e, _ := err.(*amqp.Error)
+		p.result.Subscribed = err == nil
+		p.ended = err == nil || e != nil && e.Code == amqp.CodeAccessRefused // an exclusive consumer, or no permission
+	}
 }
 
-// end cancels the consumer and notifies the client.
-func (p *stranded) end() {
-	ch := p.ch
-	delete(ch.stranded, p.consume.ConsumerTag)
+// release passes the deliveries of the stranded sources that have ended to their new sources, and
+// cancels the consumers that were not subscribed again.
+func (ch *channel) release() {
+	o, f := &ch.c.out, &ch.failover
+	if !slices.ContainsFunc(f.waiting, func(p *stranded) bool { return p.ended }) {
+		return
+	}
+	o.mu.Lock()
+	ch.replaceSources(func(s *source, d *outstanding) *source {
+		p := s.stranded
+		switch {
+		case p == nil || !p.ended:
+			return s
+		case !p.result.Accepted || p.result.Void || d != nil && p.result.refuses(d.seq):
+			return &source{ref: p.ref}
+		case d != nil:
+			d.relayTag = p.result.FirstTag
+			p.result.FirstTag++
+		}
+		return p.next
+	})
+	var ended []*stranded
+	f.waiting = slices.DeleteFunc(f.waiting, func(p *stranded) bool {
+		if p.ended {
+			ended = append(ended, p)
+		}
+		return p.ended
+	})
+	o.mu.Unlock()
+	for _, p := range ended {
+		if p.settled = p.result.Accepted && !p.result.Unsettled; p.sub == nil {
+			continue
+		}
+		delete(f.byTag, p.sub.consume.ConsumerTag)
+		if !p.result.Subscribed && ch.c.caps.cancelNotify {
+			ch.send(&amqp.BasicCancel{ConsumerTag: p.sub.consume.ConsumerTag, NoWait: true})
+		}
+	}
 	ch.updateView()
-	if ch.c.caps.cancelNotify {
-		ch.send(&amqp.BasicCancel{ConsumerTag: p.consume.ConsumerTag, NoWait: true})
+	if ch.limit.Load() > 0 {
+		ch.redispatch()
+	}
+}
+
+// cancelStranded cancels the consumer with the given tag if it is stranded. Its deliveries are still
+// claimed.
+func (ch *channel) cancelStranded(tag string) {
+	if p := ch.failover.byTag[tag]; p != nil {
+		p.sub = nil
+		delete(ch.failover.byTag, tag)
+	}
+}
+
+// awaitReattached reattaches the channel until done returns true, for at most relayTimeout.
+func (ch *channel) awaitReattached(done func() bool) bool {
+	for late := time.Now().Add(relayTimeout); ; {
+		if ch.c.followMoves(); done() {
+			return true
+		}
+		if time.Now().After(late) || !ch.c.pause() {
+			return false
+		}
+	}
+}
+
+// pause waits for rejoinPause. It returns false if the connection closes first.
+func (c *conn) pause() bool {
+	select {
+	case <-time.After(rejoinPause * time.Millisecond):
+		return true
+	case <-c.life.gone:
+		return false
 	}
 }
 
@@ -156,16 +480,34 @@ func (ch *channel) reaches(q *queueRef) bool {
 
 // find returns the queue itself if this node leads it, otherwise nil. For a replicated queue that has
 // just lost its leader, it waits up to relayTimeout for the next.
+//
+// A new leader serves no method until its takeover ends, which may take this client's own claims. So
+// the client reattaches first, and an extended relay is sent back to do so.
 func (ch *channel) find(q *queueRef) *localQueue {
+	c := ch.c
+	if c.origin.extended {
+		if q.here() == nil { // the other node may know that the queue has moved here
+			_ = c.b.catchUp()
+		}
+		if here := q.here(); here != nil && here.awaitTakeover() {
+			return here
+		}
+		return nil
+	}
 	for late := time.Now().Add(relayTimeout); q.here() == nil && q.replicated.Load() && !ch.reaches(q) && time.Now().Before(late); {
-		select {
-		case <-time.After(rejoinPause * time.Millisecond):
-		case <-ch.c.life.gone:
+		if !c.pause() {
 			return nil
 		}
 	}
-	if q.here() == nil && ch.c.origin.relayed { // the other node may know that the queue has moved here
-		_ = ch.c.b.catchUp()
+	if q.here() == nil && c.origin.relayed {
+		_ = c.b.catchUp()
 	}
-	return q.here()
+	if c.remote.movesSeen != c.b.peers.moves.Load() {
+		c.followMoves()
+	}
+	here := q.here()
+	for ; here != nil && !here.awaitTakeover() && c.b.life.ending.Err() == nil; here = q.here() {
+		c.followMoves()
+	}
+	return here
 }

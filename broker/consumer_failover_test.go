@@ -35,9 +35,10 @@ func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
 			k.deliver(1)
 			call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 100})
 			handOver(t, nodes[0], nodes[1], "q")
+			k.send(1, &amqp.BasicAck{DeliveryTag: 1})
 			k.deliver(1)
-			if n := call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "q", Passive: true}).MessageCount; n != 4 {
-				t.Fatalf("%d messages are ready, want 4", n)
+			if n := call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "q", Passive: true}).MessageCount; n != 3 {
+				t.Fatalf("%d messages are ready, want 3", n)
 			}
 			home.bye()
 			k.bye()
@@ -59,10 +60,12 @@ func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
 	k.bye()
 }
 
-// A consumer that the next leader refuses is cancelled. The refusal closes the relay channel, and an
-// old delivery tag must not settle the message that has the same tag on the next one.
+// A consumer that the next leader refuses is cancelled. On a relay that is not extended, the refusal
+// closes the relay channel, and an old delivery tag must not settle the message that has the same tag on
+// the next one.
 func TestFailover_ConsumerIsRefused(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
+	withoutFeature(featureReattach, nodes...)
 	mirrorAll(t, nodes[0])
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "moves", nil)

@@ -29,9 +29,12 @@ func (b *Broker) locate(r *queueRef) (here bool) {
 	if n == nil {
 		return !placed
 	}
-	r.place.Store(&place{node: n.ID, led: led})
+	if before := r.place.Swap(&place{node: n.ID, led: led}); before != nil && before.node != n.ID {
+		b.peers.moves.Add(1)
+	}
 	p, _ := view.Placement(r.id)
 	r.replicated.Store((p.InSync | p.Target).Len() > 1)
+	r.hadReplicas.Store(r.hadReplicas.Load() || r.replicated.Load())
 	// Any node with a replica may become the next leader. So a queue without a leader is served only
 	// if this node has its only replica.
 	return n.ID == b.id && (led || p.InSync.Len() == 1)
@@ -113,6 +116,7 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	before = before.cumulative()
 	q.reported = &before
 	q.startLeader(t)
+	q.beginTakeover()
 	s, _ := settingsOf(r.def.Load(), f)
 	core.Touch(t.now)
 	core.Configure(t.now, s, &t.fx)
@@ -162,6 +166,7 @@ func (q *localQueue) placed(t *batch, p *meta.Placement) {
 		q.leader.Placed(t.now, p, &t.leaderFx)
 		t.enactLeader(q)
 	}
+	q.shareConsumed()
 	q.leader.Apply(t.now, &t.fx)
 	t.perform(q)
 }
@@ -172,9 +177,12 @@ func (q *localQueue) depose(t *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.gone, q.moved = true, true
+	q.local.Store(nil)
 	horizon := q.core.Delivered()
 	if q.leader != nil {
 		horizon = q.leader.Horizon()
+		term := q.leader.Term()
+		q.lastTerm.Store(&term)
 		for _, w := range q.leader.Abandon() {
 			w := w.(*replicaWait)
 			w.refuse()
@@ -197,7 +205,6 @@ func (q *localQueue) depose(t *batch) {
 	q.b.stats.changes.forget(q)
 	q.b.timers.cancel(&q.timer)
 	q.b.mirrors.timers.cancel(&q.leaderTimer)
-	q.local.Store(nil)
 	q.vhost.epoch.Add(1)
 	q.b.mirrors.add(&mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon, Receipts: q.receipts})
 }

@@ -97,6 +97,7 @@ func (c *conn) Send(channel uint16, m protocol.Method) {
 }
 
 func (c *conn) Close(last protocol.Method, linger time.Duration) {
+	c.origin.closed = true
 	c.retire()
 	c.endBatch()
 	c.release()
@@ -143,7 +144,12 @@ func (ch *channel) Do(m amqp.Method) error {
 		return amqp.CommandInvalid(id, "unimplemented method")
 	}
 	ch.beginMethod(false)
-	return ch.endMethod(false, definitionsError(id, handle(ch, m)))
+	err := handle(ch, m)
+	if err == errNotLeader {
+		ch.send(notice{id: noticeNotLeader})
+		err = nil
+	}
+	return ch.endMethod(false, definitionsError(id, err))
 }
 
 func (ch *channel) Close() {

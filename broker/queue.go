@@ -29,11 +29,14 @@ type queueRef struct {
 	def          atomic.Pointer[meta.Queue]      // replaced when the arguments change
 	policies     atomic.Pointer[matchedPolicies] // last matched policies; never nil
 
-	local      atomic.Pointer[localQueue] // the queue itself if this node leads it
-	replicated atomic.Bool                // it has or is getting replicas, so all its messages go to disk
-	place      atomic.Pointer[place]      // nil on a single node
-	forwarder  atomic.Pointer[forwarder]  // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
-	stamp      atomic.Uint64              // of the last message forwarded to it; see forward_stamp.go
+	local       atomic.Pointer[localQueue]  // the queue itself if this node leads it
+	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
+	hadReplicas atomic.Bool                 // replicated has been true since this node started
+	consumed    atomic.Bool                 // it is an auto-delete queue that has had a consumer; see queue_autodelete.go
+	lastTerm    atomic.Pointer[mirror.Term] // this node's last term as its leader, or nil
+	place       atomic.Pointer[place]       // nil on a single node
+	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
+	stamp       atomic.Uint64               // of the last message forwarded to it; see forward_stamp.go
 }
 
 // place is the location of a queue in the cluster.
@@ -83,6 +86,9 @@ func (r *queueRef) persists(m *batchMessage) bool {
 	return r.durable && (m.persistent || r.kind == policy.Quorum) || r.replicated.Load()
 }
 
+// countsAgainstLimit reports whether a channel-wide prefetch limit applies to the queue's consumers.
+func (r *queueRef) countsAgainstLimit() bool { return r.kind != policy.Quorum }
+
 // lockedFor reports whether the queue is exclusive to a connection other than c.
 func (r *queueRef) lockedFor(c *conn) bool { return r.def.Load().Exclusive && r.exclusive != c }
 
@@ -114,6 +120,8 @@ type localQueue struct {
 	timer timer // next expiry of a message or of the queue
 
 	leader          *mirror.Leader // guarded by mu: replicates the queue, or nil without replicas
+	tookOver        chan struct{}  // closed when the takeover ends; nil if there was none
+	handoverTo      uint8          // guarded by mu: see postponeHandover
 	deliveredBefore uint64         // earlier entries may have been delivered by a previous leader
 	inheritedBefore uint64         // earlier entries come from a previous leader or an earlier run
 	leaderArmed     int64          // guarded by mu: when leaderTimer is due in unix ms, or 0
@@ -253,15 +261,24 @@ func (q *localQueue) subscribe(t *batch, c *consumer, added func()) error {
 	if q.gone {
 		return errQueueGone
 	}
-	if n := q.core.Ready(); n > 0 {
-		c.typical = max(c.typical, int(q.core.ReadyBytes()/int64(n)))
-	}
-	if err := q.core.Subscribe(t.now, &c.Consumer, &t.fx); err != nil {
+	if err := q.subscribeLocked(t, c); err != nil {
 		return err
 	}
 	added()
 	t.perform(q)
 	return nil
+}
+
+// subscribeLocked adds a consumer and leaves the effects to the caller. REQUIRES mu.
+func (q *localQueue) subscribeLocked(t *batch, c *consumer) error {
+	if n := q.core.Ready(); n > 0 {
+		c.typical = max(c.typical, int(q.core.ReadyBytes()/int64(n)))
+	}
+	err := q.core.Subscribe(t.now, &c.Consumer, &t.fx)
+	if err == nil && q.autoDelete && !q.consumed.Swap(true) {
+		q.shareConsumed()
+	}
+	return err
 }
 
 // wake resumes deliveries to a consumer that may have room again.

@@ -36,6 +36,7 @@ const (
 	toSubscribe                 // add a consumer
 	toTouch                     // basic.get or declare, which restart x-expires
 	toForward                   // a forwarded publish, or one that a previous leader did not acknowledge
+	toReattach                  // accept the claim of a previous leader's consumer
 )
 
 // forbids returns the uses that could break the condition.
@@ -44,7 +45,7 @@ func (c condition) forbids() (u use) {
 		u |= toPublish | toForward
 	}
 	if c.ifUnused || c.idle {
-		u |= toSubscribe
+		u |= toSubscribe | toReattach
 	}
 	if c.idle {
 		u |= toTouch
@@ -114,12 +115,15 @@ func (q *localQueue) cancelDelete() {
 }
 
 // updateBarrier sets the barrier from the queue's state. It blocks the uses that a pending delete
-// forbids, publishes while older ones are still being forwarded, and everything during a handover.
-// REQUIRES mu.
+// forbids, publishes while older ones are still being forwarded, new consumers until the old ones have
+// reattached, and everything during a handover. REQUIRES mu.
 func (q *localQueue) updateBarrier() {
 	forbids := q.deleting
 	if q.awaitsForwarded {
 		forbids |= toPublish
+	}
+	if !q.gone && q.core.Suspended() {
+		forbids |= toSubscribe | toTouch
 	}
 	if q.leader != nil && q.leader.Closed() {
 		forbids = ^use(0)
@@ -219,11 +223,6 @@ func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
 		}
 		b.finish(t, todo, nil)
 	}
-}
-
-// deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
-func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
-	b.deleteAll(queues, t, condition{ifUnused: true})
 }
 
 // expired collects the queues whose x-expires has passed, until they are deleted.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
@@ -34,33 +35,43 @@ const serviceRelay = "relay"
 // relay is one client's connection to another node. The client's reader owns the fields that are not
 // guarded by the client's output.mu. A separate goroutine reads from the other node.
 type relay struct {
-	c      *conn
-	node   string // node ID
-	nc     net.Conn
-	out    output // frames for the other node
-	behind uint64 // last forwarded message that the other node was told to wait for
+	c        *conn
+	node     string // node ID
+	process  uint64 // that node's process, or an earlier one
+	extended bool   // see relay_control.go
+	nc       net.Conn
+	out      output // frames for the other node
+	behind   uint64 // last forwarded message that the other node was told to wait for
 
 	channels map[uint16]*relayChannel   // guarded by c.out.mu
 	closing  map[uint16][]chan struct{} // guarded by c.out.mu: one channel per expected close-ok, closed on its arrival
 	ended    bool                       // guarded by c.out.mu: the client is done with the relay
 	gone     chan struct{}              // closed when the connection is lost
 	delivery protocol.Delivery          // guarded by c.out.mu: argument of writeDelivery
+	now      int64                      // guarded by c.out.mu: time of the last read, in unix ms
+
+	// urgent makes the goroutine read on although the client is behind, because a failover waits for the
+	// other node's reply. wake has capacity 1, and ends its wait for the client.
+	urgent atomic.Bool
+	wake   chan struct{}
 }
 
 // connectRelay opens the client's relay to a node.
 func (c *conn) connectRelay(node string) (*relay, error) {
 	ctx, cancel := context.WithTimeout(c.b.peers.relays.whileUp(c.b, node), relayTimeout)
 	defer cancel()
+	process := c.b.processOf(node)
 	nc, err := c.b.dialShared(ctx, node, serviceRelay)
 	if err != nil {
 		return nil, err
 	}
 	r := &relay{c: c, node: node, nc: nc, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
+	r.process, r.extended, r.wake = process, c.b.enabled(featureReattach), make(chan struct{}, 1)
 	r.out.conn = nc
 	r.out.resume = func() {}
 	r.out.failed = func(error) { _ = nc.Close() }
 	r.out.raw = rawOf(nc)
-	r.out.append(methodRoom, c.appendIntroduction)
+	r.out.append(methodRoom, r.appendIntroduction)
 	r.out.flush()
 	if c.remote.relays == nil {
 		c.remote.relays = make(map[string]*relay)
@@ -94,8 +105,11 @@ func (r *relay) read() {
 	c.b.peers.relays.remove(r)
 	c.out.mu.Lock()
 	ended := r.ended
-	c.out.mu.Unlock()
 	close(r.gone)
+	for _, rc := range r.channels {
+		rc.unreserve(rc.share.reserved)
+	}
+	c.out.mu.Unlock()
 	if !ended {
 		c.log.Warn("lost the relay to the node of a client's queues",
 			slog.String("node", c.b.nodeName(r.node)), slog.Any("error", err))
@@ -112,9 +126,10 @@ func (r *relay) serve() error {
 			return ferr
 		}
 		r.c.out.flush()
-		if drained := r.c.out.drained(); drained != nil {
+		if drained := r.c.out.drained(); drained != nil && !r.urgent.Load() {
 			select {
 			case <-drained:
+			case <-r.wake:
 			case <-r.c.life.gone:
 			}
 		}
@@ -134,6 +149,7 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 	c := r.c
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
+	r.now = c.b.clock()
 	defer func() { r.delivery = protocol.Delivery{} }() // it points into b
 	for used < len(b) {
 		var m relayedMethod
@@ -201,24 +217,20 @@ func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
 	return 0, false, errBadReply
 }
 
-// failOver resubscribes the consumers of a lost relay on their queues' current leaders. Their
-// unacknowledged deliveries have been requeued.
+// failOver reattaches the client to the queues of a lost relay.
 func (r *relay) failOver() {
-	for _, rc := range r.channels {
-		for tag, k := range rc.ch.remote {
-			if k != rc {
-				continue
-			}
-			r.c.out.mu.Lock()
-			lost := rc.consumers[tag]
-			r.c.out.mu.Unlock()
-			if lost != nil {
-				rc.ch.failOver(tag, rc, lost)
-			}
-		}
-	}
 	if r.c.remote.relays[r.node] == r {
 		delete(r.c.remote.relays, r.node)
+	}
+	r.c.followMoves()
+}
+
+// hurry makes the relay's goroutine read on, however far the client is behind.
+func (r *relay) hurry() {
+	r.urgent.Store(true)
+	select {
+	case r.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -322,9 +334,10 @@ func (rc *relayChannel) closed(args []byte) error {
 	rc.r.out.append(methodRoom, func(b []byte) []byte { return amqp.ChannelCloseOk{}.Append(b, rc.ch.id) })
 	delete(rc.r.channels, rc.ch.id)
 	rc.ended = true
+	rc.unreserve(rc.share.reserved)
 	e := closeError(m)
 	if rc.fail(e) {
-		rc.ch.c.post(rc.ch.failOverClosed) // in case the client's channel survives the error
+		rc.ch.c.followMovesSoon() // in case the client's channel survives the error
 		return nil
 	}
 	rc.ch.c.post(func() {
@@ -455,5 +468,6 @@ func (s *relays) end(node string) {
 	defer s.mu.Unlock()
 	for r := range s.to[node] {
 		_ = r.nc.SetReadDeadline(time.Unix(1, 0)) // unlike Close, this never blocks
+		r.hurry()
 	}
 }

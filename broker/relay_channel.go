@@ -3,13 +3,12 @@ package broker
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"iter"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
 	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
@@ -25,12 +24,17 @@ type relayChannel struct {
 	transactional bool // tx.select was sent
 	getNoAck      bool // guarded by output.mu: no-ack of the pending basic.get
 
-	source source // for basic.get; each consumer has its own
+	getSource *source // guarded by output.mu: for the pending basic.get
+	share     share
 
 	consumers map[string]*remoteConsumer // guarded by output.mu
 	pending   *relayCall                 // guarded by output.mu: the call that awaits its reply, or nil
-	settled   uint64                     // guarded by output.mu: all of the other node's tags up to this are settled
-	early     []store.Range              // guarded by output.mu: settled tags beyond that
+	// moved has the IDs of queues that have left the other node, with true once they are detached there.
+	// Guarded by output.mu.
+	moved map[uint64]bool
+	// A relay that is not extended settles with basic.ack, whose flag multiple needs these two fields.
+	settled uint64        // guarded by output.mu: all of the other node's tags up to this are settled
+	early   []store.Range // guarded by output.mu: settled tags beyond that
 	// ended means that the other node has closed the channel. Its successor reuses the number and the
 	// tags, so nothing more may be sent for this one. Guarded by output.mu.
 	ended bool
@@ -40,6 +44,7 @@ type relayChannel struct {
 type remoteConsumer struct {
 	source
 	subscription
+	deleted bool // guarded by output.mu: the queue is deleted, and the client knows
 }
 
 // relayCall is a method that awaits its reply.
@@ -59,6 +64,9 @@ type relayReply struct {
 // If the node is down, the error is RabbitMQ's for that case.
 func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error) {
 	c := ch.c
+	if c.origin.extended { // the client's node finds the leader itself
+		return nil, errNotLeader
+	}
 	at := q.home()
 	r := c.remote.relays[at.node]
 	if r == nil || r.lost() {
@@ -76,7 +84,6 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 		return rc, nil
 	}
 	rc := &relayChannel{r: r, ch: ch, consumers: make(map[string]*remoteConsumer)}
-	rc.source.remote = rc
 	c.out.mu.Lock()
 	r.channels[ch.id] = rc
 	c.out.mu.Unlock()
@@ -114,6 +121,42 @@ func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 // deliveries.
 func (rc *relayChannel) lost() bool { return rc.r.lost() || rc.r.channel(rc.ch) != rc }
 
+// isLost is like lost, for a client's channel that is still open. REQUIRES output.mu.
+func (rc *relayChannel) isLost() bool { return rc.ended || rc.r.lost() }
+
+// newSource returns a source for deliveries from q on the other node.
+func (rc *relayChannel) newSource(q *queueRef, counted bool) *source {
+	return &source{ref: q, remote: rc, counted: counted, claimable: rc.r.extended}
+}
+
+// noteMoved records that the queue with the given ID has left the other node. REQUIRES output.mu.
+func (rc *relayChannel) noteMoved(id uint64) {
+	if rc.moved == nil {
+		rc.moved = map[uint64]bool{}
+	}
+	rc.moved[id] = false
+}
+
+// detachMoved makes the other node let go of the queues that have left it. Their last deliveries
+// precede its reply, so they reach the client and are claimed with the others.
+func (rc *relayChannel) detachMoved() {
+	o := &rc.ch.c.out
+	o.mu.Lock()
+	ids := slices.Collect(maps.Keys(rc.moved))
+	o.mu.Unlock()
+	if len(ids) == 0 {
+		return
+	}
+	rc.r.hurry()
+	_, _ = rc.call(request{requestDetach, toJSON(ids)}, false) // a lost relay has let go of everything
+	rc.r.urgent.Store(false)
+	o.mu.Lock()
+	for _, id := range ids {
+		rc.moved[id] = true
+	}
+	o.mu.Unlock()
+}
+
 // transact puts the relay channel into transaction mode, once.
 func (rc *relayChannel) transact() error {
 	if rc.transactional {
@@ -142,10 +185,16 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	rc.ch.c.out.flush()
 	select {
 	case a := <-asked.done:
+		if a.id == noticeNotLeader {
+			return a, rc.findLeader()
+		}
 		return a, a.err
 	case <-rc.r.gone:
 		select {
 		case a := <-asked.done: // the reply came just before the end
+			if a.id == noticeNotLeader {
+				return a, errRelayLost
+			}
 			return a, a.err
 		default:
 			return relayReply{}, errRelayLost
@@ -153,6 +202,21 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	case <-rc.ch.c.life.gone:
 		return relayReply{}, protocol.ErrHangUp
 	}
+}
+
+// findLeader learns where a queue is that the other node no longer leads, and returns the error that
+// makes the caller try again.
+func (rc *relayChannel) findLeader() error {
+	c := rc.ch.c
+	moves := c.b.peers.moves.Load()
+	if c.b.catchUp() != nil {
+		return amqp.NotFound(0, "the queue has left node '%s', and its new node is unknown", c.b.nodeName(rc.r.node))
+	}
+	if moves == c.remote.movesSeen && moves == c.b.peers.moves.Load() && !c.pause() { // the other node is not ready yet
+		return protocol.ErrHangUp
+	}
+	c.remote.movesSeen-- // makes find reattach, which that node may be waiting for
+	return errRelayLost
 }
 
 // errRelayLost is the error of a call whose node went down before it replied.
@@ -188,11 +252,22 @@ func (rc *relayChannel) syncPrefetch(prefetch uint16) {
 		rc.limit = limit
 		_, _ = rc.call(&amqp.BasicQos{PrefetchCount: uint16(limit), Global: true}, false)
 	}
+	rc.ch.shareLimit(false)
 }
 
 // settle sends a settlement for the other node's tags in ranges.
 func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
+	defer rc.flushWithBatch()
 	o := &rc.ch.c.out
+	if rc.r.extended {
+		o.mu.Lock()
+		ended := rc.ended
+		o.mu.Unlock()
+		if !ended {
+			rc.r.out.append(methodRoom, func(b []byte) []byte { return appendSettle(b, rc.ch.id, ranges, how) })
+		}
+		return
+	}
 	for _, r := range ranges {
 		o.mu.Lock()
 		multiple, ended := r.From == rc.settled+1, rc.ended
@@ -212,8 +287,12 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 			}
 		}
 	}
+}
+
+// flushWithBatch marks the relay's output to be flushed with the client's batch.
+func (rc *relayChannel) flushWithBatch() {
 	t := rc.ch.c.batch
-	t.lock(&rc.r.out) // marks the output to be flushed with the batch
+	t.lock(&rc.r.out)
 	t.unlock()
 }
 
@@ -252,6 +331,11 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 		return rc.closed(m.args)
 	case amqp.MethodBasicCreditDrained:
 		return rc.echo(m)
+	case noticeMoved:
+		return rc.takeMoved(m.args)
+	case noticeAllowance:
+		return rc.allowed(m.args)
+	case noticeNotLeader:
 	case amqp.MethodBasicGetOk:
 		err = rc.getOk(m)
 	default:
@@ -264,6 +348,16 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 		asked.done <- relayReply{id: m.id, args: slices.Clone(m.args)}
 	}
 	return err
+}
+
+// takeMoved handles a noticeMoved. REQUIRES output.mu.
+func (rc *relayChannel) takeMoved(body []byte) error {
+	if len(body) != 8 {
+		return errBadReply
+	}
+	rc.noteMoved(binary.BigEndian.Uint64(body))
+	rc.ch.c.followMovesSoon()
+	return nil
 }
 
 // tagAndFlag is the size in bytes of the delivery tag and the redelivered flag, which precede the
@@ -279,7 +373,7 @@ var (
 // deliver passes a basic.deliver on to the client. It reads the arguments in place, because
 // amqp.BasicDeliver.Parse allocates. REQUIRES output.mu.
 func (rc *relayChannel) deliver(m *relayedMethod) error {
-	if len(m.args) == 0 || len(m.args) < 1+int(m.args[0])+tagAndFlag {
+	if len(m.args) == 0 || len(m.args) < 1+int(m.args[0])+tagAndFlag+rc.r.seqSize() {
 		return errBadReply
 	}
 	tagEnd := 1 + int(m.args[0])
@@ -295,12 +389,12 @@ func (rc *relayChannel) deliver(m *relayedMethod) error {
 // getOk passes a basic.get-ok on to the client. REQUIRES output.mu.
 func (rc *relayChannel) getOk(m *relayedMethod) error {
 	countAt := len(m.args) - 4
-	if countAt < tagAndFlag {
+	if countAt < tagAndFlag+rc.r.seqSize() || rc.getSource == nil {
 		return errBadReply
 	}
 	if !rc.ch.ended {
 		rc.r.delivery.Consumer, rc.r.delivery.Left = "", binary.BigEndian.Uint32(m.args[countAt:])
-		rc.pass(&rc.source, m, m.args[:countAt], rc.getNoAck, getCounters)
+		rc.pass(rc.getSource, m, m.args[:countAt], rc.getNoAck, getCounters)
 	}
 	return nil
 }
@@ -309,20 +403,37 @@ func (rc *relayChannel) getOk(m *relayedMethod) error {
 // holds the other node's delivery tag, the redelivered flag and the envelope. REQUIRES output.mu.
 func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck bool, as [2]Counter) {
 	ch, d := rc.ch, &rc.r.delivery
-	theirs := binary.BigEndian.Uint64(args)
-	if noAck {
-		rc.note(store.Range{From: theirs, To: theirs})
+	theirs, seq := binary.BigEndian.Uint64(args), uint64(0)
+	if end := len(args) - rc.r.seqSize(); rc.r.extended {
+		args, seq = args[:end], binary.BigEndian.Uint64(args[end:])
+	}
+	if src.served = true; !noAck {
+		d.Tag = ch.unacked.push(outstanding{src: src, seq: seq, relayTag: theirs})
+		ch.counts[as[0]]++
+		rc.count(src)
+	} else {
 		d.Tag = ch.unacked.tag()
 		ch.counts[as[1]]++
-	} else {
-		d.Tag = ch.unacked.push(outstanding{src: src, seq: theirs})
-		ch.counts[as[0]]++
+		if !rc.r.extended {
+			rc.note(store.Range{From: theirs, To: theirs})
+		} else if seq != 0 { // 0 was never an entry of the queue
+			ch.forgetOld(rc.r.now)
+			ch.remember(src, seq, queue.Ack)
+		}
 	}
 	if d.Redelivered = args[8]&1 != 0; d.Redelivered {
 		ch.counts[Redeliver]++
 	}
 	d.Envelope, d.Header, d.Body = args[tagAndFlag:], m.header, m.body
 	ch.writeDelivery(d)
+}
+
+// seqSize returns the number of bytes that follow the envelope of a delivery.
+func (r *relay) seqSize() int {
+	if r.extended {
+		return seqSize
+	}
+	return 0
 }
 
 // echo passes a method without content on to the client. REQUIRES output.mu.
@@ -338,183 +449,34 @@ func (rc *relayChannel) echo(m *relayedMethod) error {
 	return nil
 }
 
-// cancelled handles basic.cancel from the other node, which means that the queue was deleted or has
-// moved. REQUIRES output.mu.
+// cancelled handles basic.cancel from the other node, which means that the queue was deleted. On a
+// relay that is not extended, it may also have moved. REQUIRES output.mu.
 func (rc *relayChannel) cancelled(args []byte) error {
 	var m amqp.BasicCancel
 	if err := m.Parse(args); err != nil {
 		return err
 	}
-	k := rc.consumers[m.ConsumerTag]
-	if k == nil || rc.ch.ended {
+	ch, k := rc.ch, rc.consumers[m.ConsumerTag]
+	if k == nil || ch.ended {
 		return nil
 	}
 	delete(rc.consumers, m.ConsumerTag)
-	if k.q.replicated.Load() { // it may only have a new leader
-		rc.ch.c.post(func() {
-			_ = rc.ch.c.b.catchUp()
-			rc.ch.failOver(m.ConsumerTag, rc, k)
+	if !rc.r.extended && k.ref.hadReplicas.Load() {
+		k.cancelled = true
+		ch.c.post(func() {
+			_ = ch.c.b.catchUp()
+			ch.c.followMoves()
 		})
 		return nil
 	}
-	if rc.ch.c.caps.cancelNotify {
-		rc.ch.c.writeMethod(rc.ch.id, &m)
+	if k.deleted = true; ch.c.caps.cancelNotify {
+		ch.c.writeMethod(ch.id, &m)
 	}
-	rc.ch.c.post(func() {
-		delete(rc.ch.remote, m.ConsumerTag)
-		rc.ch.updateView()
+	ch.c.post(func() {
+		if ch.remote[m.ConsumerTag] == k {
+			rc.forget(m.ConsumerTag)
+			ch.updateView()
+		}
 	})
 	return nil
-}
-
-// The functions below run a client's methods on queues of other nodes, through its relay.
-
-// consumeRemote starts a consumer on another node.
-func (ch *channel) consumeRemote(q *queueRef, m *amqp.BasicConsume, prefetch uint16) error {
-	rc, err := ch.relayTo(amqp.MethodBasicConsume, q)
-	if err != nil {
-		return err
-	}
-	rc.syncPrefetch(prefetch)
-	o := &ch.c.out
-	o.mu.Lock()
-	rc.consumers[m.ConsumerTag] = &remoteConsumer{source: source{remote: rc}, subscription: subscription{q, *m, prefetch}}
-	o.mu.Unlock()
-	if ch.remote == nil {
-		ch.remote = make(map[string]*relayChannel)
-	}
-	ch.remote[m.ConsumerTag] = rc
-	there := *m
-	there.Queue, there.NoWait = q.name, false
-	if _, err = rc.call(&there, !m.NoWait); err != nil {
-		rc.forget(m.ConsumerTag)
-	}
-	return err
-}
-
-// cancelRemote cancels a consumer on another node. Deliveries already in flight still reach the
-// client.
-func (ch *channel) cancelRemote(m *amqp.BasicCancel) error {
-	rc := ch.remote[m.ConsumerTag]
-	_, err := rc.call(&amqp.BasicCancel{ConsumerTag: m.ConsumerTag}, !m.NoWait)
-	rc.forget(m.ConsumerTag)
-	return err
-}
-
-// forget unlists a remote consumer.
-func (rc *relayChannel) forget(tag string) {
-	o := &rc.ch.c.out
-	o.mu.Lock()
-	delete(rc.consumers, tag)
-	o.mu.Unlock()
-	delete(rc.ch.remote, tag)
-}
-
-// getRemote runs basic.get on another node.
-func (ch *channel) getRemote(q *queueRef, noAck bool) error {
-	rc, err := ch.relayTo(amqp.MethodBasicGet, q)
-	if err != nil {
-		return err
-	}
-	rc.syncPrefetch(rc.prefetch)
-	o := &ch.c.out
-	o.mu.Lock()
-	rc.getNoAck = noAck
-	o.mu.Unlock()
-	a, err := rc.call(&amqp.BasicGet{Queue: q.name, NoAck: noAck}, true)
-	if a.id == amqp.MethodBasicGetEmpty {
-		ch.countEmpty()
-	}
-	return err
-}
-
-// askRemote runs a method on the node of q and returns the encoded arguments of the reply.
-func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m protocol.Method) ([]byte, error) {
-	rc, err := ch.relayTo(id, q)
-	if err != nil {
-		return nil, err
-	}
-	a, err := rc.call(m, false)
-	return a.args, err
-}
-
-// purge drops the ready messages of a local or remote queue and returns their number.
-func (ch *channel) purge(q *queueRef) (n int, err error) {
-	if here := ch.find(q); here != nil {
-		n = here.purge(ch.c.batch)
-		everywhere := here.awaitChanges(ch.c.batch)
-		if here.deposed() {
-			left, err := ch.purge(q)
-			return max(n, left), err
-		}
-		ch.c.b.auditPurge(ch.c.batch.who, q, n)
-		if !everywhere {
-			return n, amqp.PreconditionFailed(amqp.MethodQueuePurge, "%s is purged on too few of its nodes", q.resource())
-		}
-		return n, nil
-	}
-	args, err := ch.askRemote(amqp.MethodQueuePurge, q, &amqp.QueuePurge{Queue: q.name})
-	var ok amqp.QueuePurgeOk
-	if err == nil {
-		err = ok.Parse(args)
-	}
-	return int(ok.MessageCount), err
-}
-
-// deleteRemote deletes a queue on another node, or one whose last node is gone for good.
-func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
-	b := ch.c.b
-	if b.isLost(q) {
-		err := b.change(ch.c.batch, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id})
-		if err != nil && !errors.Is(err, meta.ErrNotFound) {
-			return err
-		}
-		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
-	}
-	rc, err := ch.relayTo(amqp.MethodQueueDelete, q)
-	if err != nil {
-		return err
-	}
-	// Consumers on this channel get their basic.cancel after delete-ok.
-	_, err = rc.call(&amqp.QueueDelete{Queue: q.name, IfUnused: m.IfUnused, IfEmpty: m.IfEmpty}, !m.NoWait)
-	return err
-}
-
-// counters returns the counts for declare-ok of a local or remote queue, and restarts its x-expires
-// countdown. alive is false if the queue was deleted.
-func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, err error) {
-	if here := ch.find(q); here != nil {
-		ready, consumers, alive := here.declared(ch.c.batch.now)
-		if !alive && here.deposed() {
-			return ch.counters(q)
-		}
-		return uint32(ready), uint32(consumers), alive, nil
-	}
-	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true})
-	if err == errRelayLost {
-		return ch.counters(q)
-	}
-	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeNotFound && ch.c.b.deleted(q) {
-		return 0, 0, false, nil
-	}
-	var ok amqp.QueueDeclareOk
-	if err == nil {
-		err = ok.Parse(args)
-	}
-	return ok.MessageCount, ok.ConsumerCount, true, err
-}
-
-// settleRemote sends the gathered settlements for remote queues, and removes them from ch.acks. A node
-// that was lost has already requeued its deliveries.
-func (ch *channel) settleRemote(how queue.Settlement) {
-	n := 0
-	for i := range ch.acks {
-		if rc := ch.acks[i].src.remote; rc != nil {
-			rc.settle(ch.acks[i].ranges, how)
-			continue
-		}
-		ch.acks[n], ch.acks[i] = ch.acks[i], ch.acks[n]
-		n++
-	}
-	ch.acks = ch.acks[:n]
 }

@@ -25,14 +25,16 @@ const (
 	introFrameMax = "frame_max"
 	introOperator = "operates"
 	introProtocol = "protocol" // absent means "amqp"
+	introExtended = "extended" // see relay_control.go
 )
 
 // relayFrameMax is the frame size that a relay announces. Any message body fits into one frame, so
 // the relay hands it to the client's encoder without assembling it.
 const relayFrameMax = policy.MaxMessage + 1<<20
 
-// appendIntroduction encodes the introduction for c.
-func (c *conn) appendIntroduction(b []byte) []byte {
+// appendIntroduction encodes the introduction for the relay's client.
+func (r *relay) appendIntroduction(b []byte) []byte {
+	c := r.c
 	s := c.session.Load()
 	t := amqp.Table{
 		{Key: introUser, Value: amqp.LongStr(c.login.user.Name)},
@@ -41,6 +43,7 @@ func (c *conn) appendIntroduction(b []byte) []byte {
 		{Key: introFrameMax, Value: amqp.Long(relayFrameMax)},
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
 		{Key: introOperator, Value: amqp.Bool(c.login.operator)},
+		{Key: introExtended, Value: amqp.Bool(r.extended)},
 	}
 	if s != nil {
 		t = append(t, amqp.Field{Key: introPeerHost, Value: amqp.LongStr(s.id.PeerHost)}, amqp.Field{Key: introPeerPort, Value: amqp.Long(int64(s.id.PeerPort))})
@@ -102,6 +105,8 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 		c.login.user, _ = directory{c.b.state}.User(text(introUser))
 	}
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
+	extended, _ := t.Get(introExtended)
+	c.origin.extended, _ = extended.Bool()
 	c.caps = capabilities{cancelNotify: true}
 	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), relayed{c})
 	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
@@ -199,6 +204,9 @@ func (r *relay) orderAfterPublishes() {
 	}
 	r.behind = number
 	r.out.append(methodRoom, func(b []byte) []byte {
+		if r.extended {
+			return request{requestOrder, binary.BigEndian.AppendUint64(nil, number)}.Append(b, 0)
+		}
 		b = binary.BigEndian.AppendUint64(amqp.AppendFrameHeader(b, amqp.FrameBody, 0, 8), number)
 		return append(b, amqp.FrameEnd)
 	})
@@ -214,12 +222,20 @@ func (f *forwarder) isAcked(number uint64) bool {
 // relayed implements amqp091.Relay for a connection that serves a relay.
 type relayed struct{ c *conn }
 
-// Control handles the control frame that orderAfterPublishes sends.
+// Control handles a request. On a relay that is not extended, only orderAfterPublishes sends one.
 func (r relayed) Control(payload []byte) error {
-	if len(payload) != 8 {
+	if r.c.origin.extended {
+		return r.c.serveRequest(payload)
+	}
+	return r.c.awaitArrival(payload)
+}
+
+// awaitArrival waits for the forwarded message whose number orderAfterPublishes has sent.
+func (c *conn) awaitArrival(number []byte) error {
+	if len(number) != 8 {
 		return protocol.ErrHangUp
 	}
-	r.c.b.peers.arrivals.await(r.c.origin.peer, binary.BigEndian.Uint64(payload), r.c.life.gone)
+	c.b.peers.arrivals.await(c.origin.peer, binary.BigEndian.Uint64(number), c.life.gone)
 	return nil
 }
 

@@ -29,6 +29,7 @@ func TestRelay_RemembersWhatIsSettled(t *testing.T) {
 // Deliveries with automatic acknowledgement count as settled.
 func TestCluster_RelayOfBothSorts(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
+	withoutFeature(featureReattach, nodes...)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "quick", nil)
 	home.durable(1, "slow", nil)

@@ -1,6 +1,9 @@
 package mirror
 
-import "amqpd/queue"
+import (
+	"amqpd/cluster/meta"
+	"amqpd/queue"
+)
 
 // The horizon is the sequence number below which entries may have been delivered. Mirrors learn it
 // before consumers receive those entries, so that the next leader can set the redelivered flag on
@@ -21,6 +24,29 @@ const (
 // Horizon returns the sequence number below which entries may have been delivered. It initializes the
 // Copy when this node stops being the leader.
 func (l *Leader) Horizon() uint64 { return max(l.horizon, l.core.Delivered()) }
+
+// Term describes a node's time as the leader of a queue, after it has ended.
+type Term struct {
+	Epoch uint32 // its last epoch
+	Taken uint64 // no leader up to that epoch has delivered an entry from this sequence number on
+	// CaughtUp holds the mirrors for which Taken is valid. Another may have an entry that an earlier
+	// leader delivered as it was published, and that this leader never got.
+	CaughtUp meta.NodeSet
+}
+
+// Term returns the leader's term. The queue must deliver nothing afterwards.
+func (l *Leader) Term() Term {
+	return Term{Epoch: l.placement.Epoch, CaughtUp: l.caughtUp, Taken: max(l.inherited, l.core.Taken())}
+}
+
+// Inherit makes the leader flag only what was really delivered, and not everything below the horizon.
+// It ignores a term that did not end directly before its own.
+func (l *Leader) Inherit(before Term) {
+	if before.Epoch+1 == l.firstEpoch && before.CaughtUp.Has(l.self) {
+		l.inherited = min(l.inherited, before.Taken)
+		l.core.SetSeen(l.Seen())
+	}
+}
 
 // Get advances the horizon after a basic.get has found nothing because the queue is Held.
 func (l *Leader) Get(now int64, fx *Effects) { l.advanceHorizon(now, fx) }

@@ -21,6 +21,7 @@ type Leader struct {
 	// inherited is the horizon taken over from earlier leaders. horizon is the limit for this leader's
 	// deliveries, once all awaited mirrors have acknowledged it.
 	inherited, horizon uint64
+	firstEpoch         uint32 // the epoch in which this node became the leader
 	held               int64  // when deliveries began to wait for the current horizon; 0 if they are not waiting
 	departed           uint64 // core.Departed at the last check
 
@@ -28,6 +29,7 @@ type Leader struct {
 	// epoch: a mirror that has acknowledged it holds no entry that the leader lacked when the epoch
 	// began.
 	changes   uint64
+	caughtUp  meta.NodeSet // the mirrors that have acknowledged change 1
 	followers []follower
 	published []waiting // waiters on Place.Next
 	changed   []waiting // waiters on Place.Changes
@@ -117,13 +119,14 @@ var maxLag = 4096
 // have been delivered by earlier leaders. The queue continues with the sequence numbers of the new
 // epoch.
 func Lead(core *queue.Queue, self uint8, p *meta.Placement, took uint64) *Leader {
-	l := &Leader{core: core, self: self, inherited: took, horizon: took}
+	l := &Leader{core: core, self: self, firstEpoch: p.Epoch, inherited: took, horizon: took}
 	l.begin(p)
 	return l
 }
 
 // begin starts an epoch.
 func (l *Leader) begin(p *meta.Placement) {
+	l.caughtUp = 0
 	l.placement, l.changes, l.followers, l.probes = *p, 1, nil, nil
 	l.proposed, l.moving, l.candidate, l.held = 0, 0, 0, 0
 	for i := range l.changed { // every mirror that joins from now on learns of these with change 1
@@ -335,6 +338,9 @@ func (l *Leader) Synced(now int64, node uint8, join uint32, at Place, fx *Effect
 		return
 	}
 	f.has = Place{max(f.has.Next, at.Next), max(f.has.Changes, at.Changes), max(f.has.Horizon, at.Horizon)}
+	if f.has.Changes > 0 {
+		l.caughtUp |= meta.Nodes(node)
+	}
 	l.update(now, fx)
 }
 

@@ -44,6 +44,7 @@ type replica struct {
 	leader *Leader // nil while the node follows
 	core   *queue.Queue
 	number uint64
+	term   *Term // the node's last term as leader, or nil
 
 	consumer *queue.Consumer
 	out      []queue.Delivery
@@ -208,8 +209,20 @@ func (n *simNode) hear(heard bool) {
 	}
 }
 
+// reportTerms tells each leader of a queue about the ended terms of the other nodes.
+func (s *sim) reportTerms(id uint64) {
+	for _, n := range s.nodes {
+		for _, other := range s.nodes {
+			if r, before := n.queues[id], other.queues[id]; r != nil && r.leader != nil && before != nil && before.term != nil {
+				r.leader.Inherit(*before.term)
+			}
+		}
+	}
+}
+
 // placed makes a queue lead or follow according to p.
 func (n *simNode) placed(p *meta.Placement) {
+	defer n.s.reportTerms(p.Queue)
 	r := n.queues[p.Queue]
 	if r == nil {
 		c := n.recover(p.Queue)
@@ -244,7 +257,8 @@ func (n *simNode) placed(p *meta.Placement) {
 	default:
 		if r.leader != nil {
 			n.s.lostLeader(r)
-			horizon := r.leader.Horizon()
+			horizon, term := r.leader.Horizon(), r.leader.Term()
+			r.term = &term
 			r.core.Follow(&r.fx)
 			r.copy = &Copy{Queue: r.id, Number: r.number, Core: r.core, Horizon: horizon, Receipts: r.leader.receipts}
 			r.fx.Reset()

@@ -21,6 +21,8 @@ type Consumer struct {
 	Prefetch  int   // maximum unacknowledged messages; 0 means the queue type's default
 	Gate      Gate  // nil means always open
 	Owner     any   // for the broker's own use
+	Since     int64 // when it first subscribed, with any leader; see Resume
+	WasActive bool  // it had deliveries from an earlier leader; see Resume
 
 	state      consumerState
 	limit      int       // effective prefetch limit; 0 means unlimited
@@ -37,7 +39,7 @@ const (
 	waiting                    // in its group's waiting list, served round-robin
 	full                       // at its prefetch limit until Settle
 	gated                      // blocked by its gate until Wake or Dispatch
-	standby                    // another consumer is the single active consumer
+	standby                    // another consumer is the single active consumer, or the queue is suspended
 )
 
 // Unacked returns the number of deliveries that the consumer has not settled.
@@ -63,7 +65,7 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	}
 	c.limit = q.prefetch(c)
 	q.consumers = append(q.consumers, c)
-	if q.singleActive && q.active != nil {
+	if q.suspended || q.singleActive && q.active != nil {
 		c.state = standby
 		return nil
 	}
@@ -89,6 +91,9 @@ func (q *Queue) activate(c *Consumer) {
 		q.active = c
 	}
 	q.rotation.join(c)
+	if c.limit > 0 && c.unacked >= c.limit { // it has claimed deliveries
+		q.rotation.leave(c, full)
+	}
 }
 
 // successor returns the next single active consumer. That is the oldest consumer or, if the queue type

@@ -73,6 +73,9 @@ func (q *Queue) takeHead(d *Delivery, level int, noAck bool, fx *Effects) {
 	} else if !noAck {
 		q.handed = max(q.handed, d.Seq+1)
 	}
+	if e.flags&flagRedelivered == 0 {
+		q.taken = max(q.taken, d.Seq+1)
+	}
 	q.reached = max(q.reached, d.Seq+1)
 	q.ring.take(level, c, slot)
 	q.readyBytes -= int64(d.Size)
@@ -108,7 +111,7 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	} else {
 		d.Seq = q.ring.next
 		d.Redelivered = m.Redelivered || d.Seq < q.seen
-		q.handed, q.reached = d.Seq+1, d.Seq+1
+		q.handed, q.reached, q.taken = d.Seq+1, d.Seq+1, d.Seq+1
 		e := q.appendEntry(now, m, false)
 		q.unackedBytes += int64(m.Size)
 		if q.logs(m) {

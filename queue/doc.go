@@ -40,7 +40,8 @@
 // # Replicas
 //
 // A queue may have replicas on other nodes, each a separate Queue. The leader works as described
-// above. Followers only add and remove entries until they become the leader (mirrored.go).
+// above. Followers only add and remove entries until they become the leader (mirrored.go). A new
+// leader lets the consumers claim what they still hold before it delivers (takeover.go).
 //
 // # References
 //

@@ -25,7 +25,7 @@ const maxExpireBatch = 4096
 
 // expireHeads removes expired messages from the head of each level and reports whether it removed any.
 func (q *Queue) expireHeads(now int64, fx *Effects) bool {
-	if !q.deadlines || q.ring.ready == 0 {
+	if !q.deadlines || q.ring.ready == 0 || q.suspended {
 		return false
 	}
 	left := maxExpireBatch
@@ -79,7 +79,9 @@ func (q *Queue) Unused(now int64) bool {
 }
 
 // mayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
-func (q *Queue) mayExpire() bool { return q.rules.expires >= 0 && len(q.consumers) == 0 && !q.deleted }
+func (q *Queue) mayExpire() bool {
+	return q.rules.expires >= 0 && len(q.consumers) == 0 && !q.deleted && !q.suspended
+}
 
 // Deadline returns the time of the next required Tick in Unix ms, or 0 if none is needed. Any
 // operation may change the result, and the call is cheap.
@@ -91,7 +93,7 @@ func (q *Queue) Deadline() int64 {
 			due += q.rules.expires
 		}
 	}
-	if !q.deadlines || q.ring.ready == 0 {
+	if !q.deadlines || q.ring.ready == 0 || q.suspended {
 		return due
 	}
 	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {

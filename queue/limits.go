@@ -62,7 +62,7 @@ func (q *Queue) EnforceLimits(now int64, fx *Effects) {
 // whether it dropped any. The head is the next message to be delivered, so the highest priority is
 // dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance.
 func (q *Queue) dropOverflow(fx *Effects) bool {
-	if !q.rules.limited || q.rules.rejects || !q.exceeds(int64(q.ring.ready), q.readyBytes) {
+	if !q.rules.limited || q.rules.rejects || q.suspended || !q.exceeds(int64(q.ring.ready), q.readyBytes) {
 		return false
 	}
 	if q.Held() && q.rotation.front() != nil {

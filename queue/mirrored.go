@@ -107,7 +107,7 @@ func (q *Queue) Follow(fx *Effects) {
 		c.unacked = 0
 	}
 	fx.Cancelled = append(fx.Cancelled, q.consumers...)
-	q.consumers, q.exclusive, q.active, q.limitsDue = nil, nil, nil, false
+	q.consumers, q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, nil, false, false
 	q.unackedBytes += q.deadLetterBytes
 	q.deadLetters, q.deadLetterBytes, q.parked, q.parkedBytes = 0, 0, 0, 0
 	q.requeueInPlace([]store.Range{{From: 0, To: q.ring.next}}, false)

@@ -46,9 +46,11 @@ type Queue struct {
 	passed       uint64 // ring.next at the last delivery of a message that never became an entry
 
 	// State of a replicated queue; see mirrored.go.
-	ceiling uint64 // entries at or above it are not delivered
-	seen    uint64 // entries below it are delivered as redelivered
-	logAll  bool
+	ceiling   uint64 // entries at or above it are not delivered
+	seen      uint64 // entries below it are delivered as redelivered
+	logAll    bool
+	taken     uint64 // see Taken
+	suspended bool   // see Suspend
 
 	keepsDeadLetters bool
 	departed         uint64 // see Depart

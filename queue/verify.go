@@ -187,7 +187,7 @@ func (q *Queue) verifyConsumers() error {
 		switch {
 		case c.state == unsubscribed:
 			return fmt.Errorf("consumer %q is listed but unsubscribed", c.Tag)
-		case (c.state == standby) != (q.singleActive && c != q.active):
+		case (c.state == standby) != (q.suspended || q.singleActive && c != q.active):
 			return fmt.Errorf("consumer %q: standby is %t", c.Tag, c.state == standby)
 		case (c.state == standby) != (c.group == nil):
 			return fmt.Errorf("consumer %q: group is %v", c.Tag, c.group)
@@ -205,7 +205,7 @@ func (q *Queue) verifyConsumers() error {
 			q.rotation.count(waiting), q.rotation.count(gated), states[waiting], states[gated])
 	case q.exclusive != nil && len(q.consumers) != 1:
 		return fmt.Errorf("%d consumers beside an exclusive one", len(q.consumers)-1)
-	case (q.active != nil) != (q.singleActive && len(q.consumers) > 0):
+	case (q.active != nil) != (q.singleActive && len(q.consumers) > 0 && !q.suspended):
 		return fmt.Errorf("active consumer of %d is %v", len(q.consumers), q.active)
 	}
 	return nil

@@ -82,6 +82,7 @@ func (q *Queue) Mark(rs []store.Range, fx *Effects) {
 			slot := lowest(set)
 			e := &c.slots[slot&slotMask]
 			e.flags |= flagRedelivered
+			q.taken = max(q.taken, c.seq(slot)+1)
 			if e.logged() {
 				q.noteDelivered(c.seq(slot), fx)
 			}

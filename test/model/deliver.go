@@ -49,4 +49,7 @@ func (s *state) give(l, n uint8) {
 	}
 	s.delivered |= 1 << v
 	d.gave |= 1 << n
+	if bounds.terms {
+		d.taken = max(d.taken, n+1)
+	}
 }

@@ -98,15 +98,14 @@ func TestFailover(t *testing.T) {
 		w.Pass(time.Second)
 
 		w.CutOff(0)
-		c.expect("message 3 true first")
 		publisher := login(w, 1)
 		publisher.say("send q after")
 		publisher.expect("confirmed 1")
-		c.expect("message 4 false after")
+		c.expect("message 3 false after")
 		if n := depth(w, 1, 2); n != 2 {
 			t.Fatalf("the new leader has %d messages, want 2", n)
 		}
-		c.say("ack 3", "ack 4")
+		c.say("ack 1", "ack 3")
 		w.Eventually("the acks reach the new leader", func() bool { return depth(w, 1, 2) == 0 })
 	})
 }

@@ -1,0 +1,247 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+
+	"amqpd/amqp"
+	"amqpd/mirror"
+	"amqpd/queue"
+	"amqpd/store"
+)
+
+// This file is the queue's side of a failover: the old leader lets go of a channel's consumers, and the
+// new one accepts their claims. consumer_failover.go is the client's side.
+
+// claim is what one consumer, or a channel's basic.get calls, had from a queue's previous leader. The
+// ranges hold sequence numbers, which mean the same on every leader.
+type claim struct {
+	Queue  uint64
+	Issuer issuer
+
+	Consume  []byte `json:",omitempty"` // the arguments of basic.consume; empty if there is no consumer
+	Prefetch uint16 `json:",omitempty"`
+	Since    int64  `json:",omitempty"` // see queue.Consumer
+	Active   bool   `json:",omitempty"` // the consumer holds deliveries, or had some from that leader
+
+	Held      []store.Range `json:",omitempty"` // unacknowledged, in the order of delivery
+	Acked     []store.Range `json:",omitempty"` // settlements that the previous leader may not have replicated
+	Discarded []store.Range `json:",omitempty"`
+	Durable   bool          `json:",omitempty"` // a commit waits for the settlements
+}
+
+// issuer is the process that made a claim's deliveries.
+type issuer struct {
+	Node    string
+	Process uint64
+}
+
+// claimResult is the leader's answer to a claim.
+type claimResult struct {
+	Accepted   bool     `json:",omitempty"` // this node leads the queue; the other fields are set only then
+	Subscribed bool     `json:",omitempty"`
+	Void       bool     `json:",omitempty"` // all sequence numbers were ignored; see localQueue.recognizes
+	Refused    []uint64 `json:",omitempty"` // held entries that are gone or with another consumer, ascending
+	FirstTag   uint64   `json:",omitempty"` // on a relay, the other held entries have consecutive tags from here
+	Unsettled  bool     `json:",omitempty"` // a durable claim's settlements may not all have taken effect
+}
+
+// refuses reports whether a held entry was not given back.
+func (r *claimResult) refuses(seq uint64) bool {
+	_, found := slices.BinarySearch(r.Refused, seq)
+	return found || r.Void
+}
+
+// serveClaims handles a requestReattach.
+func (ch *channel) serveClaims(claims []claim) []claimResult {
+	b, caughtUp := ch.c.b, false
+	here := func(id uint64) *localQueue {
+		if r := b.queueByID(id); r != nil && r.vhost == ch.c.vhost && !r.lockedFor(ch.c) {
+			return r.here()
+		}
+		return nil
+	}
+	results := make([]claimResult, len(claims))
+	for i := range claims {
+		c := &claims[i]
+		if here(c.Queue) == nil && !caughtUp { // the other node may know that the queue has moved here
+			_, caughtUp = b.catchUp(), true
+		}
+		if q := here(c.Queue); q != nil {
+			_, results[i] = ch.acceptClaim(q, c)
+		}
+	}
+	return results
+}
+
+// acceptClaim repeats a claim's settlements, gives its deliveries back and subscribes its consumer. It
+// returns the new source of the deliveries.
+func (ch *channel) acceptClaim(q *localQueue, c *claim) (src *source, r claimResult) {
+	t := ch.c.batch
+	var k *consumer
+	var m amqp.BasicConsume
+	if m.Parse(c.Consume) == nil && ch.c.authorize(amqp.MethodBasicConsume, read, "queue", q.name) == nil {
+		k = ch.newConsumer(q, &m, c.Prefetch)
+		k.Since, k.WasActive, src = c.Since, c.Active, &k.source
+	} else {
+		src = ch.newSource(q, nil, q.countsAgainstLimit())
+	}
+	q.lockFor(toReattach)
+	if r.Accepted = !q.gone; r.Accepted {
+		if r.Void = !q.recognizes(c); !r.Void {
+			r.Unsettled = !q.settleAgain(t, c.Acked, queue.Ack)
+			r.Unsettled = !q.settleAgain(t, c.Discarded, queue.Discard) || r.Unsettled
+			ch.giveBack(src, c.Held, q.claim(k, c.Held), &r)
+		}
+		r.Subscribed = k != nil && q.subscribeLocked(t, k) == nil
+		t.perform(q)
+	}
+	q.mu.Unlock()
+	if k != nil && !r.Subscribed {
+		ch.unlist(k)
+	}
+	if r.Accepted && c.Durable {
+		q.b.awaitDurable(q.b.store.End())
+		r.Unsettled = !q.awaitChanges(t) || r.Unsettled || r.Void
+		if q.deposed() && !r.Subscribed && len(c.Held) == 0 {
+			r.Accepted = false // nothing is attached, so the next leader can be asked
+		}
+		r.Unsettled = r.Unsettled || q.deposed()
+	}
+	return src, r
+}
+
+// recognizes reports whether a claim's sequence numbers mean the same messages here. A queue without
+// replicas may use a number again after a restart.
+func (q *localQueue) recognizes(c *claim) bool {
+	if n, known := q.b.state.View().Node(c.Issuer.Node); known && n.Process == c.Issuer.Process {
+		return true
+	}
+	return q.replicated.Load() && !slices.ContainsFunc(slices.Concat(c.Held, c.Acked, c.Discarded),
+		func(r store.Range) bool { return r.From < mirror.FirstNumber(1) })
+}
+
+// settleAgain settles the ready entries in ranges. It returns false if another of them is still in the
+// queue, because a consumer has got it meanwhile. REQUIRES mu.
+func (q *localQueue) settleAgain(t *batch, ranges []store.Range, how queue.Settlement) (all bool) {
+	live := q.liveIn(ranges)
+	n := len(live)
+	taken := q.core.Claim(nil, live)
+	if len(taken) > 0 {
+		var settle []store.Range
+		for _, seq := range taken {
+			settle = appendSeq(settle, seq)
+		}
+		q.core.Settle(t.now, nil, settle, how, &t.fx)
+	}
+	return len(taken) == n
+}
+
+// liveIn returns the sequence numbers in ranges that are entries of the queue, ascending and without
+// duplicates. REQUIRES mu.
+func (q *localQueue) liveIn(ranges []store.Range) (seqs []uint64) {
+	for _, r := range ranges {
+		for block, set := range q.core.Live(r.From) {
+			if block<<6 > r.To {
+				break
+			}
+			for seq := max(r.From, block<<6); seq <= min(r.To, block<<6|63); seq++ {
+				if set>>(seq&63)&1 != 0 {
+					seqs = append(seqs, seq)
+				}
+			}
+		}
+	}
+	slices.Sort(seqs)
+	return slices.Compact(seqs)
+}
+
+// claim makes the ready entries in held deliveries to k, and returns them in ascending order. REQUIRES
+// mu.
+func (q *localQueue) claim(k *consumer, held []store.Range) []uint64 {
+	return q.core.Claim(k.core(), q.liveIn(held))
+}
+
+// giveBack records which of the held entries were taken for src. On a relay they get new tags; a local
+// client's channel still has their slots. REQUIRES the queue's mu.
+func (ch *channel) giveBack(src *source, held []store.Range, taken []uint64, r *claimResult) {
+	o := &ch.c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	r.FirstTag = ch.unacked.next
+	for _, some := range held {
+		for seq := some.From; seq <= some.To; seq++ {
+			if _, found := slices.BinarySearch(taken, seq); !found {
+				r.Refused = append(r.Refused, seq)
+			} else if ch.c.origin.relayed {
+				ch.unacked.push(outstanding{src: src, seq: seq})
+			}
+		}
+	}
+	slices.Sort(r.Refused)
+	if src.counted && ch.c.origin.relayed {
+		ch.counted.Add(int64(len(taken)))
+	}
+}
+
+// moved tells a consumer's connection that the queue has another leader. REQUIRES the queue's mu.
+func (k *consumer) moved(t *batch) {
+	ending := k.retired.Swap(true)
+	switch c := k.ch.c; {
+	case c.origin.extended && ending: // it may be detached already
+	case c.origin.extended:
+		t.lock(&c.out)
+		if !k.ch.ended {
+			c.writeMethod(k.ch.id, movedNotice(k.queue.queueRef))
+		}
+		t.unlock()
+	case c.origin.relayed:
+		k.cancelled(t)
+	default:
+		c.followMovesSoon()
+	}
+}
+
+// detachQueues handles a requestDetach: it removes the channel's consumers and deliveries of queues
+// that the client's node has found elsewhere. No delivery from them follows the reply.
+func (ch *channel) detachQueues(ids []uint64) {
+	slices.Sort(ids)
+	listed := func(q *localQueue) bool { _, found := slices.BinarySearch(ids, q.id); return found }
+	var l leavingSet
+	for _, k := range slices.Clone(ch.rotation) {
+		if listed(k.queue) {
+			k.retired.Store(true)
+			k.queue.counters() // takes the lock, so that a delivery in progress is written first
+			ch.unlist(k)
+			part := l.of(k.queue)
+			part.consumers = append(part.consumers, k)
+		}
+	}
+	o, u := &ch.c.out, &ch.unacked
+	o.mu.Lock()
+	for i := u.first; u.live > 0 && i < len(u.list); i++ {
+		if src := u.list[i].src; src != nil && listed(src.queue) {
+			part := l.of(src.queue)
+			part.held = appendSeq(part.held, u.take(i).seq)
+			if src.counted {
+				ch.counted.Add(-1)
+			}
+		}
+	}
+	o.mu.Unlock()
+	ch.redispatch()
+	// This node may not know of the move yet. If it requeued the deliveries now, it would give them to
+	// other consumers.
+	b := ch.c.b
+	if l.list = slices.DeleteFunc(l.list, func(part leaving) bool { return part.queue.deposed() }); len(l.list) > 0 {
+		b.workers.detached.add(func(t *batch) {
+			_ = b.catchUp()
+			for i := range l.list {
+				l.list[i].queue.leave(t, &l.list[i])
+			}
+		})
+	}
+}
+
+// errNotLeader is the result of a method on an extended relay for a queue that is on another node.
+var errNotLeader = errors.New("this node does not lead the queue")

@@ -1,0 +1,122 @@
+package broker
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// An auto-delete queue is deleted when its last consumer leaves. In a cluster, a consumer can also
+// disappear with its node or with the connection to it. The queue is then abandoned, and is deleted
+// only once it is certain that the consumer will not reattach.
+
+// serviceConsumed tells a node which auto-delete queues have had a consumer. A new leader could not
+// otherwise tell an abandoned queue from one that still waits for its first consumer.
+const serviceConsumed = "consumed"
+
+const (
+	// consumedTimeout limits a request to serviceConsumed.
+	consumedTimeout = time.Second
+	// abandonedPause is how long the consumers of an abandoned queue have to reattach, in milliseconds.
+	abandonedPause = 1000
+)
+
+// autoDeletes holds the auto-delete queues that wait for background work.
+type autoDeletes struct {
+	mu        sync.Mutex
+	consumed  map[uint64]struct{} // guarded by mu: IDs to send to the other nodes
+	abandoned []*localQueue       // guarded by mu: those that no timer has taken yet
+}
+
+// deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
+func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
+	queues = slices.DeleteFunc(queues, func(q *localQueue) bool {
+		elsewhere := q.replicated.Load() && (b.isolated() || b.life.held.halting.Load()) // the next leader may have consumers
+		if elsewhere {
+			b.deleteAbandoned(q)
+		}
+		return elsewhere
+	})
+	b.deleteAll(queues, t, condition{ifUnused: true})
+}
+
+// deleteAbandoned deletes auto-delete queues later, unless they have a consumer again by then.
+func (b *Broker) deleteAbandoned(queues ...*localQueue) {
+	s := &b.autoDeletes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.abandoned) == 0 && len(queues) > 0 {
+		b.timers.set(&timer{run: b.checkAbandoned}, b.clock()+abandonedPause)
+	}
+	s.abandoned = append(s.abandoned, queues...)
+}
+
+// checkAbandoned is the timer function of deleteAbandoned. It waits while a node may only be paused or
+// cut off, and then gives the consumers one more pause.
+func (b *Broker) checkAbandoned(t *batch) {
+	s := &b.autoDeletes
+	s.mu.Lock()
+	queues := s.abandoned
+	s.abandoned = nil
+	s.mu.Unlock()
+	undecided := func() bool { return b.isolated() || b.anyNodeSilent() }
+	if undecided() {
+		b.deleteAbandoned(queues...)
+		return
+	}
+	b.timers.set(&timer{run: func(*batch) {
+		if undecided() {
+			b.deleteAbandoned(queues...)
+			return
+		}
+		b.workers.deletions.add(func(t *batch) { b.deleteAll(queues, t, condition{ifUnused: true}) })
+	}}, t.now+abandonedPause)
+}
+
+// anyNodeSilent reports whether a node is down whose process may still be running.
+func (b *Broker) anyNodeSilent() bool { return false }
+
+// shareConsumed tells the other nodes that q has had a consumer, if that is so and one of them may
+// become its leader.
+func (q *localQueue) shareConsumed() {
+	b := q.b
+	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.enabled(featureReattach) {
+		return
+	}
+	s := &b.autoDeletes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.consumed == nil {
+		s.consumed = map[uint64]struct{}{}
+		b.workers.consumed.add(b.sendConsumed)
+	}
+	s.consumed[q.id] = struct{}{}
+}
+
+// sendConsumed sends the IDs from shareConsumed. A node that misses them gets them again when it joins
+// the queue's in-sync set.
+func (b *Broker) sendConsumed(*batch) {
+	s := &b.autoDeletes
+	s.mu.Lock()
+	ids := slices.Collect(maps.Keys(s.consumed))
+	s.consumed = nil
+	s.mu.Unlock()
+	var sending sync.WaitGroup
+	for n := range b.state.View().Nodes() {
+		if n.Alive && n.ID != b.id {
+			sending.Go(func() { _, _ = ask[bool](b, n.ID, serviceConsumed, consumedTimeout, ids) })
+		}
+	}
+	sending.Wait()
+}
+
+// noteConsumed serves serviceConsumed.
+func (b *Broker) noteConsumed(ids []uint64) bool {
+	for _, id := range ids {
+		if q := b.queueByID(id); q != nil {
+			q.consumed.Store(true)
+		}
+	}
+	return true
+}

@@ -1,0 +1,178 @@
+package broker
+
+import (
+	"errors"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/protocol"
+	"amqpd/queue"
+)
+
+// The functions in this file run a client's methods on queues of other nodes, through its relay.
+
+// consumeRemote starts a consumer on another node.
+func (ch *channel) consumeRemote(q *queueRef, sub *subscription) error {
+	rc, err := ch.relayTo(amqp.MethodBasicConsume, q)
+	if err != nil {
+		return err
+	}
+	rc.syncPrefetch(sub.prefetch)
+	rc.addConsumer(q, sub)
+	there := sub.consume
+	there.Queue, there.NoWait = q.name, false
+	if _, err = rc.call(&there, !sub.consume.NoWait); err != nil {
+		rc.forget(there.ConsumerTag)
+	}
+	return err
+}
+
+// addConsumer lists a remote consumer, so that it is ready for deliveries.
+func (rc *relayChannel) addConsumer(q *queueRef, sub *subscription) *remoteConsumer {
+	ch, tag := rc.ch, sub.consume.ConsumerTag
+	k := &remoteConsumer{source: *rc.newSource(q, !sub.consume.NoAck && q.countsAgainstLimit()), subscription: *sub}
+	k.subscribed = true
+	ch.c.out.mu.Lock()
+	defer ch.c.out.mu.Unlock()
+	if ch.remote == nil {
+		ch.remote = make(map[string]*remoteConsumer)
+	}
+	rc.consumers[tag], ch.remote[tag] = k, k
+	return k
+}
+
+// cancelRemote cancels a consumer on another node. Deliveries already in flight still reach the
+// client.
+func (ch *channel) cancelRemote(m *amqp.BasicCancel) error {
+	rc := ch.remote[m.ConsumerTag].remote
+	_, err := rc.call(&amqp.BasicCancel{ConsumerTag: m.ConsumerTag}, !m.NoWait)
+	rc.forget(m.ConsumerTag)
+	return err
+}
+
+// forget unlists a remote consumer.
+func (rc *relayChannel) forget(tag string) {
+	o := &rc.ch.c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	rc.forgetLocked(tag)
+}
+
+func (rc *relayChannel) forgetLocked(tag string) {
+	delete(rc.consumers, tag)
+	delete(rc.ch.remote, tag)
+}
+
+// getRemote runs basic.get on another node.
+func (ch *channel) getRemote(q *queueRef, noAck bool) error {
+	rc, err := ch.relayTo(amqp.MethodBasicGet, q)
+	if err != nil {
+		return err
+	}
+	rc.syncPrefetch(rc.prefetch)
+	o := &ch.c.out
+	o.mu.Lock()
+	if counted := ch.limit.Load() == 0; rc.getSource == nil || rc.getSource.ref != q || rc.getSource.counted != counted {
+		rc.getSource = rc.newSource(q, counted)
+	}
+	rc.getNoAck = noAck
+	o.mu.Unlock()
+	a, err := rc.call(&amqp.BasicGet{Queue: q.name, NoAck: noAck}, true)
+	if a.id == amqp.MethodBasicGetEmpty {
+		ch.countEmpty()
+	}
+	return err
+}
+
+// askRemote runs a method on the node of q and returns the encoded arguments of the reply.
+func (ch *channel) askRemote(id amqp.MethodID, q *queueRef, m protocol.Method) ([]byte, error) {
+	rc, err := ch.relayTo(id, q)
+	if err != nil {
+		return nil, err
+	}
+	a, err := rc.call(m, false)
+	return a.args, err
+}
+
+// purge drops the ready messages of a local or remote queue and returns their number.
+func (ch *channel) purge(q *queueRef) (n int, err error) {
+	if here := ch.find(q); here != nil {
+		n = here.purge(ch.c.batch)
+		everywhere := here.awaitChanges(ch.c.batch)
+		if here.deposed() {
+			left, err := ch.purge(q)
+			return max(n, left), err
+		}
+		ch.c.b.auditPurge(ch.c.batch.who, q, n)
+		if !everywhere {
+			return n, amqp.PreconditionFailed(amqp.MethodQueuePurge, "%s is purged on too few of its nodes", q.resource())
+		}
+		return n, nil
+	}
+	args, err := ch.askRemote(amqp.MethodQueuePurge, q, &amqp.QueuePurge{Queue: q.name})
+	var ok amqp.QueuePurgeOk
+	if err == nil {
+		err = ok.Parse(args)
+	}
+	return int(ok.MessageCount), err
+}
+
+// deleteRemote deletes a queue on another node, or one whose last node is gone for good.
+func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
+	b := ch.c.b
+	if b.isLost(q) {
+		err := b.change(ch.c.batch, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id})
+		if err != nil && !errors.Is(err, meta.ErrNotFound) {
+			return err
+		}
+		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
+	}
+	rc, err := ch.relayTo(amqp.MethodQueueDelete, q)
+	if err != nil {
+		return err
+	}
+	// Consumers on this channel get their basic.cancel after delete-ok.
+	_, err = rc.call(&amqp.QueueDelete{Queue: q.name, IfUnused: m.IfUnused, IfEmpty: m.IfEmpty}, !m.NoWait)
+	return err
+}
+
+// counters returns the counts for declare-ok of a local or remote queue, and restarts its x-expires
+// countdown. alive is false if the queue was deleted.
+func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, err error) {
+	if here := ch.find(q); here != nil {
+		ready, consumers, alive := here.declared(ch.c.batch.now)
+		if !alive && here.deposed() {
+			return ch.counters(q)
+		}
+		return uint32(ready), uint32(consumers), alive, nil
+	}
+	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true})
+	if err == errRelayLost {
+		return ch.counters(q)
+	}
+	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeNotFound && ch.c.b.deleted(q) {
+		return 0, 0, false, nil
+	}
+	var ok amqp.QueueDeclareOk
+	if err == nil {
+		err = ok.Parse(args)
+	}
+	return ok.MessageCount, ok.ConsumerCount, true, err
+}
+
+// settleRemote sends the gathered settlements for remote queues, and leaves only those for local queues
+// in ch.acks.
+func (ch *channel) settleRemote(how queue.Settlement) {
+	n := 0
+	for i := range ch.acks {
+		if rc := ch.acks[i].src.remote; rc != nil {
+			rc.settle(ch.acks[i].ranges, how)
+		}
+		if ch.acks[i].src.queue == nil {
+			continue
+		}
+		ch.acks[n], ch.acks[i] = ch.acks[i], ch.acks[n]
+		n++
+	}
+	ch.acks = ch.acks[:n]
+}

@@ -1,0 +1,58 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A queue that gets a new leader has all its entries ready, including those that consumers still hold.
+// The new leader therefore suspends it, lets the consumers subscribe again and claim their deliveries,
+// and then resumes it.
+
+// Suspend stops all deliveries, expiry and dropping until Resume. The queue must have no consumers.
+func (q *Queue) Suspend() { q.suspended = true }
+
+// Suspended reports whether the queue is between Suspend and Resume.
+func (q *Queue) Suspended() bool { return q.suspended }
+
+// Resume ends a suspension and starts delivering. The consumers are ordered by Since. A single active
+// consumer that has WasActive set stays the active one.
+func (q *Queue) Resume(now int64, fx *Effects) {
+	if !q.suspended || q.deleted {
+		return
+	}
+	q.suspended = false
+	q.Touch(now)
+	slices.SortStableFunc(q.consumers, func(a, b *Consumer) int { return cmp.Compare(a.Since, b.Since) })
+	switch i := slices.IndexFunc(q.consumers, func(c *Consumer) bool { return c.WasActive }); {
+	case !q.singleActive:
+		for _, c := range q.consumers {
+			q.activate(c)
+		}
+	case i >= 0:
+		q.activate(q.consumers[i])
+	case len(q.consumers) > 0:
+		q.activate(q.consumers[0])
+	}
+	q.serveAgain(now, fx)
+}
+
+// Claim makes ready entries unacknowledged deliveries to c, because an earlier leader has delivered
+// them. c is nil for deliveries made by Get, and must not be subscribed yet. The argument and the
+// result are those of Withhold, except that expired entries are taken too.
+func (q *Queue) Claim(c *Consumer, seqs []uint64) (taken []uint64) {
+	taken = q.Withhold(0, seqs)
+	if n := len(taken); n > 0 {
+		q.handed = max(q.handed, taken[n-1]+1)
+		q.reached = max(q.reached, taken[n-1]+1)
+	}
+	if c != nil {
+		c.unacked += len(taken)
+	}
+	return taken
+}
+
+// Taken returns a sequence number above all entries that this Queue has delivered or that have left
+// for other queues. Unlike Delivered, it does not run ahead of the deliveries, and it leaves out entries
+// that had the redelivered flag already, such as those that a quorum queue has renumbered.
+func (q *Queue) Taken() uint64 { return max(q.taken, q.departed) }
