@@ -381,3 +381,23 @@ func TestTakeover_ConsumerIsRefused(t *testing.T) {
 	awaitCounts(t, nodes, 0, 0)
 	k.bye()
 }
+
+// Even a crash flags no message of a quiet quorum queue that nobody has seen.
+func TestTakeover_CrashFlagsNothingUnseen(t *testing.T) {
+	nodes := filledQueue(t, 50, replicated(nil))
+	k := dial(t, nodes[2]).guest()
+	k.got("0")
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 5})
+	k.consume(1, "q", false)
+	for i := 1; i <= 5; i++ {
+		k.fresh(fmt.Sprint(i))
+	}
+	nodes[0].cluster.(*testNode).cluster.cutOff(nodes[0])
+	fence(t, nodes[1], nodes[0])
+	awaitCounts(t, nodes[1:], 44, 6)
+	for i := 6; i < 50; i++ {
+		k.send(1, &amqp.BasicAck{DeliveryTag: uint64(i - 4)})
+		k.fresh(fmt.Sprint(i))
+	}
+	k.bye()
+}

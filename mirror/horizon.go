@@ -14,6 +14,10 @@ const (
 	// horizonStep is how far beyond the head of the queue the horizon is set. It advances again when
 	// half of the step is used.
 	horizonStep = 4096
+	// Applications of quorum queues rely on the redelivered flag, and a crash sets it on everything below
+	// the horizon. So their step is one second's worth of deliveries, up to horizonStep. While that is
+	// less than minStep, the horizon covers only what the consumers have room for.
+	minStep = 16
 	// departureStep is the step for entries that move to other queues.
 	departureStep = 256
 	// horizonTimeout is how long, in milliseconds, deliveries wait for the horizon before they
@@ -49,15 +53,43 @@ func (l *Leader) Inherit(before Term) {
 }
 
 // Get advances the horizon after a basic.get has found nothing because the queue is Held.
-func (l *Leader) Get(now int64, fx *Effects) { l.advanceHorizon(now, fx) }
+func (l *Leader) Get(now int64, fx *Effects) { l.advanceHorizon(now, 1, fx) }
 
-// advanceHorizon moves the horizon ahead of the deliveries, if the queue has mirrors.
-func (l *Leader) advanceHorizon(now int64, fx *Effects) {
-	head := l.core.Head()
+// advanceHorizon moves the horizon ahead of the deliveries, if the queue has mirrors. gets is the number
+// of messages that basic.get waits for.
+func (l *Leader) advanceHorizon(now int64, gets int, fx *Effects) {
+	head, before := l.core.Head(), l.horizon
 	if l.awaited() == 0 || l.core.Delivered() > l.horizon { // deliveries have passed the horizon
 		head = max(head, l.core.Delivered())
 	}
-	l.extendHorizon(now, head, horizonStep, fx)
+	switch {
+	case !l.core.CountsDeliveries():
+		l.extendHorizon(now, head, horizonStep, fx)
+	case l.pace.step >= minStep:
+		l.extendHorizon(now, head, l.pace.step, fx)
+	case l.core.Delivered() > l.horizon:
+		l.extendHorizon(now, l.core.Delivered(), 0, fx)
+	case l.core.Held() && head >= l.horizon:
+		if wanted := gets + l.core.Demand(horizonStep); wanted > 0 {
+			l.extendHorizon(now, min(head+uint64(wanted), l.core.NextSeq()), 0, fx)
+		}
+	}
+	if l.horizon != before {
+		l.pace.measure(now, head)
+	}
+}
+
+// pace estimates the rate of a queue's deliveries from the advances of its horizon.
+type pace struct {
+	step uint64 // deliveries per second, up to horizonStep
+	head uint64 // the queue's head at the last advance
+	at   int64  // when that was
+}
+
+// measure records an advance. The step at most quadruples, so a short burst keeps it small.
+func (p *pace) measure(now int64, head uint64) {
+	rate := min(head-p.head, horizonStep) * 1000 / uint64(max(now-p.at, 1))
+	*p = pace{step: min(rate, 4*p.step+1, horizonStep), head: head, at: now}
 }
 
 // extendHorizon announces a horizon of number plus step, unless the current one is at least half a

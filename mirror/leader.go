@@ -23,6 +23,7 @@ type Leader struct {
 	inherited, horizon uint64
 	firstEpoch         uint32 // the epoch in which this node became the leader
 	held               int64  // when deliveries began to wait for the current horizon; 0 if they are not waiting
+	pace               pace
 	departed           uint64 // core.Departed at the last check
 
 	// changes counts settlements and horizon updates. Change 1 represents everything before this
@@ -259,7 +260,7 @@ func (l *Leader) Performed(now int64, done *queue.Effects, fx *Effects) {
 		l.goal.Next = l.core.NextSeq()
 	}
 	if l.core.Consumers() > 0 {
-		l.advanceHorizon(now, fx)
+		l.advanceHorizon(now, 0, fx)
 	}
 	if departed := l.core.Departed(); departed != l.departed {
 		l.departed = departed

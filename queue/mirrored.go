@@ -78,6 +78,24 @@ func (q *Queue) headOf(level int) uint64 {
 	return c.seq(slot)
 }
 
+// Demand returns how many messages the waiting consumers have room for, or most if that is less.
+func (q *Queue) Demand(most int) (n int) {
+	for _, g := range q.rotation.groups {
+		for c := g.line.first; c != nil; c = c.next {
+			if n += c.limit - c.unacked; c.limit == 0 || n >= most {
+				return most
+			}
+			if c.next == g.line.first {
+				break
+			}
+		}
+	}
+	return n
+}
+
+// CountsDeliveries reports whether the queue is of a type that counts each message's deliveries.
+func (q *Queue) CountsDeliveries() bool { return q.kind.moves }
+
 // Head returns the sequence number of the head or, if nothing is ready, of the next entry to be added.
 func (q *Queue) Head() uint64 {
 	if q.ring.ready == 0 {
