@@ -6,6 +6,7 @@ import (
 
 	"amqpd/exchange"
 	"amqpd/mirror"
+	"amqpd/mirror/link"
 	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
@@ -328,6 +329,9 @@ func (t *batch) end() {
 
 // store writes m to the store, once for all its queues. REQUIRES a queue's mu.
 func (t *batch) store(m *batchMessage) {
+	if len(m.body) >= link.LargeMessage && m.pos == 0 && m.durable {
+		t.b.mirrors.storesLarge(len(m.body))
+	}
 	switch {
 	case m.pos == 0 && m.durable:
 		m.pos, m.spare = t.log.PutDurable(m.env, m.forQueue(), m.body), true

@@ -158,7 +158,7 @@ func (m *mirrors) serve(peer cluster.Peer, conn net.Conn) {
 	}
 	defer m.b.peers.incoming.replace(serviceMirror, peer, conn)()
 	s := link.NewSender(n.Number, peer.Process, conn, m.b.store, m)
-	s.Allow(func() link.Forms { return link.Forms{Receipts: m.b.enabled(featureResendOnce)} })
+	s.SetOptions(m.linkOptions(n.Number))
 	m.senders[n.Number].Store(s)
 	err := s.Run()
 	m.senders[n.Number].CompareAndSwap(s, nil)

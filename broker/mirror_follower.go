@@ -168,6 +168,7 @@ func (l *leaderNode) wanted() bool {
 func (l *leaderNode) serve(conn net.Conn) error {
 	m := l.m
 	r := link.NewReceiver(conn, m.b.store, &m.in, m)
+	r.OnLarge(m.storesLarge)
 	if !m.admit(r) {
 		return conn.Close()
 	}

@@ -64,6 +64,16 @@ type Refusal struct {
 	Join  uint32
 }
 
+// Piece is a part of a large message. Once all its pieces have arrived, the message replaces the first body
+// of the next Batch, which is empty.
+type Piece struct {
+	Size  uint64 // of the whole message
+	Bytes []byte
+}
+
+// Busy tells a leader's node that the mirror's node is storing a large message.
+type Busy struct{ Size uint64 }
+
 // ErrDecode means that the bytes from the other node are not a valid message.
 var ErrDecode = errors.New("malformed replication message")
 
@@ -73,6 +83,8 @@ const (
 	kindBatch
 	kindSynced
 	kindReceiptBatch // a batch with receipts, which older releases would misread
+	kindPiece
+	kindBusy
 )
 
 // Flags in the byte before each entry of a part, which say which fields follow.
@@ -117,6 +129,20 @@ func (s *Synced) Append(p []byte) []byte {
 		}
 		return p
 	})
+}
+
+// Append appends the encoding of c to p.
+func (c *Piece) Append(p []byte) []byte {
+	return frame(p, kindPiece, func(p []byte) []byte {
+		p = binary.AppendUvarint(p, c.Size)
+		p = binary.AppendUvarint(p, uint64(len(c.Bytes)))
+		return append(p, c.Bytes...)
+	})
+}
+
+// Append appends the encoding of b to p.
+func (b *Busy) Append(p []byte) []byte {
+	return frame(p, kindBusy, func(p []byte) []byte { return binary.AppendUvarint(p, b.Size) })
 }
 
 // Append appends the encoding of b to p.
@@ -198,7 +224,7 @@ func bit(set bool, b byte) byte {
 	return 0
 }
 
-// Message is a *Want, a *Batch or a *Synced.
+// Message is a *Want, a *Batch, a *Synced, a *Piece or a *Busy.
 type Message interface{ Append(p []byte) []byte }
 
 // Size returns the encoded size of the message at the start of p, or 0 if p is too short to tell.
@@ -209,8 +235,8 @@ func Size(p []byte) int {
 	return 4 + int(binary.LittleEndian.Uint32(p))
 }
 
-// Parse decodes the message at the start of p and returns the remaining bytes. The bodies of a Batch
-// alias p. If p holds an incomplete message, both m and err are nil.
+// Parse decodes the message at the start of p and returns the remaining bytes. The bytes of a Batch or
+// Piece alias p. If p holds an incomplete message, both m and err are nil.
 func Parse(p []byte) (m Message, rest []byte, err error) {
 	if len(p) < frameHead {
 		return nil, p, nil
@@ -230,6 +256,10 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 		m = d.batch()
 	case kindSynced:
 		m = d.synced()
+	case kindPiece:
+		m = &Piece{Size: d.size(), Bytes: d.bytes(d.uvarint())}
+	case kindBusy:
+		m = &Busy{Size: d.size()}
 	default:
 		return nil, p, fmt.Errorf("%w: kind %d", ErrDecode, kind)
 	}
@@ -326,6 +356,13 @@ func (d *decoder) want() *Want {
 func (d *decoder) number() uint64 {
 	n := d.uvarint()
 	d.bad = d.bad || n > maxNumber
+	return n
+}
+
+// size reads the size of a client's message.
+func (d *decoder) size() uint64 {
+	n := d.uvarint()
+	d.bad = d.bad || n == 0 || n > maxMessage
 	return n
 }
 

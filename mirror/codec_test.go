@@ -33,6 +33,8 @@ var messages = []Message{
 		},
 	},
 	&Synced{N: 12, Refused: []Refusal{{300, 2}, {1, 1}}},
+	&Piece{Size: 5 << 20, Bytes: []byte("piece")},
+	&Busy{Size: 5 << 20},
 }
 
 func TestMessagesRoundTrip(t *testing.T) {

@@ -21,6 +21,29 @@ type Packer struct {
 	// round are valid.
 	where []packed
 	round uint32
+
+	large    uint32    // see Defer
+	deferred store.Pos // see Deferred
+}
+
+// Defer makes the parts of the current batch stop at a message of the given size or more, unless the batch
+// has it. 0 means no limit.
+func (k *Packer) Defer(size uint32) { k.large = size }
+
+// Deferred returns the message at which a part has stopped since the last call, or 0.
+func (k *Packer) Deferred() store.Pos {
+	pos := k.deferred
+	k.deferred = 0
+	return pos
+}
+
+// defers reports whether a part must stop at e.
+func (k *Packer) defers(e *store.Entry) bool {
+	if k == nil || k.large == 0 || e.Size < k.large || k.has(e.Pos) {
+		return false
+	}
+	k.deferred = e.Pos
+	return true
 }
 
 type packed struct {
@@ -33,7 +56,7 @@ const batchHead = frameHead + 8 + 4 + 4
 
 // Begin starts a batch.
 func (k *Packer) Begin(n uint64) {
-	k.p = k.p[:0]
+	k.p, k.large = k.p[:0], 0
 	if k.round++; k.round == 0 {
 		clear(k.where)
 		k.round = 1

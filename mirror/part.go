@@ -93,7 +93,7 @@ func (l *Leader) walk(f *follower, k *Packer, most, bytes int, p *Part) {
 func (l *Leader) gather(k *Packer, word, set uint64, most int, bytes *int, p *Part) (left uint64) {
 	l.scratch = l.core.AppendEntries(l.scratch[:0], word, set)
 	for i := range l.scratch {
-		if len(p.Entries) >= most || *bytes <= 0 && !k.has(l.scratch[i].Pos) {
+		if len(p.Entries) >= most || *bytes <= 0 && !k.has(l.scratch[i].Pos) || k.defers(&l.scratch[i]) {
 			return l.scratch[i].Seq
 		}
 		p.Entries = append(p.Entries, Entry{Entry: l.scratch[i]})

@@ -212,6 +212,20 @@ var speedCases = []struct {
 		}
 		return s.movedTo == 0
 	}},
+	{"a mirror that stores a large message stays", 3, 2, func(s *speedSim) bool {
+		s.speeds().Busy(s.now, 3, 100<<20)
+		s.syncs(2, 2, 2000).run(100)
+		s.syncs(2, 2, 2).run(5000)
+		stayed := s.removals == 0
+		s.syncs(2, 2, 2000).run(400)
+		return stayed && s.removals == 1
+	}},
+	{"a leader that stores a large message stays", 3, 2, func(s *speedSim) bool {
+		s.speeds().Busy(s.now, 0, 100<<20)
+		s.syncs(2000).run(100)
+		s.syncs(2).run(5000)
+		return s.movedTo == 0
+	}},
 	{"a slow leader stays if the minimum needs it", 3, 3, func(s *speedSim) bool {
 		s.syncs(500, 2, 2).run(4000)
 		return s.movedTo == 0

@@ -165,6 +165,10 @@ func (l *Leader) judge(now int64, p *probe) {
 		}
 		p.late = now
 	}
+	if until := l.speeds().busyUntil(p.node); now < until && !p.slow {
+		p.late, p.due = 0, until
+		return
+	}
 	// A mirror that is joining or rebuilding is late for this queue only, whatever its node's speed.
 	following := l.has(p.node) != Place{}
 	left := p.late - now
@@ -260,7 +264,7 @@ func (l *Leader) leaveSlowDisk(now int64, fx *Effects) {
 		return
 	}
 	slices.Sort(times)
-	if due := since + lateFactor*times[needed-1] + lateMargin; now < due {
+	if due := max(since+lateFactor*times[needed-1]+lateMargin, l.speeds().busyUntil(0)); now < due {
 		l.recheck(due)
 	} else if left := diskSlowAfter - l.speeds().diskLate(now); left > 0 {
 		l.recheck(now + left)

@@ -12,7 +12,7 @@ import (
 // its methods may be called from any goroutine. No safety rule depends on it.
 type Speeds struct {
 	mu    sync.Mutex
-	nodes [meta.MaxNodes + 1]nodeSpeed // guarded by mu
+	nodes [meta.MaxNodes + 1]nodeSpeed // guarded by mu: by node number, and 0 for this node
 	disk  diskSpeed                    // guarded by mu
 }
 
@@ -23,6 +23,7 @@ type nodeSpeed struct {
 	countedTo int64 // end of the time in delay; the probes of many queues overlap
 	slowAt    int64 // when it was last found slow
 	probation int64 // how long after slowAt it stays out of in-sync sets
+	busyUntil int64 // see Busy
 }
 
 // diskSpeed is the record of this node's disk, which is timed one sync at a time.
@@ -40,7 +41,26 @@ const (
 	minProbation  = 1000
 	maxProbation  = 16_000
 	relapseWindow = 30_000
+
+	// A healthy node stores a large message in busyMargin milliseconds, plus one for every busyRate bytes.
+	busyMargin = 200
+	busyRate   = 32 << 10
 )
+
+// Busy records that a node is receiving or storing a large message of the given size. It is not late until
+// it has had time for that. Node 0 is this node.
+func (s *Speeds) Busy(now int64, node uint8, size int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := &s.nodes[node]
+	n.busyUntil = max(n.busyUntil, now+busyMargin+int64(size/busyRate))
+}
+
+func (s *Speeds) busyUntil(node uint8) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.nodes[node].busyUntil
+}
 
 // Disk times the syncs of this node's log. Call it after each sync, and before a Leader is given an
 // acknowledgement or a tick.

@@ -14,33 +14,57 @@ import (
 // This file builds batches from the queues' pending data for the mirror's node. Catch-up data, which
 // no caller is waiting for, is added when pace allows.
 
-// write sends batches while there is data, and then waits for more.
+// write sends batches and pieces while there is data, and then waits for more.
 func (s *Sender) write() error {
 	var pack mirror.Packer
-	reader := s.store.NewReader()
+	var piece []byte
+	reader, large := s.store.NewReader(), s.store.NewReader()
+	defer func() {
+		if large.Done(); s.transfer.pos != 0 {
+			s.store.Release(s.transfer.pos)
+		}
+	}()
 	for range s.wake {
-		for {
-			some, err := s.pack(&pack, reader)
-			reader.Done() // its chunk may be as large as a message, and the link may now block or go idle
+		for more := true; more; {
+			some, err := s.sendBatch(&pack, reader)
+			if more = some || s.transfer.pos != 0; err == nil && s.transfer.pos != 0 {
+				piece, err = s.sendPiece(large, piece)
+			}
 			if err != nil {
 				return err
 			}
-			if !some {
-				break
-			}
-			if pack.Empty() {
-				continue
-			}
-			batch := pack.End()
-			if _, err := s.conn.Write(batch); err != nil {
-				return fmt.Errorf("sending to a mirror: %w", err)
-			}
-			if cap(batch) > maxKeptBuffer {
-				pack = mirror.Packer{}
+			if s.transfer.done {
+				large.Done()
 			}
 		}
+		piece = nil
 	}
 	return nil
+}
+
+// sendBatch sends the next batch. It returns false if no queue had its turn.
+func (s *Sender) sendBatch(k *mirror.Packer, r *store.Reader) (some bool, err error) {
+	pieces := s.transfer.done && s.transfer.sent > 0 // the mirror needs a batch behind them
+	some, err = s.pack(k, r)
+	r.Done() // its chunk may be as large as a message, and the link may now block or go idle
+	if s.carried != 0 {
+		s.store.Release(s.carried)
+		s.carried = 0
+	}
+	if !some || k.Empty() && !pieces {
+		return some, err
+	}
+	batch := k.End()
+	if len(batch) >= LargeMessage {
+		s.options.Busy(len(batch))
+	}
+	if _, err := s.conn.Write(batch); err != nil {
+		return false, fmt.Errorf("sending to a mirror: %w", err)
+	}
+	if cap(batch) > maxKeptBuffer {
+		*k = mirror.Packer{}
+	}
+	return true, nil
 }
 
 // pack builds one batch, taking parts from the queues in round-robin order.
@@ -50,15 +74,21 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 	if s.ended {
 		return false, io.ErrClosedPipe
 	}
-	if len(s.slow) == 0 {
+	if len(s.slow) == 0 && s.transfer.pos == 0 {
 		s.pace = pace{}
 	}
 	paced := len(s.slow) > 0 && s.pace.may(time.Now())
-	if len(s.ready) == 0 && !paced {
+	if len(s.ready) == 0 && !paced && !s.transfer.done {
 		return false, nil
 	}
 	n := s.flight.Next()
 	k.Begin(n)
+	if s.options.Pieces() {
+		k.Defer(LargeMessage)
+	}
+	if s.transfer.done {
+		s.endTransfer(k, r, n)
+	}
 	for len(s.ready) > 0 && k.Size() < batchBytes {
 		queue := s.ready[0]
 		s.ready = s.ready[1:]
@@ -91,7 +121,8 @@ type turn int
 const (
 	whenWoken turn = iota // no more data for now
 	soon
-	whenPaced // the mirror is far behind and is not awaited
+	whenPaced     // the mirror is far behind and is not awaited
+	afterTransfer // its next message is large
 )
 
 // giveTurn schedules a queue's next turn. The caller holds mu.
@@ -101,6 +132,8 @@ func (s *Sender) giveTurn(queue uint64, next turn) {
 		s.ready = append(s.ready, queue)
 	case whenPaced:
 		s.slow = append(s.slow, queue)
+	case afterTransfer:
+		s.transfer.waiting = append(s.transfer.waiting, queue)
 	}
 }
 
@@ -142,7 +175,7 @@ func (s *Sender) addShared(k *mirror.Packer, r *store.Reader, queue uint64, wait
 	for {
 		var sent int
 		next, sent = s.addPart(k, r, queue, min(partEntries, most-entries), 0)
-		if entries += sent; sent < partEntries || next == whenWoken || entries == most || k.Size() >= limit {
+		if entries += sent; sent < partEntries || next == whenWoken || next == afterTransfer || entries == most || k.Size() >= limit {
 			return next, entries
 		}
 	}
@@ -187,6 +220,12 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 				next = whenPaced
 			}
 		}
+		if pos := k.Deferred(); pos != 0 {
+			if next = afterTransfer; s.transfer.pos == 0 {
+				s.store.Retain(pos, 1)
+				s.transfer.pos = pos
+			}
+		}
 	})
 	if some {
 		entries = len(part.Entries)
@@ -198,7 +237,7 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 				}
 			})
 		}
-		if len(part.Receipts) > 0 && !s.forms().Receipts {
+		if len(part.Receipts) > 0 && !s.options.Receipts() {
 			part.Receipts = part.Receipts[:0]
 		}
 		s.mu.Lock()

@@ -26,10 +26,12 @@ type Receiver struct {
 	store   *store.Store
 	copies  *mirror.Copies
 	follows Follows
+	onLarge func(size int)
 
 	mu     sync.Mutex
 	out    []byte        // Wants waiting to be written; guarded by mu
 	intake mirror.Intake // guarded by mu
+	busy   int           // size of the large message to announce, or 0; guarded by mu
 	ended  bool          // guarded by mu
 
 	wake chan struct{} // signals that there may be data to write
@@ -37,7 +39,7 @@ type Receiver struct {
 
 // NewReceiver returns a Receiver that stores its replicas in s.
 func NewReceiver(conn io.ReadWriteCloser, s *store.Store, copies *mirror.Copies, follows Follows) *Receiver {
-	return &Receiver{conn: conn, store: s, copies: copies, follows: follows, wake: make(chan struct{}, 1)}
+	return &Receiver{conn: conn, store: s, copies: copies, follows: follows, onLarge: func(int) {}, wake: make(chan struct{}, 1)}
 }
 
 // Run serves the connection until it ends, and returns the cause. The replicas must then call Follow
@@ -79,6 +81,9 @@ func (r *Receiver) write() error {
 	for range r.wake {
 		r.mu.Lock()
 		out, r.out = append(out[:0], r.out...), r.out[:0]
+		if r.busy > 0 {
+			out, r.busy = (&mirror.Busy{Size: uint64(r.busy)}).Append(out), 0
+		}
 		if s, some := r.intake.Synced(r.store.Durable()); some {
 			out = s.Append(out)
 		}
@@ -100,14 +105,24 @@ func (r *Receiver) write() error {
 // read receives and applies batches.
 func (r *Receiver) read() error {
 	var bodies []store.Pos
+	var large assembly
 	return readMessages(r.conn, func(m mirror.Message) error {
+		if p, ok := m.(*mirror.Piece); ok {
+			return large.add(p)
+		}
 		b, ok := m.(*mirror.Batch)
 		if !ok {
 			return fmt.Errorf("%w: %T from a leader", mirror.ErrDecode, m)
 		}
+		if err := large.complete(b); err != nil {
+			return err
+		}
 		r.store.Throttle() // applies back pressure to the leader
 		bodies = bodies[:0]
 		for _, body := range b.Bodies {
+			if len(body) >= LargeMessage {
+				r.onLarge(len(body))
+			}
 			bodies = append(bodies, r.store.PutCopy(body))
 		}
 		refused, err := r.take(b, bodies)

@@ -28,7 +28,7 @@ type Sender struct {
 	conn    io.ReadWriteCloser
 	store   *store.Store
 	leads   Leads
-	forms   func() Forms
+	options Options
 
 	// joining is held while a Want is processed. It is taken before any queue lock.
 	joining sync.Mutex
@@ -49,6 +49,9 @@ type Sender struct {
 
 	places []store.Pos // places and work are scratch memory for write
 	work   mirror.Part
+
+	transfer transfer
+	carried  store.Pos // the message that was sent in pieces for the current batch, still retained; or 0
 }
 
 const (
@@ -69,19 +72,25 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 	sender := &Sender{
 		node: node, process: process, conn: conn, store: s, leads: leads,
 		wants: map[uint64]*mirror.Want{}, joined: map[uint64]struct{}{}, wake: make(chan struct{}, 1),
-		timed: true, forms: func() Forms { return Forms{} },
+		timed: true, options: Options{Receipts: never, Pieces: never, Busy: func(int) {}},
 	}
 	sender.later = time.AfterFunc(settleDelay, sender.settle)
 	return sender
 }
 
-// Forms lists what a Sender may send beyond what every release understands.
-type Forms struct {
-	Receipts bool // mirror.Part.Receipts
+// Options connects a Sender to its node. Without them it sends only what every release understands.
+type Options struct {
+	// Receipts and Pieces report whether the mirror's node currently understands mirror.Part.Receipts
+	// and mirror.Piece.
+	Receipts, Pieces func() bool
+	// Busy is called while the mirror's node is receiving or storing a large message.
+	Busy func(size int)
 }
 
-// Allow makes the Sender ask forms what it may send. Call it before Run.
-func (s *Sender) Allow(forms func() Forms) { s.forms = forms }
+// SetOptions sets the options, none of which may be nil. Call it before Run.
+func (s *Sender) SetOptions(o Options) { s.options = o }
+
+func never() bool { return false }
 
 // Run serves the connection until it ends, and returns the cause. By then, no leader counts the
 // acknowledgements from this connection. A new connection from the same node must not be served until
@@ -148,6 +157,8 @@ func (s *Sender) read() error {
 			s.want(m)
 		case *mirror.Synced:
 			s.synced(m)
+		case *mirror.Busy:
+			s.options.Busy(int(m.Size))
 		default:
 			return fmt.Errorf("%w: %T from a mirror", mirror.ErrDecode, m)
 		}

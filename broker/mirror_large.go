@@ -1,0 +1,25 @@
+package broker
+
+import "amqpd/mirror/link"
+
+// Storing a large message holds up a node's log, however healthy the node is. So neither its own queues
+// nor those that it mirrors take the delay for slowness.
+
+// linkOptions returns the options for the link to the mirrors on a node.
+func (m *mirrors) linkOptions(node uint8) link.Options {
+	return link.Options{
+		Receipts: func() bool { return m.b.enabled(featureResendOnce) },
+		Pieces:   func() bool { return m.b.enabled(featureSplitMessages) },
+		Busy:     func(size int) { m.speeds.Busy(m.b.clock(), node, size) },
+	}
+}
+
+// storesLarge announces that this node is about to store a large message. Any lock may be held.
+func (m *mirrors) storesLarge(size int) {
+	m.speeds.Busy(m.b.clock(), 0, size)
+	if list := m.receivers.Load(); list != nil && m.b.enabled(featureSplitMessages) {
+		for _, r := range *list {
+			r.Busy(size)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package link
+
+import (
+	"fmt"
+	"time"
+
+	"amqpd/mirror"
+	"amqpd/store"
+)
+
+// A large message is sent ahead of its batch, in pieces that take turns with the batches of other queues.
+// The queues that need it wait meanwhile:
+//
+//	addPart stops at the message ─► piece, batch, piece ... ─► a batch whose first body stands for the pieces
+//
+// One message is in transfer at a time, so that a mirror's node assembles only one per link.
+
+const (
+	// LargeMessage is the size in bytes from which a message is sent in pieces, and from which storing
+	// it is expected to hold up a node's disk.
+	LargeMessage = 4 << 20
+	// pieceBytes is the size of a piece.
+	pieceBytes = 512 << 10
+)
+
+// transfer is the large message that a Sender is sending. Only write uses it.
+type transfer struct {
+	pos     store.Pos // retained; 0 if there is no transfer
+	message []byte    // nil until it has been read
+	sent    int       // bytes of message
+	done    bool      // all pieces were sent, or the message is unreadable
+	waiting []uint64  // queues that wait for this or another large message, starting with this one's
+}
+
+// sendPiece sends the next piece of the transfer.
+func (s *Sender) sendPiece(r *store.Reader, buf []byte) ([]byte, error) {
+	t := &s.transfer
+	if t.message == nil {
+		message, err := r.Read(t.pos)
+		if t.message, t.done = message, err != nil; t.done {
+			return buf, nil // fill handles the error
+		}
+	}
+	piece := mirror.Piece{Size: uint64(len(t.message)), Bytes: t.message[t.sent:min(t.sent+pieceBytes, len(t.message))]}
+	t.sent += len(piece.Bytes)
+	t.done = t.sent == len(t.message)
+	s.options.Busy(len(t.message))
+	buf = piece.Append(buf[:0])
+	if _, err := s.conn.Write(buf); err != nil {
+		return buf, fmt.Errorf("sending to a mirror: %w", err)
+	}
+	return buf, nil
+}
+
+// endTransfer starts batch n with the message that was sent in pieces, and gives the waiting queues their
+// turn. The caller holds mu, which endTransfer releases meanwhile.
+func (s *Sender) endTransfer(k *mirror.Packer, r *store.Reader, n uint64) {
+	t := s.transfer
+	s.transfer = transfer{}
+	if t.sent > 0 {
+		_, _ = k.Message(t.pos, func(store.Pos) ([]byte, error) { return nil, nil })
+	} else {
+		k.Defer(0)
+	}
+	paced := false
+	for _, queue := range append(t.waiting[1:], t.waiting[0]) { // the next transfer is another queue's
+		s.mu.Unlock()
+		next, _ := s.addPart(k, r, queue, partEntries, max(batchBytes-k.Size(), 1))
+		s.mu.Lock()
+		s.giveTurn(queue, next)
+		paced = paced || next == whenPaced
+	}
+	if now, end := time.Now(), s.store.End(); paced {
+		s.pace.note(now, now, end, end, n, t.sent) // only limits the bytes in flight
+	}
+	s.carried = t.pos
+}
+
+// assembly is the large message that a Receiver is receiving.
+type assembly []byte
+
+// add appends a piece.
+func (a *assembly) add(p *mirror.Piece) error {
+	if *a == nil {
+		*a = make([]byte, 0, p.Size)
+	}
+	if uint64(cap(*a)) != p.Size || len(*a)+len(p.Bytes) > cap(*a) {
+		return fmt.Errorf("%w: a piece does not fit its message", mirror.ErrDecode)
+	}
+	*a = append(*a, p.Bytes...)
+	return nil
+}
+
+// complete makes the message the first body of b, if all its pieces have arrived.
+func (a *assembly) complete(b *mirror.Batch) error {
+	if *a == nil || len(*a) < cap(*a) {
+		return nil
+	}
+	if len(b.Bodies) == 0 || len(b.Bodies[0]) > 0 {
+		return fmt.Errorf("%w: no batch takes the pieces", mirror.ErrDecode)
+	}
+	b.Bodies[0], *a = *a, nil
+	return nil
+}
+
+// OnLarge makes the Receiver call f before it stores a large message. Call it before Run.
+func (r *Receiver) OnLarge(f func(size int)) { r.onLarge = f }
+
+// Busy tells the leader's node that this node is storing a large message, so that acknowledgements will be
+// late. That node must understand pieces. Busy never blocks.
+func (r *Receiver) Busy(size int) {
+	r.mu.Lock()
+	r.busy = max(r.busy, size)
+	r.mu.Unlock()
+	r.nudge()
+}
