@@ -69,6 +69,9 @@ var commands = [...]Command{
 	42: SyncQueue{},
 	43: AimQueues{},
 	44: RecoverQueues{},
+	45: SuspendNode{},
+	46: ExpireNode{},
+	47: RestartCluster{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -77,6 +77,9 @@ var samples = []Command{
 	SyncQueue{"v", "q", 300, true, Found{1 << 63, "p", "o"}},
 	AimQueues{"v", 1 << 63, []Aim{{"p", "o", []uint64{300, 301}}}},
 	RecoverQueues{"v", "n@h", []uint64{300, 301}, 302},
+	SuspendNode{"i", 300},
+	ExpireNode{"i", 300, 301},
+	RestartCluster{"i", 300},
 }
 
 func TestCommandsRoundTrip(t *testing.T) {

@@ -151,8 +151,11 @@ func (c RegisterNode) describe() Description {
 	return Description{"node.register", "", c.Name, fmt.Sprintf("id=%s lost=%t", c.ID, c.Lost)}
 }
 
-func (c FenceNode) describe() Description   { return Description{"node.fence", "", c.ID, ""} }
-func (c ReplaceNode) describe() Description { return Description{"node.replace", "", c.ID, ""} }
+func (c SuspendNode) describe() Description    { return Description{"node.suspend", "", c.ID, ""} }
+func (c ExpireNode) describe() Description     { return Description{"node.expire", "", c.ID, ""} }
+func (c RestartCluster) describe() Description { return Description{"cluster.restart", "", c.ID, ""} }
+func (c FenceNode) describe() Description      { return Description{"node.fence", "", c.ID, ""} }
+func (c ReplaceNode) describe() Description    { return Description{"node.replace", "", c.ID, ""} }
 
 func (c DrainNode) describe() Description {
 	return Description{"node.drain", "", c.ID, fmt.Sprintf("draining=%t leaving=%t", c.Draining, c.Leaving)}

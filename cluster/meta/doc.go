@@ -15,7 +15,7 @@
 //   - Durable objects survive a restart. They are the durable exchanges and queues, the bindings
 //     between two durable ends, and all objects of other kinds. Only durable objects produce changes.
 //   - A node is a cluster member, identified by its disk. It is alive between [RegisterNode] and
-//     [FenceNode].
+//     [FenceNode] or [SuspendNode].
 //   - A placement says which nodes hold replicas of a queue, which of them are in sync, and which is
 //     the leader. Policies and queue arguments determine the number of replicas.
 //

@@ -34,6 +34,11 @@ func (m *model) follow(v *View, r *Result) {
 	for _, q := range r.Removed.Queues {
 		m.dropQueue(q.Vhost, q.Name)
 	}
+	for _, x := range r.Removed.Exchanges {
+		if !x.Durable && m.exchange(x.Vhost, x.Name) >= 0 {
+			m.dropExchange(x.Vhost, x.Name)
+		}
+	}
 	m.alive = nil
 	for n := range v.Nodes() {
 		m.clustered = true

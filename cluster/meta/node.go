@@ -237,9 +237,16 @@ func (t *txn) leaveAll(n *Node) (last *Queue) {
 }
 
 func (c FenceNode) apply(t *txn) error {
-	old, ok := t.next.Node(c.ID)
-	if !ok || !old.Alive || old.Process != c.Process {
-		return nil
+	t.fence(c.ID, c.Process, false)
+	return nil
+}
+
+// fence marks a process as down and moves its leaderships. keep spares the non-durable queues that have
+// no other live replica.
+func (t *txn) fence(id string, process uint64, keep bool) {
+	old, ok := t.next.Node(id)
+	if !ok || !old.Alive || old.Process != process {
+		return
 	}
 	n := *old
 	n.Alive = false
@@ -252,7 +259,7 @@ func (c FenceNode) apply(t *txn) error {
 			others := p.InSync &^ Nodes(n.Number)
 			alive := others & t.alive()
 			q, _ := t.next.QueueByID(p.Queue)
-			if !q.Durable && alive == 0 {
+			if !q.Durable && alive == 0 && !keep {
 				return false
 			}
 			if alive != 0 && others.Len() >= int(p.Min) {
@@ -264,7 +271,6 @@ func (c FenceNode) apply(t *txn) error {
 			return true
 		})
 	}
-	return nil
 }
 
 func (c ReplaceNode) apply(t *txn) error {

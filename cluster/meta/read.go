@@ -188,12 +188,12 @@ func (v *View) Parameter(vhost, component, name string) (*Parameter, bool) {
 	return nil, false
 }
 
-// GlobalParameters iterates over the global parameters in name order. It omits those of
-// RecordDelayed, which are not definitions.
+// GlobalParameters iterates over the global parameters in name order. It omits the cluster's own
+// records, such as RecordDelayed's, which are not definitions.
 func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
 	return func(yield func(*GlobalParameter) bool) {
 		for p := range v.globals.all() {
-			if !strings.HasPrefix(p.Name, delayedPrefix) && !yield(p) {
+			if !strings.HasPrefix(p.Name, delayedPrefix) && p.Name != restartParameter && p.Name != splitFenceParameter && !yield(p) {
 				return
 			}
 		}
