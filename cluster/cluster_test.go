@@ -74,6 +74,8 @@ type testCluster struct {
 	secret  string
 	// changing, if set, is called before each modification of a node's disk.
 	changing func(fs *disk.MemoryFS)
+	// adjust, if set, has the last word on a node's configuration.
+	adjust func(*Config)
 
 	mu     sync.Mutex
 	nodes  map[string]*testNode // by name
@@ -157,6 +159,9 @@ func (w *testCluster) start(name string, change func(*Config)) *testNode {
 			}
 			return nil
 		}}
+	}
+	if w.adjust != nil {
+		w.adjust(&n.config)
 	}
 	var err error
 	if n.Node, err = Start(n.config); err != nil {

@@ -91,9 +91,11 @@ type Config struct {
 	// of Durable. The disk then lacks data that the node had acknowledged, as after a restore from
 	// backup.
 	Restored func()
-	// Fence returns the entry that tells the machines that another node's process is down. It is
-	// called on the leader.
+	// Fence returns the entry that tells the machines that a process is down. It is called on the
+	// leader, and by Close.
 	Fence func(id string, process uint64) []byte
+	// Failover, if set, is used for the processes that do not close their Node.
+	Failover *Failover
 
 	// Changed, if set, is called from a single goroutine after the result of Members or Status has
 	// changed. Changes made during a call are coalesced into one further call.

@@ -37,6 +37,7 @@
 //	              meet       discovery, bootstrap and join requests              formation.go
 //	              raft       Raft RPCs                                           raft_transport.go
 //	              session    heartbeats and the leader's answers                 sessions.go, leadership.go
+//	              opinion    what another member sees of a node                  opinions.go
 //	              proposals  bundles for the leader
 //	              broker/…   the caller's services
 //	DIR/0000002a.log                    entries, term and vote, addresses
@@ -53,22 +54,47 @@
 // # Failure detection and leases
 //
 // Each process keeps a session with the leader and sends a heartbeat every half second. The leader
-// answers only after a majority has confirmed its leadership. It proposes a fence after 3 s without a
-// heartbeat, or after a little more than 2 s if the node's port refuses connections. An answer gives
-// the process a lease of 2 s, counted from when it sent the heartbeat. The lease therefore expires
-// before a fence can be applied, provided that the clocks run at the same rate. Leases use a clock
-// that keeps running while the machine is suspended (clock.go). A new leader restarts all timeouts,
-// except the one for the former leader. Members close their callers' connections to a fenced process,
-// because a frozen process would keep them open. A fenced process that becomes reachable again
-// registers again.
+// answers only after a majority has confirmed its leadership. An answer gives the process a lease of
+// 2 s, counted from when it sent the heartbeat, on a clock that keeps running while the machine is
+// suspended (clock.go). The leader fences a process in two cases (fence.go):
+//
+//   - It has sent no heartbeat for 3 s. Its lease has expired by then, provided that the clocks run at
+//     the same rate. A new leader restarts all timeouts, except the one for the former leader.
+//   - It has no session and its port refuses connections. With Config.Failover that fence comes at once,
+//     during the lease. Otherwise it comes when the lease has expired.
+//
+// Members close their callers' connections to a fenced process, because a frozen process would keep
+// them open. A fenced process that becomes reachable again registers again.
+//
+// A fence does not mean that the process has ended. With Config.Failover a second entry, the expiry,
+// says that: it follows when the port also refuses the other members that the leader asks, or after a
+// long silence.
+//
+// A firewall can refuse too, so a fenced process may still be running with a lease. That lease ends at
+// most 2 s after any node has applied the fence. Work that only one process may do at a time must be
+// tied to the lease: its owner stops when it has none, and a new owner starts no sooner than 2 s after
+// it has applied the former owner's fence. Once a process has outlived a refusal, the leader waits for
+// its lease for the next ten minutes, so that a firewall does not move its work back and forth.
+//
+// If the leader's port refuses a majority of the voters, the one with the longest log starts an election
+// at once (election.go). A single refused voter cannot depose the leader.
 //
 // # Changes are visible on every node
 //
 // A client that has seen a change may go to another node next, or cause another client to. Propose
 // therefore returns only when every process that serves clients has applied the entry. Members report
-// their applied index to the leader, which notifies the waiting proposers. An unresponsive member
-// delays this until it is fenced. A process that is not serving yet is not waited for; it catches up
-// with the commit index before it starts to serve.
+// their applied index to the leader, which notifies the waiting proposers. These are not waited for:
+//
+//   - A process that is not serving yet. It catches up with the commit index before it starts to serve.
+//   - A fenced process whose lease has expired, or whose port refuses the other members too. If a
+//     firewall does that to a running process, it can miss changes for the rest of its lease.
+//   - A slow process (lag.go). The leader tells a member that applies a change 80 ms after half of the
+//     members, and takes four times as long as they. That member stops trusting its machine, reports
+//     that, and calls CatchUp before it answers a client. It is waited for again after it has been on
+//     time for 1 s, or up to 32 s if that keeps happening.
+//
+// Every commit waits for the leader's disk and link. A leader that needs 80 ms for those, and four times
+// as long as another voter would, transfers leadership to that voter.
 //
 // # Entries are applied exactly once
 //

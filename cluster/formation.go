@@ -56,6 +56,8 @@ type question struct {
 	Target string `json:",omitempty"` // ID of the member to remove
 	// Attempt numbers the attempts of a process to bootstrap, for yield and withdraw.
 	Attempt uint64 `json:",omitempty"`
+
+	Features []string `json:",omitempty"` // Config.Features of the joining node
 }
 
 // reply is the answer to a question.
@@ -87,6 +89,8 @@ func (r *reply) outranks(other *reply, found int) bool {
 
 // formation holds the state of a node that is joining or bootstrapping a cluster.
 type formation struct {
+	features []string // Config.Features
+
 	id          string
 	name        string
 	hasUserData bool
@@ -363,7 +367,7 @@ func (f *formation) join(ctx context.Context, member *reply, empty bool) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*raftTimeout)
 	defer cancel()
-	r, err := f.ask(ctx, member.Leader, question{Ask: "join", Name: f.name, Empty: empty})
+	r, err := f.ask(ctx, member.Leader, question{Ask: "join", Name: f.name, Empty: empty, Features: f.features})
 	if err == nil && r.Refused != "" {
 		err = errors.New(r.Refused)
 	}

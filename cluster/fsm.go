@@ -59,11 +59,14 @@ type memberState struct {
 	Since   time.Time
 	Mark    uint64 `json:",omitempty"` // the node's durable position; see restored.go
 	Done    serials
+
+	// fenced is when this node learned that another had fenced the process. It is not replicated.
+	fenced time.Time
 }
 
 // copy returns a copy of the state without Done.
 func (s *memberState) copy() memberState {
-	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark}
+	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark, fenced: s.fenced}
 }
 
 // errNotRegistered is the outcome of an item from a process that is not currently registered. The item
@@ -139,7 +142,10 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 		if target == nil || !target.Present || target.Process != i.targetProcess {
 			return errTwice
 		}
-		target.Present, target.Since = false, at
+		target.Present, target.Since, target.fenced = false, at, time.Now()
+		if target == from { // it has stopped serving clients, so its lease does not matter
+			target.fenced = time.Time{}
+		}
 		f.changed()
 	case itemEntry:
 	}
@@ -210,13 +216,19 @@ func (f *fsm) wait(ctx context.Context, index uint64) error {
 
 // memberStates returns the members by ID.
 func (f *fsm) memberStates() map[string]memberState {
+	_, all := f.indexAndMembers()
+	return all
+}
+
+// indexAndMembers returns the applied index, and the members as of that index or the next.
+func (f *fsm) indexAndMembers() (uint64, map[string]memberState) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	all := make(map[string]memberState, len(f.members))
 	for id, s := range f.members {
 		all[id] = s.copy()
 	}
-	return all
+	return f.applied, all
 }
 
 // memberState returns the state of node id, and whether it is a member.
@@ -325,6 +337,9 @@ func (f *fsm) restore(snapshot io.Reader) error {
 	}
 	if err := f.machine.Restore(r); err != nil {
 		return err
+	}
+	for _, s := range p.Members {
+		s.fenced = time.Now()
 	}
 	f.mu.Lock()
 	f.members, f.changes = p.Members, p.Applied

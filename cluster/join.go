@@ -23,7 +23,7 @@ func (n *Node) newFormation() *formation {
 			_, silent := n.joinAddresses(ctx)
 			return silent
 		},
-		addresses: n.gossipAddresses,
+		addresses: n.gossipAddresses, features: n.config.Features,
 		// A former member's definitions from before it joined are obsolete.
 		hasUserData: n.config.Grown && !damaged,
 		ask:         n.ask, prepare: n.prepareFirst, bootstrap: func() error { return n.enter(newClusterID()) },

@@ -3,12 +3,10 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,24 +23,27 @@ const (
 // leadership performs the leader's duties beyond Raft: it answers heartbeats, fences unresponsive
 // members, adds and removes members, and chooses the voters. It lasts for one term as leader.
 type leadership struct {
-	id    string
-	raft  *raft.Raft
-	fsm   *fsm
-	own   *session // this process's own session
-	log   *slog.Logger
-	fence func(id string, process uint64)            // proposes a fence, only while this node is the leader
-	probe func(ctx context.Context, id string) error // checks whether a node accepts connections
-	full  func() bool                                // reports whether the disk has no room for entries
+	node *Node
+	id   string
+	raft *raft.Raft
+	fsm  *fsm
+	own  *session // this process's own session
+	log  *slog.Logger
 
 	term     uint64
 	changing atomic.Bool     // a change of voters is in progress
 	wait     *sync.WaitGroup // tracks the goroutines started here
 
-	urgent chan struct{} // signals that a member is waiting for an answer
+	urgent  chan struct{} // signals that a member is waiting for an answer, or may be down
+	spreads chan struct{} // signals that spreading has grown
+	trips   timings       // of confirming leadership with a majority
 
 	mu      sync.Mutex
 	began   time.Time // start of the heartbeat timeouts
 	members map[string]*presence
+
+	spreading  []spreading // by index; see lag.go
+	lastSpread uint64      // index of the last change added to spreading
 
 	// former is the previous leader, and formerHeard is this node's last contact with it as a
 	// follower. The former leader's timeout counts from then.
@@ -57,11 +58,27 @@ type presence struct {
 	heard     time.Time // when the last heartbeat arrived
 	answered  time.Time // when the last answer was sent
 	answers   chan answer
-	told      uint64 // the last All value sent
-	waits     bool   // the last heartbeat is unanswered
-	refused   bool   // the node's port refuses connections
-	probing   bool
+	told      uint64    // the last All value sent
+	waits     bool      // the last heartbeat is unanswered
+	toldLate  time.Time // when it was last told that it is late
+
+	suspicion
+	busy       bool      // a task of nextTask is running
+	distrusted time.Time // until when refusals do not speed up its fence
 }
+
+// offer sends an answer that confirms no heartbeat, unless the member is not reading. It leaves room for
+// those that do. The caller holds leadership.mu.
+func (p *presence) offer(a answer) bool {
+	if p.answers == nil || len(p.answers) >= cap(p.answers)/2 {
+		return false
+	}
+	p.answers <- a
+	return true
+}
+
+// wake makes run check the members now.
+func (l *leadership) wake() { signal(l.urgent) }
 
 // run performs the duties until ctx ends or the node loses leadership.
 func (l *leadership) run(ctx context.Context) {
@@ -90,20 +107,22 @@ func (l *leadership) run(ctx context.Context) {
 		if l.raft.VerifyLeader().Error() != nil || l.raft.CurrentTerm() != term {
 			return
 		}
+		l.trips.since(asked)
 		a := answer{Seq: own.Seq, Index: l.raft.CommitIndex()}
 		if l.fsm.index() >= a.Index {
 			a.Changed = min(l.fsm.lastChange(), a.Index)
 		}
 		l.own.answered(a)
 		l.answer(waiting, a)
+		l.announceAll()
 		if time.Since(asked) < time.Second { // otherwise it was this process that stalled
-			l.fenceSilent()
+			l.checkMembers(ctx)
 		}
 		if time.Since(votersAt) > votersTick && l.changing.CompareAndSwap(false, true) {
 			votersAt = time.Now()
 			l.wait.Go(func() {
 				defer l.changing.Store(false)
-				if l.full() {
+				if l.node.full() {
 					l.raft.LeadershipTransfer().Error() // to a node with disk space; fails harmlessly if there is no other voter
 				}
 				l.changeVoters()
@@ -133,7 +152,7 @@ func (l *leadership) waiting() map[*presence]uint64 {
 
 // answer answers the heartbeats that arrived before leadership was verified.
 func (l *leadership) answer(waiting map[*presence]uint64, a answer) {
-	a.All = l.allHave()
+	a.All = l.allHave(l.fsm.indexAndMembers())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p, seq := range waiting {
@@ -156,6 +175,12 @@ func (l *leadership) serve(peer Peer, conn net.Conn) {
 			return
 		}
 		p.answered = old.answered
+		if old.process == p.process {
+			p.heard, p.distrusted = old.heard, old.distrusted
+			if old.early {
+				p.distrusted = time.Now().Add(distrustTime)
+			}
+		}
 	}
 	l.members[peer.ID] = p
 	l.mu.Unlock()
@@ -173,8 +198,9 @@ func (l *leadership) serve(peer Peer, conn net.Conn) {
 	defer func() {
 		l.mu.Lock()
 		close(answers)
-		p.answers, p.waits = nil, false
+		p.answers, p.waits, p.reset = nil, false, true
 		l.mu.Unlock()
+		l.wake()
 		writing.Wait()
 	}()
 	for d := json.NewDecoder(conn); ; {
@@ -183,21 +209,20 @@ func (l *leadership) serve(peer Peer, conn net.Conn) {
 			return
 		}
 		l.mu.Lock()
-		p.heartbeat, p.heard, p.waits, p.refused = b, time.Now(), true, false
+		p.heartbeat, p.heard, p.waits, p.suspicion = b, time.Now(), true, suspicion{}
 		l.mu.Unlock()
 		l.announceAll()
 		if b.Urgent {
-			select {
-			case l.urgent <- struct{}{}:
-			default:
-			}
+			l.wake()
 		}
 	}
 }
 
 // announceAll sends the index that all members have applied to those waiting for it.
 func (l *leadership) announceAll() {
-	all := l.allHave()
+	index, members := l.fsm.indexAndMembers()
+	l.noteSpread(members)
+	all := l.allHave(index, members)
 	if all == 0 {
 		return
 	}
@@ -205,9 +230,8 @@ func (l *leadership) announceAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range l.members {
-		// Leave room in the channel for answers. A slow reader gets this index with the next answer.
-		if p.heartbeat.Wanted > p.told && p.heartbeat.Wanted <= all && p.answers != nil && len(p.answers) < cap(p.answers)/2 {
-			p.answers <- answer{All: all}
+		// A slow reader gets this index with the next answer.
+		if p.heartbeat.Wanted > p.told && p.heartbeat.Wanted <= all && p.offer(answer{All: all}) {
 			p.told = all
 		}
 	}
@@ -215,17 +239,15 @@ func (l *leadership) announceAll() {
 
 // allHave returns the index that every serving process has applied, or 0 if it is unknown. A process
 // that starts serving first catches up with the commit index, so it need not be waited for until it
-// reports Serving.
-func (l *leadership) allHave() uint64 {
-	all := l.fsm.index()
-	members := l.fsm.memberStates()
+// reports Serving. all and members are the leader's own state.
+func (l *leadership) allHave(all uint64, members map[string]memberState) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, state := range members {
-		if !state.Present || id == l.id {
+		p := l.members[id]
+		if id == l.id || !state.Present && !l.mayHoldLease(state, p) {
 			continue
 		}
-		p := l.members[id]
 		if p == nil || p.process != state.Process || p.heartbeat.Seq == 0 {
 			return 0
 		}
@@ -241,53 +263,6 @@ func (l *leadership) allHave() uint64 {
 	return all
 }
 
-// fenceSilent fences the processes whose heartbeats have timed out. A node that refuses connections
-// has no running process, and is fenced as soon as its lease has certainly expired. So is the former
-// leader, whose silence caused this election.
-func (l *leadership) fenceSilent() {
-	now := time.Now()
-	for id, state := range l.fsm.memberStates() {
-		if !state.Present || id == l.id {
-			continue
-		}
-		l.mu.Lock()
-		p := l.members[id]
-		if p == nil || p.process < state.Process {
-			p = &presence{process: state.Process}
-			l.members[id] = p
-		}
-		heard, answered := later(l.began, p.heard), later(l.began, p.answered)
-		gone := p.refused || id == l.former && now.Sub(later(l.formerHeard, p.heard)) > silenceLimit
-		late := now.Sub(heard) > silenceLimit || gone && now.Sub(answered) > leaseTime+leaderTick
-		probe := !late && !p.probing && now.Sub(heard) > heartbeatInterval+leaderTick
-		p.probing = p.probing || probe
-		l.mu.Unlock()
-		if late {
-			l.fence(id, state.Process)
-		}
-		if probe {
-			l.wait.Go(func() { l.probeMember(id, p) })
-		}
-	}
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
-// probeMember checks whether an unresponsive member's port refuses connections.
-func (l *leadership) probeMember(id string, p *presence) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	err := l.probe(ctx, id)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p.probing, p.refused = false, errors.Is(err, syscall.ECONNREFUSED)
-}
-
 // keepLeadership runs the leader's duties whenever this node is the leader.
 func (n *Node) keepLeadership() {
 	for n.ctx.Err() == nil {
@@ -300,23 +275,20 @@ func (n *Node) keepLeadership() {
 			continue
 		}
 		l := &leadership{
-			id: n.config.ID, raft: n.consensus(), term: n.consensus().CurrentTerm(), fsm: n.fsm, own: n.session, log: n.log, wait: &n.running,
-			fence: n.fence, full: n.full, urgent: make(chan struct{}, 1), members: map[string]*presence{},
-			probe: func(ctx context.Context, id string) error {
-				conn, err := n.dial(ctx, id, serviceMeet)
-				if err == nil {
-					conn.Close()
-				}
-				return err
-			},
+			node: n, id: n.config.ID, raft: n.consensus(), term: n.consensus().CurrentTerm(), fsm: n.fsm, own: n.session, log: n.log,
+			wait: &n.running, urgent: make(chan struct{}, 1), spreads: make(chan struct{}, 1), members: map[string]*presence{},
 		}
 		l.former, l.formerHeard = n.formerLeader()
 		n.setLeadership(l)
 		ctx, cancel := n.whileLeads(n.config.ID)
+		var duties sync.WaitGroup
+		duties.Go(func() { l.watchLag(ctx) })
+		duties.Go(func() { n.keepFastLeader(ctx, l) })
 		l.run(ctx)
 		cancel()
 		n.setLeadership(nil)
 		n.session.broken()
+		duties.Wait()
 		n.pause(retryPause)
 	}
 }
@@ -332,12 +304,4 @@ func (n *Node) leadershipNow() *leadership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.leading
-}
-
-// fence submits a fence to the local Raft instance only. It is never forwarded, because another leader
-// may have received heartbeats from that process.
-func (n *Node) fence(id string, process uint64) {
-	n.newLocalLog().send(n.proposals.bundle(item{
-		kind: itemFence, target: id, targetProcess: process, payload: n.config.Fence(id, process),
-	}))
 }

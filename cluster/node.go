@@ -36,7 +36,11 @@ type Node struct {
 	session   *session
 	formation *formation
 
+	handedOver time.Time // when keepFastLeader last gave leadership away
+
 	serving  atomic.Bool
+	behind   atomic.Bool // the machine may lack changes that clients have seen; see lag.go
+	excused  atomic.Bool // the leader is told not to wait for this process; set only while behind is
 	draining atomic.Bool
 	closing  atomic.Bool
 	failing  atomic.Bool // Fatal was called
@@ -57,6 +61,8 @@ type Node struct {
 	former    string      // the previous leader's ID; "" if unknown
 	leading   *leadership // nil unless this node is the leader
 	failure   error
+
+	sessionWith string // ID of the leader with which a session is open
 }
 
 // Keys of the node's own values in the Raft log's stable store.
@@ -138,8 +144,8 @@ func (n *Node) notifyLeader() {
 }
 
 // Propose applies an entry exactly once on every node and returns the result from the local machine.
-// When it returns, every process that serves clients has applied the entry or has been fenced, so no
-// client sees the old state on any node. That guarantee does not hold if ctx ends first.
+// When it returns, every process that serves clients has applied the entry, is gone, or knows
+// that it must ask first (Leased), so no client sees the old state on any node. That guarantee does not hold if ctx ends first.
 //
 // A leader change is harmless: the entry is resent and is not applied twice. If ctx ends before the
 // entry is applied, the error is ErrNoLeader or ErrUnknown. Concurrent proposals are applied in any
@@ -186,15 +192,15 @@ func (n *Node) Barrier(ctx context.Context) error {
 }
 
 // LeaseUntil returns the time before which this process cannot be fenced, unless another member
-// removes it from the cluster. The lease is extended every half second while the leader answers.
+// removes it from the cluster or its port refuses connections. The lease is extended every half second while the leader answers.
 func (n *Node) LeaseUntil() time.Time { return n.session.leaseUntil() }
 
 // Leased reports whether this process holds a lease and its machine has every change that any client
 // has seen. A fenced process has no lease until it has registered again, because only then do the
-// others wait for it.
+// others wait for it. A slow process gives up the second half of this promise; see Lease.
 func (n *Node) Leased() bool {
-	applied, counts := n.fsm.appliedState()
-	return counts && n.session.leased(applied)
+	_, current := n.Lease()
+	return current
 }
 
 // Tell publishes up to MaxNews bytes of metadata about this node, such as alarms and load. Other nodes

@@ -197,8 +197,9 @@ func (p *proposals) lost() {
 	}
 }
 
-// run sends proposals to the log that open returns, until ctx ends.
-func (p *proposals) run(ctx context.Context, open func(context.Context) (leaderLog, error)) {
+// run sends proposals to the log that open returns, until ctx ends. A notification of changes, which
+// may mean a new leader, ends the pause between two attempts.
+func (p *proposals) run(ctx context.Context, open func(context.Context) (leaderLog, error), changes *notifier) {
 	for ctx.Err() == nil {
 		select {
 		case <-p.wake:
@@ -208,6 +209,7 @@ func (p *proposals) run(ctx context.Context, open func(context.Context) (leaderL
 		if !p.waiting() {
 			continue
 		}
+		changed := changes.next()
 		if to, err := open(ctx); err == nil {
 			p.sendTo(ctx, to)
 			to.close()
@@ -215,6 +217,7 @@ func (p *proposals) run(ctx context.Context, open func(context.Context) (leaderL
 		}
 		select {
 		case <-time.After(retryPause):
+		case <-changed:
 		case <-ctx.Done():
 		}
 		p.nudge()

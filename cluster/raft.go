@@ -66,8 +66,7 @@ func (n *Node) electAlone(r *raft.Raft) {
 		}
 	}
 	if voters == 1 && self {
-		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.config.ID), Addr: []byte(n.config.ID)}
-		n.transport.TimeoutNow(raft.ServerID(n.config.ID), raft.ServerAddress(n.config.ID), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
+		n.campaign()
 	}
 }
 

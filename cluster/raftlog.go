@@ -22,6 +22,8 @@ import (
 // when none of its entries remain. Each file starts with all stable values, so no file depends on an
 // earlier one.
 type raftLog struct {
+	syncs timings // of the latest appends
+
 	fs       disk.FS
 	dir      string
 	fileSize int64
@@ -30,12 +32,12 @@ type raftLog struct {
 
 	size atomic.Int64 // total size of the files in bytes
 
-	writing sync.Mutex // held during an append; taken before mu
-	buf     []byte     // the batch being written; guarded by writing
-	next    *raftFile  // preallocated next file; guarded by writing
-	refused time.Time  // when preallocation last failed; guarded by writing
-	pending []byte     // term of a vote that Set has yet to complete; guarded by writing
-	needed  uint64     // entries after this index are kept for the snapshot at it; guarded by writing
+	writing slowLock  // held during an append; taken before mu
+	buf     []byte    // the batch being written; guarded by writing
+	next    *raftFile // preallocated next file; guarded by writing
+	refused time.Time // when preallocation last failed; guarded by writing
+	pending []byte    // term of a vote that Set has yet to complete; guarded by writing
+	needed  uint64    // entries after this index are kept for the snapshot at it; guarded by writing
 
 	mu     sync.RWMutex
 	files  []*raftFile       // in number order; appends go to the last

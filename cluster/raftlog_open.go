@@ -15,7 +15,10 @@ import (
 
 // openRaftLog opens or creates the Raft log in dir. See raftLog for limit and fatal.
 func openRaftLog(fs disk.FS, dir string, limit time.Duration, fatal func(error)) (*raftLog, error) {
-	l := &raftLog{fs: fs, dir: dir, fileSize: raftFileSize, limit: limit, fatal: fatal, first: 1, needed: math.MaxUint64 - 1, stable: map[string][]byte{}}
+	l := &raftLog{
+		fs: fs, dir: dir, fileSize: raftFileSize, limit: limit, fatal: fatal, first: 1, needed: math.MaxUint64 - 1,
+		stable: map[string][]byte{}, writing: make(slowLock, 1),
+	}
 	if err := fs.MkdirAll(dir); err != nil {
 		return nil, err
 	}

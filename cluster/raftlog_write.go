@@ -23,6 +23,13 @@ const writeLimit = 10 * time.Second
 // fit when the disk is full.
 func (l *raftLog) reserve() int64 { return l.fileSize / 32 }
 
+// slowLock is a mutex that is held during disk operations. It is a channel with a buffer of one, because
+// simulated time stands still while a goroutine waits for a sync.Mutex.
+type slowLock chan struct{}
+
+func (l slowLock) Lock()   { l <- struct{}{} }
+func (l slowLock) Unlock() { <-l }
+
 // occupy locks writing until release is called. Holding the lock for longer than limit is fatal,
 // because other nodes are waiting for this disk.
 func (l *raftLog) occupy() (release func()) {
@@ -162,7 +169,9 @@ func (l *raftLog) write(file *raftFile, b []byte) error {
 		return err
 	}
 	if err == nil {
+		began := time.Now()
 		err = file.f.Sync()
+		l.syncs.since(began)
 	}
 	if err == nil && file.end == 0 {
 		err = l.fs.SyncDir(l.dir)

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
@@ -19,8 +17,9 @@ const serviceSession = "session"
 const (
 	// heartbeatInterval is the time between a member's heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
-	// leaseTime is how long the leader promises not to fence a process that it has answered. The
-	// process counts from sending the heartbeat, and the leader from sending the answer.
+	// leaseTime is how long the leader promises not to fence a process that it has answered, unless its
+	// port refuses connections. The process counts from sending the heartbeat, and the leader from
+	// sending the answer.
 	leaseTime = 2 * time.Second
 	// silenceLimit is the heartbeat timeout, after which the leader fences a process.
 	silenceLimit = 3 * time.Second
@@ -37,7 +36,7 @@ type heartbeat struct {
 }
 
 // answer confirms that the sender was the leader when heartbeat Seq, and all earlier ones, arrived. An
-// answer with Seq 0 carries only All.
+// answer with Seq 0 carries only All or Late.
 type answer struct {
 	Seq   uint64
 	Index uint64 // the commit index at that time
@@ -45,17 +44,21 @@ type answer struct {
 	// member with a slow disk then gets its lease without applying the marks after that entry.
 	Changed uint64 `json:",omitempty"`
 	All     uint64 `json:",omitempty"` // index applied by every process that serves clients
+	Late    bool   `json:",omitempty"` // the member is late with a change; see lag.go
 }
+
+// lastChange returns an index that covers every change of the machine up to Index.
+func (a answer) lastChange() uint64 { return cmp.Or(a.Changed, a.Index) }
 
 // session is this process's side of the heartbeat exchange. The leader answers its own session
 // directly.
 type session struct {
 	heartbeat func() heartbeat // returns the current heartbeat contents
 
-	clock *clock       // source of all times in this struct
-	until atomic.Int64 // end of the lease
-	sure  atomic.Int64 // end of the latest lease whose index this process has applied
-	later pendingLease // a later lease whose index is not applied yet; guarded by mu
+	clock *clock         // source of all times in this struct
+	until atomic.Int64   // end of the lease
+	sure  atomic.Int64   // end of the latest lease whose index this process has applied
+	later []pendingLease // later leases whose indexes are not applied yet, oldest first; guarded by mu
 
 	mu      sync.Mutex
 	seq     uint64
@@ -66,16 +69,17 @@ type session struct {
 
 	spread notifier      // notified when all advances
 	wake   chan struct{} // signals that a heartbeat should be sent now
+	late   chan struct{} // signals that the leader has found this process late
 }
 
-// reader is a readIndex call waiting for a commit index obtained after the call began.
+// reader is a read call waiting for a commit index obtained after the call began.
 type reader struct {
-	seq   uint64 // the first heartbeat whose answer qualifies; 0 until it is sent
-	index chan uint64
+	seq    uint64 // the first heartbeat whose answer qualifies; 0 until it is sent
+	answer chan answer
 }
 
 func newSession(clock *clock, heartbeat func() heartbeat) *session {
-	return &session{heartbeat: heartbeat, clock: clock, sent: map[uint64]time.Duration{}, wake: make(chan struct{}, 1)}
+	return &session{heartbeat: heartbeat, clock: clock, sent: map[uint64]time.Duration{}, wake: make(chan struct{}, 1), late: make(chan struct{}, 1)}
 }
 
 // leaseUntil returns the end of the lease.
@@ -101,38 +105,44 @@ func (s *session) leased(applied uint64) bool {
 	return now < s.sure.Load()
 }
 
-// catchUp activates the pending lease if its index has been applied. The caller holds mu.
+// catchUp activates the pending leases whose indexes have been applied, and drops those that have
+// expired. The caller holds mu.
 func (s *session) catchUp(applied uint64) {
-	if s.later.index <= applied {
-		s.sure.Store(max(s.sure.Load(), s.later.until))
-	}
+	now := int64(s.clock.now())
+	s.later = slices.DeleteFunc(s.later, func(l pendingLease) bool {
+		if l.index <= applied {
+			s.sure.Store(max(s.sure.Load(), l.until))
+		}
+		return l.index <= applied || l.until < now
+	})
 }
 
 // readIndex returns an index that covers everything that was committed before the call.
 func (s *session) readIndex(ctx context.Context) (uint64, error) {
-	r := &reader{index: make(chan uint64, 1)}
+	a, err := s.read(ctx)
+	return a.Index, err
+}
+
+// read returns the leader's answer to a heartbeat that was sent after the call began.
+func (s *session) read(ctx context.Context) (answer, error) {
+	r := &reader{answer: make(chan answer, 1)}
 	s.mu.Lock()
 	s.readers = append(s.readers, r)
 	s.mu.Unlock()
 	s.sendNow()
 	select {
-	case index := <-r.index:
-		return index, nil
+	case a := <-r.answer:
+		return a, nil
 	case <-ctx.Done():
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.readers = slices.DeleteFunc(s.readers, func(other *reader) bool { return other == r })
-		return 0, ErrNoLeader
+		return answer{}, ErrNoLeader
 	}
 }
 
 // sendNow triggers an immediate heartbeat.
-func (s *session) sendNow() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *session) sendNow() { signal(s.wake) }
 
 // want records that a caller is waiting for all members to apply index. It returns false if they
 // already have.
@@ -203,13 +213,15 @@ func (s *session) begin() (seq, wanted uint64, urgent bool) {
 // answered processes an answer from the leader.
 func (s *session) answered(a answer) {
 	s.allHave(a.All)
+	if a.Late {
+		signal(s.late)
+	}
 	applied := s.heartbeat().Applied
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if sent, ok := s.sent[a.Seq]; ok {
 		s.until.Store(max(s.until.Load(), int64(sent+leaseTime)))
-		s.catchUp(applied)
-		s.later = pendingLease{cmp.Or(a.Changed, a.Index), s.until.Load()}
+		s.later = append(s.later, pendingLease{a.lastChange(), s.until.Load()})
 		s.catchUp(applied)
 	}
 	for seq := range s.sent {
@@ -221,7 +233,7 @@ func (s *session) answered(a answer) {
 		if r.seq == 0 || r.seq > a.Seq {
 			return false
 		}
-		r.index <- a.Index
+		r.answer <- a
 		return true
 	})
 }
@@ -292,17 +304,41 @@ func (n *Node) keepSession() {
 			}
 			continue
 		}
-		led, stop := n.whileLeads(leader)
+		n.followLeader(leader)
+	}
+}
+
+// followLeader keeps a session with one leader, for as long as it leads.
+func (n *Node) followLeader(leader string) {
+	led, stop := n.whileLeads(leader)
+	defer stop()
+	for pause, refused := firstRetry, 0; ; pause = min(2*pause, retryPause) {
 		ctx, cancel := context.WithTimeout(led, dialTimeout)
 		conn, err := n.dial(ctx, leader, serviceSession)
 		cancel()
-		n.hurry(errors.Is(err, syscall.ECONNREFUSED))
-		if err == nil {
+		n.hurry(isRefusal(err))
+		switch began := time.Now(); {
+		case err == nil:
+			n.setSession(leader)
 			n.session.run(led, conn)
+			n.setSession("")
+			if refused = 0; time.Since(began) > retryPause {
+				pause = firstRetry
+			}
+		case isRefusal(err) && refused < earlyElectionTries:
+			refused++
+			n.electEarly(led, leader)
 		}
-		stop()
-		n.pause(retryPause)
+		if !sleep(led, pause) {
+			return
+		}
 	}
+}
+
+func (n *Node) setSession(leader string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.sessionWith = leader
 }
 
 // serveSession handles another member's session if this node is the leader.

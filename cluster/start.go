@@ -35,7 +35,7 @@ func (n *Node) open() error {
 	n.fsm = newFSM(n.config.Machine, n.config.ID, n.process, n.log)
 	n.proposals = newProposals(n.config.ID, n.process)
 	n.session = newSession(n.clock, func() heartbeat {
-		return heartbeat{Applied: n.fsm.index(), Serving: n.serving.Load(), Draining: n.draining.Load()}
+		return heartbeat{Applied: n.fsm.index(), Serving: n.serving.Load() && !n.excused.Load(), Draining: n.draining.Load()}
 	})
 	n.streams = newStreams(n.config.Network, n.config.Keyring, n.log)
 	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
@@ -54,6 +54,7 @@ func (n *Node) open() error {
 	}
 	n.formation = n.newFormation()
 	n.streams.handle(serviceMeet, n.serveMeet)
+	n.streams.handle(serviceOpinion, n.serveOpinion)
 	n.streams.handle(serviceSession, n.serveSession)
 	n.streams.handle(serviceProposals, n.serveProposals)
 	return n.listen()
@@ -179,9 +180,10 @@ func (n *Node) run() {
 		n.fail(err)
 		return
 	}
-	n.running.Go(func() { n.proposals.run(n.ctx, n.openLeaderLog) })
+	n.running.Go(func() { n.proposals.run(n.ctx, n.openLeaderLog, &n.changes) })
 	n.running.Go(n.keepLeadership)
 	n.running.Go(n.keepSession)
+	n.running.Go(n.keepPace)
 	n.running.Go(n.keepRegistered)
 	n.running.Go(n.keepMembership)
 	n.running.Go(n.keepLogShort)
