@@ -109,7 +109,7 @@ func init() {
 		amqp.MethodExchangeBind:    withCurrentDefinitions(on((*channel).exchangeBind)),
 		amqp.MethodExchangeUnbind:  withCurrentDefinitions(on((*channel).exchangeUnbind)),
 
-		amqp.MethodQueueDeclare: withCurrentDefinitions(on((*channel).queueDeclare)),
+		amqp.MethodQueueDeclare: withCurrentDefinitions(outlastingAbsentNodes(on((*channel).queueDeclare))),
 		amqp.MethodQueueBind:    withCurrentDefinitions(on((*channel).queueBind)),
 		amqp.MethodQueuePurge:   retryOnNodeLoss(on((*channel).queuePurge)),
 		amqp.MethodQueueDelete:  withCurrentDefinitions(retryOnNodeLoss(on((*channel).queueDelete))),

@@ -26,6 +26,7 @@ func (ch *channel) queueName(id amqp.MethodID, name string) (string, error) {
 // findQueue returns the queue with the given name, or nil. If it is missing, the node first catches up
 // where that could help: the node at the other end of a relay may know of a newer queue.
 func (c *conn) findQueue(name string) *queueRef {
+	c.b.CatchUpIfSlow()
 	q := c.vhost.queue(name)
 	switch {
 	case q != nil:

@@ -127,6 +127,7 @@ func (b *Broker) join() error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.cluster = node
+	b.handleShared(serviceServing, serveRequests(b, servingTimeout, func(bool) bool { return b.peers.joined.Load() }))
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
@@ -147,7 +148,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.id, Name: b.initial.NodeName, Version: Version, Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
-		Features: featureNames[:],
+		Features: featureNames[:], Failover: b.failover(),
 		Register: func(process uint64) []byte {
 			e := raftEntry{command: meta.RegisterNode{ID: b.id, Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
 			return e.encode()
@@ -183,6 +184,9 @@ func (b *Broker) startMember(a *raftAgreement) error {
 		return err
 	}
 	if err := b.recoverUndefined(); err != nil {
+		return err
+	}
+	if err := b.dropTransientExchanges(); err != nil {
 		return err
 	}
 	b.definitions.Lock()
@@ -464,6 +468,10 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 	var id string
 	switch c := c.(type) {
 	case meta.FenceNode:
+		id = c.ID
+	case meta.SuspendNode:
+		id = c.ID
+	case meta.ExpireNode:
 		id = c.ID
 	case meta.RegisterNode:
 		id = c.ID

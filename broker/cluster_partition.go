@@ -32,12 +32,53 @@ func (i *isolation) deadline(lease time.Time) time.Time {
 
 // isolated reports whether the node has no lease, so that its definitions may be stale. Another node
 // may then lead its queues, and any delivery may be repeated there.
-func (b *Broker) isolated() bool { return b.cluster != nil && !b.cluster.Leased() }
+func (b *Broker) isolated() bool {
+	held, _ := b.lease()
+	return !held
+}
 
-// mustCatchUp reports whether publishes must wait before they are routed. That is the case while the
-// node is isolated, until the deadline. With PauseMinority there is no deadline.
+// pacedCluster is a Cluster in which the others do not wait for a slow node, like *cluster.Node.
+type pacedCluster interface {
+	Lease() (held, current bool)
+	CatchUp(ctx context.Context) error
+}
+
+// lease reports whether the node has a lease, and whether it also has every definition that any client
+// may have seen. A slow node has only the lease.
+func (b *Broker) lease() (held, current bool) {
+	switch c := b.cluster.(type) {
+	case nil:
+		return true, true
+	case pacedCluster:
+		return c.Lease()
+	default:
+		held = c.Leased()
+		return held, held
+	}
+}
+
+// CatchUpIfSlow waits until a node that the others do not wait for, because it is slow, has every
+// definition that any client may have seen. Other nodes return at once.
+func (b *Broker) CatchUpIfSlow() {
+	if held, current := b.lease(); held && !current {
+		_ = b.catchUp()
+	}
+}
+
+// mustCatchUp reports whether the broker's own publishes must be put off. That is the case while the
+// node is isolated, until the deadline. A slow node catches up during the call instead, because it may
+// stay slow for good.
 func (b *Broker) mustCatchUp() bool {
-	return b.isolated() && (b.initial.PauseMinority || b.withinIsolationTimeout())
+	if held, current := b.lease(); held {
+		return !current && b.catchUp() != nil
+	}
+	return b.waitsInIsolation()
+}
+
+// waitsInIsolation reports whether an isolated node still holds back publishes. With PauseMinority there
+// is no deadline.
+func (b *Broker) waitsInIsolation() bool {
+	return b.initial.PauseMinority || b.withinIsolationTimeout()
 }
 
 // withinIsolationTimeout reports whether requests still wait for the cluster. The node must be
@@ -65,14 +106,17 @@ func (b *Broker) catchUpContext(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	if c, paced := b.cluster.(pacedCluster); paced {
+		return c.CatchUp(ctx)
+	}
 	return b.cluster.Barrier(ctx)
 }
 
-// awaitCatchUp makes an isolated node wait until it knows every definition that any client may have
+// awaitCatchUp makes an isolated or slow node wait until it knows every definition that any client may have
 // seen, or until ctx ends. After a timeout the node continues with the definitions that it has. With
 // PauseMinority it returns ErrPaused instead.
 func (b *Broker) awaitCatchUp(ctx context.Context) error {
-	if b.isolated() && b.catchUpContext(ctx) != nil && b.initial.PauseMinority {
+	if _, current := b.lease(); !current && b.catchUpContext(ctx) != nil && b.initial.PauseMinority {
 		return ErrPaused
 	}
 	return nil
@@ -82,24 +126,30 @@ func (b *Broker) awaitCatchUp(ctx context.Context) error {
 // that the client knew of was committed before the read, and a node that holds a lease after the read
 // has applied it.
 func (c *conn) awaitCatchUp() error {
-	if !c.b.mustCatchUp() {
+	if held, current := c.b.lease(); current || !held && !c.b.waitsInIsolation() {
 		return nil
 	}
-	c.endBatch()
 	c.noteBlocked(false)
-	ctx, cancel := context.WithCancel(context.Background())
-	informed := make(chan struct{})
 	var paused error
-	go func() {
-		defer close(informed)
-		paused = c.b.awaitCatchUp(ctx)
-	}()
-	err := c.hold(informed)
-	cancel()
-	<-informed
+	err := c.holdDuring(func(ctx context.Context) { paused = c.b.awaitCatchUp(ctx) })
 	if err == nil && paused != nil && c.state != closing {
 		return pausedError()
 	}
+	return err
+}
+
+// holdDuring stops reading from the client until wait returns. The context ends if the connection does.
+func (c *conn) holdDuring(wait func(context.Context)) error {
+	c.endBatch()
+	ctx, cancel := context.WithCancel(context.Background())
+	over := make(chan struct{})
+	go func() {
+		defer close(over)
+		wait(ctx)
+	}()
+	err := c.hold(over)
+	cancel()
+	<-over
 	return err
 }
 

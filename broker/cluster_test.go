@@ -47,6 +47,7 @@ type testNode struct {
 	noMajority  atomic.Bool                   // its proposals fail
 	behind      atomic.Bool                   // it applies entries only when it asks for them
 	lost        atomic.Bool                   // it has no lease until it catches up
+	slow        atomic.Bool                   // it has a lease, but the others do not wait for it
 	reached     atomic.Pointer[chan struct{}] // closed when noMajority is cleared; nil if no one waits
 	unreachable atomic.Bool                   // its dials to other nodes get no answer
 	asking      atomic.Int32                  // number of waiting calls

@@ -46,6 +46,7 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 	if certificate := c.certificate(); certificate != nil {
 		attempt.Certified, attempt.External = true, c.b.options.Load().CertificateName.Of(certificate)
 	}
+	c.b.CatchUpIfSlow() // the user or its permissions may have just changed
 	if c.b.Offers(mechanism) {
 		user, err = c.b.access.authenticator.Login(attempt)
 	} else {

@@ -192,6 +192,7 @@ func flatten(c meta.Command, passed []int) []meta.Command {
 func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, lsn store.LSN) followUp {
 	t := b.acquire()
 	todo := followUp{lsn: lsn}
+	b.closeBereftOwners(command, result.Removed.Queues)
 	b.remove(&result.Removed, &todo)
 	for _, name := range result.Policies {
 		if v := b.vhost(name); v != nil {
@@ -203,7 +204,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	}
 	b.add(&result.Added, matchesIn(command), owner, &todo)
 	b.relocateAll(t, result.Placed) // after add, because new replicas need their policies
-	if len(result.Nodes) > 0 {
+	if _, expires := command.(meta.ExpireNode); expires || len(result.Nodes) > 0 {
 		// A node that is down may only be suspended, in which case its sockets stay open.
 		b.peers.forwarders.disconnectDown(b.state.View())
 		b.peers.relays.disconnectDown(b.state.View())

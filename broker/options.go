@@ -58,6 +58,7 @@ type Options struct {
 	Default          Default              // what the first start creates
 	Witness          bool                 // vote in the cluster but host no queues
 	PauseMinority    bool                 // serve no clients while the node cannot reach a majority of its cluster
+	NetTickTime      time.Duration        // silence after which a node's exclusive and non-durable queues are deleted; 60 s
 	Join             Join                 // joins a cluster; run as a single node
 	JoinPatience     time.Duration        // timeout for joining the cluster; none
 	Fatal            func(error)          // called when the message store can no longer be written; os.Exit(1)
@@ -89,6 +90,7 @@ func (o *Options) defaults() {
 		o.Heartbeat = cmp.Or(o.Heartbeat, 60)
 	}
 	o.MaxMessageSize = min(cmp.Or(o.MaxMessageSize, 128<<20), policy.MaxMessage)
+	o.NetTickTime = cmp.Or(o.NetTickTime, defaultNetTickTime)
 	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
 	o.PasswordHashing = cmp.Or(o.PasswordHashing, auth.DefaultHashing)
 	o.ConsumerTimeout = cmp.Or(o.ConsumerTimeout, 30*time.Minute)

@@ -24,6 +24,8 @@ type NodeView struct {
 	Uptime  time.Duration
 	DataDir string
 
+	NetTickTime time.Duration // Options.NetTickTime; 0 from an earlier release
+
 	Processors int // GOMAXPROCS
 	Goroutines int
 
@@ -106,7 +108,8 @@ func (b *Broker) OwnAlarms() Alarm {
 func (b *Broker) Node() NodeView {
 	v := NodeView{
 		Name: b.initial.NodeName, Version: Version, OSPid: os.Getpid(), Started: b.started, Uptime: time.Since(b.started),
-		DataDir: b.initial.DataDir, Processors: runtime.GOMAXPROCS(0), Goroutines: runtime.NumGoroutine(),
+		NetTickTime: b.initial.NetTickTime,
+		DataDir:     b.initial.DataDir, Processors: runtime.GOMAXPROCS(0), Goroutines: runtime.NumGoroutine(),
 	}
 	l := b.Limits()
 	v.MemoryLimit, v.DiskLimit = l.Memory, l.DiskFree

@@ -31,6 +31,7 @@ type nodeStatus struct {
 	DiskAlarm     bool     `json:"disk_free_alarm"`
 	Plugins       []string `json:"enabled_plugins"`
 	DataDir       string   `json:"db_dir"`
+	NetTickTime   int      `json:"net_ticktime"`
 	Damaged       int      `json:"damaged_files"`
 	DamagedSize   int64    `json:"damaged_files_size"`
 	Drained       bool     `json:"being_drained"`
@@ -221,7 +222,7 @@ func status(c *call) error {
 			"active_plugins": n.Plugins, "alarms": append([]string{}, alarmsOf(n)...), "config_files": []string{}, "data_directory": n.DataDir,
 			"disk_free": n.DiskFree, "disk_free_limit": n.DiskFreeLimit, "erlang_version": o.Full,
 			"file_descriptors":     object{"total_limit": n.FilesTotal, "total_used": n.FilesUsed, "sockets_limit": n.SocketsTotal, "sockets_used": n.SocketsUsed},
-			"is_under_maintenance": n.Drained, "listeners": o.endpoints(n.Name), "log_files": []string{c.logFile()}, "memory": n.Memory, "net_ticktime": 60,
+			"is_under_maintenance": n.Drained, "listeners": o.endpoints(n.Name), "log_files": []string{c.logFile()}, "memory": n.Memory, "net_ticktime": n.NetTickTime,
 			"os": "Linux", "pid": json.Number(n.PID), "processes": object{"limit": 1 << 20, "used": 0}, "product_name": "", "product_version": "",
 			"rabbitmq_version": o.Release, "release_series_support_status": "supported", "run_queue": 0,
 			"totals": object{"virtual_host_count": len(vhosts), "connection_count": len(clients), "queue_count": o.Totals.Queues},

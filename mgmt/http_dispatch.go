@@ -115,6 +115,7 @@ func (s *Server) dispatch(c *call, path string) error {
 		c.w.Header().Set("Allow", found.allow)
 		return statusError(http.StatusMethodNotAllowed)
 	}
+	s.broker.CatchUpIfSlow()
 	if err := c.admit(); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
@@ -68,7 +69,7 @@ var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*
 	{"disk_free_limit", func(n *node) value { return integer(n.DiskLimit) }},
 	{"disk_free_alarm", func(n *node) value { return boolean(n.DiskAlarm) }},
 	{"rates_mode", func(*node) value { return str("basic") }},
-	{"net_ticktime", func(*node) value { return integer(60) }},
+	{"net_ticktime", func(n *node) value { return integer(int(cmp.Or(n.NetTickTime, time.Minute) / time.Second)) }},
 	{"being_drained", func(n *node) value {
 		agreed, known := n.c.view().Node(n.ID)
 		return boolean(known && agreed.Draining)

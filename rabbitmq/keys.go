@@ -52,7 +52,7 @@ var keyRules = []keyRule{
 	{noEffect, "amqpd chooses its own socket options", "tcp_listen_options tcp_listen_options.* initial_frame_max reverse_dns_lookups"},
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
-		sysmon_handler.* net_ticktime distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
+		sysmon_handler.* distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
 		ssl.* syslog.* vm_memory_calculation_strategy distributed_cookie os_mon.* config_entry_decoder.* credentials_obfuscation.*`},
 	{noEffect, "amqpd tunes this automatically", `vm_memory_high_watermark_paging_ratio memory_monitor_interval total_memory_available_override_value
 		num_acceptors.$kind collect_statistics collect_statistics_interval lazy_queue_explicit_gc_run_operation_threshold

@@ -22,6 +22,7 @@ type clusterSettings struct {
 	expect    int      // nodes needed to form a new cluster; negative: never form one
 	witness   bool     // votes but holds no queues
 	pauses    bool     // serves no clients without a majority
+	tickTime  uint32   // seconds of silence after which a node's non-durable queues are deleted
 
 	secret       string      // shared by all nodes
 	extraSecrets []string    // also accepted

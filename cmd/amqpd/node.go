@@ -98,6 +98,7 @@ func brokerOptions(c *config, l logs) broker.Options {
 		Join:             c.cluster.start(),
 		Witness:          c.cluster.witness,
 		PauseMinority:    c.cluster.pauses,
+		NetTickTime:      time.Duration(c.cluster.tickTime) * time.Second,
 		Fatal:            l.fatal,
 	}
 }

@@ -426,6 +426,13 @@ var nodeRows = []setting{
 		set:     into(func(c *config) *bool { return &c.cluster.pauses }, pausesMinority),
 	},
 	{
+		key: "cluster-net-ticktime", kind: "number", def: "60", unit: "seconds",
+		changes: atStart,
+		doc:     "time a node may be silent before its exclusive and non-durable queues are deleted; the Raft leader's value applies; replicated queues fail over after 3 s regardless",
+		rabbit:  rabbitKeys{keys: "net_ticktime erlang.distribution.net_ticktime"},
+		set:     into(func(c *config) *uint32 { return &c.cluster.tickTime }, number[uint32](1, 365*24*3600)),
+	},
+	{
 		key: "default-queue-type", kind: "classic|quorum", def: "classic",
 		changes: immediately,
 		doc:     "type of durable queues that are declared or imported without one, in virtual hosts that have no default of their own",
