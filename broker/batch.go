@@ -51,6 +51,7 @@ type batch struct {
 	congested   <-chan struct{} // closed when a forwarder that was full has room again, or nil
 	bypassHolds bool            // send to the current leader even if a forwarder holds the queue
 	receiver    *receiver       // set for forwarded messages, which are never forwarded again
+	uploads     []*upload       // large messages that other nodes already have
 	origin      uint64          // the process that stamped the messages
 	misrouted   bool            // a forwarded message found that its queue has moved
 

@@ -57,6 +57,7 @@ type peers struct {
 	incoming   incoming
 	forwarders forwarders
 	arrivals   arrivals
+	uploads    uploads
 	relays     relays
 	shared     mux.Pool[sharedKey]
 
@@ -204,6 +205,7 @@ func (b *Broker) startMember(a *raftAgreement) error {
 func (b *Broker) serveNodes() {
 	b.cluster.Handle(serviceMirror, b.mirrors.serve)
 	b.cluster.Handle(serviceForward, b.serveForward)
+	b.cluster.Handle(serviceUpload, b.serveUpload)
 	for service, serve := range map[string]func(cluster.Peer, net.Conn){
 		serviceRelay:       b.serveRelay,
 		serviceReplicaEnds: serveRequests(b, replicaEndsTimeout, b.mirrors.ends),

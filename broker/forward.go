@@ -39,6 +39,7 @@ const (
 	forwardGroup                    // stored atomically with the next message
 	forwardLateAcks                 // the sender understands postponed acks, unlike the first release
 	forwardStamped                  // the queue IDs are followed by a stamp for each
+	forwardUploaded                 // a token stands for envelope, header and body; see forward_large.go
 )
 
 const (
@@ -70,7 +71,10 @@ type forwarder struct {
 	b    *Broker
 	node string // node ID
 
+	uploading sync.Mutex // held during an upload; taken before mu
+
 	mu             sync.Mutex
+	aside          []*upload            // guarded by mu: the messages that tokens in chunks stand for, in order
 	more           sync.Cond            // signalled when there is data to write, or conn or ended changes
 	chunks         []forwardBuffer      // guarded by mu: unacknowledged messages, in order
 	bytes          int                  // guarded by mu: total size of chunks
@@ -129,12 +133,15 @@ func (t *batch) forward(grouped bool) {
 		}
 		l.by = t.forwarderFor(i)
 	}
+	if !grouped {
+		t.uploadLarge()
+	}
 	for i := t.forwarded; i < len(t.remote); i++ {
 		for t.remote[i].by != nil {
 			t.remote[i].by.take(t, grouped)
 		}
 	}
-	t.forwarded = len(t.remote)
+	t.forwarded, t.uploads = len(t.remote), nil
 }
 
 // refuseForNodeDown nacks a message that is not forwarded because its queue's node is down.
@@ -283,6 +290,9 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 	if f.ids[0] != 0 && f.b.enabled(featureResendOnce) { // 0 stands for a direct reply
 		flags |= forwardStamped
 		f.ids = f.appendStamps(f.ids, t, links)
+	}
+	if u := f.claimUpload(t, m); u != nil {
+		return f.append(f.last, flags|forwardUploaded, f.ids, binary.BigEndian.AppendUint64(nil, u.token))
 	}
 	return f.append(f.last, flags, f.ids, m.env, m.forQueue(), m.body)
 }

@@ -42,6 +42,7 @@ func (f *forwarder) run() {
 		f.resendPostponed()
 		f.mu.Lock()
 		f.conn = nil
+		f.inlineUploads()
 		ended := f.ended
 		f.mu.Unlock()
 		if ended {
@@ -73,6 +74,7 @@ func (f *forwarder) connect() (net.Conn, error) {
 // forwardTimeout. It returns false if there will be no further attempt.
 func (f *forwarder) wait(err error) bool {
 	f.mu.Lock()
+	f.inlineUploads()
 	if f.node == f.b.id && len(f.chunks) == 0 {
 		f.downSince = time.Now() // the queue that was moving here has arrived
 	}
@@ -278,6 +280,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 	}
 	f.unconfirmed = slices.Delete(f.unconfirmed, 0, n)
 	f.drop(upTo)
+	f.releaseUploads(upTo)
 	f.releaseHolds()
 	f.mu.Unlock()
 	for _, w := range over {
@@ -309,6 +312,7 @@ func (f *forwarder) drop(upTo uint64) {
 // refuseAll nacks all unacknowledged messages, because the node is down.
 func (f *forwarder) refuseAll() {
 	f.mu.Lock()
+	f.inlineUploads()
 	returned := f.returnUnconfirmed()
 	var refused []byte
 	for _, w := range f.waiting {

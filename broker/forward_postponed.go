@@ -81,18 +81,20 @@ func (f *forwarder) keepPostponed(k *ticket, ranges []byte) {
 			for len(ranges) >= 16 && binary.BigEndian.Uint64(ranges[8:]) < number {
 				ranges = ranges[16:]
 			}
-			switch {
-			case len(ranges) < 16:
+			if len(ranges) < 16 {
 				return
-			case number < binary.BigEndian.Uint64(ranges):
+			}
+			if number < binary.BigEndian.Uint64(ranges) || number <= f.acked {
 				continue
-			case f.postponedBytes+len(one) > postponedHigh:
+			}
+			head, rest := f.whole(number, one)
+			if f.postponedBytes+len(head)+len(rest) > postponedHigh {
 				f.postponedBytes -= len(k.messages)
 				k.messages, k.queues, k.dropped = nil, nil, true
 				return
 			}
-			k.messages = append(k.messages, one...)
-			f.postponedBytes += len(one)
+			k.messages = append(append(k.messages, head...), rest...)
+			f.postponedBytes += len(head) + len(rest)
 			ids, _ := splitStamps(one[4+8], one[4+forwardHead:][:8*int(binary.BigEndian.Uint16(one[4+9:]))])
 			for ; len(ids) > 0; ids = ids[8:] {
 				k.queues[binary.BigEndian.Uint64(ids)] = struct{}{}
@@ -182,7 +184,7 @@ func (f *forwarder) restore(tickets []*ticket) {
 	f.chunks, f.waiting, f.bytes, f.chunk, f.offset = nil, nil, 0, 0, 0
 	for _, m := range back {
 		m.bytes[4+8] &^= forwardGroup // the rest of its group may not come back
-		f.appendEncoded(m.number, m.bytes)
+		f.appendEncoded(m.number, m.bytes, nil)
 		if m.waiter.acks != nil {
 			f.waitFor(m.waiter)
 		}
@@ -190,7 +192,7 @@ func (f *forwarder) restore(tickets []*ticket) {
 	for _, c := range chunks {
 		for number, one := range forwarded(c.bytes) {
 			if number > f.acked {
-				f.appendEncoded(number, one)
+				f.appendEncoded(number, one, nil)
 			}
 		}
 	}
@@ -201,11 +203,11 @@ func (f *forwarder) restore(tickets []*ticket) {
 	}
 }
 
-// appendEncoded buffers a message that is already encoded. REQUIRES mu.
-func (f *forwarder) appendEncoded(number uint64, one []byte) {
-	c := f.chunkFor(len(one))
-	c.bytes, c.upTo = append(c.bytes, one...), number
-	f.bytes += len(one)
+// appendEncoded buffers a message that is already encoded, in two parts. REQUIRES mu.
+func (f *forwarder) appendEncoded(number uint64, head, rest []byte) {
+	c := f.chunkFor(len(head) + len(rest))
+	c.bytes, c.upTo = append(append(c.bytes, head...), rest...), number
+	f.bytes += len(head) + len(rest)
 }
 
 // only returns the part of w that waits for one of its messages.

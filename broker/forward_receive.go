@@ -12,11 +12,14 @@ import (
 	"amqpd/amqp"
 	"amqpd/cluster"
 	"amqpd/message"
-	"amqpd/policy"
 )
 
 // errForwarded closes a connection that carries a malformed message.
 var errForwarded = errors.New("malformed forwarded message")
+
+// errNoUpload closes a connection that carries the token of an upload that has expired. The sender then
+// resends the whole message.
+var errNoUpload = errors.New("a large message was not kept")
 
 // errMisrouted closes a connection that carries messages for a replicated queue that another node
 // leads. The sender then resends them to that node, flagged.
@@ -82,7 +85,7 @@ func (in *receiver) read(conn io.Reader) error {
 		}
 		need := 0
 		if rest := b[used:]; len(rest) >= 4 {
-			if need = 4 + int(binary.BigEndian.Uint32(rest)); need > policy.MaxMessage+1<<20 {
+			if need = 4 + int(binary.BigEndian.Uint32(rest)); need > maxForwarded {
 				return errForwarded
 			}
 		}
@@ -116,7 +119,16 @@ func (in *receiver) message(b []byte) error {
 	}
 	number, flags, n := binary.BigEndian.Uint64(b), b[8], int(binary.BigEndian.Uint16(b[9:]))
 	b = b[forwardHead:]
-	if len(b) < 8*n || flags&forwardStamped != 0 && n%2 != 0 || !message.Valid(b[8*n:]) {
+	if len(b) < 8*n || flags&forwardStamped != 0 && n%2 != 0 {
+		return errForwarded
+	}
+	payload := b[8*n:]
+	if flags&forwardUploaded != 0 {
+		if payload = in.b.peers.uploads.take(in.from, payload); payload == nil {
+			return errNoUpload
+		}
+	}
+	if !message.Valid(payload) {
 		return errForwarded
 	}
 	if flags&forwardGroup != 0 && !in.grouped {
@@ -137,7 +149,6 @@ func (in *receiver) message(b []byte) error {
 	if in.misrouted() && (in.b.catchUp() != nil || in.misrouted()) {
 		return errMisrouted
 	}
-	payload := b[8*n:]
 	if flags&forwardGroup != 0 { // the rest of the group may come with a later read
 		payload = slices.Clone(payload)
 	}

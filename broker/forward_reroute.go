@@ -161,6 +161,7 @@ func (f *forwarder) reroute() {
 // extractMoved removes and returns the messages that belong to other nodes. It rebuilds f.waiting, so
 // the caller must end one count on each of over. REQUIRES mu, with no write in progress.
 func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
+	f.inlineUploads()
 	chunks, waiting := f.chunks, f.waiting
 	f.chunks, f.waiting, f.bytes, f.chunk, f.offset = nil, nil, 0, 0, 0
 	var open *byte // flags of the last kept message, while its group is incomplete

@@ -215,7 +215,7 @@ var speedCases = []struct {
 	{"a mirror that stores a large message stays", 3, 2, func(s *speedSim) bool {
 		s.speeds().Busy(s.now, 3, 100<<20)
 		s.syncs(2, 2, 2000).run(100)
-		s.syncs(2, 2, 2).run(5000)
+		s.syncs(2, 2, 2).run(13_000)
 		stayed := s.removals == 0
 		s.syncs(2, 2, 2000).run(400)
 		return stayed && s.removals == 1

@@ -42,9 +42,11 @@ const (
 	maxProbation  = 16_000
 	relapseWindow = 30_000
 
-	// A healthy node stores a large message in busyMargin milliseconds, plus one for every busyRate bytes.
-	busyMargin = 200
-	busyRate   = 32 << 10
+	// A healthy node stores a large message in busyMargin milliseconds, plus one for every busyRate bytes
+	// beyond busyFree. That is generous, because all replicas may share one busy machine.
+	busyMargin = 300
+	busyRate   = 8 << 10
+	busyFree   = 4 << 20
 )
 
 // Busy records that a node is receiving or storing a large message of the given size. It is not late until
@@ -53,7 +55,7 @@ func (s *Speeds) Busy(now int64, node uint8, size int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := &s.nodes[node]
-	n.busyUntil = max(n.busyUntil, now+busyMargin+int64(size/busyRate))
+	n.busyUntil = max(n.busyUntil, now+busyMargin+int64(max(size-busyFree, 0)/busyRate))
 }
 
 func (s *Speeds) busyUntil(node uint8) int64 {
