@@ -186,10 +186,12 @@ cluster-at-once:
 	FORM_NODES=$(NODES) go test -count=1 -v -run Forming_AtOnce ./test/cluster
 .PHONY: cluster-at-once
 
-# Makes the leaders of replicated queues fail FAULTS times under load. Needs root.
+# Makes the leaders of replicated queues fail FAULTS times under load. A client that uses only healthy
+# nodes must not stall for STALL_MS. Needs root, and strace, tc and nft for the gray failures.
 FAULTS ?= 200
+STALL_MS ?= 500
 mirror-faults:
-	MIRROR_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v ./test/mirror
+	MIRROR_FAULTS=$(FAULTS) MIRROR_STALL_MS=$(STALL_MS) go test -count=1 -timeout 4h -v $(if $(MIRROR_ONLY)$(MIRROR_BROKER),-run Faults) ./test/mirror
 
 # Ten million messages in one queue: memory, disk, rates, time to start.
 backlog:

@@ -1,13 +1,16 @@
 // Package mirror tests replicated queues against node failures. It runs real processes under load and
 // tracks every message in a ledger. Nodes are killed, stopped and frozen, their disks are wiped and
-// filled, their links are cut, and nodes join and leave.
+// filled, their links are cut, and nodes join and leave. Disks and links get slow, nodes pause, and
+// firewalls refuse. Bystanders measure how long the clients of the healthy nodes stall meanwhile.
 //
 // Environment variables:
 //
 //	MIRROR_FAULTS    minimum number of failures
 //	MIRROR_MESSAGES  minimum number of confirmed messages
 //	MIRROR_SEED      seed for the choice of failures
-//	MIRROR_ONLY      inject only the failure of this name
+//	MIRROR_ONLY      inject only the failures of these names, separated by "|"
+//	MIRROR_STALL_MS  fail if a client that uses only healthy nodes stalls for this long
 //	MIRROR_POLICY    definition of the queues' policy
-//	MIRROR_BROKER    "rabbitmq" runs RabbitMQ instead, and only counts its violations
+//	MIRROR_BROKER    "rabbitmq" runs RabbitMQ's quorum queues instead, and only counts their violations
+//	RABBIT4          where RabbitMQ 4 is installed; by default ~/.cache/rabbitmq-4
 package mirror

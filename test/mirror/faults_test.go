@@ -2,10 +2,13 @@ package mirror
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,6 +37,12 @@ type faultCluster struct {
 	disks   bool          // each node has its own disk
 	network *node.Network // nil if links cannot be cut
 	load    *load
+
+	bystanders []*bystander
+	deck       []int  // the failures that come next
+	sick       []int  // the nodes that the current failure hits
+	undo       func() // ends the current gray failure
+
 	// isRabbitMQ is set if the nodes run RabbitMQ. Violations are then counted instead of failing the
 	// test.
 	isRabbitMQ bool
@@ -41,7 +50,7 @@ type faultCluster struct {
 
 // TestFaults makes queue leaders fail under load. No confirmed message may be lost, none may be
 // delivered twice without the redelivered flag, and none may be invented. After a failure all replicas
-// must be equal.
+// must be equal. With MIRROR_STALL_MS, no client that uses only healthy nodes may stall for that long.
 func TestFaults(t *testing.T) {
 	seed := node.Setting(t, "MIRROR_SEED", uint64(time.Now().UnixNano()))
 	faults := int(node.Setting(t, "MIRROR_FAULTS", defaultFaults))
@@ -61,29 +70,40 @@ func TestFaults(t *testing.T) {
 			t.Logf("%d confirmed messages went through dead-lettering and transactions", pipeline.ledger.confirmedCount())
 		}()
 	}
-	var stats failoverStats
+	defer s.startBystanders()()
+	var stats outcomes
 	defer func() {
 		s.load.stop()
 		s.load.ledger.close()
-		t.Logf("%v\n%v", s.load.ledger, &stats)
+		t.Logf("%v\n%v", s.load.ledger, stats)
 		s.logMissing()
 	}()
-	for i := 1; i <= faults || s.load.ledger.confirmedCount() < messages; i++ {
-		q := s.load.queues[random.IntN(len(s.load.queues))]
+	limit := time.Duration(node.Setting(t, "MIRROR_STALL_MS", 0)) * time.Millisecond
+	if limit > 0 {
+		stats = append(stats, s.inject(0, &control, s.load.queues[0], 1))
+	}
+	var tooLong []string
+	for i := 1; (i <= faults || s.load.ledger.confirmedCount() < messages) && !t.Failed(); i++ {
+		began, q := time.Now(), s.load.queues[random.IntN(len(s.load.queues))]
 		f := s.choose(random)
-		s.inject(i, f, q, 1+random.IntN(2), &stats)
+		o := s.inject(i, f, q, 1+random.IntN(2))
 		if !s.isRabbitMQ && random.IntN(4) > 0 { // otherwise the next failure follows immediately
 			s.compareReplicas()
 		}
-		if t.Failed() {
-			return
+		o.took = time.Since(began)
+		stats = append(stats, o)
+		if limit > 0 && o.stalls[unexposed].took >= limit && !f.alarms && !s.isRabbitMQ {
+			tooLong = append(tooLong, fmt.Sprintf("%d: %s: %v", i, f.name, o.stalls[unexposed]))
 		}
 	}
 	if s.isRabbitMQ {
 		t.Logf("%d of %d unconsumed messages remain", s.keptLeft(), kept)
 	}
-	if len(stats.moved) == 0 && faults >= len(failures) {
+	if len(stats.moved()) == 0 && faults >= len(failures) && !t.Failed() && os.Getenv("MIRROR_ONLY") == "" {
 		t.Error("no fault has changed a leader: the run proves nothing")
+	}
+	if len(tooLong) > 0 {
+		t.Errorf("clients that use only healthy nodes stalled for %v or more:\n%s", limit, strings.Join(tooLong, "\n"))
 	}
 }
 
@@ -125,12 +145,25 @@ func newFaultCluster(t *testing.T) *faultCluster {
 		s.start(hosts)
 	}
 	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.isRabbitMQ), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
-	s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
+	if !s.isRabbitMQ {
+		s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
+	}
 	for i, q := range s.queues() {
-		s.ask(http.MethodPut, "/api/queues/%2F/"+q, `{"durable":true,"node":"`+s.nodes[i%len(s.nodes)].Name()+`"}`)
+		s.declare(q, i%len(s.nodes), true)
 	}
 	s.fillKept()
 	return s
+}
+
+// declare declares a durable queue on a node. A replicated queue is a quorum queue on RabbitMQ, and
+// needs a policy on amqpd.
+func (s *faultCluster) declare(queue string, node int, replicated bool) {
+	s.t.Helper()
+	arguments := ""
+	if replicated && s.isRabbitMQ { // by default it drops a message after 20 deliveries
+		arguments = `"x-queue-type":"quorum","x-delivery-limit":-1`
+	}
+	s.ask(http.MethodPut, "/api/queues/%2F/"+queue, fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.nodes[node].Name(), arguments))
 }
 
 // start starts the amqpd nodes, each on its own disk if possible. The node on the last host is the
@@ -172,42 +205,82 @@ func (s *faultCluster) queues() []string {
 
 // choose picks a random failure that this environment supports.
 func (s *faultCluster) choose(random *rand.Rand) *failure {
-	for {
-		f := &failures[random.IntN(len(failures))]
-		if only := os.Getenv("MIRROR_ONLY"); only != "" && f.name != only {
+	s.t.Helper()
+	only := os.Getenv("MIRROR_ONLY")
+	var possible []*failure
+	for i, f := range failures {
+		if _, err := exec.LookPath(f.program); f.program != "" && err != nil {
 			continue
 		}
-		if (!f.cuts || s.network != nil) && (!f.fills || s.disks) && (!f.amqpdOnly || !s.isRabbitMQ) {
-			return f
+		if (only == "" || slices.Contains(strings.Split(only, "|"), f.name)) &&
+			(!f.cuts || s.network != nil) && (!f.fills || s.disks) && (!f.amqpdOnly || !s.isRabbitMQ) {
+			possible = append(possible, &failures[i])
 		}
 	}
+	if len(possible) == 0 {
+		s.t.Fatalf("no failure %q is possible here", only)
+	}
+	if len(s.deck) == 0 { // every kind comes once before any comes again
+		s.deck = random.Perm(len(possible))
+	}
+	f := possible[s.deck[0]]
+	s.deck = s.deck[1:]
+	return f
 }
 
 // inject applies a failure to a queue's leader, repairs it, and waits until all queues confirm
 // messages again.
-func (s *faultCluster) inject(number int, f *failure, queue string, other int, stats *failoverStats) {
+func (s *faultCluster) inject(number int, f *failure, queue string, other int) outcome {
 	s.t.Helper()
-	if f.needsSync {
-		s.awaitInSync(len(s.nodes), s.queues()...)
-		s.awaitPipelineInSync()
+	if f.needsSync || os.Getenv("MIRROR_ONLY") == killed { // that run measures failovers of a healthy cluster
+		s.awaitAllInSync()
 	}
+	stalls := s.watchBystanders()
 	ledger, leader := s.load.ledger, s.leaderOf(queue)
+	other = (leader + other) % 3
+	o := outcome{kind: f.name, ledRaft: !s.isRabbitMQ && s.raftLeader() == leader}
+	if s.sick = []int{leader}; f.sick != nil {
+		s.sick = f.sick(s, leader, other)
+	}
+	healthy := slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return slices.Contains(s.sick, i) })
 	began := time.Now()
-	f.strike(s, leader, (leader+other)%3)
-	answered := ledger.progress(queue)
-	took := time.Since(began)
+	f.strike(s, leader, other)
+	resumed, answered := ledger.resumed(queue, healthy)
 	now := leader
-	if answered {
+	switch {
+	case answered:
+		time.Sleep(f.lasts - time.Since(began))
 		now = s.leaderOf(queue)
-	} else if !s.isRabbitMQ {
+	case s.isRabbitMQ:
+		resumed = time.Now()
+	default:
 		s.t.Fatalf("n%d %s: publishers to %s get no confirms: %v", leader+1, f.name, queue, ledger)
 	}
-	stats.add(f.name, took, now != leader)
+	o.wait, o.moved = resumed.Sub(began), now != leader
 	f.heal(s, leader)
-	s.t.Logf("%d: n%d %s, then n%d leads %s; confirms came after %v; %v", number, leader+1, f.name, now+1, queue, took.Round(time.Millisecond), ledger)
-	if now == leader && !f.stays && !s.isRabbitMQ {
+	s.t.Logf("%d: n%d %s, then n%d leads %s; confirms came after %v; %v", number, leader+1, f.name, now+1, queue, o.wait.Round(time.Millisecond), ledger)
+	if !o.moved && !f.stays && !s.isRabbitMQ {
 		s.t.Error("the queue's leader did not change")
 	}
+	s.awaitRecovery()
+	o.stalls, o.took = stalls(s.sick), time.Since(began)
+	s.t.Logf("%d: longest stalls: healthy queues %v; with a sick mirror %v; %v", number, o.stalls[unexposed], o.stalls[sickMirror], o.stalls[defining])
+	return o
+}
+
+// awaitAllInSync waits until all replicas of all queues are in sync.
+func (s *faultCluster) awaitAllInSync() {
+	s.t.Helper()
+	s.awaitInSync(len(s.nodes), s.queues()...)
+	if !s.isRabbitMQ {
+		s.awaitPipelineInSync()
+	}
+}
+
+// awaitRecovery waits until all queues of the load confirm messages.
+func (s *faultCluster) awaitRecovery() {
+	s.t.Helper()
+	ledger := s.load.ledger
 	for _, q := range s.load.queues {
 		if ledger.progress(q) {
 			continue

@@ -10,7 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// load is a set of clients that reconnect to another node when their node fails.
+// load is a set of clients. Publishers return to their node when it fails, and consumers move to another.
 type load struct {
 	nodes  []server
 	ledger *ledger
@@ -27,13 +27,14 @@ type load struct {
 	readers sync.WaitGroup // consumers
 }
 
-// start starts two publishers for each queue.
+// start starts a publisher for each queue on each node.
 func (l *load) start(ctx context.Context) {
 	l.stopped, l.finish = context.WithCancel(ctx)
 	l.ended, l.end = context.WithCancel(ctx)
 	for _, q := range l.queues {
-		for i := range 2 {
-			l.work.Go(func() { l.publisher(q, fmt.Sprint(q, ".", i)) })
+		for i, n := range l.nodes {
+			at, _ := n.Addresses()
+			l.work.Go(func() { l.publisher(at, q, fmt.Sprint(q, ".", i)) })
 		}
 	}
 }
@@ -55,12 +56,15 @@ func (l *load) stop() {
 // window is the maximum number of unconfirmed messages per publisher.
 const window = 100
 
+func connect(address string) (*amqp.Connection, error) {
+	return amqp.DialConfig("amqp://guest:guest@"+address, amqp.Config{Dial: amqp.DefaultDial(2 * time.Second), Heartbeat: 2 * time.Second})
+}
+
 // dial connects to a random node, retrying until the context ends.
 func (l *load) dial(until context.Context) *amqp.Connection {
 	for until.Err() == nil {
 		at, _ := l.nodes[rand.IntN(len(l.nodes))].Addresses()
-		c, err := amqp.DialConfig("amqp://guest:guest@"+at, amqp.Config{Dial: amqp.DefaultDial(2 * time.Second), Heartbeat: 2 * time.Second})
-		if err == nil {
+		if c, err := connect(at); err == nil {
 			return c
 		}
 		time.Sleep(50 * time.Millisecond) // poll until a node is back
@@ -71,11 +75,13 @@ func (l *load) dial(until context.Context) *amqp.Connection {
 // publisher publishes to a queue until the load stops. Each connection gets its own name, because
 // order is not guaranteed across connections: a frozen node processes what it had read when it
 // resumes.
-func (l *load) publisher(queue, name string) {
+func (l *load) publisher(address, queue, name string) {
 	for attempt := 0; l.stopped.Err() == nil; attempt++ {
-		if c := l.dial(l.stopped); c != nil {
+		if c, err := connect(address); err == nil {
 			l.publish(c, queue, fmt.Sprint(name, "@", attempt))
 			_ = c.Close()
+		} else {
+			time.Sleep(50 * time.Millisecond) // poll until the node is back
 		}
 	}
 }
@@ -89,7 +95,7 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 	answers := ch.NotifyPublish(make(chan amqp.Confirmation, window))
 	open := map[uint64]string{}
 	for tag := uint64(1); ; tag++ {
-		for len(open) >= window || l.stopped.Err() != nil && len(open) > 0 {
+		for len(open) >= window || len(answers) > 0 || l.stopped.Err() != nil && len(open) > 0 {
 			a, ok := receive(answers)
 			if !ok {
 				if !c.IsClosed() {

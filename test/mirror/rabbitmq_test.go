@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -16,8 +18,16 @@ import (
 	"amqpd/test/node"
 )
 
-// rabbitServer is RabbitMQ's start script, without the wrapper that drops root.
-const rabbitServer = "/usr/lib/rabbitmq/bin/rabbitmq-server"
+// rabbitHome returns the directory of a RabbitMQ 4 with its Erlang, as conda-forge installs it.
+func rabbitHome() string {
+	home, _ := os.UserHomeDir()
+	return cmp.Or(os.Getenv("RABBIT4"), filepath.Join(home, ".cache", "rabbitmq-4"))
+}
+
+// rabbitServer returns the path of RabbitMQ's start script.
+func rabbitServer() string {
+	return filepath.Join(rabbitHome(), "lib", "rabbitmq", "sbin", "rabbitmq-server")
+}
 
 // rabbit is a RabbitMQ node on its own host. All its files are in one directory.
 type rabbit struct {
@@ -29,14 +39,15 @@ type rabbit struct {
 	ended chan struct{} // closed when the process has exited
 }
 
-// newRabbits starts a RabbitMQ cluster for mirrored queues. It uses pause_minority, as RabbitMQ's
+// newRabbits starts a RabbitMQ cluster for quorum queues. It uses pause_minority, as RabbitMQ's
 // manual advises for three nodes, and otherwise the defaults.
 func newRabbits(t testing.TB, hosts []node.Host) (nodes []server) {
 	t.Helper()
-	if _, err := os.Stat(rabbitServer); err != nil {
+	if _, err := os.Stat(rabbitServer()); err != nil {
 		t.Skipf("no RabbitMQ here: %v", err)
 	}
-	conf := "loopback_users = none\ncluster_partition_handling = pause_minority\ncluster_formation.peer_discovery_backend = classic_config\n"
+	conf := "collect_statistics_interval = 1000\n" + // they name a queue's leader
+		"loopback_users = none\ncluster_partition_handling = pause_minority\ncluster_formation.peer_discovery_backend = classic_config\n"
 	for i, h := range hosts {
 		conf += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = rabbit@%s\n", i+1, h.Address)
 	}
@@ -67,7 +78,9 @@ func (r *rabbit) run(command ...string) *exec.Cmd {
 	all := slices.Concat(r.host.Enter, command)
 	c := exec.Command(all[0], all[1:]...)
 	at := func(name string) string { return filepath.Join(r.dir, name) }
-	c.Env = append(os.Environ(), "HOME="+r.dir, "RABBITMQ_NODENAME="+r.Name(), "RABBITMQ_USE_LONGNAME=true",
+	c.Env = append(os.Environ(), "HOME="+r.dir, "PATH="+filepath.Join(rabbitHome(), "bin")+":"+os.Getenv("PATH"), "LANG=C.UTF-8",
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // the nodes share their cores
+		"RABBITMQ_NODENAME="+r.Name(), "RABBITMQ_USE_LONGNAME=true",
 		"RABBITMQ_MNESIA_BASE="+at("data"), "RABBITMQ_LOG_BASE="+at("logs"), "RABBITMQ_LOGS=-", "RABBITMQ_CONFIG_FILE="+at("rabbitmq.conf"),
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+at("plugins"), "RABBITMQ_CONF_ENV_FILE="+at("environment"),
 		"RUNNING_UNDER_SYSTEMD=true", // the script execs the node, so signals reach it
@@ -83,7 +96,7 @@ func (r *rabbit) Launch() {
 		r.t.Fatal(err)
 	}
 	defer log.Close()
-	r.cmd = r.run(rabbitServer)
+	r.cmd = r.run(rabbitServer())
 	r.cmd.Stdout, r.cmd.Stderr = log, log
 	if err := r.cmd.Start(); err != nil {
 		r.t.Fatal(err)
@@ -141,6 +154,28 @@ func (r *rabbit) Pid() int     { return r.cmd.Process.Pid }
 func (r *rabbit) Name() string { return "rabbit@" + r.host.Address }
 func (r *rabbit) Addresses() (amqp, http string) {
 	return r.host.Address + ":5672", r.host.Address + ":15672"
+}
+
+// quorumInSync returns the number of replicas of a quorum queue that have caught up. RabbitMQ gives no
+// answer while one is down.
+func (s *faultCluster) quorumInSync(n server, queue string) (inSync int) {
+	var members []struct {
+		Written float64 `json:"Last Written"`
+	}
+	text, err := request(s.t, n, http.MethodGet, "/api/queues/quorum/%2F/"+queue+"/status", "", 10*time.Second)
+	if err != nil || json.Unmarshal(text, &members) != nil {
+		return 0
+	}
+	var newest float64
+	for _, m := range members {
+		newest = max(newest, m.Written)
+	}
+	for _, m := range members {
+		if m.Written > newest-10*window { // the members answer at different moments
+			inSync++
+		}
+	}
+	return inSync
 }
 
 // keptLeft counts the messages that remain in keptQueue.

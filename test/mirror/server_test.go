@@ -86,7 +86,7 @@ func (s *faultCluster) status(n server, queue string) (q queueStatus, ok bool) {
 	if err != nil || json.Unmarshal(text, &q) != nil {
 		return q, false
 	}
-	return q, q.State != "down" && q.State != "stopped" && s.index(q.Node) >= 0
+	return q, q.State != "down" && q.State != "stopped" && q.Node != ""
 }
 
 // index returns the index of the named node, or -1.
@@ -104,13 +104,22 @@ func (s *faultCluster) leaderOf(queue string) int {
 	s.t.Helper()
 	leader := -1
 	s.eventually(queue+" has no leader", func() bool {
-		said := map[string]int{}
-		for _, n := range s.nodes {
-			if q, ok := s.status(n, queue); ok {
-				if said[q.Node]++; said[q.Node] == 2 {
-					leader = s.index(q.Node)
-					return true
+		answers := make(chan string, len(s.nodes))
+		for _, n := range s.nodes { // all at once, so that a frozen node costs no time
+			go func() {
+				q, ok := s.status(n, queue)
+				if !ok {
+					q.Node = ""
 				}
+				answers <- q.Node
+			}()
+		}
+		said := map[string]int{}
+		for range s.nodes {
+			name := <-answers
+			if said[name]++; s.index(name) >= 0 && said[name] == 2 {
+				leader = s.index(name)
+				return true
 			}
 		}
 		return false
@@ -123,7 +132,11 @@ func (s *faultCluster) awaitInSync(replicas int, queues ...string) {
 	s.t.Helper()
 	for _, name := range queues {
 		s.eventually(fmt.Sprintf("%s does not have %d replicas in sync", name, replicas), func() bool {
-			q, ok := s.status(s.nodes[s.leaderOf(name)], name)
+			leader := s.nodes[s.leaderOf(name)]
+			if s.isRabbitMQ {
+				return s.quorumInSync(leader, name) == replicas
+			}
+			q, ok := s.status(leader, name)
 			return ok && len(q.Mirrors) == replicas-1 && len(q.Synced) == replicas-1
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -93,4 +94,49 @@ func ip(arguments ...string) error {
 		return fmt.Errorf("ip %s: %w: %s", strings.Join(arguments, " "), err, out)
 	}
 	return nil
+}
+
+// Throttle limits both directions of host i's link to a rate such as "1mbit", until undo is called.
+// It needs the tc program.
+func (w *Network) Throttle(i int, rate string) (undo func()) {
+	w.t.Helper()
+	limit := " root tbf rate " + rate + " burst 16k latency 200ms"
+	w.on(i, "tc qdisc add dev eth0"+limit)
+	w.on(-1, "tc qdisc add dev "+w.space(i)+limit)
+	return func() {
+		w.on(i, "tc qdisc del dev eth0 root")
+		w.on(-1, "tc qdisc del dev "+w.space(i)+" root")
+	}
+}
+
+// Refuse makes a firewall on host i answer the other hosts with TCP resets, until undo is called. It
+// hits the connections that they make, and with outgoing also those that host i makes. It needs the
+// nft program.
+func (w *Network) Refuse(i int, outgoing bool) (undo func()) {
+	w.t.Helper()
+	var others []string
+	for k, h := range w.Hosts {
+		if k != i {
+			others = append(others, h.Address)
+		}
+	}
+	ports := "1-32767" // below the ephemeral range
+	if outgoing {
+		ports = "1-65535"
+	}
+	w.on(i, "nft add table ip refuse; add chain ip refuse in { type filter hook input priority 0; }; "+
+		"add rule ip refuse in ip saddr { "+strings.Join(others, ", ")+" } tcp dport "+ports+" reject with tcp reset")
+	return func() { w.on(i, "nft delete table ip refuse") }
+}
+
+// on runs a command on host i, or outside the hosts if i is negative.
+func (w *Network) on(i int, command string) {
+	w.t.Helper()
+	words := strings.Fields(command)
+	if i >= 0 {
+		words = slices.Concat(w.Hosts[i].Enter, words)
+	}
+	if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
+		w.t.Fatalf("%s: %v: %s", command, err, out)
+	}
 }
