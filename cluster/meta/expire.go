@@ -14,8 +14,11 @@ type SuspendNode struct {
 }
 
 // ExpireNode records that a fenced process is gone, and with it its replicas of non-durable queues. A
-// queue that has no other in-sync replica is deleted. A non-zero Queue limits the command to the queue
-// with that ID. The command does nothing if the node is alive or has another process.
+// queue that has no other in-sync replica is deleted. The command does nothing if the node is alive or
+// has another process.
+//
+// A non-zero Queue limits it to the unreplicated queue with that ID, for a client that declares the queue
+// anew. Its auto-delete exchanges stay, because that client has declared them already and binds next.
 type ExpireNode struct {
 	ID      string
 	Process uint64
@@ -69,13 +72,15 @@ func (c ExpireNode) apply(t *txn) error {
 	if !ok || n.Alive || n.Process != c.Process {
 		return nil
 	}
-	var placements []*Placement
-	if c.Queue == 0 {
-		placements = t.everyPlacement()
-	} else if p, placed := t.next.Placement(c.Queue); placed {
-		placements = append(placements, p)
+	if c.Queue != 0 {
+		if p, placed := t.next.Placement(c.Queue); placed && p.InSync == Nodes(n.Number) && t.next.endsWith(p, n) {
+			q, _ := t.next.QueueByID(c.Queue)
+			v, _ := t.vhost(q.Vhost)
+			t.dropQueueAlone(v, q)
+		}
+		return nil
 	}
-	for _, p := range placements {
+	for _, p := range t.everyPlacement() {
 		if t.next.endsWith(p, n) {
 			t.change(p, func(p *Placement) bool {
 				p.InSync &^= Nodes(n.Number)

@@ -56,6 +56,20 @@ func TestExpire_Mirrored(t *testing.T) {
 	}
 }
 
+func TestExpire_OneQueueLeavesItsExchange(t *testing.T) {
+	for queue, left := range map[uint64]int{0: 0, 1: 1} {
+		s := clustered(t, "ab")
+		declare(t, s, "own", "exclusive")
+		apply(t, s, PutExchange{Exchange: Exchange{Vhost: "/", Name: "x", Type: "fanout", AutoDelete: true}})
+		apply(t, s, Bind{Binding{Vhost: "/", Source: "x", Destination: "own", DestinationType: "queue"}})
+		apply(t, s, suspend("a"))
+		apply(t, s, ExpireNode{"a-id", 1, queue})
+		if got := len(s.View().TransientExchanges()); got != left || where(s, "own") != "gone" {
+			t.Errorf("queue %d: %d exchanges are left, and the queue is %s", queue, got, where(s, "own"))
+		}
+	}
+}
+
 func TestRestartCluster(t *testing.T) {
 	s := clustered(t, "ab")
 	transient := PutExchange{Exchange: Exchange{Vhost: "/", Name: "x", Type: "fanout"}}

@@ -30,8 +30,13 @@ type model struct {
 }
 
 // follow copies the effects of a node command into the model. checkPlacements verifies those effects.
-func (m *model) follow(v *View, r *Result) {
+func (m *model) follow(v *View, r *Result, c Command) {
 	for _, q := range r.Removed.Queues {
+		if expire, is := c.(ExpireNode); is && expire.Queue != 0 { // no auto-delete exchange goes with its bindings
+			m.bindings = without(m.bindings, func(b *Binding) bool {
+				return b.Vhost == q.Vhost && b.DestinationType == "queue" && b.Destination == q.Name
+			})
+		}
 		m.dropQueue(q.Vhost, q.Name)
 	}
 	for _, x := range r.Removed.Exchanges {

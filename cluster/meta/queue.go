@@ -248,7 +248,10 @@ func (t *txn) putQueue(v *vhostState, q *Queue) {
 	}
 }
 
-func (t *txn) dropQueue(v *vhostState, q *Queue) {
+func (t *txn) dropQueue(v *vhostState, q *Queue) { t.dropOrphans(v, t.dropQueueAlone(v, q)) }
+
+// dropQueueAlone removes a queue and its bindings, which it returns, but no auto-delete exchange.
+func (t *txn) dropQueueAlone(v *vhostState, q *Queue) []*Binding {
 	v.queues.remove(t.owner, q.Name)
 	t.next.queuesByID.remove(t.owner, byID(q))
 	t.unplace(q)
@@ -258,7 +261,7 @@ func (t *txn) dropQueue(v *vhostState, q *Queue) {
 	}
 	gone := collect(v.bindingsTo(destinationQueue, q.Name))
 	t.dropBindings(v, gone)
-	t.dropOrphans(v, gone)
+	return gone
 }
 
 func noQueue(vhost, name string) error {

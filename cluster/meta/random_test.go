@@ -342,7 +342,7 @@ func step(t *rapid.T, state *State, simple *model, stored map[string][]byte, c C
 	result, err := state.Apply(c)
 	wanted := sentinelOf(err)
 	if placers[int(commandKinds[reflect.TypeOf(c)])] != nil {
-		simple.follow(state.View(), &result)
+		simple.follow(state.View(), &result, c)
 	} else {
 		wanted = simple.apply(c)
 	}
