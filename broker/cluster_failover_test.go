@@ -74,6 +74,27 @@ func TestFailover_SilentNodeKeepsItsQueues(t *testing.T) {
 	}
 }
 
+func TestFailover_ConsumerOutlastsTheSilenceOfItsQueuesNode(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		w := new(testCluster)
+		nodes := w.settle(t, 2)
+		other, home := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+		call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "jobs"})
+		other.consume(1, "jobs", true)
+		resume, expire := w.suspend(t, nodes[1], nodes[0])
+		eventually(t, "the consumer's relay is closed", func() bool { return len(nodes[1].connections()) == 1 })
+		other.channel(2) // a cancel would come first
+		if !returns {
+			expire()
+			want[amqp.BasicCancel](other, 1)
+			continue
+		}
+		resume()
+		home.publish(1, "", "jobs", persistent, "job")
+		other.deliver(1)
+	}
+}
+
 func awaitHeldConnection(t *testing.T, b *Broker) {
 	t.Helper()
 	eventually(t, "a connection waits", func() bool {

@@ -282,7 +282,8 @@ func (ch *channel) reattach() {
 		case reaches(q, at):
 			byNode[at.node] = append(byNode[at.node], p)
 		default:
-			p.ended = !q.replicated.Load() && (!at.led || cutOff)
+			// A non-durable queue is deleted unless its node returns soon, so the wait for it is bounded.
+			p.ended = !q.replicated.Load() && (!at.led && q.durable || cutOff)
 		}
 	}
 	for node, some := range byNode {
