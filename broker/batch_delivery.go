@@ -29,6 +29,8 @@ type batchMessage struct {
 	routed       bool        // it reached at least one queue
 	refused      bool        // it is nacked, for example by reject-publish
 	nodeDown     bool        // an internal message that is nacked because its queue's node is down
+	waitsBriefly bool        // an internal message whose source picks up late acks; see flight
+	inFlight     bool        // its acks were late
 	keptBySender bool        // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
 	redelivered  bool        // a queue may already have it
 	remote       *ackList    // acks from other nodes that it waits for, or nil

@@ -26,7 +26,7 @@ func (ch *channel) basicQos(m *amqp.BasicQos) error {
 	}
 	ch.limitAll(limit)
 	for rc := range ch.relayChannels() {
-		rc.syncPrefetch(rc.prefetch)
+		rc.prepare(rc.prefetch)
 	}
 	return nil
 }

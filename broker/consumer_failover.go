@@ -351,7 +351,7 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 		ch.resubscribe(some)
 		return
 	}
-	rc.syncPrefetch(rc.prefetch)
+	rc.prepare(rc.prefetch)
 	list := make([]*claim, len(some))
 	for i, p := range some {
 		list[i] = claims[p]

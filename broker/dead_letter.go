@@ -55,6 +55,7 @@ type deadLetter struct {
 	redelivered bool            // a target queue may already have it
 	to          uint64          // ID of its only target queue, or 0 if it must be routed
 	missing     []missingTarget // without at-least-once: targets to retry later
+	flights     []flight        // targets whose acks are late
 }
 
 // missingTarget is a queue that has not received a dead letter yet.
@@ -254,8 +255,11 @@ func persistentSeqs(letters []queue.Dead) (seqs []uint64) {
 
 // addDeadLetter routes one dead letter and adds it to the batch (amqp-behaviour §5.8).
 func (t *batch) addDeadLetter(d *deadLetter) {
-	d.result, d.wanted, d.got, d.missing = lost, 0, 0, nil
-	if !d.from.on {
+	d.wanted, d.got, d.missing = 0, 0, nil
+	if !d.land() {
+		return
+	}
+	if d.result = lost; !d.from.on {
 		return
 	}
 	payload, err := d.q.read(t.reader, d.Seq, d.Pos)
@@ -302,7 +306,7 @@ func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths 
 		return m, nil, err
 	}
 	died := xdeath.Death{Reason: d.Reason.String(), Queue: d.q.name, Exchange: string(name), Key: string(key), At: now / 1000}
-	m = batchMessage{body: slices.Clone(body), ttl: -1, deadLetter: d, redelivered: d.redelivered, keptBySender: d.from.atLeastOnce}
+	m = batchMessage{body: slices.Clone(body), ttl: -1, deadLetter: d, redelivered: d.redelivered, keptBySender: d.from.atLeastOnce, waitsBriefly: true}
 	if m.header, deaths, err = died.Record(header, d.from.hasKey); err != nil {
 		return m, nil, err
 	}

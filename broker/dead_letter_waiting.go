@@ -36,6 +36,7 @@ type waitingLetter struct {
 	from        *deadLetterTarget // the settings that it was routed with; nil if it is not routed yet
 	reached     []uint64          // queues that already have it
 	redelivered bool              // other queues may have it too
+	flights     []flight          // queues whose acks are late
 	lists       *int              // number of lists that it is on; nil if only one
 }
 
@@ -70,7 +71,7 @@ func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 		q.mu.Unlock()
 		return false
 	}
-	first := len(q.waiting) == 0
+	first := len(q.waiting) == 0 && len(letters[0].flights) == 0
 	for i := range letters {
 		d := &letters[i]
 		q.noteSent(t, d)
@@ -88,7 +89,7 @@ func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 // noteSent records in the store that a waiting dead letter may have reached some targets. If it is
 // dead-lettered again after a restart, it then gets the redelivered flag; see sentBefore. REQUIRES mu.
 func (q *localQueue) noteSent(t *batch, d *deadLetter) {
-	if d.Persistent && (d.got > 0 || d.redelivered || slices.ContainsFunc(d.missing, func(l missingTarget) bool { return l.redelivered })) {
+	if d.Persistent && (d.got > 0 || d.redelivered || len(d.flights) > 0 || slices.ContainsFunc(d.missing, func(l missingTarget) bool { return l.redelivered })) {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: d.Seq + 1})
 	}
 }
@@ -97,9 +98,9 @@ func (q *localQueue) noteSent(t *batch, d *deadLetter) {
 // messages. The lists take over its reference. REQUIRES mu.
 func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	if len(d.missing) == 0 {
-		x := q.waitingFor(t, 0)
+		x := q.waitingFor(t, 0, d)
 		x.unrouted = x.unrouted || d.result == unrouted
-		x.list = append(x.list, waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered})
+		x.list = append(x.list, waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered, flights: d.flights})
 		return
 	}
 	l := waitingLetter{Dead: d.Dead}
@@ -108,7 +109,7 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 		q.b.store.Retain(d.Pos, n-1)
 	}
 	for _, lack := range d.missing {
-		x := q.waitingFor(t, lack.queue)
+		x := q.waitingFor(t, lack.queue, d)
 		if k := len(x.list); k > 0 && *x.list[k-1].from == d.from {
 			l.from = x.list[k-1].from
 		} else if l.from == nil || *l.from != d.from {
@@ -116,16 +117,20 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 			*l.from = d.from
 		}
 		l.redelivered = lack.redelivered
+		l.flights = slices.DeleteFunc(slices.Clone(d.flights), func(f flight) bool { return f.queue != lack.queue })
 		x.list = append(x.list, l)
 	}
 }
 
 // waitingFor returns the retry list for the target queue to, or for unrouted messages if to is 0, and
-// creates it if needed. REQUIRES mu.
-func (q *localQueue) waitingFor(t *batch, to uint64) *retryList {
+// creates it for d if needed. REQUIRES mu.
+func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
 	x := q.waiting[to]
 	if x == nil {
 		x = &retryList{q: q, to: to, pause: retryPause}
+		if len(d.flights) > 0 {
+			x.pause = flightPause
+		}
 		x.timer.run = x.tick
 		if q.waiting == nil {
 			q.waiting = map[uint64]*retryList{}
@@ -166,7 +171,7 @@ func (x *retryList) tick(t *batch) {
 		return
 	}
 	taken := 1
-	for turn := 0; turn < retryTurns && taken > 0; turn++ {
+	for turn := 0; turn < retryTurns && taken > 0 && !x.inFlight(); turn++ {
 		t.b.store.Throttle()
 		window := x.window()
 		t.offer(window)
@@ -177,11 +182,20 @@ func (x *retryList) tick(t *batch) {
 	defer x.q.mu.Unlock()
 	switch {
 	case x.q.waiting[x.to] != x:
+	case len(x.list[0].flights) > 0:
+		t.b.timers.set(&x.timer, t.now+flightPause)
 	case taken > 0:
 		t.b.timers.set(&x.timer, t.now) // let other timers run, then continue
 	default:
 		t.b.timers.set(&x.timer, t.now+x.pause)
 	}
+}
+
+// inFlight reports whether the list's first message still waits for acks.
+func (x *retryList) inFlight() bool {
+	x.q.mu.Lock()
+	defer x.q.mu.Unlock()
+	return len(x.list) > 0 && inFlight(x.list[0].flights)
 }
 
 // window returns the next messages to retry, each with an extra reference. Unrouted ones use the
@@ -200,7 +214,7 @@ func (x *retryList) window() []deadLetter {
 	for i := range window {
 		l := &x.list[i]
 		x.q.b.store.Retain(l.Pos, 1)
-		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.deadLetterTo, reached: l.reached, redelivered: l.redelivered, to: x.to}
+		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.deadLetterTo, reached: l.reached, redelivered: l.redelivered, to: x.to, flights: l.flights}
 		if l.from != nil {
 			window[i].from = *l.from
 		}
@@ -238,6 +252,7 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 			x.q.addWaiting(t, d)
 		default:
 			l.reached, l.redelivered = d.reached, d.redelivered || len(d.missing) > 0 && d.missing[0].redelivered
+			l.flights = d.flights
 			x.list[left] = l
 			left++
 			news = news || d.result == unrouted
@@ -251,7 +266,7 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 		x.q.forget(t, gone)
 	}
 	x.unrouted = news || x.unrouted && taken > 0
-	x.pause = min(x.pause*2, retryPauseMax)
+	x.pause = min(max(x.pause*2, retryPause), retryPauseMax)
 	if taken > 0 {
 		x.pause = retryPause
 	}
@@ -267,3 +282,31 @@ func (b *Broker) DeadLettersWaiting() int { return int(b.stats.deadLettersWaitin
 // DeadLettersConfirmed returns the number of at-least-once dead letters that have arrived since the
 // node started.
 func (b *Broker) DeadLettersConfirmed() uint64 { return b.stats.deadLettersConfirmed.Load() }
+
+// leaveInFlight keeps d for a retry, because the acks of f are late.
+func (d *deadLetter) leaveInFlight(f flight) {
+	d.flights = append(d.flights, f)
+	d.missed(f.queue, false)
+}
+
+// land applies the outcomes of an earlier attempt's flights. It returns true if d must be published
+// again, and otherwise sets its result.
+func (d *deadLetter) land() (again bool) {
+	flights := d.flights
+	if len(flights) == 0 {
+		return true
+	}
+	if d.result = offered; inFlight(flights) {
+		d.missed(flights[0].queue, false)
+		return false
+	}
+	d.flights, again = nil, d.to == 0 // routing tells whether other queues still lack it
+	for _, f := range flights {
+		accepted, known := f.outcome()
+		if accepted {
+			d.reached = append(slices.Clip(d.reached), f.queue)
+		}
+		d.redelivered, again = d.redelivered || !known, again || !known
+	}
+	return again
+}

@@ -234,15 +234,20 @@ func (d *delayedExchange) postpone(e *schedule.Entry, due int64) {
 	e.Pos = 0
 }
 
-// publish flushes the batch to the queues, and schedules a retry for each queue whose node is down.
+// publish flushes the batch to the queues, and schedules a retry for each queue whose node is down
+// or slow.
 func (d *delayedExchange) publish(t *batch) {
 	t.throttle()
 	t.tick()
 	t.publishToQueues()
 	t.awaitPeers(false)
 	for i := range t.msgs {
-		if m := &t.msgs[i]; m.nodeDown {
-			d.retryFor(t, &d.taken[d.sent[i]], m, t.queueOf(int32(i)).id)
+		switch m := &t.msgs[i]; {
+		case m.inFlight:
+			f := t.flightOf(i)
+			d.retryFor(t, &d.taken[d.sent[i]], m, retryTarget{f.queue, true, &f})
+		case m.nodeDown:
+			d.retryFor(t, &d.taken[d.sent[i]], m, retryTarget{queue: t.queueOf(int32(i)).id, redelivered: m.redelivered})
 		}
 	}
 	d.logRetries(t)
@@ -282,9 +287,18 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 			d.retries.queues[o.queue].at = t.now + delayNodeDown
 		}
 	}
+	if o.flight != nil && !o.flight.landed() {
+		d.retries.queues[o.queue].at = max(d.retries.queues[o.queue].at, t.now+delayNodeSlow)
+	}
 	if owed && d.retries.queues[o.queue].at > t.now { // the queue's node was down a moment ago
 		d.postpone(e, d.retries.queues[o.queue].at)
 		return
+	}
+	if o.flight != nil {
+		if _, known := o.flight.outcome(); known {
+			d.retries.remove(o.queue)
+			return
+		}
 	}
 	again := o.redelivered || !owed && e.Due <= d.inDoubtUntil
 	pos := store.Pos(e.Pos)
@@ -294,7 +308,7 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 			slog.Uint64("seq", e.Seq), slog.Any("position", pos)); {
 		case !lost:
 			if again {
-				d.retries.note(e.Seq, retryTarget{o.queue, true})
+				d.retries.note(e.Seq, retryTarget{queue: o.queue, redelivered: true})
 			}
 			d.postpone(e, t.now+delayRetry)
 		case owed:
@@ -303,7 +317,7 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 		return
 	}
 	env, header, body, _ := message.SplitWithBCC(slices.Clone(payload))
-	m := batchMessage{env: env, header: negateDelay(header), body: body, ttl: -1, redelivered: again}
+	m := batchMessage{env: env, header: negateDelay(header), body: body, ttl: -1, redelivered: again, waitsBriefly: true}
 	if owed {
 		d.retries.remove(o.queue)
 		if q := d.b.queueByID(o.queue); q != nil {
@@ -320,7 +334,7 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
 		_, behind := d.retries.queues[q.id]
 		if behind = behind || q.minority(); behind { // keep it behind the queue's earlier retries
-			d.retryFor(t, e, &m, q.id)
+			d.retryFor(t, e, &m, retryTarget{queue: q.id, redelivered: again})
 		}
 		return behind
 	})
@@ -419,117 +433,4 @@ func negateDelay(header []byte) []byte {
 		}
 		return t.With("x-delay", amqp.Int32(int32(-ms)))
 	})
-}
-
-// redeliveries tracks messages that a delayed exchange has routed but that a queue has not received,
-// because its node is down. Each such queue gets its own entry for the message, in the schedule and in
-// the store, so other queues are not affected. A queue receives its retries in the order in which they
-// were due, before any newer message.
-type redeliveries struct {
-	targets map[uint64]retryTarget   // by sequence number of the entry
-	queues  map[uint64]*queueRetries // by queue ID, for queues that have retries
-	fresh   []store.Entry            // new entries without a sequence number yet
-}
-
-// retryTarget says which queue an entry is for.
-type retryTarget struct {
-	queue       uint64 // 0 means that the entry is routed normally
-	redelivered bool   // the queue may already have the message
-}
-
-// queueRetries counts the pending retries for one queue.
-type queueRetries struct {
-	messages int
-	at       int64 // due time shared by all of them; sequence numbers keep their order
-}
-
-// delayNodeDown is the pause, in milliseconds, before a retry to a queue whose node is down.
-const delayNodeDown = 10_000
-
-// retryQueue returns the target queue of a stored retry entry. The entry holds the negated queue ID in
-// place of its due time.
-func retryQueue(e *store.Entry) (queue uint64, owed bool) { return uint64(-e.Expiry), e.Expiry < 0 }
-
-// add counts a retry for queue, which may not be sent before at, and returns its due time.
-func (s *redeliveries) add(queue uint64, at int64) (due int64) {
-	if s.queues == nil {
-		s.queues = map[uint64]*queueRetries{}
-	}
-	q := s.queues[queue]
-	if q == nil {
-		q = &queueRetries{}
-		s.queues[queue] = q
-	}
-	q.messages++
-	q.at = max(q.at, at)
-	return q.at
-}
-
-// remove uncounts a retry for queue.
-func (s *redeliveries) remove(queue uint64) {
-	if q := s.queues[queue]; q.messages > 1 {
-		q.messages--
-	} else {
-		delete(s.queues, queue)
-	}
-}
-
-// note sets the target of the entry seq.
-func (s *redeliveries) note(seq uint64, o retryTarget) {
-	if s.targets == nil {
-		s.targets = map[uint64]retryTarget{}
-	}
-	s.targets[seq] = o
-}
-
-// retryFor schedules a retry of m for one queue, whose node is down or which has older retries
-// pending.
-func (d *delayedExchange) retryFor(t *batch, e *schedule.Entry, m *batchMessage, queue uint64) {
-	at := int64(0)
-	if m.nodeDown {
-		at = t.now + delayNodeDown
-	}
-	due := d.retries.add(queue, at)
-	if d.retries.targets[e.Seq].queue != 0 {
-		d.retries.note(e.Seq, retryTarget{queue, m.redelivered})
-		d.postpone(e, due)
-		return
-	}
-	entry := store.Entry{Pos: store.Pos(e.Pos), Expiry: -int64(queue), Size: uint32(len(m.body))}
-	if m.redelivered {
-		entry.Flags = store.FlagRedelivered
-	}
-	if !m.persistent {
-		entry.Flags |= flagTransient
-	}
-	d.b.store.Retain(entry.Pos, 1)
-	d.retries.fresh = append(d.retries.fresh, entry)
-}
-
-// logRetries numbers and stores the new retry entries. They reach the store before the original entry
-// is settled.
-func (d *delayedExchange) logRetries(t *batch) {
-	fresh := d.retries.fresh
-	if len(fresh) == 0 {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.b.delays.pending.Add(int64(len(fresh)))
-	logged := t.entries[:0]
-	for i := range fresh {
-		e := &fresh[i]
-		e.Seq = d.next
-		d.next++
-		queue, _ := retryQueue(e)
-		d.retries.note(e.Seq, retryTarget{queue, e.Flags&store.FlagRedelivered != 0})
-		d.later = append(d.later, schedule.Entry{Due: d.retries.queues[queue].at, Seq: e.Seq, Pos: uint64(e.Pos)})
-		if !e.Pos.Transient() {
-			logged = append(logged, *e)
-		}
-	}
-	if len(logged) > 0 && !d.gone {
-		t.log.Enqueue(d.id, logged)
-	}
-	t.entries, d.retries.fresh = emptied(logged), emptied(fresh)
 }

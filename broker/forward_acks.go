@@ -181,6 +181,12 @@ func (t *batch) awaitPeers(all bool) {
 		if m.ch != nil && !all {
 			continue
 		}
+		if m.waitsBriefly && !m.refused && !t.b.peers.lateAcks.await(m.remote) {
+			if m.refused, m.inFlight = true, true; m.deadLetter != nil {
+				m.deadLetter.leaveInFlight(t.flightOf(i))
+			}
+			continue
+		}
 		if m.remote != nil && !m.refused {
 			var hopeless func() bool
 			if m.ch == nil && m.remote.incomplete() != nil {

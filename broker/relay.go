@@ -41,6 +41,7 @@ type relay struct {
 	extended bool   // see relay_control.go
 	nc       net.Conn
 	out      output // frames for the other node
+	consumed bool   // a channel has used it for deliveries
 	behind   uint64 // last forwarded message that the other node was told to wait for
 
 	channels map[uint16]*relayChannel   // guarded by c.out.mu
@@ -248,8 +249,9 @@ func (c *conn) endRelays(chs []*channel) {
 	ends := make(map[*relay]<-chan struct{}) // only the last close-ok on each relay matters
 	for _, r := range c.remote.relays {
 		if all {
-			r.end()
-			ends[r] = r.gone
+			if r.end(); r.consumed {
+				ends[r] = r.gone
+			}
 			continue
 		}
 		for _, ch := range chs {
@@ -289,7 +291,7 @@ func (r *relay) end() {
 }
 
 // endChannel closes ch's relay channel. done is closed when close-ok arrives, and is nil if there is
-// no relay channel.
+// nothing to wait for.
 func (r *relay) endChannel(ch *channel) (done chan struct{}) {
 	o := &ch.c.out
 	o.mu.Lock()
@@ -306,7 +308,9 @@ func (r *relay) endChannel(ch *channel) (done chan struct{}) {
 	r.closing[ch.id] = append(r.closing[ch.id], done)
 	o.mu.Unlock()
 	rc.send(&amqp.ChannelClose{ReplyCode: amqp.CodeReplySuccess})
-	r.out.flush()
+	if r.out.flush(); !rc.consumed {
+		return nil
+	}
 	return done
 }
 

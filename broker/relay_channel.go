@@ -22,6 +22,7 @@ type relayChannel struct {
 	prefetch      uint16 // prefetch and limit as last sent to the other node
 	limit         int64
 	transactional bool // tx.select was sent
+	consumed      bool // it has been used for deliveries
 	getNoAck      bool // guarded by output.mu: no-ack of the pending basic.get
 
 	getSource *source // guarded by output.mu: for the pending basic.get
@@ -90,9 +91,6 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 	if _, err := rc.call(&amqp.ChannelOpen{}, false); err != nil {
 		return nil, err
 	}
-	if ch.tx != nil {
-		return rc, rc.transact()
-	}
 	return rc, nil
 }
 
@@ -106,11 +104,12 @@ func (r *relay) channel(ch *channel) *relayChannel {
 	return nil
 }
 
-// relayChannels iterates over ch's relay channels.
+// relayChannels iterates over the relay channels that ch has used for deliveries. The others hold
+// nothing, so no method needs to wait for their nodes.
 func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 	return func(yield func(*relayChannel) bool) {
 		for _, r := range ch.c.remote.relays {
-			if rc := r.channel(ch); rc != nil && !yield(rc) {
+			if rc := r.channel(ch); rc != nil && rc.consumed && !yield(rc) {
 				return
 			}
 		}
@@ -157,9 +156,9 @@ func (rc *relayChannel) detachMoved() {
 	o.mu.Unlock()
 }
 
-// transact puts the relay channel into transaction mode, once.
+// transact puts the relay channel into transaction mode if the client's channel is, once.
 func (rc *relayChannel) transact() error {
-	if rc.transactional {
+	if rc.transactional || rc.ch.tx == nil {
 		return nil
 	}
 	rc.transactional = true
@@ -240,9 +239,11 @@ func (rc *relayChannel) send(m protocol.Method) {
 	rc.r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, rc.ch.id) })
 }
 
-// syncPrefetch sends the prefetch for the next consumer and the channel-wide limit to the other node,
-// if they have changed.
-func (rc *relayChannel) syncPrefetch(prefetch uint16) {
+// prepare readies the other node for deliveries. It sends the transaction mode, the prefetch for the
+// next consumer and the channel-wide limit, if they have changed.
+func (rc *relayChannel) prepare(prefetch uint16) {
+	rc.consumed, rc.r.consumed = true, true
+	_ = rc.transact() // after an error the next call fails too
 	if rc.prefetch != prefetch {
 		rc.prefetch = prefetch
 		_, _ = rc.call(&amqp.BasicQos{PrefetchCount: prefetch}, false)

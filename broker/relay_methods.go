@@ -17,7 +17,7 @@ func (ch *channel) consumeRemote(q *queueRef, sub *subscription) error {
 	if err != nil {
 		return err
 	}
-	rc.syncPrefetch(sub.prefetch)
+	rc.prepare(sub.prefetch)
 	rc.addConsumer(q, sub)
 	there := sub.consume
 	there.Queue, there.NoWait = q.name, false
@@ -69,7 +69,7 @@ func (ch *channel) getRemote(q *queueRef, noAck bool) error {
 	if err != nil {
 		return err
 	}
-	rc.syncPrefetch(rc.prefetch)
+	rc.prepare(rc.prefetch)
 	o := &ch.c.out
 	o.mu.Lock()
 	if counted := ch.limit.Load() == 0; rc.getSource == nil || rc.getSource.ref != q || rc.getSource.counted != counted {

@@ -177,3 +177,19 @@ func TestRelay_StopIsNoFailedDelivery(t *testing.T) {
 		}
 	}
 }
+
+// A channel that has only declared a queue of another node does not wait for that node afterwards.
+func TestRelay_IdleChannelDoesNotWaitForItsNode(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[1], "q")
+	k := dial(t, nodes[0]).guest()
+	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
+	for _, c := range nodes[1].connections() {
+		if c.origin.relayed {
+			c.post(func() { <-t.Context().Done() })
+		}
+	}
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1, Global: true})
+	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+	k.bye()
+}
