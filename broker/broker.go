@@ -89,6 +89,7 @@ type workers struct {
 	deletions worker // deletes expired and orphaned queues
 	emptying  worker // finishes changes that other nodes proposed
 	detached  worker // requeues what clients held of queues that their nodes found elsewhere
+	abandoned worker // deletes auto-delete queues whose consumers have disappeared
 	consumed  worker // tells other nodes which auto-delete queues have had a consumer
 	policies  worker // applies policies that other nodes changed
 }
@@ -116,7 +117,7 @@ func Open(o Options) (*Broker, error) {
 	b.mirrors.init(b)
 	b.definitions.agreement = localAgreement{b}
 	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
-	b.workers.detached.b, b.workers.consumed.b = b, b
+	b.workers.detached.b, b.workers.consumed.b, b.workers.abandoned.b = b, b, b
 	b.peers.forwarders.b, b.outputBudget.b = b, b
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
@@ -260,6 +261,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.takeovers.stop()
 	b.workers.detached.stop()
 	b.workers.consumed.stop()
+	b.workers.abandoned.stop()
 	b.delays.timers.stop()
 	b.timers.stop()
 	b.workers.deletions.stop()

@@ -1,10 +1,15 @@
 package broker
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
+
+	"amqpd/cluster"
 )
 
 // An auto-delete queue is deleted when its last consumer leaves. In a cluster, a consumer can also
@@ -18,15 +23,15 @@ const serviceConsumed = "consumed"
 const (
 	// consumedTimeout limits a request to serviceConsumed.
 	consumedTimeout = time.Second
-	// abandonedPause is how long the consumers of an abandoned queue have to reattach, in milliseconds.
-	abandonedPause = 1000
+	// abandonedPause is how long the consumers of an abandoned queue have to reattach.
+	abandonedPause = time.Second
 )
 
 // autoDeletes holds the auto-delete queues that wait for background work.
 type autoDeletes struct {
 	mu        sync.Mutex
 	consumed  map[uint64]struct{} // guarded by mu: IDs to send to the other nodes
-	abandoned []*localQueue       // guarded by mu: those that no timer has taken yet
+	abandoned []*localQueue       // guarded by mu: those that checkAbandoned has not taken yet
 }
 
 // deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
@@ -46,36 +51,54 @@ func (b *Broker) deleteAbandoned(queues ...*localQueue) {
 	s := &b.autoDeletes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.abandoned) == 0 && len(queues) > 0 {
-		b.timers.set(&timer{run: b.checkAbandoned}, b.clock()+abandonedPause)
+	if len(s.abandoned) == 0 && len(queues) > 0 && b.life.ending.Err() == nil {
+		b.workers.abandoned.add(b.checkAbandoned)
 	}
 	s.abandoned = append(s.abandoned, queues...)
 }
 
-// checkAbandoned is the timer function of deleteAbandoned. It waits while a node may only be paused or
-// cut off, and then gives the consumers one more pause.
+// checkAbandoned deletes the queues from deleteAbandoned after a pause in which no node was silent, and
+// otherwise tries again.
 func (b *Broker) checkAbandoned(t *batch) {
+	b.sleep(abandonedPause) // a crashed node is fenced meanwhile
 	s := &b.autoDeletes
 	s.mu.Lock()
 	queues := s.abandoned
 	s.abandoned = nil
 	s.mu.Unlock()
-	undecided := func() bool { return b.isolated() || b.anyNodeSilent() }
-	if undecided() {
-		b.deleteAbandoned(queues...)
-		return
-	}
-	b.timers.set(&timer{run: func(*batch) {
-		if undecided() {
-			b.deleteAbandoned(queues...)
+	if !b.anyNodeSilent() {
+		if b.sleep(abandonedPause); !b.anyNodeSilent() && b.life.ending.Err() == nil {
+			t.tick()
+			b.deleteAll(queues, t, condition{ifUnused: true})
 			return
 		}
-		b.workers.deletions.add(func(t *batch) { b.deleteAll(queues, t, condition{ifUnused: true}) })
-	}}, t.now+abandonedPause)
+	}
+	b.deleteAbandoned(slices.DeleteFunc(queues, (*localQueue).isGone)...)
 }
 
-// anyNodeSilent reports whether a node is down whose process may still be running.
-func (b *Broker) anyNodeSilent() bool { return false }
+// anyNodeSilent reports whether a node's clients may be alive but out of reach. That is so if this node
+// is isolated, or if another is down, but neither refuses connections nor has been down for NetTickTime.
+func (b *Broker) anyNodeSilent() bool {
+	return b.isolated() || slices.ContainsFunc(b.cluster.Members(), func(m cluster.Member) bool {
+		if m.Present || time.Since(m.Since) >= b.initial.NetTickTime {
+			return false
+		}
+		ctx, cancel := context.WithTimeout(b.life.ending, servingTimeout)
+		defer cancel()
+		conn, err := b.cluster.Dial(ctx, m.ID, serviceServing)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return !errors.Is(err, syscall.ECONNREFUSED)
+	})
+}
+
+// isGone reports whether the queue was deleted or has moved.
+func (q *localQueue) isGone() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.gone
+}
 
 // shareConsumed tells the other nodes that q has had a consumer, if that is so and one of them may
 // become its leader.

@@ -117,3 +117,22 @@ func TestUnreachable_ClientsOfTheIsolatedNode(t *testing.T) {
 		}
 	})
 }
+
+// An auto-delete queue waits for a consumer whose node is only cut off.
+func TestUnreachable_AutoDeleteQueueWaits(t *testing.T) {
+	town.Run(t, 3, func(w *town.Town) {
+		home, far := w.Dial(0), w.Dial(2)
+		_, err := home.QueueDeclare("q", false, true, false, false, nil)
+		must(t, err)
+		_, err = far.Consume("q", "consumer", true, false, false, false, nil)
+		must(t, err)
+		exists := func() bool { _, found := w.Brokers[0].Definitions().Queue("/", "q"); return found }
+		w.CutOff(2)
+		if w.Pass(50 * time.Second); !exists() {
+			t.Fatal("the queue was deleted before net_ticktime")
+		}
+		if w.Pass(20 * time.Second); exists() {
+			t.Error("the queue is still there after net_ticktime")
+		}
+	})
+}
