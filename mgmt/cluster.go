@@ -57,6 +57,7 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"round_trip", func(n *nodes.Standing) value { return integer(n.RoundTrip.Microseconds()) }},
 	{"address", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Address) }},
 	{"version", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Version) }},
+	{"features", func(n *nodes.Standing) value { return strs(n.Features) }},
 	{"queues_led", func(n *nodes.Standing) value { return integer(n.Leads) }},
 	{"copies_in_sync", func(n *nodes.Standing) value { return integer(n.InSync) }},
 	{"copies_behind", func(n *nodes.Standing) value { return integer(n.Behind) }},

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -253,6 +254,7 @@ type clusterNow struct {
 		Name, Version                               string
 		Running, Self, Leader, Voter, Needed, Heard bool
 		Since                                       int64
+		Features                                    []string
 		Leads                                       int `json:"queues_led"`
 		InSync                                      int `json:"copies_in_sync"`
 		Alone                                       int `json:"queues_alone"`
@@ -280,6 +282,15 @@ func (n *fixture) standings() (c clusterNow, nodes string) {
 		nodes += fmt.Sprintf(" %d %d, ", x.Leads, x.Alone)
 	}
 	return c, nodes
+}
+
+func TestStandings_Features(t *testing.T) {
+	inCluster(t, 2, func(_ *town.Town, ns []*fixture) {
+		c, _ := ns[0].standings()
+		if len(c.Nodes) != 2 || !slices.Contains(c.Nodes[1].Features, "reattach") {
+			t.Errorf("%+v", c.Nodes)
+		}
+	})
 }
 
 func TestStandings_NodeAlone(t *testing.T) {
