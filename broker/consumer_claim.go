@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"slices"
 
 	"amqpd/amqp"
@@ -242,6 +241,3 @@ func (ch *channel) detachQueues(ids []uint64) {
 		})
 	}
 }
-
-// errNotLeader is the result of a method on an extended relay for a queue that is on another node.
-var errNotLeader = errors.New("this node does not lead the queue")

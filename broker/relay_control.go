@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 
 	"amqpd/amqp"
 	"amqpd/protocol"
@@ -35,6 +36,9 @@ const (
 	noticeNotLeader                                   // replaces the reply to a method for a queue that this node does not serve; see find
 	noticeAllowance                                   // uint32 and a flag: see allowance
 )
+
+// errNotLeader is the result of a method that gets noticeNotLeader.
+var errNotLeader = errors.New("this node does not lead the queue")
 
 // seqSize is the size of a sequence number in a delivery, in bytes.
 const seqSize = 8

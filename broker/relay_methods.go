@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
@@ -175,4 +176,52 @@ func (ch *channel) settleRemote(how queue.Settlement) {
 		n++
 	}
 	ch.acks = ch.acks[:n]
+}
+
+// find returns the queue itself if this node leads it, otherwise nil. For a replicated queue that has
+// just lost its leader, it waits up to relayTimeout for the next.
+//
+// A new leader serves no method until its takeover ends, which may take this client's own claims. So
+// the client reattaches first, and an extended relay is sent back to do so.
+func (ch *channel) find(q *queueRef) *localQueue {
+	c := ch.c
+	if c.origin.extended {
+		if q.here() == nil { // the other node may know that the queue has moved here
+			_ = c.b.catchUp()
+		}
+		if here := q.here(); here != nil && here.awaitTakeover() {
+			return here
+		}
+		return nil
+	}
+	for late := time.Now().Add(relayTimeout); q.here() == nil && q.replicated.Load() && !ch.reaches(q) && time.Now().Before(late); {
+		if !c.pause() {
+			return nil
+		}
+	}
+	if q.here() == nil && c.origin.relayed {
+		_ = c.b.catchUp()
+	}
+	if c.remote.movesSeen != c.b.peers.moves.Load() {
+		c.followMoves()
+	}
+	here := q.here()
+	for ; here != nil && !here.awaitTakeover() && c.b.life.ending.Err() == nil; here = q.here() {
+		c.followMoves()
+	}
+	return here
+}
+
+// reaches reports whether a queue has a leader on another node that can be reached, and connects the
+// relay if needed.
+func (ch *channel) reaches(q *queueRef) bool {
+	at := q.home()
+	if r := ch.c.remote.relays[at.node]; r != nil && !r.lost() {
+		return at.led
+	}
+	if !at.led || at.node == ch.c.b.id {
+		return false
+	}
+	_, err := ch.c.connectRelay(at.node)
+	return err == nil
 }
