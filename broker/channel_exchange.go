@@ -22,7 +22,7 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 		if _, ok := c.vhost.router.Exchange(name); !ok {
 			return c.noExchange(id, name)
 		}
-		c.b.awaitPeers()
+		c.b.awaitPeersFor(name)
 		return ch.answer(m.NoWait, &amqp.ExchangeDeclareOk{})
 	}
 	x := exchange.Exchange{
@@ -43,7 +43,7 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 			if e := exchange.Equivalent(have, x, c.vhost.name); e != nil {
 				return e
 			}
-			c.b.awaitPeers()
+			c.b.awaitPeersFor(name)
 			return ch.answer(m.NoWait, &amqp.ExchangeDeclareOk{})
 		}
 		err := ch.newExchange(x)

@@ -97,7 +97,7 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 			if err := ch.equivalent(q, m); err != nil {
 				return err
 			}
-			c.b.awaitPeers()
+			c.b.awaitPeersFor(q.name)
 			if alive, err := ch.declared(q, m.NoWait); alive {
 				return err
 			}
@@ -128,7 +128,7 @@ func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	if err != nil {
 		return err
 	}
-	ch.c.b.awaitPeers()
+	ch.c.b.awaitPeersFor(q.name)
 	if alive, err := ch.declared(q, m.NoWait); alive {
 		return err
 	}

@@ -52,6 +52,8 @@ type testNode struct {
 	unreachable atomic.Bool                   // its dials to other nodes get no answer
 	asking      atomic.Int32                  // number of waiting calls
 	looks       atomic.Int32                  // number of calls to Leased
+	spreads     atomic.Int32                  // number of calls to Spread
+	everywhere  atomic.Uint64                 // result of AppliedEverywhere
 	applied     int                           // guarded by testCluster.turn: number of entries applied
 	news        []byte                        // guarded by testCluster.mu
 	mu          sync.Mutex
@@ -130,7 +132,8 @@ func (n *testNode) Barrier(ctx context.Context) error {
 
 func (n *testNode) Registered(context.Context) error { return nil }
 func (n *testNode) Serve(context.Context) error      { return nil }
-func (n *testNode) Spread(context.Context)           {}
+func (n *testNode) Spread(context.Context)           { n.spreads.Add(1) }
+func (n *testNode) AppliedEverywhere() uint64        { return n.everywhere.Load() }
 func (n *testNode) LeaseUntil() time.Time            { return time.Time{} }
 func (n *testNode) Drain(context.Context) error      { return nil }
 

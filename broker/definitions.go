@@ -24,6 +24,8 @@ type definitions struct {
 	// lsn is the store position after the latest change. Any reply may depend on a change that
 	// another client has just made, so it waits until this position is durable.
 	lsn atomic.Uint64
+	// declared is used only in a cluster.
+	declared declaredAt
 }
 
 // followUp is the work that a change leaves for finish: emptying queues, replaying histories and

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -84,7 +85,7 @@ func (a *raftAgreement) propose(p proposal) (followUp, error) {
 }
 
 // Apply implements cluster.Machine.
-func (a *raftAgreement) Apply(_ uint64, data []byte) any {
+func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	e, err := decodeEntry(data)
 	if err != nil {
 		// Skipping the entry would make this node's state diverge from the others'.
@@ -95,6 +96,7 @@ func (a *raftAgreement) Apply(_ uint64, data []byte) any {
 	defer b.definitions.Unlock()
 	before := b.state.View()
 	result, err := b.state.Apply(e.command)
+	b.definitions.declared.note(index, &result)
 	var todo followUp
 	if err == nil && a.started {
 		b.logMoves(e.command, before, &result)
@@ -169,6 +171,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 	b := a.b
 	b.definitions.Lock()
 	defer b.definitions.Unlock()
+	b.definitions.declared.all.Store(math.MaxUint64)
 	old, now, err := b.state.Replace(readDefinitions(r))
 	if err != nil || !a.started {
 		return err

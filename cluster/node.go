@@ -172,6 +172,14 @@ func (n *Node) Spread(ctx context.Context) {
 	n.awaitPeers(ctx, n.fsm.lastChange())
 }
 
+// AppliedEverywhere returns an index up to which Spread would not have to wait. It may be half a second
+// old.
+func (n *Node) AppliedEverywhere() uint64 {
+	n.session.mu.Lock()
+	defer n.session.mu.Unlock()
+	return n.session.all
+}
+
 func (n *Node) awaitPeers(ctx context.Context, index uint64) {
 	if n.session.want(index) {
 		n.notifyLeader()

@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"hash/maphash"
+	"math"
+	"sync/atomic"
+
+	"amqpd/cluster/meta"
+)
+
+// declaredAt remembers the Raft index at which each queue and exchange was last defined. A declare that
+// changes nothing must wait until all nodes have that entry, but not for later ones: while a node is
+// frozen, any other client's change would hold it up.
+type declaredAt struct {
+	// byName is indexed by a hash of the name. A collision only causes a wait that was not needed.
+	byName [1024]atomic.Uint64
+	// all applies to every name. It is math.MaxUint64 from a snapshot, whose index is not known, to the
+	// next entry.
+	all atomic.Uint64
+}
+
+var declaredSeed = maphash.MakeSeed()
+
+func (d *declaredAt) of(name string) *atomic.Uint64 {
+	return &d.byName[maphash.String(declaredSeed, name)%uint64(len(d.byName))]
+}
+
+// note records an entry's result, before clients can see it. REQUIRES definitions.
+func (d *declaredAt) note(index uint64, r *meta.Result) {
+	if d.all.Load() == math.MaxUint64 {
+		d.all.Store(index)
+	}
+	for _, x := range r.Added.Exchanges {
+		d.of(x.Name).Store(index)
+	}
+	for _, q := range r.Added.Queues {
+		d.of(q.Name).Store(index)
+	}
+	for _, q := range r.Redefined {
+		d.of(q.Name).Store(index)
+	}
+}
+
+// awaitPeersFor is awaitPeers for a reply that only says that the named queue or exchange exists.
+func (b *Broker) awaitPeersFor(name string) {
+	d := &b.definitions.declared
+	c, knows := b.cluster.(interface{ AppliedEverywhere() uint64 })
+	if !knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere() {
+		b.awaitPeers()
+	}
+}
