@@ -145,6 +145,7 @@ func newFaultCluster(t *testing.T) *faultCluster {
 		s.start(hosts)
 	}
 	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.isRabbitMQ), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
+	s.load.rate = int(node.Setting(t, "MIRROR_RATE", 0))
 	if !s.isRabbitMQ {
 		s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
 	}

@@ -18,6 +18,8 @@ type load struct {
 	// backlog is the number of confirmed, undelivered messages per queue above which publishers slow
 	// down. They never stop, because lost messages would then block them forever.
 	backlog int
+	// rate limits each publisher, in messages per second. 0 means no limit.
+	rate int
 
 	stopped context.Context // cancelled to stop the publishers
 	ended   context.Context // cancelled to stop the consumers
@@ -55,6 +57,9 @@ func (l *load) stop() {
 
 // window is the maximum number of unconfirmed messages per publisher.
 const window = 100
+
+// burst is the number of messages that a publisher with a rate sends without a pause.
+const burst = 5
 
 func connect(address string) (*amqp.Connection, error) {
 	return amqp.DialConfig("amqp://guest:guest@"+address, amqp.Config{Dial: amqp.DefaultDial(2 * time.Second), Heartbeat: 2 * time.Second})
@@ -94,7 +99,25 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 	}
 	answers := ch.NotifyPublish(make(chan amqp.Confirmation, window))
 	open := map[uint64]string{}
+	settle := func(a amqp.Confirmation) {
+		l.ledger.answered(open[a.DeliveryTag], a.Ack)
+		delete(open, a.DeliveryTag)
+	}
+	var due time.Time // of the next burst
 	for tag := uint64(1); ; tag++ {
+		if l.rate > 0 && tag%burst == 0 {
+			for due = due.Add(burst * time.Second / time.Duration(l.rate)); time.Now().Before(due); {
+				select {
+				case a, ok := <-answers: // at once, because its time is measured
+					if !ok {
+						return
+					}
+					settle(a)
+				case <-time.After(time.Until(due)):
+				}
+			}
+			due = time.Now()
+		}
 		for len(open) >= window || len(answers) > 0 || l.stopped.Err() != nil && len(open) > 0 {
 			a, ok := receive(answers)
 			if !ok {
@@ -103,8 +126,7 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 				}
 				return
 			}
-			l.ledger.answered(open[a.DeliveryTag], a.Ack)
-			delete(open, a.DeliveryTag)
+			settle(a)
 		}
 		if l.stopped.Err() != nil {
 			return

@@ -33,7 +33,7 @@ func (s *faultCluster) startPipeline(ctx context.Context) *load {
 		s.ask(http.MethodPut, "/api/queues/%2F/"+q.name,
 			fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.nodes[i%len(s.nodes)].Name(), q.arguments))
 	}
-	l := &load{nodes: s.load.nodes, ledger: newLedger(s.t, false), queues: []string{rejecting}, backlog: 1000}
+	l := &load{nodes: s.load.nodes, ledger: newLedger(s.t, false), queues: []string{rejecting}, backlog: 1000, rate: s.load.rate}
 	l.start(ctx)
 	l.consumer(rejecting, false, func(_ *amqp.Channel, d amqp.Delivery) error { return d.Reject(false) })
 	l.consumer(committing, true, func(ch *amqp.Channel, d amqp.Delivery) error {
