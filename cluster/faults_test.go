@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -114,7 +115,8 @@ func (c *clients) get(node *testNode, client int, cell string) {
 }
 
 // Nodes are killed, lose power and are partitioned while clients keep working. Every acknowledged put
-// must appear exactly once, and the history must be linearizable.
+// must appear exactly once, and the history must be linearizable. Odd seeds split the fence, and add slow
+// nodes and firewalls between two nodes.
 func TestFaults(t *testing.T) {
 	seeds := uint64(2)
 	if os.Getenv("AMQPD_LONG") != "" {
@@ -144,6 +146,10 @@ func (c *clients) serve(ctx context.Context, node *testNode) {
 func faults(t *testing.T, seed uint64) []porcupine.Operation {
 	r := rand.New(rand.NewPCG(seed, 3))
 	w := newTestCluster(t)
+	g, kinds := &grayCluster{testCluster: w, refused: map[link]bool{}, open: map[link][]net.Conn{}}, 5
+	if seed%2 == 1 {
+		w.adjust, kinds = g.quick, 8
+	}
 	c := &clients{w: w, began: time.Now(), told: map[string]bool{}}
 	ctx, cancel := context.WithCancel(t.Context())
 	w.three()
@@ -154,7 +160,7 @@ func faults(t *testing.T, seed uint64) []porcupine.Operation {
 	for range 12 {
 		names := []string{"a", "b", "c"}
 		name := names[r.IntN(3)]
-		switch r.IntN(5) {
+		switch r.IntN(kinds) {
 		case 0:
 			w.cut(name)
 		case 1:
@@ -172,9 +178,20 @@ func faults(t *testing.T, seed uint64) []porcupine.Operation {
 			if leader := w.node("a").Status().Leader; leader != "" {
 				w.cut(strings.TrimPrefix(leader, "id-"))
 			}
+		case 5:
+			g.syncs[name[0]-'a'].Store(int64(r.IntN(700)) * int64(time.Millisecond))
+		case 6:
+			g.delays[name[0]-'a'].Store(int64(r.IntN(200)) * int64(time.Millisecond))
+		case 7:
+			other := w.node(names[r.IntN(3)])
+			g.refuse(w.node(name), other)
+			g.refuse(other, w.node(name))
 		}
 		time.Sleep(time.Duration(r.IntN(8000)) * time.Millisecond)
 		w.network.Mend()
+		g.allow()
+		g.syncs[name[0]-'a'].Store(0)
+		g.delays[name[0]-'a'].Store(0)
 		time.Sleep(time.Duration(r.IntN(2000)) * time.Millisecond)
 	}
 	cancel()
