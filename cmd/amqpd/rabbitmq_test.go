@@ -80,6 +80,14 @@ func TestLoadConfig_RabbitMQ(t *testing.T) {
 	}
 }
 
+func TestLoadConfig_NetTickTime(t *testing.T) {
+	for name, text := range map[string]string{"rabbitmq.conf": "net_ticktime = 120", "advanced.config": "[{kernel, [{net_ticktime, 120}]}]."} {
+		if c, err := load(t, name, text); err != nil || c.cluster.tickTime != 120 || len(c.unused) != 0 {
+			t.Errorf("%s: %+v, %v", name, c, err)
+		}
+	}
+}
+
 // A key without effect is reported with its reason, and an unknown key aborts the start.
 func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
 	c, err := load(t, "rabbitmq.conf", "mqtt.allow_anonymous = true\nauth_backends.1 = internal\nauth_backends.2 = ldap\n")
