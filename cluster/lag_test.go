@@ -76,3 +76,19 @@ func TestLag_Hysteresis(t *testing.T) {
 		}
 	})
 }
+
+// A node that was not waited for trusts its machine again only after it has caught up.
+func TestLag_RecoveryCatchesUpFirst(t *testing.T) {
+	gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+		slow := nodes[1]
+		g.syncs[slow.config.Name[0]-'a'].Store(int64(300 * time.Millisecond))
+		nodes[0].propose(t, "late")
+		g.cut(slow.config.Name)
+		nodes[0].propose(t, "missed")
+		for range 30 {
+			if pass(100 * time.Millisecond); slow.Leased() {
+				t.Fatal("it is current without the change")
+			}
+		}
+	})
+}
