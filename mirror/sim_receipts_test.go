@@ -18,6 +18,9 @@ func (s *sim) accept(r *replica, value int, again bool) {
 		s.seen["recognised"]++
 		return
 	}
+	if m := s.messages[value]; again && m.settled { // a purged original may return behind this duplicate
+		m.loose = true
+	}
 	pos := r.n.disk.PutDurable([]byte{byte(value >> 8)}, []byte{byte(value)}, nil)
 	s.tell("%s: message %d gets number %x", r.n, value, r.core.NextSeq())
 	r.core.Publish(s.now, queue.Message{Pos: pos, TTL: -1, Size: 2, Persistent: s.rnd.IntN(2) == 0, Redelivered: again}, &r.fx)

@@ -563,8 +563,23 @@ func (s *sim) decide() {
 		panic(err)
 	}
 	s.late = slices.Delete(s.late, i, i+1)
+	if set, ok := c.(meta.SetInSync); ok && !s.calm && s.rnd.IntN(30) == 0 {
+		s.wipeJoining(set.Changes[0])
+	}
 	s.propose(c)
 	s.seen["proposals"]++
+}
+
+// wipeJoining restarts the node that a proposal adds with an empty disk, just before the decision.
+func (s *sim) wipeJoining(c meta.InSyncChange) {
+	p, _ := s.state.View().Placement(c.Queue)
+	for _, n := range s.nodes {
+		if (c.InSync &^ p.InSync).Has(n.number) && n.up && s.canLoseDisk(n) {
+			s.tell("%s loses its disk and starts again", n)
+			n.crash(0, true)
+			n.boot()
+		}
+	}
 }
 
 // connect makes a node follow the leaders of its queues.
