@@ -77,6 +77,7 @@ type registry struct {
 	mu         sync.Mutex // guards all fields
 	vhosts     map[string]*vhost
 	conns      map[*conn]struct{}
+	streams    int                     // how many of conns are streams of shared connections
 	channelsOf map[string]int          // open channels by user
 	listeners  map[net.Listener]string // with their protocols
 	announced  []Listener              // served by other packages

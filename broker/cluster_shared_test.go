@@ -31,3 +31,22 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 		}
 	}
 }
+
+// The relays of other nodes' clients do not use up a node's share of file descriptors.
+func TestShared_StreamsAreNoSockets(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	dial(t, nodes[0]).guest().durable(1, "q", nil)
+	k := dial(t, nodes[1]).guest()
+	k.consume(1, "q", false)
+	r := &nodes[0].registry
+	count := func() (conns, sockets int) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return len(r.conns), r.sockets()
+	}
+	if conns, sockets := count(); conns != 2 || sockets != 1 {
+		t.Errorf("%d connections on %d sockets, want 2 on 1", conns, sockets)
+	}
+	k.bye()
+	eventually(t, "the relay ends", func() bool { conns, sockets := count(); return conns == 1 && sockets == 1 })
+}

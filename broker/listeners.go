@@ -103,7 +103,7 @@ func (b *Broker) awaitRoom() {
 	for told := false; ; told = true {
 		most := maxSockets(descriptorLimit())
 		b.registry.mu.Lock()
-		full := !b.registry.stopping && most > 0 && len(b.registry.conns) >= most
+		full := !b.registry.stopping && most > 0 && b.registry.sockets() >= most
 		b.registry.mu.Unlock()
 		if !full {
 			return
@@ -127,7 +127,7 @@ func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
 		return
 	}
 	c := newConn(b, nc, p)
-	b.registry.conns[c] = struct{}{}
+	b.registry.add(c)
 	b.life.readers.Go(c.serve)
 }
 
@@ -135,5 +135,19 @@ func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
 func (b *Broker) forget(c *conn) {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
+	if _, shared := c.nc.(sharedStream); shared {
+		b.registry.streams--
+	}
 	delete(b.registry.conns, c)
 }
+
+// add lists a connection. REQUIRES mu.
+func (r *registry) add(c *conn) {
+	if _, shared := c.nc.(sharedStream); shared {
+		r.streams++
+	}
+	r.conns[c] = struct{}{}
+}
+
+// sockets returns the number of connections that use a file descriptor. REQUIRES mu.
+func (r *registry) sockets() int { return len(r.conns) - r.streams }

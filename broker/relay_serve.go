@@ -63,7 +63,7 @@ func (b *Broker) serveRelay(peer cluster.Peer, nc net.Conn) {
 		b.registry.mu.Unlock()
 		return
 	}
-	b.registry.conns[c] = struct{}{}
+	b.registry.add(c)
 	b.life.readers.Add(1)
 	b.registry.mu.Unlock()
 	defer b.life.readers.Done()
