@@ -233,7 +233,13 @@ func (s *faultCluster) choose(random *rand.Rand) *failure {
 // messages again.
 func (s *faultCluster) inject(number int, f *failure, queue string, other int) outcome {
 	s.t.Helper()
-	if f.needsSync || os.Getenv("MIRROR_ONLY") == killed { // that run measures failovers of a healthy cluster
+	onlyKills := os.Getenv("MIRROR_ONLY") == killed // that run measures failovers of a healthy cluster
+	if onlyKills && !s.isRabbitMQ {
+		// Every other kill hits the Raft leader.
+		s.awaitInSync(len(s.nodes), queue)
+		s.moveLead(queue, s.nodes[(s.raftLeader()+number%2*other)%3].Name())
+	}
+	if f.needsSync || onlyKills {
 		s.awaitAllInSync()
 	}
 	stalls := s.watchBystanders()
@@ -259,7 +265,8 @@ func (s *faultCluster) inject(number int, f *failure, queue string, other int) o
 	}
 	o.wait, o.moved = resumed.Sub(began), now != leader
 	f.heal(s, leader)
-	s.t.Logf("%d: n%d %s, then n%d leads %s; confirms came after %v; %v", number, leader+1, f.name, now+1, queue, o.wait.Round(time.Millisecond), ledger)
+	s.t.Logf("%d: n%d (Raft leader: %t) %s, then n%d leads %s; confirms came after %v; %v",
+		number, leader+1, o.ledRaft, f.name, now+1, queue, o.wait.Round(time.Millisecond), ledger)
 	if !o.moved && !f.stays && !s.isRabbitMQ {
 		s.t.Error("the queue's leader did not change")
 	}
