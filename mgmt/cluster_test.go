@@ -146,8 +146,8 @@ func TestCluster_ConnectionsOfOtherNodes(t *testing.T) {
 }
 
 // When a node is unreachable for too long, its clients' unacknowledged messages are requeued, although
-// their connections stay open. Once it is reachable again, its consumers resume and the clients notice
-// nothing.
+// their connections stay open. Once it is reachable again, its consumers resume, and get back the messages
+// that no one else has taken.
 func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
 		a := apis[0]
@@ -159,7 +159,7 @@ func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-deliveries
+		held := <-deliveries
 		w.CutOff(2)
 		shows := func(what string, consumers, ready int) {
 			t.Helper()
@@ -171,6 +171,7 @@ func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 		shows("the message is the queue's again", 0, 1)
 		w.Network.Mend()
 		shows("the consumer continues", 1, 0)
+		w.Must(held.Ack(false))
 		w.Eventually("it is acknowledged", func() bool {
 			select {
 			case d := <-deliveries: // repeats if the node learns late that it was declared down
