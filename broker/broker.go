@@ -91,6 +91,7 @@ type workers struct {
 	emptying  worker // finishes changes that other nodes proposed
 	detached  worker // requeues what clients held of queues that their nodes found elsewhere
 	abandoned worker // deletes auto-delete queues whose consumers have disappeared
+	probes    worker // probes nodes that are down; see isSilent
 	consumed  worker // tells other nodes which auto-delete queues have had a consumer
 	policies  worker // applies policies that other nodes changed
 }
@@ -118,7 +119,7 @@ func Open(o Options) (*Broker, error) {
 	b.mirrors.init(b)
 	b.definitions.agreement = localAgreement{b}
 	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
-	b.workers.detached.b, b.workers.consumed.b, b.workers.abandoned.b = b, b, b
+	b.workers.detached.b, b.workers.consumed.b, b.workers.abandoned.b, b.workers.probes.b = b, b, b, b
 	b.peers.forwarders.b, b.outputBudget.b = b, b
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
@@ -263,6 +264,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.detached.stop()
 	b.workers.consumed.stop()
 	b.workers.abandoned.stop()
+	b.workers.probes.stop()
 	b.delays.timers.stop()
 	b.timers.stop()
 	b.workers.deletions.stop()

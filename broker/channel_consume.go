@@ -115,6 +115,12 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 // subscribe adds a consumer to a local queue. consume-ok is written under the queue's lock, so it
 // precedes the first delivery.
 func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
+	if sent := q.markConsumed(); sent != nil {
+		select {
+		case <-sent:
+		case <-time.After(consumedWait):
+		}
+	}
 	k := ch.newConsumer(q, m, prefetch)
 	ready := func() {
 		if !m.NoWait {

@@ -58,6 +58,7 @@ type peers struct {
 	forwarders forwarders
 	arrivals   arrivals
 	uploads    uploads
+	silence    silence
 	lateAcks   lateAcks
 	relays     relays
 	shared     mux.Pool[sharedKey]

@@ -80,6 +80,7 @@ func (ch *channel) acceptClaim(q *localQueue, c *claim) (src *source, r claimRes
 	var k *consumer
 	var m amqp.BasicConsume
 	if m.Parse(c.Consume) == nil && ch.c.authorize(amqp.MethodBasicConsume, read, "queue", q.name) == nil {
+		q.markConsumed()
 		k = ch.newConsumer(q, &m, c.Prefetch)
 		k.Since, k.WasActive, src = c.Since, c.Active, &k.source
 	} else {

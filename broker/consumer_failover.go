@@ -22,7 +22,7 @@ import (
 // leader waits for that before it delivers (queue_takeover.go).
 //
 // The client gets basic.cancel instead if it asked for x-cancel-on-ha-failover, if an unreplicated
-// queue's node is down, or if the queue refuses the consumer.
+// queue's node is gone, or if the queue refuses the consumer.
 
 // subscription holds the parameters needed to start a consumer again.
 type subscription struct {
@@ -35,8 +35,9 @@ type subscription struct {
 // It is the source of those deliveries meanwhile.
 type stranded struct {
 	source
-	sub  *subscription // nil if there is no consumer
-	from issuer
+	sub    *subscription // nil if there is no consumer
+	from   issuer
+	fenced bool // see relay.fenced
 
 	durable bool // a commit waits for the settlements
 	ended   bool // it is reattached or given up
@@ -166,7 +167,7 @@ func (ch *channel) strand() {
 	known := len(f.waiting)
 	bySource, byQueue := map[*source]*stranded{}, map[*queueRef]*stranded{}
 	add := func(s *source, sub *subscription) *stranded {
-		p := &stranded{sub: sub, from: ch.c.b.issuerOf(s)}
+		p := &stranded{sub: sub, from: ch.c.b.issuerOf(s), fenced: s.remote != nil && s.remote.r.fenced}
 		p.source = source{ref: s.ref, stranded: p, counted: s.counted, served: s.served}
 		f.waiting, bySource[s] = append(f.waiting, p), p
 		return p
@@ -282,8 +283,7 @@ func (ch *channel) reattach() {
 		case reaches(q, at):
 			byNode[at.node] = append(byNode[at.node], p)
 		default:
-			// A non-durable queue is deleted unless its node returns soon, so the wait for it is bounded.
-			p.ended = !q.replicated.Load() && (!at.led && q.durable || cutOff)
+			p.ended = !q.replicated.Load() && (cutOff || !at.led && !p.outlastsItsNode(b))
 		}
 	}
 	for node, some := range byNode {
@@ -296,6 +296,16 @@ func (ch *channel) reattach() {
 		}
 		b.mirrors.timers.set(f.retry, b.clock()+rejoinPause)
 	}
+}
+
+// outlastsItsNode reports whether p waits for the node of its unreplicated queue, which is down. A
+// non-durable queue is deleted unless its node returns soon, so the wait for that is bounded too.
+func (p *stranded) outlastsItsNode(b *Broker) bool {
+	if !p.ref.durable {
+		return true
+	}
+	m := b.member(p.from.Node)
+	return p.fenced && (m.Present || b.isSilent(m)) // the member is back before its queues are
 }
 
 // cancelsOnFailover reports whether the client asked for basic.cancel at a failover.

@@ -274,11 +274,7 @@ func (q *localQueue) subscribeLocked(t *batch, c *consumer) error {
 	if n := q.core.Ready(); n > 0 {
 		c.typical = max(c.typical, int(q.core.ReadyBytes()/int64(n)))
 	}
-	err := q.core.Subscribe(t.now, &c.Consumer, &t.fx)
-	if err == nil && q.autoDelete && !q.consumed.Swap(true) {
-		q.shareConsumed()
-	}
-	return err
+	return q.core.Subscribe(t.now, &c.Consumer, &t.fx)
 }
 
 // wake resumes deliveries to a consumer that may have room again.

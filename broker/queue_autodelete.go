@@ -1,15 +1,10 @@
 package broker
 
 import (
-	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
-
-	"amqpd/cluster"
 )
 
 // An auto-delete queue is deleted when its last consumer leaves. In a cluster, a consumer can also
@@ -23,6 +18,8 @@ const serviceConsumed = "consumed"
 const (
 	// consumedTimeout limits a request to serviceConsumed.
 	consumedTimeout = time.Second
+	// consumedWait is how long a first consumer waits for those requests. A slow node gets its own later.
+	consumedWait = 100 * time.Millisecond
 	// abandonedPause is how long the consumers of an abandoned queue have to reattach.
 	abandonedPause = time.Second
 )
@@ -31,6 +28,7 @@ const (
 type autoDeletes struct {
 	mu        sync.Mutex
 	consumed  map[uint64]struct{} // guarded by mu: IDs to send to the other nodes
+	sent      chan struct{}       // guarded by mu: closed when they are sent
 	abandoned []*localQueue       // guarded by mu: those that checkAbandoned has not taken yet
 }
 
@@ -60,7 +58,7 @@ func (b *Broker) deleteAbandoned(queues ...*localQueue) {
 // checkAbandoned deletes the queues from deleteAbandoned after a pause in which no node was silent, and
 // otherwise tries again.
 func (b *Broker) checkAbandoned(t *batch) {
-	b.sleep(abandonedPause) // a crashed node is fenced meanwhile
+	b.sleep(abandonedPause / 2) // a crashed node is fenced meanwhile
 	s := &b.autoDeletes
 	s.mu.Lock()
 	queues := s.abandoned
@@ -76,23 +74,6 @@ func (b *Broker) checkAbandoned(t *batch) {
 	b.deleteAbandoned(slices.DeleteFunc(queues, (*localQueue).isGone)...)
 }
 
-// anyNodeSilent reports whether a node's clients may be alive but out of reach. That is so if this node
-// is isolated, or if another is down, but neither refuses connections nor has been down for NetTickTime.
-func (b *Broker) anyNodeSilent() bool {
-	return b.isolated() || slices.ContainsFunc(b.cluster.Members(), func(m cluster.Member) bool {
-		if m.Present || time.Since(m.Since) >= b.initial.NetTickTime {
-			return false
-		}
-		ctx, cancel := context.WithTimeout(b.life.ending, servingTimeout)
-		defer cancel()
-		conn, err := b.cluster.Dial(ctx, m.ID, serviceServing)
-		if err == nil {
-			_ = conn.Close()
-		}
-		return !errors.Is(err, syscall.ECONNREFUSED)
-	})
-}
-
 // isGone reports whether the queue was deleted or has moved.
 func (q *localQueue) isGone() bool {
 	q.mu.Lock()
@@ -100,21 +81,31 @@ func (q *localQueue) isGone() bool {
 	return q.gone
 }
 
+// markConsumed records that q gets a consumer. For the first one of an auto-delete queue it returns the
+// result of shareConsumed, and otherwise nil.
+func (q *localQueue) markConsumed() (sent <-chan struct{}) {
+	if !q.autoDelete || q.consumed.Swap(true) {
+		return nil
+	}
+	return q.shareConsumed()
+}
+
 // shareConsumed tells the other nodes that q has had a consumer, if that is so and one of them may
-// become its leader.
-func (q *localQueue) shareConsumed() {
+// become its leader. The result is closed when that is done, and is nil if there is nothing to tell.
+func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 	b := q.b
 	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.enabled(featureReattach) {
-		return
+		return nil
 	}
 	s := &b.autoDeletes
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.consumed == nil {
-		s.consumed = map[uint64]struct{}{}
+		s.consumed, s.sent = map[uint64]struct{}{}, make(chan struct{})
 		b.workers.consumed.add(b.sendConsumed)
 	}
 	s.consumed[q.id] = struct{}{}
+	return s.sent
 }
 
 // sendConsumed sends the IDs from shareConsumed. A node that misses them gets them again when it joins
@@ -124,6 +115,7 @@ func (b *Broker) sendConsumed(*batch) {
 	s.mu.Lock()
 	ids := slices.Collect(maps.Keys(s.consumed))
 	s.consumed = nil
+	defer close(s.sent)
 	s.mu.Unlock()
 	var sending sync.WaitGroup
 	for n := range b.state.View().Nodes() {

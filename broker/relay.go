@@ -44,12 +44,14 @@ type relay struct {
 	consumed bool   // a channel has used it for deliveries
 	behind   uint64 // last forwarded message that the other node was told to wait for
 
-	channels map[uint16]*relayChannel   // guarded by c.out.mu
-	closing  map[uint16][]chan struct{} // guarded by c.out.mu: one channel per expected close-ok, closed on its arrival
-	ended    bool                       // guarded by c.out.mu: the client is done with the relay
-	gone     chan struct{}              // closed when the connection is lost
-	delivery protocol.Delivery          // guarded by c.out.mu: argument of writeDelivery
-	now      int64                      // guarded by c.out.mu: time of the last read, in unix ms
+	channels     map[uint16]*relayChannel   // guarded by c.out.mu
+	closing      map[uint16][]chan struct{} // guarded by c.out.mu: one channel per expected close-ok, closed on its arrival
+	ended        bool                       // guarded by c.out.mu: the client is done with the relay
+	fenced       bool                       // guarded by c.out.mu: the connection ended because the other node was declared down
+	gone         chan struct{}              // closed when the connection is lost
+	closedByPeer bool                       // the other node has sent connection.close or close-ok; only the goroutine uses it
+	delivery     protocol.Delivery          // guarded by c.out.mu: argument of writeDelivery
+	now          int64                      // guarded by c.out.mu: time of the last read, in unix ms
 
 	// urgent makes the goroutine read on although the client is behind, because a failover waits for the
 	// other node's reply. wake has capacity 1, and ends its wait for the client.
@@ -104,8 +106,10 @@ func (r *relay) read() {
 	_ = r.nc.Close()
 	r.out.close()
 	c.b.peers.relays.remove(r)
+	fenced := !r.closedByPeer && !c.b.member(r.node).Present
 	c.out.mu.Lock()
 	ended := r.ended
+	r.fenced = fenced
 	close(r.gone)
 	for _, rc := range r.channels {
 		rc.unreserve(rc.share.reserved)
@@ -160,6 +164,7 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 		}
 		used += n
 		if m.channel == 0 {
+			r.closedByPeer = true
 			r.closed(m.id, m.args)
 			return used, 0, errNodeDown
 		}

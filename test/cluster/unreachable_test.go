@@ -12,7 +12,7 @@ import (
 )
 
 // When a queue's node becomes unreachable, its clients get an error as soon as the node is declared
-// down, instead of waiting indefinitely.
+// down, instead of waiting indefinitely. Consumers wait for it until net_ticktime.
 func TestUnreachable_ClientsAreNotified(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		far, near := w.Dial(1), w.Dial(0)
@@ -35,9 +35,12 @@ func TestUnreachable_ClientsAreNotified(t *testing.T) {
 			}
 			other = w.Dial(0)
 		}
+		if w.Pass(30 * time.Second); len(cancelled) > 0 {
+			t.Error("the consumer was cancelled before net_ticktime")
+		}
 		select {
 		case <-cancelled:
-		case <-time.After(15 * time.Second):
+		case <-time.After(40 * time.Second):
 			t.Error("the consumer was not cancelled")
 		}
 	})
