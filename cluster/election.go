@@ -10,11 +10,16 @@ import (
 )
 
 // Raft replaces only a leader that has been silent for a second or two. This file replaces a leader
-// whose process is gone, and one that is much slower than another voter would be.
+// whose process is gone or paused, and one that is much slower than another voter would be.
 
 const (
 	// earlyElectionTries is how often a member that the leader refuses asks the other voters.
 	earlyElectionTries = 8
+	// pausedAfter is the silence after which voters replace their leader. Raft's heartbeats come every
+	// 100 to 200 ms. The election must end before the leases do, or every node would block its publishers.
+	pausedAfter = 500 * time.Millisecond
+	// pausedCheck is the time between two checks for that silence.
+	pausedCheck = 50 * time.Millisecond
 	// slowerBy is the factor by which a node must be slower than others to count as slow.
 	slowerBy = 4
 	// compareInterval is the longest time between two comparisons of a slow leader with the other voters.
@@ -37,6 +42,27 @@ func (n *Node) electEarly(ctx context.Context, leader string) {
 	if ctx.Err() == nil && refusals(all) >= needed && candidate(append(all, own), term) == n.config.ID {
 		n.log.Info("the leader's process is gone: starting an election", "node", n.name(leader))
 		n.campaign()
+	}
+}
+
+// replacePausedLeader starts an election when a majority of the voters has not heard from the leader for
+// pausedAfter. It returns when ctx ends. The silence must outlast the inquiry, so slow links get more time.
+func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
+	for sleep(ctx, pausedCheck) {
+		r := n.consensus()
+		heard := r.LastContact()
+		if time.Since(heard) < pausedAfter || !slices.Contains(n.voters(), n.config.ID) {
+			continue
+		}
+		term, needed := r.CurrentTerm(), len(n.voters())/2
+		all := n.opinions(ctx, n.otherVoters(leader), inquiry{Silence: true}, needed)
+		own := n.ownOpinion()
+		own.Refused = true
+		if ctx.Err() == nil && refusals(all) >= needed && r.LastContact().Equal(heard) && candidate(append(all, own), term) == n.config.ID {
+			n.log.Info("the leader does not answer: starting an election", "node", n.name(leader))
+			n.campaign()
+			return
+		}
 	}
 }
 

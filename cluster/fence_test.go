@@ -221,6 +221,21 @@ func TestFailover_RepeatedRefusalsDoNotFlap(t *testing.T) {
 	})
 }
 
+// The other members keep their leases while a silent leader is replaced, whenever the silence begins.
+func TestFailover_SilentLeaderCostsNoLease(t *testing.T) {
+	for phase := time.Duration(0); phase < heartbeatInterval; phase += 100 * time.Millisecond {
+		gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+			pass(time.Second + phase)
+			g.cut(nodes[0].config.Name)
+			for since := time.Duration(0); since < 4*time.Second; since += 20 * time.Millisecond {
+				if pass(20 * time.Millisecond); !nodes[1].Leased() || !nodes[2].Leased() {
+					t.Fatalf("a member has no lease %s after the cut", since)
+				}
+			}
+		})
+	}
+}
+
 func TestFailover_OneRefusedVoterDoesNotDeposeTheLeader(t *testing.T) {
 	for _, refused := range []int{1, 2} { // one of them would be the candidate
 		gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {

@@ -31,6 +31,7 @@ const (
 type inquiry struct {
 	Suspect string `json:",omitempty"` // ID of a node to probe
 	Measure bool   `json:",omitempty"` // asks for opinion.Trip
+	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent, in opinion.Refused
 	Ping    bool   `json:",omitempty"` // asks only for an immediate reply
 }
 
@@ -39,7 +40,7 @@ type opinion struct {
 	id   string        // the member that replied
 	took time.Duration // from the inquiry to the reply
 
-	Refused  bool          // the suspect's port refuses connections
+	Refused  bool          // the suspect's port refuses connections; but see inquiry.Silence
 	Reached  bool          // the suspect answers
 	Term     uint64        // the member's Raft term
 	Last     uint64        // index of the last entry in its Raft log
@@ -67,6 +68,9 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	}
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
+	if q.Silence {
+		o.Refused = time.Since(n.consensus().LastContact()) >= pausedAfter
+	}
 	if q.Measure {
 		o.Trip = n.majorityTrip(n.ctx)
 	}

@@ -312,6 +312,7 @@ func (n *Node) keepSession() {
 func (n *Node) followLeader(leader string) {
 	led, stop := n.whileLeads(leader)
 	defer stop()
+	n.running.Go(func() { n.replacePausedLeader(led, leader) })
 	for pause, refused := firstRetry, 0; ; pause = min(2*pause, retryPause) {
 		ctx, cancel := context.WithTimeout(led, dialTimeout)
 		conn, err := n.dial(ctx, leader, serviceSession)
