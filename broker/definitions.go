@@ -117,6 +117,8 @@ type proposal struct {
 	who     Actor
 	command meta.Command
 	owner   *conn // the connection that declares an exclusive queue, otherwise nil
+	// internal means that no client is told of the result, so it need not wait for the other nodes.
+	internal bool
 }
 
 // localAgreement is the agreement of a single node. It writes changes to the message store.

@@ -60,20 +60,21 @@ func decodeEntry(b []byte) (e raftEntry, err error) {
 // pendingProposal is a proposal of this node whose caller is waiting for the result.
 type pendingProposal struct {
 	proposal
+	endWait context.CancelFunc
 	decided bool
 	todo    followUp
 	err     error
 }
 
 func (a *raftAgreement) propose(p proposal) (followUp, error) {
-	w := &pendingProposal{proposal: p}
+	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
+	defer cancel()
+	w := &pendingProposal{proposal: p, endWait: cancel}
 	a.mu.Lock()
 	a.serial++
 	e := raftEntry{process: a.process, serial: a.serial, command: p.command}
 	a.waiting[e.serial] = w
 	a.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
-	defer cancel()
 	_, err := a.b.cluster.Propose(ctx, e.encode())
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -137,7 +138,9 @@ func (a *raftAgreement) answer(e *raftEntry, todo followUp, err error) *proposal
 	if w == nil {
 		return nil
 	}
-	w.decided, w.todo, w.err = true, todo, err
+	if w.decided, w.todo, w.err = true, todo, err; w.internal {
+		w.endWait()
+	}
 	return &w.proposal
 }
 

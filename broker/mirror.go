@@ -233,7 +233,8 @@ func (m *mirrors) propose(t *batch) {
 		commands = append(commands, meta.MoveLead{Moves: some})
 	}
 	for _, c := range commands {
-		if _, err := m.b.propose(t, c, nil); err != nil {
+		// Waiting for a paused node would delay the next change, which may be the one that drops its replica.
+		if _, err := m.b.definitions.agreement.propose(proposal{who: t.who, command: c, internal: true}); err != nil {
 			return // the cluster cannot commit now
 		}
 	}
