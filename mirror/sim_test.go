@@ -58,8 +58,9 @@ type simMessage struct {
 	confirmed bool
 	settled   bool // a consumer has acknowledged the message
 	delivered int
-	loose     bool // delivered without a lease, after a false refusal, or after the horizon timed out
-	fresh     int  // deliveries without the redelivered flag
+	loose     bool   // delivered without a lease, after a false refusal, or after the horizon timed out
+	fresh     int    // deliveries without the redelivered flag
+	freshAs   uint64 // the sequence number of that delivery, if the message was an entry
 }
 
 // sender publishes to one queue through its current leader. After a leader change it resends the
@@ -208,7 +209,7 @@ func (s *sim) delivered(r *replica, d queue.Delivery) {
 	d.Redelivered = d.Redelivered || !r.n.leased
 	s.tell("%s delivers %d of queue %d, redelivered=%t", r.n, value, r.id, d.Redelivered)
 	if !d.Redelivered {
-		m.fresh++
+		m.fresh, m.freshAs = m.fresh+1, d.Seq
 		s.check(m.fresh == 1, "message %d was delivered twice without the redelivered flag", value)
 		s.check(m.delivered == 0 || m.loose || r.n.refused, "message %d was delivered without the redelivered flag, and not for the first time", value)
 	}
@@ -723,9 +724,24 @@ func (s *sim) verify() {
 				}
 			}
 			s.verifyReceipts(n, id, live)
+			s.verifyHorizon(n, id)
 			for at := range s.ended {
 				s.check(at[0] != id || !n.disk.live.has(at) && !n.disk.durable.has(at), "number %x is back at %s, and its settlement was answered", at[1], n)
 			}
+		}
+	}
+}
+
+// verifyHorizon checks that an in-sync mirror would flag each of its entries that has been delivered
+// without the flag. Waiting for the second delivery would take far more seeds.
+func (s *sim) verifyHorizon(n *simNode, id uint64) {
+	r := n.queues[id]
+	if r == nil || r.copy == nil {
+		return
+	}
+	for value, m := range s.messages {
+		if m.queue == id && m.freshAs >= r.copy.Horizon && r.copy.Core.LiveAt(m.freshAs>>wordBits)>>(m.freshAs&wordMask)&1 != 0 {
+			s.check(false, "message %d was delivered, and is beyond the horizon of %s, which is in sync", value, n)
 		}
 	}
 }
