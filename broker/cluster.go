@@ -385,7 +385,6 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 	if err := b.cluster.Forget(ctx, id); err != nil && !errors.Is(err, cluster.ErrNoMember) {
 		return err
 	}
-	_ = b.catchUp() // so that the next request to this node no longer lists it
 	return nil
 }
 

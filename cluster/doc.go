@@ -78,7 +78,8 @@
 //
 // If the leader's port refuses a majority of the voters, the one with the longest log starts an election
 // at once (election.go). It does the same if a majority has not heard from the leader for half a second,
-// so that the next leader renews the leases before they expire. A single voter cannot depose the leader.
+// or if their leases run short although they reach each other quickly, so that the next leader renews the
+// leases before they expire. A single voter cannot depose the leader.
 //
 // # Changes are visible on every node
 //

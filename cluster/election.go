@@ -18,6 +18,11 @@ const (
 	// pausedAfter is the silence after which voters replace their leader. Raft's heartbeats come every
 	// 100 to 200 ms. The election must end before the leases do, or every node would block its publishers.
 	pausedAfter = 500 * time.Millisecond
+	// shortLease is the remaining lease at which voters replace a leader that answers too slowly. A lease
+	// normally never falls below 1.25 s. They must reach each other within nearbyTrip, or the next leader
+	// would be no faster.
+	shortLease = 1100 * time.Millisecond
+	nearbyTrip = 50 * time.Millisecond
 	// pausedCheck is the time between two checks for that silence.
 	pausedCheck = 50 * time.Millisecond
 	// slowerBy is the factor by which a node must be slower than others to count as slow.
@@ -45,26 +50,36 @@ func (n *Node) electEarly(ctx context.Context, leader string) {
 	}
 }
 
-// replacePausedLeader starts an election when a majority of the voters has not heard from the leader for
-// pausedAfter. It returns when ctx ends. The silence must outlast the inquiry, so slow links get more time.
+// replacePausedLeader starts an election when the leader fails a majority of the voters: they have not
+// heard from it for pausedAfter, or their leases run short. It returns when ctx ends. The silence must
+// outlast the inquiry, so slow links get more time.
 func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
-	for sleep(ctx, pausedCheck) {
+	for renewed := false; sleep(ctx, pausedCheck); { // a new leader is not to blame for short leases
 		r := n.consensus()
-		heard := r.LastContact()
-		if time.Since(heard) < pausedAfter || !slices.Contains(n.voters(), n.config.ID) {
+		heard, short := r.LastContact(), n.leaseIsShort()
+		renewed = renewed || !short
+		if time.Since(heard) < pausedAfter && !(short && renewed) || !slices.Contains(n.voters(), n.config.ID) {
 			continue
 		}
 		term, needed := r.CurrentTerm(), len(n.voters())/2
 		all := n.opinions(ctx, n.otherVoters(leader), inquiry{Silence: true}, needed)
 		own := n.ownOpinion()
 		own.Refused = true
-		if ctx.Err() == nil && refusals(all) >= needed && r.LastContact().Equal(heard) && candidate(append(all, own), term) == n.config.ID {
-			n.log.Info("the leader does not answer: starting an election", "node", n.name(leader))
+		paused := time.Since(heard) >= pausedAfter && r.LastContact().Equal(heard)
+		slow := renewed && n.leaseIsShort() && !slices.ContainsFunc(all, func(o opinion) bool { return o.took > nearbyTrip })
+		if ctx.Err() == nil && refusals(all) >= needed && (paused || slow) && candidate(append(all, own), term) == n.config.ID {
+			n.log.Info("the leader does not answer in time: starting an election", "node", n.name(leader))
 			n.campaign()
 			return
 		}
+		if !paused && !slow {
+			sleep(ctx, leaderTick) // on slow links, leases are short all the time
+		}
 	}
 }
+
+// leaseIsShort reports whether this process's lease has less than shortLease left.
+func (n *Node) leaseIsShort() bool { return time.Until(n.LeaseUntil()) < shortLease }
 
 // candidate returns the member that should stand for election, or "" if an election has begun since term.
 func candidate(all []opinion, term uint64) string {

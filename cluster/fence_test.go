@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -233,6 +234,31 @@ func TestFailover_SilentLeaderCostsNoLease(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Links that are all slow shorten the leases, but are no reason for an election.
+func TestFailover_SlowLinksKeepTheLeader(t *testing.T) {
+	gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+		term := nodes[0].Status().Term
+		for i := range nodes {
+			g.delays[i].Store(int64(120 * time.Millisecond))
+		}
+		if pass(20 * time.Second); nodes[0].Status().Term != term {
+			t.Errorf("%+v", nodes[0].Status())
+		}
+	})
+}
+
+func TestPastDeadConnections(t *testing.T) {
+	for _, c := range []struct {
+		err   error
+		tries int
+	}{{nil, 1}, {syscall.ECONNREFUSED, 1}, {io.EOF, pooledConnections + 1}, {syscall.EPIPE, pooledConnections + 1}} {
+		tries := 0
+		if err := pastDeadConnections(func() error { tries++; return c.err }); err != c.err || tries != c.tries {
+			t.Errorf("%v: %d tries end with %v", c.err, tries, err)
+		}
 	}
 }
 

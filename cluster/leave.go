@@ -69,6 +69,7 @@ func (n *Node) Forget(ctx context.Context, id string) error {
 			switch {
 			case err != nil || r.Refused == notLeading: // another node is or will soon be the leader
 			case r.Refused == "":
+				_ = n.Barrier(ctx) // so that Members no longer lists it
 				return nil
 			default:
 				return errors.New(r.Refused)

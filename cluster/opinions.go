@@ -31,7 +31,7 @@ const (
 type inquiry struct {
 	Suspect string `json:",omitempty"` // ID of a node to probe
 	Measure bool   `json:",omitempty"` // asks for opinion.Trip
-	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent, in opinion.Refused
+	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
 	Ping    bool   `json:",omitempty"` // asks only for an immediate reply
 }
 
@@ -69,7 +69,7 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
 	if q.Silence {
-		o.Refused = time.Since(n.consensus().LastContact()) >= pausedAfter
+		o.Refused = time.Since(n.consensus().LastContact()) >= pausedAfter || n.leaseIsShort()
 	}
 	if q.Measure {
 		o.Trip = n.majorityTrip(n.ctx)

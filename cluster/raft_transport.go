@@ -49,7 +49,7 @@ func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	if t.mute() {
 		return errMute
 	}
-	return t.NetworkTransport.RequestVote(id, target, args, resp)
+	return pastDeadConnections(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -57,7 +57,20 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 	if t.mute() {
 		return errMute
 	}
-	return t.NetworkTransport.RequestPreVote(id, target, args, resp)
+	return pastDeadConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+}
+
+// pooledConnections is the number of idle connections that the transport keeps to each node.
+const pooledConnections = 3
+
+// pastDeadConnections repeats a request that fails because a pooled connection has ended since its last
+// use. Raft asks for each vote only once, so that would cost a whole election timeout.
+func pastDeadConnections(request func() error) error {
+	err := request()
+	for i := 0; i < pooledConnections && (hungUp(err) || errors.Is(err, net.ErrClosed)); i++ {
+		err = request()
+	}
+	return err
 }
 
 // newRaftTransport returns the transport for node id, which reaches other nodes through dial.
@@ -66,7 +79,7 @@ func newRaftTransport(id string, streams *streams, dial func(ctx context.Context
 	streams.handle(serviceRaft, layer.Serve)
 	return &raftTransport{mute: mute, clock: clock, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
-		MaxPool: 3,
+		MaxPool: pooledConnections,
 		// Disable pipelining. Overlapping requests can stall forever after a disk has been slow for a
 		// while, and bundles provide the batching instead.
 		MaxRPCsInFlight: 1,
