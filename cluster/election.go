@@ -78,8 +78,14 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 	}
 }
 
-// leaseIsShort reports whether this process's lease has less than shortLease left.
-func (n *Node) leaseIsShort() bool { return time.Until(n.LeaseUntil()) < shortLease }
+// leaseIsShort reports whether this process's lease has less than shortLease left. A renewal counts only
+// once its entries have arrived too, unless it is this node's disk that delays them.
+func (n *Node) leaseIsShort() bool {
+	if _, sync := n.raftLog.syncs.bounds(); sync >= lagLimit {
+		return time.Until(n.LeaseUntil()) < shortLease
+	}
+	return n.session.leaseLeft(n.fsm.index()) < shortLease
+}
 
 // candidate returns the member that should stand for election, or "" if an election has begun since term.
 func candidate(all []opinion, term uint64) string {

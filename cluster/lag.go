@@ -75,21 +75,38 @@ func (l *leadership) watchLag(ctx context.Context) {
 	}
 }
 
-// tellLate tells the members that are late now, and reports whether any change is still spreading.
+// tellLate tells the members that are late now, and reports whether any change is still spreading. The
+// delay may be on the leader's own link, so it allows for the current round trip to a majority.
 func (l *leadership) tellLate() bool {
-	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, p := range l.members {
-		i := l.firstAfter(p.heartbeat.Applied)
-		if i == len(l.spreading) || p.heartbeat.Seq == 0 || now.Sub(p.toldLate) < leaderTick {
-			continue
-		}
-		if due := l.spreading[i].due; !due.IsZero() && now.After(due) && p.offer(answer{Late: true}) {
-			p.toldLate = now
+	if asked := time.Now(); len(l.lateAt(asked)) > 0 {
+		l.mu.Unlock()
+		err := l.raft.VerifyLeader().Error()
+		trip := time.Since(asked)
+		l.mu.Lock()
+		for _, p := range l.lateAt(asked.Add(-(slowerBy - 1) * trip)) {
+			if err == nil && p.offer(answer{Late: true}) {
+				p.toldLate = time.Now()
+			}
 		}
 	}
 	return len(l.spreading) > 0
+}
+
+// lateAt returns the members that still lack a change that was due at the given time, unless they have
+// just been told. The caller holds mu.
+func (l *leadership) lateAt(at time.Time) (late []*presence) {
+	for _, p := range l.members {
+		i := l.firstAfter(p.heartbeat.Applied)
+		if i == len(l.spreading) || p.heartbeat.Seq == 0 || p.answers == nil || time.Since(p.toldLate) < leaderTick {
+			continue
+		}
+		if due := l.spreading[i].due; !due.IsZero() && at.After(due) {
+			late = append(late, p)
+		}
+	}
+	return late
 }
 
 // keepPace takes this process out of the set that Propose waits for, for as long as it is late.

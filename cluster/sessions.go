@@ -105,6 +105,14 @@ func (s *session) leased(applied uint64) bool {
 	return now < s.sure.Load()
 }
 
+// leaseLeft returns for how long leased stays true without another answer or entry.
+func (s *session) leaseLeft(applied uint64) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.catchUp(applied)
+	return time.Duration(s.sure.Load()) - s.clock.now()
+}
+
 // catchUp activates the pending leases whose indexes have been applied, and drops those that have
 // expired. The caller holds mu.
 func (s *session) catchUp(applied uint64) {
