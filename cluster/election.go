@@ -54,11 +54,17 @@ func (n *Node) electEarly(ctx context.Context, leader string) {
 // heard from it for pausedAfter, or their leases run short. It returns when ctx ends. The silence must
 // outlast the inquiry, so slow links get more time.
 func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
-	for renewed := false; sleep(ctx, pausedCheck); { // a new leader is not to blame for short leases
+	// The silence and the lease say nothing about a leader until it has answered this process.
+	for before := n.session.until.Load(); n.session.until.Load() == before || n.leaseIsShort(); {
+		if !sleep(ctx, pausedCheck) {
+			return
+		}
+	}
+	n.answeredBy.Store(&ctx)
+	for sleep(ctx, pausedCheck) {
 		r := n.consensus()
-		heard, short := r.LastContact(), n.leaseIsShort()
-		renewed = renewed || !short
-		if time.Since(heard) < pausedAfter && !(short && renewed) || !slices.Contains(n.voters(), n.config.ID) {
+		heard := r.LastContact()
+		if !n.leaderIsLate() || !slices.Contains(n.voters(), n.config.ID) {
 			continue
 		}
 		term, needed := r.CurrentTerm(), len(n.voters())/2
@@ -66,7 +72,7 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 		own := n.ownOpinion()
 		own.Refused = true
 		paused := time.Since(heard) >= pausedAfter && r.LastContact().Equal(heard)
-		slow := renewed && n.leaseIsShort() && !slices.ContainsFunc(all, func(o opinion) bool { return o.took > nearbyTrip })
+		slow := n.leaseIsShort() && !slices.ContainsFunc(all, func(o opinion) bool { return o.took > nearbyTrip })
 		if ctx.Err() == nil && refusals(all) >= needed && (paused || slow) && candidate(append(all, own), term) == n.config.ID {
 			n.log.Info("the leader does not answer in time: starting an election", "node", n.name(leader))
 			n.campaign()
@@ -76,6 +82,13 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 			sleep(ctx, leaderTick) // on slow links, leases are short all the time
 		}
 	}
+}
+
+// leaderIsLate reports whether the current leader has answered this process before, and is now silent or
+// lets its lease run short.
+func (n *Node) leaderIsLate() bool {
+	leads := n.answeredBy.Load()
+	return leads != nil && (*leads).Err() == nil && (time.Since(n.consensus().LastContact()) >= pausedAfter || n.leaseIsShort())
 }
 
 // leaseIsShort reports whether this process's lease has less than shortLease left. A renewal counts only

@@ -50,7 +50,9 @@ type Node struct {
 	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	changes notifier // notified when the members or the leader change
+	// answeredBy ends with the leadership of the last leader that has renewed this process's lease.
+	answeredBy atomic.Pointer[context.Context]
+	changes    notifier // notified when the members or the leader change
 
 	mu        sync.Mutex
 	cluster   string            // cluster ID; "" until there is one

@@ -69,7 +69,7 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
 	if q.Silence {
-		o.Refused = time.Since(n.consensus().LastContact()) >= pausedAfter || n.leaseIsShort()
+		o.Refused = n.leaderIsLate()
 	}
 	if q.Measure {
 		o.Trip = n.majorityTrip(n.ctx)
@@ -82,6 +82,9 @@ func (n *Node) ownOpinion() opinion {
 	r := n.consensus()
 	o := opinion{id: n.config.ID, Eligible: !n.draining.Load() && !n.closing.Load() && !n.full()}
 	o.Campaign, o.Term, o.Last = r.State() == raft.Candidate, r.CurrentTerm(), r.LastIndex()
+	if o.Last/forceBootLead < o.Term/forceBootLead { // it has yet to adopt the state of a force-booted node
+		o.Eligible = false
+	}
 	_, o.Sync = n.raftLog.syncs.bounds()
 	return o
 }
