@@ -341,8 +341,8 @@ func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 	}
 }
 
-// Dead letters and delayed messages stop waiting for a queue's replicas once the cluster knows that too
-// few are left, and are not published again until there are enough.
+// Dead letters and delayed messages wait at their sources for a queue's replicas. Once the cluster knows
+// that too few are left, no more are published until there are enough.
 func TestInternalMessages_DoNotWaitForAMinority(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
@@ -362,10 +362,13 @@ func TestInternalMessages_DoNotWaitForAMinority(t *testing.T) {
 	eventually(t, "both wait for the replica", func() bool { return size() == 2 })
 
 	fence(t, nodes[0], nodes[1])
+	k.publish(1, "", "in", persistent, "later letter")
+	k.publish(1, "later", "", delay(1), "delayed later")
+	eventually(t, "the letters wait", func() bool { return nodes[0].DeadLettersWaiting() == 2 })
 	d := nodes[0].vhost("/").delayedExchange("later")
-	eventually(t, "the letter is retried", nodes[0].queue("/", "in").failing)
 	for range 3 {
-		eventually(t, "the delayed message waits for a retry", d.owes(1))
+		nodes[0].queue("/", "in").hurry()
+		eventually(t, "the delayed messages wait for a retry", d.owes(2))
 		d.now()
 	}
 	if n := size(); n != 2 {
