@@ -190,7 +190,7 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	home.durable(1, "copied", replicated(nil))
 	inSync(t, nodes[0], "copied", len(nodes))
 	remote.consume(1, "alone", true)
-	remote.consume(1, "copied", true)
+	remote.consume(1, "copied", false) // with acks, so that the old relay cannot take a message for good
 	w.cutOff(nodes[1])
 	nodes[1].withinIsolationTimeout() // starts the timeout
 	i := &nodes[1].peers.isolation
