@@ -11,8 +11,8 @@ const (
 	// pacedWidth is how many nodes are contacted at once. If many nodes that start together each contact
 	// all others at once, the handshakes take so long that all of them time out.
 	pacedWidth = 4
-	// pacedPatience is how long a node that does not answer keeps the next one waiting.
-	pacedPatience = 500 * time.Millisecond
+	// pacedTimeout is how long a node that does not answer keeps the next one waiting.
+	pacedTimeout = 500 * time.Millisecond
 )
 
 // paced calls f for each item in random order, pacedWidth at a time, and waits for all calls.
@@ -26,7 +26,7 @@ func paced[T any](items []T, f func(T)) {
 		calls.Go(func() {
 			free := sync.OnceFunc(func() { <-places })
 			defer free()
-			defer time.AfterFunc(pacedPatience, free).Stop()
+			defer time.AfterFunc(pacedTimeout, free).Stop()
 			f(item)
 		})
 	}

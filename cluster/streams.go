@@ -39,10 +39,10 @@ type streams struct {
 const (
 	// maxHandshakes is the maximum number of concurrent handshakes of accepted connections.
 	maxHandshakes = 256
-	// handshakePatience is how long a further connection waits for one of them to end. In a burst from
+	// handshakeQueueTimeout is how long a further connection waits for one of them to end. In a burst from
 	// other nodes that takes a moment. If none ends, idle connections hold the places, and new ones are
 	// closed at once so that they do not pile up in the kernel.
-	handshakePatience = 2 * time.Second
+	handshakeQueueTimeout = 2 * time.Second
 )
 
 // newStreams returns streams with an empty introduction. A node sets self afterwards.
@@ -74,7 +74,7 @@ func (s *streams) handleCommands(take func(net.Conn)) {
 // listen serves the connections from listener until it is closed.
 func (s *streams) listen(listener net.Listener) {
 	s.serving.Go(func() {
-		patience := handshakePatience
+		timeout := handshakeQueueTimeout
 		for {
 			conn, err := listener.Accept()
 			if errors.Is(err, net.ErrClosed) {
@@ -84,19 +84,19 @@ func (s *streams) listen(listener net.Listener) {
 				time.Sleep(100 * time.Millisecond)
 				continue
 			}
-			if !s.awaitHandshake(patience) {
+			if !s.awaitHandshake(timeout) {
 				conn.Close()
-				patience = 0
+				timeout = 0
 				continue
 			}
-			patience = handshakePatience
+			timeout = handshakeQueueTimeout
 			s.serving.Go(func() { s.serve(conn) })
 		}
 	})
 }
 
-// awaitHandshake takes a place in waiting. It returns false if none becomes free within patience.
-func (s *streams) awaitHandshake(patience time.Duration) bool {
+// awaitHandshake takes a place in waiting. It returns false if none becomes free within timeout.
+func (s *streams) awaitHandshake(timeout time.Duration) bool {
 	select {
 	case s.waiting <- struct{}{}:
 		return true
@@ -105,7 +105,7 @@ func (s *streams) awaitHandshake(patience time.Duration) bool {
 	select {
 	case s.waiting <- struct{}{}:
 		return true
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	case <-s.over.Done():
 	}
 	return false

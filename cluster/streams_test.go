@@ -45,7 +45,7 @@ func TestStreams_HandshakeWaitsForAPlace(t *testing.T) {
 		for range maxHandshakes {
 			b.streams.waiting <- struct{}{}
 		}
-		time.AfterFunc(handshakePatience/2, func() {
+		time.AfterFunc(handshakeQueueTimeout/2, func() {
 			for range maxHandshakes {
 				<-b.streams.waiting
 			}
@@ -55,6 +55,6 @@ func TestStreams_HandshakeWaitsForAPlace(t *testing.T) {
 		} else {
 			conn.Close()
 		}
-		pass(handshakePatience)
+		pass(handshakeQueueTimeout)
 	})
 }

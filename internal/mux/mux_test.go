@@ -249,8 +249,8 @@ func TestLostConnectionEndsItsStreams(t *testing.T) {
 
 func TestDial(t *testing.T) {
 	inBubble(t, echo, func(t *testing.T, p *pair) {
-		open := func(patience time.Duration, dial func(context.Context) (net.Conn, error)) error {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+		open := func(timeout time.Duration, dial func(context.Context) (net.Conn, error)) error {
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			_, err := p.pool.Open(ctx, "", dial)
 			return err
