@@ -85,7 +85,8 @@ func (r *queueRef) newCore(number uint64) *queue.Queue {
 	}
 	core := queue.New(number, r.durable, s)
 	core.DeferLimits()
-	if r.vhost.b.cluster != nil { // it may get replicas at any time
+	// A queue in a cluster may get replicas at any time. A prepared message needs its commit until it is dead-lettered.
+	if r.vhost.b.cluster != nil || r.prepared {
 		core.KeepLetters()
 	}
 	return core

@@ -422,3 +422,45 @@ func TestStop_StartsNoRetry(t *testing.T) {
 		k.wantDrained(interval(0, 1))
 	})
 }
+
+// A committed message whose dead letter waits for longer than its ID is remembered is still committed after a
+// restart, and a late rollback does not lose it.
+func TestPrepared_StuckDeadLetterOutlastsItsID(t *testing.T) {
+	for _, lateRollback := range []bool{false, true} {
+		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+			k.guest().durable(1, "q", append(lettersTo("dead"), fields("x-queue-type", "quorum", "x-prepared-messages", true,
+				"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...))
+			wantNacked(t, k.burst("q", interval(0, 1), keyed(prepareHeader)), nil)
+			wantNacked(t, k.burst("q", interval(0, 1), keyed("x-commit")), nil)
+			d, _ := k.get(1, "q", false)
+			k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+			if time.Sleep(11 * time.Minute); b.DeadLettersWaiting() != 1 {
+				t.Fatal("the dead letter does not wait")
+			}
+			if lateRollback {
+				wantNacked(t, k.burst("q", interval(0, 1), keyed("x-rollback")), nil)
+			}
+			k.bye()
+			stop(t, b)
+
+			b, k = reopen(t, b)
+			if !lateRollback {
+				wantNacked(t, k.burst("q", interval(0, 1), keyed("x-rollback")), interval(0, 1))
+				d, ok := k.get(1, "q", false)
+				if !ok {
+					t.Fatal("the committed message is not ready")
+				}
+				k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+			}
+			k.durable(1, "dead", nil)
+			time.Sleep(time.Hour)
+			k.wantGets("dead", "0")
+			if k.wantPurged(0); b.DeadLettersWaiting() != 0 {
+				t.Error("the dead letter still waits")
+			}
+			if err := b.Verify(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}

@@ -55,7 +55,11 @@ func (q *Queue) decide(known uint64, m *Message, fx *Effects) Outcome {
 	holds := true
 	switch {
 	case known == 0 && m.Role == Rollback: // the prepared message may still be on its way
-		q.remember(m.Key, flagRolledBack, fx)
+		outcome := flagRolledBack
+		if q.tables.letters[m.Key] != 0 { // Begin must not remove that dead letter
+			outcome |= flagExpired
+		}
+		q.remember(m.Key, outcome, fx)
 	case known == 0:
 		holds = false
 	case !q.undecided(known, q.ring.at(known)):

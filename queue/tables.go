@@ -193,7 +193,9 @@ func (q *Queue) followDepartures(fx *Effects) {
 		if left.key != noKey {
 			q.releaseKey(left, fx)
 		}
-		q.dropNote(left.keyNote, fx)
+		if !left.letter { // a dead letter needs its commit until it has arrived, which may be after its ID is forgotten
+			q.dropNote(left.keyNote, fx)
+		}
 		q.dropNote(left.returnNote, fx)
 		if left.group != 0 {
 			q.leaveGroup(left.group, left.seq)
