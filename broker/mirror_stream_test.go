@@ -437,6 +437,30 @@ func TestReplicatedStream_SlowLeaderAndFencedMember(t *testing.T) {
 	k.bye()
 }
 
+// The leader's census may reach a node that has yet to apply its own fence and return. That fence must not void
+// the answer, because no other census follows.
+func TestReplicatedStream_CensusOvertakesAFence(t *testing.T) {
+	s := newReplicatedStream(t, 3)
+	leader, slow := s.nodes[0], s.nodes[1]
+	k := dial(t, slow).guest().readStream("s", 1, argGroup, "g", argOffset, "first")
+	s.publish(0, 1)
+	k.deliver(1)
+	s.leave(slow)
+	s.fence(1, 2)
+	n := slow.cluster.(*testNode)
+	put(t, s.nodes[2], meta.RegisterNode{ID: n.config.ID, Name: n.config.Name, Process: n.process})
+	if err := errors.Join(leader.streams.mail.await(t.Context(), slow.id), slow.catchUp()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the member has a turn again", func() bool {
+		r := s.ref(1).stream
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		m := slices.Collect(maps.Values(r.members))[0]
+		return m.life > 0 && m.turn.number != 0
+	})
+}
+
 // Streams whose definitions force_boot has lost come back under generated names, whether their records are in
 // segments or only in the store. The queues between them stay queues.
 func TestRecoverUndefined_Streams(t *testing.T) {
