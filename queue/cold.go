@@ -73,10 +73,19 @@ func (r *ring) warmUp(c *chunk) {
 		r.warm = new(warmChunks)
 	}
 	if old, full := r.warm.note(c.num, r.warmSize()); full && old != c.num {
-		if i := r.seek(old); i < len(r.dir) && r.dir[i].num == old {
+		if i := r.seek(old); i < len(r.dir) && r.dir[i].num == old && r.dir[i].slots != nil {
 			r.dir[i].cool()
 			r.clipDetails(old)
 		}
+	}
+}
+
+// coolIfWaiting packs c if it has only waiting messages, among very many. It will hardly be needed again before warmUp
+// evicts it, and by then it would have left the processor's cache.
+func (r *ring) coolIfWaiting(c *chunk) {
+	if r.warmSize() > near.warm && c.num != r.next>>slotBits && c.live == r.detailsAt(c.num).marks[markWaiting] {
+		c.cool()
+		r.clipDetails(c.num)
 	}
 }
 

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"encoding/binary"
-	"math/bits"
 
 	"amqpd/store"
 )
@@ -33,52 +32,35 @@ const (
 	packedMax = slotsPerChunk * 12
 )
 
-// predictor predicts the next entry from the previous ones.
-type predictor struct {
-	n    int // entries so far
-	pos  uint64
-	gap  uint64 // from the end of one body to the next message; wraps around if negative
-	rest [columns - 1]int64
-}
-
-// position returns the predicted store position of the next message.
-func (o *predictor) position() uint64 { return o.pos + uint64(o.rest[0]) + o.gap }
-
-// update records an entry. rest holds its size, expiry and rest columns.
-func (o *predictor) update(pos uint64, rest *[columns - 1]int64) {
-	if o.n > 0 { // the first entry has no predecessor
-		o.gap = pos - o.pos - uint64(o.rest[0])
-	}
-	o.n++
-	o.pos = pos
-	o.rest[0], o.rest[1], o.rest[2] = rest[0], rest[1], rest[2] // a wider copy would stall on the stores that wrote these values
-}
+// rest returns the value of the last column.
+func (e *entry) rest() int64 { return int64(e.deliveries)<<16 | int64(e.flags)<<8 | int64(e.level) }
 
 // pack encodes the entries in live. It returns nil if that would save too little.
 func pack(s *slots, live uint64) packed {
-	var buffer [columns*binary.MaxVarintLen64 + 2*packedMax]byte
-	var masks [columns]uint64
-	var o predictor
 	const head = columns * binary.MaxVarintLen64
+	var buffer [head + packedMax + columns*binary.MaxVarintLen64]byte
+	var masks [columns]uint64
+	var end, gap uint64 // of the previous body, and from there to the next message; a negative gap wraps around
+	var size, expiry, rest int64
 	p := buffer[head:head]
-	for left := live; left != 0; left &= left - 1 {
-		if len(p) > packedMax {
-			return nil
-		}
+	for left, bit := live, uint64(1); left != 0; left, bit = left&(left-1), bit<<1 {
 		e := &s[lowest(left)&slotMask]
-		bit := uint64(1) << o.n
-		if d := int64(uint64(e.pos) - o.position()); d != 0 {
-			masks[0] |= bit
-			p = binary.AppendVarint(p, d)
-		}
-		rest := [...]int64{int64(e.size), e.expiry, int64(e.deliveries)<<16 | int64(e.flags)<<8 | int64(e.level)}
-		for i := range rest {
-			if d := rest[i] - o.rest[i]; d != 0 {
-				masks[i+1] |= bit
-				p = binary.AppendVarint(p, d)
+		diffs := [columns]int64{int64(uint64(e.pos) - end - gap), int64(e.size) - size, e.expiry - expiry, e.rest() - rest}
+		if diffs[0]|diffs[1]|diffs[2]|diffs[3] != 0 {
+			for i := range diffs {
+				if diffs[i] != 0 {
+					masks[i] |= bit
+					p = binary.AppendVarint(p, diffs[i])
+				}
+			}
+			if len(p) > packedMax {
+				return nil
+			}
+			if size, expiry, rest = int64(e.size), e.expiry, e.rest(); bit != 1 { // the first entry has no predecessor
+				gap = uint64(e.pos) - end
 			}
 		}
-		o.update(uint64(e.pos), &rest)
+		end = uint64(e.pos) + uint64(size)
 	}
 	h := buffer[:0]
 	for _, m := range masks {
@@ -99,26 +81,30 @@ func (p packed) unpack(s *slots, live uint64) {
 		v, n := binary.Uvarint(p)
 		masks[i], p = v, p[n:]
 	}
-	var o predictor
-	for left := live; left != 0; left &= left - 1 {
-		pos, rest := o.position(), o.rest
-		if masks[0]>>o.n&1 != 0 {
-			d, n := binary.Varint(p)
-			pos, p = pos+uint64(d), p[n:]
-		}
-		for i := range rest {
-			if masks[i+1]>>o.n&1 != 0 {
-				d, n := binary.Varint(p)
-				rest[i], p = rest[i]+d, p[n:]
+	differs := masks[0] | masks[1] | masks[2] | masks[3]
+	var end, gap uint64
+	var size, expiry, rest int64
+	for left, bit := live, uint64(1); left != 0; left, bit = left&(left-1), bit<<1 {
+		pos := end + gap
+		if differs&bit != 0 {
+			var diffs [columns]int64
+			for i := range diffs {
+				if masks[i]&bit != 0 {
+					d, n := binary.Varint(p)
+					diffs[i], p = d, p[n:]
+				}
+			}
+			pos, size, expiry, rest = pos+uint64(diffs[0]), size+diffs[1], expiry+diffs[2], rest+diffs[3]
+			if bit != 1 {
+				gap = pos - end
 			}
 		}
-		o.update(pos, &rest)
-		s[lowest(left)&slotMask] = entry{
-			pos: store.Pos(pos), size: uint32(rest[0]), expiry: rest[1],
-			deliveries: uint16(rest[2] >> 16), flags: entryFlags(rest[2] >> 8), level: uint8(rest[2]),
-		}
+		end = pos + uint64(size)
+		e := &s[lowest(left)&slotMask]
+		e.pos, e.size, e.expiry = store.Pos(pos), uint32(size), expiry
+		e.deliveries, e.flags, e.level = uint16(rest>>16), entryFlags(rest>>8), uint8(rest)
 	}
-	if len(p) != 0 || o.n != bits.OnesCount64(live) {
+	if len(p) != 0 {
 		panic("BUG: queue: a packed chunk does not match its live bitmap")
 	}
 }

@@ -119,7 +119,11 @@ func (q *Queue) SetAside(now int64, c *Consumer, n int, fx *Effects) {
 
 // settle removes unacknowledged entries and returns their number. The caller must call trim.
 func (q *Queue) settle(rs []store.Range, why Reason, fx *Effects) int {
-	return q.ring.eachUnacked(rs, func(c *chunk, set uint64) { q.discard(c, set, why, fx) })
+	return q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
+		if q.discard(c, set, why, fx); q.tables != nil {
+			q.ring.coolIfWaiting(c)
+		}
+	})
 }
 
 // requeue makes unacknowledged entries ready again and returns their number. The caller must call trim.

@@ -46,6 +46,35 @@ func BenchmarkDelayedMemory(b *testing.B) {
 	})
 }
 
+// BenchmarkDelayedRelease delivers and acknowledges ten million messages that become due in random order. Nearly every
+// step misses the processor's caches.
+func BenchmarkDelayedRelease(b *testing.B) {
+	const n = 10_000_000
+	useProductionEnds(b)
+	q, fx := New(1, true, classic()), new(Effects)
+	for i, place := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
+		q.Offer(1, &Message{Pos: store.Pos(1 + 150*i), TTL: -1, Size: 100, Persistent: true, Due: int64(2 + place/batch)}, fx)
+		fx.Reset()
+	}
+	c := &Consumer{Gate: new(openGate)}
+	if err := q.Subscribe(1, c, fx); err != nil {
+		b.Fatal(err)
+	}
+	var rs []store.Range
+	for now := int64(2); b.Loop(); now++ {
+		if q.Tick(now, fx); len(fx.Deliver) != batch {
+			b.Fatalf("%d messages were due; the queue lasts for -benchtime %dx", len(fx.Deliver), n/batch)
+		}
+		rs = rs[:0]
+		for _, d := range fx.Deliver {
+			rs = appendSeq(rs, d.Seq)
+		}
+		q.Settle(now, c, rs, Ack, fx)
+		fx.Reset()
+	}
+	perMessage(b)
+}
+
 // BenchmarkRememberedKeyMemory consumes each message before the next one arrives, which spreads the notes most.
 func BenchmarkRememberedKeyMemory(b *testing.B) {
 	bytesEach(b, func(n int) *Queue {
