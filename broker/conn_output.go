@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"amqpd/internal/socket"
 )
@@ -377,12 +378,12 @@ func (u *outputBudget) add(was, now int64) {
 	}
 }
 
-// bufferPool recycles large buffers in powers of two from 64 KiB to 16 MiB. They are used to assemble
+// bufferPool recycles buffers in powers of two from 512 bytes to 16 MiB. They are used to read, to assemble
 // large bodies and to collect output. It implements amqp.Memory.
-type bufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of *[]byte
+type bufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of pointers to the first byte, because a slice would need an allocation
 
 const (
-	minBufferBits = 16
+	minBufferBits = 9
 	maxBufferBits = 24
 )
 
@@ -416,17 +417,17 @@ func (p *bufferPool) Spare(n int) []byte {
 	if class < 0 {
 		return nil
 	}
-	b, _ := p[class].Get().(*[]byte)
+	b, _ := p[class].Get().(*byte)
 	if b == nil {
 		return nil
 	}
-	return (*b)[:0]
+	return unsafe.Slice(b, 1<<(class+minBufferBits))[:0]
 }
 
 // Put returns a buffer to the pool, after which it must not be used. A buffer of any other size is
 // left to the garbage collector.
 func (p *bufferPool) Put(b []byte) {
 	if class := bufferClass(cap(b)); class >= 0 && cap(b) == 1<<(class+minBufferBits) {
-		p[class].Put(&b)
+		p[class].Put(unsafe.SliceData(b))
 	}
 }

@@ -218,12 +218,12 @@ func TestOutputTailHasRoom(t *testing.T) {
 
 func TestBuffers(t *testing.T) {
 	const most = 1 << maxBufferBits
-	for _, n := range []int{0, 1, 100, 1 << 15, 1<<15 + 1, 1 << 16, 1<<16 + 1, 300_000, most - 1, most, most + 1} {
+	for _, n := range []int{0, 1, 100, 256, 257, 1 << 16, 1<<16 + 1, 300_000, most - 1, most, most + 1} {
 		b := buffers.Get(n)
 		if len(b) != 0 || cap(b) < n || cap(b) > 2*n {
 			t.Errorf("%d bytes asked for, %d of %d given", n, len(b), cap(b))
 		}
-		pooled := n > 1<<15 && n <= most
+		pooled := n > 256 && n <= most
 		if got := bufferClass(n) >= 0; got != pooled {
 			t.Errorf("%d bytes: recycled %t", n, got)
 		}
