@@ -106,3 +106,97 @@ func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
 		t.Errorf("the archive has %+v, %v", list, err)
 	}
 }
+
+// A queue's remembered keys and decisions come back with their times, also if it has no message.
+func TestBackup_KeepsRememberedKeys(t *testing.T) {
+	const many = backupBlockMessages + 10
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", fields("x-message-deduplication", true, "x-prepared-messages", true, "x-cache-ttl", 60_000))
+		expired, plain, committed, rolledBack := interval(0, 1), interval(1, 2), interval(2, 3), interval(3, many)
+		k.burst("q", expired, keyed(defaultKeyHeader))
+		k.wantDrained(expired)
+		time.Sleep(30 * time.Second)
+		k.burst("q", plain, keyed(defaultKeyHeader))
+		k.burst("q", committed, keyed(prepareHeader))
+		k.burst("q", committed, keyed("x-commit"))
+		k.burst("q", rolledBack, keyed("x-rollback"))
+		k.wantDrained(plain, committed)
+		s := backUp(t, b)
+		if s.Manifest.Format != 3 || s.Manifest.Messages() != 0 || len(s.blocks) != 2 {
+			t.Errorf("the archive has %d blocks and %+v", len(s.blocks), s.Manifest)
+		}
+		call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"})
+		time.Sleep(40 * time.Second)
+		s.restore(t, b)
+		s.restore(t, b) // as after a failover
+		k.bye()
+		stop(t, b)
+
+		_, k = reopen(t, b)
+		wantNacked(t, k.burst("q", interval(0, 3), keyed(defaultKeyHeader)), nil)
+		k.wantDrained(expired)
+		wantNacked(t, k.burst("q", committed, keyed("x-rollback")), committed)
+		wantNacked(t, k.burst("q", interval(many-2, many), keyed(prepareHeader)), interval(many-2, many))
+		time.Sleep(21 * time.Second)
+		wantNacked(t, k.burst("q", plain, keyed(defaultKeyHeader)), nil)
+		k.wantDrained(plain)
+	})
+}
+
+func TestBackup_RestoredKeysSurviveAFailover(t *testing.T) {
+	from := open(t, Options{})
+	k := dial(t, from).guest()
+	args := replicated(fields("x-message-deduplication", true, "x-cache-size", 10))
+	k.durable(1, "q", args)
+	k.burst("q", interval(0, 3), keyed(defaultKeyHeader))
+	k.get(1, "q", true)
+	s := backUp(t, from)
+
+	nodes := new(testCluster).settle(t, 3)
+	k = dial(t, nodes[0]).guest()
+	k.durable(1, "q", args)
+	k.bye()
+	inSync(t, nodes[0], "q", 3)
+	s.restore(t, nodes[0])
+	stop(t, nodes[0])
+	k = dial(t, nodes[1]).guest()
+	wantNacked(t, k.burst("q", interval(0, 4), keyed(defaultKeyHeader)), nil)
+	k.wantDrained(interval(1, 4))
+}
+
+// A restored message waits for its retry. If its TTL ends first, it is not delivered at all.
+func TestBackup_KeepsRetries(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", deadLettersTo("dead", fields("x-delayed-retry-min", 60_000)...))
+		k.durable(1, "dead", nil)
+		k.publish(1, "", "q", &amqp.PropertyList{Expiration: "30000"}, "expires")
+		k.publish(1, "", "q", persistent, "retried")
+		k.wantGets("q", "expires", "retried")
+		k.send(1, &amqp.BasicNack{Multiple: true, Requeue: true})
+		k.wantGets("q")
+		due, s := time.Now().Add(time.Minute), backUp(t, b)
+		k.wantPurged(2)
+		s.restore(t, b)
+		k.consume(1, "q", true)
+		d := k.deliver(1)
+		if n, _ := d.properties(t).Headers.Get("x-delivery-count"); d.body != "retried" || n != amqp.Long(1) || time.Now().Before(due) {
+			t.Errorf("got %q with the count %s, %v before it is due", d.body, n.Format(), time.Until(due))
+		}
+		synctest.Wait()
+		k.wantGets("dead", "expires")
+	})
+}
+
+func TestBackup_UndecidedMessageExpiresMeanwhile(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", deadLettersTo("dead", fields("x-prepared-messages", true, "x-message-ttl", 1000)...))
+		k.durable(1, "dead", nil)
+		k.burst("q", interval(0, 1), keyed(prepareHeader))
+		s := backUp(t, b)
+		k.wantPurged(1)
+		time.Sleep(2 * time.Second)
+		s.restore(t, b)
+		wantNacked(t, k.burst("q", interval(0, 1), keyed("x-commit")), interval(0, 1))
+		k.wantGets("dead", "0")
+	})
+}

@@ -124,6 +124,9 @@ func (b *Broker) awaitRoomToRestore(ctx context.Context) error {
 func parseBlock(block []byte) ([]archive.Message, error) {
 	list, err := archive.Parse(nil, block)
 	for i := 0; err == nil && i < len(list); i++ {
+		if list[i].Remembered() {
+			continue
+		}
 		if !message.Valid(list[i].Payload) {
 			return nil, fmt.Errorf("message %d is malformed", i+1)
 		}
@@ -146,22 +149,23 @@ func checkHeader(header []byte) error {
 // addRestored adds a message of a backup to the batch, for queues or else for a delayed exchange.
 func (t *batch) addRestored(from *archive.Message, queues []*queueRef, delayed *delayedExchange, again bool) {
 	m := batchMessage{ttl: -1, restored: true, verbatim: true, deliveries: from.Deliveries, redelivered: from.Redelivered || again}
+	if from.Remembered() { // it takes the path of a message, so that it is as safe when Restore returns
+		m.saved = &handling{due: from.Time, key: from.Key, role: archivedRoles[from.State], remembered: true}
+		t.add(&m, queues)
+		return
+	}
 	var hasBCC bool
 	m.env, m.header, m.body, hasBCC = message.SplitWithBCC(from.Payload)
 	m.takeTraits()
-	due := from.Due
-	if from.Time != 0 {
-		due = min(due, from.Time) // it may expire before its retry
-	}
 	if from.HasDetails() {
-		m.saved = &handling{due: due, key: from.Key, role: archivedRoles[from.State]}
+		m.saved = &handling{due: from.Due, key: from.Key, role: archivedRoles[from.State]}
 	}
 	switch {
 	case delayed != nil:
 		t.held = append(t.held, holding{exchange: delayed, msg: -1, ms: max(from.Time-t.now-1, 0), header: m.header})
 		m.holds = 1
 	case from.Time != 0:
-		m.ttl = max(from.Time-max(t.now, due), 0) // a TTL begins when the delay ends
+		m.ttl = max(from.Time-max(t.now, from.Due), 0) // a TTL begins when the wait ends
 	}
 	if hasBCC {
 		m.hideBCC()

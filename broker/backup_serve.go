@@ -128,7 +128,7 @@ func (s *backupServer) send(reader *store.Reader, r *backupReport, failed error)
 	from := &s.snapshots[r.Part]
 	var read []store.Pos // of the messages in r
 	flush := func() {
-		if failed == nil && len(read) > 0 {
+		if failed == nil && (len(r.Block) > 0 || r.Unreadable > 0) {
 			failed = s.report(r, backupSendTimeout)
 		}
 		s.b.store.ReleaseAll(read)
@@ -152,7 +152,16 @@ func (s *backupServer) send(reader *store.Reader, r *backupReport, failed error)
 		m := from.archived(&e, payload)
 		r.Block = m.Append(r.Block)
 	}
-	flush()
+	if flush(); from.keys != nil {
+		n := 0
+		for e := range from.keys {
+			m := from.archived(&e, nil)
+			if r.Block, n = m.Append(r.Block), n+1; n%backupBlockMessages == 0 {
+				flush()
+			}
+		}
+		flush()
+	}
 	*from = snapshot{}
 	return failed
 }

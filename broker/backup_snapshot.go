@@ -19,7 +19,7 @@ type backupPart struct {
 	ID       uint64 // of the queue or exchange
 	Messages int64
 	Leads    bool // the part is the queue itself, not delayed messages
-	Details  bool // its messages may have due times or keys
+	Details  bool // it may have due times or keys
 	// Departing marks a part without messages. It says that the queue has dead letters behind the gate,
 	// which reach their targets even if the queue is deleted.
 	Departing bool
@@ -29,6 +29,7 @@ type backupPart struct {
 type snapshot struct {
 	backupPart
 	entries iter.Seq[store.Entry] // may be used once
+	keys    iter.Seq[store.Entry] // notes with remembered keys; may be nil
 	read    func(r *store.Reader, e *store.Entry) ([]byte, error)
 	stream  *streamSnapshot // of a stream, in place of entries and read
 
@@ -40,6 +41,7 @@ type snapshot struct {
 // archivedRoles maps the states of a backup's messages to their roles.
 var archivedRoles = []queue.Role{
 	archive.Plain: queue.Plain, archive.Prepared: queue.Prepare, archive.Cancellable: queue.Cancellable, archive.Committed: queue.Commit,
+	archive.RolledBack: queue.Rollback,
 }
 
 // archived returns an entry of the snapshot as a message of the archive.
@@ -98,7 +100,7 @@ func (q *localQueue) appendSnapshot(list []snapshot) []snapshot {
 		return append(list, q.streamSnapshot())
 	}
 	letters, doubtful := q.departedEntries()
-	queued, details := q.core.Snapshot(), q.headers != nil || q.core.Waiting() > 0 || q.core.Stats().Keys > 0
+	queued, details := q.core.Snapshot(), q.headers != nil || q.core.Waiting() > 0
 	n := len(letters)
 	for i := range letters {
 		q.b.store.Retain(letters[i].Pos, 1)
@@ -108,8 +110,8 @@ func (q *localQueue) appendSnapshot(list []snapshot) []snapshot {
 		n += len(positions)
 	}
 	return append(list, snapshot{
-		backupPart: backupPart{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0},
-		taken:      q.b.clock(), doubtful: doubtful,
+		backupPart: backupPart{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
+		taken:      q.b.clock(), doubtful: doubtful, keys: queued.Remembered(),
 		entries: func(yield func(store.Entry) bool) {
 			for _, e := range letters {
 				if !yield(e) {

@@ -39,6 +39,8 @@ type handling struct {
 	group uint64
 	key   store.Key
 	role  queue.Role
+
+	remembered bool // it is no message, but a key from a backup
 }
 
 // headerRules says which headers a queue reads. It is immutable.
@@ -67,10 +69,12 @@ func newHeaderRules(s *policy.Settings) *headerRules {
 
 // read sets h for a message that arrives at now. fault says why the message must be refused, or is "".
 func (r *headerRules) read(h *handling, m *batchMessage, now int64) (fault string) {
-	p := m.properties()
 	if m.saved != nil {
-		*h = *m.saved
+		if *h = *m.saved; h.remembered {
+			return ""
+		}
 	}
+	p := m.properties()
 	if h.group = 0; r.groupBy != "" {
 		h.group = r.groupOf(m.env, &p)
 	}
@@ -190,7 +194,7 @@ func (q *localQueue) publishByHeaders(t *batch, m *batchMessage) bool {
 		m.durable = true
 	}
 	t.unlock()
-	if m.restored || !keyed || !decides(h.role) && !q.core.Knows(t.now, h.key) {
+	if !h.remembered && (m.restored || !keyed || !decides(h.role) && !q.core.Knows(t.now, h.key)) {
 		t.store(m)
 	}
 	q.offer(t, m, &offered)

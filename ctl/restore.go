@@ -326,7 +326,10 @@ func (x *restoration) loadAll() error {
 	x.bar = x.newProgress("Restoring", x.manifest.Messages())
 	defer x.bar.end()
 	for _, streams := range []bool{true, false} {
-		if !slices.ContainsFunc(x.manifest.Sources, func(s archive.Source) bool { return s.Stream == streams && (streams || s.Messages > 0) }) {
+		mayHaveBlocks := func(s archive.Source) bool {
+			return s.Stream == streams && (streams || s.Messages > 0 || x.manifest.Details)
+		}
+		if !slices.ContainsFunc(x.manifest.Sources, mayHaveBlocks) {
 			continue
 		}
 		if err := x.read(func(from io.Reader) error { return x.load(from, streams) }); err != nil {

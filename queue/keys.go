@@ -101,9 +101,27 @@ func (q *Queue) remember(key store.Key, outcome entryFlags, fx *Effects) {
 	case outcome != 0:
 		note.Expiry = now + defaultIDWindow
 	}
+	q.addRemembered(note, fx)
+}
+
+// restoreKey remembers a key from a backup until m.Due, unless the queue knows it.
+func (q *Queue) restoreKey(m *Message, fx *Effects) Outcome {
+	note := store.Entry{Key: m.Key, Flags: uint8(m.Role.flags()), Expiry: m.Due}
+	if m.Role == Rollback {
+		note.Flags = uint8(flagRolledBack)
+	}
+	if (m.Due == 0 || m.Due > q.tables.now) && q.findKey(m.Key, fx) == 0 {
+		q.addRemembered(note, fx)
+		q.trim(fx)
+	}
+	return Absorbed
+}
+
+// addRemembered is remember for a complete note.
+func (q *Queue) addRemembered(note store.Entry, fx *Effects) {
 	seq := q.addNote(note, fx)
 	q.ring.mark(seq, markRemembered)
-	q.tables.keys.add(key, seq)
+	q.tables.keys.add(note.Key, seq)
 	if q.tooManyKeys() {
 		q.forgetKey(q.ring.oldest(markRemembered), fx)
 	}

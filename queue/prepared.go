@@ -32,6 +32,8 @@ func RoleOf(e *store.Entry) Role {
 	switch flags := entryFlags(e.Flags); {
 	case flags&flagCommitted != 0:
 		return Commit
+	case flags&flagRolledBack != 0 && e.Note():
+		return Rollback
 	case flags&flagCancellable != 0:
 		return Cancellable
 	case flags&flagPrepared != 0:

@@ -196,6 +196,7 @@ type Message struct {
 	Restored    bool      // it comes from a backup and was accepted once, so a full queue does not refuse it
 	Deliveries  uint16    // times that it was requeued before that backup
 
+	// Restored without a Pos stands for a remembered key. Role is then its outcome, and Due its expiry.
 	Role  Role      // anything but Plain needs a Key
 	Due   int64     // Unix ms before which it is not delivered; 0 means none
 	Group uint64    // hash of its group; 0 means none

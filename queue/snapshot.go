@@ -16,7 +16,7 @@ type Snapshot struct {
 	quorum  bool                // returnedLevel is not a priority
 }
 
-// Snapshot returns the messages, without the notes. Later operations do not change the result.
+// Snapshot returns the messages and the remembered keys. Later operations do not change the result.
 func (q *Queue) Snapshot() *Snapshot {
 	s := &Snapshot{seen: q.seen, quorum: q.kind.moves}
 	if q.ring.live == 0 {
@@ -24,7 +24,7 @@ func (q *Queue) Snapshot() *Snapshot {
 	}
 	s.chunks = make([]chunk, 0, len(q.ring.dir)-q.ring.first-q.ring.holes)
 	for _, c := range q.ring.dir[q.ring.first:] {
-		if q.ring.messages(&c) == 0 {
+		if q.ring.messages(&c)|q.ring.detailsAt(c.num).marks[markRemembered] == 0 {
 			continue
 		}
 		if d := q.ring.detailsAt(c.num); d != &noDetails {
@@ -60,7 +60,7 @@ func (s *Snapshot) Positions() iter.Seq[[]store.Pos] {
 			for _, left := s.detailsOf(c); left != 0; left &= left - 1 {
 				list = append(list, entries[lowest(left)&slotMask].pos)
 			}
-			if !yield(list) {
+			if len(list) > 0 && !yield(list) {
 				return
 			}
 		}
@@ -73,6 +73,28 @@ func (s *Snapshot) All() iter.Seq[store.Entry] {
 	return func(yield func(store.Entry) bool) {
 		if !s.quorum || s.each(true, yield) {
 			s.each(false, yield)
+		}
+	}
+}
+
+// Remembered yields the notes with the keys of messages that have left, oldest first.
+func (s *Snapshot) Remembered() iter.Seq[store.Entry] {
+	return func(yield func(store.Entry) bool) {
+		var spare slots
+		for i := range s.chunks {
+			c := &s.chunks[i]
+			d, _ := s.detailsOf(c)
+			if d.marks[markRemembered] == 0 {
+				continue
+			}
+			entries := c.view(&spare)
+			for left := d.marks[markRemembered]; left != 0; left &= left - 1 {
+				var r store.Entry
+				entries[lowest(left)&slotMask].record(&r, c.seq(lowest(left)))
+				if d.describe(&r); !yield(r) {
+					return
+				}
+			}
 		}
 	}
 }

@@ -79,7 +79,9 @@ func (m *Message) detailed() bool { return m.Due != 0 || m.Group != 0 || m.Key !
 
 // offerDetailed is Offer for a message with details, or a decision.
 func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
-	q.useTables(now)
+	if q.useTables(now); m.Restored && m.Pos == 0 {
+		return q.restoreKey(m, fx)
+	}
 	d := store.Entry{Group: m.Group, Key: m.Key}
 	flags := m.Role.flags()
 	if known := q.findKey(m.Key, fx); m.Role.decides() && !m.Restored {
@@ -93,8 +95,9 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	if d.Seq = q.ring.next; m.Due > now || flags&flagPrepared != 0 {
 		d.Due = max(m.Due, now)
 	}
-	// A message with a TTL of 0 must not expire while it becomes safe.
-	instant := (q.rules.ttl == 0 || m.TTL == 0) && (d.Due > now || d.Key != noKey)
+	// A message with a TTL of 0 must not expire while it becomes safe. One from a backup has had its chance,
+	// unless its first delay is yet to end.
+	instant := (q.rules.ttl == 0 || m.TTL == 0) && (d.Due > now && m.Deliveries == 0 || d.Key != noKey && !m.Restored)
 	waits := d.Due != 0 || instant
 	if q.rules.limited && !m.Restored && (q.refuses(m.Size) || waits && q.fullOfWaiting(m.Size)) {
 		return q.refuse(m, fx)

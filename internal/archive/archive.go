@@ -31,7 +31,7 @@ type Manifest struct {
 	Created time.Time `json:"created"`
 	Cluster string    `json:"cluster"`
 	Sources []Source  `json:"sources"`
-	// Details means that messages may have a due time or a key.
+	// Details means that messages may have a due time or a key, and that there may be remembered keys.
 	Details bool `json:"details,omitempty"`
 	// Missing names what the backup lacks because a node was down.
 	Missing []string `json:"missing,omitempty"`

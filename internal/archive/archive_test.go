@@ -161,3 +161,21 @@ func FuzzParseItems(f *testing.F) {
 		}
 	})
 }
+
+func TestParse_StatesFitTheirMessages(t *testing.T) {
+	for state := range RolledBack + 2 {
+		for _, c := range []struct {
+			Message
+			valid []State
+		}{
+			{Message{Payload: []byte("m")}, []State{Plain}},
+			{Message{Payload: []byte("m"), Key: [16]byte{1}}, []State{Plain, Prepared, Cancellable, Committed}},
+			{Message{Key: [16]byte{1}}, []State{Plain, Committed, RolledBack}},
+		} {
+			c.State = state
+			if _, err := Parse(nil, c.Append(nil)); (err == nil) != slices.Contains(c.valid, state) {
+				t.Errorf("%+v: %v", c.Message, err)
+			}
+		}
+	}
+}

@@ -9,13 +9,15 @@
 // A source is a queue, a stream or a delayed exchange. Its blocks are in delivery order, and may alternate
 // with those of other sources. A block is a sequence of messages:
 //
-//	flags       1 byte; bit 0 is the redelivered flag, bits 1 and 2 announce due and key, bits 3 and 4 are the State
+//	flags       1 byte; bit 0 is the redelivered flag, bits 1 and 2 announce due and key, bits 3 to 5 are the State
 //	deliveries  uvarint
 //	time        uvarint
 //	size        uvarint, of the payload
 //	due         uvarint, optional
 //	key         16 bytes, optional
 //	payload     exchange and routing key as short strings, AMQP 0-9-1 content header, body
+//
+// A queue's remembered keys follow its messages. Each is a message with a key and no payload, and is not counted.
 //
 // A stream's block is a sequence of items instead (stream.go): a kind (1 byte), a value (uvarint), a size
 // (uvarint) and data. Delayed messages that were on their way to a stream are a queue of the same name.

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// Message is one message of a block.
+// Message is one message of a block, or a remembered key.
 type Message struct {
 	Payload []byte
 	// Time is when the message expires or, in a delayed exchange, when it is due. It is in Unix
@@ -30,6 +30,7 @@ const (
 	Prepared          // undecided
 	Cancellable       // undecided until it is due
 	Committed
+	RolledBack // only for a remembered key
 )
 
 const (
@@ -43,6 +44,17 @@ var errBlock = errors.New("malformed block of messages")
 
 // HasDetails reports whether the message has a due time or a key.
 func (m *Message) HasDetails() bool { return m.Due != 0 || m.Key != [16]byte{} }
+
+// Remembered reports whether m is only the key of a message that has left its queue. It is known until Time.
+func (m *Message) Remembered() bool { return len(m.Payload) == 0 && m.Key != [16]byte{} }
+
+// validState reports whether the state fits the other fields.
+func (m *Message) validState() bool {
+	if m.Remembered() {
+		return m.State == Plain || m.State == Committed || m.State == RolledBack
+	}
+	return m.State == Plain || m.State <= Committed && m.Key != [16]byte{}
+}
 
 // Append appends the message to a block.
 func (m *Message) Append(block []byte) []byte {
@@ -78,7 +90,7 @@ func Parse(list []Message, block []byte) ([]Message, error) {
 		if flags&flagKey != 0 {
 			copy(m.Key[:], f.bytes(16))
 		}
-		if m.Payload = f.bytes(size); f.bad || m.State > Committed || m.State != Plain && m.Key == [16]byte{} {
+		if m.Payload = f.bytes(size); f.bad || !m.validState() {
 			return nil, errBlock
 		}
 		list = append(list, m)

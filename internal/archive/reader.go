@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 )
 
 // ErrIncomplete means that an archive is valid, but says that its backup failed.
@@ -32,7 +33,7 @@ type Reader struct {
 // Block is a part of one source's messages.
 type Block struct {
 	Source   int    // index in Manifest.Sources
-	Messages int    // number of messages
+	Messages int    // number of messages, without remembered keys
 	Data     []byte // valid until the next call of Next
 }
 
@@ -73,7 +74,7 @@ func (r *Reader) Next() (b Block, err error) {
 		_, b.Messages, err = ParseItems(b.Data)
 	} else {
 		r.messages, err = Parse(r.messages[:0], b.Data)
-		b.Messages = len(r.messages)
+		b.Messages = len(slices.DeleteFunc(r.messages, func(m Message) bool { return m.Remembered() }))
 	}
 	if err != nil {
 		return b, fmt.Errorf("%s: %w", name, err)

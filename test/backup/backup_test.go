@@ -168,6 +168,21 @@ func TestTargetWithMessages(t *testing.T) {
 
 // The archive goes through a pipe. It has another password for the user who restores it, and a message
 // that is too large for the target's publishers. Its virtual host has more queues than its limit.
+// An archive without a message still has something to restore.
+func TestRememberedKeys(t *testing.T) {
+	t.Parallel()
+	deduplicating := amqp.Table{"x-message-deduplication": true, "x-deduplication-header": "message_id", "x-cache-size": 10}
+	from, to, file := amqpd.Start(t), amqpd.Start(t), filepath.Join(t.TempDir(), "backup")
+	fill(t, from, "q", deduplicating, 1, 1)
+	_, _, err := from.Channel().Get("q", true)
+	must(t, err)
+	run(t, from, 0, args("backup", file), "0 messages")
+	run(t, to, 0, args("restore", file))
+	if fill(t, to, "q", deduplicating, 3, 1); ready(t, to, "q") != 2 {
+		t.Error("the key of the consumed message is not known")
+	}
+}
+
 func TestPipeBetweenRemoteNodes(t *testing.T) {
 	t.Parallel()
 	source, target := amqpd.Start(t), amqpd.Start(t, "--max-message-size", "1MiB")
