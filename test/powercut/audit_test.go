@@ -43,8 +43,9 @@ func (a *audit) run() {
 	if err := a.node.Verify(); err != nil {
 		a.errorf("%v", err)
 	}
-	conn, _ := a.node.channel()
+	conn, ch := a.node.channel()
 	defer conn.Close()
+	a.probeOrders(ch)
 	in, done := make(chan delivery, 100), make(chan struct{})
 	defer close(done)
 	awaited := map[string]int{}
@@ -151,6 +152,7 @@ func (a *audit) received(d *delivery) {
 		a.errorf("changed: %s in %s", id, d.queue)
 	}
 	a.found[d.queue][m]++
+	m.noteDelivery()
 	if a.take {
 		_ = d.Ack(false)
 	}
@@ -230,6 +232,7 @@ func (a *audit) message(m *message) {
 			a.errorf("twice: %s is in %s", m.id, queue)
 		}
 	}
+	a.order(m)
 	a.transaction(m)
 }
 
@@ -264,6 +267,7 @@ func (a *audit) carryOver() {
 	a.ledger.note(func(now moment) {
 		for _, m := range a.ledger.byID {
 			m.tx, m.moving = nil, nil
+			a.carryOrder(m, now)
 			for _, c := range m.copies {
 				a.carryCopy(m, c, now)
 			}
@@ -283,7 +287,7 @@ func (a *audit) carryCopy(m *message, c *queueCopy, now moment) {
 		if a.take {
 			c.askedGone = now
 		}
-	case r.timed || len(r.targets) > 0: // it may be in transit
+	case r.timed || len(r.targets) > 0 || c.root == orders: // it may be in transit, or wait
 		c.askedGone = now
 	default:
 		c.askedGone, c.gone = now, now

@@ -25,6 +25,8 @@
 //	dead-lettered           in its source queue or in all target queues
 //	declared, bound, set    survives, as do deletes, unbinds and purges; either state if in doubt
 //	                        (also for a client whose change another client had already made)
+//	key, decision           holds once it is confirmed or its message is delivered
+//	delayed, prepared       not delivered early, nor without a commit
 //	conditional deletes     never remove a confirmed message
 //
 // Streams have a load and an audit of their own, in streams_test.go.

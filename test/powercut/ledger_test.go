@@ -23,6 +23,7 @@ type message struct {
 	confirmed moment
 	tx        *transaction // the transaction that publishes it, or nil
 	moving    *transaction // the latest transaction that moves it from inbox to outbox
+	order     *order       // nil unless it is published to orders
 	copies    []*queueCopy // one for each queue that it was published to
 }
 
@@ -117,6 +118,7 @@ func (l *ledger) copiesIn(root string) (all []*queueCopy) {
 func (l *ledger) delivered(id, queue string) (c *queueCopy) {
 	l.note(func(now moment) {
 		if m := l.byID[id]; m != nil {
+			m.noteDelivery()
 			if c = m.copyIn(queue); c != nil && c.delivered == 0 {
 				c.delivered = now
 			}

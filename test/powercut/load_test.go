@@ -96,6 +96,7 @@ var jobs = []struct {
 	{"sure", publisher("sure")}, {"sure", consumer("sure")},
 	{"circle", publisher("circle")}, {"circle", consumer("circle")},
 	{"late", publisher("late")},
+	{"ordering", orderer}, {"ordering", orderer}, {"orders", consumer(orders)},
 	{"topics", publisher("topic.q")}, {"heads", publisher("heads.q")}, {"others", publisher("other.q")}, {"both", publisher("topic.q", "heads.q")},
 	{"purging", purger}, {"phoenix", redeclarer},
 	{"filling", filler}, {"emptying", emptier}, {"emptying", emptier},

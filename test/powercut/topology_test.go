@@ -43,6 +43,7 @@ var roots = map[string]root{
 	"from":    {targets: []string{"to"}, unordered: true},
 	"cond":    {temporary: true},
 	"phoenix": {temporary: true, unordered: true},
+	orders:    {arguments: ordersArguments, unordered: true},
 	"circle":  {arguments: deadLetterTo("circle"), targets: []string{"circle"}, unordered: true},
 }
 
