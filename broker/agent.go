@@ -72,7 +72,7 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	defer a.b.release(t)
 	t.who = a.who
 	c := &conn{
-		b: a.b, log: a.b.log, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
+		b: a.b, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
 		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, batch: t, agent: new(agentPublish),
 	}
 	c.out.closed = true

@@ -26,15 +26,15 @@ type chainLink struct {
 }
 
 // batch is the working memory of a goroutine that operates on queues. It collects publishes, carries
-// out the queues' effects and remembers which outputs to flush. Each connection has one, and other
-// goroutines get one from Broker.acquire. It is not safe for concurrent use.
+// out the queues' effects and remembers which outputs to flush. A connection's reader holds one while it
+// has input (conn.takeBatch), and other goroutines get one from Broker.acquire. It is not safe for concurrent use.
 type batch struct {
-	b        *Broker
-	who      Actor     // for the audit log
-	now      int64     // unix ms, read once per batch
-	log      logWriter // the store, or a transaction's group during its commit
-	reader   *store.Reader
-	throttle func() // blocks until the store accepts publishes
+	b      *Broker
+	who    Actor     // for the audit log
+	now    int64     // unix ms, read once per batch
+	log    logWriter // the store, or a transaction's group during its commit
+	reader *store.Reader
+	owner  *conn // the connection whose reader holds the batch, or nil
 
 	// The collected publishes, until reset.
 	msgs    []batchMessage
@@ -96,7 +96,16 @@ type logWriter interface {
 }
 
 func newBatch(b *Broker) *batch {
-	return &batch{b: b, who: nodeActor, use: toPublish, log: b.store, reader: b.store.NewReader(), throttle: b.store.Throttle}
+	return &batch{b: b, who: nodeActor, use: toPublish, log: b.store, reader: b.store.NewReader()}
+}
+
+// throttle blocks until the store accepts publishes.
+func (t *batch) throttle() {
+	if t.owner != nil {
+		t.owner.throttle()
+		return
+	}
+	t.b.store.Throttle()
 }
 
 // add copies a message into the batch for the given queues. The caller flushes the batch when it is

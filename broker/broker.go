@@ -83,6 +83,8 @@ type registry struct {
 	vhosts     map[string]*vhost
 	conns      map[*conn]struct{}
 	streams    int                     // how many of conns are streams of shared connections
+	connsTo    map[*vhost]int          // open connections by virtual host, without relays
+	connsOf    map[string]int          // likewise by user
 	channelsOf map[string]int          // open channels by user
 	listeners  map[net.Listener]string // with their protocols
 	announced  []Listener              // served by other packages
@@ -114,6 +116,7 @@ func Open(o Options) (*Broker, error) {
 		registry: registry{
 			vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
 			listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
+			connsTo: make(map[*vhost]int), connsOf: make(map[string]int),
 		},
 		peers: peers{incoming: incoming{conns: make(map[net.Conn]struct{})}},
 	}

@@ -175,11 +175,11 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 		return r.queues, nil
 	}
 	c, props := ch.c, m.properties()
-	c.routes.routing = exchange.Message{
+	c.batch.routing = exchange.Message{
 		Key: p.RoutingKey, Headers: t.headers, CC: cc, BCC: bcc, MessageID: props.MessageID,
 		CorrelationID: props.CorrelationID, Timestamp: props.Timestamp, HasTimestamp: props.Has(amqp.FlagTimestamp),
 	}
-	queues, err := c.vhost.route(c.batch, r.exchange, &c.routes.routing, &c.routes.routed, m)
+	queues, err := c.vhost.route(c.batch, r.exchange, &c.batch.routing, &c.batch.routed, m)
 	c.notePublish(queues)
 	held := c.batch.heldFor(m)
 	for i := range held {
@@ -203,37 +203,36 @@ func (ch *channel) sendReturn(t *batch, m *batchMessage) {
 // route is the cached result for one exchange and routing key. It exists only if the permission and
 // existence checks passed.
 type route struct {
-	generation uint64
-	exchange   string
-	queues     []*queueRef
+	exchange string
+	queues   []*queueRef
 	// plain means that queues is right for every message without CC or BCC.
 	plain bool
 	into  *exchangeCounter   // the exchange's counter
 	topic *exchange.Exchange // the exchange, if topic permissions apply to it; otherwise nil
 }
 
-// routeCache caches one connection's routes by envelope. An entry is valid until vhost.generation
-// changes.
+// routeCache caches one connection's routes by envelope. It is emptied when vhost.generation changes, because
+// stale routes would keep deleted queues in memory.
 type routeCache struct {
-	routing exchange.Message // scratch space for routing
-	routed  exchange.Result
-
-	v       *vhost
-	last    *route
-	lastEnv []byte
-	m       map[string]*route
+	v          *vhost
+	generation uint64
+	last       *route
+	lastEnv    []byte
+	m          map[string]*route
 }
 
 // lookup returns the route of a publish, and resolves it if it is not cached.
 func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
-	generation := rc.v.generation()
-	if rc.last != nil && rc.last.generation == generation && bytes.Equal(rc.lastEnv, p.Envelope) {
+	if generation := rc.v.generation(); generation != rc.generation {
+		rc.generation, rc.last, rc.m = generation, nil, nil
+	}
+	if rc.last != nil && bytes.Equal(rc.lastEnv, p.Envelope) {
 		return rc.last, nil
 	}
 	r := rc.m[string(p.Envelope)]
-	if r == nil || r.generation != generation {
+	if r == nil {
 		var err error
-		if r, err = c.resolve(p, generation); err != nil {
+		if r, err = c.resolve(p); err != nil {
 			return nil, err
 		}
 		if r.plain && len(r.queues) == 0 {
@@ -265,7 +264,7 @@ func (c *conn) writable(name string) (x exchange.Exchange, err error) {
 }
 
 // resolve checks the permissions for a publish and routes it by its exchange and key.
-func (c *conn) resolve(p *amqp.Publish, generation uint64) (*route, error) {
+func (c *conn) resolve(p *amqp.Publish) (*route, error) {
 	const id = amqp.MethodBasicPublish
 	name := string(p.Exchange)
 	x, err := c.writable(name)
@@ -275,18 +274,18 @@ func (c *conn) resolve(p *amqp.Publish, generation uint64) (*route, error) {
 	if e := c.authorizeTopic(id, write, x, string(p.RoutingKey)); e != nil {
 		return nil, e
 	}
-	r := &route{generation: generation, exchange: name, into: c.vhost.exchangeCounter(name, true)}
+	r := &route{exchange: name, into: c.vhost.exchangeCounter(name, true)}
 	if isTopic(x) {
 		r.topic = new(x)
 	}
-	c.routes.routing = exchange.Message{Key: p.RoutingKey}
-	if err := c.vhost.router.Route(name, &c.routes.routing, &c.routes.routed); err != nil {
+	c.batch.routing = exchange.Message{Key: p.RoutingKey}
+	if err := c.vhost.router.Route(name, &c.batch.routing, &c.batch.routed); err != nil {
 		return nil, c.noExchange(id, name)
 	}
 	// The default exchange's route is cacheable too, because deleting the queue changes the
 	// generation.
-	if r.plain = c.routes.routed.Cacheable || name == ""; r.plain {
-		r.queues = c.vhost.named(nil, c.routes.routed.Queues)
+	if r.plain = c.batch.routed.Cacheable || name == ""; r.plain {
+		r.queues = c.vhost.named(nil, c.batch.routed.Queues)
 		c.notePublish(r.queues)
 	}
 	return r, nil

@@ -3,7 +3,6 @@ package broker
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -34,7 +33,6 @@ const (
 type conn struct {
 	b        *Broker
 	nc       net.Conn
-	log      *slog.Logger
 	name     string // "peer:port -> local:port", as the management API shows it
 	since    time.Time
 	protocol string // name of the protocol, for example "amqp"
@@ -47,6 +45,7 @@ type conn struct {
 	login   login
 	caps    capabilities
 	vhost   *vhost
+	who     Actor                   // for the audit log
 	session atomic.Pointer[session] // nil until the connection is open
 
 	in      readBuffer
@@ -58,7 +57,7 @@ type conn struct {
 
 	channels  map[uint16]*channel
 	lists     connLists
-	batch     *batch
+	batch     *batch // nil in the handshake, and while the reader waits for input
 	routes    routeCache
 	targets   publishTargets
 	remote    remoteState
@@ -144,27 +143,44 @@ func capabilitiesOf(client protocol.Client) capabilities {
 
 func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c := &conn{
-		b: b, nc: nc, name: fmt.Sprintf("%s -> %s", nc.RemoteAddr(), nc.LocalAddr()), since: time.Now(), protocol: p.Name,
+		b: b, nc: nc, name: nc.RemoteAddr().String() + " -> " + nc.LocalAddr().String(), since: time.Now(), protocol: p.Name,
 		life: connLife{gone: make(chan struct{})}, origin: origin{node: b.initial.NodeName},
 		in: newReadBuffer(readSmall), inbox: inbox{wake: make(chan struct{}, 1)}, flow: flow{replyMax: repliesHigh},
 	}
-	c.log = b.log.With(slog.String("conn", c.name))
 	c.out.conn, c.out.writeTimeout, c.out.budget = nc, clientWriteTimeout, &b.outputBudget
 	c.out.resume = c.resume
 	c.out.failed = c.unwritable
 	c.out.raw = socket.Raw(nc)
+	c.in.lendWhileIdle(nc)
 	c.codec = p.NewCodec(c)
 	return c
 }
 
 // run ends the handshake: from now on the connection works in v on behalf of who.
 func (c *conn) run(v *vhost, who Actor) {
-	c.vhost, c.routes.v = v, v
+	c.vhost, c.routes.v, c.who = v, v, who
 	c.channels = make(map[uint16]*channel)
-	c.batch = newBatch(c.b)
-	c.batch.who = who
+	c.takeBatch()
 	c.life.deadline.Stop()
 	c.state = running
+}
+
+// takeBatch gives the reader a batch from the pool. So the scratch space that a burst has grown serves all
+// connections, and an idle one holds none.
+func (c *conn) takeBatch() {
+	if c.batch == nil && c.vhost != nil {
+		c.batch = c.b.batches.Get().(*batch)
+		c.batch.owner, c.batch.who, c.batch.congested = c, c.who, nil
+	}
+}
+
+// returnBatch undoes takeBatch, unless the reader has yet to wait for a forwarder.
+func (c *conn) returnBatch() {
+	if t := c.batch; t != nil && t.congested == nil {
+		t.end()
+		c.batch, t.owner = nil, nil
+		c.b.batches.Put(t)
+	}
 }
 
 // serve is the connection's reader goroutine. It runs until the socket closes.
@@ -173,14 +189,16 @@ func (c *conn) serve() {
 	c.life.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
 	if tc, ok := c.nc.(*tls.Conn); ok {
 		if err := tc.Handshake(); err != nil {
-			c.log.Info("TLS handshake failed", slog.Any("error", err))
+			c.Log().Info("TLS handshake failed", slog.Any("error", err))
 			return
 		}
 	}
 	for {
+		c.returnBatch()
 		c.flow.busy.Store(false)
 		input, err := c.in.read(c.nc)
 		c.flow.busy.Store(true)
+		c.takeBatch()
 		if n := c.in.lastRead; n > 0 {
 			c.traffic.received.Add(int64(n))
 			c.traffic.reads.Add(1)
@@ -305,14 +323,14 @@ func (c *conn) stall(o *output) {
 // drop logs why the reader ends after an error from process, unless the error is a normal hang-up.
 func (c *conn) drop(err error) {
 	if !errors.Is(err, protocol.ErrHangUp) && !errors.Is(err, io.EOF) {
-		c.log.Warn("closing AMQP connection", slog.Any("error", err))
+		c.Log().Warn("closing AMQP connection", slog.Any("error", err))
 	}
 }
 
 // logEnd logs a client that disconnects without closing the connection.
 func (c *conn) logEnd(err error) {
 	if c.state == running {
-		c.log.Info("client closed the TCP connection without connection.close", slog.Any("error", err))
+		c.Log().Info("client closed the TCP connection without connection.close", slog.Any("error", err))
 	}
 }
 
@@ -334,6 +352,7 @@ func (c *conn) finish() {
 	c.out.awaitWriter()
 	c.out.budget.forget(&c.out)
 	c.release()
+	c.returnBatch()
 	v, _ := c.report()
 	if v != nil {
 		c.b.stats.churn.connectionsClosed.Add(1)
@@ -382,7 +401,7 @@ func (c *conn) resume() {
 // unwritable closes the connection after a write error.
 func (c *conn) unwritable(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.log.Warn("write timeout: closing the connection of a client that does not read", slog.Duration("for", clientWriteTimeout),
+		c.Log().Warn("write timeout: closing the connection of a client that does not read", slog.Duration("for", clientWriteTimeout),
 			slog.Int64("octets_waiting", c.out.size.Load()))
 	}
 	c.hangUp()

@@ -58,7 +58,7 @@ func (h *heartbeat) tick(c *conn) {
 	}
 	h.sent, h.first = c.out.written.Load()+c.out.size.Load(), false
 	if h.odd = !h.odd; h.odd && h.silent(c) {
-		c.log.Warn("missed heartbeats from client", slog.Duration("interval", h.interval()))
+		c.Log().Warn("missed heartbeats from client", slog.Duration("interval", h.interval()))
 		c.hangUp()
 		return
 	}

@@ -2,6 +2,9 @@ package broker
 
 import (
 	"io"
+	"net"
+	"os"
+	"syscall"
 )
 
 const (
@@ -19,13 +22,69 @@ type readBuffer struct {
 	end        int // buf[:end] was read and not consumed
 	lastRead   int // bytes
 	shortReads int // in a row
+
+	// For a socket that is read directly; see lendWhileIdle.
+	socket syscall.RawConn
+	try    func(fd uintptr) bool // tryRead, bound once
+	size   int                   // of buf, while that is nil
+	err    error                 // of the last tryRead
 }
 
-func newReadBuffer(size int) readBuffer { return readBuffer{buf: make([]byte, size)} }
+// lendWhileIdle makes read return an empty buffer to the pool while it waits, so that an idle client holds none,
+// however busy it was before. That needs a plain TCP socket.
+func (r *readBuffer) lendWhileIdle(nc net.Conn) {
+	if tcp, plain := nc.(*net.TCPConn); plain {
+		r.socket, _ = tcp.SyscallConn() // nil after an error
+		r.try = r.tryRead
+	}
+}
+
+// tryRead reads without waiting, and returns false if the socket has nothing.
+func (r *readBuffer) tryRead(fd uintptr) bool {
+	if r.buf == nil {
+		r.buf = pooledBuffer(r.size)
+	}
+	for {
+		switch n, err := syscall.Read(int(fd), r.buf[r.end:]); {
+		case err == syscall.EINTR:
+			continue
+		case err == syscall.EAGAIN:
+			if r.end == 0 {
+				buffers.Put(r.buf)
+				r.buf, r.size = nil, len(r.buf)
+			}
+			return false
+		case err != nil:
+			r.err = os.NewSyscallError("read", err)
+		case n == 0:
+			r.err = io.EOF
+		default:
+			r.lastRead = n
+		}
+		return true
+	}
+}
+
+// pooledBuffer returns a buffer of size bytes. One for a single large frame is not rounded up for the pool.
+func pooledBuffer(size int) []byte {
+	if size > readLarge {
+		return make([]byte, size)
+	}
+	return buffers.Get(size)[:size]
+}
+
+func newReadBuffer(size int) readBuffer { return readBuffer{buf: pooledBuffer(size)} }
 
 // read reads once and returns all unconsumed input, which is valid until consume.
 func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
-	r.lastRead, err = from.Read(r.buf[r.end:])
+	if r.socket == nil {
+		r.lastRead, err = from.Read(r.buf[r.end:])
+	} else {
+		r.lastRead, r.err = 0, nil
+		if err = r.socket.Read(r.try); err == nil {
+			err = r.err
+		}
+	}
 	r.end += r.lastRead
 	return r.buf[:r.end], err
 }
@@ -35,7 +94,8 @@ func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
 func (r *readBuffer) consume(used, need int) {
 	rest := r.buf[used:r.end]
 	if size := r.nextSize(len(rest), need); size != len(r.buf) {
-		r.buf = make([]byte, size)
+		defer buffers.Put(r.buf)
+		r.buf = pooledBuffer(size)
 	} else if used == 0 {
 		return
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"encoding/binary"
+	"io"
 	"testing"
 )
 
@@ -61,5 +62,34 @@ func TestReadBuffer_GrowsUnderLoad(t *testing.T) {
 				endless.Reset(input)
 			}
 		}
+	}
+}
+
+// A connection that waits for input holds no buffer unless a frame is incomplete, and continues where it was.
+func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
+	ours, theirs := tcpPair(t)
+	defer theirs.Close()
+	r := newReadBuffer(readLarge)
+	r.lendWhileIdle(theirs)
+	waits := func() {
+		t.Helper()
+		if err := r.socket.Control(func(fd uintptr) { r.tryRead(fd) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if waits(); r.buf != nil {
+		t.Errorf("it waits with %d bytes", len(r.buf))
+	}
+	for _, step := range []struct{ sent, want string }{{"ab", "ab"}, {"c", "bc"}} {
+		ours.Write([]byte(step.sent))
+		if input, err := r.read(theirs); string(input) != step.want || err != nil || len(r.buf) != readLarge {
+			t.Fatalf("read %q into %d bytes: %v", input, len(r.buf), err)
+		}
+		r.consume(1, 0)
+		waits()
+	}
+	ours.Close()
+	if input, err := r.read(theirs); string(input) != "c" || err != io.EOF {
+		t.Errorf("at the end: %q, %v", input, err)
 	}
 }

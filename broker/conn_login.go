@@ -28,8 +28,9 @@ type access struct {
 // login holds a connection's user and its cached permissions.
 type login struct {
 	user      auth.User
-	mechanism string // SASL mechanism; "" before the login
-	operator  bool   // a local administrator, whose permissions are not checked
+	mechanism string                 // SASL mechanism; "" before the login
+	name      atomic.Pointer[string] // the user's, for goroutines that log; nil before the login
+	operator  bool                   // a local administrator, whose permissions are not checked
 
 	allowed      auth.Cache // permissions granted during allowedEpoch
 	allowedEpoch uint64
@@ -56,7 +57,7 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 	if err == nil || errors.Is(err, auth.ErrMalformed) || errors.Is(err, auth.ErrMechanism) {
 		return user, err
 	}
-	c.log.Warn("login refused", slog.Any("error", err))
+	c.Log().Warn("login refused", slog.Any("error", err))
 	c.b.AuditRefusedLogin(Actor{Peer: c.nc.RemoteAddr().String(), Via: c.protocol}, "mechanism="+mechanism, err)
 	return user, amqp.AccessRefused(0, "%s", auth.RefusalText(mechanism))
 }
@@ -284,6 +285,7 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 		return nil, amqp.NotAllowed(id, "%s", err.Error())
 	}
 	c.login.entered, c.login.enteredAs = v, c.login.user.Name
+	b.registry.countEntered(c, 1)
 	return v, nil
 }
 
@@ -320,9 +322,7 @@ func (b *Broker) releaseChannels(c *conn, n int) {
 	b.stats.churn.channelsClosed.Add(uint64(n))
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
-	if b.registry.channelsOf[c.login.user.Name] -= n; b.registry.channelsOf[c.login.user.Name] == 0 {
-		delete(b.registry.channelsOf, c.login.user.Name)
-	}
+	addCount(b.registry.channelsOf, c.login.user.Name, -n)
 }
 
 // impersonator reports whether the user may set another user's name in user_id.
@@ -378,17 +378,24 @@ func (b *Broker) openLocally(who clientOf) (n openCounts) {
 }
 
 // countOpen is openLocally for a caller that holds registry.mu.
-func (b *Broker) countOpen(who clientOf) (n openCounts) {
-	for c := range b.registry.conns {
-		if c.login.entered != nil && c.login.entered == b.registry.vhosts[who.Vhost] {
-			n.ToVhost++
-		}
-		if c.login.enteredAs == who.User {
-			n.OfUser++
-		}
+func (b *Broker) countOpen(who clientOf) openCounts {
+	r := &b.registry
+	return openCounts{int64(r.connsTo[r.vhosts[who.Vhost]]), int64(r.connsOf[who.User]), int64(r.channelsOf[who.User])}
+}
+
+// countEntered adds n to the counts of a connection's virtual host and user. REQUIRES mu.
+func (r *registry) countEntered(c *conn, n int) {
+	if c.login.entered != nil {
+		addCount(r.connsTo, c.login.entered, n)
+		addCount(r.connsOf, c.login.enteredAs, n)
 	}
-	n.Channels = int64(b.registry.channelsOf[who.User])
-	return n
+}
+
+// addCount adds n to a count, and deletes it at zero.
+func addCount[K comparable](counts map[K]int, key K, n int) {
+	if counts[key] += n; counts[key] == 0 {
+		delete(counts, key)
+	}
 }
 
 // openOnPeers returns the sum of the counts on all other nodes.

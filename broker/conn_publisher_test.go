@@ -25,4 +25,8 @@ func TestPublishers_ForgetDeletedQueues(t *testing.T) {
 	if !slices.Contains(ids, b.queue("/", "kept").id) || len(ids) > minPruneAt {
 		t.Errorf("the connection remembers the queues %v", ids)
 	}
+	routes, its := make(chan int), b.theOnly(t)
+	if its.post(func() { routes <- len(its.routes.m) }); <-routes > 1 {
+		t.Error("the connection has routes to deleted queues")
+	}
 }

@@ -168,7 +168,7 @@ func (k *consumer) cancelled(t *batch) {
 		}
 		t.unlock()
 	}
-	if c.batch == t {
+	if t.owner == c {
 		k.ch.unlist(k)
 		return
 	}

@@ -142,6 +142,7 @@ func (b *Broker) forget(c *conn) {
 		b.registry.streams--
 	}
 	delete(b.registry.conns, c)
+	b.registry.countEntered(c, -1)
 }
 
 // add lists a connection. REQUIRES mu.

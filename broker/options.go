@@ -149,10 +149,8 @@ func (b *Broker) connectionCap() *amqp.Error {
 		return nil
 	}
 	clients := 0
-	for c := range b.registry.conns {
-		if c.login.entered != nil && !c.origin.relayed {
-			clients++
-		}
+	for _, n := range b.registry.connsTo {
+		clients += n
 	}
 	if !reached(clients, limit) {
 		return nil

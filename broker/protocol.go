@@ -31,7 +31,16 @@ func (c *conn) Server() protocol.Server {
 	return protocol.Server{Mechanisms: c.mechanisms(), Properties: c.b.serverProperties()}
 }
 
-func (c *conn) Log() *slog.Logger { return c.log }
+// Log builds its logger on demand, because a connection logs twice in its life and a logger takes 400 bytes.
+func (c *conn) Log() *slog.Logger {
+	if s := c.session.Load(); s != nil {
+		return c.b.log.With(slog.String("conn", s.id.Name), slog.String("user", s.user), slog.String("vhost", s.vhost))
+	}
+	if user := c.login.name.Load(); user != nil {
+		return c.b.log.With(slog.String("conn", c.name), slog.String("user", *user))
+	}
+	return c.b.log.With(slog.String("conn", c.name))
+}
 
 func (c *conn) Login(mechanism string, response []byte) error {
 	user, err := c.authenticate(mechanism, response)
@@ -39,7 +48,7 @@ func (c *conn) Login(mechanism string, response []byte) error {
 		return err
 	}
 	c.login.user, c.login.mechanism = user, mechanism
-	c.log = c.log.With(slog.String("user", user.Name))
+	c.login.name.Store(&c.login.user.Name)
 	return nil
 }
 
@@ -56,10 +65,8 @@ func (c *conn) Open(vhost string, client protocol.Client) error {
 	}
 	c.caps = capabilitiesOf(client)
 	c.run(v, c.actor())
-	c.batch.throttle = c.throttle
 	c.opened(client)
-	c.log = c.log.With(slog.String("vhost", v.name))
-	c.log.Info("connection accepted")
+	c.Log().Info("connection accepted")
 	return nil
 }
 
@@ -197,11 +204,11 @@ func (c *conn) clientError(err error) error {
 		return err
 	case errors.As(err, &e):
 	case commitFailure(err) != nil:
-		c.log.Warn("the cluster did not commit a change in time", slog.Any("error", err))
+		c.Log().Warn("the cluster did not commit a change in time", slog.Any("error", err))
 		e = amqp.InternalError()
 		e.Text = commitFailure(err).Error()
 	default:
-		c.log.Error("internal error", slog.Any("error", err), slog.String("stack", string(debug.Stack())))
+		c.Log().Error("internal error", slog.Any("error", err), slog.String("stack", string(debug.Stack())))
 		e = amqp.InternalError()
 	}
 	return e

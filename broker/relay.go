@@ -125,7 +125,7 @@ func (r *relay) read() {
 	}
 	c.out.mu.Unlock()
 	if !ended {
-		c.log.Warn("lost the relay to the node of a client's queues",
+		c.Log().Warn("lost the relay to the node of a client's queues",
 			slog.String("node", c.b.nodeName(r.node)), slog.Any("error", err))
 		c.post(r.failOver)
 	}
@@ -184,7 +184,9 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 		if closing := r.closing[m.channel]; len(closing) > 0 { // the other node requeues deliveries in flight
 			if m.id == amqp.MethodChannelCloseOk {
 				close(closing[0])
-				r.closing[m.channel] = closing[1:]
+				if r.closing[m.channel] = closing[1:]; len(closing) == 1 {
+					delete(r.closing, m.channel)
+				}
 			}
 		} else if rc := r.channels[m.channel]; rc != nil && !r.ended {
 			if err := rc.take(&m); err != nil {

@@ -76,7 +76,7 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 			r, err = c.connectRelay(at.node)
 		}
 		if err != nil {
-			c.log.Warn("a queue's node is unreachable", slog.String("queue", q.name),
+			c.Log().Warn("a queue's node is unreachable", slog.String("queue", q.name),
 				slog.String("node", c.b.nodeName(at.node)), slog.Any("error", err))
 			return nil, q.errHomeDown(id, at.node)
 		}

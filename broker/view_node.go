@@ -116,8 +116,9 @@ func (b *Broker) Node() NodeView {
 	alarms := b.OwnAlarms()
 	v.MemoryAlarm, v.DiskAlarm = alarms&AlarmMemory != 0, alarms&AlarmDisk != 0
 	m := b.stats.process.read(b.initial.DataDir, b.links)
-	v.FilesUsed, v.FilesTotal, v.DiskFree = m.files, m.filesTotal, m.diskFree
-	v.SocketsUsed, v.SocketsTotal = m.sockets, maxSockets(m.filesTotal)
+	files, sockets := b.stats.process.openFiles(b.clientSockets())
+	v.FilesUsed, v.FilesTotal, v.DiskFree = files, m.filesTotal, m.diskFree
+	v.SocketsUsed, v.SocketsTotal = sockets, maxSockets(m.filesTotal)
 	v.SetAside = m.setAside
 	v.Memory.Resident = m.resident
 	v.readRuntime()
@@ -153,19 +154,46 @@ type processStats struct {
 	mu   sync.Mutex
 	at   time.Time // guarded by mu: when last was read
 	last processReading
+
+	// The last listing of the descriptors, without those of clients. Guarded by mu.
+	listAgain      time.Time
+	files, sockets int
 }
 
 // processReading is one set of statistics. A value that this system does not provide is 0.
 type processReading struct {
-	resident, diskFree         uint64 // bytes
-	files, filesTotal, sockets int
-	links                      []Link
-	setAside                   SetAside
+	resident, diskFree uint64 // bytes
+	filesTotal         int
+	links              []Link
+	setAside           SetAside
 }
 
-// readingInterval is how long a reading is cached, because listing 10,000 descriptors is too slow to
-// do for every request.
+// readingInterval is how long a reading is cached.
 const readingInterval = time.Second
+
+// listingRest is how much longer the descriptors are not listed for each of them. Listing one takes about 4 µs.
+const listingRest = 2 * time.Millisecond
+
+// openFiles returns the number of open files, and of the sockets among them, given the current number of clients' sockets.
+func (m *processStats) openFiles(clients int) (files, sockets int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now := time.Now(); now.After(m.listAgain) {
+		if files, sockets = descriptors("/proc/self/fd"); files == 0 {
+			return 0, 0
+		}
+		m.files, m.sockets = max(files-clients, 0), max(sockets-clients, 0)
+		m.listAgain = now.Add(max(readingInterval, time.Duration(files)*listingRest))
+	}
+	return m.files + clients, m.sockets + clients
+}
+
+// clientSockets returns the number of clients that have a socket.
+func (b *Broker) clientSockets() int {
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return b.registry.sockets()
+}
 
 // read returns a reading that is at most readingInterval old.
 func (m *processStats) read(dataDir string, links func() []Link) processReading {
@@ -182,7 +210,6 @@ func readProcess(dataDir string) (f processReading) {
 	f.resident, _ = memory.Resident()             // 0 if it cannot be read
 	f.diskFree, _ = disk.SystemFS{}.Free(dataDir) // likewise
 	f.filesTotal = descriptorLimit()
-	f.files, f.sockets = descriptors("/proc/self/fd")
 	f.setAside = setAside(dataDir)
 	return f
 }

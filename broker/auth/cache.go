@@ -56,19 +56,18 @@ func (c *Cache) AuthorizeTopic(a *Authorizer, user, vhost string, access Access,
 // Clear empties the cache.
 func (c *Cache) Clear() { *c = Cache{} }
 
-// ring holds the last cacheSize keys added. Its zero value is empty.
+// ring holds the last cacheSize keys added. Its zero value is empty. It grows on demand, because most connections use few.
 type ring[K comparable] struct {
-	keys   [cacheSize]K
-	used   int // number of valid keys
+	keys   []K
 	oldest int // index to overwrite next once the ring is full
 	latest int // index of the key last found or added, which is checked first
 }
 
 func (r *ring[K]) has(key K) bool {
-	if r.used > 0 && r.keys[r.latest] == key {
+	if len(r.keys) > 0 && r.keys[r.latest] == key {
 		return true
 	}
-	for i := range r.used {
+	for i := range r.keys {
 		if r.keys[i] == key {
 			r.latest = i
 			return true
@@ -78,13 +77,10 @@ func (r *ring[K]) has(key K) bool {
 }
 
 func (r *ring[K]) add(key K) {
-	at := r.used
-	if at < cacheSize {
-		r.used++
-	} else {
-		at = r.oldest
-		r.oldest = (r.oldest + 1) % cacheSize
+	if len(r.keys) < cacheSize {
+		r.keys, r.latest = append(r.keys, key), len(r.keys)
+		return
 	}
-	r.keys[at] = key
-	r.latest = at
+	r.keys[r.oldest], r.latest = key, r.oldest
+	r.oldest = (r.oldest + 1) % cacheSize
 }

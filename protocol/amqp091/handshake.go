@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,10 +24,19 @@ const (
 )
 
 // serverCapabilities are announced in this order (amqp-behaviour §1.2).
-var serverCapabilities = []string{
+var serverCapabilities = announce(
 	"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
 	"connection.blocked", "consumer_priorities", "authentication_failure_close",
 	"per_consumer_qos", "direct_reply_to",
+)
+
+// announce returns the server property that announces capabilities.
+func announce(names ...string) amqp.Table {
+	var capabilities amqp.Table
+	for _, name := range names {
+		capabilities = append(capabilities, amqp.Field{Key: name, Value: amqp.Bool(true)})
+	}
+	return amqp.Table{{Key: "capabilities", Value: amqp.TableOf(capabilities)}}
 }
 
 // protocolHeader answers the client's first 8 bytes with connection.start.
@@ -35,14 +45,10 @@ func (c *conn) protocolHeader(header []byte) error {
 		c.broker.Abort([]byte(offeredHeader))
 		return protocol.ErrHangUp
 	}
-	var capabilities amqp.Table
-	for _, name := range serverCapabilities {
-		capabilities = append(capabilities, amqp.Field{Key: name, Value: amqp.Bool(true)})
-	}
 	server := c.broker.Server()
 	c.broker.Send(0, &amqp.ConnectionStart{
 		VersionMajor: 0, VersionMinor: 9, Mechanisms: strings.Join(server.Mechanisms, " "), Locales: "en_US",
-		ServerProperties: append(amqp.Table{{Key: "capabilities", Value: amqp.TableOf(capabilities)}}, server.Properties...),
+		ServerProperties: slices.Concat(serverCapabilities, server.Properties),
 	})
 	c.state = awaitStartOk
 	return nil
