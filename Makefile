@@ -218,15 +218,33 @@ backup:
 	BACKLOG_COUNT=$(MESSAGES) go test -count=1 -timeout 1h -v -run Backup ./test/backlog
 .PHONY: backup
 
-# All scenarios of `amqpd bench` beside the RabbitMQ in RABBITMQ_URL and RABBITMQ_PID. Rewrites the table in docs/performance.md.
-bench: tested
-	test/bench/table ./amqpd
+# The scenarios of `amqpd bench` on one node and on three, beside the RabbitMQ whose start script is RABBITMQ_SERVER.
+# Rewrites the table and the chart of docs/performance.md.
+RABBITMQ_SERVER ?= rabbitmq-server
+bench:
+	RABBITMQ_SERVER=$(RABBITMQ_SERVER) go test -count=1 -timeout 1h -v -run BesideRabbitMQ ./test/bench
 .PHONY: bench
 
+# The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
+fairness:
+	BENCH_MS=5000 go test -count=1 -timeout 1h -v -run Fairness ./test/bench
+.PHONY: fairness
+
+# Memory and CPU time of CONNECTIONS connections with a consumer each, or as many as the limit of open files allows.
+CONNECTIONS ?= 100000
+connections:
+	CONNECTIONS=$(CONNECTIONS) CONNECTIONS_IDLE_SECONDS=$(or $(IDLE),300) go test -count=1 -timeout 1h -v -run Connection ./test/bench
+.PHONY: connections
+
+# Three nodes under a mixed load with churn for 30 minutes: no message is lost, and memory, disk, goroutines and files stay flat.
+SOAK_SECONDS ?= 1800
+soak:
+	SOAK_SECONDS=$(SOAK_SECONDS) go test -count=1 -timeout 0 -v ./test/soak
+.PHONY: soak
+
 # Throughput of persistent messages through one node, three nodes, and a queue with three replicas.
-RATES ?= 500000
 rates:
-	RATES_COUNT=$(RATES) go test -count=1 -timeout 1h -v -run '^TestRates$$' ./test/backlog
+	BENCH_MS=$(or $(BENCH_MS),2000) go test -count=1 -timeout 1h -v -run '^TestRates$$' ./test/bench
 
 # The stream protocol's rates and CPU time. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
 stream-rates:
@@ -234,7 +252,7 @@ stream-rates:
 
 # `make rates` against another build: make rates-against BASE=/path/to/amqpd
 rates-against:
-	RATES_BASE=$(BASE) go test -count=1 -timeout 1h -v -run RatesAgainst ./test/backlog
+	RATES_BASE=$(BASE) go test -count=1 -timeout 1h -v -run RatesAgainst ./test/bench
 
 # Millions of delayed and expiring messages: memory, accuracy, restart.
 delayed:

@@ -198,7 +198,7 @@ func TestDocs_HeadlineRateIsTheMeasuredOne(t *testing.T) {
 	if m == nil {
 		t.Fatal("README.md has no headline rate")
 	}
-	if !strings.Contains(readPage(t, "docs/performance.md"), "| amqpd, one node | "+m[1]+"/s") {
+	if !strings.Contains(readPage(t, "docs/performance.md"), "persistent, with confirms and acknowledgements | "+m[1]+"/s") {
 		t.Errorf("README.md says %s messages a second, but docs/performance.md does not", m[1])
 	}
 }

@@ -27,7 +27,9 @@ const benchExamples = `  amqpd bench                                     persist
 const benchURLVariable = "AMQPD_BENCH_URL"
 
 // benchFormats holds the writers for --format.
-var benchFormats = map[string]func(io.Writer, []bench.Row) error{"text": bench.WriteText, "json": bench.WriteJSON, "markdown": bench.WriteMarkdown}
+var benchFormats = map[string]func(io.Writer, []bench.Row) error{
+	"text": bench.WriteText, "json": bench.WriteJSON, "markdown": bench.WriteMarkdown, "svg": bench.WriteChart,
+}
 
 // benchOptions holds the flags of amqpd bench that are not part of a scenario.
 type benchOptions struct {
@@ -57,7 +59,7 @@ func benchCommand() *cobra.Command {
 	f.IntSliceVar(&o.otherPids, "vs-pid", nil, "likewise for the second broker")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "how long each run is measured, after a warm-up of up to a second")
 	f.IntVar(&o.rounds, "rounds", 1, "runs of each scenario on each broker, of which the median is shown")
-	f.StringVar(&o.format, "format", "text", "text, json or markdown")
+	f.StringVar(&o.format, "format", "text", "text, json, markdown, or svg for a chart of the rates")
 	addScenarioFlags(f, &bench.Scenarios()[0])
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if url := os.Getenv(benchURLVariable); url != "" && !f.Changed("url") {
@@ -137,10 +139,10 @@ func chooseScenarios(names []string, given *pflag.FlagSet) (list []bench.Scenari
 }
 
 // brokers checks the options, and returns the one or two brokers.
-func (o *benchOptions) brokers() ([]*bench.Broker, error) {
+func (o *benchOptions) brokers() ([]bench.Runner, error) {
 	switch {
 	case benchFormats[o.format] == nil:
-		return nil, fmt.Errorf("--format must be text, json or markdown, not %q", o.format)
+		return nil, fmt.Errorf("--format must be text, json, markdown or svg, not %q", o.format)
 	case o.duration <= 0 || o.rounds < 1:
 		return nil, errors.New("--duration and --rounds must be above 0")
 	case o.otherURL == "" && len(o.otherPids) > 0:
@@ -151,17 +153,17 @@ func (o *benchOptions) brokers() ([]*bench.Broker, error) {
 		return nil, fmt.Errorf("--url: %w", err)
 	}
 	if o.otherURL == "" {
-		return []*bench.Broker{first}, nil
+		return []bench.Runner{first}, nil
 	}
 	second, err := bench.NewBroker(o.otherURL, o.otherPids)
 	if err != nil {
 		return nil, fmt.Errorf("--vs: %w", err)
 	}
-	return []*bench.Broker{first, second}, nil
+	return []bench.Runner{first, second}, nil
 }
 
-// run runs the scenarios, and shows their progress. Two brokers take turns, because a machine's speed drifts.
-func (o *benchOptions) run(ctx context.Context, brokers []*bench.Broker, scenarios []bench.Scenario, progress io.Writer) (rows []bench.Row, err error) {
+// run runs the scenarios, and shows their progress.
+func (o *benchOptions) run(ctx context.Context, brokers []bench.Runner, scenarios []bench.Scenario, progress io.Writer) (rows []bench.Row, err error) {
 	const clearLine = "\r\x1b[K"
 	before, after := "", "\n"
 	if f, ok := progress.(*os.File); ok && isatty.IsTerminal(f.Fd()) {
@@ -169,21 +171,12 @@ func (o *benchOptions) run(ctx context.Context, brokers []*bench.Broker, scenari
 		defer fmt.Fprint(progress, clearLine)
 	}
 	for _, s := range scenarios {
-		runs := make([][]bench.Result, len(brokers))
-		for turn := range o.rounds * len(brokers) {
-			i := (turn + turn/len(brokers)) % len(brokers) // neither always goes first
-			result, err := brokers[i].Run(ctx, &s, o.duration, func(p bench.Progress) {
-				fmt.Fprintf(progress, "%s%s on %s: %s published and %s delivered a second, %v left%s",
-					before, s.Name, brokers[i].Address(), bench.Count(p.Published), bench.Count(p.Delivered), p.Left.Round(time.Second), after)
-			})
-			if err != nil {
-				return rows, fmt.Errorf("%s on %s: %w", s.Name, brokers[i].Address(), err)
-			}
-			runs[i] = append(runs[i], result)
-		}
-		row := bench.Row{Scenario: s}
-		for i := range brokers {
-			row.Results = append(row.Results, bench.Median(&s, runs[i]))
+		row, err := bench.Compare(ctx, brokers, &s, o.rounds, o.duration, func(p bench.Progress) {
+			fmt.Fprintf(progress, "%s%s on %s: %s published and %s delivered a second, %v left%s",
+				before, s.Name, p.Address, bench.Count(p.Published), bench.Count(p.Delivered), p.Left.Round(time.Second), after)
+		})
+		if err != nil {
+			return rows, err
 		}
 		rows = append(rows, row)
 	}

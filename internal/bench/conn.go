@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,6 +20,9 @@ import (
 
 // Broker is a broker to measure.
 type Broker struct {
+	// ProducersAt and ConsumersAt are the host:port of other nodes of its cluster, if those clients are not to use the URL's.
+	ProducersAt, ConsumersAt string
+
 	uri  amqp091.URI
 	tls  *tls.Config // nil for plain TCP
 	pids []int
@@ -85,11 +89,11 @@ type method interface {
 	Append(to []byte, channel uint16) []byte
 }
 
-// dial logs in and opens the channel.
-func (b *Broker) dial(ctx context.Context) (*conn, error) {
+// dial logs in at an address, or else at the URL's, and opens the channel.
+func (b *Broker) dial(ctx context.Context, address string) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	nc, err := new(net.Dialer).DialContext(ctx, "tcp", b.Address())
+	nc, err := new(net.Dialer).DialContext(ctx, "tcp", cmp.Or(address, b.Address()))
 	if err != nil {
 		return nil, err
 	}

@@ -17,12 +17,6 @@ type Row struct {
 	Results  []Result `json:"results"`
 }
 
-// Median returns the result with the median rate among several runs of a scenario.
-func Median(s *Scenario, runs []Result) Result {
-	slices.SortFunc(runs, func(a, b Result) int { return cmp.Compare(a.rate(s), b.rate(s)) })
-	return runs[len(runs)/2]
-}
-
 // ratios says how many times better the first broker is than the second. 0 means unknown.
 type ratios struct {
 	Rate    float64 `json:"rate,omitempty"`
@@ -73,19 +67,25 @@ func WriteJSON(w io.Writer, rows []Row) error {
 	return e.Encode(list)
 }
 
-// WriteText writes the rows as a table for a terminal, and then their warnings.
+// WriteText writes the rows as a table for a terminal, and then their shares and warnings.
 func WriteText(w io.Writer, rows []Row) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "scenario\tbroker\tpublished/s\tdelivered/s\tCPU/message\tlatency p50\tp99\tp99.9")
-	var warnings strings.Builder
+	var notes strings.Builder
 	for i := range rows {
 		r := &rows[i]
 		for k := range r.Results {
 			result, l := &r.Results[k], cmp.Or(r.latency(&r.Results[k]), new(Latency))
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Scenario.Name, result.Broker, Count(result.Published), Count(result.Delivered),
 				micros(result.CPU), micros(float64(l.Median)), micros(float64(l.P99)), micros(float64(l.P999)))
+			for i, s := range []*Shares{result.ProducerShares, result.ConsumerShares} {
+				if s != nil {
+					fmt.Fprintf(&notes, "%s on %s: each %s had %.0f to %.0f %% of an equal share.\n",
+						r.Scenario.Name, result.Address, []string{"producer", "consumer"}[i], s.Least, s.Most)
+				}
+			}
 			for _, warning := range result.Warnings {
-				fmt.Fprintf(&warnings, "Warning: %s on %s: %s.\n", r.Scenario.Name, result.Address, warning)
+				fmt.Fprintf(&notes, "Warning: %s on %s: %s.\n", r.Scenario.Name, result.Address, warning)
 			}
 		}
 		if q := r.ratios(); q != nil && r.Scenario.Consumers > 0 {
@@ -97,7 +97,7 @@ func WriteText(w io.Writer, rows []Row) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, warnings.String())
+	_, err := io.WriteString(w, notes.String())
 	return err
 }
 

@@ -1,9 +1,11 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,11 +23,34 @@ type Result struct {
 	CPU            float64  `json:"cpu_us_per_message,omitempty"`
 	Latency        *Latency `json:"delivery_latency,omitempty"` // only if the producers are paced
 	ConfirmLatency *Latency `json:"confirm_latency,omitempty"`
+	ProducerShares *Shares  `json:"producer_shares,omitempty"` // only if there are several, like the next
+	ConsumerShares *Shares  `json:"consumer_shares,omitempty"`
 	Warnings       []string `json:"warnings,omitempty"`
+}
+
+// Shares says how evenly a broker served several clients: the fewest and the most messages of one, in percent of the mean.
+type Shares struct {
+	Least float64 `json:"least_percent"`
+	Most  float64 `json:"most_percent"`
+}
+
+// sharesOf returns the shares of the counts' growth, or nil if there is nothing to compare.
+func sharesOf(was, now []int64) *Shares {
+	grown, total := make([]int64, len(now)), int64(0)
+	for i := range now {
+		grown[i] = now[i] - was[i]
+		total += grown[i]
+	}
+	if len(grown) < 2 || total == 0 {
+		return nil
+	}
+	percent := 100 * float64(len(grown)) / float64(total)
+	return &Shares{float64(slices.Min(grown)) * percent, float64(slices.Max(grown)) * percent}
 }
 
 // Progress is the state of a run, with the rates of its last second or so.
 type Progress struct {
+	Address              string // the broker's
 	Left                 time.Duration
 	Published, Delivered float64
 }
@@ -42,11 +67,37 @@ type run struct {
 	blocked                 atomic.Bool
 }
 
+// Runner runs scenarios on one broker. *Broker is one.
+type Runner interface {
+	Address() string
+	Run(ctx context.Context, s *Scenario, duration time.Duration, progress func(Progress)) (Result, error)
+}
+
+// Compare runs a scenario several times on each broker, and returns each one's run with the median rate. The brokers take
+// turns, because a machine's speed drifts.
+func Compare(ctx context.Context, brokers []Runner, s *Scenario, rounds int, duration time.Duration, progress func(Progress)) (Row, error) {
+	runs := make([][]Result, len(brokers))
+	for turn := range rounds * len(brokers) {
+		i := (turn + turn/len(brokers)) % len(brokers) // neither always goes first
+		result, err := brokers[i].Run(ctx, s, duration, progress)
+		if err != nil {
+			return Row{}, fmt.Errorf("%s on %s: %w", s.Name, brokers[i].Address(), err)
+		}
+		runs[i] = append(runs[i], result)
+	}
+	row := Row{Scenario: *s}
+	for _, results := range runs {
+		slices.SortFunc(results, func(a, b Result) int { return cmp.Compare(a.rate(s), b.rate(s)) })
+		row.Results = append(row.Results, results[rounds/2])
+	}
+	return row, nil
+}
+
 // Run runs a scenario that has passed Check, for a short warm-up and then for duration. It calls progress about once
 // a second. It deletes what it has declared, also after an error or when ctx ends.
 func (b *Broker) Run(ctx context.Context, s *Scenario, duration time.Duration, progress func(Progress)) (result Result, err error) {
 	r := &run{topology: newTopology(s), warmUp: min(duration/5, time.Second), duration: duration}
-	c, err := b.dial(ctx)
+	c, err := b.dial(ctx, "")
 	if err != nil {
 		return result, err
 	}
@@ -66,7 +117,11 @@ func (b *Broker) Run(ctx context.Context, s *Scenario, duration time.Duration, p
 		}
 	}()
 	for n := range s.Consumers + s.Producers {
-		c, err := b.dial(ctx)
+		address := b.ProducersAt
+		if n < s.Consumers {
+			address = b.ConsumersAt
+		}
+		c, err := b.dial(ctx, address)
 		if err == nil {
 			conns = append(conns, c)
 			err = r.addClient(c, n)
@@ -130,15 +185,18 @@ func (r *run) record(to *recorder, stamp time.Duration, arrived time.Time) {
 type sample struct {
 	at                            time.Duration // since the run began
 	published, delivered, refused int64
+	byProducer, byConsumer        []int64
 }
 
 func (r *run) sample() sample {
 	s := sample{at: time.Since(r.began)}
 	for _, p := range r.producers {
-		s.published, s.refused = s.published+p.published(), s.refused+p.refused.Load()
+		n := p.published()
+		s.published, s.refused, s.byProducer = s.published+n, s.refused+p.refused.Load(), append(s.byProducer, n)
 	}
 	for _, c := range r.consumers {
-		s.delivered += c.delivered.Load()
+		n := c.delivered.Load()
+		s.delivered, s.byConsumer = s.delivered+n, append(s.byConsumer, n)
 	}
 	return s
 }
@@ -159,7 +217,7 @@ func (r *run) measure(ctx context.Context, b *Broker, progress func(Progress)) (
 		wait(ctx, time.After(min(end-last.at, time.Second)))
 		now := r.sample()
 		published, delivered := now.ratesSince(last)
-		progress(Progress{max(end-now.at, 0), published, delivered})
+		progress(Progress{b.Address(), max(end-now.at, 0), published, delivered})
 		last = now
 	}
 	cpu, err := b.cpuTime()
@@ -168,6 +226,7 @@ func (r *run) measure(ctx context.Context, b *Broker, progress func(Progress)) (
 	}
 	result := Result{Seconds: (last.at - first.at).Seconds()}
 	result.Published, result.Delivered = last.ratesSince(first)
+	result.ProducerShares, result.ConsumerShares = sharesOf(first.byProducer, last.byProducer), sharesOf(first.byConsumer, last.byConsumer)
 	if rate := result.rate(r.Scenario); rate > 0 {
 		result.CPU = float64((cpu - cpuBefore).Microseconds()) / (rate * result.Seconds)
 	}

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -26,7 +27,8 @@ func TestBackup(t *testing.T) {
 	source[0].Ask(http.MethodPut, "/api/policies/%2F/ha", `{"pattern": "", "definition": {"ha-mode": "all"}}`)
 	publisher, l := dial(t, source[0].Addr), newLoad(queueName, size, 2)
 	l.random = rand.NewChaCha8([32]byte{})
-	(&broker{syncAPI: source[0].HTTP}).declare(publisher, queueName)
+	publisher.declare(queueName)
+	awaitReplicas(t, source[0], queueName)
 	publisher.fill(l, 0, total)
 
 	var confirmed, acked atomic.Int64
@@ -113,5 +115,18 @@ func measure(t *testing.T, nodes []*node.Node, arguments ...string) {
 		own/node.MB, peak/node.MB, before/node.MB)
 	if max(own, peak) > maxMemory {
 		t.Errorf("%s: at most %d MB are allowed", arguments[0], maxMemory/node.MB)
+	}
+}
+
+// awaitReplicas waits until a queue has two replicas in sync besides its leader.
+func awaitReplicas(t *testing.T, n *node.Node, queue string) {
+	t.Helper()
+	var q struct {
+		Synced []string `json:"synchronised_slave_nodes"`
+	}
+	for ; len(q.Synced) < 2; time.Sleep(10 * time.Millisecond) {
+		if err := json.Unmarshal(n.Ask(http.MethodGet, "/api/queues/%2F/"+queue, ""), &q); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

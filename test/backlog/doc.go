@@ -10,7 +10,6 @@
 // does. The tests use 100,000 messages unless BACKLOG_COUNT is set. `make backlog` uses ten million,
 // which takes a few minutes and 12 GB in the temporary directory.
 //
-// TestRates uses the same client to measure throughput with one node and with several. `make copies`
-// measures the cost of adding a replica to a long queue, and `make backup` that of a backup and its restore.
+// `make copies` measures the cost of adding a replica to a long queue, and `make backup` that of a backup and its restore.
 // `make streams` measures many streams and a long one, which needs 21 GB.
 package backlog

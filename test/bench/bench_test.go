@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"encoding/pem"
+	"encoding/xml"
 	"fmt"
 	"io"
 	"net"
@@ -159,6 +160,21 @@ func TestBench_ComparesTwoBrokers(t *testing.T) {
 		}
 	}
 	leftNothing(t, n)
+}
+
+func TestBench_DrawsAChart(t *testing.T) {
+	n := amqpd.Start(t)
+	r := begin(t, n, "acked", "rtt", "--vs", "amqp://"+n.Addr, "--duration", "200ms", "--format", "svg")
+	r.ends(0)
+	var chart struct {
+		Title       string     `xml:"title"`
+		Description string     `xml:"desc"`
+		Marks       []struct{} `xml:"path"`
+	}
+	err := xml.Unmarshal(r.out.Bytes(), &chart)
+	if err != nil || chart.Title == "" || !strings.Contains(chart.Description, "rtt") || len(chart.Marks) != 6 { // two are the legend's
+		t.Errorf("%v in %s", err, &r.out)
+	}
 }
 
 func TestBench_WarnsOfRefusedMessages(t *testing.T) {
