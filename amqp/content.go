@@ -182,7 +182,7 @@ func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	size := a.content.Header.BodySize
 	if a.overshot || uint64(len(payload)) > size-a.received {
 		a.overshot = true
-		a.body = nil
+		a.Release()
 		return false, nil
 	}
 	a.received += uint64(len(payload))
@@ -202,9 +202,12 @@ func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	return done, nil
 }
 
+// growth is the factor by which the buffer of a body grows.
+const growth = 4
+
 // grow makes room for n more bytes. It uses a pooled buffer of the full announced size if one is free.
-// Otherwise it at least doubles the buffer, so that each byte is copied about twice. It allocates at
-// most four times the size received so far.
+// Otherwise it asks for at most growth times the size received so far, in steps that end at the full
+// size, so that at most a third of the bytes are copied again.
 func (a *Assembler) grow(n int) {
 	need := len(a.body) + n
 	if need <= cap(a.body) {
@@ -214,7 +217,10 @@ func (a *Assembler) grow(n int) {
 	m := a.memory()
 	b := m.Spare(size)
 	if b == nil {
-		b = m.Get(min(max(2*cap(a.body), need), size))
+		for size > growth*need {
+			size = (size-1)/growth + 1
+		}
+		b = m.Get(size)
 	}
 	b = append(b, a.body...)
 	m.Put(a.body)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/exchange"
+	"amqpd/internal/block"
 	"amqpd/mirror"
 	"amqpd/mirror/link"
 	"amqpd/protocol"
@@ -42,7 +43,8 @@ type batch struct {
 	links   []chainLink
 	index   map[*localQueue]int32 // position in touched, for queues beyond touchedScan
 	bytes   int
-	held    []holding // messages for delayed exchanges
+	held    []holding      // messages for delayed exchanges
+	blocks  []*block.Block // hold large bodies; see blockOf
 	tally   tally
 	use     use // toPublish or toForward, for the queues' barriers
 
@@ -278,6 +280,7 @@ func (t *batch) tick() { t.now = t.b.clock() }
 func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
 	t.remote, t.forwarded = emptied(t.remote), 0
+	t.releaseBlocks()
 	switch n := len(t.index); {
 	case n > retainedCap:
 		t.index = nil
@@ -356,15 +359,31 @@ func (t *batch) end() {
 
 // store writes m to the store, once for all its queues. REQUIRES a queue's mu.
 func (t *batch) store(m *batchMessage) {
-	if len(m.body) >= link.LargeMessage && m.pos == 0 && m.durable {
+	switch {
+	case m.pos != 0:
+		return
+	case len(m.body) >= block.Large:
+		m.pos = t.storeLarge(m)
+	case m.durable:
+		m.pos = t.log.PutDurable(m.env, m.forQueue(), m.body)
+	default:
+		m.pos = t.b.store.PutTransient(m.env, m.forQueue(), m.body)
+	}
+	m.spare = true
+}
+
+// storeLarge stores a large message, in the block that it was received into if possible.
+func (t *batch) storeLarge(m *batchMessage) store.Pos {
+	if !m.durable {
+		return t.b.store.AdoptTransient(t.blockOf(m.body), m.env, m.forQueue(), m.body)
+	}
+	if len(m.body) >= link.LargeMessage {
 		t.b.mirrors.storesLarge(len(m.body))
 	}
-	switch {
-	case m.pos == 0 && m.durable:
-		m.pos, m.spare = t.log.PutDurable(m.env, m.forQueue(), m.body), true
-	case m.pos == 0:
-		m.pos, m.spare = t.b.store.PutTransient(m.env, m.forQueue(), m.body), true
+	if s, outsideGroup := t.log.(*store.Store); outsideGroup {
+		return s.AdoptDurable(t.blockOf(m.body), m.env, m.forQueue(), m.body)
 	}
+	return t.log.PutDurable(m.env, m.forQueue(), m.body)
 }
 
 // retain gives a queue entry a reference to m. For a message with one queue that is the batch's own

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"amqpd/amqp"
+	"amqpd/internal/block"
 	"amqpd/message"
 	"amqpd/queue"
 	"amqpd/store"
@@ -184,5 +185,9 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	d := &t.delivery
 	d.Envelope, d.Header, d.Body = env, header, body
 	d.Consumer, d.Tag, d.Redelivered = c.Tag, tag, redelivered
-	c.ch.writeDelivery(d)
+	if len(body) < block.Large {
+		c.ch.writeDelivery(d)
+	} else {
+		c.ch.lendDelivery(d, t.blockOf(body))
+	}
 }

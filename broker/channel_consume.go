@@ -255,7 +255,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		Message: protocol.Message{Envelope: env, Header: header, Body: body},
 		Tag:     tag, Left: uint32(remaining), Redelivered: d.Redelivered,
 	}
-	ch.writeDelivery(&t.delivery)
+	ch.lendDelivery(&t.delivery, t.blockOf(body))
 	ch.c.flow.replyBytes += len(payload) + deliverOverhead
 	return true
 }

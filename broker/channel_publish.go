@@ -6,6 +6,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
+	"amqpd/internal/block"
 	"amqpd/message"
 )
 
@@ -86,6 +87,9 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		m.tag = ch.confirms.published
 	}
 	t := c.batch
+	if len(body) >= block.Large {
+		t.borrow(blockAmong(c.bodies, body))
+	}
 	t.countRouted(r.into, len(queues))
 	t.addStamped(&m, queues, stamps)
 	if t.full() {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -60,6 +59,7 @@ type conn struct {
 	batch     *batch // nil in the handshake, and while the reader waits for input
 	routes    routeCache
 	targets   publishTargets
+	bodies    bodyMemory
 	remote    remoteState
 	exclusive exclusiveQueues
 	streams   *streamSession // nil unless its protocol works on streams directly
@@ -187,7 +187,7 @@ func (c *conn) returnBatch() {
 func (c *conn) serve() {
 	defer c.finish()
 	c.life.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
-	if tc, ok := c.nc.(*tls.Conn); ok {
+	if tc, ok := c.nc.(socket.Encrypted); ok {
 		if err := tc.Handshake(); err != nil {
 			c.Log().Info("TLS handshake failed", slog.Any("error", err))
 			return

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/socket"
 )
 
 // access holds the node's authentication and authorization.
@@ -75,7 +75,7 @@ func (b *Broker) Offers(mechanism string) bool {
 
 // certificate returns the client's TLS certificate if it was verified, otherwise nil.
 func (c *conn) certificate() *x509.Certificate {
-	tc, ok := c.nc.(*tls.Conn)
+	tc, ok := c.nc.(socket.Encrypted)
 	if !ok {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (b *Broker) serverProperties() amqp.Table {
 // peerIP returns the client's IP address, or nil. If a proxy reports a loopback address, the client is
 // local to the proxy and not necessarily to this machine, so the proxy's own address is used.
 func peerIP(nc net.Conn) net.IP {
-	if secured, is := nc.(*tls.Conn); is {
+	if secured, is := nc.(socket.Encrypted); is {
 		nc = secured.NetConn()
 	}
 	a, _ := nc.RemoteAddr().(*net.TCPAddr)

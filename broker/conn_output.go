@@ -1,10 +1,8 @@
 package broker
 
 import (
-	"errors"
 	"math/bits"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -18,9 +16,9 @@ import (
 // reader, a publisher that delivers to it, or the committer that confirms. The first one to flush
 // becomes the writer.
 //
-// Frames collect in chunks, and the writer takes all chunks and writes them outside the lock. On a
-// plain TCP socket it first tries a non-blocking write in the caller's goroutine. The rest goes to a
-// goroutine that lives only until the backlog is written.
+// Frames collect in chunks, and the writer takes all chunks and writes them outside the lock. It first
+// tries a non-blocking write in the caller's goroutine. The rest goes to a goroutine that lives only
+// until the backlog is written.
 type output struct {
 	conn net.Conn
 	raw  syscall.RawConn // nil if the socket cannot be written directly, as with TLS
@@ -48,7 +46,7 @@ type output struct {
 	claimants sync.Mutex
 
 	mu      sync.Mutex
-	chunks  [][]byte      // guarded by mu; frames are appended to the last
+	backlog               // guarded by mu; frames are appended to the last chunk
 	writing bool          // guarded by mu: a goroutine is the writer
 	claimed bool          // guarded by mu: a goroutine waits in claim, and will write what is left
 	closed  bool          // guarded by mu: nothing more is written
@@ -106,105 +104,103 @@ func (o *output) flush() {
 	}
 	o.writing = true
 	o.mu.Unlock()
-	if _, shared := o.conn.(sharedStream); o.raw == nil && !shared {
-		go o.drain(nil, 0)
-		return
-	}
 	for range inlineWrites {
 		taken := o.take()
-		if taken == nil {
+		if taken.chunks == nil {
 			return
 		}
-		if rest, sent := o.writeNow(taken); len(rest) > 0 {
-			go o.drain(rest, sent)
+		if o.writeNow(&taken); o.unfinished(&taken) {
+			go o.drain(taken)
 			return
 		}
 	}
-	go o.drain(nil, 0)
+	go o.drain(backlog{})
 }
 
 // take removes and returns all waiting chunks. If there are none, or the turn is claimed, it ends
-// the writer's turn and returns nil.
-func (o *output) take() [][]byte {
+// the writer's turn and returns none.
+func (o *output) take() (taken backlog) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.chunks) == 0 || o.closed || o.claimed {
 		o.stopWriting()
-		return nil
+		return taken
 	}
-	taken := o.chunks
-	o.chunks = nil
+	taken, o.backlog = o.backlog, backlog{}
 	return taken
 }
 
-// drain is the writer goroutine. It writes chunks, starting at offset sent in the first, and then all
-// further output, with blocking writes.
-func (o *output) drain(chunks [][]byte, sent int) {
+// unfinished reports whether the socket has yet to take some of what the writer has taken.
+func (o *output) unfinished(taken *backlog) bool {
+	encrypted, is := o.conn.(*socket.TLS)
+	return len(taken.chunks) > 0 || is && encrypted.Pending()
+}
+
+// drain is the writer goroutine. It writes taken and then all further output, with blocking writes.
+func (o *output) drain(taken backlog) {
 	for {
-		if chunks == nil {
-			if chunks = o.take(); chunks == nil {
-				return
-			}
+		if err := o.writeSlowly(&taken); err != nil {
+			o.fail(err, taken.abandon())
+			return
 		}
-		for i, c := range chunks {
-			n, err := o.writeSlowly(c[sent:])
-			if err != nil {
-				o.fail(err, untouched(chunks[i:], sent+n))
-				return
-			}
-			buffers.Put(c)
-			sent = 0
-		}
-		chunks = nil
 		_ = o.conn.SetWriteDeadline(time.Time{}) // the deadline must not affect writeNow
+		if taken = o.take(); taken.chunks == nil {
+			return
+		}
 	}
 }
 
 const (
 	// clientWriteTimeout is the writeTimeout of a client connection.
 	clientWriteTimeout = 30 * time.Second
-	// tlsRecordSize is the amount that a TLS client must read within the timeout, because a TLS write
-	// that times out cannot be continued.
-	tlsRecordSize = 16 << 10
+	// opaqueWrite is the amount that the client must read within the timeout if its connection has
+	// only Write, as a tls.Conn does. Such a write cannot be continued after a timeout.
+	opaqueWrite = 16 << 10
 )
 
-// writeSlowly writes b with blocking writes, for as long as the peer keeps reading. It returns the
-// number of bytes written.
-func (o *output) writeSlowly(b []byte) (written int, err error) {
-	for written < len(b) {
-		piece := b[written:]
-		if _, shared := o.conn.(sharedStream); o.raw == nil && !shared {
-			piece = piece[:min(len(piece), tlsRecordSize)]
-		}
+// writeSlowly writes all of taken with blocking writes, for as long as the peer keeps reading.
+func (o *output) writeSlowly(taken *backlog) error {
+	for o.unfinished(taken) {
 		if o.writeTimeout > 0 {
 			_ = o.conn.SetWriteDeadline(time.Now().Add(o.writeTimeout))
 		}
-		n, err := o.conn.Write(piece)
-		written += n
+		n, err := o.writeSome(taken.chunks)
+		taken.advance(n)
 		o.progress(n)
-		if err != nil && (n == 0 || o.raw == nil || !errors.Is(err, os.ErrDeadlineExceeded)) {
-			return written, err
+		if err != nil {
+			return err
 		}
 	}
-	return written, nil
+	return nil
 }
 
-// writeNow writes as much of chunks as the socket or stream takes without blocking. It returns the remaining
-// chunks and the number of bytes written of the first. It leaves errors to drain.
-func (o *output) writeNow(chunks [][]byte) (rest [][]byte, sent int) {
-	if stream, shared := o.conn.(sharedStream); shared {
-		sent = stream.WriteNow(chunks)
-	} else {
-		sent = socket.WriteNow(o.raw, chunks)
+// writeSome waits until the connection takes more, and returns how many bytes of chunks that was.
+func (o *output) writeSome(chunks [][]byte) (int, error) {
+	switch c := o.conn.(type) {
+	case *socket.TLS:
+		return c.WriteSome(chunks)
+	case sharedStream:
+		return o.conn.Write(chunks[0])
 	}
-	if sent > 0 {
+	if o.raw != nil {
+		return socket.WriteSome(o.raw, chunks)
+	}
+	return o.conn.Write(chunks[0][:min(len(chunks[0]), opaqueWrite)])
+}
+
+// writeNow writes as much of taken as the connection takes without blocking. It leaves errors to drain.
+func (o *output) writeNow(taken *backlog) {
+	sent := 0
+	if o.raw != nil {
+		sent = socket.WriteNow(o.raw, taken.chunks)
+	} else if encrypted, is := o.conn.(*socket.TLS); is {
+		sent = encrypted.SealNow(taken.chunks)
+	} else if stream, shared := o.conn.(sharedStream); shared {
+		sent = stream.WriteNow(taken.chunks)
+	}
+	if taken.advance(sent); sent > 0 {
 		o.progress(sent)
 	}
-	for ; len(chunks) > 0 && sent >= len(chunks[0]); chunks = chunks[1:] {
-		sent -= len(chunks[0])
-		buffers.Put(chunks[0])
-	}
-	return chunks, sent
 }
 
 // progress accounts for n written bytes, and wakes consumers and waiters once the backlog is low.
@@ -259,14 +255,6 @@ func (o *output) drained() <-chan struct{} {
 	return w
 }
 
-// untouched returns the wholly unwritten chunks, given that sent bytes of the first were written.
-func untouched(chunks [][]byte, sent int) [][]byte {
-	if sent > 0 {
-		return chunks[1:]
-	}
-	return chunks
-}
-
 // fail closes the output after a write error. rest holds the wholly unwritten chunks.
 func (o *output) fail(err error, rest [][]byte) {
 	o.mu.Lock()
@@ -306,8 +294,7 @@ func (o *output) awaitWriter() {
 func (o *output) close() {
 	o.mu.Lock()
 	o.closed = true
-	o.unsent = append(o.unsent, o.chunks...)
-	o.chunks = nil
+	o.unsent = append(o.unsent, o.abandon()...)
 	waiters := o.waiters
 	o.waiters = nil
 	o.mu.Unlock()
@@ -378,8 +365,8 @@ func (u *outputBudget) add(was, now int64) {
 	}
 }
 
-// bufferPool recycles buffers in powers of two from 512 bytes to 16 MiB. They are used to read, to assemble
-// large bodies and to collect output. It implements amqp.Memory.
+// bufferPool recycles buffers in powers of two from 512 bytes to 16 MiB. They are used to read, and to collect
+// output and messages for other nodes.
 type bufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of pointers to the first byte, because a slice would need an allocation
 
 const (

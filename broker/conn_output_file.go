@@ -32,15 +32,10 @@ func (o *output) claim() bool {
 
 // sendFile writes chunks that the writer has taken from the output and then the extent, and ends the writer's
 // turn. Without chunks it writes nothing.
-func (o *output) sendFile(chunks [][]byte, e stream.Extent) {
-	var err error
-	for _, c := range chunks {
-		if err == nil {
-			_, err = o.writeSlowly(c)
-		}
-		buffers.Put(c)
-	}
-	if len(chunks) > 0 && err == nil {
+func (o *output) sendFile(taken backlog, e stream.Extent) {
+	some := len(taken.chunks) > 0
+	err := o.writeSlowly(&taken)
+	if some && err == nil {
 		err = o.writeExtent(e)
 	}
 	if err != nil {

@@ -22,10 +22,14 @@ type sink struct {
 }
 
 // newSink returns an output on loopback TCP. Unless raw is set, it writes through net.Conn as it would
-// with TLS.
+// with a tls.Conn.
 func newSink(t testing.TB, raw bool) *sink {
 	t.Helper()
 	far, near := tcpPair(t)
+	return sinkOn(t, far, near, raw)
+}
+
+func sinkOn(t testing.TB, far, near net.Conn, raw bool) *sink {
 	s := &sink{far: far, broken: make(chan error, 10)}
 	s.conn = near
 	s.resume = func() { s.resumed.Add(1) }
@@ -45,10 +49,14 @@ func newSink(t testing.TB, raw bool) *sink {
 // put appends bytes.
 func (s *sink) put(b []byte) { s.append(len(b), func(to []byte) []byte { return append(to, b...) }) }
 
-// ways runs a test with direct writes and with net.Conn writes.
+// ways runs a test with direct writes, with net.Conn writes and with TLS.
 func ways(t *testing.T, f func(*testing.T, *sink)) {
 	t.Run("raw", func(t *testing.T) { f(t, newSink(t, true)) })
 	t.Run("conn", func(t *testing.T) { f(t, newSink(t, false)) })
+	t.Run("tls", func(t *testing.T) {
+		far, near := tlsPair(t)
+		f(t, sinkOn(t, far, near, false))
+	})
 }
 
 // Bytes arrive as they were appended, whatever their sizes and however slowly the peer reads.
@@ -175,6 +183,18 @@ func TestOutputCloseWakesWaiters(t *testing.T) {
 	s.flush()
 	if len(s.chunks) != 0 {
 		t.Error("a closed output takes bytes")
+	}
+}
+
+// With TLS too, a flush writes in its caller's goroutine.
+func TestOutputWritesTLSInline(t *testing.T) {
+	far, near := tlsPair(t)
+	s := sinkOn(t, far, near, false)
+	for i := range 100 {
+		s.put([]byte("frame"))
+		if s.flush(); s.written.Load() != int64(5*(i+1)) {
+			t.Fatalf("write %d was left to another goroutine", i)
+		}
 	}
 }
 

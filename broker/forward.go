@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"amqpd/internal/block"
 )
 
 // Publishes to queues on other nodes go through forwarders. There is one for each other node, shared
@@ -44,7 +46,8 @@ const (
 )
 
 const (
-	forwardHead = 8 + 1 + 2 // bytes between a message's size and its queue IDs
+	forwardHead    = 8 + 1 + 2 // bytes between a message's size and its queue IDs
+	forwardFlagsAt = 4 + 8     // offset of the flags in a message
 	// forwardQueues limits the queue IDs per message. A message with more queues is sent several
 	// times.
 	forwardQueues = 1 << 14
@@ -105,7 +108,17 @@ type forwarder struct {
 // forwardBuffer holds a sequence of complete messages.
 type forwardBuffer struct {
 	bytes []byte
-	upTo  uint64 // number of the last message
+	upTo  uint64       // number of the last message
+	block *block.Block // holds bytes if they are one large message that was not copied; otherwise nil
+}
+
+// free recycles the buffer's memory.
+func (c *forwardBuffer) free() {
+	if c.block != nil {
+		c.block.Release()
+	} else {
+		buffers.Put(c.bytes)
+	}
 }
 
 // remoteLink pairs a message of a batch with a queue on another node.
@@ -306,6 +319,14 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 	if u := f.claimUpload(t, m); u != nil {
 		return f.append(f.last, flags|forwardUploaded, f.ids, binary.BigEndian.AppendUint64(nil, u.token))
 	}
+	if from := t.blockOf(m.body); from != nil {
+		if b := from.Claim(4+forwardHead+8*len(f.ids), m.env, m.forQueue(), m.body); b != nil {
+			appendForwardHead(b[:0], len(b)-4, f.last, flags, f.ids)
+			f.chunks = append(f.chunks, forwardBuffer{bytes: slices.Clip(b), upTo: f.last, block: from})
+			f.bytes += len(b)
+			return forwardFlagsAt
+		}
+	}
 	return f.append(f.last, flags, f.ids, m.env, m.forQueue(), m.body)
 }
 
@@ -317,21 +338,25 @@ func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload .
 		size += len(part)
 	}
 	c := f.chunkFor(4 + size)
-	b := c.bytes
-	b = binary.BigEndian.AppendUint32(b, uint32(size))
-	b = binary.BigEndian.AppendUint64(b, number)
-	flagsAt = len(b)
-	b = append(b, flags)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(queues)))
-	for _, id := range queues {
-		b = binary.BigEndian.AppendUint64(b, id)
-	}
+	flagsAt = len(c.bytes) + forwardFlagsAt
+	b := appendForwardHead(c.bytes, size, number, flags, queues)
 	for _, part := range payload {
 		b = append(b, part...)
 	}
 	c.bytes, c.upTo = b, number
 	f.bytes += 4 + size
 	return flagsAt
+}
+
+// appendForwardHead encodes what precedes a message's payload.
+func appendForwardHead(b []byte, size int, number uint64, flags byte, queues []uint64) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(size))
+	b = binary.BigEndian.AppendUint64(b, number)
+	b = binary.BigEndian.AppendUint16(append(b, flags), uint16(len(queues)))
+	for _, id := range queues {
+		b = binary.BigEndian.AppendUint64(b, id)
+	}
+	return b
 }
 
 // chunkFor returns the last chunk, after adding one if it has no room for size bytes. REQUIRES mu.

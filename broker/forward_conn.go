@@ -298,7 +298,7 @@ func (f *forwarder) drop(upTo uint64) {
 			break
 		}
 		f.bytes -= len(c)
-		buffers.Put(c)
+		f.chunks[n].free()
 	}
 	f.chunks = slices.Delete(f.chunks, 0, n)
 	if f.chunk -= n; f.chunk < 0 {

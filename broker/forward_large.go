@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/cluster"
+	"amqpd/internal/block"
 	"amqpd/mirror/link"
 	"amqpd/policy"
 )
@@ -44,6 +45,7 @@ type upload struct {
 	msg     int32 // index in its batch
 	token   uint64
 	payload []byte        // envelope, content header and body
+	block   *block.Block  // holds payload, or nil; the upload has a reference once it has a number
 	number  uint64        // in the forwarder
 	done    chan struct{} // closed when the forwarder no longer keeps payload aside
 }
@@ -54,6 +56,7 @@ func (t *batch) uploadLarge() {
 		return
 	}
 	var payload []byte
+	var from *block.Block
 	var tried []*forwarder
 	last := int32(-1)
 	for _, l := range t.remote[t.forwarded:] {
@@ -62,17 +65,28 @@ func (t *batch) uploadLarge() {
 			continue
 		}
 		if l.msg != last {
-			last, payload, tried = l.msg, slices.Concat(m.env, m.forQueue(), m.body), nil
+			last, tried = l.msg, nil
+			payload, from = t.joined(m)
 		}
 		if slices.Contains(tried, l.by) {
 			continue
 		}
 		tried = append(tried, l.by)
-		u := &upload{to: l.by, msg: l.msg, token: rand.Uint64(), payload: payload, done: make(chan struct{})}
+		u := &upload{to: l.by, msg: l.msg, token: rand.Uint64(), payload: payload, block: from, done: make(chan struct{})}
 		if l.by.upload(u) == nil {
 			t.uploads = append(t.uploads, u)
 		}
 	}
+}
+
+// joined returns m's parts as one slice, and the block that holds it, if any.
+func (t *batch) joined(m *batchMessage) ([]byte, *block.Block) {
+	from := t.blockOf(m.body)
+	if payload := from.Claim(0, m.env, m.forQueue(), m.body); payload != nil {
+		from.Release() // the batch has a reference
+		return payload, from
+	}
+	return slices.Concat(m.env, m.forQueue(), m.body), nil
 }
 
 // upload sends a message to the forwarder's node. Uploads take turns, so that the node buffers one at a
@@ -114,6 +128,9 @@ func (f *forwarder) claimUpload(t *batch, m *batchMessage) *upload {
 			continue
 		}
 		u.number, f.aside = f.last, append(f.aside, u)
+		if u.block != nil {
+			u.block.Retain(1)
+		}
 		bytes := 0
 		for _, kept := range f.aside {
 			bytes += len(kept.payload)
@@ -131,6 +148,7 @@ func (f *forwarder) releaseUploads(upTo uint64) {
 	n := 0
 	for ; n < len(f.aside) && f.aside[n].number <= upTo; n++ {
 		close(f.aside[n].done)
+		f.aside[n].block.Release()
 	}
 	f.aside = slices.Delete(f.aside, 0, n)
 }
@@ -179,11 +197,12 @@ type uploadKey struct {
 // arrivedUpload is a value of uploads.waiting.
 type arrivedUpload struct {
 	payload []byte
+	block   *block.Block // holds payload
 	expiry  *time.Timer
 }
 
 // take removes and returns the message for a token, or nil.
-func (s *uploads) take(from cluster.Peer, token []byte) []byte {
+func (s *uploads) take(from cluster.Peer, token []byte) *arrivedUpload {
 	if len(token) != 8 {
 		return nil
 	}
@@ -192,7 +211,7 @@ func (s *uploads) take(from cluster.Peer, token []byte) []byte {
 		return nil
 	}
 	v.(*arrivedUpload).expiry.Stop()
-	return v.(*arrivedUpload).payload
+	return v.(*arrivedUpload)
 }
 
 // serveUpload receives one message, and keeps it until its token arrives.
@@ -210,7 +229,9 @@ func (b *Broker) serveUpload(peer cluster.Peer, conn net.Conn) {
 	if !read(head[:]) || binary.BigEndian.Uint64(head[8:]) > maxForwarded {
 		return
 	}
-	u := &arrivedUpload{payload: make([]byte, binary.BigEndian.Uint64(head[8:]))}
+	u, size := &arrivedUpload{}, int(binary.BigEndian.Uint64(head[8:]))
+	u.block, u.payload = block.ForBody(size)
+	u.payload = u.payload[:size]
 	for step := range slices.Chunk(u.payload, uploadStep) {
 		if !read(step) {
 			return

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster"
+	"amqpd/internal/block"
 	"amqpd/message"
 )
 
@@ -55,27 +56,28 @@ type receiver struct {
 	out  *ackWriter
 	t    *batch
 
-	numbers      []uint64    // numbers of the messages in the batch
-	group        bool        // the batch holds an incomplete group
-	grouped      bool        // the batch holds a group
-	ids          []byte      // queue IDs of the last lookup
-	queues       []*queueRef // result of the last lookup
-	offsets      []int       // offset of each of those queues in ids
-	stamps       []uint64    // scratch space for message
-	stamped      bool        // the sender has stamped a message
-	traits       traitCache  // properties of the last message parsed
-	catchUpTried bool        // catchUp was called since the last read
-	catchUpDone  bool        // and it succeeded
-	lateAcks     bool        // the sender set forwardLateAcks
-	waits        []queueWait // replicas that the batch's messages wait for
+	block        *block.Block // holds the input of the current read, or nil
+	numbers      []uint64     // numbers of the messages in the batch
+	group        bool         // the batch holds an incomplete group
+	grouped      bool         // the batch holds a group
+	ids          []byte       // queue IDs of the last lookup
+	queues       []*queueRef  // result of the last lookup
+	offsets      []int        // offset of each of those queues in ids
+	stamps       []uint64     // scratch space for message
+	stamped      bool         // the sender has stamped a message
+	traits       traitCache   // properties of the last message parsed
+	catchUpTried bool         // catchUp was called since the last read
+	catchUpDone  bool         // and it succeeded
+	lateAcks     bool         // the sender set forwardLateAcks
+	waits        []queueWait  // replicas that the batch's messages wait for
 }
 
 // read receives messages until the connection ends.
 func (in *receiver) read(conn io.Reader) error {
-	from := newReadBuffer(readLarge)
+	from := peerBuffer{readBuffer: newReadBuffer(readLarge)}
 	for {
 		b, err := from.read(conn)
-		in.catchUpTried = false
+		in.catchUpTried, in.block = false, from.block
 		used, terr := in.take(b)
 		if terr != nil {
 			return terr
@@ -83,6 +85,7 @@ func (in *receiver) read(conn io.Reader) error {
 		if in.flush(); in.t.misrouted {
 			return errMisrouted
 		}
+		in.block = nil
 		need := 0
 		if rest := b[used:]; len(rest) >= 4 {
 			if need = 4 + int(binary.BigEndian.Uint32(rest)); need > maxForwarded {
@@ -122,11 +125,14 @@ func (in *receiver) message(b []byte) error {
 	if len(b) < 8*n || flags&forwardStamped != 0 && n%2 != 0 {
 		return errForwarded
 	}
-	payload := b[8*n:]
+	payload, from := b[8*n:], in.block
 	if flags&forwardUploaded != 0 {
-		if payload = in.b.peers.uploads.take(in.from, payload); payload == nil {
+		u := in.b.peers.uploads.take(in.from, payload)
+		if u == nil {
 			return errNoUpload
 		}
+		defer u.block.Release()
+		payload, from = u.payload, u.block
 	}
 	if !message.Valid(payload) {
 		return errForwarded
@@ -151,6 +157,9 @@ func (in *receiver) message(b []byte) error {
 	}
 	if flags&forwardGroup != 0 { // the rest of the group may come with a later read
 		payload = slices.Clone(payload)
+	}
+	if len(payload) >= block.Large {
+		in.t.borrow(from)
 	}
 	in.t.msgs = append(in.t.msgs, batchMessage{}) // filled in place, which saves a copy
 	m := &in.t.msgs[len(in.t.msgs)-1]

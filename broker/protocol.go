@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/block"
 	"amqpd/protocol"
 	"amqpd/queue"
 )
@@ -23,7 +24,7 @@ func (c *conn) Settings() protocol.Settings {
 	o := c.b.options.Load()
 	return protocol.Settings{
 		Tune:           amqp.ConnectionTune{ChannelMax: o.ChannelMax, FrameMax: o.FrameMax, Heartbeat: o.Heartbeat},
-		MaxMessageSize: o.MaxMessageSize, Memory: &buffers,
+		MaxMessageSize: o.MaxMessageSize, Memory: &c.bodies,
 	}
 }
 
@@ -227,6 +228,19 @@ func (ch *channel) writeDelivery(d *protocol.Delivery) {
 	if o := &ch.c.out; !o.closed {
 		o.setTail(ch.c.codec.AppendDelivery(o.tail(len(d.Consumer)+frameRoom(&d.Message)), ch.id, d))
 	}
+}
+
+// lendDelivery is like writeDelivery, but does not copy a large body that is in from, which may be nil.
+// REQUIRES output.mu.
+func (ch *channel) lendDelivery(d *protocol.Delivery, from *block.Block) {
+	if o := &ch.c.out; from.Lends(d.Body) && !o.closed {
+		if e, ok := ch.c.codec.(protocol.GapEncoder); ok {
+			frames, gaps := e.AppendDeliveryAround(make([]byte, 0, 2*methodRoom+len(d.Header)), ch.id, d)
+			o.lend(frames, gaps, d.Body, from)
+			return
+		}
+	}
+	ch.writeDelivery(d)
 }
 
 // writeReturn encodes the return of an unroutable message. REQUIRES output.mu.

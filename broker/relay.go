@@ -42,10 +42,11 @@ type relay struct {
 	process  uint64 // that node's process, or an earlier one
 	extended bool   // see relay_control.go
 	nc       net.Conn
-	own      bool   // nc is counted in ownRelays
-	out      output // frames for the other node
-	consumed bool   // a channel has used it for deliveries
-	behind   uint64 // last forwarded message that the other node was told to wait for
+	own      bool       // nc is counted in ownRelays
+	in       peerBuffer // only the goroutine uses it
+	out      output     // frames for the other node
+	consumed bool       // a channel has used it for deliveries
+	behind   uint64     // last forwarded message that the other node was told to wait for
 
 	channels     map[uint16]*relayChannel   // guarded by c.out.mu
 	closing      map[uint16][]chan struct{} // guarded by c.out.mu: one channel per expected close-ok, closed on its arrival
@@ -76,10 +77,9 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	}
 	r := &relay{c: c, node: node, nc: nc, own: own, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
 	r.process, r.extended, r.wake = process, c.b.enabled(featureReattach), make(chan struct{}, 1)
-	r.out.conn = nc
+	r.out.conn, r.out.raw = nc, socket.Raw(nc)
 	r.out.resume = func() {}
 	r.out.failed = func(error) { _ = nc.Close() }
-	r.out.raw = socket.Raw(nc)
 	r.out.append(methodRoom, r.appendIntroduction)
 	r.out.flush()
 	if c.remote.relays == nil {
@@ -132,9 +132,10 @@ func (r *relay) read() {
 }
 
 func (r *relay) serve() error {
-	from := newReadBuffer(readSmall)
+	r.in.readBuffer = newReadBuffer(readSmall)
+	defer func() { r.in = peerBuffer{} }()
 	for {
-		b, err := from.read(r.nc)
+		b, err := r.in.read(r.nc)
 		used, need, ferr := r.frames(b)
 		if ferr != nil {
 			return ferr
@@ -147,7 +148,7 @@ func (r *relay) serve() error {
 			case <-r.c.life.gone:
 			}
 		}
-		from.consume(used, need)
+		r.in.consume(used, need)
 		if errors.Is(err, io.EOF) {
 			return errNodeDown
 		}

@@ -437,7 +437,7 @@ func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck b
 		ch.counts[Redeliver]++
 	}
 	d.Envelope, d.Header, d.Body = args[tagAndFlag:], m.header, m.body
-	ch.writeDelivery(d)
+	ch.lendDelivery(d, rc.r.in.block)
 }
 
 // seqSize returns the number of bytes that follow the envelope of a delivery.

@@ -89,7 +89,7 @@ func TestOutputGivesWayToAFile(t *testing.T) {
 		synctest.Wait()
 		s.put([]byte("second"))
 		if arrives("first"); claimed.Load() {
-			s.sendFile(nil, stream.Extent{})
+			s.sendFile(backlog{}, stream.Extent{})
 		} else {
 			t.Error("the writer has not given way")
 		}

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/socket"
 	"amqpd/message"
 	"amqpd/protocol"
 )
@@ -150,7 +150,7 @@ func (s *streamSession) Route(super, key string) ([]string, error) {
 
 // secure reports whether the client uses TLS, and so needs the addresses for that.
 func (s *streamSession) secure() bool {
-	_, is := s.c.nc.(*tls.Conn)
+	_, is := s.c.nc.(socket.Encrypted)
 	return is
 }
 

@@ -245,7 +245,7 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 	if current {
 		k.offset = k.cursor.offset
 	}
-	var before [][]byte
+	var before backlog
 	if current = current && chunk != nil; current {
 		k.credit--
 		wire := chunk.Chunk()
@@ -255,7 +255,7 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 			out.setTail(append(b, wire...))
 		}
 		if in.Size > 0 {
-			before, out.chunks = out.chunks, nil
+			before, out.backlog = out.backlog, backlog{}
 		}
 		out.mu.Unlock()
 	}

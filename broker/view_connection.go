@@ -12,6 +12,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/internal/socket"
 	"amqpd/protocol"
 )
 
@@ -238,7 +239,7 @@ func (b *Broker) CloseConnectionsOf(user, reason string) (n int) {
 
 // tlsView describes a connection's TLS session, or returns nil if it has none.
 func tlsView(nc net.Conn) *TLSView {
-	tc, ok := nc.(*tls.Conn)
+	tc, ok := nc.(socket.Encrypted)
 	if !ok {
 		return nil
 	}

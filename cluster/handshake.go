@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
-	"crypto/tls"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -13,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"amqpd/internal/socket"
 )
 
 // Before a connection carries any data, each side proves that it knows the secret:
@@ -117,7 +118,7 @@ func (p *handshakeConn) receive() ([]byte, error) {
 }
 
 // bind switches to TLS and starts the transcript with its keying material.
-func (p *handshakeConn) bind(conn *tls.Conn, hello []byte) error {
+func (p *handshakeConn) bind(conn socket.Encrypted, hello []byte) error {
 	if err := conn.Handshake(); err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func (k *keys) greet(conn net.Conn, encrypt bool, self introduction) (peer intro
 		return peer, nil, err
 	}
 	if encrypt {
-		if err := p.bind(tls.Client(conn, k.tls), p.transcript); err != nil {
+		if err := p.bind(socket.Client(conn, k.tls), p.transcript); err != nil {
 			return peer, nil, err
 		}
 	}
@@ -207,7 +208,7 @@ func (r *Keyring) receive(conn net.Conn, self introduction, allow func(peer intr
 	p := &handshakeConn{Conn: conn, key: all[i].proof, transcript: hello[:]}
 	peer.label, peer.encrypted = all[i].label, hello[len(helloMagic)]&flagTLS != 0
 	if peer.encrypted {
-		if err := p.bind(tls.Server(conn, all[i].tls), p.transcript); err != nil {
+		if err := p.bind(socket.Server(conn, all[i].tls), p.transcript); err != nil {
 			return peer, nil, err
 		}
 	}

@@ -168,12 +168,15 @@ func (s *Synced) Append(p []byte) []byte {
 }
 
 // Append appends the encoding of c to p.
-func (c *Piece) Append(p []byte) []byte {
-	return frame(p, kindPiece, func(p []byte) []byte {
-		p = binary.AppendUvarint(p, c.Size)
-		p = binary.AppendUvarint(p, uint64(len(c.Bytes)))
-		return append(p, c.Bytes...)
-	})
+func (c *Piece) Append(p []byte) []byte { return append(c.AppendHead(p), c.Bytes...) }
+
+// AppendHead appends the part of the encoding that precedes c.Bytes.
+func (c *Piece) AppendHead(p []byte) []byte {
+	at := len(p)
+	p = binary.AppendUvarint(append(p, 0, 0, 0, 0, kindPiece), c.Size)
+	p = binary.AppendUvarint(p, uint64(len(c.Bytes)))
+	binary.LittleEndian.PutUint32(p[at:], uint32(len(p)-at-4+len(c.Bytes)))
+	return p
 }
 
 // Append appends the encoding of b to p.

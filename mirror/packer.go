@@ -24,7 +24,21 @@ type Packer struct {
 
 	large    uint32    // see Defer
 	deferred store.Pos // see Deferred
+
+	borrow   func(body []byte) bool // see Borrow
+	loans    []loan
+	borrowed int // bytes in loans
 }
+
+// loan is a body that belongs at an offset of Packer.p.
+type loan struct {
+	at   int
+	body []byte
+}
+
+// Borrow makes the current batch refer to the bodies for which f returns true, instead of copying them. They must stay
+// valid until the batch is sent, and the batch must end with EndInParts.
+func (k *Packer) Borrow(f func(body []byte) bool) { k.borrow = f }
 
 // Defer makes the parts of the current batch stop at a message of the given size or more, unless the batch
 // has it. 0 means no limit.
@@ -56,7 +70,7 @@ const batchHead = frameHead + 8 + 4 + 4
 
 // Begin starts a batch.
 func (k *Packer) Begin(n uint64) {
-	k.p, k.large = k.p[:0], 0
+	k.p, k.large, k.borrow, k.loans, k.borrowed = k.p[:0], 0, nil, nil, 0
 	if k.round++; k.round == 0 {
 		clear(k.where)
 		k.round = 1
@@ -72,7 +86,7 @@ func (k *Packer) begin(n uint64) {
 }
 
 // Size returns the size of the batch so far, in bytes.
-func (k *Packer) Size() int { return len(k.p) - k.start + len(k.parts) }
+func (k *Packer) Size() int { return len(k.p) - k.start + k.borrowed + len(k.parts) }
 
 // Empty reports whether the batch has no parts.
 func (k *Packer) Empty() bool { return k.partCount == 0 }
@@ -142,7 +156,11 @@ func (k *Packer) grow() {
 
 func (k *Packer) body(bytes []byte) {
 	k.p = binary.AppendUvarint(k.p, uint64(len(bytes)))
-	k.p = append(k.p, bytes...)
+	if k.borrow != nil && k.borrow(bytes) {
+		k.loans, k.borrowed = append(k.loans, loan{len(k.p), bytes}), k.borrowed+len(bytes)
+	} else {
+		k.p = append(k.p, bytes...)
+	}
 	k.messages++
 }
 
@@ -158,8 +176,18 @@ func (k *Packer) Part(q *Part) {
 func (k *Packer) End() []byte {
 	k.p = append(k.p, k.parts...)
 	head := k.p[k.start:]
-	binary.LittleEndian.PutUint32(head, uint32(len(head)-4))
+	binary.LittleEndian.PutUint32(head, uint32(len(head)-4+k.borrowed))
 	binary.LittleEndian.PutUint32(head[frameHead+8:], k.messages)
 	binary.LittleEndian.PutUint32(head[frameHead+12:], k.partCount)
 	return k.p
+}
+
+// EndInParts appends the encoded batch to parts: the Packer's own bytes, with the borrowed bodies between them.
+func (k *Packer) EndInParts(parts [][]byte) [][]byte {
+	own, from := k.End(), 0
+	for _, l := range k.loans {
+		parts, from = append(parts, own[from:l.at], l.body), l.at
+	}
+	k.loans = nil
+	return append(parts, own[from:])
 }

@@ -59,9 +59,21 @@ type Encoder interface {
 
 	// Unsent scans output that was never written to the socket and returns the tag of the first
 	// delivery on each channel. The broker requeues those deliveries and later ones without the
-	// redelivered flag. It may return nil, in which case all are flagged.
+	// redelivered flag. It may return nil, in which case all are flagged. Each chunk starts with a
+	// frame. Of a delivery from a GapEncoder it has only the part before the first gap.
 	Unsent(chunks [][]byte) map[uint16]uint64
 }
+
+// GapEncoder is an optional extra of an Encoder, with which large bodies go to the socket from where
+// they are stored, without a copy.
+type GapEncoder interface {
+	// AppendDeliveryAround is like AppendDelivery, but leaves out the bytes of d.Body, and returns
+	// where they belong. There is at least one gap, and their sizes add up to the body's.
+	AppendDeliveryAround(b []byte, channel uint16, d *Delivery) ([]byte, []Gap)
+}
+
+// Gap says that the next Size bytes of a body belong at offset At of the encoded frames.
+type Gap struct{ At, Size int }
 
 // Method is a frame other than a message, a confirm or a heartbeat.
 type Method interface {

@@ -47,6 +47,9 @@
 //	DIR/log/checkpoint        the root, duplicated in checkpoint.copy
 //	DIR/log/spare-3           a segment file waiting to be reused
 //
+// A large message that was received into a block is not copied at all: the block becomes a chunk
+// (adopt.go).
+//
 // # Durability
 //
 // An append is not durable when it returns. The committer takes everything that was appended during

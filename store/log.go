@@ -176,14 +176,7 @@ func (l *appendLog) putLarge(a, b, c []byte, n int, copied uint32) Pos {
 		panic("BUG: message longer than the log can hold")
 	}
 	l.mu.Lock()
-	off, p := l.record(kindMessage, n)
-	l.seg.retain(1)
-	l.seg.messages++
-	l.chunk.copied += copied
-	if copied > 0 && len(l.chunk.mem.b) > largeChunk {
-		l.resident.keepFrom = l.endLocked()
-	}
-	pos := makePos(l.seg.id, off)
+	pos, p := l.reserveLarge(n, copied)
 	running := l.copies
 	running.running.Add(1)
 	l.mu.Unlock()
@@ -192,6 +185,18 @@ func (l *appendLog) putLarge(a, b, c []byte, n int, copied uint32) Pos {
 	copy(p, c)
 	running.done()
 	return pos
+}
+
+// reserveLarge reserves the record of a message for putLarge. The caller holds mu.
+func (l *appendLog) reserveLarge(n int, copied uint32) (pos Pos, payload []byte) {
+	off, p := l.record(kindMessage, n)
+	l.seg.retain(1)
+	l.seg.messages++
+	l.chunk.copied += copied
+	if copied > 0 && len(l.chunk.mem.b) > largeChunk {
+		l.resident.keepFrom = l.endLocked()
+	}
+	return makePos(l.seg.id, off), p
 }
 
 // putCarried appends a message that is carried from position pos, and returns the location of the new
@@ -208,12 +213,22 @@ func (l *appendLog) putCarried(pos Pos, message []byte) Pos {
 
 // extend makes room for size contiguous bytes. The caller holds mu.
 func (l *appendLog) extend(size int) {
-	if int(l.offset())+size > int(l.seg.size) {
-		l.roll(max(l.segmentSize, segmentHeaderSize+size))
-	}
+	l.rollFor(size)
 	if size > len(l.free) {
 		l.newChunk(size)
 	}
+	l.kickIfDue()
+}
+
+// rollFor starts the next segment if size bytes do not fit into the current one. The caller holds mu.
+func (l *appendLog) rollFor(size int) {
+	if int(l.offset())+size > int(l.seg.size) {
+		l.roll(max(l.segmentSize, segmentHeaderSize+size))
+	}
+}
+
+// kickIfDue wakes the committer after every kickSize bytes. The caller holds mu.
+func (l *appendLog) kickIfDue() {
 	if end := l.endLocked(); end-l.kicked >= kickSize {
 		l.kicked = end
 		l.wake()
@@ -252,7 +267,10 @@ func (l *appendLog) startSegment(h segmentHeader) {
 }
 
 // newChunk closes the current chunk and starts a new one at its end. The caller holds mu.
-func (l *appendLog) newChunk(size int) {
+func (l *appendLog) newChunk(size int) { l.openChunk(l.memory.get(size)) }
+
+// openChunk is newChunk with the given memory.
+func (l *appendLog) openChunk(mem *buffer) {
 	off := l.offset()
 	if l.chunk != nil {
 		l.chunk.end.Store(off)
@@ -263,7 +281,7 @@ func (l *appendLog) newChunk(size int) {
 		base:    off,
 		lengths: 4,
 		head:    recordHeaderSize,
-		mem:     l.memory.get(max(size, chunkSize)),
+		mem:     mem,
 		owner:   l.seg,
 	}
 	c.word.Store(oneHold)

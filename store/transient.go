@@ -41,11 +41,9 @@ const (
 func (t *transient) put(a, b, c []byte) Pos {
 	n := transientHead + len(a) + len(b) + len(c)
 	if n > transientMax {
-		k := t.open(n)
-		fillTransient(k.mem.b, a, b, c)
-		k.used.Store(uint32(n))
-		k.filled.Store(uint32(n))
-		return makePos(k.segment, 0)
+		mem := t.memory.get(n)
+		fillTransient(mem.b, a, b, c)
+		return t.putAlone(mem, n-transientHead)
 	}
 	for {
 		k := t.cur.Load()
@@ -58,6 +56,15 @@ func (t *transient) put(a, b, c []byte) Pos {
 		}
 		t.replace(k)
 	}
+}
+
+// putAlone makes mem the chunk of one message, whose n bytes it already has behind the length prefix.
+func (t *transient) putAlone(mem *buffer, n int) Pos {
+	binary.LittleEndian.PutUint32(mem.b, uint32(n))
+	k := t.open(mem)
+	k.used.Store(uint32(transientHead + n))
+	k.filled.Store(uint32(transientHead + n))
+	return makePos(k.segment, 0)
 }
 
 // fillTransient writes a message to p.
@@ -88,7 +95,7 @@ func (t *transient) reserve(k *chunk, n int) (off uint32, ok bool) {
 
 // replace installs a new current chunk, unless another goroutine has already replaced k.
 func (t *transient) replace(k *chunk) {
-	next := t.open(chunkSize)
+	next := t.open(t.memory.get(chunkSize))
 	if !t.cur.CompareAndSwap(k, next) {
 		t.drop(next, 1)
 		return
@@ -99,9 +106,9 @@ func (t *transient) replace(k *chunk) {
 	}
 }
 
-// open creates a chunk for n bytes, with one hold.
-func (t *transient) open(n int) *chunk {
-	k := &chunk{lengths: 0, head: transientHead, mem: t.memory.get(n)}
+// open creates a chunk in mem, with one hold.
+func (t *transient) open(mem *buffer) *chunk {
+	k := &chunk{lengths: 0, head: transientHead, mem: mem}
 	k.end.Store(uint32(len(k.mem.b)))
 	k.word.Store(oneHold)
 	t.resident.Add(int64(len(k.mem.b)))

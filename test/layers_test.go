@@ -59,6 +59,7 @@ var layers = []layer{
 	{"amqp", 0, nil},
 	{"internal/bench", 1, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/mux", 1, nil},
+	{"internal/block", 0, nil},
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},
 	{"internal/archive", 0, nil},
 	{"disk", 0, []string{"golang.org/x/sys/unix"}},

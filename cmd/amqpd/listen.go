@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"amqpd/internal/socket"
 )
 
 // listenerKind describes the listeners of one setting.
@@ -134,7 +136,7 @@ func (p *process) openListener(kind listenerKind, address string, headerTimeout 
 		l = newProxyListener(l, headerTimeout, p.log)
 	}
 	if kind.tls != nil {
-		l = secured{tls.NewListener(l, kind.tls(p.certs)), kind.protocol}
+		l = secured{l, kind.tls(p.certs), kind.protocol}
 	}
 	p.serving.Go(func() {
 		if err := kind.serve(l); err != nil && !errors.Is(err, net.ErrClosed) {
@@ -168,7 +170,20 @@ func (p *process) consoleURL(c *config) string {
 // secured is a TLS listener that reports its protocol name.
 type secured struct {
 	net.Listener
+	config   *tls.Config
 	protocol string
+}
+
+// Accept implements net.Listener.
+func (s secured) Accept() (net.Conn, error) {
+	conn, err := s.Listener.Accept()
+	switch {
+	case err != nil:
+		return nil, err
+	case strings.HasPrefix(s.protocol, "https"): // net/http recognises only its own type
+		return tls.Server(conn, s.config), nil
+	}
+	return socket.Server(conn, s.config), nil
 }
 
 // Protocol returns RabbitMQ's name for the listener's protocol.

@@ -30,7 +30,7 @@ const stopTimeout = 8 * time.Second
 
 // node is the part of a broker that serve uses.
 type node interface {
-	// Serve accepts clients until l is closed, then returns nil. It recognises a *tls.Conn.
+	// Serve accepts clients until l is closed, then returns nil. It recognises connections with TLS.
 	Serve(l net.Listener) error
 	// ServeProtocol is like Serve for another protocol than AMQP.
 	ServeProtocol(l net.Listener, p protocol.Protocol) error

@@ -1,2 +1,2 @@
-// Package socket has the operations on sockets that package net lacks.
+// Package socket has the operations on sockets that package net lacks: writes that do not block, also with TLS.
 package socket

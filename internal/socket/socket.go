@@ -1,7 +1,10 @@
 package socket
 
 import (
+	"cmp"
+	"errors"
 	"net"
+	"os"
 	"syscall"
 )
 
@@ -19,8 +22,35 @@ func Raw(conn net.Conn) syscall.RawConn {
 // bytes. It leaves errors to the next regular write.
 func WriteNow(raw syscall.RawConn, buffers [][]byte) (n int) {
 	_ = raw.Write(func(fd uintptr) bool {
-		n = write(int(fd), buffers)
+		n, _ = write(int(fd), buffers)
 		return true
 	})
-	return max(n, 0)
+	return n
+}
+
+// WriteSome is like WriteNow, but waits until the socket takes something or its write deadline passes.
+func WriteSome(raw syscall.RawConn, buffers [][]byte) (n int, err error) {
+	err = whenWritable(raw, func(fd int) (err error) {
+		n, err = write(fd, buffers)
+		return err
+	})
+	return n, err
+}
+
+// whenWritable calls try until it does not find the socket full. After a timeout it tries once more, because the kernel
+// reports a socket as writable only when much of its buffer is free, and a slow peer is not a dead one.
+func whenWritable(raw syscall.RawConn, try func(fd int) error) error {
+	var failure error
+	err := raw.Write(func(fd uintptr) bool {
+		failure = try(int(fd))
+		return !errors.Is(failure, syscall.EAGAIN)
+	})
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		_ = raw.Control(func(fd uintptr) {
+			if try(int(fd)) == nil {
+				err, failure = nil, nil
+			}
+		})
+	}
+	return cmp.Or(err, os.NewSyscallError("write", failure))
 }

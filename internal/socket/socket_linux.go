@@ -1,7 +1,6 @@
 package socket
 
 import (
-	"crypto/tls"
 	"net"
 
 	"golang.org/x/sys/unix"
@@ -9,7 +8,7 @@ import (
 
 // LimitUnsent keeps the kernel from queueing much more than size bytes that it cannot send yet.
 func LimitUnsent(conn net.Conn, size int) {
-	if encrypted, ok := conn.(*tls.Conn); ok {
+	if encrypted, ok := conn.(Encrypted); ok {
 		conn = encrypted.NetConn()
 	}
 	if raw := Raw(conn); raw != nil {

@@ -7,12 +7,12 @@ import "golang.org/x/sys/unix"
 // maxBuffers is the number of buffers that one system call takes.
 const maxBuffers = 1024
 
-// write makes one system call for all buffers, so that the peer is woken once. A failure returns -1.
-func write(fd int, buffers [][]byte) (n int) {
+// write makes one system call for all buffers, so that the peer is woken once. It fails only if it writes nothing.
+func write(fd int, buffers [][]byte) (n int, err error) {
 	if len(buffers) == 1 {
-		n, _ = unix.Write(fd, buffers[0])
-		return n
+		n, err = unix.Write(fd, buffers[0])
+	} else {
+		n, err = unix.Writev(fd, buffers[:min(len(buffers), maxBuffers)])
 	}
-	n, _ = unix.Writev(fd, buffers[:min(len(buffers), maxBuffers)])
-	return n
+	return max(n, 0), err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"amqpd/internal/block"
 	"amqpd/mirror"
 	"amqpd/store"
 )
@@ -37,23 +38,44 @@ type transfer struct {
 func (t *transfer) active() bool { return t.pos != 0 || t.record != recordID{} }
 
 // sendPiece sends the next piece of the transfer.
-func (s *Sender) sendPiece(r *store.Reader, buf []byte) ([]byte, error) {
+func (s *Sender) sendPiece(r *store.Reader) error {
 	t := &s.transfer
 	if t.message == nil {
 		message, err := r.Read(t.pos)
 		if t.message, t.done = message, err != nil; t.done {
-			return buf, nil // fill handles the error
+			return nil // fill handles the error
 		}
 	}
 	piece := mirror.Piece{Size: uint64(len(t.message)), Bytes: t.message[t.sent:min(t.sent+pieceBytes, len(t.message))]}
 	t.sent += len(piece.Bytes)
 	t.done = t.sent == len(t.message)
 	s.options.Busy(len(t.message))
-	buf = piece.Append(buf[:0])
-	if _, err := s.conn.Write(buf); err != nil {
-		return buf, fmt.Errorf("sending to a mirror: %w", err)
+	return s.send(append(s.parts[:0], piece.AppendHead(nil), piece.Bytes))
+}
+
+// loans keeps the blocks of the large bodies that a batch sends from the store's memory. Only write uses it.
+type loans struct {
+	from   *store.Reader
+	blocks []*block.Block
+	bytes  int // of those bodies
+}
+
+// take reports whether a body that was just read stays valid until end.
+func (l *loans) take(body []byte) bool {
+	if len(body) < block.Large || l.from == nil || !l.from.Block().Lends(body) {
+		return false
 	}
-	return buf, nil
+	b := l.from.Block()
+	b.Retain(1)
+	l.blocks, l.bytes = append(l.blocks, b), l.bytes+len(body)
+	return true
+}
+
+func (l *loans) end() {
+	for _, b := range l.blocks {
+		b.Release()
+	}
+	*l = loans{}
 }
 
 // endTransfer starts batch n with the message that was sent in pieces, and gives the waiting queues their
@@ -85,30 +107,43 @@ func (s *Sender) endTransfer(k *mirror.Packer, r *store.Reader, n uint64) {
 }
 
 // assembly is the large message that a Receiver is receiving.
-type assembly []byte
+type assembly struct {
+	block *block.Block // holds bytes, and after complete the batch's first body
+	bytes []byte       // nil between two messages
+	size  uint64
+}
 
 // add appends a piece.
 func (a *assembly) add(p *mirror.Piece) error {
-	if *a == nil {
-		*a = make([]byte, 0, p.Size)
+	if a.bytes == nil {
+		a.size = p.Size
+		a.block, a.bytes = block.ForBody(int(p.Size))
 	}
-	if uint64(cap(*a)) != p.Size || len(*a)+len(p.Bytes) > cap(*a) {
+	if a.size != p.Size || uint64(len(a.bytes)+len(p.Bytes)) > a.size {
 		return fmt.Errorf("%w: a piece does not fit its message", mirror.ErrDecode)
 	}
-	*a = append(*a, p.Bytes...)
+	a.bytes = append(a.bytes, p.Bytes...)
 	return nil
 }
 
 // complete makes the message the first body of b, if all its pieces have arrived.
 func (a *assembly) complete(b *mirror.Batch) error {
-	if *a == nil || len(*a) < cap(*a) {
+	if a.bytes == nil || uint64(len(a.bytes)) < a.size {
 		return nil
 	}
 	if len(b.Bodies) == 0 || len(b.Bodies[0]) > 0 {
 		return fmt.Errorf("%w: no batch takes the pieces", mirror.ErrDecode)
 	}
-	b.Bodies[0], *a = *a, nil
+	b.Bodies[0], a.bytes = a.bytes, nil
 	return nil
+}
+
+// stored releases the block of a complete message.
+func (a *assembly) stored() {
+	if a.bytes == nil {
+		a.block.Release()
+		a.block = nil
+	}
 }
 
 // OnLarge makes the Receiver call f before it stores a large message. Call it before Run.

@@ -15,12 +15,15 @@ import (
 // tap is a connection that hands each message to a function.
 type tap struct {
 	io.ReadCloser
-	got func(mirror.Message)
+	got     func(mirror.Message)
+	partial []byte
 }
 
-func (c tap) Write(p []byte) (int, error) {
-	m, _, err := mirror.Parse(p)
-	if err == nil {
+func (c *tap) Write(p []byte) (int, error) {
+	c.partial = append(c.partial, p...)
+	m, _, err := mirror.Parse(c.partial)
+	if m != nil {
+		c.partial = nil
 		c.got(m)
 	}
 	return len(p), err
@@ -31,7 +34,7 @@ func (c tap) Write(p []byte) (int, error) {
 func (f *fanOut) writeAll(onPiece func()) (arrived []string, pieces int) {
 	var large assembly
 	f.sender.options.Pieces = func() bool { return true }
-	f.sender.conn = tap{got: func(m mirror.Message) {
+	f.sender.conn = &tap{got: func(m mirror.Message) {
 		var err error
 		switch m := m.(type) {
 		case *mirror.Piece:

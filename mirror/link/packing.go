@@ -17,7 +17,6 @@ import (
 // write sends batches and pieces while there is data, and then waits for more.
 func (s *Sender) write() error {
 	var pack mirror.Packer
-	var piece []byte
 	reader, large := s.store.NewReader(), s.store.NewReader()
 	defer func() {
 		if large.Done(); s.transfer.pos != 0 {
@@ -28,7 +27,7 @@ func (s *Sender) write() error {
 		for more := true; more; {
 			some, err := s.sendBatch(&pack, reader)
 			if more = some || s.transfer.active(); err == nil && s.transfer.active() {
-				piece, err = s.sendPiece(large, piece)
+				err = s.sendPiece(large)
 			}
 			if err != nil {
 				return err
@@ -37,7 +36,6 @@ func (s *Sender) write() error {
 				large.Done()
 			}
 		}
-		piece = nil
 	}
 	return nil
 }
@@ -45,6 +43,8 @@ func (s *Sender) write() error {
 // sendBatch sends the next batch. It returns false if no queue had its turn.
 func (s *Sender) sendBatch(k *mirror.Packer, r *store.Reader) (some bool, err error) {
 	pieces := s.transfer.done && s.transfer.sent > 0 // the mirror needs a batch behind them
+	defer s.loans.end()
+	s.loans.from = r
 	some, err = s.pack(k, r)
 	r.Done() // its chunk may be as large as a message, and the link may now block or go idle
 	if s.carried != 0 {
@@ -54,17 +54,27 @@ func (s *Sender) sendBatch(k *mirror.Packer, r *store.Reader) (some bool, err er
 	if !some || k.Empty() && !pieces {
 		return some, err
 	}
-	batch := k.End()
-	if len(batch) >= LargeMessage {
-		s.options.Busy(len(batch))
+	size, own := k.Size(), k.Size()-s.loans.bytes
+	if size >= LargeMessage {
+		s.options.Busy(size)
 	}
-	if _, err := s.conn.Write(batch); err != nil {
-		return false, fmt.Errorf("sending to a mirror: %w", err)
+	if err := s.send(k.EndInParts(s.parts[:0])); err != nil {
+		return false, err
 	}
-	if cap(batch) > maxKeptBuffer {
+	if own > maxKeptBuffer {
 		*k = mirror.Packer{}
 	}
 	return true, nil
+}
+
+// send writes parts, with one system call if the connection allows it.
+func (s *Sender) send(parts [][]byte) error {
+	s.parts, s.writing = parts, parts
+	_, err := s.writing.WriteTo(s.conn)
+	if clear(parts); err != nil {
+		return fmt.Errorf("sending to a mirror: %w", err)
+	}
+	return nil
 }
 
 // pack builds one batch, taking parts from the queues in round-robin order.
@@ -83,6 +93,7 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 	}
 	n := s.flight.Next()
 	k.Begin(n)
+	k.Borrow(s.borrow)
 	if s.options.Pieces() {
 		k.Defer(LargeMessage)
 	}

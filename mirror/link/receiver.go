@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"amqpd/cluster/meta"
+	"amqpd/internal/block"
 	"amqpd/mirror"
 	"amqpd/store"
 )
@@ -125,8 +126,9 @@ func (r *Receiver) read() error {
 		}
 		r.store.Throttle() // applies back pressure to the leader
 		r.throttle()
-		bodies = r.putMessages(b, bodies[:0])
+		bodies = r.putMessages(b, large.block, bodies[:0])
 		refused, err := r.take(b, bodies)
+		large.stored()
 		r.store.ReleaseAll(slices.DeleteFunc(bodies, func(pos store.Pos) bool { return pos == 0 }))
 		if err != nil {
 			return err
@@ -145,8 +147,8 @@ func (r *Receiver) read() error {
 }
 
 // putMessages stores the bodies that queues refer to, and returns their positions. The position of any other
-// body is 0, because a stream's log stores its records itself.
-func (r *Receiver) putMessages(b *mirror.Batch, bodies []store.Pos) []store.Pos {
+// body is 0, because a stream's log stores its records itself. large is the block of an assembled message, or nil.
+func (r *Receiver) putMessages(b *mirror.Batch, large *block.Block, bodies []store.Pos) []store.Pos {
 	const wanted = ^store.Pos(0)
 	bodies = append(bodies, make([]store.Pos, len(b.Bodies))...)
 	for i := range b.Parts {
@@ -160,7 +162,11 @@ func (r *Receiver) putMessages(b *mirror.Batch, bodies []store.Pos) []store.Pos 
 		if len(body) >= LargeMessage {
 			r.onLarge(len(body))
 		}
-		if bodies[i] == wanted {
+		switch {
+		case bodies[i] != wanted:
+		case large.Contains(body):
+			bodies[i] = r.store.AdoptCopy(large, body)
+		default:
 			bodies[i] = r.store.PutCopy(body)
 		}
 	}

@@ -3,6 +3,7 @@ package link
 import (
 	"fmt"
 	"io"
+	"net"
 	"sync"
 	"time"
 
@@ -56,6 +57,11 @@ type Sender struct {
 	places []store.Pos // places and work are scratch memory for write
 	work   mirror.Part
 
+	loans   loans
+	borrow  func(body []byte) bool // loans.take
+	parts   [][]byte               // parts and writing are scratch memory for send
+	writing net.Buffers
+
 	transfer transfer
 	carried  store.Pos // the message that was sent in pieces for the current batch, still retained; or 0
 
@@ -84,6 +90,7 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 		unsynced: map[uint64]struct{}{}, largeRecords: map[uint64]recordID{},
 		timed: true, options: Options{Receipts: never, Pieces: never, Busy: func(int) {}},
 	}
+	sender.borrow = sender.loans.take
 	sender.later = time.AfterFunc(settleDelay, sender.settle)
 	return sender
 }

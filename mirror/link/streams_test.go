@@ -97,14 +97,17 @@ func (n *streamNode) append(id uint64, size int) {
 // tapped is a leader's end of a connection, which records the messages that it sends.
 type tapped struct {
 	net.Conn
-	mu   sync.Mutex
-	sent []mirror.Message
+	mu      sync.Mutex
+	sent    []mirror.Message
+	partial []byte
 }
 
 func (c *tapped) Write(b []byte) (int, error) {
-	m, _, _ := mirror.Parse(bytes.Clone(b))
 	c.mu.Lock()
-	c.sent = append(c.sent, m)
+	c.partial = append(c.partial, b...)
+	if m, _, _ := mirror.Parse(c.partial); m != nil {
+		c.sent, c.partial = append(c.sent, m), nil
+	}
 	c.mu.Unlock()
 	return c.Conn.Write(b)
 }

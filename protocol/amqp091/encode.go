@@ -1,6 +1,8 @@
 package amqp091
 
 import (
+	"slices"
+
 	"amqpd/amqp"
 	"amqpd/protocol"
 )
@@ -14,6 +16,24 @@ func (c *conn) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) []
 	}
 	b = amqp.AppendHeaderFrame(b, channel, d.Header)
 	return amqp.AppendBodyFrames(b, channel, d.Body, c.frameMax)
+}
+
+// AppendDeliveryAround implements [protocol.GapEncoder].
+func (c *conn) AppendDeliveryAround(b []byte, channel uint16, d *protocol.Delivery) ([]byte, []protocol.Gap) {
+	head := *d
+	head.Body = nil
+	b = c.AppendDelivery(b, channel, &head)
+	room := len(d.Body)
+	if c.frameMax > amqp.FrameOverhead {
+		room = int(c.frameMax - amqp.FrameOverhead)
+	}
+	gaps := make([]protocol.Gap, 0, len(d.Body)/room+1)
+	for piece := range slices.Chunk(d.Body, room) {
+		b = amqp.AppendFrameHeader(b, amqp.FrameBody, channel, uint32(len(piece)))
+		gaps = append(gaps, protocol.Gap{At: len(b), Size: len(piece)})
+		b = append(b, amqp.FrameEnd)
+	}
+	return b, gaps
 }
 
 // AppendReturn implements [protocol.Encoder].

@@ -1,0 +1,139 @@
+package socket
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+)
+
+// Encrypted is a connection with TLS: a *TLS or a *tls.Conn.
+type Encrypted interface {
+	net.Conn
+	Handshake() error
+	ConnectionState() tls.ConnectionState
+	NetConn() net.Conn
+}
+
+// TLS is a tls.Conn that can be written without blocking, and that reads and writes many records with one system call.
+// Between calls it has a buffer only for records that the socket has not taken, or the reader has not asked for.
+//
+// Unlike that of a tls.Conn, a write may be continued after a timeout. SealNow and WriteSome are for one goroutine at a
+// time, and not during a Write.
+type TLS struct {
+	*tls.Conn
+	under   transport
+	reading sync.Mutex // held during Read
+	writing sync.Mutex // held during Write
+}
+
+// Server is like tls.Server. It returns a *TLS if conn is a socket.
+func Server(conn net.Conn, config *tls.Config) Encrypted { return encrypt(conn, config, tls.Server) }
+
+// Client is the same for tls.Client.
+func Client(conn net.Conn, config *tls.Config) Encrypted { return encrypt(conn, config, tls.Client) }
+
+func encrypt(conn net.Conn, config *tls.Config, side func(net.Conn, *tls.Config) *tls.Conn) Encrypted {
+	raw := Raw(conn)
+	if raw == nil {
+		return side(conn, config)
+	}
+	t := &TLS{under: transport{Conn: conn, raw: raw}}
+	t.Conn = side(&t.under, config)
+	return t
+}
+
+// NetConn returns the connection that carries the records.
+func (t *TLS) NetConn() net.Conn { return t.under.Conn }
+
+// Handshake runs the handshake, unless that is done. Read and Write call it.
+func (t *TLS) Handshake() error {
+	if t.under.established.Load() {
+		return nil
+	}
+	err := t.Conn.Handshake()
+	t.under.established.Store(err == nil)
+	return err
+}
+
+// Read waits for one record, and adds those that have arrived with it.
+func (t *TLS) Read(p []byte) (n int, err error) {
+	if err := t.Handshake(); err != nil {
+		return 0, err
+	}
+	t.reading.Lock()
+	defer t.reading.Unlock()
+	for t.under.wanted = len(p); n < len(p) && err == nil; t.under.wanted = 0 {
+		var more int
+		more, err = t.Conn.Read(p[n:])
+		n += more
+	}
+	if errors.Is(err, errDrained) {
+		err = nil
+	}
+	return n, err
+}
+
+// Write returns when the socket has taken all of p.
+func (t *TLS) Write(p []byte) (n int, err error) {
+	if err := t.Handshake(); err != nil {
+		return 0, err
+	}
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	for err == nil && (n < len(p) || t.Pending()) {
+		var more int
+		more, err = t.WriteSome([][]byte{p[n:]})
+		n += more
+	}
+	return n, err
+}
+
+// SealNow encrypts the front of the buffers until the socket is full, and returns that number of bytes. The caller must
+// then check Pending. SealNow takes nothing before the handshake is done, and leaves errors to WriteSome.
+func (t *TLS) SealNow(buffers [][]byte) int {
+	if !t.under.established.Load() || t.Pending() {
+		return 0
+	}
+	n, _ := t.seal(buffers)
+	return n
+}
+
+// Pending reports whether there are encrypted bytes that the socket has not taken. WriteSome sends them.
+func (t *TLS) Pending() bool { return t.under.pending.Load() }
+
+// WriteSome waits until the socket takes some of the pending bytes or the write deadline passes. If none are pending, it is
+// like SealNow.
+func (t *TLS) WriteSome(buffers [][]byte) (int, error) {
+	if err := t.Handshake(); err != nil {
+		return 0, err
+	}
+	if t.Pending() {
+		return 0, whenWritable(t.under.raw, t.under.send)
+	}
+	return t.seal(buffers)
+}
+
+// seal encrypts and sends the buffers, sealSize bytes at a time, until the socket leaves some pending.
+func (t *TLS) seal(buffers [][]byte) (n int, err error) {
+	t.under.gathering.Store(true)
+	defer func() {
+		t.under.gathering.Store(false)
+		t.under.sendNow()
+	}()
+	for _, b := range buffers {
+		for len(b) > 0 {
+			took, err := t.Conn.Write(b[:min(len(b), sealSize-n%sealSize)])
+			if n, b = n+took, b[took:]; err != nil {
+				return n, err
+			}
+			if n%sealSize != 0 {
+				continue
+			}
+			if t.under.sendNow(); t.Pending() || n >= sealMax {
+				return n, nil
+			}
+		}
+	}
+	return n, nil
+}
