@@ -7,7 +7,7 @@
 //
 //	MIRROR_FAULTS    minimum number of failures
 //	MIRROR_MESSAGES  minimum number of confirmed messages
-//	MIRROR_ORDERS    minimum number of acknowledged messages from the publishers that repeat, which then ignore MIRROR_RATE
+//	MIRROR_ORDERS    minimum number of acknowledged messages from the publishers that repeat
 //	MIRROR_RATE      messages per second of each publisher; 0 is as fast as it can
 //	MIRROR_SEED      seed for the choice of failures
 //	MIRROR_ONLY      inject only the failures of these names, separated by "|"

@@ -66,11 +66,8 @@ func TestFaults(t *testing.T) {
 	}
 	enough := func() bool { return s.load.ledger.confirmedCount() >= messages }
 	if !s.isRabbitMQ { // RabbitMQ does not guarantee safe dead-lettering here
-		orders, rate := int(node.Setting(t, "MIRROR_ORDERS", 0)), s.load.rate
-		if orders > 0 {
-			rate = 0
-		}
-		shop := s.startShop(rate)
+		orders := int(node.Setting(t, "MIRROR_ORDERS", 0))
+		shop := s.startShop(s.load.rate)
 		defer shop.close()
 		enough = func() bool {
 			acked, _ := shop.count()
