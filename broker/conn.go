@@ -67,7 +67,8 @@ type conn struct {
 
 // connLife holds the state of a connection's start and end.
 type connLife struct {
-	deadline  *time.Timer // handshake timeout
+	deadline  *time.Timer // the handshake timeout, and then the timer of renewReader
+	renew     bool        // the reader is to continue on a new goroutine
 	ending    atomic.Bool // set by retire
 	until     time.Time   // when a closing connection hangs up; zero before that
 	closeOnce sync.Once
@@ -183,37 +184,61 @@ func (c *conn) returnBatch() {
 	}
 }
 
-// serve is the connection's reader goroutine. It runs until the socket closes.
+// serve begins the connection's reader goroutine.
 func (c *conn) serve() {
-	defer c.finish()
 	c.life.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
 	if tc, ok := c.nc.(socket.Encrypted); ok {
 		if err := tc.Handshake(); err != nil {
 			c.Log().Info("TLS handshake failed", slog.Any("error", err))
+			c.finish()
 			return
 		}
 	}
-	for {
-		c.returnBatch()
-		c.flow.busy.Store(false)
-		input, err := c.in.read(c.nc)
-		c.flow.busy.Store(true)
-		c.takeBatch()
-		if n := c.in.lastRead; n > 0 {
-			c.traffic.received.Add(int64(n))
-			c.traffic.reads.Add(1)
-			if perr := c.process(input); perr != nil {
-				c.drop(perr)
-				return
-			}
-		}
-		if err != nil {
-			if !c.interrupted(err) {
-				c.logEnd(err)
-				return
-			}
+	c.read()
+}
+
+// read is the reader's loop. It runs until the socket closes, or until it continues on a new goroutine.
+func (c *conn) read() {
+	for c.readOnce() {
+		if c.life.renew {
+			c.life.renew = false
+			c.b.life.readers.Go(c.read)
+			return
 		}
 	}
+	c.finish()
+}
+
+// renewAfter is how long after a connection opens its client has usually declared and subscribed.
+const renewAfter = 250 * time.Millisecond
+
+// renewReader moves the reader to a new goroutine after renewAfter. The login and the first methods grow its stack to
+// several times what waiting needs. The garbage collector would shrink it, but only after a wave of connections has
+// taken that memory from the system.
+func (c *conn) renewReader() {
+	c.life.deadline = time.AfterFunc(renewAfter, func() { c.post(func() { c.life.renew = true }) })
+}
+
+// readOnce waits for input or a posted function and handles it. It returns false if the connection has ended.
+func (c *conn) readOnce() bool {
+	c.returnBatch()
+	c.flow.busy.Store(false)
+	input, err := c.in.read(c.nc)
+	c.flow.busy.Store(true)
+	c.takeBatch()
+	if n := c.in.lastRead; n > 0 {
+		c.traffic.received.Add(int64(n))
+		c.traffic.reads.Add(1)
+		if perr := c.process(input); perr != nil {
+			c.drop(perr)
+			return false
+		}
+	}
+	if err != nil && !c.interrupted(err) {
+		c.logEnd(err)
+		return false
+	}
+	return true
 }
 
 // limitReplies stops reading from a client that keeps causing replies without reading them. The

@@ -66,6 +66,7 @@ func (c *conn) Open(vhost string, client protocol.Client) error {
 	}
 	c.caps = capabilitiesOf(client)
 	c.run(v, c.actor())
+	c.renewReader()
 	c.opened(client)
 	c.Log().Info("connection accepted")
 	return nil

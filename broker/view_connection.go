@@ -133,7 +133,7 @@ func (b *Broker) Connection(name string) (v ConnectionView, ok bool) {
 func (b *Broker) connections() []*conn {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
-	return slices.Collect(maps.Keys(b.registry.conns))
+	return slices.AppendSeq(make([]*conn, 0, len(b.registry.conns)), maps.Keys(b.registry.conns))
 }
 
 // connection returns the open client connection with the given name, or nil.
