@@ -93,7 +93,7 @@ func passTwo(t *testing.T, n *node.Node, size int, mode uint8, atOnce bool) {
 	}
 }
 
-func noError(t *testing.T, err error) {
+func noError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
