@@ -189,6 +189,9 @@ func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	done = a.received == size
 	switch {
 	case a.content.TooLarge:
+	case a.inPlace(payload):
+		a.body = a.body[:len(a.body)+len(payload)]
+		a.content.Body = a.body
 	case uint64(len(payload)) == size:
 		a.content.Body = payload
 	default:
@@ -202,6 +205,34 @@ func (a *Assembler) Body(payload []byte) (done bool, err error) {
 	return done, nil
 }
 
+// Space returns the place of the next body frame's payload, which has n bytes. The caller fills it and
+// passes it to Body, which then copies nothing. The result is nil if Body would not keep the payload,
+// or if memory would have to be allocated for more than has been received.
+func (a *Assembler) Space(n int) []byte {
+	if a.wants != FrameBody || a.overshot || a.content.TooLarge || uint64(n) > a.content.Header.BodySize-a.received {
+		return nil
+	}
+	if a.received == 0 {
+		if b := a.memory().Spare(a.size()); b != nil {
+			a.memory().Put(a.body)
+			a.body = b
+		}
+	}
+	if n > cap(a.body)-len(a.body) && uint64(n) > a.received {
+		return nil
+	}
+	a.grow(n)
+	return a.body[len(a.body):][:n]
+}
+
+// inPlace reports whether payload is the result of Space.
+func (a *Assembler) inPlace(payload []byte) bool {
+	return len(a.body) < cap(a.body) && len(payload) > 0 && &payload[0] == &a.body[len(a.body):][:1][0]
+}
+
+// size returns the announced size of the body.
+func (a *Assembler) size() int { return int(min(a.content.Header.BodySize, math.MaxInt)) }
+
 // growth is the factor by which the buffer of a body grows.
 const growth = 4
 
@@ -213,7 +244,7 @@ func (a *Assembler) grow(n int) {
 	if need <= cap(a.body) {
 		return
 	}
-	size := int(min(a.content.Header.BodySize, math.MaxInt))
+	size := a.size()
 	m := a.memory()
 	b := m.Spare(size)
 	if b == nil {

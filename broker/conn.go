@@ -223,7 +223,7 @@ func (c *conn) renewReader() {
 func (c *conn) readOnce() bool {
 	c.returnBatch()
 	c.flow.busy.Store(false)
-	input, err := c.in.read(c.nc)
+	input, err := c.readInput()
 	c.flow.busy.Store(true)
 	c.takeBatch()
 	if n := c.in.lastRead; n > 0 {

@@ -5,6 +5,9 @@ import (
 	"net"
 	"os"
 	"syscall"
+
+	"amqpd/internal/socket"
+	"amqpd/protocol"
 )
 
 const (
@@ -14,6 +17,9 @@ const (
 	readLarge = 256 << 10
 	// shrinkAfter is the number of consecutive short reads after which the buffer shrinks.
 	shrinkAfter = 16
+	// readBehind is the most that is read into the buffer behind a codec's own space. It is enough to find the
+	// place of the next large frame.
+	readBehind = 1 << 10
 )
 
 // readBuffer collects input from a client or another node until a frame is complete.
@@ -28,6 +34,7 @@ type readBuffer struct {
 	try    func(fd uintptr) bool // tryRead, bound once
 	size   int                   // of buf, while that is nil
 	err    error                 // of the last tryRead
+	space  []byte                // filled before buf; see conn.readInput
 }
 
 // lendWhileIdle makes read return an empty buffer to the pool while it waits, so that an idle client holds none,
@@ -45,7 +52,7 @@ func (r *readBuffer) tryRead(fd uintptr) bool {
 		r.buf = pooledBuffer(r.size)
 	}
 	for {
-		switch n, err := syscall.Read(int(fd), r.buf[r.end:]); {
+		switch n, err := r.receive(int(fd)); {
 		case err == syscall.EINTR:
 			continue
 		case err == syscall.EAGAIN:
@@ -63,6 +70,32 @@ func (r *readBuffer) tryRead(fd uintptr) bool {
 		}
 		return true
 	}
+}
+
+// receive makes the system call for tryRead.
+func (r *readBuffer) receive(fd int) (int, error) {
+	if len(r.space) == 0 {
+		return syscall.Read(fd, r.buf[r.end:])
+	}
+	return socket.ReadBoth(fd, r.space, r.buf[:min(len(r.buf), readBehind)])
+}
+
+// readInput reads once from the client and returns all input that is yet to be decoded. If the codec has a place for the next
+// bytes, those go there instead.
+func (c *conn) readInput() (input []byte, err error) {
+	r := &c.in
+	if r.socket == nil || r.end > 0 || c.flow.unfinished.Load() == 0 {
+		return r.read(c.nc)
+	}
+	d, direct := c.codec.(protocol.DirectDecoder)
+	if !direct {
+		return r.read(c.nc)
+	}
+	r.space = d.Space()
+	input, err = r.read(c.nc)
+	d.Filled(min(r.lastRead, len(r.space)))
+	r.space = nil
+	return input, err
 }
 
 // pooledBuffer returns a buffer of size bytes. One for a single large frame is not rounded up for the pool.
@@ -85,7 +118,7 @@ func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
 			err = r.err
 		}
 	}
-	r.end += r.lastRead
+	r.end += max(r.lastRead-len(r.space), 0)
 	return r.buf[:r.end], err
 }
 

@@ -29,6 +29,16 @@ type Codec interface {
 	Encoder
 }
 
+// DirectDecoder is an optional extra of a Codec, with which large bodies go from the socket to their
+// buffer without a copy. The broker need not use it, so Decode must accept the same bytes.
+type DirectDecoder interface {
+	// Space returns the place for the input that follows what Decode has used, or nothing. It is
+	// valid until the next call of the codec.
+	Space() []byte
+	// Filled reports that n bytes were read into Space. A Decode follows, possibly without input.
+	Filled(n int)
+}
+
 // Progress is the result of a Decode call. All fields are sizes in bytes.
 type Progress struct {
 	Used int // consumed from the front of the input

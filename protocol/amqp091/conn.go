@@ -63,6 +63,7 @@ type conn struct {
 	latest   *channel   // channel of the previous frame, to save a map lookup; may be nil
 	closed   []*channel // closed by the client during this Decode
 	partial  int        // upper bound on the number of channels with an incomplete message
+	frame    openFrame  // see direct.go; ch is nil if there is none
 	admitted bool       // Conn.Admit was called during this Decode
 }
 
@@ -90,6 +91,11 @@ func (c *conn) frames(b []byte) (used int, err error) {
 			return used, err
 		}
 	}
+	if c.frame.ch != nil {
+		if used, err = c.continueFrame(b); err != nil {
+			return used, err
+		}
+	}
 	for used < len(b) {
 		if c.state == silent {
 			return len(b), nil
@@ -101,7 +107,7 @@ func (c *conn) frames(b []byte) (used int, err error) {
 			return len(b), c.frameError(err)
 		}
 		if n == 0 {
-			break
+			return used + c.beginFrame(b[used:]), nil
 		}
 		used += n
 		switch {
