@@ -48,7 +48,7 @@ func TestFairness_BesideAFlood(t *testing.T) {
 		for range 3 {
 			for i, flooded := range []*node.Node{nil, own, other} {
 				stop := flood(t, flooded, c.flood)
-				result := paced.compare(t, 1, duration(t, 0)/3, []process{{own.Addr, own.Pid()}}).Results[0]
+				result := paced.compare(t, 1, duration(t, 0)/3, []process{{address: own.Addr, pid: own.Pid()}}).Results[0]
 				if stop(); c.persistent {
 					result.Latency = result.ConfirmLatency // a delivery does not wait for the disk
 				}

@@ -26,7 +26,8 @@ func startRabbitMQ(t *testing.T, server string, count int) (nodes []process) {
 	for i := range count {
 		dir, at := t.TempDir(), port()
 		address := fmt.Sprint("127.0.0.1:", at)
-		conf := members + "distribution.listener.interface = 127.0.0.1\nlisteners.tcp.1 = " + address + "\n"
+		secure := newTLSListener(t, at+2)
+		conf := members + secure.conf() + "distribution.listener.interface = 127.0.0.1\nlisteners.tcp.1 = " + address + "\n"
 		for name, text := range map[string]string{"rabbitmq.conf": conf, "plugins": "[].", ".erlang.cookie": "KNOWNTOALLNODESOFTHETEST", "environment": ""} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o400); err != nil {
 				t.Fatal(err)
@@ -41,7 +42,7 @@ func startRabbitMQ(t *testing.T, server string, count int) (nodes []process) {
 			"RUNNING_UNDER_SYSTEMD=true", // the script execs the node, which keeps its process ID
 		)
 		launch(t, dir, cmd)
-		nodes = append(nodes, process{address, cmd.Process.Pid})
+		nodes = append(nodes, process{address, cmd.Process.Pid, secure})
 	}
 	for _, n := range nodes {
 		awaitListener(t, n.address)

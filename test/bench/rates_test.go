@@ -17,16 +17,18 @@ import (
 type process struct {
 	address string
 	pid     int
+	tls     tlsListener // zero on a cluster of amqpd
 }
 
 // start starts count nodes of amqpd, as a cluster if there are several.
 func start(t *testing.T, binary *node.Binary, count int) (list []process) {
 	if count == 1 {
-		n := binary.Start(t)
-		return []process{{n.Addr, n.Pid()}}
+		secure := newTLSListener(t, node.FreePorts(t, node.Loopback(1)))
+		n := binary.Start(t, secure.flags()...)
+		return []process{{n.Addr, n.Pid(), secure}}
 	}
 	for _, n := range binary.StartCluster(t, count).Nodes {
-		list = append(list, process{n.Addr, n.Pid()})
+		list = append(list, process{address: n.Addr, pid: n.Pid()})
 	}
 	return list
 }
@@ -35,6 +37,7 @@ func start(t *testing.T, binary *node.Binary, count int) (list []process) {
 type load struct {
 	bench.Scenario
 	apart   bool // the producer, the queue and the consumer are on three nodes; otherwise all are on the first
+	tls     bool
 	library bool // the clients are those of amqp091-go
 }
 
@@ -61,7 +64,7 @@ func clusterLoads() []load {
 
 // rateLoads holds the loads of `make rates`, by the number of nodes.
 func rateLoads() map[int][]load {
-	return map[int][]load{1: {scenario("persistent"), scenario("1k"), scenario("rtt"), libraryLoad()}, 3: clusterLoads()}
+	return map[int][]load{1: {scenario("persistent"), scenario("1k"), tlsLoad(), scenario("rtt"), libraryLoad()}, 3: clusterLoads()}
 }
 
 // duration returns the length of one run: BENCH_MS, or otherwise.
@@ -82,7 +85,11 @@ func (l *load) compare(t *testing.T, rounds int, length time.Duration, clusters 
 		for _, n := range nodes {
 			pids = append(pids, n.pid)
 		}
-		b, err := bench.NewBroker("amqp://"+nodes[0].address, pids)
+		url := "amqp://" + nodes[0].address
+		if l.tls {
+			url = nodes[0].tls.url()
+		}
+		b, err := bench.NewBroker(url, pids)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +173,9 @@ func TestBesideRabbitMQ(t *testing.T) {
 	}
 	var all []load
 	for _, s := range bench.Scenarios() {
-		all = append(all, load{Scenario: s})
+		if all = append(all, load{Scenario: s}); s.Name == "1k" {
+			all = append(all, tlsLoad())
+		}
 	}
 	measure("one node", 1, append(all, libraryLoad()))
 	measure("three nodes", 3, clusterLoads())
