@@ -98,6 +98,16 @@ func (c *conn) readInput() (input []byte, err error) {
 	return input, err
 }
 
+// awaitRecord returns the empty buffer to the pool until a connection with TLS has input.
+func (r *readBuffer) awaitRecord(from *socket.TLS) error {
+	size := len(r.buf)
+	buffers.Put(r.buf)
+	r.buf, r.lastRead = nil, 0
+	err := from.Await(size)
+	r.buf = pooledBuffer(size)
+	return err
+}
+
 // pooledBuffer returns a buffer of size bytes. One for a single large frame is not rounded up for the pool.
 func pooledBuffer(size int) []byte {
 	if size > readLarge {
@@ -110,6 +120,11 @@ func newReadBuffer(size int) readBuffer { return readBuffer{buf: pooledBuffer(si
 
 // read reads once and returns all unconsumed input, which is valid until consume.
 func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
+	if encrypted, is := from.(*socket.TLS); is && r.end == 0 {
+		if err := r.awaitRecord(encrypted); err != nil {
+			return nil, err
+		}
+	}
 	if r.socket == nil {
 		r.lastRead, err = from.Read(r.buf[r.end:])
 	} else {

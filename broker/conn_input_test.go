@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"runtime"
 	"testing"
+	"weak"
 )
 
 // Frames of any size arrive intact, and the buffer shrinks after a large one.
@@ -91,5 +93,21 @@ func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
 	ours.Close()
 	if input, err := r.read(theirs); string(input) != "c" || err != io.EOF {
 		t.Errorf("at the end: %q, %v", input, err)
+	}
+}
+
+func TestReadBuffer_IsLentWhileTLSWaits(t *testing.T) {
+	ours, theirs := tlsPair(t)
+	defer ours.Close()
+	r := newReadBuffer(readLarge + 1) // not from a pool, so that it is collected
+	buffer, got := weak.Make(&r.buf[0]), make(chan string)
+	go func() {
+		input, _ := r.read(theirs)
+		got <- string(input)
+	}()
+	eventually(t, "the buffer is free", func() bool { runtime.GC(); return buffer.Value() == nil })
+	ours.Write([]byte("abc"))
+	if input := <-got; input != "abc" {
+		t.Errorf("read %q", input)
 	}
 }

@@ -23,7 +23,9 @@ type Encrypted interface {
 type TLS struct {
 	*tls.Conn
 	under   transport
-	reading sync.Mutex // held during Read
+	reading sync.Mutex // held during Read and Await
+	first   [1]byte    // guarded by reading: the byte that Await has read
+	awaited int        // guarded by reading: 1 if first is valid
 	writing sync.Mutex // held during Write
 }
 
@@ -56,6 +58,20 @@ func (t *TLS) Handshake() error {
 	return err
 }
 
+// Await waits until a Read of size bytes will not block, so that the caller needs no buffer meanwhile.
+func (t *TLS) Await(size int) error {
+	err := t.Handshake()
+	t.reading.Lock()
+	defer t.reading.Unlock()
+	if err == nil && t.awaited == 0 {
+		t.under.wanted = size
+		if t.awaited, err = t.Conn.Read(t.first[:]); t.awaited > 0 {
+			return nil // tls.Conn repeats a lasting error
+		}
+	}
+	return err
+}
+
 // Read waits for one record, and adds those that have arrived with it.
 func (t *TLS) Read(p []byte) (n int, err error) {
 	if err := t.Handshake(); err != nil {
@@ -63,7 +79,10 @@ func (t *TLS) Read(p []byte) (n int, err error) {
 	}
 	t.reading.Lock()
 	defer t.reading.Unlock()
-	for t.under.wanted = len(p); n < len(p) && err == nil; t.under.wanted = 0 {
+	if t.under.wanted = len(p); t.awaited > 0 && len(p) > 0 {
+		p[0], n, t.awaited, t.under.wanted = t.first[0], 1, 0, 0
+	}
+	for ; n < len(p) && err == nil; t.under.wanted = 0 {
 		var more int
 		more, err = t.Conn.Read(p[n:])
 		n += more

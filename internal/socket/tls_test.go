@@ -121,6 +121,9 @@ func TestTLS_EchoesEverySize(t *testing.T) {
 		go func() {
 			for i := 0; ; i++ {
 				b := make([]byte, []int{512, 256 << 10, readAheadFrom, 1, 100_000}[i%5])
+				if i%2 == 0 && p.near.Await(len(b)) != nil {
+					return
+				}
 				n, err := p.near.Read(b)
 				if err != nil {
 					return
