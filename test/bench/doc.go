@@ -4,4 +4,5 @@
 //	rates_test.go         make rates, make rates-against; make bench, which writes the table of docs/performance.md
 //	fairness_test.go      make fairness
 //	connections_test.go   make connections
+//	floor_test.go         go test -bench Floor
 package bench
