@@ -524,6 +524,25 @@ func TestMembership_Snapshot(t *testing.T) {
 	})
 }
 
+// A new member does not replay a long history of small changes, which would cost it a sync for every few.
+func TestMembership_SnapshotOfSmallEntries(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		a := w.start("a", nil)
+		w.ready(a)
+		for i := range keptEntries + 100 {
+			a.propose(t, "%d", i)
+		}
+		w.until("a snapshot is taken", func() bool { return a.Status().Snapshot > keptEntries })
+		for i := range keptEntries + 100 {
+			a.propose(t, "again %d", i)
+		}
+		w.until("the log is cut", func() bool {
+			first, _ := a.raftLog.FirstIndex()
+			return first > keptEntries
+		})
+	})
+}
+
 // A leader with a full disk transfers leadership, and catches up once it has space.
 func TestMembership_FullDisk(t *testing.T) {
 	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {

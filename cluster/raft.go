@@ -180,13 +180,13 @@ func (n *Node) shorten() error {
 		last, size = list[0].Index, list[0].Size
 	}
 	// Keep this much of the log before the snapshot, for members that were down for a while.
-	kept := n.raftLog.kept()
-	if n.raftLog.bytes(last) <= max(kept, size) {
+	kept, least := n.raftLog.kept()
+	if n.raftLog.cost(last, least) <= max(kept, size) {
 		return nil
 	}
 	r := n.consensus()
 	config := r.ReloadableConfig()
-	config.TrailingLogs = n.raftLog.newest(kept)
+	config.TrailingLogs = n.raftLog.newest(kept, least)
 	if err := r.ReloadConfig(config); err != nil {
 		return err
 	}

@@ -241,32 +241,36 @@ func (l *raftLog) GetUint64(key []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// kept returns the minimum size of the entries to retain, in bytes.
-func (l *raftLog) kept() int64 {
+// keptEntries is the number of entries that are retained if they are small. A member that catches up syncs once for every
+// few entries, whatever their size, so with more of them a snapshot is quicker.
+const keptEntries = 4096
+
+// kept returns the minimum cost of the entries to retain. An entry costs its size in bytes, but no less than least.
+func (l *raftLog) kept() (total, least int64) {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	return 8 * l.fileSize
+	return 8 * l.fileSize, 8 * l.fileSize / keptEntries
 }
 
-// bytes returns the total record size of the entries after index.
-func (l *raftLog) bytes(index uint64) int64 {
+// cost returns the total cost of the entries after index.
+func (l *raftLog) cost(index uint64, least int64) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	sum := int64(0)
 	for i := max(index+1, l.first); i < l.first+uint64(len(l.places)); i++ {
-		sum += int64(l.places[i-l.first].size)
+		sum += max(int64(l.places[i-l.first].size), least)
 	}
 	return sum
 }
 
-// newest returns how many of the latest entries are needed to reach the given size.
-func (l *raftLog) newest(bytes int64) uint64 {
+// newest returns how many of the latest entries are needed to reach the given cost.
+func (l *raftLog) newest(cost, least int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := 0
-	for n < len(l.places) && bytes > 0 {
+	for n < len(l.places) && cost > 0 {
 		n++
-		bytes -= int64(l.places[len(l.places)-n].size)
+		cost -= max(int64(l.places[len(l.places)-n].size), least)
 	}
 	return uint64(n)
 }
