@@ -78,8 +78,10 @@ func passTwo(t *testing.T, n *node.Node, size int, mode uint8, atOnce bool) {
 	for _, body := range bodies {
 		noError(t, publisher.Publish("", "q", false, false, amqp091.Publishing{DeliveryMode: mode, Body: body}))
 	}
-	if !(<-confirms).Ack || !(<-confirms).Ack {
-		t.Fatal("not confirmed")
+	for range bodies {
+		if !(<-confirms).Ack {
+			t.Fatal("not confirmed")
+		}
 	}
 	if !atOnce {
 		consume()
