@@ -229,10 +229,12 @@ func (c *conn) readOnce() bool {
 	if n := c.in.lastRead; n > 0 {
 		c.traffic.received.Add(int64(n))
 		c.traffic.reads.Add(1)
+		began := time.Since(c.since) // cheaper than time.Now
 		if perr := c.process(input); perr != nil {
 			c.drop(perr)
 			return false
 		}
+		c.in.takeTurns(time.Since(c.since) - began)
 	}
 	if err != nil && !c.interrupted(err) {
 		c.logEnd(err)

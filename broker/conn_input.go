@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"syscall"
+	"time"
 
 	"amqpd/internal/socket"
 	"amqpd/protocol"
@@ -20,14 +21,19 @@ const (
 	// readBehind is the most that is read into the buffer behind a codec's own space. It is enough to find the
 	// place of the next large frame.
 	readBehind = 1 << 10
+	// readerTurn is how long a reader that always finds input works before it lets others run.
+	readerTurn = 500 * time.Microsecond
+	// floodRead is the size in bytes from which a read counts toward a turn.
+	floodRead = 4 << 10
 )
 
 // readBuffer collects input from a client or another node until a frame is complete.
 type readBuffer struct {
 	buf        []byte
-	end        int // buf[:end] was read and not consumed
-	lastRead   int // bytes
-	shortReads int // in a row
+	end        int           // buf[:end] was read and not consumed
+	lastRead   int           // bytes
+	shortReads int           // in a row
+	worked     time.Duration // on the input since the reader is last known to have waited
 
 	// For a socket that is read directly; see lendWhileIdle.
 	socket syscall.RawConn
@@ -56,6 +62,7 @@ func (r *readBuffer) tryRead(fd uintptr) bool {
 		case err == syscall.EINTR:
 			continue
 		case err == syscall.EAGAIN:
+			r.worked = 0
 			if r.end == 0 {
 				buffers.Put(r.buf)
 				r.buf, r.size = nil, len(r.buf)
@@ -135,6 +142,19 @@ func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
 	}
 	r.end += max(r.lastRead-len(r.space), 0)
 	return r.buf[:r.end], err
+}
+
+// takeTurns adds the time that the last input took, and yields at the end of a turn. Otherwise a few clients that
+// flood the node would hold its processors for 10 ms each, while the sockets of the others go unnoticed. A short read
+// is usually acknowledgements and does not count, so that consumers do not fall further behind.
+func (r *readBuffer) takeTurns(took time.Duration) {
+	if r.lastRead < floodRead {
+		return
+	}
+	if r.worked += took; r.worked >= readerTurn {
+		r.worked = 0
+		socket.Yield()
+	}
 }
 
 // consume drops the first used bytes and makes room for the next frame, whose size is need bytes,

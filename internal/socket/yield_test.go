@@ -1,0 +1,61 @@
+package socket
+
+import (
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// On one processor, a reader runs within a few turns of its input, and not after the thousands that fit into 10 ms.
+func TestYield_LetsAReaderRun(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	defer w.Close()
+	var read atomic.Int64
+	go func() {
+		for _, err := r.Read(make([]byte, 1)); err == nil; _, err = r.Read(make([]byte, 1)) {
+			read.Add(1)
+		}
+	}()
+	const inputs = 100
+	turns := 0
+	for i := range int64(inputs) {
+		for w.Write([]byte{0}); read.Load() == i; turns++ {
+			Yield()
+		}
+	}
+	if turns > 10*inputs {
+		t.Errorf("%d inputs took %d turns", inputs, turns)
+	}
+}
+
+func TestYield_ReturnsForAllCallers(t *testing.T) {
+	var callers sync.WaitGroup
+	for range 16 {
+		callers.Go(func() {
+			for range 200 {
+				Yield()
+			}
+		})
+	}
+	callers.Wait()
+	if theTurnstile().written {
+		t.Error("a token is left in the pipe")
+	}
+}
+
+func TestYield_GivesUpOnALongLine(t *testing.T) {
+	yielding <- struct{}{}
+	Yield()
+	select {
+	case <-yielding:
+	default:
+		t.Error("it has released the turnstile of another caller")
+	}
+}
