@@ -143,7 +143,7 @@ var (
 	peakLine      = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
 	holderLine    = regexp.MustCompile(`^\d+: (\d+) \[`)
 	totalLine     = regexp.MustCompile(`(?m)^# (HeapInuse|HeapIdle|HeapReleased|Sys|MaxRSS) = .*`)
-	liveLine      = regexp.MustCompile(`(?m)^# HeapAlloc = (\d+)`)
+	liveLine      = regexp.MustCompile(`(?s)\n# HeapAlloc = (\d+).*\n# HeapObjects = (\d+)`)
 	goroutineLine = regexp.MustCompile(`goroutine profile: total (\d+)`)
 )
 
@@ -218,16 +218,17 @@ func (n *Node) heap() string {
 	return text.String() + strings.Join(totalLine.FindAllString(profile, -1), "\n")
 }
 
-// LiveHeap returns the size of the process's live objects in bytes. It collects garbage twice, which empties the pools.
-func (n *Node) LiveHeap() int64 {
+// LiveHeap returns the size and the number of the process's live objects. It collects garbage twice, which empties the pools.
+func (n *Node) LiveHeap() (bytes, objects int64) {
 	n.t.Helper()
 	n.profile("heap?gc=1")
 	m := liveLine.FindSubmatch(n.profile("heap?gc=1&debug=1"))
 	if m == nil {
 		n.t.Fatal("the heap profile has no total")
 	}
-	size, _ := strconv.ParseInt(string(m[1]), 10, 64)
-	return size
+	bytes, _ = strconv.ParseInt(string(m[1]), 10, 64)
+	objects, _ = strconv.ParseInt(string(m[2]), 10, 64)
+	return bytes, objects
 }
 
 // Footprint measures the process after a garbage collection.

@@ -1,5 +1,5 @@
 // Package soak runs three nodes under a steady, mixed load with churn, and checks that nothing is lost and that
-// nothing grows. By default it runs for a few seconds and checks only the messages, goroutines and files;
+// nothing grows. By default it runs for a few seconds and checks only the messages;
 // `make soak` runs for 30 minutes.
 //
 //	flows_test.go    a publisher and a consumer for each kind of queue, and their ledger

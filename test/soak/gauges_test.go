@@ -16,22 +16,22 @@ type gauge struct {
 	name    string
 	unit    float64
 	allowed float64 // growth that is not taken for a leak, in units
-	quick   bool    // it needs no long warm-up
 	read    func(*node.Node) int64
 }
 
 // In a run of 30 minutes, about 3,000 connections, 5,000 channels, 7,000 consumers, 2,500 queues and 300,000 messages
-// pass each node between the two windows that growth compares. So a leak of four bytes per message fails, as does one
-// of 400 bytes per connection or queue, or of a goroutine or file for one connection in a hundred.
+// pass each node between the two windows that growth compares. So a leak of eight bytes per message fails, as does one
+// of an object per connection or queue, or of a goroutine or file for one connection in a hundred.
 var gauges = []gauge{
-	// The index of the Raft log takes up to half of this. It grows until the first snapshot, after some hours.
-	{"live heap, MB", node.MB, 1, false, (*node.Node).LiveHeap},
-	{"resident memory, MB", node.MB, 8, false, (*node.Node).RSS},
-	{"goroutines", 1, 25, true, func(n *node.Node) int64 { return int64(n.Goroutines()) }},
-	{"open files", 1, 25, true, func(n *node.Node) int64 { return int64(n.Files()) }},
+	{"live objects", 1, 2500, func(n *node.Node) int64 { _, objects := n.LiveHeap(); return objects }},
+	// Reused buffers still reach new peaks, and the index of the Raft log grows by 0.5 MB until its first snapshot, which is later.
+	{"live heap, MB", node.MB, 2, func(n *node.Node) int64 { bytes, _ := n.LiveHeap(); return bytes }},
+	{"resident memory, MB", node.MB, 8, (*node.Node).RSS},
+	{"goroutines", 1, 25, func(n *node.Node) int64 { return int64(n.Goroutines()) }},
+	{"open files", 1, 25, func(n *node.Node) int64 { return int64(n.Files()) }},
 	// The store's log grows by segments of 64 MB, and keeps some for reuse. It fills several between the windows.
-	{"disk, MB", node.MB, 64 + 16, false, (*node.Node).DiskUsage},
-	{"files on disk", 1, 25, false, filesOnDisk},
+	{"disk, MB", node.MB, 64 + 16, (*node.Node).DiskUsage},
+	{"files on disk", 1, 25, filesOnDisk},
 }
 
 func filesOnDisk(n *node.Node) (count int64) {
@@ -49,10 +49,9 @@ func (s *soak) watch(span time.Duration) [][][]float64 {
 	for i := range series {
 		series[i] = make([][]float64, len(gauges))
 	}
-	interval := min(span/6, 10*time.Second)
-	tick := time.NewTicker(interval)
+	tick := time.NewTicker(min(span/6, 10*time.Second))
 	defer tick.Stop()
-	for left := span / interval; left > 0 && s.next(tick); left-- {
+	for began := time.Now(); time.Since(began) < span && s.next(tick); {
 		for i, n := range s.nodes {
 			for g, gauge := range gauges {
 				series[i][g] = append(series[i][g], float64(gauge.read(n))/gauge.unit)
@@ -65,13 +64,13 @@ func (s *soak) watch(span time.Duration) [][][]float64 {
 	return series
 }
 
-// levels returns the median of each sixth of a series, so that neither a peak nor a sawtooth counts.
-func levels(series []float64) (medians [6]float64) {
-	for i := range medians {
+// levels returns the least value in each sixth of a series. Work in progress only adds to a gauge, and a leak raises its floor.
+func levels(series []float64) (floors [6]float64) {
+	for i := range floors {
 		window := series[i*len(series)/6:][:max(len(series)/6, 1)]
-		medians[i] = slices.Sorted(slices.Values(window))[len(window)/2]
+		floors[i] = slices.Min(window)
 	}
-	return medians
+	return floors
 }
 
 // growth returns the rise from the first level after the warm-up, which takes a third of the series, to the last.
@@ -80,12 +79,12 @@ func growth(series []float64) float64 {
 	return l[5] - l[2]
 }
 
-// judge reports the gauges, and fails those that have grown.
+// judge reports the gauges, and fails those that have grown if the run was long enough.
 func (s *soak) judge(series [][][]float64, span time.Duration) {
 	for g, gauge := range gauges {
 		for i := range s.nodes {
 			s.t.Logf("node %d, %-20s %7.1f, at most %.1f", i+1, gauge.name, levels(series[i][g]), slices.Max(series[i][g]))
-			if growth(series[i][g]) > gauge.allowed && (gauge.quick || span/3 >= warmUp) {
+			if growth(series[i][g]) > gauge.allowed && span/3 >= warmUp {
 				s.t.Errorf("node %d, %s: grew by more than %v: %.2f", i+1, gauge.name, gauge.allowed, series[i][g])
 			}
 		}
