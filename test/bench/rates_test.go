@@ -51,6 +51,7 @@ func clusterLoads() []load {
 	on := func(base, name, about, queueType string) load {
 		l := scenario(base)
 		l.Name, l.About, l.QueueType, l.apart = "3 nodes, "+name, about, queueType, queueType == "classic"
+		l.Prefetch = max(l.Prefetch, 2*l.Confirm) // with less, the consumer of a replicated queue falls behind its producer
 		return l
 	}
 	return []load{
