@@ -304,6 +304,7 @@ func TestStream_SuperStreamIsShared(t *testing.T) {
 	partition(first, "s-0")
 	partition(second, "s-1")
 
+	second.bye() // otherwise whichever member finds the new partition first gets its message
 	publisher.stream("s-2").appendTo("s-2", "d")
 	call[amqp.QueueBindOk](publisher, 1, &amqp.QueueBind{Queue: "s-2", Exchange: "s", RoutingKey: "2", Arguments: fields("x-stream-partition-order", 2)})
 	partition(first, "s-2")
