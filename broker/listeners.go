@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/internal/socket"
 	"amqpd/protocol"
 	"amqpd/protocol/amqp091"
 )
@@ -79,6 +80,7 @@ func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
 	}
 	b.registry.listeners[l] = listenerProtocol(l, p)
 	b.registry.mu.Unlock()
+	socket.PrepareYield()
 	for {
 		b.awaitRoom()
 		nc, err := l.Accept()

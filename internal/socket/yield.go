@@ -30,6 +30,10 @@ var theTurnstile = sync.OnceValue(func() *turnstile {
 	return t
 })
 
+// PrepareYield opens the files that Yield needs. A server calls it at the start, because it may have none to spare
+// under load.
+func PrepareYield() { theTurnstile() }
+
 // pass makes the pipe readable and asks to wait for that. The second call empties the pipe.
 func (t *turnstile) pass(fd uintptr) (done bool) {
 	if t.written = !t.written; t.written {
