@@ -1,5 +1,7 @@
 package auth
 
+import "slices"
+
 // cacheSize is the number of resource decisions, and of topic decisions, that a Cache holds, as in
 // RabbitMQ (amqp-behaviour §8).
 const cacheSize = 12
@@ -58,29 +60,33 @@ func (c *Cache) Clear() { *c = Cache{} }
 
 // ring holds the last cacheSize keys added. Its zero value is empty. It grows on demand, because most connections use few.
 type ring[K comparable] struct {
-	keys   []K
-	oldest int // index to overwrite next once the ring is full
-	latest int // index of the key last found or added, which is checked first
+	keys   *[]K // nil or not empty; a pointer keeps Cache comparable
+	oldest int  // index to overwrite next once the ring is full
+	latest int  // index of the key last found or added, which is checked first
 }
 
 func (r *ring[K]) has(key K) bool {
-	if len(r.keys) > 0 && r.keys[r.latest] == key {
+	if r.keys == nil {
+		return false
+	}
+	if (*r.keys)[r.latest] == key {
 		return true
 	}
-	for i := range r.keys {
-		if r.keys[i] == key {
-			r.latest = i
-			return true
-		}
+	i := slices.Index(*r.keys, key)
+	if i >= 0 {
+		r.latest = i
 	}
-	return false
+	return i >= 0
 }
 
 func (r *ring[K]) add(key K) {
-	if len(r.keys) < cacheSize {
-		r.keys, r.latest = append(r.keys, key), len(r.keys)
-		return
+	switch {
+	case r.keys == nil:
+		r.keys = &[]K{key}
+	case len(*r.keys) < cacheSize:
+		*r.keys, r.latest = append(*r.keys, key), len(*r.keys)
+	default:
+		(*r.keys)[r.oldest], r.latest = key, r.oldest
+		r.oldest = (r.oldest + 1) % cacheSize
 	}
-	r.keys[r.oldest], r.latest = key, r.oldest
-	r.oldest = (r.oldest + 1) % cacheSize
 }
