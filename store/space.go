@@ -73,9 +73,9 @@ func (o *Options) fitSegments() error {
 	return nil
 }
 
-// cowHeadroom returns the free bytes required on a copy-on-write file system: a few times the amount
-// that publishers can append before they are throttled.
-func cowHeadroom(segmentSize int) uint64 { return uint64(4 * min(throttleSize, segmentSize)) }
+// cowHeadroom returns the free bytes required on a copy-on-write file system: the amount that
+// publishers can append before they are throttled, or four segments if that is less.
+func cowHeadroom(segmentSize int) uint64 { return uint64(min(throttleSize, 4*segmentSize)) }
 
 // noSpace reports whether err means that the disk or the quota is full.
 func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }

@@ -178,9 +178,8 @@ func (s *Store) Wait(l LSN) {
 }
 
 // throttleSize is the number of unwritten bytes at which Throttle blocks. The limit is one segment if
-// that is smaller, because disk space is reserved in segments. It also bounds a commit, for which every confirm waits
-// while another client floods the node, and is still enough for 800 MB/s on a disk whose sync takes 10 ms.
-const throttleSize = 8 << 20
+// that is smaller, because disk space is reserved in segments.
+const throttleSize = 32 << 20
 
 // Full reports whether the disk is almost full, so that publishers are throttled.
 func (s *Store) Full() bool { return s.compactor.low.Load() }
