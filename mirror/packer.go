@@ -1,8 +1,9 @@
 package mirror
 
 import (
+	"cmp"
 	"encoding/binary"
-	"math/bits"
+	"slices"
 
 	"amqpd/store"
 )
@@ -17,10 +18,11 @@ type Packer struct {
 	messages, partCount uint32 // numbers of bodies and parts so far
 	parts               []byte // encoded parts, which End appends after the messages
 
-	// where is an open-addressing hash table from a position to its body. Only slots of the current
-	// round are valid.
-	where []packed
-	round uint32
+	// These lead from a position to its body. A queue's messages mostly come in the order of the log, and a hash table
+	// would miss the processor's cache for each.
+	rising []packed          // the messages that were beyond all before them
+	guess  int               // index in rising after the last one found, which the next queue of a fan-out asks for
+	others map[store.Pos]int // the rest
 
 	large    uint32    // see Defer
 	deferred store.Pos // see Deferred
@@ -61,9 +63,8 @@ func (k *Packer) defers(e *store.Entry) bool {
 }
 
 type packed struct {
-	pos   store.Pos
-	body  uint32
-	round uint32
+	pos  store.Pos
+	body int
 }
 
 const batchHead = frameHead + 8 + 4 + 4
@@ -71,10 +72,8 @@ const batchHead = frameHead + 8 + 4 + 4
 // Begin starts a batch.
 func (k *Packer) Begin(n uint64) {
 	k.p, k.large, k.borrow, k.loans, k.borrowed = k.p[:0], 0, nil, nil, 0
-	if k.round++; k.round == 0 {
-		clear(k.where)
-		k.round = 1
-	}
+	k.rising = k.rising[:0]
+	clear(k.others)
 	k.begin(n)
 }
 
@@ -94,23 +93,22 @@ func (k *Packer) Empty() bool { return k.partCount == 0 }
 // Message returns the Entry.Body index for the message at pos in the leader's store. If the batch does
 // not have the message yet, Message reads and adds it.
 func (k *Packer) Message(pos store.Pos, read func(store.Pos) ([]byte, error)) (body int, err error) {
-	if uint32(len(k.where)) <= 2*k.messages {
-		k.grow()
+	if body, found := k.find(pos); found {
+		return body, nil
 	}
-	for i := k.slot(pos); ; i = (i + 1) & uint64(len(k.where)-1) {
-		switch at := &k.where[i]; {
-		case at.round != k.round:
-			bytes, err := read(pos)
-			if err != nil {
-				return 0, err
-			}
-			*at = packed{pos, k.messages, k.round}
-			k.body(bytes)
-			return int(at.body), nil
-		case at.pos == pos:
-			return int(at.body), nil
-		}
+	bytes, err := read(pos)
+	if err != nil {
+		return 0, err
 	}
+	switch body = k.Record(bytes); {
+	case k.beyond(pos):
+		k.rising = append(k.rising, packed{pos, body})
+	case k.others == nil:
+		k.others = map[store.Pos]int{pos: body}
+	default:
+		k.others[pos] = body
+	}
+	return body, nil
 }
 
 // Record adds a body that no other part shares, and returns its index.
@@ -124,34 +122,32 @@ func (k *Packer) Defers(size int) bool { return k.large != 0 && size >= int(k.la
 
 // has reports whether the batch has the message at pos. A nil Packer has none.
 func (k *Packer) has(pos store.Pos) bool {
-	if k == nil || len(k.where) == 0 {
+	if k == nil {
 		return false
 	}
-	for i := k.slot(pos); k.where[i].round == k.round; i = (i + 1) & uint64(len(k.where)-1) {
-		if k.where[i].pos == pos {
-			return true
-		}
-	}
-	return false
+	_, found := k.find(pos)
+	return found
 }
 
-// slot returns the first slot to probe for pos.
-func (k *Packer) slot(pos store.Pos) uint64 {
-	return uint64(pos) * 0x9E3779B97F4A7C15 >> (64 - bits.TrailingZeros(uint(len(k.where))))
+// beyond reports whether pos comes after all messages of the batch.
+func (k *Packer) beyond(pos store.Pos) bool {
+	return len(k.rising) == 0 || pos > k.rising[len(k.rising)-1].pos
 }
 
-func (k *Packer) grow() {
-	old := k.where
-	k.where = make([]packed, max(256, 2*len(old)))
-	for _, at := range old {
-		if at.round == k.round {
-			i := k.slot(at.pos)
-			for k.where[i].round == k.round {
-				i = (i + 1) & uint64(len(k.where)-1)
-			}
-			k.where[i] = at
+// find returns the body of the message at pos, if the batch has it.
+func (k *Packer) find(pos store.Pos) (body int, found bool) {
+	if k.beyond(pos) {
+		return 0, false
+	}
+	i := k.guess
+	if i >= len(k.rising) || k.rising[i].pos != pos {
+		if i, found = slices.BinarySearchFunc(k.rising, pos, func(p packed, pos store.Pos) int { return cmp.Compare(p.pos, pos) }); !found {
+			body, found = k.others[pos]
+			return body, found
 		}
 	}
+	k.guess = i + 1
+	return k.rising[i].body, true
 }
 
 func (k *Packer) body(bytes []byte) {
