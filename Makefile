@@ -23,6 +23,11 @@ cluster: build
 build:
 	go build -trimpath -o amqpd ./cmd/amqpd
 
+# Renews the CPU profile by which the compiler optimizes the binary. Run it after changing the hot path, and before a release.
+profile: build
+	packaging/profile ./amqpd
+.PHONY: profile
+
 # Builds a release in dist: Debian packages, archives and checksums.
 VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 package:
@@ -74,8 +79,8 @@ RACING = $$(go list ./... | grep -vE '$(SERIAL)') ./test/powercut
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 # These packages spend most of their time waiting, so they start first and overlap with the others.
 WAITING = ./test/cluster ./test/abuse ./test/scale ./cluster
-# Vet is part of lint.
-GOTEST = go test -vet=off -timeout $(PATIENCE)
+# Vet is part of lint. With cmd/amqpd/default.pgo, the tests of that package would compile everything once more.
+GOTEST = go test -vet=off -pgo=off -timeout $(PATIENCE)
 # Go disables cgo if it finds no C compiler, and the race detector needs cgo.
 RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race)
 
