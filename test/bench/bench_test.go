@@ -38,15 +38,7 @@ type running struct {
 }
 
 func begin(t *testing.T, n *node.Node, arguments ...string) *running {
-	return startBench(t, command(n, arguments...))
-}
-
-func command(n *node.Node, arguments ...string) *exec.Cmd {
-	return amqpd.Command(append([]string{"bench", "--url", "amqp://" + n.Addr}, arguments...)...)
-}
-
-func startBench(t *testing.T, cmd *exec.Cmd) *running {
-	r := &running{Cmd: cmd, t: t}
+	r := &running{Cmd: amqpd.Command(append([]string{"bench", "--url", "amqp://" + n.Addr}, arguments...)...), t: t}
 	r.Stdout = &r.out
 	stderr, err := r.StderrPipe()
 	if err != nil {

@@ -3,7 +3,6 @@ package bench
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -29,7 +28,7 @@ func TestFairness_Shares(t *testing.T) {
 
 // TestFairness_BesideAFlood measures the latency of a paced client: alone, while another queue of its node is flooded,
 // and while another node is. The last shows what the flood costs by sharing the machine, whatever a broker does.
-// The flood comes from another process with the lowest priority, because real clients do not take the broker's cores.
+// The flood comes from another process, so that it does not delay the paced client's goroutines.
 func TestFairness_BesideAFlood(t *testing.T) {
 	if os.Getenv("BENCH_MS") == "" {
 		t.Skip("a measurement: make fairness")
@@ -70,8 +69,7 @@ func flood(t *testing.T, n *node.Node, arguments string) (stop func()) {
 	if n == nil {
 		return func() {}
 	}
-	cmd := command(n, append(strings.Fields(arguments), "--duration", "1h")...)
-	r := startBench(t, exec.Command("nice", append([]string{"-n", "19"}, cmd.Args...)...))
+	r := begin(t, n, append(strings.Fields(arguments), "--duration", "1h")...)
 	r.measuring()
 	return func() {
 		r.Process.Signal(os.Interrupt)
