@@ -11,7 +11,7 @@ import (
 )
 
 // TestLargeMessages publishes two messages of LARGE_MIB and consumes them, at once or afterwards. No node may grow by more
-// than 2.5 times their size.
+// than 2.5 times their size. Without LARGE_MIB it only checks that they arrive intact, because a peak depends on timing.
 func TestLargeMessages(t *testing.T) {
 	size := int(node.Setting(t, "LARGE_MIB", 0)) << 20
 	full := size > 0
@@ -50,7 +50,7 @@ func TestLargeMessages(t *testing.T) {
 				peaks := ""
 				for i, n := range nodes {
 					peaks += fmt.Sprintf(" %d", n.Peak()/node.MB)
-					if grown := n.Peak() - before[i]; grown > int64(5*size) {
+					if grown := n.Peak() - before[i]; full && grown > int64(5*size) {
 						t.Errorf("node %d grew by %d MB", i, grown/node.MB)
 					}
 				}
