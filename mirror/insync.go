@@ -70,7 +70,8 @@ func (l *Leader) endCandidacy(now int64) {
 func (l *Leader) nominate(now int64, fx *Effects) bool {
 	for i := range l.followers {
 		f := &l.followers[i]
-		if f.gap.end != 0 && f.later != 0 && now >= f.later && !l.staysBehind(f.node) {
+		// Manual sync does not hold back a mirror that is in sync: confirms wait for it, and Min may keep it in the set.
+		if f.gap.end != 0 && f.later != 0 && now >= f.later && (!l.staysBehind(f.node) || l.placement.InSync.Has(f.node)) {
 			l.fillGap(f)
 			l.wake(fx)
 		}

@@ -881,6 +881,13 @@ func play(seed uint64, steps int, tell func(string, ...any)) (s *sim, wrong stri
 	return s, ""
 }
 
+// With manual sync, a message was unreadable once on its way to a mirror that the in-sync set could not do without.
+func TestSimulation_GapOfAMirrorInSync(t *testing.T) {
+	if _, wrong := play(3418, *simSteps, func(string, ...any) {}); wrong != "" {
+		t.Fatal(wrong)
+	}
+}
+
 func TestSimulation(t *testing.T) {
 	if *simSeed != 0 {
 		_, wrong := play(*simSeed, *simSteps, func(format string, args ...any) { fmt.Fprintf(os.Stdout, format+"\n", args...) })
