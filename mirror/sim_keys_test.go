@@ -21,11 +21,10 @@ type simKeyed struct {
 	due   int64
 	group uint64
 
-	committed, rolledBack  bool     // the decision is confirmed
-	mayCommit, mayRollBack bool     // some leader has accepted the decision, or needs none
-	deliveredAs            uint64   // its sequence number when it was first delivered
-	requeuedAs             []uint64 // the numbers that requeues in a quorum queue have given it
-	expires                int64    // the earliest time at which a leader may forget the key
+	committed, rolledBack  bool   // the decision is confirmed
+	mayCommit, mayRollBack bool   // some leader has accepted the decision, or needs none
+	deliveredAs            uint64 // its sequence number when it was delivered
+	expires                int64  // the earliest time at which a leader may forget the key
 }
 
 // withDetails adds the features to the settings of a queue.
@@ -114,17 +113,9 @@ func (s *sim) verifyKeyedDelivery(r *replica, m *simMessage, d queue.Delivery) {
 	}), "two messages of group %d are held at once", m.group)
 	if m.loose = m.loose || s.now >= m.expires; m.keyed && s.now < m.expires {
 		s.check(!m.rolledBack, "message %d was rolled back and then delivered", m.of)
-		if !slices.Contains(m.requeuedAs, d.Seq) {
-			s.check(m.deliveredAs == 0 || m.deliveredAs == d.Seq, "message %d is in the queue as %x and as %x", m.of, m.deliveredAs, d.Seq)
-			m.deliveredAs = d.Seq
-		}
-		if len(m.requeuedAs) > 0 {
-			for e := range r.core.Entries() {
-				s.check(e.Seq == d.Seq || valueOfKey(e.Key) != m.of, "a requeue has left message %d as %x and as %x", m.of, e.Seq, d.Seq)
-			}
-		}
+		s.check(m.deliveredAs == 0 || m.deliveredAs == d.Seq, "message %d is in the queue as %x and as %x", m.of, m.deliveredAs, d.Seq)
 		// A delivery promises as much as a confirm.
-		m.confirmed, m.committed, s.moved = true, m.role != queue.Plain, true
+		m.deliveredAs, m.confirmed, m.committed, s.moved = d.Seq, true, m.role != queue.Plain, true
 	}
 }
 

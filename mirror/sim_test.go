@@ -213,9 +213,7 @@ func (n *simNode) logged(number uint64, entries []store.Entry) {
 		at, value := [2]uint64{id, e.Seq}, n.disk.live.bodies[e.Pos]
 		was, ok := n.s.named[at]
 		n.s.check(!ok || was == value, "number %x of queue %d names messages %d and %d", e.Seq, id, was, value)
-		if n.s.named[at] = value; !ok && e.Deliveries > 0 {
-			n.s.messages[value].requeuedAs = append(n.s.messages[value].requeuedAs, e.Seq)
-		}
+		n.s.named[at] = value
 	}
 }
 

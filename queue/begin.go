@@ -84,7 +84,7 @@ func (q *Queue) readKey(seq uint64, key store.Key, fx *Effects) {
 		q.dropNote(d.keyNote.get(older), fx)
 		d.keyNote.set(older, seq)
 		return
-	case q.ring.at(seq).flags&flagAfterLetter != 0 && q.ring.at(seq).pos != q.ring.at(older).pos: // else it has moved
+	case q.ring.at(seq).flags&flagAfterLetter != 0:
 		q.disown(older, key)
 	default:
 		q.dropStale(older, fx)

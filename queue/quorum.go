@@ -59,7 +59,6 @@ func nextTurn(turn uint8) uint8 { return (turn + 1) % (highTurns + 1) }
 type numbered struct {
 	entry
 	seq uint64
-	key store.Key // set only while it moves
 }
 
 // inOrder yields entries in the order of delivery, starting with the given turn. The list must
@@ -91,7 +90,7 @@ func (q *Queue) peekQuorum(yield func(store.Entry) bool) {
 	var list []numbered
 	for _, level := range []int{returnedLevel, highLevel, normalLevel} {
 		q.ring.eachReady(level, func(r store.Entry) bool {
-			e := numbered{entry: entry{level: r.Priority}, seq: r.Seq}
+			e := numbered{entry{level: r.Priority}, r.Seq}
 			e.restore(&r)
 			list = append(list, e)
 			return true
@@ -131,7 +130,7 @@ func (q *Queue) requeueMoved(rs []store.Range, level uint8, spare bool, fx *Effe
 	lift(normalLevel)
 	fx.Moved = fx.Moved || len(fx.moving) > 0
 	q.inOrder(fx.moving, 0, func(e *numbered) bool {
-		q.reinsert(e, level, fx)
+		q.reinsert(&e.entry, level, fx)
 		return true
 	})
 	fx.moving = emptied(fx.moving)
@@ -160,9 +159,8 @@ func (q *Queue) detach(c *chunk, set uint64, spare bool, fx *Effects) {
 			dead |= 1 << slot
 			continue
 		}
-		if fx.moving = append(fx.moving, numbered{entry: *e, seq: c.seq(slot)}); q.tables != nil {
-			q.detachDetails(&fx.moving[len(fx.moving)-1])
-		}
+		e.flags &^= flagInstant // it leaves its details behind
+		fx.moving = append(fx.moving, numbered{*e, c.seq(slot)})
 		q.unackedBytes -= int64(e.size)
 		if e.logged() {
 			q.forget(e, c.seq(slot), fx)
@@ -177,14 +175,11 @@ func (q *Queue) detach(c *chunk, set uint64, spare bool, fx *Effects) {
 }
 
 // reinsert appends a detached entry under a new sequence number.
-func (q *Queue) reinsert(e *numbered, level uint8, fx *Effects) {
+func (q *Queue) reinsert(e *entry, level uint8, fx *Effects) {
 	seq := q.ring.next
 	at := q.ring.push(level, true)
-	*at = e.entry
-	if at.level = level; e.key != noKey {
-		q.ring.setDetails(&store.Entry{Seq: seq, Key: e.key})
-		q.tables.keys.add(e.key, seq)
-	}
+	*at = *e
+	at.level = level
 	q.readyBytes += int64(e.size)
 	if e.logged() || q.logAll {
 		q.log(at, seq, 0, fx)

@@ -5,7 +5,7 @@ import "amqpd/store"
 // ShowsCount reports whether deliveries carry the number of earlier ones. Configure can change that.
 func (q *Queue) ShowsCount() bool { return q.kind.moves || q.rules.retry.On }
 
-// requeueDetailed is requeue for a queue with tables. A message that waits for a retry, or whose queue has groups,
+// requeueDetailed is requeue for a queue with tables. A message that waits for a retry, or has a key or a group,
 // keeps its number, and a note records its count. The others are left to requeueMoved, if the queue type
 // moves them: the result lists those.
 func (q *Queue) requeueDetailed(rs []store.Range, how returned, fx *Effects) (n int, moving []store.Range) {
@@ -15,7 +15,7 @@ func (q *Queue) requeueDetailed(rs []store.Range, how returned, fx *Effects) (n 
 		if e.flags&flagUnsent == 0 && !how.spare {
 			wait = q.rules.retry.Wait(int(e.deliveries)+1, how.failed)
 		}
-		if q.kind.moves && wait == 0 && !q.rules.grouped && d.group.get(seq) == 0 {
+		if stays := d.key.has | d.group.has | d.returnNote.has; q.kind.moves && wait == 0 && !q.rules.grouped && stays>>(seq&slotMask)&1 == 0 {
 			moving = appendSeq(moving, seq)
 			continue
 		}
@@ -24,26 +24,6 @@ func (q *Queue) requeueDetailed(rs []store.Range, how returned, fx *Effects) (n 
 		q.giveBack(seq, q.ring.at(seq), wait, how.spare, fx)
 	}
 	return n, moving
-}
-
-// detachDetails takes the key of a message that is about to move out of the index and into m. Its new entry
-// says all that its notes did, so those go with the old one. The caller must call trim.
-func (q *Queue) detachDetails(m *numbered) {
-	t, d := q.tables, q.ring.detailsOf(m.seq)
-	key, committed := d.key.get(m.seq), m.flags&(flagPrepared|flagCommitted) != 0
-	t.left = append(t.left, departure{
-		seq: m.seq, key: key, keyNote: d.keyNote.get(m.seq), returnNote: d.returnNote.get(m.seq), wasLetter: q.ring.marked(m.seq, markLetter),
-	})
-	m.flags &= flagRedelivered | flagLogged
-	if key == noKey || !t.keys.remove(key, m.seq) {
-		return
-	}
-	if m.key = key; committed {
-		m.flags |= flagCommitted
-	}
-	if q.mayFollowLetter(key) {
-		m.flags |= flagAfterLetter
-	}
 }
 
 // giveBack returns the unacknowledged message seq, which is e, to its place after wait ms.

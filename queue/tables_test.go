@@ -109,7 +109,6 @@ func TestBegin_NewestEntryCounts(t *testing.T) {
 		"a stale committed message":         {[]store.Entry{prepared, commit, message(2, flagPrepared)}, nil, nil, Absorbed},
 		"a dead letter on its way":          {[]store.Entry{message(1, 0), message(2, flagAfterLetter)}, []store.Pos{1, 2}, nil, Refused},
 		"an undecided one on its way":       {[]store.Entry{prepared, message(2, flagAfterLetter)}, []store.Pos{2}, []store.Pos{1}, Refused},
-		"a move that was cut short":         {[]store.Entry{prepared, commit, message(1, flagCommitted|flagAfterLetter)}, []store.Pos{1}, nil, Absorbed},
 		"a return note without its message": {[]store.Entry{{About: 77, Deliveries: 1}}, nil, nil, Refused},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -372,27 +371,4 @@ func TestWaiting_OverdueTimerIsNotStale(t *testing.T) {
 	}
 	r.Resume(r.now, &r.fx)
 	r.gets(1)
-}
-
-// A quorum queue requeues at the tail. The new entry has the key and the commit.
-func TestKeys_MoveWithTheirMessages(t *testing.T) {
-	quorum := func(s *policy.Settings) { s.Kind = policy.Quorum }
-	r := newRig(t, quorum)
-	r.offer(Message{Pos: 1, Key: keyOf(1), Role: Prepare}, Accepted)
-	r.offer(Message{Key: keyOf(1), Role: Commit}, Absorbed)
-	r.offer(Message{Pos: 2, Key: keyOf(2)}, Accepted)
-	r.offer(Message{Pos: 3}, Accepted)
-	for range 2 {
-		d, _ := r.Get(r.now, false, &r.fx)
-		r.Settle(r.now, nil, appendSeq(nil, d.Seq), Requeue, &r.fx)
-	}
-	if r.ring.live != 3 {
-		t.Errorf("%d entries for 3 messages", r.ring.live)
-	}
-	for _, r := range []*rig{r, newRig(t, quorum, r.fx.Persist...)} { // the second has lost all settlements
-		r.offer(Message{Key: keyOf(2)}, Absorbed)
-		r.offer(Message{Key: keyOf(1), Role: Rollback}, Refused)
-		r.gets(3, 1, 2)
-		r.offer(Message{Key: keyOf(1), Role: Rollback}, Refused)
-	}
 }

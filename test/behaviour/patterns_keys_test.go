@@ -49,27 +49,6 @@ var deduplicationCases = []patternCase{
 		c.confirmed(q, "2", keyHeader, "k")
 		c.drain(q, "1")
 	}},
-	{"a key does not change where a requeued message goes", func(c *typed) {
-		for _, props := range [][]any{nil, {"x-delivery-limit", 5, "x-delayed-retry-min", never, "x-delayed-retry-type", "failed"}} {
-			var orders [2]string
-			for i, q := range []string{c.with(props...), c.deduplicating(props...)} {
-				c.confirmed(q, "1", keyHeader, "a")
-				c.confirmed(q, "2", keyHeader, "b")
-				first, second := c.take(q), c.take(q)
-				c.confirmed(q, "3", keyHeader, "c")
-				c.send("basic.nack requeue", "delivery-tag", second)
-				c.holds(q, 2)
-				c.send("basic.nack requeue", "delivery-tag", first)
-				for range 3 {
-					c.send("basic.get no-ack", "queue", q)
-					orders[i] += c.expect("basic.get-ok").values["body"].(string)
-				}
-			}
-			if orders[0] != orders[1] {
-				c.fail("the order is %s, but %s without keys", orders[1], orders[0])
-			}
-		}
-	}},
 	{"another header", func(c *typed) {
 		q := c.deduplicating(keyHeader, "order")
 		c.confirmed(q, "1", "order", "a", keyHeader, "k")
