@@ -259,6 +259,7 @@ func (o *output) drained() <-chan struct{} {
 func (o *output) fail(err error, rest [][]byte) {
 	o.mu.Lock()
 	o.unsent = append(o.unsent, rest...)
+	o.closed = true // before the turn ends, or the next writer would go on after the lost bytes
 	o.stopWriting()
 	o.mu.Unlock()
 	o.close()
