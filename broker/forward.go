@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"log/slog"
@@ -61,7 +60,7 @@ const (
 	forwardPause = 100 * time.Millisecond
 	// forwardPoll is the interval of the checks that have no wake-up of their own.
 	forwardPoll = 10 * time.Millisecond
-	// forwardDrainTimeout limits how long a stopping node waits for its last acks.
+	// forwardDrainTimeout limits how long a stopping node waits for the next of its last acks.
 	forwardDrainTimeout = 5 * time.Second
 )
 
@@ -447,21 +446,34 @@ func (s *forwarders) all() []*forwarder {
 }
 
 // drain waits until the other nodes have acknowledged all messages, so that an orderly stop loses no
-// publishes of clients without confirms. It does not wait for unreachable nodes, nor longer than
-// forwardDrainTimeout.
+// publishes of clients without confirms. It does not wait for unreachable nodes, nor for more than
+// forwardDrainTimeout without progress.
 func (s *forwarders) drain() {
-	ctx, cancel := context.WithTimeout(s.b.life.ending, forwardDrainTimeout)
-	defer cancel()
-	for ctx.Err() == nil && slices.ContainsFunc(s.all(), (*forwarder).sending) {
+	var least uint64
+	var deadline time.Time
+	for s.b.life.ending.Err() == nil {
+		var left uint64
+		for _, f := range s.all() {
+			left += f.awaited()
+		}
+		if deadline.IsZero() || left < least {
+			least, deadline = left, time.Now().Add(forwardDrainTimeout)
+		}
+		if left == 0 || time.Now().After(deadline) {
+			return
+		}
 		time.Sleep(forwardPoll)
 	}
 }
 
-// sending reports whether a node that may reply has yet to acknowledge messages.
-func (f *forwarder) sending() bool {
+// awaited returns the number of messages that the node has yet to acknowledge, or 0 if it cannot reply.
+func (f *forwarder) awaited() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.latest() > f.acked && !f.unreachable()
+	if f.unreachable() {
+		return 0
+	}
+	return f.latest() - min(f.acked, f.latest())
 }
 
 // stop ends all forwarders and nacks their unacknowledged messages.

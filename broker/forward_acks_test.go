@@ -316,7 +316,9 @@ func TestStop_SendsBufferedPublishes(t *testing.T) {
 		k.publish(1, "", "q", nil, strings.Repeat("m", 64<<10))
 	}
 	k.bye()
-	stop(t, nodes[0])
+	if err := nodes[0].Stop(t.Context()); err != nil { // no deadline, which would cut the sending short
+		t.Fatal(err)
+	}
 	if got, _ := nodes[1].queue("/", "q").counters(); got != n {
 		t.Errorf("%d of %d messages arrived", got, n)
 	}
