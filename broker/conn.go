@@ -72,7 +72,9 @@ type connLife struct {
 	ending    atomic.Bool // set by retire
 	until     time.Time   // when a closing connection hangs up; zero before that
 	closeOnce sync.Once
-	gone      chan struct{} // closed with the socket
+	// codecEnded is set when protocol.Ender is called, and codecEnding until it returns.
+	codecEnded, codecEnding bool
+	gone                    chan struct{} // closed with the socket
 }
 
 // origin says where a connection's client is.
@@ -396,6 +398,7 @@ func (c *conn) release() {
 		return
 	}
 	c.retire()
+	c.endCodec()
 	c.streams.end()
 	c.endChannels(slices.Collect(maps.Values(c.channels))...)
 	if c.streams == nil { // those of publishers are not counted
@@ -405,6 +408,16 @@ func (c *conn) release() {
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()
+}
+
+// endCodec calls protocol.Ender, once.
+func (c *conn) endCodec() {
+	if e, ok := c.codec.(protocol.Ender); ok && !c.life.codecEnded {
+		c.life.codecEnded, c.life.codecEnding = true, true
+		e.End()
+		c.endBatch()
+		c.life.codecEnding = false
+	}
 }
 
 // resume wakes the connection's consumers when its output has room again. It runs in whichever
@@ -464,7 +477,9 @@ func (c *conn) runPosted() {
 		return
 	}
 	for _, f := range asked {
-		f()
+		if c.state != closing {
+			f()
+		}
 	}
 	c.endBatch()
 }

@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
 	"sync"
 	"time"
+
+	"amqpd/protocol"
 )
 
 // heartbeat sends and checks one connection's heartbeats. It ticks at half the interval. Every tick
@@ -11,7 +14,8 @@ import (
 // Two checks in a row without input close the connection (amqp-behaviour §1.9).
 type heartbeat struct {
 	mu       sync.Mutex
-	timer    *time.Timer // nil if heartbeats are off
+	timer    *time.Timer   // nil if heartbeats are off
+	shown    time.Duration // the interval in views
 	half     time.Duration
 	stopped  bool
 	first    bool  // the next tick is the first, which always sends
@@ -28,9 +32,51 @@ func (h *heartbeat) start(c *conn, interval time.Duration) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.half, h.first, h.odd = interval/2, true, true
+	h.shown, h.half, h.first, h.odd = interval, interval/2, true, true
 	h.received = c.traffic.received.Load()
 	h.timer = time.AfterFunc(h.half, func() { h.tick(c) })
+}
+
+// keepAliveChecks is the least number of checks for input within a keep-alive timeout.
+const keepAliveChecks = 6
+
+// keepAlive starts the timer for protocol.Conn.KeepAlive.
+func (h *heartbeat) keepAlive(c *conn, send, timeout time.Duration) {
+	step := send / 2
+	if send == 0 || timeout > 0 && timeout/keepAliveChecks < step {
+		step = timeout / keepAliveChecks
+	}
+	if step == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.shown = cmp.Or(send, timeout)
+	var unsent, unheard time.Duration // since the tick that noticed the last traffic
+	h.timer = time.AfterFunc(step, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.stopped {
+			return
+		}
+		if unsent += step; c.out.written.Load()+c.out.size.Load() != h.sent {
+			unsent = step // the write may be that old
+		}
+		if send > 0 && unsent+step > send && c.out.size.Load() == 0 {
+			c.out.append(methodRoom, c.codec.AppendHeartbeat)
+			c.out.flush()
+			unsent = 0
+		}
+		h.sent = c.out.written.Load() + c.out.size.Load()
+		if received := c.traffic.received.Load(); received != h.received || c.flow.busy.Load() {
+			h.received, unheard = received, 0
+		} else if unheard += step; timeout > 0 && unheard >= timeout {
+			c.Log().Warn("missed heartbeats from client", slog.Duration("timeout", timeout))
+			c.post(func() { c.codec.Close(protocol.ErrSilent) })
+			return
+		}
+		h.timer.Reset(step)
+	})
 }
 
 // stop stops the timer.
@@ -44,7 +90,7 @@ func (h *heartbeat) stop() {
 }
 
 // interval returns the negotiated interval, or 0.
-func (h *heartbeat) interval() time.Duration { return 2 * h.half }
+func (h *heartbeat) interval() time.Duration { return h.shown }
 
 func (h *heartbeat) tick(c *conn) {
 	h.mu.Lock()

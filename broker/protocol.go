@@ -55,6 +55,22 @@ func (c *conn) Login(mechanism string, response []byte) error {
 
 func (c *conn) Heartbeat(interval time.Duration) { c.beat.start(c, interval) }
 
+func (c *conn) KeepAlive(send, timeout time.Duration) { c.beat.keepAlive(c, send, timeout) }
+
+func (c *conn) Post(f func()) { c.post(f) }
+
+func (c *conn) PostWhenDrained(f func()) {
+	drained := c.out.drained()
+	if drained == nil {
+		c.post(f)
+		return
+	}
+	c.b.life.readers.Go(func() {
+		<-drained
+		c.post(f)
+	})
+}
+
 func (c *conn) Open(vhost string, client protocol.Client) error {
 	if c.state != opening || c.login.mechanism == "" {
 		return c.clientError(errors.New("the codec opens a connection twice, or before the login"))
@@ -64,7 +80,7 @@ func (c *conn) Open(vhost string, client protocol.Client) error {
 		c.b.Audit(AuditEvent{Actor: c.actor(), Action: "vhost.enter", Vhost: vhost, Refused: e.Text})
 		return e
 	}
-	c.caps = capabilitiesOf(client)
+	c.caps, c.login.allowed.ClientID = capabilitiesOf(client), client.ID
 	c.run(v, c.actor())
 	c.renewReader()
 	c.opened(client)
@@ -109,6 +125,9 @@ func (c *conn) Send(channel uint16, m protocol.Method) {
 }
 
 func (c *conn) Close(last protocol.Method, linger time.Duration) {
+	if c.life.codecEnding { // a posted function has run during End, and the close is already under way
+		return
+	}
 	c.origin.closed = true
 	c.retire()
 	c.endBatch()
@@ -248,7 +267,7 @@ func (ch *channel) lendDelivery(d *protocol.Delivery, from *block.Block) {
 func (ch *channel) writeReturn(m *batchMessage) {
 	if o := &ch.c.out; !o.closed {
 		returned := protocol.Message{Envelope: m.env, Header: m.header, Body: m.body}
-		o.setTail(ch.c.codec.AppendReturn(o.tail(frameRoom(&returned)), ch.id, returned))
+		o.setTail(ch.c.codec.AppendReturn(o.tail(frameRoom(&returned)), ch.id, protocol.Return{Message: returned, Number: m.tag}))
 	}
 }
 
@@ -272,7 +291,7 @@ func (discardCodec) Close(*amqp.Error)                                          
 func (discardCodec) CloseChannel(uint16, *amqp.Error)                               {}
 func (discardCodec) AppendDelivery(b []byte, _ uint16, _ *protocol.Delivery) []byte { return b }
 func (discardCodec) AppendConfirm(b []byte, _ uint16, _ protocol.Confirm) []byte    { return b }
-func (discardCodec) AppendReturn(b []byte, _ uint16, _ protocol.Message) []byte     { return b }
+func (discardCodec) AppendReturn(b []byte, _ uint16, _ protocol.Return) []byte      { return b }
 func (discardCodec) AppendMethod(b []byte, _ uint16, _ protocol.Method) []byte      { return b }
 func (discardCodec) AppendHeartbeat(b []byte) []byte                                { return b }
 func (discardCodec) Unsent([][]byte) map[uint16]uint64                              { return nil }

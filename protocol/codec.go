@@ -39,6 +39,13 @@ type DirectDecoder interface {
 	Filled(n int)
 }
 
+// Ender is an optional extra of a Codec that has work to do when an open connection ends for any reason.
+type Ender interface {
+	// End is called once by the reader, before the channels are closed. It may still use Conn and
+	// Channel, for example to publish, but the client may be gone. It must not call Admit or Close.
+	End()
+}
+
 // Progress is the result of a Decode call. All fields are sizes in bytes.
 type Progress struct {
 	Used int // consumed from the front of the input
@@ -56,8 +63,8 @@ type Encoder interface {
 	// AppendConfirm appends the outcome of consecutive publishes.
 	AppendConfirm(b []byte, channel uint16, c Confirm) []byte
 
-	// AppendReturn appends a mandatory message that reached no queue.
-	AppendReturn(b []byte, channel uint16, m Message) []byte
+	// AppendReturn appends a mandatory message that reached no queue. It precedes the message's confirm.
+	AppendReturn(b []byte, channel uint16, r Return) []byte
 
 	// AppendMethod appends a reply to Channel.Do, a notification such as basic.cancel, or a Method
 	// that the codec passed to Conn.Send or Conn.Close. The broker's own are pointers to the
@@ -104,6 +111,12 @@ type Delivery struct {
 	Tag         uint64 // delivery tag, for Channel.Settle
 	Left        uint32 // for basic.get, the number of messages still in the queue
 	Redelivered bool
+}
+
+// Return is a message on its way back to its publisher.
+type Return struct {
+	Message
+	Number uint64 // as in Confirm, or 0 without confirms
 }
 
 // Confirm is the outcome of the publishes numbered First to Last. Numbers start at 1 after

@@ -12,6 +12,9 @@ import (
 // it, and must pass it on when the broker returns it because the socket is already closed.
 var ErrHangUp = errors.New("connection dropped")
 
+// ErrSilent is what Codec.Close gets when a client has exceeded the timeout of Conn.KeepAlive.
+var ErrSilent = amqp.ConnectionForced("the client has sent nothing within its keep-alive time")
+
 // Conn is the broker's side of one connection. Unless a method says otherwise, its error is
 // [ErrHangUp] or an *amqp.Error for the client.
 type Conn interface {
@@ -32,6 +35,12 @@ type Conn interface {
 	// Heartbeat starts heartbeats in both directions. The broker drops a client that is silent for
 	// two intervals. Call it at most once, before Open; 0 leaves heartbeats off.
 	Heartbeat(interval time.Duration)
+
+	// KeepAlive is Heartbeat for a protocol with a time for each direction; 0 turns that one off. The
+	// client gets a heartbeat if it would otherwise get nothing for send. One that is silent for
+	// timeout, or at most a sixth longer, is closed with ErrSilent. Time in which the broker does not read
+	// does not count.
+	KeepAlive(send, timeout time.Duration)
 
 	// Open enters a virtual host, after checking the user's permission and the connection limits.
 	Open(vhost string, c Client) error
@@ -54,6 +63,15 @@ type Conn interface {
 	// Send passes m to Encoder.AppendMethod. The frame is written at the end of the batch.
 	Send(channel uint16, m Method)
 
+	// Post makes the reader call f between two Decode calls, or while a call of the codec waits in the
+	// broker. f may use Conn and Channel. It is dropped if the connection closes first. Any goroutine may
+	// call Post, also from the Encoder.
+	Post(f func())
+
+	// PostWhenDrained is like Post, but first waits until the client has read most of its output.
+	// Only the reader may call it.
+	PostWhenDrained(f func())
+
 	// Close closes all channels, deletes exclusive queues, sends last unless it is nil, and closes
 	// the socket after linger. Until then Decode is still called, and may only use Send and Log.
 	Close(last Method, linger time.Duration)
@@ -69,7 +87,8 @@ type Conn interface {
 // Publish, Settle and Do may wait for a client that does not read its replies. The connection or
 // the channel may have been closed by the time they return.
 type Channel interface {
-	// Publish routes a message. The broker borrows the bytes of p, header and body, so the codec must
+	// Publish routes a message. p.RoutingKey may be longer than the 255 bytes that p.Envelope has of it.
+	// The broker borrows the bytes of p, header and body, so the codec must
 	// not change them before it calls Conn.Flush or the next Decode begins. header must be a
 	// complete content header payload whose body size is len(body).
 	Publish(p *amqp.Publish, header, body []byte) error
@@ -120,6 +139,7 @@ type Server struct {
 // Client describes a client to the broker. The management API shows it.
 type Client struct {
 	Protocol   string     // with its version, for example "AMQP 0-9-1"
+	ID         string     // the client's own name for its session, if any; {client_id} in topic permissions
 	Properties amqp.Table // as the client sent them
 	ChannelMax uint16     // negotiated; 0 means no limit
 	FrameMax   uint32     // negotiated, in bytes; 0 means no limit

@@ -25,8 +25,8 @@
 //
 // # Goroutines
 //
-// Each connection has one reader goroutine. Only the reader calls Decode, Close and CloseChannel,
-// and only those three may call Conn and Channel. Any goroutine may call the Encoder. State that
+// Each connection has one reader goroutine. Only the reader calls Decode, Close, CloseChannel, End
+// and posted functions, and only those may call Conn and Channel. Any goroutine may call the Encoder. State that
 // both sides use needs a mutex in the codec, which must not be held during a call to the broker.
 //
 // # Adding a protocol

@@ -13,6 +13,9 @@ const cacheSize = 12
 // A revoked permission keeps working until Clear is called, which the broker does when users or
 // permissions change.
 type Cache struct {
+	// ClientID is the value of {client_id} in topic permissions. Set it before the first check.
+	ClientID string
+
 	resources ring[resourceKey]
 	topics    ring[topicKey]
 }
@@ -48,7 +51,7 @@ func (c *Cache) AuthorizeTopic(a *Authorizer, user, vhost string, access Access,
 	if c.topics.has(key) {
 		return nil
 	}
-	if err := a.AuthorizeTopic(user, vhost, access, exchange, routingKey); err != nil {
+	if err := a.authorizeTopic(user, vhost, c.ClientID, access, exchange, routingKey); err != nil {
 		return err
 	}
 	c.topics.add(key)
@@ -56,7 +59,7 @@ func (c *Cache) AuthorizeTopic(a *Authorizer, user, vhost string, access Access,
 }
 
 // Clear empties the cache.
-func (c *Cache) Clear() { *c = Cache{} }
+func (c *Cache) Clear() { *c = Cache{ClientID: c.ClientID} }
 
 // ring holds the last cacheSize keys added. Its zero value is empty. It grows on demand, because most connections use few.
 type ring[K comparable] struct {

@@ -113,6 +113,10 @@ func (a *Authorizer) Authorize(user, vhost string, access Access, kind Kind, nam
 // exchange. Call it only for topic exchanges, after Authorize. If the user has no topic permission for
 // the exchange, every key is allowed. The error is a *Refusal.
 func (a *Authorizer) AuthorizeTopic(user, vhost string, access Access, exchange, key string) error {
+	return a.authorizeTopic(user, vhost, "", access, exchange, key)
+}
+
+func (a *Authorizer) authorizeTopic(user, vhost, clientID string, access Access, exchange, key string) error {
 	for _, row := range a.directory.TopicPermissions(user, vhost) {
 		if row.Exchange != exchange {
 			continue
@@ -121,7 +125,7 @@ func (a *Authorizer) AuthorizeTopic(user, vhost string, access Access, exchange,
 		if access == Read {
 			pattern = row.Read
 		}
-		if a.patterns.match(expand(pattern, user, vhost), key) {
+		if a.patterns.match(expand(pattern, user, vhost, clientID), key) {
 			continue
 		}
 		return refuse("access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
@@ -130,16 +134,17 @@ func (a *Authorizer) AuthorizeTopic(user, vhost string, access Access, exchange,
 	return nil
 }
 
-// expand substitutes {username} and {vhost} in a topic permission. Unlike RabbitMQ, it escapes the
-// names, so a user called ".*" gains no extra access.
-func expand(pattern, user, vhost string) string {
+// expand substitutes {username}, {vhost} and, for a client that has one, {client_id} in a topic
+// permission. Unlike RabbitMQ, it escapes the names, so a user called ".*" gains no extra access.
+func expand(pattern, user, vhost, clientID string) string {
 	if !strings.Contains(pattern, "{") {
 		return pattern
 	}
-	return strings.NewReplacer(
-		"{username}", regexp.QuoteMeta(user),
-		"{vhost}", regexp.QuoteMeta(vhost),
-	).Replace(pattern)
+	names := []string{"{username}", regexp.QuoteMeta(user), "{vhost}", regexp.QuoteMeta(vhost)}
+	if clientID != "" {
+		names = append(names, "{client_id}", regexp.QuoteMeta(clientID))
+	}
+	return strings.NewReplacer(names...).Replace(pattern)
 }
 
 // CheckPatterns returns a *policy.PatternError for the first pattern that does not compile, or nil if

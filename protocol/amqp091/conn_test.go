@@ -14,6 +14,8 @@ import (
 
 // fakeBroker records the calls of a codec, and fails the test if one breaks the rules of package protocol.
 type fakeBroker struct {
+	protocol.Conn // the methods that the codec must not call
+
 	t       *testing.T
 	codec   protocol.Codec
 	calls   []string

@@ -37,7 +37,7 @@ func (c *conn) AppendDeliveryAround(b []byte, channel uint16, d *protocol.Delive
 }
 
 // AppendReturn implements [protocol.Encoder].
-func (c *conn) AppendReturn(b []byte, channel uint16, m protocol.Message) []byte {
+func (c *conn) AppendReturn(b []byte, channel uint16, m protocol.Return) []byte {
 	b = amqp.AppendReturn(b, channel, amqp.CodeNoRoute, "NO_ROUTE", m.Envelope)
 	b = amqp.AppendHeaderFrame(b, channel, m.Header)
 	return amqp.AppendBodyFrames(b, channel, m.Body, c.frameMax)

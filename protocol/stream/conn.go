@@ -354,7 +354,7 @@ func (*conn) AppendHeartbeat(b []byte) []byte { return appendHead(b, keyHeartbea
 func (*conn) AppendDelivery(b []byte, _ uint16, _ *protocol.Delivery) []byte { return b }
 
 // AppendReturn implements [protocol.Encoder]. No publish is mandatory.
-func (*conn) AppendReturn(b []byte, _ uint16, _ protocol.Message) []byte { return b }
+func (*conn) AppendReturn(b []byte, _ uint16, _ protocol.Return) []byte { return b }
 
 // Unsent implements [protocol.Encoder]. Nothing is requeued.
 func (*conn) Unsent([][]byte) map[uint16]uint64 { return nil }

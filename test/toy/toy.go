@@ -146,6 +146,6 @@ func (*codec) AppendMethod(b []byte, channel uint16, m protocol.Method) []byte {
 	return b
 }
 
-func (*codec) AppendReturn(b []byte, _ uint16, _ protocol.Message) []byte { return b }
-func (*codec) AppendHeartbeat(b []byte) []byte                            { return b }
-func (*codec) Unsent([][]byte) map[uint16]uint64                          { return nil }
+func (*codec) AppendReturn(b []byte, _ uint16, _ protocol.Return) []byte { return b }
+func (*codec) AppendHeartbeat(b []byte) []byte                           { return b }
+func (*codec) Unsent([][]byte) map[uint16]uint64                         { return nil }
