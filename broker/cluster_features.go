@@ -23,6 +23,7 @@ const (
 	featureBackup
 	featureStreams
 	featureDelivery // see cluster_delivery.go
+	featureMQTT     // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
 )
 
 // SharedSessions is the feature of the members that share console sessions, which package mgmt does.
@@ -40,6 +41,7 @@ var featureNames = [...]string{
 	featureBackup:         "backup",
 	featureStreams:        "streams",
 	featureDelivery:       "delivery",
+	featureMQTT:           "mqtt",
 }
 
 // enabled reports whether every member of the cluster has f.
