@@ -70,7 +70,11 @@ func newChannel(c *conn, id uint16) *channel {
 }
 
 // send sends a method on this channel.
-func (ch *channel) send(m protocol.Method) { ch.c.Send(ch.id, m) }
+func (ch *channel) send(m protocol.Method) {
+	ch.c.out.mu.Lock()
+	ch.c.writeMethod(ch.id, m)
+	ch.c.out.mu.Unlock()
+}
 
 // closeWith closes the channel for an error that no method of the client caused.
 func (ch *channel) closeWith(e *amqp.Error) { ch.c.codec.CloseChannel(ch.id, e) }

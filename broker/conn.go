@@ -155,6 +155,7 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c.out.failed = c.unwritable
 	c.out.raw = socket.Raw(nc)
 	c.in.lendWhileIdle(nc)
+	c.login.anyMechanism = p.OwnLogins
 	c.codec = p.NewCodec(c)
 	return c
 }
@@ -246,7 +247,7 @@ func (c *conn) readOnce() bool {
 }
 
 // limitReplies stops reading from a client that keeps causing replies without reading them. The
-// replies that count are basic.get results, returned messages, and all responses of a stream protocol.
+// replies that count are basic.get results, returned messages, and all that the codec passes to Send.
 func (c *conn) limitReplies() error {
 	waiting := int(c.out.size.Load())
 	if waiting < outputLow {

@@ -32,6 +32,8 @@ type login struct {
 	name      atomic.Pointer[string] // the user's, for goroutines that log; nil before the login
 	operator  bool                   // a local administrator, whose permissions are not checked
 
+	anyMechanism bool // see protocol.Protocol.OwnLogins
+
 	allowed      auth.Cache // permissions granted during allowedEpoch
 	allowedEpoch uint64
 
@@ -48,7 +50,7 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 		attempt.Certified, attempt.External = true, c.b.options.Load().CertificateName.Of(certificate)
 	}
 	c.b.CatchUpIfSlow() // the user or its permissions may have just changed
-	if c.b.Offers(mechanism) {
+	if c.offers(mechanism) {
 		user, err = c.b.access.authenticator.Login(attempt)
 	} else {
 		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
@@ -64,8 +66,10 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 
 // mechanisms returns the SASL mechanisms offered on this connection.
 func (c *conn) mechanisms() []string {
-	return slices.DeleteFunc(auth.MechanismNames(c.certificate() != nil), func(name string) bool { return !c.b.Offers(name) })
+	return slices.DeleteFunc(auth.MechanismNames(c.certificate() != nil), func(name string) bool { return !c.offers(name) })
 }
+
+func (c *conn) offers(mechanism string) bool { return c.login.anyMechanism || c.b.Offers(mechanism) }
 
 // Offers reports whether clients may log in with a SASL mechanism.
 func (b *Broker) Offers(mechanism string) bool {

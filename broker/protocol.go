@@ -118,9 +118,8 @@ const methodRoom = 128
 func (c *conn) Send(channel uint16, m protocol.Method) {
 	c.out.mu.Lock()
 	before := c.out.size.Load()
-	if c.writeMethod(channel, m); c.streams != nil {
-		c.flow.replyBytes += max(int(c.out.size.Load()-before), 0)
-	}
+	c.writeMethod(channel, m)
+	c.flow.replyBytes += max(int(c.out.size.Load()-before), 0)
 	c.out.mu.Unlock()
 }
 

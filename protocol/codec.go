@@ -7,6 +7,9 @@ type Protocol struct {
 	// Name identifies the protocol in the list of listeners, the audit log and the login counters,
 	// for example "amqp".
 	Name string
+	// OwnLogins means that the protocol does not negotiate a SASL mechanism, so the node's choice of
+	// mechanisms does not apply to it: Conn.Login accepts PLAIN, and EXTERNAL with a verified certificate.
+	OwnLogins bool
 	// NewCodec returns the codec of a new connection. It must not call the Conn yet.
 	NewCodec func(Conn) Codec
 }
@@ -15,7 +18,8 @@ type Protocol struct {
 type Codec interface {
 	// Decode handles the complete frames at the front of b. The broker keeps the rest and passes it
 	// again with the next read, so the codec must enforce a limit on the size of a frame. b is
-	// valid only during the call. An error drops the connection.
+	// valid only during the call. The codec may change it, and the rest comes back as changed. An error
+	// drops the connection.
 	Decode(b []byte) (Progress, error)
 
 	// Close asks the codec to report e to the client and to call Conn.Close. The broker calls it

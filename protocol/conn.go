@@ -81,6 +81,13 @@ type Conn interface {
 	Abort(last []byte)
 }
 
+// HTTPConn is the Conn of a connection that began as an HTTP request.
+type HTTPConn interface {
+	Conn
+	// BasicAuth returns the credentials in the request's Authorization header. Call it before Open.
+	BasicAuth() (user, password string, ok bool)
+}
+
 // Channel is the broker's side of one channel. An error is [ErrHangUp] or an *amqp.Error. After a
 // soft error the codec must close the channel, and after a hard error the connection.
 //

@@ -41,6 +41,7 @@ var layers = []layer{
 	{"mirror/link", 4, nil},
 	{"protocol/amqp091", 4, nil},
 	{"protocol/stream", 4, nil},
+	{"protocol/websocket", 4, nil},
 	{"broker/auth", 3, nil},
 	{"broker/xdeath", 1, nil},
 	{"mirror", 3, nil},
