@@ -29,7 +29,8 @@ func (c *conn) Settings() protocol.Settings {
 }
 
 func (c *conn) Server() protocol.Server {
-	return protocol.Server{Mechanisms: c.mechanisms(), Properties: c.b.serverProperties()}
+	_, port := hostPort(c.nc.LocalAddr())
+	return protocol.Server{Mechanisms: c.mechanisms(), Properties: c.b.serverProperties(), Port: port, Certificate: c.certificate()}
 }
 
 // Log builds its logger on demand, because a connection logs twice in its life and a logger takes 400 bytes.

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"time"
@@ -141,6 +142,9 @@ type Settings struct {
 type Server struct {
 	Mechanisms []string   // SASL mechanisms that Login accepts on this connection
 	Properties amqp.Table // cluster name, product, version and the like, sorted by key
+
+	Port        int               // to which the client has connected
+	Certificate *x509.Certificate // the client's, if it was verified
 }
 
 // Client describes a client to the broker. The management API shows it.
