@@ -56,6 +56,7 @@ type Broker struct {
 	moves     moveGate
 
 	streams streams
+	table   table
 
 	cluster Cluster // nil on a single node
 	peers   peers
@@ -148,6 +149,9 @@ func Open(o Options) (*Broker, error) {
 	if err := b.streams.open(b); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
+	if err := b.table.open(b); err != nil {
+		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
+	}
 	b.logSetAside()
 	start := b.recover
 	if o.Join != nil {
@@ -162,6 +166,7 @@ func Open(o Options) (*Broker, error) {
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
+	b.table.start()
 	b.timers.start()
 	b.delays.timers.start()
 	return b, nil
@@ -278,6 +283,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.transfers.stop()
 	b.timeouts.ticker.Stop()
 	b.life.background.Wait()
+	b.table.stop()
 	b.takeovers.stop()
 	b.workers.detached.stop()
 	b.workers.consumed.stop()

@@ -222,6 +222,7 @@ func (b *Broker) serveNodes() {
 	b.cluster.Handle(serviceForward, b.serveForward)
 	b.cluster.Handle(serviceUpload, b.serveUpload)
 	b.cluster.Handle(serviceBackup, b.serveBackup)
+	b.cluster.Handle(serviceTable, b.table.serve)
 	for service, serve := range map[string]func(cluster.Peer, net.Conn){
 		serviceRelay:         b.serveRelay,
 		serviceReplicaEnds:   serveRequests(b, replicaEndsTimeout, b.mirrors.ends),

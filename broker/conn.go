@@ -62,6 +62,7 @@ type conn struct {
 	bodies    bodyMemory
 	remote    remoteState
 	exclusive exclusiveQueues
+	table     *connTable     // nil unless its protocol has asked for it
 	streams   *streamSession // nil unless its protocol works on streams directly
 }
 
@@ -419,6 +420,7 @@ func (c *conn) endCodec() {
 		c.endBatch()
 		c.life.codecEnding = false
 	}
+	c.awaitTable()
 }
 
 // resume wakes the connection's consumers when its output has room again. It runs in whichever

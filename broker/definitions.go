@@ -158,6 +158,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		if err := b.checkProtection(c); err != nil {
 			return followUp{}, err
 		}
+		if err := b.table.beforeChange(c); err != nil {
+			return followUp{}, err
+		}
 		if put, ok := c.(meta.PutQueue); ok {
 			if err := b.checkStreams(&put.Queue); err != nil {
 				return followUp{}, err

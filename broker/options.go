@@ -70,6 +70,7 @@ type Options struct {
 	VhostUsers       []VhostUser                 // users who get permissions in new virtual hosts; every matching rule applies
 	VhostPolicies    []VhostPolicy               // operator policies for new virtual hosts; every matching rule applies
 	CheckPassword    func(password string) error // rejects weak new passwords; accept all
+	RetainedMaxBytes int64                       // of the retained messages in each virtual host, negative for no limit; DefaultRetainedMaxBytes
 
 	Version    string // the build's version, for operators; Version
 	Generation int    // the major version of RabbitMQ whose defaults apply, 3 or 4; 3
@@ -96,6 +97,7 @@ func (o *Options) defaults() {
 	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
 	o.PasswordHashing = cmp.Or(o.PasswordHashing, auth.DefaultHashing)
 	o.ConsumerTimeout = cmp.Or(o.ConsumerTimeout, 30*time.Minute)
+	o.RetainedMaxBytes = cmp.Or(o.RetainedMaxBytes, DefaultRetainedMaxBytes)
 	o.Version = cmp.Or(o.Version, Version)
 	o.Generation = cmp.Or(o.Generation, 3)
 	o.Default.defaults()

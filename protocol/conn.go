@@ -52,6 +52,9 @@ type Conn interface {
 	// Streams returns the operations on streams. A connection uses either these or channels.
 	Streams() Streams
 
+	// Table returns the virtual host's retained messages, session states and delayed wills. Call it after Open.
+	Table() Table
+
 	// Admit blocks while the node takes no publishes: during an alarm, or while it catches up with
 	// its cluster. Call it before the first publish of each Decode. The connection or a channel may
 	// have been closed by the time it returns.

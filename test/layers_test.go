@@ -60,6 +60,7 @@ var layers = []layer{
 	{"amqp", 0, nil},
 	{"internal/bench", 1, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/mux", 1, nil},
+	{"internal/lww", 0, []string{"github.com/google/btree"}},
 	{"internal/block", 0, nil},
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},
 	{"internal/archive", 0, nil},
@@ -95,7 +96,7 @@ var bans = []ban{
 }
 
 // pure lists the packages that start no goroutines and read no clock.
-var pure = []string{"amqp", "policy", "exchange", "queue", "schedule", "broker/xdeath", "cluster/meta", "mirror"}
+var pure = []string{"amqp", "policy", "exchange", "queue", "schedule", "broker/xdeath", "cluster/meta", "mirror", "internal/lww"}
 
 // forbiddenNames are directory names that do not describe their contents.
 var forbiddenNames = []string{"util", "utils", "common", "misc", "helpers", "helper", "base", "types", "interfaces", "lib", "pkg"}

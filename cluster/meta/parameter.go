@@ -126,6 +126,9 @@ func (c PutGlobalParameter) apply(t *txn) error {
 	p := c.Parameter
 	var had json.RawMessage
 	if old, exists := t.next.globals.get(p.Name); exists {
+		if p.Name == birthsParameter { // a second CountBirths must not reset the count
+			return nil
+		}
 		had = old.Value
 	} else if err := nameFits("global parameter", "", p.Name); err != nil {
 		return err

@@ -9,17 +9,23 @@ type Vhost struct {
 	Tracing          bool    // messages are copied to amq.rabbitmq.trace
 	Limits           []Limit // sorted by name; changed only by the vhost limit commands
 	Protected        bool    // DeleteVhost is refused; changed only by ProtectVhost
+	Birth            uint64  // tells it from earlier virtual hosts of its name; see CountBirths
 }
 
 // Limit returns the value of a limit and whether it applies. A negative value means no limit
 // (management-api §15).
 func (v *Vhost) Limit(name string) (int64, bool) { return limitInForce(v.Limits, name) }
 
-// code appends Protected only if it is set, so that earlier releases can read all other records.
+// code appends Protected and Birth only if they are set, so that earlier releases can read all other records.
 func (v *Vhost) code(c *coder) {
 	v.codeSettings(c)
-	if c.reading && len(c.buf) > 0 || v.Protected {
-		if c.boolean(&v.Protected); !v.Protected {
+	if c.reading && len(c.buf) > 0 || v.Protected || v.Birth != 0 {
+		c.boolean(&v.Protected)
+		born := c.reading && len(c.buf) > 0 || v.Birth != 0
+		if born {
+			c.uint64(&v.Birth)
+		}
+		if v.Birth == 0 && (born || !v.Protected) {
 			c.fail("trailing bytes")
 		}
 	}
@@ -36,8 +42,8 @@ func (v *Vhost) codeSettings(c *coder) {
 }
 
 // PutVhost creates a virtual host with its predeclared exchanges (amqp-behaviour §3.1), or replaces
-// the description, tags and other settings of an existing one. Limits and Protected are kept, and their
-// values in the command are ignored.
+// the description, tags and other settings of an existing one. Limits, Protected and Birth are kept, and
+// their values in the command are ignored.
 type PutVhost struct{ Vhost Vhost }
 
 // DeleteVhost removes a virtual host and everything in it, including permissions, or fails with
@@ -59,13 +65,13 @@ func (c PutVhost) apply(t *txn) error {
 	info.Limits, info.Protected = nil, false
 	v, exists := t.vhost(info.Name)
 	if exists {
-		info.Limits, info.Protected = v.info.Limits, v.info.Protected
+		info.Limits, info.Protected, info.Birth = v.info.Limits, v.info.Protected, v.info.Birth
 		v.info = &info
 		t.set("vhost", info.Name, info.Name)
 	} else if err := nameFits("vhost", "", info.Name); err != nil {
 		return err
 	} else {
-		v = t.addVhost(info.Name)
+		v, info.Birth = t.addVhost(info.Name), t.nextBirth()
 		v.info = &info
 		t.result.Created = true
 		t.result.Added.Vhosts = append(t.result.Added.Vhosts, info.Name)

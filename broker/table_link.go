@@ -1,0 +1,324 @@
+package broker
+
+import (
+	"bufio"
+	"context"
+	"encoding/gob"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"amqpd/cluster"
+	"amqpd/internal/lww"
+)
+
+// serviceTable takes one node's lww.Requests.
+const serviceTable = "table"
+
+const (
+	// tableLag is how long a commit waits for another node. A node that takes longer is not waited for
+	// until it has caught up.
+	tableLag = time.Second
+	// tableCatchUpTimeout is how long reads wait for the first round of another node.
+	tableCatchUpTimeout = 5 * time.Second
+	// tableRequestTimeout ends a connection whose request gets no reply.
+	tableRequestTimeout = time.Minute
+	// tableRedial is the pause between two attempts to connect.
+	tableRedial = 200 * time.Millisecond
+	// tableSmallRequest is the size in bytes up to which a request is stored even on a full disk, so that
+	// consumers can still connect and drain their queues.
+	tableSmallRequest = 64 << 10
+)
+
+// tableLink sends this node's writes to one process of another node, over one connection after another.
+type tableLink struct {
+	node    string
+	process uint64
+	cancel  context.CancelFunc
+	wake    chan struct{} // capacity 1
+
+	acked   uint64 // guarded by table.mu: the node has the writes up to this sequence number
+	lagging bool   // guarded by table.mu: commits do not wait for the node
+}
+
+func (l *tableLink) signal() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// followMembers keeps a link to each live member that is no witness. REQUIRES mu.
+func (x *table) followMembers() {
+	b := x.b
+	if b.initial.Join == nil || x.stopped {
+		return
+	}
+	var others []string
+	live := map[string]uint64{}
+	for n := range b.state.View().Nodes() {
+		if n.ID != b.id && !n.Witness {
+			if others = append(others, n.ID); n.Alive {
+				live[n.ID] = n.Process
+			}
+		}
+	}
+	x.entries.SetMembers(b.id, others)
+	for id, l := range x.links {
+		if process, alive := live[id]; !alive || process != l.process {
+			l.cancel()
+			delete(x.links, id)
+			x.catchUp.end(id)
+			x.announce()
+		}
+	}
+	if x.links == nil {
+		x.links = map[string]*tableLink{}
+	}
+	for id, process := range live {
+		if x.links[id] == nil {
+			ctx, cancel := context.WithCancel(b.life.ending)
+			l := &tableLink{node: id, process: process, cancel: cancel, wake: make(chan struct{}, 1)}
+			x.links[id] = l
+			first := x.entries.Link(id, l.signal)
+			x.work.Go(func() { x.keepLinked(ctx, l, first) })
+		}
+	}
+}
+
+// announce wakes the commits that wait for links. REQUIRES mu.
+func (x *table) announce() {
+	if x.changed != nil {
+		close(x.changed)
+		x.changed = nil
+	}
+}
+
+// keepLinked runs a link until ctx ends. out has collected the writes since the link was created.
+func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
+	for {
+		err := x.send(ctx, l, out)
+		out.Close()
+		x.mu.Lock()
+		if ctx.Err() == nil && !l.lagging {
+			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.nodeName(l.node)), slog.Any("error", err))
+		}
+		l.lagging = true
+		x.announce()
+		x.followMembers() // the node may be down
+		x.mu.Unlock()
+		select {
+		case <-ctx.Done():
+		case <-time.After(tableRedial):
+		}
+		x.mu.Lock() // or this could replace the link to the node's next process
+		if ctx.Err() != nil {
+			x.mu.Unlock()
+			return
+		}
+		out = x.entries.Link(l.node, l.signal)
+		x.mu.Unlock()
+	}
+}
+
+// send connects to the link's node and sends requests until one fails.
+func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
+	dialing, cancel := context.WithTimeout(ctx, tableCatchUpTimeout)
+	conn, err := x.b.cluster.Dial(dialing, l.node, serviceTable)
+	if cancel(); err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	requests, replies := gob.NewEncoder(conn), gob.NewDecoder(conn)
+	for {
+		request, err := out.Next()
+		if err != nil {
+			return err
+		}
+		if request == nil {
+			select {
+			case <-l.wake:
+				continue
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		began := time.Now()
+		_ = conn.SetDeadline(began.Add(tableRequestTimeout))
+		var reply lww.Reply
+		if err := requests.Encode(request); err != nil {
+			return err
+		}
+		if err := replies.Decode(&reply); err != nil {
+			return err
+		}
+		acked := out.Done(&reply)
+		x.mu.Lock()
+		l.acked = max(l.acked, acked)
+		// A commit may have to wait for two requests.
+		l.lagging = l.lagging && (out.Behind() || time.Since(began) > tableLag/4)
+		x.announce()
+		x.mu.Unlock()
+	}
+}
+
+// awaitLinks waits until the linked nodes have the writes up to seq, or are lagging.
+func (x *table) awaitLinks(seq uint64) error {
+	var timeout <-chan time.Time
+	for late := false; ; {
+		changed := x.awaited(seq, late)
+		if changed == nil {
+			return nil
+		}
+		if timeout == nil {
+			timeout = time.After(tableLag)
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			late = true
+		case <-x.b.life.ending.Done():
+			return errNotDurable
+		}
+	}
+}
+
+// awaited returns a channel to wait for if a node lacks the writes up to seq, and otherwise nil. With late
+// it gives up on such nodes.
+func (x *table) awaited(seq uint64, late bool) <-chan struct{} {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, l := range x.links {
+		switch {
+		case l.lagging || l.acked >= seq:
+		case late:
+			l.lagging = true
+			x.announce()
+			if x.b.warnings.admit(x.b.clock(), warning{tableQueue, l.node}) {
+				x.b.log.Warn("a node is slow to store retained messages and sessions: clients do not wait for it until it has caught up",
+					slog.String("node", x.b.nodeName(l.node)))
+			}
+		default:
+			if x.changed == nil {
+				x.changed = make(chan struct{})
+			}
+			return x.changed
+		}
+	}
+	return nil
+}
+
+// serve handles the requests of another node's link.
+func (x *table) serve(peer cluster.Peer, conn net.Conn) {
+	b := x.b
+	if b.initial.Witness || !b.peers.incoming.add(conn) {
+		return
+	}
+	defer b.peers.incoming.remove(conn)
+	defer b.peers.incoming.replace(serviceTable, peer, conn)()
+	x.activate()
+	x.mu.Lock()
+	x.followMembers()
+	x.mu.Unlock()
+	x.catchUp.begin(peer.ID)
+	defer x.catchUp.end(peer.ID)
+	defer x.entries.Repair()
+	requests, replies := gob.NewDecoder(bufio.NewReader(conn)), gob.NewEncoder(conn)
+	for {
+		var request lww.Request
+		if requests.Decode(&request) != nil {
+			return
+		}
+		size := 0
+		for _, record := range request.Records {
+			size += len(record)
+		}
+		if size > tableSmallRequest {
+			b.store.Throttle()
+		}
+		reply, err := x.entries.Handle(peer.ID, &request, tableReceiver{x})
+		if err != nil {
+			b.log.Debug("cannot store the retained messages and sessions of a node", slog.String("node", b.nodeName(peer.ID)), slog.Any("error", err))
+			return
+		}
+		if request.Covered != (lww.Mark{}) {
+			x.catchUp.end(peer.ID)
+		}
+		if replies.Encode(reply) != nil {
+			return
+		}
+	}
+}
+
+// tableReceiver implements lww.Receiver.
+type tableReceiver struct{ x *table }
+
+func (r tableReceiver) Sync() error { return r.x.sync() }
+
+// Wants refuses the entries of a deleted virtual host. An unknown one may also be new.
+func (r tableReceiver) Wants(scope string) (bool, error) {
+	b, s := r.x.b, decodeScope(scope)
+	if s.exists(b.state.View()) {
+		return true, nil
+	}
+	err := b.catchUp()
+	return s.exists(b.state.View()), err
+}
+
+// tableCatchUp makes reads wait while another node has yet to complete its first round after a start or
+// an interruption.
+type tableCatchUp struct {
+	done atomic.Pointer[chan struct{}] // closed when pending becomes empty; nil while it is
+
+	mu      sync.Mutex
+	pending map[string]bool // guarded by mu: by node ID
+	timeout *time.Timer     // guarded by mu
+}
+
+func (u *tableCatchUp) begin(node string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.pending == nil {
+		u.pending, u.timeout = map[string]bool{}, time.AfterFunc(tableCatchUpTimeout, u.endAll)
+		u.done.Store(new(make(chan struct{})))
+	}
+	u.pending[node] = true
+}
+
+func (u *tableCatchUp) end(node string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if delete(u.pending, node); len(u.pending) == 0 {
+		u.release()
+	}
+}
+
+func (u *tableCatchUp) endAll() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.release()
+}
+
+// release ends the waits. REQUIRES mu.
+func (u *tableCatchUp) release() {
+	if u.pending != nil {
+		u.pending = nil
+		u.timeout.Stop()
+		close(*u.done.Swap(nil))
+	}
+}
+
+// awaitCurrent activates the table, and waits until it has what the live nodes have, or for
+// tableCatchUpTimeout.
+func (x *table) awaitCurrent() {
+	x.activate()
+	if done := x.catchUp.done.Load(); done != nil {
+		select {
+		case <-*done:
+		case <-x.b.life.ending.Done():
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package broker
+
+import (
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+	"amqpd/protocol"
+)
+
+func TestTableCluster_CommitReachesAllNodes(t *testing.T) {
+	nodes := new(testCluster).settle(t, 3)
+	for i, b := range nodes {
+		d, value := newDevice(t, b, "/", "one"), b.NodeName()
+		d.retain("a", value, "b", value, "b", "")
+		d.setState(value, time.Time{})
+		for _, other := range nodes {
+			if n := tableSize(other); n != 3 {
+				t.Fatalf("after commit %d, %s has %d entries", i, other.NodeName(), n)
+			}
+			d := newDevice(t, other, "/", "one")
+			d.sees("", "a="+value)
+			d.hasState(value)
+		}
+	}
+}
+
+// The end of a connection commits its writes.
+func TestTableCluster_EndOfAConnection(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	d := newDevice(t, nodes[0], "/", "one")
+	d.must(func(x protocol.Table) error { return x.SetState([]byte("last"), time.Time{}) })
+	d.k.bye()
+	if tableSize(nodes[1]) != 1 {
+		t.Fatal("the other node lacks the state")
+	}
+}
+
+// A node that was down, and one with an empty disk, answer only when they have caught up.
+func TestTableCluster_ReturningAndNewNodes(t *testing.T) {
+	w := new(testCluster)
+	nodes := w.settle(t, 3)
+	addVhost(t, nodes[0], "v")
+	d := newDevice(t, nodes[0], "/", "one")
+	d.retain("changed", "1", "deleted", "1", "kept", "1")
+	newDevice(t, nodes[0], "v", "one").retain("old", "1")
+	halt(t, nodes[2])
+	d.retain("changed", "2", "deleted", "", "new", "2")
+	d.setState("state", time.Time{})
+	put(t, nodes[0], meta.DeleteVhost{Name: "v"})
+	addVhost(t, nodes[0], "v")
+	for range 10 { // the tombstone outlasts these, because a member lacks it
+		nodes[0].table.entries.Sweep(time.Now().UnixNano())
+		nodes[1].table.entries.Sweep(time.Now().UnixNano())
+		d.setState("state", time.Time{})
+	}
+	nodes[2] = w.open(t, "amqpd@3", nodes[2].initial.DataDir)
+	nodes = append(nodes, w.open(t, "amqpd@4", t.TempDir()))
+	for _, b := range []*Broker{nodes[2], nodes[3], nodes[0]} {
+		d := newDevice(t, b, "/", "one")
+		d.sees("", "changed=2 kept=1 new=2")
+		d.hasState("state")
+		newDevice(t, b, "v", "one").sees("", "")
+	}
+	eventually(t, "the tombstone is dropped", func() bool {
+		entries := 0
+		for _, b := range nodes {
+			b.table.dropDeleted()
+			b.table.entries.Sweep(time.Now().UnixNano())
+			entries += tableSize(b)
+		}
+		d.setState("state", time.Time{}) // so that a round fits between two sweeps
+		return entries == 4*len(nodes)
+	})
+}
+
+// frozenConn is a connection of a node that reads only while gate is not locked.
+type frozenConn struct {
+	net.Conn
+	gate *sync.RWMutex
+}
+
+func (c frozenConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.gate.RLock()
+	defer c.gate.RUnlock()
+	return n, err
+}
+
+func TestTableCluster_FrozenNodeDelaysOneCommit(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 3)
+	var gate sync.RWMutex
+	frozen := nodes[2]
+	frozen.cluster.Handle(serviceTable, func(p cluster.Peer, c net.Conn) { frozen.table.serve(p, frozenConn{c, &gate}) })
+	d := newDevice(t, nodes[0], "/", "one")
+	d.retain("a", "1")
+	waitsFor := func() bool { return nodes[0].table.awaited(1<<62, false) != nil }
+	halt(t, nodes[1])
+	gate.Lock()
+	began := time.Now()
+	if d.retain("a", "2"); time.Since(began) < tableLag {
+		t.Error("the commit has not waited")
+	}
+	if waitsFor() {
+		t.Error("the next commit would wait again")
+	}
+	d.retain("a", "3", "b", "4")
+	gate.Unlock()
+	eventually(t, "commits wait for the node again", waitsFor)
+	d.retain("c", "5")
+	newDevice(t, frozen, "/", "one").sees("", "a=3 b=4 c=5")
+}
+
+// A write that reached only some nodes before its own went down reaches the others through those.
+func TestTableCluster_WriteOfADeadNodeSpreads(t *testing.T) {
+	nodes := new(testCluster).settle(t, 3)
+	deaf := nodes[2]
+	deaf.cluster.Handle(serviceTable, func(p cluster.Peer, c net.Conn) {
+		if p.ID != nodes[0].id {
+			deaf.table.serve(p, c)
+		}
+	})
+	newDevice(t, nodes[1], "/", "one").retain("a", "1")
+	newDevice(t, nodes[0], "/", "one").retain("b", "2")
+	halt(t, nodes[0])
+	eventually(t, "the write has spread", func() bool { return tableSize(deaf) == 2 })
+}
+
+func TestTableCluster_WillIsPublishedOnce(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 3)
+	k := watching(t, nodes[2], "wills", "#")
+	once := func(body string) {
+		t.Helper()
+		if m := k.awaitGet(1, "wills"); m.body != body {
+			t.Fatalf("got %+v", m)
+		}
+		eventually(t, "the will is deleted", func() bool {
+			scope := nodes[1].vhost("/").scope(kindWill)
+			return nodes[1].table.entries.Usage(scope).Entries+nodes[2].table.entries.Usage(scope).Entries == 0
+		})
+		if m, again := k.get(1, "wills", true); again {
+			t.Fatalf("got %+v", m)
+		}
+		newDevice(t, nodes[1], "/", "two").sees("", "will="+body)
+	}
+	d := newDevice(t, nodes[0], "/", "one")
+	d.delayWill(onTopic("will", "by its node"), 10*time.Millisecond)
+	once("by its node")
+	nodes[0].timers.stop()
+	d.delayWill(onTopic("will", "by another"), 10*time.Millisecond)
+	halt(t, nodes[0])
+	once("by another")
+}
+
+// A will waits for a queue whose node is down, and the other queues get it only once.
+func TestTableCluster_WillWaitsForAQueue(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	nodes := w.settle(t, 2)
+	near := watching(t, nodes[0], "near", "#")
+	watching(t, nodes[1], "far", "#")
+	halt(t, nodes[1])
+	newDevice(t, nodes[0], "/", "one").delayWill(onTopic("will", "1"), 0)
+	near.awaitGet(1, "near")
+	back := w.open(t, "amqpd@2", nodes[1].initial.DataDir)
+	dial(t, back).guest().awaitGet(1, "far")
+	scope := back.vhost("/").scope(kindWill)
+	eventually(t, "the will is deleted", func() bool { return nodes[0].table.entries.Usage(scope).Entries == 0 })
+	if m, again := near.get(1, "near", true); again {
+		t.Fatalf("got %+v", m)
+	}
+}

@@ -1,0 +1,277 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/protocol"
+)
+
+// device is a connection with a client ID, whose reader the test makes use the table as a codec would.
+type device struct {
+	t testing.TB
+	c *conn
+	k *client
+}
+
+func newDevice(t testing.TB, b *Broker, vhost, id string) *device {
+	t.Helper()
+	before := b.connections()
+	d := &device{t: t, k: pipe(t, b).login("guest", "guest", vhost)}
+	for _, c := range b.connections() {
+		if !slices.Contains(before, c) && !c.origin.relayed {
+			d.c = c
+		}
+	}
+	d.must(func(protocol.Table) error { d.c.login.allowed.ClientID = id; return nil })
+	return d
+}
+
+func (d *device) do(f func(protocol.Table) error) error {
+	done := make(chan error)
+	d.c.post(func() { done <- f(d.c.Table()) })
+	return <-done
+}
+
+func (d *device) must(f func(protocol.Table) error) {
+	d.t.Helper()
+	if err := d.do(f); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// onTopic returns a persistent message for amq.topic.
+func onTopic(topic, body string) *protocol.Retained {
+	return &protocol.Retained{
+		Topic: topic, Exchange: "amq.topic", Key: strings.ReplaceAll(topic, "/", "."),
+		Header: amqp.AppendHeaderPayload(nil, uint64(len(body)), persistent), Body: []byte(body),
+	}
+}
+
+// retain sets and commits topics and their bodies.
+func (d *device) retain(pairs ...string) {
+	d.t.Helper()
+	d.must(func(x protocol.Table) (err error) {
+		for pair := range slices.Chunk(pairs, 2) {
+			err = errors.Join(err, x.Retain(onTopic(pair[0], pair[1])))
+		}
+		return errors.Join(err, x.Commit())
+	})
+}
+
+func anyTopic(string) bool { return true }
+
+// sees checks the retained messages with a prefix, as "topic=body topic=body".
+func (d *device) sees(prefix, want string) {
+	d.t.Helper()
+	var got []string
+	d.must(func(x protocol.Table) error {
+		for r, ok := x.NextRetained(prefix, "", anyTopic); ok; r, ok = x.NextRetained(prefix, r.Topic, anyTopic) {
+			got = append(got, r.Topic+"="+string(r.Body))
+		}
+		return nil
+	})
+	if strings.Join(got, " ") != want {
+		d.t.Fatalf("%s has %q, want %q", d.c.b.NodeName(), got, want)
+	}
+}
+
+func (d *device) setState(state string, expires time.Time) {
+	d.t.Helper()
+	d.must(func(x protocol.Table) error { return errors.Join(x.SetState([]byte(state), expires), x.Commit()) })
+}
+
+func (d *device) hasState(want string) {
+	d.t.Helper()
+	var got []byte
+	if d.must(func(x protocol.Table) error { got = x.State(); return nil }); string(got) != want {
+		d.t.Fatalf("%s has the state %q, want %q", d.c.b.NodeName(), got, want)
+	}
+}
+
+func (d *device) delayWill(w *protocol.Retained, delay time.Duration) {
+	d.t.Helper()
+	d.must(func(x protocol.Table) error { return errors.Join(x.DelayWill(w, delay), x.Commit()) })
+}
+
+// tableSize returns the number of a node's entries and tombstones.
+func tableSize(b *Broker) (n int) {
+	for u := range maps.Values(b.table.entries.Scopes()) {
+		n += u.Entries + u.Tombstones
+	}
+	return n
+}
+
+// watching returns a client with a durable queue that is bound to amq.topic.
+func watching(t testing.TB, b *Broker, queue, key string) *client {
+	k := dial(t, b).guest()
+	k.durable(1, queue, nil)
+	put(t, b, meta.Bind{Binding: meta.Binding{Vhost: "/", Source: "amq.topic", DestinationType: "queue", Destination: queue, Key: key}})
+	return k
+}
+
+func addVhost(t testing.TB, b *Broker, name string) {
+	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: name}})
+	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: name, Configure: ".*", Write: ".*", Read: ".*"}})
+}
+
+// halt stops a broker without waiting for its clients.
+func halt(t testing.TB, b *Broker) {
+	for _, c := range b.connections() {
+		c.hangUp()
+	}
+	stop(t, b)
+}
+
+func hasCode(err error, code uint16) bool {
+	e, ok := errors.AsType[*amqp.Error](err)
+	return ok && e.Code == code
+}
+
+func TestTable_SurvivesARestart(t *testing.T) {
+	o := Options{DataDir: t.TempDir()}
+	b := open(t, o)
+	d := newDevice(t, b, "/", "one")
+	if b.table.active.Load() {
+		t.Fatal("the table is active before its first use")
+	}
+	long := onTopic("z/"+strings.Repeat("x", 400), "long")
+	long.Expires = time.Unix(time.Now().Unix()+3600, 0)
+	d.must(func(x protocol.Table) error { return x.Retain(long) })
+	d.retain("a/2", "old", "a/1", "1", "b", "3", "a/2", "2", "a/3", "gone", "a/3", "", "never", "")
+	d.setState("state", time.Time{})
+	newDevice(t, b, "/", "two").hasState("")
+	for range 2 {
+		d.sees("a/", "a/1=1 a/2=2")
+		d.hasState("state")
+		d.must(func(x protocol.Table) error {
+			if r, _ := x.NextRetained("", "a/1", func(topic string) bool { return len(topic) > 3 }); fmt.Sprint(r) != fmt.Sprint(*long) {
+				return fmt.Errorf("got %v", r)
+			}
+			return nil
+		})
+		halt(t, b)
+		b = open(t, o)
+		d = newDevice(t, b, "/", "one")
+	}
+	d.setState("", time.Time{})
+	d.hasState("")
+}
+
+func TestTable_DelayedWill(t *testing.T) {
+	o := Options{DataDir: t.TempDir()}
+	b := open(t, o)
+	k := watching(t, b, "wills", "will.#")
+	end := func(d *device, publish bool) { d.must(func(x protocol.Table) error { return x.EndWill(publish) }) }
+	d := newDevice(t, b, "/", "one")
+	d.delayWill(onTopic("will/cancelled", "1"), time.Hour)
+	end(d, false)
+	end(d, true)
+	early := onTopic("will/early", "2")
+	early.Topic = ""
+	d.delayWill(early, time.Hour)
+	end(d, true)
+	end(d, true)
+	if m, _ := k.get(1, "wills", true); m.body != "2" {
+		t.Fatalf("got %+v", m)
+	}
+	d.delayWill(onTopic("will/replaced", "3"), time.Hour)
+	d.delayWill(onTopic("will/due", "4"), 10*time.Millisecond)
+	if m := k.awaitGet(1, "wills"); m.body != "4" {
+		t.Fatalf("got %+v", m)
+	}
+	eventually(t, "the will is forgotten", func() bool {
+		b.table.wills.mu.Lock()
+		defer b.table.wills.mu.Unlock()
+		return len(b.table.wills.watches) == 0
+	})
+	d.sees("", "will/due=4")
+
+	b.timers.stop()
+	d.delayWill(onTopic("will/restart", "5"), 0)
+	halt(t, b)
+	b = open(t, o)
+	if m := dial(t, b).guest().awaitGet(1, "wills"); m.body != "5" {
+		t.Fatalf("got %+v", m)
+	}
+}
+
+func TestTable_Limit(t *testing.T) {
+	b := open(t, Options{RetainedMaxBytes: 1000})
+	addVhost(t, b, "other")
+	d, big := newDevice(t, b, "/", "one"), strings.Repeat("x", 500)
+	d.retain("a", big, "b", "small", "a", big)
+	for _, topic := range []string{"b", "c"} {
+		if err := d.do(func(x protocol.Table) error { return x.Retain(onTopic(topic, big)) }); !hasCode(err, amqp.CodeResourceError) {
+			t.Fatalf("got %v", err)
+		}
+	}
+	d.sees("", "a="+big)
+	d.setState(big+big, time.Time{})
+	newDevice(t, b, "other", "one").retain("c", big)
+	d.retain("a", "", "c", big)
+}
+
+func TestTable_Permissions(t *testing.T) {
+	b := open(t, Options{})
+	put(t, b, meta.PutTopicPermission{Permission: meta.TopicPermission{User: "guest", Vhost: "/", Exchange: "amq.topic", Write: "^{client_id}$", Read: ".*"}})
+	d := newDevice(t, b, "/", "one")
+	d.retain("one", "1")
+	for _, body := range []string{"2", ""} {
+		if err := d.do(func(x protocol.Table) error { return x.Retain(onTopic("two", body)) }); !hasCode(err, amqp.CodeAccessRefused) {
+			t.Fatalf("got %v", err)
+		}
+	}
+	if err := d.do(func(x protocol.Table) error { return x.DelayWill(onTopic("two", "2"), 0) }); !hasCode(err, amqp.CodeAccessRefused) {
+		t.Fatalf("got %v", err)
+	}
+	d.sees("", "one=1")
+}
+
+func TestTable_Expiry(t *testing.T) {
+	b := open(t, Options{})
+	d, r := newDevice(t, b, "/", "one"), onTopic("a", "1")
+	r.Expires = time.Now()
+	d.must(func(x protocol.Table) error { return x.Retain(r) })
+	d.retain("b", "2")
+	d.setState("state", time.Now())
+	d.sees("", "b=2")
+	d.hasState("")
+	eventually(t, "expired entries are freed", func() bool {
+		b.table.entries.Sweep(time.Now().UnixNano())
+		return tableSize(b) == 1
+	})
+}
+
+func TestTable_NewVhostInheritsNothing(t *testing.T) {
+	o := Options{DataDir: t.TempDir()}
+	b := open(t, o)
+	for range 3 {
+		addVhost(t, b, "v")
+		d := newDevice(t, b, "v", "one")
+		d.sees("", "")
+		d.hasState("")
+		d.retain("a", "1")
+		d.setState("state", time.Time{})
+		put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v", Description: "changed"}})
+		halt(t, b)
+		b = open(t, o)
+		newDevice(t, b, "v", "one").sees("", "a=1")
+		put(t, b, meta.DeleteVhost{Name: "v"})
+	}
+	if b.table.dropDeleted(); tableSize(b) != 0 {
+		t.Fatalf("left: %v", b.table.entries.Scopes())
+	}
+	for p := range b.state.View().GlobalParameters() {
+		if strings.Contains(p.Name, "births") {
+			t.Fatalf("%s is listed", p.Name)
+		}
+	}
+}

@@ -1,0 +1,266 @@
+package broker
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/lww"
+	"amqpd/protocol"
+)
+
+// Every node has a timer for every delayed will. The node that stored a will publishes it. If that node is
+// down or does not answer, the first of the remaining ones by ID does. The will is deleted only when its
+// queues have stored it, so a crash or a partition can duplicate it but not lose it.
+
+// willRetry is the pause, in milliseconds, before a will that is due but still there is looked at again.
+const willRetry = 1000
+
+// delayedWill is the value of an entry of kindWill.
+type delayedWill struct {
+	protocol.Retained
+	due  int64  // Unix milliseconds
+	node string // ID of the node that stored it
+}
+
+// appendHead appends the value without the body.
+func (d *delayedWill) appendHead(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(d.due)), uint64(nanoseconds(d.Expires)))
+	return appendMessageHead(appendTableField(appendTableField(b, d.node), d.Topic), &d.Retained)
+}
+
+func decodeWill(value []byte) (d delayedWill, ok bool) {
+	f := tableFields{rest: value}
+	due, expires, node, topic := f.number(), f.number(), f.bytes(), f.bytes()
+	d = delayedWill{Retained: f.message(), due: int64(due), node: string(node)}
+	d.Topic, d.Expires = string(topic), timeOf(int64(expires))
+	return d, !f.short
+}
+
+// wills publishes the table's delayed wills.
+type wills struct {
+	x      *table
+	worker worker
+
+	mu      sync.Mutex
+	watches map[lww.Key]*willWatch // guarded by mu
+	ready   []*willWatch           // guarded by mu: for the worker to look at
+}
+
+// willWatch is this node's state of one client ID's will.
+type willWatch struct {
+	key   lww.Key
+	timer timer
+
+	// Guarded by wills.mu.
+	begun   lww.Version // of the will that this node has begun to publish
+	changes int         // number of the key's versions, to notice one that arrives during a look
+
+	owed []uint64 // IDs of the queues that did not get begun; only the worker uses it
+}
+
+// willTurn is a will that is being published.
+type willTurn struct {
+	delayedWill
+	key      lww.Key
+	version  lww.Version
+	watch    *willWatch
+	again    bool     // it goes only to owed
+	owed     []uint64 // afterwards, the queues whose nodes were down
+	from, to int      // its messages in the batch
+}
+
+func (s *wills) init(x *table) { s.x, s.worker.b = x, x.b }
+
+// changed implements lww.Options.Changed.
+func (s *wills) changed(key lww.Key) {
+	if key.Scope == "" || tableKind(key.Scope[0]) != kindWill {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := s.watches[key]
+	if w == nil {
+		w = &willWatch{key: key}
+		w.timer.run = func(*batch) { s.wake(w) }
+		if s.watches == nil {
+			s.watches = map[lww.Key]*willWatch{}
+		}
+		s.watches[key] = w
+	}
+	w.changes++
+	s.x.b.timers.set(&w.timer, 1)
+}
+
+// wake hands a watch to the worker, because publishing may wait for the disk and for other nodes.
+func (s *wills) wake(w *willWatch) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ready = append(s.ready, w); len(s.ready) == 1 {
+		s.worker.add(s.run)
+	}
+}
+
+// run looks at the ready watches, and publishes the wills that are due.
+func (s *wills) run(t *batch) {
+	s.x.awaitCurrent() // another node may have ended them
+	s.mu.Lock()
+	ready := s.ready
+	s.ready = nil
+	s.mu.Unlock()
+	for some := range slices.Chunk(ready, batchMessages) {
+		stale := s.x.b.mustCatchUp()
+		t.tick()
+		var turns []willTurn
+		for _, w := range some {
+			if turn, due := s.look(w, t.now, stale); due {
+				turns = append(turns, turn)
+			}
+		}
+		s.publish(t, turns)
+		for i := range turns {
+			turns[i].watch.owed = turns[i].owed
+		}
+	}
+}
+
+// look reports whether this node is to publish a will now. It sets the watch's timer, or ends a watch
+// whose will is gone. stale says that the node's bindings may be out of date.
+func (s *wills) look(w *willWatch, now int64, stale bool) (turn willTurn, due bool) {
+	s.mu.Lock()
+	changes := w.changes
+	s.mu.Unlock()
+	turn, found, err := s.read(w.key)
+	due = found && turn.due <= now && !stale && s.x.answersFor(turn.node)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case w.changes != changes || s.watches[w.key] != w:
+		return turn, false
+	case !found && err == nil:
+		s.x.b.timers.cancel(&w.timer)
+		delete(s.watches, w.key)
+		return turn, false
+	case turn.due > now:
+		s.x.b.timers.set(&w.timer, turn.due)
+		return turn, false
+	}
+	s.x.b.timers.set(&w.timer, now+willRetry)
+	if turn.watch, turn.again = w, w.begun == turn.version; turn.again {
+		turn.owed, w.owed = w.owed, nil
+		return turn, turn.owed != nil
+	}
+	if due {
+		w.begun, w.owed = turn.version, nil
+	}
+	return turn, due
+}
+
+// read returns the will of a key.
+func (s *wills) read(key lww.Key) (turn willTurn, found bool, err error) {
+	it, found, err := s.x.entries.Get(key, time.Now().UnixNano())
+	if found {
+		turn.key, turn.version = key, it.Version
+		turn.delayedWill, found = decodeWill(it.Value)
+	}
+	return turn, found, err
+}
+
+// answersFor reports whether this node publishes the wills that a node has stored.
+func (x *table) answersFor(node string) bool {
+	if node == x.b.id {
+		return true
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for id, l := range x.links {
+		if !l.lagging && (id == node || id < x.b.id) {
+			return false
+		}
+	}
+	return true
+}
+
+// publishNow publishes a key's will before it is due, unless that has begun. seq is for table.commit.
+func (s *wills) publishNow(key lww.Key) (seq uint64) {
+	turn, found, _ := s.read(key) // a failure is logged
+	s.mu.Lock()
+	w := s.watches[key]
+	if found = found && w != nil && w.begun != turn.version; found {
+		w.begun = turn.version
+	}
+	s.mu.Unlock()
+	if !found {
+		return 0
+	}
+	t := s.x.b.acquire()
+	defer s.x.b.release(t)
+	return s.publish(t, []willTurn{turn})
+}
+
+// publish publishes wills, and deletes those that all their queues have stored.
+func (s *wills) publish(t *batch, turns []willTurn) (seq uint64) {
+	if len(turns) == 0 {
+		return 0
+	}
+	t.throttle()
+	t.tick()
+	for i := range turns {
+		turn := &turns[i]
+		turn.from = len(t.msgs)
+		seq = max(seq, s.add(t, turn))
+		turn.to, turn.owed = len(t.msgs), nil
+	}
+	t.publishToQueues()
+	t.awaitPeers(false)
+	for i := range turns {
+		for k, turn := turns[i].from, &turns[i]; k < turn.to; k++ {
+			if t.msgs[k].nodeDown {
+				turn.owed = append(turn.owed, t.queueOf(int32(k)).id)
+			}
+		}
+	}
+	t.reportOutcomes()
+	t.reset()
+	t.end()
+	if s.x.sync() != nil { // other nodes may get the deletion before this node's disk has the message
+		return seq
+	}
+	for i := range turns {
+		if turn := &turns[i]; turn.owed == nil {
+			seq = max(seq, s.x.entries.Retire(turn.key, turn.version))
+		}
+	}
+	return seq
+}
+
+// add retains a will and adds it to the batch. It is dropped if its exchange or virtual host is gone.
+func (s *wills) add(t *batch, turn *willTurn) (seq uint64) {
+	b, scope := s.x.b, decodeScope(turn.key.Scope)
+	v := b.vhost(scope.vhost)
+	env, err := amqp.AppendEnvelope(nil, turn.Exchange, turn.Key[:min(len(turn.Key), 255)])
+	if v == nil || !scope.exists(b.state.View()) || err != nil {
+		return 0
+	}
+	m := batchMessage{env: env, header: turn.Header, body: turn.Body, ttl: -1}
+	if turn.again {
+		m.prepareInternal()
+		m.redelivered = true
+		for _, id := range turn.owed {
+			if q := b.queueByID(id); q != nil {
+				t.addInternal(m, []*queueRef{q})
+			}
+		}
+		return 0
+	}
+	if turn.Topic != "" {
+		scope.kind = kindRetained
+		seq, _ = s.x.retain(scope.encode(), &turn.Retained) // a refusal is counted and logged
+	}
+	if queues, err := t.routeBy(v, turn.Exchange, &m, false); err == nil {
+		t.addInternal(m, queues)
+	}
+	return seq
+}

@@ -1,0 +1,25 @@
+// Package lww is a sorted table that every node of a cluster has, and in which the last write wins. It
+// starts no goroutine and reads no clock: the caller passes in the time and carries the requests.
+//
+// # Versions
+//
+// A write gets a stamp: the clock, or the stamp of the entry that it replaces plus one if that is
+// higher. The higher stamp wins, and a number that each process draws breaks ties. So nodes that have
+// seen the same writes have the same table, in whatever order they saw them. Keys and versions are in
+// memory, and values only in the Log.
+//
+// # Replication
+//
+// A node sends to each peer one request at a time, over a connection of its own. It sends its own writes
+// at once, and a key that was written several times meanwhile only once. Everything else is repaired by a
+// round: the node sends the sums of its buckets, the peer returns the digests of its entries in the buckets
+// that differ, and the node sends the entries that are not among them.
+//
+// # Deletions
+//
+// A deleted or expired entry becomes a tombstone, or else a node that missed the deletion would bring the
+// value back. When a round is complete, the peer has on disk whatever the node had at its beginning. The
+// peer then echoes that over its own connection, behind any older value that it was still sending. A
+// tombstone that all members have echoed is stable, and no longer sent. It is dropped a few sweeps later,
+// when it is stable on the others too and they will not send it back.
+package lww

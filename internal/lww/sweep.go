@@ -1,0 +1,102 @@
+package lww
+
+import (
+	"iter"
+	"math"
+
+	"github.com/google/btree"
+)
+
+// linger is the number of sweeps for which a stable tombstone is kept.
+const linger = 3
+
+// snapshot returns the entries that the table has now, with their scopes. The caller iterates without the
+// lock. REQUIRES mu.
+func (t *Table) snapshot() iter.Seq2[string, *entry] {
+	trees := make(map[string]*btree.BTreeG[*entry], len(t.scopes))
+	for name, s := range t.scopes {
+		trees[name] = s.tree.Clone()
+	}
+	return func(yield func(string, *entry) bool) {
+		for scope, tree := range trees {
+			more := true
+			if tree.Ascend(func(e *entry) bool { more = yield(scope, e); return more }); !more {
+				return
+			}
+		}
+	}
+}
+
+// ifCurrent calls f under the lock, unless e has been replaced.
+func (t *Table) ifCurrent(scope string, e *entry, f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.find(Key{scope, e.name}) == e {
+		f()
+	}
+}
+
+// Sweep frees expired values and old tombstones, and asks for the rounds that newer tombstones need. Call
+// it from one goroutine, at intervals that are longer than a round usually takes.
+func (t *Table) Sweep(now int64) {
+	t.mu.Lock()
+	old := t.age()
+	if t.soonest > now && (old <= t.swept || t.buried <= t.swept) {
+		t.mu.Unlock()
+		return
+	}
+	t.swept, t.soonest = old, math.MaxInt64
+	all := t.snapshot()
+	t.mu.Unlock()
+	soonest := int64(math.MaxInt64)
+	for scope, e := range all {
+		switch {
+		case e.size == 0 && e.seq <= old, t.o.Alone && e.expired(now):
+			t.ifCurrent(scope, e, func() {
+				t.floor = max(t.floor, e.stamp)
+				t.drop(scope, e)
+			})
+		case e.expired(now): // the version stays, so all nodes arrive at the same tombstone by themselves
+			t.ifCurrent(scope, e, func() { t.store(&Item{Key: Key{scope, e.name}, Version: e.version()}, nil) })
+		case e.expires != 0:
+			soonest = min(soonest, e.expires)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.soonest = min(t.soonest, soonest)
+}
+
+// age advances stable, and returns the sequence number up to which tombstones may be dropped. REQUIRES mu.
+func (t *Table) age() (old uint64) {
+	echoed := t.seq
+	if !t.o.Alone && t.members == 0 {
+		echoed = 0
+	}
+	for _, p := range t.peers {
+		if echoed = min(echoed, p.echoed); p.echoed < t.buried {
+			p.askRound()
+		}
+	}
+	t.stable, old = max(t.stable, echoed), t.aging[0]
+	copy(t.aging[:], t.aging[1:])
+	t.aging[linger-1] = t.stable
+	return old
+}
+
+// DropScope removes a scope's entries from this node, without tombstones. The caller keeps them from
+// coming back; see Handle.
+func (t *Table) DropScope(name string) {
+	t.mu.Lock()
+	s := t.scopes[name]
+	if s == nil {
+		t.mu.Unlock()
+		return
+	}
+	tree := s.tree.Clone()
+	t.mu.Unlock()
+	tree.Ascend(func(e *entry) bool {
+		t.ifCurrent(name, e, func() { t.drop(name, e) })
+		return true
+	})
+}
