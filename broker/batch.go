@@ -46,6 +46,7 @@ type batch struct {
 	held    []holding      // messages for delayed exchanges
 	blocks  []*block.Block // hold large bodies; see blockOf
 	tally   tally
+	feed    tapFeed
 	use     use // toPublish or toForward, for the queues' barriers
 
 	// Publishes that involve other nodes.
@@ -126,6 +127,9 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 	m := &t.msgs[i]
 	m.shared = len(queues) > 1
 	m.routed = m.routed || m.holds > 0
+	if m.taps != nil {
+		t.feed.due = true
+	}
 	for _, q := range queues {
 		m.durable = m.durable || q.persists(m)
 	}
@@ -151,7 +155,7 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 func (t *batch) addInternal(m batchMessage, queues []*queueRef) {
 	for t.b.cluster != nil && len(queues) > 1 {
 		t.add(&m, queues[:1])
-		m.holds, queues = 0, queues[1:]
+		m.holds, m.taps, queues = 0, nil, queues[1:]
 	}
 	t.add(&m, queues)
 }
@@ -265,6 +269,9 @@ func (t *batch) publishGathered() {
 // publishToQueues hands the collected messages to their queues, locking each once. The result is
 // recorded in each message.
 func (t *batch) publishToQueues() {
+	if t.feed.due {
+		t.feedTaps()
+	}
 	t.relinkLocal()
 	for i := range t.touched {
 		t.touched[i].q.publish(t, t.touched[i].first)
@@ -279,7 +286,7 @@ func (t *batch) tick() { t.now = t.b.clock() }
 // reset drops the collected messages.
 func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
-	t.remote, t.forwarded = emptied(t.remote), 0
+	t.remote, t.forwarded, t.feed.due = emptied(t.remote), 0, false
 	t.releaseBlocks()
 	switch n := len(t.index); {
 	case n > retainedCap:

@@ -28,6 +28,7 @@ type batchMessage struct {
 	spare        bool        // the batch still holds the reference from storing it
 	shared       bool        // it has several queues, so the batch keeps its reference until all have theirs
 	routed       bool        // it reached at least one queue
+	onlyTaps     bool        // a client's message that is unroutable unless it matches a tap
 	refused      bool        // it is nacked, for example by reject-publish
 	nodeDown     bool        // an internal message that is nacked because its queue's node is down
 	waitsBriefly bool        // an internal message whose source picks up late acks; see flight
@@ -40,6 +41,7 @@ type batchMessage struct {
 	saved        *handling   // how its queue handled it before that backup, or nil
 	remote       *ackList    // acks from other nodes that it waits for, or nil
 	deadLetter   *deadLetter // set if it is a dead letter
+	taps         *tapRoute   // nil unless it has passed an exchange with taps
 	holds        int32       // number of its entries in batch.held, which are the last ones until it is added
 }
 
@@ -54,6 +56,14 @@ func (m *batchMessage) takeTraits() amqp.Properties {
 		}
 	}
 	return p
+}
+
+// refuseIfIsolated nacks an unroutable message on an isolated node, because the cluster may have a queue for
+// it by now.
+func (m *batchMessage) refuseIfIsolated(b *Broker) {
+	if b.isolated() {
+		m.refused, m.routed = true, true
+	}
 }
 
 // properties returns the message's properties, which were checked when it was published.

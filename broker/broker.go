@@ -58,6 +58,9 @@ type Broker struct {
 	streams streams
 	table   table
 
+	clientIDs clientIDs
+	taps      taps
+
 	cluster Cluster // nil on a single node
 	peers   peers
 	mirrors mirrors
@@ -298,6 +301,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
 	b.mirrors.stop()
+	b.taps.writers.work.Wait()
 	b.peers.shared.Close()
 	inTime()
 	if b.cluster != nil {

@@ -216,6 +216,9 @@ func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 			return locked(id, q)
 		}
 	}
+	if c.agent == nil { // the HTTP API has the limit of AMQP
+		return c.b.change(c.batch, meta.NewBind(b))
+	}
 	return c.b.change(c.batch, meta.Bind{Binding: b})
 }
 

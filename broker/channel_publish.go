@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"slices"
 
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
@@ -47,7 +48,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	}
 	m := batchMessage{
 		ch: ch, env: p.Envelope, header: header, body: body, ttl: tr.ttl, priority: tr.priority,
-		mandatory: p.Mandatory, persistent: tr.persistent,
+		mandatory: p.Mandatory, persistent: tr.persistent, taps: r.taps,
 	}
 	queues := r.queues
 	if tr.replyTo {
@@ -71,8 +72,10 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	if len(queues) == 0 && r.exchange == "" {
 		queues = c.batch.reply(string(p.RoutingKey), &m)
 	}
-	if len(queues) == 0 && m.holds == 0 && !m.routed && c.b.isolated() {
-		m.refused, m.routed = true, true // nack it, because the cluster may have a queue for it by now
+	if len(queues) == 0 && m.holds == 0 && !m.routed {
+		if m.onlyTaps = m.taps != nil; !m.onlyTaps {
+			m.refuseIfIsolated(c.b)
+		}
 	}
 	if c.vhost.traced.Load() {
 		c.b.tracing.published(ch, &m, queues)
@@ -183,7 +186,7 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 		Key: p.RoutingKey, Headers: t.headers, CC: cc, BCC: bcc, MessageID: props.MessageID,
 		CorrelationID: props.CorrelationID, Timestamp: props.Timestamp, HasTimestamp: props.Has(amqp.FlagTimestamp),
 	}
-	queues, err := c.vhost.route(c.batch, r.exchange, &c.batch.routing, &c.batch.routed, m)
+	queues, err := c.vhost.route(c.batch, r.exchange, m, r.into)
 	c.notePublish(queues)
 	held := c.batch.heldFor(m)
 	for i := range held {
@@ -213,6 +216,7 @@ type route struct {
 	plain bool
 	into  *exchangeCounter   // the exchange's counter
 	topic *exchange.Exchange // the exchange, if topic permissions apply to it; otherwise nil
+	taps  *tapRoute          // of a plain route that passes an exchange with taps; otherwise nil
 }
 
 // routeCache caches one connection's routes by envelope. It is emptied when vhost.generation changes, because
@@ -223,24 +227,38 @@ type routeCache struct {
 	last       *route
 	lastEnv    []byte
 	m          map[string]*route
+	// tapsOnly is shared by all keys that lead from its exchange to taps and to no queue, if the user may
+	// use any key. A gateway publishes to more topics than the cache has room for.
+	tapsOnly *route
 }
 
 // lookup returns the route of a publish, and resolves it if it is not cached.
 func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 	if generation := rc.v.generation(); generation != rc.generation {
-		rc.generation, rc.last, rc.m = generation, nil, nil
+		rc.generation, rc.last, rc.m, rc.tapsOnly = generation, nil, nil, nil
+	}
+	if len(p.RoutingKey) > amqp.MaxShortString { // the envelope has only its start
+		return c.resolve(p)
 	}
 	if rc.last != nil && bytes.Equal(rc.lastEnv, p.Envelope) {
 		return rc.last, nil
 	}
 	r := rc.m[string(p.Envelope)]
-	if r == nil {
+	if r == nil && rc.reachesOnlyTaps(c.batch, p) {
+		r = rc.tapsOnly
+	} else if r == nil {
 		var err error
 		if r, err = c.resolve(p); err != nil {
 			return nil, err
 		}
 		if r.plain && len(r.queues) == 0 {
-			return r, nil // not cached, because declaring a queue does not change the generation
+			if r.taps == nil {
+				return r, nil // not cached, because declaring a queue does not change the generation
+			}
+			if r.topic == nil || !c.hasTopicPermission(r.exchange) {
+				rc.tapsOnly = r
+				return r, nil
+			}
 		}
 		if rc.m == nil || len(rc.m) >= routeCacheSize {
 			rc.m = make(map[string]*route)
@@ -249,6 +267,17 @@ func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 	}
 	rc.last, rc.lastEnv = r, append(rc.lastEnv[:0], p.Envelope...)
 	return r, nil
+}
+
+// reachesOnlyTaps reports whether tapsOnly is the route of a publish.
+func (rc *routeCache) reachesOnlyTaps(t *batch, p *amqp.Publish) bool {
+	r := rc.tapsOnly
+	if r == nil || string(p.Exchange) != r.exchange {
+		return false
+	}
+	t.routing = exchange.Message{Key: p.RoutingKey}
+	return rc.v.router.Route(r.exchange, &t.routing, &t.routed) == nil &&
+		t.routed.Cacheable && len(t.routed.Queues) == 0 && slices.Equal(t.routed.Tapped, r.taps.exchanges)
 }
 
 // writable returns an exchange that the connection's user may publish to.
@@ -290,6 +319,7 @@ func (c *conn) resolve(p *amqp.Publish) (*route, error) {
 	// generation.
 	if r.plain = c.batch.routed.Cacheable || name == ""; r.plain {
 		r.queues = c.vhost.named(nil, c.batch.routed.Queues)
+		r.taps = c.batch.tapRoute(c.vhost, &c.batch.routing, &c.batch.routed, r.into)
 		c.notePublish(r.queues)
 	}
 	return r, nil

@@ -392,27 +392,27 @@ func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) 
 		if err != nil {
 			return err
 		}
-		return ch.setArguments(q, set, remove)
+		return ch.c.setArguments(q, set, remove)
 	})
 }
 
 // setArguments validates a change against the queue's current arguments and proposes it, and starts
 // over if those changed in the meantime. Only the proposer validates, because other nodes may run a
 // release with a different argument table.
-func (ch *channel) setArguments(q *queueRef, set amqp.Table, remove []string) error {
+func (c *conn) setArguments(q *queueRef, set amqp.Table, remove []string) error {
 	for {
-		c, err := ch.changedArguments(q, set, remove)
-		if err != nil || len(c.Set)+len(c.Remove) == 0 {
+		change, err := changedArguments(c, q, set, remove)
+		if err != nil || len(change.Set)+len(change.Remove) == 0 {
 			return err
 		}
-		if err = ch.c.b.change(ch.c.batch, c); !errors.Is(err, meta.ErrChanged) {
+		if err = c.b.change(c.batch, change); !errors.Is(err, meta.ErrChanged) {
 			return err
 		}
 	}
 }
 
 // changedArguments returns the command for the arguments that differ from q's.
-func (ch *channel) changedArguments(q *queueRef, set amqp.Table, remove []string) (meta.SetQueueArguments, error) {
+func changedArguments(by *conn, q *queueRef, set amqp.Table, remove []string) (meta.SetQueueArguments, error) {
 	const id = amqp.MethodQueueDeclare
 	c := meta.SetQueueArguments{Vhost: q.vhost.name, Name: q.name, ID: q.id, Had: q.def.Load().Arguments}
 	all := slices.Concat(c.Had, set)
@@ -437,7 +437,7 @@ func (ch *channel) changedArguments(q *queueRef, set amqp.Table, remove []string
 	checked := c
 	checked.Had, _ = policy.Usable(q.kind, c.Had) // a stored value that is ignored does not block a change
 	args := checked.Changed()
-	if err := ch.c.mayDeadLetter(id, args, q.name); err != nil {
+	if err := by.mayDeadLetter(id, args, q.name); err != nil {
 		return c, err
 	}
 	if ae := policy.CheckArguments(q.kind, args); ae != nil {

@@ -202,6 +202,9 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, here, remote 
 			g.src.part.settle(t, g.ranges, g.how)
 		}
 	}
+	if t.feed.due && whole {
+		t.feedTaps()
+	}
 	t.reportOutcomes()
 	t.reset()
 	if replicated && whole {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"log/slog"
@@ -64,6 +65,7 @@ type conn struct {
 	exclusive exclusiveQueues
 	table     *connTable     // nil unless its protocol has asked for it
 	streams   *streamSession // nil unless its protocol works on streams directly
+	named     *namedClient   // nil unless its protocol has client IDs; set under output.mu
 }
 
 // connLife holds the state of a connection's start and end.
@@ -175,7 +177,7 @@ func (c *conn) run(v *vhost, who Actor) {
 func (c *conn) takeBatch() {
 	if c.batch == nil && c.vhost != nil {
 		c.batch = c.b.batches.Get().(*batch)
-		c.batch.owner, c.batch.who, c.batch.congested = c, c.who, nil
+		c.batch.owner, c.batch.who, c.batch.congested, c.batch.feed.behind = c, c.who, nil, nil
 	}
 }
 
@@ -254,7 +256,7 @@ func (c *conn) limitReplies() error {
 	if waiting < outputLow {
 		c.flow.replyBytes = 0
 	}
-	if most := c.out.budget.limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most {
+	if most := c.out.budget.limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most || c.life.codecEnding {
 		return nil
 	}
 	c.endBatch()
@@ -296,7 +298,7 @@ func (c *conn) endBatch() {
 		behind := c.batch.flushDirty()
 		c.out.flush()
 		c.awaitLog()
-		if behind != nil {
+		if behind = cmp.Or(c.batch.feed.takeBehind(c.in.lastRead), behind); behind != nil {
 			c.stall(behind)
 		}
 		return
@@ -410,6 +412,7 @@ func (c *conn) release() {
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()
+	c.named.end()
 }
 
 // endCodec calls protocol.Ender, once.

@@ -226,6 +226,16 @@ func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.E
 	return nil
 }
 
+// hasTopicPermission reports whether the keys that the user may use with an exchange are restricted.
+func (c *conn) hasTopicPermission(name string) bool {
+	for p := range c.b.state.View().TopicPermissions(c.login.user.Name, c.vhost.name) {
+		if p.Exchange == name {
+			return true
+		}
+	}
+	return false
+}
+
 // isTopic reports whether x routes like a topic exchange.
 func isTopic(x exchange.Exchange) bool {
 	t, ok := x.RoutesAs()

@@ -297,7 +297,10 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	})
 	d.wanted = len(queues)
 	t.holdOnce(&m)
-	if len(queues) > 0 || m.holds > 0 {
+	if slices.Contains(d.reached, tapsReached) {
+		m.taps = nil
+	}
+	if len(queues) > 0 || m.holds > 0 || m.taps != nil {
 		t.addInternal(m, queues)
 	}
 }
@@ -386,7 +389,7 @@ func (t *batch) routeBy(v *vhost, name string, m *batchMessage, senderKeys bool)
 		Key: key, Headers: p.Headers, CC: cc, BCC: bcc, MessageID: p.MessageID, CorrelationID: p.CorrelationID,
 		Timestamp: p.Timestamp, HasTimestamp: p.Has(amqp.FlagTimestamp),
 	}
-	return v.route(t, name, &t.routing, &t.routed, m)
+	return v.route(t, name, m, nil)
 }
 
 // prepareInternal reads the traits and the CC and BCC keys of a message that the broker itself

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/store"
 )
@@ -160,6 +161,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		}
 		if err := b.table.beforeChange(c); err != nil {
 			return followUp{}, err
+		}
+		if _, long := c.(meta.BindLongKey); long && !b.hasSessions() {
+			return followUp{}, amqp.PreconditionFailed(amqp.MethodQueueBind, "a routing key of over 255 bytes needs all nodes of the cluster to be upgraded")
 		}
 		if put, ok := c.(meta.PutQueue); ok {
 			if err := b.checkStreams(&put.Queue); err != nil {

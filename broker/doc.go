@@ -39,6 +39,7 @@
 //	batch*                        publishing and delivering
 //	queue*, dead_letter*          running queues
 //	stream*                       streams: publishing, readers, groups
+//	session*                      client IDs, and subscribers without a queue
 //	exchange*                     exchanges that hold messages, and tracing
 //	vhost*, definitions*          what is declared, and how it changes
 //	cluster*                      membership and partitions

@@ -347,7 +347,7 @@ func (d *delayedExchange) release(t *batch, e *schedule.Entry) {
 		}
 		return behind
 	})
-	if n == 0 || len(queues) > 0 || m.holds > 0 {
+	if n == 0 || len(queues) > 0 || m.holds > 0 || m.taps != nil {
 		t.addInternal(m, queues)
 	}
 }

@@ -157,7 +157,7 @@ func (x *tracing) publish(t *batch) {
 		properties := amqp.PropertyList{Headers: c.headers}
 		m := batchMessage{env: envelope, header: amqp.AppendHeaderPayload(nil, uint64(len(c.body)), &properties), body: c.body, ttl: -1, verbatim: true}
 		queues, err := t.routeInternal(c.v, traceExchange, &m)
-		if err == nil && len(queues) > 0 {
+		if err == nil && (len(queues) > 0 || m.taps != nil) {
 			t.add(&m, queues)
 		}
 		if t.full() {

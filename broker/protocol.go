@@ -253,14 +253,21 @@ func (ch *channel) writeDelivery(d *protocol.Delivery) {
 // lendDelivery is like writeDelivery, but does not copy a large body that is in from, which may be nil.
 // REQUIRES output.mu.
 func (ch *channel) lendDelivery(d *protocol.Delivery, from *block.Block) {
-	if o := &ch.c.out; from.Lends(d.Body) && !o.closed {
-		if e, ok := ch.c.codec.(protocol.GapEncoder); ok {
-			frames, gaps := e.AppendDeliveryAround(make([]byte, 0, 2*methodRoom+len(d.Header)), ch.id, d)
-			o.lend(frames, gaps, d.Body, from)
-			return
-		}
+	if !ch.c.lendDelivery(ch.id, d, from) {
+		ch.writeDelivery(d)
 	}
-	ch.writeDelivery(d)
+}
+
+// lendDelivery encodes d without copying its body, and returns false if that is not possible. REQUIRES
+// output.mu.
+func (c *conn) lendDelivery(channel uint16, d *protocol.Delivery, from *block.Block) bool {
+	e, ok := c.codec.(protocol.GapEncoder)
+	if !ok || !from.Lends(d.Body) || c.out.closed {
+		return false
+	}
+	frames, gaps := e.AppendDeliveryAround(make([]byte, 0, 2*methodRoom+len(d.Header)), channel, d)
+	c.out.lend(frames, gaps, d.Body, from)
+	return true
 }
 
 // writeReturn encodes the return of an unroutable message. REQUIRES output.mu.

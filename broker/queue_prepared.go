@@ -16,11 +16,16 @@ import (
 
 // restrictPrepared returns the queues that a client's message may go to, if some of them take prepared
 // messages and others do not. The others would deliver a message that may yet be rolled back, so none gets
-// a prepare and it is refused. A decision skips them. m must be the message routed last.
+// a prepare and it is refused. A decision skips them, and both skip taps. m must be the message routed last.
 func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queueRef) []*queueRef {
 	other := func(q *queueRef) bool { return !q.prepared }
-	if len(queues) < 2 || !slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared }) {
+	if len(queues) < 2 && m.taps == nil || !slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared }) {
 		return queues
+	}
+	if m.taps != nil && t.b.hasDelivery() {
+		if role, _, _ := roleOf(headers); role != queue.Plain {
+			m.taps = nil
+		}
 	}
 	i := slices.IndexFunc(queues, other)
 	if i < 0 || !t.b.hasDelivery() {
@@ -111,7 +116,7 @@ func (t *batch) ask(questions []question) {
 		switch {
 		case err != nil:
 			a.q.warn(t.now, "cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' does not exist")
-		case len(queues) == 0:
+		case len(queues) == 0 && m.taps == nil:
 			a.q.warn(t.now, "cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' routes the question to no queue")
 		default:
 			t.addInternal(m, queues)

@@ -42,6 +42,7 @@ func newVhost(b *Broker, name string) *vhost {
 	v := &vhost{b: b, name: name, router: exchange.NewRouter(), queues: make(map[string]*queueRef)}
 	v.router.UseQueues(v.queueNamed)
 	v.router.UseLocality(func(queue string) bool { return v.local(queue) != nil })
+	v.router.UseTaps(&b.taps.Taps, name)
 	v.compilePolicies()
 	v.applyTracing()
 	return v
@@ -97,10 +98,11 @@ func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 	return to
 }
 
-// route routes a message whose queues depend on more than exchange and key. It also adds the message
-// to recent-history exchanges on its path and notes the delayed exchanges that will hold it. The
-// result is valid until the batch routes again.
-func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange.Result, m *batchMessage) ([]*queueRef, error) {
+// route routes t.routing, for a message whose queues depend on more than exchange and key. It also adds
+// the message to recent-history exchanges on its path, and notes the delayed exchanges that will hold it
+// and those with taps. into may be nil. The result is valid until the batch routes again.
+func (v *vhost) route(t *batch, name string, m *batchMessage, into *exchangeCounter) ([]*queueRef, error) {
+	rm, res := &t.routing, &t.routed
 	for again := true; again; {
 		generation := v.router.Generation()
 		if err := v.router.Route(name, rm, res); err != nil {
@@ -109,6 +111,7 @@ func (v *vhost) route(t *batch, name string, rm *exchange.Message, res *exchange
 		again = len(res.History) > 0 && exchange.WantsHistory(rm.Headers) && !v.remember(res.History, m, generation)
 	}
 	t.holdFor(v, res.Holds, m)
+	m.taps = t.tapRoute(v, rm, res, into)
 	t.targets = v.named(t.targets[:0], res.Queues)
 	return t.targets, nil
 }

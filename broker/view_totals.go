@@ -404,6 +404,9 @@ func (c *conn) report() (v *vhost, channels int) {
 		Received: now.received - was.received, Sent: now.sent - was.sent,
 		ReceivedPackets: now.reads - was.reads, SentPackets: now.writes - was.writes,
 	}
+	if n := c.named; n != nil {
+		d.Stats[DeliverNoAck], n.tap.reported = n.tap.delivered-n.tap.reported, n.tap.delivered
+	}
 	s.in.ledger.add(&d)
 	c.b.stats.ledger.add(&d)
 	return s.in, c.lists.openChannels()

@@ -14,6 +14,7 @@
 //     the publisher chose.
 //   - super stream: a direct exchange with the argument x-super-stream. It hashes the
 //     header x-stream-partition-key to one of its bound queues, the partitions.
+//   - tap: a subscriber to a topic exchange that has no queue; see [Taps].
 //   - hold: a message that an x-delayed-message exchange keeps for a while
 //     instead of routing it.
 //

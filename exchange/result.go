@@ -14,6 +14,8 @@ type Result struct {
 	History []string
 	// Holds lists the delayed exchanges that hold the message back. The next Route overwrites it.
 	Holds []Hold
+	// Tapped lists the exchanges on the message's path that may have [Taps]. The next Route overwrites it.
+	Tapped []string
 
 	// hits counts matched destinations, including duplicates: an exchange has routed the message even
 	// if all its destinations had been reached before.
@@ -28,6 +30,7 @@ type Result struct {
 	// Scratch space for topic and headers exchanges.
 	topic   *topicWalk
 	headers *headerWalk
+	taps    *TapResult
 }
 
 // Hold asks the caller to keep a message for a while and then route it from
@@ -42,7 +45,7 @@ type Hold struct {
 // reset clears the previous route.
 func (r *Result) reset() {
 	r.Queues, r.Cacheable = r.Queues[:0], true
-	r.History, r.Holds = r.History[:0], r.Holds[:0]
+	r.History, r.Holds, r.Tapped = r.History[:0], r.Holds[:0], r.Tapped[:0]
 	r.hits, r.pending = 0, r.pending[:0]
 	r.seen.reset()
 }

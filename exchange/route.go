@@ -57,7 +57,9 @@ func (r *Router) routeFrom(n *node, m *Message, res *Result) {
 		res.History = append(res.History, n.x.Name)
 	}
 	n.match.match(m, res.keys, res)
-	if res.hits == before {
+	if n.tapped {
+		r.routeTapped(n, res.hits > before, res)
+	} else if res.hits == before {
 		r.routeAlternate(n, res)
 	}
 }

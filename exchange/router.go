@@ -18,6 +18,8 @@ type Router struct {
 	generation atomic.Uint64
 	env        env
 	lookup     func(key []byte) (string, bool) // finds queues; may be nil, see UseQueues
+	taps       *Taps                           // may be nil; see UseTaps
+	vhost      string
 
 	mu        sync.RWMutex
 	exchanges map[string]*node
@@ -32,6 +34,7 @@ type node struct {
 	from     chain        // outgoing bindings, in order of creation
 	bindings map[identity]*bound
 	used     bool // it has had an outgoing binding at some time
+	tapped   bool // it has had a tap at some time
 
 	cacheable, history, delays bool // copied from its Type
 }
@@ -88,6 +91,7 @@ func (r *Router) Put(x Exchange) {
 		return
 	}
 	n.rebuild(x, r.env)
+	n.tapped = r.taps != nil && n.isTopic() && r.taps.Has(r.vhost, x.Name)
 }
 
 // rebuild sets the definition of n to x and builds a new matcher from its bindings.

@@ -25,9 +25,16 @@ type topicWalk struct {
 	hashNodes     idset    // `#` nodes reached so far, which stay active for all later words
 }
 
-// match adds the destinations of all patterns that match key to res. The key is split at dots. Empty
-// words count, but the empty key has no words.
+// match adds the destinations of all patterns that match key to res.
 func (t *trie) match(key []byte, walk *topicWalk, res *Result) {
+	t.follow(key, walk)
+	t.collect(walk.current, res)
+	t.collect(walk.hashNodes.list, res)
+}
+
+// follow leaves in walk the nodes that key leads to. The key is split at dots. Empty words count, but the
+// empty key has no words.
+func (t *trie) follow(key []byte, walk *topicWalk) {
 	walk.current = append(walk.current[:0], 0)
 	walk.hashNodes.reset()
 	t.open(walk)
@@ -43,8 +50,6 @@ func (t *trie) match(key []byte, walk *topicWalk, res *Result) {
 		}
 		t.step(t.words[string(word)], walk)
 	}
-	t.collect(walk.current, res)
-	t.collect(walk.hashNodes.list, res)
 }
 
 // step advances the walk by one word of the key. id is 0 if the word is in no pattern.

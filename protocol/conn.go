@@ -55,6 +55,9 @@ type Conn interface {
 	// Table returns the virtual host's retained messages, session states and delayed wills. Call it after Open.
 	Table() Table
 
+	// Sessions returns the operations for a client with a client ID.
+	Sessions() Sessions
+
 	// Admit blocks while the node takes no publishes: during an alarm, or while it catches up with
 	// its cluster. Call it before the first publish of each Decode. The connection or a channel may
 	// have been closed by the time it returns.

@@ -21,6 +21,10 @@ type Sessions interface {
 	// sessions, and the other methods and the Table may only be used after it has succeeded.
 	Claim() error
 
+	// Superseded reports that the connection that has taken over no longer waits for this one, as after a
+	// partition. Ender.End should then publish no will and leave the session alone, or it undoes newer work.
+	Superseded() bool
+
 	// Queue returns this node's view of a queue, without a check of permissions.
 	Queue(name string) (info QueueInfo, exists bool)
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/policy"
 )
 
 // Destination types of a binding.
@@ -85,6 +86,18 @@ const NullKey = "\xffnull"
 // ErrReserved if either end is the default exchange, and ErrInvalid for an unknown destination type.
 type Bind struct{ Binding Binding }
 
+// BindLongKey is Bind for a key of up to MaxLongKey bytes, as MQTT has. It is a command of its own because
+// earlier releases refuse such a key, and all nodes must get the same result.
+type BindLongKey struct{ Binding Binding }
+
+// NewBind returns a BindLongKey if b leads to a queue and has a long key, and otherwise a Bind.
+func NewBind(b Binding) Command {
+	if len(b.Key) > policy.MaxName && b.DestinationType == destinationQueue {
+		return BindLongKey{b}
+	}
+	return Bind{b}
+}
+
 // Unbind removes a binding and, recursively, any auto-delete exchange that loses its last binding. It
 // fails with ErrNotFound if the virtual host, an end or the binding is missing, and ErrReserved if
 // either end is the default exchange.
@@ -93,8 +106,22 @@ type Unbind struct{ Binding Binding }
 func (c Bind) code(k *coder) Command   { c.Binding.code(k); return c }
 func (c Unbind) code(k *coder) Command { c.Binding.code(k); return c }
 
+func (c BindLongKey) code(k *coder) Command { c.Binding.code(k); return c }
+
 func (c Bind) apply(t *txn) error {
-	b := c.Binding
+	key := c.Binding.Key
+	if key == NullKey {
+		key = ""
+	}
+	return t.bind(c.Binding, nameFits("routing key", c.Binding.Vhost, key))
+}
+
+func (c BindLongKey) apply(t *txn) error {
+	return t.bind(c.Binding, CheckLongKey(c.Binding.Vhost, c.Binding.Key))
+}
+
+// bind adds a binding. badKey is why its key is refused if the binding is new, or nil.
+func (t *txn) bind(b Binding, badKey error) error {
 	v, err := t.resolve(&b)
 	if err != nil {
 		return err
@@ -102,11 +129,7 @@ func (c Bind) apply(t *txn) error {
 	if _, ok := v.bySource.items.Get(&b); ok {
 		return nil
 	}
-	key := b.Key
-	if key == NullKey {
-		key = ""
-	}
-	if err := cmp.Or(nameFits("routing key", b.Vhost, key), argumentsFit("binding", b.Vhost, b.Key, b.Arguments)); err != nil {
+	if err := cmp.Or(badKey, argumentsFit("binding", b.Vhost, b.Key, b.Arguments)); err != nil {
 		return err
 	}
 	v.bySource.put(t.owner, &b)

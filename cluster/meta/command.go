@@ -75,6 +75,7 @@ var commands = [...]Command{
 	48: ProtectVhost{},
 	49: LoseReplicas{},
 	50: RecoverStream{},
+	51: BindLongKey{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {
@@ -194,7 +195,7 @@ func importSkips(c Command, err error) bool {
 	switch c.(type) {
 	case PutQueue, PutExchange:
 		return errors.Is(err, ErrExists)
-	case Bind:
+	case Bind, BindLongKey:
 		return errors.Is(err, ErrNotFound) && !isNoVhost(err) || errors.Is(err, ErrReserved)
 	}
 	return false

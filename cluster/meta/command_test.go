@@ -81,6 +81,7 @@ var samples = []Command{
 	ExpireNode{"i", 300, 301},
 	LoseReplicas{"i", []uint64{300, 301}},
 	RecoverStream{"v", "n@h", 300, 301, 302},
+	BindLongKey{Binding{Vhost: "v", Source: "x", Destination: "q", DestinationType: "queue", Key: "k"}},
 	RestartCluster{"i", 300},
 	ProtectVhost{"v", true},
 }

@@ -353,5 +353,5 @@ func (im *importer) binding(it *item) []Command {
 		b.Key = it.textOr("routing_key", "")
 	}
 	b.Arguments = it.table("arguments")
-	return []Command{Bind{b}}
+	return []Command{NewBind(b)}
 }

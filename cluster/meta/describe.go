@@ -97,8 +97,9 @@ func (c RecoverQueues) describe() Description {
 
 func (c AdoptQueues) describe() Description { return Description{"queue.adopt", "", c.Home, ""} }
 
-func (c Bind) describe() Description   { return c.Binding.describe("binding.put") }
-func (c Unbind) describe() Description { return c.Binding.describe("binding.delete") }
+func (c BindLongKey) describe() Description { return Bind(c).describe() }
+func (c Bind) describe() Description        { return c.Binding.describe("binding.put") }
+func (c Unbind) describe() Description      { return c.Binding.describe("binding.delete") }
 
 func (b *Binding) describe(action string) Description {
 	return Description{action, b.Vhost, b.Source, fmt.Sprintf("%s=%q key=%q", b.DestinationType, b.Destination, b.Key)}

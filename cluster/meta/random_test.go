@@ -185,6 +185,7 @@ var makers = map[int]func(t *rapid.T) Command{
 	50: func(t *rapid.T) Command {
 		return RecoverStream{anyVhost.Draw(t, "vhost"), anyNode.Draw(t, "home"), rapid.Uint64Range(1, 30).Draw(t, "id"), 5, 1}
 	},
+	51: func(t *rapid.T) Command { return BindLongKey{anyBinding(t)} },
 }
 
 var (
@@ -259,7 +260,7 @@ var (
 		14, 11, 9, 14, 14, 15, 12, 10, 11, 9, 14, 14, 15, 12, 14, 14, 11, 9, 14, 14, 14, 14,
 		16, 5, 7, 18, 22, 24, 20, 3, 1, 13, 6, 8, 17, 19, 21, 23, 25, 39, 39, 40, 4, 2, 48,
 	}
-	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50)
+	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51)
 )
 
 // populated builds the initial state for the random commands.

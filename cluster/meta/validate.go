@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"amqpd/amqp"
@@ -20,6 +21,27 @@ func nameFits(kind, vhost, name string) error {
 		return unfit(kind, vhost, name, fmt.Sprintf("%s should be less than %d bytes, actually was %d", kind, policy.MaxName, len(name)))
 	case !utf8.ValidString(name):
 		return unfit(kind, vhost, name, fmt.Sprintf("the name of the %s is not UTF-8: %q", kind, name))
+	}
+	return nil
+}
+
+// MaxLongKey is the limit for the key of a BindLongKey, in bytes.
+const MaxLongKey = 1<<16 - 1
+
+// CheckLongKey returns an error that wraps ErrInvalid if key is no valid key for BindLongKey. One that AMQP
+// cannot carry may have `#` only as its last word, as in MQTT, because each other word after a `#` is tried
+// against each word of a routing key.
+func CheckLongKey(vhost, key string) error {
+	const kind = "routing key"
+	switch {
+	case len(key) <= policy.MaxName:
+		return nameFits(kind, vhost, key)
+	case len(key) > MaxLongKey:
+		return unfit(kind, vhost, key, fmt.Sprintf("%s should be less than %d bytes, actually was %d", kind, MaxLongKey+1, len(key)))
+	case !utf8.ValidString(key):
+		return unfit(kind, vhost, key, "the routing key is not UTF-8")
+	case strings.HasPrefix(key, "#.") || strings.Contains(key, ".#."):
+		return unfit(kind, vhost, key, fmt.Sprintf("a routing key of over %d bytes may have '#' only as its last word", policy.MaxName))
 	}
 	return nil
 }

@@ -87,6 +87,8 @@ func (b *fakeBroker) Admit() error {
 
 func (b *fakeBroker) Streams() protocol.Streams { return nil }
 
+func (b *fakeBroker) Sessions() protocol.Sessions { return nil }
+
 func (b *fakeBroker) Flush() {
 	for _, body := range b.borrowed {
 		if !bytes.Equal(body[0], body[1]) {

@@ -1,0 +1,161 @@
+package broker
+
+import (
+	"errors"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/exchange"
+	"amqpd/protocol"
+)
+
+// namedClient is the part of a connection whose client is known by a client ID. It implements
+// protocol.Sessions, which documents the methods.
+type namedClient struct {
+	c     *conn
+	claim *idClaim // nil until Claim
+	tap   tap
+	keys  map[exchange.TapKey]struct{} // of Listen
+}
+
+func (c *conn) Sessions() protocol.Sessions {
+	if c.named == nil {
+		n := &namedClient{c: c, tap: tap{out: &c.out, client: c}}
+		n.tap.Owner = &n.tap
+		c.out.mu.Lock()
+		c.named = n
+		c.out.mu.Unlock()
+	}
+	return c.named
+}
+
+// hasSessions reports whether every node knows client IDs, taps and long keys.
+func (b *Broker) hasSessions() bool { return b.cluster == nil || b.enabled(featureMQTT) }
+
+func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) {
+	v := n.c.vhost
+	v.b.CatchUpIfSlow()
+	q := v.queue(name)
+	if q == nil {
+		return info, false
+	}
+	d := q.def.Load()
+	info = protocol.QueueInfo{Durable: d.Durable, Exclusive: d.Exclusive, Arguments: d.Arguments}
+	for b := range v.router.BindingsTo(exchange.ToQueue, name) {
+		info.Bindings = append(info.Bindings, protocol.Binding{Exchange: b.Source, Key: b.Key, Arguments: b.Arguments})
+	}
+	return info, true
+}
+
+func (n *namedClient) SetExpires(queue string, d time.Duration) error {
+	const id, argument = amqp.MethodQueueDeclare, "x-expires"
+	return n.changeQueue(id, queue, func(q *queueRef) error {
+		switch {
+		case q == nil:
+			return n.c.noQueue(id, queue)
+		case q.lockedFor(n.c):
+			return locked(id, q)
+		case d == 0:
+			return n.c.setArguments(q, nil, []string{argument})
+		}
+		return n.c.setArguments(q, amqp.Table{{Key: argument, Value: amqp.Long(d.Milliseconds())}}, nil)
+	})
+}
+
+func (n *namedClient) Discard(queue string) error {
+	return n.changeQueue(amqp.MethodQueueDelete, queue, func(q *queueRef) error {
+		if q == nil {
+			return nil
+		}
+		err := n.c.b.change(n.c.batch, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id})
+		if errors.Is(err, meta.ErrNotFound) {
+			return nil
+		}
+		return err
+	})
+}
+
+// changeQueue calls change like the handler of a method, if the user may configure the queue. change gets nil
+// if there is no such queue.
+func (n *namedClient) changeQueue(id amqp.MethodID, name string, change func(*queueRef) error) error {
+	c := n.c
+	if e := c.authorize(id, configure, "queue", name); e != nil {
+		return e
+	}
+	c.batch.flush()
+	c.batch.tick()
+	err := change(c.findQueue(name))
+	if c.batch.flush(); err != nil {
+		return c.clientError(definitionsError(id, err))
+	}
+	return nil
+}
+
+func (n *namedClient) Listen(queue, source, key string) error {
+	c := n.c
+	if err := c.mayListen(queue, source, key); err != nil {
+		return err
+	}
+	k := exchange.TapKey{Vhost: c.vhost.name, Exchange: source, Key: key}
+	if _, has := n.keys[k]; has || c.life.ending.Load() {
+		return nil
+	}
+	c.batch.flush() // the client's earlier publishes do not match
+	if n.keys == nil {
+		n.keys = map[exchange.TapKey]struct{}{}
+	}
+	n.keys[k] = struct{}{}
+	c.b.addTap(&n.tap, k)
+	return nil
+}
+
+// mayListen makes the checks that a queue in the place of a tap would need.
+func (c *conn) mayListen(queue, source, key string) error {
+	const id = amqp.MethodQueueBind
+	c.b.CatchUpIfSlow()
+	if e := c.authorize(amqp.MethodQueueDeclare, configure, "queue", queue); e != nil {
+		return e
+	}
+	if e := c.mayBind(id, &meta.Binding{Source: source, Destination: queue, DestinationType: "queue", Key: key}); e != nil {
+		return e
+	}
+	if e := c.authorize(amqp.MethodBasicConsume, read, "queue", queue); e != nil {
+		return e
+	}
+	switch x, exists := c.vhost.router.Exchange(source); {
+	case !exists:
+		return c.noExchange(id, source)
+	case !isTopic(x):
+		return amqp.PreconditionFailed(id, "%s is not a topic exchange", resource("exchange", c.vhost.name, source))
+	}
+	return definitionsError(id, meta.CheckLongKey(c.vhost.name, key))
+}
+
+func (n *namedClient) Unlisten(source, key string) {
+	k := exchange.TapKey{Vhost: n.c.vhost.name, Exchange: source, Key: key}
+	if _, has := n.keys[k]; has {
+		n.c.batch.flush() // the client's earlier publishes still match
+		n.unlisten(k)
+	}
+}
+
+func (n *namedClient) unlisten(k exchange.TapKey) {
+	delete(n.keys, k)
+	n.c.b.taps.Remove(&n.tap.Tap, k)
+}
+
+// end removes the client's taps and gives up its client ID, after the connection has released all else. It
+// may be called twice, and on nil.
+func (n *namedClient) end() {
+	if n == nil {
+		return
+	}
+	for k := range n.keys {
+		n.unlisten(k)
+	}
+	if k := n.claim; k != nil {
+		n.claim = nil
+		n.c.b.clientIDs.release(k)
+	}
+}
