@@ -136,6 +136,7 @@ func Open(o Options) (*Broker, error) {
 	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
 	b.workers.detached.b, b.workers.consumed.b, b.workers.abandoned.b, b.workers.probes.b = b, b, b, b
 	b.peers.forwarders.b, b.outputBudget.b, b.syncWatch.worker.b = b, b, b
+	b.peers.clients.b = b
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
 	b.access.authenticator = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
@@ -281,6 +282,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.life.endWaits()
 	b.peers.incoming.close()
 	b.peers.incoming.all.Wait()
+	b.peers.clients.stop()
 	close(b.life.done)
 	b.streams.mail.work.Wait()
 	b.transfers.stop()

@@ -64,6 +64,7 @@ type peers struct {
 	silence    silence
 	lateAcks   lateAcks
 	relays     relays
+	clients    clientPeers
 	ownRelays  ownRelays
 	shared     mux.Pool[sharedKey]
 
@@ -223,6 +224,7 @@ func (b *Broker) serveNodes() {
 	b.cluster.Handle(serviceUpload, b.serveUpload)
 	b.cluster.Handle(serviceBackup, b.serveBackup)
 	b.cluster.Handle(serviceTable, b.table.serve)
+	b.cluster.Handle(serviceClients, b.peers.clients.serve)
 	for service, serve := range map[string]func(cluster.Peer, net.Conn){
 		serviceRelay:         b.serveRelay,
 		serviceReplicaEnds:   serveRequests(b, replicaEndsTimeout, b.mirrors.ends),

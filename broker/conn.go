@@ -344,12 +344,20 @@ func (c *conn) stall(o *output) {
 		return
 	}
 	c.noteBlocked(false)
+	awaitDrained(drained, c.life.gone)
+}
+
+// awaitDrained waits for up to publishStall for the result of output.drained, or until stop is closed.
+func awaitDrained(drained, stop <-chan struct{}) {
+	if drained == nil {
+		return
+	}
 	t := time.NewTimer(publishStall)
 	defer t.Stop()
 	select {
 	case <-drained:
 	case <-t.C:
-	case <-c.life.gone:
+	case <-stop:
 	}
 }
 
@@ -404,6 +412,7 @@ func (c *conn) release() {
 	c.retire()
 	c.endCodec()
 	c.streams.end()
+	relays := c.remote.relays
 	c.endChannels(slices.Collect(maps.Values(c.channels))...)
 	if c.streams == nil { // those of publishers are not counted
 		c.b.releaseChannels(c, len(c.channels))
@@ -412,7 +421,7 @@ func (c *conn) release() {
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()
-	c.named.end()
+	c.named.end(relays)
 }
 
 // endCodec calls protocol.Ender, once.

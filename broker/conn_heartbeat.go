@@ -43,8 +43,12 @@ const keepAliveChecks = 6
 // keepAlive starts the timer for protocol.Conn.KeepAlive.
 func (h *heartbeat) keepAlive(c *conn, send, timeout time.Duration) {
 	step := send / 2
-	if send == 0 || timeout > 0 && timeout/keepAliveChecks < step {
-		step = timeout / keepAliveChecks
+	if timeout > 0 { // rounded up, so that a whole number of steps just reaches the timeout
+		checks := time.Duration(keepAliveChecks)
+		if step > 0 {
+			checks = max(checks, (timeout+step-1)/step)
+		}
+		step = (timeout + checks - 1) / checks
 	}
 	if step == 0 {
 		return

@@ -107,7 +107,7 @@ func (n *namedClient) Listen(queue, source, key string) error {
 	}
 	n.keys[k] = struct{}{}
 	c.b.addTap(&n.tap, k)
-	return nil
+	return c.holdFor(c.b.peers.clients.listen(k))
 }
 
 // mayListen makes the checks that a queue in the place of a tap would need.
@@ -143,11 +143,12 @@ func (n *namedClient) Unlisten(source, key string) {
 func (n *namedClient) unlisten(k exchange.TapKey) {
 	delete(n.keys, k)
 	n.c.b.taps.Remove(&n.tap.Tap, k)
+	n.c.b.peers.clients.unlisten(k)
 }
 
-// end removes the client's taps and gives up its client ID, after the connection has released all else. It
-// may be called twice, and on nil.
-func (n *namedClient) end() {
+// end removes the client's taps and gives up its client ID, after the connection has released all else. relays
+// are those that it had. It may be called twice, and on nil.
+func (n *namedClient) end(relays map[string]*relay) {
 	if n == nil {
 		return
 	}
@@ -156,6 +157,6 @@ func (n *namedClient) end() {
 	}
 	if k := n.claim; k != nil {
 		n.claim = nil
-		n.c.b.clientIDs.release(k)
+		k.giveUp(relays)
 	}
 }

@@ -36,10 +36,11 @@ func (s claimStamp) before(o claimStamp) bool {
 
 // idClaim is a local connection's claim to a client ID.
 type idClaim struct {
-	c     *conn
-	id    clientID
-	stamp claimStamp
-	ended chan struct{} // closed by release
+	c       *conn
+	id      clientID
+	stamp   claimStamp
+	ended   chan struct{} // closed by release
+	granted atomic.Bool   // Claim has returned
 	// awaitedUntil is when the connection that takes over stops waiting for this one; nil until there is one.
 	awaitedUntil atomic.Pointer[time.Time]
 }
@@ -62,7 +63,8 @@ func (n *namedClient) Claim() error {
 	n.claim = &idClaim{c: c, id: clientID{c.vhost.name, c.login.allowed.ClientID}, ended: make(chan struct{})}
 	k := n.claim
 	waits := evict(c.b.clientIDs.add(k), claimTimeout)
-	if err := c.holdFor(waits); err != nil {
+	err := c.holdFor(append(waits, c.b.peers.clients.claim(k)...))
+	if k.granted.Store(true); err != nil {
 		return err
 	}
 	if k.awaitedUntil.Load() != nil {
@@ -91,6 +93,57 @@ func (s *clientIDs) add(k *idClaim) (older []*idClaim) {
 	older = slices.Clone(s.claims[k.id])
 	s.claims[k.id] = append(s.claims[k.id], k)
 	return older
+}
+
+// before returns the claims to an ID that are older than another node's.
+func (s *clientIDs) before(id clientID, stamp claimStamp) (older []*idClaim) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock = max(s.clock, stamp.time)
+	for _, k := range s.claims[id] {
+		if k.stamp.before(stamp) {
+			older = append(older, k)
+		}
+	}
+	return older
+}
+
+// all returns all claims.
+func (s *clientIDs) all() (list []*idClaim) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, claims := range s.claims {
+		list = append(list, claims...)
+	}
+	return list
+}
+
+// giveUp releases the claim of a connection that has ended, once the other nodes have what it has published
+// and settled. relays are those that it had.
+func (k *idClaim) giveUp(relays map[string]*relay) {
+	b, forwarded := k.c.b, k.c.remote.lastForwarded
+	peers := &b.peers.clients
+	waits := peers.syncServed()
+	for node, r := range relays {
+		if r.consumed && peers.answers(node) {
+			waits = append(waits, r.gone)
+		}
+	}
+	if len(waits)+len(forwarded) == 0 {
+		b.clientIDs.release(k)
+		return
+	}
+	b.life.readers.Go(func() {
+		defer b.clientIDs.release(k)
+		ctx, cancel := context.WithTimeout(b.life.ending, claimTimeout)
+		defer cancel()
+		awaitClosed(ctx, waits)
+		for node, number := range forwarded {
+			for ctx.Err() == nil && peers.answers(node) && !b.peers.forwarders.to(node).isAcked(number) {
+				b.sleep(forwardPoll)
+			}
+		}
+	})
 }
 
 // release unlists the claim of a connection that has ended.

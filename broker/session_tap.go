@@ -35,7 +35,8 @@ const (
 type tap struct {
 	exchange.Tap
 	out    *output
-	client *conn
+	client *conn       // nil for another node
+	link   *clientLink // nil for a client
 	due    atomic.Bool // a batch or a tapWriter is about to flush out
 
 	lagging             bool   // guarded by out.mu: it has dropped messages, and not caught up since
@@ -69,6 +70,7 @@ type tapRoute struct {
 	exchanges []string
 	keys      [][]byte         // nil if the only key is the one in the message's envelope
 	into      *exchangeCounter // of the exchange that a client has published to, or nil
+	forwarded bool             // another node has sent it, so it is only for clients
 }
 
 // tapRoute returns the tapRoute of a message that was just routed, or nil if it has passed no tapped exchange.
@@ -139,7 +141,9 @@ func (t *batch) feedRun(run []batchMessage) {
 	}
 	t.b.taps.Match(r.vhost, r.exchanges, keys, &f.matched)
 	for _, owner := range f.matched.Owners {
-		owner.(*tap).take(t, run)
+		if p := owner.(*tap); p.client != nil || !r.forwarded {
+			p.take(t, run)
+		}
 	}
 	matched := len(f.matched.Owners)
 	if r.into != nil && matched > 0 {
@@ -160,23 +164,23 @@ func (t *batch) feedRun(run []batchMessage) {
 // take encodes messages into the tap's output, and drops those that it has no room for.
 func (p *tap) take(t *batch, run []batchMessage) {
 	f, o := &t.feed, p.out
-	limit := int64(tapLimit)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.closed || p.client.life.ending.Load() {
+	if o.closed || p.client != nil && p.client.life.ending.Load() {
 		return
 	}
 	for i := range run {
 		waiting := o.size.Load()
-		if waiting >= budgetStep {
-			limit = int64(o.budget.limit(tapLimit))
-		}
-		if waiting >= limit {
+		if waiting >= budgetStep && waiting >= p.limit() {
 			p.lagging, f.dropped = true, f.dropped+uint64(len(run)-i)
 			break
 		}
 		p.lagging = p.lagging && waiting > 0
-		p.deliver(t, &run[i])
+		if p.client != nil {
+			p.deliver(t, &run[i])
+		} else {
+			p.link.writeMessage(&run[i])
+		}
 	}
 	if !p.lagging && o.size.Load() >= tapStall {
 		f.behind = o
@@ -185,6 +189,14 @@ func (p *tap) take(t *batch, run []batchMessage) {
 		p.due.Store(true)
 		f.written = append(f.written, p)
 	}
+}
+
+// limit returns the backlog at which messages are dropped.
+func (p *tap) limit() int64 {
+	if p.client == nil {
+		return linkLimit
+	}
+	return int64(p.out.budget.limit(tapLimit))
 }
 
 // deliver encodes a message for the tap's client. REQUIRES out.mu.

@@ -1,0 +1,332 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/exchange"
+)
+
+const (
+	// linkPause and linkPauseDown are the pauses between two dials to a node that is up, and to one that is down.
+	linkPause     = 50 * time.Millisecond
+	linkPauseDown = time.Second
+	// linkQuickFailure is the longest failed dial after which clients still wait for the next one.
+	linkQuickFailure = 200 * time.Millisecond
+)
+
+// clientPeers holds a node's clientLinks. It dials from the first claim on, so a cluster without named
+// clients has none.
+type clientPeers struct {
+	b    *Broker
+	work sync.WaitGroup
+
+	mu     sync.Mutex
+	to     map[string]*clientPeer   // guarded by mu: by node ID; nil until the first claim
+	keys   map[exchange.TapKey]int  // guarded by mu: the number of local taps with each key
+	served map[*clientLink]struct{} // guarded by mu: the links that other nodes have dialled
+}
+
+// clientPeer is another node, as the one that dials it sees it. Guarded by clientPeers.mu.
+type clientPeer struct {
+	node string
+	wake chan struct{} // capacity 1: makes its goroutine dial or flush
+	link *clientLink   // nil between two links
+	// silent means that the node has let a link or a dial time out. No client waits for it until it answers.
+	silent bool
+	claims map[uint64]chan struct{} // unanswered, by time
+	dialed chan struct{}            // for those who wait for the next link to have all keys, or nil
+}
+
+func (p *clientPeer) kick() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+// follow starts dialling new members, and those that have come back.
+func (s *clientPeers) follow() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.to != nil {
+		s.dialAll()
+	}
+}
+
+// dialAll makes sure that every other node with clients is being dialled. REQUIRES mu.
+func (s *clientPeers) dialAll() {
+	for n := range s.b.state.View().Nodes() {
+		if p := s.to[n.ID]; p != nil {
+			p.kick()
+		} else if n.ID != s.b.id && !n.Witness && s.b.life.ending.Err() == nil {
+			p = &clientPeer{node: n.ID, wake: make(chan struct{}, 1), claims: map[uint64]chan struct{}{}}
+			s.to[n.ID] = p
+			s.work.Go(func() { s.run(p) })
+		}
+	}
+}
+
+// stop waits for the goroutines, which end with lifecycle.ending.
+func (s *clientPeers) stop() {
+	s.mu.Lock()
+	s.to = nil // orders the wait after the last dialAll
+	s.mu.Unlock()
+	s.work.Wait()
+}
+
+// awaited reports whether clients wait for p. They do for a node without a link if it is up, because it may
+// have just started and the dial is quick. REQUIRES mu.
+func (s *clientPeers) awaited(p *clientPeer) bool {
+	return !p.silent && (p.link != nil || isUp(s.b.state.View(), p.node))
+}
+
+// answers reports whether a node is worth waiting for.
+func (s *clientPeers) answers(node string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.to[node]
+	return p != nil && p.link != nil && !p.silent
+}
+
+// claim sends a claim to all nodes, and returns the channels that their answers close.
+func (s *clientPeers) claim(k *idClaim) (answers []<-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.to == nil && s.b.cluster != nil {
+		s.to = map[string]*clientPeer{}
+		s.dialAll()
+	}
+	for _, p := range s.to {
+		if p.link != nil {
+			p.link.send(linkClaim, k.stamp.time, k.id.vhost, k.id.id)
+			p.kick()
+		}
+		if s.awaited(p) {
+			done := make(chan struct{})
+			p.claims[k.stamp.time], answers = done, append(answers, done)
+			p.kick()
+		}
+	}
+	return answers
+}
+
+// listen counts a local tap's key, and returns the channels that are closed when the other nodes have it.
+func (s *clientPeers) listen(k exchange.TapKey) (arrived []<-chan struct{}) {
+	if s.b.cluster == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.keys == nil {
+		s.keys = map[exchange.TapKey]int{}
+	}
+	s.keys[k]++
+	for _, p := range s.to {
+		var done <-chan struct{}
+		if p.link != nil {
+			if s.keys[k] == 1 {
+				p.link.sendKey(linkListen, k)
+			}
+			done = p.link.sync()
+		} else if s.awaited(p) {
+			if p.dialed == nil {
+				p.dialed = make(chan struct{})
+			}
+			done = p.dialed
+		}
+		if done == nil {
+			continue
+		}
+		if p.kick(); !p.silent {
+			arrived = append(arrived, done)
+		}
+	}
+	return arrived
+}
+
+// unlisten undoes listen.
+func (s *clientPeers) unlisten(k exchange.TapKey) {
+	if s.b.cluster == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if addCount(s.keys, k, -1); s.keys[k] > 0 {
+		return
+	}
+	for _, p := range s.to {
+		if p.link != nil {
+			p.link.sendKey(linkUnlisten, k)
+			p.kick()
+		}
+	}
+}
+
+// run keeps a link to p for as long as that is a member.
+func (s *clientPeers) run(p *clientPeer) {
+	b := s.b
+	for b.life.ending.Err() == nil {
+		began := time.Now()
+		heard, err := s.connect(p)
+		silent := errors.Is(err, os.ErrDeadlineExceeded) || !heard && time.Since(began) > linkQuickFailure
+		if heard && b.life.ending.Err() == nil {
+			b.log.Info("lost the link for client IDs and subscribers without a queue", slog.String("node", b.nodeName(p.node)), slog.Any("error", err))
+		}
+		if !s.unlink(p, heard && !silent, silent) {
+			return
+		}
+		pause := linkPause
+		if !isUp(b.state.View(), p.node) {
+			pause = linkPauseDown
+		}
+		select {
+		case <-time.After(pause):
+		case <-p.wake:
+		case <-b.life.ending.Done():
+		}
+	}
+}
+
+// unlink notes the end of a link or a failed dial. Unless the next link is worth a try, it ends the waits for
+// p. It returns false if p is no member any more.
+func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.link, p.silent = nil, silent
+	if _, member = s.b.state.View().Node(p.node); !member {
+		delete(s.to, p.node)
+	} else if retry {
+		p.kick()
+		return true
+	}
+	for _, done := range p.claims {
+		close(done)
+	}
+	if clear(p.claims); p.dialed != nil {
+		close(p.dialed)
+		p.dialed = nil
+	}
+	return member
+}
+
+// connect dials p and serves the link until it ends. heard means that p has answered on it.
+func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
+	ctx, cancel := context.WithTimeout(s.b.life.ending, claimTimeout)
+	nc, err := s.b.cluster.Dial(ctx, p.node, serviceClients)
+	if cancel(); err != nil {
+		return false, err
+	}
+	defer context.AfterFunc(s.b.life.ending, func() { _ = nc.Close() })()
+	l := newClientLink(nc)
+	s.begin(p, l)
+	in := &linkDialer{s: s, p: p, t: s.b.acquire()}
+	defer s.b.release(in.t)
+	ended := make(chan error, 1)
+	go func() { ended <- l.serve(in) }()
+	pings := time.NewTicker(linkPingInterval)
+	defer pings.Stop()
+	for {
+		l.out.flush() // here and not by the clients, so that all who come meanwhile share a write
+		select {
+		case <-p.wake:
+		case <-pings.C:
+			l.send(linkPing, 0)
+		case err := <-ended:
+			return in.heard, err
+		}
+	}
+}
+
+// begin makes l the link to p, and writes all of this node's keys and claims to it.
+func (s *clientPeers) begin(p *clientPeer, l *clientLink) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k := range s.keys {
+		l.sendKey(linkListen, k)
+	}
+	unanswered := p.claims
+	p.claims = map[uint64]chan struct{}{}
+	for _, k := range s.b.clientIDs.all() {
+		kind, done := linkClaim, unanswered[k.stamp.time]
+		if k.granted.Load() {
+			kind = linkHeld
+		} else if done != nil {
+			p.claims[k.stamp.time] = done
+			delete(unanswered, k.stamp.time)
+		}
+		l.send(kind, k.stamp.time, k.id.vhost, k.id.id)
+	}
+	for _, done := range unanswered { // no one waits for these any more
+		close(done)
+	}
+	if p.dialed == nil {
+		p.dialed = make(chan struct{})
+	}
+	l.out.mu.Lock()
+	l.ping(p.dialed)
+	l.out.mu.Unlock()
+	p.link, p.dialed = l, nil
+}
+
+// linkDialer is the linkHandler of the dialling node.
+type linkDialer struct {
+	s     *clientPeers
+	p     *clientPeer
+	t     *batch
+	route *tapRoute
+	heard bool
+}
+
+func (d *linkDialer) handle(kind linkFrame, number uint64, fields [][]byte) bool {
+	switch {
+	case kind == linkMessage && d.route != nil && validLinkMessage(fields):
+		d.t.msgs = append(d.t.msgs, batchMessage{env: fields[0], header: fields[1], body: fields[2], taps: d.route})
+		if d.t.full() {
+			d.finish(0)
+		}
+	case kind == linkRoute && number < uint64(len(fields)):
+		d.route = &tapRoute{vhost: string(fields[0]), forwarded: true}
+		for _, name := range fields[1 : 1+number] {
+			d.route.exchanges = append(d.route.exchanges, string(name))
+		}
+		for _, key := range fields[1+number:] {
+			d.route.keys = append(d.route.keys, slices.Clone(key))
+		}
+	case kind == linkAnswer:
+		d.finish(0) // the previous holder's will is older than anything that the new one publishes
+		d.s.mu.Lock()
+		defer d.s.mu.Unlock()
+		if done := d.p.claims[number]; done != nil {
+			close(done)
+			delete(d.p.claims, number)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func (d *linkDialer) finish(read int) {
+	if !d.heard {
+		d.s.mu.Lock()
+		d.heard, d.p.silent = true, false
+		d.s.mu.Unlock()
+	}
+	if t := d.t; len(t.msgs) > 0 {
+		t.feedTaps()
+		t.reset()
+		t.finish()
+	}
+	if read == 0 {
+		return
+	}
+	if o := d.t.feed.takeBehind(read); o != nil {
+		awaitDrained(o.drained(), d.s.b.life.ending.Done())
+	}
+}
