@@ -104,6 +104,8 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	return ch, nil
 }
 
+func (c *conn) HasQueue(name []byte) bool { return c.vhost.queue(string(name)) != nil }
+
 func (c *conn) Admit() error {
 	if err := c.blockOnAlarm(); err != nil || c.state == closing {
 		return err

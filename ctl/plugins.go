@@ -31,14 +31,12 @@ var unsupportedPlugins = map[string]string{
 	"rabbitmq_peer_discovery_k8s":    "pods find each other by the name of their headless service",
 	"rabbitmq_shovel":                "shovel definitions are stored, but move no messages",
 	"rabbitmq_shovel_management":     "shovel definitions are stored, but move no messages",
-	"rabbitmq_stomp":                 "STOMP clients cannot connect",
 	"rabbitmq_top":                   "the console shows memory use",
 	"rabbitmq_tracing":               "rabbitmqctl trace_on sends copies to amq.rabbitmq.trace",
 	"rabbitmq_trust_store":           "use tls-ca to name the trusted CAs",
 	"rabbitmq_web_mqtt":              "MQTT clients cannot connect",
 	"rabbitmq_web_mqtt_examples":     "MQTT clients cannot connect",
-	"rabbitmq_web_stomp":             "STOMP clients cannot connect",
-	"rabbitmq_web_stomp_examples":    "STOMP clients cannot connect",
+	"rabbitmq_web_stomp_examples":    "its example pages are not served, but STOMP over WebSocket is",
 }
 
 // Lacks reports whether amqpd lacks a plugin and, if so, describes the consequence.

@@ -23,6 +23,8 @@ var switches = []struct {
 	{"rabbitmq_prometheus", "prometheus", true},
 	{"rabbitmq_stream", "stream-protocol", false},
 	{"rabbitmq_stream_management", "", false},
+	{"rabbitmq_stomp", "stomp-protocol", false},
+	{"rabbitmq_web_stomp", "web-stomp-protocol", false},
 }
 
 // pluginsFile returns the path of the enabled_plugins file: that of the running local node, or else
@@ -55,13 +57,18 @@ func listed(path string) (names []string, err error) {
 	return names, nil
 }
 
-// enabledPlugins is like listed, but asks a running node that reads no list whether it serves the stream
-// protocol.
+// enabledPlugins is like listed, but asks a running node that reads no list which optional protocols
+// it serves.
 func (c *call) enabledPlugins(path string) ([]string, error) {
 	names, err := listed(path)
-	var setting struct{ Value string }
-	if path == "" && c.node != nil && c.node.Running && c.get(c.settings("stream-protocol"), &setting) == nil && setting.Value == "true" {
-		names = append(names, "rabbitmq_stream")
+	if path != "" || c.node == nil || !c.node.Running {
+		return names, err
+	}
+	for _, s := range switches {
+		var setting struct{ Value string }
+		if !s.usual && s.setting != "" && c.get(c.settings(s.setting), &setting) == nil && setting.Value == "true" {
+			names = append(names, s.plugin)
+		}
 	}
 	return names, err
 }
@@ -108,10 +115,10 @@ func (c *call) savePlugins(path string, before, after []string) error {
 func (c *call) switchWithoutList(before, after []string) error {
 	was, is := builtInOn(before), builtInOn(after)
 	if slices.ContainsFunc(was, func(plugin string) bool { return !slices.Contains(is, plugin) }) {
-		return fail(exitUnavailable, "this node reads no list of plugins here; use its settings management, prometheus and stream-protocol")
+		return fail(exitUnavailable, "this node reads no list of plugins here; use its settings management, prometheus, and stream-protocol and the like")
 	}
 	if !slices.Equal(was, is) {
-		fmt.Fprintln(c.Err, "this node reads no list of plugins here, so the change lasts until its next start; use its setting stream-protocol")
+		fmt.Fprintln(c.Err, "this node reads no list of plugins here, so the change lasts until its next start; use its setting stream-protocol or the like")
 	}
 	return c.applySwitches(before, after)
 }

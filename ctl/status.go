@@ -60,6 +60,8 @@ type endpoint struct {
 var purposes = map[string]string{
 	"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
 	"stream": "stream", "stream/ssl": "stream/ssl",
+	"stomp": "STOMP", "stomp/ssl": "STOMP over TLS", "http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS",
+	"mqtt": "MQTT", "mqtt/ssl": "MQTT over TLS", "http/web-mqtt": "MQTT over WebSocket", "https/web-mqtt": "MQTT over WebSocket and TLS",
 	"http": "HTTP API", "https": "HTTP API over TLS (HTTPS)",
 	"http/prometheus": "Prometheus exporter API over HTTP", "clustering": "inter-node and CLI tool communication",
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -39,6 +40,8 @@ type Options struct {
 	Certificate func() (file string, expires time.Time)
 	// WebCertificate is the same for HTTPS. It is nil if HTTPS uses the same certificate.
 	WebCertificate func() (file string, expires time.Time)
+	// Certificates is the same for further listeners, by their protocol names.
+	Certificates map[string]func() (file string, expires time.Time)
 
 	Settings Settings // nil: none are shown
 	Prefix   string   // also serves everything under this path, such as /broker, like RabbitMQ's path_prefix
@@ -110,6 +113,7 @@ func New(o Options) *Server {
 		if o.WebCertificate != nil {
 			s.certificates["https"] = o.WebCertificate
 		}
+		maps.Copy(s.certificates, o.Certificates)
 	}
 	s.lookups, s.unwatch = make(chan struct{}, maxLookups), s.watchUsers()
 	s.hub = newHub(s, rand.Text()[:8])

@@ -25,11 +25,9 @@ const (
 // wins. In groups that control access, the harmless keys are listed and all others are refused, so
 // that an unreviewed key cannot open up a node.
 var keyRules = []keyRule{
-	{noEffect, "amqpd supports only AMQP 0-9-1 and the stream protocol", `mqtt.* stomp.* web_mqtt.* web_stomp.* amqp1_0.*
-		session_max_per_connection link_max_per_session`},
+	{noEffect, "amqpd does not support this protocol", `mqtt.* web_mqtt.* amqp1_0.* session_max_per_connection link_max_per_session`},
 
-	{noEffect, ownLogins, `auth_backends.* http_dispatch.auth_backends.* auth_http.* auth_ldap.* auth_oauth2.* auth_cache.* oauth2.*
-		anonymous_login_user anonymous_login_pass`},
+	{noEffect, ownLogins, `auth_backends.* http_dispatch.auth_backends.* auth_http.* auth_ldap.* auth_oauth2.* auth_cache.* oauth2.*`},
 	{refused, "amqpd has no trust store; put the CAs that sign the certificates into ssl_options.cacertfile",
 		"trust_store.* " + PluginKey + "rabbitmq_trust_store"},
 	{refused, "amqpd can only check a password's length or match it against a pattern", "credential_validator.*"},
@@ -40,7 +38,7 @@ var keyRules = []keyRule{
 		hibernate_after handshake_timeout session_tickets middlebox_comp_mode`) + ` ssl_options ssl_allow_poodle_attack ssl_handshake_timeout
 		management.listener.ssl_opts definitions.tls.fail_if_no_peer_cert definitions.tls.customize_hostname_check.*
 		ssl_options.crl_sources.$index.timeout`},
-	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.ssl prometheus.ssl",
+	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.ssl prometheus.ssl web_stomp.ssl web_mqtt.ssl",
 		"backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout max_keepalive cowboy_opts.*")},
 	{refused, "amqpd reads certificates and keys from PEM files: use certfile, keyfile and cacertfile", tlsKeys("cert key key.* cacerts cacerts.*")},
 	{refused, "amqpd cannot enforce this TLS option", tlsKeys("*")},
@@ -56,6 +54,13 @@ var keyRules = []keyRule{
 	{noEffect, "streams are replicated over the cluster's port", "stream.replication.* osiris.*"},
 	{noEffect, "stream clients log in like AMQP clients; see auth_mechanisms", "stream.ssl_cert_login"},
 	{noEffect, "amqpd tunes stream connections automatically", "stream.*"},
+
+	{refused, "put the address into the plugin's listeners.tcp and listeners.ssl, or tcp.ip and ssl.ip",
+		below("stomp.tcp_listen_options mqtt.tcp_listen_options web_stomp.tcp web_mqtt.tcp", "ip ifaddr bind_to_device netns")},
+	{noEffect, "handshake_timeout limits the time to log in, for every protocol", "stomp.login_timeout"},
+	{noEffect, "WebSocket messages are not compressed, and only the limits and heartbeats of the protocol inside apply",
+		below("web_stomp web_mqtt", "ws_opts.* cowboy_opts.* cowboy_ws_opts.*")},
+	{noEffect, "amqpd tunes STOMP connections automatically", "stomp.* web_stomp.*"},
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
 		sysmon_handler.* distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
@@ -85,7 +90,7 @@ var keyRules = []keyRule{
 
 // tlsKeys returns the keys of the given TLS options in every group that has them.
 func tlsKeys(options string) string {
-	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls", options)
+	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_stomp.ssl web_mqtt.ssl", options)
 }
 
 // below joins each of groups to each of names.
@@ -115,7 +120,8 @@ func ruleOf(key string) *keyRule {
 var asHere = []struct{ pattern, values string }{
 	{"auth_backends.*", internalBackend},
 	{"http_dispatch.auth_backends.*", internalBackend},
-	{"anonymous_login_user", "none"},
+	{"web_stomp.ssl.crl_check", "false"},
+	{"web_mqtt.ssl.crl_check", "false"},
 	{"management.listener.ssl_opts.crl_check", "false"},
 	{"management.ssl.crl_check", "false"},
 	{"definitions.tls.crl_check", "false"},

@@ -21,7 +21,7 @@ func VersionOf(generation int) string {
 var BuiltIn = []string{
 	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management",
 	"rabbitmq_management_agent", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding",
-	"rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch",
+	"rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch", "rabbitmq_web_stomp",
 }
 
 // Enables reports whether RabbitMQ runs plugin when its enabled_plugins file lists enabled, directly
@@ -32,6 +32,15 @@ func Enables(enabled []string, plugin string) bool {
 			slices.Contains([]string{"rabbitmq_top", "rabbitmq_tracing", "rabbitmq_management_visualiser"}, name)
 		needsPrometheus := strings.HasSuffix(name, "_prometheus")
 		return name == plugin || plugin == "rabbitmq_management" && needsManagement || plugin == "rabbitmq_prometheus" && needsPrometheus ||
-			plugin == "rabbitmq_stream" && name == "rabbitmq_stream_management"
+			slices.Contains(dependencies[name], plugin)
 	})
+}
+
+// dependencies lists the plugins for protocols that other plugins need.
+var dependencies = map[string][]string{
+	"rabbitmq_stream_management":  {"rabbitmq_stream"},
+	"rabbitmq_web_mqtt":           {"rabbitmq_mqtt"},
+	"rabbitmq_web_mqtt_examples":  {"rabbitmq_web_mqtt", "rabbitmq_mqtt"},
+	"rabbitmq_web_stomp":          {"rabbitmq_stomp"},
+	"rabbitmq_web_stomp_examples": {"rabbitmq_web_stomp", "rabbitmq_stomp"},
 }

@@ -89,17 +89,20 @@ const unlimitedCap = "infinity"
 func capRow(key, rabbit string, field func(*broker.Caps) *int, what string) setting {
 	return setting{
 		key: key, kind: "number", def: unlimitedCap, changes: immediately, doc: "maximum number of " + what, rabbit: rabbitKeys{keys: rabbit},
-		set: into(func(c *config) *int { return field(&c.caps) }, func(text string) (int, error) {
-			if text == unlimitedCap {
-				return 0, nil
-			}
-			n, err := number[uint32](1, 1<<31-1)(text)
-			if err != nil {
-				err = fmt.Errorf("%w, nor the word %s", err, unlimitedCap)
-			}
-			return int(n), err
-		}),
+		set: into(func(c *config) *int { return field(&c.caps) }, capValue),
 	}
+}
+
+// capValue parses a limit, in which 0 stands for unlimitedCap.
+func capValue(text string) (int, error) {
+	if text == unlimitedCap {
+		return 0, nil
+	}
+	n, err := number[uint32](1, 1<<31-1)(text)
+	if err != nil {
+		err = fmt.Errorf("%w, nor the word %s", err, unlimitedCap)
+	}
+	return int(n), err
 }
 
 // pattern parses a regular expression in RabbitMQ's syntax. An empty text returns nil.

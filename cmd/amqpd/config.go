@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cast"
@@ -56,7 +57,7 @@ func loadConfig(flags *pflag.FlagSet, table []setting) (*config, error) {
 		return nil, err
 	}
 	c := &config{
-		texts: map[string]string{}, sources: map[string]string{},
+		texts: map[string]string{}, sources: map[string]string{}, setHere: map[string]bool{},
 		again: func() (*config, error) { return loadConfig(flags, table) },
 	}
 	for _, s := range table {
@@ -67,7 +68,7 @@ func loadConfig(flags *pflag.FlagSet, table []setting) (*config, error) {
 		if err := s.set(c, text); err != nil {
 			return nil, fmt.Errorf("%s: %q %w", place, s.shown(text), err)
 		}
-		c.texts[s.key], c.sources[s.key] = text, place
+		c.texts[s.key], c.sources[s.key], c.setHere[s.key] = text, place, from.setHere(s.key)
 	}
 	c.pluginsFile = from.value(pluginsFileKey)
 	c.unused, err = from.unused()
@@ -117,27 +118,41 @@ func plainCause(err error) error {
 // check validates the rules that involve more than one setting.
 func (c *config) check() error {
 	switch {
-	case len(c.amqpListen)+len(c.amqpsListen)+len(c.stream.addresses())+len(c.stream.tlsListen) == 0:
+	case len(c.amqpListen)+len(c.amqpsListen)+len(c.stream.addresses())+len(c.stream.tlsListen) == 0 &&
+		!slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.on }):
 		return errors.New("amqp-listen and amqps-listen are both empty, so no client could connect; give one of them an address")
 	case c.tlsVerifyPeer && c.tls.ca == "":
 		return errors.New("tls-verify-peer needs a CA to verify against; set tls-ca")
 	}
-	for _, g := range []tlsGroup{webTLS, metricsTLS, definitionsTLS} {
+	groups := []tlsGroup{webTLS, metricsTLS, definitionsTLS}
+	for _, pl := range protocolPlugins {
+		groups = append(groups, pl.webTLS())
+	}
+	for _, g := range groups {
 		if s := g.field(c); (s.cert == "") != (s.key == "") {
 			return fmt.Errorf("%scert and %skey belong together; set both or neither", g.prefix, g.prefix)
 		}
 	}
-	for _, l := range []struct {
+	type tlsListener struct {
 		key string
 		on  bool
 		tls tlsSettings
-	}{
+	}
+	secure := []tlsListener{
 		{"amqps-listen", len(c.amqpsListen) > 0, c.tls},
 		{"stream-tls-listen", len(c.stream.tlsListen) > 0, c.tls},
 		{"http-tls", c.httpTLS && len(c.httpListen) > 0, c.webTLS.or(c.tls)},
 		{"https-listen", len(c.httpsListen) > 0, c.webTLS.or(c.tls)},
 		{"metrics-tls-listen", len(c.metricsTLSListen) > 0, c.metricsTLS.or(c.tls)},
-	} {
+	}
+	for _, l := range c.pluginListeners() {
+		s := c.tls
+		if l.web {
+			s = l.plugin.field(c).webTLS.or(c.tls)
+		}
+		secure = append(secure, tlsListener{l.key, l.on && l.tls != nil, s})
+	}
+	for _, l := range secure {
 		if l.on && (l.tls.cert == "" || l.tls.key == "") {
 			return fmt.Errorf("%s needs a certificate; set tls-cert and tls-key", l.key)
 		}
@@ -157,15 +172,22 @@ func (c *config) check() error {
 func (c *config) checkListeners() error {
 	type listener struct{ key, address, host, port string }
 	var seen []listener
-	for _, l := range []struct {
+	type addressList struct {
 		key       string
 		addresses []string
-	}{
+	}
+	lists := []addressList{
 		{"amqp-listen", c.amqpListen}, {"amqps-listen", c.amqpsListen}, {"http-listen", c.httpListen},
 		{"https-listen", c.httpsListen}, {"metrics-tls-listen", c.metricsTLSListen},
 		{"stream-listen", c.stream.addresses()}, {"stream-tls-listen", c.stream.tlsListen},
 		{"metrics-listen", c.metricsListen}, {"pprof-listen", list(c.pprofListen)},
-	} {
+	}
+	for _, l := range c.pluginListeners() {
+		if l.on {
+			lists = append(lists, addressList{l.key, l.addresses})
+		}
+	}
+	for _, l := range lists {
 		for _, address := range l.addresses {
 			host, port, err := net.SplitHostPort(address)
 			if err != nil {

@@ -30,7 +30,7 @@ func (p *process) listenerKinds(c *config) []listenerKind {
 	if c.httpTLS {
 		web = "https"
 	}
-	return []listenerKind{
+	return append([]listenerKind{
 		{"amqp", "amqp-listen", true, c.amqpListen, p.node.Serve, nil, "amqp", c.proxyProtocol},
 		{"amqps", "amqps-listen", true, c.amqpsListen, p.node.Serve, (*certificates).listenerConfig, "amqp/ssl", c.proxyProtocol},
 		{"stream", "stream-listen", len(c.stream.addresses()) > 0, c.stream.addresses(), p.serveStreams, nil, "stream", c.proxyProtocol},
@@ -39,10 +39,10 @@ func (p *process) listenerKinds(c *config) []listenerKind {
 		{"https", "https-listen", c.management, c.httpsListen, p.api.Serve, (*certificates).webConfig, "https", false},
 		{"metrics", "metrics-listen", c.prometheus, c.metricsListen, p.metrics.Serve, nil, "http/prometheus", false},
 		{"metrics-tls", "metrics-tls-listen", c.prometheus, c.metricsTLSListen, p.metrics.Serve, (*certificates).metricsConfig, "https/prometheus", false},
-	}
+	}, p.pluginKinds(c)...)
 }
 
-// openListeners holds a process's listeners. The HTTP and stream listeners can be opened and closed at runtime.
+// openListeners holds a process's listeners. All but those for AMQP can be opened and closed at runtime.
 type openListeners struct {
 	mu    sync.Mutex
 	byKey map[string][]net.Listener // guarded by mu; by setting; nil while the broker is stopped
@@ -180,7 +180,7 @@ func (s secured) Accept() (net.Conn, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case strings.HasPrefix(s.protocol, "https"): // net/http recognises only its own type
+	case s.protocol == "https" || s.protocol == "https/prometheus": // net/http recognises only its own type
 		return tls.Server(conn, s.config), nil
 	}
 	return socket.Server(conn, s.config), nil

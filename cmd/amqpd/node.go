@@ -54,7 +54,8 @@ func openBroker(c *config, p *process) (services, error) {
 	return services{
 		node: audited{b, trail},
 		api: mgmt.New(mgmt.Options{
-			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Settings: p.settings, Prefix: c.httpPrefix,
+			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
+			Settings: p.settings, Prefix: c.httpPrefix,
 			History: historyFile(c.dataDir, ratesFile, p.log), Audit: trail,
 			Restrictions: c.restrictions, TargetClusterSize: int(c.targetSize), NodeTags: c.nodeTags,
 		}),

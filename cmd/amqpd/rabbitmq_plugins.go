@@ -10,7 +10,7 @@ import (
 )
 
 // pluginsKey is present if the configuration has a list of enabled plugins, even an empty one. Without
-// it, all of amqpd's features are on, except the stream protocol.
+// it, all of amqpd's features are on, except the protocols other than AMQP.
 const pluginsKey = "enabled_plugins"
 
 // pluginsFileKey holds the path of that list, whether or not the file exists.
@@ -52,9 +52,13 @@ func byOptionalPlugin(plugin string) rabbitKeys {
 func withPluginList(c rabbitmq.Conf, variable, names string) rabbitmq.Conf {
 	c = slices.DeleteFunc(slices.Clone(c), func(e rabbitmq.Entry) bool { return strings.HasPrefix(e.Key, pluginsKey) })
 	if names == "ALL" {
-		return append(c, rabbitmq.Entry{Key: rabbitmq.PluginKey + streamPlugin, Value: "true", Place: variable, Terms: true})
+		names = streamPlugin // and without pluginsKey, all that are on by default
+		for _, pl := range protocolPlugins {
+			names += ",rabbitmq_web_" + pl.name
+		}
+	} else {
+		c = append(c, rabbitmq.Entry{Key: pluginsKey, Place: variable, Terms: true})
 	}
-	c = append(c, rabbitmq.Entry{Key: pluginsKey, Place: variable, Terms: true})
 	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return strings.ContainsRune(",; \t\n", r) }) {
 		c = append(c, rabbitmq.Entry{Key: rabbitmq.PluginKey + name, Value: "true", Place: variable, Terms: true})
 	}

@@ -90,14 +90,14 @@ func TestLoadConfig_NetTickTime(t *testing.T) {
 
 // A key without effect is reported with its reason, and an unknown key aborts the start.
 func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
-	c, err := load(t, "rabbitmq.conf", "mqtt.allow_anonymous = true\nauth_backends.1 = internal\nauth_backends.2 = ldap\n")
+	c, err := load(t, "rabbitmq.conf", "amqp1_0.default_user = x\nauth_backends.1 = internal\nauth_backends.2 = ldap\n")
 	reasons := 0
 	for _, keys := range byReason(append(c.unused, c.unused...)) {
 		if reasons++; len(keys) != 2 {
 			t.Errorf("the keys of one reason are %q", keys)
 		}
 	}
-	if err != nil || reasons != 2 || len(c.unused) != 2 || c.unused[0].why != "amqpd supports only AMQP 0-9-1 and the stream protocol" || !strings.HasSuffix(c.unused[1].place, "rabbitmq.conf:3") {
+	if err != nil || reasons != 2 || len(c.unused) != 2 || c.unused[0].why != "amqpd does not support this protocol" || !strings.HasSuffix(c.unused[1].place, "rabbitmq.conf:3") {
 		t.Errorf("%+v, %v", c, err)
 	}
 	c, err = load(t, "rabbitmq.conf", "cluster_partition_handling = pause_if_all_down")

@@ -36,6 +36,8 @@ type config struct {
 	metricsTLSListen []string // host:port list; empty means off
 	proxyProtocol    bool     // AMQP and stream connections begin with a PROXY header
 	stream           streamSettings
+	stomp            stompSettings
+	anonymous        credentials // of STOMP and MQTT clients that name no user
 
 	management, prometheus bool   // whether their listeners are open
 	pluginsFile            string // RabbitMQ's enabled_plugins, which need not exist; "" if none is read
@@ -95,6 +97,7 @@ type config struct {
 
 	texts   map[string]string // the unparsed values, by key
 	sources map[string]string // where each value came from, by key
+	setHere map[string]bool   // keys that a flag, an AMQPD_ variable or the settings file sets
 	unused  []unusedKey       // keys of RabbitMQ's configuration that have no effect
 	// again rereads flags, environment and settings file. It is nil in tests.
 	again func() (*config, error)
@@ -133,7 +136,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, tlsRows, loginRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, streamRows, stompRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{

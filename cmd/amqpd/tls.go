@@ -18,6 +18,8 @@ import (
 // connection.
 type certificates struct {
 	amqp, web, metrics atomic.Pointer[serverTLS] // nil if no listener of that kind uses TLS
+
+	webSockets map[*protocolPlugin]*atomic.Pointer[serverTLS] // the map never changes
 }
 
 // serverTLS is the TLS configuration of one kind of listener.
@@ -33,17 +35,23 @@ func loadCertificates(c *config) (*certificates, error) {
 	if !c.listensWithTLS() {
 		return nil, nil
 	}
-	s := &certificates{}
+	s := &certificates{webSockets: map[*protocolPlugin]*atomic.Pointer[serverTLS]{}}
+	for _, pl := range protocolPlugins {
+		s.webSockets[pl] = new(atomic.Pointer[serverTLS])
+	}
 	return s, s.load(c)
 }
 
-// listensWithTLS reports whether any listener for clients speaks TLS.
+// listensWithTLS reports whether any listener for clients speaks TLS, or will once its plugin is enabled.
 func (c *config) listensWithTLS() bool {
-	return c.messagingHasTLS() || c.webHasTLS() || len(c.metricsTLSListen) > 0
+	return c.messagingHasTLS() || c.webHasTLS() || len(c.metricsTLSListen) > 0 ||
+		slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.tls != nil && len(l.addresses) > 0 })
 }
 
-// messagingHasTLS reports whether a listener for AMQP or the stream protocol speaks TLS.
-func (c *config) messagingHasTLS() bool { return len(c.amqpsListen)+len(c.stream.tlsListen) > 0 }
+// messagingHasTLS reports whether a listener uses the certificates of AMQP.
+func (c *config) messagingHasTLS() bool {
+	return len(c.amqpsListen)+len(c.stream.tlsListen) > 0 || c.pluginHasTLS(func(l pluginListener) bool { return !l.web })
+}
 
 // webHasTLS reports whether a listener of the management API speaks TLS.
 func (c *config) webHasTLS() bool {
@@ -63,8 +71,17 @@ func (s *certificates) load(c *config) (err error) {
 	if len(c.metricsTLSListen) > 0 && err == nil {
 		forMetrics, err = c.tlsForHTTP(metricsTLS)
 	}
+	forWebSockets := map[*protocolPlugin]*serverTLS{}
+	for _, pl := range protocolPlugins {
+		if err == nil && c.pluginHasTLS(func(l pluginListener) bool { return l.web && l.plugin == pl }) {
+			forWebSockets[pl], err = c.tlsForWebSocket(pl.webTLS())
+		}
+	}
 	if err != nil {
 		return err
+	}
+	for pl, current := range s.webSockets {
+		current.Store(forWebSockets[pl])
 	}
 	s.amqp.Store(forAMQP)
 	s.web.Store(forWeb)
@@ -115,6 +132,15 @@ func (c *config) tlsForHTTP(g tlsGroup) (*serverTLS, error) {
 		o.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	return &serverTLS{s.cert, o, s.expiries(strings.TrimSuffix(g.prefix, "-tls-"), &o.Certificates[0])}, nil
+}
+
+// tlsForWebSocket is tlsForHTTP without HTTP/2, which has no upgrade.
+func (c *config) tlsForWebSocket(g tlsGroup) (*serverTLS, error) {
+	s, err := c.tlsForHTTP(g)
+	if err == nil {
+		s.config.NextProtos = []string{"http/1.1"}
+	}
+	return s, err
 }
 
 // config reads the files of s, for a server or a client. Errors name settings with prefix, or with
@@ -198,7 +224,23 @@ func (s *certificates) webExpiry() func() (file string, expires time.Time) {
 	return func() (string, time.Time) { return s.web.Load().expiry() }
 }
 
+// pluginExpiries is expiry for the TLS listeners of the protocolPlugins, by their protocol names.
+func (s *certificates) pluginExpiries() map[string]func() (file string, expires time.Time) {
+	if s == nil {
+		return nil
+	}
+	all := map[string]func() (string, time.Time){}
+	for pl, current := range s.webSockets {
+		all[pl.name+"/ssl"] = s.expiry()
+		all["https/web-"+pl.name] = func() (string, time.Time) { return current.Load().expiry() }
+	}
+	return all
+}
+
 func (s *serverTLS) expiry() (file string, expires time.Time) {
+	if s == nil { // the listener is just being closed
+		return "", time.Now().AddDate(10000, 0, 0)
+	}
 	return s.file, s.config.Certificates[0].Leaf.NotAfter
 }
 
@@ -214,7 +256,12 @@ func (s *certificates) metricsConfig() *tls.Config { return current(&s.metrics) 
 
 func current(of *atomic.Pointer[serverTLS]) *tls.Config {
 	return &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return of.Load().config, nil },
+		MinVersion: tls.VersionTLS12,
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			if s := of.Load(); s != nil {
+				return s.config, nil
+			}
+			return nil, errors.New("the listener's plugin is being enabled or disabled")
+		},
 	}
 }

@@ -43,7 +43,11 @@ func notAfter(blocks [][]byte) (ends []time.Time) {
 // certificatesInUse lists the certificates that the process has loaded.
 func (p *process) certificatesInUse() (all []metrics.Certificate) {
 	if s := p.certs; s != nil {
-		for _, server := range []*serverTLS{s.amqp.Load(), s.web.Load(), s.metrics.Load()} {
+		servers := []*serverTLS{s.amqp.Load(), s.web.Load(), s.metrics.Load()}
+		for _, pl := range protocolPlugins {
+			servers = append(servers, s.webSockets[pl].Load())
+		}
+		for _, server := range servers {
 			if server != nil {
 				all = append(all, server.expiries...)
 			}

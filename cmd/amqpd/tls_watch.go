@@ -101,7 +101,11 @@ func (p *process) certificateFiles(c *config) (all []*watchedFiles) {
 	if c.listensWithTLS() {
 		paths := func() []string {
 			c := p.settings.inEffect()
-			return filesOf(c.tls, c.webTLS, c.metricsTLS)
+			groups := []tlsSettings{c.tls, c.webTLS, c.metricsTLS}
+			for _, pl := range protocolPlugins {
+				groups = append(groups, pl.field(c).webTLS)
+			}
+			return filesOf(groups...)
 		}
 		all = append(all, watchFiles("the listeners' certificates", paths, func() error { return p.settings.locked(p.certs.load) }))
 	}
