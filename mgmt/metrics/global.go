@@ -38,7 +38,7 @@ var globalMetrics = []metric{
 
 	{rabbit, "global_messages_dead_lettered_expired_total", counter, "messages", "", "Messages removed from a queue because their TTL expired", died(nil, func(k *broker.KindTotals) uint64 { return k.Expired })},
 	{rabbit, "global_messages_dead_lettered_rejected_total", counter, "messages", "", "Messages removed from a queue because they were rejected", died(nil, func(k *broker.KindTotals) uint64 { return k.Rejected })},
-	{rabbit, "global_messages_dead_lettered_maxlen_total", counter, "messages", "", "Messages removed from a queue because it was full", died(notAtLeastOnce, func(k *broker.KindTotals) uint64 { return k.Dropped })},
+	{rabbit, "global_messages_dead_lettered_maxlen_total", counter, "messages", "", "Messages removed from a queue because it was full", droppedAsFull},
 	{rabbit, "global_messages_dead_lettered_delivery_limit_total", counter, "messages", "", "Messages removed from a queue because they reached its delivery limit", died(ofQuorum, func(k *broker.KindTotals) uint64 { return k.DeliveryLimited })},
 	{rabbit, "global_messages_dead_lettered_confirmed_total", counter, "messages", "", "Dead-lettered messages confirmed by their target queues", confirmedDeadLetters},
 }
@@ -83,6 +83,9 @@ func onKind(c broker.Counter) source {
 			out.add(labelled("protocol", protocol, "queue_type", kindLabels[kind]), float64(sums[kind]))
 		}
 		out.add(labelled("protocol", streamProtocol, "queue_type", kindLabels["stream"]), float64(inChunks))
+		if delivered, _ := s.broker.QueuelessCounts(); delivered > 0 && (c == broker.DeliverGet || c == broker.DeliverNoAck) {
+			out.add(labelled("protocol", "mqtt", "queue_type", queuelessLabel), float64(delivered))
+		}
 	})
 }
 
@@ -97,6 +100,19 @@ func died(has func(*broker.KindTotals) bool, f func(*broker.KindTotals) uint64) 
 		}
 	})
 }
+
+// queuelessLabel is RabbitMQ's queue type for subscribers without a queue. Its samples begin with their
+// first message, so a node without MQTT has none.
+const queuelessLabel = "rabbit_mqtt_qos0_queue"
+
+// droppedAsFull counts the messages that full queues have removed, and those dropped for slow subscribers
+// without a queue.
+var droppedAsFull = several(func(s *scrape, out *page) {
+	died(notAtLeastOnce, func(k *broker.KindTotals) uint64 { return k.Dropped }).samples(s, out)
+	if delivered, dropped := s.broker.QueuelessCounts(); delivered+dropped > 0 {
+		out.add(labelled("queue_type", queuelessLabel, "dead_letter_strategy", broker.DeadLettersDisabled), float64(dropped))
+	}
+})
 
 // At-least-once dead-lettering excludes dropping by length, and only quorum queues count deliveries.
 func notAtLeastOnce(k *broker.KindTotals) bool { return k.DeadLetters != broker.DeadLettersAtLeastOnce }
