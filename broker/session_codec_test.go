@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +29,8 @@ type idClient struct {
 	closed chan *amqp.Error // the argument of Close
 	ended  chan struct{}    // closed when End returns
 	will   func()           // called by End
+
+	lent atomic.Int32 // deliveries whose body was not copied
 
 	p           amqp.Publish
 	env, header []byte
@@ -140,6 +143,13 @@ func (d *idClient) End() {
 func (d *idClient) AppendDelivery(b []byte, _ uint16, m *protocol.Delivery) []byte {
 	_, key, _ := amqp.SplitEnvelope(m.Envelope)
 	return append(append(append(append(b, key...), ' '), m.Body...), '\n')
+}
+
+func (d *idClient) AppendDeliveryAround(b []byte, _ uint16, m *protocol.Delivery) ([]byte, []protocol.Gap) {
+	_, key, _ := amqp.SplitEnvelope(m.Envelope)
+	b = append(append(b, key...), ' ', '\n')
+	d.lent.Add(1)
+	return b, []protocol.Gap{{At: len(b) - 1, Size: len(m.Body)}}
 }
 
 func (d *idClient) AppendHeartbeat(b []byte) []byte { return append(b, "beat\n"...) }

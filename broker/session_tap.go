@@ -140,6 +140,9 @@ func (t *batch) feedRun(run []batchMessage) {
 		keys = f.key[:]
 	}
 	t.b.taps.Match(r.vhost, r.exchanges, keys, &f.matched)
+	if len(f.matched.Owners) > 1 {
+		t.shareBodies(run)
+	}
 	for _, owner := range f.matched.Owners {
 		if p := owner.(*tap); p.client != nil || !r.forwarded {
 			p.take(t, run)
@@ -157,6 +160,16 @@ func (t *batch) feedRun(run []batchMessage) {
 			}
 		case m.onlyTaps:
 			m.refuseIfIsolated(t.b)
+		}
+	}
+}
+
+// shareBodies moves large bodies into blocks, so that outputs refer to one copy.
+func (t *batch) shareBodies(msgs []batchMessage) {
+	for i := range msgs {
+		if m := &msgs[i]; len(m.body) >= block.Large && t.blockOf(m.body) == nil {
+			b, body := block.ForBody(len(m.body))
+			m.body, t.blocks = append(body, m.body...), append(t.blocks, b)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/internal/block"
 	"amqpd/protocol"
 )
 
@@ -142,6 +143,31 @@ func TestTap_AtLeastOnceDeadLetter(t *testing.T) {
 	k.bye()
 }
 
+func TestTap_GetsNoPreparedMessage(t *testing.T) {
+	b := open(t, Options{})
+	k, d := dial(t, b).guest(), connectIDClient(t, b, "d").listen("k")
+	k.durable(1, "q", amqp.Table{{Key: "x-prepared-messages", Value: amqp.Bool(true)}})
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "k"})
+	k.publish(1, "amq.topic", "k", &amqp.PropertyList{Headers: amqp.Table{{Key: "x-prepare", Value: amqp.LongStr("id")}}}, "undecided")
+	k.publish(1, "amq.topic", "k", persistent, "plain")
+	d.expect("k plain")
+	k.bye()
+}
+
+func TestTap_OnAnIsolatedNode(t *testing.T) {
+	w := new(testCluster)
+	b := w.settle(t, 2)[0]
+	k, d := dial(t, b).guest(), connectIDClient(t, b, "d").listen("k")
+	k.confirms(1)
+	w.cutOff(b)
+	k.publish(1, "amq.topic", "k", persistent, "heard")
+	want[amqp.BasicAck](k, 1)
+	d.expect("k heard")
+	k.publish(1, "amq.topic", "other", persistent, "may have a queue by now")
+	want[amqp.BasicNack](k, 1)
+	k.bye()
+}
+
 func TestTap_BurstIsNotLost(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		source, d := connectIDClient(t, a, "source"), connectIDClient(t, b, "d").listen("t.*")
@@ -193,8 +219,12 @@ func TestTap_FanOut(t *testing.T) {
 			lines = append(lines, fmt.Sprint("t ", i))
 			all[0].write(lines[i] + "\n")
 		}
+		lines = append(lines, "t "+strings.Repeat("x", block.Large))
+		all[0].write(lines[100] + "\n")
 		for _, d := range all {
-			d.expect(lines...)
+			if d.expect(lines...); d.lent.Load() != 1 {
+				t.Fatalf("the large body was copied for %s", d.id)
+			}
 		}
 	})
 }
@@ -223,14 +253,15 @@ func BenchmarkTap(b *testing.B) {
 			for i := range all {
 				all[i] = connectIDClient(b, node, fmt.Sprint(i)).listen("site.*.value")
 			}
-			bursts := make([]string, max(c.topics/burst, 1))
+			bursts := make([][]byte, max(c.topics/burst, 1))
 			for i := range len(bursts) * burst {
-				bursts[i/burst] += fmt.Sprintf("site.%05d.value %016d\n", i%c.topics, i)
+				bursts[i/burst] = fmt.Appendf(bursts[i/burst], "site.%05d.value %016d\n", i%c.topics, i)
 			}
+			b.ReportAllocs()
 			in := make([]byte, len(bursts[0]))
 			b.ResetTimer()
 			for i := 0; i*burst*len(all) < b.N; i++ {
-				source.write(bursts[i%len(bursts)])
+				_, _ = source.nc.Write(bursts[i%len(bursts)])
 				for _, d := range all {
 					if _, err := io.ReadFull(d.nc, in); err != nil {
 						b.Fatal(err)

@@ -10,7 +10,8 @@ import (
 var ErrTakenOver = amqp.ConnectionForced("another connection has taken over the client ID")
 
 // Sessions is what a protocol needs whose clients are known by an ID of their own choice, as in MQTT. It
-// works in the connection's virtual host and with its Client.ID. Errors are those of Conn.
+// works in the connection's virtual host and with its Client.ID. Errors are those of Conn. Claim and Listen
+// run posted functions while they wait, so the connection may have been closed by the time they return.
 type Sessions interface {
 	// Claim makes this connection the only one in the cluster with its client ID. It returns when the
 	// previous holder has ended, or after a few seconds without a reply from its node. Ended means that
@@ -38,10 +39,12 @@ type Sessions interface {
 
 	// Listen subscribes to a topic exchange without a queue, until Unlisten or the end of the connection.
 	// It checks the permissions that declaring, binding and consuming a queue of this name would need.
-	// When it returns, it is in effect on all nodes that are alive.
+	// When it returns, it is in effect on all nodes that are alive. A key of over 255 bytes may have # only
+	// as its last word, here and in a binding.
 	//
 	// A message that matches any of the connection's keys is passed once to Encoder.AppendDelivery, on
-	// channel 0 and without a tag. It is dropped if the client is too far behind.
+	// channel 0 and without a tag. It is dropped if the client is too far behind. Without a GapEncoder, a
+	// large body is copied for each subscriber.
 	Listen(queue, exchange, key string) error
 
 	// Unlisten ends a subscription of Listen, if there is one.

@@ -412,3 +412,19 @@ func FuzzImport(f *testing.F) {
 		}
 	})
 }
+
+// A binding with a key as long as MQTT's survives an export, but Bind still refuses it as earlier releases do.
+func TestImportLongKey(t *testing.T) {
+	b := Binding{Vhost: "/", Source: "amq.topic", Destination: "q", DestinationType: "queue", Key: strings.Repeat("*.", MaxLongKey/2) + "#"}
+	s := imported(t, New(), inVhost("queues", `{"vhost":"/","name":"q","durable":true}`))
+	bad := func(key string) Command { other := b; other.Key = key; return BindLongKey{other} }
+	for _, c := range []Command{Bind{b}, bad(b.Key + "x"), bad("#" + b.Key[1:]), bad("a.#" + b.Key[3:]), bad("\xff" + b.Key[1:])} {
+		if _, err := s.Apply(c); !errors.Is(err, ErrInvalid) {
+			t.Errorf("%.100v: %.100v", c, err)
+		}
+	}
+	apply(t, s, NewBind(b))
+	if text := exported(t, s); !strings.Contains(text, b.Key) || exported(t, imported(t, New(), text)) != text {
+		t.Error("the binding is lost")
+	}
+}
