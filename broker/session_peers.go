@@ -59,12 +59,12 @@ func (s *clientPeers) follow() {
 	}
 }
 
-// dialAll makes sure that every other node with clients is being dialled. REQUIRES mu.
+// dialAll makes sure that every other node is being dialled. REQUIRES mu.
 func (s *clientPeers) dialAll() {
 	for n := range s.b.state.View().Nodes() {
 		if p := s.to[n.ID]; p != nil {
 			p.kick()
-		} else if n.ID != s.b.id && !n.Witness && s.b.life.ending.Err() == nil {
+		} else if n.ID != s.b.id && s.b.life.ending.Err() == nil {
 			p = &clientPeer{node: n.ID, wake: make(chan struct{}, 1), claims: map[uint64]chan struct{}{}}
 			s.to[n.ID] = p
 			s.work.Go(func() { s.run(p) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"time"
 
 	"amqpd/cluster"
 	"amqpd/exchange"
@@ -12,11 +13,12 @@ import (
 // linkServer is the linkHandler of the node that serves a clientLink. To its publishers, all taps of the other
 // node are one.
 type linkServer struct {
-	b    *Broker
-	node string // ID of the other node
-	link *clientLink
-	tap  tap
-	keys map[exchange.TapKey]struct{}
+	b     *Broker
+	node  string // ID of the other node
+	link  *clientLink
+	tap   tap
+	keys  map[exchange.TapKey]struct{}
+	alive time.Time // see finish
 
 	ctx     context.Context // ends with the link
 	answers sync.WaitGroup
@@ -110,4 +112,10 @@ func (h *linkServer) answer(claim uint64, ended []<-chan struct{}) {
 	})
 }
 
-func (*linkServer) finish(int) {}
+// finish shows the other node that this one is alive while its pings wait behind a million keys.
+func (h *linkServer) finish(int) {
+	if now := time.Now(); now.Sub(h.alive) >= linkPingInterval {
+		h.alive = now
+		h.link.send(linkPong, 0)
+	}
+}

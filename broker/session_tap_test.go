@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/exchange"
 	"amqpd/internal/block"
 	"amqpd/protocol"
 )
@@ -240,6 +242,20 @@ func TestClientLink_InvalidFrames(t *testing.T) {
 				t.Errorf("%T accepts %q", h, frame)
 			}
 		}
+	}
+}
+
+// A node that is busy with a long list of keys must not seem silent.
+func TestClientLink_AnswersBeforeAPing(t *testing.T) {
+	b := open(t, Options{})
+	mine, theirs := tcpPair(t)
+	go b.peers.clients.serve(cluster.Peer{ID: "other"}, theirs)
+	l := newClientLink(mine)
+	l.sendKey(linkListen, exchange.TapKey{Vhost: "/", Exchange: "amq.topic", Key: "k"})
+	l.out.flush()
+	var kind [1]byte
+	if _, err := mine.Read(kind[:]); err != nil || linkFrame(kind[0]) != linkPong {
+		t.Errorf("read %v, %v", kind, err)
 	}
 }
 
