@@ -23,7 +23,6 @@ var unsupportedPlugins = map[string]string{
 	"rabbitmq_federation_management": "nothing is fetched from other brokers",
 	"rabbitmq_jms_topic_exchange":    "its exchange type is not available",
 	"rabbitmq_management_visualiser": "the console has pages for exchanges and queues",
-	"rabbitmq_mqtt":                  "MQTT clients cannot connect",
 	"rabbitmq_peer_discovery_aws":    "use --cluster-join with a DNS name that resolves to all nodes",
 	"rabbitmq_peer_discovery_common": "use --cluster-join with a DNS name that resolves to all nodes",
 	"rabbitmq_peer_discovery_consul": "use --cluster-join with a DNS name that resolves to all nodes",
@@ -34,8 +33,7 @@ var unsupportedPlugins = map[string]string{
 	"rabbitmq_top":                   "the console shows memory use",
 	"rabbitmq_tracing":               "rabbitmqctl trace_on sends copies to amq.rabbitmq.trace",
 	"rabbitmq_trust_store":           "use tls-ca to name the trusted CAs",
-	"rabbitmq_web_mqtt":              "MQTT clients cannot connect",
-	"rabbitmq_web_mqtt_examples":     "MQTT clients cannot connect",
+	"rabbitmq_web_mqtt_examples":     "its example pages are not served, but MQTT over WebSocket is",
 	"rabbitmq_web_stomp_examples":    "its example pages are not served, but STOMP over WebSocket is",
 }
 

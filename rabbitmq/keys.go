@@ -25,7 +25,7 @@ const (
 // wins. In groups that control access, the harmless keys are listed and all others are refused, so
 // that an unreviewed key cannot open up a node.
 var keyRules = []keyRule{
-	{noEffect, "amqpd does not support this protocol", `mqtt.* web_mqtt.* amqp1_0.* session_max_per_connection link_max_per_session`},
+	{noEffect, "amqpd does not support this protocol", `amqp1_0.* session_max_per_connection link_max_per_session`},
 
 	{noEffect, ownLogins, `auth_backends.* http_dispatch.auth_backends.* auth_http.* auth_ldap.* auth_oauth2.* auth_cache.* oauth2.*`},
 	{refused, "amqpd has no trust store; put the CAs that sign the certificates into ssl_options.cacertfile",
@@ -57,10 +57,11 @@ var keyRules = []keyRule{
 
 	{refused, "put the address into the plugin's listeners.tcp and listeners.ssl, or tcp.ip and ssl.ip",
 		below("stomp.tcp_listen_options mqtt.tcp_listen_options web_stomp.tcp web_mqtt.tcp", "ip ifaddr bind_to_device netns")},
-	{noEffect, "handshake_timeout limits the time to log in, for every protocol", "stomp.login_timeout"},
+	{noEffect, "handshake_timeout limits the time to log in, for every protocol", "stomp.login_timeout mqtt.login_timeout"},
 	{noEffect, "WebSocket messages are not compressed, and only the limits and heartbeats of the protocol inside apply",
 		below("web_stomp web_mqtt", "ws_opts.* cowboy_opts.* cowboy_ws_opts.*")},
-	{noEffect, "amqpd tunes STOMP connections automatically", "stomp.* web_stomp.*"},
+	{noEffect, "retained messages are always stored on disk, on every node", "mqtt.retained_message_store mqtt.retained_message_store_dets_sync_interval"},
+	{noEffect, "amqpd tunes STOMP and MQTT connections automatically", "stomp.* web_stomp.* mqtt.* web_mqtt.*"},
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
 		sysmon_handler.* distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*

@@ -40,6 +40,7 @@ var layers = []layer{
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},
 	{"protocol/amqp091", 4, nil},
+	{"protocol/mqtt", 4, nil},
 	{"protocol/stomp", 4, nil},
 	{"protocol/stream", 4, nil},
 	{"protocol/websocket", 4, nil},

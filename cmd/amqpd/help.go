@@ -23,6 +23,7 @@ var flagGroups = []struct{ title, prefixes string }{
 	{"General", "config data-dir node-name node-tags rabbitmq-generation"},
 	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer-timeout max-message-size message- local-random-"},
 	{"Stream protocol", "stream-"},
+	{"MQTT", "mqtt- web-mqtt-"},
 	{"STOMP", "stomp- web-stomp-"},
 	{"Queues and storage", "default-queue-type queue-types relaxed-quorum- sync segment-size"},
 	{"Limits", "memory-limit disk-free-limit max-"},

@@ -20,11 +20,11 @@ type protocolPlugin struct {
 	port, tlsPort, webPort, webTLSPort string
 
 	field     func(*config) *pluginListeners
-	protocol  func(*config) protocol.Protocol
+	protocol  func(*config, node) protocol.Protocol
 	webSocket func(*config) websocket.Options // without Path and MaxConnections
 }
 
-var protocolPlugins = []*protocolPlugin{stompPlugin}
+var protocolPlugins = []*protocolPlugin{mqttPlugin, stompPlugin}
 
 // pluginListeners are the settings of a protocolPlugin's listeners.
 type pluginListeners struct {
@@ -195,7 +195,7 @@ func (c *config) pluginListeners() (all []pluginListener) {
 func (p *process) pluginKinds(c *config) (kinds []listenerKind) {
 	for _, l := range c.pluginListeners() {
 		l.serve = func(open net.Listener) error {
-			served := l.plugin.protocol(c)
+			served := l.plugin.protocol(c, p.node)
 			if l.web {
 				o, s := l.plugin.webSocket(c), l.plugin.field(c)
 				o.Path, o.MaxConnections = s.path, s.maxConnections

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
 	"amqpd/ctl"
 	"amqpd/disk"
 	"amqpd/memory"
@@ -49,6 +50,8 @@ type node interface {
 	SetLimits(l broker.Limits)
 	// Tune changes options at runtime.
 	Tune(o broker.Options)
+	// Definitions returns the current users, queues, parameters and so on.
+	Definitions() *meta.View
 	// Membership returns the cluster's ID, or "", and the number of other members.
 	Membership() (cluster string, others int)
 	// Yield lets the other members make decisions without this node, which is about to stop.

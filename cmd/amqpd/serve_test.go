@@ -23,6 +23,7 @@ import (
 	"strconv"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
 	"amqpd/protocol"
 )
 
@@ -85,6 +86,8 @@ func (f *fakeNode) Stop(context.Context) error {
 func (f *fakeNode) SetLimits(broker.Limits) {}
 
 // Membership reports no cluster.
+func (f *fakeNode) Definitions() *meta.View { return nil }
+
 func (f *fakeNode) Membership() (string, int) { return "", 0 }
 
 // Yield does nothing.

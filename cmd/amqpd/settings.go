@@ -37,6 +37,7 @@ type config struct {
 	proxyProtocol    bool     // AMQP and stream connections begin with a PROXY header
 	stream           streamSettings
 	stomp            stompSettings
+	mqtt             mqttSettings
 	anonymous        credentials // of STOMP and MQTT clients that name no user
 
 	management, prometheus bool   // whether their listeners are open
@@ -136,7 +137,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, stompRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{

@@ -23,7 +23,7 @@ type stompSettings struct {
 var stompPlugin = &protocolPlugin{
 	name: "stomp", title: "STOMP", port: "61613", tlsPort: "61614", webPort: "15674", webTLSPort: "15673",
 	field: func(c *config) *pluginListeners { return &c.stomp.pluginListeners },
-	protocol: func(c *config) protocol.Protocol {
+	protocol: func(c *config, _ node) protocol.Protocol {
 		o := c.stomp.options
 		o.User, o.Password = cmp.Or(o.User, c.anonymous.user), cmp.Or(o.Password, c.anonymous.password)
 		o.MaxFrameSize = int(c.stomp.maxFrameSize)

@@ -1,0 +1,176 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+// A persistent session's stored state is what its queues and bindings do not hold:
+//
+//	format u8, queues u8 (a bit per QoS)
+//	count u16, each: packet ID u16                                 publishes that wait for a PUBREL
+//	count u16, each: packet ID u16, message number u64             deliveries that wait for a PUBCOMP
+//	to the end, each: name (length u16, bytes), options u8, identifier u32     shared subscriptions
+const stateFormat = 1
+
+// stateRefresh is how often a connection stores its state at least. The state outlasts the session's expiry
+// interval by twice that, so it ends even if the node crashes.
+const stateRefresh = 30 * time.Minute
+
+// receipt is the stage of a client's publish with QoS 2.
+type receipt uint8
+
+const (
+	arriving  receipt = iota + 1 // in the open transaction
+	committed                    // in its queues
+)
+
+func (s *session) hasReceived(id uint16) bool { return s.received[id] != 0 }
+
+func (s *session) arrive(id uint16) {
+	if s.received == nil {
+		s.received = map[uint16]receipt{}
+	}
+	s.received[id], s.arriving, s.inTx = arriving, append(s.arriving, id), true
+}
+
+// committed notes that the transaction is committed.
+func (s *session) committed() {
+	for _, id := range s.arriving {
+		s.received[id], s.changed = committed, s.persistent
+	}
+	s.arriving, s.inTx = nil, false
+}
+
+// forget frees a packet ID of the client, and reports whether it was in use.
+func (s *session) forget(id uint16) bool {
+	if !s.hasReceived(id) {
+		return false
+	}
+	delete(s.received, id)
+	s.changed = s.persistent
+	return true
+}
+
+// storeState waits until the state and this connection's retained messages are durable.
+func (c *conn) storeState() error {
+	if s := &c.session; s.changed || s.releasing {
+		if err := c.saveState(); err != nil {
+			return err
+		}
+	}
+	return c.checked(c.broker.Table().Commit())
+}
+
+// saveState passes the state to the broker without waiting.
+func (c *conn) saveState() error {
+	s := &c.session
+	s.changed, s.releasing = false, false
+	var expires time.Time
+	if d := lifetime(s.expiry); d > 0 && s.ended {
+		expires = time.Now().Add(d)
+	} else if d > 0 {
+		expires = time.Now().Add(d + 2*stateRefresh)
+		if s.refresh == nil {
+			s.refresh = time.AfterFunc(stateRefresh, func() { c.broker.Post(c.refreshState) })
+		}
+	}
+	return c.checked(c.broker.Table().SetState(c.appendState(nil), expires))
+}
+
+func (c *conn) refreshState() {
+	if s := &c.session; !s.ended {
+		s.changed = true
+		s.refresh.Reset(stateRefresh)
+		c.work()
+	}
+}
+
+func (c *conn) appendState(b []byte) []byte {
+	s := &c.session
+	b = append(b, stateFormat, 0)
+	for qos, exists := range s.queues {
+		if exists {
+			b[len(b)-1] |= 1 << qos
+		}
+	}
+	b = binary.BigEndian.AppendUint16(b, uint16(len(s.received)-len(s.arriving)))
+	for id, stage := range s.received {
+		if stage == committed {
+			b = binary.BigEndian.AppendUint16(b, id)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	countAt, count := len(b), uint16(0)
+	b = append(b, 0, 0)
+	for id, f := range c.window.flights {
+		// No queue repeats a retained message, so a PUBREL has to free its ID in the client.
+		if f.tag == 0 && f.awaits != typePuback {
+			b, count = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(b, id), f.number), count+1
+		}
+	}
+	binary.BigEndian.PutUint16(b[countAt:], count)
+	for _, sub := range c.subs.shared {
+		b = binary.BigEndian.AppendUint32(append(appendBinary(b, sub.name), sub.options), sub.id)
+	}
+	return b
+}
+
+// storedState is the decoded form.
+type storedState struct {
+	queues   [3]bool
+	received []uint16
+	released map[uint16]uint64 // message numbers by packet ID
+	shared   []*subscription
+}
+
+// readState decodes a stored state. found is false if there is none.
+func (s *Server) readState(b []byte) (state storedState, found bool) {
+	if len(b) == 0 || b[0] != stateFormat {
+		return state, false
+	}
+	r := reader{b: b[1:]}
+	queues := r.byte()
+	for qos := range state.queues {
+		state.queues[qos] = queues&(1<<qos) != 0
+	}
+	for range r.uint16() {
+		state.received = append(state.received, r.uint16())
+	}
+	state.released = map[uint16]uint64{}
+	for range r.uint16() {
+		id := r.uint16()
+		state.released[id] = r.uint64()
+	}
+	for len(r.b) > 0 {
+		name, options, id := r.text(), r.byte(), r.uint32()
+		if sub, _ := s.parseFilter(name); sub != nil && sub.queue != "" {
+			sub.options, sub.id = options, id
+			state.shared = append(state.shared, sub)
+		}
+	}
+	if r.err != nil {
+		return storedState{}, false
+	}
+	return state, true
+}
+
+// restore continues the QoS 2 exchanges of an earlier connection.
+func (c *conn) restore(state storedState) {
+	for _, id := range state.received {
+		c.session.arrive(id)
+	}
+	c.session.committed()
+	c.session.changed = false
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w := &c.window
+	w.lastID = uint16(randomNumber() % maxWindow) // so that a late PUBACK for the last connection hits nothing
+	for id, number := range state.released {
+		w.put(id, flight{number: number, awaits: typePubcomp})
+		if id >= persistentIDs {
+			w.repeated = append(w.repeated, number)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package mqtt
+
+import (
+	"bytes"
+	"time"
+)
+
+// will is the message that is published if the connection ends without a normal DISCONNECT. It owns its bytes.
+type will struct {
+	incoming
+}
+
+func (c *conn) readWill(r *reader, flags byte) *will {
+	w := &will{incoming{qos: (flags & connectWillQoS) >> 3, retain: flags&connectWillRetain != 0}}
+	w.props = c.properties(r, inWill)
+	w.props.raw, w.topic, w.payload = bytes.Clone(w.props.raw), bytes.Clone(r.text()), bytes.Clone(r.binary())
+	if err := w.check(); err != nil {
+		r.fail(err)
+	}
+	return w
+}
+
+// sendWill publishes the will, or leaves it to the broker if it has a delay and the session lasts.
+func (c *conn) sendWill() error {
+	w := c.will
+	if w == nil {
+		return nil
+	}
+	delay := time.Duration(min(w.props.get(propWillDelay).number, c.session.expiry)) * time.Second
+	if w.props.has(propMessageExpiry) {
+		w.expires = time.Now().Add(delay + w.lifetime())
+	}
+	c.in.scratch = nil // the reader may be in the middle of a Decode
+	p, header := c.encode(&w.incoming)
+	if delay > 0 {
+		r := c.retainedForm(&w.incoming, p, header)
+		if !w.retain {
+			r.Topic = ""
+		}
+		return c.broker.Table().DelayWill(r, delay)
+	}
+	var unretained error
+	if w.retain {
+		unretained = c.broker.Table().Retain(c.retainedForm(&w.incoming, p, header))
+	}
+	ch, err := c.channel(plainChannel)
+	if err == nil {
+		err = ch.Publish(p, header, w.payload)
+	}
+	if err != nil {
+		return err
+	}
+	return unretained
+}

@@ -1,0 +1,100 @@
+package mqtt
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"amqpd/test/node"
+)
+
+func TestAcrossNodes(t *testing.T) {
+	nodes, at := startCluster(t)
+	p := dial(t, at[0], hello{id: "p"})
+	for qos := range 3 {
+		s := dial(t, at[1], hello{id: "s"}).subscribe("t/+", qos)
+		p.publish(message{topic: "t/x", qos: 2, payload: "m"})
+		same(t, "QoS", s.receive("m").qos, qos)
+		s.bye()
+	}
+
+	// A session moves from node to node with its unfinished delivery. The old connection's will comes first.
+	watcher := dial(t, at[2], hello{id: "watcher"}).subscribe("state", 1)
+	h := hello{id: "d", resume: true, expiry: 600, will: &message{topic: "state", qos: 1, payload: "offline", retain: true}}
+	old := dial(t, at[0], h).subscribe("to/d", 2)
+	p.publish(message{topic: "to/d", qos: 2, payload: "order"})
+	id := old.peek("order").id
+	for i := 1; i < 10; i++ {
+		c := dial(t, at[i%3], h)
+		same(t, "packet ID", c.peek("order").id, id)
+		c.publish(message{topic: "state", qos: 1, payload: "online", retain: true})
+		old.expect(disconnect, 0x8E)
+		watcher.receive("offline")
+		watcher.receive("online")
+		old = c
+	}
+
+	// The same with exclusive queues.
+	for i := range 10 {
+		c := dial(t, at[i%3], hello{id: "clean"}).subscribe("to/clean", 1)
+		p.publish(message{topic: "to/clean", qos: 1, payload: fmt.Sprint(i)})
+		c.receive(fmt.Sprint(i))
+	}
+
+	// Retained messages outlast their node, and a node that was down gets them.
+	nodes[0].Kill()
+	c := dial(t, at[1], hello{id: "clean"}).subscribe("state", 1)
+	c.receive("online")
+	c.publish(message{topic: "while/down", qos: 1, retain: true, payload: "new"})
+	nodes[0].Restart()
+	dial(t, addressOf(t, nodes[0], "mqtt"), hello{id: "late"}).subscribe("while/+", 0).receive("new")
+}
+
+// All devices get in at their first attempt when they connect at the same moment, and again when they all move to
+// another node. MQTT_DEVICES is their number.
+func TestDevicesReconnectAtOnce(t *testing.T) {
+	_, at := startCluster(t)
+	devices := make([]*wire, node.Setting(t, "MQTT_DEVICES", 150))
+	for round := range 2 {
+		began := time.Now()
+		var all sync.WaitGroup
+		for i := range devices {
+			all.Go(func() {
+				if old := devices[i]; old != nil {
+					old.conn.Close()
+				}
+				h := hello{id: fmt.Sprint("device-", i), version: 4, resume: i%3 == 2, keepAlive: 600}
+				w, present, err := greet(at[(i/3+round)%3], h)
+				if err == nil {
+					devices[i] = w
+					err = w.subscribe("to/"+h.id, min(i%3, 1))
+				}
+				if err != nil || present != (h.resume && round > 0) {
+					t.Errorf("round %d, %s: present %v, %v", round, h.id, present, err)
+				}
+			})
+		}
+		if all.Wait(); t.Failed() {
+			t.FailNow()
+		}
+		t.Logf("%d devices connected and subscribed in %v", len(devices), time.Since(began).Round(time.Millisecond))
+	}
+	p := dial(t, at[0], hello{id: "p"})
+	for _, w := range devices {
+		p.send(p.packetOf(message{topic: "to/" + w.id, payload: w.id}))
+	}
+	for _, w := range devices {
+		(&client{wire: w, t: t}).receive(w.id)
+		w.conn.Close()
+	}
+}
+
+func (w *wire) subscribe(filter string, qos int) error {
+	_ = w.write(packet(subscribe, uint16(1), w.list(nil), filter, qos)) // an error shows in the read
+	first, body, err := w.read()
+	if err == nil && (first != suback || int(body[len(body)-1]) != qos) {
+		err = fmt.Errorf("got %#x %q instead of a SUBACK", first, body)
+	}
+	return err
+}
