@@ -209,9 +209,10 @@ var groups = []struct {
 		{in: diagnostics, use: "erlang_version", timed: true, minArgs: 0, maxArgs: 0, run: erlangVersion, doc: "Show the Erlang version that the node reports", needs: either},
 	}},
 	{"Streams", streamCommands},
+	{"MQTT and STOMP", pluginCommands},
 	{"Plugins", []command{
-		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: disablePlugins, doc: "Disable plugins; rabbitmq_management, rabbitmq_prometheus and rabbitmq_stream close their ports", needs: noNode},
-		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: enablePlugins, doc: "Enable plugins; rabbitmq_management, rabbitmq_prometheus and rabbitmq_stream open their ports", needs: noNode},
+		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: disablePlugins, doc: "Disable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols close their ports", needs: noNode},
+		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: enablePlugins, doc: "Enable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols open their ports", needs: noNode},
 		{in: plugins, use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: anyNumber, run: isEnabled, doc: "Fail if a plugin is not built in or is disabled", needs: noNode},
 		{in: plugins, use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", minArgs: 0, maxArgs: 1, run: listPlugins, doc: "List RabbitMQ's plugins, and which are built in", needs: noNode, letters: map[string]string{"verbose": "v", "minimal": "m", "enabled": "E", "implicitly-enabled": "e"}},
 		{in: plugins, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: setPlugins, doc: "Replace the list of enabled plugins", needs: noNode},

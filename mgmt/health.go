@@ -137,6 +137,7 @@ var protocolAliases = map[string]string{
 	"amqps":   "amqp/ssl",
 	"streams": "stream/ssl", "stream+tls": "stream/ssl", "stream+ssl": "stream/ssl",
 	"mqtt3.1": "mqtt", "mqtt3.1.1": "mqtt", "mqtt31": "mqtt", "mqtt311": "mqtt", "mqtt3_1": "mqtt", "mqtt3_1_1": "mqtt",
+	"mqtt5": "mqtt", "mqtt5.0": "mqtt", "mqtt50": "mqtt", "mqtt5_0": "mqtt",
 	"mqtts": "mqtt/ssl", "mqtt+tls": "mqtt/ssl", "mqtt+ssl": "mqtt/ssl",
 	"stomp1.0": "stomp", "stomp1.1": "stomp", "stomp1.2": "stomp", "stomp10": "stomp", "stomp11": "stomp", "stomp12": "stomp",
 	"stomp1_0": "stomp", "stomp1_1": "stomp", "stomp1_2": "stomp",

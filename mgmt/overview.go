@@ -279,7 +279,7 @@ func webContexts(on ...nodes.Node) value {
 	var all []value
 	for _, n := range on {
 		for _, l := range n.Listeners {
-			if !strings.HasPrefix(l.Protocol, "http") {
+			if !strings.HasPrefix(l.Protocol, "http") || strings.Contains(l.Protocol, "/web-") {
 				continue
 			}
 			description := "RabbitMQ Management"
