@@ -53,7 +53,10 @@ run_node() {
 	AMQPS_PORT=$(sed -nE 's/.* amqps=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	HTTP_PORT=$(sed -nE 's/.* http=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	STREAM_PORT=$(sed -nE 's/.* stream=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
-	export AMQP_PORT AMQPS_PORT HTTP_PORT STREAM_PORT
+	STOMP_PORT=$(sed -nE 's/.* stomp=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
+	WEB_STOMP_PORT=$(sed -nE 's/.* web-stomp=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
+	WEB_MQTT_PORT=$(sed -nE 's/.* web-mqtt=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
+	export AMQP_PORT AMQPS_PORT HTTP_PORT STREAM_PORT STOMP_PORT WEB_STOMP_PORT WEB_MQTT_PORT
 }
 
 # stop_node N stops node N cleanly, and kills it after ten seconds.
@@ -123,6 +126,18 @@ debian() {
 # unpacked PACKAGE extracts a Debian package into $work without installing it.
 unpacked() {
 	from_apt "cd '$work' && apt-get download $1 && dpkg -x $1_*.deb ." "apt-get update" || give_up "apt-get could not fetch $1"
+}
+
+# debian_source PACKAGE extracts the upstream source of a Debian package into $work/src, and changes to that directory.
+# It uses a private copy of the machine's package sources, which usually list no source packages.
+debian_source() {
+	local dir=$work/apt apt
+	mkdir -p "$dir/sources" "$dir/lists/partial" "$work/src"
+	cp /etc/apt/sources.list /etc/apt/sources.list.d/* "$dir/sources" 2>/dev/null
+	sed -i -E 's/^Types:.*/Types: deb-src/; /^deb-src /d; s/^deb /deb-src /' "$dir"/sources/*
+	apt="apt-get -q -o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts=$dir/sources -o Dir::State::Lists=$dir/lists -o Dir::Cache=$dir"
+	from_apt "cd '$dir' && $apt source --download-only --tar-only $1" "$apt update" || give_up "apt-get could not fetch the source of $1"
+	tar xf "$dir/$1"_*.orig.tar.* -C "$work/src" --strip-components 1 && cd "$work/src" || give_up "cannot unpack $1"
 }
 
 # from_apt COMMAND UPDATE runs an apt command under a lock, because suites run concurrently. If the command

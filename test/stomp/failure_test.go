@@ -1,0 +1,99 @@
+package stomp
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+
+	"amqpd/test/node"
+)
+
+// flood sends the numbers from 0 with receipts, at most window ahead, and calls halfway after half of count. It returns how
+// many were confirmed before the connection ended.
+func flood(c *client, count int, halfway func(), headers ...string) (confirmed int) {
+	const window = 200
+	for sent := 0; confirmed < count; confirmed++ {
+		for ; sent < min(confirmed+window, count); sent++ {
+			c.send("SEND", append(headers, "persistent:true", fmt.Sprint("receipt:", sent), fmt.Sprint("=", sent))...)
+		}
+		if confirmed == count/2 {
+			halfway()
+		}
+		if f, err := c.read(); err != nil {
+			break
+		} else if f.command != "RECEIPT" || f.headers["receipt-id"] != strconv.Itoa(confirmed) {
+			c.t.Fatalf("got %q for message %d", f, confirmed)
+		}
+	}
+	return confirmed
+}
+
+func TestReceiptsSurviveAKill(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	subscription := []string{"id:1", "destination:/topic/kept", "durable:true", "auto-delete:false", "ack:client"}
+	c := connect(t, n)
+	c.call("SUBSCRIBE", subscription...)
+	c.call("DISCONNECT")
+	confirmed := flood(connect(t, n), 4000, n.Kill, "destination:/topic/kept")
+	n.Restart()
+	c = connect(t, n)
+	c.call("SUBSCRIBE", subscription...)
+	for i := range max(confirmed, 2000) {
+		c.expect("MESSAGE", fmt.Sprint("=", i))
+	}
+}
+
+func TestCluster(t *testing.T) {
+	t.Parallel()
+	nodes := amqpd.StartCluster(t, 3, listen...).Nodes
+	t.Run("queues on another node", func(t *testing.T) { onOtherNodes(t, nodes) })
+	t.Run("failover", func(t *testing.T) { failover(t, nodes) })
+}
+
+func onOtherNodes(t *testing.T, nodes []*node.Node) {
+	home, worker, caller := connect(t, nodes[0]), connect(t, nodes[1]), connect(t, nodes[2])
+	home.call("SEND", "destination:jobs", "=first")
+	home.call("SUBSCRIBE", "id:1", "destination:/topic/done")
+	worker.call("SUBSCRIBE", "id:1", "destination:jobs", "ack:client", "prefetch-count:1")
+	first := worker.expect("MESSAGE", "=first")
+	caller.call("SEND", "destination:jobs", "reply-to:/temp-queue/r")
+	worker.call("BEGIN", "transaction:t")
+	worker.call("SEND", "transaction:t", "destination:/topic/done", "=done")
+	worker.call("ACK", "transaction:t", "id:"+first.headers["ack"])
+	worker.send("COMMIT", "transaction:t")
+	home.expect("MESSAGE", "=done")
+	worker.send("SEND", "destination:"+worker.expect("MESSAGE").headers["reply-to"], "=reply")
+	caller.expect("MESSAGE", "=reply")
+	worker.call("UNSUBSCRIBE", "id:1")
+	caller.call("SUBSCRIBE", "id:1", "destination:jobs")
+	caller.expect("MESSAGE", "redelivered:true")
+	nodes[0].Ask("DELETE", "/api/queues/%2F/jobs", "")
+	caller.expect("ERROR", "message:Server cancelled subscription", "subscription:1")
+	caller.call("SEND", "destination:jobs", "=again")
+	worker.call("SUBSCRIBE", "id:1", "destination:jobs")
+	worker.expect("MESSAGE", "=again")
+}
+
+// A publisher and a subscriber on other nodes outlast the death of a quorum queue's leader.
+func failover(t *testing.T, nodes []*node.Node) {
+	const count = 2000
+	connect(t, nodes[0]).call("SEND", "destination:orders", "x-queue-type:quorum", "=start")
+	eventually(t, "three replicas are in sync", func() bool {
+		return fmt.Sprint(get[struct {
+			Copies []struct {
+				InSync bool `json:"in_sync"`
+			}
+		}](t, nodes[0], "/api/queues/%2F/orders")) == "{[{true} {true} {true}]}"
+	})
+	reader := connect(t, nodes[2])
+	reader.call("SUBSCRIBE", "id:1", "destination:/amq/queue/orders", "ack:client-individual", "prefetch-count:50")
+	if confirmed := flood(connect(t, nodes[1]), count, nodes[0].Kill, "destination:/amq/queue/orders"); confirmed != count {
+		t.Fatalf("%d receipts", confirmed)
+	}
+	for seen := map[string]bool{}; len(seen) <= count; {
+		m := reader.expect("MESSAGE")
+		seen[m.body] = true
+		reader.send("ACK", "id:"+m.headers["ack"])
+	}
+}
