@@ -12,6 +12,8 @@ type Request struct {
 	Covered Mark     // ends a round: with Records, the peer has whatever the sender had at this mark
 	Echo    Mark     // the last Covered that the sender has got from the peer
 	Members uint64   // hash of the members that the sender knows
+	Pull    Mark     // asks the peer to say when it has sent all its writes so far
+	Pulled  Mark     // says so for the peer's Pull
 }
 
 // Mark is a point in the history of one process's table. The zero value is none.
@@ -33,6 +35,7 @@ const requestBytes = 1 << 20
 type peer struct {
 	link    *Link  // nil while there is none
 	covered Mark   // the peer's last Request.Covered
+	pull    Mark   // its last Request.Pull
 	echoed  uint64 // the peer has the entries up to this sequence number, and sends nothing older
 }
 
@@ -59,7 +62,7 @@ func (t *Table) SetMembers(self string, others []string) {
 	t.members, t.peers = members, map[string]*peer{}
 	for _, id := range others {
 		if t.peers[id] = new(peer); before[id] != nil {
-			t.peers[id].link = before[id].link
+			t.peers[id].link, t.peers[id].pull = before[id].link, before[id].pull
 		}
 	}
 }
@@ -74,6 +77,28 @@ func (t *Table) Repair() {
 	}
 }
 
+// Pull asks all peers for the writes that they have yet to send. Those of a peer have arrived when Pulled
+// returns at least the ticket for one of its requests.
+func (t *Table) Pull() (ticket uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.pulls++
+	for _, p := range t.peers {
+		if p.link != nil {
+			p.link.wake()
+		}
+	}
+	return t.pulls
+}
+
+// Pulled returns the latest ticket of Pull that a handled request answers, or 0.
+func (t *Table) Pulled(r *Request) (ticket uint64) {
+	if r.Pulled.Process != t.o.Process {
+		return 0
+	}
+	return r.Pulled.Next
+}
+
 // Link is the sending end of one connection to a peer. One goroutine calls Next, sends the request, and
 // passes the reply to Done. After any failure it needs a new link.
 type Link struct {
@@ -86,10 +111,11 @@ type Link struct {
 
 	sending []Key  // writes that Next has taken and not yet sent
 	upTo    uint64 // the table's sequence number when it took them
+	asked   Mark   // the peer's Pull at that moment
 	acked   uint64
-	round   Mark  // where the current round began
-	lacking []Key // what that round has yet to send
-	echo    Mark  // the last one sent
+	round   Mark    // where the current round began
+	lacking []Key   // what that round has yet to send
+	told    [3]Mark // Echo, Pull and Pulled of the last request
 }
 
 // Link returns a new link to a member, in place of any earlier one. wake is called under the table's lock
@@ -144,10 +170,14 @@ func (l *Link) Next() (r *Request, err error) {
 	if r.Sums == nil && len(l.lacking) == 0 {
 		r.Covered, l.round = l.round, Mark{}
 	}
-	if written == nil && r.Records == nil && r.Sums == nil && r.Covered == (Mark{}) && r.Echo == l.echo && l.acked == l.upTo {
+	if len(l.sending) == 0 {
+		r.Pulled = l.asked
+	}
+	marks := [...]Mark{r.Echo, r.Pull, r.Pulled}
+	if r.Records == nil && r.Sums == nil && r.Covered == (Mark{}) && marks == l.told && l.acked == l.upTo {
 		return nil, nil
 	}
-	l.echo = r.Echo
+	l.told = marks
 	return r, nil
 }
 
@@ -156,9 +186,11 @@ func (l *Link) begin() (r *Request, written map[Key]struct{}) {
 	t := l.t
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r = &Request{Members: t.members}
+	r = &Request{Members: t.members, Pull: Mark{t.o.Process, t.pulls}}
 	if p := t.peers[l.id]; p != nil {
-		r.Echo = p.covered
+		if r.Echo = p.covered; len(l.sending) == 0 {
+			l.asked = p.pull
+		}
 	}
 	if len(l.sending) == 0 && l.written != nil {
 		written, l.written, l.upTo = l.written, nil, t.seq
@@ -243,8 +275,10 @@ func (t *Table) Handle(id string, r *Request, node Receiver) (*Reply, error) {
 		}
 	}
 	reply := t.compare(r.Sums)
-	if err := node.Sync(); err != nil {
-		return nil, err
+	if len(r.Records) > 0 || r.Covered.Next > 0 {
+		if err := node.Sync(); err != nil {
+			return nil, err
+		}
 	}
 	t.noteMarks(id, r)
 	return reply, nil
@@ -299,8 +333,10 @@ func (t *Table) noteMarks(id string, r *Request) {
 		p.echoed = max(p.echoed, r.Echo.Next-1)
 	}
 	if r.Covered.Next > 0 {
-		if p.covered = r.Covered; p.link != nil {
-			p.link.wake()
-		}
+		p.covered = r.Covered
 	}
+	if p.link != nil && (r.Covered.Next > 0 || r.Pull != p.pull) {
+		p.link.wake()
+	}
+	p.pull = r.Pull
 }

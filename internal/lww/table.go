@@ -54,6 +54,7 @@ type Table struct {
 
 	peers   map[string]*peer // the other members, by ID
 	members uint64           // hash of the IDs of all members; 0 until SetMembers
+	pulls   uint64           // number of calls of Pull
 	stable  uint64           // tombstones up to this sequence number are stable
 	aging   [linger]uint64   // stable at the latest sweeps, oldest first
 	swept   uint64           // no tombstone is left up to this sequence number
