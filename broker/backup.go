@@ -101,6 +101,7 @@ type backup struct {
 	nodes    []*backupNode
 	view     *meta.View // taken after the snapshots
 	manifest archive.Manifest
+	retained []retainedPart
 }
 
 // backupNode is the coordinator's connection to one node.
@@ -161,6 +162,7 @@ func (k *backup) prepare() (retry bool, err error) {
 		// It has just moved, or its replicas may be about to take over.
 		retry = retry || led || p.InSync.Len() > 1
 	}
+	missing = append(missing, k.listRetained()...)
 	if k.manifest.Missing = missing; len(missing) == 0 {
 		return false, nil
 	}
@@ -252,6 +254,9 @@ func (k *backup) write(to io.Writer) error {
 			}
 		}
 	})
+	if failed == nil {
+		failed = k.writeRetained(w)
+	}
 	return cmp.Or(failed, w.Close(failed))
 }
 

@@ -18,6 +18,7 @@ const restoreAlarmWait = 2 * time.Second
 type RestoreTarget struct {
 	Vhost, Name string
 	Exchange    bool
+	Retained    bool // the block has retained messages of Vhost
 	// Stream says that the block is that of a stream. Its messages keep their offsets, unless Append is
 	// set: then they get the next ones, and the block's sequences and stored offsets are ignored.
 	Stream, Append bool
@@ -38,6 +39,9 @@ var ErrAlarm = errors.New("publishers are blocked")
 func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) error {
 	if to.Stream {
 		return b.restoreStream(ctx, to, block)
+	}
+	if to.Retained {
+		return b.restoreRetained(ctx, to.Vhost, block)
 	}
 	list, err := parseBlock(block)
 	if err != nil {

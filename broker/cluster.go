@@ -234,6 +234,7 @@ func (b *Broker) serveNodes() {
 		serviceTakeover:      serveRequests(b, takeoverTimeout, b.answerTakeover),
 		serviceConsumed:      serveRequests(b, consumedTimeout, b.noteConsumed),
 		serviceDelayed:       serveRequests(b, delayedCountTimeout, b.countDelayed),
+		serviceRetainedCount: serveRequests(b, retainedCountTimeout, b.countRetained),
 		serviceChunks:        b.serveChunks,
 		serviceNotes:         serveRequests(b, notesTimeout, b.takeNotes),
 		serviceQuery:         serveRequests(b, 2*queryAttempt, b.answerQuery),

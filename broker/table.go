@@ -21,13 +21,15 @@ import (
 // explains how the replicas agree. It has no goroutine, connection or record until it is first used on some
 // node.
 //
-//	table_conn.go   what a protocol does with it      table_link.go  the connections between nodes
-//	table_will.go   publishing delayed wills          table_agent.go what operators do with it
+//	table_conn.go   what a protocol does with it
+//	table_link.go   the connections between nodes
+//	table_will.go   publishing delayed wills
+//	table_agent.go  what operators do with it, and table_backup.go
 type table struct {
 	b       *Broker
 	entries *lww.Table
 	wills   wills
-	refused sync.Map // *atomic.Uint64 by scope: retained messages over the limit
+	refused atomic.Uint64 // retained messages over the limit
 
 	active  atomic.Bool // run has been started
 	work    sync.WaitGroup
@@ -36,6 +38,7 @@ type table struct {
 	mu      sync.Mutex
 	stopped bool                  // guarded by mu
 	links   map[string]*tableLink // guarded by mu: to the live members, by ID
+	served  map[string]bool       // guarded by mu: the nodes whose links are connected to this one
 	changed chan struct{}         // guarded by mu: closed when a link's state changes; nil if no one waits
 }
 
@@ -137,7 +140,7 @@ func (l *tableLog) read(r *store.Reader, pos store.Pos) ([]byte, error) {
 // open loads the stored entries. It comes before the store's recovery ends.
 func (x *table) open(b *Broker) (failed error) {
 	log := &tableLog{b: b}
-	x.b = b
+	x.b, x.links, x.served = b, map[string]*tableLink{}, map[string]bool{}
 	x.wills.init(x)
 	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: b.initial.Join == nil, Changed: x.wills.changed})
 	if !slices.Contains(b.store.Found(), tableQueue) {
@@ -219,7 +222,6 @@ func (x *table) dropDeleted() {
 	for scope := range scopes {
 		if !decodeScope(scope).exists(view) {
 			x.entries.DropScope(scope)
-			x.refused.Delete(scope)
 		}
 	}
 }
@@ -274,5 +276,5 @@ func (x *table) commit(seq uint64) error {
 	if err := x.sync(); err != nil {
 		return err
 	}
-	return x.awaitLinks(seq)
+	return x.awaitLinks(func(l *tableLink) bool { return l.acked >= seq })
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"log/slog"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
@@ -114,8 +113,7 @@ func (x *table) retain(scope string, r *protocol.Retained) (seq uint64, err erro
 	if seq, err = x.entries.Put(&w, now.UnixNano()); err == nil {
 		return seq, nil
 	}
-	count, _ := x.refused.LoadOrStore(scope, new(atomic.Uint64))
-	count.(*atomic.Uint64).Add(1)
+	x.refused.Add(1)
 	vhost := decodeScope(scope).vhost
 	if x.b.warnings.admit(now.UnixMilli(), warning{tableQueue, scope}) {
 		x.b.log.Warn("messages are not retained, because the virtual host has reached mqtt-retained-max-bytes",
@@ -128,6 +126,11 @@ func (k *connTable) NextRetained(prefix, after string, match func(topic string) 
 	x, err := k.current()
 	if err != nil {
 		return r, false
+	}
+	if after == "" {
+		// Another node may have routed a message just before the subscription was there, and not have sent
+		// its entry yet. The subscriber would be left with the previous value.
+		x.pull()
 	}
 	return x.nextRetained(k.retained, prefix, after, match)
 }

@@ -40,6 +40,7 @@ type tableLink struct {
 	wake    chan struct{} // capacity 1
 
 	acked   uint64 // guarded by table.mu: the node has the writes up to this sequence number
+	pulled  uint64 // guarded by table.mu: the last ticket of lww.Table.Pull that it has answered
 	lagging bool   // guarded by table.mu: commits do not wait for the node
 }
 
@@ -73,9 +74,6 @@ func (x *table) followMembers() {
 			x.catchUp.end(id)
 			x.announce()
 		}
-	}
-	if x.links == nil {
-		x.links = map[string]*tableLink{}
 	}
 	for id, process := range live {
 		if x.links[id] == nil {
@@ -165,11 +163,17 @@ func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
 	}
 }
 
-// awaitLinks waits until the linked nodes have the writes up to seq, or are lagging.
-func (x *table) awaitLinks(seq uint64) error {
+// pull waits for the writes that other nodes have made and are still sending.
+func (x *table) pull() {
+	ticket := x.entries.Pull()
+	_ = x.awaitLinks(func(l *tableLink) bool { return l.pulled >= ticket || !x.served[l.node] }) // it fails only if the node stops
+}
+
+// awaitLinks waits until each link is done or lagging. done is called with mu held.
+func (x *table) awaitLinks(done func(*tableLink) bool) error {
 	var timeout <-chan time.Time
 	for late := false; ; {
-		changed := x.awaited(seq, late)
+		changed := x.awaited(done, late)
 		if changed == nil {
 			return nil
 		}
@@ -186,14 +190,14 @@ func (x *table) awaitLinks(seq uint64) error {
 	}
 }
 
-// awaited returns a channel to wait for if a node lacks the writes up to seq, and otherwise nil. With late
-// it gives up on such nodes.
-func (x *table) awaited(seq uint64, late bool) <-chan struct{} {
+// awaited returns a channel to wait for if a link is not done, and otherwise nil. With late it gives up
+// on such links.
+func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, l := range x.links {
 		switch {
-		case l.lagging || l.acked >= seq:
+		case l.lagging || done(l):
 		case late:
 			l.lagging = true
 			x.announce()
@@ -220,11 +224,8 @@ func (x *table) serve(peer cluster.Peer, conn net.Conn) {
 	defer b.peers.incoming.remove(conn)
 	defer b.peers.incoming.replace(serviceTable, peer, conn)()
 	x.activate()
-	x.mu.Lock()
-	x.followMembers()
-	x.mu.Unlock()
-	x.catchUp.begin(peer.ID)
-	defer x.catchUp.end(peer.ID)
+	x.noteServed(peer.ID, true)
+	defer x.noteServed(peer.ID, false)
 	defer x.entries.Repair()
 	requests, replies := gob.NewDecoder(bufio.NewReader(conn)), gob.NewEncoder(conn)
 	for {
@@ -247,9 +248,34 @@ func (x *table) serve(peer cluster.Peer, conn net.Conn) {
 		if request.Covered != (lww.Mark{}) {
 			x.catchUp.end(peer.ID)
 		}
+		x.notePulled(peer.ID, x.entries.Pulled(&request))
 		if replies.Encode(reply) != nil {
 			return
 		}
+	}
+}
+
+// noteServed records that another node's connection has begun or ended.
+func (x *table) noteServed(node string, served bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.followMembers(); served {
+		x.served[node] = true
+		x.catchUp.begin(node)
+		return
+	}
+	delete(x.served, node)
+	x.catchUp.end(node)
+	x.announce()
+}
+
+// notePulled records a node's answer to pull.
+func (x *table) notePulled(node string, ticket uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if l := x.links[node]; l != nil && ticket > l.pulled {
+		l.pulled = ticket
+		x.announce()
 	}
 }
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"net"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -25,6 +26,27 @@ func TestTableCluster_CommitReachesAllNodes(t *testing.T) {
 			d.sees("", "a="+value)
 			d.hasState(value)
 		}
+	}
+}
+
+// A subscriber on another node never gets an older value than one that was routed before it subscribed.
+func TestTableCluster_ReadSeesUncommittedWrites(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	publisher, subscriber := newDevice(t, nodes[0], "/", "one"), newDevice(t, nodes[1], "/", "two")
+	for i := range 200 {
+		publisher.must(func(x protocol.Table) error { return x.Retain(onTopic("a", strconv.Itoa(i))) })
+		subscriber.sees("", "a="+strconv.Itoa(i))
+	}
+}
+
+// The entries outlive a rolling restart in which every node comes back with an empty disk.
+func TestTableCluster_AllDisksAreReplaced(t *testing.T) {
+	w := new(testCluster)
+	nodes := w.settle(t, 2)
+	newDevice(t, nodes[0], "/", "one").retain("a", "1")
+	for i, old := range nodes {
+		halt(t, old)
+		newDevice(t, w.open(t, "amqpd@new"+strconv.Itoa(i), t.TempDir()), "/", "one").sees("", "a=1")
 	}
 }
 
@@ -98,7 +120,7 @@ func TestTableCluster_FrozenNodeDelaysOneCommit(t *testing.T) {
 	frozen.cluster.Handle(serviceTable, func(p cluster.Peer, c net.Conn) { frozen.table.serve(p, frozenConn{c, &gate}) })
 	d := newDevice(t, nodes[0], "/", "one")
 	d.retain("a", "1")
-	waitsFor := func() bool { return nodes[0].table.awaited(1<<62, false) != nil }
+	waitsFor := func() bool { return nodes[0].table.awaited(func(*tableLink) bool { return false }, false) != nil }
 	halt(t, nodes[1])
 	gate.Lock()
 	began := time.Now()

@@ -66,8 +66,6 @@ func (d *device) retain(pairs ...string) {
 	})
 }
 
-func anyTopic(string) bool { return true }
-
 // sees checks the retained messages with a prefix, as "topic=body topic=body".
 func (d *device) sees(prefix, want string) {
 	d.t.Helper()
@@ -201,6 +199,13 @@ func TestTable_DelayedWill(t *testing.T) {
 	if m := dial(t, b).guest().awaitGet(1, "wills"); m.body != "5" {
 		t.Fatalf("got %+v", m)
 	}
+}
+
+func TestTable_WillIsRoutedByItsWholeKey(t *testing.T) {
+	b := open(t, Options{})
+	k := watching(t, b, "wills", "*.end")
+	newDevice(t, b, "/", "one").delayWill(onTopic(strings.Repeat("x", 300)+"/end", "1"), 0)
+	k.awaitGet(1, "wills")
 }
 
 func TestTable_Limit(t *testing.T) {

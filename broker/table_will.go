@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/exchange"
 	"amqpd/internal/lww"
 	"amqpd/protocol"
 )
@@ -240,13 +241,13 @@ func (s *wills) publish(t *batch, turns []willTurn) (seq uint64) {
 func (s *wills) add(t *batch, turn *willTurn) (seq uint64) {
 	b, scope := s.x.b, decodeScope(turn.key.Scope)
 	v := b.vhost(scope.vhost)
-	env, err := amqp.AppendEnvelope(nil, turn.Exchange, turn.Key[:min(len(turn.Key), 255)])
+	env, err := amqp.AppendEnvelope(nil, turn.Exchange, turn.Key[:min(len(turn.Key), amqp.MaxShortString)])
 	if v == nil || !scope.exists(b.state.View()) || err != nil {
 		return 0
 	}
 	m := batchMessage{env: env, header: turn.Header, body: turn.Body, ttl: -1}
+	p := m.takeTraits()
 	if turn.again {
-		m.prepareInternal()
 		m.redelivered = true
 		for _, id := range turn.owed {
 			if q := b.queueByID(id); q != nil {
@@ -259,7 +260,8 @@ func (s *wills) add(t *batch, turn *willTurn) (seq uint64) {
 		scope.kind = kindRetained
 		seq, _ = s.x.retain(scope.encode(), &turn.Retained) // a refusal is counted and logged
 	}
-	if queues, err := t.routeBy(v, turn.Exchange, &m, false); err == nil {
+	t.routing = exchange.Message{Key: []byte(turn.Key), Headers: p.Headers}
+	if queues, err := v.route(t, turn.Exchange, &m, nil); err == nil {
 		t.addInternal(m, queues)
 	}
 	return seq

@@ -77,6 +77,8 @@ type Table interface {
 
 	// NextRetained returns the first unexpired message, in the byte order of topics, whose topic has the
 	// prefix, is greater than after, and is accepted by match. match must not block or call the broker.
+	// With an empty after it first fetches what the other nodes have just retained, in one round trip. So a
+	// subscriber that binds first gets each message by routing or from here.
 	NextRetained(prefix, after string, match func(topic string) bool) (r Retained, found bool)
 
 	// State returns what SetState has stored for the connection's client ID, or nil.

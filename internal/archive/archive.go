@@ -7,9 +7,10 @@ import (
 
 // The versions of the layout. A reader refuses later ones, so an archive has the lowest that it can.
 const (
-	plainFormat   = 1
-	streamsFormat = 2
-	detailsFormat = 3
+	plainFormat    = 1
+	streamsFormat  = 2
+	detailsFormat  = 3
+	retainedFormat = 4
 )
 
 // The names of the members.
@@ -45,17 +46,21 @@ func (m *Manifest) Messages() (n int64) {
 	return n
 }
 
-// Source is a queue, a stream or a delayed exchange.
+// Source is a queue, a stream, a delayed exchange, or the retained messages of a virtual host.
 type Source struct {
 	Vhost    string `json:"vhost"`
 	Name     string `json:"name"`
 	Exchange bool   `json:"exchange,omitempty"`
 	Stream   bool   `json:"stream,omitempty"`
+	Retained bool   `json:"retained,omitempty"`
 	Messages int64  `json:"messages"`
 }
 
 // String names the source as error messages do.
 func (s Source) String() string {
+	if s.Retained {
+		return "the retained messages in vhost '" + s.Vhost + "'"
+	}
 	kind := "queue"
 	if s.Exchange {
 		kind = "exchange"
@@ -70,7 +75,7 @@ type summary struct {
 	Checksum uint32 `json:"crc32c"`
 	// Unreadable counts, by source, the messages of the manifest that were damaged on their node's disk.
 	Unreadable map[int]int64 `json:"unreadable,omitempty"`
-	// Expired counts those that left a stream during the backup.
+	// Expired counts those that left a stream or were no longer retained during the backup.
 	Expired map[int]int64 `json:"expired,omitempty"`
 	Error   string        `json:"error,omitempty"`
 }

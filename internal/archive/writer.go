@@ -27,6 +27,9 @@ func NewWriter(to io.Writer, m Manifest, definitions []byte) (*Writer, error) {
 	if m.Details {
 		m.Format = detailsFormat
 	}
+	if slices.ContainsFunc(m.Sources, func(s Source) bool { return s.Retained }) {
+		m.Format = retainedFormat
+	}
 	w := &Writer{tar: tar.NewWriter(to), created: m.Created.Truncate(time.Second)}
 	if err := w.addJSON(manifestName, m); err != nil {
 		return nil, err

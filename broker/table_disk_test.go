@@ -1,0 +1,132 @@
+package broker
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"amqpd/disk"
+	"amqpd/protocol"
+)
+
+// After a power cut each topic has its committed value or a later one, and a committed deletion stays.
+func TestTable_PowerCuts(t *testing.T) {
+	rnd, fs := rand.New(rand.NewPCG(1, 2)), disk.NewMemoryFS()
+	for round := range 10 {
+		b := open(t, Options{DataDir: "/data", FS: fs, SegmentSize: 64 << 10})
+		d, value := newDevice(t, b, "/", "one"), strconv.Itoa(round)
+		if before := strconv.Itoa(round - 1); round > 0 {
+			d.sees("a/", "a/"+before+"="+before)
+			d.hasState(before)
+			d.must(func(x protocol.Table) error {
+				if r, _ := x.NextRetained("b", "", anyTopic); !strings.HasPrefix(string(r.Body), before+".") {
+					return fmt.Errorf("round %d has b=%s", round, r.Body)
+				}
+				return nil
+			})
+		}
+		d.retain("a/"+value, value, "a/"+strconv.Itoa(round-1), "", "b", value+".")
+		d.setState(value, time.Time{})
+		d.must(func(x protocol.Table) (err error) {
+			for i := 0; i < 100*round && err == nil; i++ {
+				err = x.Retain(onTopic("b", value+"."+strconv.Itoa(i)))
+			}
+			fs = fs.Crash(rnd.IntN)
+			return err
+		})
+		halt(t, b)
+	}
+}
+
+// Overwritten values free their disk space, also while an old entry shares a segment with them.
+func TestTable_OverwritesDoNotFillTheDisk(t *testing.T) {
+	const segment = 64 << 10
+	b := open(t, Options{DataDir: "/data", FS: disk.NewMemoryFS(), SegmentSize: segment})
+	d, body := newDevice(t, b, "/", "one"), strings.Repeat("x", 1000)
+	d.retain("old", "1")
+	for i := range 100 * segment / len(body) {
+		d.must(func(x protocol.Table) error { return x.Retain(onTopic(strconv.Itoa(i%10), body)) })
+	}
+	d.retain("0", "")
+	eventually(t, "the log has shrunk", func() bool { return b.store.Stats().Segments <= 5 })
+	d.sees("old", "old=1")
+}
+
+// retainMany retains count messages of 100 bytes on the given number of topics, and commits them.
+func (d *device) retainMany(count, topics int) {
+	r := onTopic("", strings.Repeat("x", 100))
+	d.must(func(x protocol.Table) (err error) {
+		for i := 0; i < count && err == nil; i++ {
+			r.Topic = fmt.Sprintf("site/%03d/device/%07d", i%topics%997, i%topics)
+			if r.Key, err = r.Topic, x.Retain(r); i%1000 == 999 {
+				err = x.Commit()
+			}
+		}
+		return err
+	})
+}
+
+func BenchmarkTable_Retain(b *testing.B) {
+	for _, nodes := range []int{1, 3} {
+		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
+			var first *Broker
+			if nodes == 1 {
+				first = open(b, Options{})
+			} else {
+				first = new(testCluster).settle(b, nodes)[0]
+			}
+			d := newDevice(b, first, "/", "one")
+			b.ResetTimer()
+			d.retainMany(b.N, 10_000)
+			b.StopTimer()
+			b.ReportMetric(float64(first.store.Stats().LogOctets)/(1<<20), "log-MiB")
+			d.c.hangUp()
+		})
+	}
+}
+
+// BenchmarkTable_Million measures a million topics. Run it with -benchtime 1x.
+func BenchmarkTable_Million(b *testing.B) {
+	const topics = 1_000_000
+	heap := func(node *Broker) int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc) - node.store.Stats().Memory
+	}
+	timed := func(unit string, f func()) {
+		began := time.Now()
+		f()
+		b.ReportMetric(time.Since(began).Seconds(), unit)
+	}
+	w, dir := new(testCluster), b.TempDir()
+	node := w.open(b, "amqpd@1", dir)
+	empty := heap(node)
+	timed("s-to-retain", func() { newDevice(b, node, "/", "one").retainMany(topics, topics) })
+	b.ReportMetric(float64(heap(node)-empty)/topics, "bytes/topic")
+	halt(b, node)
+	timed("s-to-start", func() { node = w.open(b, "amqpd@1", dir) })
+	timed("s-to-read", func() {
+		newDevice(b, node, "/", "one").must(func(x protocol.Table) error {
+			n := 0
+			for r, ok := x.NextRetained("", "", anyTopic); ok; r, ok = x.NextRetained("", r.Topic, anyTopic) {
+				n++
+			}
+			if n != topics {
+				return fmt.Errorf("read %d topics", n)
+			}
+			return nil
+		})
+	})
+	timed("s-to-join", func() {
+		other := w.open(b, "amqpd@2", b.TempDir())
+		other.table.activate()
+		for tableSize(other) < topics {
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+}
