@@ -183,7 +183,7 @@ func replaceFile(name string, write func(io.Writer) error) (size int64, err erro
 func contents(m *archive.Manifest) string {
 	queues := int64(0)
 	for _, s := range m.Sources {
-		if !s.Exchange {
+		if !s.Exchange && !s.Retained {
 			queues++
 		}
 	}

@@ -45,6 +45,8 @@ A stream keeps its offsets, times, stored offsets and producer sequences. If it 
 message, --replace deletes it and declares it again, and --append gives the messages new offsets and
 restores nothing else.
 
+A retained message replaces the one that its topic has. Other topics keep theirs.
+
 `
 
 // restoration is one run of amqpd restore.
@@ -388,7 +390,11 @@ func (x *restoration) send(ctx context.Context, to *archive.Source, block archiv
 	if to.Exchange {
 		kind = "exchanges"
 	}
-	target := fmt.Sprintf("%s?first=%t&stream=%t&append=%t", path("restore", kind, to.Vhost, to.Name), first, to.Stream, x.appended[*to])
+	route := path("restore", kind, to.Vhost, to.Name)
+	if to.Retained {
+		route = path("restore", "retained", to.Vhost)
+	}
+	target := fmt.Sprintf("%s?first=%t&stream=%t&append=%t", route, first, to.Stream, x.appended[*to])
 	switch err := x.postBlock(ctx, target, block.Data, func(alarm error) error {
 		x.blocked.Do(func() { x.bar.note("Waiting: %v", alarm) })
 		return nil

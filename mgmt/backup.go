@@ -79,10 +79,13 @@ func restoreMessages(c *call) error {
 	}
 	to := broker.RestoreTarget{Vhost: c.path("vhost"), Exchange: c.has("exchange"), Again: c.query("again") == "true"}
 	to.Stream, to.Append = c.query("stream") == "true", c.query("append") == "true"
-	if to.Exchange {
+	switch {
+	case to.Exchange:
 		to.Name = c.path("exchange")
-	} else {
+	case c.has("queue"):
 		to.Name = c.path("queue")
+	default:
+		to.Retained = true
 	}
 	if err := c.s.broker.Restore(c.r.Context(), to, block); err != nil {
 		return backupError(err)

@@ -141,6 +141,9 @@ var routeQueries = map[string][]input{
 	"GET /api/audit":                           auditInputs,
 	"GET /api/queues/{vhost}/{queue}/browse":   browseInputs,
 	"GET /api/stream/{vhost}/{queue}/messages": streamBrowseInputs,
+	"GET /api/mqtt/retained/{vhost}":           retainedListInputs,
+	"GET /api/mqtt/retained/{vhost}/{topic}":   retainedInputs,
+	"DELETE /api/mqtt/retained/{vhost}":        retainedPurgeInputs,
 	"DELETE /api/queues/{vhost}/{queue}": {
 		{name: "if-empty", kind: "boolean", doc: "Delete only if it has no messages"}, {name: "if-unused", kind: "boolean", doc: "Delete only if it has no consumers"},
 	},

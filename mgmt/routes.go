@@ -144,6 +144,7 @@ var routes = []route{
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down; not in RabbitMQ"},
 	{"POST", "/api/restore/queues/{vhost}/{queue}", administrator, blockIn | anyOut, onQueueLeader(restoreMessages), "Add a block of a backup to a queue; used by amqpd restore; not in RabbitMQ"},
 	{"POST", "/api/restore/exchanges/{vhost}/{exchange}", administrator, blockIn | anyOut, restoreMessages, "Add a block of a backup to a delayed exchange; used by amqpd restore; not in RabbitMQ"},
+	{"POST", "/api/restore/retained/{vhost}", administrator, blockIn | anyOut, offWitness(restoreMessages), "Retain the messages in a block of a backup; used by amqpd restore; not in RabbitMQ"},
 
 	// Nodes and their statistics (overview.go, nodes.go, nodes_memory.go).
 	{"GET", "/api/overview", anyLogin, live, getOverview, "Totals, rates, listeners and versions"},
@@ -230,6 +231,12 @@ var routes = []route{
 	{"GET", "/api/stream/publishers/{vhost}/{queue}", ownOrMonitor, live | listOut, getStreamPublishers, "The publishers of one stream"},
 	{"GET", "/api/stream/consumers", ownOrMonitor, live | listOut, getSubscriptions, "Subscriptions of the stream protocol"},
 	{"GET", "/api/stream/consumers/{vhost}", ownOrMonitor, live | listOut, getSubscriptions, "The same in one virtual host"},
+
+	// Retained messages of MQTT (retained.go).
+	{"GET", "/api/mqtt/retained/{vhost}", vhostLogin, 0, offWitness(listRetained), "The retained messages that you may read, by topic: prefix, limit, cursor; not in RabbitMQ"},
+	{"DELETE", "/api/mqtt/retained/{vhost}", vhostLogin, 0, offWitness(purgeRetained), "Delete the retained messages whose topics begin with ?prefix=, and count them; not in RabbitMQ"},
+	{"GET", "/api/mqtt/retained/{vhost}/{topic}", vhostLogin, 0, offWitness(getRetained), "The retained message of a topic; not in RabbitMQ"},
+	{"DELETE", "/api/mqtt/retained/{vhost}/{topic}", vhostLogin, 0, offWitness(deleteRetained), "Delete the retained message of a topic; not in RabbitMQ"},
 
 	// Transfers of messages between queues (transfers.go).
 	{"GET", "/api/transfers", anyLogin, live | listOut, getTransfers, "Transfers in the virtual hosts that you may see; not in RabbitMQ"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"slices"
@@ -86,6 +87,7 @@ func brokerOptions(c *config, l logs) broker.Options {
 		Heartbeat:        c.heartbeat,
 		NoHeartbeat:      c.heartbeat == 0,
 		MaxMessageSize:   c.maxMessageSize,
+		RetainedMaxBytes: cmp.Or(int64(c.retainedMaxBytes), -1),
 		HandshakeTimeout: c.handshakeTimeout,
 		ConsumerTimeout:  orForever(c.consumerTimeout),
 		LoopbackUsers:    c.loopbackUsers,

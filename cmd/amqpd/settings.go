@@ -84,6 +84,7 @@ type config struct {
 	frameMax         uint32        // maximum frame size offered, in bytes
 	heartbeat        uint16        // suggested interval, in seconds
 	maxMessageSize   uint32        // maximum body size, in bytes
+	retainedMaxBytes uint64        // per virtual host; 0 disables
 	handshakeTimeout time.Duration // from accept to connection.open
 	consumerTimeout  time.Duration // limit for acknowledging a delivery; 0 disables
 	loopbackUsers    []string      // users who may only connect from this machine
@@ -137,7 +138,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, retainedRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{

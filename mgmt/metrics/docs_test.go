@@ -41,6 +41,7 @@ var docsParts = []struct {
 	{"Connections", "Label per object: `channel`, as in RabbitMQ, with the connection's name. A packet is one read or write on the socket.", connectionMetrics},
 	{"Exchanges and virtual hosts", "Labels per object: `vhost`, `exchange`, `type`.", objectMetrics},
 	{"amqpd's own", "", ownMetrics},
+	{"Retained messages and sessions of MQTT", "", retainedMetrics},
 	{"The cluster", "As this node sees it. A standalone node counts as a cluster of one, so the same alerts work for both.", clusterMetrics},
 }
 

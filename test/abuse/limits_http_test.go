@@ -107,6 +107,7 @@ var requests = map[string]string{
 	"POST /api/vhosts/{vhost}/deletion/protection":               emptyBody,
 	"POST /api/restore/queues/{vhost}/{queue}":                   `$name`,
 	"POST /api/restore/exchanges/{vhost}/{exchange}":             `$name`,
+	"POST /api/restore/retained/{vhost}":                         `$name`,
 	"POST /api/transfers/{id}/pause":                             emptyBody,
 	"POST /api/transfers/{id}/resume":                            emptyBody,
 	"POST /api/transfers/{id}/stop":                              emptyBody,

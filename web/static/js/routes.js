@@ -25,6 +25,7 @@ const table = [
   ['messages', page('messages', 'Messages')],
   ['messages/:vhost/:name', page('queue-messages', 'QueueMessages')],
   ['stream/:vhost/:name', page('stream-messages', 'StreamMessages')],
+  ['retained', page('retained', 'RetainedMessages')],
   ['admin', page('admin', 'Admin')],
   ['users', page('users', 'Users')],
   ['users/:name', page('user', 'UserPage')],

@@ -11,6 +11,7 @@ const pages = [
   ['Exchanges', 'exchanges', 'exchanges'], ['Queues', 'queues', 'queues'], ['Health', 'health', 'health'], ['Topology', 'topology', 'topology'],
   ['Cluster', 'cluster', 'node'], ['Messages', 'messages', 'messages'], ['Users', 'users', 'user'], ['Virtual hosts', 'vhosts', 'admin'],
   ['Policies', 'policies', 'admin'], ['Limits', 'limits', 'admin'], ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
+  ['Retained messages', 'retained', 'messages'],
 ];
 const most = 6; // results per kind
 
