@@ -17,6 +17,7 @@ type stompSettings struct {
 	pluginListeners
 	options      stomp.Options // its User and Password may be empty, which means those of anonymous logins
 	maxFrameSize uint32        // bytes
+	trailingLF   bool
 	textFrames   bool
 }
 
@@ -26,7 +27,7 @@ var stompPlugin = &protocolPlugin{
 	protocol: func(c *config, _ node) protocol.Protocol {
 		o := c.stomp.options
 		o.User, o.Password = cmp.Or(o.User, c.anonymous.user), cmp.Or(o.Password, c.anonymous.password)
-		o.MaxFrameSize = int(c.stomp.maxFrameSize)
+		o.MaxFrameSize, o.NoLineBreak = int(c.stomp.maxFrameSize), !c.stomp.trailingLF
 		return stomp.Protocol(o)
 	},
 	webSocket: func(c *config) websocket.Options {
@@ -76,6 +77,13 @@ var stompRows = slices.Concat([]setting{
 		doc:     "maximum size of a STOMP client's frame, with its headers and body; max-message-size applies too",
 		rabbit:  rabbitKeys{keys: "stomp.max_frame_size"},
 		set:     into(func(c *config) *uint32 { return &c.stomp.maxFrameSize }, narrow(size(1, 1<<30))),
+	},
+	{
+		key: "stomp-trailing-lf", kind: "switch", def: "true",
+		changes: atStart,
+		doc:     "send a line break after each STOMP frame, which some clients need and some old ones cannot skip",
+		rabbit:  rabbitKeys{keys: "stomp.trailing_lf"},
+		set:     into(func(c *config) *bool { return &c.stomp.trailingLF }, yesOrNo),
 	},
 	switchRow("stomp-implicit-connect", "stomp.implicit_connect", func(c *config) *bool { return &c.stomp.options.ImplicitConnect },
 		"treat a STOMP client that leaves out CONNECT like one that sends it without headers"),

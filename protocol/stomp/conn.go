@@ -24,6 +24,7 @@ type Options struct {
 	MaxFrameSize     int    // in bytes
 	NackRequeue      bool   // for a NACK without the header requeue
 	ImplicitConnect  bool   // a client may leave out CONNECT
+	NoLineBreak      bool   // frames end in NUL alone, for clients that cannot skip what the standard allows after it
 	HideServer       bool   // CONNECTED does not name the product
 	CertificateLogin bool   // a client that names no user is the one in its TLS certificate
 	HTTPLogin        bool   // on a protocol.HTTPConn, the request's credentials or else User replace those of CONNECT

@@ -124,6 +124,16 @@ func TestReceipts_ConfirmsInAnyOrder(t *testing.T) {
 	}
 }
 
+func TestNoLineBreak(t *testing.T) {
+	f, once := roundTrip()
+	f.codec.(*codec).options.NoLineBreak = true
+	once()
+	f.feed("BEGIN\ntransaction:t\nreceipt:1\n\n\x00SEND\ndestination:q\ncontent-length:2\n\n\x00\n\x00WRONG\n\n\x00")
+	if got := strings.Count(string(f.out), "\x00"); got != 6 || bytes.Count(f.out, []byte("\x00\n")) != 1 || Split([]byte("a\x00b\x00")) != 2 {
+		t.Errorf("got %q", f.out)
+	}
+}
+
 // The names are those that RabbitMQ 4.2.5 gives.
 func TestDurableName(t *testing.T) {
 	for _, c := range [][3]string{{"nm", "mine", "Pjus5EaFs7b4dkGKrKj0TA"}, {"nm", "e", "Ui1oY25e5wOLIUcrBFA8cA"}, {"", "f", "0SdpufMLQ_SP1xzv4ETemA"}} {

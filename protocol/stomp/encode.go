@@ -29,7 +29,21 @@ func (c *codec) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) [
 	b = append(strconv.AppendBool(append(b, "redelivered:"...), d.Redelivered), '\n')
 	b = append(c.appendProperties(b, d.Header), "content-length:"...)
 	b = append(strconv.AppendInt(b, int64(len(d.Body)), 10), "\n\n"...)
-	return append(append(b, d.Body...), frameEnd...)
+	b = append(b, d.Body...)
+	return c.trim(append(b, frameEnd...), len(b))
+}
+
+// trim applies Options.NoLineBreak to b[from:], in which every NUL ends a frame.
+func (c *codec) trim(b []byte, from int) []byte {
+	if !c.options.NoLineBreak {
+		return b
+	}
+	rest := b[from:]
+	for b = b[:from]; len(rest) > 0; {
+		size := Split(rest)
+		b, rest = append(b, rest[:size-1]...), rest[size:]
+	}
+	return b
 }
 
 // appendProperties appends a message's properties and headers.
@@ -91,7 +105,7 @@ func (c *codec) shadows(name []byte, flags uint16) bool {
 
 // AppendConfirm implements protocol.Encoder.
 func (c *codec) AppendConfirm(b []byte, _ uint16, confirm protocol.Confirm) []byte {
-	b, refused, done := c.receipts.confirm(b, confirm)
+	out, refused, done := c.receipts.confirm(b, confirm)
 	if refused != nil {
 		done = func() {
 			f := fail("Message refused", "a queue has not taken the message, because it is full or unavailable")
@@ -102,11 +116,15 @@ func (c *codec) AppendConfirm(b []byte, _ uint16, confirm protocol.Confirm) []by
 	if done != nil {
 		c.broker.Post(done)
 	}
-	return b
+	return c.trim(out, len(b))
 }
 
 // AppendMethod implements protocol.Encoder.
 func (c *codec) AppendMethod(b []byte, channel uint16, m protocol.Method) []byte {
+	return c.trim(c.appendMethod(b, channel, m), len(b))
+}
+
+func (c *codec) appendMethod(b []byte, channel uint16, m protocol.Method) []byte {
 	switch m := m.(type) {
 	case encoded:
 		return m.Append(b, channel)

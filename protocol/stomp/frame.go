@@ -210,7 +210,7 @@ const frameEnd = "\x00\n"
 // Split returns the size of the first frame in the encoder's output, which must not be a MESSAGE.
 func Split(frames []byte) int {
 	if n := bytes.IndexByte(frames, 0); n >= 0 {
-		return n + len(frameEnd)
+		return len(frames) - len(bytes.TrimPrefix(frames[n+1:], []byte("\n")))
 	}
 	return len(frames)
 }

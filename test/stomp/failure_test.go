@@ -3,6 +3,7 @@ package stomp
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 
 	"amqpd/test/node"
@@ -48,6 +49,7 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	nodes := amqpd.StartCluster(t, 3, listen...).Nodes
 	t.Run("queues on another node", func(t *testing.T) { onOtherNodes(t, nodes) })
+	t.Run("more subscriptions than channel-max", func(t *testing.T) { manyOnAnotherNode(t, nodes) })
 	t.Run("failover", func(t *testing.T) { failover(t, nodes) })
 }
 
@@ -73,6 +75,41 @@ func onOtherNodes(t *testing.T, nodes []*node.Node) {
 	caller.call("SEND", "destination:jobs", "=again")
 	worker.call("SUBSCRIBE", "id:1", "destination:jobs")
 	worker.expect("MESSAGE", "=again")
+}
+
+func manyOnAnotherNode(t *testing.T, nodes []*node.Node) {
+	const count = 2100
+	home, c := connect(t, nodes[0]), connect(t, nodes[1])
+	home.call("SUBSCRIBE", "id:1", "destination:shared")
+	home.call("UNSUBSCRIBE", "id:1")
+	for i := range count {
+		c.send("SUBSCRIBE", fmt.Sprint("id:", i), "destination:shared", "ack:client", "prefetch-count:1")
+	}
+	c.idle()
+	home.write(strings.Repeat(encode("SEND", "destination:shared"), count))
+	for range count {
+		c.expect("MESSAGE")
+	}
+	c.call("DISCONNECT")
+}
+
+// A publisher that waits for an alarm to end is not taken for silent, and subscribers go on.
+func TestAlarm(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	worker := connect(t, n)
+	ids := filled(worker, "q", "client", 2, 1)
+	n.Ask("PUT", "/api/settings/disk-free-limit", `{"value":"1000000GB"}`)
+	eventually(t, "the alarm is on", func() bool { status, _ := n.Request("GET", "/api/health/checks/alarms", ""); return status != 200 })
+	publisher := connect(t, n, "heart-beat:1000,1000")
+	publisher.send("SEND", "destination:q", "receipt:late")
+	worker.send("ACK", ids[0])
+	worker.expect("MESSAGE", "=1")
+	if beats, err := publisher.in.Peek(5); err != nil || string(beats) != "\n\n\n\n\n" {
+		t.Fatalf("during the alarm: %q, %v", beats, err)
+	}
+	n.Ask("PUT", "/api/settings/disk-free-limit", `{"value":"0"}`)
+	publisher.expect("RECEIPT", "receipt-id:late")
 }
 
 // A publisher and a subscriber on other nodes outlast the death of a quorum queue's leader.

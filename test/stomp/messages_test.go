@@ -101,10 +101,10 @@ func temporaryQueues(t *testing.T, n *node.Node) {
 
 // The names are those that RabbitMQ 4.2.5 gives.
 func durableSubscriptions(t *testing.T, n *node.Node) {
-	for _, s := range [][3]string{
-		{"/topic/nm", "mine", "Pjus5EaFs7b4dkGKrKj0TA"}, {"/exchange/amq.match", "f", "0SdpufMLQ_SP1xzv4ETemA"},
+	for _, s := range [][4]string{
+		{"/topic/nm", "mine", "Pjus5EaFs7b4dkGKrKj0TA", "durable:true"}, {"/exchange/amq.match", "f", "0SdpufMLQ_SP1xzv4ETemA", "persistent:true"},
 	} {
-		headers, queue := []string{"destination:" + s[0], "id:" + s[1], "durable:true", "auto-delete:false"}, "stomp-subscription-"+s[2]
+		headers, queue := []string{"destination:" + s[0], "id:" + s[1], s[3], "auto-delete:false"}, "stomp-subscription-"+s[2]
 		c := connect(t, n)
 		c.call("SUBSCRIBE", headers...)
 		c.call("UNSUBSCRIBE", "id:"+s[1])
