@@ -228,9 +228,10 @@ func TestConn_EndAndPost(t *testing.T) {
 
 	var drained atomic.Bool
 	o := &watcher.c.(*conn).out
-	source, line, sent := connectIDClient(t, b, "source"), "state "+strings.Repeat("x", 100_000), 0
+	source, line, sent := connectIDClient(t, b, "source"), "state "+strings.Repeat("x", 500_000), 0
 	for ; o.size.Load() < 2*outputHigh; sent++ {
 		source.write(line + "\n")
+		eventually(t, "the message is delivered", func() bool { n, _ := b.QueuelessCounts(); return n > uint64(sent+1) })
 	}
 	watcher.do(func(protocol.Sessions) error {
 		watcher.c.PostWhenDrained(func() { drained.Store(true) })
