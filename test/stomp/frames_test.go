@@ -216,7 +216,7 @@ func TestSettings(t *testing.T) {
 
 func TestOperators(t *testing.T) {
 	t.Parallel()
-	n := start(t, "--anonymous-login-user", "none")
+	n := start(t, "--anonymous-login-user", "none", "--mqtt-listen", "127.0.0.1:0")
 	anonymous := dial(t, addressOf(t, n, "stomp"))
 	anonymous.send("CONNECT")
 	anonymous.expect("ERROR", "message:Bad CONNECT")
@@ -225,12 +225,24 @@ func TestOperators(t *testing.T) {
 	w.send("CONNECT", "login:guest", "passcode:guest")
 	session := w.expect("CONNECTED").headers["session"]
 	n.Channel()
-	command := amqpd.Command("ctl", "-s", "list_stomp_connections", "protocol", "version", "auth_login", "session_id")
-	command.Env = append(command.Environ(), "AMQPD_DATA_DIR="+n.Data())
-	out, err := command.CombinedOutput()
-	if err != nil || strings.Count(string(out), "\n") != 2 || !strings.Contains(string(out), "Web STOMP 1.0\t1.0\tguest\t"+session) {
-		t.Errorf("%s, %v", out, err)
+	device := dial(t, addressOf(t, n, "mqtt"))
+	device.write("\x10\x1d\x00\x04MQTT\x04\xc2\x00\x00\x00\x03dev\x00\x05guest\x00\x05guest")
+	_, _ = device.in.ReadByte() // of CONNACK
+	for arguments, want := range map[string]struct {
+		lines int
+		text  string
+	}{
+		"list_stomp_connections protocol version auth_login session_id": {2, "Web STOMP 1.0\t1.0\tguest\t" + session},
+		"list_mqtt_connections client_id protocol":                      {1, "dev\tMQTT 3-1-1"},
+		"list_web_mqtt_connections":                                     {},
+	} {
+		command := amqpd.Command(strings.Fields("ctl -s " + arguments)...)
+		command.Env = append(command.Environ(), "AMQPD_DATA_DIR="+n.Data())
+		if out, err := command.CombinedOutput(); err != nil || strings.Count(string(out), "\n") != want.lines || !strings.Contains(string(out), want.text) {
+			t.Errorf("%s: %s, %v", arguments, out, err)
+		}
 	}
+	device.conn.Close()
 	n.Ask(http.MethodGet, "/api/health/checks/protocol-listener/stomp,web-stomp", "")
 	if metrics := node.Ask(t, n.Metrics, http.MethodGet, "/metrics", ""); !strings.Contains(string(metrics), `auth_attempts_succeeded_total{protocol="stomp"} 2`) {
 		t.Error("the logins are not counted")

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs browser/page.html in Debian's Chromium: stompjs over WebSocket. It is fetched from npm for this test.
+# Runs browser/page.html in Debian's Chromium: stompjs and MQTT.js over WebSocket. Both are fetched from npm for this test.
 . "$(dirname "$0")/common.sh"
 debian chromium
 command -v npm >/dev/null || leave_out "it takes npm"
@@ -12,6 +12,7 @@ bundle() {
 	tar xzf "$work/$archive" -O "package/$3" >"$work/$(basename "$3")"
 }
 bundle @stomp/stompjs@7.5.0 a2798b41109c9f42135498fabaa594ae4ca5cbc8f91e2b03571bf2c71e1d32c2 bundles/stomp.umd.js
+bundle mqtt@5.17.0 5bd045ae3e7890ac36c15a148a500f3b7925d424e180fc9eddb481ab72de8009 dist/mqtt.min.js
 cp "$suites"/browser/* "$work"
 # The example of the docs runs as it is written, except for the port.
 {
@@ -19,7 +20,7 @@ cp "$suites"/browser/* "$work"
 	sed -n '/^```js$/,/^```$/{/^```/!p}' "$top/docs/stomp.md" | sed "s|'ws://127.0.0.1:15674/ws'|urlOf('stomp')|"
 	echo "}), 'hello'));"
 } >"$work/docs.js"
-use_broker --web-stomp-listen 127.0.0.1:0
+use_broker --web-stomp-listen 127.0.0.1:0 --web-mqtt-listen 127.0.0.1:0
 
 log=$work/chromium.log
 timeout 90 chromium --headless --no-sandbox --disable-gpu --disable-background-networking --no-proxy-server \
