@@ -275,3 +275,13 @@ waiting:
 # thousand connections.
 scale:
 	SCALE_QUEUES=50000 go test -count=1 -timeout 30m -v ./test/scale
+
+# MQTT's CPU time and memory. MQTT_OTHERS="name,host:port,pid ..." measures running brokers beside it.
+mqtt-rates:
+	MQTT_SECONDS=$(or $(MQTT_SECONDS),4) go test -count=1 -timeout 1h -v -run Rates ./test/mqtt
+.PHONY: mqtt-rates
+
+# MQTT's ledgers through FAULTS lost connections, crashes and failovers each, and 10,000 devices that reconnect at once.
+mqtt-faults:
+	MQTT_FAULTS=$(FAULTS) MQTT_DEVICES=10000 go test -count=1 -timeout 4h -v -run 'Ledger|Devices' ./test/mqtt
+.PHONY: mqtt-faults

@@ -199,7 +199,7 @@ func namesClassic(args amqp.Table) bool {
 // newQueue validates and creates a queue. It returns meta.ErrExists if another client was faster.
 func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 	c := ch.c
-	q, err := ch.checkNewQueue(m, name)
+	q, err := c.checkNewQueue(m, name)
 	if err != nil {
 		return err
 	}
@@ -211,9 +211,8 @@ func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 }
 
 // checkNewQueue validates a declare, and returns the definition of its queue.
-func (ch *channel) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, err error) {
+func (c *conn) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, err error) {
 	const id = amqp.MethodQueueDeclare
-	c := ch.c
 	res := resource("queue", c.vhost.name, name)
 	args := c.vhost.withDefaultType(m)
 	if limit, full := c.vhost.queueLimit(); full {

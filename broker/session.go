@@ -48,6 +48,61 @@ func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) 
 	return info, true
 }
 
+func (n *namedClient) Authorize(queue, source, key string) error {
+	c := n.c
+	c.b.CatchUpIfSlow()
+	if e := c.authorize(amqp.MethodQueueDeclare, configure, "queue", queue); e != nil {
+		return e
+	}
+	if e := c.mayBind(amqp.MethodQueueBind, &meta.Binding{Source: source, Destination: queue, DestinationType: "queue", Key: key}); e != nil {
+		return e
+	}
+	if e := c.authorize(amqp.MethodBasicConsume, read, "queue", queue); e != nil {
+		return e
+	}
+	return nil
+}
+
+func (n *namedClient) Create(m *amqp.QueueDeclare, first protocol.Binding) error {
+	const id = amqp.MethodQueueBind
+	c := n.c
+	if err := n.Authorize(m.Queue, first.Exchange, first.Key); err != nil {
+		return err
+	}
+	b := meta.Binding{Vhost: c.vhost.name, Source: first.Exchange, Destination: m.Queue, DestinationType: "queue", Key: first.Key, Arguments: first.Arguments}
+	source, ok := c.vhost.router.Exchange(b.Source)
+	if !ok {
+		return c.noExchange(id, b.Source)
+	}
+	exists := false
+	err := n.changeQueue(amqp.MethodQueueDeclare, m.Queue, func(old *queueRef) error {
+		if exists = old != nil; exists {
+			return nil
+		}
+		if err := exchange.ValidateBinding(source, toBinding(&b), id); err != nil {
+			return err
+		}
+		q, err := c.checkNewQueue(m, m.Queue)
+		if err != nil {
+			return err
+		}
+		var owner *conn
+		if m.Exclusive {
+			q.Owner, owner = c.name, c
+		}
+		c.b.stats.churn.queuesDeclared.Add(1)
+		err = c.b.changeFor(c.batch, meta.Batch{Commands: []meta.Command{meta.PutQueue{Queue: q}, meta.NewBind(b)}}, owner)
+		if exists = errors.Is(err, meta.ErrExists); exists {
+			return nil
+		}
+		return err
+	})
+	if exists {
+		return protocol.ErrExists
+	}
+	return err
+}
+
 func (n *namedClient) SetExpires(queue string, d time.Duration) error {
 	const id, argument = amqp.MethodQueueDeclare, "x-expires"
 	return n.changeQueue(id, queue, func(q *queueRef) error {
@@ -94,7 +149,7 @@ func (n *namedClient) changeQueue(id amqp.MethodID, name string, change func(*qu
 
 func (n *namedClient) Listen(queue, source, key string) error {
 	c := n.c
-	if err := c.mayListen(queue, source, key); err != nil {
+	if err := n.mayListen(queue, source, key); err != nil {
 		return err
 	}
 	k := exchange.TapKey{Vhost: c.vhost.name, Exchange: source, Key: key}
@@ -111,17 +166,11 @@ func (n *namedClient) Listen(queue, source, key string) error {
 }
 
 // mayListen makes the checks that a queue in the place of a tap would need.
-func (c *conn) mayListen(queue, source, key string) error {
+func (n *namedClient) mayListen(queue, source, key string) error {
 	const id = amqp.MethodQueueBind
-	c.b.CatchUpIfSlow()
-	if e := c.authorize(amqp.MethodQueueDeclare, configure, "queue", queue); e != nil {
-		return e
-	}
-	if e := c.mayBind(id, &meta.Binding{Source: source, Destination: queue, DestinationType: "queue", Key: key}); e != nil {
-		return e
-	}
-	if e := c.authorize(amqp.MethodBasicConsume, read, "queue", queue); e != nil {
-		return e
+	c := n.c
+	if err := n.Authorize(queue, source, key); err != nil {
+		return err
 	}
 	switch x, exists := c.vhost.router.Exchange(source); {
 	case !exists:

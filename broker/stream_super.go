@@ -76,7 +76,7 @@ func (ch *channel) newStream(name string, args amqp.Table) (meta.Queue, error) {
 	m := &amqp.QueueDeclare{Queue: name, Durable: true, Arguments: args.With("x-queue-type", amqp.LongStr(policy.Stream.String()))}
 	q := ch.c.findQueue(name)
 	if q == nil {
-		return ch.checkNewQueue(m, name)
+		return ch.c.checkNewQueue(m, name)
 	}
 	if q.stream == nil {
 		return meta.Queue{}, amqp.PreconditionFailed(id, "%s exists and is not a stream", q.resource())

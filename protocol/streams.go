@@ -9,8 +9,8 @@ import (
 // The errors of [Streams], besides ErrHangUp and *amqp.Error. The latter has the code 403 for a missing
 // permission, 404 for a stream or exchange that does not exist, and 406 for an invalid request.
 var (
-	// ErrExists means that an equivalent stream, or a super stream of that name, already exists.
-	ErrExists = errors.New("stream already exists")
+	// ErrExists means that an equivalent stream, or a super stream or queue of that name, already exists.
+	ErrExists = errors.New("it already exists")
 	// ErrUnavailable means that the stream's leader cannot be reached. A later attempt may succeed.
 	ErrUnavailable = errors.New("stream is not available")
 )

@@ -29,6 +29,13 @@ type Sessions interface {
 	// Queue returns this node's view of a queue, without a check of permissions.
 	Queue(name string) (info QueueInfo, exists bool)
 
+	// Authorize checks the permissions that declaring a queue, binding it and consuming from it need.
+	Authorize(queue, exchange, key string) error
+
+	// Create declares a named queue together with its first binding, in one change of definitions. It checks
+	// what Authorize checks. The error is ErrExists if there is such a queue.
+	Create(queue *amqp.QueueDeclare, first Binding) error
+
 	// SetExpires replaces a queue's argument x-expires, or removes it if d is 0. It needs the
 	// permission to configure the queue.
 	SetExpires(queue string, d time.Duration) error
@@ -38,7 +45,7 @@ type Sessions interface {
 	Discard(queue string) error
 
 	// Listen subscribes to a topic exchange without a queue, until Unlisten or the end of the connection.
-	// It checks the permissions that declaring, binding and consuming a queue of this name would need.
+	// It checks what Authorize checks for a queue of this name.
 	// When it returns, it is in effect on all nodes that are alive. A key of over 255 bytes may have # only
 	// as its last word, here and in a binding.
 	//

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -117,14 +118,15 @@ func (c *conn) resumeQueue(qos byte, clean bool) (bool, error) {
 	if clean || info.Exclusive {
 		return false, c.checked(sessions.Discard(name))
 	}
-	// Binding again changes nothing, but checks that this user may read what the session has subscribed to.
-	methods := []amqp.Method{&amqp.QueueDeclare{Queue: name, Passive: true}}
 	for _, b := range info.Bindings {
-		if b.Exchange == c.server.Exchange {
-			methods = append(methods, &amqp.QueueBind{Queue: name, Exchange: b.Exchange, RoutingKey: b.Key, Arguments: b.Arguments})
+		if b.Exchange == c.server.Exchange { // the subscription may be another user's
+			if err := sessions.Authorize(name, b.Exchange, b.Key); err != nil {
+				return false, err
+			}
 		}
 	}
-	if err := c.define(methods...); err != nil {
+	// This fails if the queue's node is down. Otherwise it restarts the time to the queue's expiry.
+	if err := c.define(&amqp.QueueDeclare{Queue: name, Passive: true}); err != nil {
 		if _, exists = sessions.Queue(name); exists || !hasCode(err, amqp.CodeNotFound) {
 			return false, err
 		}
@@ -192,23 +194,43 @@ func (c *conn) resumeDeliveries() error {
 }
 
 // bindQueue adds a binding to the session's queue for a QoS, which it creates and consumes if needed.
-func (c *conn) bindQueue(qos byte, bind *amqp.QueueBind) error {
-	s := &c.session
+func (c *conn) bindQueue(qos byte, b protocol.Binding) error {
+	s, name := &c.session, c.ownQueue(qos)
 	if s.queues[qos] {
-		return c.define(bind)
+		return c.ensureBinding(name, b)
 	}
-	declare := &amqp.QueueDeclare{Queue: bind.Queue, Exclusive: true}
+	declare := &amqp.QueueDeclare{Queue: name, Exclusive: true}
 	if s.persistent {
-		declare = c.server.durableQueue(bind.Queue, lifetime(s.expiry))
+		declare = c.server.durableQueue(name, lifetime(s.expiry))
 	}
-	if err := c.define(declare, bind); err != nil {
-		if refusalOf(err) != nil {
-			_ = c.define(&amqp.QueueDelete{Queue: bind.Queue, IfEmpty: true}) // if that fails, it ends with the session
+	err := c.checked(c.broker.Sessions().Create(declare, b))
+	if errors.Is(err, protocol.ErrExists) { // an operator has declared it since the CONNECT
+		if err = c.define(declare); err == nil {
+			err = c.ensureBinding(name, b)
 		}
+	}
+	if err != nil {
 		return err
 	}
 	s.queues[qos], s.changed = true, s.persistent
 	return c.consumeOwn(qos)
+}
+
+// maxCompared is the number of a client's subscriptions up to which ensureBinding looks for the binding.
+const maxCompared = 100
+
+// ensureBinding binds a queue. Most clients repeat their subscriptions at every connection, which should need
+// no change of definitions, and so no majority of a cluster.
+func (c *conn) ensureBinding(queue string, b protocol.Binding) error {
+	if sessions := c.broker.Sessions(); len(c.subs.byName) <= maxCompared {
+		info, _ := sessions.Queue(queue)
+		if slices.ContainsFunc(info.Bindings, func(has protocol.Binding) bool {
+			return has.Exchange == b.Exchange && has.Key == b.Key && has.Arguments.Equal(b.Arguments)
+		}) {
+			return sessions.Authorize(queue, b.Exchange, b.Key)
+		}
+	}
+	return c.define(&amqp.QueueBind{Queue: queue, Exchange: b.Exchange, RoutingKey: b.Key, Arguments: b.Arguments})
 }
 
 // priorityEpoch is the start of 2025 in Unix seconds. From there, the time fits a consumer's priority.

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ const argumentMember = "x-mqtt-member"
 // minSharedExpiry is the least time for which a shared queue outlives a crash of its members' nodes.
 const minSharedExpiry = time.Minute
 
-// joinAttempts limits how often a member starts again because another creates or deletes the queue at that moment.
+// joinAttempts limits how often a member starts again because another deletes the queue at that moment.
 const joinAttempts = 5
 
 // join makes the client a member of a shared subscription. old is its membership so far, or nil.
@@ -33,7 +34,7 @@ func (c *conn) join(s, old *subscription) (err error) {
 		if err = c.bindShared(s); err == nil {
 			err = c.consumeShared(s)
 		}
-		if !hasCode(err, amqp.CodeNotFound) && !hasCode(err, amqp.CodePreconditionFailed) || c.session.broken {
+		if !hasCode(err, amqp.CodeNotFound) || c.session.broken {
 			break
 		}
 	}
@@ -48,32 +49,28 @@ func (c *conn) join(s, old *subscription) (err error) {
 // bindShared creates the queue if needed, and binds it, which checks the client's permissions.
 func (c *conn) bindShared(s *subscription) error {
 	sessions := c.broker.Sessions()
-	declare := &amqp.QueueDeclare{Queue: s.queue, Passive: true}
-	info, exists := sessions.Queue(s.queue)
-	if !exists {
-		ttl := lifetime(c.server.MaxSessionExpiry)
-		if ttl != 0 {
-			ttl = max(ttl, minSharedExpiry)
-		}
-		declare = c.server.durableQueue(s.queue, ttl)
-	}
-	bind := &amqp.QueueBind{Queue: s.queue, Exchange: c.server.Exchange, RoutingKey: c.server.bindingKey(s.filter)}
+	b := protocol.Binding{Exchange: c.server.Exchange, Key: c.server.bindingKey(s.filter)}
 	if c.session.persistent {
-		bind.Arguments = c.membership()
+		b.Arguments = c.membership()
 	}
-	err := c.define(declare)
-	if exists && hasCode(err, amqp.CodeNotFound) && !hasPersistentMember(info) {
-		// The queue's node is down. That has ended the connections of all members, and so their sessions.
-		if _, still := sessions.Queue(s.queue); still {
-			if failed := c.checked(sessions.Discard(s.queue)); failed != nil {
-				return failed
-			}
-		}
+	expires := lifetime(c.server.MaxSessionExpiry)
+	if expires != 0 {
+		expires = max(expires, minSharedExpiry)
 	}
-	if err != nil {
+	if err := c.checked(sessions.Create(c.server.durableQueue(s.queue, expires), b)); !errors.Is(err, protocol.ErrExists) {
 		return err
 	}
-	return c.define(bind)
+	err := c.define(&amqp.QueueDeclare{Queue: s.queue, Passive: true})
+	if err == nil {
+		return c.ensureBinding(s.queue, b)
+	}
+	if info, exists := sessions.Queue(s.queue); exists && hasCode(err, amqp.CodeNotFound) && !hasPersistentMember(info) {
+		// The queue's node is down. That has ended the connections of all members, and so their sessions.
+		if failed := c.checked(sessions.Discard(s.queue)); failed != nil {
+			return failed
+		}
+	}
+	return err
 }
 
 func (c *conn) membership() amqp.Table { return amqp.Table{textField(argumentMember, c.id)} }

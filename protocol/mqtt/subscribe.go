@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 const sharePrefix = "$share/"
@@ -133,15 +134,15 @@ func (c *conn) subscribeTo(q request, id uint32) (granted byte, err error) {
 // bind puts a subscription in effect in place of old, which may be nil. The new binding comes first, so
 // that no message falls between the two.
 func (c *conn) bind(s, old *subscription) (err error) {
-	key, queue := c.server.bindingKey(s.filter), c.ownQueue(s.qos())
+	key := c.server.bindingKey(s.filter)
 	if c.hasQueue(s) {
 		s.binding = c.bindingArguments(s)
 	}
 	c.list(s.name, s)
 	if c.hasQueue(s) {
-		err = c.bindQueue(s.qos(), &amqp.QueueBind{Queue: queue, Exchange: c.server.Exchange, RoutingKey: key, Arguments: s.binding})
+		err = c.bindQueue(s.qos(), protocol.Binding{Exchange: c.server.Exchange, Key: key, Arguments: s.binding})
 	} else {
-		err = c.checked(c.broker.Sessions().Listen(queue, c.server.Exchange, key))
+		err = c.checked(c.broker.Sessions().Listen(c.ownQueue(0), c.server.Exchange, key))
 	}
 	if err != nil {
 		c.list(s.name, old)

@@ -74,6 +74,9 @@ func TestManual_CommandsRun(t *testing.T) {
 				if strings.Contains(commands.String(), "import pika") && exec.Command("/usr/bin/python3", "-c", "import pika").Run() != nil {
 					t.Skip("needs pika for /usr/bin/python3 (Debian: apt-get install python3-pika)")
 				}
+				if _, err := exec.LookPath("mosquitto_sub"); err != nil && strings.Contains(commands.String(), "mosquitto_sub") {
+					t.Skip("needs mosquitto's clients (Debian: apt-get install mosquitto-clients)")
+				}
 				out := runCommands(t, commands.String())
 				for _, m := range promisedOutput.FindAllStringSubmatch(string(text), -1) {
 					if !slices.Contains(strings.Split(out, "\n"), m[1]) {

@@ -61,7 +61,12 @@ func addressOf(t *testing.T, n *node.Node, protocol string) (address string) {
 
 func get(t *testing.T, n *node.Node, path string, into any) {
 	t.Helper()
-	if err := json.Unmarshal(n.Ask(http.MethodGet, path, ""), into); err != nil {
+	decode(t, n.Ask(http.MethodGet, path, ""), into)
+}
+
+func decode(t *testing.T, text []byte, into any) {
+	t.Helper()
+	if err := json.Unmarshal(text, into); err != nil {
 		t.Fatal(err)
 	}
 }

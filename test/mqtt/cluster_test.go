@@ -3,6 +3,7 @@ package mqtt
 import (
 	"fmt"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -97,4 +98,28 @@ func (w *wire) subscribe(filter string, qos int) error {
 		err = fmt.Errorf("got %#x %q instead of a SUBACK", first, body)
 	}
 	return err
+}
+
+// A frozen node, and then the lack of a majority, keep no device from connecting, resuming, retaining or subscribing with QoS 0.
+func TestWithoutTheOtherNodes(t *testing.T) {
+	nodes, at := startCluster(t)
+	h := hello{id: "resumes", version: 4, resume: true}
+	dial(t, at[0], h).subscribe("t", 1).bye()
+	dial(t, at[1], hello{id: "moves"}).subscribe("t", 1)
+	if err := syscall.Kill(nodes[1].Pid(), syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	for _, qos := range []int{1, 0} {
+		moved := dial(t, at[0], hello{id: "moves"}).subscribe("t", qos)
+		resumed := dial(t, at[0], h).subscribe("t", 1)
+		p := dial(t, at[0], hello{id: "p"})
+		p.publish(message{topic: "t", qos: 2, payload: "m"})
+		p.publish(message{topic: "state", qos: 1, retain: true, payload: fmt.Sprint(qos)})
+		moved.receive("m")
+		resumed.receive("m")
+		p.subscribe("state", 0).receive(fmt.Sprint(qos))
+		moved.bye()
+		resumed.bye()
+		nodes[2].Kill()
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
 )
 
 // A message arrives with the lower of its own QoS and the subscription's, in every version and kind of session.
@@ -221,7 +223,30 @@ func TestCrossesToAMQP(t *testing.T) {
 		}
 		m := send("out.a", amqp.Publishing{DeliveryMode: 2, Body: []byte("m"), Headers: amqp.Table{"n": int32(5), "t": amqp.Table{}}})
 		same(t, "message", fmt.Sprint(m.topic, m.qos, m.got), fmt.Sprint("out/a", qos, encode(0x26, "n", "5")))
+		same(t, "expiry", string(send("out.a", amqp.Publishing{Expiration: "99500"}).got), string(encode(0x02, uint32(100))))
 		m = send("out.#", amqp.Publishing{Headers: amqp.Table{"x-mqtt": amqp.Table{"topic": "admin/" + strings.Repeat("x", 300)}}})
 		same(t, "topic", m.topic, "out/_")
+	}
+}
+
+func TestManySubscriptions(t *testing.T) {
+	_, address := start(t)
+	n := int(node.Setting(t, "MQTT_SUBSCRIPTIONS", 300))
+	p := dial(t, address, hello{id: "p"})
+	for _, h := range []hello{{id: "clean"}, {id: "persistent", resume: true, expiry: 60}} {
+		fields := []any{uint16(1), props{0x0B, 1}}
+		for i := range n {
+			fields = append(fields, fmt.Sprint(h.id, "/", i, "/+"), i%2)
+		}
+		s := dial(t, address, h)
+		s.send(packet(subscribe, fields...))
+		s.expect(suback, uint16(1), 0, 0, 1, 0, 1)
+		if h.resume {
+			s = dial(t, address, h)
+		}
+		for _, i := range []int{0, n - 1} {
+			p.publish(message{topic: fmt.Sprint(h.id, "/", i, "/x"), qos: 1, payload: "m"})
+			same(t, "QoS", s.receive("m").qos, i%2)
+		}
 	}
 }

@@ -97,14 +97,18 @@ func TestQoS2AtEveryStep(t *testing.T) {
 
 		interrupt()
 		m.dup = true
-		p.send(p.packetOf(m))
-		p.expect(pubrec, m.id)
+		for range 3 {
+			p.send(p.packetOf(m))
+			p.expect(pubrec, m.id)
+		}
 		p.send(packet(pubrel, m.id))
 		p.expect(pubcomp, m.id)
 		again := s.peek("once")
 		same(t, "packet ID and DUP", fmt.Sprint(again.id, again.dup), fmt.Sprint(id, true))
-		s.send(packet(pubrec, id))
-		s.expect(pubrel, id)
+		for range 2 {
+			s.send(packet(pubrec, id))
+			s.expect(pubrel, id)
+		}
 
 		interrupt()
 		s.expect(pubrel, id)

@@ -55,8 +55,9 @@ run_node() {
 	STREAM_PORT=$(sed -nE 's/.* stream=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	STOMP_PORT=$(sed -nE 's/.* stomp=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	WEB_STOMP_PORT=$(sed -nE 's/.* web-stomp=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
+	MQTT_PORT=$(sed -nE 's/.* mqtt=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	WEB_MQTT_PORT=$(sed -nE 's/.* web-mqtt=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
-	export AMQP_PORT AMQPS_PORT HTTP_PORT STREAM_PORT STOMP_PORT WEB_STOMP_PORT WEB_MQTT_PORT
+	export AMQP_PORT AMQPS_PORT HTTP_PORT STREAM_PORT STOMP_PORT WEB_STOMP_PORT MQTT_PORT WEB_MQTT_PORT
 }
 
 # stop_node N stops node N cleanly, and kills it after ten seconds.

@@ -5,9 +5,10 @@
 go_module github.com/eclipse/paho.mqtt.golang@v1.5.2
 # This test publishes without waiting for its subscription.
 sed -i 's|^\ts.Subscribe("/test/ack-after-disconnect", 2, nil)$|&.Wait()|' fvt_client_test.go
+# This one cannot wait for its subscription, which the client sends from its store.
+sed -i '/^func Test_ResumeSubs(/,/^}/s|^\tpayload := |\ttime.Sleep(2 * time.Second)\n&|' fvt_client_test.go
 
 use_broker --mqtt-listen 127.0.0.1:0
-[ -n "$given" ] || MQTT_PORT=$(sed -nE 's/^amqpd ready .* mqtt=[^ ]*:([0-9]+).*/\1/p' "$work/node0.out")
 sed -i "s/:1883/:${MQTT_PORT:-1883}/" fvt_test.go
 go_tests -timeout 300s -run "^($(sed -nE 's/^func (Test_[A-Za-z0-9_]+)\(.*/\1/p' fvt_client_test.go | paste -sd '|'))$" .
 summary
