@@ -268,7 +268,9 @@ func (c *conn) lendDelivery(channel uint16, d *protocol.Delivery, from *block.Bl
 		return false
 	}
 	frames, gaps := e.AppendDeliveryAround(make([]byte, 0, 2*methodRoom+len(d.Header)), channel, d)
-	c.out.lend(frames, gaps, d.Body, from)
+	if len(gaps) > 0 {
+		c.out.lend(frames, gaps, d.Body, from)
+	}
 	return true
 }
 

@@ -89,7 +89,7 @@ type Encoder interface {
 // they are stored, without a copy.
 type GapEncoder interface {
 	// AppendDeliveryAround is like AppendDelivery, but leaves out the bytes of d.Body, and returns
-	// where they belong. There is at least one gap, and their sizes add up to the body's.
+	// where they belong. The sizes of the gaps add up to the body's. Without a gap nothing is sent.
 	AppendDeliveryAround(b []byte, channel uint16, d *Delivery) ([]byte, []Gap)
 }
 

@@ -1,15 +1,32 @@
 package mqtt
 
 import (
-	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"amqpd/amqp"
 	"amqpd/protocol"
 )
 
-// AppendDelivery encodes a PUBLISH. A delivery that the client does not get, or gets with QoS 0, is settled at once.
 func (c *conn) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) []byte {
+	start := len(b)
+	if b = c.appendPublish(b, channel, d); len(b) == start {
+		return b
+	}
+	return append(b, d.Body...)
+}
+
+func (c *conn) AppendDeliveryAround(b []byte, channel uint16, d *protocol.Delivery) ([]byte, []protocol.Gap) {
+	start := len(b)
+	if b = c.appendPublish(b, channel, d); len(b) == start {
+		return b, nil
+	}
+	return b, []protocol.Gap{{At: len(b), Size: len(d.Body)}}
+}
+
+// appendPublish appends a PUBLISH without its payload, or nothing if the client does not get the delivery now.
+// One that it never gets, or gets with QoS 0, is settled at once.
+func (c *conn) appendPublish(b []byte, channel uint16, d *protocol.Delivery) []byte {
 	m := readOutgoing(d.Header)
 	_, key, _ := amqp.SplitEnvelope(d.Envelope)
 	start := len(b)
@@ -27,7 +44,7 @@ func (c *conn) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) []
 	idAt := 0
 	if wanted {
 		o.dup = d.Redelivered && o.qos > 0
-		b, idAt, wanted = c.endPublish(b, start, &m, &o, d.Body)
+		b, idAt, wanted = c.endPublish(b, start, &m, &o, len(d.Body))
 	}
 	w := &c.window
 	switch {
@@ -39,7 +56,7 @@ func (c *conn) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) []
 	case w.repeats(f):
 		b = b[:start]
 	case len(w.waiting) > 0 || !w.start(f, b[idAt:]):
-		w.waiting = append(w.waiting, waitingPacket{f, bytes.Clone(b[start:]), idAt - start})
+		w.waiting = append(w.waiting, waitingPacket{f, slices.Concat(b[start:], d.Body), idAt - start})
 		return b[:start]
 	default:
 		return b
@@ -67,8 +84,8 @@ const topicAt = 4
 func beginPublish(b []byte) []byte { return append(b, typePublish, 0, 0, 0) }
 
 // endPublish completes the PUBLISH at b[start:], which ends with its topic. It leaves the packet ID at b[idAt:]
-// to the caller. fits is false if the client accepts no packet of that size.
-func (c *conn) endPublish(b []byte, start int, m *outgoing, o *sendOptions, payload []byte) (_ []byte, idAt int, fits bool) {
+// and the payload of that many bytes to the caller. fits is false if the client accepts no packet of that size.
+func (c *conn) endPublish(b []byte, start int, m *outgoing, o *sendOptions, payload int) (_ []byte, idAt int, fits bool) {
 	if b[start] |= o.qos << 1; o.retain {
 		b[start] |= flagRetain
 	}
@@ -92,8 +109,8 @@ func (c *conn) endPublish(b []byte, start int, m *outgoing, o *sendOptions, payl
 		b = setLength(b, at, 0)
 	}
 	before := len(b)
-	if b = setLength(b, start+1, len(payload)); len(b)-start+len(payload) > c.maxOut {
+	if b = setLength(b, start+1, payload); len(b)-start+payload > c.maxOut {
 		return b, 0, false
 	}
-	return append(b, payload...), idAt + len(b) - before, true
+	return b, idAt + len(b) - before, true
 }

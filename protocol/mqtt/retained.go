@@ -109,12 +109,12 @@ func (p *retainedPacket) Append(b []byte, _ uint16) []byte {
 	if p.refused = o.qos > 0 && (len(w.waiting) > 0 || len(w.flights) >= w.size); p.refused {
 		return b
 	}
-	b, idAt, fits := c.endPublish(append(beginPublish(b), p.name...), start, &m, &o, p.Body)
+	b, idAt, fits := c.endPublish(append(beginPublish(b), p.name...), start, &m, &o, len(p.Body))
 	if !fits {
 		return b[:start]
 	}
 	if o.qos > 0 {
 		w.start(flight{awaits: firstAck[o.qos]}, b[idAt:])
 	}
-	return b
+	return append(b, p.Body...)
 }

@@ -130,8 +130,8 @@ func TestClientLimits(t *testing.T) {
 	_, address := start(t)
 	p := dial(t, address, hello{id: "p"})
 	s := dial(t, address, hello{id: "s", props: props{0x21, uint16(2), 0x27, uint32(100)}}).subscribe("a", 1).subscribe("b", 2)
-	for range 5 {
-		p.publish(message{topic: "a", qos: 1, payload: strings.Repeat("x", 100)})
+	for i := range 5 {
+		p.publish(message{topic: "a", qos: 1, payload: strings.Repeat("x", 100+i*100_000)})
 	}
 	p.publish(message{topic: "a", qos: 1, payload: "1"})
 	first := s.peek("1")

@@ -54,7 +54,8 @@ mqtt.message_interceptors.incoming.set_client_id_annotation.enabled = true
 `), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n, _ := start(t, "--rabbitmq-conf", conf)
+	t.Setenv("RABBITMQ_CONFIG_FILE", conf)
+	n, _ := start(t)
 	n.Ask(http.MethodPut, "/api/vhosts/factory", "")
 	addUser(n, "device", "factory", everything)
 	n.Ask(http.MethodPut, "/api/global-parameters/mqtt_default_vhosts", `{"value":{"CN=device":"factory"}}`)
