@@ -26,6 +26,8 @@ linters:
     - unconvert
     - usetesting
   settings:
+    misspell:
+      ignore-rules: [mosquitto]
     errorlint:
       # Errors of a function that wraps nothing are compared and asserted as what
       # they are; what is passed on must be wrapped.
