@@ -21,8 +21,10 @@ const (
 	// tableLag is how long a commit waits for another node. A node that takes longer is not waited for
 	// until it has caught up.
 	tableLag = time.Second
-	// tableCatchUpTimeout is how long reads wait for the first round of another node.
+	// tableCatchUpTimeout is how long reads wait for the first round of another node while it sends
+	// nothing, and tableCatchUpMost how long in all.
 	tableCatchUpTimeout = 5 * time.Second
+	tableCatchUpMost    = 20 * time.Second
 	// tableRequestTimeout ends a connection whose request gets no reply.
 	tableRequestTimeout = time.Minute
 	// tableRedial is the pause between two attempts to connect.
@@ -247,6 +249,8 @@ func (x *table) serve(peer cluster.Peer, conn net.Conn) {
 		}
 		if request.Covered != (lww.Mark{}) {
 			x.catchUp.end(peer.ID)
+		} else if size > 0 {
+			x.catchUp.progress(peer.ID)
 		}
 		x.notePulled(peer.ID, x.entries.Pulled(&request))
 		if replies.Encode(reply) != nil {
@@ -302,6 +306,7 @@ type tableCatchUp struct {
 	mu      sync.Mutex
 	pending map[string]bool // guarded by mu: by node ID
 	timeout *time.Timer     // guarded by mu
+	since   time.Time       // guarded by mu
 }
 
 func (u *tableCatchUp) begin(node string) {
@@ -309,9 +314,19 @@ func (u *tableCatchUp) begin(node string) {
 	defer u.mu.Unlock()
 	if u.pending == nil {
 		u.pending, u.timeout = map[string]bool{}, time.AfterFunc(tableCatchUpTimeout, u.endAll)
+		u.since = time.Now()
 		u.done.Store(new(make(chan struct{})))
 	}
 	u.pending[node] = true
+}
+
+// progress extends the wait, because a node is sending.
+func (u *tableCatchUp) progress(node string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.pending[node] {
+		u.timeout.Reset(min(tableCatchUpTimeout, tableCatchUpMost-time.Since(u.since)))
+	}
 }
 
 func (u *tableCatchUp) end(node string) {
@@ -337,8 +352,8 @@ func (u *tableCatchUp) release() {
 	}
 }
 
-// awaitCurrent activates the table, and waits until it has what the live nodes have, or for
-// tableCatchUpTimeout.
+// awaitCurrent activates the table, and waits until it has what the live nodes have, or until
+// that times out.
 func (x *table) awaitCurrent() {
 	x.activate()
 	if done := x.catchUp.done.Load(); done != nil {

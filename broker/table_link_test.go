@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"amqpd/cluster"
@@ -97,6 +98,22 @@ func TestTableCluster_ReturningAndNewNodes(t *testing.T) {
 		d.setState("state", time.Time{}) // so that a round fits between two sweeps
 		return entries == 4*len(nodes)
 	})
+}
+
+func TestTableCatchUp_IsBounded(t *testing.T) {
+	for sending, want := range map[string]time.Duration{"pending": tableCatchUpMost, "other": tableCatchUpTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			var u tableCatchUp
+			began := time.Now()
+			for u.begin("pending"); u.done.Load() != nil; synctest.Wait() {
+				u.progress(sending)
+				time.Sleep(time.Second)
+			}
+			if took := time.Since(began); took != want {
+				t.Errorf("while the %s node sends, reads wait for %v", sending, took)
+			}
+		})
+	}
 }
 
 // frozenConn is a connection of a node that reads only while gate is not locked.

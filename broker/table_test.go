@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -161,6 +163,9 @@ func TestTable_SurvivesARestart(t *testing.T) {
 	}
 	d.setState("", time.Time{})
 	d.hasState("")
+	if format, _ := os.ReadFile(filepath.Join(o.DataDir, "FORMAT")); !strings.Contains(string(format), "format 4") {
+		t.Errorf("an earlier release would open the directory and drop the table: %s", format)
+	}
 }
 
 func TestTable_DelayedWill(t *testing.T) {
