@@ -75,7 +75,7 @@ func TestTableCluster_ReturningAndNewNodes(t *testing.T) {
 	d.setState("state", time.Time{})
 	put(t, nodes[0], meta.DeleteVhost{Name: "v"})
 	addVhost(t, nodes[0], "v")
-	for range 10 { // the tombstone outlasts these, because a member lacks it
+	for range 30 { // the tombstone outlasts these, because a member lacks it
 		nodes[0].table.entries.Sweep(time.Now().UnixNano())
 		nodes[1].table.entries.Sweep(time.Now().UnixNano())
 		d.setState("state", time.Time{})

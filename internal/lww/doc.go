@@ -20,6 +20,9 @@
 // A deleted or expired entry becomes a tombstone, or else a node that missed the deletion would bring the
 // value back. When a round is complete, the peer has on disk whatever the node had at its beginning. The
 // peer then echoes that over its own connection, behind any older value that it was still sending. A
-// tombstone that all members have echoed is stable, and no longer sent. It is dropped a few sweeps later,
+// tombstone that all members have echoed is stable, and no longer sent. It is dropped some sweeps later,
 // when it is stable on the others too and they will not send it back.
+//
+// Nodes wait only for the members that they know. If a part of the cluster is cut off while a node joins
+// the rest, a write on that node may outlast a later deletion in that part.
 package lww

@@ -73,6 +73,9 @@ type simWrite struct {
 	Item
 	step   int
 	origin *simNode
+	// unknown says that some members had not heard of origin. They do not keep a tombstone for it, so the
+	// write may outlast a later deletion that they make meanwhile.
+	unknown bool
 }
 
 type simulation struct {
@@ -146,7 +149,8 @@ func (s *simulation) write(n *simNode) {
 		s.t.Fatal(err)
 	}
 	it, _ := parse(n.log.records[n.table.seq])
-	s.latest[k] = &simWrite{it, s.step, n}
+	unknown := slices.ContainsFunc(s.members(), func(other *simNode) bool { return other != n && other.table.peers[n.id] == nil })
+	s.latest[k] = &simWrite{it, s.step, n, unknown}
 	s.writes[fmt.Sprint(k, it.Version)] = s.latest[k]
 	if it.compare(s.highest[k]) > 0 {
 		s.highest[k] = it.Version
@@ -185,7 +189,7 @@ func (s *simulation) check(n *simNode) {
 	for scope, e := range n.table.snapshot() {
 		k := Key{scope, e.name}
 		w, had := s.writes[fmt.Sprint(k, e.version())], n.had[k]
-		if had != nil && e.size > 0 && w.compare(had.Version) < 0 && w.step < had.step {
+		if had != nil && e.size > 0 && w.compare(had.Version) < 0 && w.step < had.step && !w.unknown {
 			s.t.Fatalf("step %d: node %s has %v of step %d again, after step %d", s.step, n.id, k, w.step, had.step)
 		}
 		if n.log.synced[e.seq] && (had == nil || w.compare(had.Version) > 0) {
@@ -227,7 +231,9 @@ func (s *simulation) disturb(n *simNode) {
 		s.learnMembers(n)
 	case roll < 170:
 		before := s.tombstones(n)
-		n.table.Sweep(s.clock(n))
+		for range 1 + s.IntN(linger) {
+			n.table.Sweep(s.clock(n))
+		}
 		s.dropped = s.dropped || s.tombstones(n) < before
 	default:
 		s.advance(n, s.pick())
@@ -243,7 +249,7 @@ func (s *simulation) heal() {
 		s.learnMembers(n)
 		n.table.Repair()
 	}
-	for range 4 * linger {
+	for range 3 * linger {
 		for range 16 {
 			for _, from := range members {
 				for _, to := range members {

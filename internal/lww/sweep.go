@@ -7,8 +7,10 @@ import (
 	"github.com/google/btree"
 )
 
-// linger is the number of sweeps for which a stable tombstone is kept.
-const linger = 3
+// linger is the number of sweeps for which a stable tombstone is kept. A node that has dropped one may
+// get it back from a late peer, and pass it to the next node that has. That ends only because there are
+// fewer nodes than sweeps in this time.
+const linger = 12
 
 // snapshot returns the entries that the table has now, with their scopes. The caller iterates without the
 // lock. REQUIRES mu.
