@@ -100,6 +100,18 @@ func (c *conn) opened(client protocol.Client) {
 	c.b.notifyConnection(s, "created")
 }
 
+// ConnectionsByProtocol returns the number of this node's open connections for each protocol that has any,
+// such as "MQTT 5-0".
+func (b *Broker) ConnectionsByProtocol() map[string]int {
+	counts := map[string]int{}
+	for _, c := range b.connections() {
+		if s := c.session.Load(); s != nil && !c.origin.relayed && c.agent == nil {
+			counts[s.client.Protocol]++
+		}
+	}
+	return counts
+}
+
 // hostPort splits an address. An address without a port is returned whole as the host.
 func hostPort(a net.Addr) (host string, port int) {
 	host, p, err := net.SplitHostPort(a.String())

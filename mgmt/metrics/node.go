@@ -1,9 +1,11 @@
 package metrics
 
 import (
+	"maps"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 
 	"amqpd/broker"
 )
@@ -71,6 +73,7 @@ var nodeMetrics = []metric{
 	})},
 
 	{rabbit, "connections", gauge, "connections", "", "Open connections", scalar(func(s *scrape) float64 { return float64(s.totals.Connections) })},
+	{ours, "connections", gauge, "connections", "", "Open connections by protocol, named as in the list of connections", several(connectionsByProtocol)},
 	{rabbit, "channels", gauge, "channels", "", "Open channels", scalar(func(s *scrape) float64 { return float64(s.totals.Channels) })},
 	{rabbit, "consumers", gauge, "consumers", "", "Consumers", scalar(func(s *scrape) float64 { return float64(s.totals.Consumers) })},
 	{rabbit, "queues", gauge, "queues", "", "Queues", scalar(func(s *scrape) float64 { return float64(s.totals.Queues) })},
@@ -106,6 +109,14 @@ func perProtocol(f func(*broker.LoginCounts) uint64) source {
 			out.add(labelled("protocol", l.Protocol), float64(f(&l)))
 		}
 	})
+}
+
+func connectionsByProtocol(s *scrape, out *page) {
+	counts := s.broker.ConnectionsByProtocol()
+	counts["AMQP 0-9-1"] += 0 // so that the metric always has a sample
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		out.add(labelled("protocol", name), float64(counts[name]))
+	}
 }
 
 // runnable returns the number of goroutines waiting for a CPU.

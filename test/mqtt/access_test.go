@@ -148,6 +148,9 @@ func TestOperatorSeesAndClosesConnections(t *testing.T) {
 	})
 	same(t, "protocol", list[0].Protocol, "MQTT 5-0")
 	same(t, "client ID", list[0].Properties["client_id"], any("lamp"))
+	if metrics := string(node.Ask(t, n.Metrics, http.MethodGet, "/metrics", "")); !strings.Contains(metrics, `amqpd_connections{protocol="MQTT 5-0"} 1`) {
+		t.Error("the metrics do not count the connection")
+	}
 	n.Ask(http.MethodDelete, "/api/connections/"+strings.ReplaceAll(list[0].Name, " ", "%20"), "")
 	c.ends(0x98)
 	c = dial(t, address, hello{})

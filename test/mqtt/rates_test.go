@@ -83,6 +83,7 @@ func oneToOne(t *testing.T, b measured, qos int, span time.Duration) {
 
 func manySubscribers(t *testing.T, b measured, qos int, span time.Duration) {
 	const count = 5000
+	const idle = 15 * time.Second // several rounds of the console's sampling
 	dial(t, b.address, hello{version: 4, id: "rates-first"}).subscribe("rates/first", qos)
 	memory, before := resident(t, b.pid), node.ProcessorTime(t, b.pid)
 	var all []*client
@@ -92,9 +93,9 @@ func manySubscribers(t *testing.T, b measured, qos int, span time.Duration) {
 	t.Logf("%v of CPU time to connect and subscribe", (node.ProcessorTime(t, b.pid)-before)/count)
 	time.Sleep(span) // the measurement starts when the broker is idle
 	before = node.ProcessorTime(t, b.pid)
-	time.Sleep(span)
+	time.Sleep(idle)
 	t.Logf("idle: %.1f KB each, %.1f %% of a core", float64(resident(t, b.pid)-memory)/count/1024,
-		100*float64(node.ProcessorTime(t, b.pid)-before)/float64(span))
+		100*float64(node.ProcessorTime(t, b.pid)-before)/float64(idle))
 	if qos > 0 {
 		return
 	}
