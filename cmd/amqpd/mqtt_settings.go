@@ -178,10 +178,10 @@ var mqttRows = slices.Concat([]setting{
 		}),
 	},
 	{
-		key: "mqtt-prefetch", kind: "number", def: "10",
+		key: "mqtt-prefetch", kind: "number", def: "20",
 		changes: atStart,
-		doc:     "maximum number of an MQTT client's unacknowledged deliveries; 0 leaves it to the client's Receive Maximum",
-		rabbit:  rabbitKeys{keys: "mqtt.prefetch"},
+		doc:     "maximum number of an MQTT client's unacknowledged deliveries; 0 leaves it to the client's Receive Maximum; 10 as in RabbitMQ if its plugin list enables MQTT",
+		rabbit:  rabbitKeys{keys: "mqtt.prefetch " + pluginKeys, text: mqttPrefetch},
 		set:     into(func(c *config) *uint16 { return &c.mqtt.server.Prefetch }, number[uint16](0, math.MaxUint16)),
 	},
 	{
@@ -221,4 +221,12 @@ func sessionExpiry(found []rabbitmq.Entry) (text string, is bool) {
 		return unlimitedCap, true
 	}
 	return text, is
+}
+
+// mqttPrefetch returns the key's value, or else RabbitMQ's default for a node that takes over its MQTT clients.
+func mqttPrefetch(found []rabbitmq.Entry) (text string, is bool) {
+	if i := slices.IndexFunc(found, func(e rabbitmq.Entry) bool { return e.Key == "mqtt.prefetch" }); i >= 0 {
+		return found[i].Value, true
+	}
+	return "10", rabbitmq.Enables(enabledPlugins(found), "rabbitmq_mqtt")
 }

@@ -133,3 +133,18 @@ func TestServe_STOMPListeners(t *testing.T) {
 	n.command("rabbitmq-plugins", "enable", "rabbitmq_web_stomp")
 	n.expect(guest, check, "", http.StatusOK, "")
 }
+
+func TestLoadConfig_MQTTPrefetch(t *testing.T) {
+	for _, c := range []struct {
+		text, plugins string
+		want          uint16
+	}{{"", "[].", 20}, {"", "[rabbitmq_web_mqtt].", 10}, {"mqtt.prefetch = 7", "[rabbitmq_mqtt].", 7}} {
+		got, err := load(t, "", "", "--config", dirOf(t, map[string]string{"rabbitmq.conf": c.text, "enabled_plugins": c.plugins}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.mqtt.server.Prefetch != c.want {
+			t.Errorf("%q with %s gives %d, want %d", c.text, c.plugins, got.mqtt.server.Prefetch, c.want)
+		}
+	}
+}

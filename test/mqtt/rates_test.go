@@ -39,7 +39,12 @@ func TestRates(t *testing.T) {
 		for qos := range 2 {
 			t.Run(fmt.Sprint(name, "/qos", qos), func(t *testing.T) {
 				n, address := start(t)
-				for _, b := range append([]measured{{"amqpd", address, n.Pid()}}, others...) {
+				own := []measured{{"amqpd", address, n.Pid()}}
+				if name == "messages" && qos == 1 { // also with the window that RabbitMQ has
+					n, address = start(t, "--mqtt-prefetch", "10")
+					own = append(own, measured{"amqpd-prefetch-10", address, n.Pid()})
+				}
+				for _, b := range append(own, others...) {
 					t.Run(b.name, func(t *testing.T) { measure(t, b, qos, span) })
 				}
 			})
