@@ -32,22 +32,25 @@ func (c *conn) sendWill() error {
 	}
 	c.in.scratch = nil // the reader may be in the middle of a Decode
 	p, header := c.encode(&w.incoming)
+	table, r := c.broker.Table(), c.retainedForm(&w.incoming, p, header)
+	if !w.retain {
+		r.Topic = ""
+	}
 	if delay > 0 {
-		r := c.retainedForm(&w.incoming, p, header)
-		if !w.retain {
-			r.Topic = ""
+		return table.DelayWill(r, delay)
+	}
+	ch, err := c.channel(plainChannel)
+	if err != nil { // a limit on channels is reached, and the table needs none
+		if err := table.DelayWill(r, 0); err != nil {
+			return err
 		}
-		return c.broker.Table().DelayWill(r, delay)
+		return table.EndWill(true)
 	}
 	var unretained error
 	if w.retain {
-		unretained = c.broker.Table().Retain(c.retainedForm(&w.incoming, p, header))
+		unretained = table.Retain(r)
 	}
-	ch, err := c.channel(plainChannel)
-	if err == nil {
-		err = ch.Publish(p, header, w.payload)
-	}
-	if err != nil {
+	if err := ch.Publish(p, header, w.payload); err != nil {
 		return err
 	}
 	return unretained

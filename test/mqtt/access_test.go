@@ -86,6 +86,19 @@ func TestPermissionsWrittenForRabbitMQ(t *testing.T) {
 	same(t, "another queue", dial(t, address, hello{id: "d", user: "u", password: "secret"}).ask("t", 0), 0x87)
 }
 
+func TestWillAtTheChannelLimit(t *testing.T) {
+	n, address := start(t)
+	addUser(n, "u", "%2F", everything)
+	n.Ask(http.MethodPut, "/api/user-limits/u/max-channels", `{"value":1}`)
+	watcher := dial(t, address, hello{id: "watcher"}).subscribe("will", 1)
+	c := dial(t, address, hello{id: "c", user: "u", password: "secret", will: &message{topic: "will", qos: 1, retain: true, payload: "gone"}})
+	c.publish(message{topic: "t", qos: 1})
+	c.send(c.packetOf(message{topic: "t", qos: 2}))
+	c.ends(0x97)
+	watcher.receive("gone")
+	same(t, "retained", watcher.subscribe("will", 1).receive("gone").retain, true)
+}
+
 // A bad packet ends its own connection with the reason, and no other.
 func TestBadPackets(t *testing.T) {
 	_, address := start(t, "--mqtt-max-packet-size", "1000")
