@@ -94,6 +94,18 @@ func TestRetainedPublishWaitsForTheTable(t *testing.T) {
 	}
 }
 
+func TestConfirmAfterTheSocketHasClosed(t *testing.T) {
+	b := newFakeBroker(t, testServer())
+	b.step(connectClean4, "", typeConnack)
+	b.wait = func() error { return protocol.ErrHangUp }
+	if _, err := b.codec.Decode(packet(typePublish|2, text("t"), "\x00\x07")); err == nil {
+		t.Fatal("the connection goes on")
+	}
+	if got := b.codec.AppendConfirm(nil, confirmChannel, protocol.Confirm{First: 1, Last: 1}); string(got) != "\x40\x02\x00\x07" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestPlainMessagesAllocateNothing(t *testing.T) {
 	for _, version := range []string{"\x04\x02\x00\x00", "\x05\x02\x00\x00\x00"} {
 		props := version[4:]

@@ -29,6 +29,8 @@ type fakeBroker struct {
 	retained []protocol.Retained
 	// commitErr is the result of tx.commit.
 	commitErr error
+	// wait, if set, ends Publish and Settle, which may wait for the client after they have taken effect.
+	wait func() error
 }
 
 func testServer() *Server {
@@ -135,6 +137,9 @@ func (ch *fakeChannel) Publish(p *amqp.Publish, header, body []byte) error {
 			b.out = b.codec.AppendDelivery(b.out, to.number, &to.delivery)
 		}
 	}
+	if b.wait != nil {
+		return b.wait()
+	}
 	if ch.published++; ch.number == confirmChannel {
 		b.out = b.codec.AppendConfirm(b.out, ch.number, protocol.Confirm{First: ch.published, Last: ch.published})
 	}
@@ -146,6 +151,9 @@ func (ch *fakeChannel) Settle(_ amqp.MethodID, tag uint64, multiple bool, _ prot
 		ch.b.t.Fatalf("tag %d of channel %d is not outstanding", tag, ch.number)
 	}
 	ch.unacked = slices.DeleteFunc(ch.unacked, func(n uint64) bool { return n == tag || multiple && n < tag })
+	if ch.b.wait != nil {
+		return ch.b.wait()
+	}
 	return nil
 }
 

@@ -125,7 +125,7 @@ func (c *conn) route(m *incoming, id uint16) error {
 		c.expectConfirm(id, m.retain)
 	}
 	switch err = c.checked(ch.Publish(p, header, m.payload)); {
-	case m.qos == 1 && err != nil:
+	case m.qos == 1 && err != nil && refusalOf(err) != nil: // after any other error it may still be confirmed
 		c.forgetConfirm()
 	case m.qos == 2 && err == nil:
 		c.session.arrive(id)
