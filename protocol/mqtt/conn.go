@@ -40,6 +40,7 @@ type conn struct {
 	connected bool // and was accepted
 	closed    bool
 	working   bool // the reader is in Decode or work
+	putOff    bool // work was called meanwhile
 	channels  [txChannel + 1]protocol.Channel
 	session   session
 	will      *will
@@ -122,11 +123,13 @@ func (c *conn) handle(first byte, r *reader) error {
 
 // work is the posted form of endTurn.
 func (c *conn) work() {
-	if !c.working { // otherwise the reader is waiting in the broker, and ends its turn afterwards
-		c.working = true
-		if c.endTurn(nil) != nil {
-			c.close(nil)
-		}
+	if c.working { // the reader is waiting in the broker, perhaps past the step that has work now
+		c.putOff = true
+		return
+	}
+	c.working = true
+	if c.endTurn(nil) != nil {
+		c.close(nil)
 	}
 }
 
@@ -150,9 +153,10 @@ func (c *conn) endTurn(err error) error {
 	c.working = false
 	c.mu.Lock()
 	c.posted = false
-	if c.window.hasSettled() && !c.closed {
+	if (c.putOff || c.window.hasSettled()) && !c.closed {
 		c.wake()
 	}
+	c.putOff = false
 	c.mu.Unlock()
 	if err == nil || errors.Is(err, errClosed) {
 		return nil

@@ -106,6 +106,18 @@ func TestConfirmAfterTheSocketHasClosed(t *testing.T) {
 	}
 }
 
+// The output drains while the reader waits in the broker, after the last step of a walk in its turn.
+func TestRetainedWalkGoesOnAfterAWait(t *testing.T) {
+	b := newFakeBroker(t, testServer())
+	b.read(slices.Concat(connectClean4, packet(typePublish|flagRetain, text("r/1"), strings.Repeat("x", walkStep)),
+		packet(typePublish|flagRetain, text("r/2"), "last"), subscribe4("t", "\x01"), packet(typePublish|2, text("t"), "\x00\x01")))
+	b.wait = func() error {
+		b.runPosted()
+		return nil
+	}
+	b.step(slices.Concat(subscribe4("r/+", "\x00"), packet(typePuback, "\x00\x01")), "", typeSuback, typePublish, typePublish)
+}
+
 func TestPlainMessagesAllocateNothing(t *testing.T) {
 	for _, version := range []string{"\x04\x02\x00\x00", "\x05\x02\x00\x00\x00"} {
 		props := version[4:]

@@ -53,12 +53,16 @@ func (b *fakeBroker) read(input []byte) int {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	b.runPosted()
+	return p.Used
+}
+
+func (b *fakeBroker) runPosted() {
 	for len(b.posted) > 0 && !b.closed {
 		f := b.posted[0]
 		b.posted = b.posted[1:]
 		f()
 	}
-	return p.Used
 }
 
 type fakeMemory struct{ spare []byte }
