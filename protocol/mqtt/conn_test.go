@@ -118,6 +118,13 @@ func TestRetainedWalkGoesOnAfterAWait(t *testing.T) {
 	b.step(slices.Concat(subscribe4("r/+", "\x00"), packet(typePuback, "\x00\x01")), "", typeSuback, typePublish, typePublish)
 }
 
+func TestUnsubscribeEndsRetainedWalk(t *testing.T) {
+	b := newFakeBroker(t, testServer())
+	b.read(slices.Concat(connectClean4, packet(typePublish|flagRetain, text("t"), "m")))
+	b.step(slices.Concat(subscribe4("t", "\x00"), packet(typeUnsubscribe|flagsFixed, "\x00\x02", text("t")), subscribe4("t", "\x00")),
+		"", typeSuback, typeUnsuback, typeSuback, typePublish)
+}
+
 func TestPlainMessagesAllocateNothing(t *testing.T) {
 	for _, version := range []string{"\x04\x02\x00\x00", "\x05\x02\x00\x00\x00"} {
 		props := version[4:]

@@ -19,13 +19,17 @@ const walkStep = 128 << 10
 
 func (c *conn) startWalk(s *subscription, filter []byte, replaces bool) {
 	if replaces {
-		c.walks = slices.DeleteFunc(c.walks, func(w walk) bool { return w.name == s.name })
+		c.endWalk(s)
 	}
 	w := walk{name: s.name}
 	if !hasWildcard(s.filter) {
 		w.topic = string(filter)
 	}
 	c.walks = append(c.walks, w)
+}
+
+func (c *conn) endWalk(s *subscription) {
+	c.walks = slices.DeleteFunc(c.walks, func(w walk) bool { return w.name == s.name })
 }
 
 // sendRetained continues the walks until the window or the output is full.

@@ -209,5 +209,6 @@ func (c *conn) unsubscribeFrom(filter []byte) (reason, error) {
 		return success, c.leave(s)
 	}
 	c.list(s.name, nil)
+	c.endWalk(s)
 	return success, c.unbind(s)
 }
