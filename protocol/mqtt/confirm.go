@@ -1,6 +1,14 @@
 package mqtt
 
-import "amqpd/protocol"
+import (
+	"time"
+
+	"amqpd/protocol"
+)
+
+// resendAfter is how long a connection lasts after a publish that gets no PUBACK. A client repeats a publish only on
+// its next connection, and stops publishing when its window is full of such. The delay paces the attempts.
+const resendAfter = 10 * time.Second
 
 // confirms turns the broker's confirms into PUBACKs. Guarded by conn.mu.
 type confirms struct {
@@ -10,6 +18,7 @@ type confirms struct {
 	base uint64 // number of the publish before list[0]
 	// withholdFrom is the number of the first publish whose retained message is not yet durable, or 0.
 	withholdFrom uint64
+	closing      bool // see resendAfter
 }
 
 type unconfirmed struct {
@@ -67,10 +76,15 @@ func (c *conn) AppendConfirm(b []byte, _ uint16, outcome protocol.Confirm) []byt
 
 // appendPuback answers a confirmed publish. Before version 5 a PUBACK would claim success, so a nack gets none.
 func (c *conn) appendPuback(b []byte, u *unconfirmed) []byte {
-	if u.answered = true; u.why >= unspecifiedError && c.version < version5 {
-		return b
+	if u.answered = true; u.why < unspecifiedError || c.version == version5 {
+		return c.appendAck(b, typePuback, u.id, u.why)
 	}
-	return c.appendAck(b, typePuback, u.id, u.why)
+	if !c.confirms.closing {
+		c.confirms.closing = true
+		r := refuse(implementationError, "a queue is full or unavailable, so the client has to publish again")
+		time.AfterFunc(resendAfter, func() { c.broker.Post(func() { c.close(r) }) })
+	}
+	return b
 }
 
 // trim drops the answered publishes at the front.

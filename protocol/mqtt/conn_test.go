@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/protocol"
@@ -123,6 +125,24 @@ func TestUnsubscribeEndsRetainedWalk(t *testing.T) {
 	b.read(slices.Concat(connectClean4, packet(typePublish|flagRetain, text("t"), "m")))
 	b.step(slices.Concat(subscribe4("t", "\x00"), packet(typeUnsubscribe|flagsFixed, "\x00\x02", text("t")), subscribe4("t", "\x00")),
 		"", typeSuback, typeUnsuback, typeSuback, typePublish)
+}
+
+func TestNackEndsAnOlderClientsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFakeBroker(t, testServer())
+		b.wait = func() error { return nil }
+		b.read(slices.Concat(connectClean4, packet(typePublish|2, text("t"), "\x00\x01")))
+		if got := b.codec.AppendConfirm(nil, confirmChannel, protocol.Confirm{First: 1, Last: 1, Nack: true}); got != nil {
+			t.Errorf("got %q", got)
+		}
+		for _, closed := range []bool{false, true} {
+			time.Sleep(resendAfter / 2)
+			synctest.Wait()
+			if b.runPosted(); b.closed != closed {
+				t.Fatalf("closed is %v", b.closed)
+			}
+		}
+	})
 }
 
 func TestPlainMessagesAllocateNothing(t *testing.T) {
