@@ -149,6 +149,8 @@ func (m *model) change(c Command) error {
 		return m.changeObject(c)
 	case Bind:
 		return m.bind(c.Binding)
+	case BindLongKey:
+		return m.bind(c.Binding)
 	case Unbind:
 		return m.unbind(c.Binding)
 	default:
