@@ -14,7 +14,6 @@ import (
 // This test limits the heap used by one queue's history, overhead included. docs/performance.md quotes
 // these numbers.
 func TestSampler_MemoryOfAQueue(t *testing.T) {
-	const count = 200
 	for _, c := range []struct {
 		name string
 		move func(*broker.QueueSample, int)
@@ -34,6 +33,7 @@ func TestSampler_MemoryOfAQueue(t *testing.T) {
 		}, 2000},
 		{"used all the time", func(q *broker.QueueSample, _ int) { busyQueue(q) }, 10_000},
 	} {
+		count := max(200, int(50_000/c.most)) // enough that the 6 KB of a new thread make no difference
 		samples := make([]broker.QueueSample, count)
 		queues := seriesMap[uint64]{}
 		var readings []Reading
@@ -54,7 +54,7 @@ func TestSampler_MemoryOfAQueue(t *testing.T) {
 				estimate = queues.expire(retainBasic, now)
 			}
 		}
-		size, guess := float64(heap()-before)/count, float64(estimate)/count
+		size, guess := float64(heap()-before)/float64(count), float64(estimate)/float64(count)
 		t.Logf("%s: %.0f bytes a queue, estimated %.0f", c.name, size, guess)
 		if size > c.most {
 			t.Errorf("%s: %.0f bytes a queue, want at most %.0f", c.name, size, c.most)
