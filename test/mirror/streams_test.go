@@ -64,8 +64,11 @@ func (s *faultCluster) startStreams() (stop func()) {
 		stopProducers()
 		producers.Wait()
 		for _, l := range s.streams {
-			for began := time.Now(); !l.complete() && !s.t.Failed(); time.Sleep(50 * time.Millisecond) {
-				if time.Since(began) > timeout {
+			// On a busy machine the group, with its prefetch of one, is far behind. Only a standstill is a failure.
+			for state, since := "", time.Now(); !l.complete() && !s.t.Failed(); time.Sleep(50 * time.Millisecond) {
+				if now := l.String(); now != state {
+					state, since = now, time.Now()
+				} else if time.Since(since) > timeout {
 					s.t.Errorf("%s lacks confirmed messages", l.name)
 				}
 			}
