@@ -16,6 +16,7 @@ func addUser(n *node.Node, name, vhost, permissions string) {
 const everything = `{"configure":".*","write":".*","read":".*"}`
 
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	n, address := start(t, "--mqtt-allow-anonymous=false")
 	n.Ask(http.MethodPut, "/api/vhosts/other", "")
 	addUser(n, "ann", "other", everything)
@@ -43,6 +44,7 @@ func TestLogin(t *testing.T) {
 }
 
 func TestTopicPermissions(t *testing.T) {
+	t.Parallel()
 	for _, stays := range []bool{false, true} {
 		n, address := start(t, "--mqtt-disconnect-on-unauthorized="+map[bool]string{false: "true", true: "false"}[stays])
 		addUser(n, "device", "%2F", everything)
@@ -80,6 +82,7 @@ func TestTopicPermissions(t *testing.T) {
 }
 
 func TestPermissionsWrittenForRabbitMQ(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	addUser(n, "u", "%2F", `{"configure":"^mqtt-subscription-cqos[01]$","write":".*","read":".*"}`)
 	same(t, "granted QoS", dial(t, address, hello{id: "c", user: "u", password: "secret"}).ask("t", 2), 1)
@@ -87,6 +90,7 @@ func TestPermissionsWrittenForRabbitMQ(t *testing.T) {
 }
 
 func TestWillAtTheChannelLimit(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	addUser(n, "u", "%2F", everything)
 	n.Ask(http.MethodPut, "/api/user-limits/u/max-channels", `{"value":1}`)
@@ -101,6 +105,7 @@ func TestWillAtTheChannelLimit(t *testing.T) {
 
 // A bad packet ends its own connection with the reason, and no other.
 func TestBadPackets(t *testing.T) {
+	t.Parallel()
 	_, address := start(t, "--mqtt-max-packet-size", "1000")
 	bystander := dial(t, address, hello{id: "bystander"})
 	none := props{}
@@ -149,6 +154,7 @@ func TestBadPackets(t *testing.T) {
 }
 
 func TestOperatorSeesAndClosesConnections(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	c := dial(t, address, hello{id: "lamp"})
 	var list []struct {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAcrossNodes(t *testing.T) {
+	t.Parallel()
 	nodes, at := startCluster(t)
 	p := dial(t, at[0], hello{id: "p"})
 	for qos := range 3 {
@@ -102,6 +103,7 @@ func (w *wire) subscribe(filter string, qos int) error {
 
 // A frozen node, and then the lack of a majority, keep no device from connecting, resuming, retaining or subscribing with QoS 0.
 func TestWithoutTheOtherNodes(t *testing.T) {
+	t.Parallel()
 	nodes, at := startCluster(t)
 	h := hello{id: "resumes", version: 4, resume: true}
 	dial(t, at[0], h).subscribe("t", 1).bye()

@@ -13,6 +13,7 @@ import (
 
 // A message arrives with the lower of its own QoS and the subscription's, in every version and kind of session.
 func TestEveryQoS(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	for _, h := range []hello{{version: 3}, {version: 4}, {version: 4, resume: true}, {}, {expiry: 60}} {
 		p := dial(t, address, hello{version: h.version, id: "p", resume: h.resume, expiry: h.expiry})
@@ -36,6 +37,7 @@ func TestEveryQoS(t *testing.T) {
 }
 
 func TestFilters(t *testing.T) {
+	t.Parallel()
 	for _, flags := range [][]string{nil, {"--mqtt-exact-topics"}} {
 		_, address := start(t, flags...)
 		exact := flags != nil
@@ -68,6 +70,7 @@ func TestFilters(t *testing.T) {
 }
 
 func TestSubscriptionOptions(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	const noLocal, keepRetain = 4, 8
 	for qos := range 3 {
@@ -89,6 +92,7 @@ func TestSubscriptionOptions(t *testing.T) {
 
 // Subscribing again replaces the subscription, also with another QoS.
 func TestSubscribeAgain(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	p := dial(t, address, hello{id: "p"})
 	for expiry := range uint32(2) {
@@ -107,6 +111,7 @@ func TestSubscribeAgain(t *testing.T) {
 }
 
 func TestPropertiesArrive(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	p, s := dial(t, address, hello{id: "p"}), dial(t, address, hello{id: "s"}).subscribe("t", 1)
 	for _, list := range []props{
@@ -127,6 +132,7 @@ func TestPropertiesArrive(t *testing.T) {
 
 // A client gets no more than its Receive Maximum at once, and nothing above its Maximum Packet Size.
 func TestClientLimits(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	p := dial(t, address, hello{id: "p"})
 	s := dial(t, address, hello{id: "s", props: props{0x21, uint16(2), 0x27, uint32(100)}}).subscribe("a", 1).subscribe("b", 2)
@@ -145,6 +151,7 @@ func TestClientLimits(t *testing.T) {
 
 // Acknowledging a later message first does not acknowledge an earlier one.
 func TestAcksOutOfOrder(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	h := hello{id: "s", resume: true, expiry: 60}
 	p, s := dial(t, address, hello{id: "p"}), dial(t, address, h).subscribe("t", 1)
@@ -161,6 +168,7 @@ func TestAcksOutOfOrder(t *testing.T) {
 }
 
 func TestBurstKeepsOrder(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	const n = 3000
 	for qos := range 3 {
@@ -183,6 +191,7 @@ func TestBurstKeepsOrder(t *testing.T) {
 
 // A message that a queue refuses is never acknowledged as accepted.
 func TestFullQueue(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	n.Ask(http.MethodPut, "/api/queues/%2F/full", `{"durable":true,"arguments":{"x-max-length":0,"x-overflow":"reject-publish"}}`)
 	n.Ask(http.MethodPost, "/api/bindings/%2F/e/amq.topic/q/full", `{"routing_key":"full"}`)
@@ -197,6 +206,7 @@ func TestFullQueue(t *testing.T) {
 }
 
 func TestCrossesToAMQP(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	n.Ask(http.MethodPut, "/api/queues/%2F/all", `{"durable":true}`)
 	n.Ask(http.MethodPost, "/api/bindings/%2F/e/amq.topic/q/all", `{"routing_key":"in.#"}`)
@@ -230,6 +240,7 @@ func TestCrossesToAMQP(t *testing.T) {
 }
 
 func TestManySubscriptions(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	n := int(node.Setting(t, "MQTT_SUBSCRIPTIONS", 300))
 	p := dial(t, address, hello{id: "p"})

@@ -9,6 +9,7 @@ import (
 )
 
 func TestSessionOutlastsConnectionAndCrash(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	h := hello{id: strings.Repeat("long\n", 100), resume: true, expiry: 600}
 	s := dial(t, address, h).subscribe("a/+", 1, 0x0B, 7).subscribe("b/*", 0)
@@ -38,6 +39,7 @@ func TestSessionOutlastsConnectionAndCrash(t *testing.T) {
 }
 
 func TestSessionExpiry(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	const queue = "mqtt-subscription-sqos1"
 	expires := func() float64 {
@@ -68,6 +70,7 @@ func TestSessionExpiry(t *testing.T) {
 
 // A client whose queue is deleted learns that it has to subscribe again.
 func TestDeletedQueue(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	h := hello{id: "s", resume: true, expiry: 600}
 	s := dial(t, address, h).subscribe("t", 1)
@@ -78,6 +81,7 @@ func TestDeletedQueue(t *testing.T) {
 
 // Both directions of QoS 2 go on where they were, after a lost connection and after a crash.
 func TestQoS2AtEveryStep(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	for _, crash := range []bool{false, true} {
 		p := dial(t, address, hello{id: "p", resume: true, expiry: 600})
@@ -123,6 +127,7 @@ func TestQoS2AtEveryStep(t *testing.T) {
 }
 
 func TestWill(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	s := dial(t, address, hello{id: "s"}).subscribe("will", 1)
 	device := func(payload string, keepAlive uint16) *client {
@@ -149,6 +154,7 @@ func TestWill(t *testing.T) {
 }
 
 func TestDelayedWill(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	watcher := hello{id: "s", resume: true, expiry: 600}
 	s := dial(t, address, watcher).subscribe("will", 1)
@@ -170,6 +176,7 @@ func TestDelayedWill(t *testing.T) {
 }
 
 func TestSharedSubscription(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	const filter, queue = "$share/g/t/+", "mqtt-subscription-$share%2Fg%2Ft%2F+-shared"
 	p := dial(t, address, hello{id: "p"})
@@ -203,6 +210,7 @@ func TestSharedSubscription(t *testing.T) {
 }
 
 func TestRetained(t *testing.T) {
+	t.Parallel()
 	n, address := start(t)
 	p := dial(t, address, hello{id: "p"})
 	for _, m := range []message{
@@ -231,6 +239,7 @@ func TestRetained(t *testing.T) {
 
 // More retained messages than the window and the output hold all arrive, between live ones.
 func TestManyRetained(t *testing.T) {
+	t.Parallel()
 	_, address := start(t)
 	const n = 3000
 	p, payload := dial(t, address, hello{id: "p"}), strings.Repeat("x", 1000)
