@@ -131,6 +131,7 @@ func TestSafety_OnlyWhatDependsOnASyncWaitsForIt(t *testing.T) {
 	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-message-deduplication", true))
 		k.burst("q", interval(0, 1), keyed(defaultKeyHeader))
+		synctest.Wait() // the queue may learn of the sync after the publisher
 		release := slow.stall()
 		k.publish(1, "", "q", keyed(defaultKeyHeader)(1), "1")
 		if n := call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true}).MessageCount; n != 2 {
