@@ -38,7 +38,8 @@ func (l *Leader) Steered() bool { return l.placement.CatchUp|l.placement.StayBeh
 // steer starts or stops each mirror's catch-up to match the policy and overrides.
 func (l *Leader) steer(fx *Effects) {
 	for i := range l.followers {
-		if f := &l.followers[i]; l.staysBehind(f.node) {
+		f := &l.followers[i]
+		if f.retried = false; l.staysBehind(f.node) {
 			l.cut(f)
 		} else if f.gap.end != 0 {
 			l.fillGap(f)
@@ -75,7 +76,9 @@ func (l *Leader) Unsent(now int64, node uint8, p *Part, seq uint64) {
 		f.gap.first = seq
 	}
 	f.gap.end = max(f.gap.end, seq+1)
-	f.later = now + unreadableRetry
+	if f.later = now + unreadableFirstRetry; f.retried {
+		f.later = now + unreadableRetry
+	}
 	for _, gone := range []*Numbers{&p.Gone, &f.due.gone, &f.gone} {
 		f.kept.AddAll(gone)
 		*gone = Numbers{}

@@ -72,6 +72,7 @@ func (l *Leader) nominate(now int64, fx *Effects) bool {
 		f := &l.followers[i]
 		// Manual sync does not hold back a mirror that is in sync: confirms wait for it, and Min may keep it in the set.
 		if f.gap.end != 0 && f.later != 0 && now >= f.later && (!l.staysBehind(f.node) || l.placement.InSync.Has(f.node)) {
+			f.retried = true
 			l.fillGap(f)
 			l.wake(fx)
 		}

@@ -96,8 +96,9 @@ type follower struct {
 	rebuilding bool   // the mirror is rebuilding because it lacks an entry below end
 	first      bool   // the next part restarts the rebuild
 
-	gap   gap
-	again bool // another rebuild, without a gap, must follow this one
+	gap     gap
+	again   bool // another rebuild, without a gap, must follow this one
+	retried bool // a timed retry of the gap has begun since the placement last changed
 
 	gone  Numbers // settled since due was created, and possibly on the mirror
 	kept  Numbers // settled, but withheld until the gap is closed
@@ -125,6 +126,9 @@ const (
 	proposalRetry = 2000
 	// unreadableRetry is the delay before an unreadable message is sent again.
 	unreadableRetry = 60_000
+	// unreadableFirstRetry replaces it once after each change of placement, because a node that has just returned
+	// may not have answered yet. It is longer than the broker's pause after a failed request for a message.
+	unreadableFirstRetry = 11_000
 	// recheckDelay is the delay before retrying an expired timeout that could not be acted on.
 	recheckDelay = 250
 )
