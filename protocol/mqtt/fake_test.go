@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ type fakeBroker struct {
 	t        testing.TB
 	codec    *conn
 	out      []byte
+	postMu   sync.Mutex // timers post too
 	posted   []func()
 	durable  []string
 	closed   bool
@@ -58,11 +60,21 @@ func (b *fakeBroker) read(input []byte) int {
 }
 
 func (b *fakeBroker) runPosted() {
+	b.postMu.Lock()
+	defer b.postMu.Unlock()
 	for len(b.posted) > 0 && !b.closed {
 		f := b.posted[0]
 		b.posted = b.posted[1:]
+		b.postMu.Unlock()
 		f()
+		b.postMu.Lock()
 	}
+}
+
+func (b *fakeBroker) Post(f func()) {
+	b.postMu.Lock()
+	defer b.postMu.Unlock()
+	b.posted = append(b.posted, f)
 }
 
 type fakeMemory struct{ spare []byte }
@@ -81,7 +93,6 @@ func (*fakeBroker) KeepAlive(_, _ time.Duration)       {}
 func (*fakeBroker) Open(string, protocol.Client) error { return nil }
 func (*fakeBroker) Admit() error                       { return nil }
 func (*fakeBroker) Flush()                             {}
-func (b *fakeBroker) Post(f func())                    { b.posted = append(b.posted, f) }
 func (b *fakeBroker) PostWhenDrained(f func())         { b.Post(f) }
 func (b *fakeBroker) Sessions() protocol.Sessions      { return fakeSessions{b} }
 func (b *fakeBroker) Table() protocol.Table            { return fakeTable{b} }
