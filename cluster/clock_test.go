@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // sleeper simulates a machine that can be suspended: its uptime jumps while the monotonic clock does
@@ -51,26 +49,6 @@ func TestClock_AnswerFromBeforeSuspension(t *testing.T) {
 	if s.leased(0) {
 		t.Error("the process has a lease")
 	}
-}
-
-// A Raft response from before a suspension does not confirm leadership.
-func TestClock_RaftAnswerFromBeforeSuspension(t *testing.T) {
-	inMemory(t, func(t *testing.T, w *testCluster) {
-		machine := newSleeper()
-		a, b := w.start("a", func(c *Config) { c.Expect, c.uptime = 2, machine.uptime }), w.start("b", expect(2))
-		w.ready(a, b)
-		send := func() error {
-			stale := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-			return a.transport.AppendEntries("id-b", "id-b", &stale, &raft.AppendEntriesResponse{})
-		}
-		if err := send(); err != nil {
-			t.Fatal(err)
-		}
-		time.AfterFunc(w.network.Delay, func() { machine.suspend(time.Minute) })
-		if err := send(); !errors.Is(err, errSuspended) {
-			t.Errorf("%v", err)
-		}
-	})
 }
 
 // A node does not bootstrap if it was suspended after the others yielded to it.

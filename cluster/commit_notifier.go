@@ -33,7 +33,7 @@ func (n *commitNotifier) announce(r *raft.Raft, index, term uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.latest = raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id), Addr: []byte(n.id)},
+		RPCHeader: raftHeader(n.id),
 		Term:      term, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index,
 	}
 	for _, server := range servers {

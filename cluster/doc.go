@@ -54,9 +54,9 @@
 // # Failure detection and leases
 //
 // Each process keeps a session with the leader and sends a heartbeat every half second. The leader
-// answers only after a majority has confirmed its leadership. An answer gives the process a lease of
-// 2 s, counted from when it sent the heartbeat, on a clock that keeps running while the machine is
-// suspended (clock.go). The leader fences a process in two cases (fence.go):
+// answers only after a majority has confirmed its leadership (quorum.go). An answer gives the process
+// a lease of 2 s, counted from when it sent the heartbeat, on a clock that keeps running while the machine
+// is suspended (clock.go). The leader fences a process in two cases (fence.go):
 //
 //   - It has sent no heartbeat for 3 s. Its lease has expired by then, provided that the clocks run at
 //     the same rate. A new leader restarts all timeouts, except the one for the former leader.

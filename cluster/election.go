@@ -118,8 +118,7 @@ func candidate(all []opinion, term uint64) string {
 // campaign starts an election in which the voters do not wait for their leader to time out.
 func (n *Node) campaign() {
 	id := n.config.ID
-	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(id)}
-	n.transport.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
+	n.transport.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), &raft.TimeoutNowRequest{RPCHeader: raftHeader(id)}, &raft.TimeoutNowResponse{})
 }
 
 // keepFastLeader hands leadership over if this node's disk or link is much slower than another voter's,

@@ -70,23 +70,23 @@ func (l *leadership) watchLag(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for sleep(ctx, lagTick) && l.tellLate() {
+		for sleep(ctx, lagTick) && l.tellLate(ctx) {
 		}
 	}
 }
 
 // tellLate tells the members that are late now, and reports whether any change is still spreading. The
 // delay may be on the leader's own link, so it allows for the current round trip to a majority.
-func (l *leadership) tellLate() bool {
+func (l *leadership) tellLate(ctx context.Context) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if asked := time.Now(); len(l.lateAt(asked)) > 0 {
 		l.mu.Unlock()
-		err := l.raft.VerifyLeader().Error()
+		leads := l.verify(ctx)
 		trip := time.Since(asked)
 		l.mu.Lock()
 		for _, p := range l.lateAt(asked.Add(-(slowerBy - 1) * trip)) {
-			if err == nil && p.offer(answer{Late: true}) {
+			if leads && p.offer(answer{Late: true}) {
 				p.toldLate = time.Now()
 			}
 		}

@@ -85,7 +85,6 @@ func (l *leadership) run(ctx context.Context) {
 	// Commit an empty bundle first. It gives the machines an index in this term that members can wait
 	// for, and it ensures that entries left by earlier leaders, such as fences, are applied before any
 	// heartbeat is answered.
-	term := l.term
 	opening := l.raft.Apply((&bundle{node: l.id}).appendHead(nil), 0)
 	if opening.Error() != nil {
 		return
@@ -104,7 +103,7 @@ func (l *leadership) run(ctx context.Context) {
 		last = asked
 		own := l.own.next()
 		waiting := l.waiting()
-		if l.raft.VerifyLeader().Error() != nil || l.raft.CurrentTerm() != term {
+		if !l.verify(ctx) {
 			return
 		}
 		l.trips.since(asked)
@@ -129,7 +128,7 @@ func (l *leadership) run(ctx context.Context) {
 			})
 		}
 		select {
-		case <-time.After(leaderTick):
+		case <-time.After(leaderTick - time.Since(asked)):
 		case <-l.urgent:
 		case <-l.own.wake:
 		case <-ctx.Done():

@@ -23,25 +23,15 @@ type raftTransport struct {
 	*raft.NetworkTransport
 	// mute reports whether the Raft log is out of space. A node with a full disk cannot act as leader,
 	// and must not keep winning elections against one that can.
-	mute  func() bool
-	clock *clock
+	mute   func() bool
+	quorum *quorum
 }
 
-var (
-	errMute      = errors.New("this node's disk is full")
-	errSuspended = errors.New("the machine was suspended while it waited for the answer")
-)
+var errMute = errors.New("this node's disk is full")
 
-// AppendEntries implements raft.Transport. Raft treats a response as proof that this node is still the
-// leader, and leases depend on that. A response from before a suspension proves nothing and escapes
-// the timeouts, so it is rejected.
-func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	before := t.clock.suspended()
-	err := t.NetworkTransport.AppendEntries(id, target, args, resp)
-	if err == nil && t.clock.suspended() != before {
-		return errSuspended
-	}
-	return err
+// raftHeader returns the header of a request that node id makes itself, beside the Raft library.
+func raftHeader(id string) raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(id)}
 }
 
 // RequestVote implements raft.Transport.
@@ -60,8 +50,9 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 	return pastDeadConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
-// pooledConnections is the number of idle connections that the transport keeps to each node.
-const pooledConnections = 3
+// pooledConnections is the number of idle connections that the transport keeps to each node: one each for
+// Raft's entries, Raft's heartbeats, commitNotifier and quorum.
+const pooledConnections = 4
 
 // pastDeadConnections repeats a request that fails because a pooled connection has ended since its last
 // use. Raft asks for each vote only once, so that would cost a whole election timeout.
@@ -74,10 +65,10 @@ func pastDeadConnections(request func() error) error {
 }
 
 // newRaftTransport returns the transport for node id, which reaches other nodes through dial.
-func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, clock *clock, logger hclog.Logger) *raftTransport {
+func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, logger hclog.Logger) *raftTransport {
 	layer := &raftLayer{Listener: NewListener(), id: id, dial: dial}
 	streams.handle(serviceRaft, layer.Serve)
-	return &raftTransport{mute: mute, clock: clock, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	return &raftTransport{mute: mute, quorum: newQuorum(), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
 		MaxPool: pooledConnections,
 		// Disable pipelining. Overlapping requests can stall forever after a disk has been slow for a

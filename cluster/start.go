@@ -40,7 +40,7 @@ func (n *Node) open() error {
 	n.streams = newStreams(n.config.Network, n.config.Keyring, n.log)
 	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
 	n.streams.handleCommands(n.config.Commands)
-	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.clock, n.libraryLogger())
+	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
 	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = n.proposals.outcome
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
