@@ -48,10 +48,10 @@ func (q *Queue) readNotes(c *chunk, d *details, fx *Effects) {
 	q.tables.keys.preload(d.key.values)
 	for set := d.key.has | d.about.has; set != 0; set &= set - 1 {
 		seq := c.seq(lowest(set))
-		if about := d.about.get(seq); about != 0 {
-			q.readReturnNote(seq, about, d.due.get(seq), fx)
+		if key := d.key.get(seq); key != noKey {
+			q.readKey(seq, key, fx)
 		} else {
-			q.readKey(seq, d.key.get(seq), fx)
+			q.readReturnNote(seq, d.about.get(seq), d.due.get(seq), fx)
 		}
 	}
 }
@@ -79,6 +79,8 @@ func (q *Queue) readKey(seq uint64, key store.Key, fx *Effects) {
 	case older == 0:
 	case q.ring.marked(older, markNote):
 		q.forgetKey(older, fx)
+	case note && q.ring.detailsOf(seq).about.get(seq) > older:
+		q.disown(older, key)
 	case note: // the message stays even if the note says that it has left: it may be a dead letter on its way
 		d := q.ring.edit(older)
 		q.dropNote(d.keyNote.get(older), fx)

@@ -61,7 +61,7 @@ func (q *Queue) releaseKey(left *departure, fx *Effects) {
 		q.tables.dropLetter(left.key)
 	}
 	if q.tables.keys.remove(left.key, left.seq) && !left.forget && (left.outcome != 0 || q.rules.cacheTTL > 0 || q.rules.cacheSize > 0) {
-		q.remember(left.key, left.outcome, fx)
+		q.remember(left.key, left.outcome, left.seq, fx)
 		fx.Moved = true
 	}
 }
@@ -92,9 +92,13 @@ func (q *Queue) mayFollowLetter(key store.Key) bool {
 	return q.rules.deadLetter && !q.keepsDeadLetters || len(q.tables.letters) > 0 && q.tables.letters[key] != 0
 }
 
-// remember adds a note for a key that the index does not have. The caller must call trim.
-func (q *Queue) remember(key store.Key, outcome entryFlags, fx *Effects) {
+// remember adds a note for a key that the index does not have. The outcome is that of message seq, or of none
+// if seq is the note's own number. The caller must call trim.
+func (q *Queue) remember(key store.Key, outcome entryFlags, seq uint64, fx *Effects) {
 	note, now := store.Entry{Key: key, Flags: uint8(outcome)}, q.tables.now
+	if outcome != 0 && q.mayFollowLetter(key) { // Begin must not apply the outcome to that dead letter
+		note.About = seq
+	}
 	switch {
 	case q.rules.cacheTTL >= 0:
 		note.Expiry = now + q.rules.cacheTTL

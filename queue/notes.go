@@ -10,6 +10,8 @@ import "amqpd/store"
 //	return   About, Deliveries, Due        with its message, or after the next return note
 //	key      Key, its outcome, Expiry      when the key is forgotten, or after the next note on that key
 //
+// A key note also has About if an older message with its key may be a dead letter on its way.
+//
 // A note is logged before whatever it replaces is settled, so a failure can leave both but never neither.
 // Begin then lets the newest count.
 

@@ -57,11 +57,7 @@ func (q *Queue) decide(known uint64, m *Message, fx *Effects) Outcome {
 	holds := true
 	switch {
 	case known == 0 && m.Role == Rollback: // the prepared message may still be on its way
-		outcome := flagRolledBack
-		if q.tables.letters[m.Key] != 0 { // Begin must not remove that dead letter
-			outcome |= flagExpired
-		}
-		q.remember(m.Key, outcome, fx)
+		q.remember(m.Key, flagRolledBack, q.ring.next, fx)
 	case known == 0:
 		holds = false
 	case !q.undecided(known, q.ring.at(known)):

@@ -372,3 +372,25 @@ func TestWaiting_OverdueTimerIsNotStale(t *testing.T) {
 	r.Resume(r.now, &r.fx)
 	r.gets(1)
 }
+
+// An ID may be used again once it is forgotten, while the dead letter that had it is still on its way.
+func TestBegin_RollbackSparesAnOlderDeadLetter(t *testing.T) {
+	for name, prepared := range map[string]bool{"of a new message": true, "without a message": false} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, func(s *policy.Settings) { s.DeadLetter = true })
+			r.KeepLetters()
+			r.offer(Message{Pos: 1, Key: keyOf(1), Role: Prepare}, Accepted)
+			r.offer(Message{Key: keyOf(1), Role: Commit}, Absorbed)
+			d, _ := r.Get(r.now, false, &r.fx)
+			r.Settle(r.now, nil, appendSeq(nil, d.Seq), Discard, &r.fx)
+			if r.pass(2 * defaultIDWindow); prepared {
+				r.offer(Message{Pos: 2, Key: keyOf(1), Role: Prepare}, Accepted)
+			}
+			r.offer(Message{Key: keyOf(1), Role: Rollback}, Absorbed)
+			r.Follow(&r.fx)
+			r.Configure(r.now, policy.NewSettings(policy.Classic), &r.fx)
+			r.gets(1)
+			r.offer(Message{Key: keyOf(1), Role: Commit}, Refused)
+		})
+	}
+}

@@ -313,7 +313,7 @@ func (q *Queue) verifyEntry(seq uint64, d *details) error {
 		return fmt.Errorf("seq %d: blocked is %t", seq, blocked)
 	case blocked && q.hasLeft(q.tables.groups.of[d.group.get(seq)].head):
 		return fmt.Errorf("seq %d is behind a head that has left", seq)
-	case about != 0 && q.ring.detailsOf(about).returnNote.get(about) != seq:
+	case about != 0 && key == noKey && q.ring.detailsOf(about).returnNote.get(about) != seq:
 		return fmt.Errorf("note %d is not the return note of %d", seq, about)
 	case q.ring.marked(seq, markRemembered) && q.tables.keys.find(key, &q.ring) != seq:
 		return fmt.Errorf("the key in note %d is not known", seq)
