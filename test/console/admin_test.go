@@ -161,6 +161,11 @@ func TestVhostLife(t *testing.T) {
 	})
 
 	p.visit("vhosts", "shop/eu")
+	p.press("Protect")
+	const deleteIsDisabled = "!!document.querySelector('.btn.danger:disabled')"
+	p.until("the button to be disabled", deleteIsDisabled)
+	p.press("Remove protection")
+	p.until("the button to be enabled", "!"+deleteIsDisabled)
 	p.press("Delete virtual host")
 	p.says("Type “shop/eu” to confirm")
 	p.fill("Type “shop/eu” to confirm", "shop/eu")

@@ -1,6 +1,6 @@
 /** One virtual host: its statistics and permissions, and the button to delete it. */
 import { html } from '../core/dom.js';
-import { at, query, post } from '../core/api.js';
+import { at, query, post, request } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { go, href } from '../core/router.js';
@@ -19,7 +19,15 @@ const start = (vhost, node) => attempt(() => post(at('vhosts', vhost, 'start', n
 const stateOn = (vhost, node, state) => html`
   <${State} state=${state} /> ${state !== 'running' && html`<button type="button" class="btn small" onClick=${() => start(vhost, node)}>Restart</button>`}`;
 
+const protect = (vhost, on) => attempt(
+  () => request(on ? 'POST' : 'DELETE', at('vhosts', vhost, 'deletion', 'protection')), on ? 'Protected from deletion' : 'Protection removed',
+).then(refresh);
+
+const protection = ({ name, protected_from_deletion: on }) => html`
+  ${on ? 'on' : 'off'} <button type="button" class="btn small" onClick=${() => protect(name, !on)}>${on ? 'Remove protection' : 'Protect'}</button>`;
+
 const details = (v) => [
+  ['Deletion protection', protection(v)],
   ['Tracing', v.tracing ? 'on: copies of all messages go to amq.rabbitmq.trace' : 'off'],
   ['Default queue type', v.default_queue_type === 'undefined' ? 'classic' : v.default_queue_type],
   ...Object.entries(v.cluster_state || {}).map(([node, state]) => [`State on ${node}`, stateOn(v.name, node, state)]),
@@ -44,7 +52,7 @@ export function VhostPage({ name }) {
     <${Page} title=${name} crumbs=${[['Virtual hosts', '#/vhosts']]} lead=${v?.description} tags=${tagList(v?.tags).map((t) => html`<${Badge}>${t}<//>`)}
       actions=${html`
         <${RangePick} range=${range} />
-        <button type="button" class="btn danger" onClick=${remove}><${Icon} name="trash" />Delete virtual host</button>`}>
+        <button type="button" class="btn danger" onClick=${remove} disabled=${v?.protected_from_deletion}><${Icon} name="trash" />Delete virtual host</button>`}>
       <${Loaded} poll=${poll}>${(vhost) => html`
         <div class="grid three">
           <${QueuedChart} id="vhost" object=${vhost} /><${RatesChart} id="vhost" stats=${vhost.message_stats} /><${DataChart} id="vhost" object=${vhost} />
