@@ -295,7 +295,7 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 		return nil, amqp.NotAllowed(id, "connection refused for user '%s': user connection limit (%d) is reached",
 			c.login.user.Name, most.OfUser)
 	}
-	if err := b.access.authorizer.AuthorizeVhost(c.login.user.Name, name); err != nil {
+	if err := b.access.authorizer.AuthorizeVhost(c.login.user.Name, name); err != nil && !c.login.operator {
 		return nil, amqp.NotAllowed(id, "%s", err.Error())
 	}
 	c.login.entered, c.login.enteredAs = v, c.login.user.Name

@@ -1,0 +1,54 @@
+package broker
+
+import (
+	"fmt"
+	"net"
+	"sync/atomic"
+
+	"amqpd/amqp"
+	"amqpd/broker/auth"
+	"amqpd/internal/socket"
+	"amqpd/protocol"
+	"amqpd/protocol/amqp091"
+)
+
+// localUser is the name that RabbitMQ shows for a connection inside the node that has no user.
+const localUser = "none"
+
+// localConnections numbers the connections inside the process, whose names must differ.
+var localConnections atomic.Uint64
+
+// DialLocal returns an AMQP 0-9-1 connection to this node that needs no socket and no password, for a shovel or a
+// federation link. It has the permissions of user. For "" it has all permissions in any virtual host and may
+// publish any user_id, so the caller must have checked who asked for it (CheckLinkParameter).
+func (b *Broker) DialLocal(user string) (net.Conn, error) {
+	client, server := socket.NewPipe(fmt.Sprintf("link.%d", localConnections.Add(1)), b.initial.NodeName)
+	p := amqp091.Protocol()
+	newCodec := p.NewCodec
+	p.NewCodec = func(pc protocol.Conn) protocol.Codec {
+		c := pc.(*conn)
+		c.out.writeTimeout = 0 // a link stops reading for as long as its destination is blocked
+		return newCodec(localConn{c, user})
+	}
+	b.start(server, p)
+	return client, nil
+}
+
+// localConn is a connection whose user is known without a login.
+type localConn struct {
+	*conn
+	user string
+}
+
+func (c localConn) Login(string, []byte) error {
+	user := auth.User{Name: localUser, Tags: []string{"impersonator"}}
+	if c.user != "" {
+		var exists bool
+		if user, exists = (directory{c.b.state}).User(c.user); !exists {
+			return amqp.AccessRefused(0, "no user '%s'", c.user)
+		}
+	}
+	c.login.user, c.login.mechanism, c.login.operator = user, "direct", c.user == ""
+	c.login.name.Store(&c.login.user.Name)
+	return nil
+}

@@ -1,0 +1,14 @@
+// Package link is the AMQP 0-9-1 client that shovels and federation share.
+//
+// A [URI] names a broker. [Dialer.Dial] connects to it, over TCP, TLS or, for a URI without a host, inside
+// this process. A [Conn] has two channels: [Conn.Call] declares and binds on one, and a [Pump] moves
+// messages on the other.
+//
+//	source ─► reader: Edit, encode ─► pending ─► Pump.Run: MayPublish, one write ─► destination
+//	source ◄─ basic.ack, multiple ◄─────────────── reader: confirms ◄─────────────── destination
+//
+// Nothing here reconnects. After any error the caller closes both connections and starts again with new
+// ones, so a delivery tag never outlives its channel.
+//
+// No error and no String method of this package contains a password.
+package link

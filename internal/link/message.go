@@ -1,0 +1,152 @@
+package link
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"amqpd/amqp"
+)
+
+// Message is a delivery on its way to the destination. It is valid only during Options.Edit. Its slices
+// point into the read buffer: replace them, and do not write to them.
+type Message struct {
+	Exchange, RoutingKey []byte // at most 255 bytes each
+	Redelivered          bool
+
+	header     amqp.Header
+	properties amqp.Properties
+	parsed     bool
+	err        error
+	tables     [2][]byte // scratch space for the headers, used in turn
+	turn       int
+}
+
+// Properties returns the message's properties, for reading and changing. A property is sent if its bit is set
+// in Flags. A message for which this is never called is forwarded without being parsed.
+func (m *Message) Properties() *amqp.Properties {
+	if !m.parsed {
+		m.parsed, m.err = true, m.properties.Parse(m.header.Flags, m.header.Props)
+	}
+	return &m.properties
+}
+
+// SetHeader sets a header, whose name has at most 255 bytes.
+func (m *Message) SetHeader(key string, v amqp.Value) { m.setHeaders(v.Append(m.headersWithout(key))) }
+
+// PrependHeader makes a table the first element of the array in a header, as x-received-from needs. fields is an
+// encoded table without its length. A header that is missing or not an array counts as empty.
+func (m *Message) PrependHeader(key string, fields []byte) { m.extendHeader(key, fields, true) }
+
+// AppendHeader is like PrependHeader, but makes the table the last element.
+func (m *Message) AppendHeader(key string, fields []byte) { m.extendHeader(key, fields, false) }
+
+func (m *Message) extendHeader(key string, fields []byte, first bool) {
+	var before, after []byte
+	if old, _ := amqp.Lookup(m.Properties().Headers, key); old.Kind == amqp.KindArray && first {
+		after = old.Data
+	} else if old.Kind == amqp.KindArray {
+		before = old.Data
+	}
+	b := append(m.headersWithout(key), amqp.KindArray)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(before)+5+len(fields)+len(after)))
+	b = appendLong(append(append(b, before...), amqp.KindTable), fields)
+	m.setHeaders(append(b, after...))
+}
+
+// headersWithout returns a copy of all other headers, followed by the key.
+func (m *Message) headersWithout(key string) []byte {
+	m.turn ^= 1
+	b := m.tables[m.turn][:0]
+	for k, v := range amqp.Fields(m.Properties().Headers) {
+		if string(k) == key {
+			continue
+		}
+		switch b = append(appendShort(b, k), v.Kind); v.Kind {
+		case amqp.KindLongStr, amqp.KindBinary, amqp.KindArray, amqp.KindTable:
+			b = appendLong(b, v.Data)
+		default:
+			b = append(b, v.Data...)
+		}
+	}
+	return append(append(b, byte(len(key))), key...)
+}
+
+func (m *Message) setHeaders(b []byte) {
+	m.tables[m.turn], m.properties.Headers = b, b
+	m.properties.Flags |= amqp.FlagHeaders
+}
+
+func appendShort(b, text []byte) []byte { return append(append(b, byte(len(text))), text...) }
+
+func appendLong(b, data []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(data))), data...)
+}
+
+var errDelivery = errors.New("the broker sent a malformed basic.deliver")
+
+// parse makes m the message of a basic.deliver, and returns its delivery tag.
+func (m *Message) parse(c *amqp.Content) (tag uint64, err error) {
+	args := c.Args
+	if len(args) == 0 || len(args) < 1+int(args[0])+9 {
+		return 0, errDelivery
+	}
+	args = args[1+int(args[0]):] // the consumer tag
+	m.Redelivered, m.header, m.parsed, m.err = args[8]&1 != 0, c.Header, false, nil
+	if m.Exchange, m.RoutingKey, err = amqp.SplitEnvelope(args[9:]); err != nil {
+		return 0, errDelivery
+	}
+	return binary.BigEndian.Uint64(args), nil
+}
+
+// appendPublish appends the frames that publish m with the body of c.
+func (m *Message) appendPublish(b []byte, c *amqp.Content, mandatory bool, frameMax uint32) []byte {
+	b = amqp.AppendFrameHeader(b, amqp.FrameMethod, pumpChannel, uint32(9+len(m.Exchange)+len(m.RoutingKey)))
+	b = append(binary.BigEndian.AppendUint32(b, uint32(amqp.MethodBasicPublish)), 0, 0)
+	b = append(appendShort(appendShort(b, m.Exchange), m.RoutingKey), 0, amqp.FrameEnd)
+	if mandatory {
+		b[len(b)-2] = 1
+	}
+	if m.parsed {
+		const sizeAndClass = 12
+		b = amqp.AppendFrameHeader(b, amqp.FrameHeader, pumpChannel, 0)
+		at := len(b)
+		b = appendProperties(append(b, c.HeaderPayload[:sizeAndClass]...), &m.properties)
+		binary.BigEndian.PutUint32(b[at-4:], uint32(len(b)-at))
+		b = append(b, amqp.FrameEnd)
+	} else {
+		b = amqp.AppendHeaderFrame(b, pumpChannel, c.HeaderPayload)
+	}
+	return amqp.AppendBodyFrames(b, pumpChannel, c.Body, frameMax)
+}
+
+func appendProperties(b []byte, p *amqp.Properties) []byte {
+	b = binary.BigEndian.AppendUint16(b, p.Flags)
+	text := func(flag uint16, value []byte) {
+		if p.Has(flag) {
+			b = appendShort(b, value)
+		}
+	}
+	text(amqp.FlagContentType, p.ContentType)
+	text(amqp.FlagContentEncoding, p.ContentEncoding)
+	if p.Has(amqp.FlagHeaders) {
+		b = appendLong(b, p.Headers)
+	}
+	if p.Has(amqp.FlagDeliveryMode) {
+		b = append(b, p.DeliveryMode)
+	}
+	if p.Has(amqp.FlagPriority) {
+		b = append(b, p.Priority)
+	}
+	text(amqp.FlagCorrelationID, p.CorrelationID)
+	text(amqp.FlagReplyTo, p.ReplyTo)
+	text(amqp.FlagExpiration, p.Expiration)
+	text(amqp.FlagMessageID, p.MessageID)
+	if p.Has(amqp.FlagTimestamp) {
+		b = binary.BigEndian.AppendUint64(b, p.Timestamp)
+	}
+	text(amqp.FlagType, p.Type)
+	text(amqp.FlagUserID, p.UserID)
+	text(amqp.FlagAppID, p.AppID)
+	text(amqp.FlagClusterID, p.ClusterID)
+	return b
+}

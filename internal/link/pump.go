@@ -1,0 +1,391 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"amqpd/amqp"
+)
+
+// AckMode says when a pump acknowledges a message to its source.
+type AckMode uint8
+
+// The modes of acknowledgement. Only OnConfirm never loses a message.
+const (
+	OnConfirm AckMode = iota // after the destination has confirmed it
+	OnPublish                // after it was written to the destination
+	NoAck                    // never: the source forgets it when it delivers it
+)
+
+// AckModes has the modes by their names in parameters.
+var AckModes = map[string]AckMode{"on-confirm": OnConfirm, "on-publish": OnPublish, "no-ack": NoAck}
+
+// Options configures a Pump. Its functions may be nil, and must not block.
+type Options struct {
+	AckMode  AckMode
+	Prefetch uint16 // 0 means no limit
+	// Limit, unless 0, is the number of messages after which Run returns nil. Later ones go back to the source when
+	// its connection closes, so it needs a mode with acknowledgements.
+	Limit uint64
+	// Edit changes a message before it is published. Calls do not overlap.
+	Edit func(*Message)
+	// MayPublish is asked before each batch. While it says no, the pump holds its messages.
+	MayPublish func() bool
+	// Returned makes messages mandatory, and is called for each that reaches no queue. If it returns an error, the
+	// pump ends with that, and does not acknowledge the message in mode OnConfirm.
+	Returned func(exchange, routingKey string) error
+	// Counters, unless nil, is where the pump counts. Several pumps in turn may use the same.
+	Counters *Counters
+}
+
+// Counters counts a link's messages.
+type Counters struct {
+	Forwarded  atomic.Uint64 // confirmed by the destination, or in the other modes written to it
+	Refused    atomic.Uint64 // nacks
+	Unroutable atomic.Uint64 // returned by the destination
+}
+
+const (
+	// A message that the destination refuses is sent again after a pause that doubles between these limits.
+	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second
+	// gatePoll is how often a pump that holds messages asks MayPublish.
+	gatePoll = 50 * time.Millisecond
+	// stopGrace is how long a pump that is told to stop waits for the confirms of what it has published.
+	stopGrace = time.Second
+	// A pump stops reading its source while it holds this many bytes. With a prefetch it reads on for longer,
+	// because brokers disconnect a client that does not read.
+	maxHeld, maxHeldPrefetched = 4 << 20, 64 << 20
+)
+
+// Pump moves messages from one connection to another, in order. It keeps each until it is confirmed, and sends a
+// refused one again itself: requeueing would count against the delivery limit of a quorum queue, which then drops
+// the message.
+type Pump struct {
+	src, dst *Conn
+	o        Options
+	wake     chan struct{} // tells Run that something has changed
+	room     chan struct{} // tells the source's reader that held has fallen
+	stopped  chan struct{} // closed when Run returns
+
+	// The source's reader owns these.
+	message  Message
+	reading  *batch // what the current read has brought
+	accepted uint64
+
+	acking sync.Mutex // keeps acknowledgements in order; comes before mu
+	acks   []byte     // guarded by acking
+
+	mu       sync.Mutex
+	window          // guarded by mu
+	consumer string // guarded by mu: the tag of the current consumer, or ""
+}
+
+// NewPump prepares a pump. Each connection can serve one pump, and they must be different. No message moves
+// before Consume and Run are called.
+func NewPump(ctx context.Context, src, dst *Conn, o Options) (*Pump, error) {
+	if o.Counters == nil {
+		o.Counters = new(Counters)
+	}
+	if o.Limit > 0 && (o.Prefetch == 0 || o.Limit < uint64(o.Prefetch)) {
+		o.Prefetch = uint16(min(o.Limit, 1<<16-1))
+	}
+	p := &Pump{src: src, dst: dst, o: o, wake: make(chan struct{}, 1), room: make(chan struct{}, 1), stopped: make(chan struct{})}
+	src.pump.Store(p)
+	dst.pump.Store(p)
+	var first amqp.Method = &amqp.BasicQos{} // only to open the channel
+	if o.AckMode == OnConfirm {
+		first = &amqp.ConfirmSelect{}
+	}
+	if err := dst.call(ctx, pumpChannel, first, nil); err != nil {
+		return nil, err
+	}
+	return p, src.call(ctx, pumpChannel, &amqp.BasicQos{PrefetchCount: o.Prefetch}, nil)
+}
+
+// Consume subscribes to a queue of the source. A pump has one consumer at a time; an empty tag lets the broker choose.
+func (p *Pump) Consume(ctx context.Context, queue, tag string, arguments amqp.Table) error {
+	var ok amqp.BasicConsumeOk
+	m := &amqp.BasicConsume{Queue: queue, ConsumerTag: tag, NoAck: p.o.AckMode == NoAck, Arguments: arguments}
+	err := p.src.call(ctx, pumpChannel, m, &ok)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.consumer = ok.ConsumerTag
+	return err
+}
+
+// Cancel ends the subscription, if there is one. Messages that were already delivered are still moved.
+func (p *Pump) Cancel(ctx context.Context) error {
+	p.mu.Lock()
+	tag := p.consumer
+	p.consumer = ""
+	p.mu.Unlock()
+	if tag == "" {
+		return nil
+	}
+	return p.src.call(ctx, pumpChannel, &amqp.BasicCancel{ConsumerTag: tag}, nil)
+}
+
+// Pending returns the number of messages that were received and are not yet forwarded.
+func (p *Pump) Pending() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.open)
+}
+
+// Blocked returns why the destination takes no messages, or "".
+func (p *Pump) Blocked() string {
+	if reason := p.dst.blocked.Load(); reason != nil {
+		return "the destination blocks publishers: " + *reason
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.refusing {
+		return "the destination refuses messages, as a full queue does"
+	}
+	return ""
+}
+
+// Run publishes until a connection fails, the context ends or the limit is reached. Only in the last case does it
+// return nil. The caller then closes both connections. When the context ends, Run waits briefly for outstanding
+// confirms, so that an orderly stop doubles no message.
+func (p *Pump) Run(ctx context.Context) error {
+	defer close(p.stopped)
+	stop := context.AfterFunc(ctx, func() {
+		select {
+		case <-p.stopped:
+		case <-time.After(stopGrace):
+			p.dst.fail(ctx.Err()) // also ends a write that blocks
+		}
+	})
+	defer stop()
+	err := p.publishUntil(ctx.Done(), func() bool { return p.o.Limit > 0 && p.forwarded >= p.o.Limit })
+	switch {
+	case ctx.Err() != nil:
+		p.drain()
+		return ctx.Err()
+	case err != nil:
+		p.awaitConfirms() // if only the source has failed, they keep the counters exact
+		return err
+	}
+	// A broker that answers has handled all that came before.
+	if err := p.dst.call(ctx, pumpChannel, &amqp.BasicQos{}, nil); err != nil {
+		return err
+	}
+	p.awaitConfirms()
+	return p.Cancel(ctx)
+}
+
+// drain finishes what can be finished at a stop.
+func (p *Pump) drain() {
+	if p.o.AckMode == NoAck { // the source no longer has what it delivered
+		ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+		defer cancel()
+		var cancelled atomic.Bool
+		go func() {
+			_ = p.Cancel(ctx)
+			p.src.awaitRead(ctx)
+			cancelled.Store(true)
+			signal(p.wake)
+		}()
+		_ = p.publishUntil(ctx.Done(), func() bool { return cancelled.Load() && len(p.open) == 0 })
+	}
+	p.awaitConfirms()
+}
+
+// awaitRead returns when the reader has finished the read that brought the last reply, by asking for another.
+func (c *Conn) awaitRead(ctx context.Context) { _ = c.call(ctx, pumpChannel, &amqp.BasicQos{}, nil) }
+
+// awaitConfirms waits up to stopGrace until all that was published is confirmed and acknowledged.
+func (p *Pump) awaitConfirms() {
+	timeout := time.After(stopGrace)
+	for {
+		p.acking.Lock()
+		p.mu.Lock()
+		done := len(p.sent) == 0 && len(p.settled) == 0
+		p.mu.Unlock()
+		p.acking.Unlock()
+		if done {
+			return
+		}
+		select {
+		case <-p.wake:
+		case <-p.dst.Done():
+			return
+		case <-timeout:
+			return
+		}
+	}
+}
+
+// publishUntil publishes until stop is closed or done, which runs under mu, returns true.
+func (p *Pump) publishUntil(stop <-chan struct{}, done func() bool) error {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		p.mu.Lock()
+		finished := done()
+		p.mu.Unlock()
+		if finished {
+			return nil
+		}
+		var later <-chan time.Time
+		if b, wait := p.next(); b != nil {
+			if err := p.publish(b); err != nil {
+				return err
+			}
+			signal(p.wake)
+		} else if wait > 0 {
+			timer.Reset(wait)
+			later = timer.C
+		}
+		select {
+		case <-p.wake:
+		case <-later:
+		case <-stop:
+			return context.Canceled
+		case <-p.src.Done():
+			return p.src.Err()
+		case <-p.dst.Done():
+			return p.dst.Err()
+		}
+	}
+}
+
+// next returns the batch to publish now, or else how long to wait. 0 means until something changes.
+func (p *Pump) next() (b *batch, wait time.Duration) {
+	p.mu.Lock()
+	idle := p.pending == nil && p.refused == nil
+	p.mu.Unlock()
+	switch {
+	case idle || p.dst.blocked.Load() != nil:
+		return nil, 0
+	case p.o.MayPublish != nil && !p.o.MayPublish():
+		return nil, gatePoll
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.take(p.o.AckMode == OnConfirm)
+}
+
+func (p *Pump) publish(b *batch) error {
+	if err := p.dst.write(b.frames); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	if p.o.AckMode != OnConfirm {
+		for i := range b.messages {
+			p.settle(b, i, true)
+		}
+	}
+	b.release()
+	p.mu.Unlock()
+	if p.o.AckMode != OnConfirm {
+		p.acknowledge()
+	}
+	return nil
+}
+
+// received handles a message with content, in the reader of c.
+func (p *Pump) received(c *Conn, content *amqp.Content) error {
+	if c == p.dst && content.Method == amqp.MethodBasicReturn && p.o.Returned != nil {
+		var m amqp.BasicReturn
+		_ = m.Parse(content.Args) // a routing key need not be UTF-8
+		p.o.Counters.Unroutable.Add(1)
+		return p.o.Returned(m.Exchange, m.RoutingKey)
+	}
+	if c != p.src || content.Method != amqp.MethodBasicDeliver {
+		return fmt.Errorf("the broker sent an unexpected %v", content.Method)
+	}
+	m := &p.message
+	tag, err := m.parse(content)
+	if err != nil || p.o.Limit > 0 && p.accepted == p.o.Limit {
+		return err
+	}
+	if p.o.Edit != nil {
+		p.o.Edit(m)
+	}
+	if m.err != nil {
+		return m.err
+	}
+	if p.reading == nil {
+		p.reading = newBatch()
+	}
+	p.accepted++
+	p.reading.add(tag, m.appendPublish(p.reading.frames, content, p.o.Returned != nil, p.dst.frameMax))
+	return nil
+}
+
+// confirmed handles a basic.ack or basic.nack of the destination.
+func (p *Pump) confirmed(id amqp.MethodID, args []byte) error {
+	var m amqp.BasicNack // a basic.ack has the same layout
+	if m.Parse(args) != nil {
+		return errors.New("the broker sent a malformed confirm")
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := p.confirm(m.DeliveryTag, m.Multiple, id == amqp.MethodBasicAck); id == amqp.MethodBasicNack {
+		p.o.Counters.Refused.Add(uint64(n))
+	}
+	return nil
+}
+
+// endRead passes on what one read of c has brought.
+func (p *Pump) endRead(c *Conn) {
+	if c == p.dst {
+		p.acknowledge()
+		signal(p.wake)
+		return
+	}
+	if p.reading == nil {
+		return
+	}
+	most := maxHeld
+	if p.o.AckMode != NoAck && p.o.Prefetch > 0 {
+		most = maxHeldPrefetched
+	}
+	p.mu.Lock()
+	p.queue(p.reading)
+	full := p.held >= most
+	p.mu.Unlock()
+	p.reading = nil
+	signal(p.wake)
+	c.paused.Store(full)
+	for full {
+		select {
+		case <-p.room:
+			p.mu.Lock()
+			full = p.held >= most
+			p.mu.Unlock()
+		case <-p.stopped:
+			full = false
+		case <-c.Done():
+			full = false
+		}
+	}
+	c.paused.Store(false)
+}
+
+// acknowledge tells the source about the messages that were forwarded since the last call.
+func (p *Pump) acknowledge() {
+	p.acking.Lock()
+	defer p.acking.Unlock()
+	p.mu.Lock()
+	p.o.Counters.Forwarded.Add(uint64(len(p.settled)))
+	p.acks = p.appendAcks(p.acks[:0])
+	p.mu.Unlock()
+	signal(p.room)
+	if len(p.acks) > 0 && p.o.AckMode != NoAck {
+		_ = p.src.write(p.acks) // Run sees a failure as the end of the connection
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,191 @@
+package link
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/amqp"
+)
+
+// batch holds encoded publishes that are written together.
+type batch struct {
+	frames   []byte
+	messages []entry
+	first    uint64 // the destination's number for messages[0]
+	scanned  int    // messages before this index are settled
+	open     int    // messages that are not settled
+	users    int    // the writer and window.sent, while they need it
+}
+
+type entry struct {
+	tag     uint64 // the source's delivery tag
+	end     int    // where the message ends in frames
+	settled bool
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+func newBatch() *batch { return batches.Get().(*batch) }
+
+// add records a message. frames is b.frames with the message appended.
+func (b *batch) add(tag uint64, frames []byte) {
+	b.frames, b.messages = frames, append(b.messages, entry{tag: tag, end: len(frames)})
+	b.open++
+}
+
+func (b *batch) message(i int) []byte {
+	if i == 0 {
+		return b.frames[:b.messages[0].end]
+	}
+	return b.frames[b.messages[i-1].end:b.messages[i].end]
+}
+
+func (b *batch) release() {
+	if b.users--; b.users <= 0 && cap(b.frames) <= maxHeld {
+		*b = batch{frames: b.frames[:0], messages: b.messages[:0]}
+		batches.Put(b)
+	}
+}
+
+// window tracks a pump's messages from their delivery to their acknowledgement:
+//
+//	queue ─► pending ─► take ─► sent ─► confirm ─► settled ─► appendAcks
+//	                     ▲                 │ nack
+//	                     └──── refused ◄───┘
+type window struct {
+	pending []*batch // nil if empty
+	sent    []*batch
+	refused *batch
+	open    []uint64 // tags that are not acknowledged, ascending
+	settled []uint64 // those of them that may be
+	held    int      // bytes of the messages that are not settled
+
+	published, forwarded uint64
+
+	backoff  time.Duration
+	retryAt  time.Time // when refused is sent; zero if that is not decided yet
+	refusing bool      // a message was refused, and has not been taken since
+	retried  uint64    // the destination's number for the last message that was sent again
+}
+
+func (w *window) queue(b *batch) {
+	w.pending = append(w.pending, b)
+	w.held += len(b.frames)
+	for _, m := range b.messages {
+		w.open = append(w.open, m.tag)
+	}
+}
+
+// take returns the next batch, which the caller writes and releases, or else how long to wait. New messages wait
+// behind refused ones, unless they are sent right after them: then a full queue does not hold up all others.
+func (w *window) take(confirms bool) (b *batch, wait time.Duration) {
+	switch {
+	case w.refused != nil:
+		if w.retryAt.IsZero() {
+			w.backoff = min(max(2*w.backoff, minBackoff), maxBackoff)
+			w.retryAt = time.Now().Add(w.backoff)
+		}
+		if wait := time.Until(w.retryAt); wait > 0 {
+			return nil, wait
+		}
+		b, w.refused, w.retryAt = w.refused, nil, time.Time{}
+		w.retried = w.published + uint64(len(b.messages))
+		for _, later := range w.pending {
+			for i, m := range later.messages {
+				b.add(m.tag, append(b.frames, later.message(i)...))
+			}
+			later.release()
+		}
+		w.pending = nil
+	case len(w.pending) == 1:
+		b, w.pending = w.pending[0], nil
+	case len(w.pending) > 1:
+		b, w.pending = w.pending[0], w.pending[1:]
+	default:
+		return nil, 0
+	}
+	b.first, b.users = w.published+1, 1
+	w.published += uint64(len(b.messages))
+	if confirms {
+		b.users++
+		w.sent = append(w.sent, b)
+	}
+	return b, 0
+}
+
+// confirm applies an ack or nack of the destination, and returns the number of messages that it covers.
+func (w *window) confirm(number uint64, multiple, taken bool) (n int) {
+	if multiple && number == 0 {
+		number = w.published
+	}
+	for _, b := range w.sent {
+		if b.first > number {
+			break
+		}
+		from := uint64(b.scanned)
+		if !multiple {
+			from = number - b.first
+		}
+		for i := from; i <= number-b.first && i < uint64(len(b.messages)); i++ {
+			if !b.messages[i].settled {
+				w.settle(b, int(i), taken)
+				n++
+			}
+		}
+		for b.scanned < len(b.messages) && b.messages[b.scanned].settled {
+			b.scanned++
+		}
+	}
+	w.sent = slices.DeleteFunc(w.sent, func(b *batch) bool {
+		done := b.open == 0
+		if done {
+			b.release()
+		}
+		return done
+	})
+	if w.refused == nil && (len(w.sent) == 0 || w.sent[0].first > w.retried) {
+		w.refusing = false
+	}
+	return n
+}
+
+func (w *window) settle(b *batch, i int, taken bool) {
+	m := &b.messages[i]
+	m.settled = true
+	b.open--
+	if taken {
+		w.settled = append(w.settled, m.tag)
+		w.held -= len(b.message(i))
+		w.forwarded++
+		w.backoff = 0 // a queue that has room for some is being read
+		return
+	}
+	if w.refused == nil {
+		w.refused = newBatch()
+	}
+	w.refusing = true
+	w.refused.add(m.tag, append(w.refused.frames, b.message(i)...))
+}
+
+// appendAcks appends the acknowledgements of the settled messages: one for all that have no open message before
+// them, and one each for the rest.
+func (w *window) appendAcks(b []byte) []byte {
+	slices.Sort(w.settled)
+	n := 0
+	for n < len(w.settled) && w.settled[n] == w.open[n] {
+		n++
+	}
+	if n > 0 {
+		b = amqp.BasicAck{DeliveryTag: w.open[n-1], Multiple: true}.Append(b, pumpChannel)
+		w.open = slices.Delete(w.open, 0, n)
+	}
+	if rest := w.settled[n:]; len(rest) > 0 {
+		for _, tag := range rest {
+			b = amqp.BasicAck{DeliveryTag: tag}.Append(b, pumpChannel)
+		}
+		w.open = slices.DeleteFunc(w.open, func(tag uint64) bool { _, found := slices.BinarySearch(rest, tag); return found })
+	}
+	w.settled = w.settled[:0]
+	return b
+}
