@@ -55,6 +55,8 @@ type Broker struct {
 	transfers transfers
 	moves     moveGate
 
+	runner linkRunner
+
 	streams streams
 	table   table
 
@@ -132,6 +134,7 @@ func Open(o Options) (*Broker, error) {
 	b.postponed.init(b)
 	b.tracing.init(b)
 	b.mirrors.init(b)
+	b.runner.init(b)
 	b.definitions.agreement = localAgreement{b}
 	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
 	b.workers.detached.b, b.workers.consumed.b, b.workers.abandoned.b, b.workers.probes.b = b, b, b, b
@@ -264,6 +267,7 @@ func (b *Broker) allVhosts() []*vhost {
 // Stop closes the listeners, closes every client connection with 320, waits for the clients until ctx
 // is done, and closes the store. Call it only once.
 func (b *Broker) Stop(ctx context.Context) error {
+	b.runner.stop(ctx)
 	b.registry.mu.Lock()
 	b.registry.stopping = true
 	for l := range b.registry.listeners {
@@ -277,6 +281,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.streams.set.Load().Unthrottle()
 	inTime := context.AfterFunc(ctx, b.abandon)
 	b.life.readers.Wait()
+	b.runner.running.Wait()
 	b.streams.drain()
 	b.peers.forwarders.drain()
 	b.life.endWaits()

@@ -240,6 +240,8 @@ func (b *Broker) serveNodes() {
 		serviceQuery:         serveRequests(b, 2*queryAttempt, b.answerQuery),
 		serviceStreamAddress: serveRequests(b, streamAddressTimeout, b.ownAddresses),
 		serviceStreamReplica: serveRequests(b, streamReplicaTimeout, b.ownReplica),
+		serviceLinks:         serveRequests(b, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() }),
+		serviceRestartLink:   serveRequests(b, linkRequestTimeout, b.restartLocalLink),
 		serviceHistory:       serveRequests(b, historyTimeout, b.localHistory),
 	} {
 		b.handleShared(service, serve)

@@ -24,6 +24,7 @@ const (
 	featureStreams
 	featureDelivery // see cluster_delivery.go
 	featureMQTT     // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
+	featureLinks    // owners of shovels and federation links, and x-federation-upstream exchanges
 )
 
 // SharedSessions is the feature of the members that share console sessions, which package mgmt does.
@@ -42,6 +43,7 @@ var featureNames = [...]string{
 	featureStreams:        "streams",
 	featureDelivery:       "delivery",
 	featureMQTT:           "mqtt",
+	featureLinks:          "links",
 }
 
 // enabled reports whether every member of the cluster has f.

@@ -45,6 +45,7 @@
 //	cluster*                      membership and partitions
 //	forward*, relay*              queues on other nodes
 //	mirror*                       replication
+//	link*                         when and where shovels and federation links run
 //	agent*, view*, events, audit  the management API's side
 //	alarm, timers                 back-pressure and deadlines
 //

@@ -76,6 +76,9 @@ var commands = [...]Command{
 	49: LoseReplicas{},
 	50: RecoverStream{},
 	51: BindLongKey{},
+	52: AssignLinks{},
+	53: ReleaseLinks{},
+	54: FinishLink{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

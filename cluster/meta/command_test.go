@@ -84,6 +84,9 @@ var samples = []Command{
 	BindLongKey{Binding{Vhost: "v", Source: "x", Destination: "q", DestinationType: "queue", Key: "k"}},
 	RestartCluster{"i", 300},
 	ProtectVhost{"v", true},
+	AssignLinks{[]Link{{LinkKey{"v", "k", "n"}, 300, "i", 301}}},
+	ReleaseLinks{[]Link{{LinkKey{"v", "k", "n"}, 300, "i", 301}}},
+	FinishLink{Link{LinkKey{"v", "k", "n"}, 300, "i", 301}, Parameter{"v", "c", "n", []byte(`{"a":1}`)}},
 }
 
 func TestCommandsRoundTrip(t *testing.T) {

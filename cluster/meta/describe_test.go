@@ -56,7 +56,7 @@ func TestDescribe_NoSecretAndEveryCommand(t *testing.T) {
 			t.Errorf("%T reveals a secret: %s", c, text)
 		}
 	}
-	if want := 4; total != want {
+	if want := 5; total != want {
 		t.Errorf("%d secret fields were marked in the samples, want %d: a field was renamed", total, want)
 	}
 }

@@ -22,6 +22,8 @@ var loaders = map[string]func(l *load, value []byte) (key string, err error){
 	"counter":          (*load).counter,
 	"node":             (*load).node,
 	"placement":        (*load).placement,
+	"link":             (*load).link,
+	"link-epoch":       (*load).linkEpoch,
 	"global-parameter": (*load).globalParameter,
 	"user":             (*load).user,
 	"vhost":            (*load).vhost,

@@ -306,12 +306,14 @@ func no(b bool) int {
 	return 1
 }
 
-// cluster holds the nodes and placements. It is stored in Raft snapshots, not in a node's message
-// store.
+// cluster holds the nodes, the placements and the owners of links. It is stored in Raft snapshots, not
+// in a node's message store.
 type cluster struct {
 	owner      *owner           // the transaction that may modify this struct in place
 	members    []member         // node number n is at index n-1
 	placements tree[*Placement] // ordered by queue ID
+	links      tree[*Link]
+	linkEpoch  linkEpoch
 }
 
 // member is a node with its queue counts.
@@ -329,7 +331,7 @@ func (t *txn) ownCluster() *cluster {
 	if c != nil && c.owner == t.owner {
 		return c
 	}
-	own := &cluster{placements: newTree(lessPlacement)}
+	own := &cluster{placements: newTree(lessPlacement), links: newTree(lessLink)}
 	if c != nil {
 		*own = *c
 		own.members = slices.Clone(c.members)

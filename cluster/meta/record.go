@@ -14,6 +14,8 @@ import (
 //	counter/queue-id                                    queueIDs
 //	node/<id>                                           Node
 //	placement/<queue id>                                Placement
+//	link-epoch                                          linkEpoch
+//	link/<vhost>/<kind>/<name>                          Link
 //	global-parameter/<name>                             GlobalParameter
 //	user/<name>                                         User
 //	vhost/<name>                                        Vhost
@@ -29,10 +31,14 @@ import (
 //
 // A record holds all fields, including those in its key; the key only identifies it. hash is the first
 // half of the SHA-256 of the canonical arguments, in hex.
-const queueIDsKey = "counter/queue-id"
+const (
+	queueIDsKey  = "counter/queue-id"
+	linkEpochKey = "link-epoch"
+)
 
 func nodeKey(n *Node) string                       { return key("node", n.ID) }
 func placementKey(p *Placement) string             { return key("placement", strconv.FormatUint(p.Queue, 10)) }
+func linkKey(l *Link) string                       { return key("link", l.Vhost, l.Kind, l.Name) }
 func globalParameterKey(p *GlobalParameter) string { return key("global-parameter", p.Name) }
 func userKey(name string) string                   { return key("user", name) }
 func vhostKey(name string) string                  { return key("vhost", name) }

@@ -50,6 +50,9 @@ type Result struct {
 
 	// Nodes lists the IDs of the nodes that were added, changed or removed.
 	Nodes []string
+
+	// Links is set if a link was assigned or released.
+	Links bool
 }
 
 // Objects lists objects by kind, in the order in which they were added or removed.

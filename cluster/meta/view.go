@@ -68,6 +68,7 @@ func (v *View) records(all bool) iter.Seq2[string, record] {
 		for n := range v.Nodes() {
 			each(nodeKey(n), n)
 		}
+		v.linkRecords(each)
 		for p := range v.Placements() {
 			if each(placementKey(p), p); !ok {
 				return

@@ -1,0 +1,334 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"amqpd/cluster/meta"
+)
+
+const (
+	// linkTick is the time between two passes of a cluster member's runner when nothing changes. A pass
+	// notices a lost lease, a new Raft leader and a lease of another node that has run out.
+	linkTick = 250 * time.Millisecond
+	// linkLeaseTimeout is how long links pause without a lease before they are ended. An election is shorter,
+	// and should not cost a link its exclusive queue.
+	linkLeaseTimeout = 10 * time.Second
+	// linkRest makes the runner rest this many times as long as a pass took, so that clients that create
+	// and delete queues all the time cannot keep it busy.
+	linkRest    = 9
+	maxLinkRest = time.Second
+)
+
+// linkKey identifies a link on this node. A static link may have the name of a derived one.
+type linkKey struct {
+	meta.LinkKey
+	static bool
+}
+
+// wantedLink is a link that should run on some node.
+type wantedLink struct {
+	LinkSpec
+	kind  *LinkKind
+	since time.Time
+}
+
+// linkChanges is a set of reasons to derive the links of a virtual host again.
+type linkChanges uint8
+
+const (
+	settingsChanged linkChanges = 1 << iota
+	exchangesChanged
+	queuesChanged
+)
+
+// linkRunner starts and ends the links of this node. Its goroutine compares, in passes, the links that
+// should run here with those that do.
+type linkRunner struct {
+	b       *Broker
+	woken   chan struct{}
+	quit    chan struct{}
+	loop    sync.WaitGroup
+	running sync.WaitGroup // the runs
+	owners  linkOwners
+
+	// changed holds, by virtual host, what has changed since the last derive. It is nil until RunLinks.
+	// Guarded by Broker.definitions.
+	changed map[string]linkChanges
+
+	// mu may be held while Broker.definitions is taken. It is not held while a proposal waits.
+	mu       sync.Mutex
+	kinds    []*LinkKind             // guarded by mu
+	wanted   map[linkKey]*wantedLink // guarded by mu
+	runs     map[linkKey]*LinkRun    // guarded by mu
+	epochs   uint64                  // guarded by mu: runs without a record so far
+	leased   time.Time               // guarded by mu: when a pass last saw a lease
+	stopping bool                    // guarded by mu
+}
+
+func (r *linkRunner) init(b *Broker) {
+	r.b, r.woken, r.quit = b, make(chan struct{}, 1), make(chan struct{})
+	r.wanted, r.runs = map[linkKey]*wantedLink{}, map[linkKey]*LinkRun{}
+	r.owners.init(b)
+}
+
+// RunLinks runs the links of a kind until the broker stops. Every node of a cluster must call it with
+// the same kinds, after Open.
+func (b *Broker) RunLinks(kind LinkKind) {
+	r := &b.runner
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.stopping {
+		return
+	}
+	r.kinds = append(r.kinds, &kind)
+	for _, s := range kind.Static {
+		r.wanted[linkKey{meta.LinkKey{Vhost: s.Vhost, Kind: kind.Name, Name: s.Name}, true}] = &wantedLink{s, &kind, time.Now()}
+	}
+	b.definitions.Lock()
+	r.changed = map[string]linkChanges{}
+	r.changeAll()
+	b.definitions.Unlock()
+	if len(r.kinds) == 1 {
+		r.owners.follow(nil, true) // what happened to nodes before the start is unknown
+		r.loop.Go(r.run)
+	}
+	r.wake()
+}
+
+func (r *linkRunner) wake() {
+	select {
+	case r.woken <- struct{}{}:
+	default:
+	}
+}
+
+// changeAll marks every virtual host as changed. REQUIRES definitions.
+func (r *linkRunner) changeAll() {
+	for v := range r.b.state.View().Vhosts() {
+		r.changed[v.Name] |= settingsChanged
+	}
+}
+
+// follow notes a change of definitions. REQUIRES definitions.
+func (r *linkRunner) follow(result *meta.Result, snapshot bool) {
+	r.owners.follow(result.Nodes, snapshot)
+	if r.changed == nil {
+		return
+	}
+	for _, s := range result.Settings {
+		if s.Vhost != "" {
+			r.changed[s.Vhost] |= settingsChanged
+		} else if s.Kind == "global-parameter" {
+			r.changeAll()
+		}
+	}
+	for _, o := range [...]*meta.Objects{&result.Added, &result.Removed} {
+		for _, name := range o.Vhosts {
+			r.changed[name] |= settingsChanged
+		}
+		for _, x := range o.Exchanges {
+			r.changed[x.Vhost] |= exchangesChanged
+		}
+		for _, q := range o.Queues {
+			r.changed[q.Vhost] |= queuesChanged
+		}
+	}
+	if len(r.changed)+len(result.Nodes)+len(result.Placed) > 0 || result.Links || snapshot {
+		r.wake()
+	}
+}
+
+// run is the runner's goroutine.
+func (r *linkRunner) run() {
+	var tick <-chan time.Time
+	for {
+		select {
+		case <-r.woken:
+		case <-tick:
+		case <-r.quit:
+			return
+		}
+		began := time.Now()
+		commands, busy := r.pass(began)
+		rest := min(linkRest*time.Since(began), maxLinkRest)
+		r.owners.propose(r.owners.proposing, commands)
+		if tick = nil; busy && r.b.cluster != nil {
+			tick = time.After(linkTick)
+		}
+		select {
+		case <-time.After(max(rest, time.Millisecond)):
+		case <-r.quit:
+			return
+		}
+	}
+}
+
+// pass ends and starts runs, and returns what the cluster should be told. busy is false if there are no links.
+func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	view := r.derive()
+	if r.b.cluster == nil || r.b.cluster.Leased() {
+		r.leased = now
+	}
+	for key, l := range r.runs {
+		if cause := r.causeToEnd(view, l, now); cause != nil {
+			l.end(cause)
+		}
+		// A run with a record stays listed until that is released, so that its epoch is not used twice.
+		if l.over() && !view.Owns(l.record) {
+			delete(r.runs, key)
+		}
+	}
+	if r.b.cluster == nil || r.b.enabled(featureLinks) {
+		for key, w := range r.wanted {
+			if r.runs[key] != nil {
+				continue
+			}
+			if record, here := r.placedHere(view, key, w); here && (record.Epoch == 0 || r.leased.Equal(now)) {
+				r.start(key, w, record)
+			}
+		}
+	}
+	if r.b.cluster != nil && r.leased.Equal(now) {
+		commands = r.settleOwners(view, now)
+	}
+	busy = len(r.wanted)+len(r.runs) > 0
+	for range view.Links() {
+		return commands, true
+	}
+	return commands, busy
+}
+
+// derive brings wanted up to date, and returns the definitions that it now reflects. REQUIRES mu.
+func (r *linkRunner) derive() *meta.View {
+	r.b.definitions.Lock()
+	view, changed := r.b.state.View(), maps.Clone(r.changed)
+	clear(r.changed)
+	r.b.definitions.Unlock()
+	if len(changed) == 0 {
+		return view
+	}
+	derived := map[linkKey]*wantedLink{}
+	for vhost, what := range changed {
+		v := r.b.vhost(vhost)
+		if _, exists := view.Vhost(vhost); !exists || v == nil {
+			continue
+		}
+		ps := v.policies.Load()
+		if ps.sum != view.PoliciesSum(vhost) {
+			ps = r.b.recompile(ps, view, vhost)
+		}
+		for _, kind := range r.kinds {
+			if !kind.dependsOn(what) {
+				continue
+			}
+			for _, s := range kind.Derive(LinkDefinitions{vhost, view, ps.ordinary}) {
+				s.Vhost = vhost
+				derived[linkKey{LinkKey: meta.LinkKey{Vhost: vhost, Kind: kind.Name, Name: s.Name}}] = &wantedLink{s, kind, time.Now()}
+			}
+		}
+	}
+	maps.DeleteFunc(r.wanted, func(key linkKey, w *wantedLink) bool { return !key.static && w.kind.dependsOn(changed[key.Vhost]) })
+	maps.Copy(r.wanted, derived)
+	return view
+}
+
+// dependsOn reports whether the changes may affect the kind's derived links.
+func (k *LinkKind) dependsOn(what linkChanges) bool {
+	return k.Derive != nil && (what&settingsChanged != 0 || k.PerExchange && what&exchangesChanged != 0 || k.PerQueue && what&queuesChanged != 0)
+}
+
+// causeToEnd returns why a run must end, or nil. REQUIRES mu.
+func (r *linkRunner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
+	w := r.wanted[l.key]
+	switch {
+	case w == nil:
+		return ErrLinkRemoved
+	case w.Version != l.Version:
+		return errLinkChanged
+	case l.record.Epoch != 0 && now.Sub(r.leased) >= linkLeaseTimeout:
+		return errLinkNoLease
+	}
+	if record, here := r.placedHere(view, l.key, w); !here || record != l.record {
+		return errLinkMoved
+	}
+	return nil
+}
+
+// placedHere reports whether a link should run on this node, and returns its record if it needs one.
+func (r *linkRunner) placedHere(view *meta.View, key linkKey, w *wantedLink) (record meta.Link, here bool) {
+	switch {
+	case r.b.cluster == nil || key.static:
+		return record, true
+	case w.Pinned:
+		n := queueLeader(view, w.Vhost, w.Queue)
+		return record, n != nil && n.ID == r.b.id
+	}
+	l, owned := view.Link(key.LinkKey)
+	self, known := view.Node(r.b.id)
+	if !owned || !known || l.Node != self.ID || l.Process != self.Process || self.Draining || self.Leaving {
+		return record, false
+	}
+	return *l, true
+}
+
+// queueLeader returns the node that leads a queue, or nil.
+func queueLeader(view *meta.View, vhost, name string) *meta.Node {
+	if q, exists := view.Queue(vhost, name); exists {
+		if p, placed := view.Placement(q.ID); placed {
+			n, _ := view.NodeNumbered(p.Leader)
+			return n
+		}
+	}
+	return nil
+}
+
+// start begins a run. REQUIRES mu.
+func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link) {
+	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, b: r.b, key: key, record: record, status: w.status(key)}
+	if record.Epoch == 0 {
+		r.epochs++
+		l.Epoch = r.epochs
+	}
+	l.status.Node, l.status.Since = r.b.initial.NodeName, time.Now()
+	l.ctx, l.end = context.WithCancelCause(context.Background())
+	r.runs[key] = l
+	r.running.Go(func() {
+		w.kind.Run(l.ctx, l)
+		l.mu.Lock()
+		l.returned = true
+		l.mu.Unlock()
+		r.wake()
+	})
+}
+
+// stop ends all runs, and hands their links to other nodes. If ctx ends before the runs do, the links
+// move only when this node is fenced, and the caller must wait for running.
+func (r *linkRunner) stop(ctx context.Context) {
+	r.mu.Lock()
+	again := r.stopping
+	r.stopping = true
+	r.mu.Unlock()
+	if again {
+		return
+	}
+	close(r.quit)
+	r.owners.endProposals()
+	r.loop.Wait()
+	r.mu.Lock()
+	for _, l := range r.runs {
+		l.end(errLinkShutdown)
+	}
+	r.mu.Unlock()
+	ended := make(chan struct{})
+	go func() { r.running.Wait(); close(ended) }()
+	select {
+	case <-ended:
+		r.handOver(ctx)
+	case <-ctx.Done():
+	}
+}

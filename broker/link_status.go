@@ -1,0 +1,170 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/cluster/meta"
+)
+
+// The services that list a node's links, and restart one of them.
+const (
+	serviceLinks       = "links"
+	serviceRestartLink = "restart-link"
+)
+
+// linkRequestTimeout limits a request to those services.
+const linkRequestTimeout = 2 * time.Second
+
+// LinkStarting is the state of a link until it reports another, also while it waits for a node.
+const LinkStarting = "starting"
+
+// LinkStatus describes a link.
+type LinkStatus struct {
+	Kind, Vhost, Name string
+	Static            bool   // from the configuration of Node
+	Node              string // name of the node that runs it, or "" if none does
+	State             string // LinkStarting, or what the link reported
+	Since             time.Time
+	Paused            bool   // it does not publish, because its node has no lease
+	Error             string // the last error, which may be older than State; "" if there was none
+	ErrorAt           time.Time
+	Details           map[string]string // specific to the kind
+	Counters          map[string]int64  // likewise; they begin at 0 with each run
+}
+
+func (s *LinkStatus) key() linkKey {
+	return linkKey{meta.LinkKey{Vhost: s.Vhost, Kind: s.Kind, Name: s.Name}, s.Static}
+}
+
+// status returns the status of a link that does not run yet.
+func (w *wantedLink) status(key linkKey) LinkStatus {
+	return LinkStatus{
+		Kind: key.Kind, Vhost: key.Vhost, Name: key.Name, Static: key.static, State: LinkStarting, Since: w.since, Details: w.Details,
+	}
+}
+
+func (l *LinkRun) currentStatus() LinkStatus {
+	l.mu.Lock()
+	s, describe := l.status, l.describe
+	l.mu.Unlock()
+	s.Paused, s.Details, s.Counters = !l.Leased(), map[string]string{}, map[string]int64{}
+	maps.Copy(s.Details, l.Details)
+	if describe != nil {
+		describe(&s)
+	}
+	return s
+}
+
+// LocalLinks returns the statuses of the links that run on this node, in no order.
+func (b *Broker) LocalLinks() []LinkStatus {
+	b.runner.mu.Lock()
+	runs := slices.Collect(maps.Values(b.runner.runs))
+	b.runner.mu.Unlock()
+	list := make([]LinkStatus, 0, len(runs))
+	for _, l := range runs {
+		if l.ctx.Err() == nil {
+			list = append(list, l.currentStatus())
+		}
+	}
+	return list
+}
+
+// Links returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
+// defined link has one, whether or not it runs, and a static link has one for each node that has it. The
+// maps in them must not be modified.
+func (b *Broker) Links() []LinkStatus {
+	r := &b.runner
+	r.mu.Lock()
+	view := r.derive()
+	rows := make(map[linkKey]LinkStatus, len(r.wanted))
+	for key, w := range r.wanted {
+		if !key.static {
+			rows[key] = b.awaitedStatus(view, key, w)
+		}
+	}
+	r.mu.Unlock()
+	var list []LinkStatus
+	for _, s := range b.reportedLinks(view) {
+		if s.Static {
+			list = append(list, s)
+		} else if row, defined := rows[s.key()]; defined && row.Node == s.Node { // not that of a former owner
+			rows[s.key()] = s
+		}
+	}
+	list = slices.AppendSeq(list, maps.Values(rows))
+	slices.SortFunc(list, func(a, b LinkStatus) int {
+		return cmp.Or(a.key().Compare(b.key().LinkKey), oneIf(a.Static)-oneIf(b.Static), cmp.Compare(a.Node, b.Node))
+	})
+	return list
+}
+
+// awaitedStatus returns the status to show for a link if its node reports none.
+func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) LinkStatus {
+	s := w.status(key)
+	switch l, owned := view.Link(key.LinkKey); {
+	case b.cluster == nil:
+		s.Node = b.initial.NodeName
+	case owned && view.OwnerRuns(l):
+		s.Node = b.nodeName(l.Node)
+	case !b.enabled(featureLinks):
+		s.Error, s.ErrorAt = "links run only once all nodes of the cluster are upgraded", s.Since
+	case w.Pinned:
+		if n := queueLeader(view, w.Vhost, w.Queue); n != nil {
+			s.Node = n.Name
+		}
+	}
+	return s
+}
+
+// reportedLinks returns the LocalLinks of all nodes that answer.
+func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
+	list := b.LocalLinks()
+	if b.cluster == nil || !b.enabled(featureLinks) {
+		return list
+	}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for n := range view.Nodes() {
+		if n.Alive && n.ID != b.id {
+			asking.Go(func() {
+				theirs, _ := ask[[]LinkStatus](b, n.ID, serviceLinks, linkRequestTimeout, true)
+				mu.Lock()
+				defer mu.Unlock()
+				list = append(list, theirs...)
+			})
+		}
+	}
+	asking.Wait()
+	return list
+}
+
+// RestartLink ends the run of a link that Links has listed, which then starts again. A link that no node
+// runs is about to start anyway. An error means that its node did not answer.
+func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
+	s = LinkStatus{Kind: s.Kind, Vhost: s.Vhost, Name: s.Name, Static: s.Static, Node: s.Node}
+	if n, member := b.state.View().NodeNamed(s.Node); !member || n.ID == b.id {
+		b.restartLocalLink(s)
+	} else if _, err := ask[bool](b, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
+		return fmt.Errorf("node '%s' did not answer: %w", s.Node, err)
+	}
+	b.Audit(AuditEvent{Actor: who, Action: "link.restart", Vhost: s.Vhost, Object: s.Name, Detail: "kind=" + s.Kind})
+	return nil
+}
+
+// restartLocalLink reports whether this node was running the link.
+func (b *Broker) restartLocalLink(s LinkStatus) bool {
+	r := &b.runner
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l := r.runs[s.key()]
+	if l != nil {
+		l.end(errLinkChanged)
+		r.wake()
+	}
+	return l != nil
+}
