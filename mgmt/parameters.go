@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
@@ -129,11 +130,25 @@ func putParameter(c *call) error {
 	}
 	_, exists := c.findParameter()
 	for _, command := range commands {
-		if err := c.apply(command); err != nil {
+		if err := c.applyParameter(command); err != nil {
 			return err
 		}
 	}
 	return c.created(!exists)
+}
+
+// applyParameter is like apply. The caller must have access to every virtual host that a link enters without a password.
+func (c *call) applyParameter(command meta.Command) error {
+	put, is := command.(meta.PutParameter)
+	if !is {
+		return c.apply(command)
+	}
+	for _, vhost := range broker.LocalVhosts(&put.Parameter) {
+		if !c.mayEnter(vhost) {
+			return invalid(`user "` + c.user.Name + `" may not connect to vhost "` + vhost + `"`)
+		}
+	}
+	return c.s.broker.PutCheckedParameter(c.actor(), put.Parameter)
 }
 
 // commands validates a value and returns the commands that set it.

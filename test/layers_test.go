@@ -62,7 +62,7 @@ var layers = []layer{
 	{"amqp", 0, nil},
 	{"internal/bench", 1, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/mux", 1, nil},
-	{"internal/link", 1, []string{"github.com/youmark/pkcs8"}},
+	{"internal/link", 2, []string{"github.com/youmark/pkcs8"}},
 	{"internal/lww", 0, []string{"github.com/google/btree"}},
 	{"internal/block", 0, nil},
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},

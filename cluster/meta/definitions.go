@@ -67,12 +67,15 @@ func (e *ImportError) Unwrap() error { return e.Err }
 // LimitsParameterName is the name of the only parameter of the component ComponentVhostLimits.
 const LimitsParameterName = "limits"
 
+// ComponentChecked holds the broker's marks on the parameters of links. They are neither listed nor exported.
+const ComponentChecked = "internal_checked"
+
 // RuntimeParameters iterates over the parameters of a virtual host as RabbitMQ lists them: those from
 // Parameters, followed by the operator policies and the limits, which RabbitMQ treats as parameters.
 func (v *View) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	return func(yield func(*Parameter) bool) {
 		for p := range v.Parameters(vhost) {
-			if !yield(p) {
+			if p.Component != ComponentChecked && !yield(p) {
 				return
 			}
 		}

@@ -49,6 +49,18 @@ type Counters struct {
 	Unroutable atomic.Uint64 // returned by the destination
 }
 
+// Report adds the counters to a link's status, with the state of its current pump, which may be nil.
+func (c *Counters) Report(p *Pump, counters map[string]int64, details map[string]string) {
+	counters["forwarded"], counters["pending"] = int64(c.Forwarded.Load()), 0
+	counters["refused"], counters["unroutable"] = int64(c.Refused.Load()), int64(c.Unroutable.Load())
+	if p != nil {
+		counters["pending"] = int64(p.Pending())
+		if why := p.Blocked(); why != "" {
+			details["blocked"] = why
+		}
+	}
+}
+
 const (
 	// A message that the destination refuses is sent again after a pause that doubles between these limits.
 	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second

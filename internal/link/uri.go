@@ -180,10 +180,7 @@ func (u *URI) setParameter(key, value string) (ok bool) {
 
 // ParseURIs parses a decoded JSON value that is a URI or a list of at least one.
 func ParseURIs(value any) ([]URI, error) {
-	list, isList := value.([]any)
-	if !isList {
-		list = []any{value}
-	}
+	list := asList(value)
 	if len(list) == 0 {
 		return nil, errors.New("the list is empty")
 	}

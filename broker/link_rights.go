@@ -1,0 +1,101 @@
+package broker
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"amqpd/cluster/meta"
+	"amqpd/internal/link"
+)
+
+// A URI without a host gives a link all rights in the virtual host that it names, so whoever sets such a parameter
+// must have access to that virtual host. Earlier releases stored these parameters unchecked. A parameter that reaches
+// into another virtual host therefore runs only with a mark: a hidden parameter that holds the hash of the checked value.
+
+// LocalVhosts returns the virtual hosts of this cluster that a link's parameter enters without a password.
+func LocalVhosts(p *meta.Parameter) (vhosts []string) {
+	if !slices.Contains(link.Components, p.Component) {
+		return nil
+	}
+	for _, u := range link.URIsIn(p.Value) {
+		if u.Local() && !slices.Contains(vhosts, u.Vhost) {
+			vhosts = append(vhosts, u.Vhost)
+		}
+	}
+	return vhosts
+}
+
+// foreignVhost returns one of LocalVhosts that is not the parameter's own.
+func foreignVhost(p *meta.Parameter) (string, bool) {
+	for _, name := range LocalVhosts(p) {
+		if name != p.Vhost {
+			return name, true
+		}
+	}
+	return "", false
+}
+
+func markOf(p *meta.Parameter) meta.Parameter {
+	return meta.Parameter{
+		Vhost: p.Vhost, Component: meta.ComponentChecked, Name: fmt.Sprintf("%x", sha256.Sum256([]byte(p.Component+"/"+p.Name))),
+		Value: fmt.Appendf(nil, `"%x"`, sha256.Sum256(p.Value)),
+	}
+}
+
+// CheckLinkParameter returns why the link of a parameter may not run, or nil.
+func CheckLinkParameter(view *meta.View, p *meta.Parameter) error {
+	vhost, foreign := foreignVhost(p)
+	if !foreign {
+		return nil
+	}
+	want := markOf(p)
+	if mark, marked := view.Parameter(want.Vhost, want.Component, want.Name); marked && string(mark.Value) == string(want.Value) {
+		return nil
+	}
+	return fmt.Errorf("%s '%s' was stored before amqpd checked rights, and enters vhost '%s' without a password; "+
+		"it runs once a user with access to that vhost sets it again", p.Component, p.Name, vhost)
+}
+
+// PutCheckedParameter stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
+func (b *Broker) PutCheckedParameter(who Actor, p meta.Parameter) error {
+	commands := withMarks([]meta.Command{meta.PutParameter{Parameter: p}})
+	if len(commands) == 1 {
+		return b.ApplyFor(who, commands[0])
+	}
+	b.deleteOrphanedMarks(p.Vhost)
+	return b.ApplyFor(who, meta.Batch{Commands: commands})
+}
+
+// withMarks adds the marks of the parameters that commands set.
+func withMarks(commands []meta.Command) []meta.Command {
+	all := make([]meta.Command, 0, len(commands))
+	for _, c := range commands {
+		if put, is := c.(meta.PutParameter); is {
+			if _, foreign := foreignVhost(&put.Parameter); foreign {
+				all = append(all, meta.PutParameter{Parameter: markOf(&put.Parameter)})
+			}
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// deleteOrphanedMarks deletes the marks of deleted parameters. They are harmless, but must not pile up.
+func (b *Broker) deleteOrphanedMarks(vhost string) {
+	view, used := b.state.View(), map[string]bool{}
+	for p := range view.Parameters(vhost) {
+		if slices.Contains(link.Components, p.Component) {
+			used[markOf(p).Name] = true
+		}
+	}
+	var orphans []meta.Command
+	for p := range view.Parameters(vhost) {
+		if p.Component == meta.ComponentChecked && !used[p.Name] && len(orphans) < commandsPerProposal {
+			orphans = append(orphans, meta.DeleteParameter{Vhost: vhost, Component: p.Component, Name: p.Name})
+		}
+	}
+	if orphans != nil {
+		_ = b.Apply(meta.Batch{Commands: orphans}) // the next call tries again
+	}
+}
