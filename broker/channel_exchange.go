@@ -80,6 +80,10 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if err := exchange.Validate(x, c.vhost.name); err != nil {
 		return c.b.typeError(err)
 	}
+	if t, _ := x.RoutesAs(); t.Name == exchange.FederationUpstream && c.b.cluster != nil && !c.b.enabled(featureLinks) {
+		// Some node would route nothing through it. After this error a downstream declares a fanout.
+		return c.b.typeError(exchange.UnknownType(exchange.FederationUpstream))
+	}
 	if e := c.b.localRandomRefusal(x); e != nil {
 		return e
 	}

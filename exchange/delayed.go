@@ -55,7 +55,7 @@ func checkDelayedType(args amqp.Table) *amqp.Error {
 	}
 	inner, ok := TypeNamed(name)
 	if !ok {
-		return errUnknownType(name)
+		return UnknownType(name)
 	}
 	if inner.checkArguments == nil {
 		return nil

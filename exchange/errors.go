@@ -51,8 +51,8 @@ func PublishInternal(name, vhost string) *amqp.Error {
 		"cannot publish to internal %s", describe(name, vhost))
 }
 
-// errUnknownType returns the 503 for an unknown exchange type. It closes the connection.
-func errUnknownType(name string) *amqp.Error {
+// UnknownType returns the 503 for an unknown exchange type. It closes the connection.
+func UnknownType(name string) *amqp.Error {
 	return amqp.CommandInvalid(amqp.MethodExchangeDeclare, "unknown exchange type '%s'", name)
 }
 

@@ -21,6 +21,8 @@ const (
 	ModulusHash    = "x-modulus-hash"
 	RecentHistory  = "x-recent-history"
 	DelayedMessage = "x-delayed-message"
+
+	FederationUpstream = "x-federation-upstream"
 )
 
 // Exchange is the definition of an exchange.

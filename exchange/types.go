@@ -71,6 +71,10 @@ var types = []Type{
 		Name: DelayedMessage, Description: "Delayed Message Exchange.",
 		Delays: true, checkArguments: checkDelayedType, checkBinding: checkInnerBinding, build: newInner,
 	},
+	{
+		Name: FederationUpstream, Description: "Federation upstream helper exchange",
+		checkArguments: checkMaxHops, build: newFederationUpstream,
+	},
 }
 
 // typesByName indexes types. It is filled by init to avoid an initialization cycle, since the

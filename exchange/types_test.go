@@ -18,11 +18,13 @@ func declared(t *testing.T, row Type) []Exchange {
 	case DelayedMessage:
 		for _, inner := range types {
 			if !inner.Delays {
-				variants = append(variants, Exchange{Arguments: args("x-delayed-type", string(inner.Name))})
+				variants = append(variants, Exchange{Arguments: args("x-delayed-type", string(inner.Name), ArgMaxHops, amqp.Long(1))})
 			}
 		}
 	case ConsistentHash:
 		variants = []Exchange{{}, {Arguments: args("hash-header", "id")}, {Arguments: args("hash-property", "timestamp")}}
+	case FederationUpstream:
+		variants = []Exchange{{Arguments: args(ArgMaxHops, amqp.Long(1))}}
 	default:
 		variants = []Exchange{{}}
 	}

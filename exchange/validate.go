@@ -14,7 +14,7 @@ const argAlternate = "alternate-exchange"
 // before the check for the default exchange (amqp-behaviour §3.2).
 func CheckType(name string) error {
 	if _, ok := TypeNamed(name); !ok {
-		return errUnknownType(name)
+		return UnknownType(name)
 	}
 	return nil
 }
@@ -25,7 +25,7 @@ func CheckType(name string) error {
 func Validate(x Exchange, vhost string) error {
 	t, ok := TypeNamed(x.Type)
 	if !ok {
-		return errUnknownType(x.Type)
+		return UnknownType(x.Type)
 	}
 	if v, ok := x.Arguments.Get(argAlternate); ok && v.Kind() != amqp.KindLongStr {
 		return errArgument("invalid type '%s' for arg '%s' in %s",

@@ -224,8 +224,13 @@ func (g indivisible) Write(e *encoder, _ shape.Columns) { g.Composite.Write(e, n
 func exchangeTypes(b *broker.Broker) value {
 	var all []value
 	for _, t := range exchange.Types() {
+		purpose := missing
+		if t.Name == exchange.FederationUpstream {
+			purpose = str("federation")
+		}
 		if b.KnownExchangeType(string(t.Name)) {
-			all = append(all, of(obj(m("name", str(string(t.Name))), m("description", str(t.Description)), m("enabled", boolean(true)))))
+			all = append(all, of(obj(m("name", str(string(t.Name))), m("description", str(t.Description)),
+				m("internal_purpose", purpose), m("enabled", boolean(true)))))
 		}
 	}
 	return list(all...)
