@@ -101,12 +101,13 @@ func (l *LinkRun) Gate(ctx context.Context) error {
 	return nil
 }
 
-// SetState reports the link's state. err, unless nil, becomes its last error and must hold no password.
+// SetState reports the link's state, unless that is "". err, unless nil, becomes its last error and must
+// hold no password.
 func (l *LinkRun) SetState(state string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if state != l.status.State {
+	if state != "" && state != l.status.State {
 		l.status.State, l.status.Since = state, now
 	}
 	if err != nil {

@@ -11,13 +11,33 @@ const (
 	HeaderReceivedFrom = "x-received-from"
 )
 
-// federationUpstream is the fanout that a downstream broker declares in front of its federation queue. It
-// keeps messages from going round in circles: it drops those that have made maxHops hops, and those
-// that have been in the downstream's virtual host.
+// Downstream is the receiving end of a federation link.
+type Downstream struct {
+	MaxHops     int64
+	Name, Vhost string // its cluster's name, and its virtual host
+}
+
+// Accepts reports whether a message with these encoded headers may go to the downstream. It may not if it
+// has made MaxHops hops, or has been there before.
+func (d *Downstream) Accepts(headers []byte) bool {
+	from, _ := amqp.Lookup(headers, HeaderReceivedFrom)
+	if from.Kind != amqp.KindArray {
+		return true
+	}
+	hops := int64(0)
+	for entry := range amqp.Elements(from.Data) {
+		if hops++; entry.Kind == amqp.KindTable && hasText(entry.Data, "cluster-name", d.Name) && hasText(entry.Data, "vhost", d.Vhost) {
+			return false
+		}
+	}
+	return hops < d.MaxHops
+}
+
+// federationUpstream is the fanout that a downstream declares in front of its federation queue. It keeps
+// messages from going round in circles.
 type federationUpstream struct {
 	fanout
-	maxHops     int64
-	name, vhost string // of the downstream
+	to Downstream
 }
 
 func newFederationUpstream(x Exchange, _ env) matcher {
@@ -25,27 +45,16 @@ func newFederationUpstream(x Exchange, _ env) matcher {
 	name, _ := x.Arguments.Get(ArgDownstreamName)
 	vhost, _ := x.Arguments.Get(ArgDownstreamVhost)
 	f := &federationUpstream{}
-	f.maxHops, _ = hops.Int()
-	f.name, _ = name.Str()
-	f.vhost, _ = vhost.Str()
+	f.to.MaxHops, _ = hops.Int()
+	f.to.Name, _ = name.Str()
+	f.to.Vhost, _ = vhost.Str()
 	return f
 }
 
 func (f *federationUpstream) match(m *Message, keys [][]byte, res *Result) {
-	if from, _ := amqp.Lookup(m.Headers, HeaderReceivedFrom); from.Kind != amqp.KindArray || f.forwards(from.Data) {
+	if f.to.Accepts(m.Headers) {
 		f.fanout.match(m, keys, res)
 	}
-}
-
-// forwards reports whether a message with this encoded x-received-from array may make another hop.
-func (f *federationUpstream) forwards(from []byte) bool {
-	hops := int64(0)
-	for entry := range amqp.Elements(from) {
-		if hops++; entry.Kind == amqp.KindTable && hasText(entry.Data, "cluster-name", f.name) && hasText(entry.Data, "vhost", f.vhost) {
-			return false
-		}
-	}
-	return hops < f.maxHops
 }
 
 // hasText reports whether a field of an encoded table is the given long string.

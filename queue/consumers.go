@@ -46,6 +46,9 @@ const (
 // Unacked returns the number of deliveries that the consumer has not settled.
 func (c *Consumer) Unacked() int { return c.unacked }
 
+// HasRoom reports whether the consumer is waiting for a delivery, as far as the queue knows.
+func (c *Consumer) HasRoom() bool { return c.state == waiting }
+
 // Active reports whether the consumer is subscribed and not on standby behind a single active
 // consumer.
 func (c *Consumer) Active() bool { return c.state != unsubscribed && c.state != standby }

@@ -141,6 +141,9 @@ func (p *Pump) Cancel(ctx context.Context) error {
 	return p.src.call(ctx, pumpChannel, &amqp.BasicCancel{ConsumerTag: tag}, nil)
 }
 
+// Wake makes a pump that holds messages ask MayPublish again now.
+func (p *Pump) Wake() { signal(p.wake) }
+
 // Pending returns the number of messages that were received and are not yet forwarded.
 func (p *Pump) Pending() int {
 	p.mu.Lock()

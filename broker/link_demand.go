@@ -1,0 +1,41 @@
+package broker
+
+import "amqpd/queue"
+
+// Demand says whether a queue could use messages from another broker.
+type Demand uint8
+
+// The kinds of Demand. A consumer with a negative priority does not count, because federation links have one.
+const (
+	NoConsumers   Demand = iota
+	ConsumersBusy        // the queue has ready messages, or no consumer has room for one
+	ConsumersIdle        // the queue is empty, and a consumer has room
+)
+
+// QueueDemand returns the Demand of a queue. One that this node does not lead has NoConsumers.
+func (b *Broker) QueueDemand(vhost, name string) (d Demand) {
+	v := b.vhost(vhost)
+	if v == nil {
+		return NoConsumers
+	}
+	q := v.local(name)
+	if q == nil {
+		return NoConsumers
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gone {
+		return NoConsumers
+	}
+	empty := q.core.Ready() == 0
+	q.core.EachConsumer(func(c *queue.Consumer) bool {
+		if c.Priority < 0 {
+			return true
+		}
+		if d = ConsumersBusy; empty && c.HasRoom() {
+			d = ConsumersIdle
+		}
+		return empty && d != ConsumersIdle
+	})
+	return d
+}
