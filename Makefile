@@ -146,7 +146,7 @@ fuzz:
 
 # Regenerates the parts of the docs that come from tables in the code.
 docs:
-	go test ./cmd/amqpd ./ctl ./mgmt/metrics -run Docs -update
+	go test -vet=off -pgo=off ./cmd/amqpd ./ctl ./mgmt/metrics -run Docs -update
 
 # Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
 enumerate:
