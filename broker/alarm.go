@@ -45,10 +45,14 @@ type alarms struct {
 func (b *Broker) SetAlarm(a Alarm, on bool) {
 	s := &b.alarms
 	s.mu.Lock()
+	was := s.own&a != 0
 	if s.own &^= a; on {
 		s.own |= a
 	}
 	s.mu.Unlock()
+	if on != was {
+		b.alarmEvent(a, on)
+	}
 	b.broadcastAlarms()
 	if a == AlarmMemory && on {
 		b.closeUnfinished()

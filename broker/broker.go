@@ -52,6 +52,7 @@ type Broker struct {
 	delays    delays
 	postponed postponed
 	tracing   tracing
+	events    reports
 	transfers transfers
 	moves     moveGate
 
@@ -132,7 +133,8 @@ func Open(o Options) (*Broker, error) {
 	b.timers.init(b)
 	b.delays.init(b)
 	b.postponed.init(b)
-	b.tracing.init(b)
+	b.tracing.init(b, traceExchange)
+	b.events.init(b, eventExchange)
 	b.mirrors.init(b)
 	b.runner.init(b)
 	b.definitions.agreement = localAgreement{b}
@@ -170,6 +172,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)
+	b.declareEventExchange() // first, because the definitions may bind to it
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
@@ -188,6 +191,7 @@ func (b *Broker) Tune(o Options) {
 	b.access.authenticator.SetLoopbackUsers(o.LoopbackUsers)
 	b.store.SetLimits(o.TransientMemory, o.DiskLeft)
 	b.timeouts.cover(o.ConsumerTimeout)
+	b.declareEventExchange()
 }
 
 // ClusterID returns the cluster's internal ID, which never changes.

@@ -57,6 +57,8 @@ type channel struct {
 	marks    []ackMark // guarded by output.mu
 	ended    bool      // guarded by output.mu: see mute
 
+	reportedConsumers map[string]string // queues by consumer tag, if the event exchange is on
+
 	reply *replyConsumer // direct reply-to consumer, or nil
 	acks  []settled      // scratch space for settlements
 
@@ -364,7 +366,9 @@ func (ch *channel) updateView() {
 		modes |= viewClosing
 	}
 	if s := &ch.viewState; s.modes.Load() != modes {
-		s.modes.Store(modes)
+		if s.modes.Swap(modes)>>32 > modes>>32 {
+			ch.consumersChanged(false)
+		}
 	}
 	if s := &ch.viewState; s.uncommitted.Load() != uncommitted {
 		s.uncommitted.Store(uncommitted)

@@ -49,6 +49,14 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	if err != nil {
 		return err
 	}
+	if err = ch.consumeNamed(m, name); err == nil && ch.hasConsumer(m.ConsumerTag) {
+		ch.consumerCreated(m, name)
+	}
+	return err
+}
+
+func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
+	const id = amqp.MethodBasicConsume
 	if is, err := ch.consumeSuper(m, name); is {
 		return err
 	}
@@ -88,12 +96,15 @@ func (ch *channel) admitConsumer(m *amqp.BasicConsume) error {
 	if m.ConsumerTag == "" {
 		m.ConsumerTag = randomName("amq.ctag-")
 	}
-	tag := m.ConsumerTag
-	if ch.consumers[tag] != nil || ch.remote[tag] != nil || ch.failover.byTag[tag] != nil || ch.streams[tag] != nil ||
-		ch.reply != nil && ch.reply.tag == tag {
-		return amqp.NotAllowed(amqp.MethodBasicConsume, "attempt to reuse consumer tag '%s'", tag)
+	if ch.hasConsumer(m.ConsumerTag) {
+		return amqp.NotAllowed(amqp.MethodBasicConsume, "attempt to reuse consumer tag '%s'", m.ConsumerTag)
 	}
 	return nil
+}
+
+func (ch *channel) hasConsumer(tag string) bool {
+	return ch.consumers[tag] != nil || ch.remote[tag] != nil || ch.failover.byTag[tag] != nil || ch.streams[tag] != nil ||
+		ch.reply != nil && ch.reply.tag == tag
 }
 
 // newConsumer returns a consumer of a local queue, which is listed on the channel but not subscribed.

@@ -401,6 +401,7 @@ func (c *conn) finish() {
 	c.b.forget(c)
 	if s := c.session.Load(); s != nil && !c.origin.relayed {
 		c.b.notifyConnection(s, "deleted")
+		c.connectionEvent("connection.closed")
 	}
 }
 

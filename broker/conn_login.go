@@ -56,6 +56,7 @@ func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, 
 		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
 	}
 	c.b.stats.logins.note(c.protocol, err)
+	c.loginEvent(mechanism, user.Name, err)
 	if err == nil || errors.Is(err, auth.ErrMalformed) || errors.Is(err, auth.ErrMechanism) {
 		return user, err
 	}

@@ -240,6 +240,10 @@ func (c *conn) endChannels(chs ...*channel) {
 		ch.dropReply()
 		ch.endStreams()
 		ch.publisher.unlist()
+		if !ch.closing && ch.publisher == nil {
+			ch.consumersChanged(true)
+			ch.channelEvent("channel.closed")
+		}
 	}
 	c.endRelays(chs)
 	t := c.batch

@@ -124,9 +124,11 @@ type localAgreement struct{ b *Broker }
 
 func (a localAgreement) propose(p proposal) (todo followUp, err error) {
 	a.b.definitions.Lock()
+	before := a.b.state.View()
 	result, lsn, err := a.b.decide(p.command)
 	if err == nil {
 		todo = a.b.follow(p.owner, p.command, &result, lsn)
+		a.b.changeEvents(p.who, p.command, before, &result)
 	}
 	a.b.definitions.Unlock()
 	if err == nil {

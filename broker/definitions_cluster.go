@@ -109,6 +109,7 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 		a.finishInBackground(todo)
 	} else if err == nil {
 		b.auditChange(p.who, p.command, before, &result)
+		b.changeEvents(p.who, p.command, before, &result)
 	}
 	return nil
 }

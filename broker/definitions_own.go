@@ -148,6 +148,14 @@ func (b *Broker) hasUserData(own *meta.View) (bool, error) {
 			same = append(same, meta.PutGlobalParameter{Parameter: *p})
 		}
 	}
+	for v := range own.Vhosts() {
+		if _, has := own.Exchange(v.Name, eventExchange); has {
+			if _, usual := first.View().Vhost(v.Name); !usual {
+				same = append(same, meta.PutVhost{Vhost: meta.Vhost{Name: v.Name}})
+			}
+			same = append(same, putEventExchange(v.Name))
+		}
+	}
 	if _, err := first.Apply(meta.Batch{Commands: same}); err != nil {
 		return false, fmt.Errorf("first start: %w", err)
 	}

@@ -40,7 +40,7 @@
 //	queue*, dead_letter*          running queues
 //	stream*                       streams: publishing, readers, groups
 //	session*                      client IDs, and subscribers without a queue
-//	exchange*                     exchanges that hold messages, and tracing
+//	exchange*                     exchanges that hold messages, tracing and events
 //	vhost*, definitions*          what is declared, and how it changes
 //	cluster*                      membership and partitions
 //	forward*, relay*              queues on other nodes

@@ -1,9 +1,7 @@
 package broker
 
 import (
-	"log/slog"
 	"slices"
-	"sync"
 
 	"amqpd/amqp"
 	"amqpd/exchange"
@@ -14,33 +12,8 @@ import (
 // the queue, and the headers describe the event.
 const traceExchange = "amq.rabbitmq.trace"
 
-// tracing buffers trace messages until a timer publishes them, because deliveries happen under locks.
-// Beyond traceMaxBytes it drops and counts them, so that tracing cannot slow other clients down.
-type tracing struct {
-	b     *Broker
-	timer timer
-
-	mu     sync.Mutex
-	buffer []traced // guarded by mu, like the fields below
-	bytes  int
-	lost   int
-}
-
-// traceMaxBytes limits the buffered trace messages.
-const traceMaxBytes = 64 << 20
-
-// traced is one trace message. It owns its bytes.
-type traced struct {
-	v       *vhost
-	key     string
-	headers amqp.Table
-	body    []byte
-}
-
-func (x *tracing) init(b *Broker) {
-	x.b = b
-	x.timer.run = x.publish
-}
+// tracing makes the messages of traceExchange.
+type tracing struct{ reports }
 
 // published traces a publish that was routed to queues.
 func (x *tracing) published(ch *channel, m *batchMessage, queues []*queueRef) {
@@ -79,17 +52,8 @@ func (x *tracing) take(event, of string, ch *channel, m *batchMessage, before, b
 		{Key: "user", Value: amqp.LongStr(ch.c.login.user.Name)}, behind,
 	}
 	headers = slices.DeleteFunc(headers, func(f amqp.Field) bool { return f.Key == "" })
-	c := traced{ch.c.vhost, amqp.Cut(event+of, amqp.MaxShortString), headers, slices.Clone(m.body)}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.bytes += len(c.body) + len(m.header); x.bytes > traceMaxBytes {
-		x.bytes -= len(c.body) + len(m.header)
-		x.lost++
-		return
-	}
-	if x.buffer = append(x.buffer, c); len(x.buffer) == 1 {
-		x.b.timers.set(&x.timer, 0)
-	}
+	r := report{ch.c.vhost, amqp.Cut(event+of, amqp.MaxShortString), amqp.PropertyList{Headers: headers}, slices.Clone(m.body)}
+	x.add(&r, len(m.body)+len(m.header))
 }
 
 // routingKeys returns a message's routing key followed by its CC and BCC keys.
@@ -132,37 +96,4 @@ func propertyTable(p *amqp.Properties) (t amqp.Table) {
 		}
 	}
 	return t
-}
-
-// publish is the timer function. It publishes the buffered trace messages.
-func (x *tracing) publish(t *batch) {
-	if t.b.mustCatchUp() {
-		t.b.timers.set(&x.timer, t.now+delayRetry)
-		return
-	}
-	x.mu.Lock()
-	buffer, lost := x.buffer, x.lost
-	x.buffer, x.bytes, x.lost = nil, 0, 0
-	x.mu.Unlock()
-	if lost > 0 {
-		x.b.log.Warn("dropped trace messages: they arrive faster than they can be published", slog.Int("copies", lost))
-	}
-	t.b.store.Throttle()
-	for i := range buffer {
-		c := &buffer[i]
-		envelope, err := amqp.AppendEnvelope(nil, traceExchange, c.key)
-		if err != nil {
-			continue
-		}
-		properties := amqp.PropertyList{Headers: c.headers}
-		m := batchMessage{env: envelope, header: amqp.AppendHeaderPayload(nil, uint64(len(c.body)), &properties), body: c.body, ttl: -1, verbatim: true}
-		queues, err := t.routeInternal(c.v, traceExchange, &m)
-		if err == nil && (len(queues) > 0 || m.taps != nil) {
-			t.add(&m, queues)
-		}
-		if t.full() {
-			t.publishGathered()
-		}
-	}
-	t.publishGathered()
 }

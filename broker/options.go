@@ -64,6 +64,7 @@ type Options struct {
 	QueueTypes       []string                    // queue types that clients may declare; all
 	Caps             Caps                        // limits on connections, queues and so on
 	VhostLimits      []VhostLimits               // limits for new virtual hosts; the first matching rule applies
+	EventVhost       string                      // gets the event exchange; none
 	Interceptors     Interceptors                // what is added to published messages; nothing
 	RelaxedRedeclare bool                        // a quorum queue may be declared again as a classic queue
 	NoLocalRandom    bool                        // clients may not declare x-local-random exchanges

@@ -101,6 +101,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	c.out.mu.Lock()
 	c.lists.channels = append(c.lists.channels, ch)
 	c.out.mu.Unlock()
+	ch.channelEvent("channel.created")
 	return ch, nil
 }
 

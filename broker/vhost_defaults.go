@@ -32,11 +32,11 @@ type VhostPolicy struct {
 }
 
 // withVhostDefaults checks the virtual hosts that c creates in view against Caps.Vhosts, and returns c
-// with their default limits, users and policies added. These follow the virtual host directly, so that
+// with their default limits, users and policies and the event exchange added. These follow the virtual host directly, so that
 // the rest of c, such as a definitions file, overrides them.
 func (b *Broker) withVhostDefaults(view *meta.View, c meta.Command) (meta.Command, error) {
 	o := b.options.Load()
-	if o.Caps.Vhosts+len(o.VhostLimits)+len(o.VhostUsers)+len(o.VhostPolicies) == 0 {
+	if o.Caps.Vhosts+len(o.VhostLimits)+len(o.VhostUsers)+len(o.VhostPolicies)+len(o.EventVhost) == 0 {
 		return c, nil
 	}
 	var commands []meta.Command
@@ -61,6 +61,9 @@ func (b *Broker) withVhostDefaults(view *meta.View, c meta.Command) (meta.Comman
 			return nil, err
 		}
 		commands = append(commands, slices.Concat(firstLimits(o.VhostLimits, name), firstPolicies(o.VhostPolicies, name), access)...)
+		if name == o.EventVhost {
+			commands = append(commands, putEventExchange(name))
+		}
 	}
 	if len(commands) == len(flatten(c, nil)) {
 		return c, nil

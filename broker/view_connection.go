@@ -98,6 +98,7 @@ func (c *conn) opened(client protocol.Client) {
 	c.session.Store(s)
 	c.b.stats.churn.connectionsCreated.Add(1)
 	c.b.notifyConnection(s, "created")
+	c.connectionEvent("connection.created")
 }
 
 // ConnectionsByProtocol returns the number of this node's open connections for each protocol that has any,

@@ -18,7 +18,6 @@ var unsupportedPlugins = map[string]string{
 	"rabbitmq_auth_backend_http":     "only the node's own users can log in",
 	"rabbitmq_auth_backend_ldap":     "only the node's own users can log in",
 	"rabbitmq_auth_backend_oauth2":   "only the node's own users can log in",
-	"rabbitmq_event_exchange":        "events are available from GET /api/events and the audit log",
 	"rabbitmq_federation":            "nothing is fetched from other brokers",
 	"rabbitmq_federation_management": "nothing is fetched from other brokers",
 	"rabbitmq_jms_topic_exchange":    "its exchange type is not available",

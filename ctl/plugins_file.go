@@ -23,6 +23,7 @@ var switches = []struct {
 	{"rabbitmq_prometheus", "prometheus", true},
 	{"rabbitmq_stream", "stream-protocol", false},
 	{"rabbitmq_stream_management", "", false},
+	{"rabbitmq_event_exchange", "event-exchange", false},
 	{"rabbitmq_mqtt", "mqtt-protocol", false},
 	{"rabbitmq_web_mqtt", "web-mqtt-protocol", false},
 	{"rabbitmq_stomp", "stomp-protocol", false},

@@ -51,6 +51,7 @@ var renamed = []struct{ terms, conf string }{
 	{"rabbitmq_auth_backend_cache", "auth_cache"},
 	{"rabbitmq_auth_backend_ldap", "auth_ldap"},
 	{"rabbitmq_auth_backend_oauth2", "auth_oauth2"},
+	{"rabbitmq_event_exchange", "event_exchange"},
 	{"rabbitmq_mqtt.tcp_listeners", "mqtt.listeners.tcp"},
 	{"rabbitmq_mqtt.ssl_listeners", "mqtt.listeners.ssl"},
 	{"rabbitmq_mqtt", "mqtt"},

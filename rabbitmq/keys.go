@@ -82,9 +82,10 @@ var keyRules = []keyRule{
 	{noEffect, "amqpd connects to no other broker or cloud service", "amqp_client.* aws.*"},
 	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},
 	{refused, "amqpd imports definitions from local files and over HTTPS", "definitions.*"},
-	{noEffect, "amqpd has no such plugin", `event_exchange.* federation.* shovel.* tracing.* channel_interceptor.* message_interceptors.*
+	{noEffect, "amqpd has no such plugin", `federation.* shovel.* tracing.* channel_interceptor.* message_interceptors.*
 		incoming_message_interceptors.* rabbitmq_federation.* rabbitmq_shovel.* rabbitmq_tracing.* rabbitmq_sharding.*
 		rabbitmq_delayed_message_exchange.*`},
+	{noEffect, "events always have the form of AMQP 0-9-1", "event_exchange.*"},
 	{noEffect, "amqpd reports its own product name and version", "product.name product.version motd_file"},
 	{noEffect, "amqpd has no such feature", `deprecated_features.* feature_flags.* vhost_restart_strategy licensing.*`},
 }

@@ -19,7 +19,7 @@ func VersionOf(generation int) string {
 
 // BuiltIn lists the RabbitMQ plugins whose features amqpd has built in, in alphabetical order.
 var BuiltIn = []string{
-	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management",
+	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_event_exchange", "rabbitmq_management",
 	"rabbitmq_management_agent", "rabbitmq_mqtt", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding",
 	"rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch", "rabbitmq_web_mqtt", "rabbitmq_web_stomp",
 }

@@ -21,7 +21,7 @@ const examples = `  amqpd                                  run a node: AMQP on :
 // prefix of its name, or to the first group if no prefix matches.
 var flagGroups = []struct{ title, prefixes string }{
 	{"General", "config data-dir node-name node-tags rabbitmq-generation"},
-	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer-timeout max-message-size message- local-random-"},
+	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer-timeout max-message-size message- local-random- event-exchange"},
 	{"Stream protocol", "stream-"},
 	{"MQTT", "mqtt- web-mqtt-"},
 	{"STOMP", "stomp- web-stomp-"},

@@ -101,6 +101,7 @@ func brokerOptions(c *config, l logs) broker.Options {
 		DefaultQueueType: c.defaultQueueType,
 		QueueTypes:       c.queueTypes,
 		Interceptors:     c.interceptors,
+		EventVhost:       c.events.activeVhost(),
 		RelaxedRedeclare: c.relaxedRedeclare,
 		NoLocalRandom:    !c.localRandom,
 		Caps:             c.caps,

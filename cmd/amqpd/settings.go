@@ -67,6 +67,7 @@ type config struct {
 	targetSize       uint16   // members that the startup probe waits for
 
 	interceptors     broker.Interceptors
+	events           eventSettings
 	relaxedRedeclare bool // a quorum queue may be declared again as a classic queue
 	localRandom      bool // x-local-random exchanges may be declared
 
@@ -138,7 +139,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, retainedRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{
