@@ -285,3 +285,13 @@ mqtt-rates:
 mqtt-faults:
 	MQTT_FAULTS=$(FAULTS) MQTT_DEVICES=10000 go test -count=1 -timeout 4h -v -run 'Ledger|Devices' ./test/mqtt
 .PHONY: mqtt-faults
+
+# Shovels through many cut connections, crashes and freezes, accounting for every message.
+link-faults:
+	LINK_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v -run Ledger ./test/links
+.PHONY: link-faults
+
+# The CPU time of a shovel per message, and of 1,000 idle shovels.
+link-rates:
+	LINK_RATES=1 go test -count=1 -timeout 1h -v -run Rates ./test/links
+.PHONY: link-rates

@@ -211,6 +211,7 @@ var groups = []struct {
 	{"Streams", streamCommands},
 	{"MQTT and STOMP", pluginCommands},
 	{"Retained messages", retainedCommands},
+	{"Shovels", shovelCommands},
 	{"Plugins", []command{
 		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: disablePlugins, doc: "Disable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols close their ports", needs: noNode},
 		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: enablePlugins, doc: "Enable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols open their ports", needs: noNode},
@@ -221,7 +222,7 @@ var groups = []struct {
 	{"Backup and migration", []command{
 		{in: amqpd, use: "backup <file> [--partial]", minArgs: 1, maxArgs: 1, run: backupNode, details: backupDetails, doc: "Write the definitions and messages of a running node or cluster to one archive"},
 		{in: amqpd, use: "restore <file> [--check] [--replace] [--append]", minArgs: 1, maxArgs: 1, run: restoreNode, details: restoreDetails, doc: "Check an archive of amqpd backup, and load it into a running node or cluster", needs: noNode},
-		{in: amqpd, use: "migrate --from <amqp url> --from-http <http url> [--from-stream <host:port>] [--dry-run] [--ignore-delivery-limit]", minArgs: 0, maxArgs: 0, run: migrateNode, details: migrateSteps, doc: "Copy a RabbitMQ node's definitions, then move its messages; resumes after an interruption"},
+		{in: amqpd, use: "migrate --from <amqp url> --from-http <http url> [--from-stream <host:port>] [--dry-run] [--ignore-delivery-limit] [--links]", minArgs: 0, maxArgs: 0, run: migrateNode, details: migrateSteps, doc: "Copy a RabbitMQ node's definitions, then move its messages; resumes after an interruption"},
 	}},
 	{"Help", []command{
 		{in: all, use: "help (<command> | [--list-commands])", minArgs: 0, maxArgs: 1, doc: "Show help for one command, or list all", needs: noNode},

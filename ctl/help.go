@@ -69,6 +69,9 @@ read there; --from-stream gives another address, or with "none" uses AMQP 0-9-1.
 A queue with a delivery limit is skipped if the limit is below 20, or after five failed attempts,
 because each attempt counts towards the limit. --ignore-delivery-limit moves it anyway.
 
+Shovels and upstreams that connect to another broker would run on both, so they are copied only
+with --links. Use it just before you stop RabbitMQ.
+
 `
 
 // helpWidth is the column at which descriptions wrap.

@@ -69,6 +69,7 @@ func migrateNode(c *call) error {
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
 	}
+	links := m.takeLinks(definitions)
 	if err := m.targetAlarm(ctx); err != nil {
 		return err
 	}
@@ -83,7 +84,11 @@ func migrateNode(c *call) error {
 	if err := m.addMover(ctx); err != nil {
 		return err
 	}
-	return m.moveQueues(ctx)
+	// A shovel on the source keeps its own queue from being moved, so the links are set even if messages are left.
+	if err = m.moveQueues(ctx); ctx.Err() != nil {
+		return err
+	}
+	return cmp.Or(m.setLinks(ctx, links), err)
 }
 
 // hostOf returns a URL's host, the only part that is safe to print. It returns "" unless the URL has

@@ -27,8 +27,6 @@ var unsupportedPlugins = map[string]string{
 	"rabbitmq_peer_discovery_consul": "use --cluster-join with a DNS name that resolves to all nodes",
 	"rabbitmq_peer_discovery_etcd":   "use --cluster-join with a DNS name that resolves to all nodes",
 	"rabbitmq_peer_discovery_k8s":    "pods find each other by the name of their headless service",
-	"rabbitmq_shovel":                "shovel definitions are stored, but move no messages",
-	"rabbitmq_shovel_management":     "shovel definitions are stored, but move no messages",
 	"rabbitmq_top":                   "the console shows memory use",
 	"rabbitmq_tracing":               "rabbitmqctl trace_on sends copies to amq.rabbitmq.trace",
 	"rabbitmq_trust_store":           "use tls-ca to name the trusted CAs",

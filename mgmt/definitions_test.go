@@ -149,17 +149,17 @@ func TestDefinitions_WithoutEffect(t *testing.T) {
 	if w := n.ask("POST", "/api/definitions", `{
 		"exchanges":[{"name":"near","vhost":"/","type":"x-jms-topic"}],
 		"policies":[{"name":"up","vhost":"/","pattern":"^f","definition":{"federation-upstream-set":"all"}},{"name":"short","vhost":"/","pattern":"^s","definition":{"max-length":1}}],
-		"parameters":[{"component":"shovel","vhost":"/","name":"s","value":{"src-uri":"amqp://"}}]}`); w.Code != 204 {
+		"parameters":[{"component":"other","vhost":"/","name":"s","value":{}}]}`); w.Code != 204 {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
 	for path, want := range map[string]string{
-		"exchanges/%2F/near":      `"without_effect":"amqpd does not have exchanges of type x-jms-topic, so it routes nothing"`,
-		"policies/%2F/up":         `"without_effect":"amqpd does not have federation-upstream-set"`,
-		"parameters/shovel/%2F/s": `"without_effect":"amqpd does not have shovel"`,
-		"shovels":                 `[]`,
-		"shovels/%2F":             `[]`,
-		"federation-links":        `[]`,
-		"federation-links/%2F":    `[]`,
+		"exchanges/%2F/near":     `"without_effect":"amqpd does not have exchanges of type x-jms-topic, so it routes nothing"`,
+		"policies/%2F/up":        `"without_effect":"amqpd does not have federation-upstream-set"`,
+		"parameters/other/%2F/s": `"without_effect":"amqpd does not have other"`,
+		"shovels":                `[]`,
+		"shovels/%2F":            `[]`,
+		"federation-links":       `[]`,
+		"federation-links/%2F":   `[]`,
 	} {
 		if w := n.ask("GET", "/api/"+path, ""); w.Code != 200 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s; want %s", path, w.Code, w.Body, want)

@@ -9,6 +9,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
+	"amqpd/shovel"
 )
 
 var parameterShape = shape.Of[*meta.Parameter]{
@@ -25,7 +26,7 @@ var parameterShape = shape.Of[*meta.Parameter]{
 }
 
 // effectiveComponents lists the components whose parameters have an effect in amqpd.
-var effectiveComponents = []string{meta.ComponentPolicy, meta.ComponentOperatorPolicy, meta.ComponentVhostLimits}
+var effectiveComponents = []string{meta.ComponentPolicy, meta.ComponentOperatorPolicy, meta.ComponentVhostLimits, shovel.Kind}
 
 // parameters handles GET /api/parameters, optionally followed by a component and a virtual host.
 // Policies appear only when their component is requested.
@@ -97,7 +98,7 @@ var components = map[string]component{
 	}},
 	"federation-upstream":     {check: pluginParameter},
 	"federation-upstream-set": {list: upstreamSetParameter},
-	"shovel":                  {check: pluginParameter},
+	shovel.Kind:               {check: shovelParameter},
 }
 
 // invalid returns a validation error with a single message.

@@ -45,47 +45,12 @@ var parameterKeys = []parameterKey{
 	{"federation-upstream", "channel-use-mode", "multiple|single"},
 	{"federation-upstream", "trust-user-id", "switch"},
 	{"federation-upstream", "bind-nowait", "switch"},
-	{"shovel", "src-protocol", "amqp091|amqp10"},
-	{"shovel", "dest-protocol", "amqp091|amqp10"},
-	{"shovel", "src-uri", "uri"},
-	{"shovel", "dest-uri", "uri"},
-	{"shovel", "src-exchange", "text"},
-	{"shovel", "src-exchange-key", "text"},
-	{"shovel", "src-queue", "text"},
-	{"shovel", "src-address", "text"},
-	{"shovel", "dest-exchange", "text"},
-	{"shovel", "dest-exchange-key", "text"},
-	{"shovel", "dest-queue", "text"},
-	{"shovel", "dest-address", "text"},
-	{"shovel", "src-queue-args", "object"},
-	{"shovel", "src-consumer-args", "object"},
-	{"shovel", "dest-queue-args", "object"},
-	{"shovel", "src-prefetch-count", "number"},
-	{"shovel", "prefetch-count", "number"},
-	{"shovel", "reconnect-delay", "number"},
-	{"shovel", "ack-mode", "no-ack|on-publish|on-confirm"},
-	{"shovel", "src-delete-after", "after"},
-	{"shovel", "delete-after", "after"},
-	{"shovel", "src-predeclared", "switch"},
-	{"shovel", "dest-predeclared", "switch"},
-	{"shovel", "dest-add-forward-headers", "switch"},
-	{"shovel", "add-forward-headers", "switch"},
-	{"shovel", "dest-add-timestamp-header", "switch"},
-	{"shovel", "dest-publish-properties", "object"},
-	{"shovel", "publish-properties", "object"},
-	{"shovel", "dest-properties", "object"},
-	{"shovel", "dest-application-properties", "object"},
-	{"shovel", "dest-message-annotations", "object"},
 }
 
 // mandatoryKeys lists the required keys of each component.
 var mandatoryKeys = map[string][]string{
 	"federation-upstream": {"uri"},
-	"shovel":              {"src-uri", "dest-uri"},
 }
-
-// oneOfKeys lists pairs of keys that are mutually exclusive in an AMQP 0-9-1 shovel.
-var oneOfKeys = [][2]string{{"src-exchange", "src-queue"}, {"dest-exchange", "dest-queue"}}
 
 // pluginParameter validates a value and returns the command that stores it.
 func pluginParameter(c *call, value map[string]any) ([]meta.Command, error) {
@@ -105,9 +70,6 @@ func pluginParameter(c *call, value map[string]any) ([]meta.Command, error) {
 		if v, given := value[k.key]; given {
 			faults = append(faults, k.faults(policy.Normalise(v))...)
 		}
-	}
-	if component == "shovel" {
-		faults = append(faults, endsFaults(value)...)
 	}
 	faults = append(faults, unknownKeys(value, known, name)...)
 	if len(faults) > 0 {
@@ -193,26 +155,6 @@ func uriFaults(v any) (faults []string) {
 			faults = append(faults, fmt.Sprintf(`%q not a valid URI: {{unable_to_parse_uri,no_scheme},%q}`, text, text))
 		case u.Scheme != "amqp" && u.Scheme != "amqps":
 			faults = append(faults, fmt.Sprintf(`%q not a valid URI: {{unexpected_uri_scheme,%q},%q}`, text, u.Scheme, text))
-		}
-	}
-	return faults
-}
-
-// endsFaults checks that neither end of a shovel names both a queue and an exchange, and that the
-// source names one.
-func endsFaults(value map[string]any) (faults []string) {
-	for _, pair := range oneOfKeys {
-		side, _, _ := strings.Cut(pair[0], "-")
-		if value[side+"-protocol"] == "amqp10" {
-			continue
-		}
-		_, exchange := value[pair[0]]
-		_, queue := value[pair[1]]
-		switch {
-		case exchange && queue:
-			faults = append(faults, fmt.Sprintf("Cannot specify '%s' and '%s'", pair[0], pair[1]))
-		case !exchange && !queue && side == "src":
-			faults = append(faults, fmt.Sprintf("Must specify '%s' or '%s'", pair[0], pair[1]))
 		}
 	}
 	return faults

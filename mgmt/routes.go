@@ -70,6 +70,15 @@ var routes = []route{
 	{"PUT", "/api/vhost-limits/{vhost}/{name}", administrator, jsonIn | anyOut, putVhostLimit, "Set max-connections or max-queues: {\"value\":100}"},
 	{"DELETE", "/api/vhost-limits/{vhost}/{name}", administrator, anyOut, deleteVhostLimit, "Clear a limit of a virtual host"},
 
+	// Shovels and other links (links.go).
+	{"GET", "/api/links", monitor, listOut, listLinks, "Shovels and federation links, with state, counters and last error; not in RabbitMQ"},
+	{"GET", "/api/links/{vhost}", monitor, listOut, listLinks, "The same in one virtual host"},
+	{"GET", "/api/shovels", monitor, listOut, listShovels, "The status of all shovels"},
+	{"GET", "/api/shovels/{vhost}", monitor, listOut, listShovels, "The same in one virtual host"},
+	{"GET", "/api/shovels/vhost/{vhost}/{name}", monitor, listOut, getShovel, "The status of one shovel, as a list"},
+	{"DELETE", "/api/shovels/vhost/{vhost}/{name}", policies, 0, deleteShovel, "Delete a dynamic shovel"},
+	{"DELETE", "/api/shovels/vhost/{vhost}/{name}/restart", policies, 0, restartShovel, "Restart a dynamic shovel"},
+
 	// Users and permissions (users.go, permissions.go).
 	{"GET", "/api/users", administrator, live | listOut, users, "All users"},
 	{"GET", "/api/users/without-permissions", administrator, live | listOut, usersWithoutPermissions, "Users without access to any virtual host"},
@@ -112,8 +121,6 @@ var routes = []route{
 	{"GET", "/api/parameters/{component}/{vhost}/{name}", policies, live, parameter, "One runtime parameter"},
 	{"PUT", "/api/parameters/{component}/{vhost}/{name}", policies, 0, putParameter, "Set a runtime parameter: {\"value\":...}"},
 	{"DELETE", "/api/parameters/{component}/{vhost}/{name}", policies, 0, deleteParameter, "Clear a runtime parameter"},
-	{"GET", "/api/shovels", monitor, listOut, noLinks, "Running shovels; always empty, as amqpd has no shovel"},
-	{"GET", "/api/shovels/{vhost}", monitor, listOut, noLinks, "The same in one virtual host"},
 	{"GET", "/api/federation-links", monitor, listOut, noLinks, "Federation links; always empty, as amqpd has no federation"},
 	{"GET", "/api/federation-links/{vhost}", monitor, listOut, noLinks, "The same in one virtual host"},
 	{"GET", "/api/global-parameters", policies, live | listOut, globalParameters, "All global parameters"},

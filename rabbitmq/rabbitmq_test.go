@@ -55,7 +55,7 @@ func TestTermEntries(t *testing.T) {
 		`[{rabbit, [{cluster_nodes, {['rabbit@a', 'rabbit@b'], disc}}, {consumer_timeout, undefined}]}].`:                                      "cluster_formation.classic_config.nodes.1=rabbit@a cluster_formation.classic_config.nodes.2=rabbit@b consumer_timeout=undefined",
 		`[{rabbitmq_management, [{listener, [{port, 15672}, {ip, "127.0.0.1"}, {ssl, false}]}]}].`:                                             "management.listener.ip=127.0.0.1 management.listener.port=15672 management.listener.ssl=false",
 		`[{kernel, [{inet_dist_listen_min, 25672}]}, {rabbitmq_auth_backend_http, [{http_method, post}]}]`:                                     "auth_http.http_method=post distribution.listener.port_range.min=25672",
-		`[{rabbitmq_shovel, [{shovels, [{s, #{uri => "amqp://"}}]}]}].`:                                                                        "rabbitmq_shovel.shovels.s.uri=amqp://",
+		`[{rabbitmq_others, [{shovels, [{s, #{uri => "amqp://"}}]}]}].`:                                                                        "rabbitmq_others.shovels.s.uri=amqp://",
 		"[{rabbit, [\n {heartbeat 60}]}].": "line 2, column 13: expected a comma or }",
 		`[{rabbit, [{a, "b}]}].`:           "missing the closing \"",
 		`[{rabbit, [`:                      "unexpected end of text",

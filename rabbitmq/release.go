@@ -21,6 +21,7 @@ func VersionOf(generation int) string {
 var BuiltIn = []string{
 	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_event_exchange", "rabbitmq_management",
 	"rabbitmq_management_agent", "rabbitmq_mqtt", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding",
+	"rabbitmq_shovel", "rabbitmq_shovel_management",
 	"rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch", "rabbitmq_web_mqtt", "rabbitmq_web_stomp",
 }
 
@@ -36,8 +37,9 @@ func Enables(enabled []string, plugin string) bool {
 	})
 }
 
-// dependencies lists the plugins for protocols that other plugins need.
+// dependencies lists the plugins that other plugins need.
 var dependencies = map[string][]string{
+	"rabbitmq_shovel_management":  {"rabbitmq_shovel"},
 	"rabbitmq_stream_management":  {"rabbitmq_stream"},
 	"rabbitmq_web_mqtt":           {"rabbitmq_mqtt"},
 	"rabbitmq_web_mqtt_examples":  {"rabbitmq_web_mqtt", "rabbitmq_mqtt"},

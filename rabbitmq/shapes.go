@@ -20,6 +20,7 @@ var shapes = map[string]func(value any) []under{
 	"rabbit.vm_memory_high_watermark":     limit,
 	"rabbit.disk_free_limit":              limit,
 	"rabbit.cluster_nodes":                clusterNodes,
+	"rabbitmq_shovel.shovels":             shovels,
 	"rabbit.log_levels":                   logLevels,
 }
 

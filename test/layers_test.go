@@ -37,6 +37,7 @@ var layers = []layer{
 	{"mgmt/internal/patch/patchtest", 0, nil},
 	{"mgmt/internal/termhash", 1, nil},
 	{"migrate", 3, []string{"github.com/rabbitmq/amqp091-go"}},
+	{"shovel", 6, nil},
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},
 	{"protocol/amqp091", 4, nil},

@@ -206,6 +206,8 @@ func (im *importer) parameter(it *item) []Command {
 			commands = append(commands, PutVhostLimit{p.Vhost, l})
 		}
 		return commands
+	case "shovel":
+		return []Command{PutParameter{p}}
 	}
 	im.withoutEffect(it, "component %s", p.Component)
 	return []Command{PutParameter{p}}

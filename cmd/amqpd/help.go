@@ -25,6 +25,7 @@ var flagGroups = []struct{ title, prefixes string }{
 	{"Stream protocol", "stream-"},
 	{"MQTT", "mqtt- web-mqtt-"},
 	{"STOMP", "stomp- web-stomp-"},
+	{"Shovels", "static-shovels shovel-"},
 	{"Queues and storage", "default-queue-type queue-types relaxed-quorum- sync segment-size"},
 	{"Limits", "memory-limit disk-free-limit max-"},
 	{"New virtual hosts", "default-vhost-"},

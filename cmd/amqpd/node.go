@@ -12,6 +12,7 @@ import (
 	"amqpd/memory"
 	"amqpd/mgmt"
 	"amqpd/mgmt/metrics"
+	"amqpd/shovel"
 )
 
 // transientShare limits transient messages to 1/transientShare of the memory limit; beyond that the
@@ -46,6 +47,7 @@ func openBroker(c *config, p *process) (services, error) {
 		p.log.Warn("could not store cluster-tags", "error", err)
 	}
 	c.cluster.announce(b)
+	shovel.Start(b, shovel.Options{Log: p.log, Static: c.shovels.Static, Predeclared: c.shovels.Predeclared})
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.loopbackUsers, "guest") {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.sources["loopback-users"])
 	}

@@ -148,7 +148,7 @@ func TestLoadConfig_RabbitMQsDirectory(t *testing.T) {
 		"rabbitmq-env.conf":       "# ours\nNODENAME=$(echo hare)\nexport RABBITMQ_NODE_PORT='5679' # free\nDEFAULT_VHOST=${NOBODY:-shop}\nCONFIG_FILE=" + confDir + "/main\n",
 		"main.conf":               "heartbeat = 1\nchannel_max = 1\ncluster_name = warren\n",
 		"pass":                    "s3cret\n",
-		"enabled_plugins":         "\ufeff[rabbitmq_management,rabbitmq_shovel].",
+		"enabled_plugins":         "\ufeff[rabbitmq_management,rabbitmq_top].",
 	} {
 		path := filepath.Join(confDir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -172,7 +172,7 @@ func TestLoadConfig_RabbitMQsDirectory(t *testing.T) {
 		c.first.Vhost != "shop" || c.cluster.name != "warren" || c.first.User != "guest" {
 		t.Errorf("%+v", c)
 	}
-	if len(c.unused) != 1 || c.unused[0].key != "enabled_plugins.rabbitmq_shovel" || c.unused[0].why != "shovel definitions are stored, but move no messages" {
+	if len(c.unused) != 1 || c.unused[0].key != "enabled_plugins.rabbitmq_top" || c.unused[0].why != "the console shows memory use" {
 		t.Errorf("without effect: %+v", c.unused)
 	}
 }

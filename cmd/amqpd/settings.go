@@ -12,6 +12,7 @@ import (
 	"amqpd/mgmt"
 	"amqpd/policy"
 	"amqpd/rabbitmq"
+	"amqpd/shovel"
 	"amqpd/store"
 )
 
@@ -38,6 +39,7 @@ type config struct {
 	stream           streamSettings
 	stomp            stompSettings
 	mqtt             mqttSettings
+	shovels          shovel.Options
 	anonymous        credentials // of STOMP and MQTT clients that name no user
 
 	management, prometheus bool   // whether their listeners are open
@@ -139,7 +141,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, shovelRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{

@@ -51,6 +51,7 @@ func NewPipe(first, second string) (*Pipe, *Pipe) {
 		&Pipe{in: b, out: a, local: pipeAddr(second), remote: pipeAddr(first)}
 }
 
+// Read implements net.Conn.
 func (p *Pipe) Read(b []byte) (int, error) {
 	h := p.in
 	h.mu.Lock()
@@ -73,6 +74,7 @@ func (p *Pipe) Read(b []byte) (int, error) {
 	}
 }
 
+// Write implements net.Conn.
 func (p *Pipe) Write(b []byte) (n int, err error) {
 	p.writing.Lock()
 	defer p.writing.Unlock()

@@ -41,6 +41,8 @@ type scrape struct {
 	channelLabels    []labels
 	connectionViews  []broker.ConnectionView
 	connectionLabels []labels
+
+	linkStatuses []broker.LinkStatus // see links
 }
 
 // newScrape reads the statistics whose cost does not depend on the number of objects.

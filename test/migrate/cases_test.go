@@ -54,6 +54,30 @@ var cases = map[string]func(t *testing.T, p *pair){
 			t.Errorf("the first message is %+v, %v", d, err)
 		}
 	},
+	"links are set last, and those to another broker only on request": func(t *testing.T, p *pair) {
+		if os.Getenv("MIGRATE_FROM") != "" {
+			t.Skip("the source may lack the shovel plugin")
+		}
+		for name, uri := range map[string]string{"near": "amqp:///" + p.source.vhost, "far": p.target.amqp + "/missing"} {
+			value := object{"src-uri": uri, "src-queue": name, "dest-uri": uri, "dest-queue": "out"}
+			p.source.ask("PUT", "parameters/shovel/{}/"+name, object{"value": value}, nil)
+		}
+		eventually(t, "the source's shovel does not run", func() bool {
+			var shovels []object
+			p.source.ask("GET", "shovels/{}", nil, &shovels)
+			return slices.ContainsFunc(shovels, func(s object) bool { return s["state"] == "running" })
+		})
+		for i, run := range []struct {
+			flags []string
+			text  string
+		}{{nil, "shovel 'far' in vhost '" + p.source.vhost + "' is not copied"}, {[]string{"--links"}, "Copying the shovels"}} {
+			p.expect(exitLeft, run.flags, run.text) // the shovel consumes its queue
+			var shovels []object
+			if p.target.ask("GET", "parameters/shovel/{}", nil, &shovels); len(shovels) != i+1 {
+				t.Errorf("with %v the target has %v", run.flags, shovels)
+			}
+		}
+	},
 	"identical messages arrive once, whether the acknowledgement was lost or not": func(_ *testing.T, p *pair) {
 		same := slices.Repeat([]string{"same"}, 1200)
 		p.source.fill("q", false, nil, same)

@@ -9,7 +9,6 @@ declare -A plugin=(
 	["GET /api/federation-links/{vhost} when there are no links"]="amqpd has no federation"
 	["GET /api/federation-links/{vhost} when there are links"]="amqpd has no federation"
 	["PUT /api/parameters/{component}/{vhost}/{name} when the parameter does not exist"]="it sets a federation upstream and wants 201 from the plugin"
-	["GET /shovels/{vhost} reports status"]="amqpd has no shovels"
 )
 excluded=$(printf '%s|' "${!plugin[@]}" | sed 's/[{}.]/\\&/g; s/|$//')
 
@@ -21,6 +20,11 @@ http=${HTTP_PORT:-15672}
 sed -i -E "s/15672/$http/g; s/(localhost|127\.0\.0\.1):5672/\1:$AMQP_PORT/g
 	s/BeEquivalentTo\(5672\)/BeEquivalentTo($AMQP_PORT)/
 	s/HealthCheckPortListener\(5672\)/HealthCheckPortListener($AMQP_PORT)/; s#port-listener/5672#port-listener/$AMQP_PORT#" ./*_test.go
+
+# Their shovels and upstreams name other hosts, to which the node would connect.
+sed -i -E "s#amqp://(server-name|example\.com|128\.0\.0\.[0-9]+|127\.0\.0\.1|localhost)([/\"])#amqp://127.0.0.1:$AMQP_PORT\2#g" ./*_test.go
+others=$(grep -ohE 'amqps?://[^/"\\]+' ./*_test.go | grep -vE "(127\.0\.0\.1|localhost):$AMQP_PORT\$")
+[ -z "$others" ] || give_up "the tests name other brokers: $others"
 
 # put PATH BODY creates an object that the tests expect to exist.
 put() {

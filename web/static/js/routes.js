@@ -26,6 +26,7 @@ const table = [
   ['messages/:vhost/:name', page('queue-messages', 'QueueMessages')],
   ['stream/:vhost/:name', page('stream-messages', 'StreamMessages')],
   ['retained', page('retained', 'RetainedMessages')],
+  ['links', page('links', 'Links')],
   ['admin', page('admin', 'Admin')],
   ['users', page('users', 'Users')],
   ['users/:name', page('user', 'UserPage')],

@@ -13,6 +13,7 @@ const parts = [
     'Settings for all queues and exchanges whose names match: mirroring, limits, TTLs, dead-lettering. They apply immediately.', () => true,
   ],
   ['operator-policies', 'Manage operator policies', 'Limits that the operator enforces on queues, regardless of their own settings.', () => true],
+  ['links', 'Manage links', 'Shovels and federation, which move messages between brokers.', () => may.monitor() || may.makePolicies()],
   ['limits', 'Manage limits', 'The maximum number of connections, channels and queues.', () => true],
   ['definitions', 'Export and import definitions', 'Everything except messages in one file, for backups, migration or comparison.', () => may.administer()],
   ['audit', 'Search the audit trail', 'Who changed what, and who was denied.', () => may.administer()],

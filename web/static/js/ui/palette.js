@@ -10,7 +10,8 @@ const pages = [
   ['Overview', '', 'overview'], ['Connections', 'connections', 'connections'], ['Channels', 'channels', 'channels'],
   ['Exchanges', 'exchanges', 'exchanges'], ['Queues', 'queues', 'queues'], ['Health', 'health', 'health'], ['Topology', 'topology', 'topology'],
   ['Cluster', 'cluster', 'node'], ['Messages', 'messages', 'messages'], ['Users', 'users', 'user'], ['Virtual hosts', 'vhosts', 'admin'],
-  ['Policies', 'policies', 'admin'], ['Limits', 'limits', 'admin'], ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
+  ['Policies', 'policies', 'admin'], ['Limits', 'limits', 'admin'], ['Links: shovels and federation', 'links', 'connections'],
+  ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
   ['Retained messages', 'retained', 'messages'],
 ];
 const most = 6; // results per kind

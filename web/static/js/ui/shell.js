@@ -65,7 +65,8 @@ const extra = [
 /** @type {[to: string, label: string, shown: () => boolean][]} */
 const admin = [
   ['users', 'Users', () => may.administer()], ['vhosts', 'Virtual hosts', () => may.administer()], ['policies', 'Policies', () => true],
-  ['operator-policies', 'Operator policies', () => true], ['limits', 'Limits', () => true], ['definitions', 'Definitions', () => may.administer()],
+  ['operator-policies', 'Operator policies', () => true], ['limits', 'Limits', () => true],
+  ['links', 'Links', () => may.monitor() || may.makePolicies()], ['definitions', 'Definitions', () => may.administer()],
   ['audit', 'Audit trail', () => may.administer()], ['feature-flags', 'Feature flags', () => may.administer()],
 ];
 

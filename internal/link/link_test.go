@@ -1,0 +1,140 @@
+package link
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"amqpd/amqp"
+)
+
+func TestParseURI(t *testing.T) {
+	for text, want := range map[string]string{
+		"amqp://":                      "amqp:// as  in /",
+		"amqp:///v":                    "amqp:///v as  in v",
+		"amqp://u@/a%2Fb":              "amqp:///a%2Fb as u in a/b",
+		"amqp://h/":                    "amqp://h/ as guest in /",
+		"amqps://u:p@ss@[::1]:1/v?a=b": "amqps://[::1]:1/v as u in v",
+		"amqp://:5673":                 "amqp://localhost:5673 as guest in /",
+		"amqp://u%40x:%2F@h/a@b":       "amqp://h/a@b as u@x in a@b",
+	} {
+		if u, err := ParseURI(text); err != nil || fmt.Sprintf("%#v as %s in %s", u, u.User, u.Vhost) != want {
+			t.Errorf("%s: %v as %s in %s, %v", text, u, u.User, u.Vhost, err)
+		}
+	}
+	for _, text := range []string{
+		"u:hush@h", "http://u:hush@h", "amqp://u:1/hush@h", "amqp://u:hush#@h", "amqp://u:hush%@h", "amqp://u:hush", "amqp://h:0",
+		"amqp://h/a/b", "amqp://h?heartbeat=hush", "amqp://h?verify=hush", "amqp://h?auth_mechanism=hush", "amqp://h?frame_max=1",
+	} {
+		if _, err := ParseURI(text); err == nil || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func FuzzParseURI(f *testing.F) {
+	f.Add("u", "h:1/v?heartbeat=1")
+	f.Fuzz(func(t *testing.T, user, rest string) {
+		if strings.ContainsAny(user, "/?#") || strings.Contains(user+rest, "hush") {
+			return
+		}
+		u, err := ParseURI("amqp://" + user + ":hush@" + rest)
+		if text := fmt.Sprintf("%v %+v %v", u, struct{ u URI }{u}, err); strings.Contains(text, "hush") {
+			t.Errorf("the password is in %s", text)
+		}
+	})
+}
+
+// Whatever the order of acks and nacks, the source hears of each message once, and only after its confirm.
+func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var w window
+		var last uint64
+		inFlight := map[uint64]uint64{} // tags by the destination's number
+		confirmed, unacked := map[uint64]bool{}, []uint64{}
+		publish := func() {
+			w.retryAt = time.Unix(1, 0)
+			if b, _ := w.take(true); b != nil {
+				for i, m := range b.messages {
+					if string(b.message(i)) != fmt.Sprint(m.tag) {
+						t.Fatalf("message %d is %s", m.tag, b.message(i))
+					}
+					inFlight[b.first+uint64(i)] = m.tag
+				}
+				b.release()
+			}
+		}
+		confirm := func(number uint64, multiple, taken bool) {
+			w.confirm(number, multiple, taken)
+			for n, tag := range inFlight {
+				if n == number || multiple && n < number {
+					confirmed[tag] = taken
+					delete(inFlight, n)
+				}
+			}
+			for acks := w.appendAcks(nil); len(acks) > 0; {
+				f, n, _ := amqp.ParseFrame(acks, 0)
+				var ack amqp.BasicAck
+				if acks = acks[n:]; ack.Parse(f.Payload[4:]) != nil || !slices.Contains(unacked, ack.DeliveryTag) {
+					t.Fatalf("unknown tag in %+v", ack)
+				}
+				unacked = slices.DeleteFunc(unacked, func(tag uint64) bool {
+					covered := tag == ack.DeliveryTag || ack.Multiple && tag < ack.DeliveryTag
+					if covered && !confirmed[tag] {
+						t.Fatalf("%d is acknowledged without a confirm", tag)
+					}
+					return covered
+				})
+			}
+		}
+		t.Repeat(map[string]func(*rapid.T){
+			"deliver": func(t *rapid.T) {
+				b := newBatch()
+				for range rapid.IntRange(1, 4).Draw(t, "messages") {
+					last++
+					b.add(last, fmt.Append(b.frames, last))
+					unacked = append(unacked, last)
+				}
+				w.queue(b)
+			},
+			"publish": func(*rapid.T) { publish() },
+			"confirm": func(t *rapid.T) {
+				confirm(rapid.Uint64Range(1, w.published+2).Draw(t, "number"), rapid.Bool().Draw(t, "multiple"), rapid.Bool().Draw(t, "taken"))
+			},
+		})
+		for range last + 2 {
+			publish()
+			confirm(w.published+1, true, true)
+		}
+		if len(unacked) > 0 || len(w.open) > 0 || w.held != 0 || w.forwarded != last || w.refusing {
+			t.Fatalf("unacknowledged: %v; the window is %+v", unacked, w)
+		}
+	})
+}
+
+func TestMessage_EditsDoNotAllocate(t *testing.T) {
+	list := amqp.PropertyList{Headers: amqp.Table{{Key: "a", Value: amqp.LongStr("b")}}, AppID: "app", Timestamp: 1}
+	c := &amqp.Content{Args: []byte("\x01c\x00\x00\x00\x00\x00\x00\x00\x07\x00\x01x\x01k"), HeaderPayload: amqp.AppendHeaderPayload(nil, 0, &list)}
+	c.Header, _ = amqp.ParseHeader(c.HeaderPayload)
+	var m Message
+	var frames []byte
+	if n := testing.AllocsPerRun(10, func() {
+		if tag, err := m.parse(c); tag != 7 || err != nil {
+			t.Fatal(tag, err)
+		}
+		m.PrependHeader("list", nil)
+		m.SetHeader("a", amqp.Long(1))
+		frames = m.appendPublish(frames[:0], c, false, 0)
+	}); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+	list.Headers = amqp.Table{{Key: "list", Value: amqp.ArrayOf(amqp.TableOf(nil))}, {Key: "a", Value: amqp.Long(1)}}
+	want := amqp.AppendHeaderFrame(amqp.BasicPublish{Exchange: "x", RoutingKey: "k"}.Append(nil, pumpChannel), pumpChannel, amqp.AppendHeaderPayload(nil, 0, &list))
+	if string(frames) != string(want) {
+		t.Errorf("got %q, want %q", frames, want)
+	}
+}

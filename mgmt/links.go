@@ -1,0 +1,182 @@
+package mgmt
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/shape"
+	"amqpd/shovel"
+)
+
+type linkStatus = broker.LinkStatus
+
+// textIfAny returns a text that is left out if it is empty.
+func textIfAny(text string) value {
+	if text == "" {
+		return missing
+	}
+	return str(text)
+}
+
+// anyLinkShape shows links of every kind alike. RabbitMQ has no such list.
+var anyLinkShape = shape.Of[linkStatus]{
+	{"kind", func(s linkStatus) value { return str(s.Kind) }},
+	{"vhost", func(s linkStatus) value { return textIfAny(s.Vhost) }},
+	{"name", func(s linkStatus) value { return str(s.Name) }},
+	{"static", func(s linkStatus) value { return boolean(s.Static) }},
+	{"node", func(s linkStatus) value { return textIfAny(s.Node) }},
+	{"state", func(s linkStatus) value { return str(s.State) }},
+	{"since", func(s linkStatus) value { return integer(s.Since.UnixMilli()) }},
+	{"blocked", func(s linkStatus) value { return textIfAny(whyBlocked(s)) }},
+	{"error", func(s linkStatus) value { return textIfAny(s.Error) }},
+	{"error_at", func(s linkStatus) value {
+		if s.Error == "" {
+			return missing
+		}
+		return integer(s.ErrorAt.UnixMilli())
+	}},
+	{"details", func(s linkStatus) value { return objectOf(s.Details) }},
+	{"counters", func(s linkStatus) value { return objectOf(s.Counters) }},
+}
+
+func objectOf[T any](fields map[string]T) value {
+	object := make(map[string]any, len(fields))
+	for key, v := range fields {
+		object[key] = v
+	}
+	return shape.FromAny(object)
+}
+
+// whyBlocked returns why a connected link does not publish, or "".
+func whyBlocked(s linkStatus) string {
+	if s.Paused {
+		return "its node has lost contact with the cluster"
+	}
+	return s.Details["blocked"]
+}
+
+var shovelShape = func() shape.Of[linkStatus] {
+	fields := shape.Of[linkStatus]{
+		{"node", func(s linkStatus) value { return str(s.Node) }},
+		{"timestamp", func(s linkStatus) value { return str(s.Since.UTC().Format(time.DateTime)) }},
+		{"name", func(s linkStatus) value { return str(s.Name) }},
+		{"vhost", func(s linkStatus) value { return textIfAny(s.Vhost) }},
+		{"type", func(s linkStatus) value { return str(map[bool]string{false: "dynamic", true: "static"}[s.Static]) }},
+		{"state", func(s linkStatus) value { return str(s.State) }},
+		{"reason", func(s linkStatus) value {
+			if s.State == shovel.Running {
+				return missing
+			}
+			return textIfAny(s.Error)
+		}},
+		{"blocked_status", func(s linkStatus) value {
+			switch {
+			case s.State != shovel.Running:
+				return missing
+			case whyBlocked(s) != "":
+				return str("blocked")
+			}
+			return str("running")
+		}},
+		{"remaining", func(s linkStatus) value { return remaining(s, s.Counters["pending"]) }},
+		{"remaining_unacked", func(s linkStatus) value { return remaining(s, 0) }},
+	}
+	for _, key := range []string{"pending", "forwarded", "refused", "unroutable"} {
+		fields = append(fields, shape.Of[linkStatus]{{key, func(s linkStatus) value { return integer(s.Counters[key]) }}}...)
+	}
+	for _, side := range []string{"src_", "dest_"} {
+		for _, key := range []string{"uri", "protocol", "queue", "exchange", "exchange_key"} {
+			fields = append(fields, shape.Of[linkStatus]{{side + key, func(s linkStatus) value {
+				if text, has := s.Details[side+key]; has {
+					return str(text)
+				}
+				return missing
+			}}}...)
+		}
+	}
+	return fields
+}()
+
+// remaining returns how many messages a shovel with src-delete-after has yet to move, not counting the given number.
+func remaining(s linkStatus, without int64) value {
+	if n, limited := s.Counters["remaining"]; limited {
+		return integer(max(n-without, 0))
+	}
+	return str("unlimited")
+}
+
+// links returns the links that a request covers: those of a kind, or of all for "". A static link is in no virtual host.
+func (c *call) links(kind string) ([]linkStatus, error) {
+	only, err := c.onlyVhost()
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(c.s.broker.Links(), func(s linkStatus) bool {
+		return s.Kind != cmp.Or(kind, s.Kind) || s.Vhost != cmp.Or(only, s.Vhost) || !s.Static && !c.seesVhost(s.Vhost)
+	}), nil
+}
+
+// listLinks handles GET /api/links, optionally followed by a virtual host.
+func listLinks(c *call) error {
+	list, err := c.links("")
+	if err != nil {
+		return err
+	}
+	return items(c, anyLinkShape, list)
+}
+
+// listShovels handles GET /api/shovels, optionally followed by a virtual host.
+func listShovels(c *call) error {
+	list, err := c.links(shovel.Kind)
+	if err != nil {
+		return err
+	}
+	return items(c, shovelShape, list)
+}
+
+// namedShovel returns the dynamic shovel that the path names.
+func (c *call) namedShovel() (linkStatus, error) {
+	list, err := c.links(shovel.Kind)
+	if i := slices.IndexFunc(list, func(s linkStatus) bool { return s.Name == c.path("name") }); i >= 0 {
+		return list[i], nil
+	}
+	return linkStatus{}, cmp.Or(err, error(notFound()))
+}
+
+// getShovel handles GET /api/shovels/vhost/{vhost}/{name}. The status is a list of one, as in RabbitMQ 3.10. Later
+// releases return the parameter, but that shows passwords to users who may only monitor.
+func getShovel(c *call) error {
+	s, err := c.namedShovel()
+	if err != nil {
+		return err
+	}
+	return items(c, shovelShape, []linkStatus{s})
+}
+
+// restartShovel handles DELETE /api/shovels/vhost/{vhost}/{name}/restart.
+func restartShovel(c *call) error {
+	s, err := c.namedShovel()
+	if err != nil {
+		return err
+	}
+	if err := c.s.broker.RestartLink(c.actor(), s); err != nil {
+		return unavailable(err.Error())
+	}
+	return c.noContent()
+}
+
+// deleteShovel handles DELETE /api/shovels/vhost/{vhost}/{name}, in whatever state the shovel is.
+func deleteShovel(c *call) error {
+	return c.done(c.apply(meta.DeleteParameter{Vhost: c.path("vhost"), Component: shovel.Kind, Name: c.path("name")}))
+}
+
+// shovelParameter validates a shovel and returns the command that stores it.
+func shovelParameter(c *call, value map[string]any) ([]meta.Command, error) {
+	if err := shovel.Validate(c.path("name"), value); err != nil {
+		return nil, err
+	}
+	return []meta.Command{c.storeCommand(value)}, nil
+}

@@ -1,0 +1,231 @@
+package shovel
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/link"
+	"amqpd/policy"
+)
+
+// Kind names shovels as a component of parameters and as a kind of link.
+const Kind = "shovel"
+
+const (
+	defaultPrefetch = 1000
+	defaultDelay    = 5 // seconds
+	amqp10          = "amqp10"
+)
+
+// The values of definition.deleteAfter that are not a number of messages.
+const (
+	never       = -1
+	queueLength = -2
+)
+
+// keys lists the keys of a shovel, in the order in which RabbitMQ checks them.
+var keys = keysOf(`src-protocol:amqp091|amqp10|local dest-protocol:amqp091|amqp10|local src-uri:uri dest-uri:uri
+	src-exchange:name src-exchange-key:name src-queue:name src-address:text
+	dest-exchange:name dest-exchange-key:name dest-queue:name dest-address:text
+	src-queue-args:object src-consumer-args:object dest-queue-args:object
+	src-prefetch-count:number prefetch-count:number reconnect-delay:number ack-mode:no-ack|on-publish|on-confirm
+	src-delete-after:after delete-after:after src-predeclared:switch dest-predeclared:switch
+	dest-add-forward-headers:switch add-forward-headers:switch dest-add-timestamp-header:switch
+	dest-publish-properties:object publish-properties:object
+	dest-properties:object dest-application-properties:object dest-message-annotations:object`)
+
+// propertyKeys lists the keys of dest-publish-properties.
+var propertyKeys = keysOf(`content_type:name content_encoding:name delivery_mode:number priority:number correlation_id:name
+	reply_to:name expiration:name message_id:name timestamp:number type:name user_id:name app_id:name cluster_id:name`)
+
+// oldKeys has the keys by their former names. The current name wins if a shovel has both.
+var oldKeys = map[string]string{
+	"prefetch-count": "src-prefetch-count", "delete-after": "src-delete-after",
+	"add-forward-headers": "dest-add-forward-headers", "publish-properties": "dest-publish-properties",
+}
+
+func keysOf(table string) (list []link.Key) {
+	for row := range strings.FieldsSeq(table) {
+		name, takes, _ := strings.Cut(row, ":")
+		list = append(list, link.Key{Name: name, Takes: takes})
+	}
+	return list
+}
+
+// definition is a parsed shovel.
+type definition struct {
+	src, dest   end
+	ackMode     link.AckMode
+	prefetch    uint16
+	delay       time.Duration // before a reconnect; 0 means that there is none
+	deleteAfter int64         // a number of messages, never or queueLength
+
+	consumerArgs                    amqp.Table
+	properties                      map[string]any // by the names of propertyKeys
+	forwardHeaders, timestampHeader bool
+}
+
+// end is the source or the destination of a shovel.
+type end struct {
+	side, protocol       string // "src" or "dest"
+	uris                 []link.URI
+	queue, exchange, key *string // nil if not set; "" is the default exchange and a valid key
+	queueArgs            amqp.Table
+	predeclared          bool
+	declarations         []amqp.Method // of a static shovel
+}
+
+// Validate checks the value of a shovel's parameter. The error is a *policy.InvalidError.
+func Validate(name string, value map[string]any) error {
+	_, err := parse(name, value, false)
+	return err
+}
+
+// parse reads a shovel. predeclared is the default for src-predeclared and dest-predeclared.
+func parse(name string, value map[string]any, predeclared bool) (*definition, error) {
+	r := reader{value: maps.Clone(value), faults: link.Faults(name, value, keys, "src-uri", "dest-uri")}
+	for old, current := range oldKeys {
+		if _, given := value[current]; !given && value[old] != nil {
+			r.value[current] = value[old]
+		}
+	}
+	d := &definition{
+		src: r.end("src", predeclared), dest: r.end("dest", predeclared),
+		prefetch:       uint16(r.number("src-prefetch-count", defaultPrefetch, math.MaxUint16)),
+		delay:          time.Duration(r.number("reconnect-delay", defaultDelay, math.MaxInt32) * float64(time.Second)),
+		consumerArgs:   r.table("src-consumer-args"),
+		forwardHeaders: r.value["dest-add-forward-headers"] == true, timestampHeader: r.value["dest-add-timestamp-header"] == true,
+		deleteAfter: never,
+	}
+	mode, _ := r.value["ack-mode"].(string)
+	d.ackMode = link.AckModes[mode]
+	if n, is := link.Number(r.value["src-delete-after"]); is {
+		d.deleteAfter = int64(min(n, 1<<62))
+		if d.ackMode == link.NoAck {
+			r.fault("Cannot specify 'no-ack' and numerical 'delete-after'")
+		}
+	} else if r.value["src-delete-after"] == "queue-length" {
+		d.deleteAfter = queueLength
+		if d.ackMode == link.NoAck { // without acknowledgements the source would also give up the later messages
+			d.ackMode = link.OnPublish
+		}
+	}
+	d.properties, _ = r.value["dest-publish-properties"].(map[string]any)
+	properties := reader{value: d.properties, faults: link.Faults("dest-publish-properties", d.properties, propertyKeys)}
+	properties.number("delivery_mode", 0, 2)
+	properties.number("priority", 0, math.MaxUint8)
+	properties.number("timestamp", 0, 1<<53)
+	if faults := append(r.faults, properties.faults...); len(faults) > 0 {
+		return nil, &policy.InvalidError{Faults: faults}
+	}
+	return d, nil
+}
+
+// reader reads the keys of a value. It skips those of a wrong type, which link.Faults has reported.
+type reader struct {
+	value  map[string]any
+	faults []string
+}
+
+func (r *reader) fault(format string, args ...any) {
+	r.faults = append(r.faults, fmt.Sprintf(format, args...))
+}
+
+func (r *reader) text(key string) *string {
+	if text, is := r.value[key].(string); is {
+		return &text
+	}
+	return nil
+}
+
+func (r *reader) number(key string, otherwise, most float64) float64 {
+	n, is := link.Number(r.value[key])
+	if !is {
+		return otherwise
+	}
+	if n < 0 || n > most {
+		r.fault("%s should be from 0 to %.0f, actually was %v", key, most, r.value[key])
+	}
+	return n
+}
+
+func (r *reader) table(key string) (t amqp.Table) {
+	object, is := r.value[key].(map[string]any)
+	if !is {
+		return nil
+	}
+	text, err := json.Marshal(object)
+	if err == nil {
+		t, err = amqp.TableFromJSON(text)
+	}
+	if err != nil {
+		r.fault("%s is not a valid table: %v", key, err)
+	}
+	return t
+}
+
+func (r *reader) end(side string, predeclared bool) end {
+	e := end{
+		side: side, protocol: "amqp091", predeclared: predeclared, queueArgs: r.table(side + "-queue-args"),
+		queue: r.text(side + "-queue"), exchange: r.text(side + "-exchange"), key: r.text(side + "-exchange-key"),
+	}
+	e.uris, _ = link.ParseURIs(r.value[side+"-uri"])
+	if protocol := r.text(side + "-protocol"); protocol != nil {
+		e.protocol = *protocol
+	}
+	if is, given := r.value[side+"-predeclared"].(bool); given {
+		e.predeclared = is
+	}
+	switch {
+	case e.protocol == amqp10:
+	case e.queue != nil && e.exchange != nil:
+		r.fault("Cannot specify '%s-exchange' and '%[1]s-queue'", side)
+	case side == "src" && r.value["src-queue"] == nil && r.value["src-exchange"] == nil:
+		r.fault("Must specify 'src-exchange' or 'src-queue'")
+	}
+	return e
+}
+
+// describe calls f with the keys that name the end, without a side, and their values.
+func (e *end) describe(f func(key, value string)) {
+	for i, value := range []*string{e.exchange, e.key, e.queue} {
+		if value != nil {
+			f([]string{"exchange", "exchange-key", "queue"}[i], *value)
+		}
+	}
+}
+
+// details returns the part of a shovel's status that does not change, by the names of the HTTP API.
+func (d *definition) details() map[string]string {
+	details := map[string]string{}
+	for _, e := range []*end{&d.src, &d.dest} {
+		details[e.side+"_uri"], details[e.side+"_protocol"] = e.uris[0].String(), e.protocol
+		e.describe(func(key, value string) { details[e.side+"_"+strings.ReplaceAll(key, "-", "_")] = value })
+	}
+	return details
+}
+
+// decodeObject decodes a JSON object, and keeps integers exact. The error quotes none of the text.
+func decodeObject(text []byte) (object map[string]any, err error) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	if d.Decode(&object) != nil || object == nil || d.More() {
+		return nil, errors.New("is not a JSON object")
+	}
+	return object, nil
+}
+
+// inWords returns a validation error on one line.
+func inWords(err error) string {
+	if invalid := new(policy.InvalidError); errors.As(err, &invalid) {
+		return strings.Join(invalid.Faults, "; ")
+	}
+	return err.Error()
+}

@@ -1,0 +1,8 @@
+// Package shovel moves messages from a queue or exchange of one broker to another. docs/links.md is its manual.
+//
+// A dynamic shovel is a parameter of the component "shovel". A static one comes from the node's settings, and has the
+// same keys and lists of declarations. Both become a definition (definition.go).
+//
+// The broker decides which node runs a shovel (Broker.RunLinks). A run (run.go) connects to both ends, declares, and
+// leaves the messages to a link.Pump. After any error it closes both connections and begins again.
+package shovel

@@ -1,0 +1,232 @@
+package shovel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/internal/link"
+)
+
+const (
+	// logPause is the time before the same error, or another unroutable message, is logged again.
+	logPause = time.Minute
+	// finishPause is the time between two attempts to delete a finished shovel.
+	finishPause = time.Second
+	// minDelay keeps a tiny reconnect-delay from making a busy loop.
+	minDelay = 50 * time.Millisecond
+)
+
+// run is a shovel that runs on this node, through any number of reconnects.
+type run struct {
+	config
+	b        *broker.Broker
+	l        *broker.LinkRun
+	log      *slog.Logger
+	counters link.Counters
+
+	mu               sync.Mutex
+	pump             *link.Pump // guarded by mu; nil between connections
+	srcURI, destURI  string     // guarded by mu: of the last connections
+	limit            int64      // guarded by mu: deleteAfter, with queueLength replaced at the first connect
+	loggedUnroutable time.Time  // guarded by mu
+}
+
+func (r *run) run(ctx context.Context) {
+	if r.unfit != nil {
+		r.l.SetState(Terminated, r.unfit)
+		r.log.Warn("shovel cannot run", slog.Any("error", r.unfit))
+		return
+	}
+	r.limit = r.deleteAfter
+	r.l.Describe(r.describe)
+	var logged string
+	var loggedAt time.Time
+	for {
+		err := r.connect(ctx)
+		if r.remaining() == 0 {
+			r.finish(ctx)
+			return
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		r.l.SetState(Terminated, err)
+		if err.Error() != logged || time.Since(loggedAt) >= logPause {
+			logged, loggedAt = err.Error(), time.Now()
+			r.log.Warn("shovel stopped", slog.Any("error", err), slog.Duration("reconnect_delay", r.delay))
+		}
+		if r.delay == 0 || !sleep(ctx, max(r.delay, minDelay)) {
+			return
+		}
+	}
+}
+
+// sleep reports whether d has passed before the context ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// remaining returns how many messages the shovel has yet to move, or a negative number if that is not limited or not known.
+func (r *run) remaining() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.limit < 0 {
+		return r.limit
+	}
+	return r.limit - int64(r.counters.Forwarded.Load())
+}
+
+// connect moves messages over one pair of connections. It returns nil only when none remain.
+func (r *run) connect(ctx context.Context) error {
+	dialer := link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal}
+	src, err := dialer.DialAny(ctx, r.src.uris)
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	defer src.Close()
+	dest, err := dialer.DialAny(ctx, r.dest.uris)
+	if err != nil {
+		return fmt.Errorf("destination: %w", err)
+	}
+	defer dest.Close()
+	if _, err := r.dest.declare(ctx, dest); err != nil {
+		return fmt.Errorf("destination: %w", err)
+	}
+	queue, err := r.src.declare(ctx, src)
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	r.mu.Lock()
+	r.srcURI, r.destURI = src.URI().String(), dest.URI().String()
+	if r.limit == queueLength {
+		r.limit = int64(queue.MessageCount)
+	}
+	r.mu.Unlock()
+	if r.remaining() == 0 {
+		return nil
+	}
+	switch err := r.move(ctx, src, dest, queue.Queue); {
+	case err == nil:
+		return nil
+	case errors.Is(err, dest.Err()):
+		return fmt.Errorf("destination: %w", err)
+	default:
+		return fmt.Errorf("source: %w", err)
+	}
+}
+
+func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) error {
+	pump, err := link.NewPump(ctx, src, dest, link.Options{
+		AckMode: r.ackMode, Prefetch: r.prefetch, Limit: uint64(max(r.remaining(), 0)), Counters: &r.counters,
+		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, Returned: r.returned,
+	})
+	if err != nil {
+		return err
+	}
+	if err := pump.Consume(ctx, queue, "", r.consumerArgs); err != nil {
+		return err
+	}
+	r.setPump(pump)
+	defer r.setPump(nil)
+	r.l.SetState(Running, nil)
+	r.log.Info("shovel running", slog.Any("source", src.URI()), slog.Any("destination", dest.URI()))
+	return pump.Run(ctx)
+}
+
+func (r *run) setPump(p *link.Pump) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pump = p
+}
+
+// returned handles a message that has reached no queue. RabbitMQ drops it silently. That is right for an exchange, but a
+// dest-queue has been deleted: the shovel reconnects to declare it, and the message stays in the source.
+func (r *run) returned(exchange, key string) error {
+	if r.dest.queue != nil {
+		return fmt.Errorf("queue '%s' no longer exists", *r.dest.queue)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.loggedUnroutable) >= logPause {
+		r.loggedUnroutable = time.Now()
+		r.log.Warn("shovel dropped a message that the destination routes to no queue",
+			slog.String("exchange", exchange), slog.String("routing_key", key), slog.Uint64("total", r.counters.Unroutable.Load()))
+	}
+	return nil
+}
+
+// finish deletes a shovel that has moved all its messages.
+func (r *run) finish(ctx context.Context) {
+	r.log.Info("shovel finished", slog.Uint64("messages", r.counters.Forwarded.Load()))
+	if r.parameter == nil {
+		r.l.SetState(Terminated, errors.New("it has moved all the messages that src-delete-after allows"))
+		return
+	}
+	for {
+		err := r.l.Finish(r.parameter)
+		if err == nil || errors.Is(err, meta.ErrChanged) || errors.Is(err, meta.ErrNotFound) {
+			return
+		}
+		r.l.SetState(Terminated, fmt.Errorf("it has finished, but cannot be deleted yet: %w", err))
+		if !sleep(ctx, finishPause) {
+			return
+		}
+	}
+}
+
+func (r *run) describe(s *broker.LinkStatus) {
+	if n := r.remaining(); n >= 0 {
+		s.Counters["remaining"] = n
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counters.Report(r.pump, s.Counters, s.Details)
+	if r.srcURI != "" {
+		s.Details["src_uri"], s.Details["dest_uri"] = r.srcURI, r.destURI
+	}
+}
+
+// declare prepares an end, and returns its queue if it has one.
+func (e *end) declare(ctx context.Context, c *link.Conn) (queue amqp.QueueDeclareOk, err error) {
+	for _, m := range e.declarations {
+		var reply amqp.Method
+		if m.ID() == amqp.MethodQueueDeclare {
+			reply = &queue
+		}
+		if err := c.Call(ctx, m, reply); err != nil {
+			return queue, err
+		}
+	}
+	switch {
+	case e.queue != nil && *e.queue == "" && queue.Queue != "": // the last declared queue, which the broker may have named
+	case e.queue != nil:
+		// Passive first, so that the arguments of an existing queue do not matter.
+		err = c.Call(ctx, &amqp.QueueDeclare{Queue: *e.queue, Passive: true}, &queue)
+		if link.IsNotFound(err) && !e.predeclared && *e.queue != "" {
+			err = c.Call(ctx, &amqp.QueueDeclare{Queue: *e.queue, Durable: true, Arguments: e.queueArgs}, &queue)
+		}
+	case e.side == "src":
+		// The type is named because the virtual host's default may be one that cannot be exclusive.
+		classic := amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("classic")}}
+		if err = c.Call(ctx, &amqp.QueueDeclare{Exclusive: true, Arguments: classic}, &queue); err == nil {
+			bind := &amqp.QueueBind{Queue: queue.Queue, Exchange: *e.exchange}
+			if e.key != nil {
+				bind.RoutingKey = *e.key
+			}
+			err = c.Call(ctx, bind, nil)
+		}
+	}
+	return queue, err
+}

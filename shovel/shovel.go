@@ -1,0 +1,94 @@
+package shovel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+)
+
+// The states of a shovel after broker.LinkStarting. A terminated one tries again after its reconnect-delay.
+const (
+	Running    = "running"
+	Terminated = "terminated"
+)
+
+// Options configures a node's shovels.
+type Options struct {
+	Log    *slog.Logger
+	Static []Static
+	// Predeclared is the default of dynamic shovels for src-predeclared and dest-predeclared.
+	Predeclared bool
+}
+
+// config is the LinkSpec.Config of a shovel.
+type config struct {
+	*definition
+	parameter *meta.Parameter // nil for a static shovel
+	unfit     error           // why it cannot run; definition may then be nil
+}
+
+// Start runs shovels on a broker until that stops.
+func Start(b *broker.Broker, o Options) {
+	kind := broker.LinkKind{
+		Name:   Kind,
+		Derive: func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
+		Run: func(ctx context.Context, l *broker.LinkRun) {
+			r := &run{config: l.Config.(config), b: b, l: l, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
+			r.run(ctx)
+		},
+	}
+	for _, s := range o.Static {
+		kind.Static = append(kind.Static, specOf(s.name, config{definition: s.definition}))
+	}
+	b.RunLinks(kind)
+}
+
+// derive lists the dynamic shovels of a virtual host. One that cannot run is listed too, so that its status says why.
+func derive(d broker.LinkDefinitions, predeclared bool) (specs []broker.LinkSpec) {
+	for p := range d.View.Parameters(d.Vhost) {
+		if p.Component != Kind {
+			continue
+		}
+		c := config{parameter: p}
+		value, err := decodeObject(p.Value)
+		if err == nil {
+			c.definition, err = parse(p.Name, value, predeclared)
+		}
+		if c.unfit = broker.CheckLinkParameter(d.View, p); err != nil { // an import does not validate
+			c.unfit = errors.New("invalid definition: " + inWords(err))
+		}
+		spec := specOf(p.Name, c)
+		spec.Version = fmt.Sprintf("%t %s", c.unfit == nil, p.Value)
+		if c.unfit == nil {
+			spec.Queue = c.localQueue(d.Vhost)
+		}
+		specs = append(specs, spec)
+	}
+	return specs
+}
+
+func specOf(name string, c config) broker.LinkSpec {
+	spec := broker.LinkSpec{Name: name}
+	if c.definition != nil {
+		spec.Details = c.details()
+		if c.unfit == nil && (c.src.protocol == amqp10 || c.dest.protocol == amqp10) {
+			c.unfit = errors.New("amqpd does not speak AMQP 1.0; both ends must use the protocol amqp091 or local")
+		}
+	}
+	spec.Config = c
+	return spec
+}
+
+// localQueue returns a queue in vhost that the shovel uses without a socket, or "".
+func (d *definition) localQueue(vhost string) string {
+	for _, e := range []*end{&d.src, &d.dest} {
+		if u := e.uris[0]; e.queue != nil && u.Local() && u.Vhost == vhost {
+			return *e.queue
+		}
+	}
+	return ""
+}

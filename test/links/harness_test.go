@@ -1,0 +1,271 @@
+package links
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+var binary *node.Binary
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // the tests mostly wait; the command line is parsed later, and wins
+	os.Exit(node.Main(m, &binary))
+}
+
+type object = map[string]any
+
+// site is a node with the operations that tests of shovels need.
+type site struct {
+	*node.Node
+	t *testing.T
+}
+
+func startSite(t *testing.T, flags ...string) site { return site{binary.Start(t, flags...), t} }
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// await waits until holds returns true. Its other result describes the state for a failure.
+func await(t *testing.T, what string, holds func() (bool, any)) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		ok, state := holds()
+		if ok {
+			return
+		}
+		if time.Since(began) > 2*node.Patience {
+			t.Fatalf("timeout: %s; it is %+v", what, state)
+		}
+	}
+}
+
+// valueOf returns the body that sets a shovel between the queues NAME.in and NAME.out of the node. A nil removes a key.
+func valueOf(name string, keys object) string {
+	value := object{"src-uri": "amqp://", "dest-uri": "amqp://", "src-queue": name + ".in", "dest-queue": name + ".out", "reconnect-delay": 0.05}
+	maps.Copy(value, keys)
+	maps.DeleteFunc(value, func(_ string, v any) bool { return v == nil })
+	text, _ := json.Marshal(object{"value": value})
+	return string(text)
+}
+
+func (s site) shovel(name string, keys object) {
+	s.t.Helper()
+	s.Ask("PUT", "/api/parameters/shovel/%2F/"+name, valueOf(name, keys))
+}
+
+type shovelStatus struct {
+	Name, Node, State, Reason, Type string
+	Blocked                         string `json:"blocked_status"`
+	DestURI                         string `json:"dest_uri"`
+	Pending, Forwarded              int
+	Refused, Unroutable             int
+}
+
+// status returns a shovel's status, whose Name is empty if there is no such shovel.
+func (s site) status(name string) shovelStatus {
+	var list []shovelStatus
+	_, text := s.Request("GET", "/api/shovels", "")
+	_ = json.Unmarshal(text, &list) // a node without a majority answers with an error
+	for _, one := range list {
+		if one.Name == name {
+			return one
+		}
+	}
+	return shovelStatus{}
+}
+
+func (s site) awaitStatus(name, what string, holds func(shovelStatus) bool) (last shovelStatus) {
+	s.t.Helper()
+	await(s.t, "shovel "+name+" "+what, func() (bool, any) { last = s.status(name); return holds(last), last })
+	return last
+}
+
+func (s site) awaitRunning(name string) shovelStatus {
+	s.t.Helper()
+	return s.awaitStatus(name, "runs", func(st shovelStatus) bool { return st.State == "running" })
+}
+
+func (s site) awaitReason(name, reason string) {
+	s.t.Helper()
+	s.awaitStatus(name, "reports "+reason, func(st shovelStatus) bool { return st.State == "terminated" && strings.Contains(st.Reason, reason) })
+}
+
+func (s site) awaitGone(name string) {
+	s.t.Helper()
+	s.awaitStatus(name, "is gone", func(st shovelStatus) bool { return st.Name == "" })
+}
+
+func (s site) queue(name string, arguments amqp.Table) {
+	s.t.Helper()
+	text, _ := json.Marshal(object{"durable": true, "arguments": arguments})
+	s.Ask("PUT", "/api/queues/%2F/"+name, string(text))
+}
+
+// send publishes the persistent messages numbered from to to-1, and waits for their confirms.
+func (s site) send(exchange, key string, from, to int) {
+	s.t.Helper()
+	messages := make([]amqp.Publishing, to-from)
+	for i := range messages {
+		messages[i] = amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(strconv.Itoa(from + i))}
+	}
+	s.publish(exchange, key, messages...)
+}
+
+func (s site) publish(exchange, key string, messages ...amqp.Publishing) {
+	s.t.Helper()
+	ch := s.Channel()
+	defer ch.Close()
+	check(s.t, ch.Confirm(false))
+	confirms := make([]*amqp.DeferredConfirmation, len(messages))
+	for i, m := range messages {
+		var err error
+		confirms[i], err = ch.PublishWithDeferredConfirm(exchange, key, false, false, m)
+		check(s.t, err)
+	}
+	for _, c := range confirms {
+		if !c.Wait() {
+			s.t.Fatal("a message was refused")
+		}
+	}
+}
+
+// take consumes exactly n messages.
+func (s site) take(queue string, n int) (taken []amqp.Delivery) {
+	s.t.Helper()
+	ch := s.Channel()
+	defer ch.Close()
+	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+	check(s.t, err)
+	for len(taken) < n {
+		select {
+		case d := <-deliveries:
+			check(s.t, d.Ack(false))
+			taken = append(taken, d)
+		case <-time.After(node.Patience):
+			s.t.Fatalf("%s has %d messages, want %d", queue, len(taken), n)
+		}
+	}
+	return taken
+}
+
+// expect consumes the messages numbered from to to-1, in that order, and then finds the queue empty.
+func (s site) expect(queue string, from, to int) {
+	s.t.Helper()
+	for i, d := range s.take(queue, to-from) {
+		if string(d.Body) != strconv.Itoa(from+i) {
+			s.t.Fatalf("%s has message %s in place of %d", queue, d.Body, from+i)
+		}
+	}
+	if n := s.ready(queue); n > 0 {
+		s.t.Fatalf("%s has %d more messages", queue, n)
+	}
+}
+
+func (s site) ready(queue string) int {
+	s.t.Helper()
+	c, err := s.Dial()
+	check(s.t, err)
+	defer c.Close()
+	ch, err := c.Channel()
+	check(s.t, err)
+	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+	check(s.t, err)
+	return q.Messages
+}
+
+func (s site) awaitReady(queue string, n int) {
+	s.t.Helper()
+	await(s.t, fmt.Sprint(queue, " has ", n), func() (bool, any) { have := s.ready(queue); return have == n, have })
+}
+
+func (s site) alarm(on bool) {
+	s.t.Helper()
+	s.Ask("PUT", "/api/settings/disk-free-limit", map[bool]string{true: `{"value":"1000000GB"}`, false: `{"value":"0"}`}[on])
+	await(s.t, "the alarm changes", func() (bool, any) {
+		text := string(s.Ask("GET", "/api/nodes?columns=disk_free_alarm", ""))
+		return strings.Contains(text, strconv.FormatBool(on)), text
+	})
+}
+
+// wire is a TCP proxy in front of a node, whose address stays when the node restarts.
+type wire struct {
+	listener net.Listener
+	target   atomic.Pointer[string]
+	mute     atomic.Bool // what the node sends is dropped, so the connections must then be cut
+
+	mu    sync.Mutex
+	conns []net.Conn
+}
+
+// newWire starts a proxy, which speaks TLS to its clients unless config is nil.
+func newWire(t *testing.T, target string, config *tls.Config) *wire {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	if config != nil {
+		l = tls.NewListener(l, config)
+	}
+	w := &wire{listener: l}
+	w.target.Store(&target)
+	t.Cleanup(func() { l.Close(); w.cut() })
+	go func() {
+		for {
+			client, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go w.serve(client)
+		}
+	}()
+	return w
+}
+
+func (w *wire) uri() string { return "amqp://" + w.listener.Addr().String() }
+
+func (w *wire) serve(client net.Conn) {
+	defer client.Close()
+	server, err := net.Dial("tcp", *w.target.Load())
+	if err != nil {
+		return
+	}
+	w.mu.Lock()
+	w.conns = append(w.conns, client, server)
+	w.mu.Unlock()
+	go func() { _, _ = io.Copy(server, client); server.Close() }()
+	for buf := make([]byte, 32<<10); err == nil; {
+		var n int
+		if n, err = server.Read(buf); !w.mute.Load() {
+			_, _ = client.Write(buf[:n])
+		}
+	}
+}
+
+// cut closes all connections, and lets new ones work.
+func (w *wire) cut() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range w.conns {
+		c.Close()
+	}
+	w.conns = nil
+	w.mute.Store(false)
+}

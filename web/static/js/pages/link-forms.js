@@ -1,0 +1,92 @@
+/** The forms for a shovel and for a federation upstream. */
+import { html } from '../core/dom.js';
+import { at, put } from '../core/api.js';
+import { usePoll, refresh } from '../core/poll.js';
+import { Form, Field, Select, Tick, useForm } from '../ui/forms.js';
+import { say } from '../ui/dialog.js';
+import { useScope } from '../ui/shell.js';
+
+/** @type {[string, string][]} */
+const ackModes = [['on-confirm', 'After the confirm: nothing is lost'], ['on-publish', 'After publishing'], ['no-ack', 'Never: fastest, may lose messages']];
+const kinds = [['queue', 'Queue'], ['exchange', 'Exchange']];
+const uriHint = 'amqp://user:password@host/vhost; separate several with spaces';
+const uris = (text) => (/\s/.test(text.trim()) ? text.trim().split(/\s+/) : text.trim());
+const whole = { type: 'number', min: 0, step: 1, inputmode: 'numeric' };
+
+// numbers returns the filled fields among keys, as numbers.
+const numbers = (f, ...keys) => Object.fromEntries(keys.filter((key) => f[key] !== '').map((key) => [key, Number(f[key])]));
+
+// useParameter holds what both forms share: the virtual host, the name and the connection's options.
+function useParameter(component, initial) {
+  const scope = useScope();
+  const blank = { vhost: '', name: '', 'ack-mode': 'on-confirm', 'reconnect-delay': '', ...initial };
+  const [f, on, set] = useForm(blank);
+  const vhost = f.vhost || scope.vhost || scope.vhosts[0] || '';
+  const existing = usePoll(vhost ? `${at('parameters', component, vhost)}?columns=name` : null, { once: true }).data || [];
+  const store = async (value, done) => {
+    await put(at('parameters', component, vhost, f.name), { value: { ...value, 'ack-mode': f['ack-mode'], ...numbers(f, 'reconnect-delay') } });
+    say(done);
+    set({ ...blank, vhost });
+    refresh();
+  };
+  const hint = existing.some((p) => p.name === f.name) && 'This name exists, and will be replaced';
+  const identity = (label) => html`
+    ${scope.several && html`<${Select} label="Virtual host" value=${vhost} set=${on('vhost')} options=${scope.vhosts} />`}
+    <${Field} label=${label} value=${f.name} set=${on('name')} required hint=${hint} wide=${!scope.several} />`;
+  const options = (prefetch) => html`
+    <${Select} label="Acknowledge" value=${f['ack-mode']} set=${on('ack-mode')} options=${ackModes} />
+    <${Field} label="Prefetch" value=${f[prefetch]} set=${on(prefetch)} placeholder="1000" ...${whole} />
+    <${Field} label="Reconnect after (seconds)" value=${f['reconnect-delay']} set=${on('reconnect-delay')} placeholder="5" ...${whole} />`;
+  return { f, on, vhost, store, identity, options };
+}
+
+/** Creates or replaces a dynamic shovel. */
+export function AddShovel() {
+  const { f, on, vhost, store, identity, options } = useParameter('shovel', {
+    'src-uri': '', 'src-kind': 'queue', 'src-name': '', 'src-key': '', 'dest-uri': '', 'dest-kind': 'queue', 'dest-name': '', 'dest-key': '',
+    'src-prefetch-count': '', 'src-delete-after': 'never', headers: false,
+  });
+  const here = vhost === '/' ? 'amqp://' : `amqp:///${encodeURIComponent(vhost)}`;
+  const keysOf = (side) => ({
+    [`${side}-uri`]: uris(f[`${side}-uri`]) || here,
+    [`${side}-${f[`${side}-kind`]}`]: f[`${side}-name`],
+    ...(f[`${side}-kind`] === 'exchange' && f[`${side}-key`] !== '' && { [`${side}-exchange-key`]: f[`${side}-key`] }),
+  });
+  const send = () => store({
+    ...keysOf('src'), ...keysOf('dest'), ...numbers(f, 'src-prefetch-count'), 'src-delete-after': f['src-delete-after'], 'dest-add-forward-headers': f.headers,
+  }, 'Shovel added');
+  const end = (side, label, keyHint) => html`
+    <${Field} label=${`${label} URI`} value=${f[`${side}-uri`]} set=${on(`${side}-uri`)} wide placeholder=${here} hint=${`Empty for this virtual host, or ${uriHint}`} />
+    <${Select} label=${`${label} type`} value=${f[`${side}-kind`]} set=${on(`${side}-kind`)} options=${kinds} />
+    <${Field} label=${`${label} ${f[`${side}-kind`]}`} value=${f[`${side}-name`]} set=${on(`${side}-name`)} required />
+    ${f[`${side}-kind`] === 'exchange' && html`<${Field} label=${`${label} routing key`} value=${f[`${side}-key`]} set=${on(`${side}-key`)} hint=${keyHint} />`}`;
+  return html`
+    <${Form} send=${send} button="Add shovel" label="New shovel">
+      ${identity('Shovel name')}
+      ${end('src', 'Source', 'The binding key; # takes everything from a topic exchange')}
+      ${end('dest', 'Destination', 'Empty keeps each message’s own')}
+      ${options('src-prefetch-count')}
+      <${Select} label="Delete the shovel" value=${f['src-delete-after']} set=${on('src-delete-after')}
+        options=${[['never', 'Never'], ['queue-length', 'After the messages that are there now']]} />
+      <div class="wide"><${Tick} label="Record the way in the header x-shovelled" value=${f.headers} set=${on('headers')} /></div>
+    <//>`;
+}
+
+/** Creates or replaces a federation upstream. */
+export function AddUpstream() {
+  const { f, on, store, identity, options } = useParameter('federation-upstream', {
+    uri: '', 'prefetch-count': '', 'max-hops': '', expires: '', 'message-ttl': '', trust: false,
+  });
+  const send = () => store({ uri: uris(f.uri), 'trust-user-id': f.trust, ...numbers(f, 'prefetch-count', 'max-hops', 'expires', 'message-ttl') }, 'Upstream added');
+  return html`
+    <${Form} send=${send} button="Add upstream" label="New upstream">
+      <p class="wide muted">Links start once a policy with the key federation-upstream or federation-upstream-set matches an exchange or a queue.</p>
+      ${identity('Upstream name')}
+      <${Field} label="Upstream URI" value=${f.uri} set=${on('uri')} wide required hint=${uriHint} />
+      ${options('prefetch-count')}
+      <${Field} label="Maximum hops" value=${f['max-hops']} set=${on('max-hops')} placeholder="1" ...${whole} hint="How many links a message of an exchange may cross" />
+      <${Field} label="Backlog expires (ms)" value=${f.expires} set=${on('expires')} ...${whole} hint="How long the upstream keeps the queue of a disconnected link" />
+      <${Field} label="Message TTL (ms)" value=${f['message-ttl']} set=${on('message-ttl')} ...${whole} hint="How long a message may wait in that queue" />
+      <div class="wide"><${Tick} label="Keep the user_id of messages" value=${f.trust} set=${on('trust')} /></div>
+    <//>`;
+}

@@ -1,0 +1,130 @@
+/** Shovels and federation links: their state, and the forms that create them. */
+import { html, useMemo, useRef } from '../core/dom.js';
+import { at, request } from '../core/api.js';
+import { del } from '../core/deletion.js';
+import { may } from '../core/session.js';
+import { usePoll, refresh } from '../core/poll.js';
+import { count, rate, time } from '../core/format.js';
+import { Page, Card, Fold, Loaded, Empty, State, Note } from '../ui/parts.js';
+import { SmallTable } from '../ui/table.js';
+import { attempt, confirm } from '../ui/dialog.js';
+import { useScope } from '../ui/shell.js';
+import { AddShovel, AddUpstream } from './link-forms.js';
+
+const maxNotes = 10;
+const keyOf = (l) => JSON.stringify([l.kind, l.vhost, l.name, l.static && l.node]);
+const isShovel = (l) => l.kind === 'shovel';
+const nameOf = (l) => (isShovel(l) ? l.name : `${l.details.exchange ?? l.details.queue} from ${l.details.upstream}`);
+const stateOf = (l) => (l.blocked && l.state === 'running' ? 'blocked' : l.state);
+const troubleOf = (l) => (l.state === 'running' ? l.blocked : l.error);
+
+// withoutLogin hides the passwords in a URI, which are before the host and in the query.
+const withoutLogin = (uri) => String(uri).replace(/\/\/.*@/s, '//').replace(/\?.*/s, '');
+const place = (uri) => (/^amqps?:\/\/(\/|$)/.test(uri) ? `this cluster, ${uri}` : uri);
+
+function resource(queue, exchange) {
+  if (queue !== undefined) return `queue ${queue}`;
+  return exchange === undefined ? 'each message’s own exchange' : `exchange ${exchange || '(default)'}`;
+}
+
+// endsOf returns a link's source and destination, each as [resource, broker]. An invalid shovel has neither.
+function endsOf({ kind, details: d }) {
+  if (kind !== 'shovel') return [[resource(d.upstream_queue, d.upstream_exchange), place(d.uri)], [resource(d.queue, d.exchange), 'this cluster']];
+  if (!d.src_uri) return [[], []];
+  return [[resource(d.src_queue, d.src_exchange), place(d.src_uri)], [resource(d.dest_queue, d.dest_exchange), place(d.dest_uri)]];
+}
+
+const twoLines = ([first, second]) => html`<span class="clip medium" title=${first}>${first}</span><span class="sub" title=${second}>${second}</span>`;
+
+// useRates returns each link's messages per second between the last two responses.
+function useRates(links) {
+  const last = useRef({ at: 0, counts: new Map(), rates: new Map() });
+  return useMemo(() => {
+    const now = performance.now();
+    const before = last.current;
+    if (now - before.at < 500 && before.counts.size > 0) return before.rates; // too short to tell
+    const counts = new Map((links || []).map((l) => [keyOf(l), l.counters.forwarded]));
+    const rates = new Map([...counts].filter(([key, n]) => n >= before.counts.get(key))
+      .map(([key, n]) => [key, (1000 * (n - before.counts.get(key))) / (now - before.at)]));
+    last.current = { at: now, counts, rates };
+    return rates;
+  }, [links]);
+}
+
+/** The page. */
+export function Links() {
+  const { vhost } = useScope();
+  return html`
+    <${Page} title="Links" lead="Shovels and federation links move messages between brokers, or between virtual hosts.">
+      ${may.monitor() ? html`<${Running} vhost=${vhost} />` : html`<${Note}>The state of links is shown to users with the tag monitoring or administrator.<//>`}
+      ${may.makePolicies() && html`
+        <${Fold} id="add-shovel" title="Add a shovel" open=${false}><${AddShovel} /><//>
+        <${Upstreams} vhost=${vhost} />
+        <${Fold} id="add-upstream" title="Add an upstream" open=${false}><${AddUpstream} /><//>`}
+    <//>`;
+}
+
+function Running({ vhost }) {
+  const { several, clustered } = useScope();
+  const poll = usePoll(vhost ? at('links', vhost) : '/links');
+  const rates = useRates(poll.data);
+  const columns = [
+    { id: 'name', label: 'Link', by: nameOf, cell: (l) => twoLines([nameOf(l), isShovel(l) ? `${l.static ? 'static ' : ''}shovel` : 'federation']) },
+    several && { id: 'vhost', label: 'Virtual host', by: (l) => l.vhost || '', cell: (l) => l.vhost },
+    { id: 'from', label: 'From', cell: (l) => twoLines(endsOf(l)[0]) },
+    { id: 'to', label: 'To', cell: (l) => twoLines(endsOf(l)[1]) },
+    clustered && { id: 'node', label: 'Node', by: (l) => l.node || '', cell: (l) => l.node },
+    { id: 'state', label: 'State', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />` },
+    { id: 'rate', label: 'Rate', num: true, by: (l) => rates.get(keyOf(l)) || 0, cell: (l) => rate(rates.get(keyOf(l))) },
+    { id: 'moved', label: 'Moved', num: true, by: (l) => l.counters.forwarded || 0, cell: (l) => count(l.counters.forwarded) },
+    { id: 'error', label: 'Last error', by: (l) => l.error_at || 0, cell: (l) => l.error && twoLines([l.error, time(l.error_at)]) },
+    may.makePolicies() && { id: 'act', label: '', act: true, cell: (l) => isShovel(l) && !l.static && html`<${ShovelActions} link=${l} />` },
+  ].filter(Boolean);
+  return html`
+    ${(poll.data || []).filter(troubleOf).slice(0, maxNotes).map((l) => html`
+      <${Note} key=${keyOf(l)} tone="warn" title=${`“${nameOf(l)}” moves no messages`}>${troubleOf(l)}<//>`)}
+    <${Card} title="Shovels and federation links" flush>
+      <${Loaded} poll=${poll}>${(links) => html`
+        <${SmallTable} label="All links" columns=${columns} rows=${links} keyOf=${keyOf}
+          empty=${html`<${Empty} title="No links">Add a shovel, or an upstream and a policy that uses it.<//>`} />`}<//>
+    <//>`;
+}
+
+function ShovelActions({ link: { vhost, name } }) {
+  const path = at('shovels', 'vhost', vhost, name);
+  const restart = async () => {
+    await attempt(() => request('DELETE', `${path}/restart`), 'Shovel restarted');
+    refresh();
+  };
+  const remove = () => confirm({
+    title: 'Delete this shovel?', lost: [`The shovel “${name}”. Its queues and their messages stay, except the temporary queue of a source exchange.`],
+    action: 'Delete shovel', run: () => del(path), next: refresh,
+  });
+  return html`
+    <button type="button" class="btn small" aria-label=${`Restart ${name}`} onClick=${restart}>Restart</button>
+    <button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`;
+}
+
+function Upstreams({ vhost }) {
+  const { several } = useScope();
+  const poll = usePoll(at('parameters', 'federation-upstream', ...(vhost ? [vhost] : [])));
+  const remove = (u) => confirm({
+    title: 'Delete this upstream?', lost: [`The links to “${u.name}”, and the messages that wait for them on that broker`],
+    action: 'Delete upstream', run: () => del(at('parameters', 'federation-upstream', u.vhost, u.name)), next: refresh,
+  });
+  const columns = [
+    { id: 'name', label: 'Upstream', by: (u) => u.name, cell: (u) => html`<span class="clip">${u.name}</span>` },
+    several && { id: 'vhost', label: 'Virtual host', by: (u) => u.vhost, cell: (u) => u.vhost },
+    { id: 'uri', label: 'Broker', cell: (u) => html`<span class="clip">${[u.value?.uri ?? []].flat().map(withoutLogin).join(', ')}</span>` },
+    {
+      id: 'act', label: '', act: true,
+      cell: (u) => html`<button type="button" class="btn danger small" aria-label=${`Delete upstream ${u.name}`} onClick=${() => remove(u)}>Delete</button>`,
+    },
+  ].filter(Boolean);
+  return html`
+    <${Card} title="Federation upstreams" flush>
+      <${Loaded} poll=${poll}>${(list) => html`
+        <${SmallTable} label="All upstreams" columns=${columns} rows=${list} keyOf=${(u) => JSON.stringify([u.vhost, u.name])}
+          empty=${html`<${Empty} title="No upstreams">An upstream is a broker that federated exchanges and queues get messages from.<//>`} />`}<//>
+    <//>`;
+}
