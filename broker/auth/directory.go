@@ -1,11 +1,12 @@
 package auth
 
-// User is a user record from the cluster's metadata.
+// User is a user record from the cluster's metadata, or the result of a login.
 type User struct {
 	Name             string
 	PasswordHash     string   // in the format of HashingAlgorithm; "" disables password login
 	HashingAlgorithm string   // a Hashing.Algorithm; "" means MD5, as in old definitions
 	Tags             []string // see ParseTags; unknown tags are kept but have no effect
+	Outside          *Outside // set by a login that involved a Backend
 }
 
 // Permission holds a user's rights in one virtual host, as three unanchored regular expressions for

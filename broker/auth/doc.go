@@ -18,6 +18,7 @@
 // handler of each AMQP method decides which permissions it needs (amqp-behaviour §8) and calls
 // [Authorizer.Authorize] through the connection's [Cache].
 //
-// Users and permissions come from a [Directory], which is the cluster's metadata. The package
-// persists nothing, contacts no other service and closes no connections.
+// The cluster's own users and permissions come from a [Directory]. Others come from a [Backend], which
+// the packages below this one implement. A [Chain] says in which order they are tried, and such a login
+// has an [Outside] that answers for its rights. The package persists nothing and closes no connections.
 package auth

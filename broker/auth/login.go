@@ -27,7 +27,7 @@ var (
 // LoginError reports a refused login.
 type LoginError struct {
 	User string // the name that the client sent; the user need not exist
-	Err  error  // ErrRefused, ErrLoopbackOnly, ErrNameless or ErrThrottled
+	Err  error  // ErrRefused, ErrLoopbackOnly, ErrNameless, ErrThrottled, or what backends said
 }
 
 // Error returns the user name, truncated to 255 bytes, and the reason.

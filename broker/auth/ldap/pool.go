@@ -1,0 +1,222 @@
+package ldap
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	goldap "github.com/go-ldap/ldap/v3"
+)
+
+// Directory is an LDAP server.
+type Directory interface {
+	// Bind checks an account's password.
+	Bind(ctx context.Context, as Account) error
+	// Search returns the matching entries, or none if the base does not exist.
+	Search(ctx context.Context, as Account, s Search) ([]Entry, error)
+}
+
+// Search describes a search. The zero Scope is the base entry alone.
+type Search struct {
+	Base, Filter string
+	Scope        int
+	Attribute    string // whose values are wanted; "" for none
+}
+
+// Entry is one result of a Search.
+type Entry struct {
+	DN     string
+	Values []string
+}
+
+// Pool is a Directory on the first of several servers that answers. Each request has a connection to
+// itself, so a slow one delays no other. It is safe for concurrent use.
+type Pool struct {
+	Servers     []string    // host:port
+	TLS         *tls.Config // nil for none
+	StartTLS    bool        // TLS begins on request, and not at once
+	MaxIdle     int
+	IdleTimeout time.Duration
+
+	mu        sync.Mutex
+	idle      []*connection // guarded by mu; the last was used most recently
+	preferred int           // guarded by mu: index of the server that answered last
+}
+
+// connection is one connection of a Pool.
+type connection struct {
+	*goldap.Conn
+	socket net.Conn
+	expiry *time.Timer // runs while it is idle
+}
+
+func (c *connection) close() {
+	_ = c.socket.Close()
+	_ = c.Close()
+}
+
+// Bind implements Directory.
+func (p *Pool) Bind(ctx context.Context, as Account) error {
+	return p.use(ctx, func(c *connection) error { return c.bind(as) })
+}
+
+func (c *connection) bind(as Account) error {
+	_, err := c.SimpleBind(&goldap.SimpleBindRequest{Username: as.DN, Password: as.Password, AllowEmptyPassword: as.DN == ""})
+	return err
+}
+
+// Search implements Directory.
+func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry, err error) {
+	err = p.use(ctx, func(c *connection) error {
+		if err := c.bind(as); err != nil {
+			return fmt.Errorf("binding as %q: %w", as.DN, err)
+		}
+		const noAttributes = "1.1"
+		result, err := c.Search(&goldap.SearchRequest{BaseDN: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: []string{cmp.Or(s.Attribute, noAttributes)}})
+		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, e := range result.Entries {
+			found = append(found, Entry{e.DN, e.GetEqualFoldAttributeValues(s.Attribute)})
+		}
+		return nil
+	})
+	return found, err
+}
+
+// use runs a request on an idle connection. If there is none, or it is dead, it tries each server on a
+// new one. Each attempt gets an equal share of the time that is left.
+func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
+	c, first := p.take()
+	if c != nil {
+		if answered, err := p.attempt(ctx, 2, c, "", request); answered {
+			return err
+		}
+	}
+	var failure error
+	for i := range p.Servers {
+		n := (first + i) % len(p.Servers)
+		answered, err := p.attempt(ctx, len(p.Servers)-i, nil, p.Servers[n], request)
+		if answered {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.preferred = n
+			return err
+		}
+		failure = fmt.Errorf("%s: %w", p.Servers[n], err)
+	}
+	return failure
+}
+
+// attempt runs a request on c, or on a new connection to server if c is nil, within one of shares parts
+// of ctx's time. answered reports whether the result is the server's.
+func (p *Pool) attempt(ctx context.Context, shares int, c *connection, server string, request func(*connection) error) (answered bool, err error) {
+	if deadline, has := ctx.Deadline(); has {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(shares))
+		defer cancel()
+	}
+	fresh := c == nil
+	if fresh {
+		if c, err = p.dial(ctx, server); err != nil {
+			return false, err
+		}
+	}
+	stop := context.AfterFunc(ctx, func() { _ = c.socket.Close() }) // ends a request that is under way
+	if fresh && p.StartTLS {
+		if err = c.StartTLS(p.tlsFor(server)); err != nil {
+			stop()
+			c.close()
+			return false, fmt.Errorf("StartTLS: %w", err)
+		}
+	}
+	err = request(c)
+	if inTime := stop(); inTime && !broken(err) {
+		p.put(c)
+		return true, err
+	}
+	c.close()
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return err == nil, err
+}
+
+// broken reports whether an error is that of a connection or server, and not an answer to the request.
+func broken(err error) bool {
+	var e *goldap.Error
+	return err != nil && (!errors.As(err, &e) || e.ResultCode == goldap.ErrorNetwork ||
+		e.ResultCode == goldap.LDAPResultBusy || e.ResultCode == goldap.LDAPResultUnavailable)
+}
+
+func (p *Pool) dial(ctx context.Context, server string) (*connection, error) {
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", server)
+	if err != nil {
+		return nil, err
+	}
+	stream, secure := socket, p.TLS != nil && !p.StartTLS
+	if secure {
+		client := tls.Client(socket, p.tlsFor(server))
+		if err := client.HandshakeContext(ctx); err != nil {
+			_ = socket.Close()
+			return nil, err
+		}
+		stream = client
+	}
+	c := &connection{Conn: goldap.NewConn(stream, secure), socket: socket}
+	c.Start()
+	return c, nil
+}
+
+func (p *Pool) tlsFor(server string) *tls.Config {
+	config := p.TLS.Clone()
+	host, _, _ := net.SplitHostPort(server)
+	config.ServerName = cmp.Or(config.ServerName, host)
+	return config
+}
+
+// take returns an idle connection or nil, and the server to try first.
+func (p *Pool) take() (c *connection, first int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := len(p.idle); n > 0 {
+		c = p.idle[n-1]
+		p.idle = slices.Delete(p.idle, n-1, n)
+		c.expiry.Stop()
+	}
+	return c, p.preferred
+}
+
+// put keeps a connection for IdleTimeout, if there is room.
+func (p *Pool) put(c *connection) {
+	p.mu.Lock()
+	room := len(p.idle) < p.MaxIdle
+	if room {
+		p.idle, c.expiry = append(p.idle, c), time.AfterFunc(p.IdleTimeout, func() { p.expire(c) })
+	}
+	p.mu.Unlock()
+	if !room {
+		c.close()
+	}
+}
+
+// expire closes a connection, unless it is in use again.
+func (p *Pool) expire(c *connection) {
+	p.mu.Lock()
+	i := slices.Index(p.idle, c)
+	if i >= 0 {
+		p.idle = slices.Delete(p.idle, i, i+1)
+	}
+	p.mu.Unlock()
+	if i >= 0 {
+		c.close()
+	}
+}

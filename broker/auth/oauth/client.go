@@ -1,0 +1,77 @@
+package oauth
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// Client gets a token for the user of a browser, by authorization code with PKCE (RFC 7636).
+type Client struct {
+	Provider   *Provider
+	ID, Secret string // a public client has no secret
+	Scopes     string // separated by spaces
+
+	AuthorizationParams, TokenParams url.Values // further parameters of the two requests
+}
+
+// LoginURL returns the provider's login page, which sends the browser on to callback with state and a code.
+func (c *Client) LoginURL(ctx context.Context, callback, state, verifier string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	endpoint, err := c.Provider.endpoint(ctx, func(e *Endpoints) string { return e.Authorization })
+	if err != nil {
+		return "", err
+	}
+	page, err := url.Parse(endpoint)
+	if err != nil {
+		return "", err
+	}
+	challenge := sha256.Sum256([]byte(verifier))
+	query := page.Query()
+	maps.Copy(query, c.AuthorizationParams)
+	maps.Copy(query, url.Values{
+		"response_type": {"code"}, "client_id": {c.ID}, "redirect_uri": {callback}, "scope": {c.Scopes}, "state": {state},
+		"code_challenge": {base64.RawURLEncoding.EncodeToString(challenge[:])}, "code_challenge_method": {"S256"},
+	})
+	page.RawQuery = query.Encode()
+	return page.String(), nil
+}
+
+// Redeem exchanges a code for an access token.
+func (c *Client) Redeem(ctx context.Context, callback, code, verifier string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	endpoint, err := c.Provider.endpoint(ctx, func(e *Endpoints) string { return e.Token })
+	if err != nil {
+		return "", err
+	}
+	form := url.Values{}
+	maps.Copy(form, c.TokenParams)
+	maps.Copy(form, url.Values{
+		"grant_type": {"authorization_code"}, "client_id": {c.ID}, "redirect_uri": {callback}, "code": {code}, "code_verifier": {verifier},
+	})
+	if c.Secret != "" {
+		form.Set("client_secret", c.Secret)
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
+	if err != nil {
+		return "", err
+	}
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if console, err := url.Parse(callback); err == nil && c.Secret == "" { // a client that is registered as a web page must name its origin
+		r.Header.Set("Origin", console.Scheme+"://"+console.Host)
+	}
+	var answer struct {
+		Token string `json:"access_token"`
+	}
+	if err = c.Provider.do(r, &answer); err == nil && answer.Token == "" {
+		err = errors.New("the provider's answer has no access token")
+	}
+	return answer.Token, err
+}

@@ -1,0 +1,121 @@
+package oauth
+
+import (
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"amqpd/broker/auth"
+)
+
+var public, private, _ = ed25519.GenerateKey(nil)
+
+func login(t *testing.T, b *Backend, method jwt.SigningMethod, key any, kid, claims string) (auth.Identity, error) {
+	t.Helper()
+	c := jwt.MapClaims{"sub": "ann", "aud": []string{"other", "mq"}}
+	if err := json.Unmarshal([]byte("{"+claims+"}"), &c); err != nil {
+		t.Fatal(err)
+	}
+	token := jwt.NewWithClaims(method, c)
+	token.Header["kid"] = kid
+	text, err := token.SignedString(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b.Login(t.Context(), auth.Claim{Credentials: auth.Credentials{Password: text}})
+}
+
+func TestLogin_Claims(t *testing.T) {
+	b := &Backend{
+		Audience: "mq", ScopePrefix: "mq.", Keys: map[string]Key{"k": {key: public}}, NameClaims: []string{"email"},
+		ScopeClaims: []string{"realm.roles", "https://example.com/roles"}, Aliases: map[string][]string{"Team A": {"mq.tag:a"}},
+	}
+	for claims, want := range map[string]string{
+		``:                         "ann [] []",
+		`"email":"a@b","aud":"mq"`: "a@b [] []",
+		`"scope":"mq.tag:x other.tag:y mq.read:*/{sub}","sub":"*/"`:    "*/ [x] [read:*/%2A%2F]",
+		`"realm":{"roles":["Team A"]}`:                                 "ann [a] []",
+		`"https://example.com/roles":{"mq":["tag:b"],"other":"tag:c"}`: "ann [b] []",
+		`"authorization":{"permissions":[{"scopes":["mq.tag:k"]}]}`:    "ann [k] []",
+		`"aud":"mq2"`: "", `"exp":1`: "", `"exp":0`: "", `"exp":"never"`: "", `"nbf":9999999999`: "", `"sub":""`: "",
+	} {
+		who, err := login(t, b, jwt.SigningMethodEdDSA, private, "k", claims)
+		if got := fmt.Sprint(who.Name, " ", who.Tags, who.State); want == "" && !errors.Is(err, auth.ErrRefused) || want != "" && (err != nil || got != want) {
+			t.Errorf("%s: %s, %v", claims, got, err)
+		}
+	}
+	_, stranger, _ := ed25519.GenerateKey(nil)
+	for method, key := range map[jwt.SigningMethod]any{
+		jwt.SigningMethodEdDSA: stranger, jwt.SigningMethodHS256: []byte(public), jwt.SigningMethodNone: jwt.UnsafeAllowNoneSignatureType,
+	} {
+		if _, err := login(t, b, method, key, "k", ""); !errors.Is(err, auth.ErrRefused) {
+			t.Errorf("%s with the wrong key: %v", method.Alg(), err)
+		}
+	}
+}
+
+func TestGrants(t *testing.T) {
+	vhost := auth.Question{Vhost: "/"}
+	queue := auth.Question{Vhost: "/", Kind: auth.Queue, Access: auth.Read, Name: "a.b"}
+	topic := auth.Question{Vhost: "v", Kind: auth.Topic, Access: auth.Write, Name: "x", Key: "v.1"}
+	for q, scopes := range map[auth.Question]string{
+		vhost: "+write:%2F/x +read:*/ -read:v/* -other:*/* -read:*",
+		queue: "+read:%2f/a.b +read:*/a* +read:*/*.*b +read:*/*/k -write:*/* -read:*/a -read:*/a.b*b -read:*/a%2A -read:*/... -read:*/*/*/* -read:*/%",
+		topic: "+write:*/*/* +write:v/x/{vhost}.* -write:*/* -write:{vhost}/*/* -write:*/y/* -write:*/*/v",
+	} {
+		for scope := range strings.FieldsSeq(scopes) {
+			if grants(scope[1:], q) != (scope[0] == '+') {
+				t.Errorf("%s is wrong for %+v", scope, q)
+			}
+		}
+	}
+}
+
+// keyServer publishes one key under the ID kid, or fails if that is "".
+type keyServer struct {
+	kid     string
+	fetches int
+}
+
+func (s *keyServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	if r.URL.Path != "/keys" {
+		fmt.Fprint(w, `{"jwks_uri":"https://provider.invalid/keys"}`)
+	} else if s.fetches++; s.kid != "" {
+		fmt.Fprintf(w, `{"keys":[{"kty":"new"},{"kty":"OKP","crv":"Ed25519","kid":%q,"x":%q}]}`, s.kid, base64.RawURLEncoding.EncodeToString(public))
+	}
+	return w.Result(), nil
+}
+
+func TestProvider_FetchesAtMostOnceInTenSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &keyServer{}
+		b := &Backend{Audience: "mq", Provider: &Provider{Discovery: "https://provider.invalid/", Transport: s}}
+		for i, step := range []struct {
+			after           time.Duration
+			published, used string
+			accepted        bool
+			fetches         int
+		}{
+			{0, "1", "1", true, 1}, {time.Second, "2", "2", false, 1}, {10 * time.Second, "2", "2", true, 2}, {0, "2", "1", false, 2},
+			{time.Minute, "", "3", false, 3}, {0, "", "2", true, 3}, {time.Hour, "4", "2", true, 4}, {0, "4", "2", false, 4},
+		} {
+			time.Sleep(step.after)
+			s.kid = step.published
+			_, err := login(t, b, jwt.SigningMethodEdDSA, private, step.used, "")
+			if synctest.Wait(); (err == nil) != step.accepted || s.fetches != step.fetches {
+				t.Errorf("step %d: %v after %d fetches", i, err, s.fetches)
+			}
+		}
+	})
+}

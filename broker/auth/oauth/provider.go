@@ -1,0 +1,159 @@
+package oauth
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+)
+
+const (
+	fetchEvery   = 10 * time.Second // at most one fetch of the keys in this time, whatever tokens arrive
+	fetchTimeout = 10 * time.Second
+	keysFresh    = 10 * time.Minute // older keys are fetched again in the background, so that a withdrawn one stops working
+	maxDocument  = 1 << 20          // bytes
+)
+
+// Endpoints are the URLs of an identity provider.
+type Endpoints struct {
+	Keys          string `json:"jwks_uri"`
+	Authorization string `json:"authorization_endpoint"`
+	Token         string `json:"token_endpoint"`
+}
+
+// Provider is an identity provider. It is safe for concurrent use.
+type Provider struct {
+	Discovery string    // the URL of the document that lists the endpoints; may be ""
+	Endpoints Endpoints // take precedence over that document
+	Transport http.RoundTripper
+
+	mu       sync.Mutex
+	keys     map[string]Key // guarded by mu
+	began    time.Time      // guarded by mu: when the last fetch began
+	fetching chan struct{}  // guarded by mu: closed when that fetch has ended
+	failure  error          // guarded by mu: of the last fetch
+}
+
+// CheckURL rejects a URL that is not HTTPS, unless it stays on this machine.
+func CheckURL(text string) error {
+	u, err := url.Parse(text)
+	if err == nil && (u.Scheme == "https" && u.Host != "" ||
+		u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())) {
+		return nil
+	}
+	return errors.New("is not an https URL")
+}
+
+// key returns the key with an ID. Only the bearer of an unknown one waits for the provider.
+func (p *Provider) key(ctx context.Context, id string) (Key, bool, error) {
+	p.mu.Lock()
+	key, known := p.keys[id]
+	if age := time.Since(p.began); age > keysFresh || age > fetchEvery && (!known || p.failure != nil) {
+		p.began, p.fetching = time.Now(), make(chan struct{})
+		go p.renewKeys(p.fetching)
+	}
+	fetching := p.fetching
+	p.mu.Unlock()
+	if known {
+		return key, true, nil
+	}
+	select {
+	case <-fetching:
+	case <-ctx.Done():
+		return key, false, fmt.Errorf("waiting for the signing keys: %w", ctx.Err())
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key, known = p.keys[id]
+	return key, known, p.failure
+}
+
+// renewKeys replaces the keys, or keeps them if the fetch fails.
+func (p *Provider) renewKeys(done chan struct{}) {
+	defer close(done)
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
+	defer cancel()
+	keys, err := p.fetchKeys(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil {
+		p.failure = fmt.Errorf("fetching the signing keys: %w", err)
+		return
+	}
+	p.keys, p.failure = keys, nil
+}
+
+func (p *Provider) fetchKeys(ctx context.Context) (map[string]Key, error) {
+	from, err := p.endpoint(ctx, func(e *Endpoints) string { return e.Keys })
+	if err != nil {
+		return nil, err
+	}
+	var set struct{ Keys []json.RawMessage }
+	if err := p.get(ctx, from, &set); err != nil {
+		return nil, err
+	}
+	if set.Keys == nil {
+		return nil, errors.New("the answer is not a key set")
+	}
+	keys := map[string]Key{}
+	for _, text := range set.Keys {
+		var named struct{ Kid string }
+		if key, err := parseJWK(text, false); err == nil && json.Unmarshal(text, &named) == nil { // a set may have keys for other purposes
+			keys[cmp.Or(named.Kid, "default")] = key
+		}
+	}
+	return keys, nil
+}
+
+// endpoint returns a configured URL, or else discovers it.
+func (p *Provider) endpoint(ctx context.Context, which func(*Endpoints) string) (string, error) {
+	if configured := which(&p.Endpoints); configured != "" {
+		return configured, nil
+	}
+	var found Endpoints
+	if err := p.get(ctx, p.Discovery, &found); err != nil {
+		return "", fmt.Errorf("discovery: %w", err)
+	}
+	if err := CheckURL(which(&found)); err != nil {
+		return "", fmt.Errorf("discovery: the endpoint %q %w", which(&found), err)
+	}
+	return which(&found), nil
+}
+
+func (p *Provider) get(ctx context.Context, from string, into any) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
+	if err != nil {
+		return err
+	}
+	return p.do(r, into)
+}
+
+// do sends a request and decodes the JSON of a successful response.
+func (p *Provider) do(r *http.Request, into any) error {
+	client := http.Client{Transport: p.Transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
+		if r.Method != http.MethodGet || len(via) > 5 || CheckURL(next.URL.String()) != nil {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	}}
+	r.Header.Set("Accept", "application/json")
+	response, err := client.Do(r)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s answers with status %d", r.URL.Redacted(), response.StatusCode)
+	}
+	if json.NewDecoder(io.LimitReader(response.Body, maxDocument)).Decode(into) != nil {
+		return fmt.Errorf("%s does not answer with the expected JSON", r.URL.Redacted())
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package auth
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Remembered is how long a login remembers a backend's answers, and so how long a revoked permission
+// may keep working.
+const Remembered = time.Minute
+
+// maxRemembered limits the answers that one login remembers.
+const maxRemembered = 4096
+
+// Outside is a login that involved a Backend. It answers for its own rights, unless those are an
+// internal user's. It is safe for concurrent use.
+type Outside struct {
+	who     Identity
+	source  Source // decides the rights
+	byToken bool
+
+	mu      sync.Mutex
+	answers map[Question]error // guarded by mu
+	since   time.Time          // guarded by mu: when answers was last emptied
+}
+
+// Decides reports whether Check answers for the user. Otherwise the permissions in the Directory apply.
+// o may be nil.
+func (o *Outside) Decides() bool { return o != nil && !o.source.internal() }
+
+// ByToken reports whether the client presented a token and not a password. o may be nil.
+func (o *Outside) ByToken() bool { return o != nil && o.byToken }
+
+// Expires returns when the rights end, or the zero time.
+func (o *Outside) Expires() time.Time { return o.who.Expires }
+
+// Check returns a *Refusal unless the user has the access that q asks for. It may wait for the backend,
+// so the caller must hold no lock. It requires Decides.
+func (o *Outside) Check(ctx context.Context, q Question) error {
+	if q.Kind == Exchange && q.Name == "" {
+		q.Name = defaultExchange
+	}
+	err := o.answer(ctx, q)
+	if err == nil {
+		return nil
+	}
+	what := fmt.Sprintf("vhost '%s'", q.Vhost)
+	switch q.Kind {
+	case Exchange, Queue:
+		what = fmt.Sprintf("%s '%s' in %s", q.Kind, q.Name, what)
+	case Topic:
+		what = fmt.Sprintf("topic '%s' in exchange '%s' in %s", q.Key, q.Name, what)
+	}
+	why := ": the login backend did not answer"
+	if errors.Is(err, ErrExpired) {
+		why = ": " + err.Error()
+	} else if errors.Is(err, ErrRefused) {
+		why = ""
+	}
+	return refuse("access to %s refused for user '%s'%s", what, o.who.Name, why)
+}
+
+// answer remembers what is allowed. For a virtual host it also remembers a refusal or a failure, because
+// a list in the HTTP API asks once per item.
+func (o *Outside) answer(ctx context.Context, q Question) error {
+	now := time.Now()
+	if o.who.expired(now) {
+		return ErrExpired
+	}
+	o.mu.Lock()
+	if now.Sub(o.since) >= Remembered || len(o.answers) >= maxRemembered {
+		o.answers, o.since = nil, now
+	}
+	err, known := o.answers[q]
+	o.mu.Unlock()
+	if known {
+		return err
+	}
+	if err = o.source.allows(ctx, &o.who, q); err == nil || q.Kind == "" {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if o.answers == nil {
+			o.answers = map[Question]error{}
+		}
+		o.answers[q] = err
+	}
+	return err
+}
+
+// Forget drops the remembered answers.
+func (o *Outside) Forget() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.answers = nil
+}
+
+// Renew returns the user with the rights of a new token. ok is false if the rights do not come from a
+// token, in which case a new secret changes nothing. o may be nil.
+func (o *Outside) Renew(ctx context.Context, token string) (user User, ok bool, err error) {
+	if !o.Decides() || !o.source.Service.Tokens {
+		return User{}, false, nil
+	}
+	who, err := o.source.login(ctx, Claim{Credentials: Credentials{User: o.who.Name, Password: token}})
+	switch {
+	case err != nil:
+	case who.expired(time.Now()):
+		err = ErrExpired
+	case who.Name != o.who.Name:
+		err = errors.New("the token is of another user")
+	}
+	return User{Name: who.Name, Tags: who.Tags, Outside: &Outside{who: who, source: o.source, byToken: o.byToken}}, true, err
+}
+
+// exported is an Outside on its way to another node. Fields may be added but not renamed.
+type exported struct {
+	Who     Identity
+	Source  string
+	ByToken bool
+}
+
+// Export encodes the login for Chain.Import on any node. The result may contain a password.
+func (o *Outside) Export() []byte {
+	var b bytes.Buffer
+	_ = gob.NewEncoder(&b).Encode(exported{o.who, o.source.name(), o.byToken}) // texts and a time always encode
+	return b.Bytes()
+}
+
+// Import decodes the result of Export, which it trusts. It returns false if the chain lacks the backend.
+func (c Chain) Import(encoded []byte) (*Outside, bool) {
+	var e exported
+	if gob.NewDecoder(bytes.NewReader(encoded)).Decode(&e) != nil {
+		return nil, false
+	}
+	for _, step := range c {
+		if step.Authz.name() == e.Source {
+			return &Outside{who: e.Who, source: step.Authz, byToken: e.ByToken}, true
+		}
+	}
+	return nil, false
+}
