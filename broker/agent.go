@@ -361,9 +361,11 @@ func (b *Broker) Definitions() *meta.View { return b.state.View() }
 
 // Login checks a password for the management API. Verified passwords are cached, and addresses with
 // repeated failures are throttled. A nil peer counts as loopback. The error wraps auth.ErrRefused,
-// auth.ErrLoopbackOnly or auth.ErrThrottled.
+// auth.ErrLoopbackOnly, auth.ErrThrottled or the failure of a login backend.
 func (b *Broker) Login(user, password string, peer net.IP) (auth.User, error) {
-	u, err := b.access.authenticator.LoginPassword(user, password, peer)
+	r := auth.Request{Peer: peer}
+	r.User, r.Password = user, password
+	u, err := b.loginThrough(b.httpBackends(), r)
 	b.stats.logins.note("http", err)
 	return u, err
 }

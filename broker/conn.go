@@ -419,6 +419,7 @@ func (c *conn) release() {
 		c.b.releaseChannels(c, len(c.channels))
 	}
 	clear(c.channels)
+	c.login.timers.stop()
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()

@@ -36,6 +36,7 @@ type login struct {
 
 	allowed      auth.Cache // permissions granted during allowedEpoch
 	allowedEpoch uint64
+	timers       *outsideTimers // nil unless a login backend decides the permissions
 
 	// entered and enteredAs are the virtual host and user whose limits the connection counts toward.
 	// They are unset until it opens. Guarded by registry.mu.
@@ -44,16 +45,18 @@ type login struct {
 }
 
 // authenticate checks a login, counts it, and audits a refusal. Refused credentials give a 403.
-func (c *conn) authenticate(mechanism string, response []byte) (user auth.User, err error) {
+// vhost is where the client says it is going, or "".
+func (c *conn) authenticate(mechanism string, response []byte, vhost string) (user auth.User, err error) {
 	attempt := auth.Attempt{Mechanism: mechanism, Response: response, Peer: peerIP(c.nc)}
 	if certificate := c.certificate(); certificate != nil {
 		attempt.Certified, attempt.External = true, c.b.options.Load().CertificateName.Of(certificate)
 	}
 	c.b.CatchUpIfSlow() // the user or its permissions may have just changed
-	if c.offers(mechanism) {
-		user, err = c.b.access.authenticator.Login(attempt)
-	} else {
+	claim := auth.Claim{ClientID: c.login.allowed.ClientID, Vhost: vhost}
+	if !c.offers(mechanism) {
 		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
+	} else if claim.Credentials, err = attempt.Credentials(); err == nil {
+		user, err = c.b.loginThrough(c.b.initial.Backends, auth.Request{Claim: claim, Peer: attempt.Peer})
 	}
 	c.b.stats.logins.note(c.protocol, err)
 	c.loginEvent(mechanism, user.Name, err)
@@ -196,6 +199,9 @@ func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string
 	if c.login.operator {
 		return nil
 	}
+	if c.login.user.Outside.Decides() {
+		return c.askBackend(id, auth.Question{Kind: auth.Kind(kind), Access: access, Name: name})
+	}
 	c.freshPermissions()
 	if err := c.login.allowed.Authorize(c.b.access.authorizer, c.login.user.Name, c.vhost.name, access, auth.Kind(kind), name); err != nil {
 		return c.vhost.refusal(id, err)
@@ -219,6 +225,9 @@ func (c *conn) authorizeTopic(id amqp.MethodID, access auth.Access, x exchange.E
 	if !isTopic(x) || c.login.operator {
 		return nil
 	}
+	if c.login.user.Outside.Decides() {
+		return c.askBackend(id, auth.Question{Kind: auth.Topic, Access: access, Name: x.Name, Key: key})
+	}
 	c.freshPermissions()
 	err := c.login.allowed.AuthorizeTopic(c.b.access.authorizer, c.login.user.Name, c.vhost.name, access, x.Name, key)
 	if err != nil {
@@ -234,7 +243,7 @@ func (c *conn) hasTopicPermission(name string) bool {
 			return true
 		}
 	}
-	return false
+	return c.login.user.Outside.Decides()
 }
 
 // isTopic reports whether x routes like a topic exchange.
@@ -273,6 +282,11 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	if limited {
 		now = b.openOnPeers(who)
 	}
+	var refused error
+	outside := c.login.user.Outside.Decides()
+	if outside { // a backend is not asked under the lock
+		refused = b.authorizeVhost(&c.login.user, name, c.login.allowed.ClientID, peerIP(c.nc))
+	}
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
 	if b.Paused() {
@@ -296,8 +310,11 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 		return nil, amqp.NotAllowed(id, "connection refused for user '%s': user connection limit (%d) is reached",
 			c.login.user.Name, most.OfUser)
 	}
-	if err := b.access.authorizer.AuthorizeVhost(c.login.user.Name, name); err != nil && !c.login.operator {
-		return nil, amqp.NotAllowed(id, "%s", err.Error())
+	if !outside && !c.login.operator {
+		refused = b.access.authorizer.AuthorizeVhost(c.login.user.Name, name)
+	}
+	if refused != nil {
+		return nil, amqp.NotAllowed(id, "%s", refused.Error())
 	}
 	c.login.entered, c.login.enteredAs = v, c.login.user.Name
 	b.registry.countEntered(c, 1)

@@ -45,7 +45,13 @@ func (c *conn) Log() *slog.Logger {
 }
 
 func (c *conn) Login(mechanism string, response []byte) error {
-	user, err := c.authenticate(mechanism, response)
+	return c.LoginClient(mechanism, response, "", "")
+}
+
+// LoginClient implements protocol.Logins.
+func (c *conn) LoginClient(mechanism string, response []byte, clientID, vhost string) error {
+	c.login.allowed.ClientID = clientID
+	user, err := c.authenticate(mechanism, response, vhost)
 	if err != nil {
 		return err
 	}
@@ -83,6 +89,7 @@ func (c *conn) Open(vhost string, client protocol.Client) error {
 	}
 	c.caps, c.login.allowed.ClientID = capabilitiesOf(client), client.ID
 	c.run(v, c.actor())
+	c.watchRights()
 	c.renewReader()
 	c.opened(client)
 	c.Log().Info("connection accepted")
@@ -96,6 +103,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	if e := c.b.admitChannel(c); e != nil {
 		return nil, e
 	}
+	c.forgetAnswers() // as in RabbitMQ, a new channel sees what a login backend has revoked
 	ch := newChannel(c, number)
 	c.channels[number] = ch
 	c.out.mu.Lock()

@@ -23,7 +23,7 @@ const (
 	introPeerHost = "peer_host"
 	introPeerPort = "peer_port"
 	introFrameMax = "frame_max"
-	introOperator = "operates"
+	introOperator = "operates" // the client's node alone checks permissions: of an operator, or of a user from a login backend
 	introProtocol = "protocol" // absent means "amqp"
 	introExtended = "extended" // see relay_control.go
 )
@@ -42,7 +42,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 		{Key: introName, Value: amqp.LongStr(c.name)},
 		{Key: introFrameMax, Value: amqp.Long(relayFrameMax)},
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
-		{Key: introOperator, Value: amqp.Bool(c.login.operator)},
+		{Key: introOperator, Value: amqp.Bool(c.login.operator || c.login.user.Outside.Decides())},
 		{Key: introExtended, Value: amqp.Bool(r.extended)},
 	}
 	if s != nil {

@@ -219,11 +219,17 @@ func (s *streamSession) Offset(stream, name string) (offset uint64, stored bool,
 }
 
 func (s *streamSession) Renew(mechanism string, response []byte) error {
-	user, err := s.c.authenticate(mechanism, response)
+	user, err := s.c.authenticate(mechanism, response, "")
 	if err == nil && user.Name != s.c.login.user.Name {
 		return protocol.ErrOtherUser
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := s.c.renewLogin(user); err != nil {
+		return amqp.AccessRefused(0, "%s", err.Error())
+	}
+	return nil
 }
 
 // streamPublisher implements protocol.Publisher. It has a channel in confirm mode, on which each frame is one

@@ -167,3 +167,13 @@ type Client struct {
 	CancelNotify  bool // wants basic.cancel when the broker ends one of its consumers
 	BlockedNotify bool // wants connection.blocked and connection.unblocked
 }
+
+// Logins is what a Conn with login backends implements in addition.
+type Logins interface {
+	// LoginClient is Conn.Login for a client that names its client ID and virtual host with its credentials.
+	LoginClient(mechanism string, response []byte, clientID, vhost string) error
+
+	// UpdateSecret replaces the token that the client logged in with, and with it the client's rights. After
+	// any other login it does nothing. Call it after Open. The error is an *amqp.Error.
+	UpdateSecret(secret string) error
+}

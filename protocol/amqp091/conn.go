@@ -152,12 +152,17 @@ func (c *conn) connectionFrame(f amqp.Frame) error {
 	return c.fail(0, amqp.ChannelError(id, "unexpected method in connection state running"))
 }
 
-// updateSecret accepts any new secret, because the credentials of the internal backend do not expire
-// (amqp-behaviour §1.12).
+// updateSecret replaces the client's token. A password does not expire, so after a login with one any
+// new secret is accepted (amqp-behaviour §1.12).
 func (c *conn) updateSecret(args []byte) error {
 	var m amqp.ConnectionUpdateSecret
 	if err := parse(&m, args); err != nil {
 		return c.fail(0, err)
+	}
+	if logins, is := c.broker.(protocol.Logins); is {
+		if err := logins.UpdateSecret(string(m.NewSecret)); err != nil {
+			return c.fail(0, err)
+		}
 	}
 	c.broker.Log().Info("connection secret updated", slog.String("reason", m.Reason))
 	c.broker.Send(0, &amqp.ConnectionUpdateSecretOk{})

@@ -118,28 +118,34 @@ func (c *conn) login(g *greeting) (vhost string, err error) {
 		return "", refuse(invalidClientID, "the client ID is not the one in the certificate")
 	}
 	var certificate *x509.Certificate
+	mechanism, response := "PLAIN", []byte(nil)
 	switch {
 	case len(g.user) > 0 || len(g.password) > 0:
 		user := g.user
 		if i := bytes.LastIndexByte(user, ':'); i >= 0 {
 			vhost, user = string(user[:i]), user[i+1:]
 		}
-		err = c.broker.Login("PLAIN", plain(string(user), string(g.password)))
+		response = plain(string(user), string(g.password))
 	case s.CertificateLogin && node.Certificate != nil:
-		certificate = node.Certificate
-		err = c.broker.Login("EXTERNAL", nil)
+		mechanism, certificate = "EXTERNAL", node.Certificate
 	case s.AnonymousUser != "":
-		err = c.broker.Login("PLAIN", plain(s.AnonymousUser, s.AnonymousPassword))
+		response = plain(s.AnonymousUser, s.AnonymousPassword)
 	default:
 		return "", refuse(badCredentials, "a user name and password are required")
-	}
-	if err != nil {
-		return "", refuse(badCredentials, "the login was refused")
 	}
 	if vhost == "" && s.VhostOf != nil {
 		vhost = s.VhostOf(node.Port, certificate)
 	}
-	return cmp.Or(vhost, s.Vhost), nil
+	vhost = cmp.Or(vhost, s.Vhost)
+	if logins, is := c.broker.(protocol.Logins); is {
+		err = logins.LoginClient(mechanism, response, c.id, vhost)
+	} else {
+		err = c.broker.Login(mechanism, response)
+	}
+	if err != nil {
+		return "", refuse(badCredentials, "the login was refused")
+	}
+	return vhost, nil
 }
 
 // plain returns the response of the SASL mechanism PLAIN.
