@@ -106,7 +106,7 @@ behaviour-4: tested
 
 # The tests that use containers, network namespaces, mounted disks or Python. Many skip without root.
 system: tested
-	$(GOTEST) -count=1 ./test/cluster ./test/containers ./test/manual ./test/mirror ./test/disk ./test/commands
+	$(GOTEST) -count=1 ./test/cluster ./test/containers ./test/manual ./test/mirror ./test/disk ./test/commands ./test/logins
 
 # The binary that the tests start, built once for all of them.
 tested:

@@ -14,10 +14,6 @@ import (
 // unsupportedPlugins maps the RabbitMQ plugins that amqpd lacks to the consequence.
 var unsupportedPlugins = map[string]string{
 	"rabbitmq_amqp1_0":               "AMQP 1.0 clients cannot connect",
-	"rabbitmq_auth_backend_cache":    "only the node's own users can log in",
-	"rabbitmq_auth_backend_http":     "only the node's own users can log in",
-	"rabbitmq_auth_backend_ldap":     "only the node's own users can log in",
-	"rabbitmq_auth_backend_oauth2":   "only the node's own users can log in",
 	"rabbitmq_federation":            "nothing is fetched from other brokers",
 	"rabbitmq_federation_management": "nothing is fetched from other brokers",
 	"rabbitmq_jms_topic_exchange":    "its exchange type is not available",

@@ -12,11 +12,15 @@ import (
 
 // whoami handles GET /api/whoami.
 func whoami(c *call) error {
-	return c.item(obj(m("name", str(c.user.Name)), m("tags", strs(c.user.Tags)), m("is_internal_user", boolean(true))))
+	return c.item(obj(m("name", str(c.user.Name)), m("tags", strs(c.user.Tags)), m("is_internal_user", boolean(c.user.Outside == nil))))
 }
 
 // authSettings handles GET /api/auth, which a console requests before login.
 func authSettings(c *call) error {
+	if s := c.s.signOn; s != nil {
+		return c.item(obj(m("oauth_enabled", boolean(true)), m("oauth_client_id", str(s.ClientID)),
+			m("oauth_disable_basic_auth", boolean(!s.Passwords || c.s.restrictions.NoPasswords))))
+	}
 	return c.item(obj(m("oauth_enabled", boolean(false)), m("enable_uaa", boolean(false)), m("uaa_client_id", str("")), m("uaa_location", str(""))))
 }
 

@@ -25,10 +25,11 @@ type call struct {
 	parsedQuery   url.Values
 	user          auth.User // the caller; empty on an open route
 	tags          auth.Tags
-	isOperator    bool        // the caller is the local operator, not a user
-	session       *sessionID  // the caller's session; nil for password logins
-	definitions   *meta.View  // snapshot taken on first use
-	taken         reservation // memory reserved for the body
+	isOperator    bool            // the caller is the local operator, not a user
+	session       *sessionID      // the caller's session; nil for password logins
+	enterable     map[string]bool // if set, the virtual hosts that the caller may use
+	definitions   *meta.View      // snapshot taken on first use
+	taken         reservation     // memory reserved for the body
 }
 
 // path returns a decoded path variable, which the route must declare.
@@ -113,7 +114,7 @@ func (c *call) agent() (*broker.Agent, error) {
 	if err := c.requireVhost(); err != nil {
 		return nil, err
 	}
-	a, err := c.s.broker.As(c.actor(), c.path("vhost"))
+	a, err := c.s.broker.AsUser(c.actor(), c.user, c.peer(), c.path("vhost"))
 	if gone := (*amqp.Error)(nil); errors.As(err, &gone) && gone.Code == amqp.CodeNotFound {
 		return nil, noVhost()
 	}

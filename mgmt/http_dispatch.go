@@ -63,6 +63,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	}
+	if path == signOnCallback && s.signOn != nil {
+		c := &call{s: s, w: w, r: r, control: control}
+		_ = c.backToConsole(c.finishSignOn())
+		return
+	}
 	if !isAPIPath(path) {
 		s.static.ServeHTTP(w, r)
 		return

@@ -96,10 +96,13 @@ func (c *call) allowed() error {
 	return c.restricted()
 }
 
-// identify authenticates the caller by password, or else as the operator, or else by session cookie.
+// identify authenticates the caller by password or token, or else as the operator, or else by session cookie.
 func (c *call) identify() error {
 	if name, password, given := c.credentials(); given {
 		return c.login(name, password)
+	}
+	if token, given := c.bearer(); given && c.s.broker.TakesTokens() {
+		return c.loggedIn(c.s.broker.LoginWithToken(token, c.peer()))
 	}
 	if o := c.operator(); o != nil {
 		c.becomeOperator(o)
@@ -117,7 +120,11 @@ func (c *call) login(name, password string) error {
 	if c.s.restrictions.NoPasswords && c.operator() == nil {
 		return unauthorised("HTTP access denied: basic auth disabled")
 	}
-	user, err := c.s.broker.Login(name, password, c.peer())
+	return c.loggedIn(c.s.broker.Login(name, password, c.peer()))
+}
+
+// loggedIn makes the user of a login the caller, or reports its refusal.
+func (c *call) loggedIn(user auth.User, err error) error {
 	switch {
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		c.s.broker.AuditRefusedLogin(c.actor(), "", err)
@@ -127,9 +134,12 @@ func (c *call) login(name, password string) error {
 		c.challenge()
 		return &apiError{http.StatusUnauthorized, "not_authorized", str("Login failed")}
 	}
-	c.user, c.tags = user, auth.ParseTags(user.Tags)
+	c.become(user)
 	return nil
 }
+
+// become makes a user the caller.
+func (c *call) become(user auth.User) { c.user, c.tags = user, auth.ParseTags(user.Tags) }
 
 // challenge asks a browser for a password.
 func (c *call) challenge() {
@@ -179,6 +189,12 @@ func (c *call) isMonitor() bool { return c.tags.Has(auth.Monitoring) }
 
 // mayEnter reports whether the caller has a permission, even an empty one, in a virtual host.
 func (c *call) mayEnter(vhost string) bool {
+	switch {
+	case c.enterable != nil:
+		return c.enterable[vhost]
+	case c.user.Outside.Decides():
+		return c.s.broker.AuthorizeVhost(c.user, vhost, c.peer()) == nil
+	}
 	_, has := c.view().Permission(c.user.Name, vhost)
 	return has || c.isOperator
 }

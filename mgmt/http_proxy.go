@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"net"
 	"net/http"
@@ -33,6 +34,9 @@ const (
 	proxiedUser     = "X-Amqpd-User"
 	proxiedPeer     = "X-Amqpd-Peer"
 	proxiedOperator = "X-Amqpd-Operator" // present if the caller is the other node's operator
+	// proxiedLogin replaces proxiedUser for a user from a login backend. So an older node refuses the
+	// request, and does not take the caller for an internal user of the same name.
+	proxiedLogin = "X-Amqpd-Login"
 )
 
 // dialTimeout limits how long it may take to connect to another node.
@@ -112,6 +116,11 @@ func (c *call) proxyTo(n *nodes.Node, w http.ResponseWriter) error {
 		r.Header.Del(own)
 	}
 	r.Header.Set(proxiedUser, c.user.Name)
+	r.Header.Del(proxiedLogin)
+	if c.user.Outside != nil {
+		r.Header.Del(proxiedUser)
+		r.Header.Set(proxiedLogin, base64.StdEncoding.EncodeToString(c.user.Outside.Export()))
+	}
 	r.Header.Set(proxiedPeer, c.actor().Peer)
 	r.Header.Del(proxiedOperator)
 	if c.isOperator {
@@ -149,6 +158,15 @@ func (c *call) admitProxied() error {
 	c.catchUp()
 	if c.r.Header.Get(proxiedOperator) != "" {
 		c.becomeOperator(&operator{name: c.r.Header.Get(proxiedUser)})
+		return c.allowed()
+	}
+	if login := c.r.Header.Get(proxiedLogin); login != "" && c.r.Header.Get(proxiedUser) == "" { // an older node passes on a client's header
+		exported, _ := base64.StdEncoding.DecodeString(login)
+		user, valid := c.s.broker.ResumeLogin(exported)
+		if !valid {
+			return unauthorised("Not management user")
+		}
+		c.become(user)
 		return c.allowed()
 	}
 	return c.becomeUser(c.r.Header.Get(proxiedUser))

@@ -52,6 +52,7 @@ type Options struct {
 	Audit   *audit.Trail // searched by GET /api/audit; may be nil
 
 	Restrictions Restrictions
+	SignOn       *SignOn // nil: the console has no login at an identity provider
 	// TargetClusterSize is how many members the cluster needs for the reached-target-cluster-size
 	// health check to pass. With 0 it always passes.
 	TargetClusterSize int
@@ -69,6 +70,7 @@ type Server struct {
 	prefix string       // Options.Prefix
 
 	restrictions Restrictions
+	signOn       *SignOn
 	targetSize   int // Options.TargetClusterSize
 	nodeTags     map[string]string
 
@@ -107,6 +109,7 @@ func New(o Options) *Server {
 		static: web.Handler(), prefix: o.Prefix, nodeTags: o.NodeTags, stopping: make(chan struct{}),
 		settings: o.Settings, trail: o.Audit, clock: func() int64 { return time.Now().UnixMilli() },
 	}
+	s.signOn = o.SignOn
 	s.restrictions, s.targetSize, s.sessions.life = o.Restrictions, o.TargetClusterSize, o.Restrictions.SessionLife
 	if o.Certificate != nil {
 		s.certificates = map[string]func() (string, time.Time){"amqp/ssl": o.Certificate, "stream/ssl": o.Certificate, "https": o.Certificate}

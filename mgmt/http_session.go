@@ -24,7 +24,8 @@ import (
 // origin cannot send without a preflight.
 //
 // A session ends after sessionIdle without use, at the age of sessionLife, and immediately when the
-// user is deleted or the password changes. Tags and permissions are looked up on each request.
+// user is deleted or the password changes. Tags and permissions are looked up on each request. A user
+// from a login backend keeps the tags of the login, and the session ends when a token expires.
 
 const sessionCookie = "auth"
 
@@ -40,16 +41,19 @@ func (s *Server) watchUsers() (stop func()) {
 // resume authenticates the call by its cookie, if the session is valid and the request is same-origin.
 func (c *call) resume() bool {
 	cookie, err := c.r.Cookie(sessionCookie)
-	if err != nil || !c.ownOrigin() || c.s.restrictions.NoPasswords { // another node may have taken a password
+	if err != nil || !c.ownOrigin() {
 		return false
 	}
 	id := sessionOf(cookie.Value)
 	u, found := c.s.useSession(c.r.Context(), id)
-	if !found {
+	if sealed := c.s.sessions.sealedLogin(id); found && sealed != nil {
+		u, found = c.s.unseal(cookie.Value, sealed)
+	}
+	if !found || c.s.restrictions.NoPasswords && !u.Outside.ByToken() { // another node may have taken a password
 		return false
 	}
 	c.session = &id
-	c.user, c.tags = u, auth.ParseTags(u.Tags)
+	c.become(u)
 	return true
 }
 
@@ -94,11 +98,16 @@ func postLogin(c *call) error {
 	if !c.tags.Has(auth.Management) {
 		return unauthorised("Not management user")
 	}
+	c.beginSession()
+	return c.respond(http.StatusOK, func(e *encoder) { e.Value(str("ok"), nil) })
+}
+
+// beginSession starts a session for the caller, and sets its cookie.
+func (c *call) beginSession() {
 	token := c.s.sessions.begin(c.user, time.Now())
 	c.s.shareSession(sessionOf(token))
 	c.setCookie(token, 0)
 	c.audited("login", "", c.user.Name, "session")
-	return c.respond(http.StatusOK, func(e *encoder) { e.Value(str("ok"), nil) })
 }
 
 // deleteLogin handles DELETE /api/login. It does nothing without a session, and rejects requests from
@@ -122,9 +131,13 @@ func deleteLogin(c *call) error {
 
 // setCookie sets the session cookie. A negative age deletes it.
 func (c *call) setCookie(token string, age int) {
-	secure := c.r.TLS != nil || strings.EqualFold(c.r.Header.Get("X-Forwarded-Proto"), "https")
 	http.SetCookie(c.w, &http.Cookie{
 		Name: sessionCookie, Value: token, Path: "/", MaxAge: age,
-		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: secure,
+		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.secure(),
 	})
+}
+
+// secure reports whether the browser uses TLS.
+func (c *call) secure() bool {
+	return c.r.TLS != nil || strings.EqualFold(c.r.Header.Get("X-Forwarded-Proto"), "https")
 }

@@ -47,6 +47,7 @@ type sessionState struct {
 	Proof      [sha256.Size]byte
 	Left, Idle time.Duration
 	Ended      bool
+	Sealed     []byte // an older node drops it
 }
 
 // state returns what this node knows of a session.
@@ -57,7 +58,7 @@ func (s *sessions) state(id sessionID, now time.Time) sessionState {
 	if one == nil || one.expired(now) {
 		return sessionState{ID: id}
 	}
-	return sessionState{id, true, one.user, one.proof, one.ends.Sub(now), now.Round(0).Sub(one.used), one.ended}
+	return sessionState{id, true, one.user, one.proof, one.ends.Sub(now), now.Round(0).Sub(one.used), one.ended, one.sealed}
 }
 
 // merge adds what another node knows of a session.
@@ -74,6 +75,9 @@ func (s *sessions) merge(other *sessionState, now time.Time) {
 	}
 	if used := now.Add(-other.Idle); used.After(one.used) {
 		one.used = used
+	}
+	if one.sealed == nil {
+		one.sealed = other.Sealed
 	}
 	one.ended = one.ended || other.Ended
 }

@@ -37,7 +37,8 @@ func sessionOf(token string) sessionID { return sha256.Sum256([]byte(token)) }
 // session is one cookie login. Its fields are guarded by sessions.mu.
 type session struct {
 	user   string
-	proof  [sha256.Size]byte // fingerprint of the password hash at login
+	proof  [sha256.Size]byte // fingerprint of the password hash at login; zero if sealed is set, which matches no user
+	sealed []byte            // the login of a user from a login backend; see sealer
 	ends   time.Time         // wall clock, because the monotonic clock stops during suspend
 	used   time.Time
 	ended  bool      // it stays listed, so that a node that missed the logout cannot bring it back
@@ -74,12 +75,26 @@ func proofOf(hash, algorithm string) [sha256.Size]byte {
 // begin starts a session and returns its token.
 func (s *sessions) begin(u auth.User, now time.Time) (token string) {
 	token = rand.Text() + rand.Text()
+	one := &session{user: u.Name, ends: now.Round(0).Add(cmp.Or(s.life, sessionLife)), used: now}
+	if u.Outside != nil {
+		one.sealed = sealer(token).Seal(nil, nil, u.Outside.Export(), nil)
+	} else {
+		one.proof = proofOf(u.PasswordHash, u.HashingAlgorithm)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.add(sessionOf(token), &session{
-		user: u.Name, proof: proofOf(u.PasswordHash, u.HashingAlgorithm), ends: now.Round(0).Add(cmp.Or(s.life, sessionLife)), used: now,
-	}, now)
+	s.add(sessionOf(token), one, now)
 	return token
+}
+
+// sealedLogin returns the login of a session whose user is from a login backend, and otherwise nil.
+func (s *sessions) sealedLogin(id sessionID) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if one := s.byID[id]; one != nil {
+		return one.sealed
+	}
+	return nil
 }
 
 // add lists a session, after removing those that have expired and making room. The caller holds mu.
@@ -128,7 +143,7 @@ func (s *sessions) endOutdated(user string, view *meta.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.byID {
-		if one.user != user {
+		if one.user != user || one.sealed != nil {
 			continue
 		}
 		if _, current := one.owner(view); !current {
@@ -138,12 +153,17 @@ func (s *sessions) endOutdated(user string, view *meta.View) {
 }
 
 // use returns the current definition of a valid session's user, and restarts the session's idle time.
+// For a session with a sealed login the user is empty.
 func (s *sessions) use(id sessionID, view *meta.View, now time.Time) (auth.User, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.byID[id]
 	if one == nil || one.ended || one.expired(now) {
 		return auth.User{}, false
+	}
+	if one.sealed != nil {
+		one.used = now
+		return auth.User{}, true
 	}
 	u, current := one.owner(view)
 	if !current {

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"crypto/rand"
 	"net/http"
 	"strings"
 	"time"
@@ -22,8 +23,12 @@ func getEvents(c *call) error {
 		return err
 	}
 	defer c.s.hub.leave(c.user.Name)
+	owner, outside := c.user.Name, (*viewer)(nil)
+	if c.user.Outside != nil { // two logins of one name may have different rights, so they share no topic
+		owner, outside = rand.Text(), &viewer{c.user, c.peer()}
+	}
 	for _, t := range st.targets {
-		one := c.s.hub.subscribe(c.user.Name, t)
+		one := c.s.hub.subscribe(owner, outside, t)
 		defer c.s.hub.unsubscribe(one)
 		st.topics = append(st.topics, one)
 	}

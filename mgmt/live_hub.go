@@ -192,13 +192,13 @@ func (h *hub) due(word string) uint64 {
 }
 
 // subscribe returns a user's topic, which that user's other streams may share.
-func (h *hub) subscribe(user string, t target) *liveTopic {
+func (h *hub) subscribe(user string, outside *viewer, t target) *liveTopic {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	key := topicKey{user, t.path}
 	one := h.topics[key]
 	if one == nil {
-		one = &liveTopic{hub: h, user: user, target: t}
+		one = &liveTopic{hub: h, user: user, outside: outside, target: t}
 		h.topics[key] = one
 	}
 	one.readers++

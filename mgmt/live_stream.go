@@ -81,13 +81,20 @@ func (st *liveStream) endReason() string {
 	}
 	u, exists := c.s.broker.Definitions().User(st.began.Name)
 	switch {
+	case st.began.Outside != nil:
+		if now, valid := c.s.broker.CurrentLogin(st.began.Outside); !valid {
+			return "session ended"
+		} else if !slices.Equal(now.Tags, st.began.Tags) {
+			return "tags changed"
+		}
 	case !exists:
 		return "user deleted"
 	case u.PasswordHash != st.began.PasswordHash || u.HashingAlgorithm != st.began.HashingAlgorithm:
 		return "password changed"
 	case !slices.Equal(u.Tags, st.began.Tags):
 		return "tags changed"
-	case c.session != nil:
+	}
+	if c.session != nil {
 		if _, valid := c.s.useSession(c.r.Context(), *c.session); !valid {
 			return "session ended"
 		}

@@ -26,8 +26,9 @@ type target struct {
 // liveTopic is the response to one GET by one user, shared by all streams that follow it. The first
 // stream that wakes in a new generation recomputes it.
 type liveTopic struct {
-	hub  *hub
-	user string
+	hub     *hub
+	user    string
+	outside *viewer // set for a user from a login backend; user is then only a key
 	target
 
 	readers int       // guarded by hub.mu
@@ -65,6 +66,7 @@ func (t *liveTopic) size() int64 {
 
 // refresh recomputes the response if it may be out of date.
 func (t *liveTopic) refresh(due uint64) {
+	enterable := t.hub.s.enterable(t.outside) // before any lock, because a login backend may be slow
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current.version != 0 && (t.generation >= due || time.Since(t.computed) < t.cost*topicPace) {
@@ -73,7 +75,7 @@ func (t *liveTopic) refresh(due uint64) {
 	t.hub.computing <- struct{}{}
 	defer func() { <-t.hub.computing }()
 	t.computed = time.Now()
-	status, text := t.hub.s.peek(t.user, t.target)
+	status, text := t.hub.s.peek(t, enterable)
 	t.cost = time.Since(t.computed)
 	t.generation = due
 	t.put(status, text)
@@ -148,16 +150,17 @@ func (s *Server) target(text string) (target, error) {
 	return t, nil
 }
 
-// peek runs the GET request t as user and returns the response.
-func (s *Server) peek(user string, t target) (status int, text []byte) {
+// peek runs a topic's GET request as its user and returns the response.
+func (s *Server) peek(topic *liveTopic, enterable map[string]bool) (status int, text []byte) {
+	t := topic.target
 	w := &capture{header: http.Header{}}
-	c := &call{s: s, w: w, control: http.NewResponseController(w), r: &http.Request{
+	c := &call{s: s, w: w, enterable: enterable, control: http.NewResponseController(w), r: &http.Request{
 		Method: http.MethodGet, URL: t.url, Header: http.Header{}, Body: http.NoBody, RequestURI: t.url.RequestURI(),
 	}}
 	segments, _ := splitPath(t.url.EscapedPath())
 	found, values := s.tree.find(segments)
 	c.names, c.values, c.route = found.names, values, found.routes[http.MethodGet]
-	if err := c.peekAs(user); err != nil {
+	if err := c.peekAs(topic); err != nil {
 		c.writeError(err)
 	}
 	if w.over {
@@ -175,9 +178,15 @@ func (s *Server) peek(user string, t target) (status int, text []byte) {
 	return w.status, bytes.Clone(w.text)
 }
 
-// peekAs runs the call's handler as an already authenticated user.
-func (c *call) peekAs(user string) error {
-	if err := c.becomeUser(user); err != nil {
+// peekAs runs the call's handler as a topic's user, who is already authenticated.
+func (c *call) peekAs(t *liveTopic) (err error) {
+	if t.outside != nil {
+		c.become(t.outside.user)
+		err = c.allowed()
+	} else {
+		err = c.becomeUser(t.user)
+	}
+	if err != nil {
 		return err
 	}
 	return c.route.handle(c)

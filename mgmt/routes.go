@@ -20,7 +20,8 @@ type route struct {
 var routes = []route{
 	// Logins and sessions (auth.go, http_session.go).
 	{"GET", "/api/whoami", anyLogin, 0, whoami, "The name and tags of the current user"},
-	{"GET", "/api/auth", open, 0, authSettings, "Login options; OAuth 2 is always off"},
+	{"GET", "/api/auth", open, 0, authSettings, "Login options of the console"},
+	{"GET", "/api/login/oauth", open, 0, beginSignOn, "Send a browser to the identity provider, and back to the URL in the parameter console"},
 	{"POST", "/api/login", open, formIn, postLogin, "Start a browser session from the form fields username and password; sets a cookie"},
 	{"DELETE", "/api/login", open, 0, deleteLogin, "End the session"},
 	{"GET", "/api/auth/hash_password/{password}", administrator, 0, getPasswordHash, "Hash a password for the password_hash of a user"},

@@ -118,7 +118,7 @@ func putVhost(c *call) error {
 		return err
 	}
 	commands := []meta.Command{meta.PutVhost{Vhost: v}}
-	if !exists && !c.isOperator {
+	if !exists && !c.isOperator && !c.user.Outside.Decides() {
 		commands = append(commands, meta.PutPermission{Permission: fullPermission(c.user, name)})
 	}
 	if err := c.apply(meta.Batch{Commands: commands}); err != nil {

@@ -1,53 +1,78 @@
 package rabbitmq
 
 import (
-	"slices"
-	"strconv"
+	"encoding/json"
 	"strings"
 )
 
-// Names of backends, in rabbitmq.conf and in Erlang terms.
-const (
-	internalBackend = "internal rabbit_auth_backend_internal"
-	cacheBackend    = "cache rabbit_auth_backend_cache"
-)
-
-// backendChains are the keys that list the login backends, for AMQP and for HTTP.
-var backendChains = []string{"auth_backends", "http_dispatch.auth_backends"}
-
-// needsOtherBackend reports whether e makes logins depend on a backend that amqpd lacks.
-//
-// |RabbitMQ tries the backends of a chain in turn, and the first that accepts a user also decides the
-// user's permissions. If the first is the internal one, every user that amqpd accepts has the same
-// permissions in RabbitMQ, and later backends could only admit more users. Any other first backend may
-// refuse or restrict a user that amqpd would accept.
-func (c Conf) needsOtherBackend(e Entry) bool {
-	for _, chain := range backendChains {
-		if e.Key == chain { // an empty Erlang list: for AMQP it refuses everyone, for HTTP it falls back to AMQP's chain
-			return chain == backendChains[0]
-		}
-		if !Match(chain+".*", e.Key) {
-			continue
-		}
-		earlier := func(other Entry) bool { return position(chain, other) < position(chain, e) }
-		return !slices.ContainsFunc(c.Find([]string{chain + ".*"}), earlier) && !c.isInternal(e.Value)
-	}
-	return false
+// backendRules classifies the keys of login backends that map to no setting.
+var backendRules = []keyRule{
+	{noEffect, "amqpd's login backends need no such option", `auth_cache.cache_module auth_cache.cache_module_args auth_cache.cache_module_args.*
+		auth_ldap.log auth_ldap.anon_auth auth_oauth2.end_session_endpoint auth_oauth2.https.fail_if_no_peer_cert
+		auth_oauth2.https.hostname_verification auth_http.ssl_hostname_verification auth_ldap.ssl_hostname_verification oauth2.* ` +
+		below("auth_http.ssl_options auth_ldap.ssl_options", `dh dhfile honor_cipher_order honor_ecc_order client_renegotiation secure_renegotiate
+			reuse_sessions psk_identity log_level log_alert fail_if_no_peer_cert hostname_verification customize_hostname_check.*`) +
+		" auth_http.ssl_options auth_ldap.ssl_options"},
+	{noEffect, NotInBackend, "auth_http.* auth_ldap.* auth_oauth2.* auth_cache.*"},
 }
 
-// position returns an entry's position in its chain.
-func position(chain string, e Entry) int {
-	number, _, _ := strings.Cut(strings.TrimPrefix(e.Key, chain+"."), ".")
-	n, _ := strconv.Atoi(number)
-	return n
+// NotInBackend is what Known says of an option of a login backend that amqpd lacks. It may restrict
+// access, so a node that uses the backend must not start.
+const NotInBackend = "amqpd's login backend has no such option, and does not start with it"
+
+// termSource keeps a term whole, as a query for LDAP is written in rabbitmq.conf.
+func termSource(value any) []under { return []under{{"", exportTerm(value).String()}} }
+
+// account converts {UserDN, Password}, or a word such as anon.
+func account(value any) []under {
+	if pair, is := value.(tuple); is && len(pair) == 2 {
+		return []under{{".user_dn", plain(pair[0])}, {".password", plain(pair[1])}}
+	}
+	return []under{{"", plain(value)}}
 }
 
-// isInternal reports whether a backend is the internal one, or a cache in front of it.
-func (c Conf) isInternal(backend string) bool {
-	is := func(names, name string) bool { return slices.Contains(strings.Fields(names), name) }
-	if !is(cacheBackend, backend) {
-		return is(internalBackend, backend)
+// cachedBackend converts a module or {Authentication, Authorization}.
+func cachedBackend(value any) []under {
+	if pair, is := value.(tuple); is && len(pair) == 2 {
+		return []under{{".authn", plain(pair[0])}, {".authz", plain(pair[1])}}
 	}
-	cached := c.Find([]string{"auth_cache.cached_backend", "auth_cache.cached_backend.$what"})
-	return !slices.ContainsFunc(cached, func(e Entry) bool { return !is(internalBackend, e.Value) })
+	return []under{{"", plain(value)}}
+}
+
+// eachPair returns a converter for a map, which applies convert to the values.
+func eachPair(convert func(value any) string) func(any) []under {
+	return func(value any) (keys []under) {
+		items, _ := value.(list)
+		for _, item := range items {
+			if pair, is := item.(tuple); is && len(pair) == 2 {
+				keys = append(keys, under{"." + plain(pair[0]), convert(pair[1])})
+			}
+		}
+		return keys
+	}
+}
+
+// words converts a text or a list of texts to one text with spaces.
+func words(value any) string {
+	if items, is := value.(list); is {
+		return joined(items, " ")
+	}
+	return plain(value)
+}
+
+// signingKey converts {pem, Text}, {json, Text}, {pem_file, Path} or {map, JWK} to a key's text or path.
+func signingKey(value any) string {
+	pair, is := value.(tuple)
+	if !is || len(pair) != 2 {
+		return ""
+	}
+	if pair[0] != atom("map") {
+		return plain(pair[1])
+	}
+	fields := map[string]string{}
+	for _, f := range eachPair(plain)(pair[1]) {
+		fields[strings.TrimPrefix(f.key, ".")] = f.value
+	}
+	encoded, _ := json.Marshal(fields) // texts always encode
+	return string(encoded)
 }

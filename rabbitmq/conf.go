@@ -82,13 +82,18 @@ func Read(path string) ([]Entry, error) {
 	return parseConf(text, path)
 }
 
+// tripleQuote encloses a value of several lines.
+const tripleQuote = "'''"
+
 // parseConf reads lines of key = value.
 func parseConf(text []byte, path string) ([]Entry, error) {
 	var entries []Entry
-	offset := 0
+	offset, skipTo := 0, 0
 	for i, line := range bytes.SplitAfter(text, []byte("\n")) {
 		at := offset
-		offset += len(line)
+		if offset += len(line); at < skipTo {
+			continue
+		}
 		plain := strings.TrimSpace(string(line))
 		if plain == "" || plain[0] == '#' {
 			continue
@@ -97,7 +102,17 @@ func parseConf(text []byte, path string) ([]Entry, error) {
 		if key = strings.TrimSpace(key); !found || key == "" || strings.ContainsAny(key, "# \t") {
 			return nil, textfile.At(text, at, errors.New("expected key = value; a comment begins with #"))
 		}
-		value, literal, err := confValue(strings.TrimSpace(value))
+		value = strings.TrimSpace(value)
+		if value == tripleQuote {
+			lines, _, closed := bytes.Cut(text[offset:], []byte(tripleQuote))
+			if !closed {
+				return nil, textfile.At(text, at, fmt.Errorf("%s lacks the closing %s", key, tripleQuote))
+			}
+			skipTo = offset + len(lines) + len(tripleQuote)
+			entries = append(entries, Entry{Key: key, Value: strings.TrimSpace(string(lines)), Place: fmt.Sprintf("%s:%d", path, i+1), literal: true})
+			continue
+		}
+		value, literal, err := confValue(value)
 		if err != nil {
 			return nil, textfile.At(text, at, fmt.Errorf("%s %w", key, err))
 		}

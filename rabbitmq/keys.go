@@ -15,19 +15,16 @@ type keyRule struct {
 // Whether the keys of a rule stop the start.
 const noEffect, refused = false, true
 
-// Reasons shared by several rules.
-const (
-	ownLogins  = "amqpd authenticates only its own users, by password or certificate"
-	ownCluster = "nodes find each other through cluster-join, and the majority keeps running in a partition"
-)
+// ownCluster is the reason for the keys of cluster formation.
+const ownCluster = "nodes find each other through cluster-join, and the majority keeps running in a partition"
 
 // keyRules classifies the keys of RabbitMQ 3.x and 4.x that map to no setting. The first matching rule
 // wins. In groups that control access, the harmless keys are listed and all others are refused, so
 // that an unreviewed key cannot open up a node.
-var keyRules = []keyRule{
+var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "amqpd does not support this protocol", `amqp1_0.* session_max_per_connection link_max_per_session`},
 
-	{noEffect, ownLogins, `auth_backends.* http_dispatch.auth_backends.* auth_http.* auth_ldap.* auth_oauth2.* auth_cache.* oauth2.*`},
+	{refused, "a step of a chain is a backend, or has one in each of authn and authz", "auth_backends.* http_dispatch.auth_backends.*"},
 	{refused, "amqpd has no trust store; put the CAs that sign the certificates into ssl_options.cacertfile",
 		"trust_store.* " + PluginKey + "rabbitmq_trust_store"},
 	{refused, "amqpd can only check a password's length or match it against a pattern", "credential_validator.*"},
@@ -89,7 +86,7 @@ var keyRules = []keyRule{
 	{noEffect, "events always have the form of AMQP 0-9-1", "event_exchange.*"},
 	{noEffect, "amqpd reports its own product name and version", "product.name product.version motd_file"},
 	{noEffect, "amqpd has no such feature", `deprecated_features.* feature_flags.* vhost_restart_strategy licensing.*`},
-}
+})
 
 // tlsKeys returns the keys of the given TLS options in every group that has them.
 func tlsKeys(options string) string {
@@ -121,8 +118,6 @@ func ruleOf(key string) *keyRule {
 
 // asHere lists values that describe what amqpd does anyway.
 var asHere = []struct{ pattern, values string }{
-	{"auth_backends.*", internalBackend},
-	{"http_dispatch.auth_backends.*", internalBackend},
 	{"web_stomp.ssl.crl_check", "false"},
 	{"web_mqtt.ssl.crl_check", "false"},
 	{"management.listener.ssl_opts.crl_check", "false"},
@@ -173,10 +168,7 @@ func Known(key string) (why string, known bool) {
 
 // Refuses reports whether an entry that maps to no setting must stop the start because it restricts
 // access, and why amqpd cannot apply it.
-func (c Conf) Refuses(e Entry) (why string, is bool) {
-	if c.needsOtherBackend(e) {
-		return ownLogins + "; the first backend has to be internal", true
-	}
+func (Conf) Refuses(e Entry) (why string, is bool) {
 	if rule := ruleOf(e.Key); rule != nil && rule.refused && !e.AsHere() {
 		return rule.why, true
 	}

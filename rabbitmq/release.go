@@ -19,6 +19,7 @@ func VersionOf(generation int) string {
 
 // BuiltIn lists the RabbitMQ plugins whose features amqpd has built in, in alphabetical order.
 var BuiltIn = []string{
+	"rabbitmq_auth_backend_cache", "rabbitmq_auth_backend_http", "rabbitmq_auth_backend_ldap", "rabbitmq_auth_backend_oauth2",
 	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_event_exchange", "rabbitmq_management",
 	"rabbitmq_management_agent", "rabbitmq_mqtt", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding",
 	"rabbitmq_shovel", "rabbitmq_shovel_management",

@@ -22,6 +22,16 @@ var shapes = map[string]func(value any) []under{
 	"rabbit.cluster_nodes":                clusterNodes,
 	"rabbitmq_shovel.shovels":             shovels,
 	"rabbit.log_levels":                   logLevels,
+
+	"rabbitmq_auth_backend_cache.cached_backend":           cachedBackend,
+	"rabbitmq_auth_backend_ldap.dn_lookup_bind":            account,
+	"rabbitmq_auth_backend_ldap.other_bind":                account,
+	"rabbitmq_auth_backend_ldap.vhost_access_query":        termSource,
+	"rabbitmq_auth_backend_ldap.resource_access_query":     termSource,
+	"rabbitmq_auth_backend_ldap.topic_access_query":        termSource,
+	"rabbitmq_auth_backend_ldap.tag_queries":               termSource,
+	"rabbitmq_auth_backend_oauth2.scope_aliases":           eachPair(words),
+	"rabbitmq_auth_backend_oauth2.key_config.signing_keys": eachPair(signingKey),
 }
 
 // switches returns a key set to true for each item of a list, or the value none.

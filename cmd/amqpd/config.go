@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -161,6 +162,9 @@ func (c *config) check() error {
 		if err := c.checkPassword(u.Password); err != nil && u.Password != "" {
 			return fmt.Errorf("default-vhost-users: the password of %s is refused: %w", u.Name, err)
 		}
+	}
+	if _, err := openLogins(c, slog.New(slog.DiscardHandler)); err != nil {
+		return err
 	}
 	if err := c.checkCluster(); err != nil {
 		return err

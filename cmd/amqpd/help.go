@@ -30,7 +30,7 @@ var flagGroups = []struct{ title, prefixes string }{
 	{"Limits", "memory-limit disk-free-limit max-"},
 	{"New virtual hosts", "default-vhost-"},
 	{"Cluster", "cluster-"},
-	{"Logins", "auth-mechanisms anonymous-login- ssl-cert-login- loopback-users password-"},
+	{"Logins", "auth- anonymous-login- ssl-cert-login- loopback-users password-"},
 	{"First start", "default-"},
 	{"Definitions", "definitions"},
 	{"TLS", "tls-"},

@@ -26,7 +26,11 @@ func openBroker(c *config, p *process) (services, error) {
 	if p.halted { // start_app is waiting for the result
 		o.JoinPatience = startTimeout
 	}
-	var err error
+	logins, err := openLogins(c, p.log)
+	if err != nil {
+		return services{}, usageError{err}
+	}
+	o.Backends, o.HTTPBackends = logins.chain, logins.httpChain
 	if o.DefinitionsText, err = fetchDefinitions(c); err != nil {
 		return services{}, err
 	}
@@ -60,7 +64,7 @@ func openBroker(c *config, p *process) (services, error) {
 			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
 			Settings: p.settings, Prefix: c.httpPrefix,
 			History: historyFile(c.dataDir, ratesFile, p.log), Audit: trail,
-			Restrictions: c.restrictions, TargetClusterSize: int(c.targetSize), NodeTags: c.nodeTags,
+			Restrictions: c.restrictions, SignOn: logins.signOn, TargetClusterSize: int(c.targetSize), NodeTags: c.nodeTags,
 		}),
 		metrics: metrics.New(metrics.Options{
 			Broker: b, Log: p.log, LinesDropped: p.logs.dropped, Path: c.metricsPath, PerObject: c.metricsPerObject, Login: c.metricsLogin,

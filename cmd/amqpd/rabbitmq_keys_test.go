@@ -105,15 +105,29 @@ func TestKeys_RestrictionsInErlangTerms(t *testing.T) {
 	}
 }
 
+// loadChecked returns the error with which a node would refuse to start.
+func loadChecked(t *testing.T, name, text string) error {
+	t.Helper()
+	c, err := load(t, name, text)
+	if err != nil {
+		return err
+	}
+	return c.check()
+}
+
 // A restriction that amqpd cannot enforce aborts the start, and the error names its key.
 func TestLoadConfig_RestrictionsThatAreRefused(t *testing.T) {
 	for _, test := range []struct{ file, text, names string }{
 		{"r.conf", "auth_backends.1 = http", "auth_backends.1"},
-		{"r.conf", "auth_backends.10 = internal\nauth_backends.2 = ldap", "auth_backends.2"},
-		{"r.conf", "auth_backends.1.authn = internal\nauth_backends.1.authz = rabbit_auth_backend_ip_range\nauth_backends.2 = internal", "auth_backends.1.authz"},
+		{"r.conf", "auth_backends.10 = internal\nauth_backends.2 = ldap", "auth_ldap.servers"},
+		{"r.conf", "auth_backends.1 = ldap\nauth_ldap.servers.1 = h\nauth_ldap.queries.vhost_access = '''\n{other,\n 1}\n'''", "{other, 1} is not supported"},
+		{"r.conf", "auth_backends.1 = ldap\nauth_ldap.use_ssl = true\nauth_ldap.ssl_options.crl_check = peer", "crl_check"},
+		{"r.conf", "auth_backends.1 = oauth2\nauth_oauth2.resource_servers.1.id = x", "resource_servers.1.id"},
+		{"r.conf", "auth_backends.1 = oauth2\nauth_oauth2.resource_server_id = x\nauth_oauth2.jwks_uri = http://h/keys", "jwks_uri"},
+		{"r.conf", "auth_backends.1.authn = internal\nauth_backends.1.authz = rabbit_auth_backend_ip_range\nauth_backends.2 = internal", "ip_range"},
 		{"r.conf", "auth_backends.1 = cache\nauth_cache.cached_backend = http", "auth_backends.1"},
 		{"r.conf", "http_dispatch.auth_backends.1 = oauth2", "http_dispatch.auth_backends.1"},
-		{"r.config", "[{rabbit, [{auth_backends, [{rabbit_auth_backend_internal, rabbit_auth_backend_http}]}]}].", "auth_backends.1.authz"},
+		{"r.config", "[{rabbit, [{auth_backends, [{rabbit_auth_backend_internal, rabbit_auth_backend_http}]}]}].", "auth_http.user_path"},
 		{"r.config", "[{rabbit, [{auth_backends, []}]}].", "auth_backends"},
 		{"r.config", "[{rabbit, [{ssl_options, [{verify_fun, {m, f}}]}]}].", "ssl_options.verify_fun"},
 		{"r.config", "[{rabbit, [{tcp_listen_options, [{ip, {127,0,0,1}}]}]}].", "tcp_listen_options.ip"},
@@ -127,22 +141,22 @@ func TestLoadConfig_RestrictionsThatAreRefused(t *testing.T) {
 		{"r.conf", "definitions.import_backend = ours", "definitions.import_backend"},
 		{"r.conf", "definitions.import_backend = https\ndefinitions.https.url = http://127.0.0.1/d.json", "definitions.https.url"},
 	} {
-		if _, err := load(t, test.file, test.text); err == nil || !strings.Contains(err.Error(), test.names) {
+		if err := loadChecked(t, test.file, test.text); err == nil || !strings.Contains(err.Error(), test.names) {
 			t.Errorf("%s: %v; want an error that names %s", test.text, err, test.names)
 		}
 	}
 	for _, text := range []string{
-		"auth_backends.1 = internal\nauth_backends.2 = ldap", "auth_backends.1 = cache\nauth_cache.cached_backend = internal",
+		"auth_backends.1 = internal\nauth_backends.2 = other\nauth_oauth2.resource_servers.1.id = x", "auth_backends.1 = cache\nauth_cache.cached_backend = internal",
 		"auth_backends.1.authn = internal\nauth_backends.1.authz = rabbit_auth_backend_internal", "management.listener.ssl_opts.crl_check = false",
 	} {
-		if _, err := load(t, "r.conf", text); err != nil {
+		if err := loadChecked(t, "r.conf", text); err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
 	for variable, value := range map[string]string{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_ENABLED_PLUGINS": "rabbitmq_trust_store"} {
 		t.Run(variable, func(t *testing.T) {
 			t.Setenv(variable, value)
-			if _, err := load(t, "", ""); err == nil || !strings.Contains(err.Error(), variable) {
+			if err := loadChecked(t, "", ""); err == nil || !strings.Contains(err.Error(), variable) {
 				t.Errorf("got %v", err)
 			}
 		})

@@ -90,7 +90,7 @@ func TestLoadConfig_NetTickTime(t *testing.T) {
 
 // A key without effect is reported with its reason, and an unknown key aborts the start.
 func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
-	c, err := load(t, "rabbitmq.conf", "amqp1_0.default_user = x\nauth_backends.1 = internal\nauth_backends.2 = ldap\n")
+	c, err := load(t, "rabbitmq.conf", "amqp1_0.default_user = x\nauth_backends.1 = internal\nauth_backends.2 = other\n")
 	reasons := 0
 	for _, keys := range byReason(append(c.unused, c.unused...)) {
 		if reasons++; len(keys) != 2 {

@@ -75,6 +75,7 @@ type config struct {
 
 	clusterTags, nodeTags map[string]string // nil if not set
 
+	backends   backendSettings
 	mechanisms []string // SASL mechanisms offered to AMQP clients
 
 	certificateName auth.CertificateName // which name in a client certificate is the user
@@ -131,6 +132,8 @@ type setting struct {
 	// changes says when a change at runtime takes effect.
 	changes change
 	secret  bool // the value is never shown
+	// censor, if set, returns the part of a secret value that may be shown.
+	censor func(text string) string
 	// rabbit lists the RabbitMQ keys that supply the value.
 	rabbit rabbitKeys
 	// set parses, validates and stores text. Its error completes a sentence that starts with the
@@ -141,7 +144,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, shovelRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, backendRows, anonymousRows, definitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, shovelRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{
@@ -582,6 +585,9 @@ var nodeRows = []setting{
 
 // shown returns a value with its secrets hidden, for display.
 func (s *setting) shown(text string) string {
+	if s.censor != nil && text != "" {
+		return s.censor(text)
+	}
 	if s.secret && text != "" {
 		return "********"
 	}

@@ -166,6 +166,8 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	switch {
 	case e.Key == backendKey && !e.AsHere():
 		return noSearch, nil
+	case taken && strings.Contains(e.Key, "auth_backends.") && !knownBackend(e.Value):
+		return noSuchBackend, nil
 	case lacksCookie(e, s.Conf):
 		return noCookie, nil
 	case taken, e.AsHere(), e.Key == pluginsFileKey:

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"amqpd/broker"
+	"amqpd/broker/auth"
 )
 
 // identityMetrics have exactly one sample each, because dashboards join everything else with them.
@@ -89,6 +90,10 @@ var nodeMetrics = []metric{
 	{rabbit, "auth_attempts_total", counter, "logins", "auth_attempt_metrics", "Login attempts", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Succeeded + l.Failed })},
 	{rabbit, "auth_attempts_succeeded_total", counter, "logins", "auth_attempt_metrics", "Successful logins", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Succeeded })},
 	{rabbit, "auth_attempts_failed_total", counter, "logins", "auth_attempt_metrics", "Refused logins", perProtocol(func(l *broker.LoginCounts) uint64 { return l.Failed })},
+	{ours, "auth_backend_allowed_total", counter, "requests", "", "Requests that a login backend allowed", perBackend(func(c *auth.ServiceCounts) float64 { return float64(c.Allowed) })},
+	{ours, "auth_backend_refused_total", counter, "requests", "", "Requests that a login backend refused", perBackend(func(c *auth.ServiceCounts) float64 { return float64(c.Refused) })},
+	{ours, "auth_backend_failed_total", counter, "requests", "", "Requests that a login backend did not answer", perBackend(func(c *auth.ServiceCounts) float64 { return float64(c.Failed) })},
+	{ours, "auth_backend_seconds_total", counter, "seconds", "", "Total time spent waiting for a login backend", perBackend(func(c *auth.ServiceCounts) float64 { return c.Waited.Seconds() })},
 
 	{rabbit, "io_read_ops_total", counter, "reads", persister, "Reads of messages from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
 	{rabbit, "io_read_bytes_total", counter, "bytes", persister, "Bytes of messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskRead) })},
@@ -101,6 +106,15 @@ var nodeMetrics = []metric{
 }
 
 const persister = "node_persister_metrics"
+
+// perBackend returns a source with one sample per login backend.
+func perBackend(f func(*auth.ServiceCounts) float64) source {
+	return several(func(s *scrape, out *page) {
+		for _, c := range s.broker.LoginBackends() {
+			out.add(labelled("backend", c.Name), f(&c))
+		}
+	})
+}
 
 // perProtocol returns a source with one sample per login protocol.
 func perProtocol(f func(*broker.LoginCounts) uint64) source {

@@ -33,6 +33,7 @@ type page struct {
 	wireBytes float64  // bytes received on the wire
 	errors    []string // exceptions, console errors, policy violations
 	expected  []string // substrings of errors that the test causes on purpose
+	provider  string   // the URL of an identity provider's login page, which the tab may visit
 }
 
 // request is a request made by a tab.
@@ -147,6 +148,9 @@ func (p *page) verdict() {
 		}
 	}
 	for _, r := range p.requests {
+		if p.provider != "" && strings.HasPrefix(r.url, p.provider) {
+			continue
+		}
 		if !strings.HasPrefix(r.url, "http://"+p.node.HTTP+"/") && !strings.HasPrefix(r.url, "data:") && !strings.HasPrefix(r.url, "blob:") {
 			p.t.Errorf("a request left the node: %s", r.url)
 		}

@@ -1,0 +1,155 @@
+package mgmt
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"crypto/sha256"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"amqpd/broker/auth"
+)
+
+// A user from a login backend is not in the definitions, so the login itself travels: sealed in a
+// session, and in a header of a proxied request.
+
+// sealer returns the cipher for the login of a session. A login may contain a password, and nodes keep
+// only the hash of the token, so they can read it only while they serve a request that has the cookie.
+func sealer(token string) cipher.AEAD {
+	key := sha256.Sum256([]byte("login\x00" + token))
+	block, _ := aes.NewCipher(key[:]) // the size is valid
+	aead, _ := cipher.NewGCMWithRandomNonce(block)
+	return aead
+}
+
+// unseal returns the user of a session's sealed login, if that is still valid.
+func (s *Server) unseal(token string, sealed []byte) (auth.User, bool) {
+	exported, err := sealer(token).Open(nil, nil, sealed, nil)
+	if err != nil {
+		return auth.User{}, false
+	}
+	return s.broker.ResumeLogin(exported)
+}
+
+// bearer returns the token in the Authorization header.
+func (c *call) bearer() (token string, given bool) {
+	scheme, token, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
+	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
+}
+
+// viewer is the user for whom a live topic is computed, if that user is from a login backend.
+type viewer struct {
+	user auth.User
+	peer net.IP
+}
+
+// enterable returns the virtual hosts that the viewer may use. It may wait for the backend. v may be nil.
+func (s *Server) enterable(v *viewer) map[string]bool {
+	if v == nil {
+		return nil
+	}
+	may := map[string]bool{}
+	for vhost := range s.broker.Definitions().Vhosts() {
+		may[vhost.Name] = s.broker.AuthorizeVhost(v.user, vhost.Name, v.peer) == nil
+	}
+	return may
+}
+
+// The console logs in at an identity provider by authorization code with PKCE. The node redeems the code,
+// so no script sees a token, and the result is a session like any other:
+//
+//	GET /api/login/oauth ─► provider's page ─► GET signOnCallback?code=… ─► /?sso=done, with the cookie
+
+// SignOn configures the console's login at an identity provider.
+type SignOn struct {
+	Provider interface {
+		// LoginURL returns the provider's login page, which sends the browser on to callback.
+		LoginURL(ctx context.Context, callback, state, verifier string) (string, error)
+		// Redeem exchanges a code for an access token.
+		Redeem(ctx context.Context, callback, code, verifier string) (token string, err error)
+	}
+	ClientID  string
+	Passwords bool // the console also offers its form for a password
+}
+
+const (
+	// signOnCallback is RabbitMQ's path, so that a client that is registered for it keeps working.
+	signOnCallback = "/js/oidc-oauth/login-callback.html"
+	// signOnCookie holds the state, the verifier and the callback while the browser is at the provider.
+	signOnCookie = "sso"
+	signOnTime   = 600 // seconds
+)
+
+// beginSignOn handles GET /api/login/oauth.
+func beginSignOn(c *call) error {
+	if c.s.signOn == nil {
+		return notFound()
+	}
+	// Behind a proxy only the browser knows the console's address. The provider checks it against its list.
+	console, err := url.Parse(c.query("console"))
+	if err != nil || console.Host == "" || console.Scheme != "http" && console.Scheme != "https" {
+		return badRequest("console is not the URL of the console")
+	}
+	if site := c.r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+		return unauthorised("Access refused.")
+	}
+	callback, state, verifier := console.JoinPath(signOnCallback).String(), rand.Text(), rand.Text()+rand.Text()
+	page, err := c.s.signOn.Provider.LoginURL(c.r.Context(), callback, state, verifier)
+	if err != nil {
+		c.s.log.Warn("could not begin a login at the identity provider", "error", err)
+		return c.backToConsole("unreachable")
+	}
+	c.setSignOnCookie(url.Values{"state": {state}, "verifier": {verifier}, "callback": {callback}}.Encode(), signOnTime)
+	c.w.Header().Set("Location", page)
+	c.w.WriteHeader(http.StatusSeeOther)
+	return nil
+}
+
+// finishSignOn handles the browser's return from the provider, and returns the outcome for the console.
+func (c *call) finishSignOn() string {
+	cookie, err := c.r.Cookie(signOnCookie)
+	if err != nil {
+		return "expired"
+	}
+	begun, _ := url.ParseQuery(cookie.Value)
+	if state := begun.Get("state"); state == "" || state != c.query("state") {
+		return "expired"
+	}
+	c.setSignOnCookie("", -1)
+	if c.query("code") == "" {
+		return "refused"
+	}
+	token, err := c.s.signOn.Provider.Redeem(c.r.Context(), begun.Get("callback"), c.query("code"), begun.Get("verifier"))
+	if err != nil {
+		c.s.log.Warn("could not get a token from the identity provider", "error", err)
+		return "unreachable"
+	}
+	user, err := c.s.broker.LoginWithToken(token, c.peer())
+	if err != nil {
+		c.s.broker.AuditRefusedLogin(c.actor(), "", err)
+		return "refused"
+	}
+	if c.become(user); !c.tags.Has(auth.Management) {
+		return "untagged"
+	}
+	c.beginSession()
+	return "done"
+}
+
+// backToConsole redirects to the console. Both callers are two levels below it, whatever the prefix is.
+func (c *call) backToConsole(outcome string) error {
+	c.w.Header().Set("Location", "../../?sso="+outcome)
+	c.w.WriteHeader(http.StatusSeeOther)
+	return nil
+}
+
+// setSignOnCookie sets a cookie that the browser also sends when it comes back from another site.
+func (c *call) setSignOnCookie(value string, age int) {
+	http.SetCookie(c.w, &http.Cookie{
+		Name: signOnCookie, Value: value, Path: "/", MaxAge: age, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.secure(),
+	})
+}

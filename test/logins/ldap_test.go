@@ -1,0 +1,156 @@
+package logins
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+const slapdProgram = "/usr/sbin/slapd"
+
+// slapdConfig accepts a name without a password as anonymous, as Active Directory does.
+const slapdConfig = `include /etc/ldap/schema/core.schema
+modulepath /usr/lib/ldap
+moduleload back_mdb
+allow bind_anon_dn
+TLSCertificateFile DIR/cert.pem
+TLSCertificateKeyFile DIR/key.pem
+database mdb
+dbnosync
+suffix "o=x"
+directory DIR
+`
+
+const entries = `dn: o=x
+objectClass: organization
+o: x
+
+dn: cn=ann,o=x
+objectClass: person
+sn: a1
+userPassword: s3cret
+
+dn: cn=Doe\, (J),o=x
+objectClass: person
+sn: j(1)
+sn:: aigxKUDDny5leGFtcGxl
+userPassword: s3cret
+
+dn: cn=team,o=x
+objectClass: groupOfNames
+member: cn=ann,o=x
+member: cn=staff,o=x
+
+dn: cn=staff,o=x
+objectClass: groupOfNames
+member: cn=team,o=x
+member: cn=Doe\, (J),o=x
+`
+
+const queries = `[{rabbitmq_auth_backend_ldap, [
+	{vhost_access_query, {in_group_nested, "cn=staff,o=x"}},
+	{resource_access_query, {for, [{permission, configure, {'or', [{in_group, "cn=missing,o=x"}, {in_group, "cn=team,o=x"}]}}]}},
+	{tag_queries, [{management, {equals, {attribute, "${user_dn}", "sn"}, "a1"}}, {administrator, {in_group, "cn=missing,o=x"}}]}]}].`
+
+// slapd is a directory server on a port for LDAP and the next for LDAPS.
+type slapd struct {
+	dir  string
+	port int
+	stop func()
+}
+
+func newSlapd(t *testing.T) *slapd {
+	if _, err := os.Stat(slapdProgram); err != nil {
+		t.Skip("needs slapd (Debian: test/suites/system-packages)")
+	}
+	s := &slapd{dir: t.TempDir(), port: node.FreePorts(t, []node.Host{{Address: "127.0.0.1"}})}
+	server := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
+	server.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	must(t, err)
+	for name, content := range map[string][]byte{
+		"slapd.conf": []byte(strings.ReplaceAll(slapdConfig, "DIR", s.dir)), "entries": []byte(entries),
+		"cert.pem": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
+		"key.pem":  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
+	} {
+		must(t, os.WriteFile(filepath.Join(s.dir, name), content, 0o600))
+	}
+	if out, err := exec.Command(slapdProgram, "-Tadd", "-f", s.dir+"/slapd.conf", "-l", s.dir+"/entries").CombinedOutput(); err != nil {
+		t.Fatalf("slapadd: %v: %s", err, out)
+	}
+	s.start(t)
+	return s
+}
+
+func (s *slapd) start(t *testing.T) {
+	cmd := exec.Command(slapdProgram, "-d", "0", "-f", s.dir+"/slapd.conf", "-h", fmt.Sprintf("ldap://127.0.0.1:%d ldaps://127.0.0.1:%d", s.port, s.port+1))
+	cmd.Stderr = t.Output()
+	must(t, cmd.Start())
+	s.stop = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	t.Cleanup(s.stop)
+	for late := time.Now().Add(node.Patience); ; time.Sleep(10 * time.Millisecond) {
+		c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", s.port+1))
+		if err == nil {
+			must(t, c.Close())
+			return
+		}
+		if time.Now().After(late) {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLDAP_WithSlapd(t *testing.T) {
+	t.Parallel()
+	s := newSlapd(t)
+	const byName = "auth_ldap.user_dn_pattern = cn=${username},o=x\nauth_ldap.group_lookup_base = o=x\n"
+	const bySearch = "auth_ldap.dn_lookup_attribute = sn\nauth_ldap.dn_lookup_base = o=x\nauth_ldap.other_bind = anon\n" +
+		"auth_ldap.dn_lookup_bind.user_dn = cn=ann,o=x\nauth_ldap.dn_lookup_bind.password = s3cret\n"
+	trust := "auth_ldap.ssl_options.cacertfile = " + s.dir + "/cert.pem\n"
+	start := func(port int, conf string) (*node.Node, []string) {
+		flags := configured(t, fmt.Sprintf("auth_backends.1 = ldap\nauth_ldap.servers.1 = 127.0.0.1\nauth_ldap.port = %d\n%s", port, conf), queries)
+		return amqpd.Start(t, flags...), flags
+	}
+	for _, c := range []struct {
+		port           int
+		conf, ann, doe string
+	}{
+		{s.port, byName, "ann", "Doe, (J)"},
+		{s.port, bySearch + trust + "auth_ldap.use_starttls = true", "a1", "j(1)"},
+		{s.port + 1, "auth_ldap.group_lookup_base = o=x\n" + trust + "auth_ldap.use_ssl = true", "cn=ann,o=x", `cn=Doe\, (J),o=x`},
+		{s.port, "auth_ldap.dn_lookup_attribute = sn\nauth_ldap.dn_lookup_base = o=x\nauth_ldap.dn_lookup_bind = anon", "a1", "j(1)@ß.example"},
+	} {
+		n, flags := start(c.port, c.conf)
+		ann := connect(t, n, c.ann, "s3cret")
+		must(t, declare(channel(t, ann), "q"))
+		wantCode(t, declare(channel(t, connect(t, n, c.doe, "s3cret")), "q"), amqp.AccessRefused)
+		for _, login := range [][2]string{{c.ann, ""}, {c.ann, "wrong"}, {"a*", "s3cret"}, {"guest", "guest"}} {
+			refused(t, n, login[0], login[1])
+		}
+		s.stop()
+		s.start(t) // the pooled connection is dead now
+		if status, text, _ := call(t, n, "GET", "/whoami", "", basic(c.ann, "s3cret")); status != http.StatusOK || !strings.Contains(text, `["management"]`) {
+			t.Errorf("whoami: %d %s", status, text)
+		}
+		s.stop()
+		wantCode(t, declare(channel(t, ann), "q"), amqp.AccessRefused)
+		s.start(t)
+		keepsSecret(t, n, flags, "s3cret")
+	}
+	n, _ := start(s.port, byName+"auth_ldap.use_starttls = true")
+	refused(t, n, "ann", "s3cret")
+	n.AwaitLog("unknown authority")
+}
