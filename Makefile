@@ -281,6 +281,11 @@ mqtt-rates:
 	MQTT_SECONDS=$(or $(MQTT_SECONDS),4) go test -count=1 -timeout 1h -v -run Rates ./test/mqtt
 .PHONY: mqtt-rates
 
+# The CPU time of a federation link that moves a backlog, and of 1,000 idle links.
+federation-rates:
+	FEDERATION_MESSAGES=300000 go test -count=1 -timeout 1h -v -run Rates ./test/federation
+.PHONY: federation-rates
+
 # MQTT's ledgers through FAULTS lost connections, crashes and failovers each, and 10,000 devices that reconnect at once.
 mqtt-faults:
 	MQTT_FAULTS=$(FAULTS) MQTT_DEVICES=10000 go test -count=1 -timeout 4h -v -run 'Ledger|Devices' ./test/mqtt

@@ -13,7 +13,7 @@ const (
 )
 
 // QueueDemand returns the Demand of a queue. One that this node does not lead has NoConsumers.
-func (b *Broker) QueueDemand(vhost, name string) (d Demand) {
+func (b *Broker) QueueDemand(vhost, name string) Demand {
 	v := b.vhost(vhost)
 	if v == nil {
 		return NoConsumers
@@ -22,6 +22,10 @@ func (b *Broker) QueueDemand(vhost, name string) (d Demand) {
 	if q == nil {
 		return NoConsumers
 	}
+	return q.demand()
+}
+
+func (q *localQueue) demand() (d Demand) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gone {

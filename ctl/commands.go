@@ -212,6 +212,7 @@ var groups = []struct {
 	{"MQTT and STOMP", pluginCommands},
 	{"Retained messages", retainedCommands},
 	{"Shovels", shovelCommands},
+	{"Federation", federationCommands},
 	{"Plugins", []command{
 		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: disablePlugins, doc: "Disable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols close their ports", needs: noNode},
 		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: enablePlugins, doc: "Enable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols open their ports", needs: noNode},

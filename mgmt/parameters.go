@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/federation"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 	"amqpd/shovel"
@@ -26,7 +27,10 @@ var parameterShape = shape.Of[*meta.Parameter]{
 }
 
 // effectiveComponents lists the components whose parameters have an effect in amqpd.
-var effectiveComponents = []string{meta.ComponentPolicy, meta.ComponentOperatorPolicy, meta.ComponentVhostLimits, shovel.Kind}
+var effectiveComponents = []string{
+	meta.ComponentPolicy, meta.ComponentOperatorPolicy, meta.ComponentVhostLimits, shovel.Kind,
+	federation.ComponentUpstream, federation.ComponentSet,
+}
 
 // parameters handles GET /api/parameters, optionally followed by a component and a virtual host.
 // Policies appear only when their component is requested.
@@ -96,9 +100,17 @@ var components = map[string]component{
 	meta.ComponentVhostLimits: {check: limitsParameter, clear: func(c *call) meta.Command {
 		return meta.DeleteVhostLimit{Vhost: c.path("vhost")}
 	}},
-	"federation-upstream":     {check: pluginParameter},
-	"federation-upstream-set": {list: upstreamSetParameter},
-	shovel.Kind:               {check: shovelParameter},
+	federation.ComponentUpstream: {check: upstreamParameter},
+	federation.ComponentSet:      {list: upstreamSetParameter},
+	shovel.Kind:                  {check: shovelParameter},
+}
+
+// storeCommand returns the command that stores a parameter's value.
+func (c *call) storeCommand(value any) meta.Command {
+	return meta.PutParameter{Parameter: meta.Parameter{
+		Vhost: c.path("vhost"), Component: c.path("component"), Name: c.path("name"),
+		Value: []byte(shape.FromAny(policy.Normalise(value)).JSON()),
+	}}
 }
 
 // invalid returns a validation error with a single message.

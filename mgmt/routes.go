@@ -71,7 +71,7 @@ var routes = []route{
 	{"PUT", "/api/vhost-limits/{vhost}/{name}", administrator, jsonIn | anyOut, putVhostLimit, "Set max-connections or max-queues: {\"value\":100}"},
 	{"DELETE", "/api/vhost-limits/{vhost}/{name}", administrator, anyOut, deleteVhostLimit, "Clear a limit of a virtual host"},
 
-	// Shovels and other links (links.go).
+	// Shovels and other links (links.go, federation.go).
 	{"GET", "/api/links", monitor, listOut, listLinks, "Shovels and federation links, with state, counters and last error; not in RabbitMQ"},
 	{"GET", "/api/links/{vhost}", monitor, listOut, listLinks, "The same in one virtual host"},
 	{"GET", "/api/shovels", monitor, listOut, listShovels, "The status of all shovels"},
@@ -79,6 +79,11 @@ var routes = []route{
 	{"GET", "/api/shovels/vhost/{vhost}/{name}", monitor, listOut, getShovel, "The status of one shovel, as a list"},
 	{"DELETE", "/api/shovels/vhost/{vhost}/{name}", policies, 0, deleteShovel, "Delete a dynamic shovel"},
 	{"DELETE", "/api/shovels/vhost/{vhost}/{name}/restart", policies, 0, restartShovel, "Restart a dynamic shovel"},
+	{"GET", "/api/federation-links", monitor, listOut, listFederationLinks, "The status of all federation links"},
+	{"GET", "/api/federation-links/{vhost}", monitor, listOut, listFederationLinks, "The same in one virtual host"},
+	{"GET", "/api/federation-links/state/down", monitor, listOut, listDownFederationLinks, "The federation links that are not running"},
+	{"GET", "/api/federation-links/{vhost}/state/down", monitor, listOut, listDownFederationLinks, "The same in one virtual host"},
+	{"DELETE", "/api/federation-links/vhost/{vhost}/{id}/{node}/restart", policies, 0, restartFederationLink, "Restart a federation link"},
 
 	// Users and permissions (users.go, permissions.go).
 	{"GET", "/api/users", administrator, live | listOut, users, "All users"},
@@ -122,8 +127,6 @@ var routes = []route{
 	{"GET", "/api/parameters/{component}/{vhost}/{name}", policies, live, parameter, "One runtime parameter"},
 	{"PUT", "/api/parameters/{component}/{vhost}/{name}", policies, 0, putParameter, "Set a runtime parameter: {\"value\":...}"},
 	{"DELETE", "/api/parameters/{component}/{vhost}/{name}", policies, 0, deleteParameter, "Clear a runtime parameter"},
-	{"GET", "/api/federation-links", monitor, listOut, noLinks, "Federation links; always empty, as amqpd has no federation"},
-	{"GET", "/api/federation-links/{vhost}", monitor, listOut, noLinks, "The same in one virtual host"},
 	{"GET", "/api/global-parameters", policies, live | listOut, globalParameters, "All global parameters"},
 	{"GET", "/api/global-parameters/{name}", policies, live, globalParameter, "One global parameter"},
 	{"PUT", "/api/global-parameters/{name}", policies, 0, putGlobalParameter, "Set a global parameter: {\"value\":...}"},

@@ -76,7 +76,7 @@ func (k allowedKeys) allows(row *Row) bool {
 // in alphabetical order.
 func (d Definition) Unknown() (keys []string) {
 	for key := range d {
-		if index.byKey[key] == nil {
+		if index.byKey[key] == nil && !slices.Contains(federationKeys, key) {
 			keys = append(keys, key)
 		}
 	}
@@ -192,10 +192,6 @@ func patternFaultText(err error) string {
 	return line
 }
 
-// federationKeys lists the policy keys of RabbitMQ's federation plugin. Scripts enable the plugin,
-// which succeeds, and then set these keys, so they are accepted but have no effect.
-var federationKeys = []string{"federation-upstream", "federation-upstream-set", "federation-upstream-pattern"}
-
 // definitionFault returns the first error in a policy's definition, or "". Unknown keys are reported
 // only if all known keys are valid.
 func definitionFault(d Definition, may allowedKeys) string {
@@ -219,6 +215,9 @@ func definitionFault(d Definition, may allowedKeys) string {
 				}
 			}
 		}
+	}
+	if fault := federationFault(d); fault != "" && !may.operator && !may.any {
+		return fault
 	}
 	if len(unknown) > 0 {
 		return pairsTerm(d, unknown) + " are not recognised policy settings"

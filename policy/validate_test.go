@@ -83,6 +83,8 @@ func TestValidationTexts(t *testing.T) {
 		{false, `{"alternate-exchange":5}`, `5 is not a valid alternate exchange name`},
 		{false, `{"bogus":1}`, `[{<<"bogus">>,1}] are not recognised policy settings`},
 		{false, `{"federation-upstream-set":"all"}`, ``},
+		{false, `{"federation-upstream-set":1}`, `1 is not a valid federation upstream set name`},
+		{false, `{"federation-upstream":"a","federation-upstream-pattern":"b"}`, `cannot specify federation-upstream, federation-upstream-set or federation-upstream-pattern together`},
 		{true, `{"federation-upstream-set":"all"}`, `[{<<"federation-upstream-set">>,<<"all">>}] are not recognised policy settings`},
 		{false, `{"max-priority":5}`, `[{<<"max-priority">>,5}] are not recognised policy settings`},
 		{false, `{"bogus":1,"axe":"x","expires":5}`, `[{<<"axe">>,<<"x">>},{<<"bogus">>,1}] are not recognised policy settings`},

@@ -77,11 +77,11 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.*"},
 	{noEffect, "the management API, the console and the metrics have no such option", "management.* management_agent.* prometheus.*"},
 	{noEffect, "amqpd connects to no cloud service", "aws.*"},
-	{noEffect, "a shovel or an upstream takes its options from its own definition and URI", "amqp_client.* shovel.* rabbitmq_shovel.*"},
+	{noEffect, "a shovel or an upstream takes its options from its own definition and URI", "amqp_client.* shovel.* rabbitmq_shovel.* federation.* rabbitmq_federation.*"},
 	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},
 	{refused, "amqpd imports definitions from local files and over HTTPS", "definitions.*"},
-	{noEffect, "amqpd has no such plugin", `federation.* tracing.* channel_interceptor.* message_interceptors.*
-		incoming_message_interceptors.* rabbitmq_federation.* rabbitmq_tracing.* rabbitmq_sharding.*
+	{noEffect, "amqpd has no such plugin", `tracing.* channel_interceptor.* message_interceptors.*
+		incoming_message_interceptors.* rabbitmq_tracing.* rabbitmq_sharding.*
 		rabbitmq_delayed_message_exchange.*`},
 	{noEffect, "events always have the form of AMQP 0-9-1", "event_exchange.*"},
 	{noEffect, "amqpd reports its own product name and version", "product.name product.version motd_file"},

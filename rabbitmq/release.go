@@ -20,10 +20,11 @@ func VersionOf(generation int) string {
 // BuiltIn lists the RabbitMQ plugins whose features amqpd has built in, in alphabetical order.
 var BuiltIn = []string{
 	"rabbitmq_auth_backend_cache", "rabbitmq_auth_backend_http", "rabbitmq_auth_backend_ldap", "rabbitmq_auth_backend_oauth2",
-	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_event_exchange", "rabbitmq_management",
-	"rabbitmq_management_agent", "rabbitmq_mqtt", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding",
-	"rabbitmq_shovel", "rabbitmq_shovel_management",
-	"rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch", "rabbitmq_web_mqtt", "rabbitmq_web_stomp",
+	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_event_exchange",
+	"rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_mqtt",
+	"rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange", "rabbitmq_sharding", "rabbitmq_shovel",
+	"rabbitmq_shovel_management", "rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch",
+	"rabbitmq_web_mqtt", "rabbitmq_web_stomp",
 }
 
 // Enables reports whether RabbitMQ runs plugin when its enabled_plugins file lists enabled, directly
@@ -40,10 +41,11 @@ func Enables(enabled []string, plugin string) bool {
 
 // dependencies lists the plugins that other plugins need.
 var dependencies = map[string][]string{
-	"rabbitmq_shovel_management":  {"rabbitmq_shovel"},
-	"rabbitmq_stream_management":  {"rabbitmq_stream"},
-	"rabbitmq_web_mqtt":           {"rabbitmq_mqtt"},
-	"rabbitmq_web_mqtt_examples":  {"rabbitmq_web_mqtt", "rabbitmq_mqtt"},
-	"rabbitmq_web_stomp":          {"rabbitmq_stomp"},
-	"rabbitmq_web_stomp_examples": {"rabbitmq_web_stomp", "rabbitmq_stomp"},
+	"rabbitmq_federation_management": {"rabbitmq_federation"},
+	"rabbitmq_shovel_management":     {"rabbitmq_shovel"},
+	"rabbitmq_stream_management":     {"rabbitmq_stream"},
+	"rabbitmq_web_mqtt":              {"rabbitmq_mqtt"},
+	"rabbitmq_web_mqtt_examples":     {"rabbitmq_web_mqtt", "rabbitmq_mqtt"},
+	"rabbitmq_web_stomp":             {"rabbitmq_stomp"},
+	"rabbitmq_web_stomp_examples":    {"rabbitmq_web_stomp", "rabbitmq_stomp"},
 }

@@ -38,6 +38,7 @@ var layers = []layer{
 	{"mgmt/internal/termhash", 1, nil},
 	{"migrate", 3, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"shovel", 6, nil},
+	{"federation", 6, nil},
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},
 	{"protocol/amqp091", 4, nil},

@@ -207,7 +207,9 @@ var placers = map[int]func(t *rapid.T) Command{
 	29: func(t *rapid.T) Command { return FenceNode{anyNode.Draw(t, "node"), anyProcess.Draw(t, "process")} },
 	52: func(t *rapid.T) Command { return AssignLinks{[]Link{anyLink(t), anyLink(t)}} },
 	53: func(t *rapid.T) Command { return ReleaseLinks{[]Link{anyLink(t)}} },
-	54: func(t *rapid.T) Command { return FinishLink{anyLink(t), Parameter{"/", "shovel", anyName.Draw(t, "name"), json.RawMessage(`{"a":1}`)}} },
+	54: func(t *rapid.T) Command {
+		return FinishLink{anyLink(t), Parameter{"/", "shovel", anyName.Draw(t, "name"), json.RawMessage(`{"a":1}`)}}
+	},
 	45: func(t *rapid.T) Command { return SuspendNode{anyNode.Draw(t, "node"), anyProcess.Draw(t, "process")} },
 	46: func(t *rapid.T) Command {
 		return ExpireNode{anyNode.Draw(t, "node"), anyProcess.Draw(t, "process"), rapid.Uint64Range(0, 3).Draw(t, "queue")}

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/audit"
 	"amqpd/broker"
+	"amqpd/federation"
 	"amqpd/memory"
 	"amqpd/mgmt"
 	"amqpd/mgmt/metrics"
@@ -52,6 +53,7 @@ func openBroker(c *config, p *process) (services, error) {
 	}
 	c.cluster.announce(b)
 	shovel.Start(b, shovel.Options{Log: p.log, Static: c.shovels.Static, Predeclared: c.shovels.Predeclared})
+	federation.Run(b, p.log)
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.loopbackUsers, "guest") {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.sources["loopback-users"])
 	}

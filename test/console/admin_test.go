@@ -248,7 +248,7 @@ func TestWithoutEffect(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPost, "/definitions", map[string]any{
 		"exchanges": []any{map[string]any{"name": "near", "vhost": "/", "type": "x-jms-topic"}},
-		"policies":  []any{map[string]any{"name": "up", "vhost": "/", "pattern": "^f", "definition": map[string]any{"federation-upstream-set": "all"}}},
+		"policies":  []any{map[string]any{"name": "up", "vhost": "/", "pattern": "^f", "definition": map[string]any{"shards-per-host": 2}}},
 	})
 	p := n.asGuest()
 	for _, page := range []string{"exchanges", "policies"} {

@@ -197,6 +197,11 @@ func (r *run) learnNames() {
 				r.learn("chan", c["name"])
 			}
 		}
+		for _, l := range r.list("/api/federation-links") {
+			if l["vhost"] == r.names["v"] && l["status"] == "running" {
+				r.learn("fed_id", l["id"])
+			}
+		}
 		if r.names["conn"] != "" && r.names["conn_pub"] != "" && r.names["chan"] != "" && r.names["chan_pub"] != "" && r.names["stream_conn"] != "" {
 			break
 		}

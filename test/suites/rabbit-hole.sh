@@ -3,15 +3,6 @@
 . "$(dirname "$0")/common.sh"
 command -v curl >/dev/null || debian curl
 
-# These tests need plugins that amqpd does not have.
-declare -A plugin=(
-	["GET /api/federation-links when there are no links"]="amqpd has no federation"
-	["GET /api/federation-links/{vhost} when there are no links"]="amqpd has no federation"
-	["GET /api/federation-links/{vhost} when there are links"]="amqpd has no federation"
-	["PUT /api/parameters/{component}/{vhost}/{name} when the parameter does not exist"]="it sets a federation upstream and wants 201 from the plugin"
-)
-excluded=$(printf '%s|' "${!plugin[@]}" | sed 's/[{}.]/\\&/g; s/|$//')
-
 go_module github.com/michaelklishin/rabbit-hole/v2@v2.16.0
 use_broker
 http=${HTTP_PORT:-15672}
@@ -39,7 +30,7 @@ put cluster-name '{"name":"rabbitmq@localhost"}'
 
 log="$work/ginkgo.log"
 GOMEGA_DEFAULT_EVENTUALLY_TIMEOUT=10s go test -v -count=1 -timeout 400s . \
-	-args -ginkgo.v -ginkgo.no-color -ginkgo.skip="$excluded" >"$log" 2>&1
+	-args -ginkgo.v -ginkgo.no-color >"$log" 2>&1
 closing=$(grep -oE '[0-9]+ Passed \| [0-9]+ Failed \| [0-9]+ Pending \| [0-9]+ Skipped' "$log")
 if [[ ! $closing =~ ^([0-9]+)\ Passed\ \|\ ([0-9]+)\ Failed\ \|\ ([0-9]+)\ Pending\ \|\ ([0-9]+)\ Skipped$ ]]; then
 	tail -30 "$log"
@@ -48,7 +39,6 @@ fi
 passed=${BASH_REMATCH[1]} failed=${BASH_REMATCH[2]}
 total_skipped=$((BASH_REMATCH[3] + BASH_REMATCH[4]))
 grep -E '^ *\[FAIL\]' "$log" | sort -u
-for name in "${!plugin[@]}"; do skip "$name: ${plugin[$name]}"; done
 # A skipped test is printed as its name, two lines of source locations, and the reason.
 while IFS= read -r line; do skip "$line"; done < <(awk '
 	/^RabbitMQ HTTP API client .* \[It\] / { sub(/^RabbitMQ HTTP API client /, ""); sub(/\[It\] /, ""); name = $0 }

@@ -1,0 +1,126 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"amqpd/amqp"
+)
+
+// argBoundFrom is the binding argument that lists the brokers that a binding has come through, the latest
+// first. Each entry says for how many more hops the binding is good.
+const argBoundFrom = "x-bound-from"
+
+// maxBindingArguments is the size, in bytes, up to which arguments fit in a frame of the usual limit.
+const maxBindingArguments = 127 << 10
+
+// bindings keeps one of a link's exchanges bound to the upstream exchange, as the local exchange is bound.
+type bindings struct {
+	l      *exchangeLink
+	s      *session
+	letter string
+	made   map[bindingKey]*binding // nil for one that the upstream refused
+}
+
+// binding is a binding upstream. Local bindings that differ only in their destination share one.
+type binding struct {
+	key       string
+	arguments amqp.Table
+}
+
+type bindingKey struct{ key, arguments string }
+
+// update makes the missing bindings, and then removes those that are no longer wanted.
+func (b *bindings) update(ctx context.Context) error {
+	began := time.Now()
+	wanted := b.wanted()
+	listing := time.Since(began)
+	for key, k := range wanted {
+		if had, known := b.made[key]; known {
+			wanted[key] = had
+		} else if made, err := b.bind(ctx, k); err != nil {
+			return err
+		} else if !made {
+			wanted[key] = nil
+		}
+	}
+	for key, k := range b.made {
+		if _, stays := wanted[key]; stays || k == nil {
+			continue
+		}
+		unbind := &amqp.ExchangeUnbind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments}
+		if err := b.l.call(ctx, b.s, unbind); err != nil {
+			return err
+		}
+	}
+	b.made = wanted
+	select { // so that constant changes to a great many bindings take only a share of a processor
+	case <-time.After(min(4*listing, time.Second)):
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+// bind makes a binding upstream. One that is invalid there is only reported, or any client could stop the
+// link for all others.
+func (b *bindings) bind(ctx context.Context, k *binding) (made bool, err error) {
+	if len(k.key) > amqp.MaxShortString || len(encode(k.arguments)) > maxBindingArguments {
+		err = errors.New("it is too large")
+	} else {
+		err = b.l.call(ctx, b.s, &amqp.ExchangeBind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments})
+		var refusal *amqp.Error
+		if !errors.As(err, &refusal) || refusal.Code != amqp.CodePreconditionFailed || b.s.up.Err() != nil {
+			return err == nil, err
+		}
+	}
+	err = fmt.Errorf("the binding with key '%s' is not federated: %w", amqp.Cut(k.key, amqp.MaxShortString), err)
+	b.l.log.Warn("a federation link skips a binding", "error", err)
+	b.l.owner.SetState("", err)
+	return false, nil
+}
+
+// wanted returns the bindings that the upstream should have.
+func (b *bindings) wanted() map[bindingKey]*binding {
+	l, wanted := b.l, map[bindingKey]*binding{}
+	for local := range l.b.Definitions().BindingsFrom(l.owner.Vhost, l.local) {
+		hops, path := hopsLeft(local.Arguments, l.maxHops, b.s.up.ClusterName(), b.s.up.URI().Vhost)
+		if hops <= 0 {
+			continue
+		}
+		here := amqp.TableOf(amqp.Table{
+			text("cluster-name", l.cluster), text("vhost", l.owner.Vhost), text("exchange", l.owner.Vhost+":"+l.local+" "+b.letter),
+			{Key: "hops", Value: amqp.Short(int16(hops))},
+		})
+		arguments := local.Arguments.Without(argBoundFrom).With(argBoundFrom, amqp.ArrayOf(slices.Insert(path, 0, here)...))
+		wanted[bindingKey{local.Key, arguments.Canonical()}] = &binding{local.Key, arguments}
+	}
+	return wanted
+}
+
+// hopsLeft returns how many hops a local binding may still make through the given upstream, and the entries
+// of its x-bound-from. Clients can write that argument, so it can only lower the result.
+func hopsLeft(arguments amqp.Table, maxHops int64, upstreamName, upstreamVhost string) (hops int64, path []amqp.Value) {
+	from, _ := arguments.Get(argBoundFrom)
+	if path, _ = from.Array(); len(path) == 0 {
+		return maxHops, nil
+	}
+	for _, entry := range path {
+		fields, _ := entry.Table()
+		if has(fields, "cluster-name", upstreamName) && has(fields, "vhost", upstreamVhost) {
+			return 0, nil
+		}
+	}
+	latest, _ := path[0].Table()
+	field, _ := latest.Get("hops")
+	hops, _ = field.Int()
+	return min(max(hops, 1)-1, maxHops), path
+}
+
+// has reports whether a field of a table is the given text.
+func has(t amqp.Table, key, want string) bool {
+	v, _ := t.Get(key)
+	return v == amqp.LongStr(want)
+}

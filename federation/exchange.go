@@ -1,0 +1,244 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/broker"
+	"amqpd/exchange"
+	"amqpd/internal/link"
+)
+
+const (
+	// checkInterval is how often a link makes sure that nobody has deleted its exchange upstream, of which
+	// AMQP would not tell it.
+	checkInterval = 30 * time.Second
+	// cleanupTimeout limits the one attempt to delete a removed link's queue upstream.
+	cleanupTimeout = 5 * time.Second
+)
+
+// exchangeLink federates an exchange.
+type exchangeLink struct {
+	*base
+	cluster string // this cluster's name when the latest session began
+	backlog string // the name of the link's queue upstream, in that session
+	plain   bool   // the next session declares a fanout, because the upstream has no x-federation-upstream
+}
+
+func (l *exchangeLink) run(ctx context.Context) {
+	l.cluster = l.b.ClusterName()
+	l.keepConnected(ctx, l.session)
+	if !errors.Is(context.Cause(ctx), broker.ErrLinkRemoved) || l.keepResources || l.refusal != nil {
+		return // the queue upstream holds the backlog
+	}
+	if err := l.cleanUp(context.WithoutCancel(ctx)); err != nil {
+		l.log.Warn("could not delete the queue of a removed federation link from its upstream", "error", err)
+	}
+}
+
+// nameBacklog sets the name of the link's queue upstream, and reports whether its exchanges can have that name
+// with a letter. The name is RabbitMQ's, so that a cluster with the same name takes over the backlog of a
+// RabbitMQ. It leaves out what is the same on both sides.
+func (l *exchangeLink) nameBacklog(up *link.Conn) (fits bool) {
+	l.backlog = "federation: " + l.remote + " -> " + l.cluster
+	if up.URI().Vhost != l.owner.Vhost {
+		l.backlog += ":" + l.owner.Vhost + ":" + l.local
+	} else if l.local != l.remote {
+		l.backlog += ":" + l.local
+	}
+	return len(l.exchangeName("A")) <= amqp.MaxShortString
+}
+
+// exchangeName returns the name of one of the link's two exchanges upstream.
+func (l *exchangeLink) exchangeName(letter string) string { return l.backlog + " " + letter }
+
+// call changes something upstream. A link that may have another owner by now must not undo that one's work.
+func (l *exchangeLink) call(ctx context.Context, s *session, methods ...amqp.Method) error {
+	for _, m := range methods {
+		if err := l.owner.Gate(ctx); err != nil {
+			return err
+		}
+		if err := s.up.Call(ctx, m, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *exchangeLink) session(ctx context.Context, s *session) error {
+	if l.cluster = l.b.ClusterName(); !l.nameBacklog(s.up) {
+		return fmt.Errorf("the name of the link's queue upstream would be too long: %s", l.backlog)
+	}
+	changed := make(chan struct{}, 1)
+	defer l.b.Watch(func(e broker.Event) {
+		if e.Kind == "binding" && e.Name == l.local && e.Vhost == l.owner.Vhost {
+			signal(changed)
+		}
+	})()
+	if err := l.call(ctx, s, &amqp.QueueDeclare{Queue: l.backlog, Durable: true, Arguments: l.queueArguments()}); err != nil {
+		return err
+	}
+	return l.pumpWhile(ctx, s, link.Options{Edit: l.editor(s.up), MayPublish: l.owner.Leased}, func(ctx context.Context) error {
+		if err := s.pump.Consume(ctx, l.backlog, l.consumerTag, nil); err != nil {
+			return err
+		}
+		if err := l.ensureRemote(ctx, s); err != nil {
+			return err
+		}
+		bound, err := l.replaceExchange(ctx, s)
+		if err != nil {
+			return err
+		}
+		l.running(s)
+		check := time.NewTicker(checkInterval)
+		defer check.Stop()
+		for err == nil {
+			select {
+			case <-changed:
+				err = bound.update(ctx)
+			case <-check.C:
+				err = s.up.Call(ctx, &amqp.ExchangeDeclare{Exchange: l.exchangeName(bound.letter), Passive: true}, nil)
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+		return err
+	})
+}
+
+func (l *exchangeLink) queueArguments() amqp.Table {
+	arguments := amqp.Table{text(argPurpose, "federation"), text("x-queue-type", l.queueType)}
+	if l.expires >= 0 {
+		arguments = arguments.With("x-expires", amqp.Long(l.expires))
+	}
+	if l.messageTTL >= 0 {
+		arguments = arguments.With("x-message-ttl", amqp.Long(l.messageTTL))
+	}
+	return arguments
+}
+
+// ensureRemote declares the upstream exchange like the local one, unless it exists.
+func (l *exchangeLink) ensureRemote(ctx context.Context, s *session) error {
+	x, exists := l.b.Definitions().Exchange(l.owner.Vhost, l.local)
+	if !exists {
+		return errors.New("the exchange was deleted")
+	}
+	return ensure(ctx, s.up, &amqp.ExchangeDeclare{Exchange: l.remote, Type: x.Type, Passive: true},
+		&amqp.ExchangeDeclare{Exchange: l.remote, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Arguments: x.Arguments})
+}
+
+// replaceExchange binds a new exchange in front of the link's queue, and then deletes the previous one.
+//
+// The upstream itself says which letter is in use, so nothing is stored, and it does not matter which node
+// or which broker ran the link before. If it has both, a session ended halfway and either may lack
+// bindings. Then A gets all of them before B is replaced.
+func (l *exchangeLink) replaceExchange(ctx context.Context, s *session) (*bindings, error) {
+	has := map[string]bool{}
+	for _, letter := range []string{"A", "B"} {
+		err := s.up.Call(ctx, &amqp.ExchangeDeclare{Exchange: l.exchangeName(letter), Passive: true}, nil)
+		if has[letter] = err == nil; err != nil && !link.IsNotFound(err) {
+			return nil, err
+		}
+	}
+	next, previous := "B", "A"
+	if has["B"] && !has["A"] {
+		next, previous = "A", "B"
+	} else if has["B"] {
+		if _, err := l.bind(ctx, s, "A"); err != nil {
+			return nil, err
+		}
+	}
+	if err := l.call(ctx, s, &amqp.ExchangeDelete{Exchange: l.exchangeName(next)}); err != nil {
+		return nil, err
+	}
+	if err := l.declareExchange(ctx, s, next); err != nil {
+		return nil, err
+	}
+	bound, err := l.bind(ctx, s, next)
+	if err != nil {
+		return nil, err
+	}
+	return bound, l.call(ctx, s, &amqp.ExchangeDelete{Exchange: l.exchangeName(previous)})
+}
+
+func (l *exchangeLink) declareExchange(ctx context.Context, s *session, letter string) error {
+	declare := &amqp.ExchangeDeclare{
+		Exchange: l.exchangeName(letter), Type: exchange.FederationUpstream, Durable: true, AutoDelete: true, Internal: true,
+		Arguments: amqp.Table{
+			text(exchange.ArgDownstreamName, l.cluster), text(exchange.ArgDownstreamVhost, l.owner.Vhost),
+			text(argPurpose, "federation"), {Key: exchange.ArgMaxHops, Value: amqp.Long(l.maxHops)},
+		},
+	}
+	if l.plain {
+		declare.Type = exchange.Fanout
+	}
+	err := l.call(ctx, s, declare)
+	var refusal *amqp.Error
+	l.plain = !l.plain && errors.As(err, &refusal) && strings.Contains(refusal.Text, "exchange type")
+	if l.plain {
+		return errAgain // some brokers close the connection with this error
+	}
+	return err
+}
+
+// bind joins one of the link's exchanges to its queue and to the upstream exchange.
+func (l *exchangeLink) bind(ctx context.Context, s *session, letter string) (*bindings, error) {
+	if err := l.call(ctx, s, &amqp.QueueBind{Queue: l.backlog, Exchange: l.exchangeName(letter)}); err != nil {
+		return nil, err
+	}
+	bound := &bindings{l: l, s: s, letter: letter}
+	return bound, bound.update(ctx)
+}
+
+// editor returns the function that prepares the messages of a connection for the local exchange.
+func (l *exchangeLink) editor(up *link.Conn) func(*link.Message) {
+	hop := func(redelivered bool) []byte {
+		return encode(amqp.Table{
+			text("uri", up.URI().String()), text("exchange", l.remote), {Key: "redelivered", Value: amqp.Bool(redelivered)},
+			text("cluster-name", up.ClusterName()), text("vhost", up.URI().Vhost),
+		})
+	}
+	first, again, local := hop(false), hop(true), []byte(l.local)
+	limits := exchange.Downstream{MaxHops: l.maxHops, Name: l.cluster, Vhost: l.owner.Vhost}
+	return func(m *link.Message) {
+		if !limits.Accepts(m.Properties().Headers) { // an upstream with a plain fanout has not checked this
+			m.Exchange, m.RoutingKey = nil, nil // no queue has this name
+			m.Properties().Flags = 0
+			return
+		}
+		m.Exchange = local
+		l.checkUserID(m)
+		if m.Redelivered {
+			m.PrependHeader(exchange.HeaderReceivedFrom, again)
+		} else {
+			m.PrependHeader(exchange.HeaderReceivedFrom, first)
+		}
+	}
+}
+
+// cleanUp deletes the link's queue and exchanges upstream, and nothing else.
+func (l *exchangeLink) cleanUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	up, err := l.dialer.DialAny(ctx, l.uris)
+	if err != nil {
+		return err
+	}
+	defer up.Close()
+	if !l.nameBacklog(up) {
+		return nil
+	}
+	return l.call(ctx, &session{up: up}, &amqp.QueueDelete{Queue: l.backlog},
+		&amqp.ExchangeDelete{Exchange: l.exchangeName("A")}, &amqp.ExchangeDelete{Exchange: l.exchangeName("B")})
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,166 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/broker"
+	"amqpd/internal/link"
+)
+
+// errAgain ends a session that has not failed. The next one begins at once.
+var errAgain = errors.New("the link reconnects")
+
+// base is what both kinds of link have.
+type base struct {
+	*config
+	b        *broker.Broker
+	owner    *broker.LinkRun
+	log      *slog.Logger
+	dialer   link.Dialer
+	counters link.Counters
+	current  atomic.Pointer[session] // nil unless the link is running
+	logged   string                  // the error or state that was logged last, so that retries do not fill the log
+}
+
+// session is a pair of connections.
+type session struct {
+	up, down *link.Conn
+	pump     *link.Pump // nil until base.startPump
+}
+
+func newBase(b *broker.Broker, log *slog.Logger, run *broker.LinkRun) *base {
+	c := run.Config.(*config)
+	l := &base{
+		config: c, b: b, owner: run,
+		log:    log.With("vhost", run.Vhost, run.Details["type"], c.local, "upstream", c.name),
+		dialer: link.Dialer{Name: fmt.Sprintf("Federation link (upstream: %s, policy: %s)", c.name, c.policy), Local: b.DialLocal},
+	}
+	run.Describe(l.describe)
+	return l
+}
+
+func (l *base) describe(status *broker.LinkStatus) {
+	status.Counters["forwarded"] = int64(l.counters.Forwarded.Load())
+	status.Counters["refused"] = int64(l.counters.Refused.Load())
+	status.Counters["pending"] = 0
+	if s := l.current.Load(); s != nil {
+		status.Counters["pending"] = int64(s.pump.Pending())
+		status.Details["uri"], status.Details["local_connection"] = s.up.URI().String(), l.dialer.Name
+		if why := s.pump.Blocked(); why != "" {
+			status.Details["blocked"] = why
+		}
+	}
+}
+
+// keepConnected runs one session after another until ctx ends.
+func (l *base) keepConnected(ctx context.Context, serve func(context.Context, *session) error) {
+	if l.refusal != nil {
+		l.fail(l.refusal)
+		return
+	}
+	for {
+		err := l.connect(ctx, serve)
+		if ctx.Err() != nil {
+			return
+		}
+		if errors.Is(err, errAgain) {
+			continue
+		}
+		l.fail(err)
+		select {
+		case <-time.After(l.reconnectDelay):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (l *base) connect(ctx context.Context, serve func(context.Context, *session) error) error {
+	up, err := l.dialer.DialAny(ctx, l.uris)
+	if err != nil {
+		return err
+	}
+	defer up.Close()
+	down, err := l.dialer.Dial(ctx, link.URI{Vhost: l.owner.Vhost})
+	if err != nil {
+		return err
+	}
+	defer down.Close()
+	defer l.current.Store(nil)
+	return serve(ctx, &session{up: up, down: down})
+}
+
+func (l *base) fail(err error) {
+	l.owner.SetState(StateError, err)
+	if err.Error() != l.logged {
+		l.logged = err.Error()
+		l.log.Warn("federation link is down", "error", err)
+	}
+}
+
+// running reports that a session is set up.
+func (l *base) running(s *session) {
+	l.current.Store(s)
+	l.owner.SetState(StateRunning, nil)
+	if l.logged != StateRunning {
+		l.logged = StateRunning
+		l.log.Info("federation link is running", "uri", s.up.URI())
+	}
+}
+
+// pumpWhile runs a pump with the upstream's settings for as long as steer runs. steer's context ends when
+// the pump fails. It returns the error of the one that ended first.
+func (l *base) pumpWhile(ctx context.Context, s *session, o link.Options, steer func(context.Context) error) (err error) {
+	o.AckMode, o.Prefetch, o.Counters = l.ackMode, l.prefetch, &l.counters
+	if s.pump, err = link.NewPump(ctx, s.up, s.down, o); err != nil {
+		return err
+	}
+	ctx, end := context.WithCancelCause(ctx)
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		end(s.pump.Run(ctx))
+	}()
+	end(steer(ctx))
+	<-stopped
+	return context.Cause(ctx)
+}
+
+// ensure declares something upstream unless it exists, so that the settings of an existing one do not matter.
+func ensure(ctx context.Context, up *link.Conn, passive, declare amqp.Method) error {
+	err := up.Call(ctx, passive, nil)
+	if link.IsNotFound(err) {
+		return up.Call(ctx, declare, nil)
+	}
+	return err
+}
+
+// checkUserID removes a message's user_id, unless the upstream is trusted to have validated it.
+func (l *base) checkUserID(m *link.Message) {
+	if !l.trustUserID {
+		m.Properties().Flags &^= amqp.FlagUserID
+	}
+}
+
+// editHeaders changes a message's headers the slow way, which allocates.
+func editHeaders(m *link.Message, edit func(amqp.Table) amqp.Table) {
+	p := m.Properties()
+	var headers amqp.Table
+	if headers.UnmarshalBinary(p.Headers) == nil {
+		p.Headers = encode(edit(headers))
+	}
+}
+
+// encode returns the fields of a table without its length.
+func encode(t amqp.Table) []byte {
+	fields, _ := t.MarshalBinary() // it cannot fail
+	return fields
+}
+
+func text(key, value string) amqp.Field { return amqp.Field{Key: key, Value: amqp.LongStr(value)} }

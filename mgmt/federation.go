@@ -1,0 +1,95 @@
+package mgmt
+
+import (
+	"slices"
+	"time"
+
+	"amqpd/cluster/meta"
+	"amqpd/federation"
+	"amqpd/mgmt/internal/shape"
+	"amqpd/policy"
+)
+
+// federationLinkShape is the status of a federation link (management-api §17).
+var federationLinkShape = func() shape.Of[linkStatus] {
+	fields := shape.Of[linkStatus]{
+		{"node", func(s linkStatus) value { return str(s.Node) }},
+		{"vhost", func(s linkStatus) value { return str(s.Vhost) }},
+		{"status", func(s linkStatus) value { return str(s.State) }},
+		{"timestamp", func(s linkStatus) value { return str(s.Since.UTC().Format(time.DateTime)) }},
+		{"local_connection", func(s linkStatus) value { return str(s.Details["local_connection"]) }},
+		{"error", func(s linkStatus) value {
+			if s.State == federation.StateRunning {
+				return missing
+			}
+			return shape.StringOrMissing(s.Error)
+		}},
+	}
+	for _, key := range []string{"id", "type", "upstream", "uri", "exchange", "upstream_exchange", "queue", "upstream_queue", "consumer_tag"} {
+		fields = append(fields, shape.Of[linkStatus]{{key, func(s linkStatus) value { return shape.StringOrMissing(s.Details[key]) }}}...)
+	}
+	return fields
+}()
+
+// federationLinks returns the federation links that a request covers and that wanted accepts.
+func (c *call) federationLinks(wanted func(linkStatus) bool) ([]linkStatus, error) {
+	list, err := c.links("")
+	return slices.DeleteFunc(list, func(s linkStatus) bool {
+		return s.Kind != federation.KindExchange && s.Kind != federation.KindQueue || !wanted(s)
+	}), err
+}
+
+// listFederationLinks handles GET /api/federation-links, optionally followed by a virtual host.
+func listFederationLinks(c *call) error {
+	list, err := c.federationLinks(func(linkStatus) bool { return true })
+	if err != nil {
+		return err
+	}
+	return items(c, federationLinkShape, list)
+}
+
+// listDownFederationLinks is listFederationLinks for the paths that end in /state/down.
+func listDownFederationLinks(c *call) error {
+	list, err := c.federationLinks(func(s linkStatus) bool { return s.State != federation.StateRunning })
+	if err != nil {
+		return err
+	}
+	return items(c, federationLinkShape, list)
+}
+
+// restartFederationLink handles DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart. The ID
+// alone finds the link, which may have moved since the caller listed it.
+func restartFederationLink(c *call) error {
+	list, err := c.federationLinks(func(s linkStatus) bool { return s.Details["id"] == c.path("id") })
+	if err != nil {
+		return err
+	}
+	if len(list) == 0 {
+		return notFound()
+	}
+	if err := c.s.broker.RestartLink(c.actor(), list[0]); err != nil {
+		return unavailable(err.Error())
+	}
+	return c.noContent()
+}
+
+// upstreamParameter validates an upstream and returns the command that stores it.
+func upstreamParameter(c *call, value map[string]any) ([]meta.Command, error) {
+	return c.storeUnless(federation.UpstreamFaults(c.path("name"), value), value)
+}
+
+// upstreamSetParameter does the same for a set of upstreams.
+func upstreamSetParameter(c *call, value any) ([]meta.Command, error) {
+	members, isList := value.([]any)
+	if !isList {
+		return nil, invalid(c.path("name") + " not a list " + policy.Term(policy.Normalise(value)))
+	}
+	return c.storeUnless(federation.SetFaults(c.path("name"), members), value)
+}
+
+func (c *call) storeUnless(faults []string, value any) ([]meta.Command, error) {
+	if len(faults) > 0 {
+		return nil, &policy.InvalidError{Faults: faults}
+	}
+	return []meta.Command{c.storeCommand(value)}, nil
+}

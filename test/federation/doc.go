@@ -1,0 +1,3 @@
+// Package federation tests federation between real processes: what it declares upstream, loops, rights,
+// queues, and ledgers through cut links, killed brokers and a cluster whose nodes fail.
+package federation

@@ -1,0 +1,133 @@
+package federation
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+func consume(t *testing.T, ch *amqp.Channel, prefetch int) <-chan amqp.Delivery {
+	t.Helper()
+	must(t, ch.Qos(prefetch, 0, false))
+	deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
+	must(t, err)
+	return deliveries
+}
+
+func receive(t *testing.T, deliveries <-chan amqp.Delivery) (d amqp.Delivery) {
+	t.Helper()
+	select {
+	case d = <-deliveries:
+	case <-time.After(2 * node.Patience):
+		t.Fatal("no message arrived")
+	}
+	return d
+}
+
+func TestQueue_MovesOnlyWhatConsumersWant(t *testing.T) {
+	t.Parallel()
+	const messages, prefetch = 200, 5
+	up, down := start(t, "up"), start(t, "down")
+	far, local := up.subscribe("q", "k", nil), down.subscribe("q", "k", nil)
+	down.subscribe("bystander", "other", nil)
+	for i := range messages {
+		must(t, far.Publish("x", "k", false, false, amqp.Publishing{Body: fmt.Append(nil, i), Headers: amqp.Table{"CC": []any{"bystander"}}}))
+	}
+	// Both ways, so that each queue has the other's link as a consumer, if any.
+	for from, s := range map[site]site{up: down, down: up} {
+		s.upstream("u", from.uri(), fmt.Sprintf(`,"prefetch-count":%d`, prefetch))
+		s.federate("^q$")
+	}
+	link := down.running(1)[0]
+	up.running(1)
+	if q := inspect(t, far, "q"); q.Messages != messages || q.Consumers != 0 {
+		t.Fatalf("without a consumer the upstream has %+v", q)
+	}
+
+	deliveries := consume(t, down.Channel(), 1)
+	d := receive(t, deliveries)
+	want := amqp.Table{
+		"x-original-exchange": "x", "x-original-routing-key": "k", "x-original-cc": []any{"bystander"},
+		"x-received-from": []any{amqp.Table{"uri": link.URI, "queue": "q", "redelivered": false, "visit-count": int64(1)}},
+	}
+	if !reflect.DeepEqual(d.Headers, want) {
+		t.Errorf("the headers are %v", d.Headers)
+	}
+	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0, q })
+	if q := inspect(t, far, "q"); q.Messages < messages-3*prefetch {
+		t.Errorf("a busy consumer left only %d messages upstream", q.Messages)
+	}
+	for i := 1; i < messages; i++ {
+		must(t, d.Ack(false))
+		if d = receive(t, deliveries); string(d.Body) != fmt.Sprint(i) {
+			t.Fatalf("got %q, want %d", d.Body, i)
+		}
+	}
+	if q := inspect(t, local, "bystander"); q.Messages > 0 {
+		t.Errorf("CC routed %d messages to another queue", q.Messages)
+	}
+}
+
+// A message follows its consumers to and fro, and its header counts the visits instead of growing.
+func TestQueue_CountsVisits(t *testing.T) {
+	t.Parallel()
+	sites := []site{start(t, "a"), start(t, "b")}
+	publish(t, sites[1].subscribe("q", "k", nil), "", "q", "")
+	sites[0].subscribe("q", "k", nil)
+	for i, s := range sites {
+		s.upstream("u", sites[1-i].uri(), "")
+		s.federate("^q$")
+	}
+	var path []any
+	for i := range 3 {
+		ch := sites[i%2].Channel()
+		path = receive(t, consume(t, ch, 1)).Headers["x-received-from"].([]any)
+		must(t, ch.Close())
+	}
+	if len(path) != 2 || path[0].(amqp.Table)["visit-count"] != int64(2) {
+		t.Errorf("x-received-from is %v", path)
+	}
+}
+
+// Consumers on both sides of two quorum queues that federate each other get every message, without a
+// restart of the links.
+func TestQueue_QuorumQueuesBothWays(t *testing.T) {
+	t.Parallel()
+	const messages = 2000
+	sites := []site{start(t, "a"), start(t, "b")}
+	got := make(chan amqp.Delivery, 2*messages)
+	for i, s := range sites {
+		deliveries := consume(t, s.subscribe("q", "k", amqp.Table{"x-queue-type": "quorum"}), 1)
+		go func() {
+			for d := range deliveries {
+				got <- d
+				d.Ack(false)
+			}
+		}()
+		s.upstream("u", sites[1-i].uri(), `,"prefetch-count":50`)
+		s.federate("^q$")
+	}
+	ch := sites[0].Channel()
+	eventually(t, func() (bool, any) { q := inspect(t, ch, "q"); return q.Consumers == 2, q })
+	for i := range messages {
+		publish(t, ch, "", "q", fmt.Sprint(i))
+	}
+	federated := 0
+	for seen := map[string]bool{}; len(seen) < messages; {
+		d := receive(t, got)
+		if seen[string(d.Body)] {
+			t.Fatalf("%s arrived twice", d.Body)
+		}
+		if seen[string(d.Body)] = true; d.Headers["x-received-from"] != nil {
+			federated++
+		}
+	}
+	if federated == 0 {
+		t.Error("the second site got no message")
+	}
+}

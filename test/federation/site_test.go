@@ -1,0 +1,208 @@
+package federation
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+var binary *node.Binary
+
+func TestMain(m *testing.M) { os.Exit(node.Main(m, &binary)) }
+
+// site is a node with a cluster name.
+type site struct {
+	*node.Node
+	t *testing.T
+}
+
+func start(t *testing.T, name string) site {
+	t.Helper()
+	s := site{binary.Start(t), t}
+	s.Ask("PUT", "/api/cluster-name", `{"name":"`+name+`"}`)
+	return s
+}
+
+func (s site) uri() string { return "amqp://guest:guest@" + s.Addr }
+
+// upstream sets an upstream in "/". more holds further keys, each after a comma.
+func (s site) upstream(name, uri, more string) {
+	s.t.Helper()
+	s.Ask("PUT", "/api/parameters/federation-upstream/%2F/"+name, fmt.Sprintf(`{"value":{"uri":%q,"reconnect-delay":0.1%s}}`, uri, more))
+}
+
+// federate federates the matching exchanges and queues of "/" from all upstreams.
+func (s site) federate(pattern string) {
+	s.t.Helper()
+	s.Ask("PUT", "/api/policies/%2F/fed", fmt.Sprintf(`{"pattern":%q,"definition":{"federation-upstream-set":"all"}}`, pattern))
+}
+
+// subscribe declares a durable queue that is bound to the topic exchange x, and returns a channel.
+func (s site) subscribe(queue, key string, arguments amqp.Table) *amqp.Channel {
+	s.t.Helper()
+	ch := s.Channel()
+	must(s.t, ch.ExchangeDeclare("x", "topic", true, false, false, false, nil))
+	_, err := ch.QueueDeclare(queue, true, false, false, false, arguments)
+	must(s.t, err)
+	must(s.t, ch.QueueBind(queue, key, "x", false, nil))
+	return ch
+}
+
+func get[T any](s site, path string) (v T) {
+	s.t.Helper()
+	must(s.t, json.Unmarshal(s.Ask("GET", path, ""), &v))
+	return v
+}
+
+type status struct{ ID, Node, Status, Error, URI, Vhost, Type string }
+
+func (s site) links() []status { return get[[]status](s, "/api/federation-links") }
+
+// running waits until there are n links and all of them run.
+func (s site) running(n int) (list []status) {
+	s.t.Helper()
+	eventually(s.t, func() (bool, any) {
+		list = s.links()
+		return len(list) == n && !slices.ContainsFunc(list, func(l status) bool { return l.Status != "running" }), list
+	})
+	return list
+}
+
+type binding struct {
+	Destination string
+	Key         string `json:"routing_key"`
+	Arguments   map[string]any
+}
+
+// bound waits until the bindings from x have these keys, which must be sorted.
+func (s site) bound(keys ...string) (list []binding) {
+	s.t.Helper()
+	eventually(s.t, func() (bool, any) {
+		list = get[[]binding](s, "/api/exchanges/%2F/x/bindings/source")
+		var have []string
+		for _, b := range list {
+			have = append(have, b.Key)
+		}
+		slices.Sort(have)
+		return slices.Equal(have, keys), list
+	})
+	return list
+}
+
+func (s site) has(kind, name string) bool {
+	code, _ := s.Request("GET", "/api/"+kind+"/%2F/"+url.PathEscape(name), "")
+	return code == 200
+}
+
+// as sends a request with another login, and returns the status.
+func (s site) as(user, password, method, path, body string) int {
+	s.t.Helper()
+	request, err := http.NewRequest(method, "http://"+s.HTTP+path, strings.NewReader(body))
+	must(s.t, err)
+	request.SetBasicAuth(user, password)
+	request.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(request)
+	must(s.t, err)
+	response.Body.Close()
+	return response.StatusCode
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eventually waits until check returns true. Its second result is shown if that never happens.
+func eventually(t *testing.T, check func() (bool, any)) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * node.Patience); ; time.Sleep(10 * time.Millisecond) {
+		if ok, state := check(); ok {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatalf("still waiting: %+v", state)
+		}
+	}
+}
+
+func publish(t *testing.T, ch *amqp.Channel, exchange, key, body string) {
+	t.Helper()
+	must(t, ch.Publish(exchange, key, false, false, amqp.Publishing{Body: []byte(body)}))
+}
+
+// next waits for a message of a queue.
+func next(t *testing.T, ch *amqp.Channel, queue string) (d amqp.Delivery) {
+	t.Helper()
+	eventually(t, func() (ok bool, state any) {
+		d, ok, state = ch.Get(queue, true)
+		return ok, state
+	})
+	return d
+}
+
+// inspect returns a queue's counts of ready messages and consumers.
+func inspect(t *testing.T, ch *amqp.Channel, queue string) amqp.Queue {
+	t.Helper()
+	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+	must(t, err)
+	return q
+}
+
+// cable is a TCP proxy that can be cut. Its address stays the same when its target restarts.
+type cable struct {
+	uri string
+
+	mu     sync.Mutex
+	target string // "" refuses connections
+	conns  []net.Conn
+}
+
+func newCable(t *testing.T, target string) *cable {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	c := &cable{uri: "amqp://guest:guest@" + l.Addr().String(), target: target}
+	t.Cleanup(func() { l.Close(); c.cut("") })
+	go func() {
+		for near, err := l.Accept(); err == nil; near, err = l.Accept() {
+			c.join(near)
+		}
+	}()
+	return c
+}
+
+func (c *cable) join(near net.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	far, err := net.Dial("tcp", c.target)
+	if err != nil {
+		near.Close()
+		return
+	}
+	c.conns = append(c.conns, near, far)
+	go func() { io.Copy(near, far); near.Close() }()
+	go func() { io.Copy(far, near); far.Close() }()
+}
+
+// cut closes all connections. New ones go to target.
+func (c *cable) cut(target string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, conn := range c.conns {
+		conn.Close()
+	}
+	c.target, c.conns = target, nil
+}
