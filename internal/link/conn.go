@@ -230,7 +230,7 @@ func (c *Conn) read() error {
 		end += n
 		used, err := c.frames(buf[:end])
 		if p := c.pump.Load(); p != nil {
-			p.endRead(c)
+			p.endRead(c, end == len(buf))
 		}
 		if err != nil {
 			return err

@@ -66,6 +66,8 @@ const (
 	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second
 	// gatePoll is how often a pump that holds messages asks MayPublish.
 	gatePoll = 50 * time.Millisecond
+	// After gatherAfter small reads in quick succession, a pump waits gatherPause before each further one.
+	gatherAfter, gatherPause = 16, 2 * time.Millisecond
 	// stopGrace is how long a pump that is told to stop waits for the confirms of what it has published.
 	stopGrace = time.Second
 	// A pump stops reading its source while it holds this many bytes. With a prefetch it reads on for longer,
@@ -87,6 +89,8 @@ type Pump struct {
 	message  Message
 	reading  *batch // what the current read has brought
 	accepted uint64
+	lastRead time.Time // when the reader last went back to reading
+	trickle  int       // small reads in quick succession
 
 	acking sync.Mutex // keeps acknowledgements in order; comes before mu
 	acks   []byte     // guarded by acking
@@ -348,8 +352,8 @@ func (p *Pump) confirmed(id amqp.MethodID, args []byte) error {
 	return nil
 }
 
-// endRead passes on what one read of c has brought.
-func (p *Pump) endRead(c *Conn) {
+// endRead passes on what one read of c has brought. more means that it has filled the buffer.
+func (p *Pump) endRead(c *Conn, more bool) {
 	if c == p.dst {
 		p.acknowledge()
 		signal(p.wake)
@@ -362,6 +366,7 @@ func (p *Pump) endRead(c *Conn) {
 	if p.o.AckMode != NoAck && p.o.Prefetch > 0 {
 		most = maxHeldPrefetched
 	}
+	defer p.gather(len(p.reading.messages), more)
 	p.mu.Lock()
 	p.queue(p.reading)
 	full := p.held >= most
@@ -382,6 +387,19 @@ func (p *Pump) endRead(c *Conn) {
 		}
 	}
 	c.paused.Store(false)
+}
+
+// gather pauses the source's reader during a steady trickle, after a read that brought some messages. A batch costs
+// system calls and a sync whatever its size, so larger ones save most of the CPU time. A lone message never waits.
+func (p *Pump) gather(messages int, more bool) {
+	small := !more && (p.o.Prefetch == 0 || messages < int(p.o.Prefetch)/8) // the pause must not use up the prefetch
+	if p.trickle++; !small || time.Since(p.lastRead) > 2*gatherPause {
+		p.trickle = 0
+	}
+	if p.trickle >= gatherAfter {
+		time.Sleep(gatherPause)
+	}
+	p.lastRead = time.Now()
 }
 
 // acknowledge tells the source about the messages that were forwarded since the last call.
