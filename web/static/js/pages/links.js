@@ -34,6 +34,7 @@ function endsOf({ kind, details: d }) {
   return [[resource(d.src_queue, d.src_exchange), place(d.src_uri)], [resource(d.dest_queue, d.dest_exchange), place(d.dest_uri)]];
 }
 
+/** @param {string[]} lines */
 const twoLines = ([first, second]) => html`<span class="clip medium" title=${first}>${first}</span><span class="sub" title=${second}>${second}</span>`;
 
 // useRates returns each link's messages per second between the last two responses.
