@@ -51,7 +51,7 @@ func NewPipe(first, second string) (*Pipe, *Pipe) {
 		&Pipe{in: b, out: a, local: pipeAddr(second), remote: pipeAddr(first)}
 }
 
-// Read implements net.Conn.
+// Read waits for bytes, and returns io.EOF once the pipe is closed and empty.
 func (p *Pipe) Read(b []byte) (int, error) {
 	h := p.in
 	h.mu.Lock()
@@ -74,7 +74,7 @@ func (p *Pipe) Read(b []byte) (int, error) {
 	}
 }
 
-// Write implements net.Conn.
+// Write waits until all of b is buffered.
 func (p *Pipe) Write(b []byte) (n int, err error) {
 	p.writing.Lock()
 	defer p.writing.Unlock()
