@@ -128,7 +128,7 @@ func (ch *channel) exchangeDelete(m *amqp.ExchangeDelete) error {
 	if name == "" {
 		return exchange.OnDefault(id)
 	}
-	if exchange.Reserved(name) {
+	if exchange.Reserved(name) && !c.vhost.staleEventExchange(name) {
 		return exchange.SystemExchange(name, c.vhost.name)
 	}
 	if e := c.authorize(id, configure, "exchange", name); e != nil {

@@ -46,6 +46,12 @@ func (b *Broker) declareEventExchange() {
 	}
 }
 
+// staleEventExchange reports whether an exchange is left from a time when the virtual host got events. Unlike other
+// exchanges with its prefix, it may be deleted.
+func (v *vhost) staleEventExchange(name string) bool {
+	return name == eventExchange && v.b.options.Load().EventVhost != v.name
+}
+
 // eventsWanted returns the virtual host of the event exchange, or nil if no one listens.
 func (b *Broker) eventsWanted() *vhost {
 	if name := b.options.Load().EventVhost; name != "" {
@@ -101,6 +107,9 @@ func (b *Broker) changeEvents(who Actor, c meta.Command, before *meta.View, r *m
 		return
 	}
 	send := func(key string, f ...any) { v.sendEvent(key, who.User, f) }
+	for _, one := range implied(&r.Removed, before) {
+		settingEvents(one, before, send)
+	}
 	removedEvents(&r.Removed, send)
 	for _, name := range r.Added.Vhosts {
 		send("vhost.created", "name", name)
@@ -126,15 +135,39 @@ func (b *Broker) changeEvents(who Actor, c meta.Command, before *meta.View, r *m
 	}
 }
 
+// implied returns the deletions that come with those of virtual hosts and users.
+func implied(o *meta.Objects, before *meta.View) (all []meta.Command) {
+	for _, vhost := range o.Vhosts {
+		for p := range before.Permissions(vhost) {
+			all = append(all, meta.DeletePermission{Vhost: vhost, User: p.User})
+		}
+		for p := range before.VhostTopicPermissions(vhost) {
+			all = append(all, meta.DeleteTopicPermission{Vhost: vhost, User: p.User})
+		}
+		for _, p := range before.Policies(vhost) {
+			all = append(all, meta.DeletePolicy{Vhost: vhost, Name: p.Name})
+		}
+		for p := range before.Parameters(vhost) {
+			all = append(all, meta.DeleteParameter{Vhost: vhost, Component: p.Component, Name: p.Name})
+		}
+	}
+	for _, user := range o.Users {
+		for p := range before.UserPermissions(user) {
+			all = append(all, meta.DeletePermission{Vhost: p.Vhost, User: user})
+		}
+	}
+	return all
+}
+
 func removedEvents(o *meta.Objects, send func(string, ...any)) {
 	for _, k := range o.Bindings {
 		send("binding.deleted", bindingFacts(k)...)
 	}
 	for _, q := range o.Queues {
-		send("queue.deleted", "vhost", q.Vhost, "name", q.Name, "type", kindOf(q.Arguments).ModuleName())
+		send("queue.deleted", "vhost", q.Vhost, "name", q.Name, "type", kindOf(q.Arguments).ModuleName(), "arguments", q.Arguments)
 	}
 	for _, x := range o.Exchanges {
-		send("exchange.deleted", "vhost", x.Vhost, "name", x.Name)
+		send("exchange.deleted", "vhost", x.Vhost, "name", x.Name, "arguments", x.Arguments)
 	}
 	for _, name := range o.Users {
 		send("user.deleted", "name", name)
@@ -181,9 +214,13 @@ func settingEvents(c meta.Command, before *meta.View, send func(string, ...any))
 	case meta.DeletePolicy:
 		send(map[bool]string{false: "policy.cleared", true: "operator.policy.cleared"}[c.Operator], "vhost", c.Vhost, "name", c.Name)
 	case meta.PutParameter:
-		send("parameter.set", "vhost", c.Parameter.Vhost, "component", c.Parameter.Component, "name", c.Parameter.Name)
+		if p := &c.Parameter; p.Component != meta.ComponentChecked {
+			send("parameter.set", "vhost", p.Vhost, "component", p.Component, "name", p.Name)
+		}
 	case meta.DeleteParameter:
-		send("parameter.cleared", "vhost", c.Vhost, "component", c.Component, "name", c.Name)
+		if c.Component != meta.ComponentChecked {
+			send("parameter.cleared", "vhost", c.Vhost, "component", c.Component, "name", c.Name)
+		}
 	case meta.PutGlobalParameter:
 		send("parameter.set", "component", "global", "name", c.Parameter.Name)
 	case meta.DeleteGlobalParameter:
@@ -273,6 +310,13 @@ func (ch *channel) consumersChanged(all bool) {
 			})
 		}
 	}
+}
+
+// subscriptionEvent reports a consumer of the stream protocol, which has no channel.
+func (k *streamSubscription) subscriptionEvent(key string) {
+	k.c.clientEvent(key, func(*session) facts {
+		return facts{"channel", k.c.name, "consumer_tag", k.tag(), "queue", k.request.Stream, "arguments", k.request.Properties}
+	})
 }
 
 // alarmEvent reports a change of one of this node's alarms.

@@ -119,3 +119,48 @@ func TestEventExchange_ExistsForDefinitions(t *testing.T) {
 		t.Error("the exchange exists although it is off")
 	}
 }
+
+func TestEventExchange_DeletedVhost(t *testing.T) {
+	b := open(t, Options{EventVhost: "/"})
+	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
+	put(t, b, meta.PutPermission{Permission: meta.Permission{Vhost: "v", User: "guest"}})
+	put(t, b, meta.PutParameter{Parameter: meta.Parameter{Vhost: "v", Component: "other", Name: "p", Value: []byte(`1`)}})
+	put(t, b, meta.PutExchange{Exchange: meta.Exchange{Vhost: "v", Name: "x", Type: "direct", Arguments: amqp.Table{{Key: "a", Value: amqp.Long(1)}}}})
+	l := listenToEvents(t, b, "*.deleted", "*.cleared")
+	put(t, b, meta.DeleteVhost{Name: "v"})
+	l.expect("permission.deleted", "vhost=v", "user=guest")
+	l.expect("parameter.cleared", "vhost=v", "name=p")
+	var deleted []string
+	for key, facts := l.next(); key != "vhost.deleted"; key, facts = l.next() {
+		deleted = append(deleted, facts...)
+	}
+	if !slices.Contains(deleted, `arguments={"a":1}`) {
+		t.Errorf("no event has the arguments of the exchange: %v", deleted)
+	}
+}
+
+func TestEventExchange_ConsumersOfEveryQueueType(t *testing.T) {
+	b := open(t, Options{EventVhost: "/"})
+	l := listenToEvents(t, b, "consumer.*")
+	for _, kind := range []string{"quorum", "stream"} {
+		k := dial(t, b).guest()
+		k.durable(1, kind, amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr(kind)}})
+		call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
+		k.consume(1, kind, false)
+		l.expect("consumer.created", "queue="+kind)
+		_ = k.nc.Close()
+		l.expect("consumer.deleted", "queue="+kind)
+	}
+}
+
+func TestEventExchange_DeletedOnlyWhenOff(t *testing.T) {
+	b := open(t, Options{EventVhost: "/"})
+	call[amqp.ChannelClose](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: eventExchange})
+	o := *b.options.Load()
+	o.EventVhost = ""
+	b.Tune(o)
+	call[amqp.ExchangeDeleteOk](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: eventExchange})
+	if _, exists := b.state.View().Exchange("/", eventExchange); exists {
+		t.Error("the exchange is still there")
+	}
+}

@@ -75,6 +75,7 @@ func (k *streamSubscription) begin(s *streamSession) (err error) {
 	k.next.Store(k.offset)
 	k.pump = c.b.streams.newPump(k.work)
 	s.subscriptions[k.id] = k
+	k.subscriptionEvent("consumer.created")
 	if err := k.start(0); err != nil || k.member != nil {
 		return err
 	}
@@ -187,6 +188,7 @@ func (k *streamSubscription) Close() {
 		return
 	}
 	delete(k.c.streams.subscriptions, k.id)
+	k.subscriptionEvent("consumer.deleted")
 	k.mu.Lock()
 	k.closed = true
 	k.mu.Unlock()
@@ -271,8 +273,10 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 }
 
 // view implements streamReader.describe.
+func (k *streamSubscription) tag() string { return fmt.Sprintf("stream.subid-%d", k.id) }
+
 func (k *streamSubscription) view(v *StreamConsumerView) {
-	v.Tag, v.Subscription, v.Arguments = fmt.Sprintf("stream.subid-%d", k.id), int(k.id), k.request.Properties
+	v.Tag, v.Subscription, v.Arguments = k.tag(), int(k.id), k.request.Properties
 	v.Prefetch, v.Timeout = k.request.Credit, -1
 	k.mu.Lock()
 	defer k.mu.Unlock()
