@@ -17,6 +17,9 @@ const argBoundFrom = "x-bound-from"
 // maxBindingArguments is the size, in bytes, up to which arguments fit in a frame of the usual limit.
 const maxBindingArguments = 127 << 10
 
+// renewals limits the bindings that one check makes again.
+const renewals = 100
+
 // bindings keeps one of a link's exchanges bound to the upstream exchange, as the local exchange is bound.
 type bindings struct {
 	l      *exchangeLink
@@ -52,7 +55,7 @@ func (b *bindings) update(ctx context.Context) error {
 			continue
 		}
 		unbind := &amqp.ExchangeUnbind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments}
-		if err := b.l.call(ctx, b.s, unbind); err != nil {
+		if err := b.l.call(ctx, b.s.up, unbind); err != nil {
 			return err
 		}
 	}
@@ -64,21 +67,41 @@ func (b *bindings) update(ctx context.Context) error {
 	return nil
 }
 
-// bind makes a binding upstream. One that is invalid there is only reported, or any client could stop the
-// link for all others.
+// renew makes some bindings again, chosen at random. That fails if either exchange is gone, and repairs what
+// was lost when the upstream exchange was deleted and declared again.
+func (b *bindings) renew(ctx context.Context) error {
+	if b.s.pump.Blocked() != "" { // the pump may have stopped reading, and then no answer arrives
+		return nil
+	}
+	left := renewals
+	for _, k := range b.made {
+		if k == nil {
+			continue
+		}
+		if _, err := b.bind(ctx, k); err != nil {
+			return err
+		}
+		if left--; left == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// bind makes a binding upstream. One that is invalid there, or whose topic the link may not read, is only
+// reported, or any client could stop the link for all others.
 func (b *bindings) bind(ctx context.Context, k *binding) (made bool, err error) {
 	if len(k.key) > amqp.MaxShortString || len(encode(k.arguments)) > maxBindingArguments {
 		err = errors.New("it is too large")
 	} else {
-		err = b.l.call(ctx, b.s, &amqp.ExchangeBind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments})
+		err = b.l.call(ctx, b.s.up, &amqp.ExchangeBind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments})
 		var refusal *amqp.Error
-		if !errors.As(err, &refusal) || refusal.Code != amqp.CodePreconditionFailed || b.s.up.Err() != nil {
+		invalid := errors.As(err, &refusal) && refusal.Code == amqp.CodePreconditionFailed
+		if !invalid && !refusedFor(err, "access to topic") || b.s.up.Err() != nil {
 			return err == nil, err
 		}
 	}
-	err = fmt.Errorf("the binding with key '%s' is not federated: %w", amqp.Cut(k.key, amqp.MaxShortString), err)
-	b.l.log.Warn("a federation link skips a binding", "error", err)
-	b.l.owner.SetState("", err)
+	b.l.warn(fmt.Errorf("the binding with key '%s' is not federated: %w", amqp.Cut(k.key, amqp.MaxShortString), err))
 	return false, nil
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"amqpd/amqp"
@@ -13,20 +13,17 @@ import (
 	"amqpd/internal/link"
 )
 
-const (
-	// checkInterval is how often a link makes sure that nobody has deleted its exchange upstream, of which
-	// AMQP would not tell it.
-	checkInterval = 30 * time.Second
-	// cleanupTimeout limits the one attempt to delete a removed link's queue upstream.
-	cleanupTimeout = 5 * time.Second
-)
+// checkInterval is how often a link makes sure that nobody has deleted its bindings or exchanges upstream, of
+// which AMQP would not tell it. Tests shorten it.
+var checkInterval = 30 * time.Second
 
 // exchangeLink federates an exchange.
 type exchangeLink struct {
 	*base
-	cluster string // this cluster's name when the latest session began
-	backlog string // the name of the link's queue upstream, in that session
-	plain   bool   // the next session declares a fanout, because the upstream has no x-federation-upstream
+	cluster     string   // this cluster's name when the latest session began
+	formerNames []string // its earlier names, under which the link may still have a queue upstream
+	backlog     string   // the name of the link's queue upstream, in that session
+	plain       bool     // the next session declares a fanout, because the upstream has no x-federation-upstream
 }
 
 func (l *exchangeLink) run(ctx context.Context) {
@@ -40,29 +37,16 @@ func (l *exchangeLink) run(ctx context.Context) {
 	}
 }
 
-// nameBacklog sets the name of the link's queue upstream, and reports whether its exchanges can have that name
-// with a letter. The name is RabbitMQ's, so that a cluster with the same name takes over the backlog of a
-// RabbitMQ. It leaves out what is the same on both sides.
-func (l *exchangeLink) nameBacklog(up *link.Conn) (fits bool) {
-	l.backlog = "federation: " + l.remote + " -> " + l.cluster
-	if up.URI().Vhost != l.owner.Vhost {
-		l.backlog += ":" + l.owner.Vhost + ":" + l.local
-	} else if l.local != l.remote {
-		l.backlog += ":" + l.local
-	}
-	return len(l.exchangeName("A")) <= amqp.MaxShortString
-}
-
 // exchangeName returns the name of one of the link's two exchanges upstream.
-func (l *exchangeLink) exchangeName(letter string) string { return l.backlog + " " + letter }
+func (l *exchangeLink) exchangeName(letter string) string { return helperName(l.backlog, letter) }
 
 // call changes something upstream. A link that may have another owner by now must not undo that one's work.
-func (l *exchangeLink) call(ctx context.Context, s *session, methods ...amqp.Method) error {
+func (l *exchangeLink) call(ctx context.Context, up *link.Conn, methods ...amqp.Method) error {
 	for _, m := range methods {
 		if err := l.owner.Gate(ctx); err != nil {
 			return err
 		}
-		if err := s.up.Call(ctx, m, nil); err != nil {
+		if err := up.Call(ctx, m, nil); err != nil {
 			return err
 		}
 	}
@@ -70,20 +54,36 @@ func (l *exchangeLink) call(ctx context.Context, s *session, methods ...amqp.Met
 }
 
 func (l *exchangeLink) session(ctx context.Context, s *session) error {
-	if l.cluster = l.b.ClusterName(); !l.nameBacklog(s.up) {
-		return fmt.Errorf("the name of the link's queue upstream would be too long: %s", l.backlog)
-	}
 	changed := make(chan struct{}, 1)
 	defer l.b.Watch(func(e broker.Event) {
-		if e.Kind == "binding" && e.Name == l.local && e.Vhost == l.owner.Vhost {
+		if e.Kind == "binding" && e.Name == l.local && e.Vhost == l.owner.Vhost || e.Kind == "global-parameter" {
 			signal(changed)
 		}
 	})()
-	if err := l.call(ctx, s, &amqp.QueueDeclare{Queue: l.backlog, Durable: true, Arguments: l.queueArguments()}); err != nil {
+	if name := l.b.ClusterName(); name != l.cluster {
+		if !slices.Contains(l.formerNames, l.cluster) {
+			l.formerNames = append(l.formerNames, l.cluster)
+		}
+		l.cluster = name
+	}
+	var fits bool
+	if l.backlog, fits = l.backlogName(s.up, l.cluster); !fits {
+		return fmt.Errorf("the name of the link's queue upstream would be too long: %s", l.backlog)
+	}
+	outdated, err := l.declareBacklog(ctx, s.up)
+	if err != nil {
 		return err
 	}
+	former, err := l.formerBacklogs(ctx, s.up)
+	if err != nil {
+		return err
+	}
+	source := l.backlog
+	if len(former) > 0 {
+		source, outdated = former[0], true
+	}
 	return l.pumpWhile(ctx, s, link.Options{Edit: l.editor(s.up), MayPublish: l.owner.Leased}, func(ctx context.Context) error {
-		if err := s.pump.Consume(ctx, l.backlog, l.consumerTag, nil); err != nil {
+		if err := s.pump.Consume(ctx, source, l.consumerTag, nil); err != nil {
 			return err
 		}
 		if err := l.ensureRemote(ctx, s); err != nil {
@@ -93,32 +93,43 @@ func (l *exchangeLink) session(ctx context.Context, s *session) error {
 		if err != nil {
 			return err
 		}
-		l.running(s)
-		check := time.NewTicker(checkInterval)
-		defer check.Stop()
-		for err == nil {
-			select {
-			case <-changed:
-				err = bound.update(ctx)
-			case <-check.C:
-				err = s.up.Call(ctx, &amqp.ExchangeDeclare{Exchange: l.exchangeName(bound.letter), Passive: true}, nil)
-			case <-ctx.Done():
-				err = ctx.Err()
+		for _, queue := range former {
+			if err := l.deleteHelpers(ctx, s.up, queue); err != nil {
+				return err
 			}
 		}
-		return err
+		l.running(s)
+		return l.maintain(ctx, bound, changed, source, outdated)
 	})
 }
 
-func (l *exchangeLink) queueArguments() amqp.Table {
-	arguments := amqp.Table{text(argPurpose, "federation"), text("x-queue-type", l.queueType)}
-	if l.expires >= 0 {
-		arguments = arguments.With("x-expires", amqp.Long(l.expires))
+// maintain keeps the upstream up to date during a session that consumes the queue source.
+func (l *exchangeLink) maintain(ctx context.Context, bound *bindings, changed <-chan struct{}, source string, outdated bool) (err error) {
+	check, forwarded := time.Tick(checkInterval), l.counters.Forwarded.Load()
+	var quiet <-chan time.Time
+	if outdated {
+		quiet = time.Tick(quietTime)
 	}
-	if l.messageTTL >= 0 {
-		arguments = arguments.With("x-message-ttl", amqp.Long(l.messageTTL))
+	for err == nil {
+		select {
+		case <-changed:
+			if l.b.ClusterName() != l.cluster {
+				return errAgain
+			}
+			err = bound.update(ctx)
+		case <-check:
+			err = bound.renew(ctx)
+		case <-quiet:
+			err = l.retire(ctx, bound.s, source, forwarded)
+			forwarded = l.counters.Forwarded.Load()
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
 	}
-	return arguments
+	if link.IsNotFound(err) { // as when the upstream exchange was auto-delete, and lost its last binding
+		return errAgain
+	}
+	return err
 }
 
 // ensureRemote declares the upstream exchange like the local one, unless it exists.
@@ -152,7 +163,7 @@ func (l *exchangeLink) replaceExchange(ctx context.Context, s *session) (*bindin
 			return nil, err
 		}
 	}
-	if err := l.call(ctx, s, &amqp.ExchangeDelete{Exchange: l.exchangeName(next)}); err != nil {
+	if err := l.call(ctx, s.up, &amqp.ExchangeDelete{Exchange: l.exchangeName(next)}); err != nil {
 		return nil, err
 	}
 	if err := l.declareExchange(ctx, s, next); err != nil {
@@ -162,7 +173,7 @@ func (l *exchangeLink) replaceExchange(ctx context.Context, s *session) (*bindin
 	if err != nil {
 		return nil, err
 	}
-	return bound, l.call(ctx, s, &amqp.ExchangeDelete{Exchange: l.exchangeName(previous)})
+	return bound, l.call(ctx, s.up, &amqp.ExchangeDelete{Exchange: l.exchangeName(previous)})
 }
 
 func (l *exchangeLink) declareExchange(ctx context.Context, s *session, letter string) error {
@@ -176,10 +187,8 @@ func (l *exchangeLink) declareExchange(ctx context.Context, s *session, letter s
 	if l.plain {
 		declare.Type = exchange.Fanout
 	}
-	err := l.call(ctx, s, declare)
-	var refusal *amqp.Error
-	l.plain = !l.plain && errors.As(err, &refusal) && strings.Contains(refusal.Text, "exchange type")
-	if l.plain {
+	err := l.call(ctx, s.up, declare)
+	if l.plain = !l.plain && refusedFor(err, "exchange type"); l.plain {
 		return errAgain // some brokers close the connection with this error
 	}
 	return err
@@ -187,7 +196,7 @@ func (l *exchangeLink) declareExchange(ctx context.Context, s *session, letter s
 
 // bind joins one of the link's exchanges to its queue and to the upstream exchange.
 func (l *exchangeLink) bind(ctx context.Context, s *session, letter string) (*bindings, error) {
-	if err := l.call(ctx, s, &amqp.QueueBind{Queue: l.backlog, Exchange: l.exchangeName(letter)}); err != nil {
+	if err := l.call(ctx, s.up, &amqp.QueueBind{Queue: l.backlog, Exchange: l.exchangeName(letter)}); err != nil {
 		return nil, err
 	}
 	bound := &bindings{l: l, s: s, letter: letter}
@@ -207,7 +216,7 @@ func (l *exchangeLink) editor(up *link.Conn) func(*link.Message) {
 	return func(m *link.Message) {
 		if !limits.Accepts(m.Properties().Headers) { // an upstream with a plain fanout has not checked this
 			m.Exchange, m.RoutingKey = nil, nil // no queue has this name
-			m.Properties().Flags = 0
+			*m.Properties() = amqp.Properties{} // nor can a CC header name one
 			return
 		}
 		m.Exchange = local
@@ -218,22 +227,6 @@ func (l *exchangeLink) editor(up *link.Conn) func(*link.Message) {
 			m.PrependHeader(exchange.HeaderReceivedFrom, first)
 		}
 	}
-}
-
-// cleanUp deletes the link's queue and exchanges upstream, and nothing else.
-func (l *exchangeLink) cleanUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
-	defer cancel()
-	up, err := l.dialer.DialAny(ctx, l.uris)
-	if err != nil {
-		return err
-	}
-	defer up.Close()
-	if !l.nameBacklog(up) {
-		return nil
-	}
-	return l.call(ctx, &session{up: up}, &amqp.QueueDelete{Queue: l.backlog},
-		&amqp.ExchangeDelete{Exchange: l.exchangeName("A")}, &amqp.ExchangeDelete{Exchange: l.exchangeName("B")})
 }
 
 func signal(c chan<- struct{}) {

@@ -18,7 +18,7 @@ import (
 //
 // Their Details are id, type, upstream, uri, and either exchange and upstream_exchange or queue,
 // upstream_queue and consumer_tag. A running link adds local_connection, and blocked while the downstream
-// takes no messages. Their Counters are forwarded, refused and pending.
+// takes no messages. Their Counters are forwarded, refused, unroutable and pending.
 const (
 	KindExchange = "federation-exchange"
 	KindQueue    = "federation-queue"

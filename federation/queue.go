@@ -20,6 +20,9 @@ const (
 	linger = 250 * time.Millisecond
 	// lingerPoll is how often a lingering link looks at its queue.
 	lingerPoll = 2 * time.Millisecond
+	// slowCancel is how long a link waits for its subscription to end before it publishes what it holds. A pump
+	// that holds too much stops reading, and would never see the answer.
+	slowCancel = time.Second
 )
 
 // linkPriority puts a link behind the upstream's own consumers, and tells the upstream that it is a link.
@@ -53,7 +56,7 @@ type valve struct {
 	l    *queueLink
 	s    *session
 	held chan struct{} // the pump has messages that the queue does not want yet
-	// flushing lets the pump publish what it still has after the subscription has ended.
+	// flushing lets the pump give busy consumers what it still has after the subscription has ended.
 	flushing atomic.Bool
 }
 
@@ -62,34 +65,57 @@ func (v *valve) demand() broker.Demand { return v.l.b.QueueDemand(v.l.owner.Vhos
 // mayPublish holds messages back while the queue does not want them. They stay unacknowledged, so the
 // upstream stops at one prefetch, however fast it is.
 func (v *valve) mayPublish() bool {
-	if v.flushing.Load() || v.demand() == broker.ConsumersIdle {
+	d := v.demand()
+	if d == broker.ConsumersIdle || v.flushing.Load() && (d == broker.ConsumersBusy || v.l.ackMode == link.NoAck) {
 		return true
 	}
 	signal(v.held)
 	return false
 }
 
+func (v *valve) flush() {
+	v.flushing.Store(true)
+	v.s.pump.Wake()
+}
+
+// stranded reports whether the pump holds messages that no consumer here will take, and that the upstream gets
+// back when the session ends.
+func (v *valve) stranded() bool {
+	return v.l.ackMode != link.NoAck && v.demand() == broker.NoConsumers && v.s.pump.Pending() > 0
+}
+
 func (v *valve) steer(ctx context.Context) error {
 	l := v.l
 	l.running(v.s)
-	for l.demand.await(ctx, l.owner.Vhost, l.local, true, nil) {
-		v.flushing.Store(false)
-		if err := v.s.pump.Consume(ctx, l.remote, l.tag(), linkPriority); err != nil {
-			return err
+	for l.demand.await(ctx, l.owner.Vhost, l.local, true, v.held) {
+		if v.demand() == broker.ConsumersIdle {
+			if err := v.subscribe(ctx); err != nil {
+				return err
+			}
 		}
-		for l.demand.await(ctx, l.owner.Vhost, l.local, false, v.held) && v.linger(ctx) {
-			v.s.pump.Wake()
+		if v.stranded() {
+			return errAgain
 		}
-		if err := v.s.pump.Cancel(ctx); err != nil {
-			return err
-		}
-		if v.demand() == broker.NoConsumers && v.s.pump.Pending() > 0 && l.ackMode != link.NoAck {
-			return errAgain // which gives the messages back
-		}
-		v.flushing.Store(true)
-		v.s.pump.Wake()
 	}
 	return ctx.Err()
+}
+
+// subscribe consumes from the upstream queue until the local one wants no more.
+func (v *valve) subscribe(ctx context.Context) error {
+	l := v.l
+	v.flushing.Store(false)
+	if err := v.s.pump.Consume(ctx, l.remote, l.tag(), linkPriority); err != nil {
+		return err
+	}
+	for l.demand.await(ctx, l.owner.Vhost, l.local, false, v.held) && v.linger(ctx) {
+		v.s.pump.Wake()
+	}
+	if v.stranded() {
+		return errAgain
+	}
+	defer v.flush()
+	defer time.AfterFunc(slowCancel, v.flush).Stop()
+	return v.s.pump.Cancel(ctx)
 }
 
 // linger reports whether the queue wants messages again soon enough to stay subscribed.
@@ -114,7 +140,7 @@ func (l *queueLink) editor(up *link.Conn) func(*link.Message) {
 	return func(m *link.Message) {
 		l.checkUserID(m)
 		visits := int64(0)
-		if _, federated := amqp.Lookup(m.Properties().Headers, exchange.HeaderReceivedFrom); federated {
+		if from, _ := amqp.Lookup(m.Properties().Headers, exchange.HeaderReceivedFrom); from.Kind == amqp.KindArray {
 			editHeaders(m, func(t amqp.Table) amqp.Table { t, visits = withoutVisit(t, uri, l.remote); return t })
 		} else {
 			m.SetHeader("x-original-exchange", fromExchange.value(m.Exchange))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,8 @@ type base struct {
 // session is a pair of connections.
 type session struct {
 	up, down *link.Conn
-	pump     *link.Pump // nil until base.startPump
+	downName string     // as this node lists that connection
+	pump     *link.Pump // nil until base.pumpWhile
 }
 
 func newBase(b *broker.Broker, log *slog.Logger, run *broker.LinkRun) *base {
@@ -46,16 +48,11 @@ func newBase(b *broker.Broker, log *slog.Logger, run *broker.LinkRun) *base {
 }
 
 func (l *base) describe(status *broker.LinkStatus) {
-	status.Counters["forwarded"] = int64(l.counters.Forwarded.Load())
-	status.Counters["refused"] = int64(l.counters.Refused.Load())
-	status.Counters["pending"] = 0
+	var pump *link.Pump
 	if s := l.current.Load(); s != nil {
-		status.Counters["pending"] = int64(s.pump.Pending())
-		status.Details["uri"], status.Details["local_connection"] = s.up.URI().String(), l.dialer.Name
-		if why := s.pump.Blocked(); why != "" {
-			status.Details["blocked"] = why
-		}
+		pump, status.Details["uri"], status.Details["local_connection"] = s.pump, s.up.URI().String(), s.downName
 	}
+	l.counters.Report(pump, status.Counters, status.Details)
 }
 
 // keepConnected runs one session after another until ctx ends.
@@ -87,13 +84,20 @@ func (l *base) connect(ctx context.Context, serve func(context.Context, *session
 		return err
 	}
 	defer up.Close()
-	down, err := l.dialer.Dial(ctx, link.URI{Vhost: l.owner.Vhost})
-	if err != nil {
+	s, dialer := &session{up: up}, l.dialer
+	dialer.Local = func(user string) (net.Conn, error) {
+		nc, err := l.b.DialLocal(user)
+		if err == nil {
+			s.downName = nc.LocalAddr().String() + " -> " + nc.RemoteAddr().String()
+		}
+		return nc, err
+	}
+	if s.down, err = dialer.Dial(ctx, link.URI{Vhost: l.owner.Vhost}); err != nil {
 		return err
 	}
-	defer down.Close()
+	defer s.down.Close()
 	defer l.current.Store(nil)
-	return serve(ctx, &session{up: up, down: down})
+	return serve(ctx, s)
 }
 
 func (l *base) fail(err error) {
@@ -102,6 +106,12 @@ func (l *base) fail(err error) {
 		l.logged = err.Error()
 		l.log.Warn("federation link is down", "error", err)
 	}
+}
+
+// warn reports a fault that does not end the session.
+func (l *base) warn(err error) {
+	l.owner.SetState("", err)
+	l.log.Warn("federation link has a problem", "error", err)
 }
 
 // running reports that a session is set up.

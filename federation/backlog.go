@@ -1,0 +1,140 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/link"
+)
+
+// The backlog of an exchange link is its queue upstream. A queue is outdated if it has the name of this
+// cluster before a rename, or the arguments of the upstream before a change. The link empties such a queue
+// before it deletes it.
+
+const (
+	// quietTime is how long an outdated queue must have been empty and unused before it is deleted.
+	quietTime = 500 * time.Millisecond
+	// cleanupTimeout limits the one attempt to delete a removed link's queue upstream.
+	cleanupTimeout = 5 * time.Second
+)
+
+// backlogName returns the name of the link's queue upstream for a name of this cluster. It is RabbitMQ's, so
+// that a cluster with the same name takes over the backlog of a RabbitMQ. It leaves out what is the same on
+// both sides. fits is false if the name of an exchange cannot be derived from it.
+func (l *exchangeLink) backlogName(up *link.Conn, cluster string) (name string, fits bool) {
+	name = "federation: " + l.remote + " -> " + cluster
+	if up.URI().Vhost != l.owner.Vhost {
+		name += ":" + l.owner.Vhost + ":" + l.local
+	} else if l.local != l.remote {
+		name += ":" + l.local
+	}
+	return name, len(helperName(name, "A")) <= amqp.MaxShortString
+}
+
+// helperName returns the name of one of the two exchanges in front of a backlog.
+func helperName(backlog, letter string) string { return backlog + " " + letter }
+
+// deleteHelpers deletes the exchanges in front of a backlog.
+func (l *exchangeLink) deleteHelpers(ctx context.Context, up *link.Conn, backlog string) error {
+	return l.call(ctx, up, &amqp.ExchangeDelete{Exchange: helperName(backlog, "A")}, &amqp.ExchangeDelete{Exchange: helperName(backlog, "B")})
+}
+
+// declareBacklog makes sure that the link's queue exists, and reports whether it must be replaced.
+func (l *exchangeLink) declareBacklog(ctx context.Context, up *link.Conn) (outdated bool, err error) {
+	arguments := amqp.Table{text(argPurpose, "federation"), text("x-queue-type", l.queueType)}
+	if l.expires > 0 {
+		arguments = arguments.With("x-expires", amqp.Long(l.expires))
+	}
+	if l.messageTTL >= 0 {
+		arguments = arguments.With("x-message-ttl", amqp.Long(l.messageTTL))
+	}
+	err = l.call(ctx, up, &amqp.QueueDeclare{Queue: l.backlog, Durable: true, Arguments: arguments})
+	if !refusedFor(err, "inequivalent arg") {
+		return false, err
+	}
+	then := "is replaced once it is idle"
+	if l.keepResources {
+		then = "is kept, because resource-cleanup-mode is never"
+	}
+	l.warn(fmt.Errorf("the link's queue upstream has other settings, and %s: %w", then, err))
+	return !l.keepResources, nil
+}
+
+// formerBacklogs returns the queues that the link still has under earlier names of the cluster. One that has
+// a consumer belongs to another cluster with that name.
+func (l *exchangeLink) formerBacklogs(ctx context.Context, up *link.Conn) (queues []string, err error) {
+	l.formerNames = slices.DeleteFunc(l.formerNames, func(cluster string) bool {
+		name, fits := l.backlogName(up, cluster)
+		if !fits || cluster == l.cluster {
+			return true
+		}
+		var q amqp.QueueDeclareOk
+		switch failure := up.Call(ctx, &amqp.QueueDeclare{Queue: name, Passive: true}, &q); {
+		case link.IsNotFound(failure) || q.ConsumerCount > 0:
+			return true
+		case failure != nil:
+			err = failure
+		}
+		queues = append(queues, name)
+		return false
+	})
+	return queues, err
+}
+
+// retire deletes an outdated queue that the link consumes, and ends the session, unless the queue is in use.
+// forwarded is the link's counter as of quietTime ago.
+func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, forwarded uint64) error {
+	if s.pump.Pending() > 0 {
+		return nil
+	}
+	var q amqp.QueueDeclareOk
+	err := s.up.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, &q)
+	if err != nil || q.MessageCount > 0 || q.ConsumerCount > 1 || s.pump.Pending() > 0 || l.counters.Forwarded.Load() != forwarded {
+		return err
+	}
+	if err := s.pump.Cancel(ctx); err != nil {
+		return err
+	}
+	if err := l.call(ctx, s.up, &amqp.QueueDelete{Queue: queue}); err != nil {
+		return err
+	}
+	return errAgain
+}
+
+// cleanUp deletes the link's queues and exchanges upstream, and nothing else.
+func (l *exchangeLink) cleanUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	up, err := l.dialer.DialAny(ctx, l.uris)
+	if err != nil {
+		return err
+	}
+	defer up.Close()
+	queues, err := l.formerBacklogs(ctx, up)
+	if err != nil {
+		return err
+	}
+	if name, fits := l.backlogName(up, l.cluster); fits {
+		queues = append(queues, name)
+	}
+	for _, name := range queues {
+		if err := l.deleteHelpers(ctx, up, name); err != nil {
+			return err
+		}
+		if err := l.call(ctx, up, &amqp.QueueDelete{Queue: name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refusedFor reports whether a broker has refused a method with a reason that contains the given words.
+func refusedFor(err error, words string) bool {
+	var refusal *amqp.Error
+	return errors.As(err, &refusal) && strings.Contains(refusal.Text, words)
+}
