@@ -4,29 +4,41 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/federation"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
 
+// federationLink is the status of a link, with the channel on which it publishes.
+type federationLink struct {
+	linkStatus
+	channel *channel // nil unless the link runs and the caller may see it
+}
+
 // federationLinkShape is the status of a federation link (management-api §17).
-var federationLinkShape = func() shape.Of[linkStatus] {
-	fields := shape.Of[linkStatus]{
-		{"node", func(s linkStatus) value { return str(s.Node) }},
-		{"vhost", func(s linkStatus) value { return str(s.Vhost) }},
-		{"status", func(s linkStatus) value { return str(s.State) }},
-		{"timestamp", func(s linkStatus) value { return str(s.Since.UTC().Format(time.DateTime)) }},
-		{"local_connection", func(s linkStatus) value { return str(s.Details["local_connection"]) }},
-		{"error", func(s linkStatus) value {
+var federationLinkShape = func() shape.Of[federationLink] {
+	fields := shape.Of[federationLink]{
+		{"node", func(s federationLink) value { return str(s.Node) }},
+		{"vhost", func(s federationLink) value { return str(s.Vhost) }},
+		{"status", func(s federationLink) value { return str(s.State) }},
+		{"timestamp", func(s federationLink) value { return str(s.Since.UTC().Format(time.DateTime)) }},
+		{"error", func(s federationLink) value {
 			if s.State == federation.StateRunning {
 				return missing
 			}
 			return shape.StringOrMissing(s.Error)
 		}},
+		{"local_channel", func(s federationLink) value {
+			if s.channel == nil {
+				return missing
+			}
+			return of(channelShape.Row(s.channel))
+		}},
 	}
-	for _, key := range []string{"id", "type", "upstream", "uri", "exchange", "upstream_exchange", "queue", "upstream_queue", "consumer_tag"} {
-		fields = append(fields, shape.Of[linkStatus]{{key, func(s linkStatus) value { return shape.StringOrMissing(s.Details[key]) }}}...)
+	for _, key := range []string{"id", "type", "upstream", "uri", "exchange", "upstream_exchange", "queue", "upstream_queue", "consumer_tag", "local_connection"} {
+		fields = append(fields, shape.Of[federationLink]{{key, func(s federationLink) value { return shape.StringOrMissing(s.Details[key]) }}}...)
 	}
 	return fields
 }()
@@ -39,22 +51,39 @@ func (c *call) federationLinks(wanted func(linkStatus) bool) ([]linkStatus, erro
 	}), err
 }
 
-// listFederationLinks handles GET /api/federation-links, optionally followed by a virtual host.
-func listFederationLinks(c *call) error {
-	list, err := c.federationLinks(func(linkStatus) bool { return true })
+// showFederationLinks responds with the links that wanted accepts.
+func (c *call) showFederationLinks(wanted func(linkStatus) bool) error {
+	list, err := c.federationLinks(wanted)
 	if err != nil {
 		return err
 	}
-	return items(c, federationLinkShape, list)
+	rows, byConnection := make([]federationLink, len(list)), map[string]*federationLink{}
+	for i, s := range list {
+		rows[i].linkStatus = s
+		if name := s.Details["local_connection"]; name != "" {
+			byConnection[name] = &rows[i]
+		}
+	}
+	if len(byConnection) > 0 && !c.disableStats() {
+		channels, err := c.channels(func(v *broker.ChannelView) bool { return byConnection[v.Conn.Name] != nil })
+		if err != nil {
+			return err
+		}
+		for _, x := range channels {
+			byConnection[x.Conn.Name].channel = x
+		}
+	}
+	return items(c, federationLinkShape, rows)
+}
+
+// listFederationLinks handles GET /api/federation-links, optionally followed by a virtual host.
+func listFederationLinks(c *call) error {
+	return c.showFederationLinks(func(linkStatus) bool { return true })
 }
 
 // listDownFederationLinks is listFederationLinks for the paths that end in /state/down.
 func listDownFederationLinks(c *call) error {
-	list, err := c.federationLinks(func(s linkStatus) bool { return s.State != federation.StateRunning })
-	if err != nil {
-		return err
-	}
-	return items(c, federationLinkShape, list)
+	return c.showFederationLinks(func(s linkStatus) bool { return s.State != federation.StateRunning })
 }
 
 // restartFederationLink handles DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart. The ID
