@@ -281,9 +281,21 @@ mqtt-rates:
 	MQTT_SECONDS=$(or $(MQTT_SECONDS),4) go test -count=1 -timeout 1h -v -run Rates ./test/mqtt
 .PHONY: mqtt-rates
 
-# The CPU time of a federation link that moves a backlog, and of 1,000 idle links.
+# Federation to and from a RabbitMQ that has the plugins rabbitmq_federation and rabbitmq_federation_management.
+# RABBITMQ is its AMQP and HTTP address, such as localhost:5672,localhost:15672. The tests rename it and empty its vhost "/".
+federation-rabbitmq:
+	$(if $(RABBITMQ),,$(error set RABBITMQ to the AMQP and HTTP address of a RabbitMQ whose data may be deleted))
+	FEDERATION_RABBITMQ=$(RABBITMQ) go test -count=1 -timeout 1h -v -run RabbitMQ ./test/federation
+.PHONY: federation-rabbitmq
+
+# Federation links through FAULTS cuts, crashes, freezes and, as root, partitions, accounting for every message.
+federation-faults:
+	FEDERATION_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v -run Ledger ./test/federation
+.PHONY: federation-faults
+
+# The CPU time of a federation link per message, also beside RABBITMQ if that is set, and of 1,000 idle links.
 federation-rates:
-	FEDERATION_MESSAGES=300000 go test -count=1 -timeout 1h -v -run Rates ./test/federation
+	FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) go test -count=1 -timeout 1h -v -run Rates ./test/federation
 .PHONY: federation-rates
 
 # MQTT's ledgers through FAULTS lost connections, crashes and failovers each, and 10,000 devices that reconnect at once.

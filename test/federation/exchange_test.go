@@ -3,6 +3,7 @@ package federation
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"reflect"
 	"strings"
 	"testing"
@@ -13,9 +14,18 @@ import (
 // backlog is the queue that the site "down" has upstream for its exchange x.
 const backlog = "federation: x -> down"
 
-func TestExchange_OnTheWire(t *testing.T) {
-	t.Parallel()
-	up, down := start(t, "up"), start(t, "down")
+// backlogHas waits until backlog has these arguments.
+func (s site) backlogHas(arguments string) {
+	s.t.Helper()
+	eventually(s.t, func() (bool, any) {
+		var q struct{ Arguments map[string]any }
+		_, text := s.Request("GET", "/api/queues/%2F/"+url.PathEscape(backlog), "")
+		return json.Unmarshal(text, &q) == nil && fmt.Sprint(q.Arguments) == arguments, q
+	})
+}
+
+func onTheWire(t *testing.T, sites []site) {
+	up, down := sites[0], sites[1]
 	wire := newCable(t, up.Addr)
 	local := down.subscribe("q", "a.*", nil)
 	down.upstream("u", wire.uri, `,"expires":3600000,"message-ttl":600000,"queue-type":"quorum"`)
@@ -27,10 +37,7 @@ func TestExchange_OnTheWire(t *testing.T) {
 	if want := `{"x-bound-from":[{"cluster-name":"down","exchange":"/:x B","hops":1,"vhost":"/"}]}`; b.Destination != backlog+" B" || string(from) != want {
 		t.Errorf("the binding is %+v", b)
 	}
-	q := get[struct{ Arguments map[string]any }](up, "/api/queues/%2F/federation%3A%20x%20-%3E%20down")
-	if want := "map[x-expires:3.6e+06 x-internal-purpose:federation x-message-ttl:600000 x-queue-type:quorum]"; fmt.Sprint(q.Arguments) != want {
-		t.Errorf("the queue has %v", q.Arguments)
-	}
+	up.backlogHas("map[x-expires:3.6e+06 x-internal-purpose:federation x-message-ttl:600000 x-queue-type:quorum]")
 
 	far := up.Channel()
 	must(t, far.Publish("x", "a.1", false, false, amqp.Publishing{UserId: "guest", Headers: amqp.Table{"h": "v"}}))
@@ -46,7 +53,9 @@ func TestExchange_OnTheWire(t *testing.T) {
 	down.subscribe("r", "b", nil)
 	down.subscribe("s", "b", nil)
 	for _, forged := range []any{[]any{int32(1)}, []any{amqp.Table{"hops": int64(-1 << 63)}}} {
-		must(t, local.QueueBind("q", "forged", "x", false, amqp.Table{"x-bound-from": forged}))
+		if !down.isRabbit {
+			must(t, local.QueueBind("q", "forged", "x", false, amqp.Table{"x-bound-from": forged}))
+		}
 	}
 	down.Ask("DELETE", "/api/queues/%2F/r", "")
 	must(t, local.QueueBind("q", "c", "x", false, nil))
@@ -71,25 +80,175 @@ func TestExchange_OnTheWire(t *testing.T) {
 		t.Errorf("after a reconnect the binding is %+v", b)
 	}
 
+	// Removing the policy deletes the link's queue and exchange, and nothing else.
+	down.Ask("DELETE", "/api/policies/%2F/fed", "")
+	eventually(t, func() (bool, any) {
+		return !up.has("queues", backlog) && !up.has("exchanges", backlog+" A"), "they exist"
+	})
+	up.bound()
+	down.running(0)
+}
+
+func TestExchange_RestartsKeepTheBacklog(t *testing.T) {
+	t.Parallel()
+	up, down := start(t, "up"), start(t, "down")
+	down.subscribe("q", "a.*", nil)
+	down.upstream("u", up.uri(), "")
+	down.federate("^x$")
+	link, far := down.running(1)[0], up.Channel()
+
 	// A restart finds both exchanges, as after a crash halfway, and ends with one.
-	must(t, far.ExchangeDeclare(backlog+" B", "fanout", true, false, true, false, nil))
-	must(t, far.ExchangeBind(backlog+" B", "stale", "x", false, nil))
+	must(t, far.ExchangeDeclare(backlog+" A", "fanout", true, false, true, false, nil))
+	must(t, far.ExchangeBind(backlog+" A", "stale", "x", false, nil))
 	down.Ask("DELETE", "/api/federation-links/vhost/%2F/"+link.ID+"/"+link.Node+"/restart", "")
 	eventually(t, func() (bool, any) { return !up.has("exchanges", backlog+" A"), "A exists" })
 	up.bound("a.*")
 
-	// A stop keeps the queue, and removing the policy deletes nothing else.
 	down.Stop()
+	// An upstream with a plain fanout also queues what has made too many hops. The link drops that, and only that.
+	must(t, far.Publish("", backlog, false, false, amqp.Publishing{Headers: amqp.Table{"x-received-from": []any{amqp.Table{}}, "CC": []any{"q"}}}))
 	publish(t, far, "x", "a.3", "after a stop")
 	down.Restart()
 	if d := next(t, down.Channel(), "q"); string(d.Body) != "after a stop" {
 		t.Errorf("got %q", d.Body)
 	}
-	down.Ask("DELETE", "/api/policies/%2F/fed", "")
-	eventually(t, func() (bool, any) { return !up.has("queues", backlog), "the queue exists" })
-	if up.bound(); len(down.links()) > 0 {
-		t.Errorf("links remain: %+v", down.links())
+
+	// Telegraf and other monitors read the link's channel.
+	down.running(1)
+	type channel struct{ Confirm bool }
+	shown := get[[]struct {
+		Connection string  `json:"local_connection"`
+		Channel    channel `json:"local_channel"`
+	}](down, "/api/federation-links")[0]
+	if down.Ask("GET", "/api/connections/"+url.PathEscape(shown.Connection), ""); !shown.Channel.Confirm {
+		t.Errorf("the status has %+v", shown)
 	}
+}
+
+// outage federates x through a cable, cuts that, and leaves a message in the backlog.
+func outage(t *testing.T, up, down site) *cable {
+	t.Helper()
+	wire := newCable(t, up.Addr)
+	down.subscribe("q", "k", nil)
+	down.upstream("u", wire.uri, "")
+	down.federate("^x$")
+	down.running(1)
+	up.bound("k")
+	wire.cut("")
+	far := up.Channel()
+	eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Consumers == 0, q })
+	publish(t, far, "x", "k", "waiting")
+	eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 1, q })
+	return wire
+}
+
+// flows waits for the message that outage has left, and for a new one.
+func flows(t *testing.T, up, down site) {
+	t.Helper()
+	publish(t, up.Channel(), "x", "k", "new")
+	local := down.Channel()
+	if first, second := next(t, local, "q"), next(t, local, "q"); string(first.Body) != "waiting" || string(second.Body) != "new" {
+		t.Errorf("got %q and %q", first.Body, second.Body)
+	}
+}
+
+// The third site replaces the second, and has its name.
+func takeOver(t *testing.T, sites []site) {
+	up, old, heir := sites[0], sites[1], sites[2]
+	outage(t, up, old)
+	heir.rename("down")
+	heir.subscribe("q", "k", nil)
+	heir.upstream("u", up.uri(), "")
+	heir.federate("^x$")
+	heir.running(1)
+	up.bound("k")
+	flows(t, up, heir)
+}
+
+// A queue's arguments cannot change, so the link empties its queue and then replaces it.
+func changedSettings(t *testing.T, sites []site) {
+	up, down := sites[0], sites[1]
+	outage(t, up, down)
+	down.upstream("u", up.uri(), `,"queue-type":"quorum","resource-cleanup-mode":"never"`)
+	down.await(func(a activity) bool { return strings.Contains(a.Error, "is kept") && a.Counters.Forwarded == 1 })
+	down.upstream("u", up.uri(), `,"queue-type":"quorum","expires":0`)
+	up.backlogHas("map[x-internal-purpose:federation x-queue-type:quorum]")
+	up.bound("k")
+	flows(t, up, down)
+}
+
+// The name of the cluster is part of the queue's name. A queue that is left behind would fill for ever.
+func renamedCluster(t *testing.T, sites []site) {
+	up, down := sites[0], sites[1]
+	wire := outage(t, up, down)
+	down.rename("second")
+	wire.cut(up.Addr)
+	eventually(t, func() (bool, any) { return !up.has("queues", backlog), "the first queue exists" })
+	down.rename("third")
+	eventually(t, func() (bool, any) { return !up.has("queues", "federation: x -> second"), "the second queue exists" })
+	if b := up.bound("k")[0]; !strings.HasPrefix(b.Destination, "federation: x -> third") {
+		t.Errorf("the binding is %+v", b)
+	}
+	flows(t, up, down)
+}
+
+// A client's binding that the upstream refuses must not stop the link for the others.
+func forbiddenTopic(t *testing.T, sites []site) {
+	up, down := sites[0], sites[1]
+	up.Ask("PUT", "/api/topic-permissions/%2F/guest", `{"exchange":"x","write":".*","read":"^k$"}`)
+	down.subscribe("r", "secret", nil)
+	outage(t, up, down).cut(up.Addr)
+	flows(t, up, down)
+	down.await(func(a activity) bool { return strings.Contains(a.Error, "'secret' is not federated") })
+}
+
+// The upstream exchange is declared like the local one, so it is deleted with the link's last binding.
+func autoDeleteUpstream(t *testing.T, sites []site) {
+	up, down := sites[0], sites[1]
+	must(t, up.Channel().ExchangeDeclare("x", "topic", true, true, false, false, nil))
+	local := down.subscribe("q", "k", nil)
+	down.upstream("u", up.uri(), `,"reconnect-delay":3600`)
+	down.federate("^x$")
+	up.bound("k")
+	down.running(1)
+	must(t, local.QueueUnbind("q", "k", "x", nil))
+	eventually(t, func() (bool, any) { return !up.has("exchanges", "x"), "x exists" })
+	must(t, local.QueueBind("q", "again", "x", false, nil))
+	eventually(t, func() (bool, any) { return up.has("exchanges", "x"), "x is missing" })
+	up.bound("again")
+}
+
+// Messages flow from the first site to the last. Bindings and messages go as far as max-hops allows.
+func chain(t *testing.T, sites []site) {
+	first, middle, last := sites[0], sites[1], sites[2]
+	near, far := middle.subscribe("q", "both", nil), last.subscribe("q", "both", nil)
+	must(t, far.QueueBind("q", "far", "x", false, nil))
+	middle.upstream("u", first.uri(), "")
+	middle.federate("^x$")
+	last.upstream("u", middle.uri(), "")
+	last.federate("^x$")
+	middle.bound("both", "both", "far")
+	must(t, near.QueueBind("q", "later", "x", false, nil))
+	middle.running(1)
+	first.bound("both", "later")
+	source := first.Channel()
+	publish(t, source, "x", "both", "one hop")
+	next(t, near, "q")
+	publish(t, near, "x", "far", "from the middle")
+	if d := next(t, far, "q"); string(d.Body) != "from the middle" {
+		t.Errorf("with max-hops 1 the last site got %q", d.Body)
+	}
+
+	last.upstream("u", middle.uri(), `,"max-hops":2`)
+	first.bound("both", "both", "far", "later")
+	last.running(1)
+	middle.bound("both", "both", "far", "later")
+	publish(t, source, "x", "far", "two hops")
+	if path, _ := next(t, far, "q").Headers["x-received-from"].([]any); len(path) != 2 || path[1].(amqp.Table)["cluster-name"] != "up" {
+		t.Errorf("x-received-from is %v", path)
+	}
+	must(t, far.QueueUnbind("q", "far", "x", nil))
+	first.bound("both", "both", "later")
 }
 
 // expectOnce has the sites publish in rounds, and checks that each gets every message once. A duplicate
@@ -118,13 +277,15 @@ func expectOnce(t *testing.T, sites ...site) {
 }
 
 // The policies match everything, including what the links declare upstream.
-func TestExchange_BothWays(t *testing.T) {
-	t.Parallel()
-	sites := []site{start(t, "a"), start(t, "b")}
+func bothWays(t *testing.T, sites []site) {
 	for i, s := range sites {
 		s.subscribe("q", "k", nil)
 		s.upstream("other", sites[1-i].uri(), `,"max-hops":5`)
-		s.federate("^(x|federation.*|amq.rabbitmq.trace|)$")
+		if s.isRabbit { // it would federate the other link's queue
+			s.federate("^x$")
+		} else {
+			s.federate("^(x|federation.*|amq.rabbitmq.trace|)$")
+		}
 	}
 	for _, s := range sites {
 		s.running(1)
@@ -136,9 +297,7 @@ func TestExchange_BothWays(t *testing.T) {
 	}
 }
 
-func TestExchange_Ring(t *testing.T) {
-	t.Parallel()
-	sites := []site{start(t, "a"), start(t, "b"), start(t, "c")}
+func ring(t *testing.T, sites []site) {
 	for i, s := range sites {
 		s.subscribe("q", "k", nil)
 		s.upstream("previous", sites[(i+1)%3].uri(), `,"max-hops":9`)
@@ -217,10 +376,7 @@ func TestExchange_FullQueueLosesNothing(t *testing.T) {
 	for i := range 5 {
 		publish(t, far, "x", "k", fmt.Sprint(i))
 	}
-	eventually(t, func() (bool, any) {
-		list := get[[]struct{ Blocked string }](down, "/api/links")
-		return list[0].Blocked != "", list
-	})
+	down.await(blocked)
 	for i := range 5 {
 		if d := next(t, local, "q"); string(d.Body) != fmt.Sprint(i) {
 			t.Fatalf("got %q, want %d", d.Body, i)

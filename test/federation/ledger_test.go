@@ -1,143 +1,276 @@
 package federation
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"net/url"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
 )
 
-const ledgerPrefetch = 20
+const (
+	ledgerPrefetch = 20
+	perRound       = 10 * ledgerPrefetch
+)
 
-// ledger publishes numbered messages upstream, and checks that the queue q downstream gets them all.
+var withPrefetch = fmt.Sprintf(`,"prefetch-count":%d`, ledgerPrefetch)
+
+// ledger publishes numbered messages to the exchange x upstream, and checks that the queue q downstream gets them all.
 type ledger struct {
-	t            *testing.T
-	sent, faults int
+	t    *testing.T
+	sent int
+	seen map[int]bool
 }
 
-// round publishes persistent messages with confirms, and causes a fault while the link moves them.
-func (l *ledger) round(up site, fault func()) {
+func newLedger(t *testing.T) *ledger { return &ledger{t: t, seen: map[int]bool{}} }
+
+// send publishes persistent messages, and waits for their confirms.
+func (l *ledger) send(up site, n int) {
 	l.t.Helper()
 	ch := up.Channel()
+	defer ch.Close()
 	must(l.t, ch.Confirm(false))
 	var confirms []*amqp.DeferredConfirmation
-	for range 1000 {
+	for range n {
 		c, err := ch.PublishWithDeferredConfirm("x", "k", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Append(nil, l.sent)})
 		must(l.t, err)
 		confirms, l.sent = append(confirms, c), l.sent+1
 	}
-	for _, c := range confirms {
-		if ok, err := c.WaitContext(context.Background()); !ok {
-			l.t.Fatalf("a publish was not confirmed: %v", err)
-		}
+	if slices.ContainsFunc(confirms, func(c *amqp.DeferredConfirmation) bool { return !c.Wait() }) {
+		l.t.Fatal("a publish was not confirmed")
 	}
-	fault()
-	l.faults++
 }
 
-// settle consumes until every message has arrived, and returns the number of duplicates.
-func (l *ledger) settle(down site) (doubled int) {
+// audit consumes until every message has arrived, and then one more that it sends, which is behind any duplicate.
+// The test fails if more than most are doubled.
+func (l *ledger) audit(fault string, up, down site, most int) {
 	l.t.Helper()
-	deliveries, seen := consume(l.t, down.Channel(), 0), map[int]bool{}
-	for len(seen) < l.sent {
-		d := receive(l.t, deliveries)
-		n, err := strconv.Atoi(string(d.Body))
-		must(l.t, errors.Join(err, d.Ack(false)))
-		if seen[n] {
-			doubled++
-		}
-		seen[n] = true
-	}
-	l.t.Logf("%d messages, %d faults, %d doubled", l.sent, l.faults, doubled)
-	return doubled
-}
-
-func TestLedger_CutsAndKills(t *testing.T) {
-	t.Parallel()
-	up, down := start(t, "up"), start(t, "down")
-	wire := newCable(t, up.Addr)
-	down.subscribe("q", "k", nil)
-	down.upstream("u", wire.uri, fmt.Sprintf(`,"prefetch-count":%d`, ledgerPrefetch))
-	down.federate("^x$")
-	l := &ledger{t: t}
-	for _, fault := range []func(){
-		func() { wire.cut(up.Addr) },
-		func() { down.Kill(); down.Restart() },
-		func() { wire.cut(up.Addr) },
-	} {
-		down.running(1)
-		l.round(up, fault)
-	}
-	if doubled := l.settle(down); doubled > l.faults*ledgerPrefetch {
-		t.Errorf("%d messages were doubled", doubled)
-	}
-
-	// A killed upstream may forget any number of acknowledgements, because it does not sync them.
-	down.Ask("DELETE", "/api/queues/%2F/q", "")
-	down.subscribe("q", "k", nil)
-	down.running(1)
-	must(t, down.Channel().QueueBind("q", "later", "x", false, nil))
-	up.bound("k", "later")
-	l = &ledger{t: t}
-	l.round(up, func() { wire.cut(""); up.Kill(); up.Restart(); wire.cut(up.Addr) })
-	l.settle(down)
-}
-
-func TestLedger_OwnerInAClusterFails(t *testing.T) {
-	t.Parallel()
-	up := start(t, "up")
-	var nodes []site
-	for _, n := range binary.StartCluster(t, 3).Nodes {
-		nodes = append(nodes, site{n, t})
-	}
-	var names []string
-	for _, s := range nodes {
-		names = append(names, get[struct{ Node string }](s, "/api/overview").Node)
-	}
-	nodes[0].subscribe("q", "k", amqp.Table{"x-queue-type": "quorum"})
-	nodes[0].upstream("u", up.uri(), fmt.Sprintf(`,"prefetch-count":%d`, ledgerPrefetch))
-	nodes[0].federate("^x$")
-
-	// owner waits until the nodes, except the one with the given index, agree that another runs the link.
-	owner := func(except int) (at int) {
-		eventually(t, func() (bool, any) {
-			var rows []status
-			for i, s := range nodes {
-				if i != except {
-					rows = append(rows, s.links()...)
-				}
+	ch, doubled := down.Channel(), 0
+	deliveries := consume(l.t, ch, 0)
+	for more := range 2 {
+		for l.send(up, more); len(l.seen) < l.sent; {
+			d := receive(l.t, deliveries)
+			n, err := strconv.Atoi(string(d.Body))
+			must(l.t, errors.Join(err, d.Ack(false)))
+			if l.seen[n] {
+				doubled++
 			}
-			rows = slices.Compact(rows)
-			at = slices.Index(names, rows[0].Node)
-			return len(rows) == 1 && rows[0].Status == "running" && at != except, rows
-		})
-		return at
+			l.seen[n] = true
+		}
 	}
-	inSync := func() {
-		eventually(t, func() (bool, any) {
-			q := get[struct{ Online []string }](nodes[0], "/api/queues/%2F/q")
-			return len(q.Online) == 3, q
-		})
+	down.await(func(a activity) bool { return a.Counters.Pending == 0 })
+	must(l.t, ch.Close())
+	if l.t.Logf("%s: %d doubled", fault, doubled); doubled > most {
+		l.t.Errorf("%s: more than %d are doubled", fault, most)
 	}
-	l := &ledger{t: t}
-	inSync()
-	at := owner(-1)
-	l.round(up, nodes[at].Kill)
-	owner(at)
-	nodes[at].Restart()
-	inSync()
+}
 
-	at = owner(-1)
-	l.round(up, func() { must(t, syscall.Kill(nodes[at].Pid(), syscall.SIGSTOP)) })
-	owner(at)
-	must(t, syscall.Kill(nodes[at].Pid(), syscall.SIGCONT))
-	at = owner(-1)
-	if doubled := l.settle(nodes[at]); doubled > l.faults*ledgerPrefetch {
-		t.Errorf("%d messages were doubled", doubled)
+// synced waits until the upstream has handled all acknowledgements. The confirm of a later message implies that it has stored them.
+func (l *ledger) synced(up site, queue string) {
+	l.t.Helper()
+	eventually(l.t, func() (bool, any) {
+		q := get[struct{ Messages int }](up, "/api/queues/%2F/"+url.PathEscape(queue))
+		return q.Messages == 0, q
+	})
+}
+
+// Each fault hits a link that has forwarded a whole prefetch, whose acknowledgements have not reached the upstream.
+func TestLedger_TwoNodes(t *testing.T) {
+	t.Parallel()
+	for federated, source := range map[string]string{"x": backlog, "q": "q"} {
+		t.Run(federated, func(t *testing.T) {
+			t.Parallel()
+			up, down := start(t, "up"), start(t, "down")
+			wire, l := newCable(t, up.Addr), newLedger(t)
+			if down.subscribe("q", "k", nil); source == "q" {
+				up.subscribe("q", "k", nil)
+			}
+			down.upstream("u", wire.uri, withPrefetch)
+			down.federate("^" + federated + "$")
+			faults := []struct {
+				name string
+				do   func()
+			}{
+				{"the link is cut", func() {}},
+				{"the downstream is killed", func() { down.Kill(); wire.cut(up.Addr); down.Restart() }},
+				{"the upstream is killed", func() { up.Kill(); up.Restart() }},
+				{"the downstream blocks publishers", func() {
+					down.alarm(true)
+					wire.cut(up.Addr)
+					down.await(blocked)
+					down.alarm(false)
+				}},
+				{"the downstream is full", func() {
+					down.Ask("PUT", "/api/operator-policies/%2F/full", `{"pattern":"^q$","definition":{"max-length":1,"overflow":"reject-publish"}}`)
+					wire.cut(up.Addr)
+					down.await(blocked)
+					down.Ask("DELETE", "/api/operator-policies/%2F/full", "")
+				}},
+			}
+			if source == "q" {
+				faults = faults[:4] // a queue link fetches nothing for a queue that has messages
+			}
+			for round := range int(node.Setting(t, "FEDERATION_FAULTS", uint64(len(faults)))) {
+				fault := faults[round%len(faults)]
+				down.running(1)
+				l.synced(up, source)
+				far, local := up.Channel(), down.Channel()
+				if source == "q" { // it takes the messages without acknowledging them
+					consume(t, local, 0)
+				}
+				eventually(t, func() (bool, any) { q := inspect(t, far, source); return q.Consumers == 1, q })
+				before := get[[]activity](down, "/api/links")[0].Counters.Forwarded
+				wire.mute.Store(true)
+				l.send(up, perRound)
+				down.await(func(a activity) bool { return a.Counters.Forwarded == before+ledgerPrefetch })
+				if fault.do(); wire.mute.Load() {
+					wire.cut(up.Addr)
+				}
+				local.Close()
+				l.audit(fault.name, up, down, ledgerPrefetch)
+			}
+		})
 	}
+}
+
+// cluster is three nodes with the replicated queue q, which federate from a single node.
+type cluster struct {
+	t     *testing.T
+	nodes []site
+}
+
+func newCluster(t *testing.T, hosts []node.Host) cluster {
+	c := cluster{t: t}
+	for _, n := range binary.StartClusterOn(t, hosts, "--loopback-users", "none").Nodes {
+		c.nodes = append(c.nodes, site{Node: n, t: t})
+	}
+	c.nodes[0].rename("down")
+	c.nodes[0].subscribe("q", "k", amqp.Table{"x-queue-type": "quorum"})
+	return c
+}
+
+// owner waits until the nodes, except the one with the given index, agree that another runs the only link.
+func (c cluster) owner(except int) (at int) {
+	c.t.Helper()
+	eventually(c.t, func() (bool, any) {
+		var rows []status
+		for i, s := range c.nodes {
+			if i != except {
+				rows = append(rows, s.links()...)
+			}
+		}
+		if rows = slices.Compact(rows); len(rows) != 1 || rows[0].Status != "running" {
+			return false, rows
+		}
+		_, err := fmt.Sscanf(rows[0].Node, "amqpd@n%d", &at)
+		at--
+		return err == nil && at != except, rows
+	})
+	return at
+}
+
+// whole waits until q has all its replicas, and returns the index of the link's node.
+func (c cluster) whole() int {
+	c.t.Helper()
+	for _, s := range c.nodes {
+		eventually(c.t, func() (bool, any) {
+			code, text := s.Request("GET", "/api/health/checks/node-is-quorum-critical", "")
+			return code == 200, string(text)
+		})
+	}
+	return c.owner(-1)
+}
+
+// metric reports whether a node's own metrics have a line that begins and ends like this.
+func (s site) metric(name, value string) bool {
+	return slices.ContainsFunc(strings.Split(string(node.Ask(s.t, s.Metrics, "GET", "/metrics/per-object", "")), "\n"), func(line string) bool {
+		return strings.HasPrefix(line, name) && strings.HasSuffix(line, " "+value)
+	})
+}
+
+// A killed owner has forwarded a prefetch. One that is frozen or cut off gets a prefetch after it has lost the link,
+// and must not publish that when it returns.
+func TestLedger_OwnerFails(t *testing.T) {
+	t.Parallel()
+	hosts, outside, faults := node.Loopback(3), "127.0.0.1", []string{"kill", "freeze"}
+	long := os.Getenv("FEDERATION_FAULTS") != ""
+	var network *node.Network
+	if long {
+		var err error
+		if network, err = node.NewNetwork(t, 3); err != nil {
+			t.Logf("no node will be cut off: %v", err)
+		} else {
+			hosts, faults = network.Hosts, append(faults, "partition")
+			outside = strings.TrimSuffix(hosts[0].Address, "1") + "254"
+		}
+	}
+	up, c, l := start(t, "up"), newCluster(t, hosts), newLedger(t)
+	wire := newCableOn(t, outside, up.Addr)
+	c.nodes[0].upstream("u", wire.uri+"?heartbeat=0", withPrefetch)
+	c.nodes[0].federate("^x$")
+	for round := range int(node.Setting(t, "FEDERATION_FAULTS", 2)) {
+		at, fault := c.whole(), faults[round%len(faults)]
+		victim, other := c.nodes[at], c.nodes[(at+1)%3]
+		l.synced(up, backlog)
+		if fault == "kill" {
+			before := get[[]activity](other, "/api/links")[0].Counters.Forwarded
+			wire.mute.Store(true)
+			l.send(up, perRound)
+			other.await(func(a activity) bool { return a.Counters.Forwarded == before+ledgerPrefetch })
+			began := time.Now()
+			victim.Kill()
+			wire.cut(up.Addr)
+			c.owner(at)
+			took := time.Since(began)
+			if t.Logf("the link ran again after %v", took); long && took > 5*time.Second {
+				t.Error("that is more than 5 s")
+			}
+			victim.Restart()
+			c.whole()
+			l.audit(fault, up, other, ledgerPrefetch)
+			continue
+		}
+		restore := func() { must(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
+		if fault == "freeze" {
+			must(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
+		} else {
+			network.CutOff(at)
+			restore = network.Mend
+		}
+		c.owner(at)
+		if fault == "partition" && victim.metric("amqpd_link_blocked", "0") {
+			t.Error("the former owner has not paused")
+		}
+		l.send(up, perRound)
+		restore()
+		c.whole()
+		l.audit(fault, up, other, 0)
+	}
+}
+
+// The link of a queue follows its leader, and serves a consumer on any node.
+func TestLedger_QueueLeaderFails(t *testing.T) {
+	t.Parallel()
+	up, c, l := start(t, "up"), newCluster(t, node.Loopback(3)), newLedger(t)
+	up.subscribe("q", "k", nil)
+	c.nodes[0].upstream("u", up.uri(), withPrefetch)
+	c.nodes[0].federate("^q$")
+	at := c.whole()
+	other := c.nodes[(at+1)%3]
+	l.send(up, perRound)
+	holder := other.Channel()
+	receive(t, consume(t, holder, 1))
+	c.nodes[at].Kill()
+	c.owner(at)
+	holder.Close()
+	l.audit("kill", up, other, ledgerPrefetch)
 }

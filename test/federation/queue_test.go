@@ -29,10 +29,9 @@ func receive(t *testing.T, deliveries <-chan amqp.Delivery) (d amqp.Delivery) {
 	return d
 }
 
-func TestQueue_MovesOnlyWhatConsumersWant(t *testing.T) {
-	t.Parallel()
+func queueOnDemand(t *testing.T, sites []site) {
 	const messages, prefetch = 200, 5
-	up, down := start(t, "up"), start(t, "down")
+	up, down := sites[0], sites[1]
 	far, local := up.subscribe("q", "k", nil), down.subscribe("q", "k", nil)
 	down.subscribe("bystander", "other", nil)
 	for i := range messages {
@@ -45,9 +44,7 @@ func TestQueue_MovesOnlyWhatConsumersWant(t *testing.T) {
 	}
 	link := down.running(1)[0]
 	up.running(1)
-	if q := inspect(t, far, "q"); q.Messages != messages || q.Consumers != 0 {
-		t.Fatalf("without a consumer the upstream has %+v", q)
-	}
+	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Messages == messages && q.Consumers == 0, q })
 
 	deliveries := consume(t, down.Channel(), 1)
 	d := receive(t, deliveries)
@@ -59,7 +56,7 @@ func TestQueue_MovesOnlyWhatConsumersWant(t *testing.T) {
 		t.Errorf("the headers are %v", d.Headers)
 	}
 	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0, q })
-	if q := inspect(t, far, "q"); q.Messages < messages-3*prefetch {
+	if q := inspect(t, far, "q"); q.Messages < messages-3*prefetch && !down.isRabbit {
 		t.Errorf("a busy consumer left only %d messages upstream", q.Messages)
 	}
 	for i := 1; i < messages; i++ {
@@ -74,9 +71,7 @@ func TestQueue_MovesOnlyWhatConsumersWant(t *testing.T) {
 }
 
 // A message follows its consumers to and fro, and its header counts the visits instead of growing.
-func TestQueue_CountsVisits(t *testing.T) {
-	t.Parallel()
-	sites := []site{start(t, "a"), start(t, "b")}
+func queueVisits(t *testing.T, sites []site) {
 	publish(t, sites[1].subscribe("q", "k", nil), "", "q", "")
 	sites[0].subscribe("q", "k", nil)
 	for i, s := range sites {
@@ -96,10 +91,8 @@ func TestQueue_CountsVisits(t *testing.T) {
 
 // Consumers on both sides of two quorum queues that federate each other get every message, without a
 // restart of the links.
-func TestQueue_QuorumQueuesBothWays(t *testing.T) {
-	t.Parallel()
+func quorumQueuesBothWays(t *testing.T, sites []site) {
 	const messages = 2000
-	sites := []site{start(t, "a"), start(t, "b")}
 	got := make(chan amqp.Delivery, 2*messages)
 	for i, s := range sites {
 		deliveries := consume(t, s.subscribe("q", "k", amqp.Table{"x-queue-type": "quorum"}), 1)
@@ -130,4 +123,43 @@ func TestQueue_QuorumQueuesBothWays(t *testing.T) {
 	if federated == 0 {
 		t.Error("the second site got no message")
 	}
+}
+
+// A link that holds many bytes stops reading from the upstream, and must still be able to unsubscribe.
+func TestQueue_PausesWithLargeMessages(t *testing.T) {
+	t.Parallel()
+	const messages = 64
+	up, down := start(t, "up"), start(t, "down")
+	far := up.subscribe("q", "k", nil)
+	for range messages {
+		must(t, far.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, 256<<10)}))
+	}
+	deliveries := consume(t, down.subscribe("q", "k", nil), 1)
+	down.upstream("u", up.uri(), `,"ack-mode":"no-ack"`)
+	down.federate("^q$")
+	d := receive(t, deliveries)
+	down.await(func(a activity) bool { return a.Counters.Forwarded > 1 && a.Counters.Pending == 0 })
+	for range messages - 1 {
+		must(t, d.Ack(false))
+		d = receive(t, deliveries)
+	}
+	if a := get[[]activity](down, "/api/links")[0]; a.Error != "" {
+		t.Errorf("the link has failed: %s", a.Error)
+	}
+}
+
+// What a link has fetched for a consumer that leaves goes back to the upstream.
+func TestQueue_GivesBackWhatNoConsumerWants(t *testing.T) {
+	t.Parallel()
+	up, down := start(t, "up"), start(t, "down")
+	far, local := up.subscribe("q", "k", nil), down.subscribe("q", "k", nil)
+	consume(t, local, 1)
+	down.upstream("u", up.uri(), "")
+	down.federate("^q$")
+	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 1, q })
+	must(t, local.Close())
+	for range 100 {
+		publish(t, far, "", "q", "")
+	}
+	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0 && q.Messages == 100, q })
 }

@@ -2,6 +2,7 @@ package federation
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,27 +23,59 @@ import (
 
 var binary *node.Binary
 
-func TestMain(m *testing.M) { os.Exit(node.Main(m, &binary)) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "6") // the tests mostly wait; the command line is parsed later, and wins
+	os.Exit(node.Main(m, &binary))
+}
 
-// site is a node with a cluster name.
+// site is a broker with a cluster name.
 type site struct {
 	*node.Node
-	t *testing.T
+	t        *testing.T
+	isRabbit bool
 }
 
 func start(t *testing.T, name string) site {
 	t.Helper()
-	s := site{binary.Start(t), t}
-	s.Ask("PUT", "/api/cluster-name", `{"name":"`+name+`"}`)
-	return s
+	return site{Node: binary.Start(t, "--cluster-name", name), t: t}
 }
+
+func (s site) rename(name string) { s.Ask("PUT", "/api/cluster-name", `{"name":"`+name+`"}`) }
+
+// alarm raises or clears the disk alarm.
+func (s site) alarm(on bool) {
+	s.t.Helper()
+	s.Ask("PUT", "/api/settings/disk-free-limit", map[bool]string{true: `{"value":"1000000GB"}`, false: `{"value":"0"}`}[on])
+	eventually(s.t, func() (bool, any) {
+		text := string(s.Ask("GET", "/api/nodes?columns=disk_free_alarm", ""))
+		return strings.Contains(text, fmt.Sprint(on)), text
+	})
+}
+
+// activity is what /api/links adds to the status of a link.
+type activity struct {
+	Blocked, Error string
+	Counters       struct{ Forwarded, Pending int }
+}
+
+// await waits until the site has one link, and wanted accepts it.
+func (s site) await(wanted func(activity) bool) {
+	s.t.Helper()
+	eventually(s.t, func() (bool, any) {
+		list := get[[]activity](s, "/api/links")
+		return len(list) == 1 && wanted(list[0]), list
+	})
+}
+
+func blocked(a activity) bool { return a.Blocked != "" }
 
 func (s site) uri() string { return "amqp://guest:guest@" + s.Addr }
 
 // upstream sets an upstream in "/". more holds further keys, each after a comma.
 func (s site) upstream(name, uri, more string) {
 	s.t.Helper()
-	s.Ask("PUT", "/api/parameters/federation-upstream/%2F/"+name, fmt.Sprintf(`{"value":{"uri":%q,"reconnect-delay":0.1%s}}`, uri, more))
+	delay := map[bool]string{false: "0.1", true: "1"}[s.isRabbit]
+	s.Ask("PUT", "/api/parameters/federation-upstream/%2F/"+name, fmt.Sprintf(`{"value":{"uri":%q,"reconnect-delay":%s%s}}`, uri, delay, more))
 }
 
 // federate federates the matching exchanges and queues of "/" from all upstreams.
@@ -164,15 +198,18 @@ func inspect(t *testing.T, ch *amqp.Channel, queue string) amqp.Queue {
 
 // cable is a TCP proxy that can be cut. Its address stays the same when its target restarts.
 type cable struct {
-	uri string
+	uri  string
+	mute atomic.Bool // drops what the link sends, such as acknowledgements, until the next cut
 
 	mu     sync.Mutex
 	target string // "" refuses connections
 	conns  []net.Conn
 }
 
-func newCable(t *testing.T, target string) *cable {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+func newCable(t *testing.T, target string) *cable { return newCableOn(t, "127.0.0.1", target) }
+
+func newCableOn(t *testing.T, host, target string) *cable {
+	l, err := net.Listen("tcp", host+":0")
 	must(t, err)
 	c := &cable{uri: "amqp://guest:guest@" + l.Addr().String(), target: target}
 	t.Cleanup(func() { l.Close(); c.cut("") })
@@ -194,7 +231,18 @@ func (c *cable) join(near net.Conn) {
 	}
 	c.conns = append(c.conns, near, far)
 	go func() { io.Copy(near, far); near.Close() }()
-	go func() { io.Copy(far, near); far.Close() }()
+	go func() {
+		defer far.Close()
+		for buf := make([]byte, 32<<10); ; {
+			n, err := near.Read(buf)
+			if err != nil {
+				return
+			}
+			if !c.mute.Load() {
+				far.Write(buf[:n])
+			}
+		}
+	}()
 }
 
 // cut closes all connections. New ones go to target.
@@ -205,4 +253,5 @@ func (c *cable) cut(target string) {
 		conn.Close()
 	}
 	c.target, c.conns = target, nil
+	c.mute.Store(false)
 }

@@ -48,3 +48,9 @@ func (n *Node) Request(method, path, body string) (status int, text []byte) {
 	n.t.Helper()
 	return request(n.t, n.HTTP, method, path, body)
 }
+
+// Remote returns a Node for a broker that the test has not started, which may be RabbitMQ. Only Ask, Request,
+// Dial and Channel work on it.
+func Remote(t testing.TB, amqpAddr, httpAddr string) *Node {
+	return &Node{t: t, Addr: amqpAddr, HTTP: httpAddr}
+}

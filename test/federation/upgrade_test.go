@@ -1,0 +1,73 @@
+package federation
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+func released(t *testing.T) *node.Binary {
+	path := os.Getenv("AMQPD_RELEASED")
+	if path == "" {
+		t.Skip("needs the binary of release 063e5a5 in AMQPD_RELEASED")
+	}
+	return node.At(path)
+}
+
+// A cluster of the last release has stored a shovel and upstreams, which begin to run when its last node is upgraded.
+func TestUpgrade_LinksWaitForAllNodes(t *testing.T) {
+	var nodes []site
+	for _, n := range released(t).StartCluster(t, 3).Nodes {
+		nodes = append(nodes, site{Node: n, t: t})
+	}
+	up, first := start(t, "up"), nodes[0]
+	far := up.subscribe("in", "shovelled", nil)
+	publish(t, far, "", "in", "shovelled")
+	first.subscribe("q", "k", nil)
+	first.Ask("PUT", "/api/vhosts/private", "")
+	first.Ask("PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"`+up.uri()+`","src-queue":"in","dest-uri":"amqp://","dest-queue":"q"}}`)
+	first.upstream("u", up.uri(), "")
+	first.upstream("unchecked", "amqp:///private", "")
+	first.federate("^[xq]$")
+	for i, s := range nodes {
+		if open := get[[]any](up, "/api/connections"); len(open) > 1 || up.has("queues", "federation: x -> amqpd@n1") || inspect(t, far, "in").Messages != 1 {
+			t.Fatalf("a link runs with %d nodes upgraded: %v", i, open)
+		}
+		s.Stop()
+		s.SetBinary(binary)
+		s.Restart()
+		if i < len(nodes)-1 {
+			eventually(t, func() (bool, any) {
+				text := string(s.Ask("GET", "/api/links", ""))
+				return strings.Count(text, "once all nodes of the cluster are upgraded") == 5, text
+			})
+		}
+	}
+	eventually(t, func() (bool, any) {
+		text := string(first.Ask("GET", "/api/links", ""))
+		return strings.Count(text, `"running"`) == 3 && strings.Count(text, "sets it again") == 2, text
+	})
+	local := first.Channel()
+	next(t, local, "q")
+	publish(t, far, "x", "k", "federated")
+	if d := next(t, local, "q"); string(d.Body) != "federated" {
+		t.Errorf("got %q", d.Body)
+	}
+	first.upstream("unchecked", "amqp:///private", "")
+	first.running(4)
+}
+
+// The last release has no x-federation-upstream, like a RabbitMQ without the plugin. The link then counts hops itself.
+func TestUpgrade_UpstreamWithoutTheExchangeType(t *testing.T) {
+	up, down := site{Node: released(t).Start(t), t: t}, start(t, "down")
+	wire := outage(t, up, down)
+	far, hop := up.Channel(), amqp.Table{"x-received-from": []any{amqp.Table{"cluster-name": "elsewhere"}}}
+	must(t, far.Publish("x", "k", false, false, amqp.Publishing{Headers: hop}))
+	eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 2, q })
+	wire.cut(up.Addr)
+	flows(t, up, down)
+}
