@@ -303,12 +303,18 @@ mqtt-faults:
 	MQTT_FAULTS=$(FAULTS) MQTT_DEVICES=10000 go test -count=1 -timeout 4h -v -run 'Ledger|Devices' ./test/mqtt
 .PHONY: mqtt-faults
 
-# Shovels through many cut connections, crashes and freezes, accounting for every message.
+# Shovels through FAULTS cut connections, crashes, freezes and partitions each, accounting for every message.
+link-faults: FAULTS = 20
 link-faults:
-	LINK_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v -run Ledger ./test/links
+	LINK_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v -run TestLedger ./test/links
 .PHONY: link-faults
 
-# The CPU time of a shovel per message, and of 1,000 idle shovels.
+# Shovels and their ledger with a RabbitMQ 4 at the far end. RABBIT4 names where conda-forge has installed it.
+link-rabbitmq:
+	LINK_RABBITMQ=1 go test -count=1 -timeout 1h -v -run RabbitMQ ./test/links
+.PHONY: link-rabbitmq
+
+# The CPU time of a shovel per message beside that RabbitMQ, and of 1,000 idle shovels.
 link-rates:
 	LINK_RATES=1 go test -count=1 -timeout 1h -v -run Rates ./test/links
 .PHONY: link-rates

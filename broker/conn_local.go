@@ -23,15 +23,30 @@ var localConnections atomic.Uint64
 // publish any user_id, so the caller must have checked who asked for it (CheckLinkParameter).
 func (b *Broker) DialLocal(user string) (net.Conn, error) {
 	client, server := socket.NewPipe(fmt.Sprintf("link.%d", localConnections.Add(1)), b.initial.NodeName)
+	end := &localEnd{Pipe: client}
 	p := amqp091.Protocol()
 	newCodec := p.NewCodec
 	p.NewCodec = func(pc protocol.Conn) protocol.Codec {
 		c := pc.(*conn)
 		c.out.writeTimeout = 0 // a link stops reading for as long as its destination is blocked
+		end.server.Store(c)
 		return newCodec(localConn{c, user})
 	}
 	b.start(server, p)
-	return client, nil
+	return end, nil
+}
+
+// localEnd is the client's end of a connection inside the process.
+type localEnd struct {
+	*socket.Pipe
+	server atomic.Pointer[conn]
+}
+
+// Abort ends the connection, and drops what the node has not read. A node that blocks the client does not notice Close.
+func (e *localEnd) Abort() {
+	if c := e.server.Load(); c != nil {
+		c.hangUp()
+	}
 }
 
 // localConn is a connection whose user is known without a login.

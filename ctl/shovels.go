@@ -3,7 +3,8 @@ package ctl
 import "net/http"
 
 var shovelCommands = []command{
-	{in: control, use: "delete_shovel [--vhost <vhost>] <name>", minArgs: 1, maxArgs: 1, run: deleteShovel, doc: "Delete a dynamic shovel"},
+	{in: control, use: "delete_shovel [--vhost <vhost>] [--force] <name>", minArgs: 1, maxArgs: 1, run: deleteShovel,
+		doc: "Delete a dynamic shovel; --force also deletes a protected one"},
 	{in: control, use: "restart_shovel [--vhost <vhost>] <name>", minArgs: 1, maxArgs: 1, run: restartShovel, doc: "Restart a dynamic shovel"},
 	{in: both, use: "shovel_status [--no-table-headers]", run: shovelStatus, doc: "List the shovels of all nodes, with their state"},
 }
@@ -47,11 +48,17 @@ func restartShovel(c *call) error {
 
 func deleteShovel(c *call) error {
 	c.banner("Deleting shovel %s in vhost %s", c.args[0], c.vhost)
+	if c.flag("force") {
+		return c.deleteShovelAt(path("parameters", "shovel", c.vhost, c.args[0]))
+	}
 	return c.deleteShovelAt(path("shovels", "vhost", c.vhost, c.args[0]))
 }
 
 func (c *call) deleteShovelAt(path string) error {
 	err := c.node.do(c.ctx, http.MethodDelete, path, nil, nil)
+	if hasStatus(err, http.StatusMethodNotAllowed) {
+		return fail(exitUnavailable, "Cannot delete protected shovel '%s' in virtual host '%s'; use --force", c.args[0], c.vhost)
+	}
 	if hasStatus(err, http.StatusNotFound) {
 		return fail(exitUnavailable, "Shovel with the given name was not found on the target node '%s' and / or virtual host '%s'", c.nodeName(), c.vhost)
 	}

@@ -7,6 +7,7 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/federation"
+	"amqpd/internal/link"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
@@ -111,7 +112,7 @@ func upstreamParameter(c *call, value map[string]any) ([]meta.Command, error) {
 func upstreamSetParameter(c *call, value any) ([]meta.Command, error) {
 	members, isList := value.([]any)
 	if !isList {
-		return nil, invalid(c.path("name") + " not a list " + policy.Term(policy.Normalise(value)))
+		return nil, invalid(c.path("name") + " not a list " + link.Term(value))
 	}
 	return c.storeUnless(federation.SetFaults(c.path("name"), members), value)
 }

@@ -2,36 +2,31 @@ package mgmt
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/link"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/shovel"
 )
 
 type linkStatus = broker.LinkStatus
 
-// textIfAny returns a text that is left out if it is empty.
-func textIfAny(text string) value {
-	if text == "" {
-		return missing
-	}
-	return str(text)
-}
-
 // anyLinkShape shows links of every kind alike. RabbitMQ has no such list.
 var anyLinkShape = shape.Of[linkStatus]{
 	{"kind", func(s linkStatus) value { return str(s.Kind) }},
-	{"vhost", func(s linkStatus) value { return textIfAny(s.Vhost) }},
+	{"vhost", func(s linkStatus) value { return shape.StringOrMissing(s.Vhost) }},
 	{"name", func(s linkStatus) value { return str(s.Name) }},
 	{"static", func(s linkStatus) value { return boolean(s.Static) }},
-	{"node", func(s linkStatus) value { return textIfAny(s.Node) }},
+	{"node", func(s linkStatus) value { return shape.StringOrMissing(s.Node) }},
 	{"state", func(s linkStatus) value { return str(s.State) }},
 	{"since", func(s linkStatus) value { return integer(s.Since.UnixMilli()) }},
-	{"blocked", func(s linkStatus) value { return textIfAny(whyBlocked(s)) }},
-	{"error", func(s linkStatus) value { return textIfAny(s.Error) }},
+	{"blocked", func(s linkStatus) value { return shape.StringOrMissing(whyBlocked(s)) }},
+	{"error", func(s linkStatus) value { return shape.StringOrMissing(s.Error) }},
 	{"error_at", func(s linkStatus) value {
 		if s.Error == "" {
 			return missing
@@ -63,14 +58,19 @@ var shovelShape = func() shape.Of[linkStatus] {
 		{"node", func(s linkStatus) value { return str(s.Node) }},
 		{"timestamp", func(s linkStatus) value { return str(s.Since.UTC().Format(time.DateTime)) }},
 		{"name", func(s linkStatus) value { return str(s.Name) }},
-		{"vhost", func(s linkStatus) value { return textIfAny(s.Vhost) }},
+		{"vhost", func(s linkStatus) value { return shape.StringOrMissing(s.Vhost) }},
 		{"type", func(s linkStatus) value { return str(map[bool]string{false: "dynamic", true: "static"}[s.Static]) }},
-		{"state", func(s linkStatus) value { return str(s.State) }},
+		{"state", func(s linkStatus) value {
+			if s.State == shovel.Running && strings.HasPrefix(s.Details["blocked"], link.Alarm) {
+				return str("blocked")
+			}
+			return str(s.State)
+		}},
 		{"reason", func(s linkStatus) value {
 			if s.State == shovel.Running {
 				return missing
 			}
-			return textIfAny(s.Error)
+			return shape.StringOrMissing(s.Error)
 		}},
 		{"blocked_status", func(s linkStatus) value {
 			switch {
@@ -108,14 +108,16 @@ func remaining(s linkStatus, without int64) value {
 	return str("unlimited")
 }
 
-// links returns the links that a request covers: those of a kind, or of all for "". A static link is in no virtual host.
+// links returns the links that a request covers: those of a kind, or of all for "". A static link is in no
+// virtual host, and only administrators see it.
 func (c *call) links(kind string) ([]linkStatus, error) {
 	only, err := c.onlyVhost()
 	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(c.s.broker.Links(), func(s linkStatus) bool {
-		return s.Kind != cmp.Or(kind, s.Kind) || s.Vhost != cmp.Or(only, s.Vhost) || !s.Static && !c.seesVhost(s.Vhost)
+		return s.Kind != cmp.Or(kind, s.Kind) || s.Vhost != cmp.Or(only, s.Vhost) ||
+			!c.isAdministrator() && (s.Static || !c.seesVhost(s.Vhost))
 	}), nil
 }
 
@@ -146,14 +148,30 @@ func (c *call) namedShovel() (linkStatus, error) {
 	return linkStatus{}, cmp.Or(err, error(notFound()))
 }
 
-// getShovel handles GET /api/shovels/vhost/{vhost}/{name}. The status is a list of one, as in RabbitMQ 3.10. Later
-// releases return the parameter, but that shows passwords to users who may only monitor.
+// getShovel handles GET /api/shovels/vhost/{vhost}/{name}. RabbitMQ 3.10 answers with a list of one status.
+// RabbitMQ 4 answers with the parameter; here its URIs have no logins, because the caller may only be allowed to monitor.
 func getShovel(c *call) error {
 	s, err := c.namedShovel()
 	if err != nil {
 		return err
 	}
-	return items(c, shovelShape, []linkStatus{s})
+	if c.s.broker.Generation() == 3 {
+		return items(c, shovelShape, []linkStatus{s})
+	}
+	p, exists := c.view().Parameter(s.Vhost, shovel.Kind, s.Name)
+	if !exists {
+		return notFound()
+	}
+	shown := *p
+	shown.Value = link.WithoutLogins(p.Value)
+	return single(c, parameterShape, &shown)
+}
+
+// retryShovel restarts the shovel that the path names if it is down. Setting it again unchanged means to try again.
+func (c *call) retryShovel() {
+	if s, err := c.namedShovel(); err == nil && s.State == shovel.Terminated {
+		_ = c.s.broker.RestartLink(c.actor(), s) // a node that does not answer is about to lose the shovel
+	}
 }
 
 // restartShovel handles DELETE /api/shovels/vhost/{vhost}/{name}/restart.
@@ -170,6 +188,9 @@ func restartShovel(c *call) error {
 
 // deleteShovel handles DELETE /api/shovels/vhost/{vhost}/{name}, in whatever state the shovel is.
 func deleteShovel(c *call) error {
+	if p, exists := c.view().Parameter(c.path("vhost"), shovel.Kind, c.path("name")); exists && shovel.Protected(p.Value) {
+		return &apiError{http.StatusMethodNotAllowed, "method_not_allowed", str("Protected")}
+	}
 	return c.done(c.apply(meta.DeleteParameter{Vhost: c.path("vhost"), Component: shovel.Kind, Name: c.path("name")}))
 }
 

@@ -191,21 +191,21 @@ func (c *call) node() (*node, error) {
 	return &node{Node: n, c: c}, nil
 }
 
-// link is a node's connection to another node (management-api §8.2).
-type link struct {
+// nodeLink is a node's connection to another node (management-api §8.2).
+type nodeLink struct {
 	broker.Link
 	read history.Reader
 }
 
-var linkShape = shape.Of[*link]{
-	{"name", func(l *link) value { return str(l.Node) }},
-	{"peer_addr", func(l *link) value { host, _ := splitAddress(l.Peer); return str(host) }},
-	{"peer_port", func(l *link) value { _, port := splitAddress(l.Peer); return integer(port) }},
-	{"sock_addr", func(l *link) value { host, _ := splitAddress(l.Own); return str(host) }},
-	{"sock_port", func(l *link) value { _, port := splitAddress(l.Own); return integer(port) }},
-	{"recv_bytes", func(l *link) value { return integer(l.Received) }},
-	{"send_bytes", func(l *link) value { return integer(l.Sent) }},
-	{"stats", func(l *link) value { return of(l.read.MeasureAll(history.LinkReadings(&l.Link), l.read.Node)) }},
+var linkShape = shape.Of[*nodeLink]{
+	{"name", func(l *nodeLink) value { return str(l.Node) }},
+	{"peer_addr", func(l *nodeLink) value { host, _ := splitAddress(l.Peer); return str(host) }},
+	{"peer_port", func(l *nodeLink) value { _, port := splitAddress(l.Peer); return integer(port) }},
+	{"sock_addr", func(l *nodeLink) value { host, _ := splitAddress(l.Own); return str(host) }},
+	{"sock_port", func(l *nodeLink) value { _, port := splitAddress(l.Own); return integer(port) }},
+	{"recv_bytes", func(l *nodeLink) value { return integer(l.Received) }},
+	{"send_bytes", func(l *nodeLink) value { return integer(l.Sent) }},
+	{"stats", func(l *nodeLink) value { return of(l.read.MeasureAll(history.LinkReadings(&l.Link), l.read.Node)) }},
 }
 
 // splitAddress splits a node's cluster address into host and port.
@@ -219,7 +219,7 @@ func splitAddress(address string) (host string, port int) {
 func (n *node) links() value {
 	all := make([]value, len(n.Links))
 	for i, l := range n.Links {
-		all[i] = linkShape.Bind(&link{l, n.c.s.sampler.Link(n.Name, l.Node, n.read.Windows)})
+		all[i] = linkShape.Bind(&nodeLink{l, n.c.s.sampler.Link(n.Name, l.Node, n.read.Windows)})
 	}
 	return list(all...)
 }

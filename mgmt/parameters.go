@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/federation"
+	"amqpd/internal/link"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 	"amqpd/shovel"
@@ -141,11 +143,14 @@ func putParameter(c *call) error {
 	if err != nil {
 		return err
 	}
-	_, exists := c.findParameter()
+	old, exists := c.findParameter()
 	for _, command := range commands {
 		if err := c.applyParameter(command); err != nil {
 			return err
 		}
+	}
+	if now, set := c.findParameter(); name == shovel.Kind && exists && set && bytes.Equal(old.Value, now.Value) {
+		c.retryShovel()
 	}
 	return c.created(!exists)
 }
@@ -171,7 +176,7 @@ func (k component) commands(c *call, v any) ([]meta.Command, error) {
 	}
 	object, isObject := v.(map[string]any)
 	if !isObject {
-		return nil, invalid(c.path("name") + " not a list " + policy.Term(policy.Normalise(v)))
+		return nil, invalid(c.path("name") + " not a list " + link.Term(v))
 	}
 	return k.check(c, object)
 }

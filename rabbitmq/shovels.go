@@ -1,56 +1,69 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 )
 
-// shovelKeys maps the names in a static shovel to the keys of a dynamic one. Its ends are the lists source and
-// destination; before RabbitMQ 3.7 they were sources and destinations, and most of their names were beside them.
-var shovelKeys = map[string]string{
-	"src-uris": "src-uri", "src-broker": "src-uri", "src-brokers": "src-uri",
-	"dest-uris": "dest-uri", "dest-broker": "dest-uri", "dest-brokers": "dest-uri",
-	"queue": "src-queue", "src-source-address": "src-address", "dest-target-address": "dest-address",
-	"dest-routing-key": "dest-exchange-key", "add-timestamp-header": "dest-add-timestamp-header",
-}
+// shovelKeys maps the names in a static shovel, with the side that they are in, to the keys of a dynamic one. The sides
+// are the lists source and destination; before RabbitMQ 3.7 they were sources and destinations, and most of their names
+// were beside them.
+var shovelKeys = func() map[string]string {
+	keys := map[string]string{}
+	for row := range strings.FieldsSeq(`ack-mode reconnect-delay src-protocol dest-protocol src-declarations dest-declarations
+		src-uris:src-uri src-broker:src-uri src-brokers:src-uri dest-uris:dest-uri dest-broker:dest-uri dest-brokers:dest-uri
+		src-queue queue:src-queue src-prefetch-count prefetch-count src-delete-after delete-after src-consumer-args
+		dest-exchange dest-dest-exchange:dest-exchange dest-routing-key:dest-exchange-key dest-dest-routing-key:dest-exchange-key
+		dest-publish-properties publish-properties dest-add-forward-headers add-forward-headers
+		dest-add-timestamp-header add-timestamp-header src-source-address:src-address dest-target-address:dest-address`) {
+		name, key, _ := strings.Cut(row, ":")
+		keys[name] = cmp.Or(key, name)
+	}
+	return keys
+}()
 
-// shovels converts the static shovels to one JSON object, with the keys of dynamic shovels. What it does not know keeps
-// its name, so that validation reports it.
+// shovels converts the static shovels to one JSON object, with the keys of dynamic shovels. RabbitMQ ignores the names
+// that it does not know. They become keys of their own, without a value, and so are reported as having no effect.
 func shovels(value any) []under {
 	all := map[string]any{}
+	var ignored []under
 	for _, s := range pairsOf(value) {
 		keys := map[string]any{"src-predeclared": true} // a static shovel declares only what it lists
-		addShovelKeys(keys, "", s[1])
+		for _, name := range addShovelKeys(keys, "", s[1]) {
+			ignored = append(ignored, under{"." + plain(s[0]) + "." + name, ""})
+		}
 		all[plain(s[0])] = keys
 	}
 	encoded, _ := json.Marshal(all) // jsonOf returns only valid values
-	return []under{{"", string(encoded)}}
+	return append(ignored, under{"", string(encoded)})
 }
 
-func addShovelKeys(keys map[string]any, prefix string, value any) {
+// addShovelKeys converts a list of a static shovel, and returns the names in it that are unknown.
+func addShovelKeys(keys map[string]any, side string, value any) (unknown []string) {
 	for _, p := range pairsOf(value) {
 		name := strings.ReplaceAll(plain(p[0]), "_", "-")
-		key := prefix + name
-		if renamed, is := shovelKeys[key]; is {
-			key = renamed
-		}
-		switch name {
-		case "source", "sources":
-			addShovelKeys(keys, "src-", p[1])
-		case "destination", "destinations", "publish-fields":
-			addShovelKeys(keys, "dest-", p[1])
-		case "declarations":
+		key, known := shovelKeys[side+name]
+		switch {
+		case name == "source" || name == "sources":
+			unknown = append(unknown, addShovelKeys(keys, "src-", p[1])...)
+		case name == "destination" || name == "destinations" || name == "publish-fields":
+			unknown = append(unknown, addShovelKeys(keys, "dest-", p[1])...)
+		case !known && strings.ContainsAny(name, ":@"): // a misplaced URI, whose password must not be logged
+			unknown = append(unknown, "uri")
+		case !known:
+			unknown = append(unknown, plain(p[0]))
+		case name == "declarations":
 			keys[key] = declarations(p[1])
-		case "ack-mode", "delete-after":
-			if keys[key] = jsonOf(p[1]); p[1] == atom(plain(p[1])) {
-				keys[key] = strings.ReplaceAll(plain(p[1]), "_", "-")
-			}
-		case "consumer-args", "publish-properties", "properties", "application-properties", "message-annotations":
+		case name == "consumer-args" || name == "publish-properties":
 			keys[key] = objectOf(p[1])
+		case (name == "ack-mode" || name == "delete-after") && p[1] == atom(plain(p[1])):
+			keys[key] = strings.ReplaceAll(plain(p[1]), "_", "-")
 		default:
 			keys[key] = jsonOf(p[1])
 		}
 	}
+	return unknown
 }
 
 // declarations converts [{'queue.declare', [{queue, <<"q">>}, durable]}, 'queue.declare'].

@@ -2,11 +2,13 @@ package shovel
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,9 +39,10 @@ var keys = keysOf(`src-protocol:amqp091|amqp10|local dest-protocol:amqp091|amqp1
 	src-queue-args:object src-consumer-args:object dest-queue-args:object
 	src-prefetch-count:number prefetch-count:number reconnect-delay:number ack-mode:no-ack|on-publish|on-confirm
 	src-delete-after:after delete-after:after src-predeclared:switch dest-predeclared:switch
-	dest-add-forward-headers:switch add-forward-headers:switch dest-add-timestamp-header:switch
+	dest-add-forward-headers:switch add-forward-headers:switch dest-add-timestamp-header:switch add-timestamp-header:switch
 	dest-publish-properties:object publish-properties:object
-	dest-properties:object dest-application-properties:object dest-message-annotations:object`)
+	dest-properties:object dest-application-properties:object dest-message-annotations:object
+	internal:switch internal_owner:object`)
 
 // propertyKeys lists the keys of dest-publish-properties.
 var propertyKeys = keysOf(`content_type:name content_encoding:name delivery_mode:number priority:number correlation_id:name
@@ -48,7 +51,8 @@ var propertyKeys = keysOf(`content_type:name content_encoding:name delivery_mode
 // oldKeys has the keys by their former names. The current name wins if a shovel has both.
 var oldKeys = map[string]string{
 	"prefetch-count": "src-prefetch-count", "delete-after": "src-delete-after",
-	"add-forward-headers": "dest-add-forward-headers", "publish-properties": "dest-publish-properties",
+	"add-forward-headers": "dest-add-forward-headers", "add-timestamp-header": "dest-add-timestamp-header",
+	"publish-properties": "dest-publish-properties",
 }
 
 func keysOf(table string) (list []link.Key) {
@@ -84,8 +88,37 @@ type end struct {
 
 // Validate checks the value of a shovel's parameter. The error is a *policy.InvalidError.
 func Validate(name string, value map[string]any) error {
-	_, err := parse(name, value, false)
-	return err
+	d, err := parse(name, value, false)
+	if err != nil {
+		return err
+	}
+	// A stored shovel runs in spite of these faults, because the arguments of a queue that exists are not used.
+	faults := slices.Concat(
+		argumentFaults("src-queue-args", d.src.queueArgs, policy.CheckArguments),
+		argumentFaults("src-consumer-args", d.consumerArgs, policy.CheckConsumerArguments),
+		argumentFaults("dest-queue-args", d.dest.queueArgs, policy.CheckArguments))
+	if len(faults) > 0 {
+		return &policy.InvalidError{Faults: faults}
+	}
+	return nil
+}
+
+// argumentFaults reports arguments that no type of queue takes. Only the broker at that end knows the queue's type.
+func argumentFaults(key string, args amqp.Table, check func(policy.Kind, amqp.Table) *policy.ArgumentError) []string {
+	var bad *policy.ArgumentError
+	if _, err := policy.KindOf(args); !errors.As(err, &bad) {
+		args = args.Without("x-queue-type")
+		if bad = check(policy.Classic, args); bad == nil || check(policy.Quorum, args) == nil || check(policy.Stream, args) == nil {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("invalid arg '%s' in %s: %s", bad.Arg, key, cmp.Or(bad.Tail, bad.Text("the queue"), "the value is not allowed"))}
+}
+
+// Protected reports whether the value of a shovel's parameter has the key internal, which guards it against deletion.
+func Protected(value []byte) bool {
+	object, _ := decodeObject(value)
+	return object["internal"] == true
 }
 
 // parse reads a shovel. predeclared is the default for src-predeclared and dest-predeclared.
@@ -175,6 +208,9 @@ func (r *reader) end(side string, predeclared bool) end {
 	e := end{
 		side: side, protocol: "amqp091", predeclared: predeclared, queueArgs: r.table(side + "-queue-args"),
 		queue: r.text(side + "-queue"), exchange: r.text(side + "-exchange"), key: r.text(side + "-exchange-key"),
+	}
+	if side == "src" && e.exchange != nil && e.key == nil {
+		e.key = new(string)
 	}
 	e.uris, _ = link.ParseURIs(r.value[side+"-uri"])
 	if protocol := r.text(side + "-protocol"); protocol != nil {

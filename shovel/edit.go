@@ -21,12 +21,12 @@ func (r *run) forwardHeader(src, dest link.URI) []byte {
 	} else {
 		add("shovel-type", "dynamic")
 		add("shovel-vhost", r.l.Vhost)
+		for _, e := range []*end{&r.src, &r.dest} {
+			e.describe(func(key, value string) { add(e.side+"-"+key, value) })
+		}
 	}
 	add("src-uri", src.String())
 	add("dest-uri", dest.String())
-	for _, e := range []*end{&r.src, &r.dest} {
-		e.describe(func(key, value string) { add(e.side+"-"+key, value) })
-	}
 	t.Sort()
 	fields, _ := t.MarshalBinary() // it cannot fail
 	return fields

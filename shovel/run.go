@@ -1,10 +1,12 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -21,6 +23,8 @@ const (
 	finishPause = time.Second
 	// minDelay keeps a tiny reconnect-delay from making a busy loop.
 	minDelay = 50 * time.Millisecond
+	// maxSuspects limits how many messages move one at a time after an error.
+	maxSuspects = defaultPrefetch
 )
 
 // run is a shovel that runs on this node, through any number of reconnects.
@@ -30,6 +34,13 @@ type run struct {
 	l        *broker.LinkRun
 	log      *slog.Logger
 	counters link.Counters
+
+	// suspects is the number of messages to move one at a time, after the destination has closed its channel over one
+	// of them. Otherwise each attempt would double those before it, and count against the delivery limit of all.
+	suspects int64
+	// unsure is the number of forwarded messages whose acknowledgements a lost source may have missed. Those come again,
+	// and must not use up the count of a shovel that deletes itself after the queue's length.
+	unsure int64
 
 	mu               sync.Mutex
 	pump             *link.Pump // guarded by mu; nil between connections
@@ -50,12 +61,14 @@ func (r *run) run(ctx context.Context) {
 	var loggedAt time.Time
 	for {
 		err := r.connect(ctx)
-		if r.remaining() == 0 {
+		switch {
+		case r.remaining() == 0 && r.unsure == 0:
 			r.finish(ctx)
 			return
-		}
-		if ctx.Err() != nil {
+		case ctx.Err() != nil:
 			return
+		case err == nil: // the suspects have passed
+			continue
 		}
 		r.l.SetState(Terminated, err)
 		if err.Error() != logged || time.Since(loggedAt) >= logPause {
@@ -88,7 +101,7 @@ func (r *run) remaining() int64 {
 	return r.limit - int64(r.counters.Forwarded.Load())
 }
 
-// connect moves messages over one pair of connections. It returns nil only when none remain.
+// connect moves messages over one pair of connections. It returns nil when no messages or no suspects remain.
 func (r *run) connect(ctx context.Context) error {
 	dialer := link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal}
 	src, err := dialer.DialAny(ctx, r.src.uris)
@@ -104,16 +117,26 @@ func (r *run) connect(ctx context.Context) error {
 	if _, err := r.dest.declare(ctx, dest); err != nil {
 		return fmt.Errorf("destination: %w", err)
 	}
+	if r.suspects > 0 && r.dest.exchange != nil {
+		// While the exchange is missing, no message needs to leave the source.
+		if err := dest.Call(ctx, &amqp.ExchangeDeclare{Exchange: *r.dest.exchange, Passive: true}, nil); link.IsNotFound(err) {
+			return fmt.Errorf("destination: %w", err)
+		}
+	}
 	queue, err := r.src.declare(ctx, src)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
+	length, remaining := int64(queue.MessageCount), r.remaining()
 	r.mu.Lock()
 	r.srcURI, r.destURI = src.URI().String(), dest.URI().String()
 	if r.limit == queueLength {
-		r.limit = int64(queue.MessageCount)
+		r.limit = length
+	} else {
+		r.limit += min(max(length-remaining, 0), r.unsure)
 	}
 	r.mu.Unlock()
+	r.unsure = 0
 	if r.remaining() == 0 {
 		return nil
 	}
@@ -127,11 +150,17 @@ func (r *run) connect(ctx context.Context) error {
 	}
 }
 
+// move runs a pump until it fails or reaches its limit.
 func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) error {
-	pump, err := link.NewPump(ctx, src, dest, link.Options{
+	o := link.Options{
 		AckMode: r.ackMode, Prefetch: r.prefetch, Limit: uint64(max(r.remaining(), 0)), Counters: &r.counters,
 		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, Returned: r.returned,
-	})
+	}
+	if r.suspects > 0 {
+		o.Prefetch, o.Limit = 1, min(uint64(r.suspects), cmp.Or(o.Limit, math.MaxUint64))
+	}
+	before := r.counters.Forwarded.Load()
+	pump, err := link.NewPump(ctx, src, dest, o)
 	if err != nil {
 		return err
 	}
@@ -141,8 +170,32 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 	r.setPump(pump)
 	defer r.setPump(nil)
 	r.l.SetState(Running, nil)
-	r.log.Info("shovel running", slog.Any("source", src.URI()), slog.Any("destination", dest.URI()))
-	return pump.Run(ctx)
+	if r.suspects == 0 {
+		r.log.Info("shovel running", slog.Any("source", src.URI()), slog.Any("destination", dest.URI()))
+	}
+	err = pump.Run(ctx)
+
+	moved := int64(r.counters.Forwarded.Load() - before)
+	r.suspects = max(r.suspects-moved, 0)
+	if refusedMessage(dest.Err()) && r.redelivers() {
+		r.suspects = max(r.suspects, int64(min(pump.Pending(), maxSuspects)))
+	}
+	if err != nil && src.Err() != nil && r.deleteAfter == queueLength {
+		r.unsure = min(moved, cmp.Or(int64(o.Prefetch), moved))
+	}
+	return err
+}
+
+// refusedMessage reports whether a destination has ended a connection over something that was published on it.
+func refusedMessage(err error) bool {
+	var e *amqp.Error
+	return errors.As(err, &e) && e.Code != amqp.CodeConnectionForced && e.Code != amqp.CodeInternalError
+}
+
+// redelivers reports whether the source delivers the unconfirmed messages, and only those, again after a reconnect.
+func (d *definition) redelivers() bool {
+	_, stream := d.consumerArgs.Get("x-stream-offset")
+	return d.ackMode == link.OnConfirm && d.src.queue != nil && *d.src.queue != "" && !stream
 }
 
 func (r *run) setPump(p *link.Pump) {
@@ -221,11 +274,7 @@ func (e *end) declare(ctx context.Context, c *link.Conn) (queue amqp.QueueDeclar
 		// The type is named because the virtual host's default may be one that cannot be exclusive.
 		classic := amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("classic")}}
 		if err = c.Call(ctx, &amqp.QueueDeclare{Exclusive: true, Arguments: classic}, &queue); err == nil {
-			bind := &amqp.QueueBind{Queue: queue.Queue, Exchange: *e.exchange}
-			if e.key != nil {
-				bind.RoutingKey = *e.key
-			}
-			err = c.Call(ctx, bind, nil)
+			err = c.Call(ctx, &amqp.QueueBind{Queue: queue.Queue, Exchange: *e.exchange, RoutingKey: *e.key}, nil)
 		}
 	}
 	return queue, err

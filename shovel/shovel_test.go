@@ -14,9 +14,15 @@ import (
 func TestValidate(t *testing.T) {
 	const ends = `"src-uri":"amqp://","dest-uri":["amqp://h"]`
 	for keys, want := range map[string]string{
-		`"src-queue":"q","src-queue-args":[],"src-protocol":"local"`: "",
-		`"src-protocol":"amqp10","src-address":"a"`:                  "",
-		`"dest-queue":"q"`: "Must specify 'src-exchange' or 'src-queue'",
+		`"src-queue":"q","src-queue-args":[],"src-protocol":"local"`:      "",
+		`"src-protocol":"amqp10","src-address":"a"`:                       "",
+		`"src-queue":"q","src-queue-args":{"x-delivery-limit":1}`:         "",
+		`"src-queue":"q","src-consumer-args":{"x-stream-offset":"first"}`: "",
+		`"src-queue":"q","dest-queue-args":{"x-max-length":"x"}`:          "invalid arg 'x-max-length' in dest-queue-args",
+		`"src-queue":"q","src-queue-args":{"x-queue-type":"x"}`:           "invalid arg 'x-queue-type' in src-queue-args",
+		`"src-queue":"q","src-consumer-args":{"x-priority":"x"}`:          "invalid arg 'x-priority' in src-consumer-args",
+		`"src-queue":"q","src-delete-after":1.5`:                          "src-delete-after should be a number",
+		`"dest-queue":"q"`:                                                "Must specify 'src-exchange' or 'src-queue'",
 		`"src-queue":"q","dest-queue":"q","dest-exchange":""`:             "Cannot specify 'dest-exchange' and 'dest-queue'",
 		`"src-queue":"q","ack-mode":"no-ack","delete-after":1`:            "Cannot specify 'no-ack' and numerical 'delete-after'",
 		`"src-queue":"q","src-delete-after":-1`:                           "src-delete-after should be a number greater than or equal to 0",

@@ -98,7 +98,16 @@ func (c *Conn) fail(err error) {
 	if secure, is := nc.(interface{ NetConn() net.Conn }); is {
 		nc = secure.NetConn() // closing TLS would wait to write an alert
 	}
+	if local, is := nc.(interface{ Abort() }); is && c.blocked.Load() != nil && c.usesConfirms() {
+		local.Abort() // or the node would keep the connection, and publish its messages when the alarm ends
+	}
 	_ = nc.Close()
+}
+
+// usesConfirms reports whether the source still has every message that this connection has not confirmed.
+func (c *Conn) usesConfirms() bool {
+	p := c.pump.Load()
+	return p != nil && p.o.AckMode == OnConfirm
 }
 
 // Close ends the connection. It waits briefly for the broker's answer, after which the broker has handled all

@@ -68,7 +68,7 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 				b.release()
 			}
 		}
-		confirm := func(number uint64, multiple, taken bool) {
+		confirm := func(number uint64, multiple, taken bool, most int) {
 			w.confirm(number, multiple, taken)
 			for n, tag := range inFlight {
 				if n == number || multiple && n < number {
@@ -76,7 +76,7 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 					delete(inFlight, n)
 				}
 			}
-			for acks := w.appendAcks(nil); len(acks) > 0; {
+			for acks := w.appendAcks(nil, min(most, len(w.settled))); len(acks) > 0; {
 				f, n, _ := amqp.ParseFrame(acks, 0)
 				var ack amqp.BasicAck
 				if acks = acks[n:]; ack.Parse(f.Payload[4:]) != nil || !slices.Contains(unacked, ack.DeliveryTag) {
@@ -103,12 +103,13 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 			},
 			"publish": func(*rapid.T) { publish() },
 			"confirm": func(t *rapid.T) {
-				confirm(rapid.Uint64Range(1, w.published+2).Draw(t, "number"), rapid.Bool().Draw(t, "multiple"), rapid.Bool().Draw(t, "taken"))
+				confirm(rapid.Uint64Range(1, w.published+2).Draw(t, "number"), rapid.Bool().Draw(t, "multiple"), rapid.Bool().Draw(t, "taken"),
+					rapid.IntRange(0, 8).Draw(t, "acks"))
 			},
 		})
 		for range last + 2 {
 			publish()
-			confirm(w.published+1, true, true)
+			confirm(w.published+1, true, true, int(last))
 		}
 		if len(unacked) > 0 || len(w.open) > 0 || w.held != 0 || w.forwarded != last || w.refusing {
 			t.Fatalf("unacknowledged: %v; the window is %+v", unacked, w)

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -40,6 +41,9 @@ func Faults(name string, value map[string]any, keys []Key, mandatory ...string) 
 	return faults
 }
 
+// Term returns a decoded value as an Erlang term for an error message, without what may be a password.
+func Term(v any) string { return policy.Term(hideURIs(v)) }
+
 // hideURIs returns a copy of a decoded value without the texts that may hold a password.
 func hideURIs(v any) any {
 	switch v := v.(type) {
@@ -56,7 +60,9 @@ func hideURIs(v any) any {
 	case map[string]any:
 		object := make(map[string]any, len(v))
 		for key := range v {
-			object[key] = hideURIs(v[key])
+			if object[key] = hideURIs(v[key]); strings.Contains(key, "pass") {
+				object[key] = "..."
+			}
 		}
 		return object
 	}
@@ -89,7 +95,7 @@ func (k Key) faults(v any) []string {
 		require(is || isList && len(list) == 0, "a map")
 	case "after":
 		n, is := Number(v)
-		require(text == "never" || text == "queue-length" || is && n >= 0, `a number greater than or equal to 0, "never" or "queue-length"`)
+		require(text == "never" || text == "queue-length" || is && n >= 0 && n == math.Trunc(n), `a number greater than or equal to 0, "never" or "queue-length"`)
 	case "uri":
 		if _, err := ParseURIs(v); err != nil {
 			return []string{k.Name + " is not a valid URI: " + err.Error()}
@@ -104,7 +110,7 @@ func (k Key) faults(v any) []string {
 	if should == "" {
 		return nil
 	}
-	return []string{k.Name + " should be " + should + ", actually was " + policy.Term(hideURIs(v))}
+	return []string{k.Name + " should be " + should + ", actually was " + Term(v)}
 }
 
 // Number returns a decoded value that is a finite number.
@@ -121,7 +127,7 @@ func Number(v any) (float64, bool) {
 // URIsIn returns the valid URIs in the value of a shovel, an upstream or a set of upstreams.
 func URIsIn(value json.RawMessage) (uris []URI) {
 	var decoded any
-	d := json.NewDecoder(strings.NewReader(string(value)))
+	d := json.NewDecoder(bytes.NewReader(value))
 	d.UseNumber()
 	_ = d.Decode(&decoded) // what is not JSON has no URIs
 	for _, item := range asList(decoded) {
@@ -136,6 +142,25 @@ func URIsIn(value json.RawMessage) (uris []URI) {
 		}
 	}
 	return uris
+}
+
+// WithoutLogins returns the value of a shovel with its URIs as a status shows them. It hides those that are invalid.
+func WithoutLogins(value json.RawMessage) json.RawMessage {
+	var decoded map[string]any
+	d := json.NewDecoder(bytes.NewReader(value))
+	d.UseNumber()
+	_ = d.Decode(&decoded) // what is not an object is shown as an empty one
+	shown := hideURIs(decoded).(map[string]any)
+	for _, key := range []string{"src-uri", "dest-uri"} {
+		uris, err := ParseURIs(decoded[key])
+		if _, isList := decoded[key].([]any); err == nil && isList {
+			shown[key] = uris
+		} else if err == nil {
+			shown[key] = uris[0]
+		}
+	}
+	text, _ := json.Marshal(shown) // it was decoded from JSON
+	return text
 }
 
 func asList(v any) []any {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,8 +29,7 @@ var AckModes = map[string]AckMode{"on-confirm": OnConfirm, "on-publish": OnPubli
 type Options struct {
 	AckMode  AckMode
 	Prefetch uint16 // 0 means no limit
-	// Limit, unless 0, is the number of messages after which Run returns nil. Later ones go back to the source when
-	// its connection closes, so it needs a mode with acknowledgements.
+	// Limit, unless 0, is the number of messages after which Run returns nil. It needs a mode with acknowledgements.
 	Limit uint64
 	// Edit changes a message before it is published. Calls do not overlap.
 	Edit func(*Message)
@@ -70,6 +70,8 @@ const (
 	gatherAfter, gatherPause = 16, 2 * time.Millisecond
 	// stopGrace is how long a pump that is told to stop waits for the confirms of what it has published.
 	stopGrace = time.Second
+	// lastAcksWait is how long a pump with a limit holds back acknowledgements while it waits for its last messages.
+	lastAcksWait = time.Second
 	// A pump stops reading its source while it holds this many bytes. With a prefetch it reads on for longer,
 	// because brokers disconnect a client that does not read.
 	maxHeld, maxHeldPrefetched = 4 << 20, 64 << 20
@@ -94,6 +96,10 @@ type Pump struct {
 
 	acking sync.Mutex // keeps acknowledgements in order; comes before mu
 	acks   []byte     // guarded by acking
+	// mostAcks is how many messages may be acknowledged in all. With a limit, more would make the source deliver later
+	// messages, which lose their order in some queues when they go back. Guarded by acking.
+	mostAcks uint64
+	holding  *time.Timer // guarded by acking: lifts mostAcks, once that has had an effect
 
 	mu       sync.Mutex
 	window          // guarded by mu
@@ -110,6 +116,9 @@ func NewPump(ctx context.Context, src, dst *Conn, o Options) (*Pump, error) {
 		o.Prefetch = uint16(min(o.Limit, 1<<16-1))
 	}
 	p := &Pump{src: src, dst: dst, o: o, wake: make(chan struct{}, 1), room: make(chan struct{}, 1), stopped: make(chan struct{})}
+	if p.mostAcks = math.MaxUint64; o.Limit > 0 {
+		p.mostAcks = o.Limit - uint64(o.Prefetch)
+	}
 	src.pump.Store(p)
 	dst.pump.Store(p)
 	var first amqp.Method = &amqp.BasicQos{} // only to open the channel
@@ -155,10 +164,13 @@ func (p *Pump) Pending() int {
 	return len(p.open)
 }
 
+// Alarm begins the result of Pump.Blocked while the destination has sent connection.blocked.
+const Alarm = "the destination blocks publishers: "
+
 // Blocked returns why the destination takes no messages, or "".
 func (p *Pump) Blocked() string {
 	if reason := p.dst.blocked.Load(); reason != nil {
-		return "the destination blocks publishers: " + *reason
+		return Alarm + *reason
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -181,7 +193,14 @@ func (p *Pump) Run(ctx context.Context) error {
 		}
 	})
 	defer stop()
-	err := p.publishUntil(ctx.Done(), func() bool { return p.o.Limit > 0 && p.forwarded >= p.o.Limit })
+	err := p.publishUntil(ctx.Done(), func() bool { return p.o.Limit > 0 && p.queued >= p.o.Limit })
+	if err == nil {
+		err = p.Cancel(ctx)
+	}
+	p.releaseAcks()
+	if err == nil {
+		err = p.publishUntil(ctx.Done(), func() bool { return p.forwarded >= p.o.Limit })
+	}
 	switch {
 	case ctx.Err() != nil:
 		p.drain()
@@ -195,7 +214,7 @@ func (p *Pump) Run(ctx context.Context) error {
 		return err
 	}
 	p.awaitConfirms()
-	return p.Cancel(ctx)
+	return p.src.call(ctx, pumpChannel, &amqp.BasicQos{}, nil)
 }
 
 // drain finishes what can be finished at a stop.
@@ -369,7 +388,7 @@ func (p *Pump) endRead(c *Conn, more bool) {
 	defer p.gather(len(p.reading.messages), more)
 	p.mu.Lock()
 	p.queue(p.reading)
-	full := p.held >= most
+	full := p.held >= most && p.queued != p.o.Limit // after the last message, Run waits for a reply
 	p.mu.Unlock()
 	p.reading = nil
 	signal(p.wake)
@@ -407,13 +426,27 @@ func (p *Pump) acknowledge() {
 	p.acking.Lock()
 	defer p.acking.Unlock()
 	p.mu.Lock()
-	p.o.Counters.Forwarded.Add(uint64(len(p.settled)))
-	p.acks = p.appendAcks(p.acks[:0])
+	n := min(uint64(len(p.settled)), p.mostAcks-p.acknowledged)
+	if n < uint64(len(p.settled)) && p.holding == nil {
+		p.holding = time.AfterFunc(lastAcksWait, p.releaseAcks)
+	}
+	p.o.Counters.Forwarded.Add(n)
+	p.acks = p.appendAcks(p.acks[:0], int(n))
 	p.mu.Unlock()
 	signal(p.room)
 	if len(p.acks) > 0 && p.o.AckMode != NoAck {
 		_ = p.src.write(p.acks) // Run sees a failure as the end of the connection
 	}
+}
+
+// releaseAcks stops holding back acknowledgements.
+func (p *Pump) releaseAcks() {
+	p.acking.Lock()
+	if p.mostAcks = math.MaxUint64; p.holding != nil {
+		p.holding.Stop()
+	}
+	p.acking.Unlock()
+	p.acknowledge()
 }
 
 func signal(c chan<- struct{}) {

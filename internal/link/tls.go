@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/youmark/pkcs8"
 )
@@ -22,7 +23,8 @@ type tlsOptions struct {
 // tlsConfig reads the URI's files. It runs at each connect, so renewed certificates need no restart.
 func (u URI) tlsConfig() (*tls.Config, error) {
 	o := u.tls
-	config := &tls.Config{ServerName: cmp.Or(o.serverName, u.Host), InsecureSkipVerify: o.unverified, MinVersion: tls.VersionTLS12}
+	// VerifyConnection replaces the library's check, which needs a name and ignores the common name.
+	config := &tls.Config{ServerName: cmp.Or(o.serverName, u.Host), InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
 	if o.caFile != "" {
 		text, err := readPEM(o.caFile)
 		if err != nil {
@@ -40,16 +42,23 @@ func (u URI) tlsConfig() (*tls.Config, error) {
 		config.Certificates = []tls.Certificate{pair}
 	}
 	if o.serverName == "disable" {
-		config.ServerName, config.InsecureSkipVerify = "", true
-		if !o.unverified {
-			config.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, config.RootCAs) }
+		config.ServerName = ""
+	}
+	if !o.unverified {
+		config.VerifyConnection = func(s tls.ConnectionState) error {
+			return verify(s.PeerCertificates, config.RootCAs, config.ServerName)
 		}
 	}
 	return config, nil
 }
 
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
-	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+// verify checks a server's certificate, and that it has the name unless that is "". As in RabbitMQ, a certificate
+// without alternative names may have it as its common name, but here only if the URI names its CA.
+func verify(chain []*x509.Certificate, roots *x509.CertPool, name string) error {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), DNSName: name}
+	if leaf := chain[0]; roots != nil && len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 && strings.EqualFold(leaf.Subject.CommonName, name) {
+		options.DNSName = ""
+	}
 	for _, c := range chain[1:] {
 		options.Intermediates.AddCert(c)
 	}

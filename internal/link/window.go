@@ -61,7 +61,7 @@ type window struct {
 	settled []uint64 // those of them that may be
 	held    int      // bytes of the messages that are not settled
 
-	published, forwarded uint64
+	queued, published, forwarded, acknowledged uint64
 
 	backoff  time.Duration
 	retryAt  time.Time // when refused is sent; zero if that is not decided yet
@@ -72,6 +72,7 @@ type window struct {
 func (w *window) queue(b *batch) {
 	w.pending = append(w.pending, b)
 	w.held += len(b.frames)
+	w.queued += uint64(len(b.messages))
 	for _, m := range b.messages {
 		w.open = append(w.open, m.tag)
 	}
@@ -168,24 +169,25 @@ func (w *window) settle(b *batch, i int, taken bool) {
 	w.refused.add(m.tag, append(w.refused.frames, b.message(i)...))
 }
 
-// appendAcks appends the acknowledgements of the settled messages: one for all that have no open message before
-// them, and one each for the rest.
-func (w *window) appendAcks(b []byte) []byte {
+// appendAcks appends the acknowledgements of the first count settled messages: one for all that have no open message
+// before them, and one each for the rest.
+func (w *window) appendAcks(b []byte, count int) []byte {
 	slices.Sort(w.settled)
 	n := 0
-	for n < len(w.settled) && w.settled[n] == w.open[n] {
+	for n < count && w.settled[n] == w.open[n] {
 		n++
 	}
 	if n > 0 {
 		b = amqp.BasicAck{DeliveryTag: w.open[n-1], Multiple: true}.Append(b, pumpChannel)
 		w.open = slices.Delete(w.open, 0, n)
 	}
-	if rest := w.settled[n:]; len(rest) > 0 {
+	if rest := w.settled[n:count]; len(rest) > 0 {
 		for _, tag := range rest {
 			b = amqp.BasicAck{DeliveryTag: tag}.Append(b, pumpChannel)
 		}
 		w.open = slices.DeleteFunc(w.open, func(tag uint64) bool { _, found := slices.BinarySearch(rest, tag); return found })
 	}
-	w.settled = w.settled[:0]
+	w.settled = slices.Delete(w.settled, 0, count)
+	w.acknowledged += uint64(count)
 	return b
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"os"
@@ -159,8 +158,10 @@ func (s site) take(queue string, n int) (taken []amqp.Delivery) {
 	for len(taken) < n {
 		select {
 		case d := <-deliveries:
-			check(s.t, d.Ack(false))
-			taken = append(taken, d)
+			// A quorum queue of RabbitMQ forgets the last of many single acknowledgements when their channel closes.
+			if taken = append(taken, d); len(taken) == n || len(taken)%500 == 0 {
+				check(s.t, d.Ack(true))
+			}
 		case <-time.After(node.Patience):
 			s.t.Fatalf("%s has %d messages, want %d", queue, len(taken), n)
 		}
@@ -198,6 +199,19 @@ func (s site) awaitReady(queue string, n int) {
 	await(s.t, fmt.Sprint(queue, " has ", n), func() (bool, any) { have := s.ready(queue); return have == n, have })
 }
 
+// awaitConnections waits until the node has n connections of shovels.
+func (s site) awaitConnections(n int) {
+	s.t.Helper()
+	await(s.t, fmt.Sprint("shovels have ", n, " connections"), func() (bool, any) {
+		text := string(s.Ask("GET", "/api/connections?columns=user_provided_name", ""))
+		return strings.Count(text, "Shovel ") == n, text
+	})
+}
+
+func (s site) ctl(arguments ...string) (out string, code int) {
+	return binary.Run(s.t, append([]string{"rabbitmqctl", "--data-dir", s.Data()}, arguments...)...)
+}
+
 func (s site) alarm(on bool) {
 	s.t.Helper()
 	s.Ask("PUT", "/api/settings/disk-free-limit", map[bool]string{true: `{"value":"1000000GB"}`, false: `{"value":"0"}`}[on])
@@ -212,14 +226,17 @@ type wire struct {
 	listener net.Listener
 	target   atomic.Pointer[string]
 	mute     atomic.Bool // what the node sends is dropped, so the connections must then be cut
+	deaf     atomic.Bool // what clients send is dropped, likewise
 
 	mu    sync.Mutex
 	conns []net.Conn
+	era   atomic.Int32 // connections of earlier eras stay mute
 }
 
-// newWire starts a proxy, which speaks TLS to its clients unless config is nil.
+// newWire starts a proxy on the target's host, which speaks TLS to its clients unless config is nil.
 func newWire(t *testing.T, target string, config *tls.Config) *wire {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	host, _, _ := net.SplitHostPort(target)
+	l, err := net.Listen("tcp", host+":0")
 	check(t, err)
 	if config != nil {
 		l = tls.NewListener(l, config)
@@ -249,14 +266,29 @@ func (w *wire) serve(client net.Conn) {
 	}
 	w.mu.Lock()
 	w.conns = append(w.conns, client, server)
+	era := w.era.Load()
 	w.mu.Unlock()
-	go func() { _, _ = io.Copy(server, client); server.Close() }()
-	for buf := make([]byte, 32<<10); err == nil; {
-		var n int
-		if n, err = server.Read(buf); !w.mute.Load() {
-			_, _ = client.Write(buf[:n])
+	go relay(server, client, w.deaf.Load)
+	relay(client, server, func() bool { return w.mute.Load() || w.era.Load() != era })
+}
+
+func relay(to, from net.Conn, drops func() bool) {
+	defer to.Close()
+	for buf := make([]byte, 32<<10); ; {
+		n, err := from.Read(buf)
+		if !drops() {
+			_, _ = to.Write(buf[:n])
+		}
+		if err != nil {
+			return
 		}
 	}
+}
+
+// abandon leaves all connections open and mute for good, and lets new ones work.
+func (w *wire) abandon() {
+	w.era.Add(1)
+	w.mute.Store(false)
 }
 
 // cut closes all connections, and lets new ones work.
@@ -267,5 +299,6 @@ func (w *wire) cut() {
 		c.Close()
 	}
 	w.conns = nil
+	w.deaf.Store(false)
 	w.mute.Store(false)
 }

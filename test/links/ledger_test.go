@@ -1,10 +1,13 @@
 package links
 
 import (
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -33,10 +36,14 @@ func (s site) audit(queue string, from, to int) (doubled int) {
 	return doubled
 }
 
-// Each fault hits a shovel between two nodes while a whole prefetch is unconfirmed.
 func TestLedger_TwoNodes(t *testing.T) {
 	t.Parallel()
-	src, dest, runner := startSite(t), startSite(t), startSite(t)
+	runLedger(t, startSite(t), startSite(t))
+}
+
+// runLedger lets each fault hit a shovel between two brokers LINK_FAULTS times, while a whole prefetch is unconfirmed.
+func runLedger(t *testing.T, src, dest site) {
+	runner := startSite(t)
 	in, out := newWire(t, src.Addr, nil), newWire(t, dest.Addr, nil)
 	restart := func(s site, w *wire) {
 		s.Kill()
@@ -44,10 +51,11 @@ func TestLedger_TwoNodes(t *testing.T) {
 		address := s.Addr
 		w.target.Store(&address)
 	}
-	faults := []struct {
+	type fault struct {
 		name string
 		do   func()
-	}{
+	}
+	faults := []fault{
 		{"the connection to the destination is cut", func() {}},
 		{"the connection to the source is cut", in.cut},
 		{"the destination is killed", func() { restart(dest, out) }},
@@ -67,7 +75,10 @@ func TestLedger_TwoNodes(t *testing.T) {
 		}},
 	}
 	runner.shovel("s", object{"src-uri": in.uri(), "dest-uri": out.uri(), "src-prefetch-count": prefetch})
-	for round := range int(node.Setting(t, "LINK_FAULTS", uint64(len(faults)))) {
+	if dest.Pprof == "" { // RabbitMQ's HTTP API cannot raise an alarm
+		faults = slices.DeleteFunc(faults, func(f fault) bool { return strings.Contains(f.name, "blocks") })
+	}
+	for round := range len(faults) * int(node.Setting(t, "LINK_FAULTS", 1)) {
 		fault, from := faults[round%len(faults)], round*perRound
 		runner.awaitStatus("s", "is idle", func(st shovelStatus) bool { return st.State == "running" && st.Pending == 0 })
 		out.mute.Store(true)
@@ -96,68 +107,118 @@ func owner(t *testing.T, sites []site, name string) (owner, other site, ownerNam
 	return sites[i], sites[(i+1)%len(sites)], ownerName
 }
 
-func startSites(t *testing.T) (sites []site) {
-	for _, n := range binary.StartCluster(t, 3).Nodes {
+func startSites(t *testing.T) []site { return startSitesOn(t, node.Loopback(3)) }
+
+func startSitesOn(t *testing.T, hosts []node.Host) (sites []site) {
+	for _, n := range binary.StartClusterOn(t, hosts, "--loopback-users", "none").Nodes {
 		sites = append(sites, site{n, t})
 	}
 	return sites
 }
 
-// The node that runs a shovel out of a quorum queue is killed or frozen while a whole prefetch is unconfirmed.
-func TestLedger_Cluster(t *testing.T) {
-	t.Parallel()
-	sites, far := startSites(t), startSite(t)
-	out := newWire(t, far.Addr, nil)
-	sites[0].queue("s.in", amqp.Table{"x-queue-type": "quorum"})
-	sites[0].shovel("s", object{"dest-uri": out.uri(), "src-prefetch-count": prefetch})
-	for round := range int(node.Setting(t, "LINK_FAULTS", 2)) {
-		from := round * perRound
-		victim, other, name := owner(t, sites, "s")
-		await(t, "the queue has all its replicas", func() (bool, any) {
-			status, text := victim.Request("GET", "/api/health/checks/node-is-quorum-critical", "")
-			return status == 200, string(text)
+// eachOutage runs f for each way to take a node out of a cluster. far is a broker that all nodes reach at any time, and
+// out takes a node out until undo is called.
+func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out func(site) (undo func())), kinds ...string) {
+	for _, kind := range kinds {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			hosts, here := node.Loopback(3), "127.0.0.1"
+			var network *node.Network
+			if kind == "partition" {
+				if os.Getenv("LINK_FAULTS") == "" {
+					t.Skip("it needs root; see make link-faults")
+				}
+				var err error
+				if network, err = node.NewNetwork(t, 3); err != nil {
+					t.Skipf("links cannot be cut: %v", err)
+				}
+				hosts, here = network.Hosts, network.Gateway
+			}
+			sites, far := startSitesOn(t, hosts), startSite(t, "--amqp-listen", here+":0", "--loopback-users", "none")
+			f(t, sites, far, func(s site) func() {
+				switch kind {
+				case "kill":
+					s.Kill()
+					return s.Restart
+				case "freeze":
+					check(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
+					return func() { check(t, syscall.Kill(s.Pid(), syscall.SIGCONT)) }
+				}
+				network.CutOff(slices.Index(sites, s))
+				return network.Mend
+			})
 		})
-		other.awaitStatus("s", "is idle", func(st shovelStatus) bool { return st.State == "running" && st.Pending == 0 })
-		out.mute.Store(true)
-		other.send("", "s.in", from, from+perRound)
-		far.awaitReady("s.out", prefetch)
-		if round%2 == 0 {
-			victim.Kill()
-		} else {
-			check(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
-		}
-		out.cut()
-		other.awaitStatus("s", "has moved", func(st shovelStatus) bool { return st.State == "running" && st.Node != name })
-		if round%2 == 0 {
-			victim.Restart()
-		} else {
-			check(t, syscall.Kill(victim.Pid(), syscall.SIGCONT))
-		}
-		if doubled := far.audit("s.out", from, from+perRound); doubled > prefetch {
-			t.Errorf("round %d: %d messages are doubled", round, doubled)
-		}
 	}
 }
 
-// A frozen owner keeps its own queue on the source's exchange. When it wakes, its socket is full of messages that the
-// new owner has already moved.
+// awaitWhole waits until every node is in the cluster, and every queue has all its replicas.
+func awaitWhole(t *testing.T, sites []site) {
+	for _, s := range sites {
+		await(t, "the cluster is whole", func() (bool, any) {
+			_, nodes := s.Request("GET", "/api/nodes?columns=running", "")
+			status, text := s.Request("GET", "/api/health/checks/node-is-quorum-critical", "")
+			return status == 200 && strings.Count(string(nodes), "true") == len(sites), string(nodes) + string(text)
+		})
+	}
+}
+
+func (s site) awaitMoved(name, from string) {
+	s.t.Helper()
+	began := time.Now()
+	s.awaitStatus(name, "has moved", func(st shovelStatus) bool { return st.State == "running" && st.Node != from })
+	s.t.Logf("the shovel runs again after %v", time.Since(began).Round(100*time.Millisecond))
+}
+
+// The node that runs a shovel out of a quorum queue fails while a whole prefetch is unconfirmed.
+func TestLedger_Cluster(t *testing.T) {
+	t.Parallel()
+	eachOutage(t, func(t *testing.T, sites []site, far site, takeOut func(site) func()) {
+		out := newWire(t, far.Addr, nil)
+		sites[0].queue("s.in", amqp.Table{"x-queue-type": "quorum"})
+		sites[0].shovel("s", object{"dest-uri": out.uri(), "src-prefetch-count": prefetch})
+		for round := range int(node.Setting(t, "LINK_FAULTS", 1)) {
+			from := round * perRound
+			awaitWhole(t, sites)
+			victim, other, name := owner(t, sites, "s")
+			other.awaitStatus("s", "is idle", func(st shovelStatus) bool { return st.State == "running" && st.Pending == 0 })
+			out.mute.Store(true)
+			other.send("", "s.in", from, from+perRound)
+			far.awaitReady("s.out", prefetch)
+			undo := takeOut(victim)
+			out.abandon()
+			other.awaitMoved("s", name)
+			undo()
+			if doubled := far.audit("s.out", from, from+perRound); doubled > prefetch {
+				t.Errorf("round %d: %d messages are doubled", round, doubled)
+			}
+		}
+	}, "kill", "freeze", "partition")
+}
+
+// An owner that is frozen or cut off keeps its own queue on the source's exchange, and so gets the same messages as the
+// new owner.
 func TestLedger_NeverTwoOwners(t *testing.T) {
 	t.Parallel()
-	sites, far := startSites(t), startSite(t)
-	uri := "amqp://" + far.Addr + "?heartbeat=0"
-	sites[0].shovel("s", object{"src-uri": uri, "src-queue": nil, "src-exchange": "amq.fanout", "dest-uri": uri})
-	victim, other, name := owner(t, sites, "s")
-	check(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
-	other.awaitStatus("s", "has moved", func(st shovelStatus) bool { return st.State == "running" && st.Node != name })
-	far.send("amq.fanout", "", 0, perRound)
-	check(t, syscall.Kill(victim.Pid(), syscall.SIGCONT))
-	await(t, "the former owner disconnects", func() (bool, any) {
-		text := string(far.Ask("GET", "/api/exchanges/%2F/amq.fanout/bindings/source?columns=source", ""))
-		return text == `[{"source":"amq.fanout"}]`, text
-	})
-	if doubled := far.audit("s.out", 0, perRound); doubled > 0 {
-		t.Errorf("%d messages are doubled", doubled)
-	}
+	eachOutage(t, func(t *testing.T, sites []site, far site, takeOut func(site) func()) {
+		uri := "amqp://" + far.Addr + "?heartbeat=0"
+		sites[0].shovel("s", object{"src-uri": uri, "src-queue": nil, "src-exchange": "amq.fanout", "dest-uri": uri})
+		for round := range int(node.Setting(t, "LINK_FAULTS", 1)) {
+			from := round * perRound
+			awaitWhole(t, sites)
+			victim, other, name := owner(t, sites, "s")
+			undo := takeOut(victim)
+			other.awaitMoved("s", name)
+			far.send("amq.fanout", "", from, from+perRound)
+			undo()
+			await(t, "the former owner disconnects", func() (bool, any) {
+				text := string(far.Ask("GET", "/api/exchanges/%2F/amq.fanout/bindings/source?columns=source", ""))
+				return text == `[{"source":"amq.fanout"}]`, text
+			})
+			if doubled := far.audit("s.out", from, from+perRound); doubled > 0 {
+				t.Errorf("round %d: %d messages are doubled", round, doubled)
+			}
+		}
+	}, "freeze", "partition")
 }
 
 // The ends of a shovel may be queues on other nodes than its own, and it deletes itself on all.

@@ -2,11 +2,14 @@ package links
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -101,6 +104,18 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.expect(name+".out", 0, 25)
 		s.expect(name+".in", 25, 100)
 	},
+	"untouched": func(t *testing.T, s site, name string) {
+		s.queue(name+".in", nil)
+		s.send("", name+".in", 0, 10)
+		s.alarm(true)
+		s.shovel(name, object{"src-delete-after": 5})
+		s.awaitStatus(name, "holds its messages", func(st shovelStatus) bool { return st.Pending == 5 })
+		s.alarm(false)
+		s.awaitGone(name)
+		if slices.ContainsFunc(s.take(name+".in", 5), func(d amqp.Delivery) bool { return d.Redelivered }) {
+			t.Error("a later message was delivered to the shovel")
+		}
+	},
 	"length": func(_ *testing.T, s site, name string) {
 		s.queue(name+".in", nil)
 		s.queue(name+".out", amqp.Table{"x-max-length": 1500, "x-overflow": "reject-publish"})
@@ -147,6 +162,95 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.awaitReason(name, "destination: amqp://"+s.Addr+": 406 PRECONDITION_FAILED - user_id property set to 'other'")
 		s.awaitReady(name+".in", 1)
 	},
+	"poison": func(t *testing.T, s site, name string) {
+		// The messages before one that closes the channel are not doubled at each attempt, and those behind it are not dropped.
+		s.queue(name+".in", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 5})
+		s.Ask("PUT", "/api/users/other", `{"password":"p","tags":""}`)
+		s.Ask("PUT", "/api/permissions/%2F/other", `{"configure":".*","write":".*","read":".*"}`)
+		s.send("", name+".in", 0, 10)
+		s.publish("", name+".in", amqp.Publishing{UserId: "guest"})
+		s.send("", name+".in", 10, 50)
+		s.shovel(name, object{"dest-uri": "amqp://other:p@" + s.Addr})
+		s.awaitStatus(name, "has moved the others", func(st shovelStatus) bool { return st.Forwarded == 50 })
+		s.send("", name+".in", 50, 2000)
+		if doubled := s.audit(name+".out", 0, 2000); doubled > 10 {
+			t.Errorf("%d messages are doubled", doubled)
+		}
+	},
+	"no-exchange": func(_ *testing.T, s site, name string) {
+		s.queue(name+".in", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
+		s.queue(name+".out", nil)
+		s.send("", name+".in", 0, 20)
+		s.shovel(name, object{"dest-queue": nil, "dest-exchange": "late", "dest-exchange-key": name + ".out"})
+		s.awaitReason(name, "no exchange 'late'")
+		for attempts := map[string]bool{}; len(attempts) < 5; time.Sleep(10 * time.Millisecond) {
+			attempts[string(s.Ask("GET", "/api/links?columns=error_at", ""))] = true
+		}
+		s.Ask("POST", "/api/definitions", `{"exchanges":[{"vhost":"/","name":"late","type":"fanout","durable":true}],
+			"bindings":[{"vhost":"/","source":"late","destination":"`+name+`.out","destination_type":"queue","routing_key":""}]}`)
+		s.expect(name+".out", 0, 20)
+	},
+	"lost-acks": func(t *testing.T, s site, name string) {
+		// Messages that come again do not use up the queue's length.
+		s.queue(name+".in", nil)
+		s.send("", name+".in", 0, 30)
+		in, out := newWire(t, s.Addr, nil), newWire(t, s.Addr, nil)
+		s.alarm(true)
+		s.shovel(name, object{"src-uri": in.uri(), "dest-uri": out.uri(), "src-prefetch-count": 10, "src-delete-after": "queue-length"})
+		s.awaitStatus(name, "holds a prefetch", func(st shovelStatus) bool { return st.Pending == 10 })
+		in.deaf.Store(true)
+		s.alarm(false)
+		s.awaitStatus(name, "has moved it", func(st shovelStatus) bool { return st.Forwarded == 10 })
+		in.cut()
+		s.awaitGone(name)
+		s.expect(name+".in", 0, 0)
+		s.audit(name+".out", 0, 30)
+	},
+	"shared": func(_ *testing.T, s site, name string) {
+		// Shovels out of one exchange, and of one name in two virtual hosts, do not disturb each other.
+		s.Ask("PUT", "/api/vhosts/other", "")
+		keys := object{"src-queue": nil, "src-exchange": "amq.fanout"}
+		s.shovel(name, keys)
+		keys["dest-queue"] = "second"
+		s.Ask("PUT", "/api/parameters/shovel/other/"+name, valueOf(name, keys))
+		s.awaitAllRunning(2)
+		s.send("amq.fanout", "", 0, 5)
+		s.expect("second", 0, 5)
+		s.Ask("DELETE", "/api/vhosts/other", "")
+		s.awaitAllRunning(1)
+		s.awaitConnections(2)
+		s.send("amq.fanout", "", 5, 10)
+		s.expect(name+".out", 0, 10)
+	},
+	"protected": func(t *testing.T, s site, name string) {
+		s.shovel(name, object{"internal": true, "publish-properties": []any{}, "add-timestamp-header": true})
+		s.awaitRunning(name)
+		if out, code := s.ctl("delete_shovel", name); code == 0 || !strings.Contains(out, "protected") {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+		if out, code := s.ctl("delete_shovel", "--force", name); code != 0 {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+		s.awaitGone(name)
+	},
+	"unanswered": func(t *testing.T, s site, name string) {
+		// A shovel that is still starting can be deleted.
+		w := newWire(t, s.Addr, nil)
+		w.mute.Store(true)
+		s.shovel(name, object{"dest-uri": w.uri() + "?connection_timeout=3600000"})
+		s.awaitConnections(1)
+		if out, code := s.ctl("delete_shovel", name); code != 0 {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+		s.awaitConnections(0)
+	},
+	"stream": func(_ *testing.T, s site, name string) {
+		s.queue(name+".in", amqp.Table{"x-queue-type": "stream"})
+		s.send("", name+".in", 0, 2500)
+		s.shovel(name, object{"src-consumer-args": object{"x-stream-offset": "first"}})
+		s.awaitRunning(name)
+		s.expect(name+".out", 0, 2500)
+	},
 	"list": func(t *testing.T, s site, name string) {
 		dead := newWire(t, s.HTTP, nil)
 		s.shovel(name, object{"dest-uri": []string{dead.uri(), "amqp://" + s.Addr + "/missing", "amqp://" + s.Addr}, "reconnect-delay": 0})
@@ -178,22 +282,12 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.send("", name+".in", 0, 1)
 		s.Ask("DELETE", "/api/shovels/vhost/%2F/"+name+"/restart", "")
 		s.expect(name+".out", 0, 1)
-	},
-	"password": func(t *testing.T, s site, name string) {
-		s.shovel(name, object{"src-uri": "amqp://guest:hush@" + s.Addr + "?password=hush"})
-		s.awaitReason(name, "403 ACCESS_REFUSED")
-		s.AwaitLog("ACCESS_REFUSED")
-		seen := string(s.Ask("GET", "/api/links", "")) + string(s.Ask("GET", "/api/shovels/vhost/%2F/"+name, "")) + s.Log()
-		s.Ask("DELETE", "/api/shovels/vhost/%2F/"+name, "")
-		for _, keys := range []object{{"src-uri": "amqp://u:hush/@h"}, {"src-uri": "http://u:hush@h"}, {"src_uri": "amqp://u:hush@h"}} {
-			status, text := s.Request("PUT", "/api/parameters/shovel/%2F/"+name, valueOf(name, keys))
-			if seen += string(text); status != http.StatusBadRequest {
-				t.Errorf("%v: status %d", keys, status)
-			}
-		}
-		if strings.Contains(seen, "hush") {
-			t.Errorf("a password is shown: %s", seen)
-		}
+
+		s.Ask("DELETE", "/api/queues/%2F/"+name+".in", "")
+		s.awaitReason(name, "cancelled the consumer")
+		s.queue(name+".in", nil)
+		s.shovel(name, object{"src-predeclared": true, "reconnect-delay": 0}) // unchanged
+		s.awaitRunning(name)
 	},
 }
 
@@ -225,6 +319,18 @@ func TestShovel_Alarm(t *testing.T) {
 			t.Errorf("the metrics lack %s", line)
 		}
 	}
+	if st := s.status("s"); st.State != "blocked" {
+		t.Errorf("got %+v", st)
+	}
+	// The node forgets a blocked connection that the shovel has left, with the messages in it.
+	const connections = "/api/connections?columns=name,state"
+	blocked := regexp.MustCompile(`"link[^"]*","state":"blocked"`)
+	old := blocked.Find(s.Ask("GET", connections, ""))
+	s.Ask("DELETE", "/api/shovels/vhost/%2F/s/restart", "")
+	await(t, "another connection is the only blocked one", func() (bool, any) {
+		now := blocked.FindAll(s.Ask("GET", connections, ""), -1)
+		return len(now) == 1 && !bytes.Equal(now[0], old), len(now)
+	})
 	s.alarm(false)
 	s.expect("s.out", 0, 100)
 }
@@ -267,17 +373,23 @@ func TestShovel_Static(t *testing.T) {
 				{declarations, [{'queue.declare', [{queue, <<"middle">>}, durable]}]},
 				{publish_fields, [{exchange, <<>>}, {routing_key, <<"middle">>}]}]},
 			{ack_mode, on_confirm}, {reconnect_delay, 0.1}]},
+		{direct, [
+			{source, [{protocol, local}, {uris, ["amqp://"]}, {queue, <<"out">>}, {colour, "hush"}]},
+			{destination, [{protocol, local}, {uris, ["amqp://"]}, {dest_exchange, <<>>}, {dest_routing_key, <<"last">>},
+				{declarations, [{'queue.declare', [{queue, <<"last">>}, durable]}]}]}, {reconnect_delay, 0.1}]},
 		{old, [
 			{sources, [{broker, "amqp://guest:hush@"}]}, {queue, <<"middle">>},
 			{destinations, [{brokers, ["amqp://"]}, {declarations, [{'queue.declare', [{queue, <<"out">>}, durable]}]}]},
 			{publish_fields, [{routing_key, <<"out">>}]}, {publish_properties, [{app_id, <<"old">>}]}, {reconnect_delay, 0.1}]}]}]}].`), 0o600))
 	s := startSite(t, "--config", dir)
 	s.awaitRunning("old")
+	s.awaitRunning("direct")
+	s.AwaitLog("direct.colour")
 	if st := s.awaitRunning("new.style"); st.Type != "static" {
 		t.Errorf("got %+v", st)
 	}
 	s.send("in", "key", 0, 1)
-	if d := s.take("out", 1)[0]; d.AppId != "old" || d.Headers["x-shovelled"].([]any)[0].(amqp.Table)["shovel-type"] != "static" {
+	if d := s.take("last", 1)[0]; d.AppId != "old" || d.Headers["x-shovelled"].([]any)[0].(amqp.Table)["shovel-type"] != "static" {
 		t.Errorf("got %+v", d)
 	}
 	config, _ := binary.Run(t, "config", "--config", dir)
@@ -289,7 +401,7 @@ func TestShovel_Static(t *testing.T) {
 
 func TestShovel_Rights(t *testing.T) {
 	t.Parallel()
-	s := startSite(t)
+	s := startSite(t, "--static-shovels", `{"fixed":{"src-uri":"amqp://","dest-uri":"amqp://","src-queue":"fixed"}}`)
 	s.Ask("PUT", "/api/vhosts/other", "")
 	for user, tag := range map[string]string{"maker": "policymaker", "watcher": "monitoring"} {
 		s.Ask("PUT", "/api/users/"+user, `{"password":"p","tags":"`+tag+`"}`)
@@ -315,7 +427,7 @@ func TestShovel_Rights(t *testing.T) {
 	s.Ask("PUT", "/api/permissions/other/maker", `{"configure":"","write":"","read":""}`)
 	expect("maker", "PUT", "parameters/shovel/%2F/s", valueOf("s", object{"src-uri": "amqp:///other"}), 201, "")
 	s.awaitRunning("s")
-	expect("watcher", "GET", "shovels", "", 200, "amqp:///other")
+	expect("watcher", "GET", "shovels?columns=src_uri", "", 200, `[{"src_uri":"amqp:///other"}]`) // without the static one
 	expect("watcher", "DELETE", "shovels/vhost/%2F/s", "", 401, "")
 	expect("maker", "PUT", "parameters/shovel/%2F/as", valueOf("as", object{"src-uri": "amqp://watcher@"}), 201, "")
 	s.awaitReason("as", "403 ACCESS_REFUSED")
@@ -325,4 +437,58 @@ func TestShovel_Rights(t *testing.T) {
 	s.Kill()
 	s.Restart()
 	s.awaitRunning("s")
+}
+
+// A password is shown only as part of the parameter, to those who may set that.
+func TestShovel_Passwords(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "--rabbitmq-generation", "4", "--log-level", "debug", "--event-exchange")
+	s.queue("events", nil)
+	s.Ask("POST", "/api/bindings/%2F/e/amq.rabbitmq.event/q/events", `{"routing_key":"#"}`)
+	s.Ask("PUT", "/api/users/mover", `{"password":"hush","tags":""}`)
+	s.Ask("PUT", "/api/permissions/%2F/mover", `{"configure":".*","write":".*","read":".*"}`)
+	s.shovel("good", object{"src-uri": "amqp://mover:hush@" + s.Addr, "dest-uri": []string{"amqp://mover:hush@"}, "dest-add-forward-headers": true})
+	s.shovel("bad", object{"src-uri": "amqp://guest:hush@" + s.Addr + "?password=hush"})
+	s.Ask("PUT", "/api/parameters/federation-upstream/%2F/u", `{"value":{"uri":"amqp://guest:hush@`+s.Addr+`"}}`)
+	s.Ask("PUT", "/api/policies/%2F/p", `{"pattern":"^amq.direct$","definition":{"federation-upstream":"u"}}`)
+	s.Ask("POST", "/api/definitions", `{"parameters":[{"component":"shovel","vhost":"/","name":"broken","value":{"src-uri":"amqp://u:hush/@h","uri":"amqp://u:hush@h"}}]}`)
+	s.awaitRunning("good")
+	s.awaitReason("bad", "403 ACCESS_REFUSED")
+	s.awaitReason("broken", "invalid definition")
+	s.AwaitLog("ACCESS_REFUSED")
+	s.send("", "good.in", 0, 1)
+	seen := map[string]string{
+		"log": s.Log(), "headers": fmt.Sprint(s.take("good.out", 1)[0].Headers), "metrics": string(node.Ask(t, s.Metrics, "GET", "/metrics/per-object", "")),
+	}
+	for _, path := range []string{
+		"links", "shovels", "shovels/vhost/%2F/good", "shovels/vhost/%2F/bad", "shovels/vhost/%2F/broken", "federation-links", "connections", "consumers", "audit",
+	} {
+		seen[path] = string(s.Ask("GET", "/api/"+path, ""))
+	}
+	if text := seen["shovels/vhost/%2F/good"]; !strings.Contains(text, `"src-uri":"amqp://`+s.Addr+`"`) || !strings.Contains(text, `"dest-uri":["amqp://"]`) {
+		t.Errorf("the parameter is shown as %s", text)
+	}
+	seen["shovel_status"], _ = s.ctl("shovel_status")
+	for _, d := range s.take("events", s.ready("events")) {
+		seen[d.RoutingKey] += fmt.Sprintf("%s", d.Headers)
+	}
+	if seen["parameter.set"] == "" || !strings.Contains(seen["audit"], "good") {
+		t.Errorf("the events or the audit trail lack the shovels: %v", seen)
+	}
+	for _, body := range []string{
+		valueOf("s", object{"src-uri": "amqp://u:hush/@h"}), valueOf("s", object{"src-uri": "http://u:hush@h"}), valueOf("s", object{"src_uri": "amqp://u:hush@h"}),
+		valueOf("s", object{"src-password": "hush"}), `{"value":"{\"src-uri\":\"amqp://u:hush@h\"}"}`, `{"value":[{"uri":"amqp://u:hush@h"}]}`, `{"value":{"uri":"amqp://u:hush@h"`,
+	} {
+		for _, component := range []string{"shovel", "federation-upstream", "federation-upstream-set"} {
+			status, text := s.Request("PUT", "/api/parameters/"+component+"/%2F/s", body)
+			if seen[component+" "+body] = string(text); status != http.StatusBadRequest {
+				t.Errorf("%s %s: status %d", component, body, status)
+			}
+		}
+	}
+	for where, text := range seen {
+		if strings.Contains(text, "hush") {
+			t.Errorf("a password is shown in %s: %s", where, text)
+		}
+	}
 }

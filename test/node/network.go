@@ -13,6 +13,8 @@ import (
 // the links between hosts. Network needs root and the ip program.
 type Network struct {
 	Hosts []Host
+	// Gateway is the test's own address, which every host reaches even while it is cut off.
+	Gateway string
 
 	t    testing.TB
 	name string // name of the bridge, and prefix of the namespace names
@@ -24,11 +26,12 @@ func NewNetwork(t testing.TB, n int) (*Network, error) {
 	number := rand.IntN(1 << 14)
 	w := &Network{t: t, name: fmt.Sprintf("amqpd%d", number)}
 	subnet := fmt.Sprintf("10.%d.%d.", 192+number>>8, number&255)
+	w.Gateway = subnet + "254"
 	t.Cleanup(w.remove)
 	if err := ip("link", "add", w.name, "type", "bridge"); err != nil {
 		return nil, err
 	}
-	steps := []string{"addr add " + subnet + "254/24 dev " + w.name, "link set " + w.name + " up"}
+	steps := []string{"addr add " + w.Gateway + "/24 dev " + w.name, "link set " + w.name + " up"}
 	for i := range n {
 		space, link, address := w.space(i), fmt.Sprintf("%s-%d", w.name, i), fmt.Sprint(subnet, i+1)
 		w.Hosts = append(w.Hosts, Host{Address: address, Enter: []string{"ip", "netns", "exec", space}})

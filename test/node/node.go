@@ -37,8 +37,9 @@ type Node struct {
 	binary *Binary
 	data   string
 	flags  []string
-	listen []string // flags that set the listen addresses
-	enter  []string // command prefix; see Host.Enter
+	listen []string  // flags that set the listen addresses
+	enter  []string  // command prefix; see Host.Enter
+	rabbit *exec.Cmd // the command to copy at each start if the node is a RabbitMQ, or nil
 	cmd    *exec.Cmd
 	log    *tail
 	ready  io.Reader      // standard output, read up to the ready line
@@ -93,6 +94,10 @@ func (n *Node) Restart() {
 // Launch starts the process without waiting for it to be ready.
 func (n *Node) Launch() {
 	n.t.Helper()
+	if n.rabbit != nil {
+		n.launchRabbitMQ()
+		return
+	}
 	args := slices.Concat([]string{"--data-dir", n.data}, n.listen, n.flags)
 	n.cmd = n.binary.Command(args...)
 	if len(n.enter) > 0 {
@@ -116,6 +121,10 @@ func (n *Node) Launch() {
 // AwaitReady waits until the process started by Launch accepts clients.
 func (n *Node) AwaitReady() {
 	n.t.Helper()
+	if n.rabbit != nil {
+		n.awaitRabbitMQ()
+		return
+	}
 	process := n.cmd.Process
 	late := time.AfterFunc(Patience, func() { process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
 	var err error
