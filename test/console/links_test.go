@@ -36,6 +36,10 @@ func TestLinks_AddWatchAndDelete(t *testing.T) {
 	if n.api(http.MethodGet, at("parameters", "federation-upstream", "/", "east"), nil, &upstream); upstream.Value["max-hops"] != 2.0 {
 		t.Errorf("the upstream is %v", upstream)
 	}
+	n.must(http.MethodPut, at("policies", "/", "p"), map[string]any{"pattern": "^out$", "definition": map[string]any{"federation-upstream": "east"}})
+	p.says("“out from east” moves no messages")
+	p.press("Restart out from east")
+	p.says("Link restarted")
 	p.until("no password is shown", `!document.body.innerHTML.includes('hush')`)
 	p.press("Delete upstream east")
 	p.press("Delete upstream")

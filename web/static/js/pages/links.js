@@ -79,7 +79,7 @@ function Running({ vhost }) {
     { id: 'rate', label: 'Rate', num: true, by: (l) => rates.get(keyOf(l)) || 0, cell: (l) => rate(rates.get(keyOf(l))) },
     { id: 'moved', label: 'Moved', num: true, by: (l) => l.counters.forwarded || 0, cell: (l) => count(l.counters.forwarded) },
     { id: 'error', label: 'Last error', by: (l) => l.error_at || 0, cell: (l) => l.error && twoLines([l.error, time(l.error_at)]) },
-    may.makePolicies() && { id: 'act', label: '', act: true, cell: (l) => isShovel(l) && !l.static && html`<${ShovelActions} link=${l} />` },
+    may.makePolicies() && { id: 'act', label: '', act: true, cell: (l) => !l.static && html`<${Actions} link=${l} />` },
   ].filter(Boolean);
   return html`
     ${(poll.data || []).filter(troubleOf).slice(0, maxNotes).map((l) => html`
@@ -91,10 +91,12 @@ function Running({ vhost }) {
     <//>`;
 }
 
-function ShovelActions({ link: { vhost, name } }) {
-  const path = at('shovels', 'vhost', vhost, name);
+// Actions has no Delete for a federation link, which goes with its upstream or policy.
+function Actions({ link }) {
+  const { vhost, name } = link;
+  const path = isShovel(link) ? at('shovels', 'vhost', vhost, name) : at('federation-links', 'vhost', vhost, link.details.id, link.node || 'none');
   const restart = async () => {
-    await attempt(() => request('DELETE', `${path}/restart`), 'Shovel restarted');
+    await attempt(() => request('DELETE', `${path}/restart`), isShovel(link) ? 'Shovel restarted' : 'Link restarted');
     refresh();
   };
   const remove = () => confirm({
@@ -102,8 +104,8 @@ function ShovelActions({ link: { vhost, name } }) {
     action: 'Delete shovel', run: () => del(path), next: refresh,
   });
   return html`
-    <button type="button" class="btn small" aria-label=${`Restart ${name}`} onClick=${restart}>Restart</button>
-    <button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`;
+    <button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>
+    ${isShovel(link) && html`<button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`}`;
 }
 
 function Upstreams({ vhost }) {
