@@ -86,16 +86,14 @@ func (l *LinkRun) Leased() bool {
 	return l.record.Epoch == 0 || l.b.cluster.Leased() && l.b.state.View().Owns(l.record)
 }
 
-// Gate waits until the link may publish, and must be called before each batch. It fails only if ctx or
-// the run ends first.
+// Gate waits until the link is Leased, or ctx ends. A run that was ended keeps its link until it returns, so
+// with a context of its own it can still clean up.
 func (l *LinkRun) Gate(ctx context.Context) error {
 	for !l.Leased() {
 		select {
 		case <-time.After(linkGatePause):
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-l.ctx.Done():
-			return context.Cause(l.ctx)
 		}
 	}
 	return nil

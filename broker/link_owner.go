@@ -85,7 +85,7 @@ func (o *linkOwners) propose(ctx context.Context, commands []meta.Command) {
 // assign those without an owner. REQUIRES mu.
 func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 	var release, assign []meta.Link
-	leads := len(r.wanted) > 0 && r.b.enabled(featureLinks) && r.b.cluster.Status().Leader == r.b.id
+	leads := len(r.wanted) > 0 && r.b.cluster.Status().Leader == r.b.id
 	for l := range view.Links() {
 		key := linkKey{LinkKey: l.LinkKey}
 		w, run := r.wanted[key], r.runs[key]
@@ -123,6 +123,22 @@ func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command
 		assign = r.place(view, open, "")
 	}
 	return linkCommands(release, assign)
+}
+
+// allOwned reports whether every link that needs an owner has one, and no record is of a process that is gone.
+// REQUIRES mu.
+func (r *linkRunner) allOwned(view *meta.View) bool {
+	for l := range view.Links() {
+		if !view.OwnerRuns(l) {
+			return false
+		}
+	}
+	for key, w := range r.wanted {
+		if _, owned := view.Link(key.LinkKey); !owned && !key.static && !w.Pinned {
+			return false
+		}
+	}
+	return true
 }
 
 // knows reports whether RunLinks was called for a kind. REQUIRES mu.

@@ -66,6 +66,7 @@ type linkRunner struct {
 	epochs   uint64                  // guarded by mu: runs without a record so far
 	leased   time.Time               // guarded by mu: when a pass last saw a lease
 	stopping bool                    // guarded by mu
+	steady   *meta.View              // guarded by mu: that of the last pass, if it left nothing to wait for
 }
 
 func (r *linkRunner) init(b *Broker) {
@@ -148,6 +149,10 @@ func (r *linkRunner) run() {
 		select {
 		case <-r.woken:
 		case <-tick:
+			if r.stillSteady() {
+				tick = time.After(linkTick)
+				continue
+			}
 		case <-r.quit:
 			return
 		}
@@ -164,6 +169,17 @@ func (r *linkRunner) run() {
 			return
 		}
 	}
+}
+
+// stillSteady reports whether a pass would find nothing to do, so that idle links cost the runner nothing.
+func (r *linkRunner) stillSteady() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	steady := r.steady == r.b.state.View() && r.b.cluster.Leased()
+	if steady {
+		r.leased = time.Now()
+	}
+	return steady
 }
 
 // pass ends and starts runs, and returns what the cluster should be told. busy is false if there are no links.
@@ -183,7 +199,8 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			delete(r.runs, key)
 		}
 	}
-	if r.b.cluster == nil || r.b.enabled(featureLinks) {
+	allowed := r.b.cluster == nil || r.b.enabled(featureLinks)
+	if allowed {
 		for key, w := range r.wanted {
 			if r.runs[key] != nil {
 				continue
@@ -193,8 +210,10 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			}
 		}
 	}
-	if r.b.cluster != nil && r.leased.Equal(now) {
-		commands = r.settleOwners(view, now)
+	if r.steady = nil; r.b.cluster != nil && allowed && r.leased.Equal(now) {
+		if commands = r.settleOwners(view, now); len(commands) == 0 && r.allOwned(view) {
+			r.steady = view
+		}
 	}
 	busy = len(r.wanted)+len(r.runs) > 0
 	for range view.Links() {

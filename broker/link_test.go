@@ -157,6 +157,23 @@ func TestLinks_PartitionedOwner(t *testing.T) {
 	k.await(0, func(l *LinkRun) bool { return l == old })
 }
 
+// A node that is a moment behind has no lease, as often happens right after a change of definitions.
+func TestLinks_RemovedLinkWaitsForTheLeaseToCleanUp(t *testing.T) {
+	w := new(testCluster)
+	nodes := w.settle(t, 2)
+	k := runTestLinks(t, nodes...)
+	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].id}}, putTestLink("l", "1"))
+	run := k.await(1, anyRun)[0]
+	w.cutOff(nodes[1])
+	run.end(ErrLinkRemoved)
+	ctx, cancel := context.WithTimeout(t.Context(), linkGatePause)
+	defer cancel()
+	if err := run.Gate(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Gate returns %v", err)
+	}
+	w.catchUp(t, nodes[1], nodes[0])
+}
+
 func TestLinks_WaitForAnUpgradedCluster(t *testing.T) {
 	b := new(testCluster).settle(t, 1)[0]
 	all := b.peers.features.Load()

@@ -19,8 +19,9 @@ import (
 const (
 	// quietTime is how long an outdated queue must have been empty and unused before it is deleted.
 	quietTime = 500 * time.Millisecond
-	// cleanupTimeout limits the one attempt to delete a removed link's queue upstream.
-	cleanupTimeout = 5 * time.Second
+	// cleanupTimeout limits the one attempt to delete a removed link's queue upstream, which may be busy with
+	// thousands of these. The link cannot be defined again meanwhile, so connecting has a shorter limit.
+	cleanupTimeout, cleanupDialTimeout = 30 * time.Second, 5 * time.Second
 )
 
 // backlogName returns the name of the link's queue upstream for a name of this cluster. It is RabbitMQ's, so
@@ -110,7 +111,9 @@ func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, for
 func (l *exchangeLink) cleanUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	up, err := l.dialer.DialAny(ctx, l.uris)
+	dialing, dialed := context.WithTimeout(ctx, cleanupDialTimeout)
+	up, err := l.dialer.DialAny(dialing, l.uris)
+	dialed()
 	if err != nil {
 		return err
 	}
