@@ -57,6 +57,9 @@ func (b *Backend) Login(ctx context.Context, claim auth.Claim) (who auth.Identit
 	if who.State[stateDN] = v["user_dn"]; b.QueryAs == nil {
 		who.State[stateBindName], who.State[statePassword] = account.DN, account.Password
 	}
+	if claim.Vhost != "" {
+		v["vhost"] = claim.Vhost
+	}
 	e := b.evaluation(ctx, &who, v)
 	for _, t := range b.Tags {
 		has, err := t.query.holds(e)
@@ -89,13 +92,19 @@ func (b *Backend) authenticate(ctx context.Context, claim auth.Claim, v variable
 		return user, nil
 	}
 	err = b.Directory.Bind(ctx, user)
-	if goldap.IsErrorAnyOf(err, goldap.LDAPResultInvalidCredentials, goldap.LDAPResultInvalidDNSyntax, goldap.LDAPResultNoSuchObject) {
+	if refusedBind(err) {
 		return user, auth.ErrRefused
 	}
 	if err == nil && b.LookupAttribute != "" && searcher == nil {
 		err = b.lookUp(ctx, user, v)
 	}
 	return user, err
+}
+
+// refusedBind reports whether an error says that the account is unknown, locked or has another password.
+func refusedBind(err error) bool {
+	return goldap.IsErrorAnyOf(err, goldap.LDAPResultInvalidCredentials, goldap.LDAPResultInvalidDNSyntax, goldap.LDAPResultNoSuchObject,
+		goldap.LDAPResultInappropriateAuthentication, goldap.LDAPResultConstraintViolation)
 }
 
 // lookUp sets user_dn to the entry that has the user's name. If there is none, the pattern's result stays.
@@ -126,12 +135,16 @@ func (b *Backend) Allows(ctx context.Context, who *auth.Identity, q auth.Questio
 		query, v["routing_key"] = b.Topic, q.Key
 	}
 	if q.ClientID != "" {
-		v["client_id"] = q.ClientID
+		v["client_id"], v["variable_map.client_id"] = q.ClientID, q.ClientID
 	}
 	if query == nil {
 		return true, nil
 	}
-	return query.holds(b.evaluation(ctx, who, v))
+	yes, err := query.holds(b.evaluation(ctx, who, v))
+	if b.QueryAs == nil && refusedBind(err) { // the user's password has changed since the login
+		return false, nil
+	}
+	return yes, err
 }
 
 func (b *Backend) evaluation(ctx context.Context, who *auth.Identity, v variables) *evaluation {
@@ -151,7 +164,7 @@ func userVariables(name string) variables {
 	return v
 }
 
-var reference = regexp.MustCompile(`\$\{\w+\}`)
+var reference = regexp.MustCompile(`\$\{[\w.]+\}`)
 
 // fill replaces the variables in a pattern, each passed through escape unless that is nil.
 func (v variables) fill(pattern string, escape func(name, value string) string) string {

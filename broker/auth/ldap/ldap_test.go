@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
+
+	goldap "github.com/go-ldap/ldap/v3"
 
 	"amqpd/broker/auth"
 )
@@ -18,6 +22,9 @@ func (canned) Bind(context.Context, Account) error { return nil }
 func (c canned) Search(_ context.Context, _ Account, s Search) ([]Entry, error) {
 	if s.Base == "o=down" {
 		return nil, errors.New("down")
+	}
+	if s.Base == "cn=hidden" {
+		return nil, ErrNoBase
 	}
 	return c[s.Base+s.Filter], nil
 }
@@ -49,6 +56,9 @@ func TestQueries(t *testing.T) {
 		`{'and', [{constant, true}, {'not', {exists, "cn=b"}}]}`:                                 true,
 		`{'or', [{for, []}, {constant, true}]}`:                                                  true,
 		`{'not', {for, []}}`:                                                                     false, `{'not', {exists, "o=down"}}`: false,
+		`{'not', {in_group, "cn=hidden"}}`: false, `{'not', {'or', [{in_group, "cn=hidden"}]}}`: false,
+		`{'or', [{in_group, "cn=hidden"}, {constant, true}]}`: true, `{'not', {exists, "cn=hidden"}}`: true,
+		`{for, [{routing_key, "k", {constant, false}}, {permission, read, {constant, true}}]}`: false,
 	} {
 		if b.Resource, err = ParseQuery(text); err != nil {
 			t.Fatalf("%s: %v", text, err)
@@ -76,4 +86,57 @@ func TestPool_SilentServersTimeOut(t *testing.T) {
 	if err := p.Bind(ctx, Account{"cn=a", "p"}); err == nil || len(p.idle) != 0 {
 		t.Errorf("%v, with %d idle connections", err, len(p.idle))
 	}
+}
+
+// filters is a Directory that fails a test on a search whose filter is not one comparison.
+type filters struct{ *testing.T }
+
+func (filters) Bind(context.Context, Account) error { return nil }
+
+func (t filters) Search(_ context.Context, _ Account, s Search) ([]Entry, error) {
+	if s.Filter != anyEntry && (strings.Count(s.Filter, "(") != 1 || strings.Count(s.Filter, ")") != 1 || strings.Contains(s.Filter, "*")) {
+		t.Errorf("the filter %q", s.Filter)
+	}
+	if dn, err := goldap.ParseDN(s.Base); err == nil && (len(dn.RDNs) != 2 || len(dn.RDNs[0].Attributes) != 1) {
+		t.Errorf("the base %q", s.Base)
+	}
+	return nil, nil
+}
+
+// No name changes the structure of a DN, a filter or a regular expression.
+func FuzzNames(f *testing.F) {
+	f.Add("*)(cn=*", "a,ou=admins")
+	f.Add(".*", "${user_dn}+x=\\")
+	query, err := ParseQuery(`{'or', [{in_group, "cn=${name},o=x"}, {in_group_nested, "cn=g"}, {match, "${name}", "^${username}$"}]}`)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Fuzz(func(t *testing.T, user, name string) {
+		b := &Backend{
+			Directory: filters{t}, DNPattern: "cn=${username},o=x", LookupAttribute: "sn", LookupBase: "ou=p,o=x", GroupBase: "ou=g,o=x", Resource: query,
+		}
+		who, err := b.Login(t.Context(), auth.Claim{Credentials: auth.Credentials{User: user, Password: "p"}})
+		if err != nil || !utf8.ValidString(name) {
+			return
+		}
+		if yes, _ := b.Allows(t.Context(), &who, auth.Question{Kind: auth.Queue, Name: name}); yes && name != user {
+			t.Errorf("%q may use %q", user, name)
+		}
+	})
+}
+
+// A query is either refused or can be run.
+func FuzzParseQuery(f *testing.F) {
+	f.Add(`{for, [{name, "q", {'not', {'and', [{match, {attribute, "a", "b"}, "c"}, {in_group_nested, "d", "e", onelevel}]}}}]}`)
+	f.Add(`[{management, {exists, "${user_dn}"}}]`)
+	f.Fuzz(func(t *testing.T, text string) {
+		b := &Backend{Directory: canned{}}
+		b.Tags, _ = ParseTagQueries(text)
+		if q, err := ParseQuery(text); err == nil {
+			b.Resource = q
+		}
+		if who, err := b.Login(t.Context(), auth.Claim{Credentials: auth.Credentials{User: "u", Password: "p"}}); err == nil {
+			_, _ = b.Allows(t.Context(), &who, auth.Question{Kind: auth.Queue, Name: "q"})
+		}
+	})
 }

@@ -18,9 +18,17 @@ import (
 type Directory interface {
 	// Bind checks an account's password.
 	Bind(ctx context.Context, as Account) error
-	// Search returns the matching entries, or none if the base does not exist.
+	// Search returns the matching entries. The error may be ErrNoBase.
 	Search(ctx context.Context, as Account, s Search) ([]Entry, error)
 }
+
+// ErrNoBase means that the base of a search does not exist, is on another server, or is hidden from the
+// account. A directory does not tell these apart.
+var ErrNoBase = errors.New("the base of the search was not found")
+
+// bindLife is how long searches rely on a connection's bind. The searches of one question share a bind,
+// and a disabled account is still noticed.
+const bindLife = time.Second
 
 // Search describes a search. The zero Scope is the base entry alone.
 type Search struct {
@@ -54,6 +62,9 @@ type connection struct {
 	*goldap.Conn
 	socket net.Conn
 	expiry *time.Timer // runs while it is idle
+
+	account Account   // of the last bind
+	boundAt time.Time // zero if that failed
 }
 
 func (c *connection) close() {
@@ -68,19 +79,24 @@ func (p *Pool) Bind(ctx context.Context, as Account) error {
 
 func (c *connection) bind(as Account) error {
 	_, err := c.SimpleBind(&goldap.SimpleBindRequest{Username: as.DN, Password: as.Password, AllowEmptyPassword: as.DN == ""})
+	if c.account, c.boundAt = as, time.Now(); err != nil {
+		c.boundAt = time.Time{}
+	}
 	return err
 }
 
 // Search implements Directory.
 func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry, err error) {
 	err = p.use(ctx, func(c *connection) error {
-		if err := c.bind(as); err != nil {
-			return fmt.Errorf("binding as %q: %w", as.DN, err)
+		if c.account != as || time.Since(c.boundAt) > bindLife {
+			if err := c.bind(as); err != nil {
+				return fmt.Errorf("binding as %q: %w", as.DN, err)
+			}
 		}
 		const noAttributes = "1.1"
 		result, err := c.Search(&goldap.SearchRequest{BaseDN: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: []string{cmp.Or(s.Attribute, noAttributes)}})
-		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax) {
-			return nil
+		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax, goldap.LDAPResultReferral) {
+			return fmt.Errorf("%w: %w", ErrNoBase, err)
 		} else if err != nil {
 			return err
 		}
@@ -198,7 +214,7 @@ func (p *Pool) take() (c *connection, first int) {
 // put keeps a connection for IdleTimeout, if there is room.
 func (p *Pool) put(c *connection) {
 	p.mu.Lock()
-	room := len(p.idle) < p.MaxIdle
+	room := len(p.idle) < p.MaxIdle && p.IdleTimeout > 0
 	if room {
 		p.idle, c.expiry = append(p.idle, c), time.AfterFunc(p.IdleTimeout, func() { p.expire(c) })
 	}

@@ -28,13 +28,17 @@ type evaluation struct {
 	search    func(Search) ([]Entry, error)
 }
 
-// errNoCase is the result of a "for" of which no case applies. It refuses, also below a "not".
+// errNoCase is the result of a "for" of which no case applies.
 var errNoCase = errors.New("no case applies")
+
+// undecided reports whether a query's error means that it is neither true nor false. That refuses, also
+// below a "not": a group of banned users that is misspelled or hidden must not let everybody in.
+func undecided(err error) bool { return errors.Is(err, errNoCase) || errors.Is(err, ErrNoBase) }
 
 // holds runs a query. A failed search is an error and never false, which a "not" would turn into access.
 func (q Query) holds(e *evaluation) (bool, error) {
 	yes, err := q(e)
-	if errors.Is(err, errNoCase) {
+	if undecided(err) {
 		return false, nil
 	}
 	return yes && err == nil, err
@@ -101,7 +105,13 @@ func compile(t rabbitmq.Term) (Query, error) {
 	case name == "constant" && len(words) == 1 && (words[0] == "true" || words[0] == "false"):
 		return func(*evaluation) (bool, error) { return words[0] == "true", nil }, nil
 	case name == "exists" && len(words) == 1:
-		return func(e *evaluation) (bool, error) { return e.has(words[0], anyEntry) }, nil
+		return func(e *evaluation) (bool, error) {
+			yes, err := e.has(words[0], anyEntry)
+			if errors.Is(err, ErrNoBase) {
+				return false, nil
+			}
+			return yes, err
+		}, nil
 	case name == "in_group" && (len(words) == 1 || len(words) == 2):
 		words = append(words, "member")
 		return func(e *evaluation) (bool, error) { return e.has(words[0], equality(words[1], e.variables["user_dn"])) }, nil
@@ -132,7 +142,7 @@ var scopes = map[string]int{
 }
 
 // compileList returns a query that stops at the first item whose result is decisive: true for "or",
-// false for "and".
+// false for "and". If none is, an undecided item leaves the query undecided.
 func compileList(items []rabbitmq.Term, decisive bool) (_ Query, err error) {
 	queries := make([]Query, len(items))
 	for i, item := range items {
@@ -140,13 +150,16 @@ func compileList(items []rabbitmq.Term, decisive bool) (_ Query, err error) {
 			return nil, err
 		}
 	}
-	return func(e *evaluation) (bool, error) {
+	return func(e *evaluation) (_ bool, open error) {
 		for _, q := range queries {
-			if yes, err := q.holds(e); err != nil || yes == decisive {
+			switch yes, err := q(e); {
+			case undecided(err):
+				open = err
+			case err != nil, yes == decisive:
 				return yes, err
 			}
 		}
-		return !decisive, nil
+		return !decisive, open
 	}, nil
 }
 
@@ -164,7 +177,11 @@ func compileCases(items []rabbitmq.Term) (_ Query, err error) {
 	}
 	return func(e *evaluation) (bool, error) {
 		for i, c := range conditions {
-			if value, set := e.variables[c[0]]; set && value == c[1] {
+			value, set := e.variables[c[0]]
+			if !set {
+				break
+			}
+			if value == c[1] {
 				return queries[i](e)
 			}
 		}
@@ -220,7 +237,9 @@ func compileValues(t rabbitmq.Term, expression bool) (func(*evaluation) ([]strin
 	case name == "attribute" && len(words) == 2:
 		return func(e *evaluation) ([]string, error) {
 			found, err := e.search(Search{Base: e.fillDN(words[0]), Filter: anyEntry, Attribute: words[1]})
-			if len(found) == 0 {
+			if errors.Is(err, ErrNoBase) {
+				return nil, nil
+			} else if len(found) == 0 {
 				return nil, err
 			}
 			return found[0].Values, err
