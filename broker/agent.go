@@ -365,9 +365,7 @@ func (b *Broker) Definitions() *meta.View { return b.state.View() }
 func (b *Broker) Login(user, password string, peer net.IP) (auth.User, error) {
 	r := auth.Request{Peer: peer}
 	r.User, r.Password = user, password
-	u, err := b.loginThrough(b.httpBackends(), r)
-	b.stats.logins.note("http", err)
-	return u, err
+	return b.LoginOverHTTP(r)
 }
 
 // HashPassword returns the hashing_algorithm and password_hash to store for a password. If hashing is

@@ -232,10 +232,13 @@ type routeCache struct {
 	tapsOnly *route
 }
 
+func (rc *routeCache) clear() { rc.last, rc.m, rc.tapsOnly = nil, nil, nil }
+
 // lookup returns the route of a publish, and resolves it if it is not cached.
 func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 	if generation := rc.v.generation(); generation != rc.generation {
-		rc.generation, rc.last, rc.m, rc.tapsOnly = generation, nil, nil, nil
+		rc.generation = generation
+		rc.clear()
 	}
 	if len(p.RoutingKey) > amqp.MaxShortString { // the envelope has only its start
 		return c.resolve(p)

@@ -285,6 +285,9 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	var refused error
 	outside := c.login.user.Outside.Decides()
 	if outside { // a backend is not asked under the lock
+		if b.vhost(name) == nil {
+			return nil, amqp.NotAllowed(id, "vhost %s not found", name)
+		}
 		refused = b.authorizeVhost(&c.login.user, name, c.login.allowed.ClientID, peerIP(c.nc))
 	}
 	b.registry.mu.Lock()

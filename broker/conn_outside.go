@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/protocol"
 )
 
 // A user from a login backend has rights that only the backend knows (auth.Outside). The client's node
@@ -45,18 +46,26 @@ func (b *Broker) httpBackends() auth.Chain {
 	return b.initial.Backends
 }
 
-// TakesTokens reports whether LoginWithToken has a backend to ask.
-func (b *Broker) TakesTokens() bool {
-	return slices.ContainsFunc(b.httpBackends(), func(s auth.Step) bool { return s.Authn.Service != nil && s.Authn.Service.Tokens })
-}
+// TakesTokens reports whether LoginOverHTTP has a backend for the bearer of a token.
+func (b *Broker) TakesTokens() bool { return b.httpBackends().TakesTokens() }
 
-// LoginWithToken is like Login for the bearer of a token.
-func (b *Broker) LoginWithToken(token string, peer net.IP) (auth.User, error) {
-	r := auth.Request{Peer: peer, Bearer: true}
-	r.Password = token
+// LoginOverHTTP is like Login for any kind of request.
+func (b *Broker) LoginOverHTTP(r auth.Request) (auth.User, error) {
 	u, err := b.loginThrough(b.httpBackends(), r)
 	b.stats.logins.note("http", err)
 	return u, err
+}
+
+// LoginAsClient is like LoginOverHTTP with the backends of messaging clients, which may be others.
+func (b *Broker) LoginAsClient(r auth.Request) (auth.User, error) {
+	u, err := b.loginThrough(b.initial.Backends, r)
+	b.stats.logins.note("http", err)
+	return u, err
+}
+
+// ClearLoginCache drops this node's cached answers of login backends.
+func (b *Broker) ClearLoginCache() {
+	slices.Concat(b.initial.Backends, b.initial.HTTPBackends).ClearCache()
 }
 
 // ResumeLogin returns the user of an HTTP login that this node or another has exported
@@ -122,7 +131,7 @@ func (c *conn) askBackend(id amqp.MethodID, q auth.Question) *amqp.Error {
 		t.forget = time.AfterFunc(auth.Remembered, func() {
 			c.post(func() {
 				t.forget = nil
-				c.forgetAnswers()
+				c.routes.clear()
 			})
 		})
 	}
@@ -133,7 +142,7 @@ func (c *conn) askBackend(id amqp.MethodID, q auth.Question) *amqp.Error {
 func (c *conn) forgetAnswers() {
 	if o := c.login.user.Outside; o.Decides() {
 		o.Forget()
-		c.routes.last, c.routes.m, c.routes.tapsOnly = nil, nil, nil
+		c.routes.clear()
 	}
 }
 
@@ -155,16 +164,19 @@ func (c *conn) watchRights() {
 func (c *conn) expire(o *auth.Outside) {
 	switch {
 	case c.login.user.Outside != o || c.state != running:
-	case time.Now().Before(o.Expires()): // the clock was set back
+	case !o.Expired(): // the clock was set back
 		c.watchRights()
 	case c.protocol != "amqp":
-		c.codec.Close(amqp.AccessRefused(0, "%s", auth.ErrExpired.Error()))
+		c.codec.Close(protocol.ErrExpired)
 	default:
 		c.reviewRights()
 	}
 }
 
-// UpdateSecret implements protocol.Logins.
+// LongLogins implements protocol.Tokens.
+func (c *conn) LongLogins() bool { return c.b.initial.Backends.HasBackend() }
+
+// UpdateSecret implements protocol.Tokens.
 func (c *conn) UpdateSecret(secret string) error {
 	user, isToken, err := c.login.user.Outside.Renew(c.b.life.ending, secret)
 	if !isToken {
@@ -200,7 +212,12 @@ func (c *conn) renewLogin(user auth.User) error {
 // stream connection with such a subscription.
 func (c *conn) reviewRights() {
 	c.forgetAnswers()
+	expired := c.login.user.Outside.Expired()
 	for _, ch := range c.channels {
+		if expired && ch.reply != nil && c.state == running { // direct reply-to needs no permission
+			ch.closeWith(amqp.AccessRefused(amqp.MethodBasicConsume, "%s", auth.ErrExpired.Error()))
+			continue
+		}
 		for _, name := range ch.consumedQueues() {
 			if c.state != running || c.channels[ch.id] != ch {
 				break

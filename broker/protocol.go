@@ -48,7 +48,7 @@ func (c *conn) Login(mechanism string, response []byte) error {
 	return c.LoginClient(mechanism, response, "", "")
 }
 
-// LoginClient implements protocol.Logins.
+// LoginClient implements protocol.ClientLogin.
 func (c *conn) LoginClient(mechanism string, response []byte, clientID, vhost string) error {
 	c.login.allowed.ClientID = clientID
 	user, err := c.authenticate(mechanism, response, vhost)

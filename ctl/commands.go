@@ -59,6 +59,7 @@ var groups = []struct {
 		{in: control, use: "add_user <username> <password>", minArgs: 1, maxArgs: 2, run: addUser, doc: "Create a user without permissions; reads the password from standard input if it is omitted"},
 		{in: control, use: "authenticate_user <username> <password>", minArgs: 1, maxArgs: 2, run: authenticateUser, doc: "Check a user's password"},
 		{in: control, use: "change_password <username> <password>", minArgs: 1, maxArgs: 2, run: changePassword, doc: "Change a user's password"},
+		{in: control, use: "clear_auth_backend_cache", minArgs: 0, maxArgs: 0, run: clearLoginCache, doc: "Drop the cached answers of login backends on all nodes"},
 		{in: control, use: "clear_password <username>", minArgs: 1, maxArgs: 1, run: clearPassword, doc: "Remove a user's password; certificate logins still work"},
 		{in: control, use: "clear_user_limits <username> <limit_type> | all", minArgs: 2, maxArgs: 2, run: clearUserLimits, doc: "Clear one or all limits of a user"},
 		{in: control, use: "delete_user <username>", minArgs: 1, maxArgs: 1, run: deleteUser, doc: "Delete a user"},

@@ -123,6 +123,21 @@ func authenticateUser(c *call) error {
 	return nil
 }
 
+// clearLoginCache implements rabbitmqctl clear_auth_backend_cache.
+func clearLoginCache(c *call) error {
+	c.banner("Will delete the cache of the plugin rabbitmq_auth_backend_cache on all nodes...")
+	nodes, err := c.nodes()
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if n.Running {
+			err = errors.Join(err, c.delete(path("auth", "cache", n.Name)))
+		}
+	}
+	return err
+}
+
 // changePassword implements rabbitmqctl change_password.
 func changePassword(c *call) error {
 	c.banner(`Changing password for user "%s" ...`, c.args[0])

@@ -24,6 +24,12 @@ func authSettings(c *call) error {
 	return c.item(obj(m("oauth_enabled", boolean(false)), m("enable_uaa", boolean(false)), m("uaa_client_id", str("")), m("uaa_location", str(""))))
 }
 
+// clearLoginCache handles DELETE /api/auth/cache/{node}.
+func clearLoginCache(c *call) error {
+	c.s.broker.ClearLoginCache()
+	return c.noContent()
+}
+
 // getPasswordHash handles GET /api/auth/hash_password/{password}. The hash is of the kind that a
 // password_hash without a hashing_algorithm is taken to be.
 func getPasswordHash(c *call) error {

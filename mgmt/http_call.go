@@ -27,6 +27,7 @@ type call struct {
 	tags          auth.Tags
 	isOperator    bool            // the caller is the local operator, not a user
 	session       *sessionID      // the caller's session; nil for password logins
+	presented     credentials     // what the caller logged in with
 	enterable     map[string]bool // if set, the virtual hosts that the caller may use
 	definitions   *meta.View      // snapshot taken on first use
 	taken         reservation     // memory reserved for the body

@@ -102,7 +102,7 @@ func (c *call) identify() error {
 		return c.login(name, password)
 	}
 	if token, given := c.bearer(); given && c.s.broker.TakesTokens() {
-		return c.loggedIn(c.s.broker.LoginWithToken(token, c.peer()))
+		return c.loggedIn(c.present(credentials{Password: token, Bearer: true}))
 	}
 	if o := c.operator(); o != nil {
 		c.becomeOperator(o)
@@ -120,7 +120,7 @@ func (c *call) login(name, password string) error {
 	if c.s.restrictions.NoPasswords && c.operator() == nil {
 		return unauthorised("HTTP access denied: basic auth disabled")
 	}
-	return c.loggedIn(c.s.broker.Login(name, password, c.peer()))
+	return c.loggedIn(c.present(credentials{User: name, Password: password}))
 }
 
 // loggedIn makes the user of a login the caller, or reports its refusal.

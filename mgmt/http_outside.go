@@ -1,24 +1,48 @@
 package mgmt
 
 import (
+	"bytes"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/gob"
 	"net"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"amqpd/broker/auth"
 )
 
-// A user from a login backend is not in the definitions, so the login itself travels: sealed in a
-// session, and in a header of a proxied request.
+// A user from a login backend is not in the definitions. A proxied request carries the login in a header.
+// A session keeps the credentials, and each node that serves it presents them to the backends again once a
+// minute, so that it ends when the user is disabled there.
 
-// sealer returns the cipher for the login of a session. A login may contain a password, and nodes keep
-// only the hash of the token, so they can read it only while they serve a request that has the cookie.
+// credentials are what a caller logs in with.
+type credentials struct {
+	User, Password string
+	Bearer         bool // Password is a token
+}
+
+// present logs in with credentials, and notes them for a session.
+func (c *call) present(given credentials) (auth.User, error) {
+	c.presented = given
+	r := auth.Request{Peer: c.peer(), Bearer: given.Bearer}
+	r.User, r.Password = given.User, given.Password
+	if c.operator() != nil { // rabbitmqctl authenticate_user
+		return c.s.broker.LoginAsClient(r)
+	}
+	if c.has("vhost") && c.session == nil { // a session's login is for all virtual hosts
+		r.Vhost = c.path("vhost")
+	}
+	return c.s.broker.LoginOverHTTP(r)
+}
+
+// sealer returns the cipher for the secrets of a session. Nodes keep only the hash of the session's token,
+// so they can read them only while they serve a request that has the cookie.
 func sealer(token string) cipher.AEAD {
 	key := sha256.Sum256([]byte("login\x00" + token))
 	block, _ := aes.NewCipher(key[:]) // the size is valid
@@ -26,13 +50,32 @@ func sealer(token string) cipher.AEAD {
 	return aead
 }
 
-// unseal returns the user of a session's sealed login, if that is still valid.
-func (s *Server) unseal(token string, sealed []byte) (auth.User, bool) {
-	exported, err := sealer(token).Open(nil, nil, sealed, nil)
-	if err != nil {
+// seal encrypts credentials for the session with a token.
+func (given credentials) seal(token string) []byte {
+	var b bytes.Buffer
+	_ = gob.NewEncoder(&b).Encode(given) // texts always encode
+	return sealer(token).Seal(nil, nil, b.Bytes(), nil)
+}
+
+// resumeOutside returns the user of the call's session, which has sealed credentials. It ends the session
+// if the backends do not accept them any more.
+func (c *call) resumeOutside(token string, sealed, login []byte) (auth.User, bool) {
+	box := sealer(token)
+	if exported, err := box.Open(nil, nil, login, nil); err == nil {
+		return c.s.broker.ResumeLogin(exported)
+	}
+	var given credentials
+	text, err := box.Open(nil, nil, sealed, nil)
+	if err != nil || gob.NewDecoder(bytes.NewReader(text)).Decode(&given) != nil {
 		return auth.User{}, false
 	}
-	return s.broker.ResumeLogin(exported)
+	u, err := c.present(given)
+	if err != nil || u.Outside == nil {
+		c.s.sessions.end(*c.session)
+		return auth.User{}, false
+	}
+	c.s.sessions.keepLogin(token, u.Outside, time.Now())
+	return u, true
 }
 
 // bearer returns the token in the Authorization header.
@@ -128,7 +171,7 @@ func (c *call) finishSignOn() string {
 		c.s.log.Warn("could not get a token from the identity provider", "error", err)
 		return "unreachable"
 	}
-	user, err := c.s.broker.LoginWithToken(token, c.peer())
+	user, err := c.present(credentials{Password: token, Bearer: true})
 	if err != nil {
 		c.s.broker.AuditRefusedLogin(c.actor(), "", err)
 		return "refused"

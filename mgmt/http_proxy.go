@@ -160,7 +160,7 @@ func (c *call) admitProxied() error {
 		c.becomeOperator(&operator{name: c.r.Header.Get(proxiedUser)})
 		return c.allowed()
 	}
-	if login := c.r.Header.Get(proxiedLogin); login != "" && c.r.Header.Get(proxiedUser) == "" { // an older node passes on a client's header
+	if login := c.r.Header.Get(proxiedLogin); login != "" && c.r.Header.Values(proxiedUser) == nil { // an older node passes on a client's header
 		exported, _ := base64.StdEncoding.DecodeString(login)
 		user, valid := c.s.broker.ResumeLogin(exported)
 		if !valid {

@@ -24,8 +24,8 @@ import (
 // origin cannot send without a preflight.
 //
 // A session ends after sessionIdle without use, at the age of sessionLife, and immediately when the
-// user is deleted or the password changes. Tags and permissions are looked up on each request. A user
-// from a login backend keeps the tags of the login, and the session ends when a token expires.
+// user is deleted or the password changes. Tags and permissions are looked up on each request. For a
+// user from a login backend, see http_outside.go.
 
 const sessionCookie = "auth"
 
@@ -46,13 +46,14 @@ func (c *call) resume() bool {
 	}
 	id := sessionOf(cookie.Value)
 	u, found := c.s.useSession(c.r.Context(), id)
-	if sealed := c.s.sessions.sealedLogin(id); found && sealed != nil {
-		u, found = c.s.unseal(cookie.Value, sealed)
+	c.session = &id
+	if sealed, login := c.s.sessions.secrets(id, time.Now()); found && sealed != nil {
+		u, found = c.resumeOutside(cookie.Value, sealed, login)
 	}
 	if !found || c.s.restrictions.NoPasswords && !u.Outside.ByToken() { // another node may have taken a password
+		c.session = nil
 		return false
 	}
-	c.session = &id
 	c.become(u)
 	return true
 }
@@ -104,7 +105,7 @@ func postLogin(c *call) error {
 
 // beginSession starts a session for the caller, and sets its cookie.
 func (c *call) beginSession() {
-	token := c.s.sessions.begin(c.user, time.Now())
+	token := c.s.sessions.begin(c.user, c.presented, time.Now())
 	c.s.shareSession(sessionOf(token))
 	c.setCookie(token, 0)
 	c.audited("login", "", c.user.Name, "session")

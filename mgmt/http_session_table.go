@@ -38,11 +38,14 @@ func sessionOf(token string) sessionID { return sha256.Sum256([]byte(token)) }
 type session struct {
 	user   string
 	proof  [sha256.Size]byte // fingerprint of the password hash at login; zero if sealed is set, which matches no user
-	sealed []byte            // the login of a user from a login backend; see sealer
+	sealed []byte            // the credentials of a user from a login backend; see sealer
 	ends   time.Time         // wall clock, because the monotonic clock stops during suspend
 	used   time.Time
 	ended  bool      // it stays listed, so that a node that missed the logout cannot bring it back
 	shared time.Time // when it was last compared with the other nodes
+
+	login   []byte    // sealed: what the backends last said of the credentials on this node; nil if they must be asked
+	checked time.Time // when that was
 }
 
 // expired reports whether the session has timed out.
@@ -73,11 +76,11 @@ func proofOf(hash, algorithm string) [sha256.Size]byte {
 }
 
 // begin starts a session and returns its token.
-func (s *sessions) begin(u auth.User, now time.Time) (token string) {
+func (s *sessions) begin(u auth.User, given credentials, now time.Time) (token string) {
 	token = rand.Text() + rand.Text()
 	one := &session{user: u.Name, ends: now.Round(0).Add(cmp.Or(s.life, sessionLife)), used: now}
 	if u.Outside != nil {
-		one.sealed = sealer(token).Seal(nil, nil, u.Outside.Export(), nil)
+		one.sealed, one.login, one.checked = given.seal(token), sealLogin(token, u.Outside), now
 	} else {
 		one.proof = proofOf(u.PasswordHash, u.HashingAlgorithm)
 	}
@@ -87,14 +90,33 @@ func (s *sessions) begin(u auth.User, now time.Time) (token string) {
 	return token
 }
 
-// sealedLogin returns the login of a session whose user is from a login backend, and otherwise nil.
-func (s *sessions) sealedLogin(id sessionID) []byte {
+func sealLogin(token string, o *auth.Outside) []byte {
+	return sealer(token).Seal(nil, nil, o.Export(), nil)
+}
+
+// secrets returns the sealed credentials of a session whose user is from a login backend, and otherwise nil.
+// login is nil if the caller has to present them again.
+func (s *sessions) secrets(id sessionID, now time.Time) (sealed, login []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if one := s.byID[id]; one != nil {
-		return one.sealed
+	one := s.byID[id]
+	if one == nil {
+		return nil, nil
 	}
-	return nil
+	if now.Sub(one.checked) >= auth.Remembered {
+		return one.sealed, nil
+	}
+	return one.sealed, one.login
+}
+
+// keepLogin notes what the backends have said of a session's credentials.
+func (s *sessions) keepLogin(token string, o *auth.Outside, now time.Time) {
+	login := sealLogin(token, o)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if one := s.byID[sessionOf(token)]; one != nil {
+		one.login, one.checked = login, now
+	}
 }
 
 // add lists a session, after removing those that have expired and making room. The caller holds mu.
@@ -143,17 +165,19 @@ func (s *sessions) endOutdated(user string, view *meta.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.byID {
-		if one.user != user || one.sealed != nil {
+		if one.user != user {
 			continue
 		}
-		if _, current := one.owner(view); !current {
+		if one.sealed != nil { // the chain may check the internal password
+			one.login = nil
+		} else if _, current := one.owner(view); !current {
 			one.ended = true
 		}
 	}
 }
 
 // use returns the current definition of a valid session's user, and restarts the session's idle time.
-// For a session with a sealed login the user is empty.
+// For a session with sealed credentials the user is empty.
 func (s *sessions) use(id sessionID, view *meta.View, now time.Time) (auth.User, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

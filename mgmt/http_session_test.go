@@ -22,7 +22,7 @@ func TestSessions_Ends(t *testing.T) {
 		return found
 	}
 	begin := time.Now()
-	idle, used := sessionOf(s.begin(guest, begin)), sessionOf(s.begin(guest, begin))
+	idle, used := sessionOf(s.begin(guest, credentials{}, begin)), sessionOf(s.begin(guest, credentials{}, begin))
 	now := begin
 	for now.Sub(begin) < sessionLife {
 		now = now.Add(sessionIdle - time.Second)
@@ -34,22 +34,22 @@ func TestSessions_Ends(t *testing.T) {
 	if valid(idle, now) || valid(used, now) {
 		t.Error("a session has no end")
 	}
-	first := sessionOf(s.begin(auth.User{Name: "other"}, now))
-	mine := sessionOf(s.begin(guest, now.Add(time.Second)))
+	first := sessionOf(s.begin(auth.User{Name: "other"}, credentials{}, now))
+	mine := sessionOf(s.begin(guest, credentials{}, now.Add(time.Second)))
 	for range 2 * maxUserSessions {
-		s.end(sessionOf(s.begin(guest, now.Add(2*time.Second))))
+		s.end(sessionOf(s.begin(guest, credentials{}, now.Add(2*time.Second))))
 	}
 	if !valid(mine, now.Add(time.Second)) {
 		t.Error("sessions that have ended evict one that has not")
 	}
 	for i := range maxUserSessions {
-		s.begin(guest, now.Add(time.Duration(2+i)*time.Second))
+		s.begin(guest, credentials{}, now.Add(time.Duration(2+i)*time.Second))
 	}
 	if valid(mine, now.Add(time.Minute)) || s.byID[first] == nil {
 		t.Error("a user's many sessions end another's instead of the oldest of its own")
 	}
 	for i := range maxSessions {
-		s.begin(auth.User{Name: "u" + strings.Repeat("x", i%100)}, now.Add(2*time.Minute))
+		s.begin(auth.User{Name: "u" + strings.Repeat("x", i%100)}, credentials{}, now.Add(2*time.Minute))
 	}
 	if len(s.byID) > maxSessions {
 		t.Errorf("%d sessions", len(s.byID))

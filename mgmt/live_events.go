@@ -49,7 +49,7 @@ func (c *call) streamHead() {
 
 // newStream builds a stream from the query parameters.
 func (c *call) newStream() (*liveStream, error) {
-	st := &liveStream{c: c, began: c.user}
+	st := &liveStream{c: c, began: c.user, checked: time.Now()}
 	paths := c.queries()["topic"]
 	if len(paths) > maxTopics {
 		return nil, badRequest("more than %d topics", maxTopics)

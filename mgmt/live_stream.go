@@ -19,6 +19,7 @@ import (
 type liveStream struct {
 	c         *call
 	began     auth.User // the user when the stream opened
+	checked   time.Time // when a user from a login backend last logged in
 	targets   []target
 	topics    []*liveTopic
 	versions  []uint64        // the client's version of each topic; 0 if it has none
@@ -82,7 +83,12 @@ func (st *liveStream) endReason() string {
 	u, exists := c.s.broker.Definitions().User(st.began.Name)
 	switch {
 	case st.began.Outside != nil:
-		if now, valid := c.s.broker.CurrentLogin(st.began.Outside); !valid {
+		if time.Since(st.checked) >= auth.Remembered {
+			if st.checked = time.Now(); c.identify() != nil || c.user.Outside == nil {
+				return "session ended"
+			}
+		}
+		if now, valid := c.s.broker.CurrentLogin(c.user.Outside); !valid {
 			return "session ended"
 		} else if !slices.Equal(now.Tags, st.began.Tags) {
 			return "tags changed"

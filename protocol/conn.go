@@ -16,6 +16,9 @@ var ErrHangUp = errors.New("connection dropped")
 // ErrSilent is what Codec.Close gets when a client has exceeded the timeout of Conn.KeepAlive.
 var ErrSilent = amqp.ConnectionForced("the client has sent nothing within its keep-alive time")
 
+// ErrExpired is what Codec.Close gets when the token that a client logged in with has expired.
+var ErrExpired = amqp.AccessRefused(0, "the token has expired")
+
 // Conn is the broker's side of one connection. Unless a method says otherwise, its error is
 // [ErrHangUp] or an *amqp.Error for the client.
 type Conn interface {
@@ -168,10 +171,24 @@ type Client struct {
 	BlockedNotify bool // wants connection.blocked and connection.unblocked
 }
 
-// Logins is what a Conn with login backends implements in addition.
-type Logins interface {
-	// LoginClient is Conn.Login for a client that names its client ID and virtual host with its credentials.
+// ClientLogin is what a Conn implements in addition if its login backends learn more than the credentials.
+type ClientLogin interface {
+	// LoginClient is Conn.Login for a client that names its virtual host, and perhaps a client ID, with its credentials.
 	LoginClient(mechanism string, response []byte, clientID, vhost string) error
+}
+
+// LoginClient logs in through ClientLogin if c has it, and otherwise through Conn.Login.
+func LoginClient(c Conn, mechanism string, response []byte, clientID, vhost string) error {
+	if l, is := c.(ClientLogin); is {
+		return l.LoginClient(mechanism, response, clientID, vhost)
+	}
+	return c.Login(mechanism, response)
+}
+
+// Tokens is what a Conn implements in addition if a password may be a token.
+type Tokens interface {
+	// LongLogins reports whether a password may be a token of many kilobytes.
+	LongLogins() bool
 
 	// UpdateSecret replaces the token that the client logged in with, and with it the client's rights. After
 	// any other login it does nothing. Call it after Open. The error is an *amqp.Error.

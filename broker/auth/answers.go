@@ -58,7 +58,9 @@ func (c *Answers) get(ctx context.Context, parts []any, ask func() (Identity, er
 			return Identity{}, ctx.Err()
 		}
 	}
-	a.who, a.err = ask()
+	if a.who, a.err = ask(); a.err != nil {
+		a.who = Identity{} // anybody can cause a refusal, so it must not keep what the client sent
+	}
 	c.mu.Lock()
 	a.until = time.Now().Add(c.life)
 	if keep := a.err == nil || c.refusals && errors.Is(a.err, ErrRefused); !keep && c.byKey[key] == a {
@@ -67,6 +69,13 @@ func (c *Answers) get(ctx context.Context, parts []any, ask func() (Identity, er
 	c.mu.Unlock()
 	close(a.done)
 	return a.who, a.err
+}
+
+// Clear drops all answers.
+func (c *Answers) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.byKey)
 }
 
 // claim returns the answer for a key, and whether the caller has to fill it in.

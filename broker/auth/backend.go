@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -22,8 +23,9 @@ type Backend interface {
 // authenticated the user already.
 type Claim struct {
 	Credentials
-	ClientID, Vhost string // of an MQTT client; otherwise ""
-	SecondStep      bool   // another backend has authenticated the user, and this one only decides the rights
+	ClientID   string // of an MQTT client; otherwise ""
+	Vhost      string // where the client is going, if it says so with its credentials
+	SecondStep bool   // another backend has authenticated the user, and this one only decides the rights
 }
 
 // Identity is what a Backend knows of a user.
@@ -58,6 +60,9 @@ type Service struct {
 	Timeout time.Duration // for each request
 	Tokens  bool          // its passwords are tokens, which name their user and can be replaced
 	Log     *slog.Logger
+	// Turns has a place for each request that may be under way, so that a burst of logins does not overrun
+	// the backend. A request that takes over slowAnswer gives up its place. nil means no limit.
+	Turns chan struct{}
 
 	allowed, refused, failed atomic.Uint64
 	waited                   atomic.Int64 // nanoseconds
@@ -85,7 +90,7 @@ func (s *Service) ask(ctx context.Context, request func(context.Context) error) 
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	began := time.Now()
-	err := request(ctx)
+	err := s.inTurn(ctx, request)
 	took := time.Since(began)
 	s.waited.Add(int64(took))
 	switch {
@@ -99,6 +104,24 @@ func (s *Service) ask(ctx context.Context, request func(context.Context) error) 
 	}
 	if took > slowAnswer {
 		s.warn("a login backend is slow", slog.Duration("took", took))
+	}
+	return err
+}
+
+// inTurn makes a request when Turns has a place for it.
+func (s *Service) inTurn(ctx context.Context, request func(context.Context) error) error {
+	if s.Turns == nil {
+		return request(ctx)
+	}
+	select {
+	case s.Turns <- struct{}{}:
+	case <-ctx.Done():
+		return fmt.Errorf("waiting behind other requests: %w", ctx.Err())
+	}
+	slow := time.AfterFunc(slowAnswer, func() { <-s.Turns })
+	err := request(ctx)
+	if slow.Stop() {
+		<-s.Turns
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -28,6 +29,27 @@ func (c Chain) Counts() (all []ServiceCounts) {
 	return all
 }
 
+// TakesTokens reports whether a step authenticates by token.
+func (c Chain) TakesTokens() bool { return slices.ContainsFunc(c, Step.takesTokens) }
+
+func (s Step) takesTokens() bool { return !s.Authn.internal() && s.Authn.Service.Tokens }
+
+// HasBackend reports whether the chain has more than the cluster's own users.
+func (c Chain) HasBackend() bool {
+	return slices.ContainsFunc(c, func(s Step) bool { return s != Step{} })
+}
+
+// ClearCache drops the cached answers of the chain's backends.
+func (c Chain) ClearCache() {
+	for _, step := range c {
+		for _, answers := range [...]*Answers{step.Authn.Answers, step.Authz.Answers} {
+			if answers != nil {
+				answers.Clear()
+			}
+		}
+	}
+}
+
 // Request is a login for a Chain.
 type Request struct {
 	Claim
@@ -44,11 +66,16 @@ func (a Attempt) Credentials() (Credentials, error) { return parseResponse(a) }
 // LoginThrough tries a login on each step of a chain. It may wait for other machines, so the caller
 // must hold no lock. The error is a *LoginError.
 func (a *Authenticator) LoginThrough(ctx context.Context, chain Chain, r Request) (User, error) {
-	if len(chain) == 0 && !r.Bearer || r.Proven && r.User == "" {
+	if !chain.HasBackend() && !r.Bearer || r.Proven && r.User == "" {
 		return a.decide(r.Credentials, r.Peer)
 	}
+	// Clients send a token with any name, often "guest". That must not count as a guess of that user's password.
+	isToken := chain.TakesTokens() && strings.HasPrefix(r.Password, "eyJ") && strings.Count(r.Password, ".") == 2
 	why := ErrRefused
 	for i, step := range chain {
+		if r.Bearer && !step.takesTokens() || isToken && step.Authn.internal() {
+			continue
+		}
 		stepCtx, cancel := ctx, func() {}
 		if r.StepTimeout > 0 && i < len(chain)-1 {
 			stepCtx, cancel = context.WithTimeout(ctx, r.StepTimeout)
@@ -59,7 +86,7 @@ func (a *Authenticator) LoginThrough(ctx context.Context, chain Chain, r Request
 		case err == nil && !local(r.Peer) && slices.Contains(*a.loopback.Load(), user.Name):
 			return User{}, &LoginError{user.Name, ErrLoopbackOnly}
 		case err == nil:
-			if user.Outside != nil { // a user of both kinds has not guessed the internal password
+			if user.Outside != nil && user.Name == r.User { // a user of both kinds has not guessed the internal password
 				a.throttle.succeeded(r.Peer, r.User)
 			}
 			return user, nil
@@ -75,10 +102,6 @@ func (a *Authenticator) LoginThrough(ctx context.Context, chain Chain, r Request
 
 // try runs one step.
 func (a *Authenticator) try(ctx context.Context, step Step, r Request) (User, error) {
-	tokens := !step.Authn.internal() && step.Authn.Service.Tokens
-	if r.Bearer && !tokens {
-		return User{}, ErrRefused
-	}
 	own, who, err := a.identify(ctx, step.Authn, r)
 	switch {
 	case err != nil:
@@ -95,7 +118,7 @@ func (a *Authenticator) try(ctx context.Context, step Step, r Request) (User, er
 		}
 		who.Name, who.Tags = first.Name, union(first.Tags, who.Tags)
 	}
-	user, exists := a.Current(&Outside{who: who, source: step.Authz, byToken: tokens})
+	user, exists := a.Current(&Outside{who: who, source: step.Authz, byToken: step.takesTokens()})
 	if !exists {
 		return User{}, ErrRefused
 	}
@@ -133,7 +156,7 @@ func (a *Authenticator) Current(o *Outside) (User, bool) {
 		user.Tags = union(user.Tags, own.Tags)
 		return user, found
 	}
-	return user, !o.who.expired(time.Now())
+	return user, !o.Expired()
 }
 
 // ErrExpired means that a token's time is over.

@@ -10,12 +10,17 @@ import (
 	"time"
 )
 
-// Remembered is how long a login remembers a backend's answers, and so how long a revoked permission
-// may keep working.
+// Remembered is how long a login relies on a backend's answer before it asks again.
 const Remembered = time.Minute
 
-// maxRemembered limits the answers that one login remembers.
-const maxRemembered = 4096
+const (
+	// outageGrace is how long access that was granted lasts while the backend does not answer, so that a
+	// restart of the backend does not end running publishers.
+	outageGrace = 5 * time.Minute
+	// maxRemembered limits the answers that one login remembers, in bytes. answerSize is the size of one
+	// without its texts.
+	maxRemembered, answerSize = 512 << 10, 160
+)
 
 // Outside is a login that involved a Backend. It answers for its own rights, unless those are an
 // internal user's. It is safe for concurrent use.
@@ -24,9 +29,17 @@ type Outside struct {
 	source  Source // decides the rights
 	byToken bool
 
-	mu      sync.Mutex
-	answers map[Question]error // guarded by mu
-	since   time.Time          // guarded by mu: when answers was last emptied
+	mu       sync.Mutex
+	answers  map[Question]remembered // guarded by mu
+	size     int                     // guarded by mu: bytes in answers, or more
+	failure  error                   // guarded by mu: of the last request that the backend did not answer
+	failedAt time.Time               // guarded by mu
+}
+
+// remembered is a backend's answer and its time.
+type remembered struct {
+	err error
+	at  time.Time
 }
 
 // Decides reports whether Check answers for the user. Otherwise the permissions in the Directory apply.
@@ -38,6 +51,9 @@ func (o *Outside) ByToken() bool { return o != nil && o.byToken }
 
 // Expires returns when the rights end, or the zero time.
 func (o *Outside) Expires() time.Time { return o.who.Expires }
+
+// Expired reports whether the rights have ended. o may be nil.
+func (o *Outside) Expired() bool { return o != nil && o.who.expired(time.Now()) }
 
 // Check returns a *Refusal unless the user has the access that q asks for. It may wait for the backend,
 // so the caller must hold no lock. It requires Decides.
@@ -73,21 +89,32 @@ func (o *Outside) answer(ctx context.Context, q Question) error {
 		return ErrExpired
 	}
 	o.mu.Lock()
-	if now.Sub(o.since) >= Remembered || len(o.answers) >= maxRemembered {
-		o.answers, o.since = nil, now
-	}
-	err, known := o.answers[q]
+	last, known := o.answers[q]
+	failure, failing := o.failure, now.Sub(o.failedAt) < Remembered
 	o.mu.Unlock()
-	if known {
+	granted := known && last.err == nil && now.Sub(last.at) < outageGrace
+	switch {
+	case known && now.Sub(last.at) < Remembered, granted && failing:
+		return last.err
+	case q.Kind == "" && failing && errors.Is(failure, context.DeadlineExceeded): // a list waits once, not per virtual host
+		return failure
+	}
+	err := o.source.allows(ctx, &o.who, q)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err != nil && !errors.Is(err, ErrRefused) {
+		if o.failure, o.failedAt = err, time.Now(); granted {
+			return nil
+		}
+	}
+	if delete(o.answers, q); err != nil && q.Kind != "" {
 		return err
 	}
-	if err = o.source.allows(ctx, &o.who, q); err == nil || q.Kind == "" {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		if o.answers == nil {
-			o.answers = map[Question]error{}
-		}
-		o.answers[q] = err
+	if o.answers == nil || o.size > maxRemembered {
+		o.answers, o.size = map[Question]remembered{}, 0
+	}
+	if o.answers[q] = (remembered{err, now}); !known {
+		o.size += answerSize + len(q.Name) + len(q.Key)
 	}
 	return err
 }
@@ -96,7 +123,7 @@ func (o *Outside) answer(ctx context.Context, q Question) error {
 func (o *Outside) Forget() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.answers = nil
+	o.answers, o.failedAt = nil, time.Time{}
 }
 
 // Renew returns the user with the rights of a new token. ok is false if the rights do not come from a

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"strings"
 
 	"amqpd/broker"
 	"amqpd/broker/auth"
@@ -12,12 +13,17 @@ import (
 // admit reports whether a request authenticates a user with the monitoring or administrator tag.
 // Otherwise it answers 401.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request) bool {
-	if name, password, given := r.BasicAuth(); given {
-		peer := net.IPv4zero // an unknown address does not count as loopback
+	login := auth.Request{Peer: net.IPv4zero} // an unknown address does not count as loopback
+	var given bool
+	login.User, login.Password, given = r.BasicAuth()
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && s.broker.TakesTokens() {
+		login.Password, login.Bearer, given = strings.TrimSpace(token), true, true
+	}
+	if given {
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
-			peer = from.Addr().AsSlice()
+			login.Peer = from.Addr().AsSlice()
 		}
-		user, err := s.broker.Login(name, password, peer)
+		user, err := s.broker.LoginOverHTTP(login)
 		if err != nil {
 			s.broker.AuditRefusedLogin(broker.Actor{Peer: r.RemoteAddr, Via: "http"}, "metrics", err)
 		} else if auth.ParseTags(user.Tags).Has(auth.Monitoring) {

@@ -11,6 +11,9 @@ import (
 // Protocol returns AMQP 0-9-1 for Broker.ServeProtocol.
 func Protocol() protocol.Protocol {
 	return protocol.Protocol{Name: "amqp", NewCodec: func(broker protocol.Conn) protocol.Codec {
+		if tokens, is := broker.(protocol.Tokens); is && tokens.LongLogins() {
+			return &conn{broker: broker, frameMax: tokenFrameMax}
+		}
 		return &conn{broker: broker, frameMax: handshakeFrameMax}
 	}}
 }
@@ -18,6 +21,10 @@ func Protocol() protocol.Protocol {
 // handshakeFrameMax limits frames until frame-max is negotiated. It is twice what the specification
 // requires, because client properties and tokens as passwords can make a large start-ok.
 const handshakeFrameMax = 2 * amqp.FrameMinSize
+
+// tokenFrameMax replaces handshakeFrameMax on a node with login backends. A token that lists a user's
+// groups is often larger than that.
+const tokenFrameMax = 64 << 10
 
 // Relay is the broker's side of a connection from another node.
 type Relay interface {
@@ -159,8 +166,8 @@ func (c *conn) updateSecret(args []byte) error {
 	if err := parse(&m, args); err != nil {
 		return c.fail(0, err)
 	}
-	if logins, is := c.broker.(protocol.Logins); is {
-		if err := logins.UpdateSecret(string(m.NewSecret)); err != nil {
+	if tokens, is := c.broker.(protocol.Tokens); is {
+		if err := tokens.UpdateSecret(m.NewSecret); err != nil {
 			return c.fail(0, err)
 		}
 	}

@@ -137,12 +137,7 @@ func (c *conn) login(g *greeting) (vhost string, err error) {
 		vhost = s.VhostOf(node.Port, certificate)
 	}
 	vhost = cmp.Or(vhost, s.Vhost)
-	if logins, is := c.broker.(protocol.Logins); is {
-		err = logins.LoginClient(mechanism, response, c.id, vhost)
-	} else {
-		err = c.broker.Login(mechanism, response)
-	}
-	if err != nil {
+	if protocol.LoginClient(c.broker, mechanism, response, c.id, vhost) != nil {
 		return "", refuse(badCredentials, "the login was refused")
 	}
 	return vhost, nil

@@ -36,6 +36,7 @@ const (
 	packetTooLarge        reason = 0x95
 	quotaExceeded         reason = 0x97
 	administrativeAction  reason = 0x98
+	maximumConnectTime    reason = 0xA0
 )
 
 // refusal is an error for the client.
@@ -72,6 +73,8 @@ func refusalOf(err error) *refusal {
 		r.why = sessionTakenOver
 	case errors.Is(e, protocol.ErrSilent):
 		r.why = keepAliveTimeout
+	case errors.Is(e, protocol.ErrExpired):
+		r.why = maximumConnectTime
 	case e.Code == amqp.CodeAccessRefused:
 		r.why = notAuthorized
 	case e.Code == amqp.CodeConnectionForced && strings.HasSuffix(e.Text, "'shutdown'"):

@@ -39,12 +39,12 @@ func (c *codec) open(f *frame) (connected encoded, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.login(f); err != nil {
+	vhost := cmp.Or(string(f.get("host")), c.options.Vhost)
+	if err := c.login(f, vhost); err != nil {
 		return nil, err
 	}
 	c.session = nameOf("session-", randomID())
 	c.broker.KeepAlive(send, expect*5/2)
-	vhost := cmp.Or(string(f.get("host")), c.options.Vhost)
 	err = c.broker.Open(vhost, protocol.Client{
 		Protocol: "STOMP " + versionNames[c.version], CancelNotify: true, FrameMax: uint32(c.options.MaxFrameSize),
 		Properties: amqp.Table{{Key: "product", Value: amqp.LongStr("STOMP client")}, {Key: "session_id", Value: amqp.LongStr(c.session)}},
@@ -103,7 +103,7 @@ func heartbeats(header []byte) (from, to time.Duration, err error) {
 }
 
 // login authenticates the client.
-func (c *codec) login(f *frame) error {
+func (c *codec) login(f *frame, vhost string) error {
 	user, password := c.options.User, c.options.Password
 	named, passcode := f.get("login"), f.get("passcode")
 	request, overHTTP := c.broker.(protocol.HTTPConn)
@@ -113,7 +113,7 @@ func (c *codec) login(f *frame) error {
 			user, password = u, p
 		}
 	case named == nil && c.options.CertificateLogin && slices.Contains(c.broker.Server().Mechanisms, "EXTERNAL"):
-		if c.broker.Login("EXTERNAL", nil) != nil {
+		if protocol.LoginClient(c.broker, "EXTERNAL", nil, "", vhost) != nil {
 			return fail("Bad CONNECT", "Access refused for the user of the certificate")
 		}
 		return nil
@@ -125,7 +125,7 @@ func (c *codec) login(f *frame) error {
 	if user == "" {
 		return fail("Bad CONNECT", "Missing login or passcode header(s)")
 	}
-	if c.broker.Login("PLAIN", []byte("\x00"+user+"\x00"+password)) != nil {
+	if protocol.LoginClient(c.broker, "PLAIN", []byte("\x00"+user+"\x00"+password), "", vhost) != nil {
 		return fail("Bad CONNECT", "Access refused for user '%s'", user)
 	}
 	return nil

@@ -32,6 +32,8 @@ func (b *Backend) Login(ctx context.Context, claim auth.Claim) (auth.Identity, e
 	}
 	if claim.ClientID != "" {
 		fields.Set("client_id", claim.ClientID)
+	}
+	if claim.Vhost != "" {
 		fields.Set("vhost", claim.Vhost)
 	}
 	allowed, tags, err := b.ask(ctx, "user_path", b.User, fields)
