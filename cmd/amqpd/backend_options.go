@@ -20,13 +20,39 @@ import (
 type optionReader struct {
 	values backendOptions
 	prefix string // of the keys in RabbitMQ's configuration
-	err    error
+	err    *error // shared with the readers of groups
+}
+
+// group returns a reader of the options below name. It also has those of inherited that the group lacks.
+func (r *optionReader) group(name string, inherited ...string) *optionReader {
+	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err}
+	for _, option := range inherited {
+		if _, set := g.values[option]; set || len(g.below(option)) > 0 {
+			continue
+		}
+		for key, value := range r.values {
+			if key == option || strings.HasPrefix(key, option+".") {
+				g.values[key] = value
+			}
+		}
+	}
+	return g
+}
+
+// groups returns the names of the groups of options below name, sorted.
+func (r *optionReader) groups(name string) (names []string) {
+	for key := range r.below(name) {
+		first, _, _ := strings.Cut(key, ".")
+		names = append(names, first)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // fail records an error that completes a sentence about an option.
 func (r *optionReader) fail(name string, err error) {
-	if r.err == nil && err != nil {
-		r.err = fmt.Errorf("%s%s %w", r.prefix, name, err)
+	if *r.err == nil && err != nil {
+		*r.err = fmt.Errorf("%s%s %w", r.prefix, name, err)
 	}
 }
 

@@ -30,6 +30,13 @@ var backendNames = []string{"internal", "http", "ldap", "oauth2", "cache"}
 
 const clientTLSOptions = "cacertfile certfile keyfile verify depth sni server_name_indication crl_check versions.$n"
 
+// The options of a resource server and of an identity provider in the backend oauth2.
+const (
+	serverOptions = "verify_aud scope_prefix additional_scopes_key scope_aliases.* preferred_username_claims.$n resource_server_type"
+	signerOptions = `issuer jwks_uri signing_keys.* default_key algorithms.$n discovery_endpoint_path discovery_endpoint_params.$name
+		authorization_endpoint token_endpoint https.cacertfile https.peer_verification https.verify https.depth https.crl_check`
+)
+
 // backendRows configure the login backends. docs/logins.md explains their options.
 var backendRows = []setting{
 	chainRow("auth-backends", "auth_backends", "internal", func(c *config) *[]backendStep { return &c.backends.chain },
@@ -43,9 +50,8 @@ var backendRows = []setting{
 		user_dn_pattern user_bind_pattern dn_lookup_attribute dn_lookup_base group_lookup_base dn_lookup_bind dn_lookup_bind.user_dn dn_lookup_bind.password
 		other_bind other_bind.user_dn other_bind.password queries.vhost_access queries.resource_access queries.topic_access queries.tags `+
 		keysBelow("ssl_options", clientTLSOptions)),
-	optionsRow("auth-oauth2", "auth_oauth2.", "the backend oauth2", `resource_server_id issuer jwks_uri jwks_url signing_keys.* default_key algorithms.$n
-		verify_aud scope_prefix additional_scopes_key scope_aliases.* preferred_username_claims.$n discovery_endpoint_path discovery_endpoint_params.$name
-		authorization_endpoint token_endpoint https.cacertfile https.peer_verification https.verify https.depth https.crl_check`),
+	optionsRow("auth-oauth2", "auth_oauth2.", "the backend oauth2", "resource_server_id jwks_url default_oauth_provider "+serverOptions+" "+signerOptions+" "+
+		keysBelow("resource_servers.$name", "id oauth_provider_id "+serverOptions)+" "+keysBelow("oauth_providers.$name", signerOptions)),
 	optionsRow("http-oauth", "management.oauth_", "the console's login at an identity provider", `enabled client_id client_secret scopes provider_url metadata_url
 		disable_basic_auth authorization_endpoint_params.$name token_endpoint_params.$name`),
 }
@@ -65,7 +71,12 @@ func chainRow(key, rabbit, def string, field func(*config) *[]backendStep, doc s
 }
 
 // backendName returns the short name of a backend that may be given as an Erlang module.
-func backendName(name string) string { return strings.TrimPrefix(name, "rabbit_auth_backend_") }
+func backendName(name string) string {
+	if name == "oauth" {
+		return "oauth2"
+	}
+	return strings.TrimPrefix(name, "rabbit_auth_backend_")
+}
 
 // knownBackend reports whether amqpd has a backend.
 func knownBackend(name string) bool { return slices.Contains(backendNames, backendName(name)) }
@@ -91,7 +102,10 @@ func chainOf(found []rabbitmq.Entry, prefix string) string {
 	var texts []string
 	for i, n := range slices.Sorted(maps.Keys(steps)) {
 		authn, authz := cmp.Or(steps[n].authn, steps[n].authz), cmp.Or(steps[n].authz, steps[n].authn)
-		if i > 0 && !(knownBackend(authn) && knownBackend(authz)) {
+		if !knownBackend(authn) || !knownBackend(authz) {
+			if i == 0 { // for the error. A list of Erlang modules, all of which must agree, must not turn into several steps
+				return strings.ReplaceAll(authn+"+"+authz, ",", " and ")
+			}
 			break
 		}
 		texts = append(texts, strings.Join(slices.Compact([]string{authn, authz}), "+"))
@@ -168,7 +182,7 @@ func censorOptions(text string) string {
 	for name, value := range o {
 		switch {
 		case strings.Contains(name, "pass"), strings.Contains(name, "secret"), strings.Contains(name, "_params."), strings.HasSuffix(name, "_bind"),
-			strings.HasPrefix(name, "signing_keys.") && !strings.HasPrefix(value, "/"):
+			strings.Contains(name, "signing_keys.") && !strings.HasPrefix(value, "/"):
 			o[name] = hidden
 		default:
 			o[name] = withoutSecrets(value)

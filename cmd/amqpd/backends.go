@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +13,6 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/broker/auth/httpauth"
 	"amqpd/broker/auth/ldap"
-	"amqpd/broker/auth/oauth"
 	"amqpd/mgmt"
 	"amqpd/rabbitmq"
 )
@@ -44,9 +41,6 @@ func openLogins(c *config, log *slog.Logger) (*logins, error) {
 	if l.httpChain = l.build(c.backends.httpChain); l.err != nil {
 		return nil, fmt.Errorf("%s: %w", c.sources["http-auth-backends"], l.err)
 	}
-	if len(l.chain) == 1 && l.chain[0] == (auth.Step{}) {
-		l.chain = nil
-	}
 	l.read("http-oauth", "management.oauth_", func(r *optionReader) {
 		if option(r, "enabled", "false", yesOrNo) && l.services["oauth2"] != nil {
 			l.signOn = l.newSignOn(r)
@@ -55,23 +49,33 @@ func openLogins(c *config, log *slog.Logger) (*logins, error) {
 	return l, l.err
 }
 
+// build returns a chain. It ends before a later step that lacks a required option, which admits nobody in
+// RabbitMQ either and does not stop its start.
 func (l *logins) build(steps []backendStep) (chain auth.Chain) {
-	for _, s := range steps {
-		chain = append(chain, auth.Step{Authn: l.source(s.authn, "authn"), Authz: l.source(s.authz, "authz")})
+	for i, s := range steps {
+		step := auth.Step{Authn: l.source(s.authn, "authn"), Authz: l.source(s.authz, "authz")}
+		if l.err == nil {
+			chain = append(chain, step)
+			continue
+		}
+		if i > 0 && errors.Is(l.err, errNotSet) {
+			l.log.Warn("a login backend is not configured, so it and those after it admit nobody", "error", l.err)
+			l.err = nil
+		}
+		break
 	}
 	return chain
 }
 
 // read passes the options of a setting to f. An option that amqpd lacks may restrict access, and is an error.
 func (l *logins) read(key, prefix string, f func(*optionReader)) {
-	r := &optionReader{values: l.c.backends.options[key], prefix: prefix}
+	r := &optionReader{values: l.c.backends.options[key], prefix: prefix, err: &l.err}
 	for _, k := range l.c.unused {
 		if name, is := strings.CutPrefix(k.key, prefix); is && k.why == rabbitmq.NotInBackend {
 			r.fail(name, fmt.Errorf("in %s may restrict access and cannot be obeyed: amqpd has no such option", k.place))
 		}
 	}
 	f(r)
-	l.err = cmp.Or(l.err, r.err)
 }
 
 // source returns a backend in its role, which is "authn" or "authz".
@@ -84,8 +88,9 @@ func (l *logins) source(name, role string) (s auth.Source) {
 		return s
 	case l.services[name] == nil:
 		service := &auth.Service{Name: name, Timeout: backendTimeout, Log: l.log}
-		l.services[name] = service
-		l.read("auth-"+name, "auth_"+name+".", func(r *optionReader) { backendBuilders[name](r, service) })
+		if l.read("auth-"+name, "auth_"+name+".", func(r *optionReader) { backendBuilders[name](r, service) }); l.err == nil {
+			l.services[name] = service
+		}
 	}
 	return auth.Source{Service: l.services[name]}
 }
@@ -136,7 +141,7 @@ func buildHTTP(r *optionReader, s *auth.Service) {
 func buildLDAP(r *optionReader, s *auth.Service) {
 	pool := &ldap.Pool{
 		StartTLS: option(r, "use_starttls", "false", yesOrNo), IdleTimeout: r.millis("idle_timeout", 5*time.Minute),
-		MaxIdle: int(option(r, "connection_pool_size", "64", number[uint16](0, 65535))),
+		MaxIdle: int(option(r, "connection_pool_size", "64", number[uint16](1, 65535))),
 	}
 	if ssl := option(r, "use_ssl", "false", yesOrNo); ssl || pool.StartTLS {
 		pool.TLS, pool.StartTLS = r.tls("ssl_options"), !ssl
@@ -165,7 +170,7 @@ func buildLDAP(r *optionReader, s *auth.Service) {
 	if b.LookupAttribute != "" && b.LookupBase == "" {
 		r.fail("dn_lookup_base", errNotSet)
 	}
-	s.Backend, s.Timeout = b, r.millis("timeout", backendTimeout)
+	s.Backend, s.Timeout, s.Turns = b, r.millis("timeout", backendTimeout), make(chan struct{}, pool.MaxIdle)
 }
 
 // readable words a parser's error as the end of a sentence about an option.
@@ -185,95 +190,4 @@ func ldapAccount(r *optionReader, name string) *ldap.Account {
 		return &ldap.Account{DN: dn, Password: option(r, name+".password", "", password)}
 	}
 	return option(r, name, "as_user", oneOf([]choice[*ldap.Account]{{"as_user", nil}, {"anon", new(ldap.Account)}}))
-}
-
-func buildOAuth(r *optionReader, s *auth.Service) {
-	id := r.values["resource_server_id"]
-	b := &oauth.Backend{
-		Audience: id, AnyAudience: !option(r, "verify_aud", "true", yesOrNo), Algorithms: r.list("algorithms"),
-		Keys: map[string]oauth.Key{}, DefaultKey: firstOf(r.values["default_key"], "default"),
-		ScopePrefix: option(r, "scope_prefix", id+".", anyText), ScopeClaims: strings.Fields(r.values["additional_scopes_key"]),
-		Aliases: map[string][]string{}, NameClaims: r.list("preferred_username_claims"),
-	}
-	if id == "" {
-		r.fail("resource_server_id", errNotSet)
-	}
-	if b.ScopePrefix == `""` {
-		b.ScopePrefix = ""
-	}
-	for kid := range r.below("signing_keys") {
-		b.Keys[kid] = option(r, "signing_keys."+kid, "", signingKey)
-	}
-	aliases := r.below("scope_aliases")
-	for name, value := range aliases {
-		if n, is := strings.CutSuffix(name, ".alias"); is { // the form for an alias that a key cannot spell
-			b.Aliases[value] = strings.Fields(aliases[n+".scope"])
-		} else if n, is := strings.CutSuffix(name, ".scope"); !is || aliases[n+".alias"] == "" {
-			b.Aliases[name] = strings.Fields(value)
-		}
-	}
-	if p := provider(r); p.Discovery != "" || p.Endpoints.Keys != "" {
-		b.Provider = p
-	} else if len(b.Keys) == 0 {
-		r.fail("issuer", errors.New("is not set, and neither is jwks_uri or a signing key"))
-	}
-	s.Backend, s.Tokens = b, true
-}
-
-// signingKey parses a key, or reads the file that text names.
-func signingKey(text string) (oauth.Key, error) {
-	if strings.HasPrefix(strings.TrimSpace(text), "{") || strings.Contains(text, "-----BEGIN") {
-		return oauth.ParseKey([]byte(text))
-	}
-	content, err := os.ReadFile(text)
-	if err != nil {
-		return oauth.Key{}, fmt.Errorf("cannot be read: %w", plainCause(err))
-	}
-	return oauth.ParseKey(content)
-}
-
-// providerURL parses an optional URL of an identity provider.
-func providerURL(text string) (string, error) {
-	if text == "" {
-		return "", nil
-	}
-	return text, oauth.CheckURL(text)
-}
-
-const discoveryPath = ".well-known/openid-configuration"
-
-// provider returns the identity provider in the options of oauth2.
-func provider(r *optionReader) *oauth.Provider {
-	p := &oauth.Provider{Transport: r.transport("https", backendTimeout), Endpoints: oauth.Endpoints{
-		Keys:          firstOf(option(r, "jwks_uri", "", providerURL), option(r, "jwks_url", "", providerURL)),
-		Authorization: option(r, "authorization_endpoint", "", providerURL), Token: option(r, "token_endpoint", "", providerURL),
-	}}
-	if issuer := option(r, "issuer", "", providerURL); issuer != "" {
-		p.Discovery = strings.TrimSuffix(issuer, "/") + "/" + strings.TrimPrefix(firstOf(r.values["discovery_endpoint_path"], discoveryPath), "/")
-		if query := r.params("discovery_endpoint_params").Encode(); query != "" {
-			p.Discovery += "?" + query
-		}
-	}
-	return p
-}
-
-// newSignOn returns the console's login, or nil if it has no client ID.
-func (l *logins) newSignOn(r *optionReader) *mgmt.SignOn {
-	p := provider(&optionReader{values: l.c.backends.options["auth-oauth2"]}) // buildOAuth has checked them
-	if base := option(r, "provider_url", "", providerURL); base != "" {
-		p.Discovery = strings.TrimSuffix(base, "/") + "/" + discoveryPath
-	}
-	p.Discovery = firstOf(option(r, "metadata_url", "", providerURL), p.Discovery)
-	if r.values["client_id"] == "" {
-		l.log.Warn("the console has no login at the identity provider, because management.oauth_client_id is not set")
-		return nil
-	}
-	if p.Discovery == "" && (p.Endpoints.Authorization == "" || p.Endpoints.Token == "") {
-		r.fail("provider_url", errors.New("is not set, and neither is auth_oauth2.issuer"))
-	}
-	client := &oauth.Client{
-		Provider: p, ID: r.values["client_id"], Secret: r.values["client_secret"], Scopes: firstOf(r.values["scopes"], "openid profile"),
-		AuthorizationParams: r.params("authorization_endpoint_params"), TokenParams: r.params("token_endpoint_params"),
-	}
-	return &mgmt.SignOn{Provider: client, ClientID: client.ID, Passwords: !option(r, "disable_basic_auth", "true", yesOrNo)}
 }

@@ -122,7 +122,9 @@ func TestLoadConfig_RestrictionsThatAreRefused(t *testing.T) {
 		{"r.conf", "auth_backends.10 = internal\nauth_backends.2 = ldap", "auth_ldap.servers"},
 		{"r.conf", "auth_backends.1 = ldap\nauth_ldap.servers.1 = h\nauth_ldap.queries.vhost_access = '''\n{other,\n 1}\n'''", "{other, 1} is not supported"},
 		{"r.conf", "auth_backends.1 = ldap\nauth_ldap.use_ssl = true\nauth_ldap.ssl_options.crl_check = peer", "crl_check"},
-		{"r.conf", "auth_backends.1 = oauth2\nauth_oauth2.resource_servers.1.id = x", "resource_servers.1.id"},
+		{"r.conf", "auth_backends.1 = oauth2\nauth_oauth2.introspection_endpoint = x", "introspection_endpoint"},
+		{"r.conf", "auth_backends.1 = oauth\nauth_oauth2.resource_servers.1.oauth_provider_id = p", "oauth_providers.p.issuer"},
+		{"r.config", "[{rabbit, [{auth_backends, [{rabbit_auth_backend_internal, [rabbit_auth_backend_internal, rabbit_auth_backend_cache]}]}]}].", "auth_backends"},
 		{"r.conf", "auth_backends.1 = oauth2\nauth_oauth2.resource_server_id = x\nauth_oauth2.jwks_uri = http://h/keys", "jwks_uri"},
 		{"r.conf", "auth_backends.1.authn = internal\nauth_backends.1.authz = rabbit_auth_backend_ip_range\nauth_backends.2 = internal", "ip_range"},
 		{"r.conf", "auth_backends.1 = cache\nauth_cache.cached_backend = http", "auth_backends.1"},
@@ -148,6 +150,9 @@ func TestLoadConfig_RestrictionsThatAreRefused(t *testing.T) {
 	for _, text := range []string{
 		"auth_backends.1 = internal\nauth_backends.2 = other\nauth_oauth2.resource_servers.1.id = x", "auth_backends.1 = cache\nauth_cache.cached_backend = internal",
 		"auth_backends.1.authn = internal\nauth_backends.1.authz = rabbit_auth_backend_internal", "management.listener.ssl_opts.crl_check = false",
+		"auth_backends.1 = internal\nauth_backends.2 = ldap\nauth_backends.3 = http",
+		"auth_backends.1 = oauth2\nauth_oauth2.resource_server_id = x\nauth_oauth2.issuer = https://h.invalid\nmanagement.oauth_enabled = true\n" +
+			"management.oauth_client_id = c\nmanagement.oauth_provider_url = http://h.invalid",
 	} {
 		if err := loadChecked(t, "r.conf", text); err != nil {
 			t.Errorf("%s: %v", text, err)

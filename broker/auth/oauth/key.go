@@ -2,11 +2,13 @@ package oauth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"regexp"
 
 	"github.com/MicahParks/jwkset"
 )
@@ -17,9 +19,17 @@ type Key struct {
 	algorithm string // "" for any that fits the key
 }
 
+// indent matches the blanks before the lines of a key that is written into a configuration file.
+var indent = regexp.MustCompile(`(?m)^[ \t]+`)
+
+// uaaAlgorithms maps the names in the keys of Cloud Foundry's UAA to the standard ones.
+var uaaAlgorithms = map[string]string{
+	"HMACSHA256": "HS256", "HMACSHA384": "HS384", "HMACSHA512": "HS512", "SHA256withRSA": "RS256", "SHA512withRSA": "RS512",
+}
+
 // ParseKey reads a public key or a certificate in PEM, or a JSON web key.
 func ParseKey(text []byte) (k Key, err error) {
-	switch block, _ := pem.Decode(text); {
+	switch block, _ := pem.Decode(indent.ReplaceAll(text, nil)); {
 	case bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")):
 		return parseJWK(text, true)
 	case block == nil:
@@ -42,12 +52,19 @@ func ParseKey(text []byte) (k Key, err error) {
 // parseJWK reads a JSON web key. A shared secret is accepted only if secret is set: one that a provider
 // publishes is known to everybody.
 func parseJWK(text []byte, secret bool) (Key, error) {
-	var m jwkset.JWKMarshal
+	var m struct {
+		jwkset.JWKMarshal
+		Value string `json:"value"` // the secret of a key of UAA's type MAC
+	}
 	if json.Unmarshal(text, &m) != nil || m.USE == jwkset.UseEnc {
 		return Key{}, errors.New("is not a JSON web key for signatures")
 	}
+	algorithm := cmp.Or(uaaAlgorithms[string(m.ALG)], string(m.ALG))
+	if m.KTY == "MAC" && m.Value != "" && secret {
+		return Key{[]byte(m.Value), algorithm}, nil
+	}
 	m.X5C = nil // the key's own numbers are enough
-	jwk, err := jwkset.NewJWKFromMarshal(m, jwkset.JWKMarshalOptions{Private: secret}, jwkset.JWKValidateOptions{SkipAll: true})
+	jwk, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKMarshalOptions{Private: secret}, jwkset.JWKValidateOptions{SkipAll: true})
 	if err != nil {
 		return Key{}, errors.New("is not a JSON web key of a supported type")
 	}
@@ -55,5 +72,5 @@ func parseJWK(text []byte, secret bool) (Key, error) {
 	if private, is := key.(crypto.Signer); is {
 		key = private.Public()
 	}
-	return Key{key, string(m.ALG)}, nil
+	return Key{key, algorithm}, nil
 }

@@ -10,16 +10,16 @@ import (
 )
 
 // scopes returns a token's scopes for this server, without their prefix.
-func (b *Backend) scopes(claims map[string]any) (own []string) {
-	all := b.scopesAt(claims, "scope")
-	for _, path := range slices.Concat(b.ScopeClaims, []string{"authorization.permissions.scopes"}) { // Keycloak's
-		all = append(all, b.scopesAt(claims, path)...)
+func (s *Server) scopes(claims map[string]any) (own []string) {
+	all := s.scopesAt(claims, "scope")
+	for _, path := range slices.Concat(s.ScopeClaims, []string{"authorization.permissions.scopes"}) { // Keycloak's
+		all = append(all, s.scopesAt(claims, path)...)
 	}
 	for _, scope := range all {
-		all = append(all, b.Aliases[scope]...) // the loop does not reach these, so aliases do not nest
+		all = append(all, s.Aliases[scope]...) // the loop does not reach these, so aliases do not nest
 	}
-	for _, scope := range all {
-		if rest, is := strings.CutPrefix(scope, b.ScopePrefix); is {
+	for _, scope := range append(all, s.detailScopes(claims)...) {
+		if rest, is := strings.CutPrefix(scope, s.ScopePrefix); is {
 			own = append(own, rest)
 		}
 	}
@@ -29,7 +29,7 @@ func (b *Backend) scopes(claims map[string]any) (own []string) {
 
 // scopesAt returns the scopes at a path below a claim's value. At the end of the path is a text with
 // spaces, a list, or an object with the unprefixed scopes of each resource server.
-func (b *Backend) scopesAt(value any, path string) (scopes []string) {
+func (s *Server) scopesAt(value any, path string) (scopes []string) {
 	switch value := value.(type) {
 	case string:
 		if path == "" {
@@ -40,21 +40,21 @@ func (b *Backend) scopesAt(value any, path string) (scopes []string) {
 			if text, is := item.(string); is && path == "" {
 				scopes = append(scopes, text) // whole, because the name of a group may have spaces
 			} else {
-				scopes = append(scopes, b.scopesAt(item, path)...)
+				scopes = append(scopes, s.scopesAt(item, path)...)
 			}
 		}
 	case map[string]any:
 		if path == "" {
-			for _, scope := range b.scopesAt(value[b.Audience], "") {
-				scopes = append(scopes, b.Audience+"."+scope)
+			for _, scope := range s.scopesAt(value[s.ID], "") {
+				scopes = append(scopes, s.ID+"."+scope)
 			}
 			return scopes
 		}
 		if whole, is := value[path]; is { // a claim's name may be a URL, with dots
-			return b.scopesAt(whole, "")
+			return s.scopesAt(whole, "")
 		}
 		first, rest, _ := strings.Cut(path, ".")
-		return b.scopesAt(value[first], rest)
+		return s.scopesAt(value[first], rest)
 	}
 	return scopes
 }
@@ -66,7 +66,7 @@ var variable = regexp.MustCompile(`\{[^{}]+\}`)
 func withClaims(scope string, claims map[string]any) string {
 	return variable.ReplaceAllStringFunc(scope, func(v string) string {
 		if text, is := claims[v[1:len(v)-1]].(string); is && v != "{vhost}" {
-			return url.PathEscape(text)
+			return url.QueryEscape(text)
 		}
 		return v
 	})
@@ -75,10 +75,7 @@ func withClaims(scope string, claims map[string]any) string {
 // grants reports whether a scope of the form ACCESS:VHOST/NAME[/KEY] allows what q asks for.
 func grants(scope string, q auth.Question) bool {
 	access, rest, _ := strings.Cut(scope, ":")
-	patterns := strings.Split(rest, "/")
-	for i := 1; i < len(patterns); i++ {
-		patterns[i] = strings.ReplaceAll(patterns[i], "{vhost}", url.PathEscape(q.Vhost))
-	}
+	patterns := strings.Split(strings.ReplaceAll(rest, "{vhost}", url.QueryEscape(q.Vhost)), "/")
 	switch {
 	case len(patterns) < 2 || len(patterns) > 3 || !matches(patterns[0], q.Vhost):
 		return false
@@ -90,11 +87,11 @@ func grants(scope string, q auth.Question) bool {
 	return q.Kind != auth.Topic || len(patterns) == 3 && matches(patterns[2], q.Key)
 }
 
-// matches reports whether all of name matches a percent-encoded pattern, in which * is any text.
+// matches reports whether all of name matches a pattern that is encoded like a URL's query, and in which * is any text.
 func matches(pattern, name string) bool {
 	parts := strings.Split(pattern, "*")
 	for i, part := range parts {
-		text, err := url.PathUnescape(part)
+		text, err := url.QueryUnescape(part)
 		found := false
 		switch {
 		case err != nil:
