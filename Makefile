@@ -309,6 +309,16 @@ link-faults:
 	LINK_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v -run TestLedger ./test/links
 .PHONY: link-faults
 
+# 10,000 logins at once through each login backend. Needs slapd.
+login-burst:
+	LOGINS_BURST=10000 go test -count=1 -timeout 1h -v -run Burst ./test/logins
+.PHONY: login-burst
+
+# The cases of test/logins that describe RabbitMQ 4.2.5, against the one whose start script is RABBITMQ_SERVER. Needs slapd.
+logins-against:
+	LOGINS_SERVER=$(RABBITMQ_SERVER) go test -count=1 -timeout 1h -v -run LikeRabbitMQ ./test/logins
+.PHONY: logins-against
+
 # Shovels and their ledger with a RabbitMQ 4 at the far end. RABBIT4 names where conda-forge has installed it.
 link-rabbitmq:
 	LINK_RABBITMQ=1 go test -count=1 -timeout 1h -v -run RabbitMQ ./test/links

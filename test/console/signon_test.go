@@ -54,6 +54,7 @@ func TestLoginAtProvider(t *testing.T) {
 	p.is("deep")
 	p.reload()
 	p.is("deep")
+	p.expect("401") // for requests that are under way at the logout
 	p.press("Log out")
 	p.says("Use single sign-on")
 }

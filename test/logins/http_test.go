@@ -1,7 +1,6 @@
 package logins
 
 import (
-	"bufio"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,29 +15,34 @@ import (
 )
 
 // service is a web service that accepts the password s3cret, and denies every name with "secret" in it.
+// For a user called slow/PATH, a request to that path hangs.
 type service struct {
-	conf  string
-	stuck chan struct{} // receives when the user "slow" has made a request hang
+	conf    string
+	stuck   chan struct{} // receives when a request hangs
+	release chan struct{} // when it is closed, those requests fail
 
 	mu    sync.Mutex
 	asked []string
 }
 
 func newService(t *testing.T) *service {
-	s := &service{stuck: make(chan struct{}, 16)}
+	s := &service{stuck: make(chan struct{}, 1000), release: make(chan struct{})}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = r.ParseForm()
 		s.mu.Lock()
 		s.asked = append(s.asked, r.URL.Path+"?"+r.Form.Encode())
 		s.mu.Unlock()
 		switch user, login := r.Form.Get("username"), r.URL.Path == "/user"; {
-		case user == "slow" && !login:
+		case user == "slow"+r.URL.Path:
 			s.stuck <- struct{}{}
-			<-r.Context().Done()
+			select {
+			case <-r.Context().Done():
+			case <-s.release:
+			}
 		case user == "broken":
 			http.Error(w, "allow "+r.URL.String(), http.StatusInternalServerError)
 		case login && r.Form.Get("password") == "s3cret":
-			fmt.Fprint(w, "Allow management\n")
+			fmt.Fprint(w, "Allow management")
 		case login, strings.Contains(r.Form.Get("name")+r.Form.Get("routing_key")+r.Form.Get("vhost"), "secret"):
 			fmt.Fprint(w, "deny")
 		default:
@@ -52,21 +56,26 @@ func newService(t *testing.T) *service {
 	return s
 }
 
+// taken returns the requests since the last call.
+func (s *service) taken() (asked []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	asked, s.asked = s.asked, nil
+	return asked
+}
+
 // wasAsked checks the requests since the last call.
 func (s *service) wasAsked(t *testing.T, want ...string) {
 	t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.Equal(s.asked, want) {
-		t.Errorf("asked:\n%s\nwant:\n%s", strings.Join(s.asked, "\n"), strings.Join(want, "\n"))
+	if asked := s.taken(); !slices.Equal(asked, want) {
+		t.Errorf("asked:\n%s\nwant:\n%s", strings.Join(asked, "\n"), strings.Join(want, "\n"))
 	}
-	s.asked = nil
 }
 
 func TestHTTP_QuestionsAndFailures(t *testing.T) {
 	s := newService(t)
-	flags := configured(t, "auth_backends.1 = internal\nauth_backends.2 = http\nauth_http.request_timeout = 600000\n"+s.conf, "")
-	n := amqpd.Start(t, append(flags, "--mqtt-listen", "127.0.0.1:0")...)
+	flags := configured(t, "auth_backends.1 = internal\nauth_backends.2 = http\n"+s.conf, "")
+	n := amqpd.Start(t, flags...)
 	ch := channel(t, connect(t, n, "ann", "s3cret"))
 	for range 1000 {
 		must(t, ch.Publish("amq.topic", "a.b", false, false, amqp.Publishing{UserId: "ann"}))
@@ -77,9 +86,6 @@ func TestHTTP_QuestionsAndFailures(t *testing.T) {
 		"/topic?name=amq.topic&permission=write&resource=topic&routing_key=a.b&tags=management&username=ann&variable_map.username=ann&variable_map.vhost=%2F&vhost=%2F",
 		"/resource?name=secret&permission=configure&resource=queue&tags=management&username=ann&vhost=%2F")
 
-	device(t, n, "s3cret")
-	s.wasAsked(t, "/user?client_id=d1&password=s3cret&username=ann&vhost=%2F", "/vhost?client_id=d1&ip=127.0.0.1&tags=management&username=ann&vhost=%2F")
-
 	for _, user := range []string{"broken", "broken", "ann"} {
 		refused(t, n, user, "s3cret!")
 	}
@@ -87,11 +93,6 @@ func TestHTTP_QuestionsAndFailures(t *testing.T) {
 	if page := node.Ask(t, n.Metrics, "GET", "/metrics", ""); !strings.Contains(string(page), `amqpd_auth_backend_failed_total{backend="http"} 2`) {
 		t.Error("the metrics do not count two failures")
 	}
-
-	go func() { _, _ = amqp.Dial("amqp://slow:s3cret@" + n.Addr) }()
-	receive(t, s.stuck)
-	must(t, declare(n.Channel(), "of guest"))
-	must(t, declare(channel(t, connect(t, n, "bob", "s3cret")), "of bob"))
 	keepsSecret(t, n, flags, "s3cret")
 }
 
@@ -108,54 +109,20 @@ func TestHTTP_CacheServesNewConnections(t *testing.T) {
 	s.wasAsked(t, "/user?password=s3cret&username=ann", "/vhost?ip=127.0.0.1&tags=management&username=ann&vhost=%2F",
 		"/resource?name=q&permission=configure&resource=queue&tags=management&username=ann&vhost=%2F",
 		"/user?password=other&username=ann", "/user?password=guest&username=guest")
+	if out, ok := rabbitmqctl(t, n, "clear_auth_backend_cache"); !ok {
+		t.Fatal(out)
+	}
+	connect(t, n, "ann", "s3cret")
+	s.wasAsked(t, "/user?password=s3cret&username=ann", "/vhost?ip=127.0.0.1&tags=management&username=ann&vhost=%2F")
 }
 
-func TestHTTP_UsersWorkThroughEveryNode(t *testing.T) {
-	nodes := amqpd.StartCluster(t, 2, configured(t, "auth_backends.1 = internal\nauth_backends.2 = http\n"+newService(t).conf, "")...).Nodes
-	home, other := nodes[0], nodes[1]
-	must(t, declare(home.Channel(), "q"))
-	must(t, declare(home.Channel(), "secret"))
-	home.Ask("PUT", "/api/vhosts/secret", "")
-
-	c := connect(t, other, "ann", "s3cret")
-	ch := channel(t, c)
-	must(t, ch.Publish("", "q", false, false, amqp.Publishing{UserId: "ann"}))
-	deliveries, err := ch.Consume("q", "", true, false, false, false, nil)
-	must(t, err)
-	if d := receive(t, deliveries); d.UserId != "ann" {
-		t.Errorf("got %+v", d)
-	}
-	_, _, err = ch.Get("secret", true)
-	wantCode(t, err, amqp.AccessRefused)
-
-	_, text, cookies := call(t, home, "POST", "/login", "username=ann&password=s3cret", func(r *http.Request) {
-		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	})
-	if len(cookies) != 1 {
-		t.Fatalf("no session: %s", text)
-	}
-	session := func(r *http.Request) { r.AddCookie(cookies[0]) }
-	const get = `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`
-	for queue, allowed := range map[string]bool{"q": true, "secret": false} {
-		if status, text, _ := call(t, other, "POST", "/queues/%2F/"+queue+"/get", get, session); (status == http.StatusOK) != allowed {
-			t.Errorf("get from %s: %d %s", queue, status, text)
-		}
-	}
-	if _, text, _ := call(t, other, "GET", "/vhosts?columns=name", "", session); strings.TrimSpace(text) != `[{"name":"/"}]` {
-		t.Errorf("virtual hosts: %s", text)
-	}
-
-	r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+other.HTTP+"/api/events?topic=/vhosts%3Fcolumns%3Dname", nil)
-	must(t, err)
-	session(r)
-	events, err := (&http.Client{Timeout: node.Patience}).Do(r)
-	must(t, err)
-	defer events.Body.Close()
-	var seen string
-	for lines := bufio.NewScanner(events.Body); !strings.Contains(seen, `"state":`) && lines.Scan(); {
-		seen += lines.Text()
-	}
-	if !strings.Contains(seen, `"state":[{"name":"/"}]`) {
-		t.Errorf("live virtual hosts: %s", seen)
+func TestHTTP_OnlyForClients(t *testing.T) {
+	s := newService(t)
+	n := amqpd.Start(t, configured(t, "auth_backends.1 = http\nhttp_dispatch.auth_backends.1 = internal\n"+s.conf, "")...)
+	n.Ask("GET", "/api/whoami", "")
+	refused(t, n, "ann", "s3cret")
+	s.wasAsked(t)
+	if out, ok := rabbitmqctl(t, n, "authenticate_user", "ann", "s3cret"); !ok {
+		t.Error(out)
 	}
 }

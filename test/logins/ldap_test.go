@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -101,16 +100,10 @@ func (s *slapd) start(t *testing.T) {
 	must(t, cmd.Start())
 	s.stop = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
 	t.Cleanup(s.stop)
-	for late := time.Now().Add(node.Patience); ; time.Sleep(10 * time.Millisecond) {
+	eventually(t, func() bool {
 		c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", s.port+1))
-		if err == nil {
-			must(t, c.Close())
-			return
-		}
-		if time.Now().After(late) {
-			t.Fatal(err)
-		}
-	}
+		return err == nil && c.Close() == nil
+	})
 }
 
 func TestLDAP_WithSlapd(t *testing.T) {
@@ -142,7 +135,7 @@ func TestLDAP_WithSlapd(t *testing.T) {
 		}
 		s.stop()
 		s.start(t) // the pooled connection is dead now
-		if status, text, _ := call(t, n, "GET", "/whoami", "", basic(c.ann, "s3cret")); status != http.StatusOK || !strings.Contains(text, `["management"]`) {
+		if status, text, _ := api(n).call(t, "GET", "/whoami", "", basic(c.ann, "s3cret")); status != http.StatusOK || !strings.Contains(text, `["management"]`) {
 			t.Errorf("whoami: %d %s", status, text)
 		}
 		s.stop()
@@ -153,4 +146,32 @@ func TestLDAP_WithSlapd(t *testing.T) {
 	n, _ := start(s.port, byName+"auth_ldap.use_starttls = true")
 	refused(t, n, "ann", "s3cret")
 	n.AwaitLog("unknown authority")
+}
+
+// The directory checks the password, and the internal user of that name has the rights, or the reverse.
+func TestLDAP_SplitSteps(t *testing.T) {
+	t.Parallel()
+	conf := fmt.Sprintf("auth_ldap.servers.1 = 127.0.0.1\nauth_ldap.port = %d\nauth_ldap.user_dn_pattern = cn=${username},o=x\n"+
+		"auth_ldap.group_lookup_base = o=x\nauth_ldap.other_bind = anon\nauth_ldap.idle_timeout = 0\n", newSlapd(t).port)
+	n := amqpd.Start(t, configured(t, conf+`auth_backends.1 = cache
+auth_cache.cached_backend.authn = ldap
+auth_cache.cached_backend.authz = internal
+auth_backends.2.authn = internal
+auth_backends.2.authz = ldap
+`, queries)...)
+	refused(t, n, "ann", "s3cret")
+	for _, command := range [][]string{{"add_user", "ann", "own"}, {"set_permissions", "ann", "^mine$", "", ""}} {
+		if out, ok := rabbitmqctl(t, n, command...); !ok {
+			t.Fatal(out)
+		}
+	}
+	a := addresses{"amqp": n.Addr, "http": n.HTTP}
+	byDirectory, byOwn := login{"ann", "s3cret"}, login{"ann", "own"}
+	if !may(t, a, byDirectory, "declare mine") || may(t, a, byDirectory, "declare other") || !may(t, a, byOwn, "declare other") {
+		t.Error("the rights are not those of the step's second backend")
+	}
+	as := session(t, a, byOwn)
+	if out, _ := rabbitmqctl(t, n, "change_password", "ann", "new"); whoami(t, a, as) != "" {
+		t.Errorf("a session outlives its password: %s", out)
+	}
 }

@@ -1,15 +1,11 @@
 package logins
 
 import (
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -39,18 +35,11 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func dial(t *testing.T, n *node.Node, user, password string) (*amqp.Connection, error) {
-	c, err := amqp.DialConfig("amqp://"+n.Addr, amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}})
-	if err == nil {
-		t.Cleanup(func() { _ = c.Close() })
-	}
-	return c, err
-}
-
 func connect(t *testing.T, n *node.Node, user, password string) *amqp.Connection {
 	t.Helper()
-	c, err := dial(t, n, user, password)
+	c, err := addresses{"amqp": n.Addr}.amqp(login{user, password})
 	must(t, err)
+	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
@@ -84,12 +73,16 @@ func receive[T any](t *testing.T, from <-chan T) T {
 	}
 }
 
+// api returns the address of a node's API.
+func api(n *node.Node) addresses { return addresses{"http": n.HTTP} }
+
 // call sends a request to the API, after prepare has added the credentials.
-func call(t *testing.T, n *node.Node, method, path, body string, prepare func(*http.Request)) (status int, text string, cookies []*http.Cookie) {
+func (a addresses) call(t *testing.T, method, path, body string, prepare func(*http.Request)) (status int, text string, cookies []*http.Cookie) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.HTTP+"/api"+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+a["http"]+"/api"+path, strings.NewReader(body))
 	must(t, err)
 	r.Header.Set("X-Requested-With", "test")
+	r.Header.Set("Content-Type", "application/json")
 	prepare(r)
 	response, err := http.DefaultClient.Do(r)
 	must(t, err)
@@ -103,6 +96,10 @@ func basic(user, password string) func(*http.Request) {
 	return func(r *http.Request) { r.SetBasicAuth(user, password) }
 }
 
+func bearer(token string) func(*http.Request) {
+	return func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }
+}
+
 // keepsSecret checks that neither the log, which has the audit trail, nor the settings show a secret.
 func keepsSecret(t *testing.T, n *node.Node, flags []string, secret string) {
 	t.Helper()
@@ -112,50 +109,20 @@ func keepsSecret(t *testing.T, n *node.Node, flags []string, secret string) {
 	}
 }
 
-// socket connects to the listener of a protocol.
-func socket(t *testing.T, n *node.Node, protocol string) net.Conn {
+// eventually waits for a condition.
+func eventually(t *testing.T, holds func() bool) {
 	t.Helper()
-	var overview struct {
-		Listeners []struct {
-			Node, Protocol string
-			Port           int
-		}
-		Node string
-	}
-	must(t, json.Unmarshal(n.Ask("GET", "/api/overview", ""), &overview))
-	host, _, _ := net.SplitHostPort(n.Addr)
-	for _, l := range overview.Listeners {
-		if l.Protocol == protocol && l.Node == overview.Node {
-			c, err := net.Dial("tcp", net.JoinHostPort(host, strconv.Itoa(l.Port)))
-			must(t, err)
-			t.Cleanup(func() { _ = c.Close() })
-			must(t, c.SetDeadline(time.Now().Add(node.Patience)))
-			return c
+	for late := time.Now().Add(node.Patience); !holds(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(late) {
+			t.Fatal("the condition does not come to hold")
 		}
 	}
-	t.Fatalf("no listener for %s in %+v", protocol, overview)
-	return nil
-}
-
-// device logs in over MQTT as ann, with the client ID d1.
-func device(t *testing.T, n *node.Node, password string) net.Conn {
-	t.Helper()
-	c := socket(t, n, "mqtt")
-	body := binary.BigEndian.AppendUint16([]byte("\x00\x04MQTT\x04\xc2\x00\x00\x00\x02d1\x00\x03ann"), uint16(len(password)))
-	body = append(body, password...)
-	_, err := c.Write(append(binary.AppendUvarint([]byte{0x10}, uint64(len(body))), body...))
-	must(t, err)
-	connack := make([]byte, 4)
-	if _, err := io.ReadFull(c, connack); err != nil || connack[3] != 0 {
-		t.Fatalf("CONNACK %x, %v", connack, err)
-	}
-	return c
 }
 
 // refused checks a login over HTTP, where a refusal comes without AMQP's delay of three seconds.
 func refused(t *testing.T, n *node.Node, user, password string) {
 	t.Helper()
-	if status, text, _ := call(t, n, "GET", "/whoami", "", basic(user, password)); status != http.StatusUnauthorized || !strings.Contains(text, "Login failed") {
+	if status, text, _ := api(n).call(t, "GET", "/whoami", "", basic(user, password)); status != http.StatusUnauthorized || !strings.Contains(text, "Login failed") {
 		t.Errorf("%s with %q: %d %s", user, password, status, text)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/golang-jwt/jwt/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
@@ -52,24 +53,26 @@ func TestOAuth_RightsFollowTheToken(t *testing.T) {
 	}
 
 	must(t, c.UpdateSecret(token("ann", "all", time.Hour), "wider"))
-	there, publisher := consumer("there"), channel(t, c)
+	there, replies, publisher := consumer("there"), consumer("amq.rabbitmq.reply-to"), channel(t, c)
 	published := publisher.NotifyClose(make(chan *amqp.Error, 1))
 	must(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
-	must(t, c.UpdateSecret(token("ann", "all", 5*time.Second), "short"))
+	end := time.Unix(time.Now().Unix()+5, 0)
+	must(t, c.UpdateSecret(token("ann", "all", time.Until(end)+time.Millisecond), "short"))
 	must(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
 	wantCode(t, receive(t, here), amqp.AccessRefused)
 	wantCode(t, receive(t, there), amqp.AccessRefused)
+	wantCode(t, receive(t, replies), amqp.AccessRefused)
+	t.Logf("the consumers ended %v after the expiry", time.Since(end))
 	must(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
 	wantCode(t, receive(t, published), amqp.AccessRefused)
 
 	must(t, c.UpdateSecret(token("ann", "all", time.Hour), "after the expiry"))
 	must(t, declare(channel(t, c), "again"))
 	wantCode(t, c.UpdateSecret(token("bob", "all", time.Hour), "another user"), amqp.NotAllowed)
-	_, err := dial(t, n, "", token("ann", "all", -time.Hour))
-	wantCode(t, err, amqp.AccessRefused)
+	refused(t, n, "", token("ann", "all", -time.Hour))
 
 	for scope, want := range map[string]int{"mq.tag:administrator": http.StatusCreated, "mq.tag:management": http.StatusUnauthorized} {
-		status, text, _ := call(t, n, "PUT", "/vhosts/new", "", func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token("ann", scope, time.Hour)) })
+		status, text, _ := api(n).call(t, "PUT", "/vhosts/new", "", bearer(token("ann", scope, time.Hour)))
 		if status != want {
 			t.Errorf("%s: %d %s", scope, status, text)
 		}
@@ -82,12 +85,65 @@ func TestOAuth_RightsFollowTheToken(t *testing.T) {
 func TestOAuth_ExpiryClosesMQTTAndSTOMP(t *testing.T) {
 	t.Parallel()
 	n := amqpd.Start(t, append(configured(t, "", tokenConfig), "--mqtt-listen", "127.0.0.1:0", "--stomp-listen", "127.0.0.1:0")...)
-	stomp := socket(t, n, "stomp")
+	a := addressesOf(t, n)
+	stomp := a.dial(t, "stomp")
 	short := token("ann", "all", 6*time.Second)
 	fmt.Fprintf(stomp, "CONNECT\naccept-version:1.2\nlogin:ann\npasscode:%s\n\n\x00", short)
-	_, err := io.ReadAll(device(t, n, short))
+	mqtt := a.dial(t, "mqtt")
+	device{Conn: mqtt}.send(0x10, "MQTT", uint8(5), uint8(0xc2), uint16(0), uint8(0), "d1", "ann", short)
+	packets, err := io.ReadAll(mqtt)
 	must(t, err)
+	const maximumConnectTime = 0xa0
+	if disconnect := packets[2+packets[1]:]; len(disconnect) < 3 || disconnect[0] != 0xe0 || disconnect[2] != maximumConnectTime {
+		t.Errorf("MQTT: %x", packets)
+	}
 	if frames, err := io.ReadAll(stomp); err != nil || !strings.HasPrefix(string(frames), "CONNECTED") || !strings.Contains(string(frames), "expired") {
 		t.Errorf("STOMP: %q, %v", frames, err)
+	}
+}
+
+// Each resource server trusts only its own provider, whose certificate is verified.
+func TestOAuth_ProvidersAndLongTokens(t *testing.T) {
+	t.Parallel()
+	p := newProvider(t)
+	n := amqpd.Start(t, append(configured(t, fmt.Sprintf(`auth_backends.1 = internal
+auth_backends.2 = oauth2
+auth_oauth2.scope_prefix = mq.
+auth_oauth2.resource_servers.mq.oauth_provider_id = trusted
+auth_oauth2.resource_servers.other.oauth_provider_id = untrusted
+auth_oauth2.oauth_providers.trusted.issuer = %s
+auth_oauth2.oauth_providers.trusted.https.cacertfile = %s
+auth_oauth2.oauth_providers.untrusted.jwks_uri = %[1]s/keys
+prometheus.authentication.enabled = true
+`, p.url, p.caFile), ""), everyListener...)...)
+	a := addressesOf(t, n)
+	const scope = `"scope":"mq.tag:monitoring mq.configure:*/* mq.write:*/*/* mq.read:*/*/*"`
+	if whoami(t, a, bearer(issued(t, scope))) == "" || whoami(t, a, bearer(issued(t, scope+`,"aud":"other"`))) != "" {
+		t.Error("the wrong provider is trusted")
+	}
+	n.AwaitLog("unknown authority")
+
+	began := time.Now()
+	for i := range 20 {
+		refused(t, n, "", signed(t, jwt.SigningMethodRS256, signingKey(), fmt.Sprint("unknown", i), scope))
+	}
+	if fetches := p.fetches.Load(); fetches > 2+int64(time.Since(began)/(10*time.Second)) {
+		t.Errorf("%d fetches of the keys in %v", fetches, time.Since(began))
+	}
+
+	furnish(t, a)
+	long := login{"guest", issued(t, scope+`,"groups":"`+strings.Repeat("g", 11_000)+`"`)}
+	for protocol, visit := range visits {
+		if err := visit(t, a, long, "ok"); err != nil {
+			t.Errorf("a token of %d bytes over %s: %v", len(long.password), protocol, err)
+		}
+	}
+
+	for token, allowed := range map[string]bool{issued(t, scope): true, issued(t, `"scope":"mq.tag:management"`): false} {
+		r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.Metrics+"/metrics", nil)
+		must(t, err)
+		if bearer(token)(r); refusedRequest(r) == allowed {
+			t.Errorf("the metrics for a token that should give %v", allowed)
+		}
 	}
 }
