@@ -116,6 +116,9 @@ func (s site) awaitGone(name string) {
 
 func (s site) queue(name string, arguments amqp.Table) {
 	s.t.Helper()
+	if arguments == nil {
+		arguments = amqp.Table{} // RabbitMQ takes no null
+	}
 	text, _ := json.Marshal(object{"durable": true, "arguments": arguments})
 	s.Ask("PUT", "/api/queues/%2F/"+name, string(text))
 }
