@@ -139,3 +139,37 @@ func TestMessage_EditsDoNotAllocate(t *testing.T) {
 		t.Errorf("got %q, want %q", frames, want)
 	}
 }
+
+func TestGatherer(t *testing.T) {
+	for name, c := range map[string]struct {
+		prefetch    uint16
+		interval    time.Duration // between two messages
+		size        int
+		least, most time.Duration // the mean pause
+	}{
+		"rare":           {1000, 5 * time.Millisecond, 100, 0, 0},
+		"steady":         {1000, 600 * time.Microsecond, 100, time.Millisecond, shortPause},
+		"busy":           {1000, 100 * time.Microsecond, 100, 9 * time.Millisecond, longPause},
+		"fast":           {1000, 5 * time.Microsecond, 100, 0, 2 * time.Millisecond},
+		"large":          {1000, 100 * time.Microsecond, 64 << 10, 0, time.Millisecond},
+		"small prefetch": {5, 100 * time.Microsecond, 100, 0, 0},
+	} {
+		const reads = 1000
+		g, now := newGatherer(c.prefetch), time.Unix(0, 0)
+		var pause, sum time.Duration
+		for range reads {
+			waited := max(pause, c.interval)
+			n := int(waited / c.interval)
+			g.add(n, n*c.size)
+			now = now.Add(waited)
+			pause = g.next(now)
+			sum += pause
+		}
+		if mean := sum / reads; mean < c.least || mean > c.most {
+			t.Errorf("%s: the mean pause is %v", name, mean)
+		}
+		if g.add(1, c.size); g.next(now.Add(time.Second)) > 0 {
+			t.Errorf("%s: a message after a lone one would wait", name)
+		}
+	}
+}

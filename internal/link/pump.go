@@ -66,8 +66,6 @@ const (
 	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second
 	// gatePoll is how often a pump that holds messages asks MayPublish.
 	gatePoll = 50 * time.Millisecond
-	// After gatherAfter small reads in quick succession, a pump waits gatherPause before each further one.
-	gatherAfter, gatherPause = 16, 2 * time.Millisecond
 	// stopGrace is how long a pump that is told to stop waits for the confirms of what it has published.
 	stopGrace = time.Second
 	// lastAcksWait is how long a pump with a limit holds back acknowledgements while it waits for its last messages.
@@ -91,8 +89,7 @@ type Pump struct {
 	message  Message
 	reading  *batch // what the current read has brought
 	accepted uint64
-	lastRead time.Time // when the reader last went back to reading
-	trickle  int       // small reads in quick succession
+	gatherer gatherer
 
 	acking sync.Mutex // keeps acknowledgements in order; comes before mu
 	acks   []byte     // guarded by acking
@@ -119,6 +116,7 @@ func NewPump(ctx context.Context, src, dst *Conn, o Options) (*Pump, error) {
 	if p.mostAcks = math.MaxUint64; o.Limit > 0 {
 		p.mostAcks = o.Limit - uint64(o.Prefetch)
 	}
+	p.gatherer = newGatherer(o.Prefetch)
 	src.pump.Store(p)
 	dst.pump.Store(p)
 	var first amqp.Method = &amqp.BasicQos{} // only to open the channel
@@ -385,7 +383,7 @@ func (p *Pump) endRead(c *Conn, more bool) {
 	if p.o.AckMode != NoAck && p.o.Prefetch > 0 {
 		most = maxHeldPrefetched
 	}
-	defer p.gather(len(p.reading.messages), more)
+	p.gatherer.add(len(p.reading.messages), len(p.reading.frames))
 	p.mu.Lock()
 	p.queue(p.reading)
 	full := p.held >= most && p.queued != p.o.Limit // after the last message, Run waits for a reply
@@ -406,19 +404,9 @@ func (p *Pump) endRead(c *Conn, more bool) {
 		}
 	}
 	c.paused.Store(false)
-}
-
-// gather pauses the source's reader during a steady trickle, after a read that brought some messages. A batch costs
-// system calls and a sync whatever its size, so larger ones save most of the CPU time. A lone message never waits.
-func (p *Pump) gather(messages int, more bool) {
-	small := !more && (p.o.Prefetch == 0 || messages < int(p.o.Prefetch)/8) // the pause must not use up the prefetch
-	if p.trickle++; !small || time.Since(p.lastRead) > 2*gatherPause {
-		p.trickle = 0
+	if !more {
+		time.Sleep(p.gatherer.next(time.Now()))
 	}
-	if p.trickle >= gatherAfter {
-		time.Sleep(gatherPause)
-	}
-	p.lastRead = time.Now()
 }
 
 // acknowledge tells the source about the messages that were forwarded since the last call.
