@@ -20,8 +20,8 @@ const (
 	// quietTime is how long an outdated queue must have been empty and unused before it is deleted.
 	quietTime = 500 * time.Millisecond
 	// cleanupTimeout limits the one attempt to delete a removed link's queue upstream, which may be busy with
-	// thousands of these. The link cannot be defined again meanwhile, so connecting has a shorter limit.
-	cleanupTimeout, cleanupDialTimeout = 30 * time.Second, 5 * time.Second
+	// thousands of these. The link cannot start again meanwhile, so one that was not running gives up sooner.
+	cleanupTimeout, downCleanupTimeout = 30 * time.Second, 5 * time.Second
 )
 
 // backlogName returns the name of the link's queue upstream for a name of this cluster. It is RabbitMQ's, so
@@ -109,11 +109,13 @@ func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, for
 
 // cleanUp deletes the link's queues and exchanges upstream, and nothing else.
 func (l *exchangeLink) cleanUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	timeout := cleanupTimeout
+	if l.logged != StateRunning {
+		timeout = downCleanupTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	dialing, dialed := context.WithTimeout(ctx, cleanupDialTimeout)
-	up, err := l.dialer.DialAny(dialing, l.uris)
-	dialed()
+	up, err := l.dialer.DialAny(ctx, l.uris)
 	if err != nil {
 		return err
 	}
