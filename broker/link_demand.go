@@ -25,6 +25,14 @@ func (b *Broker) QueueDemand(vhost, name string) Demand {
 	return q.demand()
 }
 
+// QueuelessKeys returns the keys with which subscribers without a queue listen to an exchange, on any node.
+func (b *Broker) QueuelessKeys(vhost, exchange string) []string { return b.taps.Keys(vhost, exchange) }
+
+// WatchQueuelessKeys signals changed whenever the result of QueuelessKeys changes, until stop is called.
+func (b *Broker) WatchQueuelessKeys(vhost, exchange string, changed chan<- struct{}) (stop func()) {
+	return b.taps.Watch(vhost, exchange, changed)
+}
+
 func (q *localQueue) demand() (d Demand) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

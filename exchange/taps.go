@@ -1,6 +1,10 @@
 package exchange
 
-import "sync"
+import (
+	"maps"
+	"slices"
+	"sync"
+)
 
 // Taps holds subscriptions to topic exchanges that have no queue. They come and go with connections, so
 // unlike bindings they leave cached routes valid: a [Result] only names the tapped exchanges on a message's
@@ -11,6 +15,9 @@ type Taps struct {
 	tries map[tapSource]*trie
 	ids   destinations
 	byID  []*Tap
+
+	counts   map[tapSource]map[string]int // the number of taps by key
+	watchers map[tapSource][]chan<- struct{}
 }
 
 type tapSource struct{ vhost, exchange string }
@@ -40,9 +47,12 @@ func (s *Taps) Add(tap *Tap, k TapKey) {
 	source := tapSource{k.Vhost, k.Exchange}
 	if s.tries[source] == nil {
 		if s.tries == nil {
-			s.tries = map[tapSource]*trie{}
+			s.tries, s.counts = map[tapSource]*trie{}, map[tapSource]map[string]int{}
 		}
-		s.tries[source] = newTrie()
+		s.tries[source], s.counts[source] = newTrie(), map[string]int{}
+	}
+	if s.counts[source][k.Key]++; s.counts[source][k.Key] == 1 {
+		s.notify(source)
 	}
 	s.tries[source].add(k.Key, tap.dest)
 }
@@ -52,9 +62,14 @@ func (s *Taps) Remove(tap *Tap, k TapKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	source := tapSource{k.Vhost, k.Exchange}
+	if s.counts[source][k.Key]--; s.counts[source][k.Key] == 0 {
+		delete(s.counts[source], k.Key)
+		s.notify(source)
+	}
 	t := s.tries[source]
 	if t.remove(k.Key, tap.dest); len(t.nodes) == 1 && t.nodes[0].leaf == nil {
 		delete(s.tries, source)
+		delete(s.counts, source)
 	}
 	if tap.keys--; tap.keys == 0 {
 		s.byID[tap.dest.id] = nil
@@ -68,6 +83,42 @@ func (s *Taps) Has(vhost, exchange string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.tries[tapSource{vhost, exchange}] != nil
+}
+
+// Keys returns the distinct keys of an exchange's taps, in no order.
+func (s *Taps) Keys(vhost, exchange string) []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Collect(maps.Keys(s.counts[tapSource{vhost, exchange}]))
+}
+
+// Watch sends to changed, unless that would block, whenever the result of Keys changes, until stop is called.
+func (s *Taps) Watch(vhost, exchange string, changed chan<- struct{}) (stop func()) {
+	source := tapSource{vhost, exchange}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.watchers == nil {
+		s.watchers = map[tapSource][]chan<- struct{}{}
+	}
+	s.watchers[source] = append(s.watchers[source], changed)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.watchers[source] = slices.DeleteFunc(s.watchers[source], func(c chan<- struct{}) bool { return c == changed })
+		if len(s.watchers[source]) == 0 {
+			delete(s.watchers, source)
+		}
+	}
+}
+
+// notify tells the watchers of an exchange that its keys have changed. REQUIRES mu.
+func (s *Taps) notify(source tapSource) {
+	for _, c := range s.watchers[source] {
+		select {
+		case c <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // TapResult is the output of Match. The zero value is ready to use, and reusing it avoids allocations.

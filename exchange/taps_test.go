@@ -50,7 +50,7 @@ func TestTaps_AgainstPatterns(t *testing.T) {
 		for a := range have {
 			s.Remove(&taps[a.owner], a.TapKey)
 		}
-		if len(s.tries) > 0 || len(s.ids.free) != len(s.byID) {
+		if len(s.tries)+len(s.counts) > 0 || len(s.ids.free) != len(s.byID) {
 			t.Fatalf("left are %d tries and %d taps", len(s.tries), len(s.byID)-len(s.ids.free))
 		}
 	})

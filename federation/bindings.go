@@ -108,17 +108,23 @@ func (b *bindings) bind(ctx context.Context, k *binding) (made bool, err error) 
 // wanted returns the bindings that the upstream should have.
 func (b *bindings) wanted() map[bindingKey]*binding {
 	l, wanted := b.l, map[bindingKey]*binding{}
-	for local := range l.b.Definitions().BindingsFrom(l.owner.Vhost, l.local) {
-		hops, path := hopsLeft(local.Arguments, l.maxHops, b.s.up.ClusterName(), b.s.up.URI().Vhost)
+	add := func(key string, local amqp.Table) {
+		hops, path := hopsLeft(local, l.maxHops, b.s.up.ClusterName(), b.s.up.URI().Vhost)
 		if hops <= 0 {
-			continue
+			return
 		}
 		here := amqp.TableOf(amqp.Table{
 			text("cluster-name", l.cluster), text("vhost", l.owner.Vhost), text("exchange", l.owner.Vhost+":"+l.local+" "+b.letter),
 			{Key: "hops", Value: amqp.Short(int16(hops))},
 		})
-		arguments := local.Arguments.Without(argBoundFrom).With(argBoundFrom, amqp.ArrayOf(slices.Insert(path, 0, here)...))
-		wanted[bindingKey{local.Key, arguments.Canonical()}] = &binding{local.Key, arguments}
+		arguments := local.Without(argBoundFrom).With(argBoundFrom, amqp.ArrayOf(slices.Insert(path, 0, here)...))
+		wanted[bindingKey{key, arguments.Canonical()}] = &binding{key, arguments}
+	}
+	for local := range l.b.Definitions().BindingsFrom(l.owner.Vhost, l.local) {
+		add(local.Key, local.Arguments)
+	}
+	for _, key := range l.b.QueuelessKeys(l.owner.Vhost, l.local) { // MQTT subscriptions with QoS 0
+		add(key, nil)
 	}
 	return wanted
 }

@@ -60,6 +60,7 @@ func (l *exchangeLink) session(ctx context.Context, s *session) error {
 			signal(changed)
 		}
 	})()
+	defer l.b.WatchQueuelessKeys(l.owner.Vhost, l.local, changed)()
 	if name := l.b.ClusterName(); name != l.cluster {
 		if !slices.Contains(l.formerNames, l.cluster) {
 			l.formerNames = append(l.formerNames, l.cluster)
