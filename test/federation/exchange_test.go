@@ -192,6 +192,27 @@ func renamedCluster(t *testing.T, sites []site) {
 	flows(t, up, down)
 }
 
+// The keys of an upstream that no other test sets, on an exchange link and a queue link. A stream gets no link.
+func options(t *testing.T, sites []site) {
+	up, down := sites[0], sites[1]
+	down.subscribe("stream", "other", amqp.Table{"x-queue-type": "stream"})
+	deliveries, far := consume(t, down.subscribe("q", "k", nil), 0), up.Channel()
+	down.upstream("u", up.uri(), `,"trust-user-id":true,"ack-mode":"on-publish","queue":"far","consumer-tag":"tag"`)
+	down.federate("^(x|q|stream)$")
+	down.running(2)
+	for _, to := range [][2]string{{"x", "k"}, {"", "far"}} {
+		must(t, far.Publish(to[0], to[1], false, false, amqp.Publishing{UserId: "guest"}))
+		if d := receive(t, deliveries); d.UserId != "guest" {
+			t.Errorf("through %q came %+v", to, d)
+		}
+	}
+	for path, want := range map[string]string{
+		"/api/consumers": `"consumer_tag":"tag"`, "/api/connections": `"Federation link (upstream: u, policy: fed)"`,
+	} {
+		eventually(t, func() (bool, any) { text := string(up.Ask("GET", path, "")); return strings.Contains(text, want), text })
+	}
+}
+
 // A client's binding that the upstream refuses must not stop the link for the others.
 func forbiddenTopic(t *testing.T, sites []site) {
 	up, down := sites[0], sites[1]

@@ -239,7 +239,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 			l.audit(fault, up, other, ledgerPrefetch)
 			continue
 		}
-		restore := func() { must(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
+		began, restore := time.Now(), func() { must(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
 		if fault == "freeze" {
 			must(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
 		} else {
@@ -247,6 +247,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 			restore = network.Mend
 		}
 		c.owner(at)
+		t.Logf("the link ran again after %v", time.Since(began))
 		if fault == "partition" && victim.metric("amqpd_link_blocked", "0") {
 			t.Error("the former owner has not paused")
 		}

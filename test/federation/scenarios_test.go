@@ -26,6 +26,7 @@ var scenarios = []struct {
 	{"take over", takeOver, 3, []int{0, 1, 2}},
 	{"changed settings", changedSettings, 2, []int{0}},
 	{"renamed cluster", renamedCluster, 2, []int{0}},
+	{"options", options, 2, []int{0}},
 	{"forbidden topic", forbiddenTopic, 2, []int{0}},
 	{"auto-delete upstream", autoDeleteUpstream, 2, []int{0}},
 	{"queue on demand", queueOnDemand, 2, []int{0, 1}},
