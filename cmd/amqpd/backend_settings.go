@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -129,8 +130,11 @@ func backendChain(text string) (chain []backendStep, err error) {
 // optionsRow returns the setting for the options of a backend. They are checked only if it is used.
 func optionsRow(key, prefix, what, names string) setting {
 	patterns := strings.Fields(names)
+	known := func(name string) bool {
+		return slices.ContainsFunc(patterns, func(p string) bool { return rabbitmq.Match(p, name) })
+	}
 	return setting{
-		key: key, kind: "text", changes: atStart, secret: true, censor: censorOptions,
+		key: key, kind: "text", changes: atStart, secret: true, censor: func(text string) string { return censorOptions(text, known) },
 		doc: "options of " + what + ", as a JSON object with the keys that follow `" + prefix + "` in RabbitMQ's configuration",
 		rabbit: rabbitKeys{keys: prefix + strings.Join(patterns, " "+prefix), text: func(found []rabbitmq.Entry) (string, bool) {
 			o := backendOptions{}
@@ -142,7 +146,7 @@ func optionsRow(key, prefix, what, names string) setting {
 		set: func(c *config, text string) error {
 			o, err := parseOptions(text)
 			for name := range o {
-				if !slices.ContainsFunc(patterns, func(p string) bool { return rabbitmq.Match(p, name) }) {
+				if !known(name) {
 					return fmt.Errorf("has the unknown option %s; %s", name, suggest("", name, patterns, "see docs/logins.md"))
 				}
 			}
@@ -172,16 +176,17 @@ func parseOptions(text string) (backendOptions, error) {
 	return o, nil
 }
 
-// censorOptions hides passwords and keys, and all of a text that it cannot read.
-func censorOptions(text string) string {
+// censorOptions hides passwords and keys, and all that may be one because it is mistyped.
+func censorOptions(text string, known func(name string) bool) string {
 	const hidden = "********"
 	o, err := parseOptions(text)
 	if err != nil {
 		return hidden
 	}
 	for name, value := range o {
-		switch {
-		case strings.Contains(name, "pass"), strings.Contains(name, "secret"), strings.Contains(name, "_params."), strings.HasSuffix(name, "_bind"),
+		switch _, badURL := url.Parse(value); {
+		case !known(name), badURL != nil && strings.Contains(value, "://"),
+			strings.Contains(name, "pass"), strings.Contains(name, "secret"), strings.Contains(name, "_params."), strings.HasSuffix(name, "_bind"),
 			strings.Contains(name, "signing_keys.") && !strings.HasPrefix(value, "/"):
 			o[name] = hidden
 		default:

@@ -126,3 +126,28 @@ func TestHTTP_OnlyForClients(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestHTTP_NodeStopsWhileLoginsWait(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	n := amqpd.Start(t, configured(t, "auth_backends.1 = http\nauth_http.request_timeout = 600000\n"+s.conf, "")...)
+	var clients sync.WaitGroup
+	clients.Go(func() { _, _ = amqp.DialConfig("amqp://"+n.Addr, patiently(login{"slow/user", "s3cret"})) })
+	clients.Go(func() {
+		r, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.HTTP+"/api/whoami", nil)
+		r.SetBasicAuth("slow/user", "s3cret")
+		refusedRequest(r)
+	})
+	receive(t, s.stuck)
+	receive(t, s.stuck)
+	n.Stop()
+	clients.Wait()
+}
+
+func TestSettings_HideMistypedSecrets(t *testing.T) {
+	for _, options := range []string{`{"user_path":"http://u:s3cret@h.invalid:x/"}`, `{"user_path":"http://h.invalid?key=s3cret","pasword":"s3cret"}`} {
+		if out, code := amqpd.Run(t, "config", "--auth-backends", "http", "--auth-http", options); code == 0 || strings.Contains(out, "s3cret") {
+			t.Errorf("%s: exit code %d, %s", options, code, out)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	goldap "github.com/go-ldap/ldap/v3"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/node"
@@ -25,11 +26,14 @@ const slapdConfig = `include /etc/ldap/schema/core.schema
 modulepath /usr/lib/ldap
 moduleload back_mdb
 allow bind_anon_dn
+loglevel 0
 TLSCertificateFile DIR/cert.pem
 TLSCertificateKeyFile DIR/key.pem
 database mdb
 dbnosync
 suffix "o=x"
+rootdn "cn=root,o=x"
+rootpw root
 directory DIR
 `
 
@@ -64,7 +68,7 @@ const queries = `[{rabbitmq_auth_backend_ldap, [
 	{resource_access_query, {for, [{permission, configure, {'or', [{in_group, "cn=missing,o=x"}, {in_group, "cn=team,o=x"}]}}]}},
 	{tag_queries, [{management, {equals, {attribute, "${user_dn}", "sn"}, "a1"}}, {administrator, {in_group, "cn=missing,o=x"}}]}]}].`
 
-// slapd is a directory server on a port for LDAP and the next for LDAPS.
+// slapd is a directory server on a port for LDAP and the next for LDAPS. They are closed on 127.0.0.2.
 type slapd struct {
 	dir  string
 	port int
@@ -75,7 +79,7 @@ func newSlapd(t *testing.T) *slapd {
 	if _, err := os.Stat(slapdProgram); err != nil {
 		t.Skip("needs slapd (Debian: test/suites/system-packages)")
 	}
-	s := &slapd{dir: t.TempDir(), port: node.FreePorts(t, []node.Host{{Address: "127.0.0.1"}})}
+	s := &slapd{dir: t.TempDir(), port: node.FreePorts(t, node.Loopback(2))}
 	server := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
 	server.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
@@ -174,4 +178,32 @@ auth_backends.2.authz = ldap
 	if out, _ := rabbitmqctl(t, n, "change_password", "ann", "new"); whoami(t, a, as) != "" {
 		t.Errorf("a session outlives its password: %s", out)
 	}
+}
+
+// The first server is down, and a password changes while the old one is in the cache.
+func TestLDAP_PasswordChangesBehindTheCache(t *testing.T) {
+	t.Parallel()
+	port := newSlapd(t).port
+	n := amqpd.Start(t, configured(t, fmt.Sprintf(`auth_backends.1 = cache
+auth_cache.cached_backend = ldap
+auth_cache.cache_ttl = 600000
+auth_ldap.servers.1 = 127.0.0.2
+auth_ldap.servers.2 = 127.0.0.1
+auth_ldap.port = %d
+auth_ldap.idle_timeout = 0
+auth_ldap.user_dn_pattern = cn=${username},o=x
+auth_ldap.group_lookup_base = o=x
+`, port), queries)...)
+	connect(t, n, "ann", "s3cret")
+	root, err := goldap.DialURL(fmt.Sprint("ldap://127.0.0.1:", port))
+	must(t, err)
+	defer root.Close()
+	must(t, root.Bind("cn=root,o=x", "root"))
+	_, err = root.PasswordModify(goldap.NewPasswordModifyRequest("cn=ann,o=x", "", "new"))
+	must(t, err)
+	err = declare(channel(t, connect(t, n, "ann", "s3cret")), "q")
+	if wantCode(t, err, amqp.AccessRefused); strings.Contains(err.Error(), "did not answer") {
+		t.Errorf("a refusal counts as a failure: %v", err)
+	}
+	must(t, declare(channel(t, connect(t, n, "ann", "new")), "q"))
 }

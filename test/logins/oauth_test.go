@@ -147,3 +147,17 @@ prometheus.authentication.enabled = true
 		}
 	}
 }
+
+func TestOAuth_OnlyNamesTheUser(t *testing.T) {
+	t.Parallel()
+	p := newProvider(t)
+	n := amqpd.Start(t, configured(t, fmt.Sprintf(`auth_backends.1.authn = oauth2
+auth_backends.1.authz = internal
+auth_oauth2.resource_server_id = mq
+auth_oauth2.jwks_uri = %s/keys
+auth_oauth2.https.cacertfile = %s
+`, p.url, p.caFile), "")...)
+	must(t, declare(channel(t, connect(t, n, "", issued(t, `"sub":"guest"`))), "q"))
+	refused(t, n, "guest", issued(t, `"scope":"mq.tag:administrator"`))
+	refused(t, n, "guest", "guest")
+}
