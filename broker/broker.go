@@ -79,7 +79,9 @@ type lifecycle struct {
 	background sync.WaitGroup     // watchConsumers, watchSpace, clusterMonitor, pauseMinority
 	ending     context.Context    // ends all waits for other nodes
 	endWaits   context.CancelFunc // cancels ending; may be called twice
-	done       chan struct{}      // closed once clients and other nodes are disconnected
+	asking     context.Context    // ends all waits for login backends
+	endAsking  context.CancelFunc
+	done       chan struct{} // closed once clients and other nodes are disconnected
 	held       heldAtStop
 }
 
@@ -128,6 +130,7 @@ func Open(o Options) (*Broker, error) {
 		peers: peers{incoming: incoming{conns: make(map[net.Conn]struct{})}},
 	}
 	b.life.ending, b.life.endWaits = context.WithCancel(context.Background())
+	b.life.asking, b.life.endAsking = context.WithCancel(b.life.ending)
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.init(b)
@@ -284,6 +287,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.store.Unthrottle()
 	b.streams.set.Load().Unthrottle()
 	inTime := context.AfterFunc(ctx, b.abandon)
+	defer time.AfterFunc(lastQuestions, b.life.endAsking).Stop()
 	b.life.readers.Wait()
 	b.runner.running.Wait()
 	b.streams.drain()

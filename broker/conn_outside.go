@@ -14,6 +14,10 @@ import (
 // A user from a login backend has rights that only the backend knows (auth.Outside). The client's node
 // asks for them, on the client's own reader and under no lock, and other nodes trust its relays.
 
+// lastQuestions is how long a node that stops still waits for login backends, which the wills of MQTT clients
+// need. One that hangs must not use up the time for the rest of the stop.
+const lastQuestions = time.Second
+
 // outsideTimers wake a connection whose rights come from a backend. The reader owns the fields.
 type outsideTimers struct {
 	forget *time.Timer // runs while the connection's routes rest on the backend's answers
@@ -35,7 +39,7 @@ func (t *outsideTimers) stop() {
 // loginThrough tries a login on a chain of backends.
 func (b *Broker) loginThrough(chain auth.Chain, r auth.Request) (auth.User, error) {
 	r.StepTimeout = b.options.Load().HandshakeTimeout / 5 * 4
-	return b.access.authenticator.LoginThrough(b.life.ending, chain, r)
+	return b.access.authenticator.LoginThrough(b.life.asking, chain, r)
 }
 
 // httpBackends returns the chain for the HTTP API and the metrics.
@@ -100,7 +104,7 @@ func (b *Broker) authorizeVhost(user *auth.User, vhost, clientID string, peer ne
 	if peer == nil {
 		peer = net.IPv4(127, 0, 0, 1)
 	}
-	return user.Outside.Check(b.life.ending, auth.Question{Vhost: vhost, ClientID: clientID, Address: peer.String()})
+	return user.Outside.Check(b.life.asking, auth.Question{Vhost: vhost, ClientID: clientID, Address: peer.String()})
 }
 
 // AsUser is like As for a user who has logged in from peer, possibly through a login backend.
@@ -124,7 +128,7 @@ func (b *Broker) AsUser(who Actor, user auth.User, peer net.IP, vhost string) (*
 // askBackend checks a permission of a user whose backend decides.
 func (c *conn) askBackend(id amqp.MethodID, q auth.Question) *amqp.Error {
 	q.Vhost, q.ClientID = c.vhost.name, c.login.allowed.ClientID
-	if err := c.login.user.Outside.Check(c.b.life.ending, q); err != nil {
+	if err := c.login.user.Outside.Check(c.b.life.asking, q); err != nil {
 		return c.vhost.refusal(id, err)
 	}
 	if t := c.login.timers; t != nil && t.forget == nil {
@@ -178,7 +182,7 @@ func (c *conn) LongLogins() bool { return c.b.initial.Backends.HasBackend() }
 
 // UpdateSecret implements protocol.Tokens.
 func (c *conn) UpdateSecret(secret string) error {
-	user, isToken, err := c.login.user.Outside.Renew(c.b.life.ending, secret)
+	user, isToken, err := c.login.user.Outside.Renew(c.b.life.asking, secret)
 	if !isToken {
 		return nil
 	}
