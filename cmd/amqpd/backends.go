@@ -20,6 +20,10 @@ import (
 // backendTimeout is the default limit for one request to a login backend.
 const backendTimeout = 15 * time.Second
 
+// httpTurns limits the requests to a web service that are under way. Each has a socket, so without a limit a
+// burst of logins needs twice as many open files as it has clients.
+const httpTurns = 1024
+
 // logins are the login backends of a node.
 type logins struct {
 	chain, httpChain auth.Chain
@@ -135,7 +139,7 @@ func buildHTTP(r *optionReader, s *auth.Service) {
 	if b.User == nil {
 		r.fail("user_path", errNotSet)
 	}
-	s.Backend, s.Timeout = b, r.millis("request_timeout", backendTimeout)
+	s.Backend, s.Timeout, s.Turns = b, r.millis("request_timeout", backendTimeout), make(chan struct{}, httpTurns)
 }
 
 func buildLDAP(r *optionReader, s *auth.Service) {
