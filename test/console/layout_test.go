@@ -136,6 +136,17 @@ func TestLayout(t *testing.T) {
 	look("reset", "")
 	p.press("Close dialog")
 	show("stream-messages", "", "Offsets 70 to 119", "stream", "/", "events")
+	for name, queue := range map[string]string{"archive-orders": "archive", "waits-for-its-queue": "missing"} {
+		nodes[0].must(http.MethodPut, at("parameters", "shovel", "/", name), map[string]any{"value": map[string]any{
+			"src-uri": "amqp://", "src-queue": queue, "src-predeclared": queue == "missing", "dest-uri": "amqp://" + nodes[0].Addr, "dest-exchange": "amq.topic",
+		}})
+	}
+	show("links", "", "no queue 'missing'", "links")
+	p.fold("Add a shovel")
+	look("add-shovel", "")
+	for _, path := range []string{at("shovels", "vhost", "/", "archive-orders"), at("shovels", "vhost", "/", "waits-for-its-queue"), at("queues", "/", "archive")} {
+		nodes[0].must(http.MethodDelete, path, nil)
+	}
 	show("topology", "", "Dead-lettered messages", "topology")
 	show("node", "", "Net tick time", "nodes", "amqpd@n2")
 	show("cluster", "Nodes", " MiB", "cluster")

@@ -7,7 +7,7 @@ import { say } from '../ui/dialog.js';
 import { useScope } from '../ui/shell.js';
 
 /** @type {[string, string][]} */
-const ackModes = [['on-confirm', 'After the confirm: nothing is lost'], ['on-publish', 'After publishing'], ['no-ack', 'Never: fastest, may lose messages']];
+const ackModes = [['on-confirm', 'On confirm (safe)'], ['on-publish', 'On publish (may lose)'], ['no-ack', 'Never (may lose)']];
 const kinds = [['queue', 'Queue'], ['exchange', 'Exchange']];
 const uriHint = 'amqp://user:password@host/vhost; separate several with spaces';
 const uris = (text) => (/\s/.test(text.trim()) ? text.trim().split(/\s+/) : text.trim());

@@ -37,6 +37,8 @@ function endsOf({ kind, details: d }) {
 /** @param {string[]} lines */
 const twoLines = ([first, second]) => html`<span class="clip medium" title=${first}>${first}</span><span class="sub" title=${second}>${second}</span>`;
 
+const lastError = (l) => html`<span class="sub last-error" title=${`${time(l.error_at)}: ${l.error}`}>${l.error}</span>`;
+
 // useRates returns each link's messages per second between the last two responses.
 function useRates(links) {
   const last = useRef({ at: 0, counts: new Map(), rates: new Map() });
@@ -75,10 +77,9 @@ function Running({ vhost }) {
     { id: 'from', label: 'From', cell: (l) => twoLines(endsOf(l)[0]) },
     { id: 'to', label: 'To', cell: (l) => twoLines(endsOf(l)[1]) },
     clustered && { id: 'node', label: 'Node', by: (l) => l.node || '', cell: (l) => l.node },
-    { id: 'state', label: 'State', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />` },
+    { id: 'state', label: 'State and last error', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />${l.error && lastError(l)}` },
     { id: 'rate', label: 'Rate', num: true, by: (l) => rates.get(keyOf(l)) || 0, cell: (l) => rate(rates.get(keyOf(l))) },
     { id: 'moved', label: 'Moved', num: true, by: (l) => l.counters.forwarded || 0, cell: (l) => count(l.counters.forwarded) },
-    { id: 'error', label: 'Last error', by: (l) => l.error_at || 0, cell: (l) => l.error && twoLines([l.error, time(l.error_at)]) },
     may.makePolicies() && { id: 'act', label: '', act: true, cell: (l) => !l.static && html`<${Actions} link=${l} />` },
   ].filter(Boolean);
   return html`
