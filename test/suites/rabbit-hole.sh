@@ -1,16 +1,19 @@
 #!/bin/bash
 # Runs the tests of rabbit-hole, the Go client for the management API that the Terraform provider uses.
+# With the argument 4 it runs the release that is written for RabbitMQ 4.
 . "$(dirname "$0")/common.sh"
 command -v curl >/dev/null || debian curl
 
-go_module github.com/michaelklishin/rabbit-hole/v2@v2.16.0
-use_broker
+if [ "${1:-3}" = 4 ]; then
+	go_module github.com/michaelklishin/rabbit-hole/v3@v3.5.0
+else
+	go_module github.com/michaelklishin/rabbit-hole/v2@v2.16.0
+fi
+use_broker --rabbitmq-generation "${1:-3}"
 http=${HTTP_PORT:-15672}
 
 # The tests hard-code the default ports.
-sed -i -E "s/15672/$http/g; s/(localhost|127\.0\.0\.1):5672/\1:$AMQP_PORT/g
-	s/BeEquivalentTo\(5672\)/BeEquivalentTo($AMQP_PORT)/
-	s/HealthCheckPortListener\(5672\)/HealthCheckPortListener($AMQP_PORT)/; s#port-listener/5672#port-listener/$AMQP_PORT#" ./*_test.go
+sed -i -E "s/\b15672\b/$http/g; s/\b5672\b/$AMQP_PORT/g" ./*_test.go
 
 # Their shovels and upstreams name other hosts, to which the node would connect.
 sed -i -E "s#amqp://(server-name|example\.com|128\.0\.0\.[0-9]+|127\.0\.0\.1|localhost)([/\"])#amqp://127.0.0.1:$AMQP_PORT\2#g" ./*_test.go
@@ -31,7 +34,9 @@ put cluster-name '{"name":"rabbitmq@localhost"}'
 log="$work/ginkgo.log"
 GOMEGA_DEFAULT_EVENTUALLY_TIMEOUT=10s go test -v -count=1 -timeout 400s . \
 	-args -ginkgo.v -ginkgo.no-color >"$log" 2>&1
-closing=$(grep -oE '[0-9]+ Passed \| [0-9]+ Failed \| [0-9]+ Pending \| [0-9]+ Skipped' "$log")
+# Some tests ask to be tried again. One that passes then counts as passed, and also as flaked.
+grep -A 2 'FLAKEY TEST' "$log"
+closing=$(sed -E 's/ [0-9]+ Flaked \|//' "$log" | grep -oE '[0-9]+ Passed \| [0-9]+ Failed \| [0-9]+ Pending \| [0-9]+ Skipped')
 if [[ ! $closing =~ ^([0-9]+)\ Passed\ \|\ ([0-9]+)\ Failed\ \|\ ([0-9]+)\ Pending\ \|\ ([0-9]+)\ Skipped$ ]]; then
 	tail -30 "$log"
 	give_up "the tests did not run to their end"
