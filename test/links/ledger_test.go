@@ -124,10 +124,10 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 			t.Parallel()
 			hosts, here := node.Loopback(3), "127.0.0.1"
 			var network *node.Network
+			if (kind == "partition" || kind == "drain") && os.Getenv("LINK_FAULTS") == "" {
+				t.Skip("make link-faults runs it")
+			}
 			if kind == "partition" {
-				if os.Getenv("LINK_FAULTS") == "" {
-					t.Skip("it needs root; see make link-faults")
-				}
 				var err error
 				if network, err = node.NewNetwork(t, 3); err != nil {
 					t.Skipf("links cannot be cut: %v", err)
@@ -140,6 +140,11 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 				case "kill":
 					s.Kill()
 					return s.Restart
+				case "drain":
+					if out, code := binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "drain"); code != 0 {
+						t.Fatal(out)
+					}
+					return func() { s.Stop(); s.Restart(); binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "revive") }
 				case "freeze":
 					check(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
 					return func() { check(t, syscall.Kill(s.Pid(), syscall.SIGCONT)) }
@@ -218,10 +223,10 @@ func TestLedger_NeverTwoOwners(t *testing.T) {
 				t.Errorf("round %d: %d messages are doubled", round, doubled)
 			}
 		}
-	}, "freeze", "partition")
+	}, "freeze", "partition", "drain")
 }
 
-// The ends of a shovel may be queues on other nodes than its own, and it deletes itself on all.
+// The ends of a shovel may be queues on other nodes than its own, and it deletes itself on all, for good.
 func TestShovel_QueuesOnOtherNodes(t *testing.T) {
 	t.Parallel()
 	sites := startSites(t)
@@ -236,4 +241,11 @@ func TestShovel_QueuesOnOtherNodes(t *testing.T) {
 		s.awaitGone("s")
 	}
 	sites[2].expect("s.in", 0, 0)
+	sites[2].send("", "s.in", 0, 1)
+	node.KillAll(sites)
+	sites[0].shovel("next", nil)
+	for _, s := range sites {
+		s.awaitAllRunning(1)
+	}
+	sites[0].expect("s.in", 0, 1)
 }

@@ -85,29 +85,39 @@ func (s site) awaitAllRunning(n int) {
 	})
 }
 
-// 1,000 idle shovels take under 5 % of a core. LINK_IDLE sets another number.
+// 1,000 idle shovels add under 5 % of a core. LINK_IDLE sets another number.
 func TestRates_Idle(t *testing.T) {
 	measuring(t)
-	const span = 20 * time.Second
 	n := int(node.Setting(t, "LINK_IDLE", 1000))
 	for name, start := range map[string]func(*testing.T) []site{"node": func(t *testing.T) []site { return []site{startSite(t)} }, "cluster": startSites} {
 		t.Run(name, func(t *testing.T) {
 			sites, far := start(t), startSite(t)
-			cpu := func() (sum time.Duration) {
+			percent := func(span time.Duration) float64 { // of a core, on all nodes together
+				var sum time.Duration
+				for _, s := range sites {
+					sum -= s.CPU()
+				}
+				time.Sleep(span)
 				for _, s := range sites {
 					sum += s.CPU()
 				}
-				return sum
+				return 100 * float64(sum) / float64(span)
 			}
-			began := time.Now()
+			without, began := percent(10*time.Second), time.Now()
 			sites[0].importShovels(n, object{"src-uri": "amqp://" + far.Addr, "reconnect-delay": 1})
-			took, before := time.Since(began), cpu()
-			time.Sleep(span)
-			percent := 100 * float64(cpu()-before) / float64(span)
-			t.Logf("%d shovels run after %v; idle they take %.1f %% of a core on all nodes together, and %d MB on the first", n, took, percent, sites[0].RSS()/node.MB)
-			if percent >= 5*float64(n)/1000 {
+			took := time.Since(began)
+			with := percent(20 * time.Second)
+			t.Logf("%d shovels run after %v; idle: %.1f %% of a core, %.1f %% without them; %d MB on the first node", n, took, with, without, sites[0].RSS()/node.MB)
+			if with-without >= 5*float64(n)/1000 {
 				t.Error("that is too much")
 			}
+			began = time.Now()
+			far.Kill()
+			far.SetFlags("--amqp-listen", far.Addr)
+			far.Restart()
+			far.awaitConnections(n)
+			sites[0].awaitAllRunning(n)
+			t.Logf("all run %v after a crash of their source", time.Since(began))
 		})
 	}
 }

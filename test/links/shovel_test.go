@@ -33,6 +33,18 @@ var cases = map[string]func(t *testing.T, s site, name string){
 			s.expect(name+".in", 0, 0)
 		}
 	},
+	"waiting": func(_ *testing.T, s site, _ string) {
+		// Without confirms an alarm still stops the shovel, and loses nothing.
+		for _, mode := range []string{"on-publish", "no-ack"} {
+			s.queue(mode+".in", nil)
+			s.send("", mode+".in", 0, 2000)
+			s.alarm(true)
+			s.shovel(mode, object{"ack-mode": mode, "src-prefetch-count": 10})
+			s.awaitStatus(mode, "is blocked", func(st shovelStatus) bool { return st.State == "blocked" })
+			s.alarm(false)
+			s.expect(mode+".out", 0, 2000)
+		}
+	},
 	"unchanged": func(t *testing.T, s site, name string) {
 		s.shovel(name, object{"src-uri": "amqp://" + s.Addr + "?frame_max=4096"})
 		s.awaitRunning(name)
@@ -115,6 +127,19 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		if slices.ContainsFunc(s.take(name+".in", 5), func(d amqp.Delivery) bool { return d.Redelivered }) {
 			t.Error("a later message was delivered to the shovel")
 		}
+	},
+	"interrupted": func(_ *testing.T, s site, name string) {
+		// A shovel that is stopped halfway does not delete itself. Its messages are more than it holds before it stops reading.
+		s.queue(name+".in", nil)
+		s.publish("", name+".in", slices.Repeat([]amqp.Publishing{{DeliveryMode: amqp.Persistent, Body: make([]byte, 8<<20)}}, 8)...)
+		s.alarm(true)
+		s.shovel(name, object{"src-delete-after": "queue-length"})
+		s.awaitStatus(name, "holds all", func(st shovelStatus) bool { return st.Blocked == "blocked" && st.Pending == 8 })
+		s.Stop()
+		s.Restart()
+		s.alarm(false)
+		s.awaitGone(name)
+		s.awaitReady(name+".out", 8)
 	},
 	"length": func(_ *testing.T, s site, name string) {
 		s.queue(name+".in", nil)
