@@ -77,7 +77,7 @@ var routes = []route{
 	{"GET", "/api/links/{vhost}", monitor, listOut, listLinks, "The same in one virtual host"},
 	{"GET", "/api/shovels", monitor, listOut, listShovels, "The status of all shovels"},
 	{"GET", "/api/shovels/{vhost}", monitor, listOut, listShovels, "The same in one virtual host"},
-	{"GET", "/api/shovels/vhost/{vhost}/{name}", monitor, listOut, getShovel, "The status of one shovel, as a list"},
+	{"GET", "/api/shovels/vhost/{vhost}/{name}", monitor, listOut, getShovel, "The status of one shovel, as a list; in generation 4 its parameter, without logins"},
 	{"DELETE", "/api/shovels/vhost/{vhost}/{name}", policies, 0, deleteShovel, "Delete a dynamic shovel"},
 	{"DELETE", "/api/shovels/vhost/{vhost}/{name}/restart", policies, 0, restartShovel, "Restart a dynamic shovel"},
 	{"GET", "/api/federation-links", monitor, listOut, listFederationLinks, "The status of all federation links"},
