@@ -239,6 +239,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 			l.audit(fault, up, other, ledgerPrefetch)
 			continue
 		}
+		strand := wire.strand()
 		began, restore := time.Now(), func() { must(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
 		if fault == "freeze" {
 			must(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
@@ -252,6 +253,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 			t.Error("the former owner has not paused")
 		}
 		l.send(up, perRound)
+		strand() // the new owner gets what the former one holds
 		restore()
 		c.whole()
 		l.audit(fault, up, other, 0)

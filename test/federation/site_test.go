@@ -2,6 +2,7 @@ package federation
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -230,7 +231,11 @@ func (c *cable) join(near net.Conn) {
 		return
 	}
 	c.conns = append(c.conns, near, far)
-	go func() { io.Copy(near, far); near.Close() }()
+	go func() {
+		if _, err := io.Copy(near, far); !errors.Is(err, net.ErrClosed) { // see strand
+			near.Close()
+		}
+	}()
 	go func() {
 		defer far.Close()
 		for buf := make([]byte, 32<<10); ; {
@@ -243,6 +248,18 @@ func (c *cable) join(near net.Conn) {
 			}
 		}
 	}()
+}
+
+// strand returns a function that closes the present connections to the target, and lets their clients notice nothing.
+func (c *cable) strand() func() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	conns := slices.Clone(c.conns)
+	return func() {
+		for i := 1; i < len(conns); i += 2 {
+			conns[i].Close()
+		}
+	}
 }
 
 // cut closes all connections. New ones go to target.
