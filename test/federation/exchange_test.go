@@ -171,6 +171,7 @@ func changedSettings(t *testing.T, sites []site) {
 	outage(t, up, down)
 	down.upstream("u", up.uri(), `,"queue-type":"quorum","resource-cleanup-mode":"never"`)
 	down.await(func(a activity) bool { return strings.Contains(a.Error, "is kept") && a.Counters.Forwarded == 1 })
+	down.running(1) // a link that is stopped while it connects may not get its acknowledgements through
 	down.upstream("u", up.uri(), `,"queue-type":"quorum","expires":0`)
 	up.backlogHas("map[x-internal-purpose:federation x-queue-type:quorum]")
 	up.bound("k")
