@@ -57,7 +57,8 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 		inFlight := map[uint64]uint64{} // tags by the destination's number
 		confirmed, unacked := map[uint64]bool{}, []uint64{}
 		publish := func() {
-			w.retryAt = time.Unix(1, 0)
+			w.retries.pause()
+			w.retries.at = time.Time{}
 			if b, _ := w.take(true); b != nil {
 				for i, m := range b.messages {
 					if string(b.message(i)) != fmt.Sprint(m.tag) {
@@ -111,10 +112,49 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 			publish()
 			confirm(w.published+1, true, true, int(last))
 		}
-		if len(unacked) > 0 || len(w.open) > 0 || w.held != 0 || w.forwarded != last || w.refusing {
+		if len(unacked) > 0 || len(w.open) > 0 || w.held != 0 || w.forwarded != last || w.refusing() {
 			t.Fatalf("unacknowledged: %v; the window is %+v", unacked, w)
 		}
 	})
+}
+
+// A full queue gets one message at each attempt, which limits the copies for other queues with its routing key.
+func TestWindow_RetriesEachRouteSlowly(t *testing.T) {
+	var w window
+	var last uint64
+	deliver := func(keys ...string) {
+		b := newBatch()
+		for _, key := range keys {
+			last++
+			b.add(last, amqp.BasicPublish{RoutingKey: key}.Append(b.frames, pumpChannel))
+		}
+		w.queue(b)
+	}
+	// round expects the tags of the next batch, and refuses those of them that are in refused.
+	round := func(want []uint64, refused ...uint64) {
+		t.Helper()
+		w.retries.pause()
+		w.retries.at = time.Time{}
+		b, _ := w.take(true)
+		var got []uint64
+		for i, m := range b.messages {
+			got = append(got, m.tag)
+			w.confirm(b.first+uint64(i), false, !slices.Contains(refused, m.tag))
+		}
+		if b.release(); !slices.Equal(got, want) {
+			t.Fatalf("sent %v, want %v", got, want)
+		}
+	}
+	deliver("a", "a", "a", "a", "b", "b")
+	round([]uint64{1, 2, 3, 4, 5, 6}, 1, 2, 3, 4, 5, 6)
+	deliver("c", "a", "c")
+	round([]uint64{1, 5, 7, 9}, 1)
+	round([]uint64{1, 6})
+	round([]uint64{2, 3})
+	round([]uint64{4, 8})
+	if w.refusing() || w.held != 0 {
+		t.Errorf("the window is %+v", w)
+	}
 }
 
 func TestMessage_EditsDoNotAllocate(t *testing.T) {

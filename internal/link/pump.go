@@ -62,8 +62,6 @@ func (c *Counters) Report(p *Pump, counters map[string]int64, details map[string
 }
 
 const (
-	// A message that the destination refuses is sent again after a pause that doubles between these limits.
-	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second
 	// gatePoll is how often a pump that holds messages asks MayPublish.
 	gatePoll = 50 * time.Millisecond
 	// stopGrace is how long a pump that is told to stop waits for the confirms of what it has published.
@@ -172,7 +170,7 @@ func (p *Pump) Blocked() string {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.refusing {
+	if p.refusing() {
 		return "the destination refuses messages, as a full queue does"
 	}
 	return ""
@@ -294,7 +292,7 @@ func (p *Pump) publishUntil(stop <-chan struct{}, done func() bool) error {
 // next returns the batch to publish now, or else how long to wait. 0 means until something changes.
 func (p *Pump) next() (b *batch, wait time.Duration) {
 	p.mu.Lock()
-	idle := p.pending == nil && p.refused == nil
+	idle := p.pending == nil && !p.refusing()
 	p.mu.Unlock()
 	switch {
 	case idle || p.dst.blocked.Load() != nil:

@@ -52,22 +52,25 @@ func (b *batch) release() {
 //
 //	queue ─► pending ─► take ─► sent ─► confirm ─► settled ─► appendAcks
 //	                     ▲                 │ nack
-//	                     └──── refused ◄───┘
+//	                     └──── retries ◄───┘
 type window struct {
 	pending []*batch // nil if empty
 	sent    []*batch
-	refused *batch
+	retries retries
 	open    []uint64 // tags that are not acknowledged, ascending
 	settled []uint64 // those of them that may be
 	held    int      // bytes of the messages that are not settled
 
 	queued, published, forwarded, acknowledged uint64
 
-	backoff  time.Duration
-	retryAt  time.Time // when refused is sent; zero if that is not decided yet
-	refusing bool      // a message was refused, and has not been taken since
-	retried  uint64    // the destination's number for the last message that was sent again
+	retried uint64 // the destination's number for the last message of the latest attempt of retries
 }
+
+// retrying reports whether the destination has yet to answer an attempt.
+func (w *window) retrying() bool { return len(w.sent) > 0 && w.sent[0].first <= w.retried }
+
+// refusing reports whether a message was refused, and has not been taken since.
+func (w *window) refusing() bool { return len(w.retries.waiting) > 0 || w.retrying() }
 
 func (w *window) queue(b *batch) {
 	w.pending = append(w.pending, b)
@@ -78,27 +81,24 @@ func (w *window) queue(b *batch) {
 	}
 }
 
-// take returns the next batch, which the caller writes and releases, or else how long to wait. New messages wait
-// behind refused ones, unless they are sent right after them: then a full queue does not hold up all others.
+// take returns the next batch, which the caller writes and releases, or else how long to wait. 0 means until the
+// next confirm. New messages wait behind refused ones.
 func (w *window) take(confirms bool) (b *batch, wait time.Duration) {
 	switch {
-	case w.refused != nil:
-		if w.retryAt.IsZero() {
-			w.backoff = min(max(2*w.backoff, minBackoff), maxBackoff)
-			w.retryAt = time.Now().Add(w.backoff)
-		}
-		if wait := time.Until(w.retryAt); wait > 0 {
+	case w.retrying():
+		return nil, 0
+	case w.refusing():
+		if wait := w.retries.pause(); wait > 0 {
 			return nil, wait
 		}
-		b, w.refused, w.retryAt = w.refused, nil, time.Time{}
-		w.retried = w.published + uint64(len(b.messages))
 		for _, later := range w.pending {
-			for i, m := range later.messages {
-				b.add(m.tag, append(b.frames, later.message(i)...))
+			for i := range later.messages {
+				w.retries.add(later, i)
 			}
 			later.release()
 		}
-		w.pending = nil
+		b, w.pending = w.retries.attempt(), nil
+		w.retried = w.published + uint64(len(b.messages))
 	case len(w.pending) == 1:
 		b, w.pending = w.pending[0], nil
 	case len(w.pending) > 1:
@@ -145,9 +145,6 @@ func (w *window) confirm(number uint64, multiple, taken bool) (n int) {
 		}
 		return done
 	})
-	if w.refused == nil && (len(w.sent) == 0 || w.sent[0].first > w.retried) {
-		w.refusing = false
-	}
 	return n
 }
 
@@ -159,14 +156,10 @@ func (w *window) settle(b *batch, i int, taken bool) {
 		w.settled = append(w.settled, m.tag)
 		w.held -= len(b.message(i))
 		w.forwarded++
-		w.backoff = 0 // a queue that has room for some is being read
+		w.retries.backoff = 0 // a queue that has room for some is being read
 		return
 	}
-	if w.refused == nil {
-		w.refused = newBatch()
-	}
-	w.refusing = true
-	w.refused.add(m.tag, append(w.refused.frames, b.message(i)...))
+	w.retries.refuse(b, i)
 }
 
 // appendAcks appends the acknowledgements of the first count settled messages: one for all that have no open message

@@ -93,8 +93,9 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.send("", name+".in", 0, 20)
 		began := time.Now()
 		s.shovel(name, nil)
-		st := s.awaitStatus(name, "tries again", func(st shovelStatus) bool { return st.Refused >= 60 && st.Blocked == "blocked" })
-		if most := 15 * (2 + int(time.Since(began)/(50*time.Millisecond))); st.Refused > most || st.Forwarded != 5 {
+		first := s.awaitStatus(name, "is refused", func(st shovelStatus) bool { return st.Pending == 15 && st.Blocked == "blocked" })
+		st := s.awaitStatus(name, "tries again", func(st shovelStatus) bool { return st.Refused >= first.Refused+2 })
+		if most := 15 + 2 + int(time.Since(began)/(50*time.Millisecond)); st.Refused > most || st.Forwarded != 5 {
 			s.t.Errorf("want at most %d refusals and 5 messages forwarded: %+v", most, st)
 		}
 		seen := map[string]bool{} // a message that finds room may overtake one that was refused
