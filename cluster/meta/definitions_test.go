@@ -296,7 +296,7 @@ func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, s, Batch{commands})
-	want := []string{"exchange 'x' in vhost '/': type round", "policy 'p' in vhost '/': keys federation-upstream-set, zeal"}
+	want := []string{"exchange 'x' in vhost '/': type round", "policy 'p' in vhost '/': keys zeal"}
 	if !slices.Equal(told, want) {
 		t.Errorf("reported %q", told)
 	}
