@@ -12,7 +12,8 @@ import (
 
 // Lease implements pacedCluster.
 func (n *testNode) Lease() (held, current bool) {
-	held = n.Leased()
+	n.looks.Add(1)
+	held = !n.lost.Load()
 	return held, held && !n.slow.Load()
 }
 

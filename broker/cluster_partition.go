@@ -57,6 +57,12 @@ func (b *Broker) lease() (held, current bool) {
 	}
 }
 
+// holdsLease reports whether no other node can have taken over this node's work. That is also true of a slow node.
+func (b *Broker) holdsLease() bool {
+	held, _ := b.lease()
+	return held
+}
+
 // CatchUpIfSlow waits until a node that the others do not wait for, because it is slow, has every
 // definition that any client may have seen. Other nodes return at once.
 func (b *Broker) CatchUpIfSlow() {

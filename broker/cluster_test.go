@@ -140,8 +140,8 @@ func (n *testNode) LeaseUntil() time.Time            { return time.Time{} }
 func (n *testNode) Drain(context.Context) error      { return nil }
 
 func (n *testNode) Leased() bool {
-	n.looks.Add(1)
-	return !n.lost.Load()
+	_, current := n.Lease()
+	return current
 }
 
 // Status implements Cluster: the oldest process leads.

@@ -83,7 +83,7 @@ type LinkRun struct {
 // Leased reports whether the link may publish now, because no other node can be running it.
 func (l *LinkRun) Leased() bool {
 	// The lease comes first: with it, the view has any fence of this process and what followed from it.
-	return l.record.Epoch == 0 || l.b.cluster.Leased() && l.b.state.View().Owns(l.record)
+	return l.record.Epoch == 0 || l.b.holdsLease() && l.b.state.View().Owns(l.record)
 }
 
 // Gate waits until the link is Leased, or ctx ends. A run that was ended keeps its link until it returns, so

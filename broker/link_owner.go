@@ -188,7 +188,7 @@ func linkCommands(release, assign []meta.Link) (commands []meta.Command) {
 // handOver gives this node's links, whose runs are over, to other nodes. It chooses them itself, because
 // the Raft leader does not know yet that this node stops.
 func (r *linkRunner) handOver(ctx context.Context) {
-	if r.b.cluster == nil || !r.b.cluster.Leased() {
+	if r.b.cluster == nil || !r.b.holdsLease() {
 		return
 	}
 	r.mu.Lock()

@@ -175,7 +175,7 @@ func (r *linkRunner) run() {
 func (r *linkRunner) stillSteady() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	steady := r.steady == r.b.state.View() && r.b.cluster.Leased()
+	steady := r.steady == r.b.state.View() && r.b.holdsLease()
 	if steady {
 		r.leased = time.Now()
 	}
@@ -187,7 +187,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	view := r.derive()
-	if r.b.cluster == nil || r.b.cluster.Leased() {
+	if r.b.holdsLease() {
 		r.leased = now
 	}
 	for key, l := range r.runs {

@@ -157,7 +157,15 @@ func TestLinks_PartitionedOwner(t *testing.T) {
 	k.await(0, func(l *LinkRun) bool { return l == old })
 }
 
-// A node that is a moment behind has no lease, as often happens right after a change of definitions.
+// A slow node is not fenced, so no other node would take its links.
+func TestLinks_RunOnASlowNode(t *testing.T) {
+	nodes := new(testCluster).settle(t, 2)
+	k := runTestLinks(t, nodes...)
+	nodes[1].cluster.(*testNode).slow.Store(true)
+	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].id}}, putTestLink("l", "1"))
+	k.await(1, func(l *LinkRun) bool { return l.b == nodes[1] && l.Leased() })
+}
+
 func TestLinks_RemovedLinkWaitsForTheLeaseToCleanUp(t *testing.T) {
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
