@@ -293,7 +293,7 @@ federation-faults:
 	FEDERATION_FAULTS=$(FAULTS) go test -count=1 -timeout 4h -v -run Ledger ./test/federation
 .PHONY: federation-faults
 
-# The CPU time of a federation link per message, also beside RABBITMQ if that is set, and of 1,000 idle links.
+# The CPU time of a federation link per message, also beside RABBITMQ and SECOND_RABBITMQ if those are set, and of 1,000 idle links.
 federation-rates:
 	FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) go test -count=1 -timeout 1h -v -run Rates ./test/federation
 .PHONY: federation-rates

@@ -38,9 +38,13 @@ func TestRates_Backlog(t *testing.T) {
 	if os.Getenv("FEDERATION_RABBITMQ") != "" {
 		pairs = append(pairs, "RabbitMQ from amqpd", "amqpd from RabbitMQ")
 	}
+	if os.Getenv("SECOND_RABBITMQ") != "" {
+		pairs = append(pairs, "RabbitMQ from another")
+	}
+	another := func(t *testing.T, name string) site { return rabbitAt(t, name, os.Getenv("SECOND_RABBITMQ")) }
 	for _, pair := range pairs {
 		t.Run(pair, func(t *testing.T) {
-			startAs := map[string]func(*testing.T, string) site{"amqpd": start, "RabbitMQ": rabbit}
+			startAs := map[string]func(*testing.T, string) site{"amqpd": start, "RabbitMQ": rabbit, "another": another}
 			near, remote, _ := strings.Cut(pair, " from ")
 			messages := 300_000
 			if near != remote {

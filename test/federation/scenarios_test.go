@@ -68,7 +68,12 @@ func TestRabbitMQ(t *testing.T) {
 // rabbit renames the RabbitMQ whose AMQP and HTTP addresses are in FEDERATION_RABBITMQ, and empties its virtual host "/".
 func rabbit(t *testing.T, name string) site {
 	t.Helper()
-	amqpAddr, httpAddr, _ := strings.Cut(os.Getenv("FEDERATION_RABBITMQ"), ",")
+	return rabbitAt(t, name, os.Getenv("FEDERATION_RABBITMQ"))
+}
+
+func rabbitAt(t *testing.T, name, addresses string) site {
+	t.Helper()
+	amqpAddr, httpAddr, _ := strings.Cut(addresses, ",")
 	s := site{node.Remote(t, amqpAddr, httpAddr), t, true}
 	s.Request("DELETE", "/api/policies/%2F/fed", "") // so that its links end in order
 	s.running(0)
