@@ -206,7 +206,7 @@ func (im *importer) parameter(it *item) []Command {
 			commands = append(commands, PutVhostLimit{p.Vhost, l})
 		}
 		return commands
-	case "shovel":
+	case "shovel", "federation-upstream", "federation-upstream-set":
 		return []Command{PutParameter{p}}
 	}
 	im.withoutEffect(it, "component %s", p.Component)

@@ -285,6 +285,8 @@ func TestImportForms(t *testing.T) {
 func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 	const text = `{"vhosts":[{"name":"/"}],
 		"exchanges":[{"name":"x","vhost":"/","type":"round"},{"name":"y","vhost":"/"}],
+		"parameters":[{"component":"shovel","vhost":"/","name":"s","value":{}},{"component":"federation-upstream","vhost":"/","name":"u","value":{}},
+			{"component":"federation-upstream-set","vhost":"/","name":"set","value":[]}],
 		"policies":[{"name":"p","vhost":"/","pattern":"","definition":{"max-length":5,"zeal":1,"federation-upstream-set":"all"}}]}`
 	var told []string
 	s := New()
