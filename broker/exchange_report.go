@@ -61,7 +61,8 @@ func (x *reports) publish(t *batch) {
 	x.buffer, x.bytes, x.lost = nil, 0, 0
 	x.mu.Unlock()
 	if lost > 0 {
-		x.b.log.Warn("dropped messages that arise faster than they can be published", slog.String("exchange", x.exchange), slog.Int("messages", lost))
+		x.b.log.Warn("dropped messages that arise faster than they can be published", slog.String("exchange", x.exchange),
+			slog.Int("copies", lost)) // a released log key
 	}
 	t.b.store.Throttle()
 	for i := range buffer {

@@ -74,7 +74,7 @@ type Options struct {
 	RetainedMaxBytes int64                       // of the retained messages in each virtual host, negative for no limit; DefaultRetainedMaxBytes
 
 	Backends     auth.Chain // where logins are tried; the cluster's own users
-	HTTPBackends auth.Chain // the same for Login and LoginWithToken; Backends
+	HTTPBackends auth.Chain // the same for Login and LoginOverHTTP; Backends
 
 	Version    string // the build's version, for operators; Version
 	Generation int    // the major version of RabbitMQ whose defaults apply, 3 or 4; 3

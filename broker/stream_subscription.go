@@ -272,9 +272,9 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 	return chunk != nil
 }
 
-// view implements streamReader.describe.
 func (k *streamSubscription) tag() string { return fmt.Sprintf("stream.subid-%d", k.id) }
 
+// view implements streamReader.describe.
 func (k *streamSubscription) view(v *StreamConsumerView) {
 	v.Tag, v.Subscription, v.Arguments = k.tag(), int(k.id), k.request.Properties
 	v.Prefetch, v.Timeout = k.request.Credit, -1

@@ -146,7 +146,7 @@ func (l *queueLink) editor(up *link.Conn) func(*link.Message) {
 			m.SetHeader("x-original-exchange", fromExchange.value(m.Exchange))
 			m.SetHeader("x-original-routing-key", fromKey.value(m.RoutingKey))
 		}
-		if _, copies := amqp.Lookup(m.Properties().Headers, "CC"); copies { // it would name further queues here
+		if _, hasCC := amqp.Lookup(m.Properties().Headers, "CC"); hasCC { // it would name further queues here
 			editHeaders(m, func(t amqp.Table) amqp.Table { cc, _ := t.Get("CC"); return t.Without("CC").With("x-original-cc", cc) })
 		}
 		binary.BigEndian.PutUint64(visitCount, uint64(visits+1))
