@@ -179,6 +179,7 @@ func (c *conn) blockOnAlarm() error {
 	c.notifyBlocked(reason)
 	c.endBatch()
 	c.noteBlocked(true)
+	defer c.watchPeer()()
 	for on && c.state != closing {
 		if err := c.hold(cleared); err != nil {
 			return err
@@ -232,11 +233,7 @@ const (
 // noteUnfinished records the memory that the client has tied up: held bytes of incomplete messages in
 // the codec, plus open transactions.
 func (c *conn) noteUnfinished(held int) {
-	for _, ch := range c.lists.channels { // only the reader changes this list, so it needs no lock here
-		if ch.tx != nil {
-			held += ch.tx.bytes
-		}
-	}
+	held += c.flow.txBytes
 	if c.flow.unfinished.Load() != int64(held) {
 		c.flow.unfinished.Store(int64(held))
 	}

@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -17,6 +16,7 @@ import (
 // channel is one channel of a connection. The connection's reader owns all fields except those guarded
 // by output.mu, which goroutines that deliver to the channel also use.
 type channel struct {
+	listIndex
 	c  *conn
 	id uint16
 	// closing is set by Close. The channel's number stays in use until Free.
@@ -92,7 +92,7 @@ func (c *conn) dropChannel(ch *channel) {
 	}
 	c.out.mu.Lock()
 	ch.reportLocked(c.vhost)
-	c.lists.channels = slices.DeleteFunc(c.lists.channels, func(o *channel) bool { return o == ch })
+	c.lists.channels.remove(ch)
 	c.out.mu.Unlock()
 }
 

@@ -129,7 +129,7 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 	ch.rotation = append(ch.rotation, k)
 	o := &ch.c.out
 	o.mu.Lock()
-	ch.c.lists.consumers = append(ch.c.lists.consumers, k)
+	ch.c.lists.consumers.add(k)
 	o.mu.Unlock()
 	if ch.c.life.ending.Load() {
 		k.retired.Store(true)

@@ -81,7 +81,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		c.b.tracing.published(ch, &m, queues)
 	}
 	if ch.tx != nil {
-		ch.tx.publish(c.batch, m, queues, r.into)
+		c.flow.txBytes += ch.tx.publish(c.batch, m, queues, r.into)
 		ch.updateView()
 		return nil
 	}

@@ -31,8 +31,8 @@ type txSettlement struct {
 	how queue.Settlement
 }
 
-// publish copies a message and keeps it until the commit.
-func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, into *exchangeCounter) {
+// publish copies a message and keeps it until the commit. It returns the memory that this takes, in bytes.
+func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, into *exchangeCounter) int {
 	buf := make([]byte, 0, len(m.env)+len(m.header)+len(m.body))
 	own := func(b []byte) []byte {
 		n := len(buf)
@@ -45,8 +45,18 @@ func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, int
 	for i := range held {
 		held[i].header = slices.Clone(held[i].header)
 	}
-	tx.bytes += len(buf) + txMessageOverhead
+	size := len(buf) + txMessageOverhead
+	tx.bytes += size
 	tx.messages = append(tx.messages, txMessage{batchMessage: m, queues: slices.Clone(queues), into: into, held: held})
+	return size
+}
+
+// replaceTx ends the channel's transaction, if it has one, and continues with next, which is empty or nil.
+func (ch *channel) replaceTx(next *transaction) {
+	if ch.tx != nil {
+		ch.c.flow.txBytes -= ch.tx.bytes
+	}
+	ch.tx = next
 }
 
 // hold records a settlement for the commit, and keeps the client from settling o again. REQUIRES
@@ -82,7 +92,7 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	if !ch.awaitLeaders(tx) {
 		return partialTx()
 	}
-	ch.tx = &transaction{}
+	ch.replaceTx(&transaction{})
 	t := ch.c.batch
 	if len(tx.messages) > 0 {
 		t.throttle()
@@ -295,7 +305,7 @@ func (ch *channel) txRollback(*amqp.TxRollback) error {
 		ch.unacked.list[ch.unacked.find(s.tag)].held = false
 	}
 	o.mu.Unlock()
-	ch.tx = &transaction{}
+	ch.replaceTx(&transaction{})
 	ch.send(&amqp.TxRollbackOk{})
 	return nil
 }

@@ -101,6 +101,7 @@ type flow struct {
 
 	replyBytes int          // replies written since the output was last low; see limitReplies
 	replyMax   int          // repliesHigh, except in tests
+	txBytes    int          // sum of transaction.bytes over the channels
 	unfinished atomic.Int64 // bytes in incomplete messages and open transactions
 }
 
@@ -113,8 +114,8 @@ type traffic struct {
 
 // connLists holds the parts of a connection that other goroutines iterate over. Guarded by output.mu.
 type connLists struct {
-	channels   []*channel  // in the order in which they were opened
-	consumers  []*consumer // local consumers of all channels
+	channels   indexedList[*channel]
+	consumers  indexedList[*consumer] // local consumers of all channels
 	readers    []*streamReader
 	awaiting   []*channel  // channels with pending confirms
 	overtaking bool        // a call of checkOvertaking is scheduled
@@ -236,6 +237,7 @@ func (c *conn) readOnce() bool {
 		c.traffic.received.Add(int64(n))
 		c.traffic.reads.Add(1)
 		began := time.Since(c.since) // cheaper than time.Now
+		c.beat.heard.Store(int64(began))
 		if perr := c.process(input); perr != nil {
 			c.drop(perr)
 			return false

@@ -4,25 +4,30 @@ import (
 	"cmp"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"amqpd/internal/socket"
 	"amqpd/protocol"
 )
 
+// silentIntervals is the number of heartbeat intervals without input that close a connection. RabbitMQ allows
+// between two and three, depending on the phase of its timer (amqp-behaviour §1.9).
+const silentIntervals = 3
+
 // heartbeat sends and checks one connection's heartbeats. It ticks at half the interval. Every tick
-// sends a heartbeat if nothing was sent since the last one, and every second tick checks for input.
-// Two checks in a row without input close the connection (amqp-behaviour §1.9).
+// sends a heartbeat if nothing was sent since the last one.
 type heartbeat struct {
+	heard atomic.Int64 // when the client's silence began, in nanoseconds since conn.since
+
 	mu       sync.Mutex
 	timer    *time.Timer   // nil if heartbeats are off
 	shown    time.Duration // the interval in views
 	half     time.Duration
 	stopped  bool
 	first    bool  // the next tick is the first, which always sends
-	odd      bool  // the next tick skips the check for input
 	sent     int64 // bytes written or queued as of the last tick
-	received int64 // bytes received as of the last check
-	missed   int   // consecutive checks without input
+	received int64 // bytes received as of the last check of keepAlive
 }
 
 // start starts the timer. An interval of 0 disables heartbeats in both directions.
@@ -32,8 +37,7 @@ func (h *heartbeat) start(c *conn, interval time.Duration) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.shown, h.half, h.first, h.odd = interval, interval/2, true, true
-	h.received = c.traffic.received.Load()
+	h.shown, h.half, h.first = interval, interval/2, true
 	h.timer = time.AfterFunc(h.half, func() { h.tick(c) })
 }
 
@@ -107,22 +111,42 @@ func (h *heartbeat) tick(c *conn) {
 		c.out.flush()
 	}
 	h.sent, h.first = c.out.written.Load()+c.out.size.Load(), false
-	if h.odd = !h.odd; h.odd && h.silent(c) {
+	now := time.Since(c.since)
+	if c.flow.busy.Load() { // the reader is not reading, and may stay so until just before the next tick
+		h.heard.Store(int64(now + h.half))
+	}
+	left := time.Duration(h.heard.Load()) + silentIntervals*h.shown - now
+	if left <= 0 {
 		c.Log().Warn("missed heartbeats from client", slog.Duration("interval", h.interval()))
 		c.hangUp()
 		return
 	}
-	h.timer.Reset(h.half)
+	h.timer.Reset(min(h.half, left))
 }
 
-// silent reports whether the client has missed two checks. A check does not count while the reader is
-// not reading. REQUIRES mu.
-func (h *heartbeat) silent(c *conn) bool {
-	received := c.traffic.received.Load()
-	if received != h.received || c.flow.busy.Load() {
-		h.received, h.missed = received, 0
-		return false
+// peerCheckInterval is how often watchPeer looks at the socket. A client that publishes and disconnects without
+// waiting for an answer loses nothing to an alarm that is shorter.
+const peerCheckInterval = 5 * time.Second
+
+// watchPeer closes the connection if its client disconnects while the reader does not read, until stop is called.
+// Otherwise a client that gives up and reconnects would leave a socket behind at each attempt. The unread input is
+// dropped; none of it was confirmed.
+func (c *conn) watchPeer() (stop func()) {
+	var timer *time.Timer // only the reader uses it
+	timer = time.AfterFunc(peerCheckInterval, func() {
+		c.post(func() {
+			switch {
+			case timer == nil:
+			case socket.PeerClosed(c.nc):
+				c.Log().Warn("a blocked publisher has disconnected; its unread messages are dropped")
+				c.hangUp()
+			default:
+				timer.Reset(peerCheckInterval)
+			}
+		})
+	})
+	return func() {
+		timer.Stop()
+		timer = nil
 	}
-	h.missed++
-	return h.missed >= 2
 }

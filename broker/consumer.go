@@ -16,6 +16,7 @@ import (
 type consumer struct {
 	queue.Consumer
 	source
+	listIndex
 	ch        *channel
 	arguments amqp.Table
 	// credit is the number of further deliveries allowed, for a consumer that was started with
@@ -151,9 +152,7 @@ func (ch *channel) unlist(k *consumer) {
 	o := &ch.c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if i := slices.Index(ch.c.lists.consumers, k); i >= 0 {
-		ch.c.lists.consumers = slices.Delete(ch.c.lists.consumers, i, i+1)
-	}
+	ch.c.lists.consumers.remove(k)
 }
 
 // cancelled sends basic.cancel for a consumer whose queue was deleted, if the client supports it
@@ -250,8 +249,7 @@ func (c *conn) endChannels(chs ...*channel) {
 	t.flush()
 	t.tick()
 	for _, ch := range chs {
-		ch.tx = nil
-		ch.consumers, ch.rotation = nil, nil
+		ch.replaceTx(nil)
 	}
 	var unused []*localQueue
 	l := c.detach(chs)
@@ -296,14 +294,14 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 		}
 		*u = unacked{next: u.next}
 		ch.remote, ch.failover = nil, failover{}
-	}
-	c.lists.consumers = slices.DeleteFunc(c.lists.consumers, func(k *consumer) bool {
-		if k.ch.ended && !aboutToGo(k.queue) {
-			part := l.of(k.queue)
-			part.consumers = append(part.consumers, k)
+		for _, k := range ch.rotation {
+			if c.lists.consumers.remove(k) && !aboutToGo(k.queue) {
+				part := l.of(k.queue)
+				part.consumers = append(part.consumers, k)
+			}
 		}
-		return k.ch.ended
-	})
+		ch.consumers, ch.rotation = nil, nil
+	}
 	return l
 }
 

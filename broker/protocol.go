@@ -107,7 +107,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	ch := newChannel(c, number)
 	c.channels[number] = ch
 	c.out.mu.Lock()
-	c.lists.channels = append(c.lists.channels, ch)
+	c.lists.channels.add(ch)
 	c.out.mu.Unlock()
 	ch.channelEvent("channel.created")
 	return ch, nil

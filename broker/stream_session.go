@@ -297,7 +297,7 @@ func (s *streamSession) newPublisher(id uint8, stream, name string) (*streamPubl
 	c.channels[number] = p.ch
 	c.notePublish(p.queues[:])
 	c.out.mu.Lock()
-	c.lists.channels = append(c.lists.channels, p.ch)
+	c.lists.channels.add(p.ch)
 	c.out.mu.Unlock()
 	return p, nil
 }

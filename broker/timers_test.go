@@ -57,7 +57,7 @@ func (k *client) beats(since time.Time, n int) (at []time.Duration, end time.Dur
 	return at, 0
 }
 
-// The broker sends a heartbeat every half interval, and drops a silent client two to three intervals
+// The broker sends a heartbeat every half interval, and drops a silent client three intervals
 // after its last byte (amqp-behaviour §1.9).
 func TestHeartbeatsToASilentClient(t *testing.T) {
 	for _, interval := range []uint16{1, 2, 60} {
@@ -77,12 +77,25 @@ func TestHeartbeatsToASilentClient(t *testing.T) {
 				if len(at) < 4 {
 					t.Errorf("%d heartbeats before the end", len(at))
 				}
-				if end < 2*whole || end > 3*whole {
-					t.Errorf("dropped after %v, want two to three times %v", end, whole)
+				if end != 3*whole {
+					t.Errorf("dropped after %v, want three times %v", end, whole)
 				}
 			})
 		})
 	}
+}
+
+// A client has three whole intervals, wherever its last byte falls between two ticks.
+func TestHeartbeatTimeoutCountsFromTheLastByte(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.beat = 10
+		k.login("guest", "guest", "/")
+		time.Sleep(4 * time.Second)
+		k.channel(1)
+		if _, end := k.beats(time.Now(), 1000); end != 30*time.Second {
+			t.Errorf("dropped after %v, want 30 s", end)
+		}
+	})
 }
 
 // Any input keeps a connection alive, not only heartbeats.

@@ -369,6 +369,7 @@ func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 	c.out.mu.Lock()
 	open := slices.Clone(c.lists.channels[:c.lists.openChannels()])
 	c.out.mu.Unlock()
+	slices.SortFunc(open, func(a, b *channel) int { return int(a.id) - int(b.id) })
 	for _, ch := range open {
 		ch.view(v, s)
 		if state == "flow" && v.State == "running" {

@@ -37,7 +37,7 @@ type Conn interface {
 	Login(mechanism string, response []byte) error
 
 	// Heartbeat starts heartbeats in both directions. The broker drops a client that is silent for
-	// two intervals. Call it at most once, before Open; 0 leaves heartbeats off.
+	// three intervals. Call it at most once, before Open; 0 leaves heartbeats off.
 	Heartbeat(interval time.Duration)
 
 	// KeepAlive is Heartbeat for a protocol with a time for each direction; 0 turns that one off. The
