@@ -89,6 +89,9 @@ func (t *trie) remove(pattern string, d *destination) {
 	if leaf.empty() {
 		t.nodes[at].leaf = nil
 		t.prune(at)
+		if used := len(t.nodes) - len(t.spare); used == 1 || len(t.spare) > max(sparePerUsed*used, minSpare) {
+			t.compact()
+		}
 	}
 }
 
@@ -170,9 +173,44 @@ func (t *trie) prune(at uint32) {
 		t.spare = append(t.spare, at)
 		at = parent
 	}
-	if t.nodes[0].leaf == nil && len(t.spare) == len(t.nodes)-1 {
-		*t = *newTrie() // the trie is empty: free its memory
+}
+
+// A trie is compacted when it has more than sparePerUsed unused nodes for each used one, and more than minSpare.
+// So the removals since the last compaction pay for the next.
+const (
+	sparePerUsed = 3
+	minSpare     = 1024
+)
+
+// compact rebuilds the trie without its unused nodes and words, because slices and maps do not shrink.
+func (t *trie) compact() {
+	fresh := newTrie()
+	moved := make([]uint32, len(t.nodes)) // new indexes by old ones
+	var move func(at uint32) uint32
+	move = func(at uint32) uint32 {
+		if at != 0 && moved[at] == 0 {
+			moved[at] = fresh.child(move(t.nodes[at].parent), t.token(t.nodes[at].label))
+		}
+		return moved[at]
 	}
+	for at, n := range t.nodes {
+		if n.leaf != nil {
+			to := move(uint32(at))
+			fresh.nodes[to].leaf = n.leaf
+		}
+	}
+	*t = *fresh
+}
+
+// token returns the word or wildcard that an edge's label stands for.
+func (t *trie) token(label uint32) string {
+	switch label {
+	case labelStar:
+		return "*"
+	case labelHash:
+		return "#"
+	}
+	return t.texts[label].word
 }
 
 // intern adds a reference to the word token and returns its ID.
