@@ -193,6 +193,22 @@ func TestDecode_InvalidFrames(t *testing.T) {
 	}
 }
 
+func TestDecode_TextMustBeUTF8(t *testing.T) {
+	for text, valid := range map[string]bool{"aü€😀\ufffd": true, "K\xfcche": false, "a\xe2\x82": false, "\xed\xa0\x80": false, "\xe2\xc3\xbc": false} {
+		wires := [][]byte{frame(finalBit|opClose, "\x03\xe8"+text)}
+		for cut := range len(text) + 1 {
+			wires = append(wires, append(frame(opText, text[:cut]), frame(finalBit, text[cut:])...))
+		}
+		for _, wire := range wires {
+			f := upgraded()
+			_ = f.feed(append(frame(finalBit|opBinary, "\xff\n"), wire...))
+			if refused := bytes.Contains(f.out, []byte("\x03\xef")); refused == valid {
+				t.Errorf("%q as %q: got %q", text, wire, f.out)
+			}
+		}
+	}
+}
+
 func TestClose(t *testing.T) {
 	f := upgraded()
 	err := f.feed(append(frame(finalBit|opText, "a\n"), frame(finalBit|opClose, "\x03\xe9bye")...))

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
+	"unicode/utf8"
 
 	"amqpd/protocol"
 )
@@ -30,7 +31,10 @@ const (
 const (
 	closeNormal        = 1000
 	closeProtocolError = 1002
+	closeInvalidData   = 1007
 )
+
+var notUTF8 = &closeFrame{code: closeInvalidData, reason: "text is not valid UTF-8"}
 
 // input turns frames into a stream of payload, within the broker's read buffer. Between two Decode calls that holds:
 //
@@ -43,7 +47,9 @@ type input struct {
 	left       uint64 // payload bytes of the current frame that are yet to arrive
 	mask       uint32 // little-endian, rotated so that it starts at the next of those
 	fragmented bool   // a message has begun and not ended
-	held       int    // of the inner codec's last Progress
+	isText     bool   // the current message is text
+	text       textCheck
+	held       int // of the inner codec's last Progress
 }
 
 // pinger answers pings.
@@ -56,6 +62,9 @@ func (in *input) unwrap(b []byte, to pinger) (payload []byte, end *closeFrame) {
 		if in.left > 0 {
 			n := int(min(in.left, uint64(len(b)-in.raw)))
 			in.mask = unmask(b[in.plain:], b[in.raw:in.raw+n], in.mask)
+			if in.isText && !in.text.add(b[in.plain:in.plain+n], !in.fragmented && in.left == uint64(n)) {
+				return b[:in.plain], notUTF8
+			}
 			in.plain, in.raw, in.left = in.plain+n, in.raw+n, in.left-uint64(n)
 			continue
 		}
@@ -99,6 +108,12 @@ func (in *input) header(b []byte, to pinger) (used int, end *closeFrame) {
 		}
 	}
 	in.left, in.mask, in.fragmented = size, binary.LittleEndian.Uint32(b[used-4:]), b[0]&finalBit == 0
+	if op != opContinuation {
+		in.isText = op == opText
+	}
+	if in.isText && size == 0 && !in.text.add(nil, !in.fragmented) {
+		return 0, notUTF8
+	}
 	return used, nil
 }
 
@@ -126,6 +141,8 @@ func control(op byte, payload []byte, to pinger) *closeFrame {
 		to.ping(payload)
 	case op == opClose && len(payload) == 0:
 		return &closeFrame{code: closeNormal}
+	case op == opClose && len(payload) > 2 && !utf8.Valid(payload[2:]):
+		return notUTF8
 	case op == opClose && len(payload) > 1 && sendable(binary.BigEndian.Uint16(payload)):
 		return &closeFrame{code: binary.BigEndian.Uint16(payload)}
 	case op == opClose:

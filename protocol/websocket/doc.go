@@ -4,7 +4,7 @@
 //	socket ◄─ one message per frame     ◄─────────── inner Encoder
 //
 // The payload of all incoming text and binary messages is one stream of bytes. Message boundaries mean nothing,
-// and text is not checked for UTF-8. The payload is unmasked and joined in the broker's read buffer, so this
+// except that text must be UTF-8. The payload is unmasked and joined in the broker's read buffer, so this
 // package has no buffer and no size limit of its own: the inner codec sees every byte as it arrives, and applies
 // its limits.
 //

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"amqpd/test/node"
 )
@@ -24,7 +25,11 @@ type messages struct {
 
 func (m *messages) Write(b []byte) (int, error) {
 	var wire []byte
-	for first, rest := byte(1), b; len(rest) > 0; first = 0 {
+	opcode := byte(1) // text
+	if !utf8.Valid(b) {
+		opcode = 2
+	}
+	for first, rest := opcode, b; len(rest) > 0; first = 0 {
 		n := min(len(rest), 50_000)
 		if n == len(rest) {
 			first |= 0x80
