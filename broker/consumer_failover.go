@@ -438,6 +438,7 @@ func (ch *channel) release() {
 		delete(f.byTag, p.sub.consume.ConsumerTag)
 		if !p.result.Subscribed && ch.c.caps.cancelNotify {
 			ch.send(&amqp.BasicCancel{ConsumerTag: p.sub.consume.ConsumerTag, NoWait: true})
+			ch.closeForLostConsumer(p.ref)
 		}
 	}
 	ch.updateView()
@@ -475,4 +476,14 @@ func (c *conn) pause() bool {
 	case <-c.life.gone:
 		return false
 	}
+}
+
+// closeForLostConsumer obeys protocol.Client.CloseOnLostConsumer for a consumer of q.
+func (ch *channel) closeForLostConsumer(q *queueRef) {
+	if s := ch.c.session.Load(); s == nil || !s.client.CloseOnLostConsumer {
+		return
+	}
+	ch.c.post(func() {
+		ch.closeWith(amqp.NotFound(amqp.MethodBasicConsume, "the node of %s is unavailable", q.resource()))
+	})
 }

@@ -169,6 +169,9 @@ type Client struct {
 
 	CancelNotify  bool // wants basic.cancel when the broker ends one of its consumers
 	BlockedNotify bool // wants connection.blocked and connection.unblocked
+	// CloseOnLostConsumer asks for Codec.CloseChannel when a consumer ends because its queue's node is lost. It is
+	// for clients that subscribe again only on a new connection.
+	CloseOnLostConsumer bool
 }
 
 // ClientLogin is what a Conn implements in addition if its login backends learn more than the credentials.

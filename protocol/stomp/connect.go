@@ -46,7 +46,7 @@ func (c *codec) open(f *frame) (connected encoded, err error) {
 	c.session = nameOf("session-", randomID())
 	c.broker.KeepAlive(send, expect*5/2)
 	err = c.broker.Open(vhost, protocol.Client{
-		Protocol: "STOMP " + versionNames[c.version], CancelNotify: true, FrameMax: uint32(c.options.MaxFrameSize),
+		Protocol: "STOMP " + versionNames[c.version], CancelNotify: true, CloseOnLostConsumer: true, FrameMax: uint32(c.options.MaxFrameSize),
 		Properties: amqp.Table{{Key: "product", Value: amqp.LongStr("STOMP client")}, {Key: "session_id", Value: amqp.LongStr(c.session)}},
 	})
 	if e, is := errors.AsType[*amqp.Error](err); is {

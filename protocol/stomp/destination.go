@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/md5"
 	"encoding/binary"
+	"errors"
 	"math"
 	"unicode/utf8"
 
@@ -224,5 +225,17 @@ func (c *codec) ensureQueue(f *frame, d *destination, noWait bool) error {
 		c.declared[m.Queue] = struct{}{}
 	}
 	m.NoWait = noWait
-	return c.do(c.main, m)
+	err = c.do(c.main, m)
+	// A SEND that asks for no particular queue takes the one that a subscriber has declared.
+	e, _ := errors.AsType[*amqp.Error](err)
+	differs := e != nil && (e.Code == amqp.CodePreconditionFailed || e.Code == amqp.CodeResourceLocked)
+	if differs && isPlainSend(f, m) && c.broker.HasQueue(d.key) {
+		return c.unlessClosed(nil)
+	}
+	return err
+}
+
+// isPlainSend reports whether f is a SEND that has no header about its queue. m is its declaration.
+func isPlainSend(f *frame, m *amqp.QueueDeclare) bool {
+	return string(f.command) == "SEND" && m.Arguments == nil && f.get("durable") == nil && f.get("auto-delete") == nil && f.get("exclusive") == nil
 }

@@ -15,6 +15,9 @@ const (
 // messageOverhead is what a message in a transaction takes besides its bytes.
 const messageOverhead = 80
 
+// settlementSize is the memory of an ACK or NACK in a transaction, in bytes.
+const settlementSize = 24
+
 // transaction holds the frames between BEGIN and COMMIT.
 type transaction struct {
 	messages    []txMessage
@@ -60,7 +63,8 @@ func (c *codec) begin(f *frame) error {
 	case t.open == nil:
 		t.open = map[string]*transaction{}
 	}
-	t.open[string(name)] = &transaction{}
+	t.open[string(name)] = &transaction{bytes: len(name)}
+	t.bytes += len(name)
 	return nil
 }
 
@@ -86,6 +90,7 @@ func (t *transactions) addSettlement(tx *transaction, s settlement) error {
 	}
 	tx.settlements = append(tx.settlements, s)
 	t.settlements++
+	tx.bytes, t.bytes = tx.bytes+settlementSize, t.bytes+settlementSize
 	s.sub.pending++
 	return nil
 }

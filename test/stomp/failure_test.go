@@ -123,10 +123,23 @@ func failover(t *testing.T, nodes []*node.Node) {
 			}
 		}](t, nodes[0], "/api/queues/%2F/orders")) == "{[{true} {true} {true}]}"
 	})
+	var unreplicated []*client // these must not stay connected without their subscription
+	for _, durable := range []string{"true", "false"} {
+		connect(t, nodes[0]).call("SEND", "destination:"+durable, "durable:"+durable, "exclusive:false")
+		c := connect(t, nodes[2])
+		c.call("SUBSCRIBE", "id:1", "destination:/amq/queue/"+durable)
+		c.expect("MESSAGE")
+		unreplicated = append(unreplicated, c)
+	}
 	reader := connect(t, nodes[2])
 	reader.call("SUBSCRIBE", "id:1", "destination:/amq/queue/orders", "ack:client-individual", "prefetch-count:50")
 	if confirmed := flood(connect(t, nodes[1]), count, nodes[0].Kill, "destination:/amq/queue/orders"); confirmed != count {
 		t.Fatalf("%d receipts", confirmed)
+	}
+	for _, c := range unreplicated {
+		c.expect("ERROR", "message:Server cancelled subscription")
+		c.expect("ERROR", "message:not_found")
+		c.expectEnd()
 	}
 	for seen := map[string]bool{}; len(seen) <= count; {
 		m := reader.expect("MESSAGE")

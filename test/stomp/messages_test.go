@@ -238,3 +238,17 @@ func TestManySubscriptions(t *testing.T) {
 		t.Errorf("%d queues are left", len(left))
 	}
 }
+
+func TestSendToASubscribersQueue(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	for queue, header := range map[string]string{"a": "auto-delete:true", "b": "exclusive:true", "c": "x-expires:600000"} {
+		browser, server := connect(t, n), connect(t, n)
+		browser.call("SUBSCRIBE", "id:1", "destination:"+queue, header)
+		server.call("SEND", "destination:"+queue, "=hello")
+		browser.expect("MESSAGE", "=hello")
+		strict := connect(t, n)
+		strict.send("SEND", "destination:"+queue, "auto-delete:false")
+		strict.expect("ERROR")
+	}
+}
