@@ -76,7 +76,8 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 	if q.stream != nil {
 		return ch.consumeStreams(m, []*queueRef{q}, "", q.resource())
 	}
-	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.origin.relayed { // a relayed consumer may predate the limit
+	// A relayed consumer may predate the limit, and the limit of a session is not its client's request.
+	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.origin.relayed && ch.c.named == nil {
 		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
 	}
 	for here := ch.find(q); here != nil; here = ch.find(q) {
@@ -107,10 +108,16 @@ func (ch *channel) hasConsumer(tag string) bool {
 		ch.reply != nil && ch.reply.tag == tag
 }
 
+// limitApplies reports whether the deliveries to the consumer m count against a channel-wide prefetch limit.
+func (r *queueRef) limitApplies(m *amqp.BasicConsume) bool {
+	_, shared := m.Arguments.Get(protocol.SharedPrefetchArgument)
+	return !m.NoAck && (shared || r.countsAgainstLimit())
+}
+
 // newConsumer returns a consumer of a local queue, which is listed on the channel but not subscribed.
 func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uint16) *consumer {
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
-	k.source = *ch.newSource(q, k, !m.NoAck && q.countsAgainstLimit())
+	k.source = *ch.newSource(q, k, q.limitApplies(m))
 	k.Consumer = queue.Consumer{
 		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive,
 		Prefetch: int(prefetch), Gate: k, Owner: k, Since: time.Now().UnixMicro(),

@@ -201,18 +201,29 @@ func (ch *channel) queueBinding(id amqp.MethodID, name, source, key string, args
 	}, nil
 }
 
-// bind adds a binding to a queue or exchange. The checks run in the order of amqp-behaviour §3.4.
+// bind adds a binding to a queue or exchange.
 func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 	c := ch.c
 	b.Vhost = c.vhost.name
-	if e := c.mayBind(id, &b); e != nil {
+	if err := c.checkBind(id, &b); err != nil {
+		return err
+	}
+	if c.agent == nil { // the HTTP API has the limit of AMQP
+		return c.b.change(c.batch, meta.NewBind(b))
+	}
+	return c.b.change(c.batch, meta.Bind{Binding: b})
+}
+
+// checkBind validates a new binding. The checks run in the order of amqp-behaviour §3.4.
+func (c *conn) checkBind(id amqp.MethodID, b *meta.Binding) error {
+	if e := c.mayBind(id, b); e != nil {
 		return e
 	}
 	source, ok := c.vhost.router.Exchange(b.Source)
 	if !ok { // fail now: an exchange created later would skip the validation below
 		return c.noExchange(id, b.Source)
 	}
-	if err := exchange.ValidateBinding(source, toBinding(&b), id); err != nil {
+	if err := exchange.ValidateBinding(source, toBinding(b), id); err != nil {
 		return err
 	}
 	if b.DestinationType == "queue" {
@@ -220,10 +231,7 @@ func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 			return locked(id, q)
 		}
 	}
-	if c.agent == nil { // the HTTP API has the limit of AMQP
-		return c.b.change(c.batch, meta.NewBind(b))
-	}
-	return c.b.change(c.batch, meta.Bind{Binding: b})
+	return nil
 }
 
 // unbind removes a binding. A missing binding, source or destination is not an error.

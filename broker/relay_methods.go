@@ -31,7 +31,7 @@ func (ch *channel) consumeRemote(q *queueRef, sub *subscription) error {
 // addConsumer lists a remote consumer, so that it is ready for deliveries.
 func (rc *relayChannel) addConsumer(q *queueRef, sub *subscription) *remoteConsumer {
 	ch, tag := rc.ch, sub.consume.ConsumerTag
-	k := &remoteConsumer{source: *rc.newSource(q, !sub.consume.NoAck && q.countsAgainstLimit()), subscription: *sub}
+	k := &remoteConsumer{source: *rc.newSource(q, q.limitApplies(&sub.consume)), subscription: *sub}
 	k.subscribed = true
 	ch.c.out.mu.Lock()
 	defer ch.c.out.mu.Unlock()

@@ -69,7 +69,7 @@ func (n *namedClient) Create(m *amqp.QueueDeclare, first protocol.Binding) error
 	if err := n.Authorize(m.Queue, first.Exchange, first.Key); err != nil {
 		return err
 	}
-	b := meta.Binding{Vhost: c.vhost.name, Source: first.Exchange, Destination: m.Queue, DestinationType: "queue", Key: first.Key, Arguments: first.Arguments}
+	b := n.binding(m.Queue, first)
 	source, ok := c.vhost.router.Exchange(b.Source)
 	if !ok {
 		return c.noExchange(id, b.Source)
@@ -148,21 +148,11 @@ func (n *namedClient) changeQueue(id amqp.MethodID, name string, change func(*qu
 }
 
 func (n *namedClient) Listen(queue, source, key string) error {
-	c := n.c
-	if err := n.mayListen(queue, source, key); err != nil {
+	s := n.Changes()
+	if err := s.Listen(queue, source, key); err != nil {
 		return err
 	}
-	k := exchange.TapKey{Vhost: c.vhost.name, Exchange: source, Key: key}
-	if _, has := n.keys[k]; has || c.life.ending.Load() {
-		return nil
-	}
-	c.batch.flush() // the client's earlier publishes do not match
-	if n.keys == nil {
-		n.keys = map[exchange.TapKey]struct{}{}
-	}
-	n.keys[k] = struct{}{}
-	c.b.addTap(&n.tap, k)
-	return c.holdFor(c.b.peers.clients.listen(k))
+	return s.Commit()
 }
 
 // mayListen makes the checks that a queue in the place of a tap would need.

@@ -58,6 +58,48 @@ type Sessions interface {
 	Unlisten(exchange, key string)
 }
 
+// BulkSessions is an optional extra of Sessions, for work on many subscriptions at once.
+type BulkSessions interface {
+	// Changes returns an empty set of changes.
+	Changes() SubscriptionChanges
+
+	// Memberships returns the bindings that have the client ID in MemberArgument, by queue. It reads the
+	// bindings of all shared queues.
+	Memberships() map[string]Binding
+}
+
+// SubscriptionChanges gathers changes, so that they share one sync and one round trip to the other nodes. Each
+// method checks permissions and limits at once. A set must not both add and remove a binding.
+type SubscriptionChanges interface {
+	// Bind adds a binding. One that exists needs no change of definitions, and so no majority of a cluster.
+	Bind(queue string, b Binding) error
+	// Unbind removes a binding, if it exists.
+	Unbind(queue string, b Binding) error
+	// Listen is Sessions.Listen without the wait for the other nodes. It stays in effect if Commit fails.
+	Listen(queue, exchange, key string) error
+	// Commit applies all or none of the changes to bindings, and waits until everything is in effect.
+	Commit() error
+}
+
+// The names by which the broker finds what an expired session has left in the definitions.
+const (
+	// SessionQueuePrefix begins the name of a session's queue. Its x-expires also counts while its node is down.
+	SessionQueuePrefix = "mqtt-subscription-"
+	// SharedQueuePrefix and SharedQueueSuffix enclose the name of a queue that sessions share. It is deleted when
+	// it has neither consumers nor members.
+	SharedQueuePrefix = SessionQueuePrefix + "$share/"
+	SharedQueueSuffix = "-shared"
+	// MemberArgument has the client ID in the binding that makes a persistent session a member of a shared queue.
+	MemberArgument = "x-mqtt-member"
+	// MemberExpiresArgument says how many milliseconds that binding outlasts the client's connection; 0 means for
+	// ever. The default is the queue's x-expires.
+	MemberExpiresArgument = "x-mqtt-expires"
+)
+
+// SharedPrefetchArgument is an argument of basic.consume that makes a channel-wide prefetch limit apply to
+// a consumer of a quorum queue too.
+const SharedPrefetchArgument = "x-amqpd-shared-prefetch"
+
 // QueueInfo describes a queue.
 type QueueInfo struct {
 	Durable, Exclusive bool
@@ -106,6 +148,13 @@ type Table interface {
 
 	// Commit waits until this connection's changes are on disk here and on all nodes that are alive.
 	Commit() error
+}
+
+// RetainedSeeker is an optional extra of a Table, with which a search passes over ranges of topics.
+type RetainedSeeker interface {
+	// SeekRetained is like NextRetained. It may call skip with a topic that was not accepted, and then passes
+	// over the topics that are less than the result.
+	SeekRetained(prefix, after string, match func(topic string) bool, skip func(topic string) string) (r Retained, found bool)
 }
 
 // Retained is a message that the Table holds.

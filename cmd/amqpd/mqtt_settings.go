@@ -192,6 +192,18 @@ var mqttRows = slices.Concat([]setting{
 		set:     into(func(c *config) *uint16 { return &c.mqtt.server.MaxTopicAliases }, number[uint16](0, math.MaxUint16)),
 	},
 	{
+		key: "mqtt-max-subscriptions", kind: "number", def: "100000",
+		changes: atStart,
+		doc:     "maximum number of an MQTT session's subscriptions, or infinity",
+		set:     into(func(c *config) *int { return &c.mqtt.server.MaxSubscriptions }, capValue),
+	},
+	{
+		key: "mqtt-max-filter-levels", kind: "number", def: "256",
+		changes: atStart,
+		doc:     "maximum number of levels in the filter of a new MQTT subscription, or infinity",
+		set:     into(func(c *config) *int { return &c.mqtt.server.MaxFilterLevels }, capValue),
+	},
+	{
 		key: "mqtt-max-connect-size", kind: "size", def: "65536", unit: "bytes",
 		changes: atStart,
 		doc:     "maximum size of an MQTT client's CONNECT packet",

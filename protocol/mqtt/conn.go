@@ -35,6 +35,7 @@ type conn struct {
 	bridge        bool // the client is a broker that passes messages on
 	maxIn, maxOut int  // packet sizes in bytes
 	maxPayload    int
+	maxHeader     int // bytes of a content header
 
 	greeted   bool // a CONNECT has arrived
 	connected bool // and was accepted
@@ -45,7 +46,7 @@ type conn struct {
 	session   session
 	will      *will
 	in        inbound
-	walks     []walk  // retained messages to send
+	walks     walks   // retained messages to send
 	draining  bool    // they wait for the client to read
 	replies   packets // to send after the next commit
 
@@ -53,7 +54,8 @@ type conn struct {
 	subs     subscriptions // only the reader changes them
 	window   window
 	confirms confirms
-	posted   bool // a call of work is posted
+	backlog  *backlog // nil unless a retained message has had to wait for it; only the reader sets it
+	posted   bool     // a call of work is posted
 }
 
 // Decode handles all complete packets.
@@ -173,6 +175,9 @@ func (c *conn) endTurn(err error) error {
 func (c *conn) catchUp() error {
 	c.sendWaiting()
 	c.sendRetained()
+	if c.closed {
+		return errClosed
+	}
 	return c.commit()
 }
 
@@ -319,7 +324,7 @@ func (c *conn) close(r *refusal) {
 		} else {
 			c.broker.Log().Warn("closing MQTT connection", slog.String("client_id", c.id), slog.String("error", r.text))
 		}
-		if p := c.farewell(r); p != nil {
+		if p := c.farewell(r); p != nil && (c.maxOut == 0 || len(p) <= c.maxOut) {
 			last, wait = p, linger
 		}
 	}
@@ -377,6 +382,8 @@ func (c *conn) AppendMethod(b []byte, channel uint16, m protocol.Method) []byte 
 	switch m := m.(type) {
 	case packets, *packets, *waitingPackets, *withheldAcks, *retainedPacket:
 		return m.Append(b, channel)
+	case *amqp.QueueDeclareOk:
+		c.noteBacklog(m)
 	case *amqp.BasicCancel:
 		r := refuse(unspecifiedError, "the queue of subscription '%s' was deleted or is unavailable", m.ConsumerTag)
 		c.broker.Post(func() { c.close(r) })

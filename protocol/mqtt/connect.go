@@ -92,17 +92,21 @@ func (c *conn) connect(r *reader) error {
 	if err != nil {
 		return err
 	}
-	c.broker.KeepAlive(0, time.Duration(g.keepAlive)*1500*time.Millisecond)
-	if err := c.open(vhost, &g); err != nil {
-		return err
-	}
 	c.setLimits(&g)
 	clean := g.flags&connectClean != 0
 	asked := g.props.get(propSessionExpiry).number
 	if c.version < version5 && !clean {
 		asked = Never
 	}
-	present, err := c.enterSession(clean, asked)
+	c.session.expiry = min(asked, c.server.MaxSessionExpiry)
+	if len(c.connack(&g, false, asked)) > c.maxOut {
+		return refuse(packetTooLarge, "the client's Maximum Packet Size of %d is too small for a CONNACK", c.maxOut)
+	}
+	c.broker.KeepAlive(0, time.Duration(g.keepAlive)*1500*time.Millisecond)
+	if err := c.open(vhost, &g); err != nil {
+		return err
+	}
+	present, err := c.enterSession(clean)
 	if err != nil {
 		return err
 	}
@@ -168,10 +172,14 @@ func (c *conn) open(vhost string, g *greeting) error {
 	return c.checked(c.broker.Sessions().Claim())
 }
 
+// usualFrameMax is the frame size in bytes that AMQP clients expect. A content header cannot be split over frames.
+const usualFrameMax = 128 << 10
+
 func (c *conn) setLimits(g *greeting) {
 	node := c.broker.Settings()
 	c.memory, c.maxPayload = node.Memory, int(node.MaxMessageSize)
 	c.maxIn = min(c.server.MaxPacketSize, c.maxPayload+c.server.MaxConnectSize) // the latter is room for topic and properties
+	c.maxHeader = max(int(node.Tune.FrameMax), usualFrameMax) - amqp.FrameOverhead
 	c.maxOut = min(cmp.Or(c.maxOut, maxVarint), maxVarint)
 	c.window.size = min(int(cmp.Or(g.props.get(propReceiveMaximum).number, maxWindow)), int(cmp.Or(c.server.Prefetch, maxWindow)), maxWindow)
 	c.in.number = randomNumber()

@@ -38,6 +38,9 @@ func (c *conn) appendPublish(b []byte, channel uint16, d *protocol.Delivery) []b
 	if m.retain && c.subs.overtaken != nil {
 		c.subs.overtaken[string(topic)] = true
 	}
+	if c.backlog != nil && c.backlog.delivered(d.Consumer) {
+		c.wake()
+	}
 	var ids [4]uint32
 	o, wanted := c.subs.options(c.id, d.Consumer, topic, &m, ids[:0])
 	f := flight{tag: d.Tag, number: m.number, channel: channel, awaits: firstAck[o.qos]}

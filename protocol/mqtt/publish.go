@@ -112,6 +112,9 @@ func (c *conn) route(m *incoming, id uint16) error {
 	}
 	c.reserveScratch(len(m.topic) + len(m.props.raw))
 	p, header := c.encode(m)
+	if len(header) > c.maxHeader {
+		return refuse(packetTooLarge, "a message's properties take %d bytes, and an AMQP frame has room for %d", len(header), c.maxHeader)
+	}
 	if m.retain {
 		err := c.checked(c.broker.Table().Retain(c.retainedForm(m, p, header)))
 		// A client that cannot be told of the limit still has its message delivered.

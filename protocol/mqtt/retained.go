@@ -1,7 +1,7 @@
 package mqtt
 
 import (
-	"slices"
+	"container/list"
 
 	"amqpd/protocol"
 )
@@ -9,37 +9,45 @@ import (
 // walk is the position of a new subscription among the retained messages. Each is read when it can be sent, so a
 // filter that matches a million topics needs no memory, and gets no outdated value.
 type walk struct {
-	name  string // of the subscription
-	topic string // as the client wrote a filter without wildcards; otherwise ""
-	after string // the last topic sent
+	name     string // of the subscription
+	after    string // the last topic sent
+	repeated bool   // the session had the subscription before
 }
 
 // walkStep is the number of bytes that are sent before the reader waits for the client to read them.
 const walkStep = 128 << 10
 
-func (c *conn) startWalk(s *subscription, filter []byte, replaces bool) {
-	if replaces {
-		c.endWalk(s)
-	}
-	w := walk{name: s.name}
-	if !hasWildcard(s.filter) {
-		w.topic = string(filter)
-	}
-	c.walks = append(c.walks, w)
+// walks holds the unfinished walks, at most one for each subscription. The zero value is empty.
+type walks struct {
+	order  *list.List // of *walk
+	byName map[string]*list.Element
 }
 
-func (c *conn) endWalk(s *subscription) {
-	c.walks = slices.DeleteFunc(c.walks, func(w walk) bool { return w.name == s.name })
+func (all *walks) start(name string, repeated bool) {
+	all.end(name)
+	if all.order == nil {
+		*all = walks{list.New(), map[string]*list.Element{}}
+	}
+	all.byName[name] = all.order.PushBack(&walk{name: name, repeated: repeated})
 }
+
+func (all *walks) end(name string) {
+	if e := all.byName[name]; e != nil {
+		all.order.Remove(e)
+		delete(all.byName, name)
+	}
+}
+
+func (all *walks) empty() bool { return len(all.byName) == 0 }
 
 // sendRetained continues the walks until the window or the output is full.
 func (c *conn) sendRetained() {
-	if len(c.walks) == 0 || c.draining {
+	if c.walks.empty() || c.draining || c.awaitsBacklog() {
 		return
 	}
 	c.watchRetained(map[string]bool{})
 	defer c.watchRetained(nil)
-	for sent := 0; len(c.walks) > 0 && !c.closed; {
+	for sent := 0; !c.walks.empty() && !c.closed; {
 		if sent >= walkStep {
 			c.draining = true
 			c.broker.PostWhenDrained(func() {
@@ -48,11 +56,17 @@ func (c *conn) sendRetained() {
 			})
 			return
 		}
-		w := &c.walks[0]
+		w := c.walks.order.Front().Value.(*walk)
 		p := c.nextRetained(w)
 		if p == nil {
-			c.walks = c.walks[1:]
+			c.walks.end(w.name)
 			continue
+		}
+		if c.backlog == nil && c.mayHaveQueued(w, p) {
+			c.setBacklog(newBacklog())
+			if c.awaitsBacklog() {
+				return
+			}
 		}
 		if c.broker.Send(0, p); p.refused {
 			return // until the client acknowledges something
@@ -60,7 +74,8 @@ func (c *conn) sendRetained() {
 		w.after = p.Topic
 		sent += len(p.Topic) + len(p.Header) + len(p.Body)
 	}
-	c.walks = nil
+	c.walks = walks{}
+	c.setBacklog(nil)
 }
 
 func (c *conn) watchRetained(overtaken map[string]bool) {
@@ -72,21 +87,31 @@ func (c *conn) watchRetained(overtaken map[string]bool) {
 // nextRetained returns the next message of a walk, or nil at its end.
 func (c *conn) nextRetained(w *walk) *retainedPacket {
 	s := c.subs.byName[w.name]
-	if s == nil || w.topic != "" && w.after != "" {
+	if s == nil || w.after == s.filter {
 		return nil
 	}
-	// Without wildcards only the first topic with the prefix can match, so the search stops there.
-	r, found := c.broker.Table().NextRetained(literalPrefix(s.filter), w.after, func(topic string) bool {
-		return w.topic != "" || matches(s.filter, topic)
-	})
-	if !found || w.topic != "" && r.Topic != s.filter {
+	r, found := c.seekRetained(s.filter, w.after)
+	if own, has := c.nextStatus(s.filter, w.after); has && (!found || own.Topic < r.Topic) {
+		r, found = own, true
+	}
+	if !found {
 		return nil
 	}
-	p := &retainedPacket{Retained: r, c: c, sub: s, name: w.topic}
-	if p.name == "" {
-		p.name = r.Topic
+	return &retainedPacket{Retained: r, c: c, sub: s}
+}
+
+// seekRetained returns the first retained message that matches a filter and whose topic is greater than after.
+func (c *conn) seekRetained(filter, after string) (r protocol.Retained, found bool) {
+	table, prefix := c.broker.Table(), literalPrefix(filter)
+	if !hasWildcard(filter) { // only the first topic with the prefix can match
+		r, found = table.NextRetained(prefix, after, func(string) bool { return true })
+		return r, found && r.Topic == filter
 	}
-	return p
+	match := func(topic string) bool { return matches(filter, topic) }
+	if seeker, is := table.(protocol.RetainedSeeker); is {
+		return seeker.SeekRetained(prefix, after, match, func(topic string) string { return nextCandidate(filter, topic) })
+	}
+	return table.NextRetained(prefix, after, match)
 }
 
 // retainedPacket is a retained message for a subscription.
@@ -94,8 +119,7 @@ type retainedPacket struct {
 	protocol.Retained
 	c       *conn
 	sub     *subscription
-	name    string // the topic that the client sees
-	refused bool   // set by Append if the window has no room
+	refused bool // set by Append if the window has no room
 }
 
 func (p *retainedPacket) Append(b []byte, _ uint16) []byte {
@@ -113,7 +137,7 @@ func (p *retainedPacket) Append(b []byte, _ uint16) []byte {
 	if p.refused = o.qos > 0 && (len(w.waiting) > 0 || len(w.flights) >= w.size); p.refused {
 		return b
 	}
-	b, idAt, fits := c.endPublish(append(beginPublish(b), p.name...), start, &m, &o, len(p.Body))
+	b, idAt, fits := c.endPublish(append(beginPublish(b), p.Topic...), start, &m, &o, len(p.Body))
 	if !fits {
 		return b[:start]
 	}

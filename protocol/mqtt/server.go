@@ -40,6 +40,10 @@ type Server struct {
 	Prefetch         uint16 // unacknowledged deliveries per client; 0 means as many as it allows
 	MaxTopicAliases  uint16
 
+	// MaxSubscriptions limits a session's subscriptions, and MaxFilterLevels the levels of each; 0 means no limit. A
+	// session keeps those that it already has.
+	MaxSubscriptions, MaxFilterLevels int
+
 	MaxConnectSize, MaxPacketSize int // bytes, before and after the login
 }
 

@@ -30,10 +30,12 @@ type session struct {
 	broken      bool // an error has left the subscriptions in doubt, so the connection must end
 	uncommitted bool // a commit has failed, so its replies must never be sent
 	ended       bool
+	limited     bool   // the consumers of confirmChannel share one prefetch limit
+	warned      reason // of the last refused subscription that was logged
 	refresh     *time.Timer
 }
 
-const queuePrefix = "mqtt-subscription-"
+const queuePrefix = protocol.SessionQueuePrefix
 
 // queueName returns the name of a session's or shared subscription's queue. A name that AMQP cannot hold
 // gets a hash instead of its end.
@@ -70,13 +72,13 @@ func (s *Server) durableQueue(name string, expires time.Duration) *amqp.QueueDec
 }
 
 // enterSession resumes the client's session or replaces it, and reports whether it was present.
-func (c *conn) enterSession(clean bool, expiry uint32) (present bool, err error) {
+func (c *conn) enterSession(clean bool) (present bool, err error) {
 	s, table := &c.session, c.broker.Table()
-	s.expiry = min(expiry, c.server.MaxSessionExpiry)
 	stored, found := c.server.readState(table.State())
 	if err := c.checked(table.EndWill(clean)); err != nil {
 		return false, err
 	}
+	hasState := found
 	whole := true // no queue of the session is missing
 	for qos := range byte(len(s.queues)) {
 		if s.queues[qos], err = c.resumeQueue(qos, clean); err != nil {
@@ -85,9 +87,12 @@ func (c *conn) enterSession(clean bool, expiry uint32) (present bool, err error)
 		found, whole = found || s.queues[qos], whole && (s.queues[qos] || !stored.queues[qos])
 	}
 	s.persistent = s.expiry > 0 || found && !clean
+	if found && !hasState { // its queues are from a backup or from imported definitions
+		stored.shared, whole = c.recoverShared()
+	}
 	for _, sub := range stored.shared {
 		if clean {
-			err = c.unbindShared(sub, true)
+			err = c.unbindShared(sub)
 		} else if err = c.bindShared(sub); err == nil {
 			c.list(sub.name, sub)
 		}
@@ -157,6 +162,11 @@ func (c *conn) changeExpiry(expiry uint32) error {
 		return violation("DISCONNECT gives an expiry interval to a session that had none")
 	}
 	s.expiry = min(expiry, c.server.MaxSessionExpiry)
+	for _, sub := range c.subs.shared {
+		if err := c.bindMember(sub); err != nil {
+			return err
+		}
+	}
 	for qos := range byte(len(s.queues)) {
 		name := c.ownQueue(qos)
 		if info, exists := c.broker.Sessions().Queue(name); exists && s.expiry > 0 {
@@ -194,10 +204,10 @@ func (c *conn) resumeDeliveries() error {
 }
 
 // bindQueue adds a binding to the session's queue for a QoS, which it creates and consumes if needed.
-func (c *conn) bindQueue(qos byte, b protocol.Binding) error {
+func (c *conn) bindQueue(changes protocol.SubscriptionChanges, qos byte, b protocol.Binding) error {
 	s, name := &c.session, c.ownQueue(qos)
 	if s.queues[qos] {
-		return c.ensureBinding(name, b)
+		return changes.Bind(name, b)
 	}
 	declare := &amqp.QueueDeclare{Queue: name, Exclusive: true}
 	if s.persistent {
@@ -206,7 +216,7 @@ func (c *conn) bindQueue(qos byte, b protocol.Binding) error {
 	err := c.checked(c.broker.Sessions().Create(declare, b))
 	if errors.Is(err, protocol.ErrExists) { // an operator has declared it since the CONNECT
 		if err = c.define(declare); err == nil {
-			err = c.ensureBinding(name, b)
+			err = changes.Bind(name, b)
 		}
 	}
 	if err != nil {
@@ -214,23 +224,6 @@ func (c *conn) bindQueue(qos byte, b protocol.Binding) error {
 	}
 	s.queues[qos], s.changed = true, s.persistent
 	return c.consumeOwn(qos)
-}
-
-// maxCompared is the number of a client's subscriptions up to which ensureBinding looks for the binding.
-const maxCompared = 100
-
-// ensureBinding binds a queue. Most clients repeat their subscriptions at every connection, which should need
-// no change of definitions, and so no majority of a cluster.
-func (c *conn) ensureBinding(queue string, b protocol.Binding) error {
-	if sessions := c.broker.Sessions(); len(c.subs.byName) <= maxCompared {
-		info, _ := sessions.Queue(queue)
-		if slices.ContainsFunc(info.Bindings, func(has protocol.Binding) bool {
-			return has.Exchange == b.Exchange && has.Key == b.Key && has.Arguments.Equal(b.Arguments)
-		}) {
-			return sessions.Authorize(queue, b.Exchange, b.Key)
-		}
-	}
-	return c.define(&amqp.QueueBind{Queue: queue, Exchange: b.Exchange, RoutingKey: b.Key, Arguments: b.Arguments})
 }
 
 // priorityEpoch is the start of 2025 in Unix seconds. From there, the time fits a consumer's priority.
@@ -256,7 +249,10 @@ func (c *conn) consume(channel uint16, m *amqp.BasicConsume) error {
 func (c *conn) leaveSession() error {
 	s := &c.session
 	if s.expiry > 0 {
-		return c.saveState()
+		if err := c.saveState(); err != nil {
+			return err
+		}
+		return c.keepMemberships()
 	}
 	for _, sub := range slices.Collect(maps.Values(c.subs.shared)) {
 		if err := c.leave(sub); err != nil {

@@ -40,9 +40,9 @@ func (s *subscription) plain() bool {
 
 // subscriptions holds a session's subscriptions. Changes need conn.mu.
 type subscriptions struct {
-	byName   map[string]*subscription
-	wildcard []*subscription          // those with a wildcard that are not shared
-	shared   map[string]*subscription // by queue, which is also the consumer tag
+	byName map[string]*subscription
+	shapes []shape                  // of those with a wildcard that are not shared
+	shared map[string]*subscription // by queue, which is also the consumer tag
 	// These count the subscriptions that are not plain, and those of them with No Local or a star.
 	special, noLocal, stars int
 	// overtaken collects the topics whose retained message is replaced while the reader looks one up.
@@ -58,9 +58,6 @@ func (c *conn) list(name string, s *subscription) {
 		all.count(old, -1)
 		delete(all.byName, name)
 		delete(all.shared, old.queue)
-		if i := slices.Index(all.wildcard, old); i >= 0 {
-			all.wildcard = slices.Delete(all.wildcard, i, i+1)
-		}
 	}
 	if s == nil {
 		return
@@ -75,12 +72,13 @@ func (c *conn) list(name string, s *subscription) {
 		all.shared = map[string]*subscription{s.queue: s}
 	case s.queue != "":
 		all.shared[s.queue] = s
-	case hasWildcard(s.filter):
-		all.wildcard = append(all.wildcard, s)
 	}
 }
 
 func (all *subscriptions) count(s *subscription, n int) {
+	if s.queue == "" && hasWildcard(s.filter) {
+		all.countShape(s.filter, n)
+	}
 	if !s.plain() {
 		all.special += n
 	}
@@ -102,28 +100,25 @@ var ownTags = [3]string{"qos0", "qos1", "qos2"}
 // it may be from an operator's binding, or from a subscription that has since changed.
 func (all *subscriptions) options(client, tag string, topic []byte, m *outgoing, ids []uint32) (o sendOptions, wanted bool) {
 	qos := byte(max(slices.Index(ownTags[:], tag), 0))
-	var candidates []*subscription
-	var exact *subscription
+	candidates := make([]*subscription, 0, 8)
 	switch {
 	case len(tag) > len(ownTags[0]):
-		if exact, qos = all.shared[tag], 1; exact != nil {
-			qos = exact.qos()
+		qos = 1
+		if s := all.shared[tag]; s != nil {
+			qos = s.qos()
+			if matches(s.filter, topic) {
+				candidates = append(candidates, s)
+			}
 		}
 	case all.special == 0 && topic[0] != '$':
 		return sendOptions{qos: min(qos, m.qos)}, true
 	default:
-		if candidates, exact = all.wildcard, all.byName[string(topic)]; exact != nil && exact.queue != "" {
-			exact = nil
-		}
+		candidates = all.matching(candidates, topic)
 	}
 	local := all.noLocal > 0 && string(m.text(ownClient)) == client
 	matched := false
-	for i := -1; i < len(candidates); i++ {
-		s := exact
-		if i >= 0 {
-			s = candidates[i]
-		}
-		if s == nil || s.qos() != qos || !matches(s.filter, topic) {
+	for _, s := range candidates {
+		if s.qos() != qos {
 			continue
 		}
 		if matched = true; local && s.options&optionNoLocal != 0 {
@@ -147,7 +142,7 @@ const (
 
 // bindingArguments returns the arguments from which subscriptionOf restores s.
 func (c *conn) bindingArguments(s *subscription) (args amqp.Table) {
-	if c.version == version5 || c.bridge {
+	if c.version == version5 || c.bridge || s.queue != "" {
 		options := amqp.Table{
 			{Key: "no-local", Value: amqp.Bool(s.options&optionNoLocal != 0)},
 			{Key: "qos", Value: amqp.UnsignedByte(s.qos())},
@@ -177,18 +172,25 @@ func (s *Server) subscriptionOf(b protocol.Binding, qos byte) *subscription {
 		return nil
 	}
 	sub := &subscription{name: filter, filter: filter, options: qos, star: hasStar(filter), binding: b.Arguments}
-	v, _ := b.Arguments.Get(argumentOptions)
+	sub.takeOptions(b.Arguments)
+	return sub
+}
+
+// takeOptions reads the options and the identifier from the arguments of the subscription's binding.
+func (s *subscription) takeOptions(arguments amqp.Table) {
+	v, _ := arguments.Get(argumentOptions)
 	options, _ := v.Table()
 	for _, f := range options {
 		on, _ := f.Value.Bool()
 		switch n, _ := f.Value.Int(); {
 		case f.Key == "no-local" && on:
-			sub.options |= optionNoLocal
+			s.options |= optionNoLocal
 		case f.Key == "retain-as-published" && on:
-			sub.options |= optionKeepRetain
+			s.options |= optionKeepRetain
 		case f.Key == "id" && n > 0 && n <= maxVarint:
-			sub.id = uint32(n)
+			s.id = uint32(n)
+		case f.Key == "qos" && n == 0 && s.queue != "": // otherwise the queue has the QoS
+			s.options &^= optionQoS
 		}
 	}
-	return sub
 }

@@ -169,3 +169,38 @@ func literalPrefix(filter string) string {
 	}
 	return filter
 }
+
+// nextCandidate returns where a search in byte order can go on after topic: nothing between the two matches the
+// filter. The result may be less than topic.
+func nextCandidate(filter, topic string) string {
+	t, wildcardEnd := 0, -1 // offsets in topic
+	for f := range len(filter) {
+		switch c := filter[f]; {
+		case c == '#':
+			return ""
+		case c == '+':
+			n := strings.IndexByte(topic[t:], '/')
+			if n < 0 {
+				return ""
+			}
+			t += n
+			wildcardEnd = t
+		case t == len(topic) || topic[t] < c:
+			return topic[:t] + literalPrefix(filter[f:])
+		case topic[t] > c:
+			return afterBranch(topic, wildcardEnd)
+		default:
+			t++
+		}
+	}
+	return afterBranch(topic, wildcardEnd)
+}
+
+// afterBranch returns the least string above all that begin like topic, up to and including its slash at the given
+// offset. It returns "" if that is negative.
+func afterBranch(topic string, slash int) string {
+	if slash < 0 {
+		return ""
+	}
+	return topic[:slash] + string('/'+1)
+}

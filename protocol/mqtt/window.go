@@ -144,6 +144,8 @@ func (c *conn) acknowledge(first byte, r *reader) error {
 	case known && f.awaits == first:
 		w.settle(f)
 		delete(w.flights, id)
+	case known && (first != typePubrec || f.awaits != typePubcomp): // a PUBREC may be repeated
+		return refuse(protocolError, "packet ID %d is acknowledged with a packet of type %d instead of %d", id, first>>4, f.awaits>>4)
 	}
 	if why = success; !known {
 		why = packetIDNotFound

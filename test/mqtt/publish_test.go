@@ -47,7 +47,7 @@ func TestFilters(t *testing.T) {
 			matches       bool
 		}{
 			{"a/#", "a", true}, {"a/#", "a/b/c", true}, {"a/+", "a/", true}, {"a/+", "a", false}, {"+/+", "/a", true},
-			{"+", "/a", false}, {"#", "$SYS/a", false}, {"+/a", "$SYS/a", false}, {"$SYS/#", "$SYS/a", true},
+			{"+", "/a", false}, {"#", "$SYS/a", false}, {"+/a", "$SYS/a", false}, {"$SYS/+", "$SYS/a", true},
 			{"a/*", "a/b", false}, {"a/*", "a/*", true}, {"a/+", "a/b.c", exact}, {"a.b", "a/b", !exact},
 			{long + "/+", long + "/x", true}, {long + "/y", long + "/x", false},
 		} {

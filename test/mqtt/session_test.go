@@ -231,7 +231,7 @@ func TestRetained(t *testing.T) {
 	}
 	same(t, "QoS", s.subscribe("+/a", 2).receive("1").qos, 2)
 	s.subscribe("+/a", 2|0x10).subscribe("r/a", 0x20).subscribe("r/c", 0).quiet()
-	same(t, "topic", s.subscribe("v1.0/x", 0).receive("dot").topic, "v1.0/x")
+	same(t, "topic", s.subscribe("v1.0/x", 0).receive("dot").topic, "v1/0/x")
 	s.subscribe("+", 0).receive("0")
 	s.receive("other")
 	s.quiet()

@@ -1,0 +1,138 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strings"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/exchange"
+	"amqpd/protocol"
+)
+
+var _ protocol.BulkSessions = (*namedClient)(nil)
+
+// subscriptionChanges implements protocol.SubscriptionChanges.
+type subscriptionChanges struct {
+	n        *namedClient
+	commands []meta.Command
+	arrived  []<-chan struct{} // closed when the other nodes have the keys of Listen
+}
+
+func (n *namedClient) Changes() protocol.SubscriptionChanges { return &subscriptionChanges{n: n} }
+
+func (n *namedClient) binding(queue string, b protocol.Binding) meta.Binding {
+	return meta.Binding{Vhost: n.c.vhost.name, Source: b.Exchange, Destination: queue, DestinationType: "queue", Key: b.Key, Arguments: b.Arguments}
+}
+
+func (s *subscriptionChanges) Bind(queue string, binding protocol.Binding) error {
+	const id = amqp.MethodQueueBind
+	c, b := s.n.c, s.n.binding(queue, binding)
+	if err := s.n.Authorize(queue, b.Source, b.Key); err != nil || c.vhost.router.Has(toBinding(&b)) {
+		return err
+	}
+	if err := c.checkBind(id, &b); err != nil {
+		return err
+	}
+	s.commands = append(s.commands, meta.NewBind(b))
+	return nil
+}
+
+func (s *subscriptionChanges) Unbind(queue string, binding protocol.Binding) error {
+	b := s.n.binding(queue, binding)
+	if e := s.n.c.mayBind(amqp.MethodQueueUnbind, &b); e != nil {
+		return e
+	}
+	s.commands = append(s.commands, meta.Unbind{Binding: b})
+	return nil
+}
+
+func (s *subscriptionChanges) Listen(queue, source, key string) error {
+	n, c := s.n, s.n.c
+	if err := n.mayListen(queue, source, key); err != nil {
+		return err
+	}
+	k := exchange.TapKey{Vhost: c.vhost.name, Exchange: source, Key: key}
+	if _, has := n.keys[k]; has || c.life.ending.Load() {
+		return nil
+	}
+	c.batch.flush() // the client's earlier publishes do not match
+	if n.keys == nil {
+		n.keys = map[exchange.TapKey]struct{}{}
+	}
+	n.keys[k] = struct{}{}
+	c.b.addTap(&n.tap, k)
+	s.arrived = append(s.arrived, c.b.peers.clients.listen(k)...)
+	return nil
+}
+
+func (s *subscriptionChanges) Commit() error {
+	c := s.n.c
+	if err := c.holdFor(s.arrived); err != nil || len(s.commands) == 0 || c.state == closing {
+		return err
+	}
+	c.batch.flush()
+	if c.b.awaitCatchUp(context.Background()) != nil {
+		return pausedError()
+	}
+	c.batch.tick()
+	err := c.b.changeBindings(c.batch, s.commands)
+	c.batch.flush()
+	if err != nil {
+		return c.clientError(definitionsError(amqp.MethodQueueBind, err))
+	}
+	return nil
+}
+
+// changeBindings commits commands as one change, without those that remove a missing binding.
+func (b *Broker) changeBindings(t *batch, commands []meta.Command) error {
+	for len(commands) > 0 {
+		err := b.change(t, meta.Batch{Commands: commands})
+		failed, _ := errors.AsType[*meta.BatchError](err)
+		if failed == nil || !errors.Is(err, meta.ErrNotFound) {
+			return err
+		}
+		if _, removes := commands[failed.Index].(meta.Unbind); !removes {
+			return err
+		}
+		commands = append(commands[:failed.Index:failed.Index], commands[failed.Index+1:]...)
+	}
+	return nil
+}
+
+func (n *namedClient) Memberships() map[string]protocol.Binding {
+	view, found := n.c.b.state.View(), map[string]protocol.Binding{}
+	for q := range queuesWithPrefix(view, n.c.vhost.name, protocol.SharedQueuePrefix) {
+		for client, b := range membersOf(view, q) {
+			if client == n.c.login.allowed.ClientID {
+				found[q.Name] = protocol.Binding{Exchange: b.Source, Key: b.Key, Arguments: b.Arguments}
+			}
+		}
+	}
+	return found
+}
+
+// queuesWithPrefix yields the queues of a virtual host whose names have the prefix.
+func queuesWithPrefix(view *meta.View, vhost, prefix string) iter.Seq[*meta.Queue] {
+	return func(yield func(*meta.Queue) bool) {
+		for q := range view.QueuesFrom(vhost, prefix) {
+			if !strings.HasPrefix(q.Name, prefix) || !yield(q) {
+				return
+			}
+		}
+	}
+}
+
+// membersOf yields the client IDs and bindings of a shared queue's persistent members.
+func membersOf(view *meta.View, q *meta.Queue) iter.Seq2[string, *meta.Binding] {
+	return func(yield func(string, *meta.Binding) bool) {
+		for b := range view.BindingsTo(q.Vhost, "queue", q.Name) {
+			v, _ := b.Arguments.Get(protocol.MemberArgument)
+			if client, is := v.Str(); is && !yield(client, b) {
+				return
+			}
+		}
+	}
+}
