@@ -60,11 +60,24 @@ func sourceOf(q *meta.Queue) archive.Source {
 // node that is down, it fails with ErrUnavailable before it writes anything; with partial it lists them
 // in the archive instead.
 func (b *Broker) Backup(ctx context.Context, w io.Writer, partial bool) error {
+	return b.writeArchive(ctx, w, partial, false)
+}
+
+// ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
+// messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
+func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
+	if b.cluster != nil && !b.enabled(featureHoldings) {
+		return errors.ErrUnsupported
+	}
+	return b.writeArchive(ctx, w, true, true)
+}
+
+func (b *Broker) writeArchive(ctx context.Context, w io.Writer, partial, stateOnly bool) error {
 	if err := b.CheckBackups(); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(backupFailoverWait); ; {
-		k := &backup{b: b}
+		k := &backup{b: b, stateOnly: stateOnly}
 		k.ctx, k.close = context.WithCancel(ctx)
 		retry, err := k.prepare()
 		retry = retry && time.Now().Before(deadline)
@@ -95,13 +108,14 @@ func (b *Broker) CheckBackups() error {
 
 // backup is the coordinator's state of one attempt.
 type backup struct {
-	b        *Broker
-	ctx      context.Context
-	close    context.CancelFunc // ends ctx, and with it the connections to the nodes
-	nodes    []*backupNode
-	view     *meta.View // taken after the snapshots
-	manifest archive.Manifest
-	retained []retainedPart
+	b         *Broker
+	ctx       context.Context
+	close     context.CancelFunc // ends ctx, and with it the connections to the nodes
+	nodes     []*backupNode
+	view      *meta.View // taken after the snapshots
+	manifest  archive.Manifest
+	table     []tablePart
+	stateOnly bool // see ExportState
 }
 
 // backupNode is the coordinator's connection to one node.
@@ -132,10 +146,13 @@ func (k *backup) prepare() (retry bool, err error) {
 			k.nodes = append(k.nodes, &backupNode{id: n.ID, name: n.Name})
 		case before.HoldsDelayed(n.ID):
 			missing = append(missing, "the delayed messages on "+before.NameOf(n))
+		case before.HoldsTableAlone(n.ID):
+			missing = append(missing, "the retained messages on "+before.NameOf(n))
 		}
 	}
-	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: b.ClusterName()}
-	for _, step := range []func(*backupNode) error{k.connect, (*backupNode).step, (*backupNode).step, (*backupNode).order} {
+	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: b.ClusterName(), StateOnly: k.stateOnly}
+	send := func(n *backupNode) error { return n.order(!k.stateOnly) }
+	for _, step := range []func(*backupNode) error{k.connect, (*backupNode).step, (*backupNode).step, send} {
 		if err := k.each(step); err != nil {
 			return true, err
 		}
@@ -162,7 +179,7 @@ func (k *backup) prepare() (retry bool, err error) {
 		// It has just moved, or its replicas may be about to take over.
 		retry = retry || led || p.InSync.Len() > 1
 	}
-	missing = append(missing, k.listRetained()...)
+	missing = append(missing, k.listTable()...)
 	if k.manifest.Missing = missing; len(missing) == 0 {
 		return false, nil
 	}
@@ -208,7 +225,9 @@ func (k *backup) listSources() (uncovered []*meta.Queue) {
 			}
 			covered[p.ID] = covered[p.ID] || p.Leads
 			n.sources = append(n.sources, source)
-			k.manifest.Sources[source].Messages += p.Messages
+			if !k.stateOnly {
+				k.manifest.Sources[source].Messages += p.Messages
+			}
 			k.manifest.Details = k.manifest.Details || p.Details
 		}
 	}
@@ -255,7 +274,7 @@ func (k *backup) write(to io.Writer) error {
 		}
 	})
 	if failed == nil {
-		failed = k.writeRetained(w)
+		failed = k.writeTable(w)
 	}
 	return cmp.Or(failed, w.Close(failed))
 }
@@ -301,7 +320,7 @@ func (k *backup) connect(n *backupNode) (err error) {
 
 // step orders the next step and waits for its end.
 func (n *backupNode) step() error {
-	if err := n.order(); err != nil {
+	if err := n.order(true); err != nil {
 		return err
 	}
 	var r backupReport
@@ -310,10 +329,10 @@ func (n *backupNode) step() error {
 	return err
 }
 
-// order tells the node to begin the next step.
-func (n *backupNode) order() error {
+// order tells the node to begin the next step. messages matters only for the last.
+func (n *backupNode) order(messages bool) error {
 	_ = n.conn.SetWriteDeadline(time.Now().Add(backupStepTimeout))
-	return n.out.Encode(true)
+	return n.out.Encode(messages)
 }
 
 func (n *backupNode) receive(r *backupReport, timeout time.Duration) error {

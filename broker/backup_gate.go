@@ -10,7 +10,8 @@ import (
 // moveGate lets a backup stop the broker from moving messages between queues while it takes its
 // snapshots. Otherwise a message could leave a queue before that queue's snapshot and reach another
 // after that one's, and be in neither. The moves are dead-lettering, transfers and the release of
-// delayed messages. No one waits for the gate: dead letters are put aside, and the others retry.
+// delayed messages. No one waits for the gate: dead letters are put aside, and the others retry. Links go on
+// publishing, but hold back their acknowledgements (LinkRun.MayAcknowledge).
 //
 // mu is taken after a queue's, and no other lock is taken under it.
 type moveGate struct {
@@ -39,6 +40,12 @@ func (g *moveGate) enter() bool {
 	}
 	g.moving++
 	return true
+}
+
+func (g *moveGate) isOpen() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.holds == 0
 }
 
 // admit begins a move for each of q's new dead letters and returns true, or else puts them aside.

@@ -16,9 +16,11 @@ const restoreAlarmWait = 2 * time.Second
 
 // RestoreTarget names the queue, stream or delayed exchange that gets a block of a backup.
 type RestoreTarget struct {
-	Vhost, Name string
-	Exchange    bool
-	Retained    bool // the block has retained messages of Vhost
+	Vhost, Name     string
+	Exchange        bool
+	Retained        bool // the block has retained messages of Vhost
+	Wills, Sessions bool // it has delayed wills, or session states
+	KeepNewer       bool // an entry of those three does not replace one that was written later
 	// Stream says that the block is that of a stream. Its messages keep their offsets, unless Append is
 	// set: then they get the next ones, and the block's sequences and stored offsets are ignored.
 	Stream, Append bool
@@ -37,11 +39,15 @@ var ErrAlarm = errors.New("publishers are blocked")
 // After ErrAlarm, or an *amqp.Error for a missing target or a malformed block, nothing is stored. After
 // ErrUnavailable some messages may be.
 func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) error {
-	if to.Stream {
+	switch {
+	case to.Stream:
 		return b.restoreStream(ctx, to, block)
-	}
-	if to.Retained {
-		return b.restoreRetained(ctx, to.Vhost, block)
+	case to.Retained:
+		return b.restoreTable(ctx, to, kindRetained, block)
+	case to.Wills:
+		return b.restoreTable(ctx, to, kindWill, block)
+	case to.Sessions:
+		return b.restoreTable(ctx, to, kindSession, block)
 	}
 	list, err := parseBlock(block)
 	if err != nil {

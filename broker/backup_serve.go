@@ -52,6 +52,7 @@ type backupServer struct {
 	in        *gob.Decoder
 	out       *gob.Encoder
 	snapshots []snapshot
+	messages  bool // the latest order; without it the last step sends only remembered keys
 }
 
 func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
@@ -62,7 +63,7 @@ func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
 	defer b.peers.incoming.remove(conn)
 	s := &backupServer{b: b, conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
 	err := s.prepare()
-	if err == nil {
+	if err == nil && s.messages {
 		err = s.awaitStreams()
 	}
 	reader := b.store.NewReader()
@@ -71,7 +72,7 @@ func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
 	for i := range s.snapshots {
 		if report.Part = i; s.snapshots[i].stream == nil {
 			err = s.send(reader, &report, err)
-		} else if err == nil {
+		} else if err == nil && s.messages {
 			err = s.sendStream(&report)
 		}
 	}
@@ -113,8 +114,7 @@ func (s *backupServer) endStep(parts []backupPart) error {
 	if err := s.report(&backupReport{Parts: parts}, 2*backupStepTimeout); err != nil {
 		return err
 	}
-	var order bool
-	return s.in.Decode(&order)
+	return s.in.Decode(&s.messages)
 }
 
 func (s *backupServer) report(r *backupReport, timeout time.Duration) error {
@@ -135,6 +135,10 @@ func (s *backupServer) send(reader *store.Reader, r *backupReport, failed error)
 		r.Block, r.Unreadable, read = r.Block[:0], 0, read[:0]
 	}
 	for e := range from.entries {
+		if !s.messages {
+			s.b.store.Release(e.Pos)
+			continue
+		}
 		var payload []byte
 		if failed == nil {
 			var err error

@@ -11,6 +11,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
+	"amqpd/internal/holdings"
 	"amqpd/internal/mux"
 	"amqpd/store"
 )
@@ -46,6 +48,7 @@ type Cluster interface {
 type peers struct {
 	joined          atomic.Bool // the node has joined and serves them
 	mayHaveLostData bool        // see dataLossKey; set before the node registers
+	outdated        bool        // the data directory is older than the previous process; likewise
 	isolation       isolation
 	paused          atomic.Bool // see pauseMinority; set under registry.mu
 
@@ -172,7 +175,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 			}
 			return uint64(mark)
 		},
-		Restored: func() { b.peers.mayHaveLostData = true },
+		Restored: func() { b.peers.mayHaveLostData, b.peers.outdated = true, true },
 		Fence: func(id string, process uint64) []byte {
 			e := raftEntry{command: meta.FenceNode{ID: id, Process: process}}
 			return e.encode()
@@ -192,6 +195,9 @@ func (b *Broker) clusterConfig() cluster.Config {
 // place on it.
 func (b *Broker) startMember(a *raftAgreement) error {
 	if err := b.awaitRegistered(); err != nil {
+		return err
+	}
+	if err := b.table.readRecord(b.peers.outdated); err != nil {
 		return err
 	}
 	if err := b.recordPredecessor(); err != nil {
@@ -242,6 +248,8 @@ func (b *Broker) serveNodes() {
 		serviceStreamReplica: serveRequests(b, streamReplicaTimeout, b.ownReplica),
 		serviceLinks:         serveRequests(b, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() }),
 		serviceRestartLink:   serveRequests(b, linkRequestTimeout, b.restartLocalLink),
+		serviceLinksAtRest:   serveRequests(b, linkRequestTimeout, b.linksAtRest),
+		serviceConnected:     serveRequests(b, retainedCountTimeout, b.connectedAmong),
 		serviceHistory:       serveRequests(b, historyTimeout, b.localHistory),
 	} {
 		b.handleShared(service, serve)
@@ -376,20 +384,36 @@ func (b *Broker) nodeName(id string) string {
 	return id
 }
 
+// HeldAlone names the kinds of state of which the node with the given ID may have the only replica, apart from those
+// in queues and streams, whose placements tell.
+func HeldAlone(view *meta.View, node string) (kinds []string) {
+	alone := map[holdings.HandOver]bool{holdings.WhenDue: view.HoldsDelayed(node), holdings.ByTable: view.HoldsTableAlone(node)}
+	for _, k := range holdings.Kinds {
+		if alone[k.Holder.HandOver] {
+			kinds = append(kinds, k.Name)
+		}
+	}
+	return kinds
+}
+
 // Forget permanently removes a node that is down from the cluster. It fails with an error of package
-// meta if that node has the last complete replica of a queue or holds delayed messages, unless
+// meta if that node has the last complete replica of a queue or anything that is HeldAlone, unless
 // withQueues allows losing them.
 func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues bool) error {
 	n, known := b.state.View().NodeNamed(name)
 	id := ""
 	if known {
 		id = n.ID
-		if !withQueues && b.state.View().HoldsDelayed(id) {
+		if alone := HeldAlone(b.state.View(), id); len(alone) > 0 && !withQueues {
 			if n.Alive {
 				return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name}
 			}
+			what, until := strings.Join(alone, " or "), "another node has them"
+			if b.state.View().HoldsDelayed(id) {
+				what, until = "delayed messages", "they are due"
+			}
 			return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name, Why: fmt.Sprintf(
-				"node '%s' holds delayed messages that no other node has: start it and wait until they are due", name)}
+				"node '%s' holds %s that no other node has: start it and wait until %s", name, what, until)}
 		}
 		if err := b.ApplyFor(who, meta.ForgetNode{ID: id, Queues: withQueues}); err != nil {
 			return err
@@ -403,6 +427,9 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 	}
 	if id == "" {
 		return &meta.Error{Err: meta.ErrNotFound, Kind: "node", Name: name}
+	}
+	if err := b.recordRemoval(ctx, id); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()

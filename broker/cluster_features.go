@@ -25,6 +25,7 @@ const (
 	featureDelivery // see cluster_delivery.go
 	featureMQTT     // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
 	featureLinks    // owners of shovels and federation links, and x-federation-upstream exchanges
+	featureHoldings // paused links, records of the table, and exports without messages
 )
 
 // SharedSessions is the feature of the members that share console sessions, which package mgmt does.
@@ -44,6 +45,7 @@ var featureNames = [...]string{
 	featureDelivery:       "delivery",
 	featureMQTT:           "mqtt",
 	featureLinks:          "links",
+	featureHoldings:       "holdings",
 }
 
 // enabled reports whether every member of the cluster has f.

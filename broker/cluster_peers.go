@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"encoding/gob"
+	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -98,6 +99,21 @@ func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, quest
 		err = ctx.Err()
 	}
 	return answer, err
+}
+
+// askOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.
+func askOthers[A, Q any](b *Broker, service string, timeout time.Duration, question Q) (answers []A, err error) {
+	for n := range b.state.View().Nodes() {
+		if !n.Alive || n.ID == b.id {
+			continue
+		}
+		answer, err := ask[A](b, n.ID, service, timeout, question)
+		if err != nil {
+			return nil, fmt.Errorf("node '%s' did not answer: %w", n.Name, err)
+		}
+		answers = append(answers, answer)
+	}
+	return answers, nil
 }
 
 // serveRequests returns the server side of ask. It replies to each request with the result of answer.

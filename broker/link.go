@@ -47,6 +47,8 @@ type LinkSpec struct {
 	Pinned  bool              // the link runs on the leader of Queue and nowhere else, without a lease
 	Details map[string]string // the first LinkStatus.Details; no secrets
 	Config  any               // for LinkKind.Run
+	// Parameter is the shovel or upstream that the link is derived from, and paused with. It may be nil.
+	Parameter *meta.Parameter
 }
 
 // ErrLinkRemoved is the cause of a link's end when its definition is gone.
@@ -71,6 +73,7 @@ type LinkRun struct {
 	b      *Broker
 	key    linkKey
 	record meta.Link // zero if the link needs no owner
+	pause  error     // why the run does nothing, or nil
 	ctx    context.Context
 	end    context.CancelCauseFunc
 
@@ -85,6 +88,10 @@ func (l *LinkRun) Leased() bool {
 	// The lease comes first: with it, the view has any fence of this process and what followed from it.
 	return l.record.Epoch == 0 || l.b.holdsLease() && l.b.state.View().Owns(l.record)
 }
+
+// MayAcknowledge reports whether the link may remove from its source what its destination has confirmed so far.
+// During a backup's snapshots it may not, or a message could be in the snapshot of neither.
+func (l *LinkRun) MayAcknowledge() bool { return l.b.moves.isOpen() }
 
 // Gate waits until the link is Leased, or ctx ends. A run that was ended keeps its link until it returns, so
 // with a context of its own it can still clean up.

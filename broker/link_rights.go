@@ -58,7 +58,15 @@ func CheckLinkParameter(view *meta.View, p *meta.Parameter) error {
 }
 
 // PutCheckedParameter stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
+// Its links start even if a restore has left them paused.
 func (b *Broker) PutCheckedParameter(who Actor, p meta.Parameter) error {
+	if err := b.putWithMark(who, p); err != nil {
+		return err
+	}
+	return b.resumeLinksOf(who, &p)
+}
+
+func (b *Broker) putWithMark(who Actor, p meta.Parameter) error {
 	commands := withMarks([]meta.Command{meta.PutParameter{Parameter: p}})
 	if len(commands) == 1 {
 		return b.ApplyFor(who, commands[0])
@@ -86,7 +94,7 @@ func (b *Broker) deleteOrphanedMarks(vhost string) {
 	view, used := b.state.View(), map[string]bool{}
 	for p := range view.Parameters(vhost) {
 		if slices.Contains(link.Components, p.Component) {
-			used[markOf(p).Name] = true
+			used[markOf(p).Name], used[pauseMarkOf(p).Name] = true, true
 		}
 	}
 	var orphans []meta.Command

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -31,8 +32,9 @@ type linkKey struct {
 // wantedLink is a link that should run on some node.
 type wantedLink struct {
 	LinkSpec
-	kind  *LinkKind
-	since time.Time
+	kind   *LinkKind
+	since  time.Time
+	paused bool // its parameter has a pause mark
 }
 
 // linkChanges is a set of reasons to derive the links of a virtual host again.
@@ -86,7 +88,7 @@ func (b *Broker) RunLinks(kind LinkKind) {
 	}
 	r.kinds = append(r.kinds, &kind)
 	for _, s := range kind.Static {
-		r.wanted[linkKey{meta.LinkKey{Vhost: s.Vhost, Kind: kind.Name, Name: s.Name}, true}] = &wantedLink{s, &kind, time.Now()}
+		r.wanted[linkKey{meta.LinkKey{Vhost: s.Vhost, Kind: kind.Name, Name: s.Name}, true}] = &wantedLink{s, &kind, time.Now(), false}
 	}
 	b.definitions.Lock()
 	r.changed = map[string]linkChanges{}
@@ -124,6 +126,7 @@ func (r *linkRunner) follow(result *meta.Result, snapshot bool) {
 			r.changed[s.Vhost] |= settingsChanged
 		} else if s.Kind == "global-parameter" {
 			r.changeAll()
+			r.wake() // a restore also pauses static links
 		}
 	}
 	for _, o := range [...]*meta.Objects{&result.Added, &result.Removed} {
@@ -206,7 +209,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 				continue
 			}
 			if record, here := r.placedHere(view, key, w); here && (record.Epoch == 0 || r.leased.Equal(now)) {
-				r.start(key, w, record)
+				r.start(key, w, record, w.pause(view))
 			}
 		}
 	}
@@ -247,7 +250,7 @@ func (r *linkRunner) derive() *meta.View {
 			}
 			for _, s := range kind.Derive(LinkDefinitions{vhost, view, ps.ordinary}) {
 				s.Vhost = vhost
-				derived[linkKey{LinkKey: meta.LinkKey{Vhost: vhost, Kind: kind.Name, Name: s.Name}}] = &wantedLink{s, kind, time.Now()}
+				derived[linkKey{LinkKey: meta.LinkKey{Vhost: vhost, Kind: kind.Name, Name: s.Name}}] = &wantedLink{s, kind, time.Now(), isPaused(view, s.Parameter)}
 			}
 		}
 	}
@@ -267,7 +270,7 @@ func (r *linkRunner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) erro
 	switch {
 	case w == nil:
 		return ErrLinkRemoved
-	case w.Version != l.Version:
+	case w.Version != l.Version, !errors.Is(w.pause(view), l.pause):
 		return errLinkChanged
 	case l.record.Epoch != 0 && now.Sub(r.leased) >= linkLeaseTimeout:
 		return errLinkNoLease
@@ -307,8 +310,8 @@ func queueLeader(view *meta.View, vhost, name string) *meta.Node {
 }
 
 // start begins a run. REQUIRES mu.
-func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link) {
-	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, b: r.b, key: key, record: record, status: w.status(key)}
+func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link, pause error) {
+	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, b: r.b, key: key, record: record, pause: pause, status: w.status(key)}
 	if record.Epoch == 0 {
 		r.epochs++
 		l.Epoch = r.epochs
@@ -317,7 +320,11 @@ func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link) {
 	l.ctx, l.end = context.WithCancelCause(context.Background())
 	r.runs[key] = l
 	r.running.Go(func() {
-		w.kind.Run(l.ctx, l)
+		if pause == nil {
+			w.kind.Run(l.ctx, l)
+		} else {
+			l.SetState(LinkPaused, pause)
+		}
 		l.mu.Lock()
 		l.returned = true
 		l.mu.Unlock()

@@ -144,13 +144,22 @@ func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
 }
 
 // RestartLink ends the run of a link that Links has listed, which then starts again. A link that no node
-// runs is about to start anyway. An error means that its node did not answer.
+// runs is about to start anyway. One that a restore has left paused is resumed, with the others of its parameter.
+// An error means that its node or the cluster did not answer.
 func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
 	s = LinkStatus{Kind: s.Kind, Vhost: s.Vhost, Name: s.Name, Static: s.Static, Node: s.Node}
 	if n, member := b.state.View().NodeNamed(s.Node); !member || n.ID == b.id {
 		b.restartLocalLink(s)
 	} else if _, err := ask[bool](b, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
 		return fmt.Errorf("node '%s' did not answer: %w", s.Node, err)
+	}
+	b.runner.mu.Lock()
+	w := b.runner.wanted[s.key()]
+	b.runner.mu.Unlock()
+	if w != nil && w.paused {
+		if err := b.resumeLinksOf(who, w.Parameter); err != nil {
+			return err
+		}
 	}
 	b.Audit(AuditEvent{Actor: who, Action: "link.restart", Vhost: s.Vhost, Object: s.Name, Detail: "kind=" + s.Kind})
 	return nil

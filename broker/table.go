@@ -25,6 +25,7 @@ import (
 //	table_link.go   the connections between nodes
 //	table_will.go   publishing delayed wills
 //	table_agent.go  what operators do with it, and table_backup.go
+//	table_record.go what the cluster knows about this replica
 type table struct {
 	b       *Broker
 	entries *lww.Table
@@ -39,6 +40,7 @@ type table struct {
 	stopped bool                  // guarded by mu
 	links   map[string]*tableLink // guarded by mu: to the live members, by ID
 	served  map[string]bool       // guarded by mu: the nodes whose links are connected to this one
+	shared  map[string]uint64     // guarded by mu: by node ID, the last lww.Table.Seq at which it had all entries
 	changed chan struct{}         // guarded by mu: closed when a link's state changes; nil if no one waits
 }
 
@@ -141,6 +143,7 @@ func (l *tableLog) read(r *store.Reader, pos store.Pos) ([]byte, error) {
 func (x *table) open(b *Broker) (failed error) {
 	log := &tableLog{b: b}
 	x.b, x.links, x.served = b, map[string]*tableLink{}, map[string]bool{}
+	x.shared = map[string]uint64{}
 	x.wills.init(x)
 	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: b.initial.Join == nil, Changed: x.wills.changed})
 	if !slices.Contains(b.store.Found(), tableQueue) {
@@ -167,9 +170,9 @@ func (x *table) open(b *Broker) (failed error) {
 	return nil
 }
 
-// start activates the table if it has entries. The node has the current definitions by now.
+// start activates the table if it has entries, or its record says so. The node has the current definitions by now.
 func (x *table) start() {
-	if len(x.entries.Scopes()) > 0 {
+	if len(x.entries.Scopes()) > 0 || x.b.state.View().TableOf(x.b.id).Filled {
 		x.activate()
 	}
 }
@@ -188,7 +191,13 @@ func (x *table) activate() {
 	for id := range x.links {
 		x.catchUp.begin(id)
 	}
+	if x.entries.InDoubt() {
+		x.catchUp.begin(ownDoubt)
+	}
 	x.work.Go(x.run)
+	if x.b.initial.Join != nil {
+		x.work.Go(x.keepRecord)
+	}
 	x.active.Store(true)
 }
 

@@ -3,34 +3,45 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/internal/archive"
+	"amqpd/internal/holdings"
 	"amqpd/internal/lww"
 	"amqpd/protocol"
 )
 
-// Every node has all retained messages, so the coordinator of a backup reads its own. It lists the topics
-// first, because the manifest has their number, and reads each message when it writes it.
+// Every node has the whole table, so the coordinator of a backup reads its own. It lists the names first, because
+// the manifest has their number, and reads each entry when it writes it.
 
-// serviceRetainedCount returns the number of a node's retained messages.
-const serviceRetainedCount = "retained-count"
+// The services that return the number of a node's entries for a backup, and which of some clients are connected to it.
+const (
+	serviceRetainedCount = "retained-count"
+	serviceConnected     = "connected-clients"
+)
 
-// retainedCountTimeout limits a request to serviceRetainedCount.
+// retainedCountTimeout limits a request to those services.
 const retainedCountTimeout = 2 * time.Second
 
-func (b *Broker) countRetained(bool) int { return b.RetainedTotals().Messages }
-
-// retainedPart is the retained messages of one virtual host in a backup.
-type retainedPart struct {
-	source int // index in the manifest
-	scope  string
-	topics []string
+func (b *Broker) countRetained(bool) int {
+	t := b.RetainedTotals()
+	return t.Messages + t.Wills
 }
 
-// listRetained adds the retained messages to the manifest. It returns what the backup will lack.
-func (k *backup) listRetained() (missing []string) {
+// tableHolders has the holder of each tableKind.
+var tableHolders = []*holdings.Holder{kindRetained: holdings.Retained, kindSession: holdings.Sessions, kindWill: holdings.Wills}
+
+// tablePart is the entries of one scope in a backup.
+type tablePart struct {
+	source int // index in the manifest
+	scope  string
+	names  []string
+}
+
+// listTable adds the table's entries to the manifest. It returns what the backup will lack.
+func (k *backup) listTable() (missing []string) {
 	b, x := k.b, &k.b.table
 	if b.initial.Witness && b.enabled(featureMQTT) {
 		for _, n := range k.nodes[1:] {
@@ -44,34 +55,41 @@ func (k *backup) listRetained() (missing []string) {
 	}
 	x.awaitCurrent()
 	for v := range k.view.Vhosts() {
-		part := retainedPart{source: len(k.manifest.Sources), scope: tableScope{kindRetained, v.Birth, v.Name}.encode()}
-		x.entries.Seek(part.scope, "", "", time.Now().UnixNano(), func(topic string) bool {
-			part.topics = append(part.topics, topic)
-			return false
-		})
-		if len(part.topics) > 0 {
-			k.retained = append(k.retained, part)
-			k.manifest.Sources = append(k.manifest.Sources, archive.Source{Vhost: v.Name, Retained: true, Messages: int64(len(part.topics))})
+		for kind, h := range tableHolders {
+			if h == nil || !h.Saved && !k.stateOnly {
+				continue
+			}
+			part := tablePart{source: len(k.manifest.Sources), scope: tableScope{tableKind(kind), v.Birth, v.Name}.encode()}
+			x.entries.Seek(part.scope, "", "", time.Now().UnixNano(), func(name string) bool {
+				part.names = append(part.names, name)
+				return false
+			})
+			if len(part.names) > 0 {
+				source := h.Named(v.Name, "")
+				source.Messages = int64(len(part.names))
+				k.table, k.manifest.Sources = append(k.table, part), append(k.manifest.Sources, source)
+			}
 		}
 	}
 	return nil
 }
 
-// writeRetained writes the messages that listRetained has found.
-func (k *backup) writeRetained(w *archive.Writer) error {
-	for _, part := range k.retained {
+// writeTable writes the entries that listTable has found.
+func (k *backup) writeTable(w *archive.Writer) error {
+	const ms = int64(time.Millisecond)
+	for _, part := range k.table {
 		var block []byte
-		for i, topic := range part.topics {
-			switch it, found, err := k.b.table.entries.Get(lww.Key{Scope: part.scope, Name: topic}, time.Now().UnixNano()); {
+		for i, name := range part.names {
+			switch it, found, err := k.b.table.entries.Get(lww.Key{Scope: part.scope, Name: name}, time.Now().UnixNano()); {
 			case err != nil:
 				return err
 			case !found:
 				w.Expired(part.source, 1)
 			default:
-				m := archive.Message{Payload: append(appendTableField(nil, topic), it.Value...), Time: it.Expires / int64(time.Millisecond)}
+				m := archive.Message{Payload: append(appendTableField(nil, name), it.Value...), Time: it.Expires / ms, Due: it.Stamp / ms}
 				block = m.Append(block)
 			}
-			if len(block) >= batchBytes || i == len(part.topics)-1 {
+			if len(block) >= batchBytes || i == len(part.names)-1 {
 				if err := w.Block(part.source, block); err != nil {
 					return err
 				}
@@ -82,15 +100,16 @@ func (k *backup) writeRetained(w *archive.Writer) error {
 	return nil
 }
 
-// restoreRetained retains the messages of a block, in place of those that their topics have.
-func (b *Broker) restoreRetained(ctx context.Context, vhost string, block []byte) error {
-	list, err := parseRetained(block)
-	v := b.vhost(vhost)
+// restoreTable stores the entries of a block, in place of those with their names. It skips the will and the session
+// of a client that is connected, because those belong to an earlier connection.
+func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableKind, block []byte) error {
+	list, err := parseTableBlock(kind, block)
+	v := b.vhost(to.Vhost)
 	switch {
 	case err != nil:
 		return amqp.PreconditionFailed(0, "%v", err)
 	case v == nil:
-		return amqp.NotFound(0, "no vhost '%s'", vhost)
+		return amqp.NotFound(0, "no vhost '%s'", to.Vhost)
 	case b.initial.Witness:
 		return errWitness
 	case b.cluster != nil && !b.enabled(featureMQTT):
@@ -99,11 +118,26 @@ func (b *Broker) restoreRetained(ctx context.Context, vhost string, block []byte
 	if err := b.awaitRoomToRestore(ctx); err != nil {
 		return err
 	}
-	x, scope, seq := &b.table, v.scope(kindRetained), uint64(0)
+	x, scope, seq := &b.table, v.scope(kind), uint64(0)
 	x.awaitCurrent()
 	b.store.Throttle()
-	for i := range list {
-		if seq, err = x.retain(scope, &list[i]); err != nil {
+	if kind != kindRetained {
+		if list, err = b.withoutConnected(to.Vhost, list); err != nil {
+			return unavailableError(err.Error())
+		}
+	}
+	for _, it := range list {
+		key, now := lww.Key{Scope: scope, Name: it.Name}, time.Now().UnixNano()
+		switch {
+		case to.KeepNewer && x.entries.Stamp(key) > it.Stamp:
+		case kind == kindRetained:
+			r := (&tableFields{rest: it.Value}).message()
+			r.Topic, r.Expires = it.Name, timeOf(it.Expires)
+			seq, err = x.retain(scope, &r)
+		default:
+			seq, err = x.entries.Put(&lww.Write{Key: key, Value: it.Value, Expires: it.Expires}, now)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -113,21 +147,74 @@ func (b *Broker) restoreRetained(ctx context.Context, vhost string, block []byte
 	return nil
 }
 
-// parseRetained returns the messages of a block that writeRetained has written.
-func parseRetained(block []byte) (list []protocol.Retained, err error) {
+// clientList names clients in a request to another node.
+type clientList struct {
+	Vhost string
+	IDs   []string
+}
+
+// connectedAmong returns those of the clients that are connected to this node.
+func (b *Broker) connectedAmong(clients clientList) (ids []string) {
+	b.clientIDs.mu.Lock()
+	defer b.clientIDs.mu.Unlock()
+	for _, id := range clients.IDs {
+		if len(b.clientIDs.claims[clientID{clients.Vhost, id}]) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// withoutConnected removes the entries of the clients that are connected to any node.
+func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, err error) {
+	clients := clientList{Vhost: vhost}
+	for i := range list {
+		clients.IDs = append(clients.IDs, list[i].Name)
+	}
+	var others [][]string
+	if b.enabled(featureHoldings) {
+		others, err = askOthers[[]string](b, serviceConnected, retainedCountTimeout, clients)
+	}
+	connected := map[string]bool{}
+	for _, id := range append(slices.Concat(others...), b.connectedAmong(clients)...) {
+		connected[id] = true
+	}
+	return slices.DeleteFunc(list, func(it lww.Item) bool { return connected[it.Name] }), err
+}
+
+// parseTableBlock returns the entries of a block that writeTable has written, without their scope.
+func parseTableBlock(kind tableKind, block []byte) (list []lww.Item, err error) {
 	messages, err := archive.Parse(nil, block)
-	for i := range messages {
-		f := tableFields{rest: messages[i].Payload}
-		topic := string(f.bytes())
-		r := f.message()
-		if h, err := amqp.ParseHeader(r.Header); f.short || topic == "" || len(r.Body) == 0 || len(r.Exchange) > amqp.MaxShortString ||
-			err != nil || h.BodySize != uint64(len(r.Body)) || checkHeader(r.Header) != nil {
+	for i, m := range messages {
+		f := tableFields{rest: m.Payload}
+		it := lww.Item{Key: lww.Key{Name: string(f.bytes())}}
+		it.Value, it.Stamp = f.rest, nanoseconds(time.UnixMilli(m.Due))
+		if f.short || it.Name == "" || !validTableValue(kind, it.Value) {
 			return nil, fmt.Errorf("message %d is malformed", i+1)
 		}
-		if r.Topic = topic; messages[i].Time != 0 {
-			r.Expires = time.UnixMilli(messages[i].Time)
+		if m.Time != 0 {
+			it.Expires = nanoseconds(time.UnixMilli(m.Time))
 		}
-		list = append(list, r)
+		list = append(list, it)
 	}
 	return list, err
+}
+
+// validTableValue checks a value as far as its readers rely on it. A protocol checks its own session states.
+func validTableValue(kind tableKind, value []byte) bool {
+	valid := func(r protocol.Retained) bool {
+		h, err := amqp.ParseHeader(r.Header)
+		return err == nil && h.BodySize == uint64(len(r.Body)) && checkHeader(r.Header) == nil && len(r.Exchange) <= amqp.MaxShortString
+	}
+	switch kind {
+	case kindRetained:
+		f := tableFields{rest: value}
+		r := f.message()
+		return !f.short && len(r.Body) > 0 && valid(r)
+	case kindWill:
+		d, whole := decodeWill(value)
+		return whole && valid(d.Retained)
+	default:
+		return len(value) > 0
+	}
 }

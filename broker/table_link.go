@@ -44,6 +44,7 @@ type tableLink struct {
 	acked   uint64 // guarded by table.mu: the node has the writes up to this sequence number
 	pulled  uint64 // guarded by table.mu: the last ticket of lww.Table.Pull that it has answered
 	lagging bool   // guarded by table.mu: commits do not wait for the node
+	covered bool   // guarded by table.mu: a round has ended on the current connection
 }
 
 func (l *tableLink) signal() {
@@ -105,7 +106,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 		if ctx.Err() == nil && !l.lagging {
 			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.nodeName(l.node)), slog.Any("error", err))
 		}
-		l.lagging = true
+		l.lagging, l.covered = true, false
 		x.announce()
 		x.followMembers() // the node may be down
 		x.mu.Unlock()
@@ -156,10 +157,15 @@ func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
 			return err
 		}
 		acked := out.Done(&reply)
+		if request.Sums != nil && !x.entries.InDoubt() {
+			x.catchUp.end(ownDoubt)
+		}
 		x.mu.Lock()
+		l.covered = l.covered || request.Covered != (lww.Mark{})
 		l.acked = max(l.acked, acked)
 		// A commit may have to wait for two requests.
 		l.lagging = l.lagging && (out.Behind() || time.Since(began) > tableLag/4)
+		x.noteShared()
 		x.announce()
 		x.mu.Unlock()
 	}
@@ -201,6 +207,7 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 		switch {
 		case l.lagging || done(l):
 		case late:
+			delete(x.shared, l.node)
 			l.lagging = true
 			x.announce()
 			if x.b.warnings.admit(x.b.clock(), warning{tableQueue, l.node}) {
@@ -252,7 +259,7 @@ func (x *table) serve(peer cluster.Peer, conn net.Conn) {
 		} else if size > 0 {
 			x.catchUp.progress(peer.ID)
 		}
-		x.notePulled(peer.ID, x.entries.Pulled(&request))
+		x.noteHandled(peer.ID, x.entries.Pulled(&request))
 		if replies.Encode(reply) != nil {
 			return
 		}
@@ -273,10 +280,11 @@ func (x *table) noteServed(node string, served bool) {
 	x.announce()
 }
 
-// notePulled records a node's answer to pull.
-func (x *table) notePulled(node string, ticket uint64) {
+// noteHandled records that a node's request is stored, and its answer to pull.
+func (x *table) noteHandled(node string, ticket uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.noteShared()
 	if l := x.links[node]; l != nil && ticket > l.pulled {
 		l.pulled = ticket
 		x.announce()

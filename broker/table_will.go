@@ -112,7 +112,7 @@ func (s *wills) run(t *batch) {
 	s.ready = nil
 	s.mu.Unlock()
 	for some := range slices.Chunk(ready, batchMessages) {
-		stale := s.x.b.mustCatchUp()
+		stale := s.x.b.mustCatchUp() || s.x.entries.InDoubt()
 		t.tick()
 		var turns []willTurn
 		for _, w := range some {
@@ -128,7 +128,7 @@ func (s *wills) run(t *batch) {
 }
 
 // look reports whether this node is to publish a will now. It sets the watch's timer, or ends a watch
-// whose will is gone. stale says that the node's bindings may be out of date.
+// whose will is gone. stale says that the node's bindings or wills may be out of date.
 func (s *wills) look(w *willWatch, now int64, stale bool) (turn willTurn, due bool) {
 	s.mu.Lock()
 	changes := w.changes

@@ -77,32 +77,22 @@ func (c *call) endOnSignal() (stop func()) {
 
 // download compresses the node's archive into w, and verifies it on the way.
 func (c *call) download(w io.Writer) (*archive.Reader, error) {
-	request, err := http.NewRequestWithContext(c.ctx, http.MethodGet, fmt.Sprint(c.node.base, "/api/backup?partial=", c.flag("partial")), nil)
-	if err != nil {
-		return nil, err
-	}
-	got, err := c.node.client.Do(request)
-	if err != nil {
-		return nil, withoutURL(err)
-	}
-	defer got.Body.Close()
-	switch got.StatusCode {
-	case http.StatusOK:
-	case http.StatusNotFound:
+	body, err := c.node.open(c.ctx, fmt.Sprint("/api/backup?partial=", c.flag("partial")))
+	switch {
+	case hasStatus(err, http.StatusNotFound):
 		return nil, fmt.Errorf("%s cannot make backups: it needs a later version of amqpd", c.node.Node)
-	default:
-		err := readAPIError(got)
-		if strings.Contains(err.Error(), "a node that is down") {
-			err = fmt.Errorf("%w\nIf that node cannot be started, --partial leaves these messages out", err)
-		}
+	case err != nil && strings.Contains(err.Error(), "a node that is down"):
+		return nil, fmt.Errorf("%w\nIf that node cannot be started, --partial leaves these messages out", err)
+	case err != nil:
 		return nil, err
 	}
+	defer body.Close()
 	out := &firstError{w: w}
 	z, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.readArchive("Backing up", io.TeeReader(got.Body, z))
+	r, err := c.readArchive("Backing up", io.TeeReader(body, z))
 	switch _ = z.Close(); {
 	case out.err != nil:
 		return nil, fmt.Errorf("cannot write the archive: %w", out.err)
@@ -110,6 +100,23 @@ func (c *call) download(w io.Writer) (*archive.Reader, error) {
 		return nil, fmt.Errorf("the node did not send a complete archive: %w", err)
 	}
 	return r, err
+}
+
+// open returns the body of a GET, which may take any time to arrive.
+func (n *node) open(ctx context.Context, path string) (io.ReadCloser, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.base.String()+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	got, err := n.client.Do(request)
+	if err != nil {
+		return nil, withoutURL(err)
+	}
+	if got.StatusCode != http.StatusOK {
+		defer got.Body.Close()
+		return nil, readAPIError(got)
+	}
+	return got.Body, nil
 }
 
 // firstError remembers the first error of a writer.
@@ -183,7 +190,7 @@ func replaceFile(name string, write func(io.Writer) error) (size int64, err erro
 func contents(m *archive.Manifest) string {
 	queues := int64(0)
 	for _, s := range m.Sources {
-		if !s.Exchange && !s.Retained {
+		if !s.Exchange && !s.InTable() {
 			queues++
 		}
 	}

@@ -81,7 +81,7 @@ func enableFeatureFlag(c *call) error {
 
 // forgetNode implements rabbitmqctl forget_cluster_node. As in RabbitMQ, queues that were only on that
 // node are deleted. A queue with a replica elsewhere is not: force_lead can recover what the replica
-// has. A node that holds delayed messages is not removed either.
+// has. A node that alone holds other state, such as retained messages, is not removed either.
 func forgetNode(c *call) error {
 	name := c.args[0]
 	c.banner("Removing node %s from the cluster", name)
@@ -106,7 +106,8 @@ func forgetNode(c *call) error {
 	var cluster struct {
 		Nodes []struct {
 			Name         string
-			HoldsDelayed bool `json:"holds_delayed_messages"`
+			HoldsDelayed bool     `json:"holds_delayed_messages"` // all that an earlier release tells
+			HeldAlone    []string `json:"holds_alone"`
 		}
 	}
 	if err := c.get("/api/cluster", &cluster); err != nil {
@@ -117,7 +118,7 @@ func forgetNode(c *call) error {
 		keep = keep || q.Node == name && len(q.Copies) > 0
 	}
 	for _, n := range cluster.Nodes {
-		keep = keep || n.Name == name && n.HoldsDelayed
+		keep = keep || n.Name == name && (n.HoldsDelayed || len(n.HeldAlone) > 0)
 	}
 	return c.delete(path("nodes", name) + fmt.Sprintf("?queues=%t", !keep))
 }

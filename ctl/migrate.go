@@ -34,6 +34,7 @@ type migration struct {
 	from, to    *inventory
 	mover       migrate.Mover
 	streamNotes []string // warnings about the streams
+	staying     []string // what stays on the source besides the queues in left, with the reasons
 
 	mu         sync.Mutex
 	left       map[queueKey]error // guarded by mu; queues left on the source, with the reason
@@ -201,6 +202,11 @@ func (m *migration) moveQueues(ctx context.Context) error {
 	m.copyStreams(ctx, bar)
 	expiring := map[queueKey]int{} // milliseconds
 	for pass := 0; pass < 2 && ctx.Err() == nil; pass++ {
+		if pass == 1 { // before the last pass, which then gets any message that has become due since the first
+			if err := m.countStaying(ctx); err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
 		jobs, err := m.prepare(ctx)
 		if err != nil && ctx.Err() == nil {
 			return err
@@ -218,6 +224,9 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		m.moveAll(ctx, jobs)
 	}
 	moved := bar.End()
+	if err := m.copyState(ctx); err != nil {
+		m.staying = append(m.staying, "the keys, retained messages, wills and sessions were not all copied: "+err.Error())
+	}
 	for _, note := range m.streamNotes {
 		fmt.Fprintln(m.Err, "Warning:", note)
 	}
@@ -231,7 +240,7 @@ func (m *migration) moveQueues(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return fail(exitTimeout, "stopped after %d messages; run the same command to resume", moved)
-	case len(m.left) > 0:
+	case len(m.left)+len(m.staying) > 0:
 		return fail(exitUnavailable, "%d messages were moved, but not all:\n%sRun the same command to resume.", moved, m.reasons())
 	}
 	return m.say("Moved %d messages.", moved)
@@ -314,7 +323,10 @@ func (m *migration) dryRun(ctx context.Context) (err error) {
 		m.banner("%s: %d messages", key, n)
 		total += n
 	}
-	if len(m.left) > 0 {
+	if err := errors.Join(m.countStaying(ctx), m.copyState(ctx)); err != nil {
+		return err
+	}
+	if len(m.left)+len(m.staying) > 0 {
 		return fail(exitUnavailable, "%d messages would be moved, but not all:\n%s", total, strings.TrimSpace(m.reasons()))
 	}
 	return m.say("Would move %d messages.", total)
@@ -327,11 +339,14 @@ func (m *migration) leave(key queueKey, why error) {
 	m.left[key] = why
 }
 
-// reasons returns one line for each queue whose messages stay on the source.
+// reasons returns one line for each thing that stays on the source.
 func (m *migration) reasons() string {
 	var b strings.Builder
 	for _, key := range slices.SortedFunc(maps.Keys(m.left), queueKey.compare) {
 		fmt.Fprintf(&b, "%s: %s\n", key, strings.ReplaceAll(m.left[key].Error(), "\n", "; "))
+	}
+	for _, line := range m.staying {
+		fmt.Fprintln(&b, line)
 	}
 	return b.String()
 }

@@ -52,13 +52,6 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 	if !hasGuest && m.get(path("users", "guest"), nil) == nil {
 		fmt.Fprintln(m.Err, "Warning: this node has the user 'guest', and the source does not; 'amqpd ctl delete_user guest' removes it")
 	}
-	edit("exchanges", func(item map[string]any) bool {
-		if item["type"] == "x-delayed-message" {
-			fmt.Fprintf(m.Err, "Warning: exchange '%s' in vhost '%s': messages that it delays cannot be read; "+
-				"run this command again when they are due\n", item["name"], item["vhost"])
-		}
-		return true
-	})
 	return definitions, nil
 }
 

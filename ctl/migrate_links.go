@@ -23,7 +23,7 @@ func (m *migration) takeLinks(definitions object) (later []any) {
 			return false
 		}
 		value, _ := json.Marshal(p["value"]) // it was decoded from JSON
-		if m.flag("links") || !slices.ContainsFunc(link.URIsIn(value), func(u link.URI) bool { return !u.Local() }) {
+		if m.flag("links") || !reachesOut(value) {
 			later = append(later, item)
 		} else {
 			fmt.Fprintf(m.Err, "Warning: %s '%s' in vhost '%s' is not copied, because it would run on both brokers; "+

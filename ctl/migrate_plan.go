@@ -72,7 +72,7 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 	limit := m.from.deliveryLimit(from)
 	j := &job{ready: state.Ready, Queue: migrate.Queue{
 		Vhost: key.vhost, Name: key.name, Octets: from.Bytes / max(1, from.Ready),
-		AutoDelete: from.AutoDelete, Quorum: from.Type == "quorum", DeliveryLimit: limit != nil,
+		AutoDelete: from.AutoDelete, Quorum: from.Type == "quorum", DeliveryLimit: limit != nil, Grouped: from.Arguments["x-group-by"] != nil,
 	}}
 	// The consumer or held messages of an unfinished queue may belong to a run that died. Move waits
 	// for that run's lock and checks again.

@@ -34,6 +34,22 @@ type streamTracking struct {
 	Writers    map[string]uint64
 	Offsets    map[string]int64
 	NextOffset uint64 `json:"next_offset"`
+	// Groups, which only amqpd gives, also has the offset -1 of a group that is before the first message.
+	Groups []struct {
+		Name   string
+		Offset *int64
+	}
+}
+
+// read fetches a stream's tracking from a node.
+func (t *streamTracking) read(ctx context.Context, n *node, key queueKey) error {
+	err := n.do(ctx, http.MethodGet, path("stream", key.vhost, key.name, "tracking"), nil, t)
+	for _, g := range t.Groups {
+		if g.Offset != nil && t.Offsets != nil {
+			t.Offsets[g.Name] = *g.Offset
+		}
+	}
+	return err
 }
 
 // streams returns the source's streams.
@@ -142,11 +158,10 @@ type streamCopy struct {
 }
 
 func (c *streamCopy) run(ctx context.Context, address string) error {
-	tracking := path("stream", c.key.vhost, c.key.name, "tracking")
-	if err := c.node.do(ctx, http.MethodGet, tracking, nil, &c.target); err != nil {
+	if err := c.target.read(ctx, c.node, c.key); err != nil {
 		return fmt.Errorf("the target: %w", err)
 	}
-	if err := c.migration.source.do(ctx, http.MethodGet, tracking, nil, &c.source); err != nil && address != "" {
+	if err := c.source.read(ctx, c.migration.source, c.key); err != nil && address != "" {
 		c.notes = append(c.notes, "its stored offsets and producer sequences were not copied, because the source's HTTP API "+
 			"does not give them; that needs a recent RabbitMQ with the plugin rabbitmq_stream_management")
 	}

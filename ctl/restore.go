@@ -11,13 +11,14 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
 
 	"amqpd/internal/archive"
+	"amqpd/internal/holdings"
+	"amqpd/internal/link"
 )
 
 const (
@@ -29,6 +30,8 @@ const (
 	restorePause = 200 * time.Millisecond
 	// maxWindow limits the memory that a compressed archive may ask for, in bytes.
 	maxWindow = 128 << 20
+	// mostNamed limits the queues that an error names.
+	mostNamed = 10
 )
 
 const restoreDetails = `The whole archive is checked first; if it is truncated or damaged, nothing changes. --check does
@@ -38,14 +41,18 @@ The definitions are added to those of the node, or of its cluster, which may hav
 messages are loaded. If a queue that gets messages already has some, nothing changes unless you
 choose:
 
-  --replace  purge the archive's queues first; use this after an interrupted restore
+  --replace  purge the archive's queues first, with their deduplication keys
   --append   add the messages behind those that are there
 
-A stream keeps its offsets, times, stored offsets and producer sequences. If it has ever had a
-message, --replace deletes it and declares it again, and --append gives the messages new offsets and
-restores nothing else.
+A stream keeps its offsets, times, stored offsets and producer sequences. --replace deletes it and
+declares it again, with its bindings. If it has ever had a message, --append gives the messages new
+offsets and restores nothing else.
 
 A retained message replaces the one that its topic has. Other topics keep theirs.
+
+No shovel or federation link runs during a restore. Those of the archive that connect to another
+broker stay paused afterwards, because the original node may still run them. "amqpd ctl resume_links"
+starts them, and so does --links.
 
 `
 
@@ -55,9 +62,9 @@ type restoration struct {
 	file     *os.File
 	manifest archive.Manifest
 	bar      *progress
-	appended map[archive.Source]bool // the streams that keep their messages
-	blocked  sync.Once               // reports an alarm
-	gone     sync.Map                // the names of the sources that the node does not have
+	existing map[archive.Source]int64 // the sources that the target had, with their messages there
+	blocked  sync.Once                // reports an alarm
+	gone     sync.Map                 // the names of the sources that the node does not have
 }
 
 // restoreNode implements amqpd restore.
@@ -90,6 +97,9 @@ func restoreNode(c *call) error {
 	})
 	if err != nil {
 		return fail(exitData, "%s is not a complete amqpd backup: %v. Nothing was changed.", c.args[0], err)
+	}
+	if checked.Manifest.StateOnly {
+		return fail(exitData, "%s is an export for a migration, which has no messages. Nothing was changed.", c.args[0])
 	}
 	x.manifest = checked.Manifest
 	c.warnOfGaps(checked)
@@ -157,193 +167,122 @@ func (x *restoration) restore(definitions []byte) error {
 	} else if err != nil {
 		return err
 	}
-	filled, err := x.filledSources()
-	if err != nil {
-		return err
-	}
-	early, late, err := splitDefinitions(definitions, x.node.base.User.Username())
+	d, err := splitDefinitions(definitions, x.node.base.User.Username())
 	if err != nil {
 		return fail(exitData, "the archive's definitions are invalid: %v", err)
 	}
-	if err := x.importDefinitions(early); err != nil {
+	if err := x.findExisting(); err != nil { // so that a refusal interrupts no link
 		return err
 	}
+	pause, err := x.pauseLinks()
+	if err != nil {
+		return err
+	}
+	if err = x.findExisting(); err == nil { // a link may have brought messages meanwhile
+		err = x.importDefinitions(x.ctx, d.early)
+	}
+	if err != nil {
+		return errors.Join(err, pause.undo())
+	}
 	if x.flag("replace") {
-		err = x.empty(filled, early)
-	} else {
-		x.appended = map[archive.Source]bool{}
-		for _, s := range filled {
-			x.appended[s] = s.Stream
-		}
+		err = x.empty(d.early)
 	}
 	if err == nil {
 		err = x.loadAll()
 	}
-	if err != nil {
-		return fmt.Errorf("%w\nThe restore is incomplete. Run it again with --replace", err)
+	if err == nil {
+		err = pause.end(d.links)
 	}
-	err = x.importDefinitions(late)
+	if err != nil {
+		return fmt.Errorf("%w\nThe restore is incomplete. %s\nShovels and federation links stay paused until then, or until 'amqpd ctl resume_links'", err, x.advice())
+	}
+	err = x.importDefinitions(x.ctx, d.late)
 	for name := range x.gone.Range {
 		err = errors.Join(err, fmt.Errorf("%s expired or was deleted during the restore, and its messages with it", name))
 	}
 	return err
 }
 
-// filledSources returns the archive's queues and delayed exchanges that have messages on the target. It
-// fails if one of them would get more, unless a flag says what to do.
-func (x *restoration) filledSources() (filled []archive.Source, err error) {
-	held, err := x.heldMessages()
-	if err != nil {
-		return nil, err
-	}
-	streams := map[archive.Source]bool{}
-	for _, s := range x.manifest.Sources {
-		if s.Messages = 0; s.Stream {
-			streams[s] = true
+// advice says how to repeat a failed restore without losing messages that are not in the archive.
+func (x *restoration) advice() string {
+	for _, messages := range x.existing {
+		if messages > 0 && !x.flag("replace") {
+			return "Run it again with --append, which keeps the messages that the node had, and repeats those restored so far."
 		}
 	}
-	var conflicts []string
-	for _, s := range x.manifest.Sources {
-		key, other := s, s
-		key.Messages, other.Messages, other.Stream = 0, 0, !s.Stream
-		if _, exists := held[other]; exists && (s.Stream || !streams[other]) {
-			return nil, fail(exitData, "the archive has %s, but the node has %s. Nothing was changed.", s, other)
-		}
-		n, has := held[key], "has"
-		if n == 0 {
-			continue
-		}
-		if s.Stream {
-			has = "has had"
-		}
-		if filled = append(filled, s); s.Messages > 0 {
-			conflicts = append(conflicts, fmt.Sprintf("%s already %s %s", s, has, counted(n, "message")))
-		}
-	}
-	if len(conflicts) == 0 || x.flag("replace") || x.flag("append") {
-		return filled, nil
-	}
-	const named = 10
-	if more := len(conflicts) - named; more > 0 {
-		conflicts = append(conflicts[:named], fmt.Sprintf("and so do %d more", more))
-	}
-	return nil, fail(exitData, "%s\nNothing was changed. --replace purges these messages first, and --append keeps them.", strings.Join(conflicts, "\n"))
+	return "Run it again with --replace, unless clients have published to its queues meanwhile: --append keeps their messages, and repeats those restored so far."
 }
 
-// heldMessages counts the messages in the target's queues, and in those of its delayed exchanges that the
-// archive has too. A stream counts with all offsets that it has used. The keys have no Messages.
-func (x *restoration) heldMessages() (map[archive.Source]int64, error) {
-	var queues []struct {
-		Vhost, Name, Type string
-		Messages          int64
-		NextOffset        int64 `json:"next_offset"`
-	}
-	if err := x.get("/api/queues?columns=vhost,name,type,messages,next_offset", &queues); err != nil {
-		return nil, err
-	}
-	held := map[archive.Source]int64{}
-	for _, q := range queues {
-		held[archive.Source{Vhost: q.Vhost, Name: q.Name, Stream: q.Type == "stream"}] = max(q.Messages, q.NextOffset)
-	}
-	for _, s := range x.manifest.Sources {
-		if !s.Exchange {
-			continue
-		}
-		var found struct {
-			Delayed *int64 `json:"messages_delayed"`
-		}
-		switch err := x.get(path("exchanges", s.Vhost, s.Name), &found); {
-		case hasStatus(err, http.StatusNotFound):
-		case err != nil:
-			return nil, err
-		case found.Delayed != nil:
-			held[archive.Source{Vhost: s.Vhost, Name: s.Name, Exchange: true}] = *found.Delayed
-		case s.Messages > 0:
-			return nil, fail(exitData, "%s exists, but is not of type x-delayed-message. Nothing was changed.", s)
-		}
-	}
-	return held, nil
+// stagedDefinitions has the definitions of an archive, by when they are imported.
+type stagedDefinitions struct {
+	early []byte
+	links []linkParameter // after the messages
+	// late comes last. It has the caller's own user, which the archive may give another password, and the limits of
+	// virtual hosts, which may have been set below the number of queues.
+	late []byte
 }
 
-// splitDefinitions separates the definitions that are imported after the messages: the caller's own user,
-// which the archive may give another password, and the limits of virtual hosts, which may have been set
-// below the number of queues.
-func splitDefinitions(definitions []byte, user string) (early, late []byte, err error) {
+func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err error) {
 	var sections map[string]json.RawMessage
 	if err := json.Unmarshal(definitions, &sections); err != nil {
-		return nil, nil, err
+		return d, err
 	}
-	later := map[string][]map[string]json.RawMessage{}
-	for _, move := range []struct{ section, field, value string }{{"users", "name", user}, {"parameters", "component", "vhost-limits"}} {
-		var items []map[string]json.RawMessage
-		if err := json.Unmarshal(sections[move.section], &items); err != nil {
-			return nil, nil, err
+	late := map[string][]json.RawMessage{}
+	for _, section := range []string{"users", "parameters"} {
+		var items []json.RawMessage
+		if err := json.Unmarshal(sections[section], &items); err != nil {
+			return d, err
 		}
-		items = slices.DeleteFunc(items, func(item map[string]json.RawMessage) bool {
-			var value string
-			if json.Unmarshal(item[move.field], &value) != nil || value != move.value {
+		items = slices.DeleteFunc(items, func(item json.RawMessage) bool {
+			var p linkParameter
+			_ = json.Unmarshal(item, &p) // the node names what is invalid
+			switch {
+			case section == "users" && p.Name == user, p.Component == "vhost-limits":
+				late[section] = append(late[section], item)
+			case slices.Contains(link.Components, p.Component):
+				d.links = append(d.links, p)
+			default:
 				return false
 			}
-			later[move.section] = append(later[move.section], item)
 			return true
 		})
-		sections[move.section], _ = json.Marshal(items) // what was decoded can be encoded
+		sections[section], _ = json.Marshal(items) // what was decoded can be encoded
 	}
-	early, _ = json.Marshal(sections)
-	late, _ = json.Marshal(later)
-	return early, late, nil
+	d.early, _ = json.Marshal(sections)
+	d.late, _ = json.Marshal(late)
+	return d, nil
 }
 
-func (x *restoration) importDefinitions(definitions []byte) error {
-	err := x.post("/api/definitions?server_named=true", bytes.NewReader(definitions))
+func (x *restoration) importDefinitions(ctx context.Context, definitions []byte) error {
+	err := x.node.do(ctx, http.MethodPost, "/api/definitions?server_named=true", bytes.NewReader(definitions), nil)
 	if hasStatus(err, http.StatusBadRequest) {
 		return fail(exitData, "the node refuses the archive's definitions: %s", err)
 	}
 	return err
 }
 
-// empty drops the messages of sources. A stream or delayed exchange cannot be purged, so it is created again.
-func (x *restoration) empty(sources []archive.Source, definitions []byte) error {
-	deleted := false
-	for _, s := range sources {
-		target := path("queues", s.Vhost, s.Name, "contents")
-		if s.Exchange {
-			target, deleted = path("exchanges", s.Vhost, s.Name), true
-		} else if s.Stream {
-			target, deleted = path("queues", s.Vhost, s.Name), true
-		}
-		if err := x.delete(target); err != nil {
-			return fmt.Errorf("cannot purge %s: %w", s, err)
-		}
-	}
-	if deleted {
-		return x.importDefinitions(definitions)
-	}
-	return nil
-}
-
-// loadAll loads the streams and then the rest. In the other order, a dead letter or a delayed message that
-// is due could take a stream's offset.
+// loadAll reads the archive once for each pass that has anything to load.
 func (x *restoration) loadAll() error {
 	x.bar = x.newProgress("Restoring", x.manifest.Messages())
 	defer x.bar.end()
-	for _, streams := range []bool{true, false} {
+	for pass := range holdings.Passes {
 		mayHaveBlocks := func(s archive.Source) bool {
-			return s.Stream == streams && (streams || s.Messages > 0 || x.manifest.Details)
+			h := holdings.HolderOf(s)
+			return h.Pass == pass && (s.Messages > 0 || s.Stream || h == holdings.Queue && x.manifest.Details)
 		}
 		if !slices.ContainsFunc(x.manifest.Sources, mayHaveBlocks) {
 			continue
 		}
-		if err := x.read(func(from io.Reader) error { return x.load(from, streams) }); err != nil {
+		if err := x.read(func(from io.Reader) error { return x.load(from, pass) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// load sends the blocks of streams, or the others, to the node. One goroutine sends all blocks of a source,
+// load sends the blocks of one pass to the node. One goroutine sends all blocks of a source,
 // in order.
-func (x *restoration) load(from io.Reader, streams bool) error {
+func (x *restoration) load(from io.Reader, pass int) error {
 	r, err := archive.NewReader(from)
 	if err != nil {
 		return err
@@ -372,7 +311,7 @@ func (x *restoration) load(from io.Reader, streams bool) error {
 			}
 			break
 		}
-		if r.Manifest.Sources[block.Source].Stream == streams {
+		if h := holdings.HolderOf(r.Manifest.Sources[block.Source]); h != nil && h.Pass == pass {
 			block.Data = bytes.Clone(block.Data)
 			lanes[block.Source%restorers] <- block
 		}
@@ -386,15 +325,8 @@ func (x *restoration) load(from io.Reader, streams bool) error {
 
 // send stores one block. It waits for as long as an alarm lasts.
 func (x *restoration) send(ctx context.Context, to *archive.Source, block archive.Block, first bool) error {
-	kind := "queues"
-	if to.Exchange {
-		kind = "exchanges"
-	}
-	route := path("restore", kind, to.Vhost, to.Name)
-	if to.Retained {
-		route = path("restore", "retained", to.Vhost)
-	}
-	target := fmt.Sprintf("%s?first=%t&stream=%t&append=%t", route, first, to.Stream, x.appended[*to])
+	appends := to.Stream && x.existing[*to] > 0 && !x.flag("replace")
+	target := fmt.Sprintf("%s?first=%t&stream=%t&append=%t", restoreRoute(*to), first, to.Stream, appends)
 	switch err := x.postBlock(ctx, target, block.Data, func(alarm error) error {
 		x.blocked.Do(func() { x.bar.note("Waiting: %v", alarm) })
 		return nil

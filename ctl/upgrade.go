@@ -53,8 +53,9 @@ func (c *call) maintain(request object) (clustered bool, err error) {
 
 // drainPreview says what would happen to the queues if the node stopped once it is drained.
 type drainPreview struct {
-	Counts map[string]int
-	Queues []struct{ Vhost, Name, Effect, Reason string }
+	Counts    map[string]int
+	Queues    []struct{ Vhost, Name, Effect, Reason string }
+	HeldAlone []string `json:"holds_alone"`
 }
 
 // previewDrain fetches the preview, with at most limit queues for each effect.
@@ -81,6 +82,9 @@ func drain(c *call) error {
 		if err := c.awaitMoves(p.Counts["moves"]); err != nil {
 			return err
 		}
+	}
+	if len(p.HeldAlone) > 0 {
+		fmt.Fprintf(c.Err, "Warning: the node holds %s that no other node has; they are unavailable while it is stopped\n", strings.Join(p.HeldAlone, " or "))
 	}
 	return c.printStopping(&p)
 }

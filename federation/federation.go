@@ -146,5 +146,5 @@ func (c *config) spec(vhost, kind string) broker.LinkSpec {
 	if len(c.uris) > 0 {
 		details["uri"] = c.uris[0].String()
 	}
-	return broker.LinkSpec{Name: name, Version: c.policy + " " + c.version, Details: details, Config: c}
+	return broker.LinkSpec{Name: name, Version: c.policy + " " + c.version, Details: details, Config: c, Parameter: c.parameter}
 }

@@ -127,7 +127,7 @@ func (l *base) running(s *session) {
 // pumpWhile runs a pump with the upstream's settings for as long as steer runs. steer's context ends when
 // the pump fails. It returns the error of the one that ended first.
 func (l *base) pumpWhile(ctx context.Context, s *session, o link.Options, steer func(context.Context) error) (err error) {
-	o.AckMode, o.Prefetch, o.Counters = l.ackMode, l.prefetch, &l.counters
+	o.AckMode, o.Prefetch, o.Counters, o.MayAcknowledge = l.ackMode, l.prefetch, &l.counters, l.owner.MayAcknowledge
 	if s.pump, err = link.NewPump(ctx, s.up, s.down, o); err != nil {
 		return err
 	}

@@ -63,9 +63,10 @@ func SetFaults(name string, members []any) (faults []string) {
 
 // upstream is a parsed upstream, with the overrides of a set.
 type upstream struct {
-	name    string
-	version string // differs if any setting does; it holds the passwords
-	refusal error  // why its links may not run; the other fields are then best guesses
+	name      string
+	parameter *meta.Parameter
+	version   string // differs if any setting does; it holds the passwords
+	refusal   error  // why its links may not run; the other fields are then best guesses
 
 	uris                         []link.URI
 	exchange, queue, consumerTag string // "" for the default
@@ -102,7 +103,7 @@ func parseUpstream(view *meta.View, p *meta.Parameter, overrides map[string]any)
 	}
 	const largest = 1 << 53
 	u := &upstream{
-		name: p.Name, refusal: broker.CheckLinkParameter(view, p),
+		name: p.Name, parameter: p, refusal: broker.CheckLinkParameter(view, p),
 		exchange: text("exchange"), queue: text("queue"), consumerTag: text("consumer-tag"),
 		queueType:      cmp.Or(text("queue-type"), "classic"),
 		prefetch:       uint16(number("prefetch-count", 1000, math.MaxUint16)),

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,13 +14,29 @@ import (
 // getBackup handles GET /api/backup. An error after the first byte is reported inside the archive.
 func getBackup(c *call) error {
 	w := &archiveWriter{c: c}
+	return w.send(func() error { return c.s.broker.Backup(c.r.Context(), w, c.query("partial") == "true") })
+}
+
+// getState handles GET /api/backup/state. Until all nodes are upgraded it answers as the earlier release does.
+func getState(c *call) error {
+	w := &archiveWriter{c: c}
+	err := w.send(func() error { return c.s.broker.ExportState(c.r.Context(), w) })
+	if errors.Is(err, errors.ErrUnsupported) {
+		return notFound()
+	}
+	return err
+}
+
+// send responds with the archive that write writes to w.
+func (w *archiveWriter) send(write func() error) error {
+	c := w.c
 	if c.r.Method == http.MethodHead {
 		w.begin()
 		return backupError(c.s.broker.CheckBackups())
 	}
 	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	began := time.Now()
-	err := c.s.broker.Backup(c.r.Context(), w, c.query("partial") == "true")
+	err := write()
 	event := broker.AuditEvent{
 		Actor: c.actor(), Action: "backup", Detail: fmt.Sprintf("bytes=%d took=%s", w.written, time.Since(began).Round(time.Millisecond)),
 	}
@@ -71,21 +88,55 @@ func onQueueLeader(handle handler) handler {
 	}
 }
 
-// restoreMessages handles the POSTs below /api/restore.
+// beginRestore handles POST /api/restore/begin.
+func beginRestore(c *call) error {
+	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
+	unfinished, err := c.s.broker.BeginRestore(c.r.Context(), c.actor())
+	if errors.Is(err, errors.ErrUnsupported) {
+		return &apiError{http.StatusNotImplemented, "not_implemented", str("links can be paused once all nodes are upgraded")}
+	} else if err != nil {
+		return backupError(err)
+	}
+	return c.item(obj(m("unfinished", boolean(unfinished))))
+}
+
+// endRestore handles POST /api/restore/end.
+func endRestore(c *call) error {
+	b, err := c.body()
+	if err != nil {
+		return err
+	}
+	var pauses []broker.LinkPause
+	if b.has("links") && json.Unmarshal(b["links"], &pauses) != nil {
+		return badRequest("links must be a list of objects with vhost, component, name and paused")
+	}
+	return c.done(c.s.broker.EndRestore(c.actor(), pauses))
+}
+
+// resumeLinks handles POST /api/restore/resume-links.
+func resumeLinks(c *call) error { return c.done(c.s.broker.ResumeLinks(c.actor())) }
+
+// The handlers of the POSTs that load a block.
 func restoreMessages(c *call) error {
+	return c.restore(broker.RestoreTarget{Exchange: c.has("exchange")})
+}
+func restoreRetained(c *call) error { return c.restore(broker.RestoreTarget{Retained: true}) }
+func restoreWills(c *call) error    { return c.restore(broker.RestoreTarget{Wills: true}) }
+func restoreSessions(c *call) error { return c.restore(broker.RestoreTarget{Sessions: true}) }
+
+// restore loads the request's block into a target, which it completes from the path and the query.
+func (c *call) restore(to broker.RestoreTarget) error {
 	block, err := c.readAll()
 	if err != nil {
 		return err
 	}
-	to := broker.RestoreTarget{Vhost: c.path("vhost"), Exchange: c.has("exchange"), Again: c.query("again") == "true"}
+	to.Vhost, to.Again, to.KeepNewer = c.path("vhost"), c.query("again") == "true", c.query("keep_newer") == "true"
 	to.Stream, to.Append = c.query("stream") == "true", c.query("append") == "true"
 	switch {
 	case to.Exchange:
 		to.Name = c.path("exchange")
 	case c.has("queue"):
 		to.Name = c.path("queue")
-	default:
-		to.Retained = true
 	}
 	if err := c.s.broker.Restore(c.r.Context(), to, block); err != nil {
 		return backupError(err)

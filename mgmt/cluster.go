@@ -63,6 +63,7 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"copies_behind", func(n *nodes.Standing) value { return integer(n.Behind) }},
 	{"queues_alone", func(n *nodes.Standing) value { return integer(n.Alone) }},
 	{"holds_delayed_messages", func(n *nodes.Standing) value { return boolean(n.HoldsDelayed) }},
+	{"holds_alone", func(n *nodes.Standing) value { return strs(n.HeldAlone) }},
 }
 
 // unixMillis returns t in Unix milliseconds, or missing for the zero time.

@@ -3,6 +3,7 @@ package mgmt
 import (
 	"slices"
 
+	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
@@ -50,7 +51,7 @@ func getNodePreview(c *call) error {
 	needed := slices.ContainsFunc(all, func(s nodes.Standing) bool { return s.ID == n.ID && s.Needed })
 	spare := slices.ContainsFunc(all, func(s nodes.Standing) bool { return s.Present && !s.Voter }) // it gets the vote
 	return c.preview(&p, m("loses_majority", boolean(o.Stops != nil && needed && !spare)),
-		m("holds_delayed_messages", boolean(c.view().HoldsDelayed(n.ID))))
+		m("holds_delayed_messages", boolean(c.view().HoldsDelayed(n.ID))), m("holds_alone", strs(broker.HeldAlone(c.view(), n.ID))))
 }
 
 // getRebalancePreview handles GET /api/rebalance/queues/preview.

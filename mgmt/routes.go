@@ -156,7 +156,13 @@ var routes = []route{
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down; not in RabbitMQ"},
 	{"POST", "/api/restore/queues/{vhost}/{queue}", administrator, blockIn | anyOut, onQueueLeader(restoreMessages), "Add a block of a backup to a queue; used by amqpd restore; not in RabbitMQ"},
 	{"POST", "/api/restore/exchanges/{vhost}/{exchange}", administrator, blockIn | anyOut, restoreMessages, "Add a block of a backup to a delayed exchange; used by amqpd restore; not in RabbitMQ"},
-	{"POST", "/api/restore/retained/{vhost}", administrator, blockIn | anyOut, offWitness(restoreMessages), "Retain the messages in a block of a backup; used by amqpd restore; not in RabbitMQ"},
+	{"POST", "/api/restore/retained/{vhost}", administrator, blockIn | anyOut, offWitness(restoreRetained), "Retain the messages in a block of a backup; used by amqpd restore; not in RabbitMQ"},
+	{"POST", "/api/restore/wills/{vhost}", administrator, blockIn | anyOut, offWitness(restoreWills), "The same for delayed wills"},
+	{"POST", "/api/restore/sessions/{vhost}", administrator, blockIn | anyOut, offWitness(restoreSessions), "The same for session states; used by amqpd migrate"},
+	{"GET", "/api/backup/state", administrator, anyOut, offWitness(getState), "A tar file with remembered keys, retained messages, wills and session states; used by amqpd migrate; not in RabbitMQ"},
+	{"POST", "/api/restore/begin", administrator, 0, beginRestore, "Pause all shovels and federation links; used by amqpd restore; not in RabbitMQ"},
+	{"POST", "/api/restore/end", administrator, 0, endRestore, "End that pause, except for the listed links; used by amqpd restore; not in RabbitMQ"},
+	{"POST", "/api/restore/resume-links", administrator, 0, resumeLinks, "Start all links that a restore has paused; not in RabbitMQ"},
 
 	// Nodes and their statistics (overview.go, nodes.go, nodes_memory.go).
 	{"GET", "/api/overview", anyLogin, live, getOverview, "Totals, rates, listeners and versions"},

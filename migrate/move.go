@@ -26,6 +26,7 @@ const (
 var (
 	errFull       = errors.New("the rest would exceed the length limit of the queue on the target; raise it with a policy, or consume there")
 	errPublishers = errors.New("it still receives messages on the source; stop its publishers")
+	errGroupWaits = errors.New("the rest is behind messages of the same groups that wait on the source")
 	errAttempts   = fmt.Errorf("%d attempts have failed, and each counts towards its delivery limit on the source; "+
 		"remove the cause, then pass --ignore-delivery-limit", maxAttempts)
 )
@@ -76,6 +77,10 @@ func (v *move) run(ctx context.Context) error {
 		taken, err := v.step(n, onTarget.Messages)
 		if err != nil {
 			return err
+		}
+		if taken == 0 && v.queue.Grouped && v.state.Messages > 0 {
+			v.attempts = 0 // no delivery was counted
+			return v.stop(errGroupWaits)
 		}
 		if quota <= 0 || taken == 0 {
 			extra++

@@ -35,6 +35,7 @@ type Queue struct {
 
 	AutoDelete, Quorum bool // on the source
 	DeliveryLimit      bool // the source drops a message that is requeued too often
+	Grouped            bool // the source delivers only the oldest message of each group
 	// MaxLength is the length limit of the target's queue, and FreeBytes is how many more body bytes
 	// it accepts. Each is nil if there is no limit.
 	MaxLength, FreeBytes *int

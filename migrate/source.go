@@ -25,7 +25,7 @@ type source struct {
 
 // take takes up to n messages, n > 0, and leaves no consumer behind.
 func (s *source) take(n int) (batch []amqp.Delivery, err error) {
-	if s.queue.AutoDelete {
+	if s.queue.AutoDelete || s.queue.Grouped { // a consumer could not tell when it has the first of every group
 		batch, err = s.get(n)
 	} else {
 		batch, err = s.consume(n)

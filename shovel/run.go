@@ -154,7 +154,7 @@ func (r *run) connect(ctx context.Context) error {
 func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) error {
 	o := link.Options{
 		AckMode: r.ackMode, Prefetch: r.prefetch, Limit: uint64(max(r.remaining(), 0)), Counters: &r.counters,
-		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, Returned: r.returned,
+		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, MayAcknowledge: r.l.MayAcknowledge, Returned: r.returned,
 	}
 	if r.suspects > 0 {
 		o.Prefetch, o.Limit = 1, min(uint64(r.suspects), cmp.Or(o.Limit, math.MaxUint64))

@@ -72,7 +72,7 @@ func derive(d broker.LinkDefinitions, predeclared bool) (specs []broker.LinkSpec
 }
 
 func specOf(name string, c config) broker.LinkSpec {
-	spec := broker.LinkSpec{Name: name}
+	spec := broker.LinkSpec{Name: name, Parameter: c.parameter}
 	if c.definition != nil {
 		spec.Details = c.details()
 		if c.unfit == nil && (c.src.protocol == amqp10 || c.dest.protocol == amqp10) {

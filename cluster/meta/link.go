@@ -120,6 +120,23 @@ func (c FinishLink) apply(t *txn) error {
 	return c.deletion().apply(t)
 }
 
+// restoringParameter names the global parameter that exists while a restore is unfinished.
+const restoringParameter = "internal_restoring"
+
+// RecordRestoring returns the command that records the beginning or the end of a restore.
+func RecordRestoring(begins bool) Command {
+	if !begins {
+		return DeleteGlobalParameter{Name: restoringParameter}
+	}
+	return PutGlobalParameter{Parameter: GlobalParameter{Name: restoringParameter, Value: []byte("true")}}
+}
+
+// Restoring reports whether a restore has begun and not ended. No link runs meanwhile.
+func (v *View) Restoring() bool {
+	_, restoring := v.globals.get(restoringParameter)
+	return restoring
+}
+
 // TakesLinks reports whether links may run on the node: it is alive, no witness, and not being drained.
 func (n *Node) TakesLinks() bool { return n.accepting() }
 

@@ -11,6 +11,7 @@ const (
 	streamsFormat  = 2
 	detailsFormat  = 3
 	retainedFormat = 4
+	clientsFormat  = 5
 )
 
 // The names of the members.
@@ -36,6 +37,8 @@ type Manifest struct {
 	Details bool `json:"details,omitempty"`
 	// Missing names what the backup lacks because a node was down.
 	Missing []string `json:"missing,omitempty"`
+	// StateOnly marks an export for a migration. It has no messages of queues, streams or exchanges, and is no backup.
+	StateOnly bool `json:"state_only,omitempty"`
 }
 
 // Messages returns the number of messages in all sources.
@@ -46,19 +49,29 @@ func (m *Manifest) Messages() (n int64) {
 	return n
 }
 
-// Source is a queue, a stream, a delayed exchange, or the retained messages of a virtual host.
+// Source is a queue, a stream, a delayed exchange, or the retained messages, wills or sessions of a virtual host.
 type Source struct {
 	Vhost    string `json:"vhost"`
 	Name     string `json:"name"`
 	Exchange bool   `json:"exchange,omitempty"`
 	Stream   bool   `json:"stream,omitempty"`
 	Retained bool   `json:"retained,omitempty"`
+	Wills    bool   `json:"wills,omitempty"`
+	Sessions bool   `json:"sessions,omitempty"`
 	Messages int64  `json:"messages"`
 }
 
+// InTable reports whether the source has named entries in place of a sequence of messages.
+func (s Source) InTable() bool { return s.Retained || s.Wills || s.Sessions }
+
 // String names the source as error messages do.
 func (s Source) String() string {
-	if s.Retained {
+	switch {
+	case s.Wills:
+		return "the delayed wills in vhost '" + s.Vhost + "'"
+	case s.Sessions:
+		return "the session states in vhost '" + s.Vhost + "'"
+	case s.Retained:
 		return "the retained messages in vhost '" + s.Vhost + "'"
 	}
 	kind := "queue"

@@ -20,7 +20,9 @@
 // A queue's remembered keys follow its messages. Each is a message with a key and no payload, and is not counted.
 //
 // The retained messages of a virtual host are a source without a name. Their payload is the topic, the exchange,
-// the routing key and the content header, each behind its length as a uvarint, and the body.
+// the routing key and the content header, each behind its length as a uvarint, and the body. Its delayed wills and
+// session states are such sources too, with a client ID and then the value as the broker stores it. In all three, due
+// is when the entry was written.
 //
 // A stream's block is a sequence of items instead (stream.go): a kind (1 byte), a value (uvarint), a size
 // (uvarint) and data. Delayed messages that were on their way to a stream are a queue of the same name.

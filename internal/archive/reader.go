@@ -46,8 +46,8 @@ func NewReader(from io.Reader) (*Reader, error) {
 	if err := json.Unmarshal(r.content.Bytes(), &r.Manifest); err != nil {
 		return nil, fmt.Errorf("%s: %w", manifestName, err)
 	}
-	if r.Manifest.Format < plainFormat || r.Manifest.Format > retainedFormat {
-		return nil, fmt.Errorf("it has format %d, and this version of amqpd reads formats up to %d", r.Manifest.Format, retainedFormat)
+	if r.Manifest.Format < plainFormat || r.Manifest.Format > clientsFormat {
+		return nil, fmt.Errorf("it has format %d, and this version of amqpd reads formats up to %d", r.Manifest.Format, clientsFormat)
 	}
 	if err := r.expect(definitionsName); err != nil {
 		return nil, err

@@ -30,6 +30,9 @@ func NewWriter(to io.Writer, m Manifest, definitions []byte) (*Writer, error) {
 	if slices.ContainsFunc(m.Sources, func(s Source) bool { return s.Retained }) {
 		m.Format = retainedFormat
 	}
+	if m.StateOnly || slices.ContainsFunc(m.Sources, func(s Source) bool { return s.Wills || s.Sessions }) {
+		m.Format = clientsFormat
+	}
 	w := &Writer{tar: tar.NewWriter(to), created: m.Created.Truncate(time.Second)}
 	if err := w.addJSON(manifestName, m); err != nil {
 		return nil, err

@@ -112,7 +112,7 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 			publish()
 			confirm(w.published+1, true, true, int(last))
 		}
-		if len(unacked) > 0 || len(w.open) > 0 || w.held != 0 || w.forwarded != last || w.refusing() {
+		if len(unacked) > 0 || len(w.open) > 0 || w.held != 0 || w.acknowledged != last || w.refusing() {
 			t.Fatalf("unacknowledged: %v; the window is %+v", unacked, w)
 		}
 	})

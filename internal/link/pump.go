@@ -35,6 +35,8 @@ type Options struct {
 	Edit func(*Message)
 	// MayPublish is asked before each batch. While it says no, the pump holds its messages.
 	MayPublish func() bool
+	// MayAcknowledge is asked after confirms have arrived. While it says no, the source keeps those messages.
+	MayAcknowledge func() bool
 	// Returned makes messages mandatory, and is called for each that reaches no queue. If it returns an error, the
 	// pump ends with that, and does not acknowledge the message in mode OnConfirm.
 	Returned func(exchange, routingKey string) error
@@ -93,8 +95,9 @@ type Pump struct {
 	acks   []byte     // guarded by acking
 	// mostAcks is how many messages may be acknowledged in all. With a limit, more would make the source deliver later
 	// messages, which lose their order in some queues when they go back. Guarded by acking.
-	mostAcks uint64
-	holding  *time.Timer // guarded by acking: lifts mostAcks, once that has had an effect
+	mostAcks  uint64
+	holding   *time.Timer // guarded by acking: lifts mostAcks, once that has had an effect
+	postponed atomic.Bool // a timer will call acknowledge, because MayAcknowledge said no
 
 	mu       sync.Mutex
 	window          // guarded by mu
@@ -195,7 +198,7 @@ func (p *Pump) Run(ctx context.Context) error {
 	}
 	p.releaseAcks()
 	if err == nil {
-		err = p.publishUntil(ctx.Done(), func() bool { return p.forwarded >= p.o.Limit })
+		err = p.publishUntil(ctx.Done(), func() bool { return p.acknowledged >= p.o.Limit })
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -416,12 +419,26 @@ func (p *Pump) acknowledge() {
 	if n < uint64(len(p.settled)) && p.holding == nil {
 		p.holding = time.AfterFunc(lastAcksWait, p.releaseAcks)
 	}
+	if n > 0 && p.o.MayAcknowledge != nil && !p.o.MayAcknowledge() {
+		n = 0
+		p.acknowledgeLater()
+	}
 	p.o.Counters.Forwarded.Add(n)
 	p.acks = p.appendAcks(p.acks[:0], int(n))
 	p.mu.Unlock()
 	signal(p.room)
 	if len(p.acks) > 0 && p.o.AckMode != NoAck {
 		_ = p.src.write(p.acks) // Run sees a failure as the end of the connection
+	}
+}
+
+func (p *Pump) acknowledgeLater() {
+	if p.src.Err() == nil && !p.postponed.Swap(true) {
+		time.AfterFunc(gatePoll, func() {
+			p.postponed.Store(false)
+			p.acknowledge()
+			signal(p.wake)
+		})
 	}
 }
 

@@ -61,7 +61,7 @@ type window struct {
 	settled []uint64 // those of them that may be
 	held    int      // bytes of the messages that are not settled
 
-	queued, published, forwarded, acknowledged uint64
+	queued, published, acknowledged uint64
 
 	retried uint64 // the destination's number for the last message of the latest attempt of retries
 }
@@ -155,7 +155,6 @@ func (w *window) settle(b *batch, i int, taken bool) {
 	if taken {
 		w.settled = append(w.settled, m.tag)
 		w.held -= len(b.message(i))
-		w.forwarded++
 		w.retries.backoff = 0 // a queue that has room for some is being read
 		return
 	}

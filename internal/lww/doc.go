@@ -23,6 +23,9 @@
 // tombstone that all members have echoed is stable, and no longer sent. It is dropped some sweeps later,
 // when it is stable on the others too and they will not send it back.
 //
+// A node that starts from an old copy of its disk, or was no member for a while, has missed tombstones that are gone.
+// The caller says so with [Table.Doubt], and the node drops the old values that a current peer lacks.
+//
 // Nodes wait only for the members that they know. If a part of the cluster is cut off while a node joins
 // the rest, a write on that node may outlast a later deletion in that part.
 package lww

@@ -26,6 +26,7 @@ type Mark struct {
 type Reply struct {
 	Differing []uint16 // the buckets whose sums differ
 	Digests   []uint64 // of the peer's entries in those buckets
+	InDoubt   bool     // see Table.Doubt
 }
 
 // requestBytes is the size of its records at which a request is full.
@@ -65,6 +66,7 @@ func (t *Table) SetMembers(self string, others []string) {
 			t.peers[id].link, t.peers[id].pull = before[id].link, before[id].pull
 		}
 	}
+	t.distrust(func(id string) bool { return t.peers[id] == nil })
 }
 
 // Repair begins a round on every link. Call it when a peer's connection has ended, because it may have
@@ -109,13 +111,14 @@ type Link struct {
 	written  map[Key]struct{} // guarded by Table.mu: this node's writes since Next took the last ones
 	roundDue bool             // guarded by Table.mu
 
-	sending []Key  // writes that Next has taken and not yet sent
-	upTo    uint64 // the table's sequence number when it took them
-	asked   Mark   // the peer's Pull at that moment
-	acked   uint64
-	round   Mark    // where the current round began
-	lacking []Key   // what that round has yet to send
-	told    [3]Mark // Echo, Pull and Pulled of the last request
+	sending  []Key  // writes that Next has taken and not yet sent
+	upTo     uint64 // the table's sequence number when it took them
+	asked    Mark   // the peer's Pull at that moment
+	acked    uint64
+	round    Mark    // where the current round began
+	lacking  []Key   // what that round has yet to send
+	told     [3]Mark // Echo, Pull and Pulled of the last request
+	compares bool    // the last request began a round
 }
 
 // Link returns a new link to a member, in place of any earlier one. wake is called under the table's lock
@@ -177,7 +180,7 @@ func (l *Link) Next() (r *Request, err error) {
 	if r.Records == nil && r.Sums == nil && r.Covered == (Mark{}) && marks == l.told && l.acked == l.upTo {
 		return nil, nil
 	}
-	l.told = marks
+	l.told, l.compares = marks, r.Sums != nil
 	return r, nil
 }
 
@@ -207,7 +210,7 @@ func (l *Link) fill(r *Request, keys []Key, room *int) ([]Key, error) {
 		if *room <= 0 {
 			return keys, nil
 		}
-		record, err := l.t.record(keys[0], func(e *entry) bool { return e.size > 0 || e.seq > l.t.stable })
+		record, err := l.t.record(keys[0], func(e *entry) bool { return (e.size > 0 || e.seq > l.t.stable) && !l.t.doubt.covers(e) })
 		if err != nil {
 			return nil, err
 		}
@@ -238,6 +241,9 @@ func (l *Link) Done(reply *Reply) (acked uint64) {
 				l.lacking = append(l.lacking, Key{scope, e.name})
 			}
 		}
+	}
+	if l.compares {
+		l.t.settleDoubt(l.id, reply.InDoubt, l.lacking)
 	}
 	if len(l.sending) == 0 {
 		l.acked = l.upTo
@@ -301,6 +307,7 @@ func (t *Table) compare(sums []uint64) *Reply {
 	}
 	var differs [buckets]bool
 	t.mu.Lock()
+	reply.InDoubt = len(t.doubt.trusted) > 0
 	for b, sum := range t.bucketSums() {
 		if differs[b] = sum != sums[b]; differs[b] {
 			reply.Differing = append(reply.Differing, uint16(b))

@@ -59,6 +59,7 @@ type Table struct {
 	aging   [linger]uint64   // stable at the latest sweeps, oldest first
 	swept   uint64           // no tombstone is left up to this sequence number
 	buried  uint64           // sequence number of the latest tombstone
+	doubt   doubt
 }
 
 // scope holds the entries that share a Key.Scope. It exists while it has any.
@@ -247,6 +248,23 @@ func (t *Table) Retire(k Key, v Version) (seq uint64) {
 	defer t.mu.Unlock()
 	if old := t.find(k); old != nil && old.version() == v {
 		return t.bury(k, old, 0)
+	}
+	return 0
+}
+
+// Seq returns the sequence number of the latest write, of this node or of a peer.
+func (t *Table) Seq() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.seq
+}
+
+// Stamp returns the stamp of a key's value or tombstone, or 0.
+func (t *Table) Stamp(k Key) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.find(k); e != nil {
+		return e.stamp
 	}
 	return 0
 }

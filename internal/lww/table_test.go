@@ -127,3 +127,32 @@ func TestMalformedRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestDoubt(t *testing.T) {
+	for _, c := range []struct {
+		name, trusted string
+		peerInDoubt   bool
+		here, there   string // the value that the peer lacked, afterwards
+	}{
+		{"a trusted peer has deleted it", "b", false, "", ""},
+		{"a new peer proves nothing", "c", false, "old", ""},
+		{"both are outdated", "b", true, "old", "old"},
+		{"the trusted peer was removed", "d", false, "old", "old"},
+	} {
+		a, b := pair()
+		put(a, "kept", "old", 1)
+		drain(t, a.Link("b", func() {}), "a", b)
+		put(a, "lacking", "old", 2)
+		a.Doubt(10, []string{c.trusted})
+		a.SetMembers("a", []string{"b", "c"})
+		if c.peerInDoubt {
+			b.Doubt(10, []string{"a"})
+		}
+		put(a, "written", "new", 11)
+		drain(t, a.Link("b", func() {}), "a", b)
+		got := [...]string{value(a, "kept"), value(b, "written"), value(a, "lacking"), value(b, "lacking")}
+		if got != [...]string{"old", "new", c.here, c.there} || a.InDoubt() != (c.trusted == "c") {
+			t.Errorf("%s: values %q, in doubt: %t", c.name, got, a.InDoubt())
+		}
+	}
+}

@@ -10,9 +10,10 @@ import (
 type Standing struct {
 	cluster.Member
 	meta.Share
-	Draining, Leaving bool // see meta.Node
-	Needed            bool // losing it would cost the cluster its majority
-	HoldsDelayed      bool // delayed exchanges hold messages on it, which no other node has
+	Draining, Leaving bool     // see meta.Node
+	Needed            bool     // losing it would cost the cluster its majority
+	HoldsDelayed      bool     // delayed exchanges hold messages on it, which no other node has
+	HeldAlone         []string // see broker.HeldAlone
 }
 
 // Group is the state of the cluster as this node sees it.
@@ -40,9 +41,12 @@ func Standings(b *broker.Broker) Group {
 	shares := view.Shares()
 	voters, present := 0, 0
 	for _, m := range group.Members() {
-		s := Standing{Member: m, HoldsDelayed: view.HoldsDelayed(m.ID)}
+		s := Standing{Member: m, HoldsDelayed: view.HoldsDelayed(m.ID), HeldAlone: broker.HeldAlone(view, m.ID)}
 		if n, known := view.Node(m.ID); known {
 			s.Share, s.Draining, s.Leaving = shares[n.Number], n.Draining, n.Leaving
+		}
+		if s.Leaving && view.HoldsTableAlone(m.ID) {
+			s.InSync++ // operators wait for 0 before they stop the node
 		}
 		if m.Voter {
 			voters++

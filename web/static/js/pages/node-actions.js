@@ -42,8 +42,12 @@ const Stopping = ({ preview: p }) => html`
     <${Note} tone="bad" title="The cluster loses its majority when this node stops">
       Nothing can then be declared, deleted or failed over. Start the nodes that are down first.
     <//>`}
+  ${holdsRetained(p) && html`
+    <${Note} tone="warn" title="The node holds retained messages or MQTT sessions">No other node has them all yet.<//>`}
   ${p.holds_delayed_messages && html`
     <${Note} tone="warn" title="The node holds delayed messages">No other node has them, so they are not delivered while it is stopped.<//>`}`;
+
+const holdsRetained = (p) => Boolean(p.holds_alone?.includes('retained messages'));
 
 function Drain({ node, done }) {
   const [move, setMove] = useState(false);
@@ -71,7 +75,7 @@ const Leave = ({ node, done }) => html`
     ${(p) => html`<${Stopping} preview=${p} />`}
   <//>`;
 
-const losesData = (p) => p.counts.deleted > 0 || p.holds_delayed_messages;
+const losesData = (p) => p.counts.deleted > 0 || p.holds_delayed_messages || holdsRetained(p);
 
 function Remove({ node, done }) {
   const run = async (p) => {
@@ -82,7 +86,9 @@ function Remove({ node, done }) {
     <${Operation} title=${`Remove ${node} from the cluster`} button="Remove node" danger said=${`${node} removed`} done=${done}
       text="The cluster stops waiting for this node. If it is started again, it joins as a new node."
       harmless="No message is lost" path=${previewOf(node, 'remove')} word=${(p) => losesData(p) && node} run=${run}>
-      ${(p) => p.holds_delayed_messages && html`<${Note} tone="bad" title="Its delayed messages are lost">No other node has them.<//>`}
+      ${(p) => html`
+        ${p.holds_delayed_messages && html`<${Note} tone="bad" title="Its delayed messages are lost">No other node has them.<//>`}
+        ${holdsRetained(p) && html`<${Note} tone="bad" title="Retained messages or MQTT sessions are lost">No other node has them all.<//>`}`}
     <//>`;
 }
 

@@ -42,7 +42,7 @@ const columns = [
 /** @param {{preview: object, harmless: string}} props harmless is shown if nothing is lost or interrupted */
 export function Preview({ preview: p, harmless }) {
   const present = effects.filter(([effect]) => p.counts[effect] > 0);
-  const safe = !p.loses_majority && !p.holds_delayed_messages && present.every(([, tone]) => tone !== 'bad');
+  const safe = !p.loses_majority && !p.holds_alone?.length && present.every(([, tone]) => tone !== 'bad');
   return html`
     ${safe && html`<${Note} tone="ok" title=${present.length ? harmless : 'No queue is affected'} />`}
     ${present.length > 0 && html`

@@ -1,0 +1,153 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"amqpd/cluster/meta"
+)
+
+// A restore pauses all links, and leaves those of its archive that reach another broker paused. Both are recorded in
+// the definitions, so they outlast a restart and an interrupted restore. A paused link keeps an owner and a status,
+// but its run does nothing, and so cleans up nothing upstream when it is deleted.
+
+// LinkPaused is the state of a link that waits for the end of a restore, or for the operator.
+const LinkPaused = "paused"
+
+const (
+	// serviceLinksAtRest reports whether all links of a node have closed their connections for a restore.
+	serviceLinksAtRest = "links-at-rest"
+	// linkPauseTimeout limits the wait for that. A deleted federation link may clean up for half a minute.
+	linkPauseTimeout = 40 * time.Second
+)
+
+// The reasons for a pause.
+var (
+	errLinkRestoring = errors.New("a restore is running or was interrupted; complete it, or run 'amqpd ctl resume_links'")
+	errLinkRestored  = errors.New("it was restored from a backup and connects to another broker; restart it, or run 'amqpd ctl resume_links'")
+)
+
+// pauseMarkOf returns the hidden parameter that pauses the links of p.
+func pauseMarkOf(p *meta.Parameter) meta.Parameter {
+	mark := markOf(p)
+	mark.Name, mark.Value = "paused-"+mark.Name, []byte("true")
+	return mark
+}
+
+// isPaused reports whether p, which may be nil, has a pause mark.
+func isPaused(view *meta.View, p *meta.Parameter) bool {
+	if p == nil {
+		return false
+	}
+	mark := pauseMarkOf(p)
+	_, marked := view.Parameter(mark.Vhost, mark.Component, mark.Name)
+	return marked
+}
+
+// pause returns why the link may not run, or nil.
+func (w *wantedLink) pause(view *meta.View) error {
+	switch {
+	case view.Restoring():
+		return errLinkRestoring
+	case w.paused:
+		return errLinkRestored
+	}
+	return nil
+}
+
+// BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
+// says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
+func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
+	if b.cluster != nil && !b.enabled(featureHoldings) {
+		return false, errors.ErrUnsupported
+	}
+	unfinished = b.state.View().Restoring()
+	if err := b.ApplyFor(who, meta.RecordRestoring(true)); err != nil {
+		return unfinished, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, linkPauseTimeout)
+	defer cancel()
+	for {
+		others, err := askOthers[bool](b, serviceLinksAtRest, linkRequestTimeout, true)
+		if err == nil && !slices.Contains(others, false) && b.linksAtRest(true) {
+			return unfinished, nil
+		}
+		select {
+		case <-time.After(linkGatePause):
+		case <-ctx.Done():
+			if !unfinished {
+				err = errors.Join(err, b.EndRestore(who, nil))
+			}
+			return unfinished, errors.Join(unavailableError("the shovels and federation links did not stop in time"), err)
+		}
+	}
+}
+
+func (b *Broker) linksAtRest(bool) bool {
+	r := &b.runner
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range r.runs {
+		if l.pause == nil && !l.over() {
+			return false
+		}
+	}
+	return b.state.View().Restoring()
+}
+
+// LinkPause says whether the links of a parameter are to be paused.
+type LinkPause struct {
+	Vhost, Component, Name string
+	Paused                 bool
+}
+
+// EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
+func (b *Broker) EndRestore(who Actor, pauses []LinkPause) error {
+	if err := b.setPauses(who, pauses); err != nil || !b.state.View().Restoring() {
+		return err
+	}
+	return b.ApplyFor(who, meta.RecordRestoring(false))
+}
+
+// ResumeLinks starts all paused links, also those of an unfinished restore.
+func (b *Broker) ResumeLinks(who Actor) error {
+	var all []LinkPause
+	view := b.state.View()
+	for v := range view.Vhosts() {
+		for p := range view.Parameters(v.Name) {
+			all = append(all, LinkPause{p.Vhost, p.Component, p.Name, false})
+		}
+	}
+	return b.EndRestore(who, all)
+}
+
+// resumeLinksOf starts the paused links of a parameter, unless a restore is unfinished.
+func (b *Broker) resumeLinksOf(who Actor, p *meta.Parameter) error {
+	return b.setPauses(who, []LinkPause{{p.Vhost, p.Component, p.Name, false}})
+}
+
+// setPauses sets and deletes pause marks. It skips parameters that do not exist.
+func (b *Broker) setPauses(who Actor, pauses []LinkPause) error {
+	var commands []meta.Command
+	view := b.state.View()
+	for _, want := range pauses {
+		p, exists := view.Parameter(want.Vhost, want.Component, want.Name)
+		if !exists || isPaused(view, p) == want.Paused {
+			continue
+		}
+		if mark := pauseMarkOf(p); want.Paused {
+			commands = append(commands, meta.PutParameter{Parameter: mark})
+		} else {
+			commands = append(commands, meta.DeleteParameter{Vhost: mark.Vhost, Component: mark.Component, Name: mark.Name})
+		}
+	}
+	for some := range slices.Chunk(commands, commandsPerProposal) {
+		if err := b.ApplyFor(who, meta.Batch{Commands: some}); err != nil {
+			return fmt.Errorf("pause or resume links: %w", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"slices"
+	"time"
+
+	"amqpd/cluster/meta"
+)
+
+// A node is removed while it is down and cannot be asked, and one that starts from an old directory cannot know what
+// it has missed. So each node keeps a meta.TableRecord in the definitions, which says who else has its entries.
+
+// tableRecordTimeout limits one attempt to update the record, and so what that adds to a stop.
+const tableRecordTimeout = 2 * time.Second
+
+// ownDoubt stands in tableCatchUp for the round that settles this node's doubt. It is no node's ID.
+const ownDoubt = ""
+
+// readRecord continues from the record of the node's previous process, before the table is active. outdated says
+// that the data directory is older than that process.
+func (x *table) readRecord(outdated bool) error {
+	view := x.b.state.View()
+	r := view.TableOf(x.b.id)
+	if r.Removed {
+		r.With = nil
+		for n := range view.Nodes() {
+			if n.ID != x.b.id && !n.Witness {
+				r.With = append(r.With, n.ID)
+			}
+		}
+	}
+	x.mu.Lock()
+	for _, id := range r.With {
+		x.shared[id] = x.entries.Seq()
+	}
+	x.mu.Unlock()
+	if len(x.entries.Scopes()) == 0 {
+		return nil
+	}
+	if outdated && len(r.With) > 0 {
+		r.Outdated = time.Now().UnixNano()
+		if err := x.b.recordTable(x.b.life.ending, commitTimeout, x.b.id, r); err != nil { // the next start will look current
+			return err
+		}
+	}
+	if r.Outdated != 0 {
+		x.entries.Doubt(r.Outdated, r.With)
+	}
+	return nil
+}
+
+// noteShared notes which nodes have this node's entries, apart from writes that no client has seen confirmed.
+// REQUIRES mu.
+func (x *table) noteShared() (seq uint64) {
+	seq = x.entries.Seq()
+	for id, l := range x.links {
+		if l.covered && !l.lagging {
+			x.shared[id] = seq
+		}
+	}
+	return seq
+}
+
+// updateRecord brings the node's record up to date.
+func (x *table) updateRecord(ctx context.Context) error {
+	b := x.b
+	if !b.enabled(featureHoldings) || x.entries.InDoubt() {
+		return nil
+	}
+	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0}
+	x.mu.Lock()
+	seq := x.noteShared()
+	for id, has := range x.shared {
+		if has == seq {
+			r.With = append(r.With, id)
+		}
+	}
+	x.mu.Unlock()
+	slices.Sort(r.With)
+	was := b.state.View().TableOf(b.id)
+	if reflect.DeepEqual(r, was) {
+		return nil
+	}
+	if was.Outdated != 0 {
+		if err := x.sync(); err != nil { // or a crash could bring back what the doubt has dropped
+			return err
+		}
+	}
+	return b.recordTable(ctx, tableRecordTimeout, b.id, r)
+}
+
+// keepRecord calls updateRecord until the broker stops, and once more then.
+func (x *table) keepRecord() {
+	for tick := time.Tick(tableTick); ; {
+		select {
+		case <-tick:
+			_ = x.updateRecord(x.b.life.ending) // the next tick retries
+		case <-x.b.life.ending.Done():
+			if err := x.updateRecord(context.Background()); err != nil {
+				x.b.log.Info("could not tell the cluster which nodes have this node's retained messages", slog.Any("error", err))
+			}
+			return
+		}
+	}
+}
+
+// recordTable stores a node's record. It bypasses the audit log, because no one changed a definition.
+func (b *Broker) recordTable(ctx context.Context, timeout time.Duration, node string, r meta.TableRecord) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	e := raftEntry{command: meta.RecordTable(node, r)}
+	_, err := b.cluster.Propose(ctx, e.encode())
+	return err
+}
+
+// recordRemoval notes that deletions no longer wait for a node, in case it joins again with its entries.
+func (b *Broker) recordRemoval(ctx context.Context, node string) error {
+	if !b.state.View().TableOf(node).Filled {
+		return nil
+	}
+	return b.recordTable(ctx, commitTimeout, node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true})
+}

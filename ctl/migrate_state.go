@@ -1,0 +1,137 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"amqpd/internal/archive"
+	"amqpd/internal/holdings"
+)
+
+// This file deals with the kinds of state that neither a consumer nor a stream's reader gets.
+
+// countStaying records the messages that no client can take from the source, and warns of what it cannot count.
+func (m *migration) countStaying(ctx context.Context) error {
+	source, err := takeCensus(ctx, m.source)
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	for s, counts := range source.held {
+		for _, k := range holdings.HolderOf(s).Kinds() {
+			switch n, known := counts[k.Name]; {
+			case k.Migration != holdings.Stays:
+			case n > 0:
+				m.staying = append(m.staying, fmt.Sprintf("%s: %s cannot be moved, and it has %d; %s", s, k.Name, n, k.Advice))
+			case !known && s.Exchange:
+				fmt.Fprintf(m.Err, "Warning: %s: messages that it delays cannot be read; %s\n", s, k.Advice)
+			}
+		}
+	}
+	slices.Sort(m.staying)
+	if slices.Contains(slices.Collect(maps.Values(source.exchanges)), "x-recent-history") {
+		m.warnOfUnread(holdings.History)
+	}
+	return nil
+}
+
+// warnOfUnread names the state of holders that the source neither gives nor counts.
+func (m *migration) warnOfUnread(holders ...*holdings.Holder) {
+	for _, h := range holders {
+		for _, k := range h.Kinds() {
+			fmt.Fprintf(m.Err, "Warning: the source does not give its %s, so any that it has stay there; %s\n", k.Name, k.Advice)
+		}
+	}
+}
+
+// copyState copies the kinds that are holdings.Exported. It comes after the messages, whose keys the source
+// remembers once they have left.
+func (m *migration) copyState(ctx context.Context) error {
+	body, err := m.exportState(ctx)
+	if body == nil {
+		return err
+	}
+	defer body.Close()
+	r, err := archive.NewReader(body)
+	if err != nil {
+		return err
+	}
+	for _, what := range r.Manifest.Missing {
+		m.staying = append(m.staying, "the source cannot read "+what)
+	}
+	for _, s := range r.Manifest.Sources {
+		if s.InTable() {
+			m.banner("%s: %d to copy, which the source keeps", s, s.Messages)
+		}
+	}
+	if m.flag("dry-run") || !r.Manifest.Details && !slices.ContainsFunc(r.Manifest.Sources, archive.Source.InTable) {
+		return nil
+	}
+	for {
+		block, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		s := r.Manifest.Sources[block.Source]
+		data := exportedPart(s, block.Data)
+		if len(data) == 0 || !s.InTable() && m.to.queues[queueKey{s.Vhost, s.Name}] == nil {
+			continue
+		}
+		if err := m.postBlock(ctx, restoreRoute(s)+"?keep_newer=true", data, func(alarm error) error { return alarm }); err != nil {
+			return fmt.Errorf("%s: the target: %w", s, err)
+		}
+	}
+}
+
+// exportState returns an archive with the source's exported kinds, or nil if it has none to give. It warns of
+// those that the source may have besides.
+func (m *migration) exportState(ctx context.Context) (body io.ReadCloser, err error) {
+	var overview struct {
+		Amqpd     string `json:"amqpd_version"`
+		Listeners []endpoint
+	}
+	if err := m.source.do(ctx, http.MethodGet, "/api/overview", nil, &overview); err != nil {
+		return nil, err
+	}
+	if overview.Amqpd != "" {
+		if body, err = m.source.open(ctx, "/api/backup/state"); !hasStatus(err, http.StatusNotFound) {
+			return body, err
+		}
+		// The whole backup of an earlier release has the keys and the retained messages.
+		if body, err = m.source.open(ctx, "/api/backup?partial=true"); err != nil && !hasStatus(err, http.StatusNotFound) {
+			return nil, err
+		}
+	}
+	if slices.ContainsFunc(overview.Listeners, func(e endpoint) bool { return strings.Contains(e.Protocol, "mqtt") }) {
+		if body == nil {
+			m.warnOfUnread(holdings.Retained)
+		} else {
+			m.warnOfUnread(holdings.Wills, holdings.Sessions)
+		}
+	}
+	return body, nil
+}
+
+// exportedPart returns a block without the messages, which are migrated in other ways.
+func exportedPart(s archive.Source, block []byte) (part []byte) {
+	switch h := holdings.HolderOf(s); {
+	case !slices.ContainsFunc(h.Kinds(), func(k holdings.Kind) bool { return k.Migration == holdings.Exported }):
+		return nil
+	case s.InTable():
+		return block
+	}
+	list, _ := archive.Parse(nil, block) // the reader has checked it
+	for i := range list {
+		if list[i].Remembered() {
+			part = list[i].Append(part)
+		}
+	}
+	return part
+}
