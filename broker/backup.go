@@ -150,7 +150,7 @@ func (k *backup) prepare() (retry bool, err error) {
 			missing = append(missing, "the retained messages on "+before.NameOf(n))
 		}
 	}
-	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: b.ClusterName(), StateOnly: k.stateOnly}
+	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: b.ClusterName(), StateOnly: k.stateOnly, Positions: before.LinkPositions()}
 	send := func(n *backupNode) error { return n.order(!k.stateOnly) }
 	for _, step := range []func(*backupNode) error{k.connect, (*backupNode).step, (*backupNode).step, send} {
 		if err := k.each(step); err != nil {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -252,20 +251,10 @@ func (x *table) beforeChange(c meta.Command) error {
 	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !b.initial.Witness || b.state.View().CountsBirths() {
 		return nil
 	}
-	if b.cluster == nil {
-		b.definitions.Lock()
-		defer b.definitions.Unlock()
-		_, _, err := b.decide(meta.CountBirths())
-		return err
-	}
-	if !b.enabled(featureMQTT) {
+	if b.cluster != nil && !b.enabled(featureMQTT) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(b.life.ending, commitTimeout)
-	defer cancel()
-	e := raftEntry{command: meta.CountBirths()} // not audited, because no one changed a definition
-	_, err := b.cluster.Propose(ctx, e.encode())
-	return err
+	return b.record(b.life.ending, commitTimeout, meta.CountBirths())
 }
 
 // errNotDurable means that the store has failed or was interrupted.

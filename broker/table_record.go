@@ -42,7 +42,7 @@ func (x *table) readRecord(outdated bool) error {
 	}
 	if outdated && len(r.With) > 0 {
 		r.Outdated = time.Now().UnixNano()
-		if err := x.b.recordTable(x.b.life.ending, commitTimeout, x.b.id, r); err != nil { // the next start will look current
+		if err := x.b.record(x.b.life.ending, commitTimeout, meta.RecordTable(x.b.id, r)); err != nil { // the next start will look current
 			return err
 		}
 	}
@@ -89,7 +89,7 @@ func (x *table) updateRecord(ctx context.Context) error {
 			return err
 		}
 	}
-	return b.recordTable(ctx, tableRecordTimeout, b.id, r)
+	return b.record(ctx, tableRecordTimeout, meta.RecordTable(b.id, r))
 }
 
 // keepRecord calls updateRecord until the broker stops, and once more then.
@@ -107,19 +107,10 @@ func (x *table) keepRecord() {
 	}
 }
 
-// recordTable stores a node's record. It bypasses the audit log, because no one changed a definition.
-func (b *Broker) recordTable(ctx context.Context, timeout time.Duration, node string, r meta.TableRecord) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	e := raftEntry{command: meta.RecordTable(node, r)}
-	_, err := b.cluster.Propose(ctx, e.encode())
-	return err
-}
-
 // recordRemoval notes that deletions no longer wait for a node, in case it joins again with its entries.
 func (b *Broker) recordRemoval(ctx context.Context, node string) error {
 	if !b.state.View().TableOf(node).Filled {
 		return nil
 	}
-	return b.recordTable(ctx, commitTimeout, node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true})
+	return b.record(ctx, commitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true}))
 }

@@ -69,7 +69,13 @@ func (m *migration) copyState(ctx context.Context) error {
 			m.banner("%s: %d to copy, which the source keeps", s, s.Messages)
 		}
 	}
-	if m.flag("dry-run") || !r.Manifest.Details && !slices.ContainsFunc(r.Manifest.Sources, archive.Source.InTable) {
+	if m.flag("dry-run") {
+		return nil
+	}
+	if err := m.setPositions(&r.Manifest); err != nil {
+		return err
+	}
+	if !r.Manifest.Details && !slices.ContainsFunc(r.Manifest.Sources, archive.Source.InTable) {
 		return nil
 	}
 	for {

@@ -190,6 +190,9 @@ func (x *restoration) restore(definitions []byte) error {
 	if err == nil {
 		err = x.loadAll()
 	}
+	if err == nil && pause.supported {
+		err = x.setPositions(&x.manifest)
+	}
 	if err == nil {
 		err = pause.end(d.links)
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
+	"amqpd/internal/archive"
 	"amqpd/internal/link"
 )
 
@@ -93,6 +95,20 @@ func (p *linkPause) end(links []linkParameter) error {
 		fmt.Fprintf(p.Err, "Warning: %s is paused, because it connects to another broker\n", l)
 	}
 	fmt.Fprintln(p.Err, "Unless the original of this node still runs these links, start them with 'amqpd ctl resume_links'. 'amqpd restore --links' does so at once.")
+	return nil
+}
+
+// setPositions tells the target how far the shovels of an archive had come.
+func (c *call) setPositions(m *archive.Manifest) error {
+	for names := range slices.Chunk(slices.Collect(maps.Keys(m.Positions)), 1000) {
+		some := object{}
+		for _, name := range names {
+			some[name] = m.Positions[name]
+		}
+		if err := c.post("/api/restore/positions", some); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

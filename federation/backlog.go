@@ -14,7 +14,8 @@ import (
 
 // The backlog of an exchange link is its queue upstream. A queue is outdated if it has the name of this
 // cluster before a rename, or the arguments of the upstream before a change. The link empties such a queue
-// before it deletes it.
+// before it deletes it. Meanwhile another queue collects the new messages. To change arguments that happens twice,
+// because the name must stay: from the backlog to an interim queue, and from there to the new backlog.
 
 const (
 	// quietTime is how long an outdated queue must have been empty and unused before it is deleted.
@@ -45,8 +46,11 @@ func (l *exchangeLink) deleteHelpers(ctx context.Context, up *link.Conn, backlog
 	return l.call(ctx, up, &amqp.ExchangeDelete{Exchange: helperName(backlog, "A")}, &amqp.ExchangeDelete{Exchange: helperName(backlog, "B")})
 }
 
-// declareBacklog makes sure that the link's queue exists, and reports whether it must be replaced.
-func (l *exchangeLink) declareBacklog(ctx context.Context, up *link.Conn) (outdated bool, err error) {
+// interimName returns the name of the queue that stands in for a backlog while that is replaced.
+func interimName(backlog string) string { return backlog + " ~" }
+
+// declareQueue declares a queue with the upstream's settings.
+func (l *exchangeLink) declareQueue(ctx context.Context, up *link.Conn, name string) error {
 	arguments := amqp.Table{text(argPurpose, "federation"), text("x-queue-type", l.queueType)}
 	if l.expires > 0 {
 		arguments = arguments.With("x-expires", amqp.Long(l.expires))
@@ -54,16 +58,45 @@ func (l *exchangeLink) declareBacklog(ctx context.Context, up *link.Conn) (outda
 	if l.messageTTL >= 0 {
 		arguments = arguments.With("x-message-ttl", amqp.Long(l.messageTTL))
 	}
-	err = l.call(ctx, up, &amqp.QueueDeclare{Queue: l.backlog, Durable: true, Arguments: arguments})
-	if !refusedFor(err, "inequivalent arg") {
-		return false, err
+	return l.call(ctx, up, &amqp.QueueDeclare{Queue: name, Durable: true, Arguments: arguments})
+}
+
+// declareBacklog makes sure that the link has a queue to collect new messages, and sets collector. It returns the
+// queue that this one replaces, or "".
+func (l *exchangeLink) declareBacklog(ctx context.Context, up *link.Conn) (replaced string, err error) {
+	const otherSettings = "inequivalent arg"
+	interim := interimName(l.backlog)
+	l.collector = l.backlog
+	switch err := l.declareQueue(ctx, up, l.backlog); {
+	case err == nil:
+	case !refusedFor(err, otherSettings):
+		return "", err
+	case l.keepResources:
+		l.warn(fmt.Errorf("the link's queue upstream has other settings, and is kept, because resource-cleanup-mode is never: %w", err))
+	default:
+		failure := l.declareQueue(ctx, up, interim)
+		if failure == nil || refusedFor(failure, otherSettings) {
+			l.warn(fmt.Errorf("the link's queue upstream has other settings, and is replaced once it is empty: %w", err))
+			l.collector = interim
+			return l.backlog, nil
+		}
+		l.warn(fmt.Errorf("the link's queue upstream has other settings, and is kept, because no second one can be declared: %w", failure))
 	}
-	then := "is replaced once it is idle"
-	if l.keepResources {
-		then = "is kept, because resource-cleanup-mode is never"
+	if up.Call(ctx, &amqp.QueueDeclare{Queue: interim, Passive: true}, nil) == nil {
+		return interim, nil
 	}
-	l.warn(fmt.Errorf("the link's queue upstream has other settings, and %s: %w", then, err))
-	return !l.keepResources, nil
+	return "", up.Err()
+}
+
+// divert makes the link's exchanges feed the collector in place of a queue that it replaces.
+func (l *exchangeLink) divert(ctx context.Context, up *link.Conn, replaced string) error {
+	for _, name := range []string{l.exchangeName("A"), l.exchangeName("B")} {
+		err := l.call(ctx, up, &amqp.QueueBind{Queue: l.collector, Exchange: name}, &amqp.QueueUnbind{Queue: replaced, Exchange: name})
+		if err != nil && !link.IsNotFound(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 // formerBacklogs returns the queues that the link still has under earlier names of the cluster. One that has
@@ -90,8 +123,9 @@ func (l *exchangeLink) formerBacklogs(ctx context.Context, up *link.Conn) (queue
 // retire deletes an outdated queue that the link consumes, and ends the session, unless the queue is in use.
 // forwarded is the link's counter as of quietTime ago.
 func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, forwarded uint64) error {
-	if s.pump.Pending() > 0 {
-		return nil
+	// The collecting queue has no consumer, and must not expire.
+	if err := s.up.Call(ctx, &amqp.QueueDeclare{Queue: l.collector, Passive: true}, nil); err != nil || s.pump.Pending() > 0 {
+		return err
 	}
 	var q amqp.QueueDeclareOk
 	err := s.up.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, &q)
@@ -131,7 +165,7 @@ func (l *exchangeLink) cleanUp(ctx context.Context) error {
 		if err := l.deleteHelpers(ctx, up, name); err != nil {
 			return err
 		}
-		if err := l.call(ctx, up, &amqp.QueueDelete{Queue: name}); err != nil {
+		if err := l.call(ctx, up, &amqp.QueueDelete{Queue: name}, &amqp.QueueDelete{Queue: interimName(name)}); err != nil {
 			return err
 		}
 	}

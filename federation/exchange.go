@@ -1,6 +1,7 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type exchangeLink struct {
 	cluster     string   // this cluster's name when the latest session began
 	formerNames []string // its earlier names, under which the link may still have a queue upstream
 	backlog     string   // the name of the link's queue upstream, in that session
+	collector   string   // the queue that gets new messages in that session: the backlog, or its interim queue
 	plain       bool     // the next session declares a fanout, because the upstream has no x-federation-upstream
 }
 
@@ -71,7 +73,7 @@ func (l *exchangeLink) session(ctx context.Context, s *session) error {
 	if l.backlog, fits = l.backlogName(s.up, l.cluster); !fits {
 		return fmt.Errorf("the name of the link's queue upstream would be too long: %s", l.backlog)
 	}
-	outdated, err := l.declareBacklog(ctx, s.up)
+	replaced, err := l.declareBacklog(ctx, s.up)
 	if err != nil {
 		return err
 	}
@@ -79,9 +81,14 @@ func (l *exchangeLink) session(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	source := l.backlog
+	if replaced != "" {
+		if err := l.divert(ctx, s.up, replaced); err != nil {
+			return err
+		}
+	}
+	source := cmp.Or(replaced, l.backlog)
 	if len(former) > 0 {
-		source, outdated = former[0], true
+		source = former[0]
 	}
 	return l.pumpWhile(ctx, s, link.Options{Edit: l.editor(s.up), MayPublish: l.owner.Leased}, func(ctx context.Context) error {
 		if err := s.pump.Consume(ctx, source, l.consumerTag, nil); err != nil {
@@ -100,15 +107,15 @@ func (l *exchangeLink) session(ctx context.Context, s *session) error {
 			}
 		}
 		l.running(s)
-		return l.maintain(ctx, bound, changed, source, outdated)
+		return l.maintain(ctx, bound, changed, source)
 	})
 }
 
 // maintain keeps the upstream up to date during a session that consumes the queue source.
-func (l *exchangeLink) maintain(ctx context.Context, bound *bindings, changed <-chan struct{}, source string, outdated bool) (err error) {
+func (l *exchangeLink) maintain(ctx context.Context, bound *bindings, changed <-chan struct{}, source string) (err error) {
 	check, forwarded := time.Tick(checkInterval), l.counters.Forwarded.Load()
 	var quiet <-chan time.Time
-	if outdated {
+	if source != l.collector {
 		quiet = time.Tick(quietTime)
 	}
 	for err == nil {
@@ -197,7 +204,7 @@ func (l *exchangeLink) declareExchange(ctx context.Context, s *session, letter s
 
 // bind joins one of the link's exchanges to its queue and to the upstream exchange.
 func (l *exchangeLink) bind(ctx context.Context, s *session, letter string) (*bindings, error) {
-	if err := l.call(ctx, s.up, &amqp.QueueBind{Queue: l.backlog, Exchange: l.exchangeName(letter)}); err != nil {
+	if err := l.call(ctx, s.up, &amqp.QueueBind{Queue: l.collector, Exchange: l.exchangeName(letter)}); err != nil {
 		return nil, err
 	}
 	bound := &bindings{l: l, s: s, letter: letter}

@@ -95,7 +95,7 @@ func (l *base) connect(ctx context.Context, serve func(context.Context, *session
 	if s.down, err = dialer.Dial(ctx, link.URI{Vhost: l.owner.Vhost}); err != nil {
 		return err
 	}
-	defer s.down.Close()
+	defer func() { s.down.Close() }()
 	defer l.current.Store(nil)
 	return serve(ctx, s)
 }
@@ -128,6 +128,7 @@ func (l *base) running(s *session) {
 // the pump fails. It returns the error of the one that ended first.
 func (l *base) pumpWhile(ctx context.Context, s *session, o link.Options, steer func(context.Context) error) (err error) {
 	o.AckMode, o.Prefetch, o.Counters, o.MayAcknowledge = l.ackMode, l.prefetch, &l.counters, l.owner.MayAcknowledge
+	o.Redial = func(ctx context.Context, cause error) (*link.Conn, error) { return l.redial(ctx, s, cause) }
 	if s.pump, err = link.NewPump(ctx, s.up, s.down, o); err != nil {
 		return err
 	}
@@ -140,6 +141,22 @@ func (l *base) pumpWhile(ctx context.Context, s *session, o link.Options, steer 
 	end(steer(ctx))
 	<-stopped
 	return context.Cause(ctx)
+}
+
+// redial implements link.Options.Redial.
+func (l *base) redial(ctx context.Context, s *session, cause error) (*link.Conn, error) {
+	l.owner.SetState(StateError, cause)
+	select {
+	case <-time.After(l.reconnectDelay):
+	case <-ctx.Done():
+		return nil, cause
+	}
+	down, err := l.dialer.Dial(ctx, link.URI{Vhost: l.owner.Vhost})
+	if err == nil {
+		s.down = down
+		l.owner.SetState(StateRunning, nil)
+	}
+	return down, err
 }
 
 // ensure declares something upstream unless it exists, so that the settings of an existing one do not matter.

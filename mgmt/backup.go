@@ -113,6 +113,20 @@ func endRestore(c *call) error {
 	return c.done(c.s.broker.EndRestore(c.actor(), pauses))
 }
 
+// restorePositions handles POST /api/restore/positions.
+func restorePositions(c *call) error {
+	b, err := c.body()
+	if err != nil {
+		return err
+	}
+	positions := map[string]json.RawMessage{}
+	for name, value := range b {
+		positions[name] = slices.Clone(value)
+	}
+	c.audited("messages.restore", "", "positions of shovels", "")
+	return c.done(c.s.broker.SetLinkPositions(positions))
+}
+
 // resumeLinks handles POST /api/restore/resume-links.
 func resumeLinks(c *call) error { return c.done(c.s.broker.ResumeLinks(c.actor())) }
 

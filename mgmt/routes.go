@@ -161,6 +161,7 @@ var routes = []route{
 	{"POST", "/api/restore/sessions/{vhost}", administrator, blockIn | anyOut, offWitness(restoreSessions), "The same for session states; used by amqpd migrate"},
 	{"GET", "/api/backup/state", administrator, anyOut, offWitness(getState), "A tar file with remembered keys, retained messages, wills and session states; used by amqpd migrate; not in RabbitMQ"},
 	{"POST", "/api/restore/begin", administrator, 0, beginRestore, "Pause all shovels and federation links; used by amqpd restore; not in RabbitMQ"},
+	{"POST", "/api/restore/positions", administrator, 0, restorePositions, "Set the positions of shovels in the streams of other brokers; used by amqpd restore; not in RabbitMQ"},
 	{"POST", "/api/restore/end", administrator, 0, endRestore, "End that pause, except for the listed links; used by amqpd restore; not in RabbitMQ"},
 	{"POST", "/api/restore/resume-links", administrator, 0, resumeLinks, "Start all links that a restore has paused; not in RabbitMQ"},
 

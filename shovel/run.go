@@ -34,9 +34,13 @@ type run struct {
 	l        *broker.LinkRun
 	log      *slog.Logger
 	counters link.Counters
+	bookmark *bookmark
+	destConn *link.Conn // the latest connection to the destination
+	logged   string     // the error that was logged last
+	loggedAt time.Time
 
 	// suspects is the number of messages to move one at a time, after the destination has closed its channel over one
-	// of them. Otherwise each attempt would double those before it, and count against the delivery limit of all.
+	// of them. Otherwise each attempt would double those before it.
 	suspects int64
 	// unsure is the number of forwarded messages whose acknowledgements a lost source may have missed. Those come again,
 	// and must not use up the count of a shovel that deletes itself after the queue's length.
@@ -57,8 +61,8 @@ func (r *run) run(ctx context.Context) {
 	}
 	r.limit = r.deleteAfter
 	r.l.Describe(r.describe)
-	var logged string
-	var loggedAt time.Time
+	r.bookmark = r.openBookmark()
+	defer r.closeBookmark(ctx)
 	for {
 		err := r.connect(ctx)
 		switch {
@@ -67,18 +71,53 @@ func (r *run) run(ctx context.Context) {
 			return
 		case ctx.Err() != nil:
 			return
-		case err == nil: // the suspects have passed
+		case err == nil: // the suspects have passed, or the position is checked
 			continue
 		}
-		r.l.SetState(Terminated, err)
-		if err.Error() != logged || time.Since(loggedAt) >= logPause {
-			logged, loggedAt = err.Error(), time.Now()
-			r.log.Warn("shovel stopped", slog.Any("error", err), slog.Duration("reconnect_delay", r.delay))
-		}
-		if r.delay == 0 || !sleep(ctx, max(r.delay, minDelay)) {
+		if !r.pauseAfter(ctx, err) {
 			return
 		}
 	}
+}
+
+// pauseAfter reports an error, and returns whether it is time for the next attempt.
+func (r *run) pauseAfter(ctx context.Context, err error) bool {
+	r.l.SetState(Terminated, err)
+	if err.Error() != r.logged || time.Since(r.loggedAt) >= logPause {
+		r.logged, r.loggedAt = err.Error(), time.Now()
+		r.log.Warn("shovel stopped", slog.Any("error", err), slog.Duration("reconnect_delay", r.delay))
+	}
+	return r.delay != 0 && sleep(ctx, max(r.delay, minDelay))
+}
+
+func (r *run) dial(ctx context.Context, e *end) (*link.Conn, error) {
+	return link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal}.DialAny(ctx, e.uris)
+}
+
+// dialDestination sets destConn to a connection on which the destination is declared.
+func (r *run) dialDestination(ctx context.Context) error {
+	c, err := r.dial(ctx, &r.dest)
+	if err != nil {
+		return err
+	}
+	if _, err := r.dest.declare(ctx, c); err != nil {
+		c.Close()
+		return err
+	}
+	r.destConn = c
+	return nil
+}
+
+// redial implements link.Options.Redial.
+func (r *run) redial(ctx context.Context, cause error) (*link.Conn, error) {
+	if !r.pauseAfter(ctx, fmt.Errorf("destination: %w", cause)) {
+		return nil, cause
+	}
+	if err := r.dialDestination(ctx); err != nil {
+		return nil, err
+	}
+	r.l.SetState(Running, nil)
+	return r.destConn, nil
 }
 
 // sleep reports whether d has passed before the context ended.
@@ -101,22 +140,19 @@ func (r *run) remaining() int64 {
 	return r.limit - int64(r.counters.Forwarded.Load())
 }
 
-// connect moves messages over one pair of connections. It returns nil when no messages or no suspects remain.
+// connect moves messages over one pair of connections. It returns nil when no messages remain, or the next pair
+// is to follow at once.
 func (r *run) connect(ctx context.Context) error {
-	dialer := link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal}
-	src, err := dialer.DialAny(ctx, r.src.uris)
+	src, err := r.dial(ctx, &r.src)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
 	defer src.Close()
-	dest, err := dialer.DialAny(ctx, r.dest.uris)
-	if err != nil {
+	if err := r.dialDestination(ctx); err != nil {
 		return fmt.Errorf("destination: %w", err)
 	}
-	defer dest.Close()
-	if _, err := r.dest.declare(ctx, dest); err != nil {
-		return fmt.Errorf("destination: %w", err)
-	}
+	defer func() { r.destConn.Close() }()
+	dest := r.destConn
 	if r.suspects > 0 && r.dest.exchange != nil {
 		// While the exchange is missing, no message needs to leave the source.
 		if err := dest.Call(ctx, &amqp.ExchangeDeclare{Exchange: *r.dest.exchange, Passive: true}, nil); link.IsNotFound(err) {
@@ -140,10 +176,14 @@ func (r *run) connect(ctx context.Context) error {
 	if r.remaining() == 0 {
 		return nil
 	}
-	switch err := r.move(ctx, src, dest, queue.Queue); {
-	case err == nil:
+	use := r.move
+	if r.bookmark.needsProbe(length) {
+		use = r.probe
+	}
+	switch err := use(ctx, src, dest, queue.Queue); {
+	case err == nil, r.bookmark.refused(err):
 		return nil
-	case errors.Is(err, dest.Err()):
+	case errors.Is(err, r.destConn.Err()):
 		return fmt.Errorf("destination: %w", err)
 	default:
 		return fmt.Errorf("source: %w", err)
@@ -159,12 +199,20 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 	if r.suspects > 0 {
 		o.Prefetch, o.Limit = 1, min(uint64(r.suspects), cmp.Or(o.Limit, math.MaxUint64))
 	}
+	if r.delay > 0 {
+		o.Redial = r.redial
+	}
+	arguments, bookmarked := r.subscription(src.URI(), queue)
+	if bookmarked {
+		r.bookmark.follow(&o)
+		r.bookmark.update(func(p *position) { p.Since = cmp.Or(p.Since, time.Now().Unix()) })
+	}
 	before := r.counters.Forwarded.Load()
 	pump, err := link.NewPump(ctx, src, dest, o)
 	if err != nil {
 		return err
 	}
-	if err := pump.Consume(ctx, queue, "", r.consumerArgs); err != nil {
+	if err := pump.Consume(ctx, queue, "", arguments); err != nil {
 		return err
 	}
 	r.setPump(pump)
@@ -177,10 +225,10 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 
 	moved := int64(r.counters.Forwarded.Load() - before)
 	r.suspects = max(r.suspects-moved, 0)
-	if refusedMessage(dest.Err()) && r.redelivers() {
+	if refusedMessage(r.destConn.Err()) && r.redelivers() {
 		r.suspects = max(r.suspects, int64(min(pump.Pending(), maxSuspects)))
 	}
-	if err != nil && src.Err() != nil && r.deleteAfter == queueLength {
+	if err != nil && src.Err() != nil && r.deleteAfter == queueLength && r.bookmark.position().Next < 0 {
 		r.unsure = min(moved, cmp.Or(int64(o.Prefetch), moved))
 	}
 	return err
@@ -194,8 +242,7 @@ func refusedMessage(err error) bool {
 
 // redelivers reports whether the source delivers the unconfirmed messages, and only those, again after a reconnect.
 func (d *definition) redelivers() bool {
-	_, stream := d.consumerArgs.Get("x-stream-offset")
-	return d.ackMode == link.OnConfirm && d.src.queue != nil && *d.src.queue != "" && !stream
+	return d.ackMode == link.OnConfirm && d.src.queue != nil && *d.src.queue != ""
 }
 
 func (r *run) setPump(p *link.Pump) {

@@ -3,8 +3,10 @@ package meta
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"iter"
+	"strings"
 )
 
 // LinkKey identifies a link: a shovel or a federation link. Which links should exist follows from
@@ -135,6 +137,41 @@ func RecordRestoring(begins bool) Command {
 func (v *View) Restoring() bool {
 	_, restoring := v.globals.get(restoringParameter)
 	return restoring
+}
+
+// positionPrefix begins the names of the global parameters that say how far links have come.
+const positionPrefix = "internal_link_position_"
+
+// RecordLinkPosition returns the command that stores a link's position, or deletes it for nil.
+func RecordLinkPosition(name string, value json.RawMessage) Command {
+	if value == nil {
+		return DeleteGlobalParameter{Name: positionPrefix + name}
+	}
+	return PutGlobalParameter{Parameter: GlobalParameter{Name: positionPrefix + name, Value: value}}
+}
+
+// LinkPosition returns a link's position, or nil.
+func (v *View) LinkPosition(name string) json.RawMessage {
+	if p, exists := v.globals.get(positionPrefix + name); exists {
+		return p.Value
+	}
+	return nil
+}
+
+// LinkPositions returns the positions of all links, by name.
+func (v *View) LinkPositions() map[string]json.RawMessage {
+	all := map[string]json.RawMessage{}
+	for p := range v.globals.all() {
+		if name, is := strings.CutPrefix(p.Name, positionPrefix); is {
+			all[name] = p.Value
+		}
+	}
+	return all
+}
+
+// isProgress reports whether a global parameter records progress. It changes often, and nothing follows from that.
+func isProgress(name string) bool {
+	return strings.HasPrefix(name, positionPrefix) || strings.HasPrefix(name, tablePrefix)
 }
 
 // TakesLinks reports whether links may run on the node: it is alive, no witness, and not being drained.

@@ -141,7 +141,9 @@ func (c PutGlobalParameter) apply(t *txn) error {
 	}
 	t.result.Created = !t.next.globals.put(t.owner, p.Name, &p)
 	t.store(globalParameterKey(&p), &p)
-	t.set("global-parameter", "", p.Name)
+	if !isProgress(p.Name) {
+		t.set("global-parameter", "", p.Name)
+	}
 	return nil
 }
 

@@ -193,7 +193,7 @@ func (v *View) Parameter(vhost, component, name string) (*Parameter, bool) {
 func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
 	return func(yield func(*GlobalParameter) bool) {
 		for p := range v.globals.all() {
-			own := strings.HasPrefix(p.Name, delayedPrefix) || strings.HasPrefix(p.Name, lostPrefix) || strings.HasPrefix(p.Name, tablePrefix) ||
+			own := strings.HasPrefix(p.Name, delayedPrefix) || strings.HasPrefix(p.Name, lostPrefix) || isProgress(p.Name) ||
 				p.Name == restartParameter || p.Name == splitFenceParameter || p.Name == birthsParameter || p.Name == restoringParameter
 			if !own && !yield(p) {
 				return

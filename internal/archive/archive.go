@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"encoding/json"
 	"hash/crc32"
 	"time"
 )
@@ -37,6 +38,8 @@ type Manifest struct {
 	Details bool `json:"details,omitempty"`
 	// Missing names what the backup lacks because a node was down.
 	Missing []string `json:"missing,omitempty"`
+	// Positions says how far shovels had read the streams of other brokers, before any queue was saved.
+	Positions map[string]json.RawMessage `json:"positions,omitempty"`
 	// StateOnly marks an export for a migration. It has no messages of queues, streams or exchanges, and is no backup.
 	StateOnly bool `json:"state_only,omitempty"`
 }

@@ -48,6 +48,7 @@ type HandOver uint8
 const (
 	ByReplicas HandOver = iota + 1 // the placement moves its replicas, and keeps the node while it has the last
 	ByTable                        // package lww sends it to every node, and the node stays until another has it all
+	ByRaft                         // every node has it with the definitions
 	WhenDue                        // what the node keeps without replicas holds it back until that is published
 	Never                          // it is in memory, and ends with the node
 )
@@ -62,6 +63,7 @@ var (
 	// Sessions are not saved, because a restore does not roll their clients back. A client has reused the packet IDs of
 	// the backup since, and its new message with such an ID would be dropped as a repeat.
 	Sessions = &Holder{Source: archive.Source{Sessions: true}, Route: "sessions", Pass: 1, Emptied: Overwritten, HandOver: ByTable}
+	Shovel   = &Holder{Saved: true, Emptied: Overwritten, HandOver: ByRaft} // saved in the manifest
 	History  = &Holder{Emptied: Overwritten, HandOver: Never}
 )
 
@@ -103,6 +105,7 @@ var Kinds = []Kind{
 	{"retained messages", Retained, "", Exported, "have their publishers send them again"},
 	{"delayed wills", Wills, "", Exported, whenDue},
 	{"session states", Sessions, "", Exported, "let clients finish their QoS 2 exchanges there"},
+	{"positions in remote streams", Shovel, "", Exported, ""},
 	{"recent histories", History, "", Stays, "they fill again as messages are published"},
 }
 

@@ -281,8 +281,8 @@ func (c *Conn) frame(f amqp.Frame) (err error) {
 		switch {
 		case pumped && (c.content.Pending() || amqp.HasContent(id)):
 			return c.content.Method(id, args)
-		case pumped && c == p.dst && (id == amqp.MethodBasicAck || id == amqp.MethodBasicNack):
-			return p.confirmed(id, args)
+		case pumped && c != p.src && (id == amqp.MethodBasicAck || id == amqp.MethodBasicNack):
+			return p.confirmed(c, id, args)
 		}
 		return c.method(f.Channel, id, args)
 	case f.Type == amqp.FrameHeader && pumped:

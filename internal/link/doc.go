@@ -7,8 +7,8 @@
 //	source ─► reader: Edit, encode ─► pending ─► Pump.Run: MayPublish, one write ─► destination
 //	source ◄─ basic.ack, multiple ◄─────────────── reader: confirms ◄─────────────── destination
 //
-// Nothing here reconnects. After any error the caller closes both connections and starts again with new
-// ones, so a delivery tag never outlives its channel.
+// After an error the caller closes both connections and starts again with new
+// ones, so a delivery tag never outlives its channel. Only a destination may be replaced (redial.go).
 //
 // No error and no String method of this package contains a password.
 package link

@@ -40,6 +40,11 @@ type Options struct {
 	// Returned makes messages mandatory, and is called for each that reaches no queue. If it returns an error, the
 	// pump ends with that, and does not acknowledge the message in mode OnConfirm.
 	Returned func(exchange, routingKey string) error
+	// Acknowledged is told that so many of the first deliveries are all acknowledged.
+	Acknowledged func(first uint64)
+	// Redial makes one attempt to replace a destination that has failed for the given cause, after a pause. Unlike the
+	// others it blocks. The caller of Run closes the new connection. See redial.go.
+	Redial func(ctx context.Context, cause error) (*Conn, error)
 	// Counters, unless nil, is where the pump counts. Several pumps in turn may use the same.
 	Counters *Counters
 }
@@ -79,7 +84,9 @@ const (
 // refused one again itself: requeueing would count against the delivery limit of a quorum queue, which then drops
 // the message.
 type Pump struct {
-	src, dst *Conn
+	src      *Conn
+	dst      atomic.Pointer[Conn] // changed under mu
+	frameMax uint32               // of the first destination
 	o        Options
 	wake     chan struct{} // tells Run that something has changed
 	room     chan struct{} // tells the source's reader that held has fallen
@@ -113,11 +120,12 @@ func NewPump(ctx context.Context, src, dst *Conn, o Options) (*Pump, error) {
 	if o.Limit > 0 && (o.Prefetch == 0 || o.Limit < uint64(o.Prefetch)) {
 		o.Prefetch = uint16(min(o.Limit, 1<<16-1))
 	}
-	p := &Pump{src: src, dst: dst, o: o, wake: make(chan struct{}, 1), room: make(chan struct{}, 1), stopped: make(chan struct{})}
+	p := &Pump{src: src, frameMax: dst.frameMax, o: o, wake: make(chan struct{}, 1), room: make(chan struct{}, 1), stopped: make(chan struct{})}
 	if p.mostAcks = math.MaxUint64; o.Limit > 0 {
 		p.mostAcks = o.Limit - uint64(o.Prefetch)
 	}
 	p.gatherer = newGatherer(o.Prefetch)
+	p.dst.Store(dst)
 	src.pump.Store(p)
 	dst.pump.Store(p)
 	var first amqp.Method = &amqp.BasicQos{} // only to open the channel
@@ -168,7 +176,7 @@ const Alarm = "the destination blocks publishers: "
 
 // Blocked returns why the destination takes no messages, or "".
 func (p *Pump) Blocked() string {
-	if reason := p.dst.blocked.Load(); reason != nil {
+	if reason := p.dst.Load().blocked.Load(); reason != nil {
 		return Alarm + *reason
 	}
 	p.mu.Lock()
@@ -188,17 +196,17 @@ func (p *Pump) Run(ctx context.Context) error {
 		select {
 		case <-p.stopped:
 		case <-time.After(stopGrace):
-			p.dst.fail(ctx.Err()) // also ends a write that blocks
+			p.dst.Load().fail(ctx.Err()) // also ends a write that blocks
 		}
 	})
 	defer stop()
-	err := p.publishUntil(ctx.Done(), func() bool { return p.o.Limit > 0 && p.queued >= p.o.Limit })
+	err := p.publishUntil(ctx, func() bool { return p.o.Limit > 0 && p.queued >= p.o.Limit })
 	if err == nil {
 		err = p.Cancel(ctx)
 	}
 	p.releaseAcks()
 	if err == nil {
-		err = p.publishUntil(ctx.Done(), func() bool { return p.acknowledged >= p.o.Limit })
+		err = p.publishUntil(ctx, func() bool { return p.acknowledged >= p.o.Limit })
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -209,7 +217,7 @@ func (p *Pump) Run(ctx context.Context) error {
 		return err
 	}
 	// A broker that answers has handled all that came before.
-	if err := p.dst.call(ctx, pumpChannel, &amqp.BasicQos{}, nil); err != nil {
+	if err := p.dst.Load().call(ctx, pumpChannel, &amqp.BasicQos{}, nil); err != nil {
 		return err
 	}
 	p.awaitConfirms()
@@ -228,7 +236,7 @@ func (p *Pump) drain() {
 			cancelled.Store(true)
 			signal(p.wake)
 		}()
-		_ = p.publishUntil(ctx.Done(), func() bool { return cancelled.Load() && len(p.open) == 0 })
+		_ = p.publishUntil(ctx, func() bool { return cancelled.Load() && len(p.open) == 0 })
 	}
 	p.awaitConfirms()
 }
@@ -250,7 +258,7 @@ func (p *Pump) awaitConfirms() {
 		}
 		select {
 		case <-p.wake:
-		case <-p.dst.Done():
+		case <-p.dst.Load().Done():
 			return
 		case <-timeout:
 			return
@@ -258,8 +266,8 @@ func (p *Pump) awaitConfirms() {
 	}
 }
 
-// publishUntil publishes until stop is closed or done, which runs under mu, returns true.
-func (p *Pump) publishUntil(stop <-chan struct{}, done func() bool) error {
+// publishUntil publishes until ctx ends or done, which runs under mu, returns true.
+func (p *Pump) publishUntil(ctx context.Context, done func() bool) error {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -271,10 +279,9 @@ func (p *Pump) publishUntil(stop <-chan struct{}, done func() bool) error {
 		}
 		var later <-chan time.Time
 		if b, wait := p.next(); b != nil {
-			if err := p.publish(b); err != nil {
-				return err
+			if p.publish(b) == nil { // otherwise the destination is Done
+				signal(p.wake)
 			}
-			signal(p.wake)
 		} else if wait > 0 {
 			timer.Reset(wait)
 			later = timer.C
@@ -282,12 +289,14 @@ func (p *Pump) publishUntil(stop <-chan struct{}, done func() bool) error {
 		select {
 		case <-p.wake:
 		case <-later:
-		case <-stop:
+		case <-ctx.Done():
 			return context.Canceled
 		case <-p.src.Done():
 			return p.src.Err()
-		case <-p.dst.Done():
-			return p.dst.Err()
+		case <-p.dst.Load().Done():
+			if err := p.redial(ctx); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -298,7 +307,7 @@ func (p *Pump) next() (b *batch, wait time.Duration) {
 	idle := p.pending == nil && !p.refusing()
 	p.mu.Unlock()
 	switch {
-	case idle || p.dst.blocked.Load() != nil:
+	case idle || p.dst.Load().blocked.Load() != nil:
 		return nil, 0
 	case p.o.MayPublish != nil && !p.o.MayPublish():
 		return nil, gatePoll
@@ -309,7 +318,7 @@ func (p *Pump) next() (b *batch, wait time.Duration) {
 }
 
 func (p *Pump) publish(b *batch) error {
-	if err := p.dst.write(b.frames); err != nil {
+	if err := p.dst.Load().write(b.frames); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -328,7 +337,7 @@ func (p *Pump) publish(b *batch) error {
 
 // received handles a message with content, in the reader of c.
 func (p *Pump) received(c *Conn, content *amqp.Content) error {
-	if c == p.dst && content.Method == amqp.MethodBasicReturn && p.o.Returned != nil {
+	if c != p.src && content.Method == amqp.MethodBasicReturn && p.o.Returned != nil {
 		var m amqp.BasicReturn
 		_ = m.Parse(content.Args) // a routing key need not be UTF-8
 		p.o.Counters.Unroutable.Add(1)
@@ -352,18 +361,21 @@ func (p *Pump) received(c *Conn, content *amqp.Content) error {
 		p.reading = newBatch()
 	}
 	p.accepted++
-	p.reading.add(tag, m.appendPublish(p.reading.frames, content, p.o.Returned != nil, p.dst.frameMax))
+	p.reading.add(tag, m.appendPublish(p.reading.frames, content, p.o.Returned != nil, p.frameMax))
 	return nil
 }
 
 // confirmed handles a basic.ack or basic.nack of the destination.
-func (p *Pump) confirmed(id amqp.MethodID, args []byte) error {
+func (p *Pump) confirmed(c *Conn, id amqp.MethodID, args []byte) error {
 	var m amqp.BasicNack // a basic.ack has the same layout
 	if m.Parse(args) != nil {
 		return errors.New("the broker sent a malformed confirm")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if c != p.dst.Load() { // its messages are being sent again
+		return nil
+	}
 	if n := p.confirm(m.DeliveryTag, m.Multiple, id == amqp.MethodBasicAck); id == amqp.MethodBasicNack {
 		p.o.Counters.Refused.Add(uint64(n))
 	}
@@ -372,7 +384,7 @@ func (p *Pump) confirmed(id amqp.MethodID, args []byte) error {
 
 // endRead passes on what one read of c has brought. more means that it has filled the buffer.
 func (p *Pump) endRead(c *Conn, more bool) {
-	if c == p.dst {
+	if c != p.src {
 		p.acknowledge()
 		signal(p.wake)
 		return
@@ -425,7 +437,14 @@ func (p *Pump) acknowledge() {
 	}
 	p.o.Counters.Forwarded.Add(n)
 	p.acks = p.appendAcks(p.acks[:0], int(n))
+	first := p.queued
+	if len(p.open) > 0 {
+		first = p.open[0] - 1 // delivery tags count from 1
+	}
 	p.mu.Unlock()
+	if n > 0 && p.o.Acknowledged != nil {
+		p.o.Acknowledged(first)
+	}
 	signal(p.room)
 	if len(p.acks) > 0 && p.o.AckMode != NoAck {
 		_ = p.src.write(p.acks) // Run sees a failure as the end of the connection

@@ -405,3 +405,27 @@ func TestExchange_FullQueueLosesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestExchange_ChangedSettingsMissNothing(t *testing.T) {
+	t.Parallel()
+	up, down := start(t, "up"), start(t, "down")
+	local, far := down.subscribe("q", "k", nil), up.Channel()
+	down.upstream("u", up.uri(), "")
+	down.federate("^x$")
+	up.bound("k")
+	down.upstream("u", up.uri(), `,"message-ttl":3600000`)
+	owed := map[string]bool{}
+	eventually(t, func() (bool, any) {
+		body := fmt.Sprint(len(owed))
+		owed[body] = true
+		publish(t, far, "x", "k", body)
+		queues := get[[]struct {
+			Name      string
+			Arguments map[string]any
+		}](up, "/api/queues")
+		return len(queues) == 1 && queues[0].Name == backlog && queues[0].Arguments["x-message-ttl"] != nil, queues
+	})
+	for len(owed) > 0 {
+		delete(owed, string(next(t, local, "q").Body))
+	}
+}

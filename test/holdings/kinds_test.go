@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/internal/holdings"
+	"amqpd/test/node"
 )
 
 // sample is some state of one kind.
@@ -143,6 +144,21 @@ var samples = map[string]sample{
 	}, func(c *client) {
 		c.device("meter", false, "").call(0x3c, field("kwh")+"\x00\x07\x00once")
 		c.take("meters", "once")
+	}},
+	"positions in remote streams": {"", func(c *client) {
+		far := connect(c.t, amqpd.Start(c.t))
+		far.declare("feed", stream)
+		c.shovel("feed", "amqp://"+far.Addr, "feed", "fed")
+		far.put("feed", "0", nil)
+		c.take("fed", "0")
+		c.shows("backup/state", `"next":1`)
+	}, func(c *client) {
+		var parameter struct{ Value map[string]any }
+		c.get("parameters/shovel/%2F/feed", &parameter)
+		far := connect(c.t, node.Remote(c.t, strings.TrimPrefix(parameter.Value["src-uri"].(string), "amqp://"), ""))
+		far.put("feed", "1", numbered(1))
+		c.run(0, "ctl", "resume_links")
+		c.take("fed", "1")
 	}},
 	"recent histories": {"", func(c *client) {
 		c.must(c.ch.ExchangeDeclare("recent", "x-recent-history", true, false, false, false, nil))

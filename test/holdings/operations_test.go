@@ -78,7 +78,7 @@ func TestMigrate(t *testing.T) {
 	old.run(0, "ctl", "delete_shovel", "ledger")
 	old.shows("queues/%2F/entry?columns=consumers", ":0}")
 	stays := func(k holdings.Kind) bool { return k.Migration == holdings.Stays }
-	for _, out := range []string{migrate("migrate", "--dry-run"), migrate("migrate")} {
+	for _, out := range []string{migrate("migrate", "--dry-run"), migrate("migrate", "--links")} {
 		for _, k := range holdings.Kinds {
 			if stays(k) && !strings.Contains(out, k.Name) {
 				t.Errorf("%s are not named in\n%s", k.Name, out)
@@ -96,7 +96,7 @@ func TestMigrate(t *testing.T) {
 func TestHandOver(t *testing.T) {
 	t.Parallel()
 	handed := func(k holdings.Kind) bool {
-		return k.Holder.HandOver == holdings.ByReplicas || k.Holder.HandOver == holdings.ByTable
+		return k.Holder.HandOver != holdings.Never && k.Holder.HandOver != holdings.WhenDue
 	}
 	for _, operation := range []string{"drain", "leave"} {
 		t.Run(operation, func(t *testing.T) {

@@ -189,15 +189,17 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.awaitReady(name+".in", 1)
 	},
 	"poison": func(t *testing.T, s site, name string) {
-		// The messages before one that closes the channel are not doubled at each attempt, and those behind it are not dropped.
+		// The messages before one that closes the channel are not doubled at each attempt, and none is dropped.
 		s.queue(name+".in", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 5})
 		s.Ask("PUT", "/api/users/other", `{"password":"p","tags":""}`)
 		s.Ask("PUT", "/api/permissions/%2F/other", `{"configure":".*","write":".*","read":".*"}`)
 		s.send("", name+".in", 0, 10)
-		s.publish("", name+".in", amqp.Publishing{UserId: "guest"})
-		s.send("", name+".in", 10, 50)
+		s.publish("", name+".in", amqp.Publishing{UserId: "guest", Body: []byte("10")})
+		s.send("", name+".in", 11, 50)
 		s.shovel(name, object{"dest-uri": "amqp://other:p@" + s.Addr})
-		s.awaitStatus(name, "has moved the others", func(st shovelStatus) bool { return st.Forwarded == 50 })
+		s.awaitAttempts(10)
+		s.Ask("PUT", "/api/users/other", `{"password":"p","tags":"impersonator"}`)
+		s.awaitStatus(name, "has moved all", func(st shovelStatus) bool { return st.Forwarded == 50 })
 		s.send("", name+".in", 50, 2000)
 		if doubled := s.audit(name+".out", 0, 2000); doubled > 10 {
 			t.Errorf("%d messages are doubled", doubled)
@@ -209,9 +211,7 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.send("", name+".in", 0, 20)
 		s.shovel(name, object{"dest-queue": nil, "dest-exchange": "late", "dest-exchange-key": name + ".out"})
 		s.awaitReason(name, "no exchange 'late'")
-		for attempts := map[string]bool{}; len(attempts) < 5; time.Sleep(10 * time.Millisecond) {
-			attempts[string(s.Ask("GET", "/api/links?columns=error_at", ""))] = true
-		}
+		s.awaitAttempts(5)
 		s.Ask("POST", "/api/definitions", `{"exchanges":[{"vhost":"/","name":"late","type":"fanout","durable":true}],
 			"bindings":[{"vhost":"/","source":"late","destination":"`+name+`.out","destination_type":"queue","routing_key":""}]}`)
 		s.expect(name+".out", 0, 20)

@@ -1,0 +1,55 @@
+package broker
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"amqpd/cluster/meta"
+)
+
+// A link may keep a little JSON in the definitions that says how far it has come, for its next run on any node.
+
+// positionName returns the name of the link's position. Each node runs a static link by itself.
+func (l *LinkRun) positionName() string {
+	node := ""
+	if l.key.static {
+		node = l.b.id
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{l.key.Vhost, l.key.Kind, l.key.Name, node}))
+	return fmt.Sprintf("%x", sum[:16])
+}
+
+// Position returns what the link has last passed to SavePosition, or nil.
+func (l *LinkRun) Position() json.RawMessage { return l.b.state.View().LinkPosition(l.positionName()) }
+
+// SavePosition stores a position, or deletes it for nil. It does nothing until all nodes are upgraded.
+func (l *LinkRun) SavePosition(value json.RawMessage) error {
+	if value == nil && l.Position() == nil {
+		return nil
+	}
+	if !l.Leased() {
+		return errLinkNoLease
+	}
+	return l.b.SetLinkPositions(map[string]json.RawMessage{l.positionName(): value})
+}
+
+// SetLinkPositions stores positions by their names, as an archive has them.
+func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {
+	if b.cluster != nil && !b.enabled(featureHoldings) {
+		return nil
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(positions)), commandsPerProposal) {
+		var c meta.Batch
+		for _, name := range names {
+			c.Commands = append(c.Commands, meta.RecordLinkPosition(name, positions[name]))
+		}
+		if err := b.record(context.Background(), linkProposalTimeout, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,269 @@
+package shovel
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/broker"
+	"amqpd/internal/link"
+	"amqpd/policy"
+)
+
+// A stream forgets nothing when a shovel acknowledges it, so the shovel must know where to go on. On a stream of this
+// cluster it is a group, whose offset is saved and deleted with the stream. Another broker may have no groups, and
+// no name is sure to be unique there, so the shovel keeps a position of its own.
+
+const (
+	argOffset = "x-stream-offset" // also the header of a stream's deliveries
+	argGroup  = "x-stream-group"
+	// savePause is the time between two saves of a position, and so how much a crash repeats.
+	savePause = time.Second
+	// probeTimeout is the silence after which a stream's last chunk counts as complete.
+	probeTimeout = 3 * time.Second
+)
+
+// position is where a shovel goes on in its source. AMQP does not tell whether that is a stream.
+type position struct {
+	Reading string `json:"reading"`         // see definition.reading
+	Since   int64  `json:"since,omitempty"` // Unix time of the first subscription
+	Next    int64  `json:"next"`            // the first offset that is not acknowledged, or -1 before the first delivery
+	Queue   bool   `json:"queue,omitempty"` // the source has turned out to be no stream
+	// Deleted counts the earlier shovels of this name that have left a group behind, which this one must not join.
+	Deleted int `json:"deleted,omitempty"`
+}
+
+// reading identifies what the shovel reads; with another value it starts afresh. A shovel that asks for old
+// messages wants them again for a new destination.
+func (d *definition) reading() string {
+	h, ends := sha256.New(), []*end{&d.src}
+	if !d.startsAtEnd() {
+		ends = append(ends, &d.dest)
+	}
+	fmt.Fprintf(h, "%q", d.consumerArgs.Canonical())
+	for _, e := range ends {
+		for _, u := range e.uris {
+			fmt.Fprintf(h, "%q", u.String())
+		}
+		e.describe(func(key, value string) { fmt.Fprintf(h, "%q%q", key, value) })
+	}
+	return fmt.Sprintf("%x", h.Sum(nil)[:4])
+}
+
+func (d *definition) startsAtEnd() bool {
+	start, given := d.consumerArgs.Get(argOffset)
+	return !given || start == amqp.LongStr("next")
+}
+
+// bookmark follows a position through deliveries and acknowledgements.
+type bookmark struct {
+	save    func(position) error // nil if the position lasts only for this run
+	saving  sync.Mutex           // orders the saves; comes before mu
+	probed  bool                 // the previous connection has checked the position
+	grouped bool                 // the shovel has used its group instead
+
+	mu     sync.Mutex
+	at     position    // guarded by mu
+	saved  position    // guarded by mu
+	timer  *time.Timer // guarded by mu: for the next save, or nil
+	closed bool        // guarded by mu
+}
+
+// openBookmark continues from the shovel's saved position. One that deletes itself saves none, because its count
+// begins again with each run.
+func (r *run) openBookmark() *bookmark {
+	k := &bookmark{at: position{Reading: r.reading(), Next: -1}}
+	var saved position
+	_ = json.Unmarshal(r.l.Position(), &saved) // it stays zero if there is none
+	k.at.Deleted = saved.Deleted
+	if r.endless() {
+		if saved.Reading == k.at.Reading {
+			k.at = saved
+		}
+		k.save = func(p position) error {
+			value, _ := json.Marshal(p) // it cannot fail
+			return r.l.SavePosition(value)
+		}
+	}
+	k.saved = k.at
+	return k
+}
+
+// closeBookmark saves the position for the next run, or deletes it with the shovel.
+func (r *run) closeBookmark(ctx context.Context) {
+	err := r.bookmark.flush(true)
+	if errors.Is(context.Cause(ctx), broker.ErrLinkRemoved) {
+		var rest json.RawMessage
+		if n := r.bookmark.position().Deleted; n > 0 || r.bookmark.grouped {
+			rest, _ = json.Marshal(position{Deleted: n + 1}) // it cannot fail
+		}
+		err = r.l.SavePosition(rest)
+	}
+	if err != nil {
+		r.log.Warn("shovel could not store its position in its source", slog.Any("error", err))
+	}
+}
+
+func (d *definition) endless() bool { return d.deleteAfter < 0 && d.deleteAfter != queueLength }
+
+func (k *bookmark) position() position {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.at
+}
+
+// update changes the position under mu, and saves it soon.
+func (k *bookmark) update(change func(*position)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change(&k.at)
+	if k.at != k.saved && k.save != nil && k.timer == nil && !k.closed {
+		k.timer = time.AfterFunc(savePause, func() { _ = k.flush(false) }) // it retries
+	}
+}
+
+// flush saves the position if that has changed. After the last call nothing is saved.
+func (k *bookmark) flush(last bool) (err error) {
+	k.saving.Lock()
+	defer k.saving.Unlock()
+	k.mu.Lock()
+	at, due := k.at, k.at != k.saved && k.save != nil && !k.closed
+	if k.timer != nil {
+		k.timer.Stop()
+	}
+	k.timer, k.closed = nil, k.closed || last
+	k.mu.Unlock()
+	if due {
+		err = k.save(at)
+		k.update(func(*position) {
+			if err == nil {
+				k.saved = at
+			}
+		})
+	}
+	return err
+}
+
+func offsetOf(m *link.Message) (offset int64, has bool) {
+	v, _ := amqp.Lookup(m.Properties().Headers, argOffset)
+	return v.Int()
+}
+
+// follow makes a pump advance the position. The first delivery without an offset ends that.
+func (k *bookmark) follow(o *link.Options) {
+	var offsets []int64 // guarded by mu: of the deliveries that are not acknowledged
+	var done uint64     // guarded by mu: the number of those that are
+	edit, isStream := o.Edit, true
+	o.Edit = func(m *link.Message) {
+		if isStream {
+			var offset int64
+			offset, isStream = offsetOf(m)
+			k.update(func(p *position) {
+				p.Queue = !isStream
+				if p.Queue {
+					p.Next, offsets = -1, nil
+				} else {
+					offsets = append(offsets, offset)
+					p.Next = offsets[0]
+				}
+			})
+		}
+		edit(m)
+	}
+	o.Acknowledged = func(first uint64) {
+		k.update(func(p *position) {
+			if n := first - done; n > 0 && n <= uint64(len(offsets)) {
+				p.Next, offsets, done = offsets[n-1]+1, offsets[n:], first
+			}
+		})
+	}
+}
+
+// subscription returns the arguments with which the shovel goes on in a queue of src, and whether they rest on
+// its bookmark.
+func (r *run) subscription(src link.URI, queue string) (arguments amqp.Table, bookmarked bool) {
+	if _, grouped := r.consumerArgs.Get(argGroup); grouped || r.src.queue == nil || *r.src.queue == "" || r.ackMode == link.NoAck {
+		return r.consumerArgs, false
+	}
+	if src.Local() {
+		if q, exists := r.b.Definitions().Queue(src.Vhost, queue); !exists || q.Kind != policy.Stream.String() {
+			return r.consumerArgs, false
+		}
+		if r.endless() {
+			id := sha256.Sum256(fmt.Appendf(nil, "%q%q%s %d", r.l.Vhost, r.l.Name, r.reading(), r.bookmark.position().Deleted))
+			r.bookmark.grouped = true
+			return r.consumerArgs.With(argGroup, amqp.LongStr(fmt.Sprintf("shovel-%s-%x", amqp.Cut(r.l.Name, 200), id[:4]))), false
+		}
+	}
+	switch at := r.bookmark.position(); {
+	case at.Next >= 0:
+		return r.consumerArgs.With(argOffset, amqp.Long(at.Next)), true
+	case at.Since != 0 && !at.Queue && r.startsAtEnd():
+		return r.consumerArgs.With(argOffset, amqp.Timestamp(uint64(at.Since))), true
+	}
+	return r.consumerArgs, true
+}
+
+// refused reports whether a source has refused an offset of the bookmark, and notes that it is no stream.
+func (k *bookmark) refused(err error) (refused bool) {
+	var e *amqp.Error
+	if errors.As(err, &e) && strings.Contains(e.Text, argOffset) {
+		k.update(func(p *position) { refused, p.Queue, p.Next = !p.Queue, true, -1 })
+	}
+	return refused
+}
+
+// needsProbe reports whether a stream with so many messages may end before the position. It does if it was deleted
+// and declared again, and the shovel would then skip all messages up to its old offset.
+func (k *bookmark) needsProbe(length int64) bool {
+	probed := k.probed
+	k.probed = false
+	return !probed && length < k.position().Next
+}
+
+// probe reads the end of the stream, and rewinds the position if that lies beyond. It uses up both connections.
+func (r *run) probe(ctx context.Context, src, dest *link.Conn, queue string) error {
+	var end atomic.Int64
+	delivered := make(chan struct{}, 1)
+	pump, err := link.NewPump(ctx, src, dest, link.Options{Prefetch: math.MaxUint16, Edit: func(m *link.Message) {
+		offset, _ := offsetOf(m)
+		end.Store(offset + 1)
+		select {
+		case delivered <- struct{}{}:
+		default:
+		}
+	}})
+	if err != nil {
+		return err
+	}
+	if err := pump.Consume(ctx, queue, "", amqp.Table{{Key: argOffset, Value: amqp.LongStr("last")}}); err != nil {
+		return err
+	}
+	for end.Load() < r.bookmark.position().Next {
+		select {
+		case <-delivered:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(probeTimeout):
+			// The answer comes behind any delivery that is on its way, so a slow network is not taken for the end.
+			if err := src.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, nil); err != nil {
+				return err
+			}
+			if len(delivered) == 0 {
+				r.log.Warn("shovel reads its stream from the start, because that ends before its position", slog.Int64("offset", r.bookmark.position().Next))
+				r.bookmark.update(func(p *position) { p.Next = 0 })
+			}
+		}
+	}
+	r.bookmark.probed = true
+	return nil
+}
