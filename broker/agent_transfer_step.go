@@ -244,7 +244,7 @@ func (x *transfer) send(ch *channel) {
 			p.err = errDestinationDown
 		case m.refused:
 			p.err = errFull
-		case !m.routed && m.holds == 0:
+		case !m.routed:
 			p.err = errNoQueue
 		default:
 			p.arrived = true
@@ -424,7 +424,7 @@ func (x *transfer) route(ch *channel, p *pick) error {
 	if x.request.Action != TransferCopy {
 		queues = slices.DeleteFunc(queues, func(q *queueRef) bool { return q == x.q.queueRef })
 	}
-	if len(queues) == 0 && m.holds == 0 {
+	if len(queues) == 0 {
 		return errNoQueue
 	}
 	p.at = len(t.msgs)

@@ -52,6 +52,9 @@ func backedUp(q *meta.Queue) bool {
 }
 
 func sourceOf(q *meta.Queue) archive.Source {
+	if q.DelaysFor != "" {
+		return archive.Source{Vhost: q.Vhost, Name: q.DelaysFor, Exchange: true}
+	}
 	return archive.Source{Vhost: q.Vhost, Name: q.Name, Stream: q.Kind == policy.Stream.String()}
 }
 
@@ -208,6 +211,12 @@ func (k *backup) listSources() (uncovered []*meta.Queue) {
 			if x.ID != 0 {
 				index[x.ID] = len(k.manifest.Sources)
 				k.manifest.Sources = append(k.manifest.Sources, archive.Source{Vhost: v.Name, Name: x.Name, Exchange: true})
+			}
+		}
+		for q := range k.view.AllQueues(v.Name) {
+			if q.DelaysFor != "" {
+				x, _ := k.view.Exchange(v.Name, q.DelaysFor)
+				index[q.ID], queues = index[x.ID], append(queues, q)
 			}
 		}
 	}

@@ -57,12 +57,13 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 		return err
 	}
 	var queues []*queueRef
-	var delayed *delayedExchange
 	what := archive.Source{Vhost: to.Vhost, Name: to.Name, Exchange: to.Exchange}
 	switch v := b.vhost(to.Vhost); {
 	case v == nil:
 	case to.Exchange:
-		delayed = v.delayedExchange(to.Name)
+		if d := v.delayedExchange(to.Name); d != nil {
+			queues = append(queues, d.queue())
+		}
 	default:
 		if q := v.queue(to.Name); q != nil {
 			if q.here() == nil || q.minority() {
@@ -71,7 +72,7 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 			queues = append(queues, q)
 		}
 	}
-	if delayed == nil && queues == nil {
+	if queues == nil {
 		return amqp.NotFound(0, "no %s that can hold messages", what)
 	}
 	if err := b.checkDetails(list, queues, what); err != nil {
@@ -82,7 +83,7 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	t.throttle()
 	t.tick()
 	for i := range list {
-		t.addRestored(&list[i], queues, delayed, to.Again)
+		t.addRestored(&list[i], queues, to.Again)
 	}
 	t.publishToQueues()
 	t.awaitPeers(false)
@@ -100,12 +101,12 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 }
 
 // checkDetails refuses messages whose due times, keys or states the target cannot keep. It would deliver them
-// early, or have no way to decide them. queues is empty for a delayed exchange.
+// early, or have no way to decide them.
 func (b *Broker) checkDetails(list []archive.Message, queues []*queueRef, what archive.Source) error {
 	for i := range list {
 		switch m := &list[i]; {
 		case !m.HasDetails():
-		case len(queues) == 0 || queues[0].stream != nil:
+		case queues[0].delays != nil || queues[0].stream != nil:
 			return amqp.PreconditionFailed(0, "%s cannot hold messages that wait or have keys", what)
 		case !b.hasDelivery():
 			return amqp.PreconditionFailed(0, "messages that wait or have keys need all nodes to be upgraded")
@@ -156,8 +157,8 @@ func checkHeader(header []byte) error {
 	return err
 }
 
-// addRestored adds a message of a backup to the batch, for queues or else for a delayed exchange.
-func (t *batch) addRestored(from *archive.Message, queues []*queueRef, delayed *delayedExchange, again bool) {
+// addRestored adds a message of a backup to the batch, for its one queue.
+func (t *batch) addRestored(from *archive.Message, queues []*queueRef, again bool) {
 	m := batchMessage{ttl: -1, restored: true, verbatim: true, deliveries: from.Deliveries, redelivered: from.Redelivered || again}
 	if from.Remembered() { // it takes the path of a message, so that it is as safe when Restore returns
 		m.saved = &handling{due: from.Time, key: from.Key, role: archivedRoles[from.State], remembered: true}
@@ -171,9 +172,10 @@ func (t *batch) addRestored(from *archive.Message, queues []*queueRef, delayed *
 		m.saved = &handling{due: from.Due, key: from.Key, role: archivedRoles[from.State]}
 	}
 	switch {
-	case delayed != nil:
-		t.held = append(t.held, holding{exchange: delayed, msg: -1, ms: max(from.Time-t.now-1, 0), header: m.header})
-		m.holds = 1
+	case queues[0].delays != nil:
+		m.setDue(from.Time)
+		m.prepareInternal() // earlier releases did not mark a BCC header
+		hasBCC = false
 	case from.Time != 0:
 		m.ttl = max(from.Time-max(t.now, from.Due), 0) // a TTL begins when the wait ends
 	}

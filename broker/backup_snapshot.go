@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"iter"
 	"maps"
-	"math"
 	"slices"
 
 	"amqpd/internal/archive"
 	"amqpd/message"
 	"amqpd/queue"
-	"amqpd/schedule"
 	"amqpd/store"
 )
 
@@ -18,7 +16,7 @@ import (
 type backupPart struct {
 	ID       uint64 // of the queue or exchange
 	Messages int64
-	Leads    bool // the part is the queue itself, not delayed messages
+	Leads    bool // the part is the queue or shared delay queue itself, which no other node may add again
 	Details  bool // it may have due times or keys
 	// Departing marks a part without messages. It says that the queue has dead letters behind the gate,
 	// which reach their targets even if the queue is deleted.
@@ -77,11 +75,13 @@ func (b *Broker) snapshots() (list []snapshot) {
 			}
 		}
 		for _, d := range delayed {
-			list = d.appendSnapshots(list)
+			for _, q := range d.local() {
+				list = q.appendDelayed(list)
+			}
 		}
 	}
 	for _, q := range b.moves.sources() {
-		if backedUp(q.def.Load()) {
+		if q.delays == nil && backedUp(q.def.Load()) {
 			list = append(list, snapshot{backupPart: backupPart{ID: q.id, Departing: true}, entries: slices.Values([]store.Entry{})})
 		}
 	}
@@ -158,40 +158,44 @@ func (q *localQueue) departedEntries() (list []store.Entry, doubtful map[store.P
 	return list, doubtful
 }
 
-// appendSnapshots adds the exchange's pending messages to list. A message that is already routed and
-// waits for one queue counts as a message of that queue.
-func (d *delayedExchange) appendSnapshots(list []snapshot) []snapshot {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	targets := maps.Clone(d.retries.targets) // the closed gate keeps tick from running
-	routed := map[uint64][]store.Entry{}
-	n := int64(0)
-	for e := range d.pending.Clone().Clear() {
-		d.b.store.Retain(store.Pos(e.Pos), 1)
-		if to := targets[e.Seq].queue; to != 0 {
-			routed[to] = append(routed[to], store.Entry{Seq: e.Seq, Pos: store.Pos(e.Pos), Flags: store.FlagRedelivered})
-		} else {
-			n++
-		}
+// appendDelayed is appendSnapshot for a delay queue. A message that is already routed and waits for some of its
+// queues counts as a message of each of those.
+func (q *localQueue) appendDelayed(list []snapshot) []snapshot {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gone {
+		return list
 	}
-	pending := d.pending.Clone()
-	list = append(list, snapshot{
-		backupPart: backupPart{ID: d.id, Messages: n},
+	routed := map[uint64]bool{} // by sequence number
+	for to, x := range q.waiting {
+		if to == 0 || to == q.delays.queue().id {
+			continue
+		}
+		entries := make([]store.Entry, len(x.list))
+		for i := range x.list {
+			l := &x.list[i]
+			q.b.store.Retain(l.Pos, 1)
+			entries[i], routed[l.Seq] = store.Entry{Pos: l.Pos, Flags: store.FlagRedelivered}, true
+		}
+		list = append(list, snapshot{backupPart: backupPart{ID: to, Messages: int64(len(entries))}, entries: slices.Values(entries), read: readReleased})
+	}
+	queued := q.core.Snapshot()
+	s := snapshot{
+		backupPart: backupPart{ID: q.id, Leads: q != q.delays.own},
 		entries: func(yield func(store.Entry) bool) {
-			for next := make([]schedule.Entry, 0, 1); pending.Len() > 0; {
-				e := pending.Due(next, math.MaxInt64, 1)[0]
-				if targets[e.Seq].queue == 0 && !yield(store.Entry{Pos: store.Pos(e.Pos), Expiry: e.Due}) {
+			for e := range queued.All() {
+				if !routed[e.Seq] && !yield(e) {
 					return
 				}
 			}
 		},
-		read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return r.Read(e.Pos) },
-	})
-	for to, entries := range routed {
-		slices.SortFunc(entries, func(a, b store.Entry) int { return cmp.Compare(a.Seq, b.Seq) })
-		list = append(list, snapshot{backupPart: backupPart{ID: to, Messages: int64(len(entries))}, entries: slices.Values(entries), read: readReleased})
+		read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
 	}
-	return list
+	for e := range s.entries {
+		q.b.store.Retain(e.Pos, 1)
+		s.Messages++
+	}
+	return append(list, s)
 }
 
 // readReleased returns a delayed message as its queue would store it.

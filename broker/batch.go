@@ -43,11 +43,12 @@ type batch struct {
 	links   []chainLink
 	index   map[*localQueue]int32 // position in touched, for queues beyond touchedScan
 	bytes   int
-	held    []holding      // messages for delayed exchanges
 	blocks  []*block.Block // hold large bodies; see blockOf
 	tally   tally
 	feed    tapFeed
 	use     use // toPublish or toForward, for the queues' barriers
+
+	diskFull bool // read once for the dead letters being offered, so that they keep their order
 
 	// Publishes that involve other nodes.
 	remote      []remoteLink    // messages for remote queues, in publish order
@@ -80,7 +81,6 @@ type batch struct {
 	targets    []*queueRef       // routing, like the next two fields
 	routing    exchange.Message
 	routed     exchange.Result
-	entries    []store.Entry  // delayedExchange.hold
 	behind     []*consumer    // deliverMore
 	written    []store.Range  // performDeliveries: written messages that need no ack
 	holders    []queue.Held   // localQueue.settle
@@ -126,7 +126,6 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 	i := int32(len(t.msgs) - 1)
 	m := &t.msgs[i]
 	m.shared = len(queues) > 1
-	m.routed = m.routed || m.holds > 0
 	if m.taps != nil {
 		t.feed.due = true
 	}
@@ -134,9 +133,6 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 		m.durable = m.durable || q.persists(m)
 	}
 	t.bytes += len(m.body) + len(m.header)
-	for k := len(t.held) - int(m.holds); k < len(t.held); k++ {
-		t.held[k].msg = i
-	}
 	for k, q := range queues {
 		stamp := uint64(0)
 		if len(stamps) > 0 {
@@ -155,7 +151,7 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 func (t *batch) addInternal(m batchMessage, queues []*queueRef) {
 	for t.b.cluster != nil && len(queues) > 1 {
 		t.add(&m, queues[:1])
-		m.holds, m.taps, queues = 0, nil, queues[1:]
+		m.taps, queues = nil, queues[1:]
 	}
 	t.add(&m, queues)
 }
@@ -277,7 +273,6 @@ func (t *batch) publishToQueues() {
 		t.touched[i].q.publish(t, t.touched[i].first)
 	}
 	t.forward(false)
-	t.storeDelayed()
 }
 
 // tick reads the clock into now.
@@ -369,6 +364,9 @@ func (t *batch) store(m *batchMessage) {
 	switch {
 	case m.pos != 0:
 		return
+	case m.source != 0 && !(m.durable && m.source.Transient()):
+		t.b.store.Retain(m.source, 1)
+		m.pos = m.source
 	case len(m.body) >= block.Large:
 		m.pos = t.storeLarge(m)
 	case m.durable:

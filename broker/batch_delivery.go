@@ -42,7 +42,7 @@ type batchMessage struct {
 	remote       *ackList    // acks from other nodes that it waits for, or nil
 	deadLetter   *deadLetter // set if it is a dead letter
 	taps         *tapRoute   // nil unless it has passed an exchange with taps
-	holds        int32       // number of its entries in batch.held, which are the last ones until it is added
+	source       store.Pos   // where the store already has these bytes, or 0; its dead letter holds the reference
 }
 
 // takeTraits sets persistence, priority and expiration from the properties, which were checked at

@@ -49,12 +49,12 @@ type Broker struct {
 	workers     workers
 
 	// Sources of internal publishes.
-	delays    delays
-	postponed postponed
-	tracing   tracing
-	events    reports
-	transfers transfers
-	moves     moveGate
+	firstDelayed chan struct{} // capacity 1; see wakeDelayWatcher
+	postponed    postponed
+	tracing      tracing
+	events       reports
+	transfers    transfers
+	moves        moveGate
 
 	runner linkRunner
 
@@ -134,7 +134,7 @@ func Open(o Options) (*Broker, error) {
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.init(b)
-	b.delays.init(b)
+	b.firstDelayed = make(chan struct{}, 1)
 	b.postponed.init(b)
 	b.tracing.init(b, traceExchange)
 	b.events.init(b, eventExchange)
@@ -181,7 +181,6 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.table.start()
 	b.timers.start()
-	b.delays.timers.start()
 	return b, nil
 }
 
@@ -308,7 +307,6 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.abandoned.stop()
 	b.workers.probes.stop()
 	b.syncWatch.worker.stop()
-	b.delays.timers.stop()
 	b.timers.stop()
 	b.workers.deletions.stop()
 	b.workers.emptying.stop()

@@ -72,7 +72,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	if len(queues) == 0 && r.exchange == "" {
 		queues = c.batch.reply(string(p.RoutingKey), &m)
 	}
-	if len(queues) == 0 && m.holds == 0 && !m.routed {
+	if len(queues) == 0 && !m.routed {
 		if m.onlyTaps = m.taps != nil; !m.onlyTaps {
 			m.refuseIfIsolated(c.b)
 		}
@@ -81,7 +81,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		c.b.tracing.published(ch, &m, queues)
 	}
 	if ch.tx != nil {
-		c.flow.txBytes += ch.tx.publish(c.batch, m, queues, r.into)
+		c.flow.txBytes += ch.tx.publish(m, queues, r.into)
 		ch.updateView()
 		return nil
 	}
@@ -174,7 +174,6 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 		}
 	}
 	m.header = xdeath.Republished(m.header, t.headers)
-	sent := m.header
 	if bcc.Present() {
 		m.hideBCC()
 	}
@@ -188,10 +187,6 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 	}
 	queues, err := c.vhost.route(c.batch, r.exchange, m, r.into)
 	c.notePublish(queues)
-	held := c.batch.heldFor(m)
-	for i := range held {
-		held[i].header = sent
-	}
 	return queues, err
 }
 

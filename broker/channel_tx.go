@@ -21,7 +21,6 @@ type transaction struct {
 type txMessage struct {
 	batchMessage
 	queues []*queueRef
-	held   []holding // delayed exchanges that will hold it
 	into   *exchangeCounter
 }
 
@@ -32,7 +31,7 @@ type txSettlement struct {
 }
 
 // publish copies a message and keeps it until the commit. It returns the memory that this takes, in bytes.
-func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, into *exchangeCounter) int {
+func (tx *transaction) publish(m batchMessage, queues []*queueRef, into *exchangeCounter) int {
 	buf := make([]byte, 0, len(m.env)+len(m.header)+len(m.body))
 	own := func(b []byte) []byte {
 		n := len(buf)
@@ -40,14 +39,9 @@ func (tx *transaction) publish(t *batch, m batchMessage, queues []*queueRef, int
 		return buf[n:len(buf):len(buf)]
 	}
 	m.env, m.header, m.body = own(m.env), own(m.header), own(m.body)
-	held := slices.Clone(t.heldFor(&m))
-	t.held = t.held[:len(t.held)-len(held)]
-	for i := range held {
-		held[i].header = slices.Clone(held[i].header)
-	}
 	size := len(buf) + txMessageOverhead
 	tx.bytes += size
-	tx.messages = append(tx.messages, txMessage{batchMessage: m, queues: slices.Clone(queues), into: into, held: held})
+	tx.messages = append(tx.messages, txMessage{batchMessage: m, queues: slices.Clone(queues), into: into})
 	return size
 }
 
@@ -100,7 +94,6 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	}
 	for i := range tx.messages {
 		m := &tx.messages[i]
-		t.held = append(t.held, m.held...)
 		t.countRouted(m.into, len(m.queues))
 		var stamps []uint64
 		if hasStream(m.queues) {
@@ -359,10 +352,6 @@ func (t *batch) commit(settled []txGroup) store.LSN {
 	slices.SortFunc(queues, func(a, b *localQueue) int { return cmp.Compare(a.id, b.id) })
 	queues = slices.Compact(queues)
 	lockAll(queues, t.use)
-	delayed := t.delayedExchanges()
-	for _, d := range delayed {
-		d.mu.Lock()
-	}
 	group := t.b.store.Begin()
 	t.log = group
 	for i := range t.touched {
@@ -371,15 +360,8 @@ func (t *batch) commit(settled []txGroup) store.LSN {
 	for _, g := range settled {
 		g.src.queue.settleLocked(t, []queue.Held{{Consumer: g.src.consumer.core(), Ranges: g.ranges}}, g.how)
 	}
-	for i := range t.held {
-		t.held[i].exchange.hold(t, t.held[i:i+1])
-	}
 	lsn := group.End()
 	t.log = t.b.store
-	t.held = emptied(t.held)
-	for _, d := range delayed {
-		d.mu.Unlock()
-	}
 	for _, q := range queues {
 		q.mu.Unlock()
 	}
@@ -399,15 +381,4 @@ func lockAll(queues []*localQueue, u use) {
 			s.wait(b)
 		}
 	}
-}
-
-// delayedExchanges returns the delayed exchanges that the batch uses, in lock order and without
-// duplicates.
-func (t *batch) delayedExchanges() []*delayedExchange {
-	delayed := make([]*delayedExchange, len(t.held))
-	for i := range t.held {
-		delayed[i] = t.held[i].exchange
-	}
-	slices.SortFunc(delayed, func(a, b *delayedExchange) int { return cmp.Compare(a.id, b.id) })
-	return slices.Compact(delayed)
 }

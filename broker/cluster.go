@@ -348,7 +348,7 @@ func (b *Broker) queueByID(id uint64) *queueRef {
 	if v == nil {
 		return nil
 	}
-	if r := v.queue(d.Name); r != nil && r.id == id {
+	if r := v.queueOf(d); r != nil && r.id == id {
 		return r
 	}
 	return nil
@@ -387,7 +387,7 @@ func (b *Broker) nodeName(id string) string {
 // HeldAlone names the kinds of state of which the node with the given ID may have the only replica, apart from those
 // in queues and streams, whose placements tell.
 func HeldAlone(view *meta.View, node string) (kinds []string) {
-	alone := map[holdings.HandOver]bool{holdings.WhenDue: view.HoldsDelayed(node), holdings.ByTable: view.HoldsTableAlone(node)}
+	alone := map[holdings.HandOver]bool{holdings.ByDelayQueue: view.HoldsDelayed(node), holdings.ByTable: view.HoldsTableAlone(node)}
 	for _, k := range holdings.Kinds {
 		if alone[k.Holder.HandOver] {
 			kinds = append(kinds, k.Name)

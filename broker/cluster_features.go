@@ -22,10 +22,11 @@ const (
 	featureRabbitMQ4 // x-local-random exchanges, leader locators of classic queues, and protected virtual hosts
 	featureBackup
 	featureStreams
-	featureDelivery // see cluster_delivery.go
-	featureMQTT     // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
-	featureLinks    // owners of shovels and federation links, and x-federation-upstream exchanges
-	featureHoldings // paused links, records of the table, and exports without messages
+	featureDelivery    // see cluster_delivery.go
+	featureMQTT        // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
+	featureLinks       // owners of shovels and federation links, and x-federation-upstream exchanges
+	featureHoldings    // paused links, records of the table, and exports without messages
+	featureDelayQueues // replicas for delayed exchanges
 )
 
 // SharedSessions is the feature of the members that share console sessions, which package mgmt does.
@@ -46,6 +47,7 @@ var featureNames = [...]string{
 	featureMQTT:           "mqtt",
 	featureLinks:          "links",
 	featureHoldings:       "holdings",
+	featureDelayQueues:    "delay-queues",
 }
 
 // enabled reports whether every member of the cluster has f.

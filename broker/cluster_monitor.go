@@ -65,6 +65,7 @@ func (u *clusterMonitor) run() {
 		u.promote()
 		u.placeQueues()
 		u.growQueues()
+		u.addDelayQueues()
 	}
 }
 

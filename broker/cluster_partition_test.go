@@ -125,15 +125,17 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 			due := func() {
 				s := b.acquire()
 				s.now += 2 * hour
-				b.vhost("/").delayedExchange("later").tick(s)
+				b.vhost("/").delayedExchange("later").own.tick(s)
 				b.release(s)
 			}
 			return func(func() bool) {
-				due()
-				if b.Delayed() != 1 {
-					t.Error("it is gone")
+					due()
+					if b.Delayed() != 1 {
+						t.Error("it is gone")
+					}
+				}, func() {
+					eventually(t, "it is released", func() bool { b.vhost("/").delayedExchange("later").own.retryIn(2 * hour); return b.Delayed() == 0 })
 				}
-			}, due
 		}},
 		{"transfer", func(t *testing.T, b *Broker, k *client) (func(func() bool), func()) {
 			k.durable(1, "from", nil)
@@ -158,6 +160,7 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 			w := new(testCluster)
 			nodes := w.settle(t, 2)
 			other, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+			withoutFeature(featureDelayQueues, nodes...) // so that the message is on the node that is cut off
 			declareDelayed(other)
 			bind := func(queue string) {
 				other.durable(1, queue, nil)

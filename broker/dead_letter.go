@@ -51,7 +51,7 @@ type deadLetter struct {
 
 	result      attemptResult
 	wanted, got int             // number of target queues, and of those that accepted it
-	reached     []uint64        // at least once only: queues and delayed exchanges that already have it
+	reached     []uint64        // at least once only: queues that already have it
 	redelivered bool            // a target queue may already have it
 	to          uint64          // ID of its only target queue, or 0 if it must be routed
 	missing     []missingTarget // without at-least-once: targets to retry later
@@ -110,7 +110,9 @@ func (d *deadLetter) done() bool {
 // gatherDeadLetters moves the dead letters in fx to the batch. They stay in the store until they are
 // published, so the result is fx.Settled without them. REQUIRES q.mu.
 func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []store.Range) {
-	t.b.stats.kinds.noteDeadLetters(q, fx.DeadLetter)
+	if q.delays == nil {
+		t.b.stats.kinds.noteDeadLetters(q, fx.DeadLetter)
+	}
 	for i := range fx.DeadLetter {
 		if d := &fx.DeadLetter[i]; d.Stays {
 			t.b.store.Retain(d.Pos, 1)
@@ -121,7 +123,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 	} else {
 		first := len(t.deadLetters)
 		for _, d := range fx.DeadLetter {
-			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.deadLetterTo, redelivered: q.sentBefore(d.Seq, d.Seen)})
+			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.deadLetterTo, redelivered: q.mayRepeat(&d)})
 		}
 		if !t.b.moves.admit(q, t.deadLetters[first:]) {
 			t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
@@ -136,18 +138,58 @@ func (q *localQueue) sentBefore(seq uint64, seen bool) bool {
 	return seen && seq < q.inheritedBefore && (q.b.cluster != nil || q.deadLetterTo.atLeastOnce || q.b.store.Unclean())
 }
 
+// mayRepeat reports whether the targets of a dead letter may get it more than once. REQUIRES mu.
+func (q *localQueue) mayRepeat(d *queue.Dead) bool {
+	if q.delays == nil {
+		return q.sentBefore(d.Seq, d.Seen)
+	}
+	// An earlier run of a single node cannot have released a message that was not due yet.
+	return d.Seen && (q.b.cluster != nil || d.Seq >= q.inheritedBefore || d.Expiry <= q.delays.started)
+}
+
 // publishDeadLetters publishes the batch's dead letters, and any that those cause in turn. No queue
 // may be locked.
 func (t *batch) publishDeadLetters() {
 	for len(t.deadLetters) > 0 {
 		letters := t.deadLetters
 		t.deadLetters = nil
-		t.offer(letters)
-		for some := range byQueue(letters) {
-			some[0].q.conclude(t, some)
+		for rest := letters; len(rest) > 0; {
+			rest = rest[t.publishStep(rest):]
+			if len(rest) > 0 {
+				t.finish()
+				t.b.throttleMoves()
+			}
 		}
 		t.b.moves.leave(len(letters))
 	}
+}
+
+// throttleMoves slows the broker's own publishing to the speed of the disk. It does not wait for space, because
+// timers and moves are what frees some.
+func (b *Broker) throttleMoves() {
+	if !b.store.Full() {
+		b.store.Throttle()
+	}
+}
+
+// moveStep limits the body bytes of the dead letters that are published before their originals are dropped, and
+// so the extra disk space that moving a backlog takes.
+const moveStep = 1 << 20
+
+// publishStep publishes and concludes the first moveStep bytes of letters, and returns their number.
+func (t *batch) publishStep(letters []deadLetter) (n int) {
+	for size := 0; n < len(letters) && size < moveStep; n++ {
+		size += int(letters[n].Size)
+	}
+	t.offer(letters[:n])
+	for letters[0].result == unrouted && n < len(letters) { // the rest must not overtake them
+		letters[n].result = unrouted
+		n++
+	}
+	for some := range byQueue(letters[:n]) {
+		some[0].q.conclude(t, some)
+	}
+	return n
 }
 
 // byQueue splits letters into runs with the same source queue.
@@ -190,13 +232,13 @@ func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 	}
 }
 
-// forget removes finished dead letters from the store or, in a cluster, from the queue and its
-// replicas. REQUIRES mu.
+// forget removes finished dead letters from the store or, if they are still entries, from the queue
+// and its replicas. REQUIRES mu.
 func (q *localQueue) forget(t *batch, gone []store.Range) {
 	gone = mergeRanges(gone)
 	switch {
 	case q.gone: // deleted with the queue, or now the next leader's job
-	case q.b.cluster != nil:
+	case q.b.cluster != nil, q.core.Letters() > 0:
 		q.core.EndLetters(gone, &t.fx)
 		t.perform(q)
 	default:
@@ -235,6 +277,7 @@ func (t *batch) offer(letters []deadLetter) {
 			}
 		}
 	}
+	t.diskFull = t.b.store.Full()
 	for i := range letters {
 		t.addDeadLetter(&letters[i])
 		if t.full() {
@@ -274,6 +317,11 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		}
 		return
 	}
+	if d.q.delays != nil {
+		d.result = offered
+		t.addDelayed(d, payload)
+		return
+	}
 	m, deaths, err := d.message(payload, t.now)
 	if err != nil { // the properties were valid at publish, so this is damage that the checksum missed
 		t.b.log.Error("dropping a dead-lettered message whose properties cannot be read", slog.String("vhost", d.q.vhost.name),
@@ -282,25 +330,36 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	}
 	d.result = offered
 	if d.to != 0 {
-		if q := t.b.queueByID(d.to); q != nil && !d.unavailable(q) {
-			m.prepareInternal()
-			t.addInternal(m, []*queueRef{q})
-		}
+		t.addRetry(m)
 		return
 	}
 	queues, err := t.routeInternal(d.q.vhost, d.from.exchange, &m)
 	if err != nil {
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
+	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool { return deaths.Cycle(q.name, d.Reason.String()) }))
+}
+
+// addRetry adds the message of a dead letter that has only one target queue left.
+func (t *batch) addRetry(m batchMessage) {
+	d := m.deadLetter
+	m.prepareInternal()
+	if q := t.b.queueByID(d.to); q != nil && !t.unavailable(q, &m) {
+		t.addInternal(m, []*queueRef{q})
+	}
+}
+
+// addRouted adds the message of a dead letter for those of its queues that lack it and can take it now.
+func (t *batch) addRouted(m batchMessage, queues []*queueRef) {
+	d := m.deadLetter
 	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
-		return deaths.Cycle(q.name, d.Reason.String()) || slices.Contains(d.reached, q.id) || d.waitsBehind(q.id) || d.unavailable(q)
+		return slices.Contains(d.reached, q.id) || d.waitsBehind(q.id) || t.unavailable(q, &m)
 	})
 	d.wanted = len(queues)
-	t.holdOnce(&m)
 	if slices.Contains(d.reached, tapsReached) {
 		m.taps = nil
 	}
-	if len(queues) > 0 || m.holds > 0 || m.taps != nil {
+	if len(queues) > 0 || m.taps != nil {
 		t.addInternal(m, queues)
 	}
 }
@@ -329,25 +388,10 @@ func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths 
 	return m, deaths, err
 }
 
-// holdOnce keeps a retried at-least-once message from reaching a delayed exchange twice.
-func (t *batch) holdOnce(m *batchMessage) {
-	d := m.deadLetter
-	if m.holds == 0 || !d.from.atLeastOnce {
-		return
-	}
-	held := t.heldFor(m)
-	left := slices.DeleteFunc(held, func(h holding) bool { return slices.Contains(d.reached, h.exchange.id) })
-	for _, h := range left {
-		d.reached = append(d.reached, h.exchange.id)
-	}
-	t.held = t.held[:len(t.held)-len(held)+len(left)]
-	m.holds = int32(len(left))
-}
-
 // waitsBehind reports whether older dead letters of the same source are waiting for a target queue. If
 // so, d waits for it too.
 func (d *deadLetter) waitsBehind(queue uint64) bool {
-	if d.from.atLeastOnce || d.q.b.cluster == nil || d.q.b.stats.deadLettersWaiting.Load() == 0 {
+	if d.from.atLeastOnce || d.q.delays == nil && d.q.b.stats.deadLettersWaiting.Load() == 0 {
 		return false
 	}
 	d.q.mu.Lock()
@@ -359,13 +403,15 @@ func (d *deadLetter) waitsBehind(queue uint64) bool {
 	return wait
 }
 
-// unavailable reports whether a target queue has too few replicas in sync to confirm. If so, d waits
-// for it, because publishing would block a client or all timers.
-func (d *deadLetter) unavailable(q *queueRef) bool {
-	if !q.minority() {
+// unavailable reports whether a target queue cannot take m, a dead letter: it has too few replicas in sync to
+// confirm, or would write m to a disk that is full. The dead letter then waits for it. Publishing would block a
+// client or all timers, or use up the space that is kept for acknowledgements.
+func (t *batch) unavailable(q *queueRef, m *batchMessage) bool {
+	noSpace := t.diskFull && q.here() != nil && (q.stream != nil || q.persists(m) && (m.source == 0 || m.source.Transient()))
+	if !noSpace && !q.minority() {
 		return false
 	}
-	d.missed(q.id, d.redelivered)
+	m.deadLetter.missed(q.id, m.redelivered)
 	return true
 }
 
@@ -442,6 +488,6 @@ func (f *postponed) publish(t *batch) {
 	t.deadLetters = append(t.deadLetters, f.deadLetters...)
 	f.deadLetters, f.scheduled = nil, false
 	f.mu.Unlock()
-	t.b.store.Throttle()
+	t.b.throttleMoves()
 	t.publishDeadLetters()
 }

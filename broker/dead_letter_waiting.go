@@ -10,7 +10,7 @@ import (
 
 // retryList holds dead letters of one source queue that must be published again, oldest first.
 //
-// A source queue has one list for each target queue whose node is down. Newer dead letters for that
+// A source queue has one list for each target queue whose node is down or out of disk space. Newer dead letters for that
 // target queue up behind, while other targets get theirs immediately. One more list holds messages
 // that must be routed again, with the bindings and dead-letter exchange at the time of the retry. A
 // message goes there if the disk could not read it, if the node's bindings may be stale, or if it is
@@ -48,7 +48,7 @@ const (
 	// retryTurns limits the windows that one run of the timer tries.
 	retryTurns = 16
 	// retryPause is the pause after a failed attempt, in milliseconds. It doubles with each failure,
-	// up to retryPauseMax.
+	// up to retryPauseMax, except for delayed messages and while the disk is full.
 	retryPause    = 1000
 	retryPauseMax = 30_000
 )
@@ -57,7 +57,7 @@ const (
 func (x *retryList) add(letters []queue.Dead) {
 	size := int64(0)
 	for i := range letters {
-		x.list = append(x.list, waitingLetter{Dead: letters[i], redelivered: x.q.sentBefore(letters[i].Seq, letters[i].Seen)})
+		x.list = append(x.list, waitingLetter{Dead: letters[i], redelivered: x.q.mayRepeat(&letters[i])})
 		size += int64(letters[i].Size)
 	}
 	x.q.park(len(letters), size)
@@ -155,7 +155,7 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 	for _, x := range q.waiting {
 		for i := range x.list {
 			t.released = append(t.released, x.list[i].Pos)
-			if x.list[i].last() {
+			if x.list[i].last() && q.delays == nil {
 				q.b.stats.deadLettersWaiting.Add(-1)
 			}
 		}
@@ -177,7 +177,7 @@ func (x *retryList) tick(t *batch) {
 	defer t.b.moves.leave(1)
 	taken := 1
 	for turn := 0; turn < retryTurns && taken > 0 && !x.inFlight(); turn++ {
-		t.b.store.Throttle()
+		t.b.throttleMoves()
 		window := x.window()
 		t.offer(window)
 		taken = x.conclude(t, window)
@@ -215,7 +215,11 @@ func (x *retryList) window() []deadLetter {
 	if x.to != 0 {
 		most = batchMessages
 	}
-	window := make([]deadLetter, min(len(x.list), most))
+	n := 0
+	for size := 0; n < min(len(x.list), most) && size < moveStep; n++ {
+		size += int(x.list[n].Size)
+	}
+	window := make([]deadLetter, n)
 	for i := range window {
 		l := &x.list[i]
 		x.q.b.store.Retain(l.Pos, 1)
@@ -272,7 +276,7 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 	}
 	x.unrouted = news || x.unrouted && taken > 0
 	x.pause = min(max(x.pause*2, retryPause), retryPauseMax)
-	if taken > 0 {
+	if taken > 0 || t.diskFull || x.q.delays != nil {
 		x.pause = retryPause
 	}
 	if len(x.list) == 0 {

@@ -30,8 +30,7 @@ type definitions struct {
 // applying policies.
 type followUp struct {
 	queues     []*localQueue
-	replicas   []uint64 // IDs of removed queues that other nodes led
-	delayed    []*delayedExchange
+	replicas   []uint64     // IDs of removed queues that other nodes led
 	bound      []newBinding // new bindings from exchanges that may keep a history
 	policiesOf []*vhost     // virtual hosts whose policies changed
 	late       meta.Objects // see applyLatePolicies
@@ -90,14 +89,13 @@ func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 func (b *Broker) dropRemoved(t *batch, todo followUp) (ready int, consumers []*consumer) {
 	for _, q := range todo.queues {
 		n, ks := q.remove(t)
-		ready += n
+		if q.delays == nil {
+			ready += n
+		}
 		consumers = append(consumers, ks...)
 	}
 	for _, id := range todo.replicas {
 		b.mirrors.drop(id)
-	}
-	for _, d := range todo.delayed {
-		d.remove()
 	}
 	return ready, consumers
 }
@@ -162,6 +160,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 			return followUp{}, err
 		}
 		if err := b.table.beforeChange(c); err != nil {
+			return followUp{}, err
+		}
+		if err := b.useDelayQueues(c); err != nil {
 			return followUp{}, err
 		}
 		if _, long := c.(meta.BindLongKey); long && !b.hasSessions() {
@@ -265,16 +266,18 @@ func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *co
 		b.registry.vhosts[name] = newVhost(b, name)
 		b.registry.mu.Unlock()
 	}
+	b.addDelayed(added)
 	for _, x := range added.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
 			f := v.policies.Load().named(by[objectKey{x.Vhost, x.Name, true}])
-			if v.addExchange(x, f); f.by == nil {
+			v.router.Put(exchangeOf(x, f))
+			if f.by == nil {
 				todo.late.Exchanges = append(todo.late.Exchanges, x)
 			}
 		}
 	}
 	for _, d := range added.Queues {
-		if v := b.vhost(d.Vhost); v != nil {
+		if v := b.vhost(d.Vhost); v != nil && d.DelaysFor == "" {
 			f := v.policies.Load().named(by[objectKey{d.Vhost, d.Name, false}])
 			if q := v.addQueue(d, f, owner).here(); q != nil {
 				b.stats.churn.queuesCreated.Add(1)
@@ -297,21 +300,19 @@ func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *co
 	}
 }
 
-// addExchange starts an exchange. For a delayed exchange it returns the message holder, otherwise nil.
-// REQUIRES definitions.
-func (v *vhost) addExchange(x *meta.Exchange, f *matchedPolicies) *delayedExchange {
-	var d *delayedExchange
-	if x.ID != 0 {
-		d = newDelayedExchange(v, x.Name, x.ID, x.Durable)
-		v.mu.Lock()
-		if v.delayed == nil {
-			v.delayed = make(map[string]*delayedExchange)
+// addDelayed starts the delay queues among new objects. It runs before their exchanges route, so that no
+// message misses the replicas. REQUIRES definitions.
+func (b *Broker) addDelayed(added *meta.Objects) {
+	for _, x := range added.Exchanges {
+		if v := b.vhost(x.Vhost); v != nil && x.ID != 0 {
+			v.addDelayedExchange(x)
 		}
-		v.delayed[x.Name] = d
-		v.mu.Unlock()
 	}
-	v.router.Put(exchangeOf(x, f))
-	return d
+	for _, d := range added.Queues {
+		if v := b.vhost(d.Vhost); v != nil && d.DelaysFor != "" {
+			v.addQueue(d, &matchedPolicies{}, nil)
+		}
+	}
 }
 
 // addQueue creates the reference to a queue, and the queue itself if this node leads it. REQUIRES
@@ -321,11 +322,18 @@ func (v *vhost) addQueue(d *meta.Queue, f *matchedPolicies, owner *conn) *queueR
 		owner = v.b.connection(d.Owner)
 	}
 	r := newQueueRef(v, d, f, owner)
+	if d.DelaysFor != "" {
+		r.delays = v.delayedExchange(d.DelaysFor)
+	}
 	if v.b.locate(r) {
 		q := newLocalQueue(r, r.newCore(v.b.mirrors.number(r.id)))
 		r.local.Store(q)
 		v.b.registerExclusive(q)
 		q.begin()
+	}
+	if r.delays != nil {
+		r.delays.shared.Store(r)
+		return r
 	}
 	v.mu.Lock()
 	v.queues[d.Name] = r
@@ -365,10 +373,14 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 // removeQueue unlists a queue and leaves its messages, if they are on this node, to todo. REQUIRES
 // definitions.
 func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
-	v.mu.Lock()
-	r := v.queues[d.Name]
-	delete(v.queues, d.Name)
-	v.mu.Unlock()
+	r := v.queueOf(d)
+	if d.DelaysFor == "" {
+		v.mu.Lock()
+		delete(v.queues, d.Name)
+		v.mu.Unlock()
+	} else if r != nil {
+		r.delays.shared.Store(nil)
+	}
 	v.epoch.Add(1)
 	v.b.mirrors.forget(d.ID)
 	if r == nil {
@@ -378,7 +390,9 @@ func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 		r.stream.end()
 	}
 	if q := r.here(); q != nil {
-		v.b.stats.churn.queuesDeleted.Add(1)
+		if q.delays == nil {
+			v.b.stats.churn.queuesDeleted.Add(1)
+		}
 		if q.exclusive != nil {
 			delete(q.exclusive.exclusive.queues, q)
 		}
@@ -398,7 +412,8 @@ func (v *vhost) removeExchange(x *meta.Exchange, todo *followUp) {
 		v.mu.Lock()
 		delete(v.delayed, x.Name)
 		v.mu.Unlock()
-		todo.delayed = append(todo.delayed, d)
+		d.own.markDeleted()
+		todo.queues = append(todo.queues, d.own)
 	}
 }
 

@@ -33,8 +33,8 @@ func TestRecoverUndefined(t *testing.T) {
 		q, _ := b.state.View().Queue("/", name)
 		return q.ID
 	}
-	exchange, _ := b.state.View().Exchange("/", "later")
-	lost, too, delayed := meta.RecoveredName(id("lost")), meta.RecoveredName(id("too")), meta.RecoveredName(exchange.ID)
+	delayQueue := b.vhost("/").delayedExchange("later").queue()
+	lost, too, delayed := meta.RecoveredName(id("lost")), meta.RecoveredName(id("too")), meta.RecoveredName(delayQueue.id)
 	k.bye()
 	stop(t, b)
 	w.entries = w.entries[:known]

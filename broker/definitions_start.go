@@ -119,15 +119,24 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 	b.registry.mu.Unlock()
 	v.placementsDue.Store(true) // the node may have just joined a cluster
 	view, ps := b.state.View(), v.policies.Load()
+	var restored []*localQueue
 	for x := range view.Exchanges(name) {
-		if d := v.addExchange(x, ps.find(x.Name, policy.TargetExchange)); d != nil {
-			d.restore(p)
+		if x.ID != 0 {
+			q := v.addDelayedExchange(x).own
+			q.restore(p)
+			restored = append(restored, q)
 		}
+		v.router.Put(exchangeOf(x, ps.find(x.Name, policy.TargetExchange)))
 	}
-	for d := range view.Queues(name) {
-		r := v.addQueue(d, ps.find(d.Name, kindOf(d.Arguments).Target()), nil)
+	for d := range view.AllQueues(name) {
+		f := &matchedPolicies{}
+		if d.DelaysFor == "" {
+			f = ps.find(d.Name, kindOf(d.Arguments).Target())
+		}
+		r := v.addQueue(d, f, nil)
 		if q := r.here(); q != nil {
 			q.restore(p)
+			restored = append(restored, q)
 			if at, placed := view.Placement(d.ID); placed {
 				q.placed(t, at)
 			}
@@ -140,10 +149,8 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 	}
 	// Arm the timers last, because messages that expired during the downtime are dead-lettered to
 	// other queues.
-	for d := range view.Queues(name) {
-		if q := v.local(d.Name); q != nil {
-			q.resume(t)
-		}
+	for _, q := range restored {
+		q.resume(t)
 	}
 }
 
@@ -178,6 +185,9 @@ func (r *queueRef) restoreCore(core *queue.Queue, p *recoveryProgress) (took uin
 	b := r.vhost.b
 	unclean, stays := b.store.Unclean(), meta.Recovered(r.def.Load())
 	next := b.store.RecoveredEach(core.ID(), func(some []store.Entry) {
+		if r.delays != nil {
+			r.delays.upgrade(some)
+		}
 		if stays { // the dead-letter exchange was lost with the definition
 			for i := range some {
 				if !some[i].Note() {
@@ -195,7 +205,9 @@ func (r *queueRef) restoreCore(core *queue.Queue, p *recoveryProgress) (took uin
 		core.Restore(some, 0)
 		p.addMessages(len(some))
 	})
-	p.addQueue()
+	if r.delays == nil {
+		p.addQueue()
+	}
 	core.Restore(nil, next)
 	if unclean && core.Ready() > 0 {
 		b.store.Delivered(core.ID(), next)

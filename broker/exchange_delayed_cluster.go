@@ -3,15 +3,21 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"amqpd/cluster/meta"
+	"amqpd/exchange"
 )
 
-// Delayed messages are not replicated, and a node is removed only while it is down and cannot be asked.
-// Each node therefore records in the cluster's definitions whether it holds any, and Forget reads that.
+// In a cluster a delayed exchange has one shared delay queue, which is replicated. A node has messages in its
+// own delay queue only from before it joined, or from before all nodes had featureDelayQueues. It hands them
+// over as dead letters that keep their due time.
+//
+// A node is removed only while it is down and cannot be asked. Each node therefore records in the cluster's
+// definitions whether it still has such messages, and Forget reads that.
 
 const (
 	// delayedQuiet is how long a node must hold no delayed message before it records that, so that
@@ -21,32 +27,123 @@ const (
 	delayedRecordTimeout = 2 * time.Second
 )
 
-// watchDelayed keeps the cluster's record of this node's delayed messages current, until the broker
-// stops.
+// useDelayQueues runs before c is proposed, so that a delayed exchange that c declares has replicas from the
+// start. A cluster without such exchanges is left able to return to an earlier release.
+func (b *Broker) useDelayQueues(c meta.Command) error {
+	put, is := c.(meta.PutExchange)
+	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.enabled(featureDelayQueues) || b.state.View().UsesDelayQueues() {
+		return nil
+	}
+	return b.Apply(meta.AddDelayQueues{})
+}
+
+// addDelayQueues gives a shared delay queue to exchanges that predate them, or that lost theirs with a node.
+func (u *clusterMonitor) addDelayQueues() {
+	lacks := func(d *delayedExchange) bool { return d.shared.Load() == nil }
+	if u.b.enabled(featureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
+		u.apply(meta.AddDelayQueues{})
+	}
+}
+
+// watchDelayed hands over the messages of this node's own delay queues, and keeps the cluster's record of them
+// current, until the broker stops.
 func (b *Broker) watchDelayed() {
 	tick := time.NewTicker(monitorInterval)
 	defer tick.Stop()
 	var lastHeld time.Time
 	for {
 		self, known := b.state.View().Node(b.id)
-		if b.Delayed() > 0 {
+		holds := b.unreplicatedDelayed() > 0
+		if holds {
 			lastHeld = time.Now()
 		}
-		recent := time.Since(lastHeld) < delayedQuiet && known && !self.Draining
-		if holds := b.Delayed() > 0; holds || !recent {
+		recent := time.Since(lastHeld) < delayedQuiet && known && !self.Draining && !b.state.View().UsesDelayQueues()
+		if holds || !recent {
 			_ = b.recordDelayed(b.life.ending, b.id, holds) // the next tick retries
+		}
+		if holds {
+			b.handOverDelayed()
 		}
 		select {
 		case <-tick.C:
-		case <-b.delays.first:
+		case <-b.firstDelayed:
 			lastHeld = time.Now()
 		case <-b.life.done:
-			if err := b.recordDelayed(context.Background(), b.id, b.Delayed() > 0); err != nil {
-				b.log.Warn("could not tell the cluster whether this node holds delayed messages", slog.Int("messages", b.Delayed()), slog.Any("error", err))
+			n := b.unreplicatedDelayed()
+			if err := b.recordDelayed(context.Background(), b.id, n > 0); err != nil {
+				b.log.Warn("could not tell the cluster whether this node holds delayed messages", slog.Int("messages", n), slog.Any("error", err))
 			}
 			return
 		}
 	}
+}
+
+// wakeDelayWatcher tells watchDelayed that one of the node's own delay queues is no longer empty.
+func (b *Broker) wakeDelayWatcher() {
+	select {
+	case b.firstDelayed <- struct{}{}:
+	default:
+	}
+}
+
+// unreplicatedDelayed returns the number of messages in the node's own delay queues.
+func (b *Broker) unreplicatedDelayed() (messages int) {
+	for _, d := range b.delayedExchanges() {
+		n, _ := d.own.delayed()
+		messages += n
+	}
+	return messages
+}
+
+// handOverDelayed moves messages from the node's own delay queues to the shared ones, for as long as those
+// take them. It adds to every replica's disk, so it pauses during an alarm.
+func (b *Broker) handOverDelayed() {
+	t := b.acquire()
+	defer b.release(t)
+	for _, d := range b.delayedExchanges() {
+		for !b.life.held.halting.Load() && b.alarms.active.Load() == 0 && d.own.expireEarly(t) {
+			t.end()
+		}
+	}
+}
+
+// expireEarly adds the next messages to hand over to the batch's dead letters, and reports whether it did.
+func (q *localQueue) expireEarly(t *batch) bool {
+	to := q.delays.shared.Load()
+	if to == nil || !to.home().led || to.minority() {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gone || q.waiting[0] != nil || q.waiting[to.id] != nil {
+		return false
+	}
+	t.tick()
+	q.core.ExpireEarly(t.now, batchMessages, &t.fx)
+	t.perform(q)
+	return len(t.deadLetters) > 0
+}
+
+// handOver sends m, which leaves the node's own delay queue, to the shared one if it is not due yet or was
+// already on its way there. It returns false if m is to be released instead.
+func (t *batch) handOver(d *deadLetter, m *batchMessage) bool {
+	to := d.q.delays.shared.Load()
+	early := d.to == 0 && d.Expiry > t.now
+	switch {
+	case to == nil && early:
+		d.result = stuck
+	case to != nil && (early || d.to == to.id):
+		m.setDue(d.Expiry)
+		if d.to != 0 {
+			t.addRetry(*m)
+		} else {
+			m.prepareInternal()
+			t.addRouted(*m, []*queueRef{to})
+		}
+	default:
+		return false
+	}
+	return true
 }
 
 // recordDelayed records whether a node holds delayed messages, if that has changed. It bypasses the

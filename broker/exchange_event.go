@@ -122,6 +122,9 @@ func (b *Broker) changeEvents(who Actor, c meta.Command, before *meta.View, r *m
 			"internal", x.Internal, "arguments", x.Arguments)
 	}
 	for _, q := range r.Added.Queues {
+		if q.DelaysFor != "" {
+			continue
+		}
 		send("queue.created", "vhost", q.Vhost, "name", q.Name, "type", kindOf(q.Arguments).ModuleName(), "durable", q.Durable,
 			"auto_delete", q.AutoDelete, "exclusive", q.Exclusive, "arguments", q.Arguments)
 	}
@@ -164,6 +167,9 @@ func removedEvents(o *meta.Objects, send func(string, ...any)) {
 		send("binding.deleted", bindingFacts(k)...)
 	}
 	for _, q := range o.Queues {
+		if q.DelaysFor != "" {
+			continue
+		}
 		send("queue.deleted", "vhost", q.Vhost, "name", q.Name, "type", kindOf(q.Arguments).ModuleName(), "arguments", q.Arguments)
 	}
 	for _, x := range o.Exchanges {

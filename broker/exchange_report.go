@@ -53,7 +53,7 @@ func (x *reports) add(r *report, size int) {
 // publish is the timer function.
 func (x *reports) publish(t *batch) {
 	if t.b.mustCatchUp() {
-		t.b.timers.set(&x.timer, t.now+delayRetry)
+		t.b.timers.set(&x.timer, t.now+retryPause)
 		return
 	}
 	x.mu.Lock()

@@ -13,7 +13,6 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster"
-	"amqpd/schedule"
 	"amqpd/store"
 )
 
@@ -194,29 +193,22 @@ func TestCluster_DelayedMessageForANodeDown(t *testing.T) {
 	}
 }
 
-// owes reports whether an exchange holds exactly n entries, all of them retries.
+// owes reports whether exactly n due messages of an exchange wait for a retry on this node.
 func (d *delayedExchange) owes(n int) func() bool {
 	return func() bool {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		due, ok := d.pending.Next()
-		return ok && d.pending.Len() == n && due > d.b.clock()+delayNodeDown/2
+		q := d.queue().here()
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		parked, _ := q.core.Parked()
+		return parked == n
 	}
 }
 
-// now makes all messages of a delayed exchange due.
+// now schedules an immediate retry of those messages.
 func (d *delayedExchange) now() {
-	d.b.delays.timers.set(&timer{run: func(*batch) {
-		for _, q := range d.retries.queues {
-			q.at = 0
-		}
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		for _, e := range d.pending.Due(nil, math.MaxInt64, d.pending.Len()) {
-			d.pending.Add(schedule.Entry{Due: 1, Seq: e.Seq, Pos: e.Pos})
-		}
-		d.arm()
-	}}, 0)
+	for _, q := range d.local() {
+		q.hurry()
+	}
 }
 
 // hurry schedules an immediate retry of the waiting dead letters. It returns the longest retry pause,
@@ -348,4 +340,18 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 	fence(t, nodes[0], nodes[1])
 	want[amqp.BasicAck](serves, 1)
 	eventually(t, "the reply is kept in case the node returns", connected(false))
+}
+
+// retryIn retries the unrouted dead letters as if ms milliseconds had passed.
+func (q *localQueue) retryIn(ms int64) {
+	q.b.timers.set(&timer{run: func(t *batch) {
+		q.mu.Lock()
+		x := q.waiting[0]
+		q.mu.Unlock()
+		if x != nil {
+			t.now += ms
+			x.tick(t)
+			t.tick()
+		}
+	}}, 0)
 }

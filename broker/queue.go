@@ -43,6 +43,7 @@ type queueRef struct {
 	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
 	stamp       atomic.Uint64               // of the last message forwarded to it; see forward_stamp.go
 
+	delays *delayedExchange           // nil unless it is a delay queue
 	stream *streamRef                 // nil unless it is a stream
 	log    atomic.Pointer[stream.Log] // this node's replica of the stream, or nil
 }
@@ -246,6 +247,10 @@ func (q *localQueue) enqueueChain(t *batch, first int32) {
 // publishOne enqueues m, or passes it straight to a waiting consumer. REQUIRES mu.
 func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 	m.routed = true
+	if q.delays != nil {
+		q.publishDelayed(t, m)
+		return
+	}
 	if q.leader != nil && !m.durable {
 		q.publishLate(t, m)
 		return
@@ -498,7 +503,9 @@ func (q *localQueue) configure(t *batch) {
 // negative. REQUIRES mu.
 func (q *localQueue) park(n int, size int64) {
 	q.core.Park(n, size)
-	q.b.stats.deadLettersWaiting.Add(int64(n))
+	if q.delays == nil {
+		q.b.stats.deadLettersWaiting.Add(int64(n))
+	}
 	q.b.stats.changes.touch(q)
 }
 
@@ -569,7 +576,7 @@ func (q *localQueue) tick(t *batch) {
 	}
 	q.mu.Unlock()
 	if len(t.deadLetters) > 0 {
-		q.b.store.Throttle()
+		q.b.throttleMoves()
 	}
 	t.publishDeadLetters()
 }

@@ -18,7 +18,7 @@ import (
 // messages and others do not. The others would deliver a message that may yet be rolled back, so none gets
 // a prepare and it is refused. A decision skips them, and both skip taps. m must be the message routed last.
 func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queueRef) []*queueRef {
-	other := func(q *queueRef) bool { return !q.prepared }
+	other := func(q *queueRef) bool { return !q.prepared && q.delays == nil }
 	if len(queues) < 2 && m.taps == nil || !slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared }) {
 		return queues
 	}
@@ -42,8 +42,7 @@ func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queu
 	default:
 		queues[i].warn(t.b.clock(), "refused a prepared message", "it is also routed to this queue, which lacks x-prepared-messages")
 	}
-	t.held = t.held[:len(t.held)-int(m.holds)]
-	m.refused, m.routed, m.holds = true, true, 0
+	m.refused, m.routed = true, true
 	return nil
 }
 

@@ -123,7 +123,7 @@ func (g *timers) tick() {
 	for turns := 0; ; turns++ {
 		if turns%timersPerBatch == timersPerBatch-1 {
 			t.end()
-			g.b.store.Throttle()
+			g.b.throttleMoves()
 			t.tick()
 		}
 		a := g.due(t.now)

@@ -67,6 +67,17 @@ func (v *vhost) queue(name string) *queueRef {
 	return v.queues[name]
 }
 
+// queueOf returns the queue or shared delay queue with the name of d, or nil.
+func (v *vhost) queueOf(d *meta.Queue) *queueRef {
+	if d.DelaysFor == "" {
+		return v.queue(d.Name)
+	}
+	if x := v.delayedExchange(d.DelaysFor); x != nil {
+		return x.shared.Load()
+	}
+	return nil
+}
+
 // local returns the queue with the given name if this node leads it, or nil.
 func (v *vhost) local(name string) *localQueue {
 	if r := v.queue(name); r != nil {
@@ -99,8 +110,8 @@ func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 }
 
 // route routes t.routing, for a message whose queues depend on more than exchange and key. It also adds
-// the message to recent-history exchanges on its path, and notes the delayed exchanges that will hold it
-// and those with taps. into may be nil. The result is valid until the batch routes again.
+// the message to recent-history exchanges on its path, and notes those with taps. into may be nil.
+// The result includes delay queues, and is valid until the batch routes again.
 func (v *vhost) route(t *batch, name string, m *batchMessage, into *exchangeCounter) ([]*queueRef, error) {
 	rm, res := &t.routing, &t.routed
 	for again := true; again; {
@@ -110,9 +121,13 @@ func (v *vhost) route(t *batch, name string, m *batchMessage, into *exchangeCoun
 		}
 		again = len(res.History) > 0 && exchange.WantsHistory(rm.Headers) && !v.remember(res.History, m, generation)
 	}
-	t.holdFor(v, res.Holds, m)
 	m.taps = t.tapRoute(v, rm, res, into)
 	t.targets = v.named(t.targets[:0], res.Queues)
+	for _, h := range res.Holds {
+		if d := v.delayedExchange(h.Exchange); d != nil {
+			t.targets = append(t.targets, d.queue())
+		}
+	}
 	return t.targets, nil
 }
 

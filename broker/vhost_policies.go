@@ -91,6 +91,9 @@ func (b *Broker) settingsOf(d *meta.Queue, f *matchedPolicies) (policy.Settings,
 	if s = s.InGeneration(b.Generation()); !b.hasDelivery() {
 		s = s.WithoutDelivery()
 	}
+	if d.DelaysFor != "" {
+		s.DeadLetter, s.DeadLetterExchange = true, d.DelaysFor
+	}
 	return s, appliedPolicies{policyName(f.ordinary), policyName(f.operator), effective, s.DeliveryLimit}
 }
 

@@ -462,6 +462,9 @@ func (l *changes) touch(q *localQueue) {
 	if q.change.stamp == l.epoch.Load() {
 		return // a concurrent visitor finds it in the list and waits for q.mu
 	}
+	if q.delays != nil {
+		return // it is in no statistics of queues
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unlink(q)

@@ -354,6 +354,9 @@ func (c *QueueCounts) Add(o *QueueCounts) { c.move(o, &QueueCounts{}) }
 // reportLocked adds the queue's changes since the last call to the ledgers. Publishes are reported by
 // channels instead. REQUIRES mu.
 func (q *localQueue) reportLocked() {
+	if q.delays != nil {
+		return
+	}
 	if q.reported == nil {
 		q.reported = &QueueCounts{}
 	}

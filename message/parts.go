@@ -29,6 +29,13 @@ func MarkBCC(header []byte) []byte {
 	return marked
 }
 
+// UnmarkBCC returns a copy of a content header without the mark of MarkBCC.
+func UnmarkBCC(marked []byte) []byte {
+	header := slices.Clone(marked)
+	header[weightAt] = 0
+	return header
+}
+
 // Split returns the parts of a stored message as a client may see them, without a BCC header.
 // stored must be [Valid].
 func Split(stored []byte) (envelope, header, body []byte) {
@@ -46,8 +53,7 @@ func SplitWithBCC(stored []byte) (envelope, header, body []byte, hasBCC bool) {
 	bodyAt := len(stored) - BodySize(stored[headerAt:])
 	envelope, header, body = stored[:headerAt], stored[headerAt:bodyAt], stored[bodyAt:]
 	if hasBCC = header[weightAt] == bccMark; hasBCC {
-		header = slices.Clone(header)
-		header[weightAt] = 0
+		header = UnmarkBCC(header)
 	}
 	return envelope, header, body, hasBCC
 }

@@ -270,43 +270,26 @@ func TestRebalance_OnlySelected(t *testing.T) {
 	})
 }
 
-// A node with delayed messages is removed only by force, or after they have been delivered.
+// Delayed messages outlive the node that took them, and their replicas show up in no list of queues.
 func TestDeleteNode_DelayedMessages(t *testing.T) {
-	const node = "/api/nodes/amqpd@3"
-	for _, force := range []bool{false, true} {
-		inCluster(t, 3, func(w *town.Town, apis []*fixture) {
-			a := apis[0]
-			a.want(201, "", "PUT", "/api/exchanges/%2F/later", `{"type":"x-delayed-message","durable":true,"arguments":{"x-delayed-type":"fanout"}}`)
-			a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
-			a.want(201, "", "POST", "/api/bindings/%2F/e/later/q/q", `{}`)
-			export := func() string { return a.want(200, "", "GET", "/api/definitions", "").Body.String() }
-			before := export()
-			apis[2].want(200, "", "POST", "/api/exchanges/%2F/later/publish",
-				`{"properties":{"delivery_mode":2,"headers":{"x-delay":60000}},"routing_key":"","payload":"m","payload_encoding":"string"}`)
-			stop := func() {
-				w.Stop(2)
-				w.Eventually("the node is down", func() bool { _, nodes := a.standings(); return strings.Contains(nodes, "amqpd@3 away") })
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		a := apis[0]
+		a.want(201, "", "PUT", "/api/exchanges/%2F/later", `{"type":"x-delayed-message","durable":true,"arguments":{"x-delayed-type":"fanout"}}`)
+		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		a.want(201, "", "POST", "/api/bindings/%2F/e/later/q/q", `{}`)
+		apis[2].want(200, "", "POST", "/api/exchanges/%2F/later/publish",
+			`{"properties":{"delivery_mode":2,"headers":{"x-delay":60000}},"routing_key":"","payload":"m","payload_encoding":"string"}`)
+		for _, path := range []string{"definitions", "queues", "bindings", "global-parameters"} {
+			if text := a.want(200, "", "GET", "/api/"+path, "").Body.String(); strings.Contains(text, "amq.delayed") || strings.Contains(text, "delay_queues") {
+				t.Errorf("%s: %s", path, text)
 			}
-			stop()
-			a.want(400, `{"error":"bad_request","reason":"node 'amqpd@3' holds delayed messages that no other node has: `+
-				`start it and wait until they are due; queues=true discards them"}`, "DELETE", node, "")
-			if shown := a.want(200, "", "GET", "/api/cluster", "").Body.String(); strings.Count(shown, `"holds_delayed_messages":true`) != 1 {
-				t.Errorf("the cluster is shown as %s", shown)
-			}
-			if now := export(); now != before {
-				t.Errorf("the definitions have changed to %s", now)
-			}
-			if force {
-				a.want(204, "", "DELETE", node+"?queues=true", "")
-				return
-			}
-			w.Open(2)
-			w.Pass(time.Minute)
-			w.Eventually("the message arrives", func() bool { return a.queue("q").Messages == 1 })
-			stop()
-			a.want(204, "", "DELETE", node, "")
-		})
-	}
+		}
+		w.Stop(2)
+		w.Eventually("the node is down", func() bool { _, nodes := a.standings(); return strings.Contains(nodes, "amqpd@3 away") })
+		a.want(204, "", "DELETE", "/api/nodes/amqpd@3", "")
+		w.Pass(time.Minute)
+		w.Eventually("the message arrives", func() bool { return a.queue("q").Messages == 1 })
+	})
 }
 
 // A queue of any type reports "minority" if it has too few replicas to confirm messages.

@@ -16,6 +16,10 @@ func (q *Queue) Begin(now int64, fx *Effects) {
 	if t.now = now; t.built {
 		return
 	}
+	if q.delaysAll {
+		q.beginDelayed()
+		return
+	}
 	keys := 0
 	q.eachDetailed(func(_ *chunk, d *details) { keys += len(d.key.values) })
 	t.keys.reserve(keys)

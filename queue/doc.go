@@ -41,7 +41,7 @@
 //
 // A message waits while it is delayed, prepared or before its retry. A key makes a repeated message a duplicate,
 // and a group is delivered one message at a time. tables.go has the overview. A queue that uses none of this
-// has no tables, and pays a comparison per operation.
+// has no tables, and pays a comparison per operation. In the queue of a delayed exchange all messages wait (delay.go).
 //
 // # Replicas
 //

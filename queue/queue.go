@@ -25,6 +25,7 @@ type Queue struct {
 	id           uint64
 	durable      bool
 	deleted      bool
+	delaysAll    bool  // see DelayAll
 	singleActive bool  // only one consumer at a time gets messages
 	kind         *kind // element of kinds
 
@@ -137,6 +138,9 @@ func New(id uint64, durable bool, s policy.Settings) *Queue {
 // batches. A follower also uses it to receive entries. Limits apply from the next operation on; call
 // Configure to apply them immediately.
 func (q *Queue) Restore(entries []store.Entry, next uint64) {
+	if q.delaysAll {
+		q.tables.built = false
+	}
 	for i := range entries {
 		r := &entries[i]
 		if r.Seq < q.ring.next {
@@ -237,6 +241,9 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 		return Accepted
 	}
 	q.enter(now, fx)
+	if q.delaysAll {
+		return q.offerDelayed(now, m, fx)
+	}
 	if m.detailed() {
 		return q.offerDetailed(now, m, fx)
 	}

@@ -79,6 +79,7 @@ var commands = [...]Command{
 	52: AssignLinks{},
 	53: ReleaseLinks{},
 	54: FinishLink{},
+	55: AddDelayQueues{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -86,6 +86,7 @@ var samples = []Command{
 	ProtectVhost{"v", true},
 	AssignLinks{[]Link{{LinkKey{"v", "k", "n"}, 300, "i", 301}}},
 	ReleaseLinks{[]Link{{LinkKey{"v", "k", "n"}, 300, "i", 301}}},
+	AddDelayQueues{},
 	FinishLink{Link{LinkKey{"v", "k", "n"}, 300, "i", 301}, Parameter{"v", "c", "n", []byte(`{"a":1}`)}},
 }
 

@@ -189,12 +189,17 @@ func (d *comparison) objects(old, now *vhostState) {
 	for _, e := range exchanges {
 		d.Added.Exchanges = append(d.Added.Exchanges, e.value)
 	}
-	queuesGone, queues := diffTrees(old.queues.tree, now.queues.tree, func(a, b entry[*Queue]) bool { return a.value.ID == b.value.ID })
+	sameQueue := func(a, b entry[*Queue]) bool { return a.value.ID == b.value.ID }
+	delayQueuesGone, delayQueues := diffTrees(old.delayQueues.tree, now.delayQueues.tree, sameQueue)
+	for _, e := range delayQueuesGone {
+		d.Removed.Queues = append(d.Removed.Queues, e.value)
+	}
+	queuesGone, queues := diffTrees(old.queues.tree, now.queues.tree, sameQueue)
 	for _, e := range queuesGone {
 		d.Removed.Queues = append(d.Removed.Queues, e.value)
 		replaced[end{destinationQueue, e.key}] = true
 	}
-	for _, e := range queues {
+	for _, e := range append(queues, delayQueues...) {
 		d.Added.Queues = append(d.Added.Queues, e.value)
 	}
 	for q := range now.queues.all() {

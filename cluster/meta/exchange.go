@@ -84,6 +84,7 @@ func (c PutExchange) apply(t *txn) error {
 	if x.Durable {
 		t.store(exchangeKey(&x), &x)
 	}
+	t.addDelayQueue(v, &x)
 	return nil
 }
 
@@ -114,6 +115,9 @@ func (t *txn) dropExchanges(v *vhostState, x *Exchange) {
 		t.result.Removed.Exchanges = append(t.result.Removed.Exchanges, x)
 		if x.Durable {
 			t.forget(exchangeKey(x))
+		}
+		if q, has := v.delayQueue(x.Name); has {
+			t.dropQueueAlone(v, q)
 		}
 		t.dropBindings(v, collect(v.bindingsFrom(x.Name)))
 		to := collect(v.bindingsTo(destinationExchange, x.Name))

@@ -34,6 +34,7 @@ var loaders = map[string]func(l *load, value []byte) (key string, err error){
 	"operator-policy":  func(l *load, value []byte) (string, error) { return l.policy(value, true) },
 	"exchange":         (*load).exchange,
 	"queue":            (*load).queue,
+	"delay-queue":      (*load).delayQueue,
 	"binding":          (*load).binding,
 }
 
@@ -146,12 +147,18 @@ func (l *load) exchange(value []byte) (string, error) {
 
 func (l *load) queue(value []byte) (string, error) {
 	q := &Queue{}
-	err := l.decode(value, q)
-	l.in(q.Vhost).queues.put(l.txn.owner, q.Name, q)
-	if err == nil && l.txn.next.queuesByID.put(l.txn.owner, byID(q)) {
-		err = fmt.Errorf("%w: two queues have the ID %d", ErrDecode, q.ID)
+	if err := l.decode(value, q); err != nil {
+		return "", err
 	}
-	return queueKey(q), err
+	return queueKey(q), l.addQueue(q)
+}
+
+func (l *load) addQueue(q *Queue) error {
+	l.in(q.Vhost).indexOf(q).put(l.txn.owner, q.Name, q)
+	if l.txn.next.queuesByID.put(l.txn.owner, byID(q)) {
+		return fmt.Errorf("%w: two queues have the ID %d", ErrDecode, q.ID)
+	}
+	return nil
 }
 
 func (l *load) binding(value []byte) (string, error) {

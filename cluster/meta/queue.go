@@ -20,6 +20,9 @@ type Queue struct {
 	Kind        string // "classic", "quorum", "stream"
 	Home        string // ID of the node on which the queue was declared
 	Arguments   amqp.Table
+
+	// DelaysFor is the exchange of a delay queue (delay.go), and "" for all other queues. PutQueue ignores it.
+	DelaysFor string
 }
 
 func (q *Queue) code(c *coder) {
@@ -167,7 +170,7 @@ func (c PutQueue) apply(t *txn) error {
 	if err := cmp.Or(nameFits("queue", q.Vhost, q.Name), argumentsFit("queue", q.Vhost, q.Name, q.Arguments)); err != nil {
 		return err
 	}
-	q.ID = t.newID()
+	q.ID, q.DelaysFor = t.newID(), ""
 	q.Vhost = v.info.Name // share the string
 	q.Durable = q.Durable && !q.Exclusive
 	t.putQueue(v, &q)
@@ -227,21 +230,24 @@ func (c AdoptQueues) apply(t *txn) error {
 	return nil
 }
 
-// queue looks up a queue by name. If id is not 0, it must match too.
+// queue looks up a queue by name. If id is not 0, it must match too, and may be that of a delay queue.
 func (t *txn) queue(vhost, name string, id uint64) (*vhostState, *Queue, error) {
 	v, ok := t.vhost(vhost)
 	if !ok {
 		return nil, nil, noVhost(vhost)
 	}
 	q, ok := v.queues.get(name)
-	if !ok || id != 0 && id != q.ID {
+	if id != 0 {
+		q, ok = t.next.QueueByID(id)
+	}
+	if !ok || q.Vhost != vhost || q.Name != name {
 		return nil, nil, noQueue(vhost, name)
 	}
 	return v, q, nil
 }
 
 func (t *txn) putQueue(v *vhostState, q *Queue) {
-	v.queues.put(t.owner, q.Name, q)
+	v.indexOf(q).put(t.owner, q.Name, q)
 	t.next.queuesByID.put(t.owner, byID(q))
 	if q.Durable {
 		t.store(queueKey(q), q)
@@ -252,12 +258,15 @@ func (t *txn) dropQueue(v *vhostState, q *Queue) { t.dropOrphans(v, t.dropQueueA
 
 // dropQueueAlone removes a queue and its bindings, which it returns, but no auto-delete exchange.
 func (t *txn) dropQueueAlone(v *vhostState, q *Queue) []*Binding {
-	v.queues.remove(t.owner, q.Name)
+	v.indexOf(q).remove(t.owner, q.Name)
 	t.next.queuesByID.remove(t.owner, byID(q))
 	t.unplace(q)
 	t.result.Removed.Queues = append(t.result.Removed.Queues, q)
 	if q.Durable {
 		t.forget(queueKey(q))
+	}
+	if q.DelaysFor != "" { // bindings to its name belong to another queue
+		return nil
 	}
 	gone := collect(v.bindingsTo(destinationQueue, q.Name))
 	t.dropBindings(v, gone)

@@ -123,6 +123,9 @@ func nameOf(p *Policy) string {
 func (q *Queue) settings(ordinary, operator *Policy) policy.Settings {
 	kind, _ := policy.ParseKind(q.Kind)
 	s, _ := policy.Resolve(kind, q.Arguments, ordinary, operator)
+	if q.DelaysFor != "" {
+		s.HAMode, s.HAParams = "exactly", int64(groupSize)
+	}
 	return s
 }
 

@@ -119,7 +119,7 @@ func (v *View) QueuesFrom(vhost, name string) iter.Seq[*Queue] {
 	return in(v, vhost, func(vhost *vhostState) iter.Seq[*Queue] { return vhost.queues.from(name) })
 }
 
-// QueuesByID iterates over the queues of all virtual hosts in declaration order.
+// QueuesByID iterates over the queues and delay queues of all virtual hosts in declaration order.
 func (v *View) QueuesByID() iter.Seq[*Queue] {
 	return func(yield func(*Queue) bool) {
 		for e := range v.queuesByID.all() {
@@ -195,7 +195,7 @@ func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
 		for p := range v.globals.all() {
 			own := strings.HasPrefix(p.Name, delayedPrefix) || strings.HasPrefix(p.Name, lostPrefix) || isProgress(p.Name) ||
 				p.Name == restartParameter || p.Name == splitFenceParameter || p.Name == birthsParameter || p.Name == restoringParameter
-			if !own && !yield(p) {
+			if !own && p.Name != delayQueuesParameter && !yield(p) {
 				return
 			}
 		}
@@ -211,22 +211,23 @@ type Counts struct{ Vhosts, Users, Exchanges, Queues, Bindings int }
 // Counts counts all objects, including the predeclared exchanges. Its cost depends only on the number
 // of virtual hosts.
 func (v *View) Counts() Counts {
-	n := Counts{Vhosts: v.vhosts.len(), Users: v.users.len(), Queues: v.queuesByID.items.Len()}
+	n := Counts{Vhosts: v.vhosts.len(), Users: v.users.len()}
 	for vhost := range v.vhosts.all() {
+		n.Queues += vhost.queues.len()
 		n.Exchanges += vhost.exchanges.len()
 		n.Bindings += vhost.bySource.items.Len()
 	}
 	return n
 }
 
-// LedBy returns the number of queues that a node leads. A standalone node leads all of them.
+// LedBy returns the number of queues that a node leads, without delay queues. A standalone node leads all of them.
 func (v *View) LedBy(node string) int {
 	if v.cluster == nil {
-		return v.queuesByID.items.Len()
+		return v.Counts().Queues
 	}
 	for _, m := range v.members() {
 		if m.node != nil && m.node.ID == node {
-			return m.leads
+			return m.leads - v.delayQueuesLedBy(m.node.Number)
 		}
 	}
 	return 0

@@ -26,6 +26,7 @@ import (
 //	operator-policy/<vhost>/<name>                      Policy
 //	exchange/<vhost>/<name>                             Exchange
 //	queue/<vhost>/<name>                                Queue
+//	delay-queue/<vhost>/<exchange>                      Queue
 //	binding/<vhost>/<source>/q/<queue>/<key>            Binding without arguments
 //	binding/<vhost>/<source>/e/<exchange>/<key>/<hash>  Binding with arguments
 //
@@ -44,7 +45,13 @@ func userKey(name string) string                   { return key("user", name) }
 func vhostKey(name string) string                  { return key("vhost", name) }
 func permissionKey(p *Permission) string           { return key("permission", p.Vhost, p.User) }
 func exchangeKey(x *Exchange) string               { return key("exchange", x.Vhost, x.Name) }
-func queueKey(q *Queue) string                     { return key("queue", q.Vhost, q.Name) }
+
+func queueKey(q *Queue) string {
+	if q.DelaysFor != "" {
+		return key("delay-queue", q.Vhost, q.DelaysFor)
+	}
+	return key("queue", q.Vhost, q.Name)
+}
 
 func topicPermissionKey(p *TopicPermission) string {
 	return key("topic-permission", p.Vhost, p.User, p.Exchange)

@@ -19,7 +19,7 @@ func (c SpreadQueues) apply(t *txn) error {
 	var queues []*Queue
 	for _, v := range slices.Collect(t.next.Vhosts()) {
 		own, _ := t.vhost(v.Name)
-		queues = slices.AppendSeq(queues, own.queues.all())
+		queues = slices.AppendSeq(queues, own.allQueues())
 	}
 	for t.spreadOnce(queues) {
 	}

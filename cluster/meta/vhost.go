@@ -107,7 +107,7 @@ func (c DeleteVhost) apply(t *txn) error {
 	for b := range v.bySource.all() {
 		removed.Bindings = append(removed.Bindings, b)
 	}
-	for q := range v.queues.all() {
+	for q := range v.allQueues() {
 		removed.Queues = append(removed.Queues, q)
 		t.next.queuesByID.remove(t.owner, byID(q))
 		t.unplace(q)
@@ -133,8 +133,9 @@ type vhostState struct {
 	owner *owner // the transaction that may modify this struct in place
 	info  *Vhost // nil only while loading
 
-	exchanges index[*Exchange]
-	queues    index[*Queue]
+	exchanges   index[*Exchange]
+	queues      index[*Queue]
+	delayQueues index[*Queue]
 
 	// These hold the same bindings in two orders; see lessBySource and lessByDestination.
 	bySource, byDestination tree[*Binding]
@@ -155,6 +156,7 @@ func newVhostState(o *owner) *vhostState {
 		owner:            o,
 		exchanges:        newIndex[*Exchange](),
 		queues:           newIndex[*Queue](),
+		delayQueues:      newIndex[*Queue](),
 		bySource:         newTree(lessBySource),
 		byDestination:    newTree(lessByDestination),
 		permissions:      newIndex[*Permission](),

@@ -89,7 +89,7 @@ func (v *vhostState) records(all bool) iter.Seq2[string, record] {
 				return
 			}
 		}
-		for q := range v.queues.all() {
+		for q := range v.allQueues() {
 			if (all || q.Durable) && !yield(queueKey(q), q) {
 				return
 			}

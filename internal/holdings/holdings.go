@@ -46,18 +46,18 @@ type HandOver uint8
 
 // The ways to hand over.
 const (
-	ByReplicas HandOver = iota + 1 // the placement moves its replicas, and keeps the node while it has the last
-	ByTable                        // package lww sends it to every node, and the node stays until another has it all
-	ByRaft                         // every node has it with the definitions
-	WhenDue                        // what the node keeps without replicas holds it back until that is published
-	Never                          // it is in memory, and ends with the node
+	ByReplicas   HandOver = iota + 1 // the placement moves its replicas, and keeps the node while it has the last
+	ByTable                          // package lww sends it to every node, and the node stays until another has it all
+	ByRaft                           // every node has it with the definitions
+	ByDelayQueue                     // like ByReplicas; what the node has from before the exchange had replicas keeps it until they take that
+	Never                            // it is in memory, and ends with the node
 )
 
 // The holders.
 var (
 	Stream   = &Holder{Source: archive.Source{Stream: true}, Route: "queues", Saved: true, Emptied: Recreated, HandOver: ByReplicas}
 	Queue    = &Holder{Route: "queues", Saved: true, Pass: 1, Emptied: Purged, HandOver: ByReplicas}
-	Exchange = &Holder{Source: archive.Source{Exchange: true}, Route: "exchanges", Saved: true, Pass: 2, Emptied: Recreated, HandOver: WhenDue}
+	Exchange = &Holder{Source: archive.Source{Exchange: true}, Route: "exchanges", Saved: true, Pass: 2, Emptied: Recreated, HandOver: ByDelayQueue}
 	Retained = &Holder{Source: archive.Source{Retained: true}, Route: "retained", Saved: true, Pass: 1, Emptied: Overwritten, HandOver: ByTable}
 	Wills    = &Holder{Source: archive.Source{Wills: true}, Route: "wills", Saved: true, Pass: 2, Emptied: Overwritten, HandOver: ByTable}
 	// Sessions are not saved, because a restore does not roll their clients back. A client has reused the packet IDs of

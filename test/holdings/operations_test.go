@@ -96,7 +96,7 @@ func TestMigrate(t *testing.T) {
 func TestHandOver(t *testing.T) {
 	t.Parallel()
 	handed := func(k holdings.Kind) bool {
-		return k.Holder.HandOver != holdings.Never && k.Holder.HandOver != holdings.WhenDue
+		return k.Holder.HandOver != holdings.Never
 	}
 	for _, operation := range []string{"drain", "leave"} {
 		t.Run(operation, func(t *testing.T) {
