@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -16,12 +17,13 @@ const members = 3
 // nodes, "voted" is a quorum queue, and the others have no replicas.
 func TestMakeCluster(t *testing.T) {
 	nodes := released(t).StartCluster(t, members, "--segment-size", "1MiB").Nodes
-	release := releaseOf(t, nodes[0].Data()) + "-cluster"
 	nodes[1].Ask("PUT", "/api/queues/%2F/urgent", `{"durable":true,"arguments":{"x-max-priority":5}}`)
 	nodes[2].Ask("PUT", "/api/queues/%2F/dead", `{"durable":true}`)
 	nodes[0].Ask("PUT", "/api/policies/%2F/mirrors", `{"pattern":"^plain$","definition":{"ha-mode":"all"}}`)
 	define(t, nodes[0])
+	fillNewer(t, nodes[0])
 	fill(t, nodes[0])
+	release := releaseOf(t, nodes[0].Data()) + "-cluster"
 	await(t, "the dead letters have arrived", func() bool { return depth(t, nodes[0], "dead") == others })
 	replicasAreInSync(t, nodes[0])
 	must(t, os.WriteFile(release+".json", nodes[0].Ask("GET", "/api/definitions", ""), 0o644))
@@ -35,7 +37,15 @@ func TestMakeCluster(t *testing.T) {
 
 // TestReleasedClusterOpensIntact starts all nodes on their recorded directories, with new ports.
 func TestReleasedClusterOpensIntact(t *testing.T) {
-	const release = "testdata/format-2-cluster"
+	for _, release := range []string{"format-2-cluster", "format-4-cluster"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			clusterOpensIntact(t, "testdata/"+release)
+		})
+	}
+}
+
+func clusterOpensIntact(t *testing.T, release string) {
 	c := amqpd.NewCluster(t, node.Loopback(members), "--segment-size", "1MiB")
 	for i := range members {
 		c.Add(unpack(t, fmt.Sprint(release, "-", i+1, ".tar.gz"))).Launch()
@@ -48,6 +58,10 @@ func TestReleasedClusterOpensIntact(t *testing.T) {
 	}
 	replicasAreInSync(t, c.Nodes[1])
 	sameMessages(t, c.Nodes[1])
+	sameNewer(t, c.Nodes[1], release)
+	await(t, "the delayed messages have replicas", func() bool {
+		return !bytes.Contains(c.Nodes[0].Ask("GET", "/api/cluster", ""), []byte(`"holds_delayed_messages":true`))
+	})
 	stillDelayed(t, c.Nodes[0])
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -71,7 +85,7 @@ func replicasAreInSync(t *testing.T, n *node.Node) {
 				return false
 			}
 		}
-		return len(queues) == 7
+		return len(queues) >= 7
 	})
 }
 

@@ -7,8 +7,10 @@
 // stopped cleanly. The directories of a three-node cluster were recorded by killing all nodes. Each
 // set comes with the definitions as that release exported them.
 //
-// Format 3 only adds streams, so its one directory has only a stream.
+// The data of format 3 also has a stream, and that of format 4 a waiting message, a remembered key and a retained
+// message as well. A further directory has a stream with expired segments, and there is a backup archive.
 //
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
 // that binary, and TestReleaseOpensOurDirectory makes it open a directory of the current version.
+// UPGRADE_FORMAT=3 or 4 makes them add the state of that format.
 package upgrade

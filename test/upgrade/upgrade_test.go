@@ -22,9 +22,9 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// releases lists the file name prefix of each release's test data: fe6f806 wrote format 1, and 063e5a5
-// wrote format 2.
-var releases = []string{"testdata/format-1", "testdata/format-2"}
+// releases lists the file name prefix of each release's test data: fe6f806 wrote format 1, 063e5a5
+// format 2, and c54e943 formats 3 and 4.
+var releases = []string{"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4"}
 
 // smallSegments holds flags that make even a little data span several segments.
 var smallSegments = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
@@ -60,9 +60,10 @@ func releaseOf(t *testing.T, data string) string {
 // TestMakeNode records the data directories of a single node.
 func TestMakeNode(t *testing.T) {
 	n := released(t).Start(t, smallSegments...)
-	release := releaseOf(t, n.Data())
 	define(t, n)
+	fillNewer(t, n)
 	fill(t, n)
+	release := releaseOf(t, n.Data())
 	must(t, os.WriteFile(release+".json", n.Ask("GET", "/api/definitions", ""), 0o644))
 	n.Kill()
 	pack(t, n.Data(), release+"-killed.tar.gz")
@@ -176,6 +177,7 @@ func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 				everyQueueIsLocal(t, n, "amqpd@after")
 				sameMessages(t, n)
 				stillDelayed(t, n)
+				sameNewer(t, n, release)
 				n.SetFlags("--node-name", "amqpd@again")
 				n.Stop()
 				n.Restart()
@@ -256,7 +258,7 @@ func everyQueueIsLocal(t *testing.T, n *node.Node, name string) {
 			t.Errorf("queue %v is on %v, led by %v, not on %s", q["name"], q["node"], q["leader"], name)
 		}
 	}
-	if len(queues) != 7 {
+	if len(queues) < 7 {
 		t.Errorf("%d queues", len(queues))
 	}
 }
@@ -282,13 +284,16 @@ func sameMessages(t *testing.T, n *node.Node) {
 	}
 }
 
-// stillDelayed checks that the node still holds the messages that are not yet due.
+// stillDelayed checks that the messages that are not yet due are still there, once each.
 func stillDelayed(t *testing.T, n *node.Node) {
 	t.Helper()
-	metrics := node.Ask(t, n.Metrics, "GET", "/metrics", "")
-	if line := fmt.Appendf(nil, "\namqpd_delayed_messages %d\n", others); !bytes.Contains(metrics, line) {
-		t.Errorf("not %d messages are delayed", others)
-	}
+	await(t, "the exchange has its delayed messages", func() bool {
+		var x struct {
+			Delayed int `json:"messages_delayed"`
+		}
+		must(t, json.Unmarshal(n.Ask("GET", "/api/exchanges/%2F/late", ""), &x))
+		return x.Delayed == others
+	})
 }
 
 func depth(t *testing.T, n *node.Node, queue string) int {

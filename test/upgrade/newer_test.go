@@ -1,0 +1,96 @@
+package upgrade
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/node"
+)
+
+// backupData is the archive of a node with the data of format 4.
+const backupData = "testdata/format-4-backup.tar.zst"
+
+// fillNewer adds the kinds of state that raise a directory to the format in UPGRADE_FORMAT.
+func fillNewer(t *testing.T, n *node.Node) {
+	format := node.Setting(t, "UPGRADE_FORMAT", 2)
+	if format >= 3 {
+		n.DeclareQueuesOfType("stream", []string{"history"})
+		publishToStream(t, n, 0, others)
+	}
+	if format >= 4 {
+		n.Ask("PUT", "/api/queues/%2F/keyed", `{"durable":true,"arguments":
+{"x-queue-type":"quorum","x-delayed-delivery":true,"x-message-deduplication":true,"x-cache-size":100}}`)
+		publishKeyed(t, n, 0, 0)
+		expectMessages(t, n, "keyed", []int{0})
+		publishKeyed(t, n, 1, 3600*24*3600_000)
+		n.Retain("/", map[string]string{"kept": "body"})
+	}
+}
+
+// publishKeyed publishes message i with its number as the key. delay is in milliseconds.
+func publishKeyed(t *testing.T, n *node.Node, i int, delay int64) {
+	t.Helper()
+	ch, m := n.Channel(), message(i)
+	must(t, ch.Confirm(false))
+	m.Headers = amqp.Table{"number": m.Headers["number"], "x-deduplication-header": m.MessageId, "x-delay": delay}
+	c, err := ch.PublishWithDeferredConfirm("", "keyed", false, false, m)
+	if err != nil || !c.Wait() {
+		t.Fatalf("publish: %v", err)
+	}
+}
+
+// sameNewer checks what fillNewer has added to the data of a release.
+func sameNewer(t *testing.T, n *node.Node, release string) {
+	t.Helper()
+	var format int
+	_, err := fmt.Sscanf(release, "testdata/format-%d", &format)
+	must(t, err)
+	if format >= 3 {
+		expectStream(t, n, amqp.Table{"x-stream-offset": "first"}, 0, others, 1)
+	}
+	if format < 4 {
+		return
+	}
+	for i := range 3 {
+		publishKeyed(t, n, i, 0)
+	}
+	expectMessages(t, n, "keyed", []int{2})
+	for path, want := range map[string]string{"/api/queues/%2F/keyed": `"messages_delayed":1`, "/api/mqtt/retained/%2F": `"kept"`} {
+		await(t, path+" shows "+want, func() bool { return bytes.Contains(n.Ask("GET", path, ""), []byte(want)) })
+	}
+}
+
+// TestMakeBackup records backupData.
+func TestMakeBackup(t *testing.T) {
+	old := released(t)
+	n := old.Start(t, smallSegments...)
+	define(t, n)
+	fillNewer(t, n)
+	fill(t, n)
+	if out, code := old.Run(t, "backup", backupData, "--data-dir", n.Data()); code != 0 {
+		t.Fatal(out)
+	}
+}
+
+// The archive is restored into a cluster, whose own backup is then restored into a single node.
+func TestReleasedBackupRestores(t *testing.T) {
+	member, single, file := amqpd.StartCluster(t, members).Nodes[2], amqpd.Start(t), t.TempDir()+"/backup"
+	run := func(n *node.Node, command, file string) {
+		t.Helper()
+		if out, code := amqpd.Run(t, command, file, "--data-dir", n.Data()); code != 0 {
+			t.Fatalf("%s: %s", command, out)
+		}
+	}
+	run(member, "restore", backupData)
+	stillDelayed(t, member)
+	run(member, "backup", file)
+	run(single, "restore", file)
+	for _, n := range []*node.Node{member, single} {
+		sameMessages(t, n)
+		stillDelayed(t, n)
+		sameNewer(t, n, backupData)
+	}
+}
