@@ -209,8 +209,8 @@ func TestCarryingSeesWhatWasSettled(t *testing.T) {
 	}
 	runCompactor(s, 1)
 	s.compactor.mu.Lock()
-	if _, ok := s.compactor.seen[late.segment()]; !ok {
-		t.Fatal("the segment is not sparse")
+	if s.segments.get(late.segment()).usage.stamp == 0 {
+		t.Fatal("the compactor has not seen the segment")
 	}
 	s.compactor.mu.Unlock()
 	s.Enqueue(2, []Entry{{Pos: late}}) // in a segment that is not indexed

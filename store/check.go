@@ -242,7 +242,7 @@ func (c *checker) indexed(r *recovery) error {
 		if r.indexed(f.segment) {
 			continue
 		}
-		if err := c.s.compactor.gather(&g, c.s.segments.get(f.segment)); err != nil {
+		if err := c.s.compactor.gather(&g, c.s.segments.get(f.segment), f.end); err != nil {
 			return err
 		}
 	}

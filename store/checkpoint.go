@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"path/filepath"
 	"slices"
 
@@ -22,7 +23,7 @@ type checkpoint struct {
 	folded LSN               // definitions up to this LSN are in the table
 	ends   map[uint32]uint32 // end offsets of the segments before replay
 	runs   []*run
-	moved  []movedMessage
+	moved  []movedMessage // only in a checkpoint that was read
 }
 
 // movedMessage maps the position of a carried message to its current location.
@@ -41,7 +42,7 @@ const (
 // write replaces both copies of the checkpoint in dir and returns the number of bytes written. x must
 // include every record before c.replay. A file is renamed into place only after approve, which waits
 // until everything in x is synced: a checkpoint must never be ahead of the log.
-func (c *checkpoint) write(fsys disk.FS, dir string, x *index, approve func() error) (bytes uint64, err error) {
+func (c *checkpoint) write(fsys disk.FS, dir string, x *index, moved iter.Seq[movedMessage], approve func() error) (bytes uint64, err error) {
 	for _, name := range checkpointNames {
 		err := replaceFile(fsys, filepath.Join(dir, name), func(f disk.File) error {
 			w := newBlockWriter(f)
@@ -50,7 +51,7 @@ func (c *checkpoint) write(fsys disk.FS, dir string, x *index, approve func() er
 			c.writeRuns(w)
 			writeQueues(w, x)
 			writeDropped(w, x)
-			writeMoved(w, c.moved)
+			writeMoved(w, moved)
 			n, err := w.finish()
 			bytes += uint64(n)
 			if err != nil {
@@ -136,15 +137,21 @@ func writeDropped(w *blockWriter, x *index) {
 	w.flush(blockHeader{typ: blockDropped, count: uint32(len(x.dropped))})
 }
 
-func writeMoved(w *blockWriter, moved []movedMessage) {
-	for some := range slices.Chunk(moved, blockTarget/4) {
-		var last movedMessage
-		for _, m := range some {
-			w.p = binary.AppendVarint(w.p, int64(m.pos-last.pos))
-			w.p = binary.AppendVarint(w.p, int64(m.now-last.now))
-			last = m
+func writeMoved(w *blockWriter, moved iter.Seq[movedMessage]) {
+	var last movedMessage
+	n := uint32(0)
+	for m := range moved {
+		if n == blockTarget/4 {
+			w.flush(blockHeader{typ: blockMoved, count: n})
+			last, n = movedMessage{}, 0
 		}
-		w.flush(blockHeader{typ: blockMoved, count: uint32(len(some))})
+		w.p = binary.AppendVarint(w.p, int64(m.pos-last.pos))
+		w.p = binary.AppendVarint(w.p, int64(m.now-last.now))
+		last = m
+		n++
+	}
+	if n > 0 {
+		w.flush(blockHeader{typ: blockMoved, count: n})
 	}
 }
 

@@ -138,15 +138,19 @@ func (c *committer) step(sync bool) {
 		return
 	}
 	c.announce()
-	limit := c.synced.Load()
-	if c.mode == SyncOS {
-		limit = c.written.Load()
-	}
-	c.log.evict(int(c.budget.Load()), LSN(limit))
+	c.log.evict(int(c.budget.Load()), c.evictable())
 	if c.cur != nil && c.cur.id != c.preparing && c.log.halfFull(c.cur) {
 		c.preparing = c.cur.id
 		c.nudge()
 	}
+}
+
+// evictable returns the LSN up to which the log need not stay in memory.
+func (c *committer) evictable() LSN {
+	if c.mode == SyncOS {
+		return LSN(c.written.Load())
+	}
+	return LSN(c.synced.Load())
 }
 
 // commit writes one batch.

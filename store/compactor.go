@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"amqpd/internal/budget"
 )
 
 const (
@@ -54,13 +56,17 @@ type compactor struct {
 	quiet      bool          // the end has not advanced for quietAfter
 	quietAfter time.Duration // quietPause unless a test overrides it
 
-	lastCarry  time.Time
-	carryWait  time.Duration  // delay until the next scan for sparse segments
-	carryEvery time.Duration  // carryPause unless a test overrides it
-	seen       map[uint32]int // live bytes of each sparse segment at the last scan
+	lastCarry    time.Time     // end of the last round of collectGarbage
+	carryWait    time.Duration // from then to the next round
+	carryEvery   time.Duration // carryPause unless a test overrides it
+	nextMeasured uint32        // the segment whose turn it is to be measured
+	unsynced     int           // bytes carried since the last wait for the disk
 
-	low  atomic.Bool // there is no space to preallocate segments
-	view atomic.Pointer[compactorView]
+	grown bool // a segment has been half full, so the log is worth a spare
+
+	lastPressure atomic.Uint32
+	low          atomic.Bool // there is no space to preallocate segments
+	view         atomic.Pointer[compactorView]
 }
 
 func newCompactor(s *Store) *compactor {
@@ -126,6 +132,7 @@ func (k *compactor) work() {
 	defer k.mu.Unlock()
 	k.wait = 0
 	k.updateQuiet()
+	k.updatePressure()
 	err := k.makeRoom()
 	if err == nil {
 		err = k.withSpace(k.foldDefinitions)
@@ -133,10 +140,13 @@ func (k *compactor) work() {
 	if err == nil && k.checkpointDue() {
 		err = k.withSpace(func() error { return k.checkpoint(false) })
 	}
-	if err == nil && !k.pinned && !k.low.Load() {
-		err = k.carrySparse()
+	err = errors.Join(err, k.reclaim())
+	if (err == nil || noSpace(err)) && !k.pinned {
+		if failure := k.collectGarbage(); failure != nil {
+			err = failure
+		}
 	}
-	if err := errors.Join(err, k.reclaim()); err != nil {
+	if err != nil {
 		k.failed(err)
 	}
 	k.setBudget()
@@ -176,9 +186,12 @@ func (k *compactor) failed(err error) {
 // Stats.LiveShares.
 func (k *compactor) setBudget() {
 	live, shares := 0, [LiveShares]int64{}
-	k.s.segments.each(func(_ uint32, g *segment) bool {
+	k.s.segments.each(func(id uint32, g *segment) bool {
 		n := g.live()
-		live += n
+		// Consumers that keep up still refer to the segment that was just sealed.
+		if next := k.s.segments.get(id + 1); k.quiet || next == nil || next.sealed.Load() {
+			live += n
+		}
 		if end := int(g.end.Load()); end > 0 && g.sealed.Load() && !g.gone.Load() {
 			shares[min(LiveShares*n/end, LiveShares-1)]++
 		}
@@ -187,11 +200,11 @@ func (k *compactor) setBudget() {
 	for i, n := range shares {
 		k.s.stats.live[i].Store(n)
 	}
-	budget := k.s.o.TailMemory
-	if live > budget {
-		budget /= 8
+	tail := budget.Fit(k.s.o.TailMemory, tailShare)
+	if live > tail {
+		tail /= 8
 	}
-	k.s.committer.budget.Store(int64(budget))
+	k.s.committer.budget.Store(int64(tail))
 }
 
 // foldDefinitions folds the durable changes early if too many are pending to wait for the next

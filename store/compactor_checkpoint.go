@@ -24,9 +24,9 @@ func (k *compactor) sealed() []*segment {
 }
 
 // checkpointDue reports whether it is time for a checkpoint, because enough segments are sealed, space
-// is low or the log is quiet. The caller holds mu.
+// is tight or the log is quiet. The caller holds mu.
 func (k *compactor) checkpointDue() bool {
-	if n := len(k.sealed()); n == 0 || n < indexAfter && !k.low.Load() && !k.quiet {
+	if n := len(k.sealed()); n == 0 || n < indexAfter && !k.s.Tight() && !k.quiet {
 		return false
 	}
 	if wait := k.pause - time.Since(k.last); wait > 0 {
@@ -82,8 +82,7 @@ func (k *compactor) writeRoot(c *checkpoint) error {
 		}
 		return true
 	})
-	c.moved = k.s.movedMessages()
-	bytes, err := c.write(k.s.o.FS, k.s.files.dir, k.s.index, k.approveRoot)
+	bytes, err := c.write(k.s.o.FS, k.s.files.dir, k.s.index, k.s.eachMoved, k.approveRoot)
 	k.s.stats.indexed.Add(bytes)
 	if err != nil {
 		return fmt.Errorf("writing checkpoint: %w", err)

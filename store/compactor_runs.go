@@ -24,7 +24,7 @@ func (k *compactor) indexSegments(gs []*segment) error {
 		if k.s.index.drained(seg.id) {
 			continue
 		}
-		if err := k.gather(&g, seg); err != nil {
+		if err := k.gather(&g, seg, seg.end.Load()); err != nil {
 			return err
 		}
 	}
@@ -41,14 +41,14 @@ func (k *compactor) indexSegments(gs []*segment) error {
 	return nil
 }
 
-// gather adds the live entries enqueued in seg to g.
-func (k *compactor) gather(g *gatherer, seg *segment) error {
+// gather adds the live entries enqueued in seg before the offset end to g.
+func (k *compactor) gather(g *gatherer, seg *segment, end uint32) error {
 	f, err := k.s.o.FS.Open(k.s.files.path(segmentName(seg.id)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}
 	defer f.Close()
-	sc := k.s.scan(f, seg.id, seg.end.Load())
+	sc := k.s.scan(f, seg.id, end)
 	sc.skipMessages = true
 	for {
 		r, err := sc.next()

@@ -18,7 +18,7 @@
 //     and live until then. A note is an entry without a message, and so without a reference (notes.go).
 //   - The index records which entries are settled. A run is a file with the live entries of a range of
 //     segments. The checkpoint, or root, is the file that lists the runs.
-//   - To carry a message is to append it to the log again, so that its mostly empty segment can be
+//   - To carry a message is to append it to the log again, so that its partly empty segment can be
 //     reclaimed.
 //
 // # Overview
@@ -65,7 +65,7 @@
 // and then move to a run, at about three bytes each. Only the settled sequence numbers are in memory,
 // and for a queue that is consumed in order they reduce to one number. The cost is that the store
 // knows which segments have live messages but must read the runs to find out which messages those are.
-// It does so to reclaim almost empty segments (carry.go).
+// It does so to measure and reclaim the garbage in segments (census.go, garbage.go, carry.go).
 //
 // # Why the definitions are not in a database
 //

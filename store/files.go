@@ -50,6 +50,7 @@ type segmentFiles struct {
 	mu          sync.Mutex
 	spares      []string            // names of reusable files, all of the default size
 	begun       uint32              // highest segment whose file was opened for writing
+	unallocated uint32              // last segment whose file takes space only as it is written
 	prepared    map[uint32]struct{} // later segments whose files are already allocated
 	open        map[uint32]*segment // segments whose file was opened by openForRead
 	nextName    int                 // counter for naming spares
@@ -97,6 +98,7 @@ func (s *segmentFiles) createLocked(id, size uint32) (disk.File, error) {
 		}
 		if noSpace(err) {
 			f, err = s.makeSparse(id, size)
+			s.unallocated = id
 		}
 		return f, err
 	}
@@ -239,7 +241,7 @@ func (s *segmentFiles) recycle(g *segment, usual uint32) error {
 	defer s.mu.Unlock()
 	s.closeLocked(g.id, g)
 	path := s.path(segmentName(g.id))
-	if g.size != usual || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
+	if g.size != usual || g.trimmed || g.id == s.unallocated || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
 		return ignoreMissing(s.fs.Remove(path))
 	}
 	return s.toSpareLocked(segmentName(g.id))

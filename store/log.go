@@ -164,7 +164,6 @@ func (l *appendLog) putLocked(a, b, c []byte, n int) Pos {
 	p = p[copy(p, b):]
 	copy(p, c)
 	l.seg.retain(1)
-	l.seg.messages++
 	return makePos(l.seg.id, off)
 }
 
@@ -191,7 +190,6 @@ func (l *appendLog) putLarge(a, b, c []byte, n int, copied uint32) Pos {
 func (l *appendLog) reserveLarge(n int, copied uint32) (pos Pos, payload []byte) {
 	off, p := l.record(kindMessage, n)
 	l.seg.retain(1)
-	l.seg.messages++
 	l.chunk.copied += copied
 	if copied > 0 && len(l.chunk.mem.b) > largeChunk {
 		l.resident.keepFrom = l.endLocked()
@@ -207,7 +205,6 @@ func (l *appendLog) putCarried(pos Pos, message []byte) Pos {
 	off, p := l.record(kindCarried, carriedHead+len(message))
 	binary.LittleEndian.PutUint64(p, uint64(pos))
 	copy(p[carriedHead:], message)
-	l.seg.messages++
 	return makePos(l.seg.id, off)
 }
 

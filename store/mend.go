@@ -13,14 +13,9 @@ func (s *Store) Mend(p Pos, message []byte) {
 		return
 	}
 	var list []movedMessage
-	if old := g.moved.Load(); old != nil {
-		for i, off := range old.offsets {
-			list = append(list, movedMessage{makePos(g.id, off), old.now[i]})
-		}
-		s.addCarriedIn(old, -1)
+	for off, now := range g.moved.Load().all() {
+		list = append(list, movedMessage{makePos(g.id, off), now})
 	}
-	fresh := newMoves(append(list, movedMessage{p, s.log.putCarried(p, message)}))
-	s.addCarriedIn(fresh, 1)
-	g.moved.Store(fresh)
+	s.setMoves(g, newMoves(append(list, movedMessage{p, s.log.putCarried(p, message)})))
 	g.stuck = false // all of the segment's messages may be readable now
 }

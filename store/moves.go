@@ -2,14 +2,94 @@ package store
 
 import (
 	"cmp"
+	"encoding/binary"
+	"iter"
 	"slices"
+	"sort"
 )
 
 // moves maps the carried or repaired messages of one segment to their current locations. It is
-// immutable; an update replaces the whole value.
+// immutable; an update replaces the whole value. A nil *moves is empty.
+//
+// Millions of messages may be carried, so the table is packed to about four bytes each. In offset order,
+// a message is the distance from the offset before and from the location before, as varints. Both start
+// from zero in each group.
 type moves struct {
-	offsets []uint32 // ascending
-	now     []Pos    // location of the carried record for each offset
+	packed []byte
+	groups []moveGroup
+	hosts  map[uint32]int // number of messages, by the segment that has them now
+}
+
+// moveGroup is the offset of a group's first message, and the group's place in packed.
+type moveGroup struct{ first, at uint32 }
+
+// movesPerGroup is the most messages that a lookup decodes.
+const movesPerGroup = 16
+
+// newMoves builds the table for messages that were all carried from one segment. If a message was
+// carried more than once, the last element for it wins.
+func newMoves(list []movedMessage) *moves {
+	sortMoves(list)
+	m := &moves{hosts: map[uint32]int{}}
+	var last movedMessage
+	n := 0
+	for i, moved := range list {
+		if i+1 < len(list) && list[i+1].pos == moved.pos {
+			continue
+		}
+		if n%movesPerGroup == 0 {
+			m.groups, last = append(m.groups, moveGroup{moved.pos.offset(), uint32(len(m.packed))}), movedMessage{}
+		}
+		m.packed = binary.AppendUvarint(m.packed, uint64(moved.pos.offset()-last.pos.offset()))
+		m.packed = binary.AppendVarint(m.packed, int64(moved.now-last.now))
+		m.hosts[moved.now.segment()]++
+		last = moved
+		n++
+	}
+	return m
+}
+
+func sortMoves(list []movedMessage) {
+	slices.SortStableFunc(list, func(a, b movedMessage) int { return cmp.Compare(a.pos, b.pos) })
+}
+
+// bySegment sorts list, and splits it by the segments of the positions.
+func bySegment(list []movedMessage) map[uint32][]movedMessage {
+	sortMoves(list)
+	parts := map[uint32][]movedMessage{}
+	for len(list) > 0 {
+		id := list[0].pos.segment()
+		n := sort.Search(len(list), func(i int) bool { return list[i].pos.segment() > id })
+		parts[id], list = list[:n:n], list[n:]
+	}
+	return parts
+}
+
+// eachOf calls f with the messages of a group, until it returns false. It reports whether f never did.
+func (m *moves) eachOf(g moveGroup, f func(off uint32, now Pos) bool) bool {
+	d, off, now := decoder{p: m.packed[g.at:]}, uint32(0), Pos(0)
+	for i := 0; i < movesPerGroup && len(d.p) > 0; i++ {
+		off += uint32(d.uvarint())
+		now += Pos(d.varint())
+		if !f(off, now) {
+			return false
+		}
+	}
+	return true
+}
+
+// all yields the offset and the current location of each message, in offset order.
+func (m *moves) all() iter.Seq2[uint32, Pos] {
+	return func(yield func(uint32, Pos) bool) {
+		if m == nil {
+			return
+		}
+		for _, g := range m.groups {
+			if !m.eachOf(g, yield) {
+				return
+			}
+		}
+	}
 }
 
 // find returns the current location of the message at off. ok is false if the message was not carried.
@@ -17,38 +97,29 @@ func (m *moves) find(off uint32) (now Pos, ok bool) {
 	if m == nil {
 		return 0, false
 	}
-	i, ok := slices.BinarySearch(m.offsets, off)
-	if !ok {
-		return 0, false
+	if i := sort.Search(len(m.groups), func(i int) bool { return m.groups[i].first > off }); i > 0 {
+		m.eachOf(m.groups[i-1], func(at uint32, location Pos) bool {
+			if at == off {
+				now, ok = location, true
+			}
+			return at < off
+		})
 	}
-	return m.now[i], true
+	return now, ok
 }
 
-// newMoves builds the table for messages that were all carried from one segment. If a message was
-// carried more than once, the last element for it wins.
-func newMoves(list []movedMessage) *moves {
-	slices.SortStableFunc(list, func(a, b movedMessage) int { return cmp.Compare(a.pos, b.pos) })
-	m := &moves{}
-	for i, moved := range list {
-		if i+1 < len(list) && list[i+1].pos == moved.pos {
-			continue
-		}
-		m.offsets = append(m.offsets, moved.pos.offset())
-		m.now = append(m.now, moved.now)
+func (m *moves) hostCounts() map[uint32]int {
+	if m == nil {
+		return nil
 	}
-	return m
+	return m.hosts
 }
 
 // restoreMoves rebuilds the move tables at startup. It skips messages whose new segment no longer
-// exists.
+// exists. It overwrites list.
 func (s *Store) restoreMoves(list []movedMessage) {
-	bySegment := map[uint32][]movedMessage{}
-	for _, m := range list {
-		if s.segments.get(m.now.segment()) != nil {
-			bySegment[m.pos.segment()] = append(bySegment[m.pos.segment()], m)
-		}
-	}
-	for id, list := range bySegment {
+	list = slices.DeleteFunc(list, func(m movedMessage) bool { return s.segments.get(m.now.segment()) == nil })
+	for id, list := range bySegment(list) {
 		g := s.segments.get(id)
 		if g == nil {
 			g = &segment{id: id, indexed: true}
@@ -56,58 +127,44 @@ func (s *Store) restoreMoves(list []movedMessage) {
 			g.sealed.Store(true)
 			s.segments.set(id, g)
 		}
-		g.moved.Store(newMoves(list))
+		s.setMoves(g, newMoves(list))
 	}
 }
 
-// settleMoves computes each segment's carriedIn at startup, once the references have been counted.
+// settleMoves drops the move tables that nothing refers to, at startup, once the references have been counted.
 func (s *Store) settleMoves() {
-	s.segments.each(func(_ uint32, g *segment) bool {
-		moved := g.moved.Load()
-		switch {
-		case moved == nil:
-		case g.idle() && g.gone.Load():
-			s.segments.set(g.id, nil)
-		case g.idle():
-			g.moved.Store(nil)
-		default:
-			s.addCarriedIn(moved, 1)
-		}
-		return true
-	})
-}
-
-// addCarriedIn adds n to the carriedIn count of the segment that hosts each message in moved. The
-// caller holds compactor.mu.
-func (s *Store) addCarriedIn(moved *moves, n int) {
-	for _, now := range moved.now {
-		if host := s.segments.get(now.segment()); host != nil {
-			host.carriedIn.Add(int32(n))
-		}
-	}
-}
-
-// forgetMoves discards g's move table, releasing the host segments, and reports whether there was one.
-// The caller holds mu.
-func (k *compactor) forgetMoves(g *segment) bool {
-	moved := g.moved.Swap(nil)
-	if moved == nil {
-		return false
-	}
-	k.s.addCarriedIn(moved, -1)
-	return true
-}
-
-// movedMessages lists all carried messages in position order.
-func (s *Store) movedMessages() []movedMessage {
-	var list []movedMessage
 	s.segments.each(func(id uint32, g *segment) bool {
-		if moved := g.moved.Load(); moved != nil {
-			for i, off := range moved.offsets {
-				list = append(list, movedMessage{makePos(id, off), moved.now[i]})
+		if g.idle() {
+			s.setMoves(g, nil)
+			if g.gone.Load() {
+				s.segments.set(id, nil)
 			}
 		}
 		return true
 	})
-	return list
+}
+
+// setMoves replaces g's move table, and updates carriedIn of the hosts. The caller holds compactor.mu.
+func (s *Store) setMoves(g *segment, fresh *moves) {
+	count := func(m *moves, sign int) {
+		for id, n := range m.hostCounts() {
+			if host := s.segments.get(id); host != nil {
+				host.carriedIn.Add(int32(sign * n))
+			}
+		}
+	}
+	count(fresh, 1)
+	count(g.moved.Swap(fresh), -1)
+}
+
+// eachMoved yields all carried messages in position order.
+func (s *Store) eachMoved(yield func(movedMessage) bool) {
+	s.segments.each(func(id uint32, g *segment) bool {
+		for off, now := range g.moved.Load().all() {
+			if !yield(movedMessage{makePos(id, off), now}) {
+				return false
+			}
+		}
+		return true
+	})
 }

@@ -124,13 +124,18 @@ func (r *Reader) readFrom(g *segment, moved *moves, p Pos) ([]byte, error) {
 	if host == nil {
 		return nil, fmt.Errorf("message %v carried to %v: %w", p, now, ErrGone)
 	}
-	payload, err := r.readAt(host, now.offset(), kindCarried)
+	return r.readCarried(host, now.offset(), p)
+}
+
+// readCarried reads message p from the record at off in host.
+func (r *Reader) readCarried(host *segment, off uint32, p Pos) ([]byte, error) {
+	payload, err := r.readAt(host, off, kindCarried)
 	if err != nil {
 		return nil, err
 	}
 	was, payload, err := parseCarried(payload)
 	if err != nil || was != p {
-		return nil, fmt.Errorf("message %v carried to %v: %w", p, now, ErrCorrupt)
+		return nil, fmt.Errorf("message %v carried to %v: %w", p, makePos(host.id, off), ErrCorrupt)
 	}
 	return payload, nil
 }

@@ -37,7 +37,7 @@ func (k *compactor) reclaim() error {
 		k.wakeAfter(flushDelay)
 	}
 	if left < len(idle) {
-		if k.low.Load() || k.quiet {
+		if k.s.Tight() || k.quiet {
 			k.nudge() // there may be room now, or spares to trim
 		}
 		select {
@@ -51,7 +51,8 @@ func (k *compactor) reclaim() error {
 // freeSegment removes g from the segment table and recycles its file.
 func (k *compactor) freeSegment(g *segment) error {
 	k.s.segments.set(g.id, nil)
-	if k.forgetMoves(g) {
+	if g.moved.Load() != nil {
+		k.s.setMoves(g, nil)
 		k.nudge() // host segments may have lost their last carried-in message
 	}
 	if g.gone.Load() {

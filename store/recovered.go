@@ -23,7 +23,7 @@ type recovered struct {
 // countRun records the location of each queue's blocks in r and counts the references held by live
 // entries.
 func (s *Store) countRun(r *run) error {
-	c := refCounter{s: s, counts: map[*segment]refCount{}, lost: map[uint32]int{}}
+	c := refCounter{s: s, counts: map[*segment]int{}, lost: map[uint32]int{}}
 	var blocks []runBlock
 	var notes noteSample
 	settled := r.entries
@@ -49,25 +49,15 @@ func (s *Store) countRun(r *run) error {
 	return nil
 }
 
-// messageOverhead is the approximate size of a message in the log, excluding its body.
-const messageOverhead = 64
-
 // refCounter counts references to segments.
 type refCounter struct {
 	s      *Store
-	counts map[*segment]refCount
+	counts map[*segment]int
 	lost   map[uint32]int // number of entries with a missing message, by segment
 
 	g     *segment // segment of the last entry; count is its running total
 	id    uint32
-	count refCount
-}
-
-// refCount is the number of references to a segment and the approximate size of the referenced
-// messages.
-type refCount struct {
-	n    int
-	size uint64
+	count int
 }
 
 func (c *refCounter) add(e *Entry) {
@@ -79,25 +69,22 @@ func (c *refCounter) add(e *Entry) {
 		c.lost[e.Pos.segment()]++
 		return
 	}
-	c.count.n++
-	c.count.size += uint64(e.Size) + messageOverhead
+	c.count++
 }
 
 // flush adds the running total for the last segment to counts.
 func (c *refCounter) flush() {
-	if c.count.n > 0 {
-		sum := c.counts[c.g]
-		c.counts[c.g] = refCount{sum.n + c.count.n, sum.size + c.count.size}
+	if c.count > 0 {
+		c.counts[c.g] += c.count
 	}
-	c.count = refCount{}
+	c.count = 0
 }
 
 // apply adds the counted references to the segments.
 func (c *refCounter) apply() {
 	c.flush()
 	for g, count := range c.counts {
-		g.retain(count.n)
-		g.average.Store(uint32(count.size / uint64(count.n)))
+		g.retain(count)
 	}
 }
 

@@ -181,6 +181,10 @@ func (r *recovery) startLog() error {
 		next.base = max(next.base, f.base+LSN(f.end))
 	}
 	next.segment = max(next.segment, r.highest+1, r.root.replay)
+	if len(r.logs) > 0 && s.files.free() < uint64(next.size) {
+		s.files.punchRest(r.logs[len(r.logs)-1])
+		s.segments.get(next.previous).trimmed = true
+	}
 	size, err := s.files.claim(next.segment, next.size)
 	if err != nil {
 		return fmt.Errorf("creating log segment %d: %w", next.segment, err)

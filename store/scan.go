@@ -9,7 +9,7 @@ import (
 	"amqpd/disk"
 )
 
-// scanBuffer is a scanner's read size.
+// scanBuffer is a scanner's usual read size.
 const scanBuffer = 1 << 20
 
 // scanner reads the records of a segment file in order.
@@ -25,13 +25,15 @@ type scanner struct {
 
 	trusting bool // accept records with a bad checksum; see guardChecksum
 
+	readSize int // in bytes
+
 	buf   []byte // buffered file contents, beginning at start
 	start uint32
 	mem   []byte // backing array of buf; grown for large records
 }
 
 func newScanner(f io.ReaderAt, segment, end uint32) *scanner {
-	return &scanner{f: f, segment: segment, off: segmentHeaderSize, end: end}
+	return &scanner{f: f, segment: segment, off: segmentHeaderSize, end: end, readSize: scanBuffer}
 }
 
 // scan returns a scanner that honours the store's guard settings.
@@ -53,7 +55,7 @@ func (s *scanner) need(n int) error {
 	if len(s.buf) >= n {
 		return nil
 	}
-	want := min(max(n, scanBuffer), int(s.end-s.off))
+	want := min(max(n, s.readSize), int(s.end-s.off))
 	if len(s.mem) < want {
 		mem := make([]byte, want)
 		copy(mem, s.buf)

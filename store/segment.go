@@ -19,10 +19,12 @@ type segment struct {
 	// between.
 	refs atomic.Uint64
 
-	// messages counts the appended messages and is guarded by the log's lock. average is their
-	// approximate mean size in the file, set when the segment is sealed or recovered.
-	messages int
-	average  atomic.Uint32
+	// watched makes the next release wake the compactor.
+	watched atomic.Bool
+
+	// usage is guarded by compactor.mu, and so is trimmed, which is set once the space behind end is freed.
+	usage   usage
+	trimmed bool
 
 	// sealed is set when the segment takes no more appends. end is then final.
 	sealed atomic.Bool
@@ -67,13 +69,13 @@ func references(refs uint64) int { return int(uint32(refs)) }
 func (g *segment) retain(n int) { g.refs.Add(refsDelta(n)) }
 
 // release releases n references. It reports whether the compactor has work as a result, because the
-// segment has become idle or sparse.
+// segment has become idle or may have more garbage.
 func (g *segment) release(n int) bool {
 	left := int(int32(uint32(g.refs.Add(refsDelta(-n)))))
 	if left < 0 {
 		panic("BUG: a durable message was released more often than retained")
 	}
-	return g.sealed.Load() && (left == 0 || g.isSparse(g.liveWith(left)) && !g.isSparse(g.liveWith(left+n)))
+	return g.sealed.Load() && (left == 0 || g.watched.Load() && g.watched.Swap(false))
 }
 
 // idle reports whether the segment has no references.
@@ -81,27 +83,9 @@ func (g *segment) idle() bool { return references(g.refs.Load()) == 0 }
 
 // seal marks the segment as finished at end. The caller holds the log's lock.
 func (g *segment) seal(end uint32) {
-	g.average.Store(end / uint32(max(g.messages, 1)))
 	g.end.Store(end)
 	g.sealed.Store(true)
 }
-
-// live estimates the size of the referenced messages in a sealed segment, including carried-in
-// messages. The caller holds compactor.mu.
-func (g *segment) live() int {
-	if g.gone.Load() {
-		return g.liveWith(0)
-	}
-	return g.liveWith(references(g.refs.Load()))
-}
-
-// liveWith returns the estimate of live for the given reference count.
-func (g *segment) liveWith(references int) int {
-	return min((int(g.carriedIn.Load())+references)*int(g.average.Load()), int(g.end.Load()))
-}
-
-// isSparse reports whether a segment with the given number of live bytes should be carried.
-func (g *segment) isSparse(live int) bool { return float64(live) <= sparse*float64(g.end.Load()) }
 
 // has reports whether the message at off still exists, in g's file or in another segment.
 func (g *segment) has(off uint32) bool {

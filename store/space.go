@@ -24,8 +24,10 @@ import (
 //     other records.
 //   - A start that has no space for a segment uses half of a spare or of the reserve.
 //   - As a last resort, the log continues in a sparse file that takes space as it is written.
-//   - Segments are made smaller if the disk cannot hold eight of them: the current one, the next, a
-//     spare, the reserve, and a few with messages.
+//   - Carrying frees more than it takes, so it goes on while the store is low on space, as far as these
+//     files have room (pressure.go).
+//   - Segments are made smaller if the disk cannot hold sixteen of them, so that most of it is left for
+//     messages.
 //
 // On copy-on-write file systems (btrfs, ZFS), overwriting an allocated file needs new space. There the
 // store is also low on space while less than cowHeadroom is free, reclaimed segments are removed
@@ -34,17 +36,17 @@ import (
 // A write that still runs out of space is retried until it succeeds; see committer.retryShortage.
 
 // minSegments is the number of segments that must fit on the disk.
-const minSegments = 8
+const minSegments = 16
 
 // fitSegments halves the segment size, down to one megabyte, until minSegments fit into the free space
-// plus the space that the log already uses.
+// plus the space that the log already uses, less DiskLeft.
 func (o *Options) fitSegments() error {
 	freeSpace, ok := o.FS.(disk.FreeTeller)
 	if !ok {
 		return nil
 	}
 	space, err := freeSpace.Free(o.Dir)
-	if err != nil || space >= uint64(minSegments*o.SegmentSize) {
+	if err != nil || space >= o.DiskLeft+minSegments*uint64(o.SegmentSize) {
 		return err
 	}
 	names, err := o.FS.List(logDir(o.Dir))
@@ -61,6 +63,9 @@ func (o *Options) fitSegments() error {
 			return err
 		}
 		space += uint64(size)
+	}
+	if space > o.DiskLeft { // otherwise the limit is wrong, and may be corrected without a restart
+		space -= o.DiskLeft
 	}
 	wanted := o.SegmentSize
 	for o.SegmentSize >= 2<<20 && uint64(minSegments*o.SegmentSize) > space {
@@ -102,20 +107,24 @@ func (k *compactor) makeRoom() error {
 	l.mu.Unlock()
 	size, files := uint32(l.segmentSize), k.s.files
 	err := k.s.committer.hasNoSpace() // a blocked log write gets any free space first
+	if err == nil && k.s.Tight() {
+		err = files.trimSpares(1)
+	}
 	if err == nil {
 		err = files.checkHeadroom(cowHeadroom(l.segmentSize))
 	}
-	if err == nil && due {
+	if err == nil {
 		err = files.keepReserve(size)
 	}
 	if err == nil && due {
 		err = files.prepare(id, size)
 	}
+	k.grown = k.grown || due
 	switch {
 	case err != nil:
 	case k.quiet && !k.low.Load():
-		err = files.trimSpares()
-	case due || files.hasReserve():
+		err = files.trimSpares(0)
+	case k.grown:
 		err = files.keepSpare(size)
 	}
 	if noSpace(err) {
@@ -192,13 +201,6 @@ func (s *segmentFiles) keepReserve(segmentSize uint32) error {
 	return err
 }
 
-// hasReserve reports whether the reserve exists. It is first created when a segment is half full.
-func (s *segmentFiles) hasReserve() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.reserved
-}
-
 // keepSpare creates a spare if there is none.
 func (s *segmentFiles) keepSpare(size uint32) error {
 	s.mu.Lock()
@@ -226,11 +228,11 @@ func (s *segmentFiles) makeUnused(name string, size uint32) error {
 	return nil
 }
 
-// trimSpares removes all spares.
-func (s *segmentFiles) trimSpares() error {
+// trimSpares removes the spares beyond keep.
+func (s *segmentFiles) trimSpares(keep int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.spares) > 0 {
+	for len(s.spares) > keep {
 		n := len(s.spares) - 1
 		if err := s.fs.Remove(s.path(s.spares[n])); ignoreMissing(err) != nil {
 			return err
@@ -238,6 +240,21 @@ func (s *segmentFiles) trimSpares() error {
 		s.spares = s.spares[:n]
 	}
 	return nil
+}
+
+// punchRest frees the space behind the records of the last segment, which nothing appends to after a start. The
+// file keeps its length, because no checkpoint has its end yet. An error only leaves the space in use.
+func (s *segmentFiles) punchRest(last *logFile) {
+	f, err := s.fs.Open(s.path(segmentName(last.segment)))
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	const page = 64 << 10 // no block with records is touched
+	from := (int64(last.end)/page + 1) * page
+	if p, ok := f.(disk.Puncher); ok && from < last.length {
+		_ = p.Punch(from, last.length-from)
+	}
 }
 
 // claim creates the first segment file after a start and returns its size. If the disk is full, it

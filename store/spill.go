@@ -48,6 +48,7 @@ func checksums(p []byte) (sums []uint32) {
 
 // SetLimits changes Options.TransientMemory and Options.DiskLeft while the store runs.
 func (s *Store) SetLimits(transientMemory int, diskLeft uint64) {
+	s.diskLeft.Store(diskLeft)
 	sp := &s.transient.spill
 	sp.budget.Store(int64(transientMemory))
 	sp.mu.Lock()
@@ -55,13 +56,16 @@ func (s *Store) SetLimits(transientMemory int, diskLeft uint64) {
 	sp.left, sp.room, sp.failing = diskLeft, 0, false
 }
 
-// relieve spills chunks until the rest fit the budget or none can be spilled. If a write fails, the
-// chunks stay in memory and spilling pauses for spillPause.
+// relieve spills the chunks that exceed the budget.
 func (t *transient) relieve() {
-	budget := t.spill.budget.Load()
-	if budget == 0 || t.resident.Load() <= budget {
-		return
+	if budget := t.spill.budget.Load(); budget > 0 && t.resident.Load() > budget {
+		t.spillDownTo(budget)
 	}
+}
+
+// spillDownTo spills chunks until the rest fit budget or none can be spilled. If a write fails, the
+// chunks stay in memory and spilling pauses for spillPause.
+func (t *transient) spillDownTo(budget int64) {
 	t.spill.mu.Lock()
 	defer t.spill.mu.Unlock()
 	if t.spill.failing && time.Since(t.spill.failed) < spillPause {

@@ -41,6 +41,8 @@ type Store struct {
 	closeOnce sync.Once
 	closeErr  error
 
+	diskLeft atomic.Uint64 // Options.DiskLeft, or that of SetLimits
+
 	unthrottled atomic.Bool
 	interrupted atomic.Bool
 }
@@ -177,50 +179,6 @@ func (s *Store) Wait(l LSN) {
 	s.committer.waitUntil(func() bool { return s.Durable() >= l || s.interrupted.Load() })
 }
 
-// throttleSize is the number of unwritten bytes at which Throttle blocks. The limit is one segment if
-// that is smaller, because disk space is reserved in segments.
-const throttleSize = 32 << 20
-
-// Full reports whether the disk is almost full, so that publishers are throttled.
-func (s *Store) Full() bool { return s.compactor.low.Load() }
-
-// Throttle applies back pressure to publishers. It first spills transient messages while they exceed
-// Options.TransientMemory. It then blocks while the disk is too far behind the appends or is almost
-// full. Call it before a batch of publishes, with no locks held. The append methods themselves never
-// block, so that acknowledgements, which free space, always get through.
-func (s *Store) Throttle() { s.ThrottleTelling(func() {}) }
-
-// ThrottleTelling is like Throttle, but calls full once if it has to wait for disk space.
-func (s *Store) ThrottleTelling(full func()) {
-	if !s.compactor.low.Load() { // keep the remaining space for the log
-		s.transient.relieve()
-	}
-	most := uint64(min(throttleSize, s.o.SegmentSize))
-	room := func() bool {
-		return !s.compactor.low.Load() && uint64(s.log.end())-s.committer.written.Load() < most || s.unthrottled.Load()
-	}
-	if room() {
-		return
-	}
-	start := time.Now()
-	s.stats.throttling.Add(1)
-	s.Kick()
-	s.committer.waitUntil(func() bool { return room() || s.Full() })
-	if !room() {
-		full()
-		s.committer.waitUntil(room)
-	}
-	s.stats.throttling.Add(-1)
-	s.stats.throttled.Add(uint64(time.Since(start)))
-}
-
-// Unthrottle makes all current and future calls of Throttle return immediately. It is for shutdown,
-// when goroutines must not wait for disk space.
-func (s *Store) Unthrottle() {
-	s.unthrottled.Store(true)
-	s.committer.wakeWaiters()
-}
-
 // Interrupt makes all current and future calls of Wait return immediately, even if the data is not
 // durable. The caller must first ensure that no client will be told that it is.
 func (s *Store) Interrupt() {
@@ -282,7 +240,6 @@ func newParts(o Options) *Store {
 	s.definitions.table = newDefinitionsTable(o.FS, o.Dir)
 	s.transient.memory, s.transient.cache = &s.memory, &s.cache
 	s.transient.spill.fs, s.transient.spill.path, s.transient.spill.log = o.FS, filepath.Join(o.Dir, spillName), o.Log
-	s.SetLimits(o.TransientMemory, o.DiskLeft)
 	s.cache.memory = &s.memory
 	s.cache.aging = time.AfterFunc(time.Hour, s.cache.age)
 	s.cache.aging.Stop()
@@ -296,6 +253,7 @@ func newParts(o Options) *Store {
 		s.files.copyOnWrite = !place.KeepsPlace(o.Dir)
 	}
 	s.compactor = newCompactor(s)
+	s.SetLimits(o.TransientMemory, o.DiskLeft)
 	s.files.full = s.compactor.markLow
 	s.committer = newCommitter(s)
 	s.log = appendLog{

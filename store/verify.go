@@ -14,10 +14,8 @@ func (s *Store) Verify() error {
 	carriedIn := map[uint32]int{}
 	s.segments.each(func(_ uint32, g *segment) bool {
 		err = errors.Join(err, g.verify())
-		if moved := g.moved.Load(); moved != nil {
-			for _, now := range moved.now {
-				carriedIn[now.segment()]++
-			}
+		for _, now := range g.moved.Load().all() {
+			carriedIn[now.segment()]++
 		}
 		return true
 	})

@@ -1,0 +1,225 @@
+package store
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// Finding the live messages
+//
+// References are counted per segment, not per message, so the live messages are found through their
+// entries. Every live entry has its own reference. If a segment has as many references as there are
+// entries for its messages, the two are equal for every message, and a message without an entry is
+// dead. It stays dead, because a new reference needs an old one. A reference without an entry, such as
+// that of a backup, makes the totals differ.
+//
+// The order matters. Only entries that were appended before the references were read are counted, and
+// only once the index has caught up: an entry that is settled in the log but not yet in the index has
+// already released its reference, and would be matched with another message's.
+
+// census maps a segment's number to its live messages.
+type census map[uint32]*survivors
+
+// survivors lists the messages of one segment that have a live entry.
+type survivors struct {
+	g          *segment
+	references int // before the entries were read
+	entries    int
+	messages   []uint64 // offset<<32 | body size; ascending and distinct after tidy
+}
+
+// exact reports whether the list has every live message of the segment.
+func (v *survivors) exact() bool { return v.references == v.entries }
+
+func (v *survivors) add(pos Pos, size uint32) {
+	if len(v.messages) == cap(v.messages) { // a fan-out repeats each message
+		v.tidy()
+		v.messages = slices.Grow(v.messages, len(v.messages)/2+1)
+	}
+	v.entries++
+	v.messages = append(v.messages, uint64(pos.offset())<<32|uint64(size))
+}
+
+func (v *survivors) tidy() {
+	slices.Sort(v.messages)
+	v.messages = slices.CompactFunc(v.messages, func(a, b uint64) bool { return a>>32 == b>>32 })
+}
+
+// find returns the body size of the message at off, if it is listed.
+func (v *survivors) find(off uint32) (size uint32, listed bool) {
+	i, _ := slices.BinarySearch(v.messages, uint64(off)<<32)
+	if i == len(v.messages) || uint32(v.messages[i]>>32) != off {
+		return 0, false
+	}
+	return uint32(v.messages[i]), true
+}
+
+// takeCensus lists the live messages of the chosen segments, and of the segments whose messages were
+// carried into them. The caller holds mu.
+func (k *compactor) takeCensus(chosen []*segment) (census, error) {
+	wanted := map[uint32]bool{}
+	for _, g := range chosen {
+		wanted[g.id] = true
+	}
+	c, oldest, end := census{}, uint32(math.MaxUint32), k.s.log.end()
+	k.s.segments.each(func(id uint32, g *segment) bool {
+		listed := wanted[id]
+		for host := range g.moved.Load().hostCounts() {
+			listed = listed || wanted[host]
+		}
+		if listed {
+			c[id], oldest = &survivors{g: g, references: references(g.refs.Load())}, min(oldest, id)
+		}
+		return true
+	})
+	if !k.s.o.off(guardCaughtUp) {
+		if err := k.catchUp(); err != nil {
+			return nil, err
+		}
+	}
+	late, err := k.lateEntries(c, min(end, k.synced()))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range k.runs {
+		if r.last < oldest {
+			continue // an entry is never in an older segment than its message
+		}
+		if err := k.countEntries(c, r, late); err != nil {
+			return nil, err
+		}
+	}
+	for e, size := range late {
+		c[e.pos.segment()].add(e.pos, size)
+	}
+	for _, v := range c {
+		v.tidy()
+	}
+	return c, nil
+}
+
+// countEntries adds the live entries of a run to c, and removes them from late.
+func (k *compactor) countEntries(c census, r *run, late map[placement]uint32) error {
+	var id uint32
+	var v *survivors
+	return k.s.eachBlock(r, func(b runBlock, payload []byte) error {
+		return k.s.eachLive(b, payload, func(e *Entry) {
+			if e.Pos.segment() != id {
+				id = e.Pos.segment()
+				v = c[id]
+			}
+			if v != nil {
+				v.add(e.Pos, e.Size)
+				delete(late, placement{b.queue, e.Pos})
+			}
+		})
+	})
+}
+
+// placement names a message in a queue. A requeued message may pass its reference from one entry to the
+// next, and both are live for a moment, so they must count as one.
+type placement struct {
+	queue uint64
+	pos   Pos
+}
+
+// lateEntries returns, with their body sizes, the live entries before end that refer to the segments of c
+// and are in no run yet. Finding them means reading the end of the log, so it does that only if a census
+// without them has failed.
+func (k *compactor) lateEntries(c census, end LSN) (map[placement]uint32, error) {
+	needed := false
+	for _, v := range c {
+		needed = needed || v.g.usage.unexplained
+	}
+	if !needed {
+		return nil, nil
+	}
+	var err error
+	found := gatherer{index: k.s.index, queues: map[uint64]*gathered{}}
+	k.s.segments.each(func(_ uint32, g *segment) bool {
+		switch {
+		case g.indexed || g.base >= end:
+		case g.sealed.Load():
+			err = k.gather(&found, g, uint32(min(LSN(g.end.Load()), end-g.base)))
+		default:
+			err = k.gather(&found, g, uint32(end-g.base))
+		}
+		return err == nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	late := map[placement]uint32{}
+	for queue, entries := range found.queues {
+		err := entries.each(func(e *Entry) {
+			if c[e.Pos.segment()] != nil {
+				late[placement{queue, e.Pos}] = e.Size
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return late, nil
+}
+
+// stored is a message in a segment's file.
+type stored struct {
+	pos  Pos    // the message's position, which names another segment if it was carried here
+	off  uint32 // of its record in this file
+	body uint32 // size in bytes; 0 if it is not known
+}
+
+// contents lists, in file order, the messages in g's file that are still needed: its own that have an
+// entry, and the carried-in messages that are not known to be dead.
+func (c census) contents(g *segment) []stored {
+	own, repaired := c[g.id], g.moved.Load()
+	list := make([]stored, 0, len(own.messages))
+	for _, m := range own.messages {
+		off := uint32(m >> 32)
+		if _, elsewhere := repaired.find(off); !elsewhere {
+			list = append(list, stored{makePos(g.id, off), off, uint32(m)})
+		}
+	}
+	for id, v := range c {
+		moved := v.g.moved.Load()
+		if moved.hostCounts()[g.id] == 0 {
+			continue
+		}
+		for off, now := range moved.all() {
+			if size, listed := v.find(off); now.segment() == g.id && (listed || !v.exact()) {
+				list = append(list, stored{makePos(id, off), now.offset(), size})
+			}
+		}
+	}
+	slices.SortFunc(list, func(a, b stored) int { return int(int64(a.off) - int64(b.off)) })
+	return list
+}
+
+// eachSize calls f with every stride-th message of a file's contents, and the size of the record that
+// would carry it. Entries have only the size of the body, so this reads the records' headers. It skips
+// damaged ones.
+func (s *Store) eachSize(g *segment, list []stored, stride int, f func(m stored, size int)) error {
+	file, err := s.o.FS.Open(s.files.path(segmentName(g.id)))
+	if err != nil {
+		return fmt.Errorf("%w: %w", errReading, err)
+	}
+	defer file.Close()
+	sc := s.scan(file, g.id, g.end.Load())
+	sc.readSize = readMin
+	for i := 0; i < len(list) && list[i].off < sc.end; i += stride {
+		sc.off = list[i].off
+		if err := sc.need(recordHeaderSize); err != nil {
+			return err
+		}
+		kind, _, n, err := parseRecordHeader(sc.buf, g.id, int(sc.end-sc.off))
+		if kind == kindMessage {
+			n += carriedHead
+		}
+		if err == nil {
+			f(list[i], recordHeaderSize+n)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package store
+
+import "amqpd/disk"
+
+// pressure says how short disk space is.
+type pressure uint32
+
+const (
+	ample   pressure = iota
+	tight            // tightSegments more would raise the disk alarm
+	blocked          // the alarm is on, or has not cleared yet
+)
+
+const (
+	tightSegments = 6
+	unknownSpace  = 1 << 62
+)
+
+func (k *compactor) pressure() pressure { return pressure(k.lastPressure.Load()) }
+
+// updatePressure compares the free space with Options.DiskLeft.
+func (k *compactor) updatePressure() {
+	p, left := ample, k.s.diskLeft.Load()
+	switch free := k.s.files.free(); {
+	case k.low.Load() || free < left+left/16:
+		p = blocked
+	case free-left < tightSegments*uint64(k.s.o.SegmentSize):
+		p = tight
+	}
+	k.lastPressure.Store(uint32(p))
+}
+
+// Tight reports whether disk space is short, so that whoever can release messages early should.
+func (s *Store) Tight() bool { return s.Full() || s.compactor.pressure() != ample }
+
+// CheckSpace makes the store read the free space again, and compact if it is short. Without appends the store
+// does not notice what other programs write. CheckSpace does not block.
+func (s *Store) CheckSpace() { s.compactor.nudge() }
+
+// WithReserve calls write, and gives up the store's reserve if that runs out of space. It is for a small
+// write that lets the caller free much more.
+func (s *Store) WithReserve(write func() error) error {
+	s.compactor.mu.Lock()
+	defer s.compactor.mu.Unlock()
+	return s.compactor.withSpace(write)
+}
+
+// free returns the free bytes on the disk, or unknownSpace if that is not known.
+func (s *segmentFiles) free() uint64 {
+	if teller, ok := s.fs.(disk.FreeTeller); ok {
+		if free, err := teller.Free(s.dir); err == nil {
+			return min(free, unknownSpace-1)
+		}
+	}
+	return unknownSpace
+}
+
+// hasRoom reports whether the log is sure to take n more bytes of messages, and still has an eighth of a
+// segment for the records that settle them. A write that does not fit would hold those up.
+func (s *Store) hasRoom(n int) bool {
+	size, free := int64(s.o.SegmentSize), s.files.free()
+	if n == 0 || free == unknownSpace && !s.Full() {
+		return true
+	}
+	if free == unknownSpace {
+		free = 0
+	}
+	need, written := int64(n)+size/8, s.committer.written.Load()
+	s.log.mu.Lock()
+	id, rest, unwritten := s.log.seg.id, int64(s.log.seg.size-s.log.offset()), int64(uint64(s.log.endLocked())-written)
+	s.log.mu.Unlock()
+
+	f := s.files
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.copyOnWrite {
+		return need+unwritten <= int64(free)
+	}
+	files := int64(len(f.prepared)+len(f.spares)) - min(int64(id)-int64(f.begun), 1) // the current segment may still need one
+	if f.unallocated == f.begun {
+		return need+unwritten <= int64(free)+int64(len(f.spares))*size // the committer deletes spares for it
+	}
+	return need <= rest+files*size+int64(free)
+}

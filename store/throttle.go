@@ -1,0 +1,87 @@
+package store
+
+import (
+	"time"
+
+	"amqpd/internal/budget"
+)
+
+// throttleSize is the number of unwritten bytes at which Throttle blocks. The limit is lower with little
+// memory, and at most one segment, because disk space is reserved in segments.
+const throttleSize = 32 << 20
+
+// The unwritten log and its cached tail each get at most this share of the memory limit.
+const (
+	unwrittenShare = 16
+	tailShare      = 8
+)
+
+func (s *Store) maxUnwritten() int {
+	return budget.Fit(min(throttleSize, s.o.SegmentSize), unwrittenShare)
+}
+
+// keepsUp reports whether the disk is close enough behind the appends to take more.
+func (s *Store) keepsUp() bool {
+	written := s.committer.written.Load() // first, so that it cannot have passed the end
+	return uint64(s.log.end())-written < uint64(s.maxUnwritten())
+}
+
+// ReleaseMemory empties the cache of the log's tail, and spills the transient messages. It is for a memory
+// alarm, when no publisher calls Throttle.
+func (s *Store) ReleaseMemory() {
+	s.log.evict(0, s.committer.evictable())
+	if !s.Full() && s.transient.spill.budget.Load() > 0 {
+		s.transient.spillDownTo(chunkSize)
+	}
+}
+
+// Full reports whether the disk is almost full, so that publishers are throttled.
+func (s *Store) Full() bool { return s.compactor.low.Load() }
+
+// Throttle applies back pressure to publishers. It first spills transient messages while they exceed
+// Options.TransientMemory. It then blocks while the disk is too far behind the appends or is almost
+// full. Call it before a batch of publishes, with no locks held. The append methods themselves never
+// block, so that acknowledgements, which free space, always get through.
+func (s *Store) Throttle() { s.ThrottleTelling(func() {}) }
+
+// ThrottleTelling is like Throttle, but calls full once if it has to wait for disk space.
+func (s *Store) ThrottleTelling(full func()) {
+	if !s.Full() { // keep the remaining space for the log
+		s.transient.relieve()
+	}
+	room := func() bool { return !s.Full() && s.keepsUp() || s.unthrottled.Load() }
+	if room() {
+		return
+	}
+	start := time.Now()
+	s.stats.throttling.Add(1)
+	s.Kick()
+	s.committer.waitUntil(func() bool { return room() || s.Full() })
+	if !room() {
+		full()
+		s.committer.waitUntil(room)
+	}
+	s.stats.throttling.Add(-1)
+	s.stats.throttled.Add(uint64(time.Since(start)))
+}
+
+// Pace is Throttle for work that frees space, and so must not wait for any. It blocks only while the disk is
+// too far behind. It reports whether n bytes of messages may be appended, which on an almost full disk
+// depends on the space that is set aside.
+func (s *Store) Pace(n int) bool {
+	if !s.Full() {
+		s.transient.relieve()
+	}
+	if !s.keepsUp() {
+		s.Kick()
+		s.committer.waitUntil(func() bool { return s.keepsUp() || s.unthrottled.Load() })
+	}
+	return !s.Full() || s.hasRoom(n)
+}
+
+// Unthrottle makes all current and future calls of Throttle return immediately. It is for shutdown,
+// when goroutines must not wait for disk space.
+func (s *Store) Unthrottle() {
+	s.unthrottled.Store(true)
+	s.committer.wakeWaiters()
+}
