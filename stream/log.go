@@ -61,10 +61,12 @@ type Log struct {
 	tracking, syncedTracking tracking // at end and at synced
 	forgotten                int      // names that had to make room
 
-	epoch     uint64 // of new records
-	jumps     uint32 // offset jumps that the placement has counted
-	retention Retention
-	watchers  []*Watcher
+	epoch      uint64 // of new records
+	jumps      uint32 // offset jumps that the placement has counted
+	retention  Retention
+	configured bool     // Configure was called
+	oversized  *segment // see noteOversized
+	watchers   []*Watcher
 
 	movable, written int64 // weight of the committed tail, and of its part that the mover has written
 	waiting          bool  // listed in Set.waiting

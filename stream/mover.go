@@ -188,7 +188,7 @@ func (m *mover) visitQueued() {
 // syncs the tails that are at least as large as the average.
 func (m *mover) visitActive() {
 	syncAt := m.s.limits.sync
-	if backlog := m.s.backlog.Load(); backlog >= m.s.limits.pressure || m.s.store.Full() {
+	if backlog := m.s.backlog.Load(); backlog >= m.s.limits.pressure || m.s.store.Tight() {
 		syncAt = min(syncAt, backlog/int64(max(len(m.active), 1)))
 	}
 	for l := range m.active {
@@ -233,9 +233,11 @@ func (m *mover) visit(l *Log, syncAt int64) {
 		}
 	}
 	removed, timed := l.expire(now.UnixMilli())
-	m.discard(l, removed)
-	if f := l.onRemoval.Load(); f != nil && len(removed) > 0 {
-		(*f)()
+	m.retire(l, removed)
+	if m.short && !v.syncing && !m.failed.Load() {
+		if err := m.shed(l, now.UnixMilli()); err != nil {
+			m.moveFailed(l, err)
+		}
 	}
 	if timed || !v.syncBy.IsZero() {
 		m.active[l] = struct{}{}
@@ -247,9 +249,22 @@ func (m *mover) visit(l *Log, syncAt int64) {
 	}
 }
 
+// retire schedules the removal of expired segments, and tells the log's owner.
+func (m *mover) retire(l *Log, removed []*segment) {
+	m.discard(l, removed)
+	if f := l.onRemoval.Load(); f != nil && len(removed) > 0 {
+		(*f)()
+	}
+}
+
 // moveFailed pauses after a shortage or a failed read. Any other error is fatal, as it is for the store.
 func (m *mover) moveFailed(l *Log, err error) {
+	if v := &l.moving; v.g != nil && isShortage(err) {
+		_ = trim(v.file, v.g.end.place) // the store needs the space; open trims again
+	}
 	m.abandon(l)
+	m.s.store.CheckSpace()
+	m.s.wakeThrottled()
 	err = fmt.Errorf("writing stream replica %d: %w", l.number, err)
 	if !isShortage(err) && !isTailError(err) {
 		m.s.fail(err)

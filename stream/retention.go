@@ -15,7 +15,8 @@ const (
 	segmentsInMaxBytes  = 8
 	minSegmentBytes     = 1 << 20 // unless SegmentBytes is set
 	segmentsInMaxAge    = 4
-	minSegmentAge       = 1000 // milliseconds
+	overshoot           = 16 << 20 // bytes by which its last record may take a segment beyond its size
+	minSegmentAge       = 1000     // milliseconds
 )
 
 func (r Retention) segmentBytes() int64 {
@@ -33,10 +34,26 @@ func (l *Log) Configure(r Retention) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.retention != r {
+		l.noteOversized(r)
 		l.retention = r
 		if len(l.segments) > 1 {
 			l.enqueue()
 		}
+	}
+	l.configured = true
+}
+
+// noteOversized marks the newest segment for an early end if it has grown under a higher limit than that of r. The
+// next append would end it too, but a disk alarm allows none. The caller holds mu.
+func (l *Log) noteOversized(r Retention) {
+	g, was := l.last(), l.retention.MaxBytes
+	lowered := l.oversized == g || was < 0 || r.MaxBytes < was
+	if !l.configured { // the limit before this start is not known
+		lowered = g.bytes-overshoot > r.segmentBytes()
+	}
+	l.oversized = nil
+	if lowered && r.MaxBytes >= 0 && g.bytes > r.MaxBytes {
+		l.oversized = g
 	}
 }
 
@@ -56,7 +73,12 @@ func (l *Log) Deadline() int64 {
 
 func (l *Log) deadline() int64 {
 	first := l.last().firstTime
-	if l.retention.MaxAge < 0 || first == 0 || l.deleted.Load() {
+	switch {
+	case first == 0 || l.deleted.Load():
+		return 0
+	case l.oversized == l.last():
+		return first
+	case l.retention.MaxAge < 0:
 		return 0
 	}
 	return first + max(l.retention.MaxAge/segmentsInMaxAge, minSegmentAge)
@@ -89,25 +111,43 @@ func (l *Log) segmentDue(now int64) bool {
 func (l *Log) expire(now int64) (removed []*segment, timed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if n := l.expired(now, func(next *segment) bool { return next.start > 0 }); n > 0 {
+		removed = l.removeOldest(n)
+	}
+	return removed, l.retention.MaxAge >= 0 && len(l.segments) > 1
+}
+
+// expired counts the oldest segments that exceed the limits and whose successor is ready. The caller holds mu.
+func (l *Log) expired(now int64, ready func(next *segment) bool) (n int) {
 	r, committed := l.retention, l.bytes
 	if len(l.segments) == 1 || r.MaxBytes < 0 && r.MaxAge < 0 {
-		return nil, false
+		return 0
 	}
 	for p := l.commit.position; p < l.end.position; p++ {
 		committed -= int64(l.item(p).size)
 	}
-	n := 0
-	for ; n+1 < len(l.segments) && l.segments[n+1].start > 0; n++ {
+	for ; n+1 < len(l.segments) && ready(l.segments[n+1]); n++ {
 		g := l.segments[n]
-		if (r.MaxBytes < 0 || committed <= r.MaxBytes) && (r.MaxAge < 0 || now-g.end.time <= r.MaxAge) {
+		newest := g.end.time
+		if end := l.segments[n+1].first; end > l.synced.position {
+			newest = l.item(end - 1).time
+		}
+		if (r.MaxBytes < 0 || committed <= r.MaxBytes) && (r.MaxAge < 0 || now-newest <= r.MaxAge) {
 			break
 		}
 		committed -= g.bytes
+	}
+	return n
+}
+
+// removeOldest takes n segments out of the log. The caller holds mu.
+func (l *Log) removeOldest(n int) (removed []*segment) {
+	removed = slices.Clone(l.segments[:n])
+	for _, g := range removed {
 		l.bytes -= g.bytes
 		g.gone.Store(true)
 	}
-	removed = slices.Clone(l.segments[:n])
 	l.segments = slices.Delete(l.segments, 0, n)
 	l.epochs = slices.Delete(l.epochs, 0, l.epochIndex(l.segments[0].first-1))
-	return removed, r.MaxAge >= 0 && len(l.segments) > 1
+	return removed
 }

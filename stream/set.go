@@ -244,14 +244,14 @@ func (s *Set) release(items []item) {
 }
 
 // Throttle blocks while the mover is too far behind. Call it before a batch of publishes to a stream,
-// with no locks held.
+// with no locks held. A full disk is left to the store's Throttle, because only appends can end that.
 func (s *Set) Throttle() {
 	if !s.crowded() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.crowded() && !s.unthrottled.Load() {
+	for s.crowded() && !s.unthrottled.Load() && !s.store.Full() {
 		s.room.Wait()
 	}
 }
