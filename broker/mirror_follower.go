@@ -125,6 +125,22 @@ func (c *follower) join(r *link.Receiver, node uint8) {
 	r.Follow(c.copy, c.at)
 }
 
+// fullPause is the pause before a replica that had no disk space follows again.
+const fullPause = 2 * time.Second
+
+// followAgain renews a replica's subscription on a link, unless it has moved on to another link or epoch.
+func (m *mirrors) followAgain(id uint64, r *link.Receiver) {
+	c := m.followerOf(id)
+	if c == nil || m.b.life.ending.Err() != nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.copy != nil && c.via == r && c.epoch == c.at.Epoch {
+		r.Follow(c.copy, c.at)
+	}
+}
+
 // run keeps a connection to the node for as long as it leads a queue with a replica here.
 func (l *leaderNode) run() {
 	m := l.m
@@ -171,6 +187,7 @@ func (l *leaderNode) serve(conn net.Conn) error {
 	r := link.NewReceiver(conn, m.b.store, &m.in, m)
 	r.OnLarge(m.storesLarge)
 	r.Throttle(m.b.streams.set.Load().Throttle)
+	r.OnFull(func(id uint64) { time.AfterFunc(fullPause, func() { m.followAgain(id, r) }) })
 	if !m.admit(r) {
 		return conn.Close()
 	}

@@ -98,7 +98,10 @@ func (c *Copy) Follow(p *meta.Placement, in *Copies) *Want {
 }
 
 // Lead stops following, because this node has become the leader.
-func (c *Copy) Lead(in *Copies) {
+func (c *Copy) Lead(in *Copies) { c.Unfollow(in) }
+
+// Unfollow makes the replica refuse all parts until the next Follow, as if its connection had ended.
+func (c *Copy) Unfollow(in *Copies) {
 	c.abortRebuild(in)
 	c.join = 0
 }

@@ -30,6 +30,7 @@ type Receiver struct {
 	follows  Follows
 	onLarge  func(size int)
 	throttle func()
+	onFull   func(queue uint64) // nil: wait for space
 
 	mu     sync.Mutex
 	out    []byte        // Wants waiting to be written; guarded by mu
@@ -59,6 +60,11 @@ func (r *Receiver) Run() error {
 // Throttle makes the Receiver call f before each batch, which may block to slow the leader down. Call it
 // before Run.
 func (r *Receiver) Throttle(f func()) { r.throttle = f }
+
+// OnFull makes the Receiver refuse the messages that its disk has no room for, because the settlements that
+// would free some may be behind them. Their replicas stop following. f is called for each, under its lock, and must
+// arrange a later Follow. Call OnFull before Run.
+func (r *Receiver) OnFull(f func(queue uint64)) { r.onFull = f }
 
 // Close closes the connection, which makes Run return.
 func (r *Receiver) Close() error { return r.conn.Close() }
@@ -124,9 +130,10 @@ func (r *Receiver) read() error {
 		if err := large.complete(b); err != nil {
 			return err
 		}
-		r.store.Throttle() // applies back pressure to the leader
-		r.throttle()
-		bodies = r.putMessages(b, large.block, bodies[:0])
+		bodies = bodies[:0]
+		if r.admit(b) {
+			bodies = r.putMessages(b, large.block, bodies)
+		}
 		refused, err := r.take(b, bodies)
 		large.stored()
 		r.store.ReleaseAll(slices.DeleteFunc(bodies, func(pos store.Pos) bool { return pos == 0 }))
@@ -144,6 +151,33 @@ func (r *Receiver) read() error {
 		}
 		return nil
 	})
+}
+
+// admit applies back pressure to the leader, and reports whether the batch's messages may be stored. If not, the
+// replicas that need them refuse their parts.
+func (r *Receiver) admit(b *mirror.Batch) bool {
+	r.throttle()
+	if r.onFull == nil {
+		r.store.Throttle()
+		return true
+	}
+	size := 0
+	for _, body := range b.Bodies {
+		size += len(body)
+	}
+	if r.store.Pace(size) {
+		return true
+	}
+	for i := range b.Parts {
+		p := &b.Parts[i]
+		r.follows.Copy(p.Queue, func(c *mirror.Copy) {
+			if len(p.Entries)+p.Records.Count > 0 && c.Holds(p) {
+				c.Unfollow(r.copies)
+				r.onFull(p.Queue)
+			}
+		})
+	}
+	return false
 }
 
 // putMessages stores the bodies that queues refer to, and returns their positions. The position of any other
