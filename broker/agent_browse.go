@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
+	"amqpd/internal/budget"
 	"amqpd/message"
 	"amqpd/store"
 )
@@ -123,7 +124,7 @@ func (p *pager) take(list []peeked) bool {
 		if p.match.entry(e) {
 			p.add(e)
 		}
-		if len(p.page.Messages) >= p.limit || p.bodyBytes >= browseMaxBytes || p.read >= browseMaxRead {
+		if len(p.page.Messages) >= p.limit || p.bodyBytes >= budget.Fit(browseMaxBytes, 16) || p.read >= browseMaxRead {
 			if i+1 < len(list) {
 				p.at.from = list[i+1].Seq
 			}

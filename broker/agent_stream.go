@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
+	"amqpd/internal/budget"
 	"amqpd/protocol"
 )
 
@@ -92,7 +93,7 @@ func (a *Agent) BrowseStream(name string, start protocol.Start, count, maxBody i
 				return err
 			}
 			for m := range messagesOf(chunk, from, nil, name, decoder) {
-				if len(list) >= count || size >= getMaxBytes {
+				if len(list) >= count || size >= budget.Fit(getMaxBytes, 16) {
 					return nil
 				}
 				own := copyMessage(slices.Concat(m.Envelope, m.Header, m.Body), maxBody)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"amqpd/amqp"
 )
@@ -30,7 +31,7 @@ var alarmReasons = map[Alarm]string{
 type alarms struct {
 	active atomic.Uint32          // set of Alarms that are on anywhere in the cluster
 	limits atomic.Pointer[Limits] // thresholds, from SetLimits
-	space  chan struct{}          // capacity 1; signals that the store became full or has space again
+	space  chan struct{}          // capacity 1; signals that an alarm went on, or that the store has space again
 
 	mu      sync.Mutex
 	own     Alarm         // guarded by mu: this node's alarms, from SetAlarm
@@ -54,9 +55,33 @@ func (b *Broker) SetAlarm(a Alarm, on bool) {
 		b.alarmEvent(a, on)
 	}
 	b.broadcastAlarms()
-	if a == AlarmMemory && on {
+	if on && !was {
+		b.spaceChanged()
+	}
+}
+
+// alarmGrace is how long a memory alarm may last before clients are closed for it. Until then, the cause may be
+// only that the disk or another node is behind.
+const alarmGrace = 3 * time.Second
+
+// relieve frees what it can for this node's alarms, and reports whether one is on. since is when the memory alarm
+// was first seen.
+func (b *Broker) relieve(since *time.Time) bool {
+	own := b.OwnAlarms()
+	if own&AlarmDisk != 0 {
+		b.store.CheckSpace()
+	}
+	if own&AlarmMemory == 0 {
+		*since = time.Time{}
+		return own != 0
+	}
+	b.store.ReleaseMemory()
+	if since.IsZero() {
+		*since = time.Now()
+	} else if time.Since(*since) >= alarmGrace {
 		b.closeUnfinished()
 	}
+	return true
 }
 
 // broadcastAlarms applies this node's alarms and sends them to the other nodes. If they change in the
@@ -93,10 +118,19 @@ func (b *Broker) spaceChanged() {
 }
 
 // watchSpace keeps the disk alarm on while the store is out of space. It also sends connection.blocked
-// to clients that wait for a confirm, which may not come until space is freed.
+// to clients that wait for a confirm, which may not come until space is freed. During any alarm of this
+// node it calls relieve every second.
 func (b *Broker) watchSpace() {
+	b.life.background.Go(b.watchSpill)
+	var since time.Time
 	for {
+		var again <-chan time.Time
+		if b.relieve(&since) {
+			again = time.After(time.Second)
+		}
 		select {
+		case <-again:
+			continue
 		case <-b.alarms.space:
 		case <-b.life.done:
 			return
@@ -192,6 +226,7 @@ func (c *conn) blockOnAlarm() error {
 
 // throttle blocks while the store accepts no publishes, and notifies the client if the disk is full.
 func (c *conn) throttle() {
+	c.intake.published = true
 	c.b.store.ThrottleTelling(func() {
 		c.notifyDiskFull()
 		c.out.flush()
@@ -239,7 +274,7 @@ func (c *conn) noteUnfinished(held int) {
 	}
 }
 
-// closeUnfinished runs when the memory alarm goes on. Blocked publishers cannot finish their messages
+// closeUnfinished runs when a memory alarm lasts. Blocked publishers cannot finish their messages
 // or commit their transactions, so the alarm would never clear if those take the memory. In that case
 // the connections that hold the most are closed.
 func (b *Broker) closeUnfinished() {

@@ -49,6 +49,7 @@ type conn struct {
 	session atomic.Pointer[session] // nil until the connection is open
 
 	in      readBuffer
+	intake  intake
 	out     output
 	beat    heartbeat
 	inbox   inbox
@@ -159,6 +160,7 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c.out.failed = c.unwritable
 	c.out.raw = socket.Raw(nc)
 	c.in.lendWhileIdle(nc)
+	c.in.budget = clientInput
 	c.login.anyMechanism = p.OwnLogins
 	c.codec = p.NewCodec(c)
 	return c
@@ -272,14 +274,17 @@ func (c *conn) limitReplies() error {
 
 // process decodes the contents of the read buffer as one batch, and then applies back-pressure.
 func (c *conn) process(input []byte) error {
+	c.countBuffer(len(c.in.buf))
 	p, err := c.decode(input)
 	c.noteUnfinished(p.Held)
 	c.endBatch()
 	if err != nil {
 		return err
 	}
-	c.in.consume(p.Used, p.Need)
-	if err := c.awaitForwarder(); err != nil {
+	if err := c.awaitForwarder(); err != nil { // first, so that its claim still covers the forwarded message
+		return err
+	}
+	if err := c.prepareRead(p); err != nil {
 		return err
 	}
 	return c.limitReplies()
@@ -394,6 +399,7 @@ func (c *conn) finish() {
 	c.hangUp()
 	c.out.awaitWriter()
 	c.out.budget.forget(&c.out)
+	c.countBuffer(0)
 	c.release()
 	c.returnBatch()
 	v, _ := c.report()
@@ -409,6 +415,7 @@ func (c *conn) finish() {
 
 // release closes the channels and deletes the exclusive queues. It may be called twice.
 func (c *conn) release() {
+	c.releaseClaim()
 	if c.batch == nil {
 		return
 	}

@@ -34,6 +34,7 @@ type readBuffer struct {
 	lastRead   int           // bytes
 	shortReads int           // in a row
 	worked     time.Duration // on the input since the reader is last known to have waited
+	budget     *intakeBudget // nil for input from another node
 
 	// For a socket that is read directly; see lendWhileIdle.
 	socket syscall.RawConn
@@ -55,7 +56,7 @@ func (r *readBuffer) lendWhileIdle(nc net.Conn) {
 // tryRead reads without waiting, and returns false if the socket has nothing.
 func (r *readBuffer) tryRead(fd uintptr) bool {
 	if r.buf == nil {
-		r.buf = pooledBuffer(r.size)
+		r.buf = pooledBuffer(r.affordable(r.size))
 	}
 	for {
 		switch n, err := r.receive(int(fd)); {
@@ -110,9 +111,26 @@ func (r *readBuffer) awaitRecord(from *socket.TLS) error {
 	size := len(r.buf)
 	buffers.Put(r.buf)
 	r.buf, r.lastRead = nil, 0
-	err := from.Await(size)
-	r.buf = pooledBuffer(size)
+	err := from.Await(r.affordable(size))
+	r.buf = pooledBuffer(r.affordable(size))
 	return err
+}
+
+// affordable returns the size for an empty buffer that had size bytes.
+func (r *readBuffer) affordable(size int) int {
+	if size > readScarce && r.budget.scarce() {
+		return readScarce
+	}
+	return size
+}
+
+// stepTowards returns the room to make for a frame of need bytes, of which rest have arrived. A large frame gets its
+// buffer in steps.
+func (r *readBuffer) stepTowards(need, rest int) int {
+	if size := len(r.buf); size >= readLarge && rest < size {
+		return min(need, size)
+	}
+	return min(need, max(claimAhead*rest, readLarge))
 }
 
 // pooledBuffer returns a buffer of size bytes. One for a single large frame is not rounded up for the pool.
@@ -180,6 +198,11 @@ func (r *readBuffer) nextSize(rest, need int) int {
 	switch {
 	case need > size:
 		return need + readSmall // the start of the following frame shows whether to keep the memory
+	case least <= size && size >= readScarce/8 && r.budget.scarce():
+		if least > size/4 {
+			return size
+		}
+		return min(size, max(2*least, readScarce))
 	case size > readLarge && least <= readLarge:
 		return readLarge
 	case size < readLarge && (least > size || r.end == size || r.lastRead >= size*3/4):

@@ -34,6 +34,8 @@ type output struct {
 	// starved is set when a delivery was refused because the output was full. The writer that brings
 	// size down to outputLow clears it and calls resume.
 	starved atomic.Bool
+	// deferred is set while roomForLarge has a call of resume scheduled.
+	deferred atomic.Bool
 	// resume wakes the connection's consumers.
 	resume func()
 	// failed is called once, after a write error.
@@ -233,6 +235,23 @@ func (o *output) room() bool {
 	return o.small()
 }
 
+// roomForLarge reports whether a large message may be delivered. room allows every client one message, which for
+// many clients is far beyond the budget. If the result is false, resume is called a little later.
+func (o *output) roomForLarge() bool {
+	const fewOutputs, pause = 4, 20 * time.Millisecond // a few slow clients must not hold up all others
+	u := o.budget
+	if u == nil || u.outputs.Load() <= fewOutputs || u.bytes.Load() < 2*u.size() {
+		return true
+	}
+	if !o.deferred.Swap(true) {
+		time.AfterFunc(pause, func() {
+			o.deferred.Store(false)
+			o.resume()
+		})
+	}
+	return false
+}
+
 // small reports whether the backlog is below this output's limit.
 func (o *output) small() bool {
 	waits := int(o.size.Load())
@@ -326,14 +345,18 @@ func (u *outputBudget) limit(high int) int {
 	if u == nil {
 		return high
 	}
-	budget := int64(budgetDefault)
-	if limit := u.b.Limits().Memory; limit > 0 {
-		budget = int64(limit / budgetShare)
-	}
+	budget := u.size()
 	if u.bytes.Load() < budget {
 		return high
 	}
 	return min(high, max(int(budget/max(u.outputs.Load(), 1)), budgetStep))
+}
+
+func (u *outputBudget) size() int64 {
+	if limit := u.b.Limits().Memory; limit > 0 {
+		return int64(limit / budgetShare)
+	}
+	return budgetDefault
 }
 
 // count updates o's part of the total. Call it after every change of o.size.

@@ -89,7 +89,7 @@ func (c *consumer) Take() bool {
 	if !c.ch.c.out.room() || c.credit != nil && c.credit.Load() <= 0 {
 		return false
 	}
-	if !c.withinLimit() {
+	if c.typical >= outputHigh/2 && !c.ch.c.out.roomForLarge() || !c.withinLimit() {
 		return false
 	}
 	if c.credit != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/internal/block"
+	"amqpd/internal/budget"
 )
 
 // Publishes to queues on other nodes go through forwarders. There is one for each other node, shared
@@ -235,7 +236,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 			if _, held := f.holds[l.q]; held {
 				f.holds[l.q] = f.last
 			}
-			mustWait = mustWait || f.bytes >= forwardHigh && !f.overflows(l.q)
+			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l.q)
 		}
 	}
 	if mustWait && !f.ended {
@@ -254,7 +255,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 // shed nacks the batch's messages that must not wait for an unreachable node: internal messages, whose
 // sender has other work to do, and those that overflow. REQUIRES mu.
 func (f *forwarder) shed(t *batch) {
-	if !f.unreachable() && f.bytes < forwardHigh {
+	if !f.unreachable() && f.bytes < forwardLimit() {
 		return
 	}
 	for i := range t.remote {
@@ -279,7 +280,7 @@ func (f *forwarder) shed(t *batch) {
 // overflows reports whether the buffer is full and the cluster knows that q is down with its node. A
 // publisher does not wait for room then, because that would starve its other queues. REQUIRES mu.
 func (f *forwarder) overflows(q *queueRef) bool {
-	return f.bytes >= forwardHigh && f.fenced() && f.keeps(q)
+	return f.bytes >= forwardLimit() && f.fenced() && f.keeps(q)
 }
 
 // unreachable reports whether the last attempt to connect to another node failed. REQUIRES mu.
@@ -487,3 +488,6 @@ func (s *forwarders) stop() {
 		f.refuseAll()
 	}
 }
+
+// forwardLimit is forwardHigh, or less on a node with little memory.
+func forwardLimit() int { return budget.Fit(forwardHigh, 16) }

@@ -304,7 +304,7 @@ func (f *forwarder) drop(upTo uint64) {
 	if f.chunk -= n; f.chunk < 0 {
 		f.chunk, f.offset = 0, 0
 	}
-	if f.bytes <= forwardHigh/2 {
+	if f.bytes <= forwardLimit()/2 {
 		f.releasePublishers()
 	}
 }

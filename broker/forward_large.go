@@ -135,7 +135,7 @@ func (f *forwarder) claimUpload(t *batch, m *batchMessage) *upload {
 		for _, kept := range f.aside {
 			bytes += len(kept.payload)
 		}
-		if bytes >= forwardHigh && !f.ended {
+		if bytes >= forwardLimit() && !f.ended {
 			t.congested = u.done
 		}
 		return u

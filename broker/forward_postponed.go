@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"sort"
+
+	"amqpd/internal/budget"
 )
 
 // Messages whose ack was postponed leave the forwarder's buffer, so that one slow queue cannot use it up
@@ -88,7 +90,7 @@ func (f *forwarder) keepPostponed(k *ticket, ranges []byte) {
 				continue
 			}
 			head, rest := f.whole(number, one)
-			if f.postponedBytes+len(head)+len(rest) > postponedHigh {
+			if f.postponedBytes+len(head)+len(rest) > budget.Fit(postponedHigh, 16) {
 				f.postponedBytes -= len(k.messages)
 				k.messages, k.queues, k.dropped = nil, nil, true
 				return

@@ -24,7 +24,7 @@ func (c *conn) Settings() protocol.Settings {
 	o := c.b.options.Load()
 	return protocol.Settings{
 		Tune:           amqp.ConnectionTune{ChannelMax: o.ChannelMax, FrameMax: o.FrameMax, Heartbeat: o.Heartbeat},
-		MaxMessageSize: o.MaxMessageSize, Memory: &c.bodies,
+		MaxMessageSize: o.MaxMessageSize, Memory: claimedMemory{&c.bodies, c},
 	}
 }
 

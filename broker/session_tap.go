@@ -11,6 +11,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/exchange"
 	"amqpd/internal/block"
+	"amqpd/internal/budget"
 	"amqpd/protocol"
 )
 
@@ -207,7 +208,7 @@ func (p *tap) take(t *batch, run []batchMessage) {
 // limit returns the backlog at which messages are dropped.
 func (p *tap) limit() int64 {
 	if p.client == nil {
-		return linkLimit
+		return int64(budget.Fit(linkLimit, 16))
 	}
 	return int64(p.out.budget.limit(tapLimit))
 }

@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/internal/budget"
 	"amqpd/internal/lww"
 	"amqpd/protocol"
 )
@@ -94,7 +95,7 @@ func (a *Agent) ListRetained(q RetainedQuery) (page RetainedPage, err error) {
 			if !found {
 				return nil
 			}
-			if len(page.Messages) >= min(max(q.Limit, 1), retainedPageMost) || examined == retainedExamined || size >= getMaxBytes {
+			if len(page.Messages) >= min(max(q.Limit, 1), retainedPageMost) || examined == retainedExamined || size >= budget.Fit(getMaxBytes, 16) {
 				page.Next = q.After
 				return nil
 			}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/internal/budget"
 	"amqpd/mgmt/internal/patch"
 )
 
@@ -88,7 +89,7 @@ func (t *liveTopic) put(status int, text []byte) {
 		return
 	}
 	before := len(old.text) + t.patchBytes
-	if t.hub.held.Load()+int64(len(text)-len(old.text)) > maxHeld {
+	if t.hub.held.Load()+int64(len(text)-len(old.text)) > int64(budget.Fit(maxHeld, 8)) {
 		status, text = http.StatusServiceUnavailable, errorBody("too_much", "the subscriptions of all streams exceed the node's memory limit for them")
 	}
 	t.current = snapshot{t.hub.version.Add(1), status, text}

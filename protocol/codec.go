@@ -55,6 +55,9 @@ type Progress struct {
 	Used int // consumed from the front of the input
 	Need int // size of the incomplete frame that follows, or 0 if it is not known
 	Held int // kept by the codec for incomplete messages; counts toward the memory alarm
+
+	// Expected is the announced size of the messages in Held, if the codec collects them in its own buffers.
+	Expected int
 }
 
 // Encoder turns the broker's output into a protocol's frames. Any goroutine may call it, one at a

@@ -63,7 +63,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
 		sysmon_handler.* distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
 		ssl.* syslog.* vm_memory_calculation_strategy distributed_cookie os_mon.* config_entry_decoder.* credentials_obfuscation.*`},
-	{noEffect, "amqpd tunes this automatically", `vm_memory_high_watermark_paging_ratio memory_monitor_interval total_memory_available_override_value
+	{noEffect, "amqpd tunes this automatically", `vm_memory_high_watermark_paging_ratio memory_monitor_interval
 		num_acceptors.$kind collect_statistics collect_statistics_interval lazy_queue_explicit_gc_run_operation_threshold
 		credit_flow_default_credit message_store_shutdown_timeout management.db_cache_multiplier raft.adaptive_failure_detector.*`},
 	{noEffect, ownCluster, `cluster_formation.* cluster_partition_handling.* cluster_keepalive_interval

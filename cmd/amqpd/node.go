@@ -10,7 +10,6 @@ import (
 	"amqpd/audit"
 	"amqpd/broker"
 	"amqpd/federation"
-	"amqpd/memory"
 	"amqpd/mgmt"
 	"amqpd/mgmt/metrics"
 	"amqpd/shovel"
@@ -88,7 +87,7 @@ func brokerOptions(c *config, l logs) broker.Options {
 		Audit:            l.audit,
 		Sync:             c.sync,
 		SegmentSize:      int(c.segmentSize),
-		TransientMemory:  int(c.memoryLimit.of(memory.Total()) / transientShare),
+		TransientMemory:  int(c.memoryLimit.of(c.totalMemory()) / transientShare),
 		DiskLeft:         c.diskFreeLimit,
 		ChannelMax:       c.channelMax,
 		FrameMax:         c.frameMax,

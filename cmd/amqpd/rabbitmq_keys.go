@@ -184,10 +184,21 @@ func unlimited(most string) func(string) string {
 	}
 }
 
-// diskSpace returns a size, which RabbitMQ may specify relative to the machine's memory.
+const totalMemoryKey = "total_memory_available_override_value"
+
+// diskSpace returns a size, which RabbitMQ may specify relative to the machine's memory or to its override.
 func diskSpace(found []rabbitmq.Entry) (string, bool) {
+	if found[0].Key == totalMemoryKey {
+		return "", false
+	}
+	total := memory.Total()
+	if last := found[len(found)-1]; last.Key == totalMemoryKey {
+		if n, err := size(1, 1<<62)(amount(last.Value)); err == nil { // memory-total reports an error
+			total = n
+		}
+	}
 	if share, err := strconv.ParseFloat(found[0].Value, 64); err == nil && strings.HasSuffix(found[0].Key, ".relative") {
-		return strconv.FormatUint(uint64(share*float64(memory.Total())), 10), true
+		return strconv.FormatUint(uint64(share*float64(total)), 10), true
 	}
 	return amount(found[0].Value), true
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"runtime/debug"
 	"sync"
 	"syscall"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/ctl"
 	"amqpd/disk"
+	"amqpd/internal/budget"
 	"amqpd/memory"
 	"amqpd/protocol"
 	"amqpd/protocol/stream"
@@ -223,15 +223,19 @@ func (c *config) checkMemoryLimit() error {
 	return nil
 }
 
+// totalMemory returns the bytes that relative limits refer to.
+func (c *config) totalMemory() uint64 { return cmp.Or(c.memoryTotal, memory.Total()) }
+
 // memoryBudget returns the memory limit in bytes, or 0 for none, and configures the garbage collector
 // for it.
 func memoryBudget(c *config, log *slog.Logger) uint64 {
-	limit := c.memoryLimit.of(memory.Total())
+	limit := c.memoryLimit.of(c.totalMemory())
 	if limit == 0 {
 		log.Warn("no memory alarm: cannot determine the system's memory size; set memory-limit to a size")
 	} else if limit < emptyNodeMemory {
 		log.Warn("memory-limit is below what an empty node needs, so publishers will be blocked", "limit", limit, "needed", emptyNodeMemory)
 	}
+	budget.SetLimit(limit)
 	boundHeap(limit, os.Getenv("GOMEMLIMIT"))
 	return limit
 }
@@ -240,7 +244,7 @@ func memoryBudget(c *config, log *slog.Logger) uint64 {
 func (p *process) gauges(c *config, budget uint64) []*gauge {
 	free := func(uint64) (uint64, error) { return disk.SystemFS{}.Free(c.dataDir) }
 	return []*gauge{
-		memoryGauge(budget, releasing(memory.Resident, debug.FreeOSMemory),
+		memoryGauge(budget, releasing(memory.Resident, releaseMemory),
 			func(on bool) { p.node.SetAlarm(broker.AlarmMemory, on) }),
 		diskGauge(c.diskFreeLimit, free,
 			func(on bool) { p.node.SetAlarm(broker.AlarmDisk, on) }),

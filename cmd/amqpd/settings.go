@@ -82,6 +82,7 @@ type config struct {
 	cluster         clusterSettings
 
 	memoryLimit   memoryLimit // resident memory above which publishers are blocked
+	memoryTotal   uint64      // replaces the detected size of the memory; 0 does not
 	diskFreeLimit uint64      // free bytes below which publishers are blocked; 0 disables
 
 	channelMax       uint16        // highest channel number offered
@@ -475,7 +476,7 @@ var nodeRows = []setting{
 	{
 		key: "segment-size", kind: "size", def: "64MiB", unit: "bytes",
 		changes: atStart,
-		doc:     "size of the message store's files, reduced if the disk cannot hold eight of them; a file is freed when none of its messages is needed",
+		doc:     "size of the message store's files, reduced if the disk cannot hold sixteen of them",
 		set:     into(func(c *config) *uint32 { return &c.segmentSize }, narrow(size(64<<10, 1<<30))),
 	},
 	{
@@ -486,10 +487,17 @@ var nodeRows = []setting{
 		set:     into(func(c *config) *memoryLimit { return &c.memoryLimit }, parseMemoryLimit),
 	},
 	{
+		key: "memory-total", kind: "size", def: "0", unit: "bytes",
+		changes: immediately,
+		doc:     "the memory that a fractional memory-limit refers to; 0 means that of the machine or container",
+		rabbit:  rabbitKeys{keys: totalMemoryKey, text: func(found []rabbitmq.Entry) (string, bool) { return amount(found[0].Value), true }},
+		set:     into(func(c *config) *uint64 { return &c.memoryTotal }, size(0, 1<<62)),
+	},
+	{
 		key: "disk-free-limit", kind: "size", def: "50MB", unit: "bytes",
 		changes: immediately,
 		doc:     "free space on the data directory's disk below which publishers are blocked; 0 disables the alarm",
-		rabbit:  rabbitKeys{keys: "disk_free_limit.relative disk_free_limit.absolute", text: diskSpace},
+		rabbit:  rabbitKeys{keys: "disk_free_limit.relative disk_free_limit.absolute " + totalMemoryKey, text: diskSpace},
 		set:     into(func(c *config) *uint64 { return &c.diskFreeLimit }, size(0, 1<<62)),
 	},
 	{

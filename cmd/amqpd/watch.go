@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"log/slog"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -14,10 +15,12 @@ import (
 const (
 	watchInterval   = time.Second
 	watchShortest   = 10 * time.Millisecond
-	diskRate        = 1 << 30 // bytes per second; no disk fills faster
+	fillRate        = 1 << 30 // bytes per second; neither disk nor memory fills faster
 	memoryClearedAt = 0.95    // fraction of the limit at or below which the alarm clears
 	diskClearedAt   = 1.05    // fraction of the limit at or above which the alarm clears
-	releaseInterval = 10 * time.Second
+	memoryShortest  = 100 * time.Millisecond
+	releaseInterval = time.Second // least time between two releases of memory
+	releaseShare    = 10          // releasing takes at most 1/releaseShare of the time
 )
 
 // gauge is a monitored resource with its limit and alarm state. The watcher's mutex guards it.
@@ -27,8 +30,7 @@ type gauge struct {
 	// exceeded reports whether value is past the limit, and cleared whether it has recovered enough.
 	// In between, the alarm keeps its state.
 	exceeded, cleared func(value, limit uint64) bool
-	// lasts returns the shortest time in which value could pass the limit. If it is nil, watchInterval
-	// is used.
+	// lasts returns the shortest time in which value could pass the limit.
 	lasts      func(value, limit uint64) time.Duration
 	read       func(limit uint64) (uint64, error)
 	raise      func(on bool)
@@ -42,6 +44,9 @@ func memoryGauge(limit uint64, read func(limit uint64) (uint64, error), raise fu
 		name: "memory", limit: limit, read: read, raise: raise,
 		exceeded: func(used, limit uint64) bool { return used > limit },
 		cleared:  func(used, limit uint64) bool { return float64(used) <= memoryClearedAt*float64(limit) },
+		lasts: func(used, limit uint64) time.Duration {
+			return max(time.Duration(float64(limit-used)/fillRate*float64(time.Second)), memoryShortest)
+		},
 	}
 }
 
@@ -52,7 +57,7 @@ func diskGauge(limit uint64, read func(limit uint64) (uint64, error), raise func
 		exceeded: func(free, limit uint64) bool { return free < limit },
 		cleared:  func(free, limit uint64) bool { return float64(free) >= diskClearedAt*float64(limit) },
 		lasts: func(free, limit uint64) time.Duration {
-			return time.Duration(float64(free-limit) / diskRate * float64(time.Second))
+			return time.Duration(float64(free-limit) / fillRate * float64(time.Second))
 		},
 	}
 }
@@ -87,13 +92,13 @@ func (g *gauge) check(log *slog.Logger) (again time.Duration) {
 		log.Info("alarm off", "alarm", g.name, "bytes", value, "limit", g.limit)
 		g.raise(false)
 	}
-	if g.on || g.lasts == nil {
+	if g.on {
 		return watchInterval
 	}
 	return min(max(g.lasts(value, g.limit), watchShortest), watchInterval)
 }
 
-// watcher reads the gauges on its own goroutine: every second, and more often if the disk could fill
+// watcher reads the gauges on its own goroutine: every second, and more often if disk or memory could fill
 // up sooner.
 type watcher struct {
 	mu     sync.Mutex // held while gauges are read or changed
@@ -154,28 +159,41 @@ func (w *watcher) stop() {
 	w.done.Wait()
 }
 
-// releasing wraps a function that reads resident memory. Above the limit, it makes the runtime return
-// idle pages to the system, at most once per releaseInterval, and reads again. Otherwise memory that
-// Go keeps for reuse would hold the alarm on while nothing is queued.
+// releasing wraps a function that reads resident memory. Above the limit, and for as long as the alarm
+// is on, it makes the runtime return idle pages to the system and reads again. Otherwise memory that Go
+// keeps for reuse would hold the alarm on while nothing is queued.
 func releasing(read func() (uint64, error), release func()) func(limit uint64) (uint64, error) {
-	var last time.Time
+	var next time.Time
+	alarm := false
 	return func(limit uint64) (uint64, error) {
 		used, err := read()
-		if err != nil || used <= limit || time.Since(last) < releaseInterval {
-			return used, err
+		if began := time.Now(); err == nil && (used > limit || alarm) && !began.Before(next) {
+			release()
+			next = began.Add(max(releaseInterval, releaseShare*time.Since(began)))
+			used, err = read()
 		}
-		last = time.Now()
-		release()
-		return read()
+		alarm = used > limit || alarm && float64(used) > memoryClearedAt*float64(limit)
+		return used, err
 	}
 }
 
-// boundHeap sets the garbage collector's soft limit to 90 % of limit, so that garbage alone does not
-// raise the alarm. GOGC keeps its default of 100: the message path does not allocate, so rarer
+// releaseMemory returns all unused memory to the system. Pools are emptied only by a second collection.
+func releaseMemory() {
+	runtime.GC()
+	debug.FreeOSMemory()
+}
+
+// binaryResident is about what the program's own code and data add to the runtime's memory, in bytes.
+const binaryResident = 32 << 20
+
+// boundHeap sets the garbage collector's soft limit to 90 % of limit, or lower to leave room for the
+// binary, so that garbage alone does not raise the alarm.
+//
+// GOGC keeps its default of 100: the message path does not allocate, so rarer
 // collections would gain little and cost up to twice the memory. GOMEMLIMIT in the environment takes
 // precedence.
 func boundHeap(limit uint64, environment string) {
 	if environment == "" && limit > 0 {
-		debug.SetMemoryLimit(int64(limit / 10 * 9))
+		debug.SetMemoryLimit(int64(min(limit/10*9, limit-min(binaryResident, limit/4))))
 	}
 }

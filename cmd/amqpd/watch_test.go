@@ -100,7 +100,7 @@ func TestWatcher_ReadsSoonerTheLessIsLeft(t *testing.T) {
 		const limit = 50_000_000
 		var at []int64 // milliseconds
 		begin := time.Now()
-		readings := feed(limit+2*diskRate, limit+diskRate/2, limit+diskRate/8, limit+1, limit, limit-1, limit-1, 2*limit)
+		readings := feed(limit+2*fillRate, limit+fillRate/2, limit+fillRate/8, limit+1, limit, limit-1, limit-1, 2*limit)
 		read := func(limit uint64) (uint64, error) {
 			at = append(at, time.Since(begin).Milliseconds())
 			return readings(limit)
@@ -117,25 +117,24 @@ func TestWatcher_ReadsSoonerTheLessIsLeft(t *testing.T) {
 
 func TestReleasing_GivesPagesBackBeforeTheAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		used, released := uint64(2000), 0
-		read := releasing(func() (uint64, error) { return used, nil }, func() { released++; used -= 100 })
-		for range 20 {
-			if _, err := read(1000); err != nil {
-				t.Fatal(err)
+		used, released := uint64(0), 0
+		read := releasing(func() (uint64, error) { return used, nil }, func() { released++; used -= 20 })
+		for i, step := range []struct {
+			after      time.Duration
+			used, want uint64
+		}{
+			{0, 990, 990}, // within the limit
+			{0, 1100, 1080},
+			{time.Millisecond, 1100, 1100}, // too soon
+			{time.Second, 990, 970},        // the alarm is still on
+			{time.Second, 960, 940},
+			{time.Second, 990, 990},
+		} {
+			time.Sleep(step.after)
+			used = step.used
+			if got, _ := read(1000); got != step.want {
+				t.Errorf("step %d: the reading is %d after %d releases; want %d", i, got, released, step.want)
 			}
-			time.Sleep(time.Second)
-		}
-		if released != 2 {
-			t.Errorf("20 seconds above the limit released %d times; want 2", released)
-		}
-		used = 1000
-		time.Sleep(time.Minute)
-		if got, _ := read(1000); got != 1000 || released != 2 {
-			t.Error("memory within the limit was released")
-		}
-		used = 1050
-		if got, _ := read(1000); got != 950 {
-			t.Errorf("the reading is %d; want 950, from after the release", got)
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"amqpd/internal/budget"
 	"amqpd/message"
 )
 
@@ -78,7 +79,7 @@ func (d *Decoder) Postponed() bool { return d.postponed }
 func (d *Decoder) unpackLarge(unpack func() []byte) []byte {
 	large.Lock()
 	defer large.Unlock()
-	if d.postponed = large.held.Load() >= maxHeld; d.postponed {
+	if d.postponed = large.held.Load() >= int64(budget.Fit(maxHeld, 8)); d.postponed {
 		return nil
 	}
 	list := unpack()

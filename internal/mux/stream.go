@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"amqpd/internal/budget"
 )
 
 // stream implements net.Conn. The session's mu guards its fields.
@@ -32,7 +34,7 @@ type stream struct {
 
 // window returns the limit for unacked. REQUIRES mu.
 func (st *stream) window() int {
-	return min(minWindow+(sharedBudget-st.s.borrowed)/budgetShare, maxWindow)
+	return min(minWindow+max(budget.Fit(sharedBudget, 16)-st.s.borrowed, 0)/budgetShare, maxWindow)
 }
 
 // setUnacked sets unacked, and the stream's part of the shared budget. REQUIRES mu.

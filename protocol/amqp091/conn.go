@@ -82,7 +82,7 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 		ch.free()
 	}
 	c.closed = c.closed[:0]
-	p.Held = c.keepPartial()
+	p.Held, p.Expected = c.keepPartial()
 	p.Need = int(min(amqp.FrameSize(b[p.Used:]), uint64(c.frameMax)+amqp.FrameOverhead))
 	return p, err
 }

@@ -38,10 +38,11 @@ func (ch *channel) contentFrame(f *amqp.Frame) (err error) {
 	return err
 }
 
-// keepPartial copies incomplete messages out of the read buffer and returns their size in bytes.
-func (c *conn) keepPartial() (size int) {
+// keepPartial copies incomplete messages out of the read buffer. It returns the bytes that they take now, and
+// those that their bodies will take.
+func (c *conn) keepPartial() (size, expected int) {
 	if c.partial == 0 {
-		return 0
+		return 0, 0
 	}
 	c.partial = 0
 	for _, ch := range c.channels {
@@ -49,8 +50,11 @@ func (c *conn) keepPartial() (size int) {
 			ch.copied = true
 			ch.content.Keep()
 			size += ch.content.Size()
+			if m := ch.content.Content(); m.HeaderPayload != nil && !m.TooLarge {
+				expected += int(min(m.Header.BodySize, largestFrame))
+			}
 			c.partial++
 		}
 	}
-	return size
+	return size, expected
 }
