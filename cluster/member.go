@@ -55,6 +55,8 @@ type Status struct {
 	Snapshot  uint64 // index of the last snapshot
 	Traffic
 	With map[string]Traffic // traffic by peer ID
+
+	CommitLatency time.Duration // of this node's last proposal
 }
 
 // Members returns all members, sorted by name.
@@ -149,6 +151,7 @@ func (n *Node) voters() []string {
 func (n *Node) Status() Status {
 	s := Status{Cluster: n.clusterID(), Voters: len(n.voters()), Applied: n.fsm.index(), LogSize: n.raftLog.size.Load()}
 	s.Leader, _ = n.leaderNow()
+	s.CommitLatency = time.Duration(n.commitLatency.Load())
 	s.Traffic, s.With = n.streams.traffic.now()
 	if r := n.consensus(); r != nil {
 		s.Term, s.Last, s.Committed = r.CurrentTerm(), r.LastIndex(), r.CommitIndex()

@@ -14,6 +14,8 @@ import (
 
 // Node is this process's handle on the cluster.
 type Node struct {
+	commitLatency atomic.Int64 // see Status
+
 	config  Config
 	log     *slog.Logger
 	clock   *clock
@@ -158,8 +160,10 @@ func (n *Node) Propose(ctx context.Context, entry []byte) (any, error) {
 	}
 	ctx, cancel := n.during(ctx)
 	defer cancel()
+	began := time.Now()
 	o := n.proposals.propose(ctx, item{kind: itemEntry, payload: entry})
 	if o.err == nil {
+		n.commitLatency.Store(int64(time.Since(began)))
 		n.awaitPeers(ctx, o.index)
 	}
 	return o.result, o.err

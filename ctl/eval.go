@@ -3,6 +3,7 @@ package ctl
 import (
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 )
 
@@ -47,6 +48,27 @@ func reachedTargetSize(c *call) error {
 	return c.say("%t", err == nil)
 }
 
+// binaryTerm matches an Erlang binary that is written as text, in either form.
+const binaryTerm = `\s*(?:list_to_binary\(|<<)\s*"((?:[^"\\]|\\.)*)"\s*(?:\)|>>)\s*`
+
+var (
+	// passwordCheck is the expression by which Puppet finds out whether a password has changed.
+	passwordCheck = regexp.MustCompile(`^rabbit_access_control:check_user_pass_login\(` + binaryTerm + `,` + binaryTerm + `\)$`)
+	termEscapes   = strings.NewReplacer(`\\`, `\`, `\"`, `"`)
+)
+
+// evalPasswordCheck prints the result of passwordCheck for two terms.
+func evalPasswordCheck(c *call, user, password string) error {
+	valid, err := c.checkPassword(termEscapes.Replace(user), termEscapes.Replace(password))
+	switch {
+	case err != nil:
+		return err
+	case valid:
+		return c.say(`{ok,{user,<<"%s">>}}`, user)
+	}
+	return c.say(`{refused,<<"%s">>,"user '~ts' - invalid credentials",[<<"%[1]s">>]}`, user)
+}
+
 // eval implements rabbitmqctl eval, which in RabbitMQ runs Erlang code on the node.
 func eval(c *call) error {
 	if len(c.args) == 0 {
@@ -59,6 +81,9 @@ func eval(c *call) error {
 	text := strings.TrimSuffix(strings.TrimSpace(c.args[0]), ".")
 	if answer, known := expressions[strings.Join(strings.Fields(text), "")]; known {
 		return answer(c)
+	}
+	if terms := passwordCheck.FindStringSubmatch(text); terms != nil {
+		return evalPasswordCheck(c, terms[1], terms[2])
 	}
 	return fail(exitUnavailable, "amqpd runs no Erlang, so it cannot evaluate %q; rabbitmqctl help lists what it can do", text)
 }

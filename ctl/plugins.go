@@ -55,23 +55,29 @@ func listPlugins(c *call) error {
 		return fail(exitData, "%s", err)
 	}
 	c.banner(`Listing plugins with pattern "%s" ...`, pattern)
-	on, err := c.runningPlugins()
+	explicit, err := c.enabledPlugins(c.pluginsFile())
 	if err != nil {
 		return err
 	}
-	found := slices.Clone(on)
-	if !c.flag("enabled") && !c.flag("implicitly-enabled") {
-		found = slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(unsupportedPlugins))
+	on := builtInOn(explicit)
+	found := slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(unsupportedPlugins))
+	if c.flag("implicitly-enabled") {
+		found = slices.Concat(on, explicit)
+	} else if c.flag("enabled") {
+		found = slices.Clone(explicit)
 	}
 	found = slices.DeleteFunc(found, func(name string) bool { return !matches.MatchString(name) })
-	slices.Sort(found)
+	found = slices.Compact(slices.Sorted(slices.Values(found)))
 	release := c.rabbitMQVersion()
 	if c.structured() {
 		list := []object{}
 		for _, name := range found {
 			p := object{"enabled": "not_enabled", "name": name, "running": false, "version": release}
 			if slices.Contains(on, name) {
-				p["enabled"], p["running"], p["running_version"] = "enabled", true, release
+				p["enabled"], p["running"], p["running_version"] = "implicit", true, release
+			}
+			if slices.Contains(explicit, name) {
+				p["enabled"] = "enabled"
 			}
 			list = append(list, p)
 		}
@@ -88,7 +94,10 @@ func listPlugins(c *call) error {
 	for _, name := range found {
 		state := "  "
 		if slices.Contains(on, name) {
-			state = "E*"
+			state = "e*"
+		}
+		if slices.Contains(explicit, name) {
+			state = "E" + state[1:]
 		}
 		fmt.Fprintf(c.Out, "[%s] %-*s %s\n", state, width, name, release)
 	}

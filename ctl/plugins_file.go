@@ -13,8 +13,8 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// switches lists the built-in plugins that can be disabled, each with the setting that controls its
-// listeners. The others open no port and are always on.
+// switches lists the built-in plugins that can be disabled, each with the setting that controls it.
+// The others do nothing until they are used, and are always on.
 var switches = []struct {
 	plugin, setting string // a plugin without a setting only depends on others
 	usual           bool   // it is on if there is no list of plugins
@@ -28,6 +28,19 @@ var switches = []struct {
 	{"rabbitmq_web_mqtt", "web-mqtt-protocol", false},
 	{"rabbitmq_stomp", "stomp-protocol", false},
 	{"rabbitmq_web_stomp", "web-stomp-protocol", false},
+	{"rabbitmq_message_timestamp", "message-timestamp", false},
+	{"rabbitmq_routing_node_stamp", "message-routed-by", false},
+}
+
+// switchValue returns the value that turns the setting of a plugin on or off.
+func switchValue(setting string, on bool) string {
+	switch {
+	case !strings.HasPrefix(setting, "message-"):
+		return strconv.FormatBool(on)
+	case on:
+		return "if-missing"
+	}
+	return "off"
 }
 
 // pluginsFile returns the path of the enabled_plugins file: that of the running local node, or else
@@ -69,7 +82,7 @@ func (c *call) enabledPlugins(path string) ([]string, error) {
 	}
 	for _, s := range switches {
 		var setting struct{ Value string }
-		if !s.usual && s.setting != "" && c.get(c.settings(s.setting), &setting) == nil && setting.Value == "true" {
+		if !s.usual && s.setting != "" && c.get(c.settings(s.setting), &setting) == nil && (setting.Value == switchValue(s.setting, true) || setting.Value == "overwrite") {
 			names = append(names, s.plugin)
 		}
 	}
@@ -133,7 +146,7 @@ func (c *call) applySwitches(before, after []string) error {
 	}
 	for _, s := range switches {
 		if on := rabbitmq.Enables(after, s.plugin); s.setting != "" && on != rabbitmq.Enables(before, s.plugin) {
-			if err := c.put(c.settings(s.setting), object{"value": strconv.FormatBool(on)}); err != nil {
+			if err := c.put(c.settings(s.setting), object{"value": switchValue(s.setting, on)}); err != nil {
 				return err
 			}
 		}

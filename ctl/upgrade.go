@@ -40,11 +40,14 @@ func (c *call) awaitSafeToStop(what, check string) error {
 	return err
 }
 
-// maintain drains or revives the node. On a standalone node it does nothing, because the queues cannot
-// move.
+// maintain drains or revives the node. A standalone node only changes its status.
 func (c *call) maintain(request object) (clustered bool, err error) {
 	err = c.post(path("nodes", c.node.Node, "actions"), request)
-	if hasStatus(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), "is not in a cluster") {
+	sign := err // a standalone node has no preview, and one of an earlier release refuses the action too
+	if err == nil {
+		_, sign = c.previewDrain(0)
+	}
+	if hasStatus(sign, http.StatusBadRequest) && strings.HasSuffix(sign.Error(), "is not in a cluster") {
 		c.banner("Node %s is not in a cluster, so its queues stay where they are", c.node.Node)
 		return false, nil
 	}

@@ -104,6 +104,16 @@ func hashPassword(c *call) error {
 	return c.say("%s", hash)
 }
 
+// checkPassword reports whether a user can log in.
+func (c *call) checkPassword(name, password string) (valid bool, err error) {
+	err = c.node.login(c.ctx, name, password)
+	if r := (*apiError)(nil); errors.As(err, &r) && r.status < http.StatusInternalServerError {
+		// A valid user without a management tag is rejected with a different reason.
+		return r.status != http.StatusUnauthorized || r.reason == "Not management user", nil
+	}
+	return err == nil, err
+}
+
 // authenticateUser implements rabbitmqctl authenticate_user.
 func authenticateUser(c *call) error {
 	name := c.args[0]
@@ -112,12 +122,10 @@ func authenticateUser(c *call) error {
 	if err != nil {
 		return err
 	}
-	// A valid user without a management tag is rejected with a different reason.
-	err = c.node.login(c.ctx, name, password)
-	if r := (*apiError)(nil); errors.As(err, &r) && r.status == http.StatusUnauthorized && r.reason != "Not management user" {
-		return fail(exitData, "Error: failed to authenticate user \"%s\"\nuser '%s' - invalid credentials", name, name)
-	} else if err != nil && r == nil {
+	if valid, err := c.checkPassword(name, password); err != nil {
 		return err
+	} else if !valid {
+		return fail(exitData, "Error: failed to authenticate user \"%s\"\nuser '%s' - invalid credentials", name, name)
 	}
 	fmt.Fprintln(c.Out, "Success")
 	return nil

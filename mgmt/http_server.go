@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/audit"
@@ -73,6 +74,8 @@ type Server struct {
 	signOn       *SignOn
 	targetSize   int // Options.TargetClusterSize
 	nodeTags     map[string]string
+
+	drained atomic.Bool // a standalone node is under maintenance
 
 	sessions sessions
 	lookups  chan struct{} // one element for each search for a session on other nodes

@@ -70,10 +70,7 @@ var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*
 	{"disk_free_alarm", func(n *node) value { return boolean(n.DiskAlarm) }},
 	{"rates_mode", func(*node) value { return str("basic") }},
 	{"net_ticktime", func(n *node) value { return integer(int(cmp.Or(n.NetTickTime, time.Minute) / time.Second)) }},
-	{"being_drained", func(n *node) value {
-		agreed, known := n.c.view().Node(n.ID)
-		return boolean(known && agreed.Draining)
-	}},
+	{"being_drained", func(n *node) value { return boolean(n.c.draining(n.ID)) }},
 	{"db_dir", func(n *node) value { return str(n.DataDir) }},
 	{"damaged_files", func(n *node) value { return integer(n.SetAside.Files) }},
 	{"damaged_files_size", func(n *node) value { return integer(n.SetAside.Octets) }},
@@ -243,8 +240,33 @@ func (c *call) namedNode() (*meta.Node, error) {
 	return n, nil
 }
 
+// draining reports whether the node with an ID is under maintenance.
+func (c *call) draining(id string) bool {
+	n, known := c.view().Node(id)
+	return known && n.Draining || c.s.drained.Load()
+}
+
+// maintainAlone drains or revives a standalone node. Its queues cannot move, so that only changes what its status
+// and health checks say, until the next start.
+func maintainAlone(c *call) error {
+	_, action, err := c.action()
+	if err != nil {
+		return err
+	}
+	command, known := nodeActions[action]
+	if !known || command.Leaving {
+		return badRequest("node '%s' is not in a cluster", c.path("node"))
+	}
+	c.s.drained.Store(command.Draining)
+	c.s.log.Info("maintenance mode changed", "on", command.Draining)
+	return c.done(nil)
+}
+
 // postNodeAction handles POST /api/nodes/{node}/actions.
 func postNodeAction(c *call) error {
+	if c.s.broker.Cluster() == nil && c.path("node") == c.s.broker.NodeName() {
+		return maintainAlone(c)
+	}
 	n, err := c.namedNode()
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"bytes"
 	"crypto/sha256"
 	_ "embed" // the command line tool
 	"encoding/base64"
@@ -63,4 +64,7 @@ func toolPage(c *call) error {
 }
 
 // tool handles GET /cli/rabbitmqadmin.
-func tool(c *call) error { return c.file("application/octet-stream", rabbitmqadmin) }
+func tool(c *call) error {
+	// Puppet compares the version with the node's.
+	return c.file("application/octet-stream", bytes.Replace(rabbitmqadmin, []byte("%%VERSION%%"), []byte(c.s.broker.RabbitMQVersion()), 1))
+}

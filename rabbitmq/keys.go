@@ -68,7 +68,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 		credit_flow_default_credit message_store_shutdown_timeout management.db_cache_multiplier raft.adaptive_failure_detector.*`},
 	{noEffect, ownCluster, `cluster_formation.* cluster_partition_handling.* cluster_keepalive_interval
 		mnesia_table_loading_retry_limit mnesia_table_loading_retry_timeout mnesia_table_loading_timeout
-		mirroring_sync_batch_size mirroring_sync_max_throughput metadata_store.* prevent_startup_if_node_was_reset RABBITMQ_CLUSTER_NODE_NAME`},
+		mirroring_sync_batch_size mirroring_sync_max_throughput metadata_store.* prevent_startup_if_node_was_reset`},
 	{noEffect, "set it with the policy key queue-master-locator", "queue_master_locator queue_leader_locator"},
 	{noEffect, "amqpd has a different message store; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
 		msg_store_file_size_limit msg_store_credit_disc_bound raft.* quorum_queue.* classic_queue.* stream_queue.*`},
@@ -76,6 +76,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "put it into the definitions, or set it over the management API", "default_users.* default_policies.* runtime_parameters.*"},
 	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.*"},
 	{noEffect, "the management API, the console and the metrics have no such option", "management.* management_agent.* prometheus.*"},
+	{noEffect, "an empty directory is in the place of this file, as when Docker mounts a file that does not exist", "empty_directory"},
 	{noEffect, "amqpd connects to no cloud service", "aws.*"},
 	{noEffect, "a shovel or an upstream takes its options from its own definition and URI", "amqp_client.* shovel.* rabbitmq_shovel.* federation.* rabbitmq_federation.*"},
 	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},

@@ -1,12 +1,15 @@
 package main
 
-import "amqpd/broker"
+import (
+	"amqpd/broker"
+	"amqpd/rabbitmq"
+)
 
 // clientRows are the settings that change what publishes and declares do.
 var clientRows = []setting{
-	interceptorRow("message-timestamp", "set_header_timestamp", func(i *broker.Interceptors) *broker.Intercept { return &i.Timestamp },
+	interceptorRow("message-timestamp", "set_header_timestamp", "rabbitmq_message_timestamp", func(i *broker.Interceptors) *broker.Intercept { return &i.Timestamp },
 		"its time of arrival, in the timestamp property and the header timestamp_in_ms"),
-	interceptorRow("message-routed-by", "set_header_routing_node", func(i *broker.Interceptors) *broker.Intercept { return &i.RoutingNode },
+	interceptorRow("message-routed-by", "set_header_routing_node", "rabbitmq_routing_node_stamp", func(i *broker.Interceptors) *broker.Intercept { return &i.RoutingNode },
 		"the name of the publisher's node, in the header x-routed-by"),
 	{
 		key: "relaxed-quorum-redeclare", kind: "switch", def: "false",
@@ -30,22 +33,22 @@ var interceptModes = []choice[broker.Intercept]{
 }
 
 // interceptorRow returns the setting for one field of broker.Interceptors. In RabbitMQ the presence of
-// the key enables the interceptor, and its value says whether to overwrite.
-func interceptorRow(key, rabbit string, field func(*broker.Interceptors) *broker.Intercept, what string) setting {
-	mode := func(overwrite string) string {
-		switch overwrite {
-		case "true":
-			return "overwrite"
-		case "false":
-			return "if-missing"
+// the key enables the interceptor, and its value says whether to overwrite. Before 3.12 it was a plugin.
+func interceptorRow(key, rabbit, plugin string, field func(*broker.Interceptors) *broker.Intercept, what string) setting {
+	mode := func(found []rabbitmq.Entry) (string, bool) {
+		switch e := found[0]; {
+		case e.Key == rabbitmq.PluginKey+plugin || e.Value == "false":
+			return "if-missing", true
+		case e.Value == "true":
+			return "overwrite", true
 		}
-		return overwrite
+		return found[0].Value, true
 	}
 	return setting{
 		key: key, kind: "word", def: "off",
 		changes: immediately,
 		doc:     "give each published message " + what + ": off, if-missing or overwrite",
-		rabbit:  rabbitKeys{keys: "message_interceptors.incoming." + rabbit + ".overwrite", text: each(mode)},
+		rabbit:  rabbitKeys{keys: "message_interceptors.incoming." + rabbit + ".overwrite " + rabbitmq.PluginKey + plugin, text: mode},
 		set:     into(func(c *config) *broker.Intercept { return field(&c.interceptors) }, oneOf(interceptModes)),
 	}
 }

@@ -27,7 +27,7 @@ var flagGroups = []struct{ title, prefixes string }{
 	{"STOMP", "stomp- web-stomp-"},
 	{"Shovels", "static-shovels shovel-"},
 	{"Queues and storage", "default-queue-type queue-types relaxed-quorum- sync segment-size"},
-	{"Limits", "memory-limit disk-free-limit max-"},
+	{"Limits", "memory- disk-free-limit max-"},
 	{"New virtual hosts", "default-vhost-"},
 	{"Cluster", "cluster-"},
 	{"Logins", "auth- anonymous-login- ssl-cert-login- loopback-users password-"},

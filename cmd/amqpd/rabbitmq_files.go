@@ -108,6 +108,12 @@ func moreFiles(dirs []string, named string) (files []string, err error) {
 // readAll reads files in order. One of them may be plugins, the list of enabled plugins.
 func readAll(files []string, plugins string) (c rabbitmq.Conf, err error) {
 	for _, file := range files {
+		if isDir(file) {
+			if entries, err := os.ReadDir(file); err == nil && len(entries) == 0 {
+				c = append(c, rabbitmq.Entry{Key: "empty_directory", Value: file, Place: file})
+				continue
+			}
+		}
 		read := rabbitmq.Read
 		if file == plugins {
 			read = rabbitmq.Plugins

@@ -150,3 +150,37 @@ func TestLoadConfig_ErlangFlagsThatRestrict(t *testing.T) {
 	c, err := load(t, "", "")
 	wantTexts(t, c, err, "loopback-users=app tls-versions=tlsv1.3")
 }
+
+func TestLoadConfig_SetupsOfContainers(t *testing.T) {
+	const cookie = "RABBITMQ_ERL_COOKIE=abcdefghijklmnop "
+	for variables, settings := range map[string]string{
+		cookie + "RABBITMQ_NODE_TYPE=stats":                                        "cluster-listen=:25672 cluster-join= default-user=user default-pass=bitnami",
+		cookie + "RABBITMQ_NODE_NAME=rabbit@b RABBITMQ_CLUSTER_NODE_NAME=rabbit@a": "cluster-join=a:25672 cluster-expect=never",
+		cookie + "RABBITMQ_NODE_NAME=rabbit@a RABBITMQ_CLUSTER_NODE_NAME=rabbit@a": "cluster-expect=1",
+		"RABBITMQ_CLUSTER_NODE_NAME=rabbit@a HOME=/nowhere":                        "",
+		"RABBITMQ_PASSWORD=s3cret":                                                 "default-user=user default-pass=s3cret",
+		"RABBITMQ_PASSWORD=guest":                                                  "default-user=guest",
+		"RABBITMQ_PLUGINS=rabbitmq_message_timestamp":                              "message-timestamp=if-missing message-routed-by=off",
+		"": "memory-total=1GB disk-free-limit=2000000000",
+	} {
+		t.Run(variables, func(t *testing.T) {
+			for pair := range strings.FieldsSeq(variables) {
+				name, value, _ := strings.Cut(pair, "=")
+				t.Setenv(name, value)
+			}
+			dir := dirOf(t, map[string]string{"conf.d/a.conf": totalMemoryKey + " = 1GB\ndisk_free_limit.relative = 2.0"})
+			if err := os.Mkdir(filepath.Join(dir, "rabbitmq.conf"), 0o755); err != nil { // Docker's stand-in for a missing file
+				t.Fatal(err)
+			}
+			c, err := load(t, "", "", "--config", dir)
+			if refused := settings == ""; (err != nil) != refused {
+				t.Fatalf("error: %v", err)
+			}
+			for pair := range strings.FieldsSeq(settings) {
+				if key, want, _ := strings.Cut(pair, "="); c.texts[key] != want {
+					t.Errorf("%s is %q, want %q", key, c.texts[key], want)
+				}
+			}
+		})
+	}
+}

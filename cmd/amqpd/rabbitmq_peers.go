@@ -14,7 +14,10 @@ import (
 const clusterPort = "25672"
 
 // namedPeers are the keys that name other nodes.
-const namedPeers = "cluster_formation.classic_config.nodes.$node cluster_formation.dns.hostname"
+const namedPeers = "cluster_formation.classic_config.nodes.$node cluster_formation.dns.hostname " + seedKey
+
+// seedKey is the variable by which a node of Bitnami's image names the node to join.
+const seedKey = "RABBITMQ_CLUSTER_NODE_NAME"
 
 // peerKeys are RabbitMQ's peer discovery keys and its cookie, without which its nodes cannot join
 // either.
@@ -60,6 +63,9 @@ func peers(found []rabbitmq.Entry) (all []string, first string) {
 		if _, host, named := strings.Cut(e.Value, "@"); named && rabbitmq.Match("cluster_formation.classic_config.nodes.$node", e.Key) {
 			all = append(all, peerAddress(host, found))
 		}
+	}
+	if seed := valueOf(found, seedKey); seed != "" {
+		all = append(all, peerAddress(seed[strings.Index(seed, "@")+1:], found))
 	}
 	if len(all) > 0 {
 		first = all[0]
@@ -155,6 +161,8 @@ func expected(found []rabbitmq.Entry) (string, bool) {
 	case isFirst(first, found):
 		return "1", true
 	case inKubernetes(found): // DNS may at first list only some pods, without the first
+		return neverForms, true
+	case valueOf(found, seedKey) != "":
 		return neverForms, true
 	case sizeHint(found) != "":
 		return sizeHint(found), true

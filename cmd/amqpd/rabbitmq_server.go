@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -51,8 +54,12 @@ func rabbitmqServerCommand() *cobra.Command {
 	useRabbitDefaults(show)
 	cmd.AddCommand(show)
 	detached := cmd.Flags().Bool("detached", false, "run in the background")
+	cmd.Args = cobra.ArbitraryArgs
 	serve := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "amqpd: ignoring %q, as RabbitMQ does; --config names a configuration file\n", args)
+		}
 		if *detached {
 			return startDetached(cmd)
 		}
@@ -106,7 +113,25 @@ func forErlang(args []string) []string {
 	return ours
 }
 
-// startDetached runs the same command in a new session, without waiting for it.
+const (
+	// detachedVariable tells a detached node that its parent waits on descriptor 3.
+	detachedVariable = "_AMQPD_DETACHED"
+	// detachedWait limits that wait, because a node may need others that the caller has yet to start.
+	detachedWait = 10 * time.Second
+)
+
+// releaseParent lets the process that has detached this one exit.
+func releaseParent() {
+	if os.Getenv(detachedVariable) != "" {
+		os.Unsetenv(detachedVariable)
+		parent := os.NewFile(3, "parent")
+		_, _ = parent.Write([]byte{1}) // it may have stopped waiting
+		_ = parent.Close()
+	}
+}
+
+// startDetached runs the same command in a new session. It waits until that node is ready, because scripts go on
+// with a command at once.
 func startDetached(cmd *cobra.Command) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -116,8 +141,18 @@ func startDetached(cmd *cobra.Command) error {
 	behind := exec.Command(self, again...)
 	behind.Args[0] = os.Args[0]
 	behind.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := behind.Start(); err != nil {
+	ready, theirs, err := os.Pipe()
+	if err != nil {
 		return err
+	}
+	defer ready.Close()
+	behind.ExtraFiles, behind.Env = []*os.File{theirs}, append(os.Environ(), detachedVariable+"=1")
+	if err := errors.Join(behind.Start(), theirs.Close(), ready.SetReadDeadline(time.Now().Add(detachedWait))); err != nil {
+		return err
+	}
+	if _, err := ready.Read(make([]byte, 1)); err == io.EOF { // RabbitMQ exits with 0 in this case too
+		fmt.Fprintln(cmd.ErrOrStderr(), "amqpd: the node has exited; start it without -detached to see why")
+		return behind.Process.Release()
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "started as process %d\n", behind.Process.Pid)
 	return behind.Process.Release()

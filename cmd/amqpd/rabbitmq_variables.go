@@ -22,6 +22,7 @@ var rabbitNames = []struct{ variable, key string }{
 	{"RABBITMQ_VHOST", "default_vhost"},
 	{"RABBITMQ_NODE_NAME", "nodename"},
 	{"RABBITMQ_ERL_COOKIE", "distributed_cookie"},
+	{seedKey, seedKey},
 	{"RABBITMQ_NODE_PORT_NUMBER", "listeners.tcp.default"},
 	{"RABBITMQ_MANAGEMENT_PORT_NUMBER", "management.tcp.port"},
 	{"RABBITMQ_MANAGEMENT_BIND_IP", "management.tcp.ip"},
@@ -72,7 +73,27 @@ func withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, err
 			c = withPluginList(c, variable, names)
 		}
 	}
-	return c.With(tlsVariables(get)).With(set), nil
+	c = bitnamiDefaults(get).With(c).With(tlsVariables(get)).With(set)
+	if get(seedKey) != "" && len(c.With(cookieFile(c)).Find([]string{"distributed_cookie"})) == 0 {
+		return nil, fmt.Errorf("%s: a node cannot join another without a cookie: give all nodes the same RABBITMQ_ERL_COOKIE", seedKey)
+	}
+	return c, nil
+}
+
+// bitnamiDefaults returns the defaults of Bitnami's image, if the variables or the volume show that the setup was
+// written for it.
+func bitnamiDefaults(get func(string) string) (c rabbitmq.Conf) {
+	const place = "the defaults of Bitnami's image"
+	if get("RABBITMQ_NODE_TYPE") != "" && get("RABBITMQ_ERL_COOKIE") != "" { // other nodes may join this one
+		c = append(c, rabbitmq.Entry{Key: portKey, Value: clusterPort, Place: place})
+	}
+	sign := firstOf(get("RABBITMQ_PASSWORD"), get("RABBITMQ_PASSWORD_FILE"), get("BITNAMI_APP_NAME"), get("RABBITMQ_NODE_TYPE"), get(seedKey))
+	// RabbitMQ's own image may share a file of variables with its clients.
+	shared := sign == "guest" || firstOf(get("RABBITMQ_USER"), get("RABBITMQ_DEFAULT_USER"), get("RABBITMQ_DEFAULT_PASS")) != ""
+	if !shared && (sign != "" || strings.HasPrefix(get("AMQPD_DATA_DIR"), "/bitnami/")) {
+		c = append(c, rabbitmq.Entry{Key: "default_user", Value: "user", Place: place}, rabbitmq.Entry{Key: "default_pass", Value: "bitnami", Place: place})
+	}
+	return c
 }
 
 // isYes reports whether container images treat a variable's value as true.

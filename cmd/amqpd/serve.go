@@ -199,6 +199,7 @@ func (p *process) start(c *config, signals <-chan os.Signal) error {
 	p.log.Info("ready", "version", version, "console", p.consoleURL(c), "node", c.nodeName, "data_dir", c.dataDir, "memory_limit", budget,
 		"took", time.Since(begin).Round(time.Millisecond), "status", "Server startup complete") // RabbitMQ's text, which test suites wait for
 	p.announce()
+	releaseParent()
 	if p.reloadPending {
 		p.reloadPending = false
 		p.reload(p.readAgain)

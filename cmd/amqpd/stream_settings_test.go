@@ -135,7 +135,7 @@ func TestPlugins_StreamIsSwitchedAtOnce(t *testing.T) {
 	for _, step := range [][3]string{{"enable", "rabbitmq_stream_management", "true"}, {"disable", "rabbitmq_stream", "false"}} {
 		n.command("rabbitmq-plugins", step[0], step[1])
 		n.expect(guest, "GET http /api/settings/stream-protocol", "", 200, `"value":"`+step[2]+`"`)
-		if on := n.command("rabbitmq-plugins", "list", "-E", "-m"); strings.Contains(on, "rabbitmq_stream\n") != (step[2] == "true") {
+		if on := n.command("rabbitmq-plugins", "list", "-e", "-m"); strings.Contains(on, "rabbitmq_stream\n") != (step[2] == "true") {
 			t.Errorf("after %s: %s", step[0], on)
 		}
 	}

@@ -12,3 +12,11 @@ rabbitmqctl delete_user guest
 rabbitmqctl list_users
 rabbitmqctl list_permissions -p shop
 rabbitmqctl list_policies -p shop
+# What Puppet and Ansible ask at every run.
+for password in n3w s3cret; do
+  rabbitmqctl eval "rabbit_access_control:check_user_pass_login(list_to_binary(\"app\"), list_to_binary(\"$password\"))." | grep -oE '^\{(ok|refused)'
+done
+for action in drain revive; do
+  rabbitmq-upgrade -q $action >/dev/null
+  rabbitmq-diagnostics -q status --formatter json | grep -oE '"is_under_maintenance":[a-z]+'
+done
