@@ -121,7 +121,6 @@ func (b *Broker) spaceChanged() {
 // to clients that wait for a confirm, which may not come until space is freed. During any alarm of this
 // node it calls relieve every second.
 func (b *Broker) watchSpace() {
-	b.life.background.Go(b.watchSpill)
 	var since time.Time
 	for {
 		var again <-chan time.Time

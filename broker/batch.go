@@ -391,14 +391,23 @@ func (t *batch) storeLarge(m *batchMessage) store.Pos {
 	return t.log.PutDurable(m.env, m.forQueue(), m.body)
 }
 
-// retain gives a queue entry a reference to m. For a message with one queue that is the batch's own
+// transientCopy returns the position of m for a queue that does not log it, although it is in the log for another.
+// A reference without an entry would keep that segment from being compacted.
+func (t *batch) transientCopy(m *batchMessage) store.Pos {
+	if m.transientPos == 0 {
+		m.transientPos = t.b.store.PutTransient(m.env, m.forQueue(), m.body)
+	}
+	return m.transientPos
+}
+
+// retain gives a queue entry a reference to m at pos. For a message with one queue that is the batch's own
 // reference.
-func (t *batch) retain(m *batchMessage) {
-	if m.spare && !m.shared {
+func (t *batch) retain(m *batchMessage, pos store.Pos) {
+	if m.spare && !m.shared && pos == m.pos {
 		m.spare = false
 		return
 	}
-	t.b.store.Retain(m.pos, 1)
+	t.b.store.Retain(pos, 1)
 }
 
 // lock locks o, after unlocking any other output, and marks it to be flushed with the batch.
@@ -432,6 +441,9 @@ func (t *batch) reportOutcomes() {
 		m := &t.msgs[i]
 		if m.spare {
 			t.b.store.Release(m.pos)
+		}
+		if m.transientPos != 0 {
+			t.b.store.Release(m.transientPos)
 		}
 		logged = logged || m.logged
 		promised = promised || m.tag != 0

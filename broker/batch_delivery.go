@@ -19,6 +19,7 @@ type batchMessage struct {
 	body         []byte
 	ttl          int64 // per-message expiration in ms, or -1
 	pos          store.Pos
+	transientPos store.Pos // of a copy for the queues that do not log it, or 0; the batch holds a reference
 	priority     uint8
 	mandatory    bool
 	returnable   bool        // see unconfirmed

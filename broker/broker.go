@@ -76,7 +76,7 @@ type Broker struct {
 // lifecycle holds what Stop needs to end the broker's goroutines in order.
 type lifecycle struct {
 	readers    sync.WaitGroup     // connection readers
-	background sync.WaitGroup     // watchConsumers, watchSpace, clusterMonitor, pauseMinority
+	background sync.WaitGroup     // watchConsumers, watchSpace, watchSpill, clusterMonitor, pauseMinority
 	ending     context.Context    // ends all waits for other nodes
 	endWaits   context.CancelFunc // cancels ending; may be called twice
 	asking     context.Context    // ends all waits for login backends
@@ -175,6 +175,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)
+	b.life.background.Go(b.watchSpill)
 	b.declareEventExchange() // first, because the definitions may bind to it
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))

@@ -166,11 +166,7 @@ func (t *batch) publishDeadLetters() {
 
 // throttleMoves slows the broker's own publishing to the speed of the disk. It does not wait for space, because
 // timers and moves are what frees some.
-func (b *Broker) throttleMoves() {
-	if !b.store.Full() {
-		b.store.Throttle()
-	}
-}
+func (b *Broker) throttleMoves() { b.store.Pace(0) }
 
 // moveStep limits the body bytes of the dead letters that are published before their originals are dropped, and
 // so the extra disk space that moving a backlog takes.

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/internal/budget"
 )
 
 // reports buffers the broker's messages about itself until a timer publishes them, because they arise under
@@ -40,7 +41,7 @@ func (x *reports) init(b *Broker, exchange string) {
 func (x *reports) add(r *report, size int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.bytes+size > reportMaxBytes {
+	if x.bytes+size > budget.Fit(reportMaxBytes, 16) {
 		x.lost++
 		return
 	}

@@ -280,6 +280,9 @@ func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	as.Pos, as.TTL, as.Size, as.Priority, as.Persistent = m.pos, m.ttl, uint32(len(m.body)), m.priority, q.persists(m)
 	as.Elsewhere, as.Redelivered, as.Restored, as.Deliveries = m.keptBySender, m.redelivered, m.restored, m.deliveries
+	if !as.Persistent && m.pos != 0 && !m.pos.Transient() && q.leader == nil && (!q.durable || as.Key == store.Key{}) {
+		as.Pos = t.transientCopy(m)
+	}
 	logged := len(t.fx.Persist)
 	outcome := q.core.Offer(t.now, as, &t.fx)
 	if outcome == queue.Absorbed { // the confirm vouches for an earlier entry, which may not be on disk yet
@@ -289,7 +292,7 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	m.refused = m.refused || outcome != queue.Accepted
 	m.logged = m.logged || len(t.fx.Persist) > logged
 	if outcome != queue.Refused {
-		t.retain(m)
+		t.retain(m, as.Pos)
 		if m.deadLetter != nil {
 			m.deadLetter.accepted(q.id)
 		}

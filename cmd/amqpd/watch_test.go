@@ -79,7 +79,7 @@ func TestGauge_UnreadableIsLoggedOnceAndChangesNothing(t *testing.T) {
 	}
 }
 
-func TestWatcher_ReadsAtOnceAndThenEachSecond(t *testing.T) {
+func TestWatcher_ReadsAtOnceAndOftenNearTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var at []time.Duration
 		begin := time.Now()
@@ -88,7 +88,7 @@ func TestWatcher_ReadsAtOnceAndThenEachSecond(t *testing.T) {
 		time.Sleep(10*time.Second + time.Millisecond)
 		w.stop()
 		time.Sleep(10 * time.Second)
-		if want := []time.Duration{0, 2 * time.Second, 3 * time.Second}; !slices.Equal(at, want) {
+		if want := []time.Duration{0, 2 * time.Second, 2*time.Second + memoryShortest}; !slices.Equal(at, want) {
 			t.Errorf("the alarm changed at %v; want %v", at, want)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/budget"
 )
 
 // AckMode says when a pump acknowledges a message to its source.
@@ -394,7 +395,7 @@ func (p *Pump) endRead(c *Conn, more bool) {
 	}
 	most := maxHeld
 	if p.o.AckMode != NoAck && p.o.Prefetch > 0 {
-		most = maxHeldPrefetched
+		most = budget.Fit(maxHeldPrefetched, 16)
 	}
 	p.gatherer.add(len(p.reading.messages), len(p.reading.frames))
 	p.mu.Lock()
