@@ -175,6 +175,12 @@ damaged-history:
 	HISTORY_FILES=$(FILES) go test -count=1 -timeout 1h -v -run DamagedHistory ./test/disk
 .PHONY: damaged-history
 
+# Mixed traffic on a volume of 1 GB with the memory of a 256 MiB container. Needs root, or PRESSURE_VOLUME.
+pressure: SEEDS = 50
+pressure:
+	PRESSURE_SEEDS=$(SEEDS) PRESSURE_MB=1000 PRESSURE_ALARM=10 go test -count=1 -timeout 4h -v ./test/pressure
+.PHONY: pressure
+
 # kill -9 under load, many times.
 crash:
 	CRASH_ROUNDS=$(ROUNDS) go test -count=1 -timeout 4h -v ./test/crash
