@@ -2,8 +2,11 @@ package ctl
 
 import (
 	"fmt"
+	"math"
+	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -113,7 +116,14 @@ func forgetNode(c *call) error {
 	if err := c.get("/api/cluster", &cluster); err != nil {
 		return err
 	}
+	var removal drainPreview // unlike the list, it has the queues of delayed exchanges
+	if err := c.get(path("nodes", name, "preview")+"?action=remove&limit="+strconv.Itoa(math.MaxInt32), &removal); err != nil && !hasStatus(err, http.StatusNotFound) {
+		return err
+	}
 	keep := false
+	for _, q := range removal.Queues {
+		keep = keep || q.Effect == "deleted" && strings.HasPrefix(q.Name, "amq.delayed.")
+	}
 	for _, q := range queues {
 		keep = keep || q.Node == name && len(q.Copies) > 0
 	}

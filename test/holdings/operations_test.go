@@ -213,11 +213,7 @@ func TestRemoval_NeedsForceAndIsFinal(t *testing.T) {
 	witness.Ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"leave"}`)
 	witness.eventually("the table counts as a replica", func() bool { return witness.standing(name).Replicas == 1 })
 	old.Stop()
-	witness.eventually("the removal is refused", func() bool {
-		out, code := amqpd.Run(t, "ctl", "forget_cluster_node", name, "--data-dir", witness.Data())
-		witness.equal("the node is removed", code == 0, false)
-		return strings.Contains(out, "retained messages")
-	})
+	witness.refusesToForget(name, "retained messages")
 	witness.Ask(http.MethodDelete, "/api/nodes/"+name+"?queues=true", "")
 	c := connect(t, grow(t, cluster))
 	c.Retain("/", map[string]string{"window": "shut"})
@@ -225,4 +221,24 @@ func TestRemoval_NeedsForceAndIsFinal(t *testing.T) {
 	old.shows("mqtt/retained/%2F/window", `"shut"`)
 	old.shows("mqtt/retained/%2F/door", `"error"`)
 	c.shows("mqtt/retained/%2F/door", `"error"`)
+}
+
+func (c *client) refusesToForget(name, reason string) {
+	c.eventually("the removal is refused", func() bool {
+		out, code := amqpd.Run(c.t, "ctl", "forget_cluster_node", name, "--data-dir", c.Data())
+		c.equal("the node is removed", code == 0, false)
+		return strings.Contains(out, reason)
+	})
+}
+
+func TestRemoval_KeepsTheLastReplicaOfADelayedExchange(t *testing.T) {
+	t.Parallel()
+	cluster := amqpd.StartCluster(t, 1)
+	old := connect(t, cluster.Nodes[0])
+	name := old.name()
+	samples["messages of delayed exchanges"].make(old)
+	grow(t, cluster, "--cluster-witness")
+	witness := &client{Node: grow(t, cluster, "--cluster-witness"), t: t}
+	old.Stop()
+	witness.refusesToForget(name, "delayed")
 }

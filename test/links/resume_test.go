@@ -1,9 +1,12 @@
 package links
 
 import (
+	"sync/atomic"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/internal/link"
 )
 
 var streamType = amqp.Table{"x-queue-type": "stream"}
@@ -93,4 +96,33 @@ func (s site) awaitAttempts(n int) {
 		attempts[string(s.Ask("GET", "/api/links?columns=error_at", ""))] = true
 		return len(attempts) >= n, attempts
 	})
+}
+
+// During a backup's snapshots a link keeps in its source what it has moved.
+func TestPump_HoldsBackAcknowledgements(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.queue("in", nil)
+	s.queue("out", nil)
+	s.send("", "in", 0, 1)
+	dial := func() *link.Conn {
+		uri, err := link.ParseURI("amqp://" + s.Addr)
+		check(t, err)
+		c, err := link.Dialer{}.Dial(t.Context(), uri)
+		check(t, err)
+		t.Cleanup(c.Close)
+		return c
+	}
+	var asked atomic.Int32
+	pump, err := link.NewPump(t.Context(), dial(), dial(), link.Options{
+		Limit: 1, Edit: func(m *link.Message) { m.RoutingKey = []byte("out") },
+		MayAcknowledge: func() bool { return asked.Add(1) > 3 },
+	})
+	check(t, err)
+	check(t, pump.Consume(t.Context(), "in", "", nil))
+	check(t, pump.Run(t.Context()))
+	if asked.Load() != 4 || pump.Pending() != 0 {
+		t.Errorf("the pump has asked %d times, and holds %d messages", asked.Load(), pump.Pending())
+	}
+	s.expect("out", 0, 1)
 }
