@@ -116,6 +116,22 @@ func (a *Agent) DeclareQueue(m amqp.QueueDeclare) (created bool, err error) {
 	return created && err == nil, err
 }
 
+// MayUseQueue checks the permissions for declaring a queue, publishing to it by name and reading from it.
+func (a *Agent) MayUseQueue(name string) error {
+	return a.withChannel(func(ch *channel) error {
+		if e := ch.c.authorize(amqp.MethodQueueDeclare, configure, "queue", name); e != nil {
+			return e
+		}
+		if _, err := ch.c.writable(""); err != nil {
+			return err
+		}
+		if e := ch.c.authorize(amqp.MethodBasicGet, read, "queue", name); e != nil {
+			return e
+		}
+		return nil
+	})
+}
+
 // DeleteQueue deletes a queue, optionally only if it is unused or empty. A missing queue is not an
 // error.
 func (a *Agent) DeleteQueue(name string, ifUnused, ifEmpty bool) error {

@@ -69,11 +69,24 @@ func TestCluster_MessagesOfOtherNodes(t *testing.T) {
 	})
 }
 
-// The aliveness test uses one queue, which lives on the first node that was asked.
+// The aliveness test does not depend on the node that was asked first, and needs permissions for only one name.
 func TestCluster_AlivenessOfEachNode(t *testing.T) {
-	inCluster(t, 3, func(_ *town.Town, apis []*fixture) {
-		for _, n := range append(apis, apis...) {
-			n.want(200, `{"status":"ok"}`, "GET", "/api/aliveness-test/%2F", "")
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		const path, ok = "/api/aliveness-test/%2F", `{"status":"ok"}`
+		for user, read := range map[string]string{"probe": "^aliveness-test$", "other": ""} {
+			apis[0].addUser(user, []string{"monitoring"})
+			apis[0].want(201, "", "PUT", "/api/permissions/%2F/"+user, `{"configure":"^aliveness-test$","write":"^amq.default$","read":"`+read+`"}`)
+		}
+		for _, n := range apis[:2] {
+			n.want(200, ok, "GET", path, "", as("probe"))
+			n.want(400, "", "GET", path, "", as("other"))
+		}
+		w.CutOff(0)
+		for range 2 {
+			for _, n := range apis[1:] {
+				n.want(200, ok, "GET", path, "", as("probe"))
+			}
+			w.Pass(10 * time.Second)
 		}
 	})
 }

@@ -341,7 +341,7 @@ func getGenerationHealth(c *call) error {
 const alivenessQueue = "aliveness-test"
 
 // getAliveness handles GET /api/aliveness-test/{vhost}: it declares a queue, publishes a message to it
-// and gets the message back. The round trip runs on the node that hosts the queue.
+// and gets the message back. The round trip runs on this node, unless that can have no queue.
 func getAliveness(c *call) error {
 	if _, err := c.vhost(); err != nil {
 		return err
@@ -350,24 +350,56 @@ func getAliveness(c *call) error {
 	if err != nil {
 		return err
 	}
+	if own, name := c.ownAlivenessQueue(a); own != nil {
+		return c.roundTripMessage(own, name)
+	}
 	if _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: alivenessQueue}); err != nil {
 		return readError(err)
 	}
 	c.definitions = nil // reload them: the queue exists now
 	if q, exists := c.view().Queue(c.path("vhost"), alivenessQueue); exists {
-		return c.onNamed(c.s.nodes.NodeOf(q), func(c *call) error { return c.roundTripMessage(a) })
+		return c.onNamed(c.s.nodes.NodeOf(q), func(c *call) error { return c.roundTripMessage(a, alivenessQueue) })
 	}
-	return c.roundTripMessage(a)
+	return c.roundTripMessage(a, alivenessQueue)
 }
 
-// roundTripMessage publishes one message to the aliveness queue, which must be local, and gets it
+// ownAlivenessExpires is how long a node's own aliveness queue outlasts its last test, in milliseconds.
+const ownAlivenessExpires = 15 * 60 * 1000
+
+// ownAlivenessQueue declares a queue on this node if another node has alivenessQueue, so that the test does not depend
+// on that one. Monitoring users often have permissions only for the usual name, so those are checked, and the
+// returned agent needs none. It is nil if the usual queue has to do.
+func (c *call) ownAlivenessQueue(user *broker.Agent) (_ *broker.Agent, name string) {
+	b, vhost := c.s.broker, c.path("vhost")
+	self, member := c.view().Node(b.ID())
+	usual, exists := c.view().Queue(vhost, alivenessQueue)
+	if !member || self.Witness || !exists || c.s.nodes.NodeOf(usual) == self.Name || user.MayUseQueue(alivenessQueue) != nil {
+		return nil, ""
+	}
+	who := c.actor()
+	who.Operator = true
+	a, err := b.As(who, vhost)
+	if err != nil {
+		return nil, ""
+	}
+	name = alivenessQueue + "-" + self.Name
+	_, err = a.DeclareQueue(amqp.QueueDeclare{Queue: name, Arguments: amqp.Table{
+		{Key: "x-expires", Value: amqp.Long(ownAlivenessExpires)}, {Key: "x-queue-leader-locator", Value: amqp.LongStr("client-local")},
+	}})
+	if q, exists := b.Definitions().Queue(vhost, name); err != nil || !exists || c.s.nodes.NodeOf(q) != self.Name {
+		return nil, ""
+	}
+	return a, name
+}
+
+// roundTripMessage publishes one message to a queue, which must be local, and gets it
 // back.
-func (c *call) roundTripMessage(a *broker.Agent) error {
-	msg := broker.Message{RoutingKey: alivenessQueue, Body: []byte("test_message")}
+func (c *call) roundTripMessage(a *broker.Agent, queue string) error {
+	msg := broker.Message{RoutingKey: queue, Body: []byte("test_message")}
 	if _, err := a.Publish(msg); err != nil {
 		return messageError(err)
 	}
-	got, err := a.GetMessages(alivenessQueue, 1, -1, broker.SettleAck)
+	got, err := a.GetMessages(queue, 1, -1, broker.SettleAck)
 	var e *amqp.Error
 	switch {
 	case errors.As(err, &e):

@@ -88,6 +88,9 @@ func (b body) payload() ([]byte, error) {
 func messageError(err error) error {
 	var e *amqp.Error
 	if errors.As(err, &e) {
+		if e.Code == amqp.CodeNotImplemented { // RabbitMQ leaves out this name
+			return badRequest("%d %s", int(e.Code), e.Text)
+		}
 		return badRequest("%d %s", int(e.Code), e.ReplyText())
 	}
 	if errors.Is(err, amqp.ErrLongString) {

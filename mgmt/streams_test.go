@@ -136,7 +136,8 @@ func TestStreams_BrowseAndReset(t *testing.T) {
 	}
 	n.want(400, "", "DELETE", "/api/queues/%2F/s/contents", "")
 	n.want(400, "", "GET", "/api/queues/%2F/s/browse", "")
-	n.want(400, "", "POST", "/api/queues/%2F/s/get", `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`)
+	n.want(400, `{"error":"bad_request","reason":"540 basic.get not supported by stream queues queue 's' in vhost '/'"}`,
+		"POST", "/api/queues/%2F/s/get", `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`)
 
 	n.addUser("blind", []string{"management"})
 	n.want(401, "", "GET", "/api/stream/%2F/s/tracking", "", as("blind"))
