@@ -149,7 +149,11 @@ func startOf(arguments amqp.Table, now int64) protocol.Start {
 	} else if is {
 		return protocol.Start{Kind: protocol.StartFirst}
 	}
-	switch text, _ := v.Str(); text {
+	text, is := v.Str()
+	if !is {
+		text, _ = v.Binary()
+	}
+	switch text {
 	case "", "next":
 		return protocol.Start{Kind: protocol.StartNext}
 	case "first":

@@ -353,3 +353,13 @@ func TestStream_DeleteCancelsReaders(t *testing.T) {
 		want[amqp.BasicCancel](k, 1)
 	})
 }
+
+func TestStream_OffsetAsByteArray(t *testing.T) {
+	k := dial(t, open(t, Options{})).guest().stream("s")
+	k.appendTo("s", "a")
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
+	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: "s", Arguments: amqp.Table{{Key: argOffset, Value: amqp.Binary([]byte("first"))}}})
+	if d := k.deliver(1); d.body != "a" {
+		t.Errorf("got %q", d.body)
+	}
+}

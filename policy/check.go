@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"amqpd/amqp"
 )
 
 // Form is the kind of value that an argument or policy key accepts.
@@ -207,6 +209,10 @@ func (c *Check) offsetFault(typeName string, v any) fault {
 	switch v := v.(type) {
 	case int64, uint64: // an offset, or a time if the type is timestamp
 		return fault{}
+	case amqp.Value:
+		if text, is := v.Binary(); is {
+			return c.offsetFault(typeName, text)
+		}
 	case string:
 		if v == "first" || v == "last" || v == "next" {
 			return fault{}
