@@ -181,6 +181,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
 	b.table.start()
+	b.table.work.Go(b.reapSessions)
 	b.timers.start()
 	return b, nil
 }

@@ -84,7 +84,7 @@ func (q *localQueue) isGone() bool {
 // markConsumed records that q gets a consumer. For the first one of an auto-delete queue it returns the
 // result of shareConsumed, and otherwise nil.
 func (q *localQueue) markConsumed() (sent <-chan struct{}) {
-	if !q.autoDelete || q.consumed.Swap(true) {
+	if q.consumed.Swap(true) || !q.autoDelete {
 		return nil
 	}
 	return q.shareConsumed()

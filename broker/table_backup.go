@@ -171,6 +171,12 @@ func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, 
 	for i := range list {
 		clients.IDs = append(clients.IDs, list[i].Name)
 	}
+	connected, err := b.connectedAnywhere(clients)
+	return slices.DeleteFunc(list, func(it lww.Item) bool { return connected[it.Name] }), err
+}
+
+// connectedAnywhere returns the set of those clients that are connected to a live node.
+func (b *Broker) connectedAnywhere(clients clientList) (_ map[string]bool, err error) {
 	var others [][]string
 	if b.enabled(featureHoldings) {
 		others, err = askOthers[[]string](b, serviceConnected, retainedCountTimeout, clients)
@@ -179,7 +185,7 @@ func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, 
 	for _, id := range append(slices.Concat(others...), b.connectedAmong(clients)...) {
 		connected[id] = true
 	}
-	return slices.DeleteFunc(list, func(it lww.Item) bool { return connected[it.Name] }), err
+	return connected, err
 }
 
 // parseTableBlock returns the entries of a block that writeTable has written, without their scope.

@@ -69,7 +69,8 @@ type BulkSessions interface {
 }
 
 // SubscriptionChanges gathers changes, so that they share one sync and one round trip to the other nodes. Each
-// method checks permissions and limits at once. A set must not both add and remove a binding.
+// method checks permissions and limits at once. Removals take effect just before additions, so replacing a binding
+// takes two sets.
 type SubscriptionChanges interface {
 	// Bind adds a binding. One that exists needs no change of definitions, and so no majority of a cluster.
 	Bind(queue string, b Binding) error

@@ -30,12 +30,16 @@ func (s singleChanges) Unbind(queue string, b protocol.Binding) error {
 
 func (singleChanges) Commit() error { return nil }
 
-// rebind gives a queue the binding b in place of the others, in one change.
+// rebind gives a queue the binding b in place of the others. It comes first, so that no message falls between.
 func (c *conn) rebind(queue string, b protocol.Binding, others ...protocol.Binding) error {
 	changes := c.changes()
 	if err := changes.Bind(queue, b); err != nil {
 		return err
 	}
+	if err := c.checked(changes.Commit()); err != nil {
+		return err
+	}
+	changes = c.changes()
 	for _, old := range others {
 		if old.Exchange == b.Exchange && old.Key == b.Key && old.Arguments.Canonical() == b.Arguments.Canonical() {
 			continue

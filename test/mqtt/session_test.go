@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -261,4 +262,50 @@ func TestManyRetained(t *testing.T) {
 		}
 		s.bye()
 	}
+}
+
+func TestSharedSubscriptionEndsWithItsSessions(t *testing.T) {
+	t.Parallel()
+	nodes, at := startCluster(t)
+	exists := func(group string) bool {
+		return queueExists(nodes[0], "mqtt-subscription-$share%2F"+group+"%2Ft-shared")
+	}
+	online := dial(t, at[1], hello{id: "online", expiry: 1}).subscribe("$share/online/t", 1)
+	dial(t, at[0], hello{id: "expires", expiry: 1}).subscribe("$share/online/t", 1).subscribe("$share/expires/t", 1).bye()
+	extends := dial(t, at[0], hello{id: "extends", expiry: 1}).subscribe("$share/extends/t", 1)
+	extends.send(packet(disconnect, 0, props{0x11, uint32(600)}))
+	dial(t, at[2], hello{id: "clean"}).subscribe("$share/lost/t", 1)
+	dial(t, at[2], hello{id: "brief", expiry: 1}).subscribe("t", 1)
+	dial(t, at[2], hello{id: "lasting", expiry: 600}).subscribe("other", 1)
+	nodes[2].Kill()
+	eventually(t, "the queues of ended sessions to go", func() bool {
+		return !exists("expires") && !exists("lost") && !queueExists(nodes[0], "mqtt-subscription-briefqos1")
+	})
+	var bindings []struct{ Arguments map[string]any }
+	get(t, nodes[0], "/api/exchanges/%2F/amq.topic/bindings/source", &bindings)
+	members := map[string]bool{}
+	for _, b := range bindings {
+		if id, is := b.Arguments["x-mqtt-member"].(string); is {
+			members[id] = true
+		}
+	}
+	same(t, "members", fmt.Sprint(members), "map[extends:true online:true]")
+	same(t, "queue of a lasting session", queueExists(nodes[0], "mqtt-subscription-lastingqos1"), true)
+	same(t, "reason", dial(t, at[0], hello{id: "p"}).publish(message{topic: "t", qos: 1, payload: "m"}), 0)
+	online.receive("m")
+	dial(t, at[1], hello{id: "extends", resume: true}).receive("m")
+}
+
+func TestSharedSubscriptionInImportedDefinitions(t *testing.T) {
+	t.Parallel()
+	from, address := start(t)
+	h := hello{id: "s", resume: true, expiry: 600}
+	dial(t, address, h).subscribe("own", 1).subscribe("$share/g/t", 1, 0x0B, 7).bye()
+	var definitions json.RawMessage
+	get(t, from, "/api/definitions", &definitions)
+	to, address := start(t)
+	to.Ask("POST", "/api/definitions", string(definitions))
+	dial(t, address, hello{id: "p"}).publish(message{topic: "t", qos: 1, payload: "m"})
+	m := dial(t, address, h).receive("m")
+	same(t, "QoS and identifier", fmt.Sprint(m.qos, m.got), "1 [11 7]")
 }
