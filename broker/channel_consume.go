@@ -100,7 +100,7 @@ func (ch *channel) admitConsumer(m *amqp.BasicConsume) error {
 	if ch.hasConsumer(m.ConsumerTag) {
 		return amqp.NotAllowed(amqp.MethodBasicConsume, "attempt to reuse consumer tag '%s'", m.ConsumerTag)
 	}
-	return nil
+	return ch.c.takeQuota(amqp.MethodBasicConsume, quotaSubscriptions, memoryOf(consumerMemory, m.ConsumerTag, m.Arguments), true)
 }
 
 func (ch *channel) hasConsumer(tag string) bool {

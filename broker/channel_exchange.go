@@ -90,6 +90,9 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if e := c.b.exchangeCap(c.vhost.name, x.Name); e != nil {
 		return e
 	}
+	if err := c.takeQuota(id, quotaDefinitions, memoryOf(exchangeMemory, x.Name, x.Arguments), false); err != nil {
+		return err
+	}
 	return c.b.change(ch.c.batch, meta.PutExchange{Exchange: meta.Exchange{
 		Vhost: c.vhost.name, Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete,
 		Internal: x.Internal, Arguments: x.Arguments,
@@ -226,12 +229,17 @@ func (c *conn) checkBind(id amqp.MethodID, b *meta.Binding) error {
 	if err := exchange.ValidateBinding(source, toBinding(b), id); err != nil {
 		return err
 	}
-	if b.DestinationType == "queue" {
-		if q := c.vhost.queue(b.Destination); q != nil && q.lockedFor(c) {
+	exclusive := false
+	if q := c.vhost.queue(b.Destination); q != nil && b.DestinationType == "queue" {
+		if q.lockedFor(c) {
 			return locked(id, q)
 		}
+		exclusive = q.exclusive == c
 	}
-	return nil
+	if c.vhost.router.Has(toBinding(b)) {
+		return nil
+	}
+	return c.takeQuota(id, quotaDefinitions, memoryOfBinding(b), exclusive)
 }
 
 // unbind removes a binding. A missing binding, source or destination is not an error.

@@ -237,6 +237,9 @@ func (c *conn) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, e
 	if e := kindProperties(id, kind, m, res); e != nil {
 		return q, e
 	}
+	if err := c.takeQuota(id, quotaDefinitions, memoryOfQueue(kind.String(), name, args), m.Exclusive); err != nil {
+		return q, err
+	}
 	return meta.Queue{
 		Vhost: c.vhost.name, Name: name, Durable: m.Durable && !m.Exclusive, AutoDelete: m.AutoDelete,
 		Exclusive: m.Exclusive, Kind: kind.String(), Home: c.b.store.Node(), Arguments: args,

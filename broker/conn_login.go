@@ -15,6 +15,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/quota"
 	"amqpd/internal/socket"
 )
 
@@ -23,6 +24,7 @@ type access struct {
 	authenticator *auth.Authenticator
 	authorizer    *auth.Authorizer
 	epoch         atomic.Uint64 // counts changes of users and permissions
+	quotas        quotas
 }
 
 // login holds a connection's user and its cached permissions.
@@ -31,6 +33,8 @@ type login struct {
 	mechanism string                 // SASL mechanism; "" before the login
 	name      atomic.Pointer[string] // the user's, for goroutines that log; nil before the login
 	operator  bool                   // a local administrator, whose permissions are not checked
+
+	accounts [quotaCount]quota.Account
 
 	anyMechanism bool // see protocol.Protocol.OwnLogins
 

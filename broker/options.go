@@ -136,6 +136,13 @@ type Caps struct {
 	Vhosts              int // in the cluster
 	Queues              int // in the cluster; imports may exceed it
 	Exchanges           int // in the cluster, including predeclared ones; imports may exceed it
+
+	// The quotas for what clients create, in bytes of memory. Here 0 means a share of Limits.Memory, and a negative
+	// value means no limit.
+	DefinitionsMemory   int64 // queues, exchanges, bindings and stored sessions
+	SubscriptionsMemory int64 // consumers, and subscriptions without a queue
+	RetainedMemory      int64 // the topics of retained messages
+	StreamNamesMemory   int64 // the names of streams' producers and stored offsets
 }
 
 // reached reports whether count has reached a limit. 0 means no limit.

@@ -13,10 +13,11 @@ import (
 // namedClient is the part of a connection whose client is known by a client ID. It implements
 // protocol.Sessions, which documents the methods.
 type namedClient struct {
-	c     *conn
-	claim *idClaim // nil until Claim
-	tap   tap
-	keys  map[exchange.TapKey]struct{} // of Listen
+	c      *conn
+	claim  *idClaim // nil until Claim
+	tap    tap
+	keys   map[exchange.TapKey]struct{} // of Listen
+	stored bool                         // Queue has found a durable queue
 }
 
 func (c *conn) Sessions() protocol.Sessions {
@@ -41,12 +42,16 @@ func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) 
 		return info, false
 	}
 	d := q.def.Load()
+	n.stored = n.stored || d.Durable
 	info = protocol.QueueInfo{Durable: d.Durable, Exclusive: d.Exclusive, Arguments: d.Arguments}
 	for b := range v.router.BindingsTo(exchange.ToQueue, name) {
 		info.Bindings = append(info.Bindings, protocol.Binding{Exchange: b.Source, Key: b.Key, Arguments: b.Arguments})
 	}
 	return info, true
 }
+
+// hasStoredQueue reports whether the session is no new one, even if a restore has left it without a state. n may be nil.
+func (n *namedClient) hasStoredQueue() bool { return n != nil && n.stored }
 
 func (n *namedClient) Authorize(queue, source, key string) error {
 	c := n.c
@@ -84,6 +89,9 @@ func (n *namedClient) Create(m *amqp.QueueDeclare, first protocol.Binding) error
 		}
 		q, err := c.checkNewQueue(m, m.Queue)
 		if err != nil {
+			return err
+		}
+		if err := c.takeQuota(id, quotaDefinitions, memoryOfBinding(&b), m.Exclusive); err != nil {
 			return err
 		}
 		var owner *conn
@@ -181,7 +189,7 @@ func (n *namedClient) Unlisten(source, key string) {
 
 func (n *namedClient) unlisten(k exchange.TapKey) {
 	delete(n.keys, k)
-	n.c.b.taps.Remove(&n.tap.Tap, k)
+	n.c.b.removeTap(&n.tap, k)
 	n.c.b.peers.clients.unlisten(k)
 }
 

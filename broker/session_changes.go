@@ -18,6 +18,7 @@ var _ protocol.BulkSessions = (*namedClient)(nil)
 type subscriptionChanges struct {
 	n        *namedClient
 	commands []meta.Command
+	memory   int64             // bytes that the new bindings will take
 	arrived  []<-chan struct{} // closed when the other nodes have the keys of Listen
 }
 
@@ -33,9 +34,18 @@ func (s *subscriptionChanges) Bind(queue string, binding protocol.Binding) error
 	if err := s.n.Authorize(queue, b.Source, b.Key); err != nil || c.vhost.router.Has(toBinding(&b)) {
 		return err
 	}
-	if err := c.checkBind(id, &b); err != nil {
+	if len(b.Arguments) == 0 && strings.HasPrefix(queue, protocol.SharedQueuePrefix) { // no quota keeps a member from leaving
+		s.commands = append(s.commands, meta.NewBind(b))
+		return nil
+	}
+	account := &c.login.accounts[quotaDefinitions]
+	account.Pending = s.memory
+	err := c.checkBind(id, &b)
+	account.Pending = 0
+	if err != nil {
 		return err
 	}
+	s.memory += memoryOfBinding(&b)
 	s.commands = append(s.commands, meta.NewBind(b))
 	return nil
 }
@@ -57,6 +67,9 @@ func (s *subscriptionChanges) Listen(queue, source, key string) error {
 	k := exchange.TapKey{Vhost: c.vhost.name, Exchange: source, Key: key}
 	if _, has := n.keys[k]; has || c.life.ending.Load() {
 		return nil
+	}
+	if err := c.takeQuota(amqp.MethodQueueBind, quotaSubscriptions, memoryOfKey(key, nil), true); err != nil {
+		return err
 	}
 	c.batch.flush() // the client's earlier publishes do not match
 	if n.keys == nil {

@@ -52,7 +52,7 @@ func (s *clientPeers) serve(peer cluster.Peer, nc net.Conn) {
 	cancel()
 	h.answers.Wait()
 	for k := range h.keys {
-		b.taps.Remove(&h.tap.Tap, k)
+		b.removeTap(&h.tap, k)
 	}
 	s.mu.Lock()
 	delete(s.served, l)
@@ -91,7 +91,7 @@ func (h *linkServer) handle(kind linkFrame, number uint64, fields [][]byte) bool
 			h.b.addTap(&h.tap, k)
 		} else if kind == linkUnlisten && has {
 			delete(h.keys, k)
-			h.b.taps.Remove(&h.tap.Tap, k)
+			h.b.removeTap(&h.tap, k)
 		}
 	default:
 		return false

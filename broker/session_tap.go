@@ -49,6 +49,7 @@ type taps struct {
 	exchange.Taps
 	writers            tapWriters
 	delivered, dropped atomic.Uint64
+	memory             atomic.Int64 // of all keys, in bytes
 }
 
 // QueuelessCounts returns the numbers of messages that were delivered to subscribers without a queue, and
@@ -60,9 +61,16 @@ func (b *Broker) QueuelessCounts() (delivered, dropped uint64) {
 // addTap subscribes p to a key that it does not have yet.
 func (b *Broker) addTap(p *tap, k exchange.TapKey) {
 	b.taps.Add(&p.Tap, k)
+	b.taps.memory.Add(memoryOfKey(k.Key, nil))
 	if v := b.vhost(k.Vhost); v != nil {
 		v.router.MarkTapped(k.Exchange)
 	}
+}
+
+// removeTap undoes addTap.
+func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
+	b.taps.Remove(&p.Tap, k)
+	b.taps.memory.Add(-memoryOfKey(k.Key, nil))
 }
 
 // tapRoute says which taps a message is matched against. It is immutable.

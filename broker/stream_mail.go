@@ -305,6 +305,22 @@ func (r *streamRef) storeOffset(name string, offset uint64, own bool) {
 	r.reportSoon()
 }
 
+// paceOffsets makes a client that stores offsets under many names wait for the leader, so that they do not pile up.
+func (r *streamRef) paceOffsets() {
+	r.mu.Lock()
+	leader := r.leader
+	due := len(r.offsets) >= notesPerBatch && leader != "" && !r.b.streams.mail.congested(leader)
+	if due {
+		r.sendOffsets()
+	}
+	r.mu.Unlock()
+	if due {
+		ctx, cancel := context.WithTimeout(r.b.life.ending, notesTimeout)
+		defer cancel()
+		_ = r.b.streams.mail.await(ctx, leader) // after a timeout the notes are still sent
+	}
+}
+
 // reportSoon calls report after reportDelay, unless that is already scheduled.
 func (r *streamRef) reportSoon() {
 	if !r.reportDue.Load() && !r.reportDue.Swap(true) {
@@ -355,7 +371,8 @@ func (r *streamRef) writeOffset(t *batch, n *note) {
 		q.lockFor(toPublish)
 		defer q.mu.Unlock()
 		if !q.gone {
-			if n.Kind == noteStore || r.isCurrentTurn(n) {
+			_, known := q.led.log.Offset(n.Name)
+			if (n.Kind == noteStore || r.isCurrentTurn(n)) && (known || q.admitName(n.Name)) {
 				q.write(t, func(w *stream.Writer) { w.StoreOffset(n.Name, n.Offset) })
 				t.perform(q)
 			}

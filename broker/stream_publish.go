@@ -260,9 +260,9 @@ func (q *localQueue) appendOne(t *batch, m *batchMessage, stamp uint64) {
 	var added int
 	var ok bool
 	if list, is := message.EntriesOf(m.header, m.body); is {
-		added, ok = t.scratch.addList(list, m.env, stamp)
+		added, ok = t.scratch.addList(q, list, m.env, stamp)
 	} else {
-		added, ok = t.scratch.addMessage(m, stamp)
+		added, ok = t.scratch.addMessage(q, m, stamp)
 	}
 	q.led.stats[Publish] += uint64(added)
 	if !ok {
@@ -273,14 +273,18 @@ func (q *localQueue) appendOne(t *batch, m *batchMessage, stamp uint64) {
 	}
 }
 
-// follows returns a producer's last number, and whether the stream has the message before the stamped one.
-func (s *streamScratch) follows(producer string, stamp uint64) (last uint64, known, ok bool) {
+// follows returns a producer's last number, and whether the stream has the message before the stamped one
+// and room for the name.
+func (s *streamScratch) follows(q *localQueue, producer string, stamp uint64) (last uint64, known, ok bool) {
 	last, known = s.writer.Sequence(producer)
-	return last, known, stamp == unchained || known && last >= stamp-chained
+	if !known {
+		return last, false, stamp == unchained && q.admitName(producer)
+	}
+	return last, true, stamp == unchained || last >= stamp-chained
 }
 
 // addMessage adds a message of 0-9-1. It returns the number of messages added, and false for a refusal.
-func (s *streamScratch) addMessage(m *batchMessage, stamp uint64) (added int, ok bool) {
+func (s *streamScratch) addMessage(q *localQueue, m *batchMessage, stamp uint64) (added int, ok bool) {
 	e := &s.entry
 	*e = stream.Entry{Body: m.body, Messages: 1, Envelope: m.env, Header: m.header, Redelivered: m.redelivered}
 	if binary.BigEndian.Uint16(m.header[message.PropertiesAt:])&amqp.FlagHeaders != 0 {
@@ -290,7 +294,7 @@ func (s *streamScratch) addMessage(m *batchMessage, stamp uint64) (added int, ok
 			e.Filter, e.Filtered = nil, false
 		}
 		if name, sequence, named := producerOf(headers); named && isNamed(stamp) {
-			last, known, ok := s.follows(s.producer(name), stamp)
+			last, known, ok := s.follows(q, s.producer(name), stamp)
 			if !ok || known && sequence <= last {
 				return 0, ok
 			}
@@ -313,12 +317,12 @@ const firstChunk = 128
 //
 // Clients depend on where chunks end. Their credit is in chunks, and they expect a large frame to become
 // several, as in RabbitMQ. The JavaScript client reads nothing else from a chunk that has a sub-batch.
-func (s *streamScratch) addList(list message.Entries, envelope []byte, stamp uint64) (added int, ok bool) {
+func (s *streamScratch) addList(q *localQueue, list message.Entries, envelope []byte, stamp uint64) (added int, ok bool) {
 	var last uint64
 	var known bool
 	named := isNamed(stamp)
 	if named {
-		if last, known, ok = s.follows(s.producer(envelope[1:1+envelope[0]]), stamp); !ok {
+		if last, known, ok = s.follows(q, s.producer(envelope[1:1+envelope[0]]), stamp); !ok {
 			return 0, false
 		}
 	}

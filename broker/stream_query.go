@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/cluster"
 	"amqpd/protocol"
 	"amqpd/stream"
@@ -58,6 +59,7 @@ type streamQuery struct {
 type streamAnswer struct {
 	Answered bool // false if the node does not lead the stream, or cannot commit
 	Conflict bool // the group's members do not allow the request
+	Full     bool // the leader has no room for the name of a new group
 	Value    uint64
 	Known    bool // there is such a sequence or offset
 
@@ -68,7 +70,7 @@ type streamAnswer struct {
 var errGroupConflict = errors.New("the group's members do not allow this")
 
 // query asks the stream's leader, after the connection's earlier publishes and stored offsets have reached
-// it. The error is errQueueGone, errGroupConflict or protocol.ErrUnavailable.
+// it. The error is errQueueGone, errGroupConflict, the refusal of a quota or protocol.ErrUnavailable.
 func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 	b := c.b
 	c.batch.flush()
@@ -93,9 +95,12 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 		default:
 			a, _ = ask[streamAnswer](b, leader, serviceQuery, queryAttempt, q)
 		}
-		if a.Conflict {
+		switch {
+		case a.Conflict:
 			return a, errGroupConflict
-		} else if a.Answered {
+		case a.Full:
+			return a, quotaStreamNames.refusal(amqp.MethodBasicConsume)
+		case a.Answered:
 			return a, nil
 		}
 	}
@@ -139,7 +144,9 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 	}
 	if a.Conflict = r.stream.conflicts(&request); !a.Conflict && (request.Kind == queryReset || request.Kind == queryNewGroup && !a.Known) {
 		a.Answered = q.commit(ctx, func(w *stream.Writer) {
-			if _, stored := q.led.log.Offset(request.Name); request.Kind == queryReset || !stored {
+			_, stored := q.led.log.Offset(request.Name)
+			a.Full = request.Kind == queryNewGroup && !stored && !q.admitName(request.Name)
+			if request.Kind == queryReset || !stored && !a.Full {
 				w.StoreOffset(request.Name, a.Value-1) // beforeFirst for offset 0
 			}
 		})

@@ -207,6 +207,7 @@ func (s *streamSession) StoreOffset(stream, name string, offset uint64) error {
 		return amqp.PreconditionFailed(0, "the name of a stored offset must have 1 to %d bytes", maxStreamName)
 	}
 	r.storeOffset(name, offset, true)
+	r.paceOffsets()
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/lww"
+	"amqpd/internal/quota"
 	"amqpd/protocol"
 )
 
@@ -94,12 +95,29 @@ func (k *connTable) Retain(r *protocol.Retained) error {
 	if err != nil {
 		return err
 	}
+	if !x.admitTopic(k.retained, r, &k.c.login.accounts[quotaRetained], k.c.name) {
+		if len(r.Body) == 0 { // there is nothing to delete, and no room for a tombstone
+			return nil
+		}
+		return amqp.ResourceError(amqp.MethodBasicPublish, "%s", quotaRetained.refusal(0).Text)
+	}
 	if len(r.Body) > 0 {
 		k.c.throttle()
 	}
 	seq, err := x.retain(k.retained, r)
 	k.wrote(seq)
 	return err
+}
+
+// admitTopic reports whether the table has an entry for r's topic, or may get one. owner names the account.
+func (x *table) admitTopic(scope string, r *protocol.Retained, a *quota.Account, owner string) bool {
+	if x.entries.Stamp(lww.Key{Scope: scope, Name: r.Topic}) != 0 || x.b.takeQuota(quotaRetained, a, lww.MemoryOf(r.Topic), owner) {
+		return true
+	}
+	if len(r.Body) > 0 {
+		x.refused.Add(1)
+	}
+	return false
 }
 
 // retain sets or deletes a retained message. The error says that the limit is reached.
@@ -123,6 +141,11 @@ func (x *table) retain(scope string, r *protocol.Retained) (seq uint64, err erro
 }
 
 func (k *connTable) NextRetained(prefix, after string, match func(topic string) bool) (r protocol.Retained, found bool) {
+	return k.SeekRetained(prefix, after, match, nil)
+}
+
+// SeekRetained implements protocol.RetainedSeeker.
+func (k *connTable) SeekRetained(prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
 	x, err := k.current()
 	if err != nil {
 		return r, false
@@ -132,13 +155,18 @@ func (k *connTable) NextRetained(prefix, after string, match func(topic string) 
 		// its entry yet. The subscriber would be left with the previous value.
 		x.pull()
 	}
-	return x.nextRetained(k.retained, prefix, after, match)
+	return x.seekRetained(k.retained, prefix, after, match, skip)
 }
 
-// nextRetained is protocol.Table.NextRetained. It skips a message that cannot be read, which is logged.
+// nextRetained is protocol.Table.NextRetained.
 func (x *table) nextRetained(scope, prefix, after string, match func(topic string) bool) (r protocol.Retained, found bool) {
+	return x.seekRetained(scope, prefix, after, match, nil)
+}
+
+// seekRetained is protocol.RetainedSeeker.SeekRetained. It passes over a message that cannot be read, which is logged.
+func (x *table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
 	for now := time.Now().UnixNano(); !found; {
-		if after, found = x.entries.Seek(scope, prefix, after, now, match); !found {
+		if after, found = x.entries.SeekSkipping(scope, prefix, after, now, match, skip); !found {
 			break
 		}
 		r, found = x.retained(lww.Key{Scope: scope, Name: after}, now)
@@ -177,6 +205,11 @@ func (k *connTable) SetState(state []byte, expires time.Time) error {
 	case len(state) == 0:
 		k.wrote(x.entries.Clear(k.own(k.session), time.Now().UnixNano()))
 		return nil
+	}
+	if key := k.own(k.session); x.entries.Stamp(key) == 0 && !k.c.named.hasStoredQueue() {
+		if err := k.c.takeQuota(0, quotaDefinitions, lww.MemoryOf(key.Name), false); err != nil {
+			return err
+		}
 	}
 	seq, _ := x.entries.Put(&lww.Write{Key: k.own(k.session), Value: state, Expires: nanoseconds(expires)}, time.Now().UnixNano())
 	k.wrote(seq)

@@ -9,6 +9,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/exchange"
 	"amqpd/internal/lww"
+	"amqpd/internal/quota"
 	"amqpd/protocol"
 )
 
@@ -256,8 +257,8 @@ func (s *wills) add(t *batch, turn *willTurn) (seq uint64) {
 		}
 		return 0
 	}
-	if turn.Topic != "" {
-		scope.kind = kindRetained
+	scope.kind = kindRetained
+	if turn.Topic != "" && s.x.admitTopic(scope.encode(), &turn.Retained, new(quota.Account), "a delayed will") {
 		seq, _ = s.x.retain(scope.encode(), &turn.Retained) // a refusal is counted and logged
 	}
 	t.routing = exchange.Message{Key: []byte(turn.Key), Headers: p.Headers}

@@ -84,7 +84,11 @@ type Limits struct{ Memory, DiskFree uint64 }
 
 // SetLimits publishes the alarm thresholds. The broker does not check them; the caller of SetAlarm
 // does.
-func (b *Broker) SetLimits(l Limits) { b.alarms.limits.Store(&l) }
+func (b *Broker) SetLimits(l Limits) {
+	b.alarms.limits.Store(&l)
+	base := &b.access.quotas.base
+	base.Store(max(base.Load(), int64(l.Memory)))
+}
 
 // Limits returns the values of the last SetLimits.
 func (b *Broker) Limits() (l Limits) {

@@ -49,6 +49,7 @@ type tracking [tableCount]names
 type names struct {
 	byName         map[string]*named
 	oldest, newest *named
+	memory         int64 // sum of MemoryOfName
 }
 
 type named struct {
@@ -89,9 +90,11 @@ func (n *names) set(name string, value uint64) (forgotten *named) {
 			forgotten = n.oldest
 			n.unlink(forgotten)
 			delete(n.byName, forgotten.name)
+			n.memory -= MemoryOfName(forgotten.name)
 		}
 		e = &named{name: name}
 		n.byName[name] = e
+		n.memory += MemoryOfName(name)
 	}
 	e.value, e.older, e.newer = value, n.newest, nil
 	if n.newest != nil {
@@ -166,4 +169,26 @@ func (l *Log) Tracked() (producers, offsets map[string]uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tracking[sequences].values(), l.tracking[storedOffsets].values()
+}
+
+// MemoryOfName estimates the bytes of memory for the name of a producer or a stored offset. A log has its names twice:
+// as of its end, and as of its last sync.
+func MemoryOfName(name string) int64 {
+	const overhead = 100
+	return 2 * int64(len(name)+overhead)
+}
+
+// NameMemory returns the sum of MemoryOfName over the log's names.
+func (l *Log) NameMemory() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.tracking[sequences].memory + l.tracking[storedOffsets].memory
+}
+
+// NameMemory returns the sum over all replicas.
+func (s *Set) NameMemory() (sum int64) {
+	for _, l := range s.all() {
+		sum += l.NameMemory()
+	}
+	return sum
 }

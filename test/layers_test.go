@@ -71,6 +71,7 @@ var layers = []layer{
 	{"internal/link", 2, []string{"github.com/youmark/pkcs8"}},
 	{"internal/lww", 0, []string{"github.com/google/btree"}},
 	{"internal/budget", 0, nil},
+	{"internal/quota", 0, nil},
 	{"internal/block", 0, nil},
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},
 	{"internal/archive", 0, nil},

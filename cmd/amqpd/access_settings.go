@@ -55,6 +55,10 @@ var accessRows = []setting{
 	capRow("max-vhosts", "vhost_max", func(c *broker.Caps) *int { return &c.Vhosts }, "virtual hosts"),
 	capRow("max-queues", "cluster_queue_limit max_queues", func(c *broker.Caps) *int { return &c.Queues }, "queues in the cluster"),
 	capRow("max-exchanges", "cluster_exchange_limit", func(c *broker.Caps) *int { return &c.Exchanges }, "exchanges in the cluster, including predeclared ones"),
+	quotaRow("definitions", "a quarter", func(c *broker.Caps) *int64 { return &c.DefinitionsMemory }, "queues, exchanges, bindings and MQTT sessions"),
+	quotaRow("subscriptions", "a fifth", func(c *broker.Caps) *int64 { return &c.SubscriptionsMemory }, "consumers and MQTT subscriptions without a queue"),
+	quotaRow("retained", "a fifth", func(c *broker.Caps) *int64 { return &c.RetainedMemory }, "the topics of all retained messages"),
+	quotaRow("stream-names", "an eighth", func(c *broker.Caps) *int64 { return &c.StreamNamesMemory }, "the names of streams' producers and stored offsets"),
 	{
 		key: "queue-types", kind: "list", def: "classic,quorum,stream",
 		changes: immediately,
@@ -90,6 +94,24 @@ func capRow(key, rabbit string, field func(*broker.Caps) *int, what string) sett
 	return setting{
 		key: key, kind: "number", def: unlimitedCap, changes: immediately, doc: "maximum number of " + what, rabbit: rabbitKeys{keys: rabbit},
 		set: into(func(c *config) *int { return field(&c.caps) }, capValue),
+	}
+}
+
+// quotaRow returns the setting for one of the memory limits in broker.Caps.
+func quotaRow(name, share string, field func(*broker.Caps) *int64, what string) setting {
+	return setting{
+		key: "max-" + name + "-memory", kind: "size", def: "auto", changes: immediately,
+		doc: "memory for " + what + ", beyond which clients can add none, or infinity; auto is " + share + " of memory-limit",
+		set: into(func(c *config) *int64 { return field(&c.caps) }, func(text string) (int64, error) {
+			switch text {
+			case "auto":
+				return 0, nil
+			case unlimitedCap:
+				return -1, nil
+			}
+			n, err := size(1, 1<<62)(text)
+			return int64(n), err
+		}),
 	}
 }
 

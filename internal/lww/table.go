@@ -73,9 +73,14 @@ type Usage struct {
 	Entries    int   // without tombstones
 	Bytes      int64 // their names and values, and Overhead for each
 	Tombstones int
+	Memory     int64 // MemoryOf all names, including those of tombstones
 }
 
+// MemoryOf returns the bytes of memory that an entry takes. Its value is only in the Log.
+func MemoryOf(name string) int64 { return int64(len(name)) + Overhead }
+
 func (u *Usage) add(e *entry, sign int) {
+	u.Memory += int64(sign) * MemoryOf(e.name)
 	if u.Bytes += int64(sign) * e.bytes(); e.size == 0 {
 		u.Tombstones += sign
 	} else {
@@ -301,17 +306,30 @@ func (t *Table) record(k Key, wanted func(*entry) bool) ([]byte, error) {
 	return nil, nil
 }
 
-// seekTurn is the number of entries that Seek visits under one lock.
-const seekTurn = 512
+// seekTurn is the number of entries that Seek visits under one lock. SeekSkipping visits skipTurn between two skips.
+const (
+	seekTurn = 512
+	skipTurn = 32
+)
 
 // Seek returns the first name in a scope that has a value and the prefix, is greater than after, and is
 // accepted by match, which is called under the table's lock.
 func (t *Table) Seek(scope, prefix, after string, now int64, match func(name string) bool) (name string, found bool) {
+	return t.SeekSkipping(scope, prefix, after, now, match, nil)
+}
+
+// SeekSkipping is like Seek. Unless skip is nil, it calls that with some of the names that are not accepted, and passes
+// over those that are less than the result.
+func (t *Table) SeekSkipping(scope, prefix, after string, now int64, match func(name string) bool, skip func(name string) string) (name string, found bool) {
+	from, turn := prefix, seekTurn
+	if skip != nil {
+		turn = skipTurn
+	}
 	for more := true; more; {
 		more = false
 		t.mu.Lock()
-		if s, left := t.scopes[scope], seekTurn; s != nil {
-			t.probe.name = max(prefix, after)
+		if s, left := t.scopes[scope], turn; s != nil {
+			t.probe.name = max(from, after)
 			s.tree.AscendGreaterOrEqual(&t.probe, func(e *entry) bool {
 				switch {
 				case e.name == after:
@@ -326,6 +344,9 @@ func (t *Table) Seek(scope, prefix, after string, now int64, match func(name str
 			})
 		}
 		t.mu.Unlock()
+		if more && skip != nil {
+			from = skip(after)
+		}
 	}
 	return after, found
 }

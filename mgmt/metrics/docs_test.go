@@ -41,6 +41,7 @@ var docsParts = []struct {
 	{"Connections", "Label per object: `channel`, as in RabbitMQ, with the connection's name. A packet is one read or write on the socket.", connectionMetrics},
 	{"Exchanges and virtual hosts", "Labels per object: `vhost`, `exchange`, `type`.", objectMetrics},
 	{"amqpd's own", "", ownMetrics},
+	{"Memory quotas", "Label: `quota`, as in the setting `max-QUOTA-memory`.", quotaMetrics},
 	{"Retained messages and sessions of MQTT", "", retainedMetrics},
 	{"Shovels and federation", "Each node reports the links that it runs. Labels per object: `vhost`, `kind`, `link`. The counters begin at 0 when a link is changed, restarted or moved, and are only on `/metrics/per-object`.", linkMetrics},
 	{"The cluster", "As this node sees it. A standalone node counts as a cluster of one, so the same alerts work for both.", clusterMetrics},

@@ -5,7 +5,7 @@ var retainedMetrics = []metric{
 	{ours, "mqtt_retained_messages", gauge, "messages", "", "Retained messages; every node has all of them", scalar(func(s *scrape) float64 { return float64(s.broker.RetainedTotals().Messages) })},
 	{ours, "mqtt_retained_bytes", gauge, "bytes", "", "Size of the retained messages, as their limit counts it", scalar(func(s *scrape) float64 { return float64(s.broker.RetainedTotals().Bytes) })},
 	{ours, "mqtt_retained_limit_used_ratio", gauge, "ratio", "", "The share of mqtt-retained-max-bytes that the fullest virtual host uses; 0 without a limit", scalar(retainedLimitUsed)},
-	{ours, "mqtt_retained_refused_total", counter, "messages", "", "Messages that were not retained because of mqtt-retained-max-bytes", scalar(func(s *scrape) float64 { return float64(s.broker.RetainedTotals().Refused) })},
+	{ours, "mqtt_retained_refused_total", counter, "messages", "", "Messages that were not retained because of mqtt-retained-max-bytes or max-retained-memory", scalar(func(s *scrape) float64 { return float64(s.broker.RetainedTotals().Refused) })},
 	{ours, "mqtt_table_entries", gauge, "entries", "", "Entries that every node has, by kind: retained, session, will, or tombstone for a deletion that is kept until all nodes have it", several(tableEntries)},
 	{ours, "mqtt_table_lagging_nodes", gauge, "nodes", "", "Nodes that are up, but so slow to store these entries that this node's clients do not wait for them", scalar(func(s *scrape) float64 { return float64(s.broker.RetainedTotals().Lagging) })},
 }

@@ -80,7 +80,12 @@ func (c *conn) memberBinding(s *subscription) protocol.Binding {
 
 // bindMember replaces the client's bindings to an existing queue, if its options or its expiry have changed.
 func (c *conn) bindMember(s *subscription) error {
-	return c.rebind(s.queue, c.memberBinding(s), c.ownBindings(s.queue)...)
+	own := c.ownBindings(s.queue)
+	err := c.rebind(s.queue, c.memberBinding(s), own...)
+	if r := refusalOf(err); r != nil && r.why == quotaExceeded && len(own) > 0 {
+		return nil // a member stays one at any limit
+	}
+	return err
 }
 
 // keepMemberships restores the member's bindings before it goes offline. The broker may have removed one for an

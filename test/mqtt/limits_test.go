@@ -89,3 +89,26 @@ func TestStatusTopics(t *testing.T) {
 	s.expect(publish|1, "$SYS/broker/version", 0, []byte("amqpd "))
 	s.quiet()
 }
+
+func TestMemoryQuotas(t *testing.T) {
+	t.Parallel()
+	_, address := start(t, "--max-definitions-memory=500KB", "--max-subscriptions-memory=500KB", "--max-retained-memory=20KB")
+	for qos := range 2 {
+		fields := []any{uint16(1), props{}}
+		for i := range 2000 {
+			fields = append(fields, fmt.Sprint("reply/", i), qos)
+		}
+		leaky := dial(t, address, hello{id: "leaky"})
+		leaky.send(packet(subscribe, fields...))
+		reasons := leaky.expect(suback, uint16(1), 0, qos)
+		same(t, "last reason", reasons[len(reasons)-1], 0x97)
+		dial(t, address, hello{id: "other"}).subscribe("t", qos)
+	}
+	p := dial(t, address, hello{id: "p"})
+	for i := range 300 {
+		p.send(p.packetOf(message{topic: fmt.Sprint("r/", i%2, "/", i), retain: true, payload: fmt.Sprint(i)}))
+	}
+	same(t, "a new topic", p.publish(message{topic: "r/new/topic", qos: 1, retain: true, payload: "m"}), 0x97)
+	p.publish(message{topic: "r/1/99", qos: 1, retain: true, payload: "replaced"})
+	p.subscribe("r/+/99", 0).receive("replaced")
+}
