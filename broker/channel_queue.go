@@ -461,7 +461,7 @@ func (b *Broker) redefine(t *batch, d *meta.Queue) {
 	}
 	if r := v.queue(d.Name); r != nil && r.id == d.ID {
 		r.def.Store(d)
-		r.updateConsumerTimeout()
+		r.cacheSettings()
 		r.configureLog()
 		if q := r.here(); q != nil {
 			q.configure(t)

@@ -22,11 +22,12 @@ const (
 	featureRabbitMQ4 // x-local-random exchanges, leader locators of classic queues, and protected virtual hosts
 	featureBackup
 	featureStreams
-	featureDelivery    // see cluster_delivery.go
-	featureMQTT        // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
-	featureLinks       // owners of shovels and federation links, and x-federation-upstream exchanges
-	featureHoldings    // paused links, records of the table, and exports without messages
-	featureDelayQueues // replicas for delayed exchanges
+	featureDelivery     // see cluster_delivery.go
+	featureMQTT         // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
+	featureLinks        // owners of shovels and federation links, and x-federation-upstream exchanges
+	featureHoldings     // paused links, records of the table, and exports without messages
+	featureDelayQueues  // replicas for delayed exchanges
+	featureForwardTimes // see forward_time.go
 )
 
 // SharedSessions is the feature of the members that share console sessions, which package mgmt does.
@@ -48,6 +49,7 @@ var featureNames = [...]string{
 	featureLinks:          "links",
 	featureHoldings:       "holdings",
 	featureDelayQueues:    "delay-queues",
+	featureForwardTimes:   "forward-times",
 }
 
 // enabled reports whether every member of the cluster has f.

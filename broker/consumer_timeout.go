@@ -43,14 +43,15 @@ func (t *consumerTimeouts) cover(timeout time.Duration) {
 	}
 }
 
-// updateConsumerTimeout applies changed arguments or policies to ownTimeout. Every node does so, because
+// cacheSettings applies changed arguments or policies to ownTimeout and hasTTL. Every node does so, because
 // the client's node enforces the timeout too.
-func (r *queueRef) updateConsumerTimeout() {
+func (r *queueRef) cacheSettings() {
 	b := r.vhost.b
 	for again := true; again; {
 		d, f := r.def.Load(), r.policies.Load()
 		s, _ := b.settingsOf(d, f)
 		r.ownTimeout.Store(min(s.ConsumerTimeout, math.MaxInt64/int64(time.Millisecond)))
+		r.hasTTL.Store(s.MessageTTL > 0)
 		if s.ConsumerTimeout >= 0 {
 			b.timeouts.byQueue.Store(true)
 			b.timeouts.cover(r.consumerTimeout(-1))

@@ -43,6 +43,7 @@ const (
 	forwardStamped                  // the queue IDs are followed by a stamp for each
 	forwardUploaded                 // a token stands for envelope, header and body; see forward_large.go
 	forwardVerbatim                 // see batchMessage.verbatim; earlier releases ignore it
+	forwardTimed                    // the list of queue IDs and stamps ends with a time; see forward_time.go
 )
 
 const (
@@ -101,6 +102,7 @@ type forwarder struct {
 	cancelDial     func()               // guarded by mu: aborts the current dial
 	running        bool                 // guarded by mu: the goroutine run exists
 	ended          bool                 // guarded by mu
+	now            int64                // guarded by mu: Broker.uptime during take
 	ids            []uint64             // scratch space for add
 	work           sync.WaitGroup
 }
@@ -202,6 +204,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 		}
 	}
 	f.shed(t)
+	f.now = f.b.uptime()
 	latest := -1
 	var publisher *conn // the client messages of a batch all come from one connection
 	for i := 0; i < len(t.remote); {
@@ -315,6 +318,10 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 	if f.ids[0] != 0 && f.b.enabled(featureResendOnce) { // 0 stands for a direct reply
 		flags |= forwardStamped
 		f.ids = f.appendStamps(f.ids, t, links)
+	}
+	if mayExpire(m, links) && f.b.enabled(featureForwardTimes) {
+		flags |= forwardTimed
+		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}
 	if u := f.claimUpload(t, m); u != nil {
 		return f.append(f.last, flags|forwardUploaded, f.ids, binary.BigEndian.AppendUint64(nil, u.token))

@@ -157,6 +157,7 @@ func (f *forwarder) rewind() {
 func (f *forwarder) write(conn net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	var nextClock int64
 	for !f.ended && f.conn == conn {
 		pieces := f.unsent()
 		if len(pieces) == 0 {
@@ -165,6 +166,7 @@ func (f *forwarder) write(conn net.Conn) {
 		}
 		f.sent = f.last
 		f.mu.Unlock()
+		pieces = f.withClock(pieces, &nextClock)
 		_, err := pieces.WriteTo(conn)
 		f.mu.Lock()
 		if err != nil {

@@ -51,10 +51,11 @@ func (b *Broker) serveForward(peer cluster.Peer, conn net.Conn) {
 
 // receiver is the receiving end of one forwarder's connection. Its reader goroutine owns it.
 type receiver struct {
-	b    *Broker
-	from cluster.Peer
-	out  *ackWriter
-	t    *batch
+	b     *Broker
+	from  cluster.Peer
+	out   *ackWriter
+	t     *batch
+	clock senderClock
 
 	block        *block.Block // holds the input of the current read, or nil
 	numbers      []uint64     // numbers of the messages in the batch
@@ -78,6 +79,7 @@ func (in *receiver) read(conn io.Reader) error {
 	for {
 		b, err := from.read(conn)
 		in.catchUpTried, in.block = false, from.block
+		in.clock.now = in.b.uptime()
 		used, terr := in.take(b)
 		if terr != nil {
 			return terr
@@ -106,7 +108,9 @@ func (in *receiver) take(b []byte) (used int, err error) {
 		if len(b)-used-4 < size {
 			break
 		}
-		if err := in.message(b[used+4 : used+4+size : used+4+size]); err != nil {
+		if size == clockSize {
+			in.clock.report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.isolated())
+		} else if err := in.message(b[used+4 : used+4+size : used+4+size]); err != nil {
 			return used, err
 		}
 		used += 4 + size
@@ -122,7 +126,8 @@ func (in *receiver) message(b []byte) error {
 	}
 	number, flags, n := binary.BigEndian.Uint64(b), b[8], int(binary.BigEndian.Uint16(b[9:]))
 	b = b[forwardHead:]
-	if len(b) < 8*n || flags&forwardStamped != 0 && n%2 != 0 {
+	times := oneIf(flags&forwardTimed != 0)
+	if len(b) < 8*n || n < times || flags&forwardStamped != 0 && n%2 != times {
 		return errForwarded
 	}
 	payload, from := b[8*n:], in.block
@@ -166,6 +171,9 @@ func (in *receiver) message(b []byte) error {
 	m.takeFlags(flags)
 	m.take(payload)
 	in.takeTraits(m)
+	if times > 0 {
+		m.waited = in.clock.waited(publishTime(b[:8*n]))
+	}
 	m.refused, m.nodeDown = !known, !known
 	in.lateAcks = flags&forwardLateAcks != 0
 	if n == 1 && len(queues) == 0 && known {

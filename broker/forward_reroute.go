@@ -234,6 +234,10 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 	if number <= f.sent {
 		flags |= forwardResent
 	}
+	if flags&forwardTimed != 0 {
+		published := publishTime(one[:forwardHead+8*n])
+		keptStamps, l.waited = append(keptStamps, uint64(published)), waitedFor(f.b.uptime()-published)
+	}
 	if len(kept) > 0 {
 		at := f.append(number, flags, append(kept, keptStamps...), payload)
 		stays = &f.chunks[len(f.chunks)-1].bytes[at]

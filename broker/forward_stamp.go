@@ -44,6 +44,9 @@ func (b *Broker) origin() uint64 {
 
 // splitStamps divides the list of a forwarded message into its queue IDs and its stamps, if it has any.
 func splitStamps(flags byte, list []byte) (ids, stamps []byte) {
+	if flags&forwardTimed != 0 {
+		list = list[:len(list)-8]
+	}
 	if flags&forwardStamped == 0 {
 		return list, nil
 	}

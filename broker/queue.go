@@ -33,6 +33,7 @@ type queueRef struct {
 	policies     atomic.Pointer[matchedPolicies] // last matched policies; never nil
 	// ownTimeout is the consumer timeout in ms that its argument or policy sets, or -1.
 	ownTimeout atomic.Int64
+	hasTTL     atomic.Bool // its argument or policy sets a message TTL above 0
 
 	local       atomic.Pointer[localQueue]  // the queue itself if this node leads it
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
@@ -63,7 +64,7 @@ func newQueueRef(v *vhost, d *meta.Queue, f *matchedPolicies, owner *conn) *queu
 	}
 	r.def.Store(d)
 	r.policies.Store(f)
-	r.updateConsumerTimeout()
+	r.cacheSettings()
 	if r.kind == policy.Stream {
 		r.stream = newStreamRef(r)
 	}
@@ -258,7 +259,7 @@ func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 	if (q.headers != nil || m.saved != nil) && q.publishByHeaders(t, m) {
 		return
 	}
-	if m.ttl < 0 && !m.redelivered {
+	if m.ttl < 0 && m.waited == 0 && !m.redelivered {
 		if c := q.core.PassThrough(t.now, uint32(len(m.body))); c != nil {
 			if len(t.fx.Deliver) > 0 {
 				t.performDeliveries(q)
@@ -283,6 +284,7 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	if !as.Persistent && m.pos != 0 && !m.pos.Transient() && q.leader == nil && (!q.durable || as.Key == store.Key{}) {
 		as.Pos = t.transientCopy(m)
 	}
+	as.Waited = m.waited
 	logged := len(t.fx.Persist)
 	outcome := q.core.Offer(t.now, as, &t.fx)
 	if outcome == queue.Absorbed { // the confirm vouches for an earlier entry, which may not be on disk yet

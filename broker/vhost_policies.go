@@ -199,7 +199,7 @@ func (r *queueRef) applyPolicies(t *batch) {
 			break
 		}
 	}
-	r.updateConsumerTimeout()
+	r.cacheSettings()
 	r.configureLog()
 	if q := r.here(); q != nil {
 		q.configure(t)

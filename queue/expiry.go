@@ -18,6 +18,21 @@ func (q *Queue) deadline(now, ttl int64) int64 {
 	return now + ttl
 }
 
+// deadlineOf is deadline for a new message. The time that it has waited does not count against a TTL of 0, which
+// asks only for a free consumer, nor against one that begins after a delay.
+func (q *Queue) deadlineOf(now int64, m *Message) int64 {
+	at := q.deadline(now, m.TTL)
+	if at == now || m.Due != 0 {
+		return at
+	}
+	return at - int64(m.Waited)
+}
+
+// overdue reports whether a new message has expired on its way.
+func (q *Queue) overdue(now int64, m *Message) bool {
+	return m.Waited > 0 && (q.rules.ttl >= 0 || m.TTL >= 0) && q.deadlineOf(now, m) < now
+}
+
 // maxExpireBatch is the maximum number of messages that expire in one step. Millions may be due at the
 // same time, for example after a restart, and dead-lettered messages take memory until they are
 // republished. If more are due, Deadline is in the past and the next Tick continues.

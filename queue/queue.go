@@ -199,6 +199,7 @@ type Message struct {
 	Elsewhere   bool      // the sender keeps it if it is refused, so it is not dead-lettered here
 	Restored    bool      // it comes from a backup and was accepted once, so a full queue does not refuse it
 	Deliveries  uint16    // times that it was requeued before that backup
+	Waited      uint32    // ms of its TTL that passed before it reached the queue
 
 	// Restored without a Pos stands for a remembered key. Role is then its outcome, and Due its expiry.
 	Role  Role      // anything but Plain needs a Key
@@ -256,7 +257,7 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	q.counts.Published++
 	// The ceiling does not apply, since no follower has the message yet. But one may have the original of a
 	// resent message from an earlier leader, and must first learn to flag it.
-	if q.ring.ready == 0 && (!m.Redelivered || q.ceiling >= q.firstLed) {
+	if q.ring.ready == 0 && (!m.Redelivered || q.ceiling >= q.firstLed) && !q.overdue(now, m) {
 		if c := q.rotation.next(); c != nil {
 			q.handOver(now, c, m, fx)
 			return Accepted
@@ -299,7 +300,7 @@ func (q *Queue) appendEntry(now int64, m *Message, ready bool) *entry {
 	e.pos, e.size, e.deliveries = m.Pos, m.Size, m.Deliveries
 	e.expiry, e.flags = 0, 0
 	if q.rules.ttl >= 0 || m.TTL >= 0 {
-		e.expiry = q.deadline(now, m.TTL)
+		e.expiry = q.deadlineOf(now, m)
 		q.deadlines = true
 	}
 	if m.Redelivered {

@@ -127,6 +127,9 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	} else if q.readyBytes += int64(m.Size); !first {
 		q.ring.mark(d.Seq, markBlocked)
 	}
+	if q.overdue(now, m) {
+		q.expireHeads(now, fx)
+	}
 	q.serveNew(now, fx)
 	return Accepted
 }
