@@ -45,8 +45,9 @@ var overviewBoard = map[string][]string{
 	"rabbitmq_queues_declared_total": nil, "rabbitmq_queues_created_total": nil, "rabbitmq_queues_deleted_total": nil,
 }
 
-// raftBoard lists what RabbitMQ-Quorum-Queues-Raft (Grafana 11340) queries, except commit latency.
+// raftBoard lists what RabbitMQ-Quorum-Queues-Raft (Grafana 11340) queries.
 var raftBoard = map[string][]string{
+	"rabbitmq_raft_term": nil, "rabbitmq_raft_commit_latency_seconds": nil, "rabbitmq_raft_entry_commit_latency_seconds": nil,
 	"rabbitmq_raft_term_total": nil, "rabbitmq_raft_log_snapshot_index": nil, "rabbitmq_raft_log_last_written_index": nil, "rabbitmq_raft_log_commit_index": nil,
 }
 

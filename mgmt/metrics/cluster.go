@@ -24,6 +24,15 @@ var clusterMetrics = []metric{
 	{rabbit, "raft_log_commit_index", gauge, "entries", raftLog, "Same as amqpd_cluster_committed_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Committed) })},
 	{rabbit, "raft_log_last_applied_index", gauge, "entries", raftLog, "Same as amqpd_cluster_applied_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Applied) })},
 	{rabbit, "raft_log_snapshot_index", gauge, "entries", raftLog, "Last entry of the Raft log covered by the latest snapshot", standing(func(g *nodes.Group) float64 { return float64(g.Status.Snapshot) })},
+	{rabbit, "raft_term", gauge, "terms", raftLog, "RabbitMQ 4.2's name for rabbitmq_raft_term_total", standing(func(g *nodes.Group) float64 { return float64(g.Status.Term) })},
+	{rabbit, "raft_last_written_index", gauge, "entries", raftLog, "RabbitMQ 4.2's name for rabbitmq_raft_log_last_written_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Last) })},
+	{rabbit, "raft_commit_index", gauge, "entries", raftLog, "RabbitMQ 4.2's name for rabbitmq_raft_log_commit_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Committed) })},
+	{rabbit, "raft_last_applied", gauge, "entries", raftLog, "RabbitMQ 4.2's name for rabbitmq_raft_log_last_applied_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Applied) })},
+	{rabbit, "raft_snapshot_index", gauge, "entries", raftLog, "RabbitMQ 4.2's name for rabbitmq_raft_log_snapshot_index", standing(func(g *nodes.Group) float64 { return float64(g.Status.Snapshot) })},
+	{rabbit, "raft_commit_latency_seconds", gauge, "seconds", raftLog, "Time that this node's last change of the definitions took to commit", standing(commitLatency)},
+	{rabbit, "raft_max_commit_latency_seconds", gauge, "seconds", raftLog, "Same as rabbitmq_raft_commit_latency_seconds, because there is one Raft log", standing(commitLatency)},
+	{rabbit, "raft_entry_commit_latency_seconds", gauge, "seconds", raftLog, "RabbitMQ 3's name for rabbitmq_raft_commit_latency_seconds", standing(commitLatency)},
+	{erlang, "vm_dist_node_state", gauge, "", "", "Link to each other member, by peer: 3 while it is up, and otherwise 1", several(peerStates)},
 	{ours, "cluster_received_bytes_total", counter, "bytes", "", "Bytes received from other nodes over TCP", standing(func(g *nodes.Group) float64 { return float64(g.Status.Received) })},
 	{ours, "cluster_sent_bytes_total", counter, "bytes", "", "Bytes sent to other nodes over TCP", standing(func(g *nodes.Group) float64 { return float64(g.Status.Sent) })},
 	{ours, "cluster_queues_down", gauge, "queues", "", "Queues in the cluster that are unavailable until a node returns", standing(func(g *nodes.Group) float64 { return float64(g.Down) })},
@@ -75,6 +84,16 @@ func clusterNodes(s *scrape, out *page) {
 	}
 	out.add(labelled("state", "running"), float64(running))
 	out.add(labelled("state", "away"), float64(len(s.group().Nodes)-running))
+}
+
+func commitLatency(g *nodes.Group) float64 { return g.Status.CommitLatency.Seconds() }
+
+func peerStates(s *scrape, out *page) {
+	for _, n := range s.group().Nodes {
+		if !n.Self {
+			out.add(labelled("peer", n.Name), 1+2*truth(n.Present && n.Heard))
+		}
+	}
 }
 
 func unreachablePeers(g *nodes.Group) (count float64) {

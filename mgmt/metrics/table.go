@@ -28,11 +28,12 @@ const (
 	rabbit  space = iota // "rabbitmq_", or "rabbitmq_detailed_" on /metrics/detailed
 	cluster              // "rabbitmq_cluster_", on /metrics/detailed only
 	ours                 // "amqpd_"
+	erlang               // "erlang_"
 )
 
 // prefixes holds each space's prefix, and its prefix on /metrics/detailed.
 var prefixes = [...][2]string{
-	rabbit: {"rabbitmq_", "rabbitmq_detailed_"}, cluster: {"", "rabbitmq_cluster_"}, ours: {"amqpd_", "amqpd_"},
+	rabbit: {"rabbitmq_", "rabbitmq_detailed_"}, cluster: {"", "rabbitmq_cluster_"}, ours: {"amqpd_", "amqpd_"}, erlang: {"erlang_", "erlang_"},
 }
 
 // The kinds of metrics.
