@@ -303,7 +303,7 @@ func getStoreDataHealth(c *call) error {
 // getInService handles GET /api/health/checks/is-in-service and ready-to-serve-clients. Load balancers
 // use them to keep new clients away from a draining node.
 func getInService(c *call) error {
-	if n, known := c.view().Node(c.s.broker.ID()); known && n.Draining {
+	if c.draining(c.s.broker.ID()) {
 		return c.unhealthy("this rabbit node is not currently available to serve")
 	}
 	return c.healthy()
