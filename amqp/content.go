@@ -128,7 +128,7 @@ func (a *Assembler) begin(id MethodID, args []byte) {
 func (a *Assembler) Release() {
 	if cap(a.body) > keepBuffer {
 		a.memory().Put(a.body)
-		a.body = nil
+		a.body, a.content.Body = nil, nil // an idle channel must not keep it reachable
 	}
 	a.body = a.body[:0]
 }

@@ -13,6 +13,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/budget"
 	"amqpd/message"
 	"amqpd/queue"
 	"amqpd/store"
@@ -304,7 +305,7 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 		t := ch.c.batch
 		var taken []store.Range
 		size := 0
-		for more := true; more && len(list) < count && size < getMaxBytes; {
+		for more := true; more && len(list) < count && size < budget.Fit(getMaxBytes, 16); {
 			more = q.get(t, false, func(d queue.Delivery, left int) bool {
 				payload, ok := q.readForGet(t, &d, false)
 				if !ok {

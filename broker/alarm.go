@@ -33,12 +33,13 @@ type alarms struct {
 	limits atomic.Pointer[Limits] // thresholds, from SetLimits
 	space  chan struct{}          // capacity 1; signals that an alarm went on, or that the store has space again
 
-	mu      sync.Mutex
-	own     Alarm         // guarded by mu: this node's alarms, from SetAlarm
-	full    bool          // guarded by mu: the store is out of space, which counts as a disk alarm
-	others  Alarm         // guarded by mu: the other nodes' alarms
-	cleared chan struct{} // guarded by mu: closed when the last alarm clears; nil while none is on
-	ended   bool          // guarded by mu: the broker is stopping, so alarms stay off
+	mu          sync.Mutex
+	own         Alarm         // guarded by mu: this node's alarms, from SetAlarm
+	memorySince time.Time     // guarded by mu: when this node's memory alarm last went on
+	full        bool          // guarded by mu: the store is out of space, which counts as a disk alarm
+	others      Alarm         // guarded by mu: the other nodes' alarms
+	cleared     chan struct{} // guarded by mu: closed when the last alarm clears; nil while none is on
+	ended       bool          // guarded by mu: the broker is stopping, so alarms stay off
 }
 
 // SetAlarm turns an alarm on or off. While any alarm is on, no node of the cluster reads from
@@ -49,6 +50,9 @@ func (b *Broker) SetAlarm(a Alarm, on bool) {
 	was := s.own&a != 0
 	if s.own &^= a; on {
 		s.own |= a
+	}
+	if a == AlarmMemory && on && !was {
+		s.memorySince = time.Now()
 	}
 	s.mu.Unlock()
 	if on != was {
@@ -64,24 +68,21 @@ func (b *Broker) SetAlarm(a Alarm, on bool) {
 // only that the disk or another node is behind.
 const alarmGrace = 3 * time.Second
 
-// relieve frees what it can for this node's alarms, and reports whether one is on. since is when the memory alarm
-// was first seen.
-func (b *Broker) relieve(since *time.Time) bool {
-	own := b.OwnAlarms()
+// relieve frees what it can for this node's alarms, and reports whether one is on.
+func (b *Broker) relieve() bool {
+	b.alarms.mu.Lock()
+	own, since := b.alarms.local(), b.alarms.memorySince
+	b.alarms.mu.Unlock()
 	if own&AlarmDisk != 0 {
 		b.store.CheckSpace()
 	}
-	if own&AlarmMemory == 0 {
-		*since = time.Time{}
-		return own != 0
+	if own&AlarmMemory != 0 {
+		b.store.ReleaseMemory()
+		if time.Since(since) >= alarmGrace {
+			b.closeUnfinished()
+		}
 	}
-	b.store.ReleaseMemory()
-	if since.IsZero() {
-		*since = time.Now()
-	} else if time.Since(*since) >= alarmGrace {
-		b.closeUnfinished()
-	}
-	return true
+	return own != 0
 }
 
 // broadcastAlarms applies this node's alarms and sends them to the other nodes. If they change in the
@@ -121,10 +122,9 @@ func (b *Broker) spaceChanged() {
 // to clients that wait for a confirm, which may not come until space is freed. During any alarm of this
 // node it calls relieve every second.
 func (b *Broker) watchSpace() {
-	var since time.Time
 	for {
 		var again <-chan time.Time
-		if b.relieve(&since) {
+		if b.relieve() {
 			again = time.After(time.Second)
 		}
 		select {

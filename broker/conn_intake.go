@@ -71,6 +71,9 @@ func (c *conn) prepareRead(p protocol.Progress) error {
 	if want < claimFrom || c.state != running || c.origin.relayed {
 		want = 0
 	}
+	if c.intake.published && c.intake.claimed > budget.Fit(math.MaxInt, bodiesShare) {
+		c.b.store.Pace(0) // two such messages may not fit, so the next waits until the disk has this one
+	}
 	if want == 0 || c.intake.published {
 		c.releaseClaim()
 	}

@@ -172,6 +172,9 @@ func (b *Broker) throttleMoves() { b.store.Pace(0) }
 // so the extra disk space that moving a backlog takes.
 const moveStep = 1 << 20
 
+// deathOverhead is about what a dead letter takes in the store besides its body, in bytes.
+const deathOverhead = 512
+
 // publishStep publishes and concludes the first moveStep bytes of letters, and returns their number.
 func (t *batch) publishStep(letters []deadLetter) (n int) {
 	for size := 0; n < len(letters) && size < moveStep; n++ {
@@ -273,7 +276,11 @@ func (t *batch) offer(letters []deadLetter) {
 			}
 		}
 	}
-	t.diskFull = t.b.store.Full()
+	size := 0
+	for i := range letters {
+		size += int(letters[i].Size) + deathOverhead
+	}
+	t.diskFull = !t.b.store.Takes(size)
 	for i := range letters {
 		t.addDeadLetter(&letters[i])
 		if t.full() {

@@ -95,7 +95,7 @@ func (q *localQueue) noteSent(t *batch, d *deadLetter) {
 }
 
 // addWaiting puts d on the list of each target that it missed, or else on the list of unrouted
-// messages. The lists take over its reference. REQUIRES mu.
+// messages. The lists share its reference. REQUIRES mu.
 func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	if len(d.missing) == 0 {
 		x := q.waitingFor(t, 0, d)
@@ -106,7 +106,6 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	l := waitingLetter{Dead: d.Dead}
 	if n := len(d.missing); n > 1 {
 		l.lists = &n
-		q.b.store.Retain(d.Pos, n-1)
 	}
 	for _, lack := range d.missing {
 		x := q.waitingFor(t, lack.queue, d)
@@ -154,8 +153,11 @@ func (l *waitingLetter) last() bool {
 func (q *localQueue) dropDeadLetters(t *batch) {
 	for _, x := range q.waiting {
 		for i := range x.list {
+			if !x.list[i].last() {
+				continue
+			}
 			t.released = append(t.released, x.list[i].Pos)
-			if x.list[i].last() && q.delays == nil {
+			if q.delays == nil {
 				q.b.stats.deadLettersWaiting.Add(-1)
 			}
 		}
@@ -252,7 +254,6 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 		switch {
 		case d.done():
 			if !l.last() {
-				t.released = append(t.released, l.Pos)
 				continue
 			}
 			gone = t.finishDeadLetter(d, gone)

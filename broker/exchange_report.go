@@ -53,7 +53,7 @@ func (x *reports) add(r *report, size int) {
 
 // publish is the timer function.
 func (x *reports) publish(t *batch) {
-	if t.b.mustCatchUp() {
+	if t.b.mustCatchUp() || t.b.store.Full() { // waiting for space here would stop the timers that free some
 		t.b.timers.set(&x.timer, t.now+retryPause)
 		return
 	}
@@ -65,7 +65,7 @@ func (x *reports) publish(t *batch) {
 		x.b.log.Warn("dropped messages that arise faster than they can be published", slog.String("exchange", x.exchange),
 			slog.Int("copies", lost)) // a released log key
 	}
-	t.b.store.Throttle()
+	t.b.throttleMoves()
 	for i := range buffer {
 		r := &buffer[i]
 		envelope, err := amqp.AppendEnvelope(nil, x.exchange, r.key)

@@ -97,10 +97,10 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 
 // ask publishes questions. No lock may be held.
 func (t *batch) ask(questions []question) {
-	if t.b.mustCatchUp() { // the bindings may be stale
+	if t.b.mustCatchUp() || t.b.store.Full() { // the bindings may be stale, and a timer must not wait for space
 		return
 	}
-	t.throttle()
+	t.b.throttleMoves()
 	for i := range questions {
 		a := &questions[i]
 		env, err := amqp.AppendEnvelope(nil, a.to.exchange, a.key)

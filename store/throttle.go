@@ -66,8 +66,7 @@ func (s *Store) ThrottleTelling(full func()) {
 }
 
 // Pace is Throttle for work that frees space, and so must not wait for any. It blocks only while the disk is
-// too far behind. It reports whether n bytes of messages may be appended, which on an almost full disk
-// depends on the space that is set aside.
+// too far behind. It returns Takes(n).
 func (s *Store) Pace(n int) bool {
 	if !s.Full() {
 		s.transient.relieve()
@@ -76,8 +75,12 @@ func (s *Store) Pace(n int) bool {
 		s.Kick()
 		s.committer.waitUntil(func() bool { return s.keepsUp() || s.unthrottled.Load() })
 	}
-	return !s.Full() || s.hasRoom(n)
+	return s.Takes(n)
 }
+
+// Takes reports whether such work may append n bytes of messages. On an almost full disk that depends on the space
+// that is set aside.
+func (s *Store) Takes(n int) bool { return !s.Full() || s.hasRoom(n) }
 
 // Unthrottle makes all current and future calls of Throttle return immediately. It is for shutdown,
 // when goroutines must not wait for disk space.

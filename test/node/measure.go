@@ -123,16 +123,19 @@ func (n *Node) DiskUsage() int64 {
 	n.t.Helper()
 	total := int64(0)
 	err := filepath.WalkDir(n.data, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+		var info fs.FileInfo
+		if err == nil {
+			info, err = d.Info()
 		}
-		info, err := d.Info()
 		if err == nil {
 			total += info.Sys().(*syscall.Stat_t).Blocks * 512
 		}
+		if errors.Is(err, fs.ErrNotExist) { // the node may delete files during the walk
+			return nil
+		}
 		return err
 	})
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node may delete files during the walk
+	if err != nil {
 		n.t.Fatal(err)
 	}
 	return total

@@ -238,8 +238,15 @@ func (s *run) awaitAlarm(resource string) {
 	})
 }
 
+// awaitRecovery waits until the alarm is off, and not just for a moment at the edge of a full disk.
 func (s *run) awaitRecovery(what string) {
-	s.t.Logf("alarm: %s ended after %v", what, await(s.t, time.Duration(node.Setting(s.t, "PRESSURE_ALARM", 60))*time.Second, s.alarm))
+	took := await(s.t, time.Duration(node.Setting(s.t, "PRESSURE_ALARM", 60))*time.Second, func() error {
+		if used := s.nodes[0].DiskUsage(); used > int64(s.size)*2/3 {
+			return fmt.Errorf("%d MB are still on disk", used/1e6)
+		}
+		return s.alarm()
+	})
+	s.t.Logf("alarm: %s ended after %v", what, took)
 }
 
 // diskAlarm fills the volume with large messages, between small ones that stay, and then removes the large ones.
@@ -340,4 +347,40 @@ func TestTransientSurvivors(t *testing.T) {
 	s.purge(jobs)
 	s.checkDisk()
 	s.checkLedger()
+}
+
+// Messages that expire on a full disk still reach the consumer of their dead letters, which ends the alarm.
+func TestDeadLettersEmptyAFullDisk(t *testing.T) {
+	s := start(t, 7) // one node, without a disk-free-limit
+	if !s.limited {
+		t.Skip("no volume can be mounted")
+	}
+	target := newFlow(t, s.admin, kinds[0], atOnce)
+	target.consume(t, s.nodes[0].Channel())
+	source := newFlow(t, s.admin, kind{name: "source", arguments: amqp.Table{"x-dead-letter-exchange": target.exchange}}, expires)
+	var stop atomic.Bool
+	finished := s.publishers(1, func(i int) (planned, bool) { return planned{source, uint64(i), 500_000}, !stop.Load() })
+	s.awaitAlarm("disk")
+	stop.Store(true)
+	s.nodes[0].Ask(http.MethodPut, "/api/policies/%2f/empty", `{"pattern":"^source","definition":{"max-length":0}}`)
+	s.awaitRecovery("disk")
+	await(t, node.Patience, finished)
+	target.confirmed = source.confirmed
+	await(t, node.Patience, target.missing)
+}
+
+// A connection that has published a huge message keeps none of its memory.
+func TestIdlePublishers(t *testing.T) {
+	n, body := amqpd.Start(t, memoryLimit), make([]byte, 40*node.MB)
+	for range 2 {
+		ch := n.Channel()
+		must(t, ch.Publish("", "nowhere", false, false, amqp.Publishing{Body: body}))
+		must(t, ch.Qos(1, 0, false))
+	}
+	await(t, node.Patience, func() error {
+		if heap, _ := n.LiveHeap(); heap > int64(len(body)) {
+			return fmt.Errorf("the heap has %d MiB", heap/node.MB)
+		}
+		return nil
+	})
 }
