@@ -73,6 +73,8 @@ const (
 	keptTransfers = 100
 	// transferMaxBytes roughly limits the total size of the messages in one step.
 	transferMaxBytes = 4 << 20
+	// transferMaxGrouped limits a step out of a queue with groups, in which each message may wait for another node.
+	transferMaxGrouped = 128
 	// transferFailures is the number of consecutive failed messages that fails the transfer.
 	transferFailures = 1000
 	// stepsPerSecond is how often a rate-limited transfer moves messages.
@@ -87,14 +89,16 @@ type transfer struct {
 	request TransferRequest
 	match   matcher
 
-	at              span            // part of the queue that remains to be scanned
-	failedInRow     int             // messages that failed since the last success
-	next            time.Time       // earliest time of the next step under MaxRate
-	reported        TransferState   // last state reported to watchers
-	bytes           []byte          // copies of the messages in this step
-	picks           []pick          // messages in this step
-	partlyDelivered map[uint64]bool // by sequence number: messages that only some target queues accepted
-	wake            chan struct{}   // capacity 1; signals a change of state
+	at              span              // part of the queue that remains to be scanned
+	failedInRow     int               // messages that failed since the last success
+	next            time.Time         // earliest time of the next step under MaxRate
+	reported        TransferState     // last state reported to watchers
+	bytes           []byte            // copies of the messages in this step
+	picks           []pick            // messages in this step
+	partlyDelivered map[uint64]bool   // by sequence number: messages that only some target queues accepted
+	headers         *headerRules      // of the source, in this step
+	stayed          map[uint64]uint64 // by group: the sequence number of its first message that stays in the source
+	wake            chan struct{}     // capacity 1; signals a change of state
 
 	mu   sync.Mutex
 	view TransferView // guarded by mu; other goroutines change only State
@@ -135,6 +139,7 @@ func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
 		}
 		x := &transfer{
 			table: &a.b.transfers, agent: a, q: here, request: ask, match: ask.Filter.compile(ch.c.batch.now), wake: make(chan struct{}, 1),
+			stayed: map[uint64]uint64{},
 			view: TransferView{
 				TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
 			},

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,7 +24,7 @@ func (x *transfer) run() {
 		x.step()
 		x.agent.b.moves.leave(1)
 	}
-	x.bytes, x.picks = nil, nil
+	x.bytes, x.picks, x.stayed = nil, nil, nil
 	v, refused := x.snapshot(), ""
 	if v.State == TransferFailed {
 		refused = v.Error
@@ -117,6 +118,9 @@ func (x *transfer) step() {
 			return err
 		}
 		t := ch.c.batch
+		x.q.mu.Lock()
+		x.headers = x.q.headers
+		x.q.mu.Unlock()
 		examined := x.choose(t)
 		if x.request.Action != TransferCopy {
 			x.withhold(t)
@@ -157,6 +161,9 @@ func (x *transfer) recheck(ch *channel) error {
 // stepSize returns the number of messages that the next step may move.
 func (x *transfer) stepSize() int {
 	n := peekMax
+	if x.headers != nil && x.headers.groupBy != "" {
+		n = transferMaxGrouped
+	}
 	if x.request.MaxRate > 0 {
 		n = min(n, max(1, x.request.MaxRate/stepsPerSecond))
 	}
@@ -171,7 +178,9 @@ func (x *transfer) choose(t *batch) (examined int) {
 	room := x.stepSize()
 	list := x.q.peek(&x.at, peekMax)
 	for len(list) > examined && len(x.picks) < room && len(x.bytes) < transferMaxBytes {
-		if p, chosen := x.examine(t, &list[examined]); chosen {
+		if p, chosen := x.examine(t, &list[examined]); chosen && p.state != ReadyState {
+			x.stays(&p)
+		} else if chosen {
 			p.nth = examined
 			x.picks = append(x.picks, p)
 			t.b.store.Retain(p.Pos, 1)
@@ -187,9 +196,10 @@ func (x *transfer) choose(t *batch) (examined int) {
 	return examined
 }
 
-// examine applies the filter to one entry, and copies the message if it is chosen.
+// examine applies the filter to one entry, and copies the message if it is chosen. One that is not ready
+// matters only to its group.
 func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
-	if e.state != ReadyState || e.Expiry != 0 && e.Expiry <= t.now || !x.match.entry(e) {
+	if e.state != ReadyState && e.Group == 0 || e.Expiry != 0 && e.Expiry <= t.now || !x.match.entry(e) {
 		return p, false
 	}
 	p = pick{peeked: *e, at: -1}
@@ -207,10 +217,25 @@ func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
 	return p, true
 }
 
+// stays notes that a chosen message is not moved, so that the later ones of its group do not overtake it.
+func (x *transfer) stays(p *pick) {
+	if first, known := x.stayed[p.Group]; p.Group != 0 && x.request.Action != TransferCopy && (!known || p.Seq < first) {
+		x.stayed[p.Group] = p.Seq
+	}
+}
+
 // withhold takes the picks away from consumers, and drops those that a consumer got in the meantime.
 func (x *transfer) withhold(t *batch) {
 	t.tick()
+	chosen := slices.Clone(x.picks)
 	x.picks = x.q.withhold(t, x.picks)
+	for i, taken := 0, x.picks; i < len(chosen); i++ {
+		if len(taken) > 0 && taken[0].Seq == chosen[i].Seq {
+			taken = taken[1:]
+		} else {
+			x.stays(&chosen[i])
+		}
+	}
 	n := len(x.picks)
 	known := n == 0 || x.q.announceDeparture(t, x.picks[n-1].Seq)
 	for i := range x.picks {
@@ -220,19 +245,50 @@ func (x *transfer) withhold(t *batch) {
 }
 
 // send publishes the picks and waits until the persistent ones are on disk.
+// A message goes only once the one before it in its group has arrived.
 func (x *transfer) send(ch *channel) {
+	logged := false
+	for rest := x.picks; len(rest) > 0; {
+		n := distinctGroups(rest)
+		logged = x.publish(ch, rest[:n]) || logged
+		for i := range n {
+			if !rest[i].arrived {
+				x.stays(&rest[i])
+			}
+		}
+		rest = rest[n:]
+	}
+	if logged {
+		x.agent.b.awaitDurable(x.agent.b.store.End())
+	}
+}
+
+// distinctGroups returns the number of picks before the first whose group has occurred already.
+func distinctGroups(picks []pick) int {
+	for i := range picks {
+		if group := picks[i].Group; group != 0 && slices.ContainsFunc(picks[:i], func(p pick) bool { return p.Group == group }) {
+			return i
+		}
+	}
+	return len(picks)
+}
+
+// publish publishes some picks, and reports whether any was written to the store.
+func (x *transfer) publish(ch *channel, picks []pick) (logged bool) {
 	t := ch.c.batch
-	for i := range x.picks {
-		if p := &x.picks[i]; p.err == nil {
+	for i := range picks {
+		p := &picks[i]
+		if first, stays := x.stayed[p.Group]; stays && first < p.Seq {
+			p.err = errBehindGroup
+		} else if p.err == nil {
 			p.err = x.route(ch, p)
 		}
 	}
 	t.tick()
 	t.publishToQueues()
 	t.awaitPeers(false)
-	logged := false
-	for i := range x.picks {
-		p := &x.picks[i]
+	for i := range picks {
+		p := &picks[i]
 		if p.at < 0 {
 			continue
 		}
@@ -253,9 +309,7 @@ func (x *transfer) send(ch *channel) {
 	t.reportOutcomes()
 	t.reset()
 	t.publishDeadLetters()
-	if logged {
-		t.b.awaitDurable(t.b.store.End())
-	}
+	return logged
 }
 
 // release frees the references and memory of a step.
@@ -276,6 +330,8 @@ var (
 	errNoQueue         = errors.New("it is unroutable")
 	errFull            = errors.New("the destination is full")
 	errDestinationDown = errors.New("the destination's node is down")
+	errBehindGroup     = errors.New("an earlier message of its group waits, is unacknowledged or could not be moved")
+	errRolledBack      = errors.New("it left its queue undecided, so it counts as rolled back")
 )
 
 // end settles the picks that arrived, requeues the others and updates the counters. It returns the
@@ -302,10 +358,13 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 		case p.retryable():
 			full, problem = true, p
 			x.at.from, examined = p.Seq, p.nth
+			maps.DeleteFunc(x.stayed, func(_, seq uint64) bool { return seq >= p.Seq }) // they get another chance
 		default:
 			problem = p
 			failed++
-			x.failedInRow++
+			if p.err != errBehindGroup && p.err != errRolledBack { // those say nothing about the messages to come
+				x.failedInRow++
+			}
 		}
 	}
 	if x.request.Action != TransferCopy {
@@ -400,6 +459,10 @@ func (p *rateMeter) now(now time.Time, sum int64) float64 {
 func (x *transfer) route(ch *channel, p *pick) error {
 	t, v := ch.c.batch, ch.c.vhost
 	env, header, body, secret := message.SplitWithBCC(p.payload)
+	header = x.headers.spend(header, false)
+	if x.request.ToQueue == nil {
+		header = withSpentDelayNegated(header)
+	}
 	m := batchMessage{env: env, header: header, body: body, ttl: -1, verbatim: true, keptBySender: true, redelivered: p.resent}
 	m.header = xdeath.Republished(header, m.properties().Headers)
 	switch {
@@ -426,6 +489,9 @@ func (x *transfer) route(ch *channel, p *pick) error {
 	}
 	if len(queues) == 0 {
 		return errNoQueue
+	}
+	if (x.request.Action == TransferRedrive || slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared })) && isRolledBack(header) {
+		return errRolledBack
 	}
 	p.at = len(t.msgs)
 	t.add(&m, queues)

@@ -170,6 +170,9 @@ func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 
 // write assigns a delivery tag and encodes the delivery into the consumer's output.
 func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, env, header, body []byte) {
+	if q.headers != nil && c.ch.c.caps.link {
+		header = withSpentDelayNegated(q.headers.spend(header, false))
+	}
 	if q.vhost.traced.Load() {
 		t.b.tracing.delivered(c.ch, q.queueRef, redelivered, env, header, body)
 	}

@@ -8,6 +8,7 @@ import (
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
 	"amqpd/internal/block"
+	"amqpd/internal/spent"
 	"amqpd/message"
 )
 
@@ -43,6 +44,10 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		header = c.batch.intercept(*i, header)
 	}
 	tr, err := ch.traits(header)
+	if err == nil && tr.headers != nil && !c.caps.link && !c.caps.migrates && spent.In(tr.headers) != 0 {
+		header = message.WithoutHeader(header, spent.Header) // a client's publish is a new message
+		tr, err = ch.traits(header)
+	}
 	if err != nil {
 		return err
 	}
@@ -64,8 +69,10 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		if err := ch.checkStreamHeaders(tr.headers, queues); err != nil {
 			return err
 		}
-		queues = c.batch.restrictPrepared(&m, tr.headers, queues)
-		if ch.tx == nil { // a transaction may yet be rolled back
+		if !m.verbatim {
+			queues = c.batch.restrictPrepared(&m, tr.headers, queues)
+		}
+		if ch.tx == nil && (!c.caps.link || !outOfSequence(tr.headers)) { // a transaction may yet be rolled back
 			stamps = ch.producerStamps(tr.headers, queues)
 		}
 	}
@@ -99,6 +106,14 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		t.flush()
 	}
 	return nil
+}
+
+// outOfSequence reports whether a message that a link brings has been in a stream, or is a dead letter. Its number
+// then says nothing about repeats, because later ones of its producer may have come another way.
+func outOfSequence(headers []byte) bool {
+	_, streamed := amqp.Lookup(headers, argOffset)
+	_, dead := amqp.Lookup(headers, "x-death")
+	return streamed || dead
 }
 
 // traits parses and validates the properties in a content header.
@@ -173,7 +188,11 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 			return nil, err
 		}
 	}
-	m.header = xdeath.Republished(m.header, t.headers)
+	republished := xdeath.Republished(m.header, t.headers)
+	if ch.c.caps.link && !bytes.Equal(republished, m.header) && spent.In(t.headers) == 0 {
+		m.verbatim = true // a dead letter, perhaps of a broker that does not mark what is spent
+	}
+	m.header = republished
 	if bcc.Present() {
 		m.hideBCC()
 	}

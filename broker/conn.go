@@ -141,12 +141,13 @@ type exclusiveQueues struct {
 type capabilities struct {
 	cancelNotify, blockedNotify bool
 	migrates                    bool // migrates messages from another broker; see channel_publish.go
+	link                        bool // see isLink
 }
 
 func capabilitiesOf(client protocol.Client) capabilities {
 	own, _ := client.Properties.Get(migratedProperty) // RabbitMQ's Go client cannot add to the capabilities table
 	moved, _ := own.Bool()
-	return capabilities{cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify, migrates: moved}
+	return capabilities{cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify, migrates: moved, link: isLink(client.Properties)}
 }
 
 func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {

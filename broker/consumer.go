@@ -190,6 +190,7 @@ type leaving struct {
 	held      []store.Range // unacknowledged deliveries
 	unsent    []store.Range // those among them that never reached the socket
 	nodeStops bool          // the client is on another node, which shuts down
+	link      bool          // the client is a shovel or federation link
 	returned  bool          // see queue.Leaving
 }
 
@@ -255,7 +256,7 @@ func (c *conn) endChannels(chs ...*channel) {
 	l := c.detach(chs)
 	for i := range l.list {
 		part := &l.list[i]
-		part.nodeStops = c.origin.stops
+		part.nodeStops, part.link = c.origin.stops, c.caps.link
 		if part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}
@@ -313,7 +314,7 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	if q.gone {
 		return false
 	}
-	l := queue.Leaving{Held: part.held, Unsent: part.unsent, NodeStops: part.nodeStops, Returned: part.returned}
+	l := queue.Leaving{Held: part.held, Unsent: part.unsent, NodeStops: part.nodeStops, Returned: part.returned, Uncounted: part.link}
 	for _, k := range part.consumers {
 		l.Consumers = append(l.Consumers, &k.Consumer)
 		l.Held = append(l.Held, k.unsent...)

@@ -30,6 +30,7 @@ type deadLetterTarget struct {
 	exchange    string
 	key         string
 	hasKey      bool
+	headers     *headerRules // of the queue, or nil
 }
 
 // newDeadLetterTarget extracts the dead-letter settings. It ignores a routing key that is too long,
@@ -38,7 +39,7 @@ func newDeadLetterTarget(s policy.Settings) deadLetterTarget {
 	return deadLetterTarget{
 		on: s.DeadLetter, exchange: s.DeadLetterExchange, key: s.DeadLetterKey,
 		hasKey:      s.HasDeadLetterKey && len(s.DeadLetterKey) <= policy.MaxName,
-		atLeastOnce: s.AtLeastOnce(),
+		atLeastOnce: s.AtLeastOnce(), headers: newHeaderRules(&s),
 	}
 }
 
@@ -340,7 +341,13 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	if err != nil {
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
-	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool { return deaths.Cycle(q.name, d.Reason.String()) }))
+	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool {
+		if q.prepared && !d.Undecided && isRolledBack(m.header) { // on its way back from a dead-letter queue
+			q.warnOfRollback(t.now)
+			return true
+		}
+		return deaths.Cycle(q.name, d.Reason.String())
+	}))
 }
 
 // addRetry adds the message of a dead letter that has only one target queue left.
@@ -380,7 +387,7 @@ func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths 
 		body: slices.Clone(body), ttl: -1, deadLetter: d, redelivered: d.redelivered,
 		verbatim: true, keptBySender: d.from.atLeastOnce, waitsBriefly: true,
 	}
-	if m.header, deaths, err = died.Record(header, d.from.hasKey); err != nil {
+	if m.header, deaths, err = died.Record(d.from.headers.spend(header, d.Undecided), d.from.hasKey); err != nil {
 		return m, nil, err
 	}
 	target := died.Key

@@ -3,9 +3,11 @@ package broker
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -13,6 +15,14 @@ import (
 // A link is a client that the node runs by itself, such as a shovel. The broker knows nothing of what a
 // link does. It decides when and on which node each runs (link_runner.go, link_owner.go), and collects
 // their statuses (link_status.go).
+
+// isLink reports whether a client is a shovel or a federation link, of amqpd or of RabbitMQ. Both name their
+// connections alike. The name grants nothing that a client could not get by editing and publishing messages itself.
+func isLink(properties amqp.Table) bool {
+	v, _ := properties.Get("connection_name")
+	name, _ := v.Str()
+	return strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
+}
 
 // LinkKind describes one kind of link to Broker.RunLinks.
 type LinkKind struct {

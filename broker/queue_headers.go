@@ -11,6 +11,8 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/exchange"
+	"amqpd/internal/spent"
+	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
@@ -41,6 +43,7 @@ type handling struct {
 	role  queue.Role
 
 	remembered bool // it is no message, but a key from a backup
+	rolledBack bool // it has left another queue undecided, and must not be delivered as if it were committed
 }
 
 // headerRules says which headers a queue reads. It is immutable.
@@ -81,18 +84,20 @@ func (r *headerRules) read(h *handling, m *batchMessage, now int64) (fault strin
 	if m.verbatim {
 		return ""
 	}
-	if r.delays {
+	done := spent.In(p.Headers)
+	h.rolledBack = r.prepared && done&spent.RolledBack != 0
+	if r.delays && done&spent.Delay == 0 {
 		h.due = exchange.Due(p.Headers, now)
 	}
 	var key []byte
 	var digits [20]byte
-	if r.prepared {
+	if r.prepared && done&spent.Decided == 0 {
 		if h.role, key, fault = roleOf(p.Headers); fault != "" {
 			return fault
 		}
 	}
 	switch {
-	case h.role != queue.Plain, r.keyBy == "":
+	case h.role != queue.Plain, r.keyBy == "", done&spent.Key != 0:
 	case r.keyBy == byMessageID:
 		key = p.MessageID
 	default:
@@ -106,6 +111,47 @@ func (r *headerRules) read(h *handling, m *batchMessage, now int64) (fault strin
 		h.key = store.Key(sum[:len(h.key)])
 	}
 	return ""
+}
+
+// spend returns the content header of a message that leaves a queue with these rules for another, marked with what
+// they have done to it. r may be nil.
+func (r *headerRules) spend(header []byte, undecided bool) []byte {
+	if r == nil {
+		return header
+	}
+	var h handling
+	r.read(&h, &batchMessage{header: header}, 0)
+	var s spent.Set
+	if h.due != 0 {
+		s |= spent.Delay
+	}
+	if h.key != (store.Key{}) {
+		s |= spent.Key
+	}
+	if undecided {
+		s |= spent.RolledBack
+	} else if h.role != queue.Plain {
+		s |= spent.Committed
+	}
+	return spent.Add(header, s)
+}
+
+// withSpentDelayNegated keeps a delayed exchange, also one of RabbitMQ, from delaying a message a second time.
+func withSpentDelayNegated(header []byte) []byte {
+	if spent.In(message.Properties(header).Headers)&spent.Delay == 0 {
+		return header
+	}
+	return negateDelay(header)
+}
+
+// isRolledBack reports whether the message with a content header has left a queue undecided.
+func isRolledBack(header []byte) bool {
+	return spent.In(message.Properties(header).Headers)&spent.RolledBack != 0
+}
+
+// warnOfRollback logs that a queue with prepared messages does not take one that isRolledBack.
+func (r *queueRef) warnOfRollback(now int64) {
+	r.warn(now, "dropped a message", "it expired undecided before it was moved here, which counts as a rollback")
 }
 
 // groupOf returns the hash of a message's group, or 0 if it is in none.
@@ -183,6 +229,10 @@ func (q *localQueue) publishByHeaders(t *batch, m *batchMessage) bool {
 	}
 	if h == (handling{}) {
 		return false
+	}
+	if h.rolledBack {
+		q.warnOfRollback(t.now)
+		return true
 	}
 	offered := queue.Message{Due: h.due, Group: h.group, Key: h.key, Role: h.role}
 	keyed := h.key != store.Key{}

@@ -150,7 +150,7 @@ func TestHeaders_InvalidValuesThatAreStoredOrImported(t *testing.T) {
 func TestHeaders_MeanNothingInATransfer(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
-	k.durable(1, "from", fields("x-delayed-retry-min", hour, "x-group-by", "g"))
+	k.durable(1, "from", fields("x-delayed-retry-min", hour))
 	there.durable(1, "q", fields("x-delayed-delivery", true, "x-message-deduplication", true, "x-prepared-messages", true, "x-group-by", "g"))
 	headers := [][]any{{}, {"x-delay", hour}, {defaultKeyHeader, "k"}, {defaultKeyHeader, "k"}, {prepareHeader, "id"}, {"x-commit", 1}}
 	k.burst("from", interval(0, 6), func(i int) *amqp.PropertyList { return withHeaders(append(headers[i], "g", "a")...) })

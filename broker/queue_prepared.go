@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"amqpd/amqp"
+	"amqpd/internal/spent"
 	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -20,6 +21,9 @@ import (
 func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queueRef) []*queueRef {
 	other := func(q *queueRef) bool { return !q.prepared && q.delays == nil }
 	if len(queues) < 2 && m.taps == nil || !slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared }) {
+		return queues
+	}
+	if spent.In(headers)&spent.Decided != 0 {
 		return queues
 	}
 	if m.taps != nil && t.b.hasDelivery() {

@@ -26,6 +26,7 @@ const (
 	introOperator = "operates" // the client's node alone checks permissions: of an operator, or of a user from a login backend
 	introProtocol = "protocol" // absent means "amqp"
 	introExtended = "extended" // see relay_control.go
+	introLink     = "link"     // see isLink
 )
 
 // relayFrameMax is the frame size that a relay announces. Any message body fits into one frame, so
@@ -44,6 +45,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
 		{Key: introOperator, Value: amqp.Bool(c.login.operator || c.login.user.Outside.Decides())},
 		{Key: introExtended, Value: amqp.Bool(r.extended)},
+		{Key: introLink, Value: amqp.Bool(c.caps.link)},
 	}
 	if s != nil {
 		t = append(t, amqp.Field{Key: introPeerHost, Value: amqp.LongStr(s.id.PeerHost)}, amqp.Field{Key: introPeerPort, Value: amqp.Long(int64(s.id.PeerPort))})
@@ -107,7 +109,8 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
 	extended, _ := t.Get(introExtended)
 	c.origin.extended, _ = extended.Bool()
-	c.caps = capabilities{cancelNotify: true}
+	link, _ := t.Get(introLink)
+	c.caps = capabilities{cancelNotify: true, link: link == amqp.Bool(true)}
 	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), relayed{c})
 	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
 	c.session.Store(&session{

@@ -51,6 +51,7 @@ type Dead struct {
 	Persistent bool // it was logged for this queue; unless Stays is set, Seq is in Settled of the same Effects
 	Seen       bool // it may have been delivered, by this leader or an earlier one
 	Stays      bool // it remains an unsettled entry, with its own reference, until Queue.EndLetters
+	Undecided  bool // it was prepared or cancellable and not committed, so it counts as rolled back
 }
 
 // Effects collects the work that queue operations ask the broker to do. Operations append to it; the

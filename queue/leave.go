@@ -23,6 +23,9 @@ type Leaving struct {
 	NodeStops bool
 	// Returned means that the messages were only looked at, which retries do not take for a failure.
 	Returned bool
+	// Uncounted means that the consumers only carried the messages. They are marked as redelivered, but neither wait
+	// for a retry nor come closer to the delivery limit.
+	Uncounted bool
 }
 
 // Leave removes a group of consumers in one step. It first unsubscribes them all, so that none gets
@@ -117,6 +120,16 @@ func (q *Queue) requeueHeld(now int64, l Leaving, spare bool, fx *Effects) {
 			}
 		}
 	})
+	if l.Uncounted {
+		q.ring.eachUnacked(l.Held, func(c *chunk, set uint64) {
+			q.ring.touch(c)
+			for ; set != 0; set &= set - 1 {
+				if e := &c.slots[lowest(set)&slotMask]; e.flags&flagUnsent == 0 {
+					e.flags |= flagUnsent | flagRedelivered
+				}
+			}
+		})
+	}
 	q.requeue(l.Held, returned{level: returnedLevel, failed: !l.Returned, spare: spare}, fx)
 	q.trim(fx)
 }

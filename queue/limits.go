@@ -51,7 +51,7 @@ func (q *Queue) refuse(m *Message, fx *Effects) Outcome {
 		return Refused
 	}
 	q.counts.Dead[MaxLen]++
-	fx.DeadLetter = append(fx.DeadLetter, Dead{Pos: m.Pos, Size: m.Size, Reason: MaxLen})
+	fx.DeadLetter = append(fx.DeadLetter, Dead{Pos: m.Pos, Size: m.Size, Reason: MaxLen, Undecided: m.Role.flags()&flagPrepared != 0})
 	return RefusedDead
 }
 
@@ -141,6 +141,7 @@ func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 		fx.DeadLetter = append(fx.DeadLetter, Dead{
 			Pos: e.pos, Seq: c.seq(slot), Expiry: e.expiry, Size: e.size,
 			Count: e.deliveries, Reason: why, Persistent: e.logged(), Seen: q.mayBeSeen(e, c.seq(slot)),
+			Undecided: q.undecided(c.seq(slot), e),
 		})
 	}
 	q.ring.remove(c, set)

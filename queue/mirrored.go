@@ -185,7 +185,7 @@ func (q *Queue) keepDeadLetters(c *chunk, set uint64, why Reason, fx *Effects) {
 		fx.DeadLetter = append(fx.DeadLetter, Dead{
 			Pos: e.pos, Seq: c.seq(lowest(set)), Expiry: e.expiry, Size: e.size,
 			Count: e.deliveries, Reason: why, Persistent: e.logged(), Stays: true,
-			Seen: q.mayBeSeen(e, c.seq(lowest(set))),
+			Seen: q.mayBeSeen(e, c.seq(lowest(set))), Undecided: q.undecided(c.seq(lowest(set)), e),
 		})
 	}
 }

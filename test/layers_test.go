@@ -67,6 +67,7 @@ var layers = []layer{
 	{"amqp", 0, nil},
 	{"internal/bench", 1, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/holdings", 1, nil},
+	{"internal/spent", 2, nil},
 	{"internal/mux", 1, nil},
 	{"internal/link", 2, []string{"github.com/youmark/pkcs8"}},
 	{"internal/lww", 0, []string{"github.com/google/btree"}},
