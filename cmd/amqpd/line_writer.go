@@ -13,11 +13,12 @@ import (
 
 // Limits of a line writer.
 const (
-	lineBacklog = 1 << 20         // bytes of lines that may be pending
-	lineKept    = 64 << 10        // bytes of buffer kept for reuse
-	linePiece   = 4 << 10         // bytes per write, unless one line is longer; atomic on a pipe
-	lineTimeout = time.Second     // how long flush and close wait without progress
-	lineRetry   = lineTimeout / 4 // between attempts after a failed write
+	lineBacklog = 1 << 20          // bytes of lines that may be pending
+	lineKept    = 64 << 10         // bytes of buffer kept for reuse
+	linePiece   = 4 << 10          // bytes per write, unless one line is longer; atomic on a pipe
+	lineTimeout = time.Second      // how long flush and close wait without progress
+	lineRetry   = lineTimeout / 4  // between attempts after a failed write
+	linePause   = time.Millisecond // between turns, so that a burst of lines shares its writes
 )
 
 // lineWriter writes lines on its own goroutine, so that logging never blocks on a reader or a disk.
@@ -177,6 +178,7 @@ func (w *lineWriter) run() {
 	for !w.closed {
 		<-w.wake
 		spare = w.turn(spare)
+		time.Sleep(linePause)
 	}
 	w.turn(nil) // lines that the writer itself logged in the last turn
 }
