@@ -88,6 +88,7 @@ type subscribing struct {
 	id      uint32   // the subscription identifier, or 0
 	reasons []byte   // for the SUBACK
 	fatal   *refusal // ends the connection after the SUBACK
+	full    *refusal // a limit is reached, so the remaining new filters are refused without asking the broker
 
 	changes protocol.SubscriptionChanges
 	staged  []staged // what changes is for
@@ -149,6 +150,9 @@ func (p *subscribing) refuse(err error) (code byte, _ error) {
 		c.session.warned = why.why
 		c.broker.Log().Warn("MQTT subscription refused", slog.String("client_id", c.id), slog.String("error", why.text))
 	}
+	if why.why == quotaExceeded {
+		p.full = why
+	}
 	if c.version == version5 && slices.Contains(subackReasons, why.why) {
 		return byte(why.why), nil
 	}
@@ -171,6 +175,9 @@ func (p *subscribing) add(q request) (granted byte, err error) {
 	}
 	old := c.subs.byName[s.name]
 	if old == nil {
+		if p.full != nil {
+			return 0, p.full
+		}
 		if err := c.checkLimits(s); err != nil {
 			return 0, err
 		}
