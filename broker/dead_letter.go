@@ -171,15 +171,20 @@ func (b *Broker) throttleMoves() { b.store.Pace(0) }
 
 // moveStep limits the body bytes of the dead letters that are published before their originals are dropped, and
 // so the extra disk space that moving a backlog takes.
-const moveStep = 1 << 20
+func (b *Broker) moveStep() int {
+	if b.store.Full() {
+		return 64 << 10
+	}
+	return 1 << 20
+}
 
 // deathOverhead is about what a dead letter takes in the store besides its body, in bytes.
 const deathOverhead = 512
 
 // publishStep publishes and concludes the first moveStep bytes of letters, and returns their number.
 func (t *batch) publishStep(letters []deadLetter) (n int) {
-	for size := 0; n < len(letters) && size < moveStep; n++ {
-		size += int(letters[n].Size)
+	for left := t.b.moveStep(); n < len(letters) && left > 0; n++ {
+		left -= int(letters[n].Size)
 	}
 	t.offer(letters[:n])
 	for letters[0].result == unrouted && n < len(letters) { // the rest must not overtake them

@@ -218,8 +218,8 @@ func (x *retryList) window() []deadLetter {
 		most = batchMessages
 	}
 	n := 0
-	for size := 0; n < min(len(x.list), most) && size < moveStep; n++ {
-		size += int(x.list[n].Size)
+	for left := x.q.b.moveStep(); n < min(len(x.list), most) && left > 0; n++ {
+		left -= int(x.list[n].Size)
 	}
 	window := make([]deadLetter, n)
 	for i := range window {
@@ -276,14 +276,24 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
 		x.q.forget(t, gone)
 	}
 	x.unrouted = news || x.unrouted && taken > 0
-	x.pause = min(max(x.pause*2, retryPause), retryPauseMax)
-	if taken > 0 || t.diskFull || x.q.delays != nil {
-		x.pause = retryPause
-	}
+	x.adjustPause(taken > 0, t.diskFull)
 	if len(x.list) == 0 {
 		delete(x.q.waiting, x.to)
 	}
 	return taken
+}
+
+// adjustPause sets the pause after an attempt. A backlog that moves on a full disk waits for space after each
+// segment, which the store frees within moments. REQUIRES q.mu.
+func (x *retryList) adjustPause(progress, diskFull bool) {
+	switch {
+	case progress:
+		x.pause = flightPause
+	case diskFull || x.q.delays != nil:
+		x.pause = min(2*x.pause, retryPause)
+	default:
+		x.pause = min(max(2*x.pause, retryPause), retryPauseMax)
+	}
 }
 
 // DeadLettersWaiting returns the number of dead letters that are waiting for a target queue.

@@ -12,9 +12,10 @@ import (
 // A backlog that is larger than the free space moves to another queue all at once, and is consumed from there.
 func TestBacklogMovesOnAFullDisk(t *testing.T) {
 	const messages = 1500
-	for exchange, release := range map[string]func(n *node.Node){
-		"later": func(*node.Node) {},
-		"amq.direct": func(n *node.Node) {
+	for exchange, release := range map[string]func(t *testing.T, n *node.Node, disk string){
+		"later": func(t *testing.T, _ *node.Node, disk string) { fill(t, disk, 0) },
+		"amq.direct": func(t *testing.T, n *node.Node, disk string) {
+			fill(t, disk, 3<<20) // dead letters are written again, a segment or two ahead of what they free
 			n.Ask("PUT", "/api/policies/%2F/none", `{"pattern":"^source$","definition":{"max-length":0,"dead-letter-exchange":"amq.fanout"}}`)
 		},
 	} {
@@ -39,8 +40,7 @@ func TestBacklogMovesOnAFullDisk(t *testing.T) {
 			if err := ch.TxCommit(); err != nil {
 				t.Fatal(err)
 			}
-			fill(t, disk, 3<<20)
-			release(n)
+			release(t, n, disk)
 			await(t, "all messages have moved", func() bool {
 				q, err := ch.QueueDeclarePassive(queueName, true, false, false, false, nil)
 				return err == nil && q.Messages == messages
