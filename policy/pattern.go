@@ -109,6 +109,13 @@ func (p *Pattern) MatchString(s string) bool {
 	return p.match(s, &steps)
 }
 
+// Decide is like MatchString, for callers that negate the result. decided is false if the steps ran out.
+func (p *Pattern) Decide(s string) (matches, decided bool) {
+	steps := maxSteps
+	matches = p.match(s, &steps)
+	return matches, matches || steps > 0
+}
+
 // match is like MatchString with a caller-supplied budget, which it decrements. Nothing matches once
 // the budget is used up.
 func (p *Pattern) match(s string, steps *int) bool {

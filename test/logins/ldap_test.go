@@ -57,6 +57,11 @@ objectClass: groupOfNames
 member: cn=ann,o=x
 member: cn=staff,o=x
 
+dn: cn=crew,o=x
+objectClass: alias
+objectClass: extensibleObject
+aliasedObjectName: cn=team,o=x
+
 dn: cn=staff,o=x
 objectClass: groupOfNames
 member: cn=team,o=x
@@ -65,7 +70,7 @@ member: cn=Doe\, (J),o=x
 
 const queries = `[{rabbitmq_auth_backend_ldap, [
 	{vhost_access_query, {in_group_nested, "cn=staff,o=x"}},
-	{resource_access_query, {for, [{permission, configure, {'or', [{in_group, "cn=missing,o=x"}, {in_group, "cn=team,o=x"}]}}]}},
+	{resource_access_query, {for, [{permission, configure, {'or', [{in_group, "cn=missing,o=x"}, {in_group, "cn=crew,o=x"}]}}]}},
 	{tag_queries, [{management, {equals, {attribute, "${user_dn}", "sn"}, "a1"}}, {administrator, {in_group, "cn=missing,o=x"}}]}]}].`
 
 // slapd is a directory server on a port for LDAP and the next for LDAPS. They are closed on 127.0.0.2.

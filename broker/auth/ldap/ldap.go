@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strings"
 
@@ -30,6 +31,8 @@ type Backend struct {
 
 	Vhost, Resource, Topic Query // nil allows everything
 	Tags                   []TagQuery
+
+	Log *slog.Logger // may be nil
 }
 
 // Indexes into auth.Identity.State. The last two are set only if queries run as the user.
@@ -63,10 +66,12 @@ func (b *Backend) Login(ctx context.Context, claim auth.Claim) (who auth.Identit
 	e := b.evaluation(ctx, &who, v)
 	for _, t := range b.Tags {
 		has, err := t.query.holds(e)
-		if err != nil {
+		switch {
+		case broken(err), refusedBind(err):
 			return auth.Identity{}, fmt.Errorf("the query for the tag %s: %w", t.tag, err)
-		}
-		if has {
+		case err != nil && b.Log != nil: // such as a size limit, which must not lock the user out
+			b.Log.Warn("the directory refused the query for a tag, so the user does not get it", "user", claim.User, "tag", t.tag, "error", err)
+		case has:
 			who.Tags = append(who.Tags, t.tag)
 		}
 	}

@@ -23,6 +23,9 @@ func (c canned) Search(_ context.Context, _ Account, s Search) ([]Entry, error) 
 	if s.Base == "o=down" {
 		return nil, errors.New("down")
 	}
+	if s.Base == "o=many" {
+		return nil, goldap.NewError(goldap.LDAPResultSizeLimitExceeded, errors.New("too many"))
+	}
 	if s.Base == "cn=hidden" {
 		return nil, ErrNoBase
 	}
@@ -48,6 +51,8 @@ func TestQueries(t *testing.T) {
 	}
 	for text, want := range map[string]bool{
 		`{exists, "${user_dn}"}`: true, `{exists, "cn=${username},o=x"}`: true, `{exists, "cn=b"}`: false,
+		`{match, "${name}", "^(?!sys)"}`: true, `{match, "${name}", "^(?!q)"}`: false,
+		`{'not', {match, "` + strings.Repeat("a", 100_000) + `", "(?=a)a*b"}}`: false,
 		`{in_group, "cn=${vhost}"}`: true, `{in_group, "cn=v", "owner"}`: false,
 		`{in_group_nested, "CN=Out"}`: true, `{in_group_nested, "cn=b", "member", subtree}`: false,
 		`{equals, "${name}", {attribute, "${user_dn}", "ou"}}`: true,
@@ -64,13 +69,25 @@ func TestQueries(t *testing.T) {
 			t.Fatalf("%s: %v", text, err)
 		}
 		if got, err := b.Allows(t.Context(), &who, auth.Question{Vhost: "v", Kind: auth.Queue, Access: auth.Read, Name: "q.1"}); got != want {
-			t.Errorf("%s: %v, %v", text, got, err)
+			t.Errorf("%.200s: %v, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{`{in_group}`, `{constant, yes}`, `{'or', [{other}]}`, `{match, "a", "("}`, `{for, [{a}]}`, `{`, `[]`} {
 		if _, err := ParseQuery(text); err == nil {
 			t.Errorf("%s is accepted", text)
 		}
+	}
+}
+
+func TestLogin_RefusedTagQueryCostsOnlyItsTag(t *testing.T) {
+	tags, err := ParseTagQueries(`[{administrator, {'not', {exists, "o=many"}}}, {management, {constant, true}}]`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &Backend{Directory: canned{}, Tags: tags}
+	who, err := b.Login(t.Context(), auth.Claim{Credentials: auth.Credentials{User: "a", Password: "p"}})
+	if err != nil || strings.Join(who.Tags, " ") != "management" {
+		t.Errorf("tags %v, %v", who.Tags, err)
 	}
 }
 

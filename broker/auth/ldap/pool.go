@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -46,9 +47,11 @@ type Entry struct {
 // Pool is a Directory on the first of several servers that answers. Each request has a connection to
 // itself, so a slow one delays no other. It is safe for concurrent use.
 type Pool struct {
-	Servers     []string    // host:port
-	TLS         *tls.Config // nil for none
-	StartTLS    bool        // TLS begins on request, and not at once
+	Servers []string    // host:port
+	TLS     *tls.Config // nil for none
+	// TLSFor, if set, is used in place of TLS, for each new connection.
+	TLSFor      func(host string) *tls.Config
+	StartTLS    bool // TLS begins on request, and not at once
 	MaxIdle     int
 	IdleTimeout time.Duration
 
@@ -94,8 +97,10 @@ func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry,
 			}
 		}
 		const noAttributes = "1.1"
-		result, err := c.Search(&goldap.SearchRequest{BaseDN: s.Base, Scope: s.Scope, Filter: s.Filter, Attributes: []string{cmp.Or(s.Attribute, noAttributes)}})
-		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax, goldap.LDAPResultReferral) {
+		result, err := c.Search(&goldap.SearchRequest{
+			BaseDN: s.Base, Scope: s.Scope, DerefAliases: goldap.DerefAlways, Filter: s.Filter, Attributes: []string{cmp.Or(s.Attribute, noAttributes)},
+		})
+		if goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax, goldap.LDAPResultReferral, goldap.LDAPResultAliasProblem) {
 			return fmt.Errorf("%w: %w", ErrNoBase, err)
 		} else if err != nil {
 			return err
@@ -108,38 +113,47 @@ func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry,
 	return found, err
 }
 
+// firstTry limits an attempt while there is another connection or server to try. One that is silent must not
+// outlast the client's handshake, however long the timeout is.
+const firstTry = 2 * time.Second
+
 // use runs a request on an idle connection. If there is none, or it is dead, it tries each server on a
-// new one. Each attempt gets an equal share of the time that is left.
-func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
+// new one: first briefly, and then with an equal share of the time that is left.
+func (p *Pool) use(ctx context.Context, request func(*connection) error) (failure error) {
 	c, first := p.take()
 	if c != nil {
-		if answered, err := p.attempt(ctx, 2, c, "", request); answered {
+		if answered, err := p.attempt(ctx, 2, firstTry, c, "", request); answered {
 			return err
 		}
 	}
-	var failure error
-	for i := range p.Servers {
-		n := (first + i) % len(p.Servers)
-		answered, err := p.attempt(ctx, len(p.Servers)-i, nil, p.Servers[n], request)
-		if answered {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.preferred = n
-			return err
+	limits := []time.Duration{firstTry, math.MaxInt64}
+	if len(p.Servers) == 1 {
+		limits = limits[1:]
+	}
+	for _, most := range limits {
+		for i := range p.Servers {
+			n := (first + i) % len(p.Servers)
+			answered, err := p.attempt(ctx, len(p.Servers)-i, most, nil, p.Servers[n], request)
+			if answered {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				p.preferred = n
+				return err
+			}
+			failure = fmt.Errorf("%s: %w", p.Servers[n], err)
 		}
-		failure = fmt.Errorf("%s: %w", p.Servers[n], err)
 	}
 	return failure
 }
 
 // attempt runs a request on c, or on a new connection to server if c is nil, within one of shares parts
-// of ctx's time. answered reports whether the result is the server's.
-func (p *Pool) attempt(ctx context.Context, shares int, c *connection, server string, request func(*connection) error) (answered bool, err error) {
+// of ctx's time and within most. answered reports whether the result is the server's.
+func (p *Pool) attempt(ctx context.Context, shares int, most time.Duration, c *connection, server string, request func(*connection) error) (answered bool, err error) {
 	if deadline, has := ctx.Deadline(); has {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(shares))
-		defer cancel()
+		most = min(most, time.Until(deadline)/time.Duration(shares))
 	}
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
 	fresh := c == nil
 	if fresh {
 		if c, err = p.dial(ctx, server); err != nil {
@@ -178,7 +192,7 @@ func (p *Pool) dial(ctx context.Context, server string) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	stream, secure := socket, p.TLS != nil && !p.StartTLS
+	stream, secure := socket, (p.TLS != nil || p.TLSFor != nil) && !p.StartTLS
 	if secure {
 		client := tls.Client(socket, p.tlsFor(server))
 		if err := client.HandshakeContext(ctx); err != nil {
@@ -193,8 +207,11 @@ func (p *Pool) dial(ctx context.Context, server string) (*connection, error) {
 }
 
 func (p *Pool) tlsFor(server string) *tls.Config {
-	config := p.TLS.Clone()
 	host, _, _ := net.SplitHostPort(server)
+	if p.TLSFor != nil {
+		return p.TLSFor(host)
+	}
+	config := p.TLS.Clone()
 	config.ServerName = cmp.Or(config.ServerName, host)
 	return config
 }

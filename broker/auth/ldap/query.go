@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	goldap "github.com/go-ldap/ldap/v3"
 
+	"amqpd/policy"
 	"amqpd/rabbitmq"
 )
 
@@ -33,7 +33,9 @@ var errNoCase = errors.New("no case applies")
 
 // undecided reports whether a query's error means that it is neither true nor false. That refuses, also
 // below a "not": a group of banned users that is misspelled or hidden must not let everybody in.
-func undecided(err error) bool { return errors.Is(err, errNoCase) || errors.Is(err, ErrNoBase) }
+func undecided(err error) bool {
+	return errors.Is(err, errNoCase) || errors.Is(err, ErrNoBase) || errors.Is(err, errTooComplex)
+}
 
 // holds runs a query. A failed search is an error and never false, which a "not" would turn into access.
 func (q Query) holds(e *evaluation) (bool, error) {
@@ -200,20 +202,39 @@ func compileComparison(a, b rabbitmq.Term, match bool) (Query, error) {
 			return false, err
 		}
 		for _, w := range wanted {
-			fits := func(value string) bool { return value == w }
+			fits := func(value string) (yes, decided bool) { return value == w, true }
 			if match {
-				pattern, err := regexp.Compile(w)
-				if err != nil {
+				var err error
+				if fits, err = compileExpression(w); err != nil {
 					return false, err
 				}
-				fits = pattern.MatchString
 			}
-			if slices.ContainsFunc(values, fits) {
-				return true, nil
+			for _, value := range values {
+				switch yes, decided := fits(value); {
+				case !decided:
+					return false, errTooComplex
+				case yes:
+					return true, nil
+				}
 			}
 		}
 		return false, nil
 	}, errors.Join(errLeft, errRight)
+}
+
+// errTooComplex is the result of a match that ran out of steps.
+var errTooComplex = errors.New("a regular expression takes too many steps")
+
+// compileExpression compiles a regular expression in Go's syntax, or else in that of permissions, which has lookarounds.
+func compileExpression(text string) (func(string) (yes, decided bool), error) {
+	if plain, err := regexp.Compile(text); err == nil {
+		return func(s string) (bool, bool) { return plain.MatchString(s), true }, nil
+	}
+	pattern, err := policy.CompilePattern(text)
+	if err != nil {
+		return nil, err
+	}
+	return pattern.Decide, nil
 }
 
 // compileValues reads "text", {string, "text"} or {attribute, DN, Name}. In a regular expression the
@@ -228,7 +249,7 @@ func compileValues(t rabbitmq.Term, expression bool) (func(*evaluation) ([]strin
 	case name == "string" && len(words) == 1:
 		var escape func(_, value string) string
 		if expression {
-			if _, err := regexp.Compile(reference.ReplaceAllString(words[0], "x")); err != nil {
+			if _, err := compileExpression(reference.ReplaceAllString(words[0], "x")); err != nil {
 				return nil, err
 			}
 			escape = func(_, value string) string { return regexp.QuoteMeta(value) }
