@@ -41,7 +41,8 @@ func newProvider(t *testing.T) *provider {
 		}
 		p.fetches.Add(1)
 		fmt.Fprintf(w, `{"keys":[{"kty":"RSA","kid":"for encryption","use":"enc","alg":"RSA-OAEP","e":"AQAB","n":%q},
-			{"kty":"RSA","kid":"k1","use":"sig","alg":"RS256","e":"AQAB","n":%[1]q}]}`, base64.RawURLEncoding.EncodeToString(signingKey().N.Bytes()))
+			{"kty":"RSA","kid":"k1","use":"sig","alg":"RS256","e":"AQAB","n":%[1]q},
+			{"kty":"RSA","kid":"k1","alg":"PS256","e":"AQAB","n":%[1]q}, {"kty":"RSA","kid":"loose","alg":"RSA","x5c":"text","e":"AQAB","n":%[1]q}]}`, base64.RawURLEncoding.EncodeToString(signingKey().N.Bytes()))
 	}))
 	t.Cleanup(server.Close)
 	p.url = server.URL

@@ -122,6 +122,11 @@ prometheus.authentication.enabled = true
 		t.Error("the wrong provider is trusted")
 	}
 	n.AwaitLog("unknown authority")
+	for _, kid := range []string{"k1", "loose"} {
+		if whoami(t, a, bearer(signed(t, jwt.SigningMethodPS256, signingKey(), kid, scope))) == "" {
+			t.Errorf("the key %s is not taken for PS256", kid)
+		}
+	}
 
 	began := time.Now()
 	for i := range 20 {

@@ -54,16 +54,19 @@ func ParseKey(text []byte) (k Key, err error) {
 func parseJWK(text []byte, secret bool) (Key, error) {
 	var m struct {
 		jwkset.JWKMarshal
-		Value string `json:"value"` // the secret of a key of UAA's type MAC
+		Value string          `json:"value"` // the secret of a key of UAA's type MAC
+		X5C   json.RawMessage `json:"x5c"`   // hides the certificates, in any form: the key's own numbers are enough
 	}
 	if json.Unmarshal(text, &m) != nil || m.USE == jwkset.UseEnc {
 		return Key{}, errors.New("is not a JSON web key for signatures")
 	}
 	algorithm := cmp.Or(uaaAlgorithms[string(m.ALG)], string(m.ALG))
+	if algorithm == string(m.KTY) { // some providers give the type of the key, such as RSA
+		algorithm = ""
+	}
 	if m.KTY == "MAC" && m.Value != "" && secret {
 		return Key{[]byte(m.Value), algorithm}, nil
 	}
-	m.X5C = nil // the key's own numbers are enough
 	jwk, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKMarshalOptions{Private: secret}, jwkset.JWKValidateOptions{SkipAll: true})
 	if err != nil {
 		return Key{}, errors.New("is not a JSON web key of a supported type")

@@ -1,8 +1,10 @@
 package oauth
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -87,12 +89,12 @@ func refusal(why string) error { return fmt.Errorf("%w: %s", auth.ErrRefused, wh
 // verify checks a token's audience and signature, and returns its server and its claims.
 func (b Backend) verify(ctx context.Context, token string) (s *Server, claims jwt.MapClaims, why error) {
 	claims = jwt.MapClaims{}
-	_, err := jwt.NewParser(jwt.WithoutClaimsValidation()).ParseWithClaims(token, claims, func(t *jwt.Token) (any, error) {
-		var key Key
+	_, err := jwt.NewParser(jwt.WithoutClaimsValidation()).ParseWithClaims(token, &firstClaims{claims}, func(t *jwt.Token) (any, error) {
+		var keys jwt.VerificationKeySet
 		if s, why = b.serverOf(claims); why == nil {
-			key, why = s.Signer.keyOf(ctx, t)
+			keys, why = s.Signer.keysOf(ctx, t)
 		}
-		return key.key, why // each algorithm rejects a key of another type
+		return keys, why // each algorithm rejects a key of another type
 	})
 	switch {
 	case err == nil, why != nil:
@@ -102,6 +104,29 @@ func (b Backend) verify(ctx context.Context, token string) (s *Server, claims jw
 		why = refusal("the token's signature is invalid")
 	}
 	return s, claims, why
+}
+
+// firstClaims decodes claims as RabbitMQ does: of two with one name, the first counts.
+type firstClaims struct{ jwt.MapClaims }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *firstClaims) UnmarshalJSON(text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	if open, _ := d.Token(); open != json.Delim('{') {
+		return errors.New("the claims are not an object")
+	}
+	for d.More() {
+		key, _ := d.Token() // package json has checked the syntax
+		name, _ := key.(string)
+		var value any
+		if err := d.Decode(&value); err != nil {
+			return err
+		}
+		if _, repeated := c.MapClaims[name]; !repeated {
+			c.MapClaims[name] = value
+		}
+	}
+	return nil
 }
 
 // serverOf returns the one server that a token is for.
@@ -123,25 +148,32 @@ func (b Backend) serverOf(claims jwt.MapClaims) (*Server, error) {
 	return nil, refusal("the token's aud fits several resource servers")
 }
 
-// keyOf returns the key that must have signed a token.
-func (s *Signer) keyOf(ctx context.Context, t *jwt.Token) (key Key, err error) {
+// keysOf returns the keys of which one must have signed a token.
+func (s *Signer) keysOf(ctx context.Context, t *jwt.Token) (set jwt.VerificationKeySet, err error) {
 	algorithm := t.Method.Alg()
 	if t.Method == jwt.SigningMethodNone || s.Algorithms != nil && !slices.Contains(s.Algorithms, algorithm) {
-		return key, refusal("the algorithm " + algorithm + " is not allowed")
+		return set, refusal("the algorithm " + algorithm + " is not allowed")
 	}
 	id, _ := t.Header["kid"].(string)
 	id = cmp.Or(id, s.DefaultKey)
-	key, known := s.Keys[id]
-	if !known && s.Provider != nil {
-		key, known, err = s.Provider.key(ctx, id)
+	var named []Key
+	if key, known := s.Keys[id]; known {
+		named = []Key{key}
+	} else if s.Provider != nil {
+		named, err = s.Provider.keysNamed(ctx, id)
+	}
+	for _, key := range named {
+		if key.algorithm == "" || key.algorithm == algorithm {
+			set.Keys = append(set.Keys, key.key)
+		}
 	}
 	switch {
 	case err != nil:
-		return key, err
-	case !known:
-		return key, refusal(fmt.Sprintf("the signing key %.64q is unknown", id))
-	case key.algorithm != "" && key.algorithm != algorithm:
-		return key, refusal("the signing key is not for " + algorithm)
+		return set, err
+	case named == nil:
+		return set, refusal(fmt.Sprintf("the signing key %.64q is unknown", id))
+	case set.Keys == nil:
+		return set, refusal("the signing key is not for " + algorithm)
 	}
-	return key, nil
+	return set, nil
 }

@@ -212,3 +212,10 @@ func FuzzClaims(f *testing.F) {
 		}
 	})
 }
+
+func TestFirstOfTwoClaimsCounts(t *testing.T) {
+	c := firstClaims{jwt.MapClaims{}}
+	if err := json.Unmarshal([]byte(`{"scope":"a","scope":"b"}`), &c); err != nil || c.MapClaims["scope"] != "a" {
+		t.Errorf("%v, %v", c, err)
+	}
+}

@@ -35,10 +35,10 @@ type Provider struct {
 	Transport http.RoundTripper
 
 	mu       sync.Mutex
-	keys     map[string]Key // guarded by mu
-	began    time.Time      // guarded by mu: when the last fetch began
-	fetching chan struct{}  // guarded by mu: closed when that fetch has ended
-	failure  error          // guarded by mu: of the last fetch
+	keys     map[string][]Key // guarded by mu
+	began    time.Time        // guarded by mu: when the last fetch began
+	fetching chan struct{}    // guarded by mu: closed when that fetch has ended
+	failure  error            // guarded by mu: of the last fetch
 }
 
 // CheckURL rejects a URL that is not HTTPS, unless it stays on this machine.
@@ -51,10 +51,10 @@ func CheckURL(text string) error {
 	return errors.New("is not an https URL")
 }
 
-// key returns the key with an ID. Only the bearer of an unknown one waits for the provider.
-func (p *Provider) key(ctx context.Context, id string) (Key, bool, error) {
+// keysNamed returns the keys with an ID, which need not be unique. Only the bearer of an unknown one waits for the provider.
+func (p *Provider) keysNamed(ctx context.Context, id string) ([]Key, error) {
 	p.mu.Lock()
-	key, known := p.keys[id]
+	keys, known := p.keys[id]
 	if age := time.Since(p.began); age > keysFresh || age > fetchEvery && (!known || p.failure != nil) {
 		p.began, p.fetching = time.Now(), make(chan struct{})
 		go p.renewKeys(p.fetching)
@@ -62,17 +62,16 @@ func (p *Provider) key(ctx context.Context, id string) (Key, bool, error) {
 	fetching := p.fetching
 	p.mu.Unlock()
 	if known {
-		return key, true, nil
+		return keys, nil
 	}
 	select {
 	case <-fetching:
 	case <-ctx.Done():
-		return key, false, fmt.Errorf("waiting for the signing keys: %w", ctx.Err())
+		return nil, fmt.Errorf("waiting for the signing keys: %w", ctx.Err())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	key, known = p.keys[id]
-	return key, known, p.failure
+	return p.keys[id], p.failure
 }
 
 // renewKeys replaces the keys, or keeps them if the fetch fails.
@@ -90,7 +89,7 @@ func (p *Provider) renewKeys(done chan struct{}) {
 	p.keys, p.failure = keys, nil
 }
 
-func (p *Provider) fetchKeys(ctx context.Context) (map[string]Key, error) {
+func (p *Provider) fetchKeys(ctx context.Context) (map[string][]Key, error) {
 	from, err := p.endpoint(ctx, func(e *Endpoints) string { return e.Keys })
 	if err != nil {
 		return nil, err
@@ -102,11 +101,12 @@ func (p *Provider) fetchKeys(ctx context.Context) (map[string]Key, error) {
 	if set.Keys == nil {
 		return nil, errors.New("the answer is not a key set")
 	}
-	keys := map[string]Key{}
+	keys := map[string][]Key{}
 	for _, text := range set.Keys {
 		var named struct{ Kid string }
 		if key, err := parseJWK(text, false); err == nil && json.Unmarshal(text, &named) == nil { // a set may have keys for other purposes
-			keys[cmp.Or(named.Kid, "default")] = key
+			id := cmp.Or(named.Kid, "default")
+			keys[id] = append(keys[id], key)
 		}
 	}
 	return keys, nil
@@ -150,10 +150,22 @@ func (p *Provider) do(r *http.Request, into any) error {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers with status %d", r.URL.Redacted(), response.StatusCode)
+		return fmt.Errorf("%s answers with status %d%s", r.URL.Redacted(), response.StatusCode, reasonIn(response.Body))
 	}
 	if json.NewDecoder(io.LimitReader(response.Body, maxDocument)).Decode(into) != nil {
 		return fmt.Errorf("%s does not answer with the expected JSON", r.URL.Redacted())
 	}
 	return nil
+}
+
+// reasonIn returns the error in a provider's answer (RFC 6749, 5.2) as the end of a sentence, or "".
+func reasonIn(body io.Reader) string {
+	var reason struct {
+		Code        string `json:"error"`
+		Description string `json:"error_description"`
+	}
+	if json.NewDecoder(io.LimitReader(body, maxDocument)).Decode(&reason) != nil || reason.Code == "" {
+		return ""
+	}
+	return fmt.Sprintf(": %.64s (%.300s)", reason.Code, reason.Description)
 }
