@@ -18,7 +18,11 @@ func whoami(c *call) error {
 // authSettings handles GET /api/auth, which a console requests before login.
 func authSettings(c *call) error {
 	if s := c.s.signOn; s != nil {
-		return c.item(obj(m("oauth_enabled", boolean(true)), m("oauth_client_id", str(s.ClientID)),
+		var labels []string
+		for one := s; one != nil; one = one.Next {
+			labels = append(labels, one.Label)
+		}
+		return c.item(obj(m("oauth_enabled", boolean(true)), m("oauth_client_id", str(s.ClientID)), m("oauth_choices", strs(labels)),
 			m("oauth_disable_basic_auth", boolean(!s.Passwords || c.s.restrictions.NoPasswords))))
 	}
 	return c.item(obj(m("oauth_enabled", boolean(false)), m("enable_uaa", boolean(false)), m("uaa_client_id", str("")), m("uaa_location", str(""))))

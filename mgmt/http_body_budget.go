@@ -108,8 +108,17 @@ func (b *bodyBudget) release(s *reservation) {
 	}
 }
 
-// maxBodySize returns the largest body, in bytes, that the call's route accepts.
+// maxBodySize returns the largest body, in bytes, that the call may have. Restrictions.MaxBody does not apply to
+// commands, nor to the blocks of a backup, whose size the caller cannot choose.
 func (c *call) maxBodySize() int64 {
+	if most := c.s.restrictions.MaxBody; most > 0 && c.operator() == nil && c.route.media&blockIn == 0 {
+		return min(int64(most), c.routeBodySize())
+	}
+	return c.routeBodySize()
+}
+
+// routeBodySize returns the largest body, in bytes, that the call's route accepts.
+func (c *call) routeBodySize() int64 {
 	switch {
 	case c.route.access == open:
 		return maxLogin

@@ -34,6 +34,9 @@ var redirects = map[string]string{
 // ServeHTTP implements http.Handler. Every path is served both under the configured prefix, for
 // reverse proxies, and without it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if policy := s.restrictions.HSTS; policy != "" {
+		w.Header().Set("Strict-Transport-Security", policy)
+	}
 	if s.prefix != "" && strings.HasPrefix(r.URL.Path+"/", s.prefix+"/") {
 		http.StripPrefix(s.prefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			s.serve(w, r, s.prefix)

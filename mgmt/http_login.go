@@ -249,6 +249,8 @@ type Restrictions struct {
 	NoReplicaChanges        bool          // replicas of quorum queues cannot be added or removed
 	ReferenceNeedsLogin     bool          // the API reference requires a login
 	SessionLife             time.Duration // maximum age of a console session; 0 means 24 hours
+	MaxBody                 uint32        // largest request body in bytes, below the limits of the routes; 0 means none
+	HSTS                    string        // the header Strict-Transport-Security of all responses, or ""
 }
 
 // public reports whether the call's route needs no login.

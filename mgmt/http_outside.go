@@ -8,9 +8,11 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/gob"
+	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,7 +26,8 @@ import (
 // credentials are what a caller logs in with.
 type credentials struct {
 	User, Password string
-	Bearer         bool // Password is a token
+	Bearer         bool    // Password is a token
+	Renewal        renewal // of that token
 }
 
 // present logs in with credentials, and notes them for a session.
@@ -57,16 +60,24 @@ func (given credentials) seal(token string) []byte {
 	return sealer(token).Seal(nil, nil, b.Bytes(), nil)
 }
 
+// unseal is the reverse of seal.
+func unseal(token string, sealed []byte) (given credentials, ok bool) {
+	text, err := sealer(token).Open(nil, nil, sealed, nil)
+	ok = err == nil && gob.NewDecoder(bytes.NewReader(text)).Decode(&given) == nil
+	return given, ok
+}
+
 // resumeOutside returns the user of the call's session, which has sealed credentials. It ends the session
 // if the backends do not accept them any more.
 func (c *call) resumeOutside(token string, sealed, login []byte) (auth.User, bool) {
-	box := sealer(token)
-	if exported, err := box.Open(nil, nil, login, nil); err == nil {
+	given, ok := unseal(token, sealed)
+	if ok && given.Renewal.due() {
+		given, login = c.renew(token), nil
+	}
+	if exported, err := sealer(token).Open(nil, nil, login, nil); err == nil {
 		return c.s.broker.ResumeLogin(exported)
 	}
-	var given credentials
-	text, err := box.Open(nil, nil, sealed, nil)
-	if err != nil || gob.NewDecoder(bytes.NewReader(text)).Decode(&given) != nil {
+	if !ok {
 		return auth.User{}, false
 	}
 	u, err := c.present(given)
@@ -117,6 +128,18 @@ type SignOn struct {
 	}
 	ClientID  string
 	Passwords bool // the console also offers its form for a password
+
+	Label string  // tells this login from the others; may be ""
+	Next  *SignOn // the login for a further resource server, or nil
+}
+
+// choice returns the login with the given index in the list that begins with s, or nil. "" is the first.
+func (s *SignOn) choice(index string) *SignOn {
+	n, _ := strconv.Atoi(index)
+	for ; s != nil && n > 0; n-- {
+		s = s.Next
+	}
+	return s
 }
 
 const (
@@ -129,7 +152,8 @@ const (
 
 // beginSignOn handles GET /api/login/oauth.
 func beginSignOn(c *call) error {
-	if c.s.signOn == nil {
+	signOn := c.s.signOn.choice(c.query("choice"))
+	if signOn == nil {
 		return notFound()
 	}
 	// Behind a proxy only the browser knows the console's address. The provider checks it against its list.
@@ -141,12 +165,12 @@ func beginSignOn(c *call) error {
 		return unauthorised("Access refused.")
 	}
 	callback, state, verifier := console.JoinPath(signOnCallback).String(), rand.Text(), rand.Text()+rand.Text()
-	page, err := c.s.signOn.Provider.LoginURL(c.r.Context(), callback, state, verifier)
+	page, err := signOn.Provider.LoginURL(c.r.Context(), callback, state, verifier)
 	if err != nil {
 		c.s.log.Warn("could not begin a login at the identity provider", "error", err)
 		return c.backToConsole("unreachable")
 	}
-	c.setSignOnCookie(url.Values{"state": {state}, "verifier": {verifier}, "callback": {callback}}.Encode(), signOnTime)
+	c.setSignOnCookie(url.Values{"state": {state}, "verifier": {verifier}, "callback": {callback}, "choice": {c.query("choice")}}.Encode(), signOnTime)
 	c.w.Header().Set("Location", page)
 	c.w.WriteHeader(http.StatusSeeOther)
 	return nil
@@ -164,14 +188,15 @@ func (c *call) finishSignOn() string {
 	}
 	c.setSignOnCookie("", -1)
 	if c.query("code") == "" {
+		c.s.log.Info("the identity provider refused a login", "error", fmt.Sprintf("%.64s (%.300s)", c.query("error"), c.query("error_description")))
 		return "refused"
 	}
-	token, err := c.s.signOn.Provider.Redeem(c.r.Context(), begun.Get("callback"), c.query("code"), begun.Get("verifier"))
+	given, err := c.redeem(begun)
 	if err != nil {
 		c.s.log.Warn("could not get a token from the identity provider", "error", err)
 		return "unreachable"
 	}
-	user, err := c.present(credentials{Password: token, Bearer: true})
+	user, err := c.present(given)
 	if err != nil {
 		c.s.broker.AuditRefusedLogin(c.actor(), "", err)
 		return "refused"
@@ -179,6 +204,7 @@ func (c *call) finishSignOn() string {
 	if c.become(user); !c.tags.Has(auth.Management) {
 		return "untagged"
 	}
+	c.presented.Renewal.note(user)
 	c.beginSession()
 	return "done"
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Every node keeps every session in memory. Two nodes compare a session by sending each other what they
-// know of it; an end wins, and so does the later use. A node compares a session with all others
+// know of it; an end wins, and so do the later use and token. A node compares a session with all others
 //
 //   - at login and logout, before it responds, so that the session outlives the node;
 //   - when it does not know the session, for example after a restart;
@@ -48,6 +48,7 @@ type sessionState struct {
 	Left, Idle time.Duration
 	Ended      bool
 	Sealed     []byte // an older node drops it
+	Renewals   int
 }
 
 // state returns what this node knows of a session.
@@ -58,7 +59,7 @@ func (s *sessions) state(id sessionID, now time.Time) sessionState {
 	if one == nil || one.expired(now) {
 		return sessionState{ID: id}
 	}
-	return sessionState{id, true, one.user, one.proof, one.ends.Sub(now), now.Round(0).Sub(one.used), one.ended, one.sealed}
+	return sessionState{id, true, one.user, one.proof, one.ends.Sub(now), now.Round(0).Sub(one.used), one.ended, one.sealed, one.renewals}
 }
 
 // merge adds what another node knows of a session.
@@ -76,8 +77,8 @@ func (s *sessions) merge(other *sessionState, now time.Time) {
 	if used := now.Add(-other.Idle); used.After(one.used) {
 		one.used = used
 	}
-	if one.sealed == nil {
-		one.sealed = other.Sealed
+	if one.sealed == nil || other.Renewals > one.renewals {
+		one.sealed, one.renewals, one.login = other.Sealed, other.Renewals, nil
 	}
 	one.ended = one.ended || other.Ended
 }

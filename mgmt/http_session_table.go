@@ -46,6 +46,9 @@ type session struct {
 
 	login   []byte    // sealed: what the backends last said of the credentials on this node; nil if they must be asked
 	checked time.Time // when that was
+
+	renewals int        // how often sealed was replaced
+	renewing sync.Mutex // taken before sessions.mu; see call.renew
 }
 
 // expired reports whether the session has timed out.

@@ -11,20 +11,20 @@ const failures = new Map([
   ['expired', 'The login took too long. Try again.'],
   ['refused', 'The login was refused.'],
   ['untagged', 'This user may not use the console.'],
-  ['unreachable', 'The identity provider did not answer as expected. The node’s log says more.'],
+  ['unreachable', 'The identity provider gave no token. The node’s log says why.'],
 ]);
 
 /** The key under which the page's address waits while the browser is at the identity provider. */
 const wanted = 'amqpd.wanted';
 
-/** Sends the browser to the identity provider. */
-function signOn() {
+/** Sends the browser to the identity provider. @param {number} choice the index of the login */
+function signOn(choice) {
   try {
     sessionStorage.setItem(wanted, location.hash);
   } catch {
     // Without storage, the login leads to the overview.
   }
-  location.assign('api/login/oauth?' + new URLSearchParams({ console: new URL('.', location.href).href }));
+  location.assign('api/login/oauth?' + new URLSearchParams({ console: new URL('.', location.href).href, choice: String(choice) }));
 }
 
 /** Returns the outcome of a login at the identity provider, or null, and restores the address from before. */
@@ -46,14 +46,14 @@ export function Login() {
   const [password, setPassword] = useState('');
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
-  const [offered, setOffered] = useState({ provider: false, password: true });
+  const [offered, setOffered] = useState({ choices: [], password: true });
   const [failure, setFailure] = useState('');
   useEffect(() => {
     document.title = 'Log in · amqpd';
     const outcome = signOnOutcome();
     if (outcome === 'done') get('/whoami').then((whoami) => begin(whoami), setError);
     else setFailure(failures.get(outcome) || '');
-    get('/auth').then((a) => setOffered({ provider: a.oauth_enabled, password: !a.oauth_disable_basic_auth }), () => null);
+    get('/auth').then((a) => setOffered({ choices: a.oauth_choices || [], password: !a.oauth_disable_basic_auth }), () => null);
   }, []);
   const submit = async (e) => {
     e.preventDefault();
@@ -75,7 +75,8 @@ export function Login() {
       <form onSubmit=${submit} aria-label="Log in">
         <h1 class="brand"><${Logo} /><span>amqpd</span></h1>
         <p class="muted">Management console of this message broker.</p>
-        ${offered.provider && html`<button type="button" class="btn primary" onClick=${signOn}>Use single sign-on</button>`}
+        ${offered.choices.map((label, i) => html`
+          <button type="button" class="btn primary" onClick=${() => signOn(i)}>Use single sign-on${offered.choices.length > 1 ? ': ' + label : ''}</button>`)}
         ${failure && html`<p role="alert">${failure}</p>`}
         ${offered.password && html`
           <${Field} label="Username" value=${name} set=${setName} required autofocus autocomplete="username" name="username" autocapitalize="none" />
