@@ -124,9 +124,11 @@ func (c *conn) login(g *greeting) (vhost string, err error) {
 	var certificate *x509.Certificate
 	mechanism, response := "PLAIN", []byte(nil)
 	switch {
-	case len(g.user) > 0 || len(g.password) > 0:
+	case len(g.user) > 0 && len(g.password) == 0: // a web service could take it for a client with a certificate
+		return "", refuse(badCredentials, "a user name needs a password")
+	case len(g.password) > 0:
 		user := g.user
-		if i := bytes.LastIndexByte(user, ':'); i >= 0 {
+		if i := bytes.LastIndexByte(user, ':'); i >= 0 && !s.IgnoreColons {
 			vhost, user = string(user[:i]), user[i+1:]
 		}
 		response = plain(string(user), string(g.password))

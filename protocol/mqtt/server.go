@@ -22,6 +22,8 @@ type Server struct {
 
 	// AnonymousUser logs in a client without credentials. If it is "", that client is refused.
 	AnonymousUser, AnonymousPassword string
+	// IgnoreColons takes a user name whole, and not as vhost:user.
+	IgnoreColons bool
 	// CertificateLogin logs in a client without credentials by its verified certificate.
 	CertificateLogin bool
 	// ClientIDOf, if set, returns the only client ID that a client with this certificate may use.
