@@ -177,6 +177,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 	if err := b.checkDelivery(t.who, c); err != nil {
 		return followUp{}, err
 	}
+	if err := b.checkParameterLimits(t.who, c); err != nil {
+		return followUp{}, err
+	}
 	c, err := b.withVhostDefaults(b.state.View(), c)
 	if err != nil {
 		return followUp{}, err

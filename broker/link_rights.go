@@ -18,7 +18,7 @@ func LocalVhosts(p *meta.Parameter) (vhosts []string) {
 	if !slices.Contains(link.Components, p.Component) {
 		return nil
 	}
-	for _, u := range link.URIsIn(p.Value) {
+	for _, u := range link.URIsIn(p.Vhost, p.Value) {
 		if u.Local() && !slices.Contains(vhosts, u.Vhost) {
 			vhosts = append(vhosts, u.Vhost)
 		}

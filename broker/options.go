@@ -58,11 +58,13 @@ type Options struct {
 	Fatal            func(error)          // called when the node cannot go on, as when its store cannot be written; os.Exit(1)
 	FS               disk.FS              // file system of the data directory, for tests; the operating system's
 
-	DefinitionsText  []byte                      // content of Definitions, if the caller has already fetched it
-	SkipUnchanged    bool                        // do not import Definitions again unless their content has changed
-	DefaultQueueType string                      // for durable queues, unless the virtual host has a default; classic
-	QueueTypes       []string                    // queue types that clients may declare; all
-	Caps             Caps                        // limits on connections, queues and so on
+	DefinitionsText  []byte   // content of Definitions, if the caller has already fetched it
+	SkipUnchanged    bool     // do not import Definitions again unless their content has changed
+	DefaultQueueType string   // for durable queues, unless the virtual host has a default; classic
+	QueueTypes       []string // queue types that clients may declare; all
+	Caps             Caps     // limits on connections, queues and so on
+	// ParameterLimits has the largest number of parameters in the cluster, by component.
+	ParameterLimits  map[string]int
 	VhostLimits      []VhostLimits               // limits for new virtual hosts; the first matching rule applies
 	EventVhost       string                      // gets the event exchange; none
 	Interceptors     Interceptors                // what is added to published messages; nothing

@@ -31,12 +31,17 @@ type Credentials struct {
 	// MaxChain is the maximum length of a peer's certificate chain, including the leaf and the CA. 0
 	// means no limit.
 	MaxChain int
+	// Check, if set, verifies a peer's certificates in place of Authorities and MaxChain. It needs Authorities.
+	Check func(chain []*x509.Certificate) error
 }
 
 // Verify checks a certificate chain, leaf first, against the Authorities.
 func (c Credentials) Verify(chain []*x509.Certificate) error {
 	if c.Authorities == nil {
 		return nil
+	}
+	if c.Check != nil {
+		return c.Check(chain)
 	}
 	if len(chain) == 0 {
 		return errors.New("there is no certificate")

@@ -3,8 +3,6 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,10 +11,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
 	"amqpd/cluster"
+	"amqpd/internal/pki"
 	"amqpd/rabbitmq"
 	"amqpd/textfile"
 )
@@ -111,24 +111,18 @@ func addCertificates(to *cluster.Credentials, erlang rabbitmq.Conf) error {
 	if err != nil {
 		return err
 	}
+	o := pki.Options{Cert: d.Certificate, Key: d.Key, Password: d.Password, CA: cmp.Or(os.Getenv("AMQPD_CLUSTER_TLS_CA"), d.Authorities), Names: pki.ErlangNames("")}
 	if file := os.Getenv("AMQPD_CLUSTER_TLS_CERT"); file != "" {
-		d.Certificate, d.Key = file, os.Getenv("AMQPD_CLUSTER_TLS_KEY")
+		o.Names = pki.Names{Cert: "AMQPD_CLUSTER_TLS_CERT", Key: "AMQPD_CLUSTER_TLS_KEY", Password: "AMQPD_CLUSTER_TLS_KEY_PASSWORD", CA: "AMQPD_CLUSTER_TLS_CA"}
+		o.Cert, o.Key, o.Password = file, os.Getenv(o.Names.Key), os.Getenv(o.Names.Password)
 	}
-	if d.Certificate != "" {
-		pair, err := tls.LoadX509KeyPair(d.Certificate, d.Key)
-		if err != nil {
-			return fmt.Errorf("%s and %s are not a certificate and its key without a password: %w", d.Certificate, d.Key, err)
-		}
-		to.Certificate = &pair
+	if depth, err := strconv.Atoi(cmp.Or(os.Getenv("AMQPD_CLUSTER_TLS_DEPTH"), d.Depth)); err == nil {
+		o.Depth = &depth
 	}
-	if file := cmp.Or(os.Getenv("AMQPD_CLUSTER_TLS_CA"), d.Authorities); file != "" {
-		pem, err := textfile.Read(file)
-		if err != nil {
-			return err
-		}
-		if to.Authorities = x509.NewCertPool(); !to.Authorities.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("%s holds no certificate in PEM form", file)
-		}
+	m, err := pki.Load(o)
+	if err != nil {
+		return err
 	}
+	to.Certificate, to.Authorities, to.Check = m.Pair, m.Pool, m.VerifyNode
 	return nil
 }

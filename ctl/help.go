@@ -134,7 +134,7 @@ func (c *call) unknown(name string) error {
 		return fail(exitUnavailable, "%s: %s", name, why)
 	}
 	found := "\nCommand '" + name + "' not found. \n"
-	if near := Nearest(name, names(c.tool)); edits(name, near) <= len(name)/2 {
+	if near := Nearest(name, names(c.tool)); Edits(name, near) <= len(name)/2 {
 		return &failure{exitUsage, found + "Did you mean '" + near + "'? \n"}
 	}
 	return &failure{exitUsage, found + "\n" + overview(c.tool)}

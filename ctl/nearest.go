@@ -10,14 +10,14 @@ import (
 // least one candidate.
 func Nearest(word string, candidates []string) string {
 	return slices.MinFunc(candidates, func(a, b string) int {
-		return cmp.Compare(edits(word, a), edits(word, b))
+		return cmp.Compare(Edits(word, a), Edits(word, b))
 	})
 }
 
 // Similar returns a candidate that word may be a slip for: one within a few edits, or one that lacks or
 // adds a whole part at either end, such as amqp-listen for listen.
 func Similar(word string, candidates []string) (near string, found bool) {
-	if near = Nearest(word, candidates); edits(word, near) <= min(max(2, len(word)/5), len(word)/2) {
+	if near = Nearest(word, candidates); Edits(word, near) <= min(max(2, len(word)/5), len(word)/2) {
 		return near, true
 	}
 	extends := func(long, short string) bool {
@@ -33,8 +33,8 @@ func Similar(word string, candidates []string) (near string, found bool) {
 	return candidates[i], true
 }
 
-// edits returns the Levenshtein distance between a and b, in bytes.
-func edits(a, b string) int {
+// Edits returns the Levenshtein distance between a and b, in bytes.
+func Edits(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -26,7 +26,7 @@ func (p linkParameter) String() string {
 
 // reachesOut reports whether the value of a link's parameter may name another broker.
 func reachesOut(value json.RawMessage) bool {
-	return slices.ContainsFunc(link.URIsIn(value), func(u link.URI) bool { return !u.Local() })
+	return slices.ContainsFunc(link.URIsIn("", value), func(u link.URI) bool { return !u.Local() })
 }
 
 // linkPause is the pause of the target's links for one restore.

@@ -41,6 +41,11 @@ func (b *bindings) update(ctx context.Context) error {
 	began := time.Now()
 	wanted := b.wanted()
 	listing := time.Since(began)
+	if b.l.bindNoWait {
+		if err := b.bindAtOnce(ctx, wanted); err != nil {
+			return err
+		}
+	}
 	for key, k := range wanted {
 		if had, known := b.made[key]; known {
 			wanted[key] = had
@@ -67,6 +72,63 @@ func (b *bindings) update(ctx context.Context) error {
 	return nil
 }
 
+// bindsPerTrip is the number of bindings that bind-nowait sends before it waits for an answer.
+const bindsPerTrip = 128
+
+// bindAtOnce makes the new bindings among wanted in groups, and adds them to made. A refusal does not say which
+// binding it means, so its group is left to be made one by one.
+func (b *bindings) bindAtOnce(ctx context.Context, wanted map[bindingKey]*binding) error {
+	var missing []bindingKey
+	for key, k := range wanted {
+		if _, known := b.made[key]; !known && !k.tooLarge() {
+			missing = append(missing, key)
+		}
+	}
+	if b.made == nil {
+		b.made = map[bindingKey]*binding{}
+	}
+	for keys := range slices.Chunk(missing, bindsPerTrip) {
+		group := bindGroup{ExchangeBind: b.method(wanted[keys[0]])}
+		for _, key := range keys[1:] {
+			m := b.method(wanted[key])
+			m.NoWait = true
+			group.before = append(group.before, m)
+		}
+		err := b.l.call(ctx, b.s.up, group)
+		if refusal := (*amqp.Error)(nil); errors.As(err, &refusal) && !refusal.Hard {
+			continue
+		} else if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			b.made[key] = wanted[key]
+		}
+	}
+	return nil
+}
+
+// bindGroup is an exchange.bind that is written together with others that get no answer. Its answer stands for all.
+type bindGroup struct {
+	*amqp.ExchangeBind
+	before []*amqp.ExchangeBind
+}
+
+// Append implements amqp.Method.
+func (g bindGroup) Append(frames []byte, channel uint16) []byte {
+	for _, m := range g.before {
+		frames = m.Append(frames, channel)
+	}
+	return g.ExchangeBind.Append(frames, channel)
+}
+
+func (b *bindings) method(k *binding) *amqp.ExchangeBind {
+	return &amqp.ExchangeBind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments}
+}
+
+func (k *binding) tooLarge() bool {
+	return len(k.key) > amqp.MaxShortString || len(encode(k.arguments)) > maxBindingArguments
+}
+
 // renew makes some bindings again, chosen at random. That fails if either exchange is gone, and repairs what
 // was lost when the upstream exchange was deleted and declared again.
 func (b *bindings) renew(ctx context.Context) error {
@@ -91,10 +153,10 @@ func (b *bindings) renew(ctx context.Context) error {
 // bind makes a binding upstream. One that is invalid there, or whose topic the link may not read, is only
 // reported, or any client could stop the link for all others.
 func (b *bindings) bind(ctx context.Context, k *binding) (made bool, err error) {
-	if len(k.key) > amqp.MaxShortString || len(encode(k.arguments)) > maxBindingArguments {
+	if k.tooLarge() {
 		err = errors.New("it is too large")
 	} else {
-		err = b.l.call(ctx, b.s.up, &amqp.ExchangeBind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments})
+		err = b.l.call(ctx, b.s.up, b.method(k))
 		var refusal *amqp.Error
 		invalid := errors.As(err, &refusal) && refusal.Code == amqp.CodePreconditionFailed
 		if !invalid && !refusedFor(err, "access to topic") || b.s.up.Err() != nil {

@@ -11,6 +11,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/pki"
 	"amqpd/policy"
 )
 
@@ -34,16 +35,21 @@ const (
 const argPurpose = "x-internal-purpose"
 
 // Run has the broker run the federation links that its definitions ask for, until it stops.
-func Run(b *broker.Broker, log *slog.Logger) {
+func Run(b *broker.Broker, log *slog.Logger) { RunWithTLS(b, log, pki.Options{}) }
+
+// RunWithTLS is like Run. secure has the options for amqps that a URI does not set itself.
+func RunWithTLS(b *broker.Broker, log *slog.Logger, secure pki.Options) {
 	demand := &demandWatch{b: b}
 	b.RunLinks(broker.LinkKind{
 		Name: KindExchange, Derive: exchangeLinks, PerExchange: true,
-		Run: func(ctx context.Context, run *broker.LinkRun) { (&exchangeLink{base: newBase(b, log, run)}).run(ctx) },
+		Run: func(ctx context.Context, run *broker.LinkRun) {
+			(&exchangeLink{base: newBase(b, log, secure, run)}).run(ctx)
+		},
 	})
 	b.RunLinks(broker.LinkKind{
 		Name: KindQueue, Derive: queueLinks, PerQueue: true,
 		Run: func(ctx context.Context, run *broker.LinkRun) {
-			l := &queueLink{base: newBase(b, log, run), demand: demand}
+			l := &queueLink{base: newBase(b, log, secure, run), demand: demand}
 			l.keepConnected(ctx, l.session)
 		},
 	})

@@ -12,6 +12,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/internal/link"
+	"amqpd/internal/pki"
 )
 
 // errAgain ends a session that has not failed. The next one begins at once.
@@ -36,12 +37,12 @@ type session struct {
 	pump     *link.Pump // nil until base.pumpWhile
 }
 
-func newBase(b *broker.Broker, log *slog.Logger, run *broker.LinkRun) *base {
+func newBase(b *broker.Broker, log *slog.Logger, secure pki.Options, run *broker.LinkRun) *base {
 	c := run.Config.(*config)
 	l := &base{
 		config: c, b: b, owner: run,
 		log:    log.With("vhost", run.Vhost, run.Details["type"], c.local, "upstream", c.name),
-		dialer: link.Dialer{Name: fmt.Sprintf("Federation link (upstream: %s, policy: %s)", c.name, c.policy), Local: b.DialLocal},
+		dialer: link.Dialer{Name: fmt.Sprintf("Federation link (upstream: %s, policy: %s)", c.name, c.policy), Local: b.DialLocal, TLS: secure},
 	}
 	run.Describe(l.describe)
 	return l

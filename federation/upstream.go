@@ -22,7 +22,7 @@ const (
 	ComponentSet      = "federation-upstream-set"
 )
 
-// sharedKeys lists the keys that a member of a set may override. bind-nowait and channel-use-mode have no
+// sharedKeys lists the keys that a member of a set may override. channel-use-mode has no
 // effect: a link always waits for its bindings, on a channel of their own.
 var sharedKeys = []link.Key{
 	{Name: "prefetch-count", Takes: "number"},
@@ -68,6 +68,7 @@ type upstream struct {
 	version   string // differs if any setting does; it holds the passwords
 	refusal   error  // why its links may not run; the other fields are then best guesses
 
+	bindNoWait                   bool
 	uris                         []link.URI
 	exchange, queue, consumerTag string // "" for the default
 	queueType                    string
@@ -112,10 +113,14 @@ func parseUpstream(view *meta.View, p *meta.Parameter, overrides map[string]any)
 		messageTTL:     int64(number("message-ttl", -1, largest)),
 		reconnectDelay: max(time.Duration(number("reconnect-delay", 5, math.MaxInt32)*float64(time.Second)), minReconnectDelay),
 		ackMode:        link.AckModes[text("ack-mode")],
+		bindNoWait:     value["bind-nowait"] == true,
 		trustUserID:    value["trust-user-id"] == true,
 		keepResources:  text("resource-cleanup-mode") == "never",
 	}
 	u.uris, _ = link.ParseURIs(value["uri"]) // an error is among the faults
+	for i := range u.uris {
+		u.uris[i] = u.uris[i].InVhost(p.Vhost)
+	}
 	if faults := UpstreamFaults(p.Name, value); len(faults) > 0 {
 		u.refusal = fmt.Errorf("upstream '%s' is invalid: %s", p.Name, strings.Join(faults, "; "))
 	}

@@ -29,7 +29,6 @@ var renamed = []struct{ terms, conf string }{
 	{"rabbit.definitions.url", "definitions.https.url"},
 	{"rabbit.definitions.ssl_options", "definitions.tls"},
 	{"rabbit.definitions.hashing_algorithm", "definitions.hashing.algorithm"},
-	{"rabbit.ssl_options.crl_cache", "ssl_options.crl_sources"},
 	{"rabbit.classic_queues_enabled", "queue_types.classic.enabled"},
 	{"rabbit.quorum_queues_enabled", "queue_types.quorum.enabled"},
 	{"rabbit.stream_queues_enabled", "queue_types.stream.enabled"},
@@ -42,6 +41,8 @@ var renamed = []struct{ terms, conf string }{
 	{"rabbitmq_prometheus.ssl_config.ssl_opts", "prometheus.ssl"},
 	{"rabbitmq_management.tcp_config", "management.tcp"},
 	{"rabbitmq_management.ssl_config", "management.ssl"},
+	{"rabbitmq_management.max_http_body_size", "management.http.max_body_size"},
+	{"rabbitmq_management.strict_transport_security", "management.hsts.policy"},
 	{"rabbitmq_management", "management"},
 	{"rabbitmq_management_agent", "management_agent"},
 	{"rabbitmq_prometheus.tcp_config", "prometheus.tcp"},
@@ -136,6 +137,8 @@ func flatten(name string, value any, place string) (entries []Entry) {
 	case shape != nil:
 	case strings.HasSuffix(name, ".ciphers"):
 		shape = ciphers
+	case strings.HasSuffix(name, ".crl_cache"):
+		name, shape = strings.TrimSuffix(name, "cache")+"sources", crlSources
 	case pairs != nil:
 		for _, p := range pairs {
 			entries = append(entries, flatten(name+"."+plain(p[0]), p[1], place)...)
@@ -260,7 +263,7 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 			c = c.With(entries)
 			continue
 		}
-		if !strings.HasPrefix(application, "rabbit") && application != "kernel" && application != "ssl" {
+		if !strings.HasPrefix(application, "rabbit") && application != "kernel" && application != "ssl" && application != "amqp_client" {
 			t.at += len(strings.Fields(rest)[0])
 			continue
 		}

@@ -53,10 +53,27 @@ func (c Conf) Find(patterns []string) []Entry {
 	return found
 }
 
+// Parts splits a key at its dots. After a backslash a dot belongs to a part, and is returned without the backslash.
+func Parts(key string) []string {
+	parts := strings.Split(key, ".")
+	for i := len(parts) - 2; i >= 0; i-- {
+		if front, escaped := strings.CutSuffix(parts[i], `\`); escaped {
+			parts = slices.Replace(parts, i, i+2, front+"."+parts[i+1])
+		}
+	}
+	return parts
+}
+
+// Escape returns a name as one part of a key.
+func Escape(name string) string { return strings.ReplaceAll(name, ".", `\.`) }
+
+// Unescape is the reverse of Escape.
+func Unescape(part string) string { return strings.ReplaceAll(part, `\.`, ".") }
+
 // Match reports whether a key matches a pattern. A part that starts with $ matches any one part; a
 // final * matches one or more.
 func Match(pattern, key string) bool {
-	parts, names := strings.Split(key, "."), strings.Split(pattern, ".")
+	parts, names := Parts(key), strings.Split(pattern, ".")
 	for i, name := range names {
 		switch {
 		case i >= len(parts):

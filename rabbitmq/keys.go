@@ -18,6 +18,9 @@ const noEffect, refused = false, true
 // ownCluster is the reason for the keys of cluster formation.
 const ownCluster = "nodes find each other through cluster-join, and the majority keeps running in a partition"
 
+// socketOptions are the keys that tune the listeners of a plugin.
+const socketOptions = "num_acceptors.$kind tcp_listen_options tcp_listen_options.*"
+
 // keyRules classifies the keys of RabbitMQ 3.x and 4.x that map to no setting. The first matching rule
 // wins. In groups that control access, the harmless keys are listed and all others are refused, so
 // that an unreviewed key cannot open up a node.
@@ -34,8 +37,8 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 		client_renegotiation secure_renegotiate reuse_session reuse_sessions psk_identity log_level log_alert bypass_pem_cache
 		hibernate_after handshake_timeout session_tickets middlebox_comp_mode`) + ` ssl_options ssl_allow_poodle_attack ssl_handshake_timeout
 		management.listener.ssl_opts definitions.tls.fail_if_no_peer_cert definitions.tls.customize_hostname_check.*
-		ssl_options.crl_sources.$index.timeout`},
-	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.ssl prometheus.ssl web_stomp.ssl web_mqtt.ssl",
+		` + tlsKeys("crl_sources.$index.timeout")},
+	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.tcp management.ssl management.listener.server prometheus.tcp prometheus.ssl web_stomp.ssl web_mqtt.ssl",
 		"backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout max_keepalive cowboy_opts.*")},
 	{refused, "amqpd reads certificates and keys from PEM files: use certfile, keyfile and cacertfile", tlsKeys("cert key key.* cacerts cacerts.*")},
 	{refused, "amqpd cannot enforce this TLS option", tlsKeys("*")},
@@ -50,7 +53,8 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "streams are in the directory streams below data-dir", "stream.data_dir osiris.data_dir"},
 	{noEffect, "streams are replicated over the cluster's port", "stream.replication.* osiris.*"},
 	{noEffect, "stream clients log in like AMQP clients; see auth_mechanisms", "stream.ssl_cert_login"},
-	{noEffect, "amqpd tunes stream connections automatically", "stream.*"},
+	{noEffect, "amqpd tunes stream connections automatically", below("stream",
+		"credits_required_for_unblocking initial_credits read_ahead read_ahead_limit "+socketOptions)},
 
 	{refused, "put the address into the plugin's listeners.tcp and listeners.ssl, or tcp.ip and ssl.ip",
 		below("stomp.tcp_listen_options mqtt.tcp_listen_options web_stomp.tcp web_mqtt.tcp", "ip ifaddr bind_to_device netns")},
@@ -58,7 +62,11 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "WebSocket messages are not compressed, and only the limits and heartbeats of the protocol inside apply",
 		below("web_stomp web_mqtt", "ws_opts.* cowboy_opts.* cowboy_ws_opts.*")},
 	{noEffect, "retained messages are always stored on disk, on every node", "mqtt.retained_message_store mqtt.retained_message_store_dets_sync_interval"},
-	{noEffect, "amqpd tunes STOMP and MQTT connections automatically", "stomp.* web_stomp.* mqtt.* web_mqtt.*"},
+	{noEffect, "amqpd tunes STOMP and MQTT connections automatically", "mqtt.mailbox_soft_limit " + below("stomp mqtt", socketOptions) + " " +
+		below("web_stomp web_mqtt", "num_acceptors.$kind tcp.backlog use_file_handle_cache")},
+	{refused, "amqpd has no limit for this listener alone; connection_max limits all clients",
+		below("mqtt stomp stream web_mqtt.tcp web_stomp.tcp management.tcp management.listener prometheus.tcp", "max_connections")},
+	{refused, "put the address into the listener's ip", below("management.tcp management.listener prometheus.tcp", "ifaddr bind_to_device netns")},
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
 		sysmon_handler.* distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
@@ -73,15 +81,21 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "amqpd has a different message store; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
 		msg_store_file_size_limit msg_store_credit_disc_bound raft.* quorum_queue.* classic_queue.* stream_queue.*`},
 	{noEffect, "operator policies do not mirror queues; use a policy", below("default_policies.operator.$id.classic_queues", "ha_mode ha_params ha_sync_mode")},
-	{noEffect, "put it into the definitions, or set it over the management API", "default_users.* default_policies.* runtime_parameters.*"},
-	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.*"},
-	{noEffect, "the management API, the console and the metrics have no such option", "management.* management_agent.* prometheus.*"},
+	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.access_log_dir"},
+	{noEffect, "the management API, the console and the metrics have no such option", below("management",
+		`cors.allow_origins cors.allow_origins.$name cors.max_age delegate_count disable_stats enable_queue_totals enable_uaa uaa_client_id uaa_location
+		rates_mode sample_retention_policies.$section.$interval`) + " " +
+		below("management management.oauth_resource_servers.$name", "oauth_initiated_logon_type oauth_response_type") + " " +
+		below("management_agent prometheus", "disable_metrics_collector filter_aggregated_queue_metrics_pattern") + " prometheus.format"},
+	{noEffect, "the console and the API always send strict headers of their own",
+		below("management", "csp.policy headers.content_type_options headers.frame_options headers.xss_protection")},
 	{noEffect, "an empty directory is in the place of this file, as when Docker mounts a file that does not exist", "empty_directory"},
 	{noEffect, "amqpd connects to no cloud service", "aws.*"},
-	{noEffect, "a shovel or an upstream takes its options from its own definition and URI", "amqp_client.* shovel.* rabbitmq_shovel.* federation.* rabbitmq_federation.*"},
+	{noEffect, "a shovel or an upstream takes its options from its own definition and URI", "shovel.local.max_credit shovel.operating_mode " +
+		below("federation.exchanges federation.queues", "connection_close_timeout shutdown.link_batch_size shutdown.throttle_delay shutdown.timeout")},
 	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},
 	{refused, "amqpd imports definitions from local files and over HTTPS", "definitions.*"},
-	{noEffect, "amqpd has no such plugin", `tracing.* channel_interceptor.* message_interceptors.*
+	{noEffect, "amqpd has no such plugin", `tracing.* channel_interceptor.* message_interceptors.* mqtt.message_interceptors.*
 		incoming_message_interceptors.* rabbitmq_tracing.* rabbitmq_sharding.*
 		rabbitmq_delayed_message_exchange.*`},
 	{noEffect, "events always have the form of AMQP 0-9-1", "event_exchange.*"},
@@ -91,7 +105,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 
 // tlsKeys returns the keys of the given TLS options in every group that has them.
 func tlsKeys(options string) string {
-	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_stomp.ssl web_mqtt.ssl", options)
+	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_stomp.ssl web_mqtt.ssl amqp_client.ssl_options", options)
 }
 
 // below joins each of groups to each of names.
@@ -119,12 +133,9 @@ func ruleOf(key string) *keyRule {
 
 // asHere lists values that describe what amqpd does anyway.
 var asHere = []struct{ pattern, values string }{
-	{"web_stomp.ssl.crl_check", "false"},
-	{"web_mqtt.ssl.crl_check", "false"},
-	{"management.listener.ssl_opts.crl_check", "false"},
-	{"management.ssl.crl_check", "false"},
-	{"definitions.tls.crl_check", "false"},
 	{"cluster_formation.peer_discovery_backend", "classic_config dns k8s classic config kubernetes rabbit_peer_discovery_classic_config rabbit_peer_discovery_dns rabbit_peer_discovery_k8s"},
+	{"$plugin.max_connections", "infinity"},
+	{"$plugin.$listener.max_connections", "infinity"},
 	{"management.rates_mode", "basic detailed"},
 	{"collect_statistics_interval", "5000"},
 	{"hipe_compile", "false"},
@@ -181,6 +192,16 @@ func Keys() []string {
 	var keys []string
 	for _, rule := range keyRules {
 		keys = append(keys, strings.Fields(rule.keys)...)
+	}
+	return keys
+}
+
+// RefusedKeys returns those of Keys that stop the start.
+func RefusedKeys() (keys []string) {
+	for _, rule := range keyRules {
+		if rule.refused {
+			keys = append(keys, strings.Fields(rule.keys)...)
+		}
 	}
 	return keys
 }

@@ -13,7 +13,7 @@ var shapes = map[string]func(value any) []under{
 	"rabbit.auth_backends":                backends,
 	"rabbitmq_web_dispatch.auth_backends": backends,
 	"rabbit.default_permissions":          permissions,
-	"rabbit.ssl_options.crl_cache":        crlSources,
+	"rabbit.runtime_parameters.limits":    eachPair(plain),
 	"rabbit.auth_mechanisms":              numbered,
 	"rabbit.loopback_users":               switches,
 	"rabbit.default_user_tags":            switches,
@@ -42,7 +42,7 @@ func switches(value any) []under {
 	}
 	var keys []under
 	for _, item := range items {
-		keys = append(keys, under{"." + plain(item), "true"})
+		keys = append(keys, under{"." + Escape(plain(item)), "true"})
 	}
 	return keys
 }

@@ -80,8 +80,7 @@ func (t *terms) next() (any, error) {
 	case t.take("#{"):
 		return t.pairs()
 	case rest[0] == '"':
-		s, err := t.quoted('"')
-		return text(s), err
+		return t.adjacent()
 	case rest[0] == '\'':
 		s, err := t.quoted('\'')
 		return atom(s), err
@@ -133,20 +132,34 @@ func (t *terms) pairs() (any, error) {
 	return pairs, nil
 }
 
-// binary reads the rest of <<"text">>.
+// adjacent reads the strings that stand side by side, which Erlang joins.
+func (t *terms) adjacent() (text, error) {
+	var all strings.Builder
+	for t.skipSpace(); strings.HasPrefix(t.text[t.at:], `"`); t.skipSpace() {
+		s, err := t.quoted('"')
+		if err != nil {
+			return "", err
+		}
+		all.WriteString(s)
+	}
+	return text(all.String()), nil
+}
+
+// binary reads the rest of <<"text">> or <<"one", "two">>.
 func (t *terms) binary() (any, error) {
-	var s string
-	if t.skipSpace(); strings.HasPrefix(t.text[t.at:], `"`) {
-		var err error
-		if s, err = t.quoted('"'); err != nil {
+	var all text
+	for more := true; more; more = t.take(",") {
+		s, err := t.adjacent()
+		if err != nil {
 			return nil, err
 		}
+		all += s
+		t.take("/utf8")
 	}
-	t.take("/utf8")
 	if !t.take(">>") {
 		return nil, errors.New("expected >>")
 	}
-	return text(s), nil
+	return all, nil
 }
 
 // escapes maps backslash escapes to their characters.

@@ -14,6 +14,7 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/internal/link"
+	"amqpd/internal/pki"
 )
 
 const (
@@ -33,6 +34,7 @@ type run struct {
 	b        *broker.Broker
 	l        *broker.LinkRun
 	log      *slog.Logger
+	tls      pki.Options
 	counters link.Counters
 	bookmark *bookmark
 	destConn *link.Conn // the latest connection to the destination
@@ -91,7 +93,7 @@ func (r *run) pauseAfter(ctx context.Context, err error) bool {
 }
 
 func (r *run) dial(ctx context.Context, e *end) (*link.Conn, error) {
-	return link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal}.DialAny(ctx, e.uris)
+	return link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal, TLS: r.tls}.DialAny(ctx, e.uris)
 }
 
 // dialDestination sets destConn to a connection on which the destination is declared.

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/pki"
 )
 
 // The states of a shovel after broker.LinkStarting. A terminated one tries again after its reconnect-delay.
@@ -22,6 +23,8 @@ type Options struct {
 	Static []Static
 	// Predeclared is the default of dynamic shovels for src-predeclared and dest-predeclared.
 	Predeclared bool
+	// TLS has the options for amqps that a URI does not set itself.
+	TLS pki.Options
 }
 
 // config is the LinkSpec.Config of a shovel.
@@ -37,7 +40,7 @@ func Start(b *broker.Broker, o Options) {
 		Name:   Kind,
 		Derive: func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
 		Run: func(ctx context.Context, l *broker.LinkRun) {
-			r := &run{config: l.Config.(config), b: b, l: l, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
+			r := &run{config: l.Config.(config), b: b, l: l, tls: o.TLS, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
 			r.run(ctx)
 		},
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,20 @@ var accessRows = []setting{
 		func(c *config) *bool { return &c.restrictions.NoReplicaChanges }, "allow adding and removing quorum queue replicas only through rabbitmq-queues"),
 	switchRow("http-reference-login", "management.require_auth_for_api_reference",
 		func(c *config) *bool { return &c.restrictions.ReferenceNeedsLogin }, "require a login for the management API's reference page"),
+	{
+		key: "http-max-body-size", kind: "size", def: "0", unit: "bytes",
+		changes: atStart,
+		doc:     "largest body of a request to the management API; 0 leaves only the limits of its routes",
+		rabbit:  rabbitKeys{keys: "management.http.max_body_size"},
+		set:     into(func(c *config) *uint32 { return &c.restrictions.MaxBody }, narrow(size(0, math.MaxUint32))),
+	},
+	{
+		key: "http-hsts", kind: "text",
+		changes: atStart,
+		doc:     "the header Strict-Transport-Security of the management API and the console; empty sends none",
+		rabbit:  rabbitKeys{keys: "management.hsts.policy"},
+		set:     into(func(c *config) *string { return &c.restrictions.HSTS }, anyText),
+	},
 	{
 		key: "http-session-timeout", kind: "duration", def: "24h",
 		changes: atStart,

@@ -3,12 +3,14 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 
 	"amqpd/broker/auth"
 	"amqpd/broker/auth/oauth"
 	"amqpd/mgmt"
+	"amqpd/rabbitmq"
 )
 
 func buildOAuth(r *optionReader, s *auth.Service) {
@@ -25,7 +27,7 @@ func buildOAuth(r *optionReader, s *auth.Service) {
 	}
 	for _, name := range r.groups("resource_servers") {
 		g := r.group("resource_servers."+name, "verify_aud", "scope_prefix", "additional_scopes_key", "scope_aliases", "preferred_username_claims", "resource_server_type")
-		if id := firstOf(g.values["id"], name); id != r.values["resource_server_id"] {
+		if id := firstOf(g.values["id"], rabbitmq.Unescape(name)); id != r.values["resource_server_id"] {
 			b = append(b, resourceServer(g, id, signerOf(g.values["oauth_provider_id"])))
 		}
 	}
@@ -40,7 +42,7 @@ func providerOptions(r *optionReader, id string) *optionReader {
 	if id == "" {
 		return r
 	}
-	return r.group("oauth_providers." + id)
+	return r.group("oauth_providers." + rabbitmq.Escape(id))
 }
 
 func resourceServer(r *optionReader, id string, signer *oauth.Signer) *oauth.Server {
@@ -54,10 +56,10 @@ func resourceServer(r *optionReader, id string, signer *oauth.Signer) *oauth.Ser
 	}
 	aliases := r.below("scope_aliases")
 	for name, value := range aliases {
-		if n, is := strings.CutSuffix(name, ".alias"); is { // the form for an alias that a key cannot spell
+		if n, is := strings.CutSuffix(name, ".alias"); is && !strings.HasSuffix(n, `\`) { // the form for an alias that a key cannot spell
 			s.Aliases[value] = strings.Fields(aliases[n+".scope"])
 		} else if n, is := strings.CutSuffix(name, ".scope"); !is || aliases[n+".alias"] == "" {
-			s.Aliases[name] = strings.Fields(value)
+			s.Aliases[rabbitmq.Unescape(name)] = strings.Fields(value)
 		}
 	}
 	return s
@@ -66,7 +68,7 @@ func resourceServer(r *optionReader, id string, signer *oauth.Signer) *oauth.Ser
 func signer(r *optionReader) *oauth.Signer {
 	s := &oauth.Signer{Keys: map[string]oauth.Key{}, DefaultKey: firstOf(r.values["default_key"], "default"), Algorithms: r.list("algorithms")}
 	for kid := range r.below("signing_keys") {
-		s.Keys[kid] = option(r, "signing_keys."+kid, "", signingKey)
+		s.Keys[rabbitmq.Unescape(kid)] = option(r, "signing_keys."+kid, "", signingKey)
 	}
 	if p := provider(r); p.Discovery != "" || p.Endpoints.Keys != "" {
 		s.Provider = p
@@ -113,13 +115,50 @@ func provider(r *optionReader) *oauth.Provider {
 	return p
 }
 
-// newSignOn returns the console's login. If its options are unusable, that keeps nobody else out, so it
+// newSignOn returns the console's logins, one for each resource server, or nil if there is none.
+func (l *logins) newSignOn(r *optionReader) (first *mgmt.SignOn) {
+	backend := &optionReader{values: l.c.backends.options["auth-oauth2"], prefix: "auth_oauth2.", err: r.err, log: r.log}
+	providers := map[string]string{} // by the ID of the resource server
+	for _, name := range backend.groups("resource_servers") {
+		server := backend.below("resource_servers." + name)
+		providers[firstOf(server["id"], rabbitmq.Unescape(name))] = server["oauth_provider_id"]
+	}
+	next, main := &first, backend.values["resource_server_id"]
+	add := func(own *optionReader, id string) {
+		if s := l.signOnAt(*own, *backend, providers[id]); s != nil {
+			s.Label = firstOf(own.values["label"], id)
+			*next, next = s, &s.Next
+		}
+	}
+	names := r.groups("resource_servers")
+	for _, name := range names {
+		own := r.group("resource_servers." + name)
+		values := maps.Clone(r.values)
+		for key, value := range own.values {
+			values[strings.TrimPrefix(key, "oauth_")] = value
+		}
+		own.values = values
+		id := firstOf(values["id"], rabbitmq.Unescape(name))
+		if id == main {
+			main = ""
+		}
+		if !option(own, "disabled", "false", yesOrNo) {
+			own.prefix += "oauth_"
+			add(own, id)
+		}
+	}
+	if names == nil || main != "" && r.values["client_id"] != "" {
+		add(r, main)
+	}
+	return first
+}
+
+// signOnAt returns one login of the console. If its options are unusable, that keeps nobody else out, so it
 // warns and returns nil.
-func (l *logins) newSignOn(r *optionReader) *mgmt.SignOn {
+func (l *logins) signOnAt(own, backend optionReader, providerID string) *mgmt.SignOn {
 	var unusable error
-	r.err = &unusable
-	backend := &optionReader{values: l.c.backends.options["auth-oauth2"], prefix: "auth_oauth2.", err: r.err}
-	p := provider(providerOptions(backend, backend.values["default_oauth_provider"]))
+	own.err, backend.err = &unusable, &unusable
+	r, p := &own, provider(providerOptions(&backend, firstOf(providerID, backend.values["default_oauth_provider"])))
 	if base := option(r, "provider_url", "", providerURL); base != "" {
 		p.Discovery = strings.TrimSuffix(base, "/") + "/" + discoveryPath
 	}

@@ -2,18 +2,19 @@ package main
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"amqpd/internal/pki"
+	"amqpd/rabbitmq"
 )
 
 // optionReader reads the options of a backend, and keeps the first error.
@@ -21,11 +22,12 @@ type optionReader struct {
 	values backendOptions
 	prefix string // of the keys in RabbitMQ's configuration
 	err    *error // shared with the readers of groups
+	log    *slog.Logger
 }
 
 // group returns a reader of the options below name. It also has those of inherited that the group lacks.
 func (r *optionReader) group(name string, inherited ...string) *optionReader {
-	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err}
+	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err, log: r.log}
 	for _, option := range inherited {
 		if _, set := g.values[option]; set || len(g.below(option)) > 0 {
 			continue
@@ -39,11 +41,10 @@ func (r *optionReader) group(name string, inherited ...string) *optionReader {
 	return g
 }
 
-// groups returns the names of the groups of options below name, sorted.
+// groups returns the names of the groups of options below name, sorted and escaped.
 func (r *optionReader) groups(name string) (names []string) {
 	for key := range r.below(name) {
-		first, _, _ := strings.Cut(key, ".")
-		names = append(names, first)
+		names = append(names, rabbitmq.Escape(rabbitmq.Parts(key)[0]))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -112,61 +113,50 @@ func (r *optionReader) list(name string) (values []string) {
 func (r *optionReader) params(name string) url.Values {
 	params := url.Values{}
 	for key, value := range r.below(name) {
-		params.Set(key, value)
+		params.Set(rabbitmq.Unescape(key), value)
 	}
 	return params
 }
 
-// tls returns the TLS configuration of a client from the options in a group.
-func (r *optionReader) tls(group string) *tls.Config {
-	group += "."
+// tlsOptions reads Erlang's options of a TLS client.
+func (r *optionReader) tlsOptions() pki.Options {
 	verify := oneOf([]choice[bool]{{"verify_peer", true}, {"verify_none", false}})
-	c := &tls.Config{
-		MinVersion: tls.VersionTLS12, ServerName: firstOf(r.text(group+"sni"), r.text(group+"server_name_indication")),
-		InsecureSkipVerify: !option(r, group+"verify", firstOf(r.values[group+"peer_verification"], "verify_peer"), verify),
+	joined := func(name string) string { return strings.Join(r.list(name), ",") }
+	o := pki.Options{
+		Cert: r.text("certfile"), Key: r.text("keyfile"), Password: option(r, "password", "", optionalPassword), CA: r.text("cacertfile"),
+		Depth: option(r, "depth", "10", chainDepth), Names: pki.ErlangNames(r.prefix),
+		Versions: option(r, "versions", joined("versions"), tlsVersions), Ciphers: option(r, "ciphers", joined("ciphers"), cipherSuites),
+		ServerName: firstOf(r.text("sni"), r.text("server_name_indication")),
+		Unverified: !option(r, "verify", firstOf(r.values["peer_verification"], "verify_peer"), verify),
+		CRLCheck:   option(r, "crl_check", "false", func(text string) (pki.CRLCheck, error) { return oneOf(crlChecks)(crlCheckOf(text)) }),
 	}
-	if c.ServerName == "disable" {
-		c.ServerName = ""
+	if o.CRLCheck != pki.CRLOff {
+		sources := slices.DeleteFunc(r.list("crl_sources"), func(text string) bool { return text == "dir" })
+		o.CRL = option(r, "crl_sources", strings.Join(sources, ","), crlPaths)
 	}
-	option(r, group+"crl_check", "false", func(text string) (bool, error) {
-		if text != "false" {
-			return false, errors.New("restricts access and cannot be obeyed: amqpd checks no revocation lists for login backends")
-		}
-		return false, nil
-	})
-	if versions := r.list(group + "versions"); versions != nil && !slices.Contains(versions, "tlsv1.2") {
-		if c.MinVersion = tls.VersionTLS13; !slices.Contains(versions, "tlsv1.3") {
-			r.fail(group+"versions", errors.New("has neither tlsv1.2 nor tlsv1.3"))
-		}
-	} else if versions != nil && !slices.Contains(versions, "tlsv1.3") {
-		c.MaxVersion = tls.VersionTLS12
+	return o
+}
+
+// open loads the files of o. It returns nil after an error.
+func (r *optionReader) open(o pki.Options) *pki.Source {
+	source, err := pki.Open(o, r.log)
+	*r.err = cmp.Or(*r.err, err)
+	return source
+}
+
+// tls loads the files that a backend's TLS options in a group name.
+func (r *optionReader) tls(group string) *pki.Source {
+	o := r.group(group).tlsOptions()
+	if o.ServerName == pki.NoServerName { // a server that is sent passwords must have the right name
+		o.ServerName = ""
 	}
-	if file := r.text(group + "cacertfile"); file != "" {
-		text, err := os.ReadFile(file)
-		if c.RootCAs = x509.NewCertPool(); err != nil || !c.RootCAs.AppendCertsFromPEM(text) {
-			r.fail(group+"cacertfile", fmt.Errorf("cannot be read: %w", cmp.Or(err, errors.New("it has no certificate"))))
-		}
-	}
-	if file := r.text(group + "certfile"); file != "" {
-		pair, err := tls.LoadX509KeyPair(file, firstOf(r.text(group+"keyfile"), file))
-		if c.Certificates = []tls.Certificate{pair}; err != nil {
-			r.fail(group+"certfile", fmt.Errorf("cannot be read: %w", err))
-		}
-	}
-	depth := int(option(r, group+"depth", "10", number[uint16](0, 255)))
-	c.VerifyConnection = func(s tls.ConnectionState) error {
-		if len(s.VerifiedChains) > 0 && !slices.ContainsFunc(s.VerifiedChains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
-			return fmt.Errorf("the certificate has more than %d intermediate CAs", depth)
-		}
-		return nil
-	}
-	return c
+	return r.open(o)
 }
 
 // transport returns an HTTP client's transport with the TLS options in a group.
 func (r *optionReader) transport(group string, connect time.Duration) *http.Transport {
 	return &http.Transport{
-		TLSClientConfig: r.tls(group), DialContext: (&net.Dialer{Timeout: connect}).DialContext, TLSHandshakeTimeout: connect,
+		DialTLSContext: r.tls(group).Dialer(connect), DialContext: (&net.Dialer{Timeout: connect}).DialContext,
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute,
 	}
 }

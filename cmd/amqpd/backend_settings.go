@@ -29,13 +29,14 @@ type backendOptions map[string]string
 // backendNames are the backends that a chain may name.
 var backendNames = []string{"internal", "http", "ldap", "oauth2", "cache"}
 
-const clientTLSOptions = "cacertfile certfile keyfile verify depth sni server_name_indication crl_check versions.$n"
+const clientTLSOptions = `cacertfile certfile keyfile password verify depth sni server_name_indication versions.$n ciphers.$n
+	crl_check crl_sources.$n crl_sources.$n.path`
 
 // The options of a resource server and of an identity provider in the backend oauth2.
 const (
 	serverOptions = "verify_aud scope_prefix additional_scopes_key scope_aliases.* preferred_username_claims.$n resource_server_type"
 	signerOptions = `issuer jwks_uri signing_keys.* default_key algorithms.$n discovery_endpoint_path discovery_endpoint_params.$name
-		authorization_endpoint token_endpoint https.cacertfile https.peer_verification https.verify https.depth https.crl_check`
+		authorization_endpoint token_endpoint https.cacertfile https.peer_verification https.verify https.depth https.crl_check https.crl_sources.$n.path`
 )
 
 // backendRows configure the login backends. docs/logins.md explains their options.
@@ -54,7 +55,10 @@ var backendRows = []setting{
 	optionsRow("auth-oauth2", "auth_oauth2.", "the backend oauth2", "resource_server_id jwks_url default_oauth_provider "+serverOptions+" "+signerOptions+" "+
 		keysBelow("resource_servers.$name", "id oauth_provider_id "+serverOptions)+" "+keysBelow("oauth_providers.$name", signerOptions)),
 	optionsRow("http-oauth", "management.oauth_", "the console's login at an identity provider", `enabled client_id client_secret scopes provider_url metadata_url
-		disable_basic_auth authorization_endpoint_params.$name token_endpoint_params.$name`),
+		disable_basic_auth authorization_endpoint_params.$name token_endpoint_params.$name `+
+		keysBelow("resource_servers.$name", `id label disabled oauth_client_id oauth_client_secret oauth_scopes oauth_provider_url oauth_metadata_url
+			oauth_authorization_endpoint_params.$name oauth_token_endpoint_params.$name`)),
+	optionsRow("link-tls", "amqp_client.ssl_options.", "TLS for all shovels and federation links", clientTLSOptions),
 }
 
 // chainRow returns the setting for a chain of backends.
@@ -134,7 +138,7 @@ func optionsRow(key, prefix, what, names string) setting {
 		return slices.ContainsFunc(patterns, func(p string) bool { return rabbitmq.Match(p, name) })
 	}
 	return setting{
-		key: key, kind: "text", changes: atStart, secret: true, censor: func(text string) string { return censorOptions(text, known) },
+		key: key, kind: "JSON", changes: atStart, secret: true, censor: func(text string) string { return censorOptions(text, known) },
 		doc: "options of " + what + ", as a JSON object with the keys that follow `" + prefix + "` in RabbitMQ's configuration",
 		rabbit: rabbitKeys{keys: prefix + strings.Join(patterns, " "+prefix), text: func(found []rabbitmq.Entry) (string, bool) {
 			o := backendOptions{}

@@ -13,6 +13,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/broker/auth/httpauth"
 	"amqpd/broker/auth/ldap"
+	"amqpd/internal/pki"
 	"amqpd/mgmt"
 	"amqpd/rabbitmq"
 )
@@ -28,6 +29,7 @@ const httpTurns = 1024
 type logins struct {
 	chain, httpChain auth.Chain
 	signOn           *mgmt.SignOn // nil if the console has no login at a provider
+	linkTLS          pki.Options  // for the logins of links at other brokers
 
 	c        *config
 	log      *slog.Logger
@@ -49,6 +51,10 @@ func openLogins(c *config, log *slog.Logger) (*logins, error) {
 		if option(r, "enabled", "false", yesOrNo) && l.services["oauth2"] != nil {
 			l.signOn = l.newSignOn(r)
 		}
+	})
+	l.read("link-tls", "amqp_client.ssl_options.", func(r *optionReader) {
+		l.linkTLS = r.tlsOptions()
+		r.open(l.linkTLS) // only to report errors at the start
 	})
 	return l, l.err
 }
@@ -73,7 +79,7 @@ func (l *logins) build(steps []backendStep) (chain auth.Chain) {
 
 // read passes the options of a setting to f. An option that amqpd lacks may restrict access, and is an error.
 func (l *logins) read(key, prefix string, f func(*optionReader)) {
-	r := &optionReader{values: l.c.backends.options[key], prefix: prefix, err: &l.err}
+	r := &optionReader{values: l.c.backends.options[key], prefix: prefix, err: &l.err, log: l.log}
 	for _, k := range l.c.unused {
 		if name, is := strings.CutPrefix(k.key, prefix); is && k.why == rabbitmq.NotInBackend {
 			r.fail(name, fmt.Errorf("in %s may restrict access and cannot be obeyed: amqpd has no such option", k.place))
@@ -148,7 +154,7 @@ func buildLDAP(r *optionReader, s *auth.Service) {
 		MaxIdle: int(option(r, "connection_pool_size", "64", number[uint16](1, 65535))),
 	}
 	if ssl := option(r, "use_ssl", "false", yesOrNo); ssl || pool.StartTLS {
-		pool.TLS, pool.StartTLS = r.tls("ssl_options"), !ssl
+		pool.TLSFor, pool.StartTLS = r.tls("ssl_options").Client, !ssl
 	}
 	port := strconv.Itoa(int(option(r, "port", "389", number[uint16](1, 65535))))
 	for _, host := range append(list(r.text("servers")), r.list("servers")...) {
@@ -164,7 +170,7 @@ func buildLDAP(r *optionReader, s *auth.Service) {
 		return option(r, name, "", readable(ldap.ParseQuery))
 	}
 	b := &ldap.Backend{
-		Directory: pool, DNPattern: firstOf(r.text("user_dn_pattern"), "${username}"), BindPattern: r.text("user_bind_pattern"),
+		Directory: pool, Log: r.log, DNPattern: firstOf(r.text("user_dn_pattern"), "${username}"), BindPattern: r.text("user_bind_pattern"),
 		LookupAttribute: r.text("dn_lookup_attribute"), LookupBase: r.text("dn_lookup_base"),
 		GroupBase: firstOf(r.text("group_lookup_base"), r.text("dn_lookup_base")),
 		LookupAs:  ldapAccount(r, "dn_lookup_bind"), QueryAs: ldapAccount(r, "other_bind"),

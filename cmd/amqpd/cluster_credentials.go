@@ -1,13 +1,14 @@
 package main
 
 import (
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 
 	"amqpd/cluster"
+	"amqpd/internal/pki"
+	"amqpd/mgmt/metrics"
 	"amqpd/rabbitmq"
 	"amqpd/textfile"
 )
@@ -55,7 +56,7 @@ func secretFile(path string) (string, error) {
 
 // credentials reads the files of the cluster-tls settings. It warns about short secrets and about a
 // certificate that peers will reject.
-func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, err error) {
+func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, expiries []metrics.Certificate, err error) {
 	c.Secrets = append([]string{s.secret}, s.extraSecrets...)
 	for _, secret := range c.Secrets {
 		if len(secret) < shortSecret {
@@ -63,34 +64,21 @@ func (s *clusterSettings) credentials(log *slog.Logger) (c cluster.Credentials, 
 				"length", len(secret), "at_least", shortSecret)
 		}
 	}
+	if s.tls.revocation != pki.CRLOff && s.tls.ca == "" {
+		return c, nil, errors.New("cluster-tls-crl-check needs cluster-tls-ca")
+	}
 	if s.tls.cert == "" {
-		return c, nil
+		return c, nil, nil
 	}
-	pair, err := readPair("cluster-tls-", s.tls.cert, s.tls.key, s.tls.password)
+	m, err := pki.Load(s.tls.options(clusterTLS.prefix, clusterTLS.prefix))
 	if err != nil {
-		return c, err
+		return c, nil, err
 	}
-	c.Certificate = &pair
-	if s.tls.depth != nil {
-		c.MaxChain = *s.tls.depth + 2
-	}
-	if s.tls.ca != "" {
-		if c.Authorities, err = readCAs("cluster-tls-ca", s.tls.ca); err != nil {
-			return c, err
-		}
-	}
-	var chain []*x509.Certificate
-	for _, der := range c.Certificate.Certificate {
-		certificate, err := x509.ParseCertificate(der)
-		if err != nil {
-			return c, fmt.Errorf("cluster-tls-cert: %s: %w", s.tls.cert, err)
-		}
-		chain = append(chain, certificate)
-	}
-	if err := c.Verify(chain); err != nil {
+	c.Certificate, c.Authorities, c.Check = m.Pair, m.Pool, m.VerifyNode
+	if err := c.Verify(m.Chain); err != nil {
 		log.Warn("nodes with the same cluster-tls-ca will refuse this node's certificate", "file", s.tls.cert, "error", err)
 	}
-	return c, nil
+	return c, s.tls.expiries("cluster", m), nil
 }
 
 // distributionKeys are Erlang's options for TLS between nodes.

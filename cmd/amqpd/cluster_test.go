@@ -88,8 +88,8 @@ func TestCluster_ProtoDist(t *testing.T) {
 			if err != nil || !s.encrypt {
 				t.Fatalf("%+v, %v", s, err)
 			}
-			c, err := s.credentials(slog.New(slog.DiscardHandler))
-			if err != nil || c.Certificate == nil || c.Authorities == nil || c.MaxChain != 3 {
+			c, _, err := s.credentials(slog.New(slog.DiscardHandler))
+			if err != nil || c.Certificate == nil || c.Authorities == nil || c.Check == nil || *s.tls.depth != 1 {
 				t.Errorf("%+v, %v", c, err)
 			}
 			t.Setenv(variable, "-proto_dist inet_tls -ssl_dist_opt server_verify verify_peer")

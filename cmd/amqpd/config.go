@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cast"
 	"github.com/spf13/pflag"
+
+	"amqpd/internal/pki"
 )
 
 // fileFlag is the flag that names the settings file. It is not in the settings table, because it
@@ -133,6 +135,9 @@ func (c *config) check() error {
 		if s := g.field(c); (s.cert == "") != (s.key == "") {
 			return fmt.Errorf("%scert and %skey belong together; set both or neither", g.prefix, g.prefix)
 		}
+		if s := g.field(c); s.revocation != pki.CRLOff && (len(s.crl) == 0 || s.ca == "" && g.prefix != definitionsTLS.prefix) {
+			return fmt.Errorf("%s: checking revocation needs lists and a CA; set %scrl and %sca", c.sources[g.prefix+"crl-check"], g.prefix, g.prefix)
+		}
 	}
 	type tlsListener struct {
 		key string
@@ -181,11 +186,16 @@ func (c *config) checkListeners() error {
 		addresses []string
 	}
 	lists := []addressList{
-		{"amqp-listen", c.amqpListen}, {"amqps-listen", c.amqpsListen}, {"http-listen", c.httpListen},
-		{"https-listen", c.httpsListen}, {"metrics-tls-listen", c.metricsTLSListen},
+		{"amqp-listen", c.amqpListen}, {"amqps-listen", c.amqpsListen},
 		{"stream-listen", c.stream.addresses()}, {"stream-tls-listen", c.stream.tlsListen},
-		{"metrics-listen", c.metricsListen}, {"pprof-listen", list(c.pprofListen)},
 	}
+	if c.management {
+		lists = append(lists, addressList{"http-listen", c.httpListen}, addressList{"https-listen", c.httpsListen})
+	}
+	if c.prometheus {
+		lists = append(lists, addressList{"metrics-tls-listen", c.metricsTLSListen}, addressList{"metrics-listen", c.metricsListen})
+	}
+	lists = append(lists, addressList{"pprof-listen", list(c.pprofListen)})
 	for _, l := range c.pluginListeners() {
 		if l.on {
 			lists = append(lists, addressList{l.key, l.addresses})

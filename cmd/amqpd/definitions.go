@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/internal/pki"
 	"amqpd/rabbitmq"
 )
 
@@ -79,14 +81,15 @@ func fetchDefinitions(c *config) ([]byte, error) {
 	if !isURL(c.definitions) {
 		return nil, nil
 	}
-	secured, err := c.definitionsTLS.config(definitionsTLS.prefix, definitionsTLS.prefix, nil)
+	o := c.definitionsTLS.options(definitionsTLS.prefix, definitionsTLS.prefix)
+	o.Unverified = !c.definitionsVerify
+	secured, err := pki.Load(o)
 	if err != nil {
 		return nil, usageError{err}
 	}
-	secured.InsecureSkipVerify = !c.definitionsVerify
 	client := &http.Client{
 		Timeout:   definitionsTimeout,
-		Transport: &http.Transport{TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport: singleUse{secured},
 		CheckRedirect: func(r *http.Request, before []*http.Request) error {
 			if r.URL.Scheme != "https" || len(before) > maxRedirects {
 				return errors.New("the server redirects too often, or to an address without TLS")
@@ -112,4 +115,16 @@ func download(client *http.Client, address string) ([]byte, error) {
 		return nil, fmt.Errorf("the server responded with %s", answer.Status)
 	}
 	return io.ReadAll(http.MaxBytesReader(nil, answer.Body, maxDefinitions))
+}
+
+// singleUse makes a connection for each request, with the TLS configuration for its host.
+type singleUse struct{ tls *pki.Material }
+
+// RoundTrip implements http.RoundTripper.
+func (s singleUse) RoundTrip(r *http.Request) (*http.Response, error) {
+	t := &http.Transport{TLSClientConfig: s.tls.Client(r.URL.Hostname()), Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	if proxy, _ := t.Proxy(r); proxy != nil { // one that speaks TLS has its own name
+		t.DialTLSContext = (&tls.Dialer{Config: s.tls.Client(proxy.Hostname())}).DialContext
+	}
+	return t.RoundTrip(r)
 }

@@ -25,7 +25,7 @@ var flagGroups = []struct{ title, prefixes string }{
 	{"Stream protocol", "stream-"},
 	{"MQTT", "mqtt- web-mqtt-"},
 	{"STOMP", "stomp- web-stomp-"},
-	{"Shovels", "static-shovels shovel-"},
+	{"Links", "static-shovels shovel- link- parameter-"},
 	{"Queues and storage", "default-queue-type queue-types relaxed-quorum- sync segment-size"},
 	{"Limits", "memory- disk-free-limit max-"},
 	{"New virtual hosts", "default-vhost-"},

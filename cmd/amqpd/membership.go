@@ -38,13 +38,13 @@ func newMembership(c *config, commands func(net.Conn), log *slog.Logger) (*membe
 	if c.cluster.listen == "" {
 		return nil, refuseAloneAfterJoin(c.dataDir)
 	}
-	credentials, err := c.cluster.credentials(log)
+	credentials, expiries, err := c.cluster.credentials(log)
 	if err != nil {
 		return nil, err
 	}
 	m := &membership{log: log, dataDir: c.dataDir, listen: c.cluster.listen, commands: commands, joining: make(chan *joining, 1)}
 	m.keyring, err = cluster.NewKeyring(credentials)
-	m.noteLoaded(c.cluster, credentials)
+	m.noteLoaded(c.cluster, expiries)
 	return m, err
 }
 
@@ -137,22 +137,18 @@ func (m *membership) reloadCertificates() error {
 
 // load puts the credentials of s into the keyring. The caller holds loading.
 func (m *membership) load(s clusterSettings) error {
-	credentials, err := s.credentials(m.log)
+	credentials, expiries, err := s.credentials(m.log)
 	if err == nil {
 		err = m.keyring.Set(credentials)
 	}
 	if err == nil {
-		m.noteLoaded(s, credentials)
+		m.noteLoaded(s, expiries)
 	}
 	return err
 }
 
 // noteLoaded records what the keyring holds.
-func (m *membership) noteLoaded(s clusterSettings, c cluster.Credentials) {
-	var expiries []metrics.Certificate
-	if c.Certificate != nil {
-		expiries = s.tls.expiries("cluster", c.Certificate)
-	}
+func (m *membership) noteLoaded(s clusterSettings, expiries []metrics.Certificate) {
 	m.loaded = s
 	m.expiries.Store(&expiries)
 }

@@ -155,6 +155,8 @@ var mqttRows = slices.Concat([]setting{
 		doc:     "keep the dots in MQTT topics, which become slashes in routing keys; set it alike on all nodes, before the first client",
 		set:     into(func(c *config) *bool { return &c.mqtt.server.ExactTopics }, yesOrNo),
 	},
+	switchRow("mqtt-ignore-colons", "mqtt.ignore_colons_in_username", func(c *config) *bool { return &c.mqtt.server.IgnoreColons },
+		"take a user name with a colon whole, and not as vhost:user"),
 	switchRow("mqtt-sparkplug", "mqtt.sparkplug", func(c *config) *bool { return &c.mqtt.server.Sparkplug },
 		"keep the dot in topics that begin like spBv1.0, which is spBv1___0 in routing keys"),
 	{

@@ -51,8 +51,8 @@ func openBroker(c *config, p *process) (services, error) {
 		p.log.Warn("could not store cluster-tags", "error", err)
 	}
 	c.cluster.announce(b)
-	shovel.Start(b, shovel.Options{Log: p.log, Static: c.shovels.Static, Predeclared: c.shovels.Predeclared})
-	federation.Run(b, p.log)
+	shovel.Start(b, shovel.Options{Log: p.log, Static: c.shovels.Static, Predeclared: c.shovels.Predeclared, TLS: logins.linkTLS})
+	federation.RunWithTLS(b, p.log, logins.linkTLS)
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.loopbackUsers, "guest") {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.sources["loopback-users"])
 	}
@@ -112,6 +112,7 @@ func brokerOptions(c *config, l logs) broker.Options {
 		RelaxedRedeclare: c.relaxedRedeclare,
 		NoLocalRandom:    !c.localRandom,
 		Caps:             c.caps,
+		ParameterLimits:  c.parameterLimits,
 		VhostLimits:      c.vhostLimits,
 		VhostUsers:       c.vhostUsers,
 		VhostPolicies:    c.vhostPolicies,

@@ -52,7 +52,7 @@ func TestLoadConfig_PluginRefusals(t *testing.T) {
 		{"r.conf", "stomp.listeners.ssl.1 = 1", "stomp-tls-listen needs a certificate"},
 		{"r.conf", "web_stomp.ssl.port = 1", "web-stomp-tls-listen needs a certificate"},
 		{"r.conf", "web_stomp.port = 15672", "web-stomp-listen has :15672, but http-listen"},
-		{"r.conf", "web_stomp.ssl.crl_check = peer", "restricts access"},
+		{"r.conf", "web_stomp.ssl.crl_check = peer", "needs lists"},
 		{"r.config", "[{rabbitmq_stomp, [{tcp_listen_options, [{ip, {127,0,0,1}}]}]}].", "restricts access"},
 		{"r.config", "[{rabbitmq_web_stomp, [{ssl_config, [{verify_fun, {m, f}}]}]}].", "restricts access"},
 	} {

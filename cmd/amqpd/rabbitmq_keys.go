@@ -116,7 +116,7 @@ func chosen(found []rabbitmq.Entry) (string, bool) {
 		case !single && e.Value != "none":
 			names = append(names, e.Value)
 		case single && !slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(e.Value)):
-			names = append(names, name)
+			names = append(names, rabbitmq.Unescape(name))
 		}
 	}
 	if len(names) == 0 {

@@ -51,15 +51,14 @@ type config struct {
 
 	tls, webTLS, metricsTLS, definitionsTLS tlsSettings
 	tlsVerifyPeer                           bool // AMQP clients need a certificate signed by tls.ca
-	crlCheck                                crlCheck
-	crl                                     []string // files and directories with revocation lists
-	definitionsVerify                       bool     // verify the certificate of the definitions server
+	definitionsVerify                       bool // verify the certificate of the definitions server
 
 	permission       auth.Permission // of the default user
 	passwordLength   uint16          // minimum length in characters
 	passwordPattern  *policy.Pattern // nil allows any password
 	restrictions     mgmt.Restrictions
 	caps             broker.Caps
+	parameterLimits  map[string]int // by component
 	vhostLimits      []broker.VhostLimits
 	vhostUsers       []broker.VhostUser
 	vhostPolicies    []broker.VhostPolicy

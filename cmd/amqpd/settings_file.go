@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -83,14 +84,38 @@ func (yamlAsTyped) Decode(text []byte, values map[string]any) error {
 		return err
 	}
 	for key, node := range nodes {
+		asJSON := node.Kind == yaml.MappingNode && slices.ContainsFunc(settings, func(s setting) bool { return s.key == strings.ToLower(key) && s.kind == "JSON" })
+		if asJSON {
+			keepDigits(&node)
+		}
 		keepText(&node, key)
 		var value any
 		if err := node.Decode(&value); err != nil {
 			return err
 		}
+		if asJSON {
+			object, err := json.Marshal(value)
+			if err != nil {
+				return fmt.Errorf("%s is not a JSON object: %w", key, err)
+			}
+			value = string(object)
+		}
 		values[key] = value
 	}
 	return nil
+}
+
+// keepDigits marks the scalars below node as strings, unless JSON would write them as they were typed.
+func keepDigits(node *yaml.Node) {
+	var value any
+	if node.Kind == yaml.ScalarNode && node.ShortTag() != "!!merge" && node.Decode(&value) == nil {
+		if text, _ := json.Marshal(value); string(text) != node.Value {
+			node.Tag = "!!str"
+		}
+	}
+	for _, item := range node.Content {
+		keepDigits(item)
+	}
 }
 
 // octal matches numbers that YAML reads as octal although users mean decimal.

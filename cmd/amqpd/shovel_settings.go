@@ -1,6 +1,15 @@
 package main
 
-import "amqpd/shovel"
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"amqpd/internal/link"
+	"amqpd/rabbitmq"
+	"amqpd/shovel"
+)
 
 var shovelRows = []setting{
 	{
@@ -17,4 +26,39 @@ var shovelRows = []setting{
 		rabbit:  rabbitKeys{keys: "shovel.topology.predeclared rabbitmq_shovel.topology.predeclared"},
 		set:     into(func(c *config) *bool { return &c.shovels.Predeclared }, yesOrNo),
 	},
+	{
+		key: "parameter-limits", kind: "JSON",
+		changes: immediately,
+		doc:     "the largest number of parameters in the cluster, by component: `{\"shovel\": 100, \"federation-upstream\": 10}`",
+		rabbit:  rabbitKeys{keys: "runtime_parameters.limits.$component", text: parameterLimitsOf},
+		set:     into(func(c *config) *map[string]int { return &c.parameterLimits }, parameterLimits),
+	},
+}
+
+func parameterLimitsOf(found []rabbitmq.Entry) (string, bool) {
+	all := map[string]string{}
+	for _, e := range found {
+		all[rabbitmq.Parts(e.Key)[2]] = e.Value
+	}
+	return jsonText(all), true
+}
+
+// parameterLimits parses a JSON object of numbers. A negative one means no limit.
+func parameterLimits(text string) (limits map[string]int, err error) {
+	given, err := parseOptions(text)
+	for component, value := range given {
+		n, err := strconv.Atoi(value)
+		switch {
+		case component != "federation" && !slices.Contains(link.Components, component):
+			return nil, fmt.Errorf("limits %s, which is not one of %s", component, strings.Join(link.Components, ", "))
+		case err != nil:
+			return nil, fmt.Errorf("has a limit for %s that is not a number", component)
+		case n < 0:
+		case limits == nil:
+			limits = map[string]int{component: n}
+		default:
+			limits[component] = n
+		}
+	}
+	return limits, err
 }

@@ -152,6 +152,9 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	if why, refused := s.Refuses(e); refused && !taken {
 		return "", fmt.Errorf("%s: %s restricts access and cannot be obeyed: %s", e.Place, e.Key, why)
 	}
+	if taken && verifyKey.MatchString(e.Key) && e.Value != "verify_peer" && e.Value != "verify_none" {
+		return "", fmt.Errorf("%s: %s is neither verify_peer nor verify_none", e.Place, e.Key)
+	}
 	if plugin == "rabbitmq_peer_discovery_k8s" || plugin == "rabbitmq_peer_discovery_common" {
 		return "", nil // pods find each other without these plugins
 	}
@@ -174,6 +177,9 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 		return "", nil
 	case !known && !e.Terms:
 		return "", fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; %s", e.Place, e.Key, suggest("", e.Key, keysLike(e.Key), "remove it"))
+	}
+	if meant, near := misspelledRestriction(e.Key); near && why != rabbitmq.NotInBackend { // that stops only a node that uses the backend
+		return "", fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; did you mean %s, which restricts access?", e.Place, e.Key, meant)
 	}
 	return firstOf(why, "amqpd does not know it"), nil
 }

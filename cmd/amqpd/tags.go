@@ -33,7 +33,7 @@ func tagsOf(found []rabbitmq.Entry) (string, bool) {
 	all := map[string]string{}
 	for _, e := range found {
 		_, name, _ := strings.Cut(e.Key, ".")
-		all[name] = e.Value
+		all[rabbitmq.Unescape(name)] = e.Value
 	}
 	return jsonText(all), true
 }

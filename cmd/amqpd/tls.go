@@ -2,14 +2,13 @@ package main
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"amqpd/internal/pki"
 	"amqpd/mgmt/metrics"
 )
 
@@ -91,18 +90,11 @@ func (s *certificates) load(c *config) (err error) {
 
 // tlsForAMQP builds the TLS configuration of the AMQP listeners.
 func (c *config) tlsForAMQP() (*serverTLS, error) {
-	var revoked func(chain []*x509.Certificate) error
-	if c.crlCheck != crlOff && c.tls.ca != "" {
-		lists, err := openRevocationLists(c.crl, c.crlCheck)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", c.sources["tls-crl-check"], err)
-		}
-		revoked = lists.check
-	}
-	o, err := c.tls.config(amqpTLS.prefix, amqpTLS.prefix, revoked)
+	m, err := c.loadTLS(c.tls, amqpTLS.prefix, amqpTLS.prefix)
 	if err != nil {
 		return nil, err
 	}
+	o := m.Server()
 	// TLS 1.3 sends session tickets after the handshake. RabbitMQ sends none, and its Java client
 	// loses bytes in non-blocking mode if anything precedes the first AMQP frame.
 	o.SessionTicketsDisabled = true
@@ -112,7 +104,7 @@ func (c *config) tlsForAMQP() (*serverTLS, error) {
 	case c.tls.ca != "":
 		o.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	return &serverTLS{c.tls.cert, o, c.tls.expiries("amqp", &o.Certificates[0])}, nil
+	return &serverTLS{c.tls.cert, o, c.tls.expiries("amqp", m)}, nil
 }
 
 // tlsForHTTP builds the TLS configuration of a group's HTTP listeners. They offer HTTP/2. They request
@@ -123,15 +115,16 @@ func (c *config) tlsForHTTP(g tlsGroup) (*serverTLS, error) {
 		pair = amqpTLS.prefix
 	}
 	s := own.or(c.tls)
-	o, err := s.config(g.prefix, pair, nil)
+	m, err := c.loadTLS(s, g.prefix, pair)
 	if err != nil {
 		return nil, err
 	}
+	o := m.Server()
 	o.NextProtos = []string{"h2", "http/1.1"}
 	if s.ca != "" {
 		o.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	return &serverTLS{s.cert, o, s.expiries(strings.TrimSuffix(g.prefix, "-tls-"), &o.Certificates[0])}, nil
+	return &serverTLS{s.cert, o, s.expiries(strings.TrimSuffix(g.prefix, "-tls-"), m)}, nil
 }
 
 // tlsForWebSocket is tlsForHTTP without HTTP/2, which has no upgrade.
@@ -143,68 +136,14 @@ func (c *config) tlsForWebSocket(g tlsGroup) (*serverTLS, error) {
 	return s, err
 }
 
-// config reads the files of s, for a server or a client. Errors name settings with prefix, or with
-// pair for the certificate and key. revoked, if not nil, can reject a chain.
-func (s tlsSettings) config(prefix, pair string, revoked func([]*x509.Certificate) error) (*tls.Config, error) {
-	versions := s.allowedVersions()
-	if len(versions) == 0 {
-		return nil, fmt.Errorf("%sciphers has no suite that amqpd can use with %sversions; for TLS 1.3 it has to include TLS_AES_128_GCM_SHA256", prefix, prefix)
+// loadTLS reads the files of a listener; see tlsSettings.options.
+func (c *config) loadTLS(s tlsSettings, prefix, pair string) (*pki.Material, error) {
+	o := s.options(prefix, pair)
+	o.Names.CRLCheck = firstOf(c.sources[o.Names.CRLCheck], o.Names.CRLCheck)
+	if s.ca == "" { // no client is asked for a certificate
+		o.CRLCheck = pki.CRLOff
 	}
-	o := &tls.Config{MinVersion: slices.Min(versions), MaxVersion: slices.Max(versions), CipherSuites: s.ciphers}
-	if s.cert != "" {
-		certificate, err := readPair(pair, s.cert, s.key, s.password)
-		if err != nil {
-			return nil, err
-		}
-		o.Certificates = []tls.Certificate{certificate}
-	}
-	if s.ca != "" {
-		pool, err := readCAs(prefix+"ca", s.ca)
-		if err != nil {
-			return nil, err
-		}
-		o.ClientCAs, o.RootCAs = pool, pool
-	}
-	// Unlike VerifyPeerCertificate, this also runs when a session is resumed.
-	o.VerifyConnection = func(state tls.ConnectionState) error { return s.verify(state, revoked) }
-	return o, nil
-}
-
-// allowedVersions returns the versions of s for which a cipher suite is allowed. Go's TLS 1.3 suites
-// are not configurable, and Go picks AES-128 for most peers, so TLS 1.3 requires that suite.
-func (s tlsSettings) allowedVersions() []uint16 {
-	return slices.DeleteFunc([]uint16{tls.VersionTLS12, tls.VersionTLS13}, func(version uint16) bool {
-		switch {
-		case s.versions != nil && !slices.Contains(s.versions, version):
-			return true
-		case s.ciphers == nil:
-			return false
-		case version == tls.VersionTLS13:
-			return !slices.Contains(s.ciphers, tls.TLS_AES_128_GCM_SHA256)
-		}
-		return !slices.ContainsFunc(tls.CipherSuites(), func(suite *tls.CipherSuite) bool {
-			return slices.Contains(s.ciphers, suite.ID) && slices.Contains(suite.SupportedVersions, version)
-		})
-	})
-}
-
-// verify enforces what tls.Config cannot express. One acceptable chain is enough.
-func (s tlsSettings) verify(state tls.ConnectionState, revoked func([]*x509.Certificate) error) (err error) {
-	if s.ciphers != nil && !slices.Contains(s.ciphers, state.CipherSuite) {
-		return fmt.Errorf("the cipher suite %s is not allowed", tls.CipherSuiteName(state.CipherSuite))
-	}
-	for _, chain := range state.VerifiedChains {
-		switch err = nil; {
-		case s.depth != nil && len(chain)-2 > *s.depth:
-			err = errors.New("the certificate has more intermediate certificates than are allowed")
-		case revoked != nil:
-			err = revoked(chain)
-		}
-		if err == nil {
-			break
-		}
-	}
-	return err
+	return pki.Load(o)
 }
 
 // expiry returns a function that reports the file and expiry of the current AMQP certificate. It

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/youmark/pkcs8"
+
+	"amqpd/internal/pki"
 )
 
 // intermediate returns an intermediate CA signed by a.
@@ -147,24 +149,24 @@ func TestTLS_Revocation(t *testing.T) {
 	middle := a.intermediate(t)
 	gone, far := a.client(t), middle.client(t)
 	lists := t.TempDir()
-	c.tlsVerifyPeer, c.crl = true, []string{lists}
-	servers := map[crlCheck]*tls.Config{}
-	c.crlCheck = crlPeer
+	c.tlsVerifyPeer, c.tls.crl = true, []string{lists}
+	servers := map[pki.CRLCheck]*tls.Config{}
+	c.tls.revocation = pki.CRLPeer
 	if _, err := loadCertificates(c); err == nil {
 		t.Error("a node starts without any list")
 	}
 	root := filepath.Join(lists, "root.r0")
 	a.revoke(t, root, time.Hour)
-	for _, c.crlCheck = range []crlCheck{crlPeer, crlChain, crlBestEffort} {
+	for _, c.tls.revocation = range []pki.CRLCheck{pki.CRLPeer, pki.CRLChain, pki.CRLBestEffort} {
 		certs, err := loadCertificates(c)
 		if err != nil {
 			t.Fatal(err)
 		}
-		servers[c.crlCheck] = certs.listenerConfig()
+		servers[c.tls.revocation] = certs.listenerConfig()
 	}
 	expect := func(what string, client tls.Certificate, peer, chain, bestEffort bool) {
 		t.Helper()
-		for mode, want := range map[crlCheck]bool{crlPeer: peer, crlChain: chain, crlBestEffort: bestEffort} {
+		for mode, want := range map[pki.CRLCheck]bool{pki.CRLPeer: peer, pki.CRLChain: chain, pki.CRLBestEffort: bestEffort} {
 			if got := admits(t, servers[mode], a, showing(client)); got != want {
 				t.Errorf("%s, mode %d: gets in: %t", what, mode, got)
 			}

@@ -8,18 +8,34 @@ import (
 	"strconv"
 	"strings"
 
+	"amqpd/internal/pki"
 	"amqpd/rabbitmq"
 )
 
 // tlsSettings are the TLS settings of one kind of listener, or of the client that fetches
 // definitions.
 type tlsSettings struct {
-	cert, key string   // PEM paths
-	password  string   // of key; may be ""
-	ca        string   // PEM path; may be ""
-	versions  []uint16 // nil means 1.2 and 1.3
-	ciphers   []uint16 // nil means Go's defaults
-	depth     *int     // maximum intermediate certificates in the peer's chain; nil means any
+	cert, key  string   // PEM paths
+	password   string   // of key; may be ""
+	ca         string   // PEM path; may be ""
+	versions   []uint16 // nil means 1.2 and 1.3
+	ciphers    []uint16 // nil means Go's defaults
+	depth      *int     // maximum intermediate certificates in the peer's chain; nil means any
+	issuers    string   // PEM path; may be ""
+	revocation pki.CRLCheck
+	crl        []string // files and directories with revocation lists
+}
+
+// options returns s for package pki. Errors name settings with prefix, or with pair for the certificate and key.
+func (s tlsSettings) options(prefix, pair string) pki.Options {
+	return pki.Options{
+		Cert: s.cert, Key: s.key, Password: s.password, CA: s.ca, Issuers: s.issuers,
+		Depth: s.depth, CRLCheck: s.revocation, CRL: s.crl, Versions: s.versions, Ciphers: s.ciphers,
+		Names: pki.Names{
+			Cert: pair + "cert", Key: pair + "key", Password: pair + "key-password", Issuers: pair + "issuers", CA: prefix + "ca",
+			CRLCheck: prefix + "crl-check", CRL: prefix + "crl or crl_sources", Versions: prefix + "versions", Ciphers: prefix + "ciphers",
+		},
+	}
 }
 
 // or returns s with fallbacks from other. If s has no certificate, it takes other's, and also other's
@@ -29,6 +45,7 @@ func (s tlsSettings) or(other tlsSettings) tlsSettings {
 		return s
 	}
 	s.cert, s.key, s.password = other.cert, other.key, other.password
+	s.issuers = cmp.Or(s.issuers, other.issuers, other.ca)
 	if s.versions == nil {
 		s.versions = other.versions
 	}
@@ -69,6 +86,7 @@ var (
 		caDoc:   "PEM file with CA certificates; clients of metrics-tls-listen then need a certificate signed by one of them; empty requires no certificate",
 		ca:      webClientCA,
 	}
+	clusterTLS     = tlsGroup{prefix: "cluster-tls-", field: func(c *config) *tlsSettings { return &c.cluster.tls }, changes: atStart}
 	definitionsTLS = tlsGroup{
 		prefix: "definitions-tls-", field: func(c *config) *tlsSettings { return &c.definitionsTLS }, changes: atStart, rabbit: "definitions.tls",
 		certDoc: "client certificate for fetching definitions over HTTPS; empty presents none",
@@ -115,7 +133,12 @@ func (g tlsGroup) rows() []setting {
 			set:    text(func(s *tlsSettings) *string { return &s.ca }, anyText),
 		},
 		{
-			key: "depth", kind: "number", doc: "maximum number of intermediate certificates between the peer's certificate and " + g.prefix + "ca; empty allows any",
+			key: "issuers", kind: "path", doc: "PEM file with CA certificates that complete the chain of " + g.prefix + "cert, as those of " + g.prefix + "ca do, but are not trusted",
+			rabbit: rabbitKeys{keys: g.keys("cacertfile"), text: issuersOf},
+			set:    text(func(s *tlsSettings) *string { return &s.issuers }, anyText),
+		},
+		{
+			key: "depth", kind: "number", doc: "maximum number of intermediate certificates between the peer's certificate and the root in " + g.prefix + "ca; empty allows any",
 			rabbit: rabbitKeys{keys: g.keys("depth")},
 			set:    into(func(c *config) **int { return &g.field(c).depth }, chainDepth),
 		},
@@ -133,7 +156,12 @@ func (g tlsGroup) rows() []setting {
 	for i := range rows {
 		rows[i].key, rows[i].changes = g.prefix+rows[i].key, g.changes
 	}
-	return rows
+	return append(rows, g.revocationRows()...)
+}
+
+// issuersOf returns a cacertfile, if it is usable. One that verifies nobody need not be.
+func issuersOf(found []rabbitmq.Entry) (string, bool) {
+	return found[0].Value, pki.HasCertificates(found[0].Value)
 }
 
 // tlsRows are the TLS settings of all listeners.
@@ -145,23 +173,7 @@ var tlsRows = slices.Concat(amqpTLS.rows(), []setting{
 		rabbit:  rabbitKeys{keys: "ssl_options.verify ssl_options.fail_if_no_peer_cert", text: mustVerify},
 		set:     into(func(c *config) *bool { return &c.tlsVerifyPeer }, yesOrNo),
 	},
-	{
-		key: "tls-crl-check", kind: "off|peer|chain|best-effort", def: "off",
-		changes: connections,
-		doc: "reject clients with a revoked certificate: peer checks the client's certificate " +
-			"and chain also the intermediate ones, and both need a current list from each issuer; best-effort checks the " +
-			"chain against the available lists",
-		rabbit: rabbitKeys{keys: "ssl_options.crl_check", text: each(crlCheckOf)},
-		set:    into(func(c *config) *crlCheck { return &c.crlCheck }, oneOf(crlChecks)),
-	},
-	{
-		key: "tls-crl", kind: "list",
-		changes: connections,
-		doc:     "files with revocation lists in PEM or DER, or directories of them; a changed file is reread at the next handshake",
-		rabbit:  rabbitKeys{keys: "ssl_options.crl_sources.$index ssl_options.crl_sources.$index.path ssl_options.crl_check", text: crlSourcesOf},
-		set:     into(func(c *config) *[]string { return &c.crl }, crlPaths),
-	},
-}, webTLS.rows(), metricsTLS.rows())
+}, webTLS.rows(), metricsTLS.rows(), clusterTLS.revocationRows())
 
 // verifies reports whether RabbitMQ would verify a client's certificate.
 func verifies(found []rabbitmq.Entry) bool { return valueOf(found, ".verify") == "verify_peer" }

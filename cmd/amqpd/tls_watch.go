@@ -1,20 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"errors"
-	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
+
+	"amqpd/internal/pki"
 )
 
-// certificatePoll is the time between two readings of the certificates' files. Comparing contents
-// works where notifications and time stamps do not: on network file systems, and in Kubernetes, which
-// swaps a symlink to a directory above the files.
+// certificatePoll is the time between two readings of the certificates' files.
 const certificatePoll = time.Second
 
 // watchedFiles is a set of PEM files that are loaded together.
@@ -23,31 +18,13 @@ type watchedFiles struct {
 	paths func() []string
 	load  func() error
 
-	seen, tried contents // at the last reading, and at the last load
-}
-
-// contents identifies what a set of files holds.
-type contents struct {
-	sum      [sha256.Size]byte
-	cutShort bool // a file ends within a PEM block, which the parsers would skip silently
-}
-
-// readContents reads the files. An error counts as content, so that its end is noticed as a change.
-func readContents(paths []string) (c contents) {
-	sum := sha256.New()
-	for _, path := range paths {
-		text, err := readPEM(path)
-		fmt.Fprintf(sum, "%q %v %d\n%s", path, err, len(text), text)
-		c.cutShort = c.cutShort || bytes.Count(text, []byte("-----BEGIN")) > bytes.Count(text, []byte("-----END"))
-	}
-	sum.Sum(c.sum[:0])
-	return c
+	seen, tried pki.Contents // at the last reading, and at the last load
 }
 
 // watchFiles starts from the current contents of the files, so it must be called before they are first
 // loaded.
 func watchFiles(what string, paths func() []string, load func() error) *watchedFiles {
-	now := readContents(paths())
+	now := pki.ReadContents(paths())
 	return &watchedFiles{what: what, paths: paths, load: load, seen: now, tried: now}
 }
 
@@ -56,12 +33,12 @@ func watchFiles(what string, paths func() []string, load func() error) *watchedF
 func (w *watchedFiles) check(log *slog.Logger) {
 	paths := w.paths()
 	before := w.seen
-	if w.seen = readContents(paths); w.seen != before || w.seen == w.tried {
+	if w.seen = pki.ReadContents(paths); w.seen != before || w.seen == w.tried {
 		return
 	}
 	w.tried = w.seen
-	err := errors.New("a file ends in the middle of a certificate or key")
-	if !w.seen.cutShort {
+	err := w.seen.Check()
+	if err == nil {
 		err = w.load()
 	}
 	if err != nil {
@@ -74,9 +51,9 @@ func (w *watchedFiles) check(log *slog.Logger) {
 // filesOf lists the files that the settings name.
 func filesOf(groups ...tlsSettings) (paths []string) {
 	for _, s := range groups {
-		paths = append(paths, s.cert, s.key, s.ca)
+		paths = append(paths, s.options("", "").Files()...)
 	}
-	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
+	return paths
 }
 
 // watchCertificates checks the process's certificates until ctx is done. Nothing waits for it to end,

@@ -53,7 +53,7 @@ var vhostRows = []setting{
 
 // keysBelow joins group to each of the space-separated names.
 func keysBelow(group, names string) string {
-	return group + "." + strings.ReplaceAll(names, " ", " "+group+".")
+	return group + "." + strings.Join(strings.Fields(names), " "+group+".")
 }
 
 // jsonRule is one rule of such a setting.
@@ -65,7 +65,7 @@ func rulesOf(found []rabbitmq.Entry, id int, add func(r jsonRule, id, key, value
 	var rules []jsonRule
 	byID := map[string]jsonRule{}
 	for _, e := range found {
-		parts := strings.Split(e.Key, ".")
+		parts := rabbitmq.Parts(e.Key)
 		if byID[parts[id]] == nil {
 			byID[parts[id]] = jsonRule{}
 			rules = append(rules, byID[parts[id]])

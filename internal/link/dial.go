@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/pki"
 )
 
 const (
@@ -28,6 +29,8 @@ type Dialer struct {
 	Name string
 	// Local connects to this node with a user's rights, or with all rights for "". It is Broker.DialLocal.
 	Local func(user string) (net.Conn, error)
+	// TLS has the options for amqps that a URI does not set itself.
+	TLS pki.Options
 }
 
 // DialAny tries every URI once, beginning with a random one so that many links spread over a cluster. The error
@@ -76,7 +79,7 @@ func (d Dialer) connect(ctx context.Context, u URI) (net.Conn, error) {
 	case !u.secure:
 		return new(net.Dialer).DialContext(ctx, "tcp", u.address())
 	}
-	config, err := u.tlsConfig()
+	config, err := u.tlsConfig(d.TLS)
 	if err != nil {
 		return nil, err
 	}

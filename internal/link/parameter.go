@@ -124,8 +124,8 @@ func Number(v any) (float64, bool) {
 	return 0, false
 }
 
-// URIsIn returns the valid URIs in the value of a shovel, an upstream or a set of upstreams.
-func URIsIn(value json.RawMessage) (uris []URI) {
+// URIsIn returns the valid URIs in the value of a shovel, an upstream or a set of upstreams in vhost.
+func URIsIn(vhost string, value json.RawMessage) (uris []URI) {
 	var decoded any
 	d := json.NewDecoder(bytes.NewReader(value))
 	d.UseNumber()
@@ -136,6 +136,9 @@ func URIsIn(value json.RawMessage) (uris []URI) {
 			for _, v := range asList(object[key]) {
 				text, _ := v.(string)
 				if u, err := ParseURI(text); err == nil {
+					if key == "uri" {
+						u = u.InVhost(vhost)
+					}
 					uris = append(uris, u)
 				}
 			}

@@ -36,6 +36,14 @@ type secrets struct{ password, keyPassword string }
 // Local reports whether the URI names this node, to which a link connects without a socket or password.
 func (u URI) Local() bool { return u.Host == "" }
 
+// InVhost returns the URI with vhost as its virtual host, unless it names one.
+func (u URI) InVhost(vhost string) URI {
+	if u.path == "" || u.path == "/" {
+		u.Vhost = vhost
+	}
+	return u
+}
+
 // String returns the URI without its login and query.
 func (u URI) String() string {
 	scheme, host := "amqp://", u.Host
@@ -155,7 +163,10 @@ func (u *URI) setParameter(key, value string) (ok bool) {
 	case "frame_max":
 		u.frameMax = uint32(n)
 		return err == nil && (n == 0 || n >= amqp.FrameMinSize)
-	case "channel_max", "depth":
+	case "depth":
+		u.tls.depth = new(int(n))
+		return err == nil
+	case "channel_max":
 		return err == nil
 	case "auth_mechanism":
 		value = strings.ToUpper(value)
@@ -172,8 +183,8 @@ func (u *URI) setParameter(key, value string) (ok bool) {
 	case "server_name_indication":
 		u.tls.serverName = value
 	case "verify":
-		u.tls.unverified = value == "verify_none"
-		return u.tls.unverified || value == "verify_peer"
+		u.tls.verify = value
+		return value == "verify_none" || value == "verify_peer"
 	}
 	return true
 }

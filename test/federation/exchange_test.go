@@ -338,7 +338,7 @@ func TestExchange_SetsPatternsAndVirtualHosts(t *testing.T) {
 	for _, vhost := range []string{"v", "w"} {
 		s.Ask("PUT", "/api/vhosts/"+vhost, "")
 		s.Ask("PUT", "/api/exchanges/"+vhost+"/x", `{"type":"topic","durable":true}`)
-		s.Ask("PUT", "/api/parameters/federation-upstream/"+vhost+"/u", `{"value":{"uri":"amqp://"}}`)
+		s.Ask("PUT", "/api/parameters/federation-upstream/"+vhost+"/u", `{"value":{"uri":"amqp:///%2F"}}`)
 	}
 	s.Ask("PUT", "/api/parameters/federation-upstream-set/v/set",
 		`{"value":[{"upstream":"u","resource-cleanup-mode":"never"},{"upstream":"u","exchange":"y"},{"upstream":"missing"}]}`)
