@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/internal/budget"
 	"amqpd/store"
 )
 
@@ -25,6 +26,13 @@ type limits struct {
 var defaultLimits = limits{
 	write: 256 << 10, sync: 16 << 20, age: time.Minute, pressure: 512 << 20, behind: 128 << 20, crowded: 768 << 20,
 	tick: 500 * time.Millisecond, checkpoint: time.Second, scanDelay: 5 * time.Second,
+}
+
+// fitted returns the limits for the node's memory. A tail of tiny records takes about a fifth of its weight there.
+func (l limits) fitted() *limits {
+	l.pressure = int64(budget.Fit(int(l.pressure), 3))
+	l.crowded = l.pressure * 3 / 2
+	return &l
 }
 
 const (

@@ -86,7 +86,7 @@ func Open(o Options) (*Set, error) {
 
 func newSet(o Options) *Set {
 	s := &Set{
-		o: o, store: o.Store, log: cmp.Or(o.Log, slog.Default()), limits: *cmp.Or(o.limits, &defaultLimits),
+		o: o, store: o.Store, log: cmp.Or(o.Log, slog.Default()), limits: *cmp.Or(o.limits, defaultLimits.fitted()),
 		logs: map[uint64]*Log{}, stop: make(chan struct{}),
 	}
 	s.room.L = &s.mu
