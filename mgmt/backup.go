@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/policy"
 )
 
 // getBackup handles GET /api/backup. An error after the first byte is reported inside the archive.
@@ -121,6 +122,9 @@ func restorePositions(c *call) error {
 	}
 	positions := map[string]json.RawMessage{}
 	for name, value := range b {
+		if len(name) > policy.MaxName {
+			return badRequest("the name of a position is too long")
+		}
 		positions[name] = slices.Clone(value)
 	}
 	c.audited("messages.restore", "", "positions of shovels", "")
