@@ -51,8 +51,8 @@ offsets and restores nothing else.
 A retained message replaces the one that its topic has. Other topics keep theirs.
 
 No shovel or federation link runs during a restore. Those of the archive that connect to another
-broker stay paused afterwards, because the original node may still run them. "amqpd ctl resume_links"
-starts them, and so does --links.
+broker stay paused afterwards, because the original node may still run them.
+"amqpd ctl resume_links" starts them, and so does --links.
 
 `
 
