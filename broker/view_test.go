@@ -506,7 +506,7 @@ func TestChanges_NothingIsMissed(t *testing.T) {
 	all := make([]*counted, queues)
 	byQueue := map[*localQueue]*counted{}
 	for i := range all {
-		all[i] = &counted{}
+		all[i] = &counted{localQueue: localQueue{queueRef: &queueRef{}}}
 		byQueue[&all[i].localQueue] = all[i]
 	}
 	var writers, visitors sync.WaitGroup
