@@ -247,11 +247,12 @@ func (h *streamHistory) audit(n *node, stream string, i *image) map[string]bool 
 		if s := h.seen[streamPlace{stream, offset}]; offset != next && !overtaken || s.at.by(i.at.from) && s.id != d.MessageId {
 			h.t.Errorf("%s: %s has %s at offset %d; want offset %d, where a consumer got %q", i.how, stream, d.MessageId, offset, next, s.id)
 		}
-		if next = offset + 1; d.MessageId == "marker" {
-			break
-		}
-		if overtaken {
+		if overtaken { // also up to the marker, which lets retention remove a large last message
 			named = -1
+		}
+		next = offset + 1
+		if d.MessageId == "marker" {
+			break
 		}
 		if number := 0; strings.HasPrefix(d.MessageId, "named/") {
 			if _, _ = fmt.Sscanf(d.MessageId, "named/%d", &number); number != named+1 && (named >= 0 || stream != "trimmed") {
