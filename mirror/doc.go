@@ -1,4 +1,4 @@
-// Package mirror replicates queues across nodes, using the protocol in docs/replication.md. A message
+// Package mirror replicates queues across nodes, using the protocol in docs/internals/replication.md. A message
 // is confirmed once every in-sync node has it on disk, and only an in-sync node can become the leader.
 //
 // # Overview

@@ -9,7 +9,7 @@ import (
 	"amqpd/stream"
 )
 
-// A stream's replicas are logs that agree up to some position (docs/replication.md §14). The leader finds
+// A stream's replicas are logs that agree up to some position (docs/internals/replication.md §14). The leader finds
 // that position from the epochs in a Want, and sends the records from there on:
 //
 //	Want ─► compareEpochs ─► Plan ─► the caller reads the records ─► Sent ═══► Copy.TakeRecords

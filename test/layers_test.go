@@ -24,7 +24,7 @@ type layer struct {
 	modules []string // allowed import path prefixes from other modules
 }
 
-// layers mirrors the table in docs/architecture.md. A package that is not listed fails the test.
+// layers mirrors the table in docs/internals/architecture.md. A package that is not listed fails the test.
 var layers = []layer{
 	{"cmd/amqpd", 9, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8", "github.com/mattn/go-isatty"}},
 	{"ctl", 7, []string{"github.com/spf13/pflag", "github.com/klauspost/compress/zstd", "github.com/mattn/go-isatty"}},
@@ -161,7 +161,7 @@ func TestLayers_ArrowsPointDown(t *testing.T) {
 	for _, p := range packages(t) {
 		from, ok := layerOf(p.ImportPath)
 		if !ok {
-			t.Errorf("%s has no layer: add it to layers in test/layers_test.go and to the table in docs/architecture.md", p.ImportPath)
+			t.Errorf("%s has no layer: add it to layers in test/layers_test.go and to the table in docs/internals/architecture.md", p.ImportPath)
 			continue
 		}
 		for _, imported := range p.Imports {

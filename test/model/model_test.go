@@ -143,7 +143,7 @@ var leftOut = []struct {
 }
 
 // A falsely refused leader can deliver a message without the flag after its successor has delivered it
-// with the flag. docs/replication.md §12 states this exception.
+// with the flag. docs/internals/replication.md §12 states this exception.
 func TestFalseRefusalCostsTheFirstDelivery(t *testing.T) {
 	if end := explore(t, "-refusals 1 -values 1 -deliveries 2 -numbers 1 -epochs 2 -strict -alwaysfirst", 22); end.broken == "" {
 		t.Error(end)

@@ -1,5 +1,5 @@
 // Package claims is a model of how consumers reattach after a queue's leader has changed
-// (docs/replication.md §8). It takes from the model of replication only that a new leader has every
+// (docs/internals/replication.md §8). It takes from the model of replication only that a new leader has every
 // entry that was not settled, and perhaps some that were.
 //
 // Two consumers with a prefetch of one share three messages, through two changes of leader. A former

@@ -1,5 +1,5 @@
 // Package groups is a model of how the turn to read a stream passes between the members of a group
-// (docs/replication.md §14). Two nodes have one member each, and the stream has two leaders in turn.
+// (docs/internals/replication.md §14). Two nodes have one member each, and the stream has two leaders in turn.
 //
 // Every node applies the controller's decisions at its own pace, and messages arrive in order but at any
 // time. Leases expire at any time, and a false refusal fences a node that still has its lease. The

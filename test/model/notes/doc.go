@@ -1,4 +1,4 @@
-// Package notes is a model of keys, decisions and groups through changes of leader (docs/replication.md
+// Package notes is a model of keys, decisions and groups through changes of leader (docs/internals/replication.md
 // section 15). It takes from the model of replication that leaders follow one another, and that a new one starts
 // from the disk of an in-sync node.
 //

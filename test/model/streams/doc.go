@@ -1,4 +1,4 @@
-// Package streams is a model of the replication of one stream (docs/replication.md §14). state.go has the
+// Package streams is a model of the replication of one stream (docs/internals/replication.md §14). state.go has the
 // invariants, and steps.go the transitions.
 //
 // It has delayed placements, wrong fences, deposed leaders that do not know of their successor, crashes
