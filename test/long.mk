@@ -1,0 +1,130 @@
+# The table of long runs, which the Makefile includes. A row is a variable long.NAME that holds the command,
+# below a comment that `make long` prints. `make long NAME=crash ROUNDS=50` and `make crash ROUNDS=50` start one.
+
+ROUNDS ?= 200
+MESSAGES ?= 10000000
+FUZZTIME ?= 10m
+# The start script of a RabbitMQ.
+RABBITMQ_SERVER ?= rabbitmq-server
+
+RUN = go test -count=1 -v -timeout
+# $(call required,VARIABLE,meaning) is the variable's value, and stops make if it has none.
+required = $(or $($1),$(error set $1 to $2))
+
+## Storage
+
+# kill -9 under load, ROUNDS times.
+long.crash = CRASH_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/crash
+# Power cuts of a whole broker under load, with ROUNDS seeds.
+long.powercut = POWERCUT_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/powercut
+# Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
+long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store
+# A node must start and keep writing on each of FILES damaged history files.
+long.damaged-history = HISTORY_FILES=$(or $(FILES),300) $(RUN) 1h -run DamagedHistory ./test/disk
+# Mixed traffic on a 1 GB volume with the memory of a 256 MiB container. Needs root, or PRESSURE_VOLUME.
+long.pressure = PRESSURE_SEEDS=$(or $(SEEDS),50) PRESSURE_MB=1000 PRESSURE_ALARM=10 $(RUN) 4h ./test/pressure
+
+## Replication
+
+# Every state of the replication model, with larger bounds.
+long.model = AMQPD_LONG=1 $(RUN) 4h ./test/model/...
+# The simulation of replicated queues and streams with SEEDS seeds. A failing seed is printed.
+long.sim = $(RUN) 2h -run Simulation ./mirror -sim.seeds=$(or $(SEEDS),10000)
+# Removes each rule of the replication protocol in turn; the simulation must fail every time.
+long.mutants = AMQPD_LONG=1 $(RUN) 4h -run Mutants ./mirror
+# Leaders fail FAULTS times; clients of healthy nodes must not stall for STALL_MS. Needs root, strace, tc, nft.
+long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(STALL_MS),500) $(RUN) 4h $(if $(MIRROR_ONLY)$(MIRROR_BROKER),-run Faults) ./test/mirror
+# Kills, stops and partitions three nodes under load for SPAN seconds. Needs root.
+long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./test/cluster
+# NODES nodes that start at the same moment must form one cluster.
+long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster
+# Three nodes under a mixed load with churn for SOAK_SECONDS: no message is lost, and nothing grows.
+long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/soak
+# test/behaviour on queues that have a replica on another node.
+long.behaviour-mirrored = MIRRORED=1 AMQPD_BINARY=$(CURDIR)/test/elsewhere go test -count=1 ./test/behaviour
+# The client suites with the clients on one node of a cluster and the queues on another.
+long.suites-elsewhere = AMQPD_BINARY=$(CURDIR)/test/elsewhere test/suites/all
+
+## Protocols and links
+
+# MQTT through FAULTS lost connections, crashes and failovers, and 10,000 devices that reconnect at once.
+long.mqtt-faults = MQTT_FAULTS=$(or $(FAULTS),200) MQTT_DEVICES=10000 $(RUN) 4h -run 'Ledger|Devices' ./test/mqtt
+# Shovels through FAULTS cut connections, crashes, freezes and partitions each.
+long.link-faults = LINK_FAULTS=$(or $(FAULTS),20) $(RUN) 4h -run TestLedger ./test/links
+# Shovels with a RabbitMQ 4 at the far end. RABBIT4 names where conda-forge has installed it.
+long.link-rabbitmq = LINK_RABBITMQ=1 $(RUN) 1h -run RabbitMQ ./test/links
+# Federation links through FAULTS cuts, crashes, freezes and, as root, partitions.
+long.federation-faults = FEDERATION_FAULTS=$(or $(FAULTS),200) $(RUN) 4h -run Ledger ./test/federation
+# Federation with RABBITMQ=host:5672,host:15672, which it renames and whose vhost "/" it empties.
+# That broker needs the plugins rabbitmq_federation and rabbitmq_federation_management.
+long.federation-rabbitmq = FEDERATION_RABBITMQ=$(call required,RABBITMQ,the AMQP and HTTP address of a RabbitMQ whose data may be deleted) \
+	$(RUN) 1h -run RabbitMQ ./test/federation
+# ROUNDS interrupted migrations of random queues and policies. test/migrate/doc.go says how to use a RabbitMQ.
+long.migrations = MIGRATE_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/migrate
+# 10,000 logins at once through each login backend. Needs slapd.
+long.login-burst = LOGINS_BURST=10000 $(RUN) 1h -run Burst ./test/logins
+# The cases of test/logins that describe RabbitMQ 4.2.5, against RABBITMQ_SERVER. Needs slapd.
+long.logins-against = LOGINS_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run LikeRabbitMQ ./test/logins
+
+## Size
+
+# MESSAGES messages in one queue: memory, disk, rates, time to start.
+long.backlog = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -skip 'NewCopy|Mirror|Backup|Stream|Waiting' ./test/backlog
+# Syncs a new replica: MESSAGES messages without clients, and half as many with a busy publisher.
+long.copies = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run 'NewCopy|Mirror' ./test/backlog
+# Backs up a replicated queue of MESSAGES messages under load, and restores it on another cluster.
+long.backup = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run Backup ./test/backlog
+# 10,000 streams, and one of 20 GB: memory, the start after kill -9, a seek by time and a replay.
+long.streams = STREAMS_COUNT=10000 STREAMS_SECONDS=150 STREAM_MB=20000 $(RUN) 1h -run Stream ./test/backlog
+# Millions of delayed and expiring messages: memory, accuracy, restart.
+long.delayed = AMQPD_LONG=1 $(RUN) 30m -run 'ByTheMillion|ExpireAtOnce|ExpireOneByOne' ./broker
+# MESSAGES delayed messages and remembered keys, then the rates with deduplication and with groups.
+long.waiting = go test -run '^$$' -bench Memory -benchtime 1x ./queue && \
+	WAITING_COUNT=$(MESSAGES) $(RUN) 1h -run 'Waiting_(Delayed|Remembered)' ./test/backlog && \
+	WAITING_COUNT=1000000 RATES_PAIRS=9 $(RUN) 1h -run Waiting_Rates ./test/backlog
+# The management API, metrics and the sampler with 50,000 queues and 2,000 connections.
+long.scale = SCALE_QUEUES=50000 $(RUN) 30m ./test/scale
+# Memory and CPU time of CONNECTIONS connections with a consumer each, idle for IDLE seconds.
+long.connections = CONNECTIONS=$(or $(CONNECTIONS),100000) CONNECTIONS_IDLE_SECONDS=$(or $(IDLE),300) $(RUN) 1h -run Connection ./test/bench
+
+## Speed
+
+# `amqpd bench` on one node and on three, beside RABBITMQ_SERVER. Rewrites its table and chart in the docs.
+long.bench = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/bench
+# Persistent messages through one node, three nodes, and a queue with three replicas.
+long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/bench
+# The same, beside another build: BASE=/path/to/amqpd.
+long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/bench
+# The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
+long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/bench
+# The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
+long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/streams
+# MQTT's CPU time and memory. MQTT_OTHERS="name,host:port,pid ..." measures running brokers beside it.
+long.mqtt-rates = MQTT_SECONDS=$(or $(MQTT_SECONDS),4) $(RUN) 1h -run Rates ./test/mqtt
+# The CPU time of a shovel per message, beside the RabbitMQ in RABBIT4, and of 1,000 idle shovels.
+long.link-rates = LINK_RATES=1 $(RUN) 1h -run Rates ./test/links
+# The same for federation links, beside RABBITMQ and SECOND_RABBITMQ if those are set.
+long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN) 1h -run Rates ./test/federation
+
+## The code and its tests
+
+# Every fuzz target for FUZZTIME, one after the other.
+long.fuzz = set -e; for package in $$(go list ./...); do \
+		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
+			echo "== $$package $$target"; \
+			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$package; \
+		done; \
+	done
+# The tests of the packages PAUSED, on a build that pauses wherever another goroutine could interleave.
+long.pauses = go run ./test/pauses -timeout $(TEST_TIMEOUT) $(or $(PAUSED),$(RACING) ./test/...)
+# Lists the tests that use the most CPU time.
+long.slow = go run ./test/slow -most 7m -plain "$(PLAIN)" $(RACING)
+
+LONG := $(patsubst long.%,%,$(filter long.%,$(.VARIABLES)))
+.PHONY: $(LONG)
+$(LONG):
+	$(long.$@)
+behaviour-mirrored suites-elsewhere slow: tested
+
+LIST_LONG = awk '/^\#\# / { print "\n" substr($$0, 4) } /^long\./ { printf "  %-20s %s\n", substr($$1, 6), text } \
+	{ text = /^\# / ? (text == "" ? "" : text " ") substr($$0, 3) : "" }' test/long.mk
