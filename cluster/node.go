@@ -91,6 +91,17 @@ func (n *Node) fatal(err error) {
 	n.config.Fatal(err)
 }
 
+// Disconnect closes all current and future connections and ends all waits, as a crash would. It does not
+// block, and Config.Fatal may call it. Close must still be called.
+func (n *Node) Disconnect() {
+	n.failing.Store(true)
+	n.streams.cut()
+	n.cancel()
+}
+
+// Addr returns the host:port that was bound for Config.Listen.
+func (n *Node) Addr() string { return n.bound }
+
 // clusterID returns the ID of the node's cluster, or "" if it has none yet.
 func (n *Node) clusterID() string {
 	n.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"net"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -108,19 +109,7 @@ func (n *Node) listen() error {
 		return err
 	}
 	self.News = nil
-	n.bound = n.listenAddress()
-	next, err := shiftPort(n.bound, 1)
-	if err != nil {
-		return err
-	}
-	for _, address := range []string{n.bound, next} {
-		listener, err := n.config.Network.Listen(address)
-		if err != nil {
-			return err
-		}
-		n.listeners = append(n.listeners, listener)
-	}
-	socket, err := n.config.Network.ListenPacket(n.bound)
+	socket, err := n.bind(n.listenAddress())
 	if err != nil {
 		return err
 	}
@@ -134,6 +123,49 @@ func (n *Node) listen() error {
 		n.streams.listen(listener)
 	}
 	return nil
+}
+
+// bindAttempts is how many ports are tried for port 0. The system picks one that is free for TCP, but its UDP
+// port or its successor may be taken.
+const bindAttempts = 100
+
+// bind opens the node's listeners, and returns its socket for datagrams.
+func (n *Node) bind(address string) (net.PacketConn, error) {
+	host, port, _ := net.SplitHostPort(address)
+	for attempt := 1; ; attempt++ {
+		first, err := n.config.Network.Listen(address)
+		if err != nil {
+			return nil, err
+		}
+		_, bound, _ := net.SplitHostPort(first.Addr().String())
+		second, socket, err := n.bindBeside(net.JoinHostPort(host, bound))
+		if err == nil {
+			n.listeners = []net.Listener{first, second}
+			return socket, nil
+		}
+		_ = first.Close()
+		if port != "0" || attempt == bindAttempts {
+			return nil, err
+		}
+	}
+}
+
+// bindBeside opens the TCP port after that of address, and its UDP port.
+func (n *Node) bindBeside(address string) (net.Listener, net.PacketConn, error) {
+	next, err := shiftPort(address, 1)
+	if err != nil {
+		return nil, nil, err
+	}
+	listener, err := n.config.Network.Listen(next)
+	if err != nil {
+		return nil, nil, err
+	}
+	socket, err := n.config.Network.ListenPacket(address)
+	if err != nil {
+		_ = listener.Close()
+		return nil, nil, err
+	}
+	return listener, socket, nil
 }
 
 // release closes everything that open opened.

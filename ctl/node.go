@@ -36,7 +36,7 @@ type Identity struct {
 	Node    string `json:"node"`
 	Running bool   `json:"running"`
 	Booting bool   `json:"booting,omitempty"` // the broker is starting, and may be waiting for its cluster
-	PID     int    `json:"pid"`               // 0 for a remote node
+	PID     int    `json:"pid"`               // 0 for a remote or embedded node
 	// PluginsFile is the path of the node's enabled_plugins file, or "" if it reads none.
 	PluginsFile string `json:"plugins_file,omitempty"`
 	// RabbitMQVersion is the version that the node announces. An earlier release does not report it.

@@ -78,7 +78,7 @@ func shutdown(c *call) error {
 	if err := c.order(Stop); err != nil {
 		return err
 	}
-	if c.node.viaCookie { // the response is sent after the stop
+	if pid == 0 { // the response is sent after the stop
 		return c.say("RabbitMQ node %s successfully shut down", c.node.Node)
 	}
 	c.banner("Waiting for PID %d to terminate", pid)

@@ -184,3 +184,6 @@ func (s *Server) Stop(ctx context.Context) {
 	s.nodes.Stop()
 	s.running.Wait()
 }
+
+// Abort closes all listeners and connections, so that requests in progress get no response. Stop must still be called.
+func (s *Server) Abort() { _ = s.http.Close() }
