@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -165,7 +166,7 @@ var validators = []string{
 // validatedBy reads an option of a RabbitMQ validator, if that validator is selected.
 func validatedBy(validator, option, def string) func([]rabbitmq.Entry) (string, bool) {
 	return func(found []rabbitmq.Entry) (string, bool) {
-		return firstOf(valueOf(found, option), def), valueOf(found, validatorKey) == "rabbit_credential_validator_"+validator
+		return cmp.Or(valueOf(found, option), def), valueOf(found, validatorKey) == "rabbit_credential_validator_"+validator
 	}
 }
 

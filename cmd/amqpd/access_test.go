@@ -16,6 +16,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/ctl"
 )
 
 // configured is a real node, started from a directory of RabbitMQ's files.
@@ -78,7 +80,7 @@ func (n *configured) command(args ...string) string {
 	n.t.Helper()
 	n.t.Setenv("AMQPD_DATA_DIR", n.dir)
 	var out strings.Builder
-	if code := run(args, &out, &out); code != 0 {
+	if code := ctl.Run(args[0], args[1:], ctl.IO{Out: &out, Err: &out}); code != 0 {
 		n.t.Errorf("%v ends with %d: %s", args, code, &out)
 	}
 	return out.String()
@@ -237,7 +239,7 @@ func TestDefinitions_ByHTTPS(t *testing.T) {
 	for _, test := range [][3]string{{"/d.json", "", "certificate"}, {"/gone", "definitions.tls.verify = verify_none", "404"}} {
 		c, err := load(t, "r.conf", fmt.Sprintf(conf, test[0], test[1]))
 		if err == nil {
-			_, err = fetchDefinitions(c)
+			_, err = fetchDefinitions(t.Context(), c)
 		}
 		refusedWith(t, err, test[2])
 	}

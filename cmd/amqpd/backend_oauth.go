@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,7 +17,7 @@ import (
 func buildOAuth(r *optionReader, s *auth.Service) {
 	signers := map[string]*oauth.Signer{} // servers of one provider share its keys
 	signerOf := func(id string) *oauth.Signer {
-		if id = firstOf(id, r.values["default_oauth_provider"]); signers[id] == nil {
+		if id = cmp.Or(id, r.values["default_oauth_provider"]); signers[id] == nil {
 			signers[id] = signer(providerOptions(r, id))
 		}
 		return signers[id]
@@ -27,7 +28,7 @@ func buildOAuth(r *optionReader, s *auth.Service) {
 	}
 	for _, name := range r.groups("resource_servers") {
 		g := r.group("resource_servers."+name, "verify_aud", "scope_prefix", "additional_scopes_key", "scope_aliases", "preferred_username_claims", "resource_server_type")
-		if id := firstOf(g.values["id"], rabbitmq.Unescape(name)); id != r.values["resource_server_id"] {
+		if id := cmp.Or(g.values["id"], rabbitmq.Unescape(name)); id != r.values["resource_server_id"] {
 			b = append(b, resourceServer(g, id, signerOf(g.values["oauth_provider_id"])))
 		}
 	}
@@ -66,7 +67,7 @@ func resourceServer(r *optionReader, id string, signer *oauth.Signer) *oauth.Ser
 }
 
 func signer(r *optionReader) *oauth.Signer {
-	s := &oauth.Signer{Keys: map[string]oauth.Key{}, DefaultKey: firstOf(r.values["default_key"], "default"), Algorithms: r.list("algorithms")}
+	s := &oauth.Signer{Keys: map[string]oauth.Key{}, DefaultKey: cmp.Or(r.values["default_key"], "default"), Algorithms: r.list("algorithms")}
 	for kid := range r.below("signing_keys") {
 		s.Keys[rabbitmq.Unescape(kid)] = option(r, "signing_keys."+kid, "", signingKey)
 	}
@@ -103,11 +104,11 @@ const discoveryPath = ".well-known/openid-configuration"
 // provider returns the identity provider in the options of oauth2.
 func provider(r *optionReader) *oauth.Provider {
 	p := &oauth.Provider{Transport: r.transport("https", backendTimeout), Endpoints: oauth.Endpoints{
-		Keys:          firstOf(option(r, "jwks_uri", "", providerURL), option(r, "jwks_url", "", providerURL)),
+		Keys:          cmp.Or(option(r, "jwks_uri", "", providerURL), option(r, "jwks_url", "", providerURL)),
 		Authorization: option(r, "authorization_endpoint", "", providerURL), Token: option(r, "token_endpoint", "", providerURL),
 	}}
 	if issuer := option(r, "issuer", "", providerURL); issuer != "" {
-		p.Discovery = strings.TrimSuffix(issuer, "/") + "/" + strings.TrimPrefix(firstOf(r.values["discovery_endpoint_path"], discoveryPath), "/")
+		p.Discovery = strings.TrimSuffix(issuer, "/") + "/" + strings.TrimPrefix(cmp.Or(r.values["discovery_endpoint_path"], discoveryPath), "/")
 		if query := r.params("discovery_endpoint_params").Encode(); query != "" {
 			p.Discovery += "?" + query
 		}
@@ -117,16 +118,16 @@ func provider(r *optionReader) *oauth.Provider {
 
 // newSignOn returns the console's logins, one for each resource server, or nil if there is none.
 func (l *logins) newSignOn(r *optionReader) (first *mgmt.SignOn) {
-	backend := &optionReader{values: l.c.backends.options["auth-oauth2"], prefix: "auth_oauth2.", err: r.err, log: r.log}
+	backend := &optionReader{values: l.options["auth-oauth2"], prefix: "auth_oauth2.", err: r.err, log: r.log}
 	providers := map[string]string{} // by the ID of the resource server
 	for _, name := range backend.groups("resource_servers") {
 		server := backend.below("resource_servers." + name)
-		providers[firstOf(server["id"], rabbitmq.Unescape(name))] = server["oauth_provider_id"]
+		providers[cmp.Or(server["id"], rabbitmq.Unescape(name))] = server["oauth_provider_id"]
 	}
 	next, main := &first, backend.values["resource_server_id"]
 	add := func(own *optionReader, id string) {
 		if s := l.signOnAt(*own, *backend, providers[id]); s != nil {
-			s.Label = firstOf(own.values["label"], id)
+			s.Label = cmp.Or(own.values["label"], id)
 			*next, next = s, &s.Next
 		}
 	}
@@ -138,7 +139,7 @@ func (l *logins) newSignOn(r *optionReader) (first *mgmt.SignOn) {
 			values[strings.TrimPrefix(key, "oauth_")] = value
 		}
 		own.values = values
-		id := firstOf(values["id"], rabbitmq.Unescape(name))
+		id := cmp.Or(values["id"], rabbitmq.Unescape(name))
 		if id == main {
 			main = ""
 		}
@@ -158,16 +159,16 @@ func (l *logins) newSignOn(r *optionReader) (first *mgmt.SignOn) {
 func (l *logins) signOnAt(own, backend optionReader, providerID string) *mgmt.SignOn {
 	var unusable error
 	own.err, backend.err = &unusable, &unusable
-	r, p := &own, provider(providerOptions(&backend, firstOf(providerID, backend.values["default_oauth_provider"])))
+	r, p := &own, provider(providerOptions(&backend, cmp.Or(providerID, backend.values["default_oauth_provider"])))
 	if base := option(r, "provider_url", "", providerURL); base != "" {
 		p.Discovery = strings.TrimSuffix(base, "/") + "/" + discoveryPath
 	}
-	p.Discovery = firstOf(option(r, "metadata_url", "", providerURL), p.Discovery)
+	p.Discovery = cmp.Or(option(r, "metadata_url", "", providerURL), p.Discovery)
 	if p.Discovery == "" && (p.Endpoints.Authorization == "" || p.Endpoints.Token == "") {
 		r.fail("provider_url", errors.New("is not set, and neither is auth_oauth2.issuer"))
 	}
 	client := &oauth.Client{
-		Provider: p, ID: r.values["client_id"], Secret: r.values["client_secret"], Scopes: firstOf(r.values["scopes"], "openid profile"),
+		Provider: p, ID: r.values["client_id"], Secret: r.values["client_secret"], Scopes: cmp.Or(r.values["scopes"], "openid profile"),
 		AuthorizationParams: r.params("authorization_endpoint_params"), TokenParams: r.params("token_endpoint_params"),
 	}
 	if client.ID == "" {

@@ -60,12 +60,12 @@ func (r *optionReader) fail(name string, err error) {
 var errNotSet = errors.New("is not set")
 
 // option parses an option, or def if it is absent.
-func option[T any](r *optionReader, name, def string, parse func(string) (T, error)) T {
+func option[T any](r *optionReader, name, def string, parser func(string) (T, error)) T {
 	text, set := r.values[name]
 	if !set {
 		text = def
 	}
-	v, err := parse(text)
+	v, err := parser(text)
 	r.fail(name, err)
 	return v
 }
@@ -120,14 +120,14 @@ func (r *optionReader) params(name string) url.Values {
 
 // tlsOptions reads Erlang's options of a TLS client.
 func (r *optionReader) tlsOptions() pki.Options {
-	verify := oneOf([]choice[bool]{{"verify_peer", true}, {"verify_none", false}})
+	verify := oneOf([]choice[bool]{means("verify_peer", true), means("verify_none", false)})
 	joined := func(name string) string { return strings.Join(r.list(name), ",") }
 	o := pki.Options{
 		Cert: r.text("certfile"), Key: r.text("keyfile"), Password: option(r, "password", "", optionalPassword), CA: r.text("cacertfile"),
 		Depth: option(r, "depth", "10", chainDepth), Names: pki.ErlangNames(r.prefix),
 		Versions: option(r, "versions", joined("versions"), tlsVersions), Ciphers: option(r, "ciphers", joined("ciphers"), cipherSuites),
-		ServerName: firstOf(r.text("sni"), r.text("server_name_indication")),
-		Unverified: !option(r, "verify", firstOf(r.values["peer_verification"], "verify_peer"), verify),
+		ServerName: cmp.Or(r.text("sni"), r.text("server_name_indication")),
+		Unverified: !option(r, "verify", cmp.Or(r.values["peer_verification"], "verify_peer"), verify),
 		CRLCheck:   option(r, "crl_check", "false", func(text string) (pki.CRLCheck, error) { return oneOf(crlChecks)(crlCheckOf(text)) }),
 	}
 	if o.CRLCheck != pki.CRLOff {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/url"
 	"slices"
@@ -71,7 +72,7 @@ func chainRow(key, rabbit, def string, field func(*config) *[]backendStep, doc s
 			}
 			return chainOf(found, rabbit), true
 		}},
-		set: into(field, func(text string) ([]backendStep, error) { return backendChain(firstOf(text, def)) }),
+		set: into(field, func(text string) ([]backendStep, error) { return backendChain(cmp.Or(text, def)) }),
 	}
 }
 
@@ -166,7 +167,7 @@ func optionsRow(key, prefix, what, names string) setting {
 // parseOptions reads a JSON object of single values.
 func parseOptions(text string) (backendOptions, error) {
 	var values map[string]json.RawMessage
-	if json.Unmarshal([]byte(firstOf(text, "{}")), &values) != nil {
+	if json.Unmarshal([]byte(cmp.Or(text, "{}")), &values) != nil {
 		return nil, errors.New("is not a JSON object")
 	}
 	o := backendOptions{}
@@ -198,4 +199,9 @@ func censorOptions(text string, known func(name string) bool) string {
 		}
 	}
 	return jsonText(o)
+}
+
+// logins builds the login backends.
+func (c *config) logins(log *slog.Logger) (*logins, error) {
+	return openLogins(c.backends, c.source, c.unused, log)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -31,7 +32,8 @@ type logins struct {
 	signOn           *mgmt.SignOn // nil if the console has no login at a provider
 	linkTLS          pki.Options  // for the logins of links at other brokers
 
-	c        *config
+	options  map[string]backendOptions
+	unused   []unusedKey
 	log      *slog.Logger
 	services map[string]*auth.Service // by name; both chains share them
 	answers  *auth.Answers
@@ -39,13 +41,14 @@ type logins struct {
 }
 
 // openLogins builds the backends that the chains name. It reads their files and contacts nothing.
-func openLogins(c *config, log *slog.Logger) (*logins, error) {
-	l := &logins{c: c, log: log, services: map[string]*auth.Service{}}
-	if l.chain = l.build(c.backends.chain); l.err != nil {
-		return nil, fmt.Errorf("%s: %w", c.sources["auth-backends"], l.err)
+// source names the origin of a setting in errors.
+func openLogins(s backendSettings, source func(key string) string, unused []unusedKey, log *slog.Logger) (*logins, error) {
+	l := &logins{options: s.options, unused: unused, log: log, services: map[string]*auth.Service{}}
+	if l.chain = l.build(s.chain); l.err != nil {
+		return nil, fmt.Errorf("%s: %w", source("auth-backends"), l.err)
 	}
-	if l.httpChain = l.build(c.backends.httpChain); l.err != nil {
-		return nil, fmt.Errorf("%s: %w", c.sources["http-auth-backends"], l.err)
+	if l.httpChain = l.build(s.httpChain); l.err != nil {
+		return nil, fmt.Errorf("%s: %w", source("http-auth-backends"), l.err)
 	}
 	l.read("http-oauth", "management.oauth_", func(r *optionReader) {
 		if option(r, "enabled", "false", yesOrNo) && l.services["oauth2"] != nil {
@@ -79,8 +82,8 @@ func (l *logins) build(steps []backendStep) (chain auth.Chain) {
 
 // read passes the options of a setting to f. An option that amqpd lacks may restrict access, and is an error.
 func (l *logins) read(key, prefix string, f func(*optionReader)) {
-	r := &optionReader{values: l.c.backends.options[key], prefix: prefix, err: &l.err, log: l.log}
-	for _, k := range l.c.unused {
+	r := &optionReader{values: l.options[key], prefix: prefix, err: &l.err, log: l.log}
+	for _, k := range l.unused {
 		if name, is := strings.CutPrefix(k.key, prefix); is && k.why == rabbitmq.NotInBackend {
 			r.fail(name, fmt.Errorf("in %s may restrict access and cannot be obeyed: amqpd has no such option", k.place))
 		}
@@ -106,7 +109,7 @@ func (l *logins) source(name, role string) (s auth.Source) {
 }
 
 func (l *logins) cached(r *optionReader, role string) auth.Source {
-	name := backendName(firstOf(r.values["cached_backend."+role], r.values["cached_backend"], r.values["cached_backend.authn"], "internal"))
+	name := backendName(cmp.Or(r.values["cached_backend."+role], r.values["cached_backend"], r.values["cached_backend.authn"], "internal"))
 	if !knownBackend(name) || name == "cache" {
 		r.fail("cached_backend", errors.New("is not one of internal, http, ldap, oauth2"))
 		return auth.Source{}
@@ -139,7 +142,7 @@ func buildHTTP(r *optionReader, s *auth.Service) {
 	}
 	b := &httpauth.Backend{
 		User: path("user_path"), Vhost: path("vhost_path"), Resource: path("resource_path"), Topic: path("topic_path"),
-		Post:      option(r, "http_method", "get", oneOf([]choice[bool]{{"get", false}, {"post", true}})),
+		Post:      option(r, "http_method", "get", oneOf([]choice[bool]{means("get", false), means("post", true)})),
 		Transport: r.transport("ssl_options", r.millis("connection_timeout", backendTimeout)),
 	}
 	if b.User == nil {
@@ -170,9 +173,9 @@ func buildLDAP(r *optionReader, s *auth.Service) {
 		return option(r, name, "", readable(ldap.ParseQuery))
 	}
 	b := &ldap.Backend{
-		Directory: pool, Log: r.log, DNPattern: firstOf(r.text("user_dn_pattern"), "${username}"), BindPattern: r.text("user_bind_pattern"),
+		Directory: pool, Log: r.log, DNPattern: cmp.Or(r.text("user_dn_pattern"), "${username}"), BindPattern: r.text("user_bind_pattern"),
 		LookupAttribute: r.text("dn_lookup_attribute"), LookupBase: r.text("dn_lookup_base"),
-		GroupBase: firstOf(r.text("group_lookup_base"), r.text("dn_lookup_base")),
+		GroupBase: cmp.Or(r.text("group_lookup_base"), r.text("dn_lookup_base")),
 		LookupAs:  ldapAccount(r, "dn_lookup_bind"), QueryAs: ldapAccount(r, "other_bind"),
 		Vhost: query("queries.vhost_access"), Resource: query("queries.resource_access"), Topic: query("queries.topic_access"),
 		Tags: option(r, "queries.tags", "[]", readable(ldap.ParseTagQueries)),
@@ -184,9 +187,9 @@ func buildLDAP(r *optionReader, s *auth.Service) {
 }
 
 // readable words a parser's error as the end of a sentence about an option.
-func readable[T any](parse func(string) (T, error)) func(string) (T, error) {
+func readable[T any](parser func(string) (T, error)) func(string) (T, error) {
 	return func(text string) (T, error) {
-		v, err := parse(text)
+		v, err := parser(text)
 		if err != nil {
 			err = fmt.Errorf("cannot be read: %w", err)
 		}
@@ -199,5 +202,5 @@ func ldapAccount(r *optionReader, name string) *ldap.Account {
 	if dn := r.values[name+".user_dn"]; dn != "" {
 		return &ldap.Account{DN: dn, Password: option(r, name+".password", "", password)}
 	}
-	return option(r, name, "as_user", oneOf([]choice[*ldap.Account]{{"as_user", nil}, {"anon", new(ldap.Account)}}))
+	return option(r, name, "as_user", oneOf([]choice[*ldap.Account]{means[*ldap.Account]("as_user", nil), means("anon", new(ldap.Account))}))
 }

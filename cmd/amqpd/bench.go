@@ -67,11 +67,11 @@ func benchCommand() *cobra.Command {
 		}
 		list, err := chooseScenarios(names, f)
 		if err != nil {
-			return usageError{err}
+			return asUsage(err)
 		}
 		brokers, err := o.brokers()
 		if err != nil {
-			return usageError{err}
+			return asUsage(err)
 		}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -81,7 +81,7 @@ func benchCommand() *cobra.Command {
 			err = errors.Join(err, benchFormats[o.format](cmd.OutOrStdout(), rows))
 		}
 		if err != nil {
-			return failure{err}
+			return asFailure(err)
 		}
 		return nil
 	}

@@ -4,16 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"amqpd/store"
 	"amqpd/stream"
 )
-
-// checkSettings are the rows of the settings table that check needs.
-var checkSettings = slices.DeleteFunc(slices.Clone(settings), func(s setting) bool { return s.key != "data-dir" })
 
 // checkCommand verifies the data of a stopped node. It prints one line per problem and then a summary,
 // and exits with 1 if there are problems. With --repair it first makes the data usable.
@@ -27,12 +23,12 @@ func checkCommand() *cobra.Command {
 			"can start. The exit code is 0 if that succeeds.",
 		Args: noArguments,
 	}
-	addSettings(cmd.Flags(), checkSettings)
+	addSettings(cmd.Flags(), "data-dir")
 	repair := cmd.Flags().Bool("repair", false, "move damaged data aside, so that the node can start with the rest")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := loadConfig(cmd.Flags(), checkSettings)
+		c, err := loadConfig(fromFlags(cmd.Flags()), "data-dir")
 		if err != nil {
-			return usageError{err}
+			return asUsage(err)
 		}
 		if info, err := os.Stat(c.dataDir); err != nil {
 			return fmt.Errorf("data-dir: cannot read %s: %w", c.dataDir, plainCause(err))
@@ -48,7 +44,7 @@ func checkCommand() *cobra.Command {
 			checkHistory(c.dataDir, cmd.ErrOrStderr())
 		}
 		if errors.Is(err, store.ErrCorrupt) {
-			return failure{err}
+			return asFailure(err)
 		}
 		return err
 	}

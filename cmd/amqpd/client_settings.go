@@ -29,7 +29,7 @@ var clientRows = []setting{
 
 // interceptModes are the values of an interceptor's setting.
 var interceptModes = []choice[broker.Intercept]{
-	{"off", broker.InterceptOff}, {"if-missing", broker.InterceptIfMissing}, {"overwrite", broker.InterceptOverwrite},
+	means("off", broker.InterceptOff), means("if-missing", broker.InterceptIfMissing), means("overwrite", broker.InterceptOverwrite),
 }
 
 // interceptorRow returns the setting for one field of broker.Interceptors. In RabbitMQ the presence of

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"amqpd/broker"
-	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
 
@@ -29,9 +28,6 @@ type clusterSettings struct {
 	encrypt      bool        // also encrypt message traffic between nodes
 	tls          tlsSettings // versions and ciphers are unused: nodes speak TLS 1.3
 
-	// membership is not a setting. It is the running process's cluster state, or nil for a standalone
-	// node.
-	membership *membership
 }
 
 // checkCluster checks that the cluster settings are consistent with each other.
@@ -71,18 +67,10 @@ func (s *clusterSettings) others() []string {
 	return all
 }
 
-// start returns the function that joins the broker to its cluster, or nil for a standalone node.
-func (s *clusterSettings) start() broker.Join {
-	if s.membership == nil {
-		return nil
-	}
-	return func(c cluster.Config) (broker.Cluster, error) { return s.membership.join(s, c) }
-}
-
-// announce lists the cluster address among the node's listeners, under the protocol "clustering".
-func (s *clusterSettings) announce(b *broker.Broker) {
-	a, err := net.ResolveTCPAddr("tcp", s.listen)
-	if s.listen == "" || err != nil {
+// announceCluster lists the cluster address among the node's listeners, under the protocol "clustering".
+func announceCluster(b *broker.Broker, address string) {
+	a, err := net.ResolveTCPAddr("tcp", address)
+	if address == "" || err != nil {
 		return
 	}
 	if a.IP == nil {
@@ -91,12 +79,12 @@ func (s *clusterSettings) announce(b *broker.Broker) {
 	b.Announce("clustering", a)
 }
 
-// rename applies the cluster-name setting.
-func (s *clusterSettings) rename(b *broker.Broker) error {
-	if s.name == "" || s.name == b.ClusterName() {
+// renameCluster applies the cluster-name setting.
+func renameCluster(b *broker.Broker, name string) error {
+	if name == "" || name == b.ClusterName() {
 		return nil
 	}
-	text, err := json.Marshal(s.name)
+	text, err := json.Marshal(name)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func clusterOf(t *testing.T, args ...string) (*clusterSettings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &c.cluster, c.checkCluster()
+	return &c.cluster, c.checkStart()
 }
 
 func TestCluster_Refusals(t *testing.T) {
@@ -77,7 +77,9 @@ func TestCluster_ProtoDist(t *testing.T) {
 	_, files, _ := tlsFiles(t)
 	options := fmt.Sprintf("-ssl_dist_opt server_certfile %s server_keyfile %s server_cacertfile %s server_verify verify_peer server_depth 1",
 		files.tls.cert, files.tls.key, files.tls.ca)
-	for _, variable := range rabbitArguments {
+	for _, variable := range []string{
+		"ERL_AFLAGS", "RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "RABBITMQ_SERVER_START_ARGS", "ERL_FLAGS", "ERL_ZFLAGS",
+	} {
 		t.Run(variable, func(t *testing.T) {
 			t.Setenv(variable, options)
 			if s, err := clusterOf(t); err != nil || s.encrypt || s.tls.cert != "" {

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -54,26 +54,36 @@ func serveCommand() *cobra.Command {
 		Long:  "Run the broker until SIGTERM or SIGINT.\n\n" + settingsHelp,
 		Args:  noArguments,
 	}
-	addSettings(cmd.Flags(), settings)
+	addSettings(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		stderr := cmd.ErrOrStderr()
 		if stderr == os.Stderr {
 			stderr = splitStandardError()
 		}
 		signal.Ignore(syscall.SIGPIPE) // keep running if the log's reader exits
-		c, err := loadConfig(cmd.Flags(), settings)
-		if err == nil {
-			err = cmp.Or(c.check(), c.checkMemoryLimit())
-		}
-		if err != nil {
-			return usageError{err}
-		}
 		signals := make(chan os.Signal, 4)
 		signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 		defer signal.Stop(signals)
-		return serve(c, cmd.OutOrStdout(), stderr, signals, openBroker)
+		in := fromFlags(cmd.Flags())
+		s, err := Start(context.Background(), Options{Settings: in.Flags, Log: stderr, Process: &Process{
+			Version: version, Defaults: in.Defaults, Stdout: cmd.OutOrStdout(), Signals: signals, Profiles: profiles(), Exit: exitFatally,
+		}})
+		if errors.Is(err, errSignalled) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		releaseParent()
+		return s.Wait()
 	}
 	return cmd
+}
+
+// exitFatally exits because the disk can no longer be trusted. Only a restart can find out what is on it.
+func exitFatally(err error) {
+	lastLine(os.Stderr, "FATAL: "+err.Error())
+	os.Exit(exitFailed)
 }
 
 // ctlCommands returns the commands implemented by package ctl, which parses its own flags: RabbitMQ's
@@ -128,9 +138,9 @@ func flagError(cmd *cobra.Command, err error) error {
 		var names []string
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		name := unknown.GetSpecifiedName()
-		return usageError{fmt.Errorf("there is no flag --%s; %s", name, suggest("--", name, names, "see "+cmd.CommandPath()+" --help"))}
+		return asUsage(fmt.Errorf("there is no flag --%s; %s", name, suggest("--", name, names, "see "+cmd.CommandPath()+" --help")))
 	}
-	return usageError{fmt.Errorf("%w; see amqpd --help", err)}
+	return asUsage(fmt.Errorf("%w; see amqpd --help", err))
 }
 
 // noArguments rejects positional arguments, and suggests the closest command for a mistyped one.
@@ -147,7 +157,7 @@ func noArguments(cmd *cobra.Command, args []string) error {
 		if ctl.IsCommand(args[0]) {
 			hint = "did you mean amqpd ctl " + args[0] + "?"
 		}
-		return usageError{fmt.Errorf("there is no command %q; %s", args[0], hint)}
+		return asUsage(fmt.Errorf("there is no command %q; %s", args[0], hint))
 	}
-	return usageError{fmt.Errorf("amqpd %s takes no argument, but was given %q; see amqpd %s --help", cmd.Name(), args[0], cmd.Name())}
+	return asUsage(fmt.Errorf("amqpd %s takes no argument, but was given %q; see amqpd %s --help", cmd.Name(), args[0], cmd.Name()))
 }

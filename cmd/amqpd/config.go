@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
 	"strings"
+	"text/tabwriter"
 
 	"github.com/spf13/cast"
 	"github.com/spf13/pflag"
@@ -32,11 +35,11 @@ func (f *flagText) Set(text string) error { f.text = text; return nil }
 // Type returns the placeholder that follows the flag in the help.
 func (f *flagText) Type() string { return f.kind }
 
-// addSettings adds --config and one flag for each row of table to fs.
-func addSettings(fs *pflag.FlagSet, table []setting) {
+// addSettings adds --config to fs, and a flag for each of the keys, or for every setting if there are none.
+func addSettings(fs *pflag.FlagSet, keys ...string) {
 	fs.SortFlags = false
 	fs.Var(&flagText{kind: "path"}, fileFlag, "YAML or TOML settings file, whose keys are the flag names without --; or RabbitMQ's rabbitmq.conf, or its directory")
-	for _, s := range table {
+	for _, s := range rowsOf(keys) {
 		doc := s.doc
 		if s.unit != "" {
 			doc += " [" + s.unit + "]"
@@ -53,17 +56,38 @@ func variable(key string) string {
 	return "AMQPD_" + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
 }
 
-// loadConfig reads every row of table from the sources.
-func loadConfig(flags *pflag.FlagSet, table []setting) (*config, error) {
-	from, err := openSources(flags)
+// fromFlags returns the input of a command line whose flags addSettings has added.
+func fromFlags(fs *pflag.FlagSet) Input {
+	in := Input{Flags: map[string]string{}, Defaults: map[string]string{}, Env: processEnvironment()}
+	fs.VisitAll(func(f *pflag.Flag) {
+		value, isSetting := f.Value.(*flagText)
+		switch {
+		case !isSetting:
+		case f.Changed:
+			in.Flags[f.Name] = value.text
+		default:
+			in.Defaults[f.Name] = value.text
+		}
+	})
+	return in
+}
+
+// rowsOf returns the settings with these keys, or all of them if there are none.
+func rowsOf(keys []string) []setting {
+	return slices.DeleteFunc(slices.Clone(settings), func(s setting) bool { return len(keys) > 0 && !slices.Contains(keys, s.key) })
+}
+
+// loadConfig reads the settings with these keys, or all of them if there are none.
+func loadConfig(in Input, keys ...string) (*config, error) {
+	from, err := openSources(in)
 	if err != nil {
 		return nil, err
 	}
 	c := &config{
 		texts: map[string]string{}, sources: map[string]string{}, setHere: map[string]bool{},
-		again: func() (*config, error) { return loadConfig(flags, table) },
+		again: func() (*config, error) { return loadConfig(in, keys...) }, usualListen: in.Listen,
 	}
-	for _, s := range table {
+	for _, s := range rowsOf(keys) {
 		text, place, err := from.find(s)
 		if err != nil {
 			return nil, err
@@ -118,10 +142,13 @@ func plainCause(err error) error {
 	return err
 }
 
+// checkStart returns why no node should start with these settings, or nil.
+func (c *config) checkStart() error { return cmp.Or(c.check(), c.checkMemoryLimit()) }
+
 // check validates the rules that involve more than one setting.
 func (c *config) check() error {
 	switch {
-	case len(c.amqpListen)+len(c.amqpsListen)+len(c.stream.addresses())+len(c.stream.tlsListen) == 0 &&
+	case len(c.amqpListen)+len(c.amqpsListen)+len(c.streamAddresses())+len(c.stream.tlsListen) == 0 &&
 		!slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.on }):
 		return errors.New("amqp-listen and amqps-listen are both empty, so no client could connect; give one of them an address")
 	case c.tlsVerifyPeer && c.tls.ca == "":
@@ -156,7 +183,7 @@ func (c *config) check() error {
 		if l.web {
 			s = l.plugin.field(c).webTLS.or(c.tls)
 		}
-		secure = append(secure, tlsListener{l.key, l.on && l.tls != nil, s})
+		secure = append(secure, tlsListener{l.key, l.on && l.secure, s})
 	}
 	for _, l := range secure {
 		if l.on && (l.tls.cert == "" || l.tls.key == "") {
@@ -168,7 +195,7 @@ func (c *config) check() error {
 			return fmt.Errorf("default-vhost-users: the password of %s is refused: %w", u.Name, err)
 		}
 	}
-	if _, err := openLogins(c, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := c.logins(slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
 	if err := c.checkCluster(); err != nil {
@@ -187,7 +214,7 @@ func (c *config) checkListeners() error {
 	}
 	lists := []addressList{
 		{"amqp-listen", c.amqpListen}, {"amqps-listen", c.amqpsListen},
-		{"stream-listen", c.stream.addresses()}, {"stream-tls-listen", c.stream.tlsListen},
+		{"stream-listen", c.streamAddresses()}, {"stream-tls-listen", c.stream.tlsListen},
 	}
 	if c.management {
 		lists = append(lists, addressList{"http-listen", c.httpListen}, addressList{"https-listen", c.httpsListen})
@@ -223,3 +250,27 @@ func everywhere(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
+
+// print writes every setting with its source, and the keys of RabbitMQ that have no effect.
+func (c *config) print(w io.Writer) error {
+	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, s := range settings {
+		fmt.Fprintf(out, "%s\t%s\t%s\n", s.key, s.shown(c.texts[s.key]), c.sources[s.key])
+	}
+	if len(c.unused) > 0 {
+		fmt.Fprintf(out, "\nwithout effect here\n")
+	}
+	for _, key := range c.unused {
+		fmt.Fprintf(out, "%s\t%s\t%s\n", key.key, key.place, key.why)
+	}
+	return out.Flush()
+}
+
+// source returns where the value of a setting comes from, worded as the subject of an error message.
+func (c *config) source(key string) string { return c.sources[key] }
+
+// isDefault reports whether no source sets a key.
+func (c *config) isDefault(key string) bool { return c.sources[key] == byDefault }
+
+// reread reads the sources of c again.
+func (c *config) reread() (*config, error) { return c.again() }

@@ -22,12 +22,18 @@ func load(t *testing.T, name, text string, args ...string) (*config, error) {
 		}
 		args = append([]string{"--config", path}, args...)
 	}
+	return loadConfig(commandLine(t, args...))
+}
+
+// commandLine parses flags.
+func commandLine(t *testing.T, args ...string) Input {
+	t.Helper()
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	addSettings(flags, settings)
+	addSettings(flags)
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	return loadConfig(flags, settings)
+	return fromFlags(flags)
 }
 
 func TestLoadConfig_Defaults(t *testing.T) {

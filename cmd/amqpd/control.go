@@ -33,12 +33,15 @@ type control struct {
 	calls   sync.WaitGroup // requests in progress in api
 }
 
-// order is a command's request to the process, such as stop_app. It gets exactly one reply on done.
+// order is a command's request to the process, such as stop_app. It gets exactly one reply.
 type order struct {
 	what string // one of ctl.Orders
 	node string // the other node, for orders that name one
 	done chan error
 }
+
+// reply ends the command with the result of the order.
+func (o *order) reply(err error) { o.done <- err }
 
 // controlTimeout limits the time to read a request's headers.
 const controlTimeout = 10 * time.Second
@@ -97,6 +100,9 @@ func (c *control) takeRemote(conn net.Conn) {
 		c.remote.Serve(cluster.Peer{}, conn)
 	}()
 }
+
+// Orders returns the channel on which orders arrive.
+func (c *control) Orders() <-chan *order { return c.orders }
 
 // setBooting records whether the broker is starting.
 func (c *control) setBooting(booting bool) {
@@ -175,3 +181,6 @@ func (c *control) close() {
 		_ = c.server.Close()
 	}
 }
+
+// abort closes the socket and all connections, so that requests in progress get no response.
+func (c *control) abort() { _ = c.server.Close() }

@@ -46,7 +46,7 @@ func (p *process) handleOrder(o *order, signals <-chan os.Signal) error {
 
 // yield lets the other members make decisions without this node, which may stay down for a long time.
 func (p *process) yield() {
-	ctx, cancel := context.WithTimeout(context.Background(), yieldTimeout)
+	ctx, cancel := context.WithTimeout(p.ending, yieldTimeout)
 	defer cancel()
 	if err := p.node.Yield(ctx); err != nil {
 		p.log.Warn("the other nodes may be unable to change definitions until this node is back", "error", err)
@@ -58,7 +58,7 @@ func (p *process) yield() {
 func (p *process) startAgain(c *config, signals <-chan os.Signal) error {
 	err := p.start(c, signals)
 	if errors.Is(err, cluster.ErrLate) {
-		others, _, _ := c.cluster.joinTargets(c.dataDir) // the failed start has just read the same file
+		others, _, _ := joinTargets(&c.cluster, c.dataDir) // the failed start has just read the same file
 		return fmt.Errorf("%w\nStart the other members (this node looks at %s) and run start_app again. "+
 			"After force_reset they may still count this node's old identity as a member: run 'rabbitmqctl forget_cluster_node "+
 			"%s' on one of them, which needs a majority of the voting members. If most of those are permanently lost, force_boot "+
@@ -77,7 +77,7 @@ func (p *process) reset(c *config, forced bool) error {
 		if p.api == nil {
 			return errors.New("this node has not reached its cluster since it started, so it cannot leave it\nforce_reset resets it anyway, and loses any data that only this node has")
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), departTimeout)
+		ctx, cancel := context.WithTimeout(p.ending, departTimeout)
 		defer cancel()
 		if err := p.api.Depart(ctx); err != nil {
 			return fmt.Errorf("this node stays in its cluster: %w\nforce_reset resets it anyway, and loses any data that only this node has", err)
@@ -103,9 +103,12 @@ func (p *process) join(c *config, node string) error {
 		return errors.New("this node was started without --cluster-listen and --cluster-secret, which it needs to be in a cluster; " +
 			"in rabbitmq.conf " + portKey + " = " + clusterPort + " and a cookie do the same")
 	}
+	if port == "0" {
+		return errors.New("join_cluster needs the same cluster port on both nodes, and this one has picked its own; start it with cluster-join instead")
+	}
 	_, host, _ := strings.Cut(node, "@")
 	address := net.JoinHostPort(host, port)
-	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
+	ctx, cancel := context.WithTimeout(p.ending, joinTimeout)
 	defer cancel()
 	theirs, err := p.membership.keyring.Greet(ctx, address)
 	if err != nil {

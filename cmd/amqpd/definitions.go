@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ func (c *config) withoutGuest() bool {
 		c.sources["default-user"] == byDefault && c.sources["default-pass"] == byDefault
 }
 
+// isURL reports whether a source is a URL and not a path.
 func isURL(source string) bool { return strings.Contains(source, "://") }
 
 // definitionsSource accepts a path, an HTTPS URL or an empty value.
@@ -77,7 +79,7 @@ func withoutSecrets(text string) string {
 
 // fetchDefinitions downloads the definitions if the setting is a URL, and returns nil otherwise. A
 // failure aborts the start, because a first start without them would create the default user.
-func fetchDefinitions(c *config) ([]byte, error) {
+func fetchDefinitions(ctx context.Context, c *config) ([]byte, error) {
 	if !isURL(c.definitions) {
 		return nil, nil
 	}
@@ -85,7 +87,7 @@ func fetchDefinitions(c *config) ([]byte, error) {
 	o.Unverified = !c.definitionsVerify
 	secured, err := pki.Load(o)
 	if err != nil {
-		return nil, usageError{err}
+		return nil, asUsage(err)
 	}
 	client := &http.Client{
 		Timeout:   definitionsTimeout,
@@ -97,16 +99,20 @@ func fetchDefinitions(c *config) ([]byte, error) {
 			return nil
 		},
 	}
-	text, err := download(client, c.definitions)
+	text, err := download(ctx, client, c.definitions)
 	if err != nil {
-		return nil, fmt.Errorf("%s: cannot fetch %s: %w", c.sources["definitions"], withoutSecrets(c.definitions), err)
+		return nil, fmt.Errorf("%s: cannot fetch %s: %w", c.source("definitions"), withoutSecrets(c.definitions), err)
 	}
 	return text, nil
 }
 
 // download returns the body of a successful GET. Its errors do not repeat the URL.
-func download(client *http.Client, address string) ([]byte, error) {
-	answer, err := client.Get(address)
+func download(ctx context.Context, client *http.Client, address string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	answer, err := client.Do(request)
 	if err != nil {
 		return nil, errors.Unwrap(err)
 	}

@@ -7,9 +7,9 @@ import (
 )
 
 func TestHelp_EverySettingHasAGroup(t *testing.T) {
-	for _, s := range settings {
-		if _, matched := groupOf(s.key); !matched {
-			t.Errorf("%s matches no prefix in flagGroups", s.key)
+	for key := range fromFlags(serveCommand().Flags()).Defaults {
+		if _, matched := groupOf(key); !matched {
+			t.Errorf("%s matches no prefix in flagGroups", key)
 		}
 	}
 }
@@ -41,10 +41,12 @@ func TestRun_VersionFlag(t *testing.T) {
 
 // amqpd ctl takes the commands of every tool, and a failure names the directory that was tried.
 func TestRun_Ctl(t *testing.T) {
-	n := startConfigured(t, "")
+	dir := t.TempDir()
+	node, _ := startProcess(t, dir)
+	t.Cleanup(func() { node.Wait() }) // the end of the test kills it
 	for _, command := range []string{"list_queues", "check_running", "listeners", "await_online_quorum_plus_one", "list_deprecated_features name", "rebalance all", "is_enabled rabbitmq_management"} {
 		var out strings.Builder
-		if code := run(append([]string{"ctl", "--data-dir", n.dir}, strings.Fields(command)...), &out, &out); code != 0 {
+		if code := run(append([]string{"ctl", "--data-dir", dir}, strings.Fields(command)...), &out, &out); code != 0 {
 			t.Errorf("%s: exit code %d, %s", command, code, &out)
 		}
 	}

@@ -56,7 +56,7 @@ func readJoin(dataDir string) (address string, pending bool, err error) {
 	}
 	address = strings.TrimSpace(string(text))
 	if _, _, err := net.SplitHostPort(address); err != nil {
-		return "", false, usageError{fmt.Errorf("%s should hold the host:port of a node to join; correct or delete it", path)}
+		return "", false, asUsage(fmt.Errorf("%s should hold the host:port of a node to join; correct or delete it", path))
 	}
 	member, err := broker.IsMember(dataDir)
 	return address, !member, err
@@ -64,7 +64,7 @@ func readJoin(dataDir string) (address string, pending bool, err error) {
 
 // joinTargets returns the values for cluster.Config's Join and Expect. While a join_cluster is
 // pending, its address replaces the settings, and this node does not form a cluster alone.
-func (s *clusterSettings) joinTargets(dataDir string) (join []string, expect int, err error) {
+func joinTargets(s *clusterSettings, dataDir string) (join []string, expect int, err error) {
 	told, pending, err := readJoin(dataDir)
 	switch {
 	case pending && s.expect == 1:

@@ -73,8 +73,18 @@ func appendTo(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY|syscall.O_NONBLOCK, 0o640)
 }
 
-// start starts the goroutine. The fields gap and onError must not change afterwards.
-func (w *lineWriter) start() { go w.run() }
+// start starts the goroutine. gap formats the line that reports dropped lines, and onError is called once when
+// writes start to fail. Both may be nil.
+func (w *lineWriter) start(gap func(missing uint64) []byte, onError func(error)) {
+	w.gap, w.onError = gap, onError
+	go w.run()
+}
+
+// Path returns the path of the file, or "" for another destination.
+func (w *lineWriter) Path() string { return w.path }
+
+// Dropped returns the number of lines that have been dropped.
+func (w *lineWriter) Dropped() uint64 { return w.dropped.Load() }
 
 // Write queues one line. It never fails.
 func (w *lineWriter) Write(line []byte) (int, error) {
@@ -240,7 +250,7 @@ func (w *lineWriter) put(text []byte) {
 // lastLine writes one line, but gives up if out is blocked.
 func lastLine(out io.Writer, line string) {
 	w := newLineWriter(out)
-	w.start()
+	w.start(nil, nil)
 	_, _ = w.Write([]byte(line + "\n"))
 	_ = w.close()
 }

@@ -28,8 +28,7 @@ func piped(t *testing.T) (*lineWriter, *os.File) {
 	}
 	t.Cleanup(func() { r.Close(); w.Close() })
 	lines := newLineWriter(w)
-	lines.gap = gapLine
-	lines.start()
+	lines.start(gapLine, nil)
 	return lines, r
 }
 
@@ -114,12 +113,11 @@ func TestLineWriter_TriesAgain(t *testing.T) {
 		disk := &smallDisk{room: 7}
 		lines := newLineWriter(disk)
 		told := 0
-		lines.onError = func(err error) {
+		lines.start(nil, func(err error) {
 			if errors.Is(err, syscall.ENOSPC) {
 				told++
 			}
-		}
-		lines.start()
+		})
 		fmt.Fprintln(lines, "the first")
 		time.Sleep(10 * time.Second)
 		fmt.Fprintln(lines, "the second")
@@ -169,7 +167,7 @@ func TestLineWriter_CloseIsBounded(t *testing.T) {
 			{"full", &smallDisk{}, false},
 		} {
 			lines := newLineWriter(test.out)
-			lines.start()
+			lines.start(nil, nil)
 			for range 100 {
 				fmt.Fprintln(lines, strings.Repeat("x", linePiece/2))
 			}
@@ -214,8 +212,7 @@ func TestLineWriter_NamedPipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused := make(chan error, 1)
-	lines.onError = func(err error) { refused <- err }
-	lines.start()
+	lines.start(nil, func(err error) { refused <- err })
 	r.Close()
 	fmt.Fprintln(lines, "for the next reader")
 	if err := <-refused; !errors.Is(err, syscall.EPIPE) {

@@ -33,7 +33,7 @@ func (p *process) listenerKinds(c *config) []listenerKind {
 	return append([]listenerKind{
 		{"amqp", "amqp-listen", true, c.amqpListen, p.node.Serve, nil, "amqp", c.proxyProtocol},
 		{"amqps", "amqps-listen", true, c.amqpsListen, p.node.Serve, (*certificates).listenerConfig, "amqp/ssl", c.proxyProtocol},
-		{"stream", "stream-listen", len(c.stream.addresses()) > 0, c.stream.addresses(), p.serveStreams, nil, "stream", c.proxyProtocol},
+		{"stream", "stream-listen", len(c.streamAddresses()) > 0, c.streamAddresses(), p.serveStreams, nil, "stream", c.proxyProtocol},
 		{"stream-tls", "stream-tls-listen", true, c.stream.tlsListen, p.serveStreams, (*certificates).listenerConfig, "stream/ssl", c.proxyProtocol},
 		{web, "http-listen", c.management, c.httpListen, p.api.Serve, either(c.httpTLS, (*certificates).webConfig), web, false},
 		{"https", "https-listen", c.management, c.httpsListen, p.api.Serve, (*certificates).webConfig, "https", false},
@@ -60,6 +60,16 @@ func (o *openListeners) close() {
 	o.byKey = nil
 }
 
+// first returns the first address that is open for a setting, or "".
+func (o *openListeners) first(key string) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if open := o.byKey[key]; len(open) > 0 {
+		return open[0].Addr().String()
+	}
+	return ""
+}
+
 // listen opens and serves every configured listener. It returns the bound
 // addresses for the ready line: "amqp=127.0.0.1:5672
 // amqps=127.0.0.1:5671 http=127.0.0.1:15672 metrics=127.0.0.1:15692".
@@ -71,10 +81,10 @@ func (p *process) listen(c *config) (ready string, err error) {
 		return "", err
 	}
 	if !c.management {
-		p.log.Info("the management API and the console are off; rabbitmq-plugins enable rabbitmq_management turns them on", "because_of", c.sources["management"])
+		p.log.Info("the management API and the console are off; rabbitmq-plugins enable rabbitmq_management turns them on", "because_of", c.source("management"))
 	}
 	if !c.prometheus {
-		p.log.Info("the metrics are off; rabbitmq-plugins enable rabbitmq_prometheus turns them on", "because_of", c.sources["prometheus"])
+		p.log.Info("the metrics are off; rabbitmq-plugins enable rabbitmq_prometheus turns them on", "because_of", c.source("prometheus"))
 	}
 	if c.pprofListen != "" {
 		l, err := listenOn("pprof-listen", c.pprofListen)
@@ -82,7 +92,7 @@ func (p *process) listen(c *config) (ready string, err error) {
 			return "", err
 		}
 		p.log.Info("pprof is on", "address", l.Addr().String())
-		p.profiler = startProfiler(l, p.log)
+		p.profiler = startProfiler(l, p.owner.Profiles, p.log)
 	}
 	return ready, nil
 }
@@ -206,7 +216,7 @@ func listenOn(key, address string) (net.Listener, error) {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("%s: %s is in use by another program; stop that or choose another address", key, address)
 	case errors.Is(err, syscall.EACCES):
-		return nil, usageError{fmt.Errorf("%s: this user may not listen on %s; choose port 1024 or higher", key, address)}
+		return nil, asUsage(fmt.Errorf("%s: this user may not listen on %s; choose port 1024 or higher", key, address))
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return nil, fmt.Errorf("%s: %s is not an address of this machine; choose one that is, or leave the host out", key, address)
 	default:

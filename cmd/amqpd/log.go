@@ -24,13 +24,14 @@ type logs struct {
 
 	lines      *lineWriter // the destination of log
 	auditLines *lineWriter // the destination of audit, or nil
+	crashes    bool        // the log file also gets the panics of the process
 }
 
 // openLogs opens the log and the audit log.
 func openLogs(c *config, stderr io.Writer) (logs, error) {
 	lines := newLineWriter(stderr)
 	if c.logFile != "" {
-		from := c.sources["log-file"]
+		from := c.source("log-file")
 		if strings.HasPrefix(from, "log.") || strings.HasPrefix(from, "RABBITMQ_") { // RabbitMQ creates the directory
 			_ = os.MkdirAll(filepath.Dir(c.logFile), 0o750) // opening the file reports any problem
 		}
@@ -43,9 +44,7 @@ func openLogs(c *config, stderr io.Writer) (logs, error) {
 	l.setLevel(c.logLevel)
 	l.log = newLogger(c, lines, l.level)
 	l.begin(c, lines, "log")
-	if c.logFile != "" {
-		l.logCrashes()
-	}
+
 	if c.auditLog == "" {
 		return l, nil
 	}
@@ -89,15 +88,15 @@ func (l *logs) setLevel(level slog.Level) {
 // begin starts a log's writer. Write errors are logged, and appear once the log is writable again.
 func (l *logs) begin(c *config, lines *lineWriter, name string) {
 	log := l.log
-	lines.onError = func(err error) {
-		log.Error("cannot write the "+name+"; lines are buffered, and dropped when the buffer is full", "file", lines.path, "error", plainCause(err))
+	onError := func(err error) {
+		log.Error("cannot write the "+name+"; lines are buffered, and dropped when the buffer is full", "file", lines.Path(), "error", plainCause(err))
 	}
-	lines.gap = func(missing uint64) []byte {
+	gap := func(missing uint64) []byte {
 		var line bytes.Buffer
 		newLogger(c, &line, slog.LevelWarn).Warn("lines are missing here: they came faster than they could be written", "lines", missing)
 		return line.Bytes()
 	}
-	lines.start()
+	lines.start(gap, onError)
 }
 
 // writers returns the writers in use.
@@ -112,17 +111,17 @@ func (l *logs) writers() []*lineWriter {
 func (l *logs) reopen() {
 	for _, w := range l.writers() {
 		w.reopen(func(err error) {
-			l.log.Error("cannot reopen the log file", "file", w.path, "error", err)
+			l.log.Error("cannot reopen the log file", "file", w.Path(), "error", err)
 		})
 	}
-	if l.lines.path != "" {
+	if l.crashes {
 		l.lines.then(l.logCrashes)
 	}
 }
 
 // logCrashes makes the runtime write panics to the log file as well as to standard error.
 func (l *logs) logCrashes() {
-	file, err := appendTo(l.lines.path)
+	file, err := appendTo(l.lines.Path())
 	if err != nil {
 		return // the log's writer reports this
 	}
@@ -142,16 +141,9 @@ func (l *logs) flush() {
 // dropped returns the number of lines dropped from each log.
 func (l *logs) dropped() (log, audit uint64) {
 	if l.auditLines != nil {
-		audit = l.auditLines.dropped.Load()
+		audit = l.auditLines.Dropped()
 	}
-	return l.lines.dropped.Load(), audit
-}
-
-// fatal exits because the disk can no longer be trusted. Only a restart can find out what is on it.
-func (l *logs) fatal(err error) {
-	l.flush()
-	lastLine(os.Stderr, "FATAL: "+err.Error())
-	os.Exit(exitFailed)
+	return l.lines.Dropped(), audit
 }
 
 // close flushes and closes the files. Nothing may be logged afterwards.

@@ -134,7 +134,7 @@ func TestLog_OfFirstStart(t *testing.T) {
 	text, err := os.ReadFile(file)
 	noError(t, err)
 	log := string(text)
-	for _, want := range []string{"version=" + version, "console=http://" + n.address("http") + "/mq/", "login=ops", "Server startup complete"} {
+	for _, want := range []string{"version=1.2.3", "console=http://" + n.address("http") + "/mq/", "login=ops", "Server startup complete"} {
 		if strings.Count(log, want) != 1 {
 			t.Errorf("the log does not say %s once", want)
 		}

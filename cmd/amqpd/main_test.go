@@ -182,9 +182,9 @@ func TestRun_VersionAndHelp(t *testing.T) {
 	if code := run([]string{"--help"}, &out, io.Discard); code != 0 {
 		t.Errorf("--help: code %d", code)
 	}
-	for _, s := range settings {
-		if !slices.Contains(strings.Fields(out.String()), "--"+s.key) {
-			t.Errorf("--help does not list --%s", s.key)
+	for key := range fromFlags(serveCommand().Flags()).Defaults {
+		if !slices.Contains(strings.Fields(out.String()), "--"+key) {
+			t.Errorf("--help does not list --%s", key)
 		}
 	}
 }

@@ -3,13 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 
-	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/mgmt"
 	"amqpd/mgmt/metrics"
@@ -20,7 +21,6 @@ import (
 type membership struct {
 	log      *slog.Logger
 	dataDir  string
-	listen   string
 	keyring  *cluster.Keyring
 	commands func(net.Conn) // accepts command connections from other machines
 	joining  chan *joining  // passes each started node to the goroutine that runs the process
@@ -30,7 +30,9 @@ type membership struct {
 	expiries atomic.Pointer[[]metrics.Certificate] // of the keyring's certificates
 
 	mu      sync.Mutex
-	standby io.Closer // guarded by mu; holds the cluster port while the broker is stopped
+	listen  string        // guarded by mu; port 0 is replaced once it has been picked
+	latest  *cluster.Node // guarded by mu; nil before the first start
+	standby io.Closer     // guarded by mu; holds the cluster port while the broker is stopped
 }
 
 // newMembership returns nil for a standalone node.
@@ -49,11 +51,11 @@ func newMembership(c *config, commands func(net.Conn), log *slog.Logger) (*membe
 }
 
 // join starts the cluster node for a broker that has opened the data directory.
-func (m *membership) join(s *clusterSettings, c cluster.Config) (broker.Cluster, error) {
-	c.Listen, c.Advertise, c.Witness = s.listen, s.advertise, s.witness
+func (m *membership) join(s *clusterSettings, c cluster.Config) (*joining, error) {
+	c.Listen, c.Advertise, c.Witness = m.address(), s.advertise, s.witness
 	c.Keyring, c.Encrypt, c.Private, c.Commands = m.keyring, s.encrypt || s.tls.cert != "", []string{mgmt.ProxyService}, m.commands
 	var err error
-	if c.Join, c.Expect, err = s.joinTargets(m.dataDir); err != nil {
+	if c.Join, c.Expect, err = joinTargets(s, m.dataDir); err != nil {
 		return nil, err
 	}
 	m.endStandby()
@@ -61,10 +63,44 @@ func (m *membership) join(s *clusterSettings, c cluster.Config) (broker.Cluster,
 	if err != nil {
 		return nil, err
 	}
+	m.noteStarted(n)
 	j := &joining{Node: n}
 	j.interrupted, j.interrupt = context.WithCancel(context.Background())
 	m.joining <- j
 	return j, nil
+}
+
+// noteStarted records a node. A port that it has picked is kept for later starts, because its peers know it.
+func (m *membership) noteStarted(n *cluster.Node) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.latest = n
+	if strings.HasSuffix(m.listen, ":0") {
+		m.listen = n.Addr()
+	}
+}
+
+// address returns the host:port for other nodes, or "" for a standalone node.
+func (m *membership) address() string {
+	if m == nil {
+		return ""
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.listen
+}
+
+// explain adds to the error of a cancelled start what the node is waiting for.
+func (m *membership) explain(err error) error {
+	if m == nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.latest == nil {
+		return err
+	}
+	return fmt.Errorf("%w: this node %s", err, m.latest.Waits())
 }
 
 // started returns the channel of nodes that are waiting for their cluster. For a standalone node it
@@ -111,16 +147,14 @@ func (m *membership) reload(c *config) error {
 		return nil
 	}
 	s := c.cluster
-	if c.again != nil {
-		next, err := c.again()
-		if err != nil {
-			return err
-		}
-		s.secret, s.extraSecrets = next.cluster.secret, next.cluster.extraSecrets
+	next, err := c.reread()
+	if err != nil {
+		return err
 	}
+	s.secret, s.extraSecrets = next.cluster.secret, next.cluster.extraSecrets
 	m.loading.Lock()
 	defer m.loading.Unlock()
-	err := m.load(s)
+	err = m.load(s)
 	if err == nil {
 		m.log.Info("reloaded the cluster credentials", "secrets", 1+len(s.extraSecrets))
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"amqpd/broker/auth"
+	"amqpd/cluster/meta"
 	"amqpd/protocol"
 	"amqpd/protocol/mqtt"
 	"amqpd/protocol/websocket"
@@ -38,7 +39,7 @@ var mqttPlugin = &protocolPlugin{
 	},
 }
 
-func mqttProtocol(c *config, n node) protocol.Protocol {
+func mqttProtocol(c *config, definitions func() *meta.View) protocol.Protocol {
 	m := &c.mqtt
 	s := m.server
 	if m.allowAnonymous {
@@ -48,7 +49,7 @@ func mqttProtocol(c *config, n node) protocol.Protocol {
 		s.ClientIDOf = m.clientID.Of
 	}
 	s.KeepUnauthorized, s.MaxConnectSize, s.MaxPacketSize = !m.disconnectUnauthorized, int(m.maxConnect), int(m.maxPacket)
-	byCertificate, byPort := vhostMapping(n, "mqtt_default_vhosts"), vhostMapping(n, "mqtt_port_to_vhost_mapping")
+	byCertificate, byPort := vhostMapping(definitions, "mqtt_default_vhosts"), vhostMapping(definitions, "mqtt_port_to_vhost_mapping")
 	s.VhostOf = func(port int, certificate *x509.Certificate) (vhost string) {
 		if certificate != nil {
 			vhost = byCertificate(auth.DistinguishedName(certificate.RawSubject))
@@ -60,12 +61,12 @@ func mqttProtocol(c *config, n node) protocol.Protocol {
 
 // vhostMapping returns a lookup in a global parameter that maps names to virtual hosts. The parameter may
 // list every device, so it is parsed once per change and not at each login.
-func vhostMapping(n node, parameter string) func(name string) string {
+func vhostMapping(definitions func() *meta.View, parameter string) func(name string) string {
 	var mu sync.Mutex
 	var parsed []byte
 	var vhosts map[string]string
 	return func(name string) string {
-		p, set := n.Definitions().GlobalParameter(parameter)
+		p, set := definitions().GlobalParameter(parameter)
 		if !set {
 			return ""
 		}
@@ -123,7 +124,7 @@ var mqttRows = slices.Concat([]setting{
 		doc:     "name in its certificate that an MQTT client must use as its client ID",
 		rabbit:  rabbitKeys{keys: "mqtt.ssl_cert_client_id_from"},
 		set: into(func(c *config) *string { return &c.mqtt.clientID.From }, oneOf([]choice[string]{
-			{"none", ""}, {"distinguished_name", "distinguished_name"}, {"subject_alternative_name", "subject_alternative_name"},
+			means("none", ""), means("distinguished_name", "distinguished_name"), means("subject_alternative_name", "subject_alternative_name"),
 		})),
 	},
 	{
@@ -165,7 +166,7 @@ var mqttRows = slices.Concat([]setting{
 		doc:     "type of the new queues of persistent MQTT sessions and shared subscriptions; default means that of the virtual host",
 		rabbit:  rabbitKeys{keys: "mqtt.durable_queue_type"},
 		set: into(func(c *config) *string { return &c.mqtt.server.QueueType },
-			oneOf([]choice[string]{{"default", ""}, {"classic", "classic"}, {"quorum", "quorum"}})),
+			oneOf([]choice[string]{means("default", ""), means("classic", "classic"), means("quorum", "quorum")})),
 	},
 	{
 		key: "mqtt-max-session-expiry", kind: "number", def: "86400", unit: "seconds",

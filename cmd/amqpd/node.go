@@ -9,6 +9,7 @@ import (
 
 	"amqpd/audit"
 	"amqpd/broker"
+	"amqpd/cluster"
 	"amqpd/federation"
 	"amqpd/mgmt"
 	"amqpd/mgmt/metrics"
@@ -22,39 +23,40 @@ const transientShare = 4
 
 // openBroker opens the broker on the data directory, and creates its HTTP servers.
 func openBroker(c *config, p *process) (services, error) {
-	o := brokerOptions(c, p.logs)
+	o := p.brokerOptions(c)
 	if p.halted { // start_app is waiting for the result
 		o.JoinPatience = startTimeout
 	}
-	logins, err := openLogins(c, p.log)
+	logins, err := c.logins(p.log)
 	if err != nil {
-		return services{}, usageError{err}
+		return services{}, asUsage(err)
 	}
 	o.Backends, o.HTTPBackends = logins.chain, logins.httpChain
-	if o.DefinitionsText, err = fetchDefinitions(c); err != nil {
+	if o.DefinitionsText, err = fetchDefinitions(p.ending, c); err != nil {
 		return services{}, err
 	}
 	trail := audit.New(historyFile(c.dataDir, auditFile, p.log))
 	o.Audit = slog.New(slog.NewMultiHandler(p.logs.auditHandler(), trail))
 	b, err := broker.Open(o)
 	if errors.Is(err, broker.ErrWeakPassword) {
-		err = usageError{err}
+		err = asUsage(err)
 	}
 	if err != nil {
 		return services{}, err
 	}
+	p.breaker.connect(clientSockets, b.Abort)
 	trail.Start()
-	if err := c.cluster.rename(b); err != nil {
+	if err := renameCluster(b, c.cluster.name); err != nil {
 		p.log.Warn("could not rename the cluster", "name", b.ClusterName(), "wanted", c.cluster.name, "error", err)
 	}
 	if err := storeClusterTags(b, c.clusterTags); err != nil {
 		p.log.Warn("could not store cluster-tags", "error", err)
 	}
-	c.cluster.announce(b)
+	announceCluster(b, p.membership.address())
 	shovel.Start(b, shovel.Options{Log: p.log, Static: c.shovels.Static, Predeclared: c.shovels.Predeclared, TLS: logins.linkTLS})
 	federation.RunWithTLS(b, p.log, logins.linkTLS)
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.loopbackUsers, "guest") {
-		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.sources["loopback-users"])
+		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.source("loopback-users"))
 	}
 	if b.Definitions().Counts().Users == 0 {
 		p.log.Warn("there are no users, so nobody can log in; add one to the definitions, or with rabbitmqctl add_user")
@@ -74,20 +76,35 @@ func openBroker(c *config, p *process) (services, error) {
 	}, nil
 }
 
+// brokerOptions returns the options of c, with those that come from the running node.
+func (p *process) brokerOptions(c *config) broker.Options {
+	o := c.brokerOptions()
+	o.Version, o.Log, o.Audit, o.Fatal, o.FS = p.version, p.log, p.logs.audit, p.fatal, p.fs
+	if p.membership != nil {
+		o.Join = func(member cluster.Config) (broker.Cluster, error) {
+			member.FS = p.fs
+			n, err := p.membership.join(&c.cluster, member)
+			if err != nil {
+				return nil, err
+			}
+			p.breaker.connect(nodeSockets, n.Disconnect)
+			return n, nil
+		}
+	}
+	return o
+}
+
 // brokerOptions converts the settings to broker.Options.
-func brokerOptions(c *config, l logs) broker.Options {
+func (c *config) brokerOptions() broker.Options {
 	first := c.first
 	first.Permission, first.NoUser = &c.permission, c.withoutGuest()
 	return broker.Options{
 		NodeName:         c.nodeName,
-		Version:          version,
 		Generation:       c.generation,
 		DataDir:          c.dataDir,
-		Log:              l.log,
-		Audit:            l.audit,
 		Sync:             c.sync,
 		SegmentSize:      int(c.segmentSize),
-		TransientMemory:  int(c.memoryLimit.of(c.totalMemory()) / transientShare),
+		TransientMemory:  int(c.memoryBytes() / transientShare),
 		DiskLeft:         c.diskFreeLimit,
 		ChannelMax:       c.channelMax,
 		FrameMax:         c.frameMax,
@@ -117,11 +134,9 @@ func brokerOptions(c *config, l logs) broker.Options {
 		VhostUsers:       c.vhostUsers,
 		VhostPolicies:    c.vhostPolicies,
 		CheckPassword:    c.checkPassword,
-		Join:             c.cluster.start(),
 		Witness:          c.cluster.witness,
 		PauseMinority:    c.cluster.pauses,
 		NetTickTime:      time.Duration(c.cluster.tickTime) * time.Second,
-		Fatal:            l.fatal,
 	}
 }
 

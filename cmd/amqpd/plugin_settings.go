@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"net"
 	"slices"
 	"strings"
 
+	"amqpd/cluster/meta"
 	"amqpd/protocol"
 	"amqpd/protocol/websocket"
 	"amqpd/rabbitmq"
@@ -20,10 +22,11 @@ type protocolPlugin struct {
 	port, tlsPort, webPort, webTLSPort string
 
 	field     func(*config) *pluginListeners
-	protocol  func(*config, node) protocol.Protocol
+	protocol  func(c *config, definitions func() *meta.View) protocol.Protocol
 	webSocket func(*config) websocket.Options // without Path and MaxConnections
 }
 
+// protocolPlugins lists the protocols of this kind.
 var protocolPlugins = []*protocolPlugin{mqttPlugin, stompPlugin}
 
 // pluginListeners are the settings of a protocolPlugin's listeners.
@@ -92,7 +95,7 @@ func (pl *protocolPlugin) rows() []setting {
 		func(c *config) *listenerPair { return &pl.field(c).web },
 		rabbitKeys{keys: webKeys("tcp.listener tcp tcp.port tcp.ip port"), text: func(found []rabbitmq.Entry) (string, bool) {
 			text, is := webAddress(pl.webPort)(found)
-			return firstOf(text, "none"), is
+			return cmp.Or(text, "none"), is
 		}},
 		rabbitKeys{keys: webKeys("ssl.listener ssl ssl.port ssl.ip ssl.certfile"), text: webAddress(pl.webTLSPort)})
 	return slices.Concat(tcpRows, webRows, []setting{
@@ -162,48 +165,65 @@ func byListedPlugin(plugin, listenerKeys string) rabbitKeys {
 
 // pluginListener is one of the four listeners of a protocolPlugin.
 type pluginListener struct {
-	listenerKind // without serve
-	plugin       *protocolPlugin
-	web          bool
+	name, key  string // name in the ready line; key of the setting
+	protocol   string // the protocol name in the management API
+	addresses  []string
+	on, secure bool
+	proxied    bool // connections begin with a PROXY header
+	plugin     *protocolPlugin
+	web        bool
 }
 
 // pluginListeners returns the listeners of all protocolPlugins, as configured in c.
 func (c *config) pluginListeners() (all []pluginListener) {
 	for _, pl := range protocolPlugins {
-		add := func(name string, pair *listenerPair, port string, certs func(*certificates) *tls.Config, protocol, secureProtocol string) {
+		add := func(name string, pair *listenerPair, port, protocol, secureProtocol string) {
 			plain := pair.listen
 			if len(plain) == 0 && !pair.closed {
-				plain = []string{":" + port}
+				plain = []string{cmp.Or(c.usualListen, ":"+port)}
 			}
-			for _, kind := range []listenerKind{
+			for _, kind := range []pluginListener{
 				{name: name, addresses: plain, protocol: protocol},
-				{name: name + "-tls", addresses: pair.tlsListen, protocol: secureProtocol, tls: certs},
+				{name: name + "-tls", addresses: pair.tlsListen, protocol: secureProtocol, secure: true},
 			} {
 				kind.key, kind.proxied = kind.name+"-listen", pair.proxied
 				kind.on = len(kind.addresses) > 0 && (pair.on || c.setHere[kind.key])
-				all = append(all, pluginListener{kind, pl, name != pl.name})
+				kind.plugin, kind.web = pl, name != pl.name
+				all = append(all, kind)
 			}
 		}
 		s, web := pl.field(c), "web-"+pl.name
-		add(pl.name, &s.tcp, pl.port, (*certificates).listenerConfig, pl.name, pl.name+"/ssl")
-		add(web, &s.web, pl.webPort, func(s *certificates) *tls.Config { return current(s.webSockets[pl]) }, "http/"+web, "https/"+web)
+		add(pl.name, &s.tcp, pl.port, pl.name, pl.name+"/ssl")
+		add(web, &s.web, pl.webPort, "http/"+web, "https/"+web)
 	}
 	return all
+}
+
+// served returns the protocol that a listener speaks. definitions returns those of the running node.
+func (c *config) served(l pluginListener, definitions func() *meta.View) protocol.Protocol {
+	served := l.plugin.protocol(c, definitions)
+	if !l.web {
+		return served
+	}
+	o, s := l.plugin.webSocket(c), l.plugin.field(c)
+	o.Path, o.MaxConnections = s.path, s.maxConnections
+	return websocket.Wrap(served, o)
 }
 
 // pluginKinds returns the listeners of all protocolPlugins, ready to be served.
 func (p *process) pluginKinds(c *config) (kinds []listenerKind) {
 	for _, l := range c.pluginListeners() {
-		l.serve = func(open net.Listener) error {
-			served := l.plugin.protocol(c, p.node)
-			if l.web {
-				o, s := l.plugin.webSocket(c), l.plugin.field(c)
-				o.Path, o.MaxConnections = s.path, s.maxConnections
-				served = websocket.Wrap(served, o)
-			}
-			return p.node.ServeProtocol(named{open, l.protocol}, served)
+		kind := listenerKind{name: l.name, key: l.key, on: l.on, addresses: l.addresses, protocol: l.protocol, proxied: l.proxied}
+		kind.serve = func(open net.Listener) error {
+			return p.node.ServeProtocol(named{open, l.protocol}, c.served(l, p.node.Definitions))
 		}
-		kinds = append(kinds, l.listenerKind)
+		switch {
+		case l.secure && l.web:
+			kind.tls = func(s *certificates) *tls.Config { return current(s.webSockets[l.plugin]) }
+		case l.secure:
+			kind.tls = (*certificates).listenerConfig
+		}
+		kinds = append(kinds, kind)
 	}
 	return kinds
 }
@@ -219,5 +239,5 @@ func (n named) Protocol() string { return n.protocol }
 
 // pluginHasTLS reports whether an open listener of a protocolPlugin speaks TLS and satisfies match.
 func (c *config) pluginHasTLS(match func(pluginListener) bool) bool {
-	return slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.on && l.tls != nil && match(l) })
+	return slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.on && l.secure && match(l) })
 }

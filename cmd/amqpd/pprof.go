@@ -18,14 +18,8 @@ type profiler struct {
 }
 
 // startProfiler serves on l until stop is called.
-func startProfiler(l net.Listener, log *slog.Logger) *profiler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	p := &profiler{server: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second,
+func startProfiler(l net.Listener, profiles http.Handler, log *slog.Logger) *profiler {
+	p := &profiler{server: &http.Server{Handler: profiles, ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}}
 	p.serving.Go(func() {
 		if err := p.server.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
@@ -41,4 +35,15 @@ func (p *profiler) stop(ctx context.Context) {
 		p.server.Close()
 	}
 	p.serving.Wait()
+}
+
+// profiles returns the handler of pprof-listen.
+func profiles() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return mux
 }

@@ -37,7 +37,8 @@ type accepted struct {
 	err  error
 }
 
-func newProxyListener(inner net.Listener, timeout time.Duration, log *slog.Logger) *proxyListener {
+// newProxyListener wraps a TCP listener. timeout limits the wait for each header.
+func newProxyListener(inner net.Listener, timeout time.Duration, log *slog.Logger) net.Listener {
 	// The broker reserves file descriptors for its files by counting its connections, and does not
 	// know about these yet. They therefore get only a small share.
 	var descriptors syscall.Rlimit

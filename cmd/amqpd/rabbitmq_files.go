@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,7 +20,7 @@ import (
 // file, and in the directory usual unless that is "". Later files override earlier ones. For a
 // directory, the variables of its rabbitmq-env.conf are read too; the real environment overrides them.
 // If asked is false, path is a default directory that need not exist.
-func rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) string, error) {
+func (env environment) rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) string, error) {
 	isDirectory := !asked || isDir(path)
 	dirs := []string{filepath.Dir(path)}
 	if isDirectory {
@@ -27,13 +28,13 @@ func rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) st
 	} else if usual != "" && filepath.Clean(usual) != dirs[0] {
 		dirs = append(dirs, usual)
 	}
-	variables, err := os.Getenv, error(nil)
-	if named := os.Getenv("RABBITMQ_CONF_ENV_FILE"); usual != "" || named != "" {
-		if variables, err = withShellFile(firstOf(named, filepath.Join(usual, "rabbitmq-env.conf"))); err != nil {
+	variables, err := env.get, error(nil)
+	if named := env["RABBITMQ_CONF_ENV_FILE"]; usual != "" || named != "" {
+		if variables, err = env.withShellFile(cmp.Or(named, filepath.Join(usual, "rabbitmq-env.conf"))); err != nil {
 			return nil, nil, err
 		}
 	}
-	files, err := mainFile(path, isDirectory, variables)
+	files, err := env.mainFile(path, isDirectory, variables)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -47,22 +48,22 @@ func rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) st
 		for i, dir := range dirs {
 			paths[i] = filepath.Join(dir, name)
 		}
-		return firstOf(variables(variable), append(existing(paths...), paths[len(paths)-1])[0])
+		return cmp.Or(variables(variable), append(existing(paths...), paths[len(paths)-1])[0])
 	}
 	plugins := locate("RABBITMQ_ENABLED_PLUGINS_FILE", "enabled_plugins")
 	if absolute, err := filepath.Abs(plugins); err == nil { // commands edit it from another working directory
 		plugins = absolute
 	}
-	c, err := readAll(slices.Concat(files, more, existing(locate("RABBITMQ_ADVANCED_CONFIG_FILE", "advanced.config"), plugins)), plugins)
+	c, err := env.readAll(slices.Concat(files, more, existing(locate("RABBITMQ_ADVANCED_CONFIG_FILE", "advanced.config"), plugins)), plugins)
 	return c.With([]rabbitmq.Entry{{Key: pluginsFileKey, Value: plugins, Terms: true}}), variables, err
 }
 
 // mainFile returns the main configuration file at path, or nothing if path is a directory without one.
-func mainFile(path string, isDirectory bool, variables func(string) string) ([]string, error) {
+func (env environment) mainFile(path string, isDirectory bool, variables func(string) string) ([]string, error) {
 	main := []string{path}
 	if isDirectory {
 		main = existing(filepath.Join(path, "rabbitmq.conf"), filepath.Join(path, "rabbitmq.config"))
-		if named := variables("RABBITMQ_CONFIG_FILE"); os.Getenv("RABBITMQ_CONFIG_FILE") == "" && named != "" {
+		if named := variables("RABBITMQ_CONFIG_FILE"); env["RABBITMQ_CONFIG_FILE"] == "" && named != "" {
 			main = append(existing(named, named+".conf", named+".config"), main...)
 		}
 	} else if filepath.Ext(path) == "" { // older RabbitMQ releases append the extension
@@ -106,7 +107,7 @@ func moreFiles(dirs []string, named string) (files []string, err error) {
 }
 
 // readAll reads files in order. One of them may be plugins, the list of enabled plugins.
-func readAll(files []string, plugins string) (c rabbitmq.Conf, err error) {
+func (env environment) readAll(files []string, plugins string) (c rabbitmq.Conf, err error) {
 	for _, file := range files {
 		if isDir(file) {
 			if entries, err := os.ReadDir(file); err == nil && len(entries) == 0 {
@@ -127,7 +128,7 @@ func readAll(files []string, plugins string) (c rabbitmq.Conf, err error) {
 		}
 		c = c.With(entries)
 	}
-	return c.Substituted(os.LookupEnv)
+	return c.Substituted(env.lookup)
 }
 
 func isDir(path string) bool {
@@ -155,9 +156,9 @@ func existing(paths ...string) []string {
 
 // withShellFile runs a script that sets variables, as RabbitMQ does, and returns a lookup function.
 // The script may omit the RABBITMQ_ prefix. The real environment takes precedence.
-func withShellFile(path string) (func(string) string, error) {
+func (env environment) withShellFile(path string) (func(string) string, error) {
 	if !exists(path) {
-		return os.Getenv, nil
+		return env.get, nil
 	}
 	script, err := textfile.Lines(path)
 	if place := (*textfile.PlaceError)(nil); errors.As(err, &place) { // the shell accepts any encoding in a comment
@@ -166,7 +167,9 @@ func withShellFile(path string) (func(string) string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %s: %w", path, plainCause(err))
 	}
-	text, err := exec.Command("sh", "-c", `set -a; eval "$1" >&2; exec env -0`, path, string(script)).Output()
+	shell := exec.Command("sh", "-c", `set -a; eval "$1" >&2; exec env -0`, path, string(script))
+	shell.Env = env.pairs()
+	text, err := shell.Output()
 	if err != nil {
 		if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
 			err = errors.New(strings.TrimSpace(string(failed.Stderr)))
@@ -176,15 +179,15 @@ func withShellFile(path string) (func(string) string, error) {
 	set := map[string]string{}
 	for line := range strings.SplitSeq(string(text), "\x00") {
 		name, value, _ := strings.Cut(line, "=")
-		if value != os.Getenv(name) { // skip inherited variables such as USERNAME
+		if value != env[name] { // skip inherited variables such as USERNAME
 			set["RABBITMQ_"+strings.TrimPrefix(name, "RABBITMQ_")] = strings.TrimRight(value, "\r")
 		}
 	}
 	return func(name string) string {
 		inFile := set["RABBITMQ_"+strings.TrimPrefix(name, "RABBITMQ_")]
 		if slices.Contains(rabbitArguments, name) { // RabbitMQ may use either, so keep both
-			return strings.TrimSpace(inFile + " " + os.Getenv(name))
+			return strings.TrimSpace(inFile + " " + env[name])
 		}
-		return firstOf(os.Getenv(name), inFile)
+		return cmp.Or(env[name], inFile)
 	}, nil
 }

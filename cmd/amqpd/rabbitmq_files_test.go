@@ -98,9 +98,9 @@ func TestLoadConfig_MainFileElsewhere(t *testing.T) {
 	})
 	t.Setenv("RABBITMQ_CONFIG_FILE", filepath.Join(dirOf(t, map[string]string{"main.conf": "heartbeat = 3"}), "main"))
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	addSettings(flags, settings)
+	addSettings(flags)
 	flags.Lookup(fileFlag).Value = &flagText{text: usual}
-	c, err := loadConfig(flags, settings)
+	c, err := loadConfig(fromFlags(flags))
 	wantTexts(t, c, err, "heartbeat=3 channel-max=2047 default-user=app management=false frame-max=5000 default-vhost=shop")
 }
 

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -74,7 +74,7 @@ func webAddress(port string) func([]rabbitmq.Entry) (string, bool) {
 		if found[0].Value == "none" {
 			return "", true
 		}
-		return address(valueOf(found, ".ip"), firstOf(valueOf(found, ".port"), port)), true
+		return address(valueOf(found, ".ip"), cmp.Or(valueOf(found, ".port"), port)), true
 	}
 }
 
@@ -184,6 +184,7 @@ func unlimited(most string) func(string) string {
 	}
 }
 
+// totalMemoryKey replaces the detected size of the memory.
 const totalMemoryKey = "total_memory_available_override_value"
 
 // diskSpace returns a size, which RabbitMQ may specify relative to the machine's memory or to its override.
@@ -208,6 +209,7 @@ var levels = map[string]string{
 	"notice": "info", "warning": "warn", "critical": "error", "alert": "error", "emergency": "error", "none": "error",
 }
 
+// level converts a log level.
 func level(text string) string {
 	if ours, is := levels[text]; is {
 		return ours
@@ -262,8 +264,8 @@ func ownSubdir(dir string) string { return filepath.Join(dir, "amqpd") }
 
 // placeOf names an entry in an error message: a variable by its name, and a file entry by key and
 // file.
-func placeOf(e rabbitmq.Entry) string {
-	if os.Getenv(e.Place) == e.Value {
+func (env environment) placeOf(e rabbitmq.Entry) string {
+	if env[e.Place] == e.Value {
 		return e.Place
 	}
 	return e.Key + " in " + e.Place

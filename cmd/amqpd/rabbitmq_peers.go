@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"net"
 	"os"
 	"regexp"
@@ -22,9 +23,16 @@ const seedKey = "RABBITMQ_CLUSTER_NODE_NAME"
 // peerKeys are RabbitMQ's peer discovery keys and its cookie, without which its nodes cannot join
 // either.
 const peerKeys = namedPeers + " cluster_formation.k8s.hostname_suffix cluster_formation.k8s.service_name cluster_formation.k8s.ordinal_start distributed_cookie " +
-	portKey + " " + interfaceKeys + " " + backendKey + " cluster_formation.target_cluster_size_hint nodename"
+	portKey + " " + interfaceKeys + " " + backendKey + " cluster_formation.target_cluster_size_hint nodename " + suffixVariable + " " + serviceVariable
+
+// The variables that name the headless service in Kubernetes.
+const (
+	suffixVariable  = "K8S_HOSTNAME_SUFFIX"
+	serviceVariable = "K8S_SERVICE_NAME"
+)
 
 const (
+	// backendKey selects how nodes find each other.
 	backendKey = "cluster_formation.peer_discovery_backend"
 	// portKey sets the port on which a node listens for peers, whether or not it knows any.
 	portKey = "distribution.listener.port_range.min"
@@ -47,7 +55,7 @@ func lacksCookie(e rabbitmq.Entry, c rabbitmq.Conf) bool {
 
 // peerAddress appends the cluster port, which is the same on all nodes, to a host.
 func peerAddress(host string, found []rabbitmq.Entry) string {
-	return net.JoinHostPort(host, firstOf(valueOf(found, portKey), clusterPort))
+	return net.JoinHostPort(host, cmp.Or(valueOf(found, portKey), clusterPort))
 }
 
 // sizeHint returns the intended cluster size, or "" if it is not configured.
@@ -75,7 +83,7 @@ func peers(found []rabbitmq.Entry) (all []string, first string) {
 	}
 	if inKubernetes(found) {
 		pod, service := ownPod(found)
-		first = peerAddress(ordinal.ReplaceAllString(pod, "-"+firstOf(valueOf(found, ".ordinal_start"), "0"))+"."+service, found)
+		first = peerAddress(ordinal.ReplaceAllString(pod, "-"+cmp.Or(valueOf(found, ".ordinal_start"), "0"))+"."+service, found)
 		all = append(all, first, peerAddress(service, found))
 	}
 	return all, first
@@ -110,8 +118,8 @@ func ownPod(found []rabbitmq.Entry) (pod, service string) {
 		pod, _ = os.Hostname()
 		service = ""
 	}
-	suffix := firstOf(os.Getenv("K8S_HOSTNAME_SUFFIX"), valueOf(found, ".hostname_suffix"))
-	return pod, firstOf(service, strings.TrimPrefix(suffix, "."), os.Getenv("K8S_SERVICE_NAME"), valueOf(found, ".service_name"), "rabbitmq")
+	suffix := cmp.Or(valueOf(found, suffixVariable), valueOf(found, ".hostname_suffix"))
+	return pod, cmp.Or(service, strings.TrimPrefix(suffix, "."), valueOf(found, serviceVariable), valueOf(found, ".service_name"), "rabbitmq")
 }
 
 // ownHost returns the host name by which peers know this machine.

@@ -52,10 +52,7 @@ func byOptionalPlugin(plugin string) rabbitKeys {
 func withPluginList(c rabbitmq.Conf, variable, names string) rabbitmq.Conf {
 	c = slices.DeleteFunc(slices.Clone(c), func(e rabbitmq.Entry) bool { return strings.HasPrefix(e.Key, pluginsKey) })
 	if names == "ALL" {
-		names = streamPlugin // and without pluginsKey, all that are on by default
-		for _, pl := range protocolPlugins {
-			names += ",rabbitmq_web_" + pl.name
-		}
+		names = "rabbitmq_stream,rabbitmq_web_mqtt,rabbitmq_web_stomp" // and without pluginsKey, all that are on by default
 	} else {
 		c = append(c, rabbitmq.Entry{Key: pluginsKey, Place: variable, Terms: true})
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -63,7 +64,7 @@ func rabbitmqServerCommand() *cobra.Command {
 		if *detached {
 			return startDetached(cmd)
 		}
-		if c, err := loadConfig(cmd.Flags(), settings); err == nil { // otherwise serve reports the error
+		if c, err := loadConfig(fromFlags(cmd.Flags())); err == nil { // otherwise serve reports the error
 			if err := writePID(c.nodeName); err != nil {
 				fmt.Fprintln(cmd.ErrOrStderr(), "amqpd: rabbitmqctl wait will not find this node:", err)
 			}
@@ -77,7 +78,7 @@ func rabbitmqServerCommand() *cobra.Command {
 func writePID(node string) error {
 	path := os.Getenv("RABBITMQ_PID_FILE")
 	if path == "" {
-		path = filepath.Join(firstOf(os.Getenv("RABBITMQ_MNESIA_BASE"), "/var/lib/rabbitmq/mnesia"), node+".pid")
+		path = filepath.Join(cmp.Or(os.Getenv("RABBITMQ_MNESIA_BASE"), "/var/lib/rabbitmq/mnesia"), node+".pid")
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
@@ -85,12 +86,12 @@ func writePID(node string) error {
 	return os.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o640)
 }
 
-// useRabbitDefaults returns a command's flags RabbitMQ's defaults.
+// useRabbitDefaults gives a command's flags RabbitMQ's defaults.
 func useRabbitDefaults(cmd *cobra.Command) {
 	for key, value := range rabbitDefaults {
 		flag := cmd.Flags().Lookup(key)
 		flag.DefValue = value
-		flag.Value = &flagText{value, flag.Value.Type()}
+		_ = flag.Value.Set(value) // it only stores the text
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -91,13 +92,12 @@ func TestLoadConfig_NetTickTime(t *testing.T) {
 // A key without effect is reported with its reason, and an unknown key aborts the start.
 func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
 	c, err := load(t, "rabbitmq.conf", "amqp1_0.default_user = x\nauth_backends.1 = internal\nauth_backends.2 = other\n")
-	reasons := 0
-	for _, keys := range byReason(append(c.unused, c.unused...)) {
-		if reasons++; len(keys) != 2 {
-			t.Errorf("the keys of one reason are %q", keys)
-		}
+	var log strings.Builder
+	logUnused(slog.New(slog.NewTextHandler(&log, nil)), append(c.unused, c.unused...))
+	if strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), `keys="auth_backends.2 auth_backends.2"`) {
+		t.Errorf("want one line for each reason:\n%s", &log)
 	}
-	if err != nil || reasons != 2 || len(c.unused) != 2 || c.unused[0].why != "amqpd does not support this protocol" || !strings.HasSuffix(c.unused[1].place, "rabbitmq.conf:3") {
+	if err != nil || len(c.unused) != 2 || c.unused[0].why != "amqpd does not support this protocol" || !strings.HasSuffix(c.unused[1].place, "rabbitmq.conf:3") {
 		t.Errorf("%+v, %v", c, err)
 	}
 	c, err = load(t, "rabbitmq.conf", "cluster_partition_handling = pause_if_all_down")
@@ -259,9 +259,9 @@ func TestRabbitMQServer(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	cmd := rabbitmqServerCommand()
-	cmd.Flags().Lookup(fileFlag).Value = &flagText{filepath.Join(t.TempDir(), "none"), "path"}
-	c, err := loadConfig(cmd.Flags(), settings)
-	if err != nil || c.dataDir != "/var/lib/rabbitmq/amqpd" || !strings.HasPrefix(c.nodeName, "rabbit@") || c.heartbeat != 5 {
+	cmd.Flags().Lookup(fileFlag).Value.Set(filepath.Join(t.TempDir(), "none"))
+	c, err := loadConfig(fromFlags(cmd.Flags()))
+	if err != nil || c.dataDir != "/var/lib/rabbitmq/amqpd" || !strings.HasPrefix(c.nodeName, "rabbit@") || c.brokerOptions().Heartbeat != 5 {
 		t.Errorf("%+v, %v", c, err)
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"os"
@@ -45,9 +46,9 @@ var rabbitNames = []struct{ variable, key string }{
 
 // cookieFile reads ~/.erlang.cookie if peers or a cluster port are configured and no cookie is set
 // elsewhere.
-func cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
-	path := filepath.Join(os.Getenv("HOME"), ".erlang.cookie")
-	if len(c.Find([]string{"distributed_cookie"})) > 0 || len(c.Find(strings.Fields(namedPeers+" "+backendKey+" "+portKey))) == 0 {
+func (env environment) cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
+	path := filepath.Join(env["HOME"], ".erlang.cookie")
+	if env == nil || len(c.Find([]string{"distributed_cookie"})) > 0 || len(c.Find(strings.Fields(namedPeers+" "+backendKey+" "+portKey))) == 0 {
 		return nil
 	}
 	text, err := textfile.Read(path)
@@ -63,7 +64,7 @@ var rabbitArguments = []string{
 }
 
 // withVariables returns c, overridden by RabbitMQ's environment variables.
-func withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, error) {
+func (env environment) withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, error) {
 	set, err := rabbitVariables(get)
 	if err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, err
 		}
 	}
 	c = bitnamiDefaults(get).With(c).With(tlsVariables(get)).With(set)
-	if get(seedKey) != "" && len(c.With(cookieFile(c)).Find([]string{"distributed_cookie"})) == 0 {
+	if get(seedKey) != "" && len(c.With(env.cookieFile(c)).Find([]string{"distributed_cookie"})) == 0 {
 		return nil, fmt.Errorf("%s: a node cannot join another without a cookie: give all nodes the same RABBITMQ_ERL_COOKIE", seedKey)
 	}
 	return c, nil
@@ -87,9 +88,9 @@ func bitnamiDefaults(get func(string) string) (c rabbitmq.Conf) {
 	if get("RABBITMQ_NODE_TYPE") != "" && get("RABBITMQ_ERL_COOKIE") != "" { // other nodes may join this one
 		c = append(c, rabbitmq.Entry{Key: portKey, Value: clusterPort, Place: place})
 	}
-	sign := firstOf(get("RABBITMQ_PASSWORD"), get("RABBITMQ_PASSWORD_FILE"), get("BITNAMI_APP_NAME"), get("RABBITMQ_NODE_TYPE"), get(seedKey))
+	sign := cmp.Or(get("RABBITMQ_PASSWORD"), get("RABBITMQ_PASSWORD_FILE"), get("BITNAMI_APP_NAME"), get("RABBITMQ_NODE_TYPE"), get(seedKey))
 	// RabbitMQ's own image may share a file of variables with its clients.
-	shared := sign == "guest" || firstOf(get("RABBITMQ_USER"), get("RABBITMQ_DEFAULT_USER"), get("RABBITMQ_DEFAULT_PASS")) != ""
+	shared := sign == "guest" || cmp.Or(get("RABBITMQ_USER"), get("RABBITMQ_DEFAULT_USER"), get("RABBITMQ_DEFAULT_PASS")) != ""
 	if !shared && (sign != "" || strings.HasPrefix(get("AMQPD_DATA_DIR"), "/bitnami/")) {
 		c = append(c, rabbitmq.Entry{Key: "default_user", Value: "user", Place: place}, rabbitmq.Entry{Key: "default_pass", Value: "bitnami", Place: place})
 	}
@@ -105,16 +106,16 @@ func isYes(value string) bool {
 // to 3.8 and by Bitnami's. In RabbitMQ's image, clients need a certificate by default, and the
 // management API uses the same files unless it has its own.
 func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
-	bitnami := firstOf(get("BITNAMI_APP_NAME"), get("RABBITMQ_USERNAME"), get("RABBITMQ_PASSWORD")) != ""
+	bitnami := cmp.Or(get("BITNAMI_APP_NAME"), get("RABBITMQ_USERNAME"), get("RABBITMQ_PASSWORD")) != ""
 	for _, g := range []struct{ prefix, group, listener, port, verify string }{
-		{"RABBITMQ_SSL_", "ssl_options", "listeners.ssl.default", firstOf(get("RABBITMQ_NODE_SSL_PORT_NUMBER"), "5671"), "verify_peer"},
-		{"RABBITMQ_MANAGEMENT_SSL_", "management.ssl", "management.ssl.port", firstOf(get("RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"), "15671"), "verify_none"},
+		{"RABBITMQ_SSL_", "ssl_options", "listeners.ssl.default", cmp.Or(get("RABBITMQ_NODE_SSL_PORT_NUMBER"), "5671"), "verify_peer"},
+		{"RABBITMQ_MANAGEMENT_SSL_", "management.ssl", "management.ssl.port", cmp.Or(get("RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"), "15671"), "verify_none"},
 	} {
 		file := func(name string) string {
 			if bitnami {
 				return get(g.prefix + name)
 			}
-			return firstOf(get(g.prefix+name), get("RABBITMQ_SSL_"+name))
+			return cmp.Or(get(g.prefix+name), get("RABBITMQ_SSL_"+name))
 		}
 		if file("CERTFILE") == "" {
 			continue
@@ -122,11 +123,11 @@ func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
 		if bitnami {
 			g.verify = "verify_none"
 		}
-		demand := firstOf(get(g.prefix+"FAIL_IF_NO_PEER_CERT"), strconv.FormatBool(g.verify == "verify_peer"))
+		demand := cmp.Or(get(g.prefix+"FAIL_IF_NO_PEER_CERT"), strconv.FormatBool(g.verify == "verify_peer"))
 		for _, e := range [][2]string{
 			{g.listener, g.port}, {g.group + ".certfile", file("CERTFILE")}, {g.group + ".keyfile", file("KEYFILE")},
 			{g.group + ".cacertfile", file("CACERTFILE")}, {g.group + ".depth", get(g.prefix + "DEPTH")},
-			{g.group + ".verify", firstOf(get(g.prefix+"VERIFY"), g.verify)}, {g.group + ".fail_if_no_peer_cert", strconv.FormatBool(isYes(demand))},
+			{g.group + ".verify", cmp.Or(get(g.prefix+"VERIFY"), g.verify)}, {g.group + ".fail_if_no_peer_cert", strconv.FormatBool(isYes(demand))},
 		} {
 			if e[1] != "" {
 				c = append(c, rabbitmq.Entry{Key: e[0], Value: e[1], Place: g.prefix + "*"})
@@ -162,11 +163,11 @@ func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
 		c = c.With([]rabbitmq.Entry{{Key: "auth_backends.1", Value: "ldap", Place: "RABBITMQ_ENABLE_LDAP"}})
 	}
 	if isYes(get("RABBITMQ_LOAD_DEFINITIONS")) { // Bitnami's
-		file := firstOf(get("RABBITMQ_DEFINITIONS_FILE"), "/app/load_definition.json")
+		file := cmp.Or(get("RABBITMQ_DEFINITIONS_FILE"), "/app/load_definition.json")
 		c = c.With([]rabbitmq.Entry{{Key: "load_definitions", Value: file, Place: "RABBITMQ_LOAD_DEFINITIONS"}})
 	}
 	if ip := get("RABBITMQ_NODE_IP_ADDRESS"); ip != "" {
-		port := firstOf(get("RABBITMQ_NODE_PORT"), "5672")
+		port := cmp.Or(get("RABBITMQ_NODE_PORT"), "5672")
 		c = c.With([]rabbitmq.Entry{{Key: "listeners.tcp.default", Value: net.JoinHostPort(ip, port), Place: "RABBITMQ_NODE_IP_ADDRESS"}})
 	}
 	for _, name := range rabbitArguments {
@@ -177,4 +178,53 @@ func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
 		c = c.With(entries)
 	}
 	return c, nil
+}
+
+// environment holds environment variables by name. It is nil for a node that must not depend on them.
+type environment map[string]string
+
+// processEnvironment returns the variables of this process.
+func processEnvironment() environment {
+	env := environment{}
+	for _, pair := range os.Environ() {
+		name, _, _ := strings.Cut(pair, "=")
+		env[name] = os.Getenv(name)
+	}
+	return env
+}
+
+func (env environment) get(name string) string { return env[name] }
+
+func (env environment) lookup(name string) (string, bool) {
+	value, set := env[name]
+	return value, set
+}
+
+// pairs returns the variables for exec.Cmd. It never returns nil, which would mean those of the process.
+func (env environment) pairs() []string {
+	pairs := []string{}
+	for name, value := range env {
+		pairs = append(pairs, name+"="+value)
+	}
+	return pairs
+}
+
+// read returns the keys that RabbitMQ's files, its variables and its cookie set. If path is "", no configuration
+// file is read. See rabbitFiles for the arguments.
+func (env environment) read(path, usual string, asked bool) (c rabbitmq.Conf, err error) {
+	variables := env.get
+	if path != "" {
+		if c, variables, err = env.rabbitFiles(path, usual, asked); err != nil {
+			return nil, err
+		}
+	}
+	if c, err = env.withVariables(c, variables); err != nil {
+		return nil, err
+	}
+	for _, name := range []string{suffixVariable, serviceVariable} {
+		if env[name] != "" {
+			c = append(c, rabbitmq.Entry{Key: name, Value: env[name], Place: name})
+		}
+	}
+	return c.With(env.cookieFile(c)), nil
 }

@@ -137,8 +137,8 @@ func (r *running) Set(name, value string) error {
 // apply applies the settings that can change at runtime.
 func (p *process) apply(c *config) error {
 	p.logs.setLevel(c.logLevel)
-	budget := memoryBudget(c, p.log)
-	p.node.Tune(brokerOptions(c, p.logs))
+	budget := p.memoryBudget(c)
+	p.node.Tune(p.brokerOptions(c))
 	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.diskFreeLimit})
 	p.watcher.setLimits(budget, c.diskFreeLimit)
 	if _, err := p.relisten(c); err != nil || p.certs == nil {

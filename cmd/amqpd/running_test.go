@@ -176,7 +176,7 @@ func TestServe_SettingsOverHTTP(t *testing.T) {
 	if c.Config.Heartbeat != 7*time.Second {
 		t.Errorf("a new connection has a heartbeat of %v; want 7 s", c.Config.Heartbeat)
 	}
-	if status, text := n.ask("GET", "/settings", ""); status != 200 || strings.Count(text, `"name":`) != len(settings) {
+	if status, text := n.ask("GET", "/settings", ""); status != 200 || strings.Count(text, `"name":`) != len(commandLine(t).Defaults)-1 { // --config is a flag but no setting
 		t.Errorf("all settings: %d %s", status, text)
 	}
 }

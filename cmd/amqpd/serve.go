@@ -29,7 +29,7 @@ import (
 // seconds after which container runtimes send SIGKILL.
 const stopTimeout = 8 * time.Second
 
-// node is the part of a broker that serve uses.
+// node is the part of a broker that a process uses.
 type node interface {
 	// Serve accepts clients until l is closed, then returns nil. It recognises connections with TLS.
 	Serve(l net.Listener) error
@@ -58,7 +58,7 @@ type node interface {
 	Yield(ctx context.Context) error
 }
 
-// httpServer is the part of the management API and the metrics server that serve uses.
+// httpServer is the part of the management API and the metrics server that a process uses.
 type httpServer interface {
 	// Serve handles requests on l until Stop is called, then returns nil.
 	Serve(l net.Listener) error
@@ -72,6 +72,8 @@ type apiServer interface {
 	http.Handler
 	// Depart asks the other cluster members to remove the stopped node.
 	Depart(ctx context.Context) error
+	// Abort closes all connections.
+	Abort()
 }
 
 // services is a broker with its HTTP servers.
@@ -86,6 +88,15 @@ type opener func(*config, *process) (services, error)
 
 // process is a started node and everything around it that must be shut down.
 type process struct {
+	owner     *Process // nil for a guest
+	version   string
+	fs        disk.FS // nil means the system's
+	begin     time.Time
+	announced chan struct{} // closed when the node is first ready
+	breaker   *breaker
+	ending    context.Context // done after Server.Stop, or when the breaker has tripped
+	end       context.CancelFunc
+
 	opener     opener
 	control    *control
 	membership *membership // nil for a standalone node
@@ -112,73 +123,77 @@ type process struct {
 	broken        chan error     // an error that Serve returned before the stop
 }
 
-// serve runs a node from start to stop. The ready line goes to stdout, and logs go to stderr unless
-// log-file is set. Writing to either never blocks. Signals arrive on a channel so that tests can send
-// them.
-func serve(c *config, stdout, stderr io.Writer, signals <-chan os.Signal, open opener) error {
-	begin := time.Now()
-	p, err := prepare(c, stderr)
-	if err != nil {
-		return err
-	}
+// run runs a prepared node from start to stop.
+func (p *process) run(c *config) error {
 	defer p.closeLog()
 	defer p.control.close()
 	defer p.membership.endStandby()
-	watching, endWatch := context.WithCancel(context.Background())
-	defer endWatch()
-	go p.watchCertificates(watching)
-	p.opener = open
-	out := newLineWriter(stdout)
-	out.start()
+	defer p.end()
+	go p.watchCertificates(p.ending)
+	var owner Process // a guest has no signals and no ready line
+	if p.owner != nil {
+		owner = *p.owner
+	}
+	out := newLineWriter(cmp.Or(owner.Stdout, io.Discard))
+	out.start(nil, nil)
 	defer out.close()
 	p.announce = sync.OnceFunc(func() {
 		p.logs.flush() // earlier log lines must be visible before the ready line
-		fmt.Fprintf(out, "amqpd ready %s node=%s in %v\n", p.ready, c.nodeName, time.Since(begin).Round(time.Millisecond))
-		notifySupervisor("READY=1", p.log)
+		fmt.Fprintf(out, "amqpd ready %s node=%s in %v\n", p.ready, c.nodeName, time.Since(p.begin).Round(time.Millisecond))
+		p.supervisor.notify("READY=1")
+		close(p.announced)
 	})
-	switch err := p.start(c, signals); {
+	switch err := p.start(c, owner.Signals); {
 	case errors.Is(err, errSignalled):
 		return nil
 	case err != nil && !errors.Is(err, errInterrupted):
 		return err
 	}
-	return p.untilStopped(signals)
+	return p.untilStopped(owner.Signals)
 }
 
 // prepare does the startup steps that can fail without touching the data directory.
-func prepare(c *config, stderr io.Writer) (*process, error) {
+func prepare(c *config, o Options) (*process, error) {
 	p := &process{broken: make(chan error, 1), streams: &stream.Server{FrameMax: c.stream.frameMax, Heartbeat: c.stream.heartbeat}}
-	p.settings = newRunning(c, nil, p.apply)
+	p.owner, p.fs, p.opener, p.version = o.Process, o.fs, o.open, broker.Version
+	p.begin, p.announced, p.breaker = time.Now(), make(chan struct{}), newBreaker()
+	p.ending, p.end = context.WithCancel(p.breaker.tripped)
 	p.watched = p.certificateFiles(c)
 	var err error
 	if p.certs, err = loadCertificates(c); err != nil {
-		return nil, usageError{err}
+		return nil, asUsage(err)
 	}
-	l, err := openLogs(c, stderr)
+	l, err := openLogs(c, cmp.Or(o.Log, io.Discard))
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.ENXIO): // a full disk, or a pipe without a reader yet
 		return nil, err
 	case err != nil:
-		return nil, usageError{err}
+		return nil, asUsage(err)
 	}
-	p.logs, p.log, p.settings.log = l, l.log, l.log
+	p.logs, p.log, p.settings = l, l.log, newRunning(c, l.log, p.apply)
+	identity := ctl.Identity{Node: c.nodeName, PluginsFile: c.pluginsFile, RabbitMQVersion: rabbitmq.VersionOf(c.generation)}
+	if p.owner != nil {
+		p.version, p.supervisor.socket, identity.PID = cmp.Or(p.owner.Version, p.version), os.Getenv("NOTIFY_SOCKET"), os.Getpid()
+		p.logs.crashes = c.logFile != ""
+	}
+	if p.logs.crashes {
+		p.logs.logCrashes()
+	}
 	logUnused(p.log, c.unused)
 	p.supervisor.log, p.postponed = p.log, make(chan *order, 1)
 	if p.membership, err = newMembership(c, func(conn net.Conn) { p.control.takeRemote(conn) }, p.log); err != nil {
 		p.closeLog()
-		return nil, usageError{err}
+		return nil, asUsage(err)
 	}
-	c.cluster.membership = p.membership
-	p.control = startControl(ctl.Identity{
-		Node: c.nodeName, PID: os.Getpid(), PluginsFile: c.pluginsFile, RabbitMQVersion: rabbitmq.VersionOf(c.generation),
-	}, p.settings, p.log)
+	p.control = startControl(identity, p.settings, p.log)
+	p.breaker.connect(commandSockets, p.control.abort)
 	return p, nil
 }
 
 // start opens the broker and starts accepting clients.
 func (p *process) start(c *config, signals <-chan os.Signal) error {
 	begin := time.Now()
-	budget := memoryBudget(c, p.log)
+	budget := p.memoryBudget(c)
 	defer p.control.setBooting(false)
 	defer p.supervisor.status("")
 	opened, err := p.open(c, signals)
@@ -190,16 +205,20 @@ func (p *process) start(c *config, signals <-chan os.Signal) error {
 	}
 	p.services, p.halted = opened, false
 	p.control.listen(c.dataDir)
-	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.diskFreeLimit})
-	p.watcher = startWatcher(p.log, p.gauges(c, budget)...)
+	p.breaker.connect(httpSockets, p.api.Abort)
+	limits := broker.Limits{Memory: budget, DiskFree: c.diskFreeLimit}
+	p.node.SetLimits(limits)
+	p.watcher = watchAlarms(c.dataDir, limits, p.node.SetAlarm, p.log)
+	if err := p.breaker.cause(); err != nil {
+		return errors.Join(err, p.stop())
+	}
 	if p.ready, err = p.listen(c); err != nil {
 		return errors.Join(err, p.stop())
 	}
 	p.control.open(p.api)
-	p.log.Info("ready", "version", version, "console", p.consoleURL(c), "node", c.nodeName, "data_dir", c.dataDir, "memory_limit", budget,
+	p.log.Info("ready", "version", p.version, "console", p.consoleURL(c), "node", c.nodeName, "data_dir", c.dataDir, "memory_limit", budget,
 		"took", time.Since(begin).Round(time.Millisecond), "status", "Server startup complete") // RabbitMQ's text, which test suites wait for
 	p.announce()
-	releaseParent()
 	if p.reloadPending {
 		p.reloadPending = false
 		p.reload(p.readAgain)
@@ -224,38 +243,29 @@ func (c *config) checkMemoryLimit() error {
 	return nil
 }
 
-// totalMemory returns the bytes that relative limits refer to.
-func (c *config) totalMemory() uint64 { return cmp.Or(c.memoryTotal, memory.Total()) }
+// memoryBytes returns memory-limit in bytes, or 0 if it is a fraction of an unknown total.
+func (c *config) memoryBytes() uint64 { return c.memoryLimit.of(cmp.Or(c.memoryTotal, memory.Total())) }
 
-// memoryBudget returns the memory limit in bytes, or 0 for none, and configures the garbage collector
-// for it.
-func memoryBudget(c *config, log *slog.Logger) uint64 {
-	limit := c.memoryLimit.of(c.totalMemory())
+// memoryBudget returns the memory limit in bytes, or 0 for none. A node that owns its process also
+// sizes the buffers and configures the garbage collector for it.
+func (p *process) memoryBudget(c *config) uint64 {
+	limit := c.memoryBytes()
 	if limit == 0 {
-		log.Warn("no memory alarm: cannot determine the system's memory size; set memory-limit to a size")
+		p.log.Warn("no memory alarm: cannot determine the system's memory size; set memory-limit to a size")
 	} else if limit < emptyNodeMemory {
-		log.Warn("memory-limit is below what an empty node needs, so publishers will be blocked", "limit", limit, "needed", emptyNodeMemory)
+		p.log.Warn("memory-limit is below what an empty node needs, so publishers will be blocked", "limit", limit, "needed", emptyNodeMemory)
 	}
-	budget.SetLimit(limit)
-	boundHeap(limit, os.Getenv("GOMEMLIMIT"))
+	if p.owner != nil {
+		budget.SetLimit(limit)
+		boundHeap(limit, os.Getenv("GOMEMLIMIT"))
+	}
 	return limit
 }
 
-// gauges returns the gauges behind the node's alarms. budget is the memory limit in bytes.
-func (p *process) gauges(c *config, budget uint64) []*gauge {
-	free := func(uint64) (uint64, error) { return disk.SystemFS{}.Free(c.dataDir) }
-	return []*gauge{
-		memoryGauge(budget, releasing(memory.Resident, releaseMemory),
-			func(on bool) { p.node.SetAlarm(broker.AlarmMemory, on) }),
-		diskGauge(c.diskFreeLimit, free,
-			func(on bool) { p.node.SetAlarm(broker.AlarmDisk, on) }),
-	}
-}
-
-// untilStopped handles signals and orders until one of them, or a listener failure, stops the node.
+// untilStopped handles signals and orders until one of them, Server.Stop or a failure stops the node.
 func (p *process) untilStopped(signals <-chan os.Signal) error {
 	for {
-		orders := p.control.orders
+		orders := p.control.Orders()
 		if len(p.postponed) > 0 {
 			orders = p.postponed
 		}
@@ -264,18 +274,18 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 			if o.what == ctl.Stop {
 				p.log.Info("stopping as requested by a command")
 				err := p.stopUnless(signals)
-				o.done <- err // scripts start the next process after this reply
+				o.reply(err) // scripts start the next process after this reply
 				return err
 			}
 			err := p.handleOrder(o, signals)
 			if errors.Is(err, errSignalled) {
-				o.done <- err
+				o.reply(err)
 				return nil
 			}
 			if p.halted {
 				p.membership.standBy()
 			}
-			o.done <- err
+			o.reply(err)
 		case s := <-signals:
 			switch {
 			case s == syscall.SIGHUP && p.halted:
@@ -287,9 +297,11 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 			}
 			p.log.Info("stopping; a second signal stops immediately", "signal", s.String())
 			return p.stopUnless(signals)
+		case <-p.ending.Done():
+			return p.stopUnless(signals)
 		case err := <-p.broken:
 			p.log.Error("stopping: a listener failed", "error", err)
-			return failure{errors.Join(err, p.stop())}
+			return asFailure(errors.Join(err, p.stop()))
 		}
 	}
 }
@@ -302,13 +314,13 @@ func (p *process) stopUnless(signals <-chan os.Signal) error {
 		select {
 		case err := <-stopped:
 			if err != nil {
-				return failure{err}
+				return asFailure(err)
 			}
 			p.log.Info("stopped")
 			return nil
 		case s := <-signals:
 			if s != syscall.SIGHUP {
-				return failure{fmt.Errorf("stopped immediately by a second signal (%v)", s)}
+				return asFailure(fmt.Errorf("stopped immediately by a second signal (%v)", s))
 			}
 		}
 	}
@@ -321,7 +333,7 @@ func (p *process) stop() error {
 		return nil
 	}
 	p.halted = true
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	ctx, cancel := context.WithTimeout(p.breaker.tripped, stopTimeout)
 	defer cancel()
 	p.listeners.close()
 	p.watcher.stop()

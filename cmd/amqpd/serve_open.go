@@ -9,7 +9,7 @@ import (
 	"amqpd/ctl"
 )
 
-// errSignalled aborts a start when a stop signal arrives.
+// errSignalled means that a signal or a command has stopped the node before it was ready.
 var errSignalled = errors.New("told to stop before the node was ready")
 
 // statusEvery is how often a node that waits for its cluster updates systemd's status line.
@@ -43,7 +43,7 @@ func (p *process) open(c *config, signals <-chan os.Signal) (services, error) {
 			return r.services, r.err
 		case waiting = <-p.membership.started():
 			p.control.listen(c.dataDir)
-			orders = p.control.orders
+			orders = p.control.Orders()
 		case <-status.C:
 			if waiting != nil {
 				p.supervisor.status("This node " + waiting.Waits())
@@ -75,9 +75,9 @@ func (p *process) handleOrderWhileWaiting(o *order, waiting *joining) (postponed
 		waiting.interrupt()
 		return true
 	case ctl.StartApp: // as in RabbitMQ
-		o.done <- nil
+		o.reply(nil)
 	default:
-		o.done <- errRuns
+		o.reply(errRuns)
 	}
 	return false
 }

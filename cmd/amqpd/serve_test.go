@@ -10,17 +10,16 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
-
-	"net/url"
-	"strconv"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
@@ -129,6 +128,20 @@ func (fakeHTTPServer) Depart(context.Context) error { return nil }
 // ServeHTTP responds with 200.
 func (fakeHTTPServer) ServeHTTP(http.ResponseWriter, *http.Request) {}
 
+// Abort does nothing.
+func (fakeHTTPServer) Abort() {}
+
+// serve runs a node that owns its process from start to stop, as the command does.
+func serve(in Input, stdout io.Writer, signals <-chan os.Signal, open opener) error {
+	s, err := Start(context.Background(), Options{Settings: in.Flags, open: open, Process: &Process{
+		Version: "1.2.3", Stdout: stdout, Signals: signals, Profiles: fakeHTTPServer{},
+	}})
+	if err != nil {
+		return err
+	}
+	return s.Wait()
+}
+
 // served is a call of serve that runs in the background.
 type served struct {
 	ready   string // the ready line
@@ -148,14 +161,11 @@ func startServe(t *testing.T, n *fakeNode, args ...string) *served {
 // startServing is like startServe, with a custom opener.
 func startServing(t *testing.T, open opener, args ...string) *served {
 	t.Helper()
-	c, err := load(t, "", "", append([]string{"--data-dir", t.TempDir(), "--node-name", "n@h", "--amqp-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:0", "--log-level", "error"}, args...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := commandLine(t, append([]string{"--data-dir", t.TempDir(), "--node-name", "n@h", "--amqp-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0", "--metrics-listen", "127.0.0.1:0", "--log-level", "error"}, args...)...)
 	s := &served{signals: make(chan os.Signal, 4), result: make(chan error, 1)}
 	out, in := io.Pipe()
 	go func() {
-		err := serve(c, in, io.Discard, s.signals, open)
+		err := serve(c, in, s.signals, open)
 		in.Close()
 		s.result <- err
 	}()
@@ -299,7 +309,7 @@ func TestServe_SecondSignalLeavesAtOnce(t *testing.T) {
 	s.signals <- syscall.SIGHUP // changes nothing
 	s.signals <- syscall.SIGTERM
 	err := <-s.result
-	if failed := (failure{}); !errors.As(err, &failed) || !strings.Contains(err.Error(), "immediately by a second signal") {
+	if exitCode(err) != exitFailed || !strings.Contains(err.Error(), "immediately by a second signal") {
 		t.Errorf("ended with %v", err)
 	}
 }
@@ -308,7 +318,7 @@ func TestServe_FailedListenerStopsTheNode(t *testing.T) {
 	n := &fakeNode{serveErr: errors.New("no more sockets")}
 	s := startServe(t, n)
 	err := <-s.result
-	if failed := (failure{}); !errors.As(err, &failed) || !strings.Contains(err.Error(), "no more sockets") || n.stopped != 1 {
+	if exitCode(err) != exitFailed || !strings.Contains(err.Error(), "no more sockets") || n.stopped != 1 {
 		t.Errorf("ended with %v after %d stops", err, n.stopped)
 	}
 }
@@ -317,7 +327,7 @@ func TestServe_StopThatFails(t *testing.T) {
 	s := startServe(t, &fakeNode{stopErr: errors.New("disk went away")})
 	s.signals <- syscall.SIGTERM
 	err := <-s.result
-	if failed := (failure{}); !errors.As(err, &failed) || err.Error() != "the stop was not clean: disk went away" {
+	if exitCode(err) != exitFailed || err.Error() != "the stop was not clean: disk went away" {
 		t.Errorf("ended with %v", err)
 	}
 }
@@ -340,7 +350,7 @@ func TestServe_AddressRefusalsCloseTheNode(t *testing.T) {
 		if s.ready != "" || err == nil || err.Error() != test.want || n.stopped != 1 {
 			t.Errorf("ready %q, ended with %v after %d stops; want %s", s.ready, err, n.stopped, test.want)
 		}
-		if failed := (failure{}); errors.As(err, &failed) {
+		if exitCode(err) == exitFailed {
 			t.Errorf("%v is a failure; want a refusal, exit code 2", err)
 		}
 	}
@@ -364,20 +374,17 @@ func TestServe_AlarmsFromTheFirstReadingOn(t *testing.T) {
 }
 
 func TestServe_SignalWhileOpening(t *testing.T) {
-	c, err := load(t, "", "", "--amqp-listen", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := commandLine(t, "--amqp-listen", "127.0.0.1:0")
 	signals, release := make(chan os.Signal, 2), make(chan struct{})
 	signals <- syscall.SIGHUP
 	signals <- syscall.SIGTERM
-	err = serve(c, io.Discard, io.Discard, signals, func(*config, *process) (services, error) {
+	err := serve(c, io.Discard, signals, func(*config, *process) (services, error) {
 		<-release
 		return services{node: &fakeNode{}, api: fakeHTTPServer{}, metrics: fakeHTTPServer{}}, nil
 	})
 	close(release)
-	if err != nil {
-		t.Errorf("ended with %v; want nil", err)
+	if !errors.Is(err, errSignalled) {
+		t.Errorf("ended with %v", err)
 	}
 }
 
@@ -386,11 +393,8 @@ func TestServe_RefusalsBeforeTheDataDirectory(t *testing.T) {
 		{"--log-file", "/nowhere/amqpd.log"},
 		{"--amqps-listen", "127.0.0.1:0", "--tls-cert", "/nowhere", "--tls-key", "/nowhere"},
 	} {
-		c, err := load(t, "", "", args...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = serve(c, io.Discard, io.Discard, nil, func(*config, *process) (services, error) {
+		c := commandLine(t, args...)
+		err := serve(c, io.Discard, nil, func(*config, *process) (services, error) {
 			t.Errorf("%q: the data directory was opened", args)
 			return services{node: &fakeNode{}, api: fakeHTTPServer{}, metrics: fakeHTTPServer{}}, nil
 		})
@@ -405,16 +409,12 @@ func TestProfiler(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := startProfiler(l, slog.New(slog.DiscardHandler))
-	for path, want := range map[string]int{"/debug/pprof/": 200, "/debug/pprof/heap": 200, "/debug/pprof/cmdline": 200, "/": 404} {
-		r, err := http.Get(fmt.Sprintf("http://%s%s", l.Addr(), path))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Body.Close()
-		if r.StatusCode != want {
-			t.Errorf("%s: %s; want %d", path, r.Status, want)
-		}
+	p := startProfiler(l, fakeHTTPServer{}, slog.New(slog.DiscardHandler))
+	r, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/", l.Addr()))
+	noError(t, err)
+	r.Body.Close()
+	if r.StatusCode != http.StatusOK {
+		t.Error(r.Status)
 	}
 	p.stop(t.Context())
 	if c, err := net.Dial("tcp", l.Addr().String()); err == nil {

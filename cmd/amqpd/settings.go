@@ -100,6 +100,7 @@ type config struct {
 	logFile     string // path; "" means stderr
 	auditLog    string // path; "" means the main log
 	pprofListen string // host:port; "" means off
+	usualListen string // see Input.Listen
 
 	texts   map[string]string // the unparsed values, by key
 	sources map[string]string // where each value came from, by key
@@ -166,7 +167,7 @@ var listenRows = []setting{
 		key: "rabbitmq-generation", kind: "3|4", def: "3",
 		changes: atStart,
 		doc:     "the RabbitMQ whose defaults apply and whose version is announced: 3 for 3.13.7, 4 for 4.2.5; set the same on all nodes of a cluster",
-		set:     into(func(c *config) *int { return &c.generation }, oneOf([]choice[int]{{"3", 3}, {"4", 4}})),
+		set:     into(func(c *config) *int { return &c.generation }, oneOf([]choice[int]{means("3", 3), means("4", 4)})),
 	},
 	{
 		key: "amqp-listen", kind: "addresses", def: ":5672",
@@ -464,7 +465,7 @@ var nodeRows = []setting{
 		changes: immediately,
 		doc:     "type of durable queues that are declared or imported without one, in virtual hosts that have no default of their own",
 		rabbit:  rabbitKeys{keys: "default_queue_type", text: each(queueTypeOf)},
-		set:     into(func(c *config) *string { return &c.defaultQueueType }, oneOf([]choice[string]{{"classic", ""}, {"quorum", "quorum"}})),
+		set:     into(func(c *config) *string { return &c.defaultQueueType }, oneOf([]choice[string]{means("classic", ""), means("quorum", "quorum")})),
 	},
 	{
 		key: "sync", kind: "always|interval|os", def: "always",
@@ -602,9 +603,9 @@ func (s *setting) shown(text string) string {
 }
 
 // into combines a parser with the field that stores its result.
-func into[T any](field func(*config) *T, parse func(string) (T, error)) func(*config, string) error {
+func into[T any](field func(*config) *T, parser func(string) (T, error)) func(*config, string) error {
 	return func(c *config, text string) error {
-		v, err := parse(text)
+		v, err := parser(text)
 		if err != nil {
 			return err
 		}

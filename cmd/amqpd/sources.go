@@ -1,24 +1,33 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
-	"os"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
 	"amqpd/ctl"
 	"amqpd/rabbitmq"
 )
 
+// Input is what settings are read from, apart from the files that it names.
+type Input struct {
+	Flags    map[string]string // by key, or fileFlag
+	Defaults map[string]string // likewise; they replace those of the table
+	Env      environment
+	// Listen, if set, replaces the usual address of a protocol that is switched on without one.
+	Listen string
+}
+
 // sources holds everything that settings are read from. The first source with a value wins: flag,
 // AMQPD_ variable, RabbitMQ's variables and files, settings file.
 type sources struct {
-	flags *pflag.FlagSet
+	Input
 	rabbitmq.Conf
 	file string       // path of the settings file, or ""
 	own  *viper.Viper // the contents of that file
@@ -26,61 +35,49 @@ type sources struct {
 
 // openSources reads all sources. --config may name a settings file, a RabbitMQ configuration file, or
 // a directory of RabbitMQ's files.
-func openSources(flags *pflag.FlagSet) (*sources, error) {
-	s := &sources{flags: flags, own: viper.New()}
-	flag := flags.Lookup(fileFlag)
-	path, asked, usual := flag.Value.String(), flag.Changed, ""
+func openSources(in Input) (*sources, error) {
+	known := append(keysOf(settings), fileFlag)
+	for _, key := range slices.Sorted(maps.Keys(in.Flags)) {
+		if !slices.Contains(known, key) {
+			return nil, fmt.Errorf("there is no setting %s; %s", key, suggest("", key, known, "amqpd --help lists them"))
+		}
+	}
+	s := &sources{Input: in, own: viper.New()}
+	path, asked := in.Flags[fileFlag]
+	usual := ""
 	if !asked {
-		named := firstOf(os.Getenv(variable(fileFlag)), os.Getenv("RABBITMQ_CONFIG_FILE"))
-		if named != "" && os.Getenv(variable(fileFlag)) == "" {
+		path = in.Defaults[fileFlag]
+		named := cmp.Or(s.Env[variable(fileFlag)], s.Env["RABBITMQ_CONFIG_FILE"])
+		if named != "" && s.Env[variable(fileFlag)] == "" {
 			usual = path // RabbitMQ's variable moves only the main file
 		}
-		path, asked = firstOf(named, path), named != ""
+		path, asked = cmp.Or(named, path), named != ""
 	}
 	var err error
-	variables := os.Getenv
-	switch ext := filepath.Ext(path); {
-	case path == "":
-	case slices.Contains([]string{".yaml", ".yml", ".toml"}, ext):
-		s.own, err = readSettingsFile(path)
-		s.file = path
-	default:
-		s.Conf, variables, err = rabbitFiles(path, usual, asked)
+	if slices.Contains([]string{".yaml", ".yml", ".toml"}, filepath.Ext(path)) {
+		if s.own, err = readSettingsFile(path); err != nil {
+			return nil, err
+		}
+		s.file, path = path, ""
 	}
-	if err != nil {
-		return nil, err
-	}
-	if s.Conf, err = withVariables(s.Conf, variables); err != nil {
-		return nil, err
-	}
-	s.Conf = s.With(cookieFile(s.Conf))
-	return s, nil
+	s.Conf, err = s.Env.read(path, usual, asked)
+	return s, err
 }
 
 // value returns the value of a RabbitMQ key, or "" if it is not set.
 func (s *sources) value(key string) string { return valueOf(s.Find([]string{key}), key) }
 
-// firstOf returns the first non-empty text.
-func firstOf(texts ...string) string {
-	for _, text := range texts {
-		if text != "" {
-			return text
-		}
-	}
-	return ""
-}
-
 // find returns a setting's text and its source, worded as the subject of an error message. An empty
 // environment variable counts as not set.
 func (s *sources) find(row setting) (text, place string, err error) {
-	if s.flags.Changed(row.key) {
-		return s.flags.Lookup(row.key).Value.String(), "--" + row.key, nil
+	if text, given := s.Flags[row.key]; given {
+		return text, "--" + row.key, nil
 	}
-	if text := os.Getenv(variable(row.key)); text != "" {
+	if text := s.Env[variable(row.key)]; text != "" {
 		return text, variable(row.key), nil
 	}
 	if text, from, is := row.rabbit.find(s.Conf); is && !slices.ContainsFunc(listenersOf[row.key], s.setHere) {
-		return text, placeOf(from), nil
+		return text, s.Env.placeOf(from), nil
 	}
 	if value := s.own.Get(row.key); value != nil {
 		place = row.key + " in " + s.file
@@ -89,7 +86,10 @@ func (s *sources) find(row setting) (text, place string, err error) {
 		}
 		return text, place, err
 	}
-	return s.flags.Lookup(row.key).Value.String(), byDefault, nil
+	if text, replaced := s.Defaults[row.key]; replaced {
+		return text, byDefault, nil
+	}
+	return row.def, byDefault, nil
 }
 
 // listenersOf lists the address settings that belong to each plugin's switch. Setting one of them
@@ -98,7 +98,7 @@ var listenersOf = map[string][]string{"management": {"http-listen", "https-liste
 
 // setHere reports whether a flag, an AMQPD_ variable or the settings file sets a key.
 func (s *sources) setHere(key string) bool {
-	return s.flags.Changed(key) && s.flags.Lookup(key).Value.String() != "" || os.Getenv(variable(key)) != "" || s.own.GetString(key) != ""
+	return s.Flags[key] != "" || s.Env[variable(key)] != "" || s.own.GetString(key) != ""
 }
 
 // byDefault is the source of a setting that is not set.
@@ -136,7 +136,7 @@ func (s *sources) unused() ([]unusedKey, error) {
 			return nil, err
 		}
 		if why != "" {
-			idle = append(idle, unusedKey{e.Key, e.Place, why})
+			idle = append(idle, unusedKey{key: e.Key, place: e.Place, why: why})
 		}
 	}
 	return idle, nil
@@ -181,7 +181,7 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	if meant, near := misspelledRestriction(e.Key); near && why != rabbitmq.NotInBackend { // that stops only a node that uses the backend
 		return "", fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; did you mean %s, which restricts access?", e.Place, e.Key, meant)
 	}
-	return firstOf(why, "amqpd does not know it"), nil
+	return cmp.Or(why, "amqpd does not know it"), nil
 }
 
 // has reports whether the setting uses key.

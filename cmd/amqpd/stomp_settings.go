@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"amqpd/amqp"
+	"amqpd/cluster/meta"
 	"amqpd/protocol"
 	"amqpd/protocol/stomp"
 	"amqpd/protocol/websocket"
@@ -24,7 +25,7 @@ type stompSettings struct {
 var stompPlugin = &protocolPlugin{
 	name: "stomp", title: "STOMP", port: "61613", tlsPort: "61614", webPort: "15674", webTLSPort: "15673",
 	field: func(c *config) *pluginListeners { return &c.stomp.pluginListeners },
-	protocol: func(c *config, _ node) protocol.Protocol {
+	protocol: func(c *config, _ func() *meta.View) protocol.Protocol {
 		o := c.stomp.options
 		o.User, o.Password = cmp.Or(o.User, c.anonymous.user), cmp.Or(o.Password, c.anonymous.password)
 		o.MaxFrameSize, o.NoLineBreak = int(c.stomp.maxFrameSize), !c.stomp.trailingLF
@@ -97,7 +98,7 @@ var stompRows = slices.Concat([]setting{
 		changes: atStart,
 		doc:     "type of the WebSocket messages that STOMP clients get; a frame that is not UTF-8 is always binary",
 		rabbit:  rabbitKeys{keys: "web_stomp.ws_frame"},
-		set:     into(func(c *config) *bool { return &c.stomp.textFrames }, oneOf([]choice[bool]{{"text", true}, {"binary", false}})),
+		set:     into(func(c *config) *bool { return &c.stomp.textFrames }, oneOf([]choice[bool]{means("text", true), means("binary", false)})),
 	},
 	switchRow("web-stomp-http-auth", "web_stomp.use_http_auth", func(c *config) *bool { return &c.stomp.options.HTTPLogin },
 		"ignore the login in CONNECT over WebSocket, and use the HTTP request's basic authentication or else stomp-default-user"),

@@ -113,10 +113,11 @@ func advertisedHost(text string) (string, error) {
 	return text, nil
 }
 
-// addresses returns where the stream protocol is served without TLS.
-func (s *streamSettings) addresses() []string {
+// streamAddresses returns where the stream protocol is served without TLS.
+func (c *config) streamAddresses() []string {
+	s := &c.stream
 	if len(s.listen) == 0 && s.plugin && !s.closed {
-		return []string{usualStreamAddress}
+		return []string{cmp.Or(c.usualListen, usualStreamAddress)}
 	}
 	return s.listen
 }
@@ -139,7 +140,7 @@ func streamAddress(given protocol.Address, configured []string, open []net.Liste
 func (p *process) advertiseStreams(c *config, open map[string][]net.Listener) {
 	s := &c.stream
 	tls := protocol.Address{Host: cmp.Or(s.tls.Host, s.plain.Host), Port: s.tls.Port}
-	p.node.SetStreamAddresses(streamAddress(s.plain, s.addresses(), open["stream-listen"], c.nodeName),
+	p.node.SetStreamAddresses(streamAddress(s.plain, c.streamAddresses(), open["stream-listen"], c.nodeName),
 		streamAddress(tls, s.tlsListen, open["stream-tls-listen"], c.nodeName))
 }
 

@@ -31,11 +31,11 @@ func TestLoadConfig_StreamPortIsClosedUnlessAskedFor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if open := strings.Join(got.stream.addresses(), ","); open != c.want {
+		if open := strings.Join(got.streamAddresses(), ","); open != c.want {
 			t.Errorf("%s with %s opens %q, want %q", c.text, c.plugins, open, c.want)
 		}
 	}
-	if c, err := load(t, "", ""); err != nil || len(c.stream.addresses()) > 0 {
+	if c, err := load(t, "", ""); err != nil || len(c.streamAddresses()) > 0 {
 		t.Errorf("by default: %v, %v", c.stream, err)
 	}
 	c, err := load(t, "r.conf", "queue_types.stream.enabled = false")

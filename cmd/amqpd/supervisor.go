@@ -3,37 +3,36 @@ package main
 import (
 	"log/slog"
 	"net"
-	"os"
 	"time"
 )
 
 // supervisor reports the node's state to systemd, if systemd started the node with Type=notify.
 type supervisor struct {
-	log   *slog.Logger
-	shown string // the status line that was sent last
+	log    *slog.Logger
+	socket string // "" if there is no systemd to report to
+	shown  string // the status line that was sent last
 }
 
 // status sets the line that systemctl status shows. "" removes it.
 func (s *supervisor) status(text string) {
 	if text = oneLine(text); text != s.shown {
 		s.shown = text
-		notifySupervisor("STATUS="+text, s.log)
+		s.notify("STATUS=" + text)
 	}
 }
 
-// notifySupervisor sends one sd_notify(3) assignment.
-func notifySupervisor(state string, log *slog.Logger) {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
+// notify sends one sd_notify(3) assignment.
+func (s *supervisor) notify(state string) {
+	if s.socket == "" {
 		return
 	}
-	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
+	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: s.socket, Net: "unixgram"})
 	if err == nil {
 		defer c.Close()
 		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // cannot fail on a socket
 		_, err = c.Write([]byte(state))
 	}
 	if err != nil {
-		log.Warn("could not report the node's state to systemd", "state", state, "error", err)
+		s.log.Warn("could not report the node's state to systemd", "state", state, "error", err)
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"slices"
@@ -44,7 +45,7 @@ func loadCertificates(c *config) (*certificates, error) {
 // listensWithTLS reports whether any listener for clients speaks TLS, or will once its plugin is enabled.
 func (c *config) listensWithTLS() bool {
 	return c.messagingHasTLS() || c.webHasTLS() || len(c.metricsTLSListen) > 0 ||
-		slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.tls != nil && len(l.addresses) > 0 })
+		slices.ContainsFunc(c.pluginListeners(), func(l pluginListener) bool { return l.secure && len(l.addresses) > 0 })
 }
 
 // messagingHasTLS reports whether a listener uses the certificates of AMQP.
@@ -62,18 +63,18 @@ func (c *config) webHasTLS() bool {
 func (s *certificates) load(c *config) (err error) {
 	var forAMQP, forWeb, forMetrics *serverTLS
 	if c.messagingHasTLS() {
-		forAMQP, err = c.tlsForAMQP()
+		forAMQP, err = tlsForAMQP(c)
 	}
 	if c.webHasTLS() && err == nil {
-		forWeb, err = c.tlsForHTTP(webTLS)
+		forWeb, err = tlsForHTTP(c, webTLS)
 	}
 	if len(c.metricsTLSListen) > 0 && err == nil {
-		forMetrics, err = c.tlsForHTTP(metricsTLS)
+		forMetrics, err = tlsForHTTP(c, metricsTLS)
 	}
 	forWebSockets := map[*protocolPlugin]*serverTLS{}
 	for _, pl := range protocolPlugins {
 		if err == nil && c.pluginHasTLS(func(l pluginListener) bool { return l.web && l.plugin == pl }) {
-			forWebSockets[pl], err = c.tlsForWebSocket(pl.webTLS())
+			forWebSockets[pl], err = tlsForWebSocket(c, pl.webTLS())
 		}
 	}
 	if err != nil {
@@ -89,8 +90,8 @@ func (s *certificates) load(c *config) (err error) {
 }
 
 // tlsForAMQP builds the TLS configuration of the AMQP listeners.
-func (c *config) tlsForAMQP() (*serverTLS, error) {
-	m, err := c.loadTLS(c.tls, amqpTLS.prefix, amqpTLS.prefix)
+func tlsForAMQP(c *config) (*serverTLS, error) {
+	m, err := loadTLS(c, c.tls, amqpTLS.prefix, amqpTLS.prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -109,13 +110,13 @@ func (c *config) tlsForAMQP() (*serverTLS, error) {
 
 // tlsForHTTP builds the TLS configuration of a group's HTTP listeners. They offer HTTP/2. They request
 // a client certificate only if the group has a CA, because their users log in with a password.
-func (c *config) tlsForHTTP(g tlsGroup) (*serverTLS, error) {
+func tlsForHTTP(c *config, g tlsGroup) (*serverTLS, error) {
 	own, pair := *g.field(c), g.prefix
 	if own.cert == "" {
 		pair = amqpTLS.prefix
 	}
 	s := own.or(c.tls)
-	m, err := c.loadTLS(s, g.prefix, pair)
+	m, err := loadTLS(c, s, g.prefix, pair)
 	if err != nil {
 		return nil, err
 	}
@@ -128,8 +129,8 @@ func (c *config) tlsForHTTP(g tlsGroup) (*serverTLS, error) {
 }
 
 // tlsForWebSocket is tlsForHTTP without HTTP/2, which has no upgrade.
-func (c *config) tlsForWebSocket(g tlsGroup) (*serverTLS, error) {
-	s, err := c.tlsForHTTP(g)
+func tlsForWebSocket(c *config, g tlsGroup) (*serverTLS, error) {
+	s, err := tlsForHTTP(c, g)
 	if err == nil {
 		s.config.NextProtos = []string{"http/1.1"}
 	}
@@ -137,9 +138,9 @@ func (c *config) tlsForWebSocket(g tlsGroup) (*serverTLS, error) {
 }
 
 // loadTLS reads the files of a listener; see tlsSettings.options.
-func (c *config) loadTLS(s tlsSettings, prefix, pair string) (*pki.Material, error) {
+func loadTLS(c *config, s tlsSettings, prefix, pair string) (*pki.Material, error) {
 	o := s.options(prefix, pair)
-	o.Names.CRLCheck = firstOf(c.sources[o.Names.CRLCheck], o.Names.CRLCheck)
+	o.Names.CRLCheck = cmp.Or(c.source(o.Names.CRLCheck), o.Names.CRLCheck)
 	if s.ca == "" { // no client is asked for a certificate
 		o.CRLCheck = pki.CRLOff
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -9,11 +10,12 @@ import (
 	"amqpd/rabbitmq"
 )
 
-var crlChecks = []choice[pki.CRLCheck]{{"off", pki.CRLOff}, {"peer", pki.CRLPeer}, {"chain", pki.CRLChain}, {"best-effort", pki.CRLBestEffort}}
+// crlChecks are the ways to check for revocation.
+var crlChecks = []choice[pki.CRLCheck]{means("off", pki.CRLOff), means("peer", pki.CRLPeer), means("chain", pki.CRLChain), means("best-effort", pki.CRLBestEffort)}
 
 // crlCheckOf translates the values of RabbitMQ's crl_check.
 func crlCheckOf(text string) string {
-	return firstOf(map[string]string{"false": "off", "true": "chain", "best_effort": "best-effort"}[text], text)
+	return cmp.Or(map[string]string{"false": "off", "true": "chain", "best_effort": "best-effort"}[text], text)
 }
 
 // crlByHTTP represents RabbitMQ's source "http" in tls-crl.

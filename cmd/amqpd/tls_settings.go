@@ -67,6 +67,7 @@ type tlsGroup struct {
 	ca func([]rabbitmq.Entry) (string, bool)
 }
 
+// The groups of TLS settings, apart from those of WebSocket listeners.
 var (
 	amqpTLS = tlsGroup{
 		prefix: "tls-", field: func(c *config) *tlsSettings { return &c.tls }, changes: connections, rabbit: "ssl_options",
@@ -108,8 +109,8 @@ func (g tlsGroup) keys(options string) string {
 
 // rows returns the group's settings.
 func (g tlsGroup) rows() []setting {
-	text := func(field func(*tlsSettings) *string, parse func(string) (string, error)) func(*config, string) error {
-		return into(func(c *config) *string { return field(g.field(c)) }, parse)
+	text := func(field func(*tlsSettings) *string, parser func(string) (string, error)) func(*config, string) error {
+		return into(func(c *config) *string { return field(g.field(c)) }, parser)
 	}
 	rows := []setting{
 		{

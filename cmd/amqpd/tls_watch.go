@@ -77,10 +77,13 @@ func (p *process) watchCertificates(ctx context.Context) {
 func (p *process) certificateFiles(c *config) (all []*watchedFiles) {
 	if c.listensWithTLS() {
 		paths := func() []string {
-			c := p.settings.inEffect()
+			c := c
+			if p.settings != nil { // nil at the first reading
+				c = p.settings.inEffect()
+			}
 			groups := []tlsSettings{c.tls, c.webTLS, c.metricsTLS}
 			for _, pl := range protocolPlugins {
-				groups = append(groups, pl.field(c).webTLS)
+				groups = append(groups, *pl.webTLS().field(c))
 			}
 			return filesOf(groups...)
 		}

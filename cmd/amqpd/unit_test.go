@@ -85,7 +85,7 @@ func TestUnit_RestartsOnlyWhenUseful(t *testing.T) {
 func TestUnit_Command(t *testing.T) {
 	words := strings.Fields(unit(t)["ExecStart"])
 	flags := pflag.NewFlagSet("unit", pflag.ContinueOnError)
-	addSettings(flags, settings)
+	addSettings(flags)
 	if err := flags.Parse(words[1:]); err != nil || filepath.Base(words[0]) != "amqpd" || flags.NArg() > 0 {
 		t.Errorf("%q: %v", words, err)
 	}

@@ -18,24 +18,25 @@ import (
 	"amqpd/store"
 )
 
-// This file holds the parsers of the settings table. Each error completes a sentence; see setting.set.
-
 // choice is one allowed value of an enumerated setting.
 type choice[T any] struct {
 	word  string
 	value T
 }
 
+// means returns the choice in which word stands for value.
+func means[T any](word string, value T) choice[T] { return choice[T]{word, value} }
+
 var logLevels = []choice[slog.Level]{
-	{"debug", slog.LevelDebug}, {"info", slog.LevelInfo}, {"warn", slog.LevelWarn}, {"error", slog.LevelError},
+	means("debug", slog.LevelDebug), means("info", slog.LevelInfo), means("warn", slog.LevelWarn), means("error", slog.LevelError),
 }
 
 var syncModes = []choice[store.SyncMode]{
-	{"always", store.SyncAlways}, {"interval", store.SyncInterval}, {"os", store.SyncOS},
+	means("always", store.SyncAlways), means("interval", store.SyncInterval), means("os", store.SyncOS),
 }
 
 // partitionHandlings maps RabbitMQ's strategies to whether a node in the minority pauses.
-var partitionHandlings = []choice[bool]{{"ignore", false}, {"autoheal", false}, {"pause_minority", true}}
+var partitionHandlings = []choice[bool]{means("ignore", false), means("autoheal", false), means("pause_minority", true)}
 
 // pausesMinority parses cluster-partition-handling.
 func pausesMinority(text string) (bool, error) {
@@ -45,7 +46,7 @@ func pausesMinority(text string) (bool, error) {
 	return oneOf(partitionHandlings)(text)
 }
 
-var logFormats = []choice[string]{{"text", "text"}, {"json", "json"}}
+var logFormats = []choice[string]{means("text", "text"), means("json", "json")}
 
 // words returns choices whose values are their names.
 func words(names []string) (choices []choice[string]) {
@@ -168,9 +169,9 @@ func size(low, high uint64) func(string) (uint64, error) {
 }
 
 // narrow converts a size parser whose limits are below 4 GiB to return uint32.
-func narrow(parse func(string) (uint64, error)) func(string) (uint32, error) {
+func narrow(parser func(string) (uint64, error)) func(string) (uint32, error) {
 	return func(text string) (uint32, error) {
-		n, err := parse(text)
+		n, err := parser(text)
 		return uint32(n), err
 	}
 }

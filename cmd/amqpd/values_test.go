@@ -9,17 +9,17 @@ import (
 )
 
 func TestSize(t *testing.T) {
-	parse := size(0, 1<<62)
+	parser := size(0, 1<<62)
 	for text, want := range map[string]uint64{
 		"0": 0, "131072": 131072, "50MB": 50_000_000, "50mb": 50_000_000, "2GiB": 2 << 30,
 		"1.5 GiB": 3 << 29, "7B": 7, "1TB": 1e12, "1TiB": 1 << 40, "10kb": 10_000, "1e6": 1_000_000, "1_000": 1000,
 	} {
-		if got, err := parse(text); err != nil || got != want {
+		if got, err := parser(text); err != nil || got != want {
 			t.Errorf("size %q = %d, %v; want %d", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "B", "GiB", "-1", "5M", "5G", "5 apples", "1e300", "nan", "inf", "0x"} {
-		if got, err := parse(text); err == nil {
+		if got, err := parser(text); err == nil {
 			t.Errorf("size %q = %d; want an error", text, got)
 		}
 	}
@@ -107,14 +107,14 @@ func TestPathPrefix(t *testing.T) {
 }
 
 func TestDuration(t *testing.T) {
-	parse := duration(0, time.Hour)
+	parser := duration(0, time.Hour)
 	for text, want := range map[string]time.Duration{"0": 0, "30m": 30 * time.Minute, "1h": time.Hour, "250ms": 250 * time.Millisecond} {
-		if got, err := parse(text); err != nil || got != want {
+		if got, err := parser(text); err != nil || got != want {
 			t.Errorf("duration %q = %v, %v; want %v", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "30", "-1s", "61m", "soon"} {
-		if got, err := parse(text); err == nil {
+		if got, err := parser(text); err == nil {
 			t.Errorf("duration %q = %v; want an error", text, got)
 		}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -162,7 +163,7 @@ func millisecondsOr(text string) any {
 
 // decodeRules parses a JSON list, which may be empty, and reports whether it has the form of rules.
 func decodeRules(text string, rules any) bool {
-	decoder := json.NewDecoder(strings.NewReader(firstOf(text, "[]")))
+	decoder := json.NewDecoder(strings.NewReader(cmp.Or(text, "[]")))
 	decoder.DisallowUnknownFields()
 	decoder.UseNumber()
 	return decoder.Decode(rules) == nil
@@ -170,7 +171,7 @@ func decodeRules(text string, rules any) bool {
 
 // rulePattern parses a pattern of a rule. An omitted one matches everything.
 func rulePattern(text string) (*policy.Pattern, error) {
-	p, err := pattern(firstOf(text, ".*"))
+	p, err := pattern(cmp.Or(text, ".*"))
 	if err != nil {
 		return nil, fmt.Errorf("has the pattern %s, which %w", text, err)
 	}
@@ -264,7 +265,7 @@ func vhostPolicies(text string) (all []broker.VhostPolicy, err error) {
 		if len(r.Definition) == 0 { // all its keys in rabbitmq.conf may be without effect
 			continue
 		}
-		raw := map[string]any{"pattern": firstOf(r.Queues, ".*"), "apply-to": firstOf(r.ApplyTo, "all"), "definition": r.Definition}
+		raw := map[string]any{"pattern": cmp.Or(r.Queues, ".*"), "apply-to": cmp.Or(r.ApplyTo, "all"), "definition": r.Definition}
 		if rule.Policy, err = policy.DecodePolicy("", r.Name, raw, true); err != nil {
 			return nil, fmt.Errorf("has the invalid policy %s: %w", r.Name, err)
 		}

@@ -7,6 +7,10 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"amqpd/broker"
+	"amqpd/disk"
+	"amqpd/memory"
 )
 
 // The longest and shortest intervals between readings, and how far a reading must recover before its
@@ -106,6 +110,14 @@ type watcher struct {
 	log    *slog.Logger
 	end    context.CancelFunc
 	done   sync.WaitGroup
+}
+
+// watchAlarms watches the memory of the process and the disk of dataDir, and calls set when an alarm changes.
+func watchAlarms(dataDir string, limits broker.Limits, set func(a broker.Alarm, on bool), log *slog.Logger) *watcher {
+	free := func(uint64) (uint64, error) { return disk.SystemFS{}.Free(dataDir) }
+	return startWatcher(log,
+		memoryGauge(limits.Memory, releasing(memory.Resident, releaseMemory), func(on bool) { set(broker.AlarmMemory, on) }),
+		diskGauge(limits.DiskFree, free, func(on bool) { set(broker.AlarmDisk, on) }))
 }
 
 // startWatcher takes the first readings before it returns, so that a node that starts with too little
