@@ -8,7 +8,7 @@
 //	entry  a key with its value and the place where it is set
 //	term   a value in Erlang syntax: [{rabbit, [{heartbeat, 60}]}]
 //
-// The settings table in cmd/amqpd lists the keys that amqpd applies. keys.go classifies all
+// The settings table in internal/config lists the keys that amqpd applies. keys.go classifies all
 // others: a key either has no effect (Known says why), or restricts access and so stops the
 // start (Conf.Refuses). Version and BuiltIn describe the RabbitMQ that a node reports itself as.
 package rabbitmq

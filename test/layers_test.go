@@ -26,7 +26,18 @@ type layer struct {
 
 // layers mirrors the table in docs/internals/architecture.md. A package that is not listed fails the test.
 var layers = []layer{
-	{"cmd/amqpd", 9, []string{"github.com/spf13/", "go.yaml.in/yaml/v3", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8", "github.com/mattn/go-isatty"}},
+	{"cmd/amqpd", 13, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
+	{"server", 12, nil},
+	{"internal/config", 11, []string{"github.com/spf13/", "go.yaml.in/yaml/v3"}},
+	{"internal/config/login", 10, nil},
+	{"internal/config/rabbitconf", 9, nil},
+	{"internal/config/parse", 8, nil},
+	{"server/internal/control", 9, nil},
+	{"server/internal/alarm", 8, nil},
+	{"server/internal/proxy", 0, []string{"github.com/pires/go-proxyproto"}},
+	{"internal/exitcode", 8, nil},
+	{"internal/historyfile", 2, nil},
+	{"internal/logfile", 0, nil},
 	{"ctl", 7, []string{"github.com/spf13/pflag", "github.com/klauspost/compress/zstd", "github.com/mattn/go-isatty"}},
 	{"mgmt", 8, nil},
 	{"mgmt/metrics", 7, []string{"github.com/prometheus/"}},
@@ -86,7 +97,10 @@ var layers = []layer{
 }
 
 // testModules are additional modules that any test may import.
-var testModules = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine"}
+var testModules = []string{
+	"pgregory.net/rapid", "go.uber.org/goleak", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine",
+	"github.com/spf13/pflag", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8",
+}
 
 // ban forbids a package some imports that its level would allow.
 type ban struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/internal/bench"
+	"amqpd/internal/exitcode"
 )
 
 const benchExamples = `  amqpd bench                                     persistent messages through the local node
@@ -67,11 +68,11 @@ func benchCommand() *cobra.Command {
 		}
 		list, err := chooseScenarios(names, f)
 		if err != nil {
-			return asUsage(err)
+			return exitcode.AsUsage(err)
 		}
 		brokers, err := o.brokers()
 		if err != nil {
-			return asUsage(err)
+			return exitcode.AsUsage(err)
 		}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -81,7 +82,7 @@ func benchCommand() *cobra.Command {
 			err = errors.Join(err, benchFormats[o.format](cmd.OutOrStdout(), rows))
 		}
 		if err != nil {
-			return asFailure(err)
+			return exitcode.AsFailure(err)
 		}
 		return nil
 	}

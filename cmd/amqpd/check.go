@@ -7,6 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/config"
+	"amqpd/internal/config/parse"
+	"amqpd/internal/exitcode"
+	"amqpd/internal/historyfile"
 	"amqpd/store"
 	"amqpd/stream"
 )
@@ -23,28 +27,28 @@ func checkCommand() *cobra.Command {
 			"can start. The exit code is 0 if that succeeds.",
 		Args: noArguments,
 	}
-	addSettings(cmd.Flags(), "data-dir")
+	config.AddFlags(cmd.Flags(), "data-dir")
 	repair := cmd.Flags().Bool("repair", false, "move damaged data aside, so that the node can start with the rest")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := loadConfig(fromFlags(cmd.Flags()), "data-dir")
+		c, err := config.Load(config.FromFlags(cmd.Flags()), "data-dir")
 		if err != nil {
-			return asUsage(err)
+			return exitcode.AsUsage(err)
 		}
-		if info, err := os.Stat(c.dataDir); err != nil {
-			return fmt.Errorf("data-dir: cannot read %s: %w", c.dataDir, plainCause(err))
+		if info, err := os.Stat(c.DataDir); err != nil {
+			return fmt.Errorf("data-dir: cannot read %s: %w", c.DataDir, parse.PlainCause(err))
 		} else if !info.IsDir() {
-			return fmt.Errorf("data-dir: %s is not a directory", c.dataDir)
+			return fmt.Errorf("data-dir: %s is not a directory", c.DataDir)
 		}
 		look := stream.Check
 		if *repair {
 			look = stream.Repair
 		}
-		err = look(c.dataDir, cmd.OutOrStdout())
+		err = look(c.DataDir, cmd.OutOrStdout())
 		if err == nil {
-			checkHistory(c.dataDir, cmd.ErrOrStderr())
+			historyfile.Check(c.DataDir, cmd.ErrOrStderr())
 		}
 		if errors.Is(err, store.ErrCorrupt) {
-			return asFailure(err)
+			return exitcode.AsFailure(err)
 		}
 		return err
 	}

@@ -13,6 +13,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/ctl"
+	"amqpd/internal/config"
+	"amqpd/internal/config/parse"
+	"amqpd/internal/exitcode"
+	"amqpd/internal/logfile"
+	"amqpd/server"
 )
 
 // rootCommand builds the command tree. Without a subcommand it runs the broker.
@@ -54,7 +59,7 @@ func serveCommand() *cobra.Command {
 		Long:  "Run the broker until SIGTERM or SIGINT.\n\n" + settingsHelp,
 		Args:  noArguments,
 	}
-	addSettings(cmd.Flags())
+	config.AddFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		stderr := cmd.ErrOrStderr()
 		if stderr == os.Stderr {
@@ -64,11 +69,11 @@ func serveCommand() *cobra.Command {
 		signals := make(chan os.Signal, 4)
 		signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 		defer signal.Stop(signals)
-		in := fromFlags(cmd.Flags())
-		s, err := Start(context.Background(), Options{Settings: in.Flags, Log: stderr, Process: &Process{
+		in := config.FromFlags(cmd.Flags())
+		s, err := server.Start(context.Background(), server.Options{Settings: in.Flags, Log: stderr, Process: &server.Process{
 			Version: version, Defaults: in.Defaults, Stdout: cmd.OutOrStdout(), Signals: signals, Profiles: profiles(), Exit: exitFatally,
 		}})
-		if errors.Is(err, errSignalled) {
+		if errors.Is(err, server.ErrStopped) {
 			return nil
 		}
 		if err != nil {
@@ -82,8 +87,8 @@ func serveCommand() *cobra.Command {
 
 // exitFatally exits because the disk can no longer be trusted. Only a restart can find out what is on it.
 func exitFatally(err error) {
-	lastLine(os.Stderr, "FATAL: "+err.Error())
-	os.Exit(exitFailed)
+	logfile.LastLine(os.Stderr, "FATAL: "+err.Error())
+	os.Exit(exitcode.Failed)
 }
 
 // ctlCommands returns the commands implemented by package ctl, which parses its own flags: RabbitMQ's
@@ -138,9 +143,9 @@ func flagError(cmd *cobra.Command, err error) error {
 		var names []string
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		name := unknown.GetSpecifiedName()
-		return asUsage(fmt.Errorf("there is no flag --%s; %s", name, suggest("--", name, names, "see "+cmd.CommandPath()+" --help")))
+		return exitcode.AsUsage(fmt.Errorf("there is no flag --%s; %s", name, parse.Suggest("--", name, names, "see "+cmd.CommandPath()+" --help")))
 	}
-	return asUsage(fmt.Errorf("%w; see amqpd --help", err))
+	return exitcode.AsUsage(fmt.Errorf("%w; see amqpd --help", err))
 }
 
 // noArguments rejects positional arguments, and suggests the closest command for a mistyped one.
@@ -153,11 +158,11 @@ func noArguments(cmd *cobra.Command, args []string) error {
 		for _, c := range cmd.Commands() {
 			names = append(names, c.Name())
 		}
-		hint := suggest("", args[0], names, "see amqpd --help")
+		hint := parse.Suggest("", args[0], names, "see amqpd --help")
 		if ctl.IsCommand(args[0]) {
 			hint = "did you mean amqpd ctl " + args[0] + "?"
 		}
-		return asUsage(fmt.Errorf("there is no command %q; %s", args[0], hint))
+		return exitcode.AsUsage(fmt.Errorf("there is no command %q; %s", args[0], hint))
 	}
-	return asUsage(fmt.Errorf("amqpd %s takes no argument, but was given %q; see amqpd %s --help", cmd.Name(), args[0], cmd.Name()))
+	return exitcode.AsUsage(fmt.Errorf("amqpd %s takes no argument, but was given %q; see amqpd %s --help", cmd.Name(), args[0], cmd.Name()))
 }

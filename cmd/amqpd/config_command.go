@@ -1,6 +1,11 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/config"
+	"amqpd/internal/exitcode"
+)
 
 // configCommand prints the settings that a node would start with.
 func configCommand() *cobra.Command {
@@ -11,17 +16,17 @@ func configCommand() *cobra.Command {
 			"keys of RabbitMQ's\nconfiguration that have no effect, with the reason.\n\n" + settingsHelp,
 		Args: noArguments,
 	}
-	addSettings(cmd.Flags())
+	config.AddFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := loadConfig(fromFlags(cmd.Flags()))
+		c, err := config.Load(config.FromFlags(cmd.Flags()))
 		if err != nil {
-			return asUsage(err)
+			return exitcode.AsUsage(err)
 		}
-		if err := c.print(cmd.OutOrStdout()); err != nil {
+		if err := c.Print(cmd.OutOrStdout()); err != nil {
 			return err
 		}
-		if err := c.checkStart(); err != nil {
-			return asUsage(err)
+		if err := c.CheckStart(); err != nil {
+			return exitcode.AsUsage(err)
 		}
 		return nil
 	}

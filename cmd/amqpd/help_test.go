@@ -4,10 +4,12 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"amqpd/internal/config"
 )
 
 func TestHelp_EverySettingHasAGroup(t *testing.T) {
-	for key := range fromFlags(serveCommand().Flags()).Defaults {
+	for key := range config.FromFlags(serveCommand().Flags()).Defaults {
 		if _, matched := groupOf(key); !matched {
 			t.Errorf("%s matches no prefix in flagGroups", key)
 		}

@@ -16,6 +16,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/internal/config"
+	"amqpd/internal/exitcode"
 )
 
 // asCommand makes the test binary behave as amqpd itself, so that tests can run
@@ -91,23 +94,23 @@ func TestRun_Refusals(t *testing.T) {
 		code int
 		want string
 	}{
-		{"flag that is not there", []string{"--chanel-max", "1"}, exitUsage, "there is no flag --chanel-max; did you mean --channel-max?"},
-		{"flag like no other", []string{"--port", "1"}, exitUsage, "there is no flag --port; see amqpd --help"},
-		{"command like no other", []string{"launch"}, exitUsage, `there is no command "launch"; see amqpd --help`},
-		{"command of a tool", []string{"drain"}, exitUsage, "did you mean amqpd ctl drain?"},
-		{"memory limit without its unit", []string{"--memory-limit", "512"}, exitUsage, "--memory-limit: 512 bytes would block all publishers"},
-		{"flag without its value", []string{"--channel-max"}, exitUsage, "flag needs an argument: --channel-max; see amqpd --help"},
-		{"command that is not there", []string{"sevre"}, exitUsage, `there is no command "sevre"; did you mean serve?`},
-		{"word after the command", []string{"serve", "now"}, exitUsage, `amqpd serve takes no argument, but was given "now"; see amqpd serve --help`},
-		{"wrong value", []string{"serve", "--sync", "never"}, exitUsage, `--sync: "never" is not one of always, interval, os`},
-		{"rule between settings", []string{"--tls-verify-peer"}, exitUsage, "set tls-ca"},
-		{"address in use", []string{"--log-level", "error", "--amqp-listen", taken.Addr().String()}, exitRefused, "is in use by another program; stop that or choose another address"},
-		{"HTTP address in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--http-listen", taken.Addr().String()}, exitRefused, "http-listen: " + taken.Addr().String() + " is in use by another program"},
-		{"metrics address in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--metrics-listen", taken.Addr().String()}, exitRefused, "metrics-listen: " + taken.Addr().String() + " is in use by another program"},
-		{"data directory in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", busy}, exitRefused, " is in use by another amqpd (pid "},
-		{"data directory that is a file", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", file}, exitUsage, "choose another --data-dir"},
-		{"definitions file missing", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--definitions", "/nowhere/d.json"}, exitUsage, "/nowhere/d.json: no such file or directory"},
-		{"check without data", []string{"check", "--data-dir", "/nowhere"}, exitRefused, "data-dir: cannot read /nowhere: no such file or directory"},
+		{"flag that is not there", []string{"--chanel-max", "1"}, exitcode.Usage, "there is no flag --chanel-max; did you mean --channel-max?"},
+		{"flag like no other", []string{"--port", "1"}, exitcode.Usage, "there is no flag --port; see amqpd --help"},
+		{"command like no other", []string{"launch"}, exitcode.Usage, `there is no command "launch"; see amqpd --help`},
+		{"command of a tool", []string{"drain"}, exitcode.Usage, "did you mean amqpd ctl drain?"},
+		{"memory limit without its unit", []string{"--memory-limit", "512"}, exitcode.Usage, "--memory-limit: 512 bytes would block all publishers"},
+		{"flag without its value", []string{"--channel-max"}, exitcode.Usage, "flag needs an argument: --channel-max; see amqpd --help"},
+		{"command that is not there", []string{"sevre"}, exitcode.Usage, `there is no command "sevre"; did you mean serve?`},
+		{"word after the command", []string{"serve", "now"}, exitcode.Usage, `amqpd serve takes no argument, but was given "now"; see amqpd serve --help`},
+		{"wrong value", []string{"serve", "--sync", "never"}, exitcode.Usage, `--sync: "never" is not one of always, interval, os`},
+		{"rule between settings", []string{"--tls-verify-peer"}, exitcode.Usage, "set tls-ca"},
+		{"address in use", []string{"--log-level", "error", "--amqp-listen", taken.Addr().String()}, exitcode.Refused, "is in use by another program; stop that or choose another address"},
+		{"HTTP address in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--http-listen", taken.Addr().String()}, exitcode.Refused, "http-listen: " + taken.Addr().String() + " is in use by another program"},
+		{"metrics address in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--metrics-listen", taken.Addr().String()}, exitcode.Refused, "metrics-listen: " + taken.Addr().String() + " is in use by another program"},
+		{"data directory in use", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", busy}, exitcode.Refused, " is in use by another amqpd (pid "},
+		{"data directory that is a file", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--data-dir", file}, exitcode.Usage, "choose another --data-dir"},
+		{"definitions file missing", []string{"--log-level", "error", "--amqp-listen", "127.0.0.1:0", "--definitions", "/nowhere/d.json"}, exitcode.Usage, "/nowhere/d.json: no such file or directory"},
+		{"check without data", []string{"check", "--data-dir", "/nowhere"}, exitcode.Refused, "data-dir: cannot read /nowhere: no such file or directory"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			cmd := amqpd(t, test.args...)
@@ -158,8 +161,8 @@ func TestRun_CheckFindsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := amqpd(t, "check", "--data-dir", dir).CombinedOutput()
-	if ended := (*exec.ExitError)(nil); !errors.As(err, &ended) || ended.ExitCode() != exitFailed {
-		t.Errorf("check of torn definitions ended with %v; want exit code %d: %s", err, exitFailed, out)
+	if ended := (*exec.ExitError)(nil); !errors.As(err, &ended) || ended.ExitCode() != exitcode.Failed {
+		t.Errorf("check of torn definitions ended with %v; want exit code %d: %s", err, exitcode.Failed, out)
 	}
 	if out, err := amqpd(t, "check", "--repair", "--data-dir", dir).CombinedOutput(); err != nil || !strings.HasSuffix(string(out), "no damage\n") {
 		t.Errorf("repair ended with %v: %s", err, out)
@@ -182,7 +185,7 @@ func TestRun_VersionAndHelp(t *testing.T) {
 	if code := run([]string{"--help"}, &out, io.Discard); code != 0 {
 		t.Errorf("--help: code %d", code)
 	}
-	for key := range fromFlags(serveCommand().Flags()).Defaults {
+	for key := range config.FromFlags(serveCommand().Flags()).Defaults {
 		if !slices.Contains(strings.Fields(out.String()), "--"+key) {
 			t.Errorf("--help does not list --%s", key)
 		}

@@ -1,41 +1,9 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"log/slog"
-	"net"
 	"net/http"
 	"net/http/pprof"
-	"sync"
-	"time"
 )
-
-// profiler serves /debug/pprof on its own listener, separate from everything that clients can reach.
-type profiler struct {
-	server  *http.Server
-	serving sync.WaitGroup
-}
-
-// startProfiler serves on l until stop is called.
-func startProfiler(l net.Listener, profiles http.Handler, log *slog.Logger) *profiler {
-	p := &profiler{server: &http.Server{Handler: profiles, ReadHeaderTimeout: 10 * time.Second,
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}}
-	p.serving.Go(func() {
-		if err := p.server.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			log.Error("pprof listener ended", "error", err)
-		}
-	})
-	return p
-}
-
-// stop closes the listener and waits for the server. A running profile may continue until ctx is done.
-func (p *profiler) stop(ctx context.Context) {
-	if p.server.Shutdown(ctx) != nil {
-		p.server.Close()
-	}
-	p.serving.Wait()
-}
 
 // profiles returns the handler of pprof-listen.
 func profiles() http.Handler {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"amqpd/internal/config"
 )
 
 // programs lists the RabbitMQ programs that this binary replaces. Each is also a subcommand.
@@ -36,9 +38,9 @@ func byName(args []string) []string {
 
 // rabbitDefaults holds RabbitMQ's defaults, where they differ from amqpd's in a way that matters.
 var rabbitDefaults = map[string]string{
-	fileFlag:    "/etc/rabbitmq",
-	"data-dir":  "/var/lib/rabbitmq/amqpd",
-	"node-name": "rabbit@<hostname>",
+	config.FileFlag: "/etc/rabbitmq",
+	"data-dir":      "/var/lib/rabbitmq/amqpd",
+	"node-name":     "rabbit@<hostname>",
 
 	"ssl-cert-login-from": "distinguished_name",
 }
@@ -64,8 +66,8 @@ func rabbitmqServerCommand() *cobra.Command {
 		if *detached {
 			return startDetached(cmd)
 		}
-		if c, err := loadConfig(fromFlags(cmd.Flags())); err == nil { // otherwise serve reports the error
-			if err := writePID(c.nodeName); err != nil {
+		if c, err := config.Load(config.FromFlags(cmd.Flags())); err == nil { // otherwise serve reports the error
+			if err := writePID(c.NodeName); err != nil {
 				fmt.Fprintln(cmd.ErrOrStderr(), "amqpd: rabbitmqctl wait will not find this node:", err)
 			}
 		}

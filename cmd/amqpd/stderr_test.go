@@ -14,6 +14,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/internal/exitcode"
 )
 
 // muted starts a node whose standard error is a pipe, and returns the read end and the AMQP address.
@@ -91,7 +93,7 @@ func TestLog_Panic(t *testing.T) {
 	if err != nil || !strings.Contains(string(told), text) {
 		t.Errorf("standard error has %q, %v", told, err)
 	}
-	endsWith(t, cmd, exitPanic)
+	endsWith(t, cmd, exitcode.Panic)
 	if log, err := os.ReadFile(file); err != nil || !strings.Contains(string(log), "msg=ready") || !strings.Contains(string(log), text) {
 		t.Errorf("the log file has %q, %v", log, err)
 	}
@@ -99,7 +101,7 @@ func TestLog_Panic(t *testing.T) {
 	cmd, _, address := muted(t)
 	visit(t, address)
 	cmd.Process.Signal(syscall.SIGUSR1)
-	endsWith(t, cmd, exitPanic)
+	endsWith(t, cmd, exitcode.Panic)
 }
 
 // A log on a full disk does not affect clients either.

@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"amqpd/internal/config"
+	"amqpd/internal/exitcode"
 )
 
 // unit reads packaging/amqpd.service into a map by key.
@@ -85,7 +88,7 @@ func TestUnit_RestartsOnlyWhenUseful(t *testing.T) {
 func TestUnit_Command(t *testing.T) {
 	words := strings.Fields(unit(t)["ExecStart"])
 	flags := pflag.NewFlagSet("unit", pflag.ContinueOnError)
-	addSettings(flags)
+	config.AddFlags(flags)
 	if err := flags.Parse(words[1:]); err != nil || filepath.Base(words[0]) != "amqpd" || flags.NArg() > 0 {
 		t.Errorf("%q: %v", words, err)
 	}
@@ -109,7 +112,7 @@ func TestRun_CheckOutlivesSIGHUP(t *testing.T) {
 	}
 	check.Process.Signal(syscall.SIGHUP)
 	in.Close()
-	if err := check.Wait(); check.ProcessState.ExitCode() != exitRefused {
+	if err := check.Wait(); check.ProcessState.ExitCode() != exitcode.Refused {
 		t.Errorf("ended with %v; want the refusal of a directory without a format", err)
 	}
 }

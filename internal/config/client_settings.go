@@ -1,0 +1,55 @@
+package config
+
+import (
+	"amqpd/broker"
+	"amqpd/internal/config/parse"
+	"amqpd/rabbitmq"
+)
+
+// clientRows are the settings that change what publishes and declares do.
+var clientRows = []setting{
+	interceptorRow("message-timestamp", "set_header_timestamp", "rabbitmq_message_timestamp", func(i *broker.Interceptors) *broker.Intercept { return &i.Timestamp },
+		"its time of arrival, in the timestamp property and the header timestamp_in_ms"),
+	interceptorRow("message-routed-by", "set_header_routing_node", "rabbitmq_routing_node_stamp", func(i *broker.Interceptors) *broker.Intercept { return &i.RoutingNode },
+		"the name of the publisher's node, in the header x-routed-by"),
+	{
+		key: "relaxed-quorum-redeclare", kind: "switch", def: "false",
+		changes: immediately,
+		doc:     "let clients declare an existing quorum queue as the classic queue that it replaced; only dead-lettering, expiry, TTL, length limits and single active consumer are compared",
+		rabbit:  rabbitKeys{keys: "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration"},
+		set:     into(func(c *Config) *bool { return &c.relaxedRedeclare }, parse.Bool),
+	},
+	{
+		key: "local-random-exchanges", kind: "switch", def: "true",
+		changes: immediately,
+		doc:     "let clients declare exchanges of type x-local-random; existing ones keep working",
+		rabbit:  rabbitKeys{keys: "exchange_types.local_random.enabled"},
+		set:     into(func(c *Config) *bool { return &c.localRandom }, parse.Bool),
+	},
+}
+
+// interceptModes are the values of an interceptor's setting.
+var interceptModes = []parse.Choice[broker.Intercept]{
+	parse.Means("off", broker.InterceptOff), parse.Means("if-missing", broker.InterceptIfMissing), parse.Means("overwrite", broker.InterceptOverwrite),
+}
+
+// interceptorRow returns the setting for one field of broker.Interceptors. In RabbitMQ the presence of
+// the key enables the interceptor, and its value says whether to overwrite. Before 3.12 it was a plugin.
+func interceptorRow(key, rabbit, plugin string, field func(*broker.Interceptors) *broker.Intercept, what string) setting {
+	mode := func(found []rabbitmq.Entry) (string, bool) {
+		switch e := found[0]; {
+		case e.Key == rabbitmq.PluginKey+plugin || e.Value == "false":
+			return "if-missing", true
+		case e.Value == "true":
+			return "overwrite", true
+		}
+		return found[0].Value, true
+	}
+	return setting{
+		key: key, kind: "word", def: "off",
+		changes: immediately,
+		doc:     "give each published message " + what + ": off, if-missing or overwrite",
+		rabbit:  rabbitKeys{keys: "message_interceptors.incoming." + rabbit + ".overwrite " + rabbitmq.PluginKey + plugin, text: mode},
+		set:     into(func(c *Config) *broker.Intercept { return field(&c.interceptors) }, parse.OneOf(interceptModes)),
+	}
+}

@@ -1,0 +1,34 @@
+package config
+
+import (
+	"encoding/json"
+	"errors"
+
+	"amqpd/internal/config/rabbitconf"
+)
+
+// tagRows are the labels by which tools tell clusters and nodes apart.
+var tagRows = []setting{
+	{
+		key: "cluster-tags", kind: "text",
+		changes: atStart,
+		doc:     "labels of the cluster for GET /api/overview, in JSON: `{\"region\":\"eu\"}`; stored at each start as the global parameter cluster_tags; empty keeps the current ones",
+		rabbit:  rabbitKeys{keys: "cluster_tags.$tag", text: rabbitconf.TagsOf},
+		set:     into(func(c *Config) *map[string]string { return &c.ClusterTags }, tags),
+	},
+	{
+		key: "node-tags", kind: "text",
+		changes: atStart,
+		doc:     "labels of this node for GET /api/overview, in JSON: `{\"zone\":\"a\"}`",
+		rabbit:  rabbitKeys{keys: "node_tags.$tag", text: rabbitconf.TagsOf},
+		set:     into(func(c *Config) *map[string]string { return &c.NodeTags }, tags),
+	},
+}
+
+// tags parses a JSON object of strings. It returns nil for an empty text.
+func tags(text string) (all map[string]string, err error) {
+	if text != "" && json.Unmarshal([]byte(text), &all) != nil {
+		return nil, errors.New(`is not a JSON object of strings, such as {"region":"eu"}`)
+	}
+	return all, nil
+}

@@ -1,0 +1,3 @@
+// Package control serves the command line tools. It outlives the broker, so that a command can start that again.
+// An order is a command's request to the node itself, such as stop_app; all other requests go to the management API.
+package control

@@ -1,0 +1,141 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"slices"
+
+	"amqpd/audit"
+	"amqpd/broker"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+	"amqpd/federation"
+	"amqpd/internal/config"
+	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/exitcode"
+	"amqpd/internal/historyfile"
+	"amqpd/mgmt"
+	"amqpd/mgmt/metrics"
+	"amqpd/shovel"
+)
+
+// openBroker opens the broker on the data directory, and creates its HTTP servers.
+func openBroker(c *config.Config, p *process) (services, error) {
+	o := p.brokerOptions(c)
+	if p.halted { // start_app is waiting for the result
+		o.JoinPatience = startTimeout
+	}
+	logins, err := c.Logins(p.log)
+	if err != nil {
+		return services{}, exitcode.AsUsage(err)
+	}
+	o.Backends, o.HTTPBackends = logins.Chain, logins.HTTPChain
+	if o.DefinitionsText, err = fetchDefinitions(p.ending, c); err != nil {
+		return services{}, err
+	}
+	trail := audit.New(historyfile.New(c.DataDir, historyfile.Audit, p.log))
+	o.Audit = slog.New(slog.NewMultiHandler(p.logs.auditHandler(), trail))
+	b, err := broker.Open(o)
+	if errors.Is(err, broker.ErrWeakPassword) {
+		err = exitcode.AsUsage(err)
+	}
+	if err != nil {
+		return services{}, err
+	}
+	p.breaker.connect(clientSockets, b.Abort)
+	trail.Start()
+	if err := renameCluster(b, c.Cluster.Name); err != nil {
+		p.log.Warn("could not rename the cluster", "name", b.ClusterName(), "wanted", c.Cluster.Name, "error", err)
+	}
+	if err := storeClusterTags(b, c.ClusterTags); err != nil {
+		p.log.Warn("could not store cluster-tags", "error", err)
+	}
+	announceCluster(b, p.membership.address())
+	shovel.Start(b, shovel.Options{Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, TLS: logins.LinkTLS})
+	federation.RunWithTLS(b, p.log, logins.LinkTLS)
+	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.LoopbackUsers, "guest") {
+		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.Source("loopback-users"))
+	}
+	if b.Definitions().Counts().Users == 0 {
+		p.log.Warn("there are no users, so nobody can log in; add one to the definitions, or with rabbitmqctl add_user")
+	}
+	return services{
+		node: audited{b, trail},
+		api: mgmt.New(mgmt.Options{
+			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
+			Settings: p.settings, Prefix: c.HTTPPrefix,
+			History: historyfile.New(c.DataDir, historyfile.Rates, p.log), Audit: trail,
+			Restrictions: c.Restrictions, SignOn: logins.SignOn, TargetClusterSize: int(c.TargetSize), NodeTags: c.NodeTags,
+		}),
+		metrics: metrics.New(metrics.Options{
+			Broker: b, Log: p.log, LinesDropped: p.logs.dropped, Path: c.MetricsPath, PerObject: c.MetricsPerObject, Login: c.MetricsLogin,
+			Certificates: p.certificatesInUse, Streams: p.streams,
+		}),
+	}, nil
+}
+
+// brokerOptions returns the options of c, with those that come from the running node.
+func (p *process) brokerOptions(c *config.Config) broker.Options {
+	o := c.BrokerOptions()
+	o.Version, o.Log, o.Audit, o.Fatal, o.FS = p.version, p.log, p.logs.audit, p.fatal, p.fs
+	if p.membership != nil {
+		o.Join = func(member cluster.Config) (broker.Cluster, error) {
+			member.FS = p.fs
+			n, err := p.membership.join(&c.Cluster, member)
+			if err != nil {
+				return nil, err
+			}
+			p.breaker.connect(nodeSockets, n.Disconnect)
+			return n, nil
+		}
+	}
+	return o
+}
+
+// announceCluster lists the cluster address among the node's listeners, under the protocol "clustering".
+func announceCluster(b *broker.Broker, address string) {
+	a, err := net.ResolveTCPAddr("tcp", address)
+	if address == "" || err != nil {
+		return
+	}
+	if a.IP == nil {
+		a.IP = net.IPv6unspecified
+	}
+	b.Announce("clustering", a)
+}
+
+// renameCluster applies the cluster-name setting.
+func renameCluster(b *broker.Broker, name string) error {
+	if name == "" || name == b.ClusterName() {
+		return nil
+	}
+	text, err := json.Marshal(name)
+	if err != nil {
+		return err
+	}
+	return b.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: meta.ClusterName, Value: text}})
+}
+
+// audited is a broker with its audit trail.
+type audited struct {
+	*broker.Broker
+	trail *audit.Trail
+}
+
+// Stop stops the trail last, because the broker may write to it while stopping.
+func (a audited) Stop(ctx context.Context) error {
+	defer a.trail.Stop(ctx)
+	return a.Broker.Stop(ctx)
+}
+
+// storeClusterTags applies the cluster-tags setting.
+func storeClusterTags(b *broker.Broker, tags map[string]string) error {
+	text := rabbitconf.JSONText(tags)
+	if old, set := b.Definitions().GlobalParameter(meta.ClusterTags); tags == nil || set && string(old.Value) == text {
+		return nil
+	}
+	return b.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: meta.ClusterTags, Value: []byte(text)}})
+}
