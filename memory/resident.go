@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,6 +40,9 @@ func Resident() (uint64, error) { return process.read() }
 
 func (m *meter) read() (uint64, error) {
 	quick, err := m.statm()
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		return heldByRuntime(), nil
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -53,6 +57,14 @@ func (m *meter) read() (uint64, error) {
 		m.due = end.Add(max(exactEvery, exactShare*end.Sub(begin)))
 	}
 	return uint64(max(int64(quick)+m.correction, 0)), nil
+}
+
+// heldByRuntime returns the bytes that Go has mapped and not given back. That leaves out the program's code and
+// mapped files, which the system can drop and read again.
+func heldByRuntime() uint64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
 }
 
 // statm returns the resident size from /proc/self/statm, whose second field counts pages.

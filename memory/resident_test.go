@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime"
+	"runtime/debug"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
@@ -21,8 +23,25 @@ func TestResident(t *testing.T) {
 			t.Errorf("statm %q: %d; want an error", text, got)
 		}
 	}
-	if _, err := read(fstest.MapFS{}); err == nil {
-		t.Error("a missing statm gave no error")
+}
+
+// Without /proc, the reading still rises and falls with the heap, so an alarm can both start and end.
+func TestResident_WithoutProc(t *testing.T) {
+	read := func() uint64 {
+		debug.FreeOSMemory()
+		n, err := (&meter{root: fstest.MapFS{}}).read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	const size = 64 << 20
+	before := read()
+	held := make([]byte, size)
+	during := read()
+	runtime.KeepAlive(held)
+	if after := read(); during < max(before, after)+size*3/4 {
+		t.Errorf("%d bytes before, %d with %d more, and %d after their release", before, during, size, after)
 	}
 }
 

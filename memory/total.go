@@ -16,6 +16,9 @@ func Total() uint64 { return total(os.DirFS("/")) }
 func total(root fs.FS) uint64 {
 	least, _ := readNumber(root, "proc/meminfo", "MemTotal:")
 	least <<= 10 // MemTotal is in KiB
+	if least == 0 {
+		least = physical()
+	}
 	for _, l := range limits(root) {
 		// This excludes "max" and the huge value that cgroup v1 uses for no limit.
 		if n, known := readNumber(root, l.file, l.key); known && n > 0 && (least == 0 || n < least) {
@@ -37,8 +40,8 @@ type limit struct{ file, key string }
 // reports their effective limit in memory.stat.
 func limits(root fs.FS) (all []limit) {
 	text, err := fs.ReadFile(root, "proc/self/cgroup")
-	if err != nil {
-		return nil
+	if err != nil { // a container may have its cgroup mounted without /proc
+		text = []byte("0::/\n1:memory:/")
 	}
 	for line := range strings.Lines(string(text)) {
 		// "0::/path" is cgroup v2, and "7:memory:/path" is v1.

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"io/fs"
+	"runtime"
 	"testing"
 	"testing/fstest"
 )
@@ -54,7 +55,16 @@ func TestTotal(t *testing.T) {
 			}
 		})
 	}
-	if got := total(fstest.MapFS{}); got != 0 {
-		t.Errorf("a system without /proc has %d bytes; want 0 for not known", got)
+}
+
+func TestTotal_WithoutProc(t *testing.T) {
+	if runtime.GOOS != "linux" && runtime.GOOS != "darwin" {
+		t.Skip("the size of the memory is unknown on this system")
+	}
+	if got := total(fstest.MapFS{}); got < 64<<20 || got < Total() {
+		t.Errorf("the machine has %d bytes, and this process may use %d", got, Total())
+	}
+	if got := total(fstest.MapFS{"sys/fs/cgroup/memory.max": {Data: []byte("1000")}}); got != 1000 {
+		t.Errorf("a container of 1000 bytes has %d", got)
 	}
 }

@@ -92,8 +92,9 @@ var layers = []layer{
 	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},
 	{"textfile", 0, []string{"golang.org/x/text/"}},
-	{"memory", 0, nil},
+	{"memory", 0, []string{"golang.org/x/sys/unix"}},
 	{"web", 0, nil},
+	{"internal/varint", -1, nil},
 }
 
 // testModules are additional modules that any test may import.
