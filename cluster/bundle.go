@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"amqpd/internal/varint"
 )
 
 // bundle is the data of one Raft entry: a batch of proposals that one process made at about the same
@@ -85,69 +87,28 @@ func (i *item) append(to []byte) []byte {
 
 // readBundle decodes a bundle. The payloads alias data.
 func readBundle(data []byte) (*bundle, error) {
-	r := &bundleReader{rest: data}
-	if version := r.uint8(); version != bundleVersion {
+	r := varint.NewReader(data)
+	name := func() string { return string(r.Bytes(uint64(r.Uint8()))) }
+	if version := r.Uint8(); version != bundleVersion {
 		return nil, fmt.Errorf("%w: version %d", errBundle, version)
 	}
-	b := &bundle{node: r.name(), process: r.uint64(), floor: r.uvarint()}
-	for len(r.rest) > 0 && !r.short {
-		i := item{kind: itemKind(r.uint8()), serial: r.uvarint()}
+	b := &bundle{node: name(), process: r.Uint64(), floor: r.Uvarint()}
+	for r.Len() > 0 {
+		i := item{kind: itemKind(r.Uint8()), serial: r.Uvarint()}
 		switch i.kind {
 		case itemFence:
-			i.target, i.targetProcess = r.name(), r.uint64()
+			i.target, i.targetProcess = name(), r.Uint64()
 		case itemRegister:
-			i.about = r.take(r.uvarint())
+			i.about = r.Prefixed()
 		case itemEntry:
 		default:
 			return nil, fmt.Errorf("%w: kind %d", errBundle, i.kind)
 		}
-		i.payload = r.take(r.uvarint())
+		i.payload = r.Prefixed()
 		b.items = append(b.items, i)
 	}
-	if r.short {
+	if r.Failed() {
 		return nil, fmt.Errorf("%w: the entry is truncated", errBundle)
 	}
 	return b, nil
-}
-
-// bundleReader decodes fields from rest. short is set if the input ends early.
-type bundleReader struct {
-	rest  []byte
-	short bool
-}
-
-func (r *bundleReader) take(n uint64) []byte {
-	if n > uint64(len(r.rest)) {
-		r.rest, r.short = nil, true
-		return nil
-	}
-	field := r.rest[:n:n]
-	r.rest = r.rest[n:]
-	return field
-}
-
-func (r *bundleReader) uint8() byte {
-	if b := r.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *bundleReader) name() string { return string(r.take(uint64(r.uint8()))) }
-
-func (r *bundleReader) uint64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (r *bundleReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		r.rest, r.short = nil, true
-		return 0
-	}
-	r.rest = r.rest[n:]
-	return v
 }

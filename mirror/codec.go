@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
+	"amqpd/internal/varint"
 	"amqpd/store"
 	"amqpd/stream"
 )
@@ -306,7 +308,7 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 	if uint64(len(p)) < 4+n {
 		return nil, p, nil
 	}
-	d := decoder{p: p[frameHead : 4+n]}
+	d := decoder{varint.NewReader(p[frameHead : 4+n])}
 	switch kind := p[4]; kind {
 	case kindWant:
 		w := d.want()
@@ -318,13 +320,13 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 	case kindSynced:
 		m = d.synced()
 	case kindPiece:
-		m = &Piece{Size: d.size(), Bytes: d.bytes(d.uvarint())}
+		m = &Piece{Size: d.size(), Bytes: d.Prefixed()}
 	case kindBusy:
 		m = &Busy{Size: d.size()}
 	default:
 		return nil, p, fmt.Errorf("%w: kind %d", ErrDecode, kind)
 	}
-	if d.bad || len(d.p) > 0 {
+	if !d.Done() {
 		return nil, p, fmt.Errorf("%w: %T", ErrDecode, m)
 	}
 	return m, p[4+n:], nil
@@ -334,144 +336,72 @@ func Parse(p []byte) (m Message, rest []byte, err error) {
 // limit, so it can exceed the limit by the largest client message.
 const maxMessage = 3 << 30
 
-// decoder reads fields from the start of p. After the first failure, bad is set and every read returns
-// zero.
-type decoder struct {
-	p   []byte
-	bad bool
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.p)
-	if n <= 0 {
-		d.bad, d.p = true, nil
-		return 0
-	}
-	d.p = d.p[n:]
-	return v
-}
+// decoder reads the fields of a message.
+type decoder struct{ varint.Reader }
 
 // uvarint32 reads a uvarint of at most 32 bits.
-func (d *decoder) uvarint32() uint32 {
-	v := d.uvarint()
-	d.bad = d.bad || v>>32 != 0
-	return uint32(v)
-}
-
-func (d *decoder) varint() int64 {
-	v, n := binary.Varint(d.p)
-	if n <= 0 {
-		d.bad, d.p = true, nil
-		return 0
-	}
-	d.p = d.p[n:]
-	return v
-}
-
-func (d *decoder) bytes(n uint64) []byte {
-	if n > uint64(len(d.p)) {
-		d.bad, d.p = true, nil
-		return nil
-	}
-	p := d.p[:n:n]
-	d.p = d.p[n:]
-	return p
-}
-
-func (d *decoder) uint8() byte {
-	if p := d.bytes(1); p != nil {
-		return p[0]
-	}
-	return 0
-}
-
-func (d *decoder) uint32() uint32 {
-	if p := d.bytes(4); p != nil {
-		return binary.LittleEndian.Uint32(p)
-	}
-	return 0
-}
-
-func (d *decoder) uint64() uint64 {
-	if p := d.bytes(8); p != nil {
-		return binary.LittleEndian.Uint64(p)
-	}
-	return 0
-}
-
-// count reads the length of a list whose items take at least size bytes each.
-func (d *decoder) count(size int) int {
-	n := d.uvarint()
-	if n > uint64(len(d.p)/size) {
-		d.bad, d.p = true, nil
-		return 0
-	}
-	return int(n)
-}
+func (d *decoder) uvarint32() uint32 { return uint32(d.AtMost(math.MaxUint32)) }
 
 func (d *decoder) want() *Want {
-	return &Want{Queue: d.uvarint(), Epoch: d.uvarint32(), Version: d.uvarint(), Join: d.uvarint32(), End: d.number()}
+	return &Want{Queue: d.Uvarint(), Epoch: d.uvarint32(), Version: d.Uvarint(), Join: d.uvarint32(), End: d.number()}
 }
 
 func (d *decoder) streamWant() *Want {
 	w := d.want()
 	w.First, w.Commit = d.number(), d.number()
-	d.bad = d.bad || w.First == 0 || w.First > w.End
-	for n, first := d.count(2), uint64(0); n > 0 && !d.bad; n-- {
-		e := stream.Epoch{Epoch: d.uvarint(), First: d.number()}
-		d.bad, first = d.bad || e.First < first, e.First
+	d.FailIf(w.First == 0 || w.First > w.End)
+	for n, first := d.Count(2), uint64(0); n > 0 && !d.Failed(); n-- {
+		e := stream.Epoch{Epoch: d.Uvarint(), First: d.number()}
+		d.FailIf(e.First < first)
+		first = e.First
 		w.Epochs = append(w.Epochs, e)
 	}
 	return w
 }
 
 // number reads a sequence number, or the exclusive end of a range of them.
-func (d *decoder) number() uint64 {
-	n := d.uvarint()
-	d.bad = d.bad || n > maxNumber
-	return n
-}
+func (d *decoder) number() uint64 { return d.AtMost(maxNumber) }
 
 // size reads the size of a client's message.
 func (d *decoder) size() uint64 {
-	n := d.uvarint()
-	d.bad = d.bad || n == 0 || n > maxMessage
+	n := d.Uvarint()
+	d.FailIf(n == 0 || n > maxMessage)
 	return n
 }
 
 func (d *decoder) synced() *Synced {
-	s := &Synced{N: d.uvarint()}
-	for n := d.count(2); n > 0 && !d.bad; n-- {
-		s.Refused = append(s.Refused, Refusal{Queue: d.uvarint(), Join: d.uvarint32()})
+	s := &Synced{N: d.Uvarint()}
+	for n := d.Count(2); n > 0 && !d.Failed(); n-- {
+		s.Refused = append(s.Refused, Refusal{Queue: d.Uvarint(), Join: d.uvarint32()})
 	}
 	return s
 }
 
 func (d *decoder) batch() *Batch {
-	b := &Batch{N: d.uint64()}
-	bodies, parts := int(d.uint32()), int(d.uint32())
-	if bodies+parts*minPartSize > len(d.p) {
-		d.bad = true
+	b := &Batch{N: d.Uint64()}
+	bodies, parts := int(d.Uint32()), int(d.Uint32())
+	if bodies+parts*minPartSize > d.Len() {
+		d.Fail()
 		return b
 	}
 	b.Bodies = make([][]byte, 0, bodies)
-	for ; bodies > 0 && !d.bad; bodies-- {
-		b.Bodies = append(b.Bodies, d.bytes(d.uvarint()))
+	for ; bodies > 0 && !d.Failed(); bodies-- {
+		b.Bodies = append(b.Bodies, d.Prefixed())
 	}
 	b.Parts = make([]Part, 0, parts)
-	for ; parts > 0 && !d.bad; parts-- {
+	for ; parts > 0 && !d.Failed(); parts-- {
 		b.Parts = append(b.Parts, d.part(len(b.Bodies)))
 	}
 	return b
 }
 
 func (d *decoder) receipts() []Receipt {
-	list := make([]Receipt, d.count(minReceiptSize))
+	list := make([]Receipt, d.Count(minReceiptSize))
 	for i := range list {
 		r := &list[i]
-		r.Origin, r.From = d.uint64(), d.uint64()
-		r.To = r.From + d.uvarint()
-		d.bad = d.bad || r.From == 0 || r.To < r.From
+		r.Origin, r.From = d.Uint64(), d.Uint64()
+		r.To = r.From + d.Uvarint()
+		d.FailIf(r.From == 0 || r.To < r.From)
 	}
 	return list
 }
@@ -484,8 +414,8 @@ const (
 )
 
 func (d *decoder) part(bodies int) Part {
-	q := Part{Queue: d.uvarint(), Epoch: d.uvarint32(), Join: d.uvarint32(), Horizon: d.number()}
-	flags := d.uint8()
+	q := Part{Queue: d.Uvarint(), Epoch: d.uvarint32(), Join: d.uvarint32(), Horizon: d.number()}
+	flags := d.Uint8()
 	q.Anew, q.Level, q.Delete, q.First = flags&partAnew != 0, flags&partLevel != 0, flags&partDelete != 0, flags&partFirst != 0
 	if flags&partReceipts != 0 {
 		q.Receipts = d.receipts()
@@ -493,7 +423,7 @@ func (d *decoder) part(bodies int) Part {
 	if q.Stream = flags&partStream != 0; q.Stream {
 		from, commit, body, count := d.number(), d.number(), d.number(), d.number()
 		q.Records = Records{from, commit, int(body), int(count)}
-		d.bad = d.bad || body+count > uint64(bodies) || q.Anew && count == 0
+		d.FailIf(body+count > uint64(bodies) || q.Anew && count == 0)
 		return q
 	}
 	if q.Anew {
@@ -502,20 +432,20 @@ func (d *decoder) part(bodies int) Part {
 	if q.Level {
 		q.Gone = d.numbers()
 	}
-	n := d.count(minEntrySize)
+	n := d.Count(minEntrySize)
 	if n > 0 {
 		q.Entries = make([]Entry, n)
 	}
 	seq, body := uint64(0), -1
 	for i := range q.Entries {
 		e := &q.Entries[i]
-		flags := d.uint8()
+		flags := d.Uint8()
 		if flags&entryDetails != 0 {
 			d.details(e)
 		}
 		if seq++; flags&entryNextSeq == 0 {
-			more := d.uvarint()
-			d.bad = d.bad || more == 0 || more > maxNumber
+			more := d.Uvarint()
+			d.FailIf(more == 0 || more > maxNumber)
 			seq += more - 1
 		}
 		if e.Seq = seq; e.Body != NoBody {
@@ -525,20 +455,21 @@ func (d *decoder) part(bodies int) Part {
 			e.Body, e.Size = body, d.uvarint32()
 		}
 		if flags&entryExpiry != 0 {
-			e.Expiry = d.varint()
+			e.Expiry = d.Varint()
 		}
 		if flags&entryDeliveries != 0 {
-			deliveries := d.uvarint()
-			d.bad = d.bad || deliveries>>16 != 0
+			deliveries := d.Uvarint()
+			d.FailIf(deliveries>>16 != 0)
 			e.Deliveries = uint16(deliveries)
 		}
 		if flags&entryPriority != 0 {
-			e.Priority = d.uint8()
+			e.Priority = d.Uint8()
 		}
 		if flags&entryRedelivered != 0 {
 			e.Flags |= store.FlagRedelivered
 		}
-		if d.bad = d.bad || seq >= maxNumber || body >= bodies; d.bad {
+		d.FailIf(seq >= maxNumber || body >= bodies)
+		if d.Failed() {
 			break
 		}
 	}

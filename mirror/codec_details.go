@@ -49,24 +49,24 @@ func (e *Entry) appendDetails(p []byte, details byte) []byte {
 
 // details reads the output of appendDetails into e.
 func (d *decoder) details(e *Entry) {
-	details := d.uint8()
+	details := d.Uint8()
 	if details&detailFlags != 0 {
-		e.Flags = d.uint8()
+		e.Flags = d.Uint8()
 	}
 	if details&detailDue != 0 {
-		e.Due = d.varint()
+		e.Due = d.Varint()
 	}
 	if details&detailGroup != 0 {
-		e.Group = d.uint64()
+		e.Group = d.Uint64()
 	}
 	if details&detailAbout != 0 {
 		e.About = d.number()
 	}
 	if details&detailKey != 0 {
-		copy(e.Key[:], d.bytes(uint64(len(e.Key))))
+		copy(e.Key[:], d.Bytes(uint64(len(e.Key))))
 	}
 	if details&detailNote != 0 {
 		e.Body = NoBody
 	}
-	d.bad = d.bad || details >= detailBits || e.Body == NoBody && !e.HasDetails()
+	d.FailIf(details >= detailBits || e.Body == NoBody && !e.HasDetails())
 }

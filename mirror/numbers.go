@@ -183,18 +183,18 @@ func (s *Numbers) append(p []byte) []byte {
 
 // numbers decodes the output of Numbers.append.
 func (d *decoder) numbers() (s Numbers) {
-	n := d.count(2)
+	n := d.Count(2)
 	if n > 0 {
 		s.runs = make([]run, 0, n)
 	}
 	end := uint64(0)
-	for ; n > 0 && !d.bad; n-- {
-		r := run{word: end + d.uvarint(), count: d.uvarint(), set: full}
+	for ; n > 0 && !d.Failed(); n-- {
+		r := run{word: end + d.Uvarint(), count: d.Uvarint(), set: full}
 		if r.count == 0 {
-			r.count, r.set = 1, d.uint64()
+			r.count, r.set = 1, d.Uint64()
 		}
 		if r.word < end || r.end() < r.word || r.end() > maxNumber>>wordBits || r.set == 0 {
-			d.bad = true
+			d.Fail()
 		}
 		end = r.end()
 		s.runs = append(s.runs, r)

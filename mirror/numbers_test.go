@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"amqpd/internal/varint"
 	"amqpd/store"
 )
 
@@ -23,9 +24,9 @@ func TestNumbers(t *testing.T) {
 				simple[n] = true
 			}
 		}
-		d := decoder{p: s.append(nil)}
+		d := decoder{varint.NewReader(s.append(nil))}
 		read := d.numbers()
-		if d.bad || len(d.p) > 0 || !slices.Equal(read.runs, s.runs) {
+		if !d.Done() || !slices.Equal(read.runs, s.runs) {
 			t.Fatalf("%v was read as %v", s.runs, read.runs)
 		}
 		ranged := map[uint64]bool{}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"amqpd/disk"
+	"amqpd/internal/varint"
 )
 
 // checkpoint is the content of the root file: the segment at which replay starts, the runs that hold
@@ -194,7 +195,7 @@ func readCheckpointFile(fsys disk.FS, path string, x *index) (*checkpoint, error
 	defer f.Close()
 	c := &checkpoint{ends: map[uint32]uint32{}}
 	err = b.each(func(int64) error {
-		return c.readBlock(b.blockHeader, &decoder{p: b.payload}, x, b.blocks == 1)
+		return c.readBlock(b.blockHeader, new(varint.NewReader(b.payload)), x, b.blocks == 1)
 	})
 	if err == nil && c.replay == 0 {
 		err = b.damaged(0)
@@ -206,48 +207,48 @@ func readCheckpointFile(fsys disk.FS, path string, x *index) (*checkpoint, error
 }
 
 // readBlock decodes one block into c and x. The first block must be the root block.
-func (c *checkpoint) readBlock(h blockHeader, d *decoder, x *index, first bool) error {
+func (c *checkpoint) readBlock(h blockHeader, d *varint.Reader, x *index, first bool) error {
 	if first != (h.typ == blockRoot) {
 		return errPayload
 	}
 	switch h.typ {
 	case blockRoot:
-		if d.uint32() != rootVersion {
+		if d.Uint32() != rootVersion {
 			return errPayload
 		}
-		c.replay, c.base, c.clean = d.uint32(), LSN(d.uint64()), d.uint8() == 1
-		c.serial, c.folded = d.uint64(), LSN(d.uint64())
+		c.replay, c.base, c.clean = d.Uint32(), LSN(d.Uint64()), d.Uint8() == 1
+		c.serial, c.folded = d.Uint64(), LSN(d.Uint64())
 	case blockSegments:
-		for n := h.count; n > 0 && !d.bad; n-- {
-			id := uint32(d.uvarint())
-			c.ends[id] = uint32(d.uvarint())
+		for n := h.count; n > 0 && !d.Failed(); n-- {
+			id := uint32(d.Uvarint())
+			c.ends[id] = uint32(d.Uvarint())
 		}
 	case blockRuns:
-		for n := h.count; n > 0 && !d.bad; n-- {
-			r := &run{number: uint32(d.uvarint()), first: uint32(d.uvarint()), last: uint32(d.uvarint())}
-			r.bytes, r.entries = int64(d.uvarint()), int(d.uvarint())
+		for n := h.count; n > 0 && !d.Failed(); n-- {
+			r := &run{number: uint32(d.Uvarint()), first: uint32(d.Uvarint()), last: uint32(d.Uvarint())}
+			r.bytes, r.entries = int64(d.Uvarint()), int(d.Uvarint())
 			c.runs = append(c.runs, r)
 		}
 	case blockQueues:
 		id := uint64(0)
-		for n := h.count; n > 0 && !d.bad; n-- {
-			id += d.uvarint()
-			x.queues[id] = &queueState{next: d.uvarint(), delivered: d.uvarint(), settled: d.settled()}
+		for n := h.count; n > 0 && !d.Failed(); n-- {
+			id += d.Uvarint()
+			x.queues[id] = &queueState{next: d.Uvarint(), delivered: d.Uvarint(), settled: readSettled(d)}
 		}
 	case blockDropped:
-		for n := h.count; n > 0 && !d.bad; n-- {
-			id := d.uvarint()
-			x.dropped[id] = uint32(d.uvarint())
+		for n := h.count; n > 0 && !d.Failed(); n-- {
+			id := d.Uvarint()
+			x.dropped[id] = uint32(d.Uvarint())
 		}
 	case blockMoved:
 		var last movedMessage
-		for n := h.count; n > 0 && !d.bad; n-- {
-			last.pos += Pos(d.varint())
-			last.now += Pos(d.varint())
+		for n := h.count; n > 0 && !d.Failed(); n-- {
+			last.pos += Pos(d.Varint())
+			last.now += Pos(d.Varint())
 			c.moved = append(c.moved, last)
 		}
 	default:
 		return errPayload
 	}
-	return d.done()
+	return payloadError(d)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"amqpd/internal/varint"
 )
 
 // Change is a change to one key of the definitions. A nil Value deletes the key.
@@ -44,11 +46,11 @@ func (d *definitions) write(log *appendLog, cs []Change) LSN {
 		size += len(c.Key) + len(c.Value) + 2*binary.MaxVarintLen32
 	}
 	payload := appendDefinitions(make([]byte, 0, size), cs)
-	kept, own := make([]Change, len(cs)), decoder{p: payload}
-	own.count(2)
+	kept, own := make([]Change, len(cs)), varint.NewReader(payload)
+	own.Count(2)
 	for i := range cs {
 		kept[i].Key = cs[i].Key
-		_, kept[i].Value = own.definition()
+		_, kept[i].Value = readDefinition(&own)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

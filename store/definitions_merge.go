@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"container/heap"
 	"fmt"
+
+	"amqpd/internal/varint"
 )
 
 // runReader reads definitions in key order, from a run or from a list in memory.
@@ -13,7 +15,7 @@ type runReader struct {
 	age  int // 0 for the newest source
 
 	left int // pairs left in the current block
-	d    decoder
+	d    varint.Reader
 
 	key, value []byte // the current pair, valid until next; value is nil if the key is deleted
 }
@@ -33,13 +35,13 @@ func (r *runReader) next() (bool, error) {
 			return false, err
 		}
 		if r.b.typ == blockDefinitions {
-			r.d = decoder{p: r.b.payload}
-			r.left = r.d.count(2)
+			r.d = varint.NewReader(r.b.payload)
+			r.left = r.d.Count(2)
 		}
 	}
 	r.left--
-	r.key, r.value = r.d.definition()
-	if r.d.bad {
+	r.key, r.value = readDefinition(&r.d)
+	if r.d.Failed() {
 		return false, fmt.Errorf("%s before %d: %w: %w", r.b.name, r.b.off, ErrCorrupt, errPayload)
 	}
 	return true, nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/disk"
+	"amqpd/internal/varint"
 )
 
 // newDefinitions rebuilds one or both damaged definitions files.
@@ -109,13 +110,13 @@ func salvageFile(fsys disk.FS, path string, found map[string]salvaged) (reach LS
 			at++
 			continue
 		}
-		d := decoder{p: p[at+blockHeaderSize : end]}
+		d := varint.NewReader(p[at+blockHeaderSize : end])
 		switch h.typ {
 		case blockReach:
-			run = LSN(d.uint64())
+			run = LSN(d.Uint64())
 			reach = max(reach, run)
 		case blockDefinitions:
-			cs, err := parseDefinitions(d.p)
+			cs, err := parseDefinitions(d.Rest())
 			if err != nil {
 				return 0, err
 			}

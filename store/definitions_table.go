@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"amqpd/disk"
+	"amqpd/internal/varint"
 )
 
 // The definitions table is stored in two files with the same pairs. The log does not keep folded
@@ -119,9 +120,9 @@ func (t *definitionsTable) readRuns(f *definitionsFile, upTo LSN) error {
 				return errPayload
 			}
 			if b.typ == blockReach {
-				d := decoder{p: b.payload}
-				run.reach = LSN(d.uint64())
-				return d.done()
+				d := varint.NewReader(b.payload)
+				run.reach = LSN(d.Uint64())
+				return payloadError(&d)
 			}
 			return nil
 		})

@@ -1,6 +1,10 @@
 package store
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"amqpd/internal/varint"
+)
 
 // Entry is one durable message in a queue, or a note. A note has no message, and its Pos is 0. It records
 // something that happened to a message or a key later, because entries never change.
@@ -178,7 +182,7 @@ func appendEnqueue(p []byte, queue uint64, entries []Entry) []byte {
 
 // entryReader iterates over the entries of a record or block.
 type entryReader struct {
-	decoder
+	varint.Reader
 	left int
 	last Entry // the entry most recently read by next
 
@@ -192,7 +196,7 @@ type entryReader struct {
 
 // next reads the next entry into last and reports whether there was one.
 func (r *entryReader) next() bool {
-	if r.left == 0 || r.bad {
+	if r.left == 0 || r.Failed() {
 		return false
 	}
 	r.left--
@@ -201,68 +205,69 @@ func (r *entryReader) next() bool {
 	if r.detailed {
 		e.Size, e.Due, e.Group, e.About, e.Key = r.size, 0, 0, 0, Key{}
 	}
-	if p := r.p; len(p) >= 3 && p[0] == 0 && p[1]&p[2] < 0x80 { // the usual entry is only a short distance
+	if p := r.Rest(); len(p) >= 3 && p[0] == 0 && p[1]&p[2] < 0x80 { // the usual entry is only a short distance
 		distance, size := uint64(p[1]), 2
 		if distance >= 0x80 {
 			distance, size = distance&0x7f|uint64(p[2])<<7, 3
 		}
 		r.pos += Pos(distance>>1 ^ -(distance & 1))
-		e.Seq, e.Pos, r.p = e.Seq+1, r.pos, p[size:]
+		e.Seq, e.Pos = e.Seq+1, r.pos
+		r.Skip(size)
 		return true
 	}
 	r.readFields(e)
-	return !r.bad
+	return !r.Failed()
 }
 
 // readFields reads any entry into e, which holds the defaults.
 func (r *entryReader) readFields(e *Entry) {
-	bits, details := r.uint8(), byte(0)
+	bits, details := r.Uint8(), byte(0)
 	if bits&entryDetails != 0 {
-		details, r.detailed = r.uint8(), true
+		details, r.detailed = r.Uint8(), true
 	}
 	if bits >= entryBits || details >= detailBits {
-		r.fail()
+		r.Fail()
 	}
 	if bits&entryNotNext != 0 {
-		e.Seq += r.uvarint()
+		e.Seq += r.Uvarint()
 	} else {
 		e.Seq++
 	}
 	if e.Pos, e.Size = 0, 0; details&detailNote == 0 {
-		r.pos += Pos(r.varint())
+		r.pos += Pos(r.Varint())
 		if bits&entrySize != 0 {
-			r.size = uint32(r.uvarint())
+			r.size = uint32(r.Uvarint())
 		}
 		e.Pos, e.Size = r.pos, r.size
 	}
 	if bits&entryExpiry != 0 {
-		e.Expiry += r.varint()
+		e.Expiry += r.Varint()
 	}
 	if bits&entryExtra != 0 {
-		e.Deliveries = uint16(r.uvarint())
-		e.Priority, e.Flags = r.uint8(), r.uint8()
+		e.Deliveries = uint16(r.Uvarint())
+		e.Priority, e.Flags = r.Uint8(), r.Uint8()
 	}
 	if details&detailDue != 0 {
-		r.due += r.varint()
+		r.due += r.Varint()
 		e.Due = r.due
 	}
 	if details&detailGroup != 0 {
-		e.Group = r.uint64()
+		e.Group = r.Uint64()
 	}
 	if details&detailAbout != 0 {
-		e.About = e.Seq - r.uvarint()
+		e.About = e.Seq - r.Uvarint()
 	}
 	if details&detailKey != 0 {
-		copy(e.Key[:], r.bytes(uint64(len(e.Key))))
+		copy(e.Key[:], r.Bytes(uint64(len(e.Key))))
 	}
 }
 
 // readEntries calls f with each of the n entries that make up the rest of d. The argument of f is
 // reused.
-func readEntries(d decoder, n int, f func(*Entry)) error {
-	r := entryReader{decoder: d, left: n}
+func readEntries(d varint.Reader, n int, f func(*Entry)) error {
+	r := entryReader{Reader: d, left: n}
 	for r.next() {
 		f(&r.last)
 	}
-	return r.done()
+	return payloadError(&r.Reader)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+
+	"amqpd/internal/varint"
 )
 
 // This file documents every on-disk layout. All numbers are little endian. "varint" is the base-128
@@ -221,18 +223,18 @@ func appendSettle(p []byte, queue uint64, ranges []Range) []byte {
 
 // eachSettled calls f with each range of a settle payload. p starts after the queue number.
 func eachSettled(p []byte, f func(Range)) error {
-	d := decoder{p: p}
+	d := varint.NewReader(p)
 	previous := uint64(0)
-	for n := d.count(2); n > 0 && !d.bad; n-- {
-		from := previous + uint64(d.varint())
-		to := from + d.uvarint()
-		if d.bad || to < from {
+	for n := d.Count(2); n > 0 && !d.Failed(); n-- {
+		from := previous + uint64(d.Varint())
+		to := from + d.Uvarint()
+		if d.Failed() || to < from {
 			return errPayload
 		}
 		f(Range{from, to})
 		previous = to
 	}
-	return d.done()
+	return payloadError(&d)
 }
 
 func appendDelivered(p []byte, queue, upTo uint64) []byte {
@@ -260,29 +262,29 @@ func appendDefinition[K string | []byte](p []byte, key K, value []byte) []byte {
 	return append(p, value...)
 }
 
-// definition decodes the output of appendDefinition. The results alias the input.
-func (d *decoder) definition() (key, value []byte) {
-	key = d.bytes(d.uvarint())
-	if size := d.uvarint(); size > 0 {
-		value = d.bytes(size - 1)
+// readDefinition decodes the output of appendDefinition. The results alias the input.
+func readDefinition(d *varint.Reader) (key, value []byte) {
+	key = d.Prefixed()
+	if size := d.Uvarint(); size > 0 {
+		value = d.Bytes(size - 1)
 	}
 	return key, value
 }
 
 // parseDefinitions returns a copy of the changes in a definitions payload.
 func parseDefinitions(p []byte) ([]Change, error) {
-	d := decoder{p: p}
-	n := d.count(2)
+	d := varint.NewReader(p)
+	n := d.Count(2)
 	cs := make([]Change, 0, n)
-	for ; n > 0 && !d.bad; n-- {
-		key, value := d.definition()
+	for ; n > 0 && !d.Failed(); n-- {
+		key, value := readDefinition(&d)
 		c := Change{Key: string(key)}
 		if value != nil {
 			c.Value = append([]byte{}, value...)
 		}
 		cs = append(cs, c)
 	}
-	return cs, d.done()
+	return cs, payloadError(&d)
 }
 
 // markSize is the payload size of a mark. Marks distinguish a torn write from damage: an invalid
@@ -390,4 +392,12 @@ func parseBlockHeader(p []byte) (h blockHeader, n int) {
 // blockIntact reports whether a block's checksum matches.
 func blockIntact(block []byte) bool {
 	return binary.LittleEndian.Uint32(block) == crc32.Checksum(block[4:], castagnoli)
+}
+
+// payloadError returns an error if a read of d has failed or input remains.
+func payloadError(d *varint.Reader) error {
+	if !d.Done() {
+		return errPayload
+	}
+	return nil
 }

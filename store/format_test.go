@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"amqpd/internal/varint"
 )
 
 // entryMax is the maximum encoded size of an entry.
@@ -46,8 +48,8 @@ func TestEntriesRoundTrip(t *testing.T) {
 		if len(p) > 20+len(es)*entryMax {
 			t.Fatalf("%d entries take %d bytes", len(es), len(p))
 		}
-		d := decoder{p: p}
-		if queue, n := d.uvarint(), d.count(2); queue != 9 || n != len(es) {
+		d := varint.NewReader(p)
+		if queue, n := d.Uvarint(), d.Count(2); queue != 9 || n != len(es) {
 			t.Fatalf("queue %d, %d entries", queue, n)
 		}
 		i := 0

@@ -3,6 +3,8 @@ package store
 import (
 	"fmt"
 	"sync"
+
+	"amqpd/internal/varint"
 )
 
 // index tracks, for each queue, which sequence numbers are used, which are settled, and how far
@@ -26,8 +28,8 @@ type index struct {
 	// detailed is set once this process has appended an entry with details. Only the committer uses it.
 	detailed bool
 
-	d       decoder     // decodes the current record; a field to avoid an allocation
-	entries entryReader // likewise
+	d       varint.Reader // decodes the current record; a field to avoid an allocation
+	entries entryReader   // likewise
 
 	// These callbacks receive the records that are not about queues. carried is called with a
 	// message's original position and its current location.
@@ -83,11 +85,11 @@ func (x *index) seal(spans []span) {
 			p, off = p[size:], off+uint32(size)
 		}
 	}
-	x.d, x.entries = decoder{}, entryReader{} // they point into a chunk, which may be as large as a message
+	x.d, x.entries = varint.Reader{}, entryReader{} // they point into a chunk, which may be as large as a message
 }
 
 // appliers maps a record kind to its effect on the index. Messages and marks have none.
-var appliers = [kindCount]func(x *index, d *decoder, segment uint32) error{
+var appliers = [kindCount]func(x *index, d *varint.Reader, segment uint32) error{
 	kindEnqueue:   (*index).applyEnqueue,
 	kindSettle:    (*index).applySettle,
 	kindDelivered: (*index).applyDelivered,
@@ -98,7 +100,7 @@ var appliers = [kindCount]func(x *index, d *decoder, segment uint32) error{
 func (x *index) apply(r record, segment uint32, lsn LSN) error {
 	switch {
 	case appliers[r.kind] != nil:
-		x.d = decoder{p: r.payload}
+		x.d = varint.NewReader(r.payload)
 		return appliers[r.kind](x, &x.d, segment)
 	case r.kind == kindDefinitions && x.definitions != nil:
 		cs, err := parseDefinitions(r.payload)
@@ -118,14 +120,14 @@ func (x *index) apply(r record, segment uint32, lsn LSN) error {
 
 // applyEnqueue advances the queue's next sequence number. Skipped numbers belong to non-durable
 // entries and are treated as settled.
-func (x *index) applyEnqueue(d *decoder, segment uint32) error {
-	id := d.uvarint()
+func (x *index) applyEnqueue(d *varint.Reader, segment uint32) error {
+	id := d.Uvarint()
 	if _, gone := x.dropped[id]; gone {
 		return nil
 	}
 	q := x.queue(id)
-	x.entries = entryReader{left: d.count(2)}
-	x.entries.decoder = *d
+	x.entries = entryReader{left: d.Count(2)}
+	x.entries.Reader = *d
 	for x.entries.next() {
 		switch seq := x.entries.last.Seq; {
 		case seq == q.next:
@@ -141,18 +143,18 @@ func (x *index) applyEnqueue(d *decoder, segment uint32) error {
 		x.noteEnd(segment, id, q.next)
 		x.detailed = x.detailed || x.entries.detailed
 	}
-	return x.entries.done()
+	return payloadError(&x.entries.Reader)
 }
 
 // applySettle settles ranges. A range beyond the last enqueued entry uses up those sequence numbers.
-func (x *index) applySettle(d *decoder, _ uint32) error {
-	id := d.uvarint()
+func (x *index) applySettle(d *varint.Reader, _ uint32) error {
+	id := d.Uvarint()
 	if _, gone := x.dropped[id]; gone {
 		return nil
 	}
 	q := x.queue(id)
 	bad := false
-	err := eachSettled(d.p, func(r Range) {
+	err := eachSettled(d.Rest(), func(r Range) {
 		if r.To >= seqMax {
 			bad = true
 			return
@@ -169,9 +171,9 @@ func (x *index) applySettle(d *decoder, _ uint32) error {
 	return err
 }
 
-func (x *index) applyDelivered(d *decoder, _ uint32) error {
-	id, upTo := d.uvarint(), d.uvarint()
-	if err := d.done(); err != nil {
+func (x *index) applyDelivered(d *varint.Reader, _ uint32) error {
+	id, upTo := d.Uvarint(), d.Uvarint()
+	if err := payloadError(d); err != nil {
 		return err
 	}
 	if _, gone := x.dropped[id]; !gone {
@@ -183,9 +185,9 @@ func (x *index) applyDelivered(d *decoder, _ uint32) error {
 
 // applyDrop deletes a queue's state. A tombstone stays in dropped until no older record can be
 // replayed or found in a run.
-func (x *index) applyDrop(d *decoder, segment uint32) error {
-	id := d.uvarint()
-	if err := d.done(); err != nil {
+func (x *index) applyDrop(d *varint.Reader, segment uint32) error {
+	id := d.Uvarint()
+	if err := payloadError(d); err != nil {
 		return err
 	}
 	delete(x.queues, id)

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"sort"
+
+	"amqpd/internal/varint"
 )
 
 // moves maps the carried or repaired messages of one segment to their current locations. It is
@@ -67,10 +69,10 @@ func bySegment(list []movedMessage) map[uint32][]movedMessage {
 
 // eachOf calls f with the messages of a group, until it returns false. It reports whether f never did.
 func (m *moves) eachOf(g moveGroup, f func(off uint32, now Pos) bool) bool {
-	d, off, now := decoder{p: m.packed[g.at:]}, uint32(0), Pos(0)
-	for i := 0; i < movesPerGroup && len(d.p) > 0; i++ {
-		off += uint32(d.uvarint())
-		now += Pos(d.varint())
+	d, off, now := varint.NewReader(m.packed[g.at:]), uint32(0), Pos(0)
+	for i := 0; i < movesPerGroup && d.Len() > 0; i++ {
+		off += uint32(d.Uvarint())
+		now += Pos(d.Varint())
 		if !f(off, now) {
 			return false
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"amqpd/internal/varint"
 )
 
 // Recovery without a checkpoint
@@ -140,14 +142,14 @@ func (r *recovery) scanRun(name string) (*run, error) {
 	if ok, err := b.next(); err != nil || !ok || b.typ != blockRun {
 		return nil, orCorrupt(err)
 	}
-	d := decoder{p: b.payload}
-	if found.first, found.last = d.uint32(), d.uint32(); d.done() != nil || found.last < found.first {
+	d := varint.NewReader(b.payload)
+	if found.first, found.last = d.Uint32(), d.Uint32(); !d.Done() || found.last < found.first {
 		return nil, ErrCorrupt
 	}
 	next := map[uint64]uint64{}
 	err = b.each(func(int64) error {
 		found.entries += int(b.count)
-		return readEntries(decoder{p: b.payload}, int(b.count), func(e *Entry) { next[b.queue] = e.Seq + 1 })
+		return readEntries(varint.NewReader(b.payload), int(b.count), func(e *Entry) { next[b.queue] = e.Seq + 1 })
 	})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"amqpd/disk"
+	"amqpd/internal/varint"
 )
 
 // run is an immutable file of the entries that were enqueued in a range of segments and were live when
@@ -78,7 +79,7 @@ func (g *gathered) write(w *blockWriter, queue uint64) {
 func (g *gathered) each(f func(*Entry)) error {
 	from := blockCut{}
 	for _, to := range append(g.cuts, blockCut{len(g.p), g.n}) {
-		d := decoder{p: g.p[from.end:to.end]}
+		d := varint.NewReader(g.p[from.end:to.end])
 		if err := readEntries(d, to.n-from.n, f); err != nil {
 			return err
 		}
@@ -99,8 +100,8 @@ type gatherer struct {
 
 // enqueue collects the live entries of an enqueue record.
 func (g *gatherer) enqueue(payload []byte) error {
-	d := decoder{p: payload}
-	queue := d.uvarint()
+	d := varint.NewReader(payload)
+	queue := d.Uvarint()
 	g.index.mu.Lock()
 	defer g.index.mu.Unlock()
 	live := g.index.filter(queue)
@@ -109,8 +110,8 @@ func (g *gatherer) enqueue(payload []byte) error {
 	}
 	var to *gathered
 	r := &g.entries
-	*r = entryReader{left: d.count(2)}
-	for r.decoder = d; r.next(); {
+	*r = entryReader{left: d.Count(2)}
+	for r.Reader = d; r.next(); {
 		if !live.live(r.last.Seq) {
 			continue
 		}
@@ -121,7 +122,7 @@ func (g *gatherer) enqueue(payload []byte) error {
 		g.notes.see(queue, &r.last)
 		g.n++
 	}
-	return r.done()
+	return payloadError(&r.Reader)
 }
 
 // queue returns the entries collected for a queue, creating the buffer if necessary.
@@ -159,8 +160,8 @@ func openRun(f disk.File, r *run) (*blockReader, error) {
 	if ok, err := b.next(); err != nil || !ok {
 		return nil, fmt.Errorf("%s: %w", r.name(), orCorrupt(err))
 	}
-	d := decoder{p: b.payload}
-	if b.typ != blockRun || d.uint32() != r.first || d.uint32() != r.last || d.done() != nil {
+	d := varint.NewReader(b.payload)
+	if b.typ != blockRun || d.Uint32() != r.first || d.Uint32() != r.last || !d.Done() {
 		return nil, fmt.Errorf("%s holds a different run: %w", r.name(), ErrCorrupt)
 	}
 	return b, nil
@@ -190,13 +191,13 @@ func (s *Store) eachLive(b runBlock, payload []byte, f func(*Entry)) error {
 	if live.gone {
 		return nil
 	}
-	r := entryReader{decoder: decoder{p: payload}, left: int(b.n)}
+	r := entryReader{Reader: varint.NewReader(payload), left: int(b.n)}
 	for r.next() {
 		if live.live(r.last.Seq) {
 			f(&r.last)
 		}
 	}
-	return r.done()
+	return payloadError(&r.Reader)
 }
 
 func orCorrupt(err error) error {
@@ -287,7 +288,7 @@ func (m *merger) copyBlock(s *blockReader) error {
 	if live.gone {
 		return nil
 	}
-	d := decoder{p: s.payload}
+	d := varint.NewReader(s.payload)
 	return readEntries(d, int(s.count), func(e *Entry) {
 		if !live.live(e.Seq) {
 			return

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"slices"
+
+	"amqpd/internal/varint"
 )
 
 // settledSet is the set of a queue's settled sequence numbers: all numbers below floor, plus those in
@@ -216,24 +218,24 @@ func (s *settledSet) append(p []byte) []byte {
 	return p
 }
 
-// settled decodes the output of settledSet.append.
-func (d *decoder) settled() settledSet {
-	s := settledSet{floor: d.uvarint()}
-	n := d.count(2)
+// readSettled decodes the output of settledSet.append.
+func readSettled(d *varint.Reader) settledSet {
+	s := settledSet{floor: d.Uvarint()}
+	n := d.Count(2)
 	if n > 0 {
 		s.blocks = make([]settledBlock, 0, n)
 	}
 	end := uint64(0)
-	for ; n > 0 && !d.bad; n-- {
-		b := settledBlock{base: end + d.uvarint(), count: d.uvarint()}
+	for ; n > 0 && !d.Failed(); n-- {
+		b := settledBlock{base: end + d.Uvarint(), count: d.Uvarint()}
 		if b.count == 0 {
 			b.count, b.bits = 1, new(settledBits)
 			for w := range b.bits {
-				b.bits[w] = d.uint64()
+				b.bits[w] = d.Uint64()
 			}
 		}
 		if b.base < end || b.base+b.count < b.base || b.base+b.count > seqMax/blockBits {
-			d.fail()
+			d.Fail()
 		}
 		end = b.base + b.count
 		s.blocks = append(s.blocks, b)

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"amqpd/internal/varint"
 )
 
 // TestSettledSetIsASet compares a settledSet, and its encoded round trip, with a map.
@@ -24,9 +26,9 @@ func TestSettledSetIsASet(t *testing.T) {
 				t.Fatalf("after %d to %d: %+v", from, to, s)
 			}
 		}
-		d := decoder{p: s.append(nil)}
-		back := d.settled()
-		if err := d.done(); err != nil {
+		d := varint.NewReader(s.append(nil))
+		back := readSettled(&d)
+		if err := payloadError(&d); err != nil {
 			t.Fatal(err)
 		}
 		for i := range uint64(size) {
@@ -66,9 +68,9 @@ func FuzzSettledSet(f *testing.F) {
 	s.add(5000, 9000)
 	f.Add(s.append(nil))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		d := decoder{p: p}
-		s := d.settled()
-		if d.done() != nil || s.floor >= seqMax {
+		d := varint.NewReader(p)
+		s := readSettled(&d)
+		if !d.Done() || s.floor >= seqMax {
 			return
 		}
 		s.add(s.floor, s.floor+10)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/varint"
 	"amqpd/kv"
 )
 
@@ -178,20 +179,20 @@ func (l *Log) summary(expiring bool) []byte {
 
 // parseSummary is the inverse of Log.summary. It returns nil for an invalid summary.
 func parseSummary(b []byte) *summary {
-	d := decoder{p: b}
-	expiring := d.byte() != 0
+	d := varint.NewReader(b)
+	expiring := d.Uint8() != 0
 	var segments []*segment
 	before := point{position: 1}
-	for i := range d.count() {
-		g := &segment{first: d.uvarint(), offset: d.uvarint(), firstTime: d.int(), start: d.int()}
-		g.end = point{d.uvarint(), d.uvarint(), d.int(), d.int()}
-		if d.bad || g.first < before.position || i > 0 && (g.first != before.position || g.first == segments[i-1].first) ||
+	for i := range d.Count(1) {
+		g := &segment{first: d.Uvarint(), offset: d.Uvarint(), firstTime: d.Int63(), start: d.Int63()}
+		g.end = point{d.Uvarint(), d.Uvarint(), d.Int63(), d.Int63()}
+		if d.Failed() || g.first < before.position || i > 0 && (g.first != before.position || g.first == segments[i-1].first) ||
 			g.offset < before.offset || g.end.position < g.first || g.end.offset < g.offset || g.start == 0 || g.end.place < g.start {
 			return nil
 		}
 		segments, before = append(segments, g), g.end
 	}
-	h, err := parseHead(d.p)
+	h, err := parseHead(d.Rest())
 	if err != nil || len(segments) > 0 && (h.position != before.position || h.offset != before.offset) {
 		return nil
 	}

@@ -3,6 +3,8 @@ package stream
 import (
 	"bytes"
 	"iter"
+
+	"amqpd/internal/varint"
 )
 
 // Entry is one message of a chunk, or one sub-batch of messages.
@@ -91,7 +93,7 @@ func (r Record) Entries() iter.Seq[*Entry] {
 			return
 		}
 		var e Entry
-		for s := (entryScanner{data: r.data(), notes: decoder{p: r.notes()}}); s.next(&e) && yield(&e); {
+		for s := (entryScanner{data: r.data(), notes: varint.NewReader(r.notes())}); s.next(&e) && yield(&e); {
 		}
 	}
 }
@@ -99,7 +101,7 @@ func (r Record) Entries() iter.Seq[*Entry] {
 // entryScanner reads the entries of a chunk together with their notes.
 type entryScanner struct {
 	data                     []byte
-	notes                    decoder
+	notes                    varint.Reader
 	filter, envelope, header []byte
 }
 
@@ -117,18 +119,18 @@ func (s *entryScanner) next(e *Entry) bool {
 	}
 	*e = Entry{Data: s.data[:size:size], Messages: messages}
 	s.data = s.data[size:]
-	if len(s.notes.p) == 0 {
+	if s.notes.Len() == 0 {
 		return true
 	}
-	flags := s.notes.byte()
+	flags := s.notes.Uint8()
 	if flags&noteNewFilter != 0 {
-		s.filter = s.notes.bytes()
+		s.filter = s.notes.Prefixed()
 	}
 	if flags&noteNewEnvelope != 0 {
-		s.envelope = s.notes.bytes()
+		s.envelope = s.notes.Prefixed()
 	}
 	if flags&noteNewHeader != 0 {
-		s.header = s.notes.bytes()
+		s.header = s.notes.Prefixed()
 	}
 	if flags&noteFilter != 0 {
 		e.Filter, e.Filtered = s.filter, true
@@ -140,5 +142,5 @@ func (s *entryScanner) next(e *Entry) bool {
 		e.Header = s.header
 	}
 	e.Redelivered = flags&noteRedelivered != 0
-	return !s.notes.bad
+	return !s.notes.Failed()
 }

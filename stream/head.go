@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"amqpd/disk"
+	"amqpd/internal/varint"
 )
 
 // A head starts with headMagic, its size (u32) and the CRC-32C of the rest (u32).
@@ -53,19 +54,19 @@ func parseHead(b []byte) (*head, error) {
 	if len(b) < headFixed || headSize(b) != int64(len(b)) || be.Uint32(b[headFixed-4:]) != checksum(b[headFixed:]) {
 		return nil, errBadHead
 	}
-	h, d := &head{}, decoder{p: b[headFixed:]}
-	h.position, h.offset, h.time, h.lastChunk = d.uvarint(), d.uvarint(), d.int(), d.uvarint()
-	jumps := d.uvarint()
-	h.jumps, h.previous, h.previousSize = uint32(jumps), d.uvarint(), d.int()
-	for i := range d.count() {
-		e := Epoch{Epoch: d.uvarint(), First: d.uvarint()}
+	h, d := &head{}, varint.NewReader(b[headFixed:])
+	h.position, h.offset, h.time, h.lastChunk = d.Uvarint(), d.Uvarint(), d.Int63(), d.Uvarint()
+	jumps := d.Uvarint()
+	h.jumps, h.previous, h.previousSize = uint32(jumps), d.Uvarint(), d.Int63()
+	for i := range d.Count(1) {
+		e := Epoch{Epoch: d.Uvarint(), First: d.Uvarint()}
 		if e.First >= h.position || i > 0 && e.First <= h.epochs[i-1].First {
 			return nil, errBadHead
 		}
 		h.epochs = append(h.epochs, e)
 	}
 	set := func(t table, name []byte, value uint64) { h.tracking[t].set(string(name), value) }
-	if d.bad || len(h.epochs) == 0 || jumps > math.MaxUint32 || !eachUpdate(d.p, set) {
+	if d.Failed() || len(h.epochs) == 0 || jumps > math.MaxUint32 || !eachUpdate(d.Rest(), set) {
 		return nil, errBadHead
 	}
 	return h, nil

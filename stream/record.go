@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+
+	"amqpd/internal/varint"
 )
 
 // kind says what a record holds.
@@ -148,11 +150,11 @@ func (r Record) wellFormed() bool {
 		return true
 	}
 	var e Entry
-	entries, messages, s := 0, 0, entryScanner{data: r.data(), notes: decoder{p: r.notes()}}
+	entries, messages, s := 0, 0, entryScanner{data: r.data(), notes: varint.NewReader(r.notes())}
 	for s.next(&e) {
 		entries, messages = entries+1, messages+e.Messages
 	}
-	return !s.notes.bad && len(s.data) == 0 && entries == int(be.Uint16(r.header()[atEntries:])) &&
+	return !s.notes.Failed() && len(s.data) == 0 && entries == int(be.Uint16(r.header()[atEntries:])) &&
 		messages == int(r.messages())
 }
 

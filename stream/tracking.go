@@ -1,6 +1,10 @@
 package stream
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"amqpd/internal/varint"
+)
 
 // maxNames is the number of producer sequences that a stream keeps, and that of stored offsets.
 const maxNames = 65536
@@ -31,9 +35,9 @@ func appendUpdate(b []byte, t table, name string, value uint64) []byte {
 
 // eachUpdate calls f with the updates in b, and reports whether they are well formed.
 func eachUpdate(b []byte, f func(t table, name []byte, value uint64)) bool {
-	for d := (decoder{p: b}); len(d.p) > 0; {
-		t, name, value := table(d.byte()), d.bytes(), d.uvarint()
-		if d.bad || t >= tableCount {
+	for d := varint.NewReader(b); d.Len() > 0; {
+		t, name, value := table(d.Uint8()), d.Prefixed(), d.Uvarint()
+		if d.Failed() || t >= tableCount {
 			return false
 		}
 		f(t, name, value)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+
+	"amqpd/internal/varint"
 )
 
 // Message is one message of a block, or a remembered key.
@@ -79,47 +81,22 @@ func (m *Message) Append(block []byte) []byte {
 
 // Parse appends the messages of a block to list. Their payloads point into the block.
 func Parse(list []Message, block []byte) ([]Message, error) {
-	for f := (fields{rest: block}); len(f.rest) > 0; {
-		flags := f.bytes(1)[0]
+	for f := varint.NewReader(block); f.Len() > 0; {
+		flags := f.Uint8()
 		m := Message{Redelivered: flags&flagRedelivered != 0, State: State(flags >> stateShift)}
-		m.Deliveries, m.Time = uint16(f.number(math.MaxUint16)), int64(f.number(math.MaxInt64))
-		size := f.number(MaxBlock)
+		m.Deliveries, m.Time = uint16(f.AtMost(math.MaxUint16)), f.Int63()
+		size := f.AtMost(MaxBlock)
 		if flags&flagDue != 0 {
-			m.Due = int64(f.number(math.MaxInt64))
+			m.Due = f.Int63()
 		}
 		if flags&flagKey != 0 {
-			copy(m.Key[:], f.bytes(16))
+			copy(m.Key[:], f.Bytes(16))
 		}
-		if m.Payload = f.bytes(size); f.bad || !m.validState() {
+		m.Payload = f.Bytes(size)
+		if f.Failed() || !m.validState() {
 			return nil, errBlock
 		}
 		list = append(list, m)
 	}
 	return list, nil
-}
-
-// fields reads the fields of a block. After a failure bad is set, and reads return zero.
-type fields struct {
-	rest []byte
-	bad  bool
-}
-
-func (f *fields) number(most uint64) uint64 {
-	v, n := binary.Uvarint(f.rest)
-	if n <= 0 || v > most {
-		*f = fields{bad: true}
-		return 0
-	}
-	f.rest = f.rest[n:]
-	return v
-}
-
-func (f *fields) bytes(n uint64) []byte {
-	if n > uint64(len(f.rest)) {
-		*f = fields{bad: true}
-		return nil
-	}
-	p := f.rest[:n:n]
-	f.rest = f.rest[n:]
-	return p
 }

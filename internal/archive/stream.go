@@ -3,6 +3,8 @@ package archive
 import (
 	"encoding/binary"
 	"math"
+
+	"amqpd/internal/varint"
 )
 
 // Item is one item of a stream's block.
@@ -31,18 +33,12 @@ func (it Item) Append(block []byte) []byte {
 
 // ParseItems returns the items of a stream's block, whose data points into it, and the number of messages.
 func ParseItems(block []byte) (items []Item, messages int, err error) {
-	for len(block) > 0 {
-		kind := ItemKind(block[0])
-		value, n := binary.Uvarint(block[1:])
-		if n <= 0 || kind > End || kind == Chunk && value > math.MaxUint32 {
+	for r := varint.NewReader(block); r.Len() > 0; {
+		kind, value, data := ItemKind(r.Uint8()), r.Uvarint(), r.Prefixed()
+		if r.Failed() || kind > End || kind == Chunk && value > math.MaxUint32 {
 			return nil, 0, errBlock
 		}
-		size, m := binary.Uvarint(block[1+n:])
-		if m <= 0 || size > uint64(len(block)-1-n-m) {
-			return nil, 0, errBlock
-		}
-		block = block[1+n+m:]
-		items, block = append(items, Item{kind, value, block[:size:size]}), block[size:]
+		items = append(items, Item{kind, value, data})
 		if kind == Chunk {
 			messages += int(value)
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+
+	"amqpd/internal/varint"
 )
 
 // Key names an entry. Entries are sorted and counted by scope.
@@ -105,13 +107,11 @@ func parse(record []byte) (it Item, err error) {
 		return it, ErrMalformed
 	}
 	it.Stamp, it.Process = int64(binary.BigEndian.Uint64(record)), binary.BigEndian.Uint32(record[8:])
-	it.Expires, it.Value = int64(binary.BigEndian.Uint64(record[12:])), record[fixedSize:]
-	for _, s := range [...]*string{&it.Scope, &it.Name} {
-		size, n := binary.Uvarint(it.Value)
-		if n <= 0 || size > uint64(len(it.Value)-n) {
-			return it, ErrMalformed
-		}
-		*s, it.Value = string(it.Value[n:n+int(size)]), it.Value[n+int(size):]
+	it.Expires = int64(binary.BigEndian.Uint64(record[12:]))
+	r := varint.NewReader(record[fixedSize:])
+	it.Scope, it.Name, it.Value = string(r.Prefixed()), string(r.Prefixed()), r.Rest()
+	if r.Failed() {
+		return it, ErrMalformed
 	}
 	return it, nil
 }
