@@ -77,5 +77,6 @@ func (s singleUse) RoundTrip(r *http.Request) (*http.Response, error) {
 	if proxy, _ := t.Proxy(r); proxy != nil { // one that speaks TLS has its own name
 		t.DialTLSContext = (&tls.Dialer{Config: s.tls.Client(proxy.Hostname())}).DialContext
 	}
+	defer t.CloseIdleConnections() // also ends a handshake that a cancelled request leaves behind
 	return t.RoundTrip(r)
 }

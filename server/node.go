@@ -14,6 +14,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/federation"
 	"amqpd/internal/config"
+	"amqpd/internal/config/login"
 	"amqpd/internal/config/rabbitconf"
 	"amqpd/internal/exitcode"
 	"amqpd/internal/historyfile"
@@ -63,7 +64,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		p.log.Warn("there are no users, so nobody can log in; add one to the definitions, or with rabbitmqctl add_user")
 	}
 	return services{
-		node: audited{b, trail},
+		node: openedBroker{b, trail, logins},
 		api: mgmt.New(mgmt.Options{
 			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
 			Settings: p.settings, Prefix: c.HTTPPrefix,
@@ -119,16 +120,18 @@ func renameCluster(b *broker.Broker, name string) error {
 	return b.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: meta.ClusterName, Value: text}})
 }
 
-// audited is a broker with its audit trail.
-type audited struct {
+// openedBroker is a broker with the parts that stop with it.
+type openedBroker struct {
 	*broker.Broker
-	trail *audit.Trail
+	trail  *audit.Trail
+	logins *login.Backends
 }
 
 // Stop stops the trail last, because the broker may write to it while stopping.
-func (a audited) Stop(ctx context.Context) error {
-	defer a.trail.Stop(ctx)
-	return a.Broker.Stop(ctx)
+func (b openedBroker) Stop(ctx context.Context) error {
+	defer b.trail.Stop(ctx)
+	defer b.logins.Close()
+	return b.Broker.Stop(ctx)
 }
 
 // storeClusterTags applies the cluster-tags setting.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -34,12 +35,13 @@ type Backends struct {
 	SignOn           *mgmt.SignOn // nil if the console has no login at a provider
 	LinkTLS          pki.Options  // for the logins of links at other brokers
 
-	options  map[string]Options
-	unused   []rabbitconf.UnusedKey
-	log      *slog.Logger
-	services map[string]*auth.Service // by name; both chains share them
-	answers  *auth.Answers
-	err      error // the first error in the options
+	options    map[string]Options
+	unused     []rabbitconf.UnusedKey
+	log        *slog.Logger
+	services   map[string]*auth.Service // by name; both chains share them
+	answers    *auth.Answers
+	transports []*http.Transport
+	err        error // the first error in the options
 }
 
 // Open builds the backends that the chains name. It reads their files and contacts nothing.
@@ -64,6 +66,13 @@ func Open(s Settings, source func(key string) string, unused []rabbitconf.Unused
 	return l, l.err
 }
 
+// Close closes the idle connections to web services and identity providers.
+func (l *Backends) Close() {
+	for _, t := range l.transports {
+		t.CloseIdleConnections()
+	}
+}
+
 // build returns a chain. It ends before a later step that lacks a required option, which admits nobody in
 // RabbitMQ either and does not stop its start.
 func (l *Backends) build(steps []Step) (chain auth.Chain) {
@@ -84,7 +93,7 @@ func (l *Backends) build(steps []Step) (chain auth.Chain) {
 
 // read passes the options of a setting to f. An option that amqpd lacks may restrict access, and is an error.
 func (l *Backends) read(key, prefix string, f func(*optionReader)) {
-	r := &optionReader{values: l.options[key], prefix: prefix, err: &l.err, log: l.log}
+	r := &optionReader{values: l.options[key], prefix: prefix, err: &l.err, log: l.log, transports: &l.transports}
 	for _, k := range l.unused {
 		if name, is := strings.CutPrefix(k.Key, prefix); is && k.Why == rabbitmq.NotInBackend {
 			r.fail(name, fmt.Errorf("in %s may restrict access and cannot be obeyed: amqpd has no such option", k.Place))

@@ -26,11 +26,13 @@ type optionReader struct {
 	prefix string // of the keys in RabbitMQ's configuration
 	err    *error // shared with the readers of groups
 	log    *slog.Logger
+
+	transports *[]*http.Transport // collects those that are made
 }
 
 // group returns a reader of the options below name. It also has those of inherited that the group lacks.
 func (r *optionReader) group(name string, inherited ...string) *optionReader {
-	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err, log: r.log}
+	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err, log: r.log, transports: r.transports}
 	for _, option := range inherited {
 		if _, set := g.values[option]; set || len(g.below(option)) > 0 {
 			continue
@@ -160,10 +162,12 @@ func (r *optionReader) tls(group string) *pki.Source {
 
 // transport returns an HTTP client's transport with the TLS options in a group.
 func (r *optionReader) transport(group string, connect time.Duration) *http.Transport {
-	return &http.Transport{
+	t := &http.Transport{
 		DialTLSContext: r.tls(group).Dialer(connect), DialContext: (&net.Dialer{Timeout: connect}).DialContext,
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute,
 	}
+	*r.transports = append(*r.transports, t)
+	return t
 }
 
 // ParseOptions reads a JSON object of single values.
