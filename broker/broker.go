@@ -40,7 +40,7 @@ type Broker struct {
 	replies      sync.Map // *replyConsumer by reply address
 
 	// Work on queues that no client waits for.
-	timers      timers
+	timers      timers[*batch]
 	expired     expired
 	autoDeletes autoDeletes
 	takeovers   takeovers
@@ -103,13 +103,13 @@ type registry struct {
 // workers holds the broker's background workers. They are separate so that slow work of one kind
 // does not delay the others.
 type workers struct {
-	deletions worker // deletes expired and orphaned queues
-	emptying  worker // finishes changes that other nodes proposed
-	detached  worker // requeues what clients held of queues that their nodes found elsewhere
-	abandoned worker // deletes auto-delete queues whose consumers have disappeared
-	probes    worker // probes nodes that are down; see isSilent
-	consumed  worker // tells other nodes which auto-delete queues have had a consumer
-	policies  worker // applies policies that other nodes changed
+	deletions worker[*batch] // deletes expired and orphaned queues
+	emptying  worker[*batch] // finishes changes that other nodes proposed
+	detached  worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
+	abandoned worker[*batch] // deletes auto-delete queues whose consumers have disappeared
+	probes    worker[*batch] // probes nodes that are down; see isSilent
+	consumed  worker[*batch] // tells other nodes which auto-delete queues have had a consumer
+	policies  worker[*batch] // applies policies that other nodes changed
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.
@@ -133,7 +133,7 @@ func Open(o Options) (*Broker, error) {
 	b.life.asking, b.life.endAsking = context.WithCancel(b.life.ending)
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
-	b.timers.init(b)
+	b.timers.init(batchPool{b})
 	b.firstDelayed = make(chan struct{}, 1)
 	b.postponed.init(b)
 	b.tracing.init(b, traceExchange)
@@ -141,9 +141,11 @@ func Open(o Options) (*Broker, error) {
 	b.mirrors.init(b)
 	b.runner.init(b)
 	b.definitions.agreement = localAgreement{b}
-	b.workers.deletions.b, b.workers.emptying.b, b.workers.policies.b = b, b, b
-	b.workers.detached.b, b.workers.consumed.b, b.workers.abandoned.b, b.workers.probes.b = b, b, b, b
-	b.peers.forwarders.b, b.outputBudget.b, b.syncWatch.worker.b = b, b, b
+	w := &b.workers
+	for _, w := range []*worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &w.probes, &b.syncWatch.worker} {
+		w.init(batchPool{b})
+	}
+	b.peers.forwarders.b, b.outputBudget.b = b, b
 	b.peers.clients.b = b
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
@@ -224,20 +226,6 @@ func (b *Broker) ended() bool {
 
 // clock returns the current time in unix milliseconds.
 func (b *Broker) clock() int64 { return time.Now().UnixMilli() }
-
-// acquire returns a pooled batch, for a goroutine that is not a connection's reader.
-func (b *Broker) acquire() *batch {
-	t := b.batches.Get().(*batch)
-	t.who = nodeActor
-	t.tick()
-	return t
-}
-
-// release ends a batch from acquire and returns it to the pool.
-func (b *Broker) release(t *batch) {
-	t.end()
-	b.batches.Put(t)
-}
 
 // awaitDurable blocks until the store is durable up to lsn.
 func (b *Broker) awaitDurable(lsn store.LSN) {
@@ -337,60 +325,4 @@ func (b *Broker) abandon() {
 	b.peers.incoming.close()
 	b.life.endWaits()
 	b.store.Interrupt()
-}
-
-// worker runs background tasks in order, in a goroutine that exists only while there are tasks. It
-// takes work from goroutines that must not block, such as that of the timers.
-type worker struct {
-	b *Broker
-
-	mu      sync.Mutex
-	list    []func(t *batch) // guarded by mu
-	running bool             // guarded by mu
-	ended   bool             // guarded by mu
-	work    sync.WaitGroup
-}
-
-// add queues f. The worker provides the batch and ends it.
-func (s *worker) add(f func(t *batch)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ended {
-		return
-	}
-	s.list = append(s.list, f)
-	if !s.running {
-		s.running = true
-		s.work.Go(s.run)
-	}
-}
-
-// run runs tasks until the queue is empty.
-func (s *worker) run() {
-	t := s.b.acquire()
-	defer s.b.release(t)
-	for {
-		s.mu.Lock()
-		list := s.list
-		s.list = nil
-		if len(list) == 0 || s.ended {
-			s.running = false
-			s.mu.Unlock()
-			return
-		}
-		s.mu.Unlock()
-		for _, f := range list {
-			t.tick()
-			f(t)
-		}
-		t.end()
-	}
-}
-
-// stop waits for the tasks in progress and drops the rest.
-func (s *worker) stop() {
-	s.mu.Lock()
-	s.ended = true
-	s.mu.Unlock()
-	s.work.Wait()
 }

@@ -53,7 +53,7 @@ type stranded struct {
 type failover struct {
 	waiting []*stranded          // written by the reader under output.mu
 	byTag   map[string]*stranded // those that have a consumer
-	retry   *timer
+	retry   *timedFunc[*batch]
 	recent  recentSettlements // guarded by output.mu
 }
 
@@ -293,7 +293,7 @@ func (ch *channel) reattach() {
 	ch.release()
 	if len(f.waiting) > 0 {
 		if f.retry == nil {
-			f.retry = &timer{run: func(*batch) { ch.c.post(ch.reattach) }}
+			f.retry = new(newTimer(func(*batch) { ch.c.post(ch.reattach) }))
 		}
 		b.mirrors.timers.set(f.retry, b.clock()+rejoinPause)
 	}

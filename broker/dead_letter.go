@@ -468,7 +468,7 @@ func (m *batchMessage) prepareInternal() (p amqp.Properties, cc, bcc exchange.Ke
 // resumes consumers while it writes to a socket.
 type postponed struct {
 	b     *Broker
-	timer timer
+	timer timedFunc[*batch]
 
 	mu          sync.Mutex
 	deadLetters []deadLetter // guarded by mu
@@ -477,7 +477,7 @@ type postponed struct {
 
 func (f *postponed) init(b *Broker) {
 	f.b = b
-	f.timer.run = f.publish
+	f.timer = newTimer(f.publish)
 }
 
 // take moves the dead letters out of t. No lock may be held.

@@ -24,7 +24,7 @@ import (
 type retryList struct {
 	q        *localQueue
 	to       uint64 // ID of the target queue, or 0 for messages that must be routed
-	timer    timer
+	timer    timedFunc[*batch]
 	list     []waitingLetter // oldest first; each holds a store reference
 	pause    int64           // ms until the next attempt
 	unrouted bool            // some wait for current bindings, so all newer ones must wait too
@@ -130,7 +130,7 @@ func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
 		if len(d.flights) > 0 {
 			x.pause = flightPause
 		}
-		x.timer.run = x.tick
+		x.timer = newTimer(x.tick)
 		if q.waiting == nil {
 			q.waiting = map[uint64]*retryList{}
 		}

@@ -13,7 +13,7 @@ import (
 type reports struct {
 	b        *Broker
 	exchange string
-	timer    timer
+	timer    timedFunc[*batch]
 
 	mu     sync.Mutex
 	buffer []report // guarded by mu, like the fields below
@@ -34,7 +34,7 @@ type report struct {
 
 func (x *reports) init(b *Broker, exchange string) {
 	x.b, x.exchange = b, exchange
-	x.timer.run = x.publish
+	x.timer = newTimer(x.publish)
 }
 
 // add buffers r, which takes about size bytes.

@@ -78,10 +78,8 @@ func TestForwarders_EndAfterWhatPublishes(t *testing.T) {
 	}
 	b.workers.policies.add(func(t *batch) {
 		<-b.life.done
-		for ended := false; !ended; time.Sleep(time.Millisecond) { // Stop waits for this task
-			b.workers.policies.mu.Lock()
-			ended = b.workers.policies.ended
-			b.workers.policies.mu.Unlock()
+		for b.workers.policies.add(func(*batch) {}) { // until Stop waits for this task
+			time.Sleep(time.Millisecond)
 		}
 		t.addInternal(batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})
 		t.flush()

@@ -344,7 +344,7 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 
 // retryIn retries the unrouted dead letters as if ms milliseconds had passed.
 func (q *localQueue) retryIn(ms int64) {
-	q.b.timers.set(&timer{run: func(t *batch) {
+	q.b.timers.set(new(newTimer(func(t *batch) {
 		q.mu.Lock()
 		x := q.waiting[0]
 		q.mu.Unlock()
@@ -353,5 +353,5 @@ func (q *localQueue) retryIn(ms int64) {
 			x.tick(t)
 			t.tick()
 		}
-	}}, 0)
+	})), 0)
 }

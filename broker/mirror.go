@@ -36,13 +36,13 @@ type mirrors struct {
 
 	// timers runs the leaders' deadlines. It is separate from Broker.timers, whose functions may wait
 	// for replicas.
-	timers   timers
+	timers   timers[*batch]
 	speeds   mirror.Speeds
 	hasLed   atomic.Bool                                    // this node has led a replicated queue, so its syncs are timed
 	senders  [meta.MaxNodes + 1]atomic.Pointer[link.Sender] // by the follower's node number
-	requests worker                                         // proposes changes of in-sync sets and leaders, and does other background work
+	requests worker[*batch]                                 // proposes changes of in-sync sets and leaders, and does other background work
 	backoff  [meta.MaxNodes + 1]atomic.Pointer[backoff]     // by node number; see askMessage
-	repairs  worker                                         // fetches damaged messages from other nodes
+	repairs  worker[*batch]                                 // fetches damaged messages from other nodes
 
 	mu        sync.Mutex
 	followers map[uint64]*follower             // guarded by mu: by queue ID
@@ -58,8 +58,10 @@ type mirrors struct {
 const firstNumber = 1 << 63
 
 func (m *mirrors) init(b *Broker) {
-	m.b, m.requests.b, m.repairs.b = b, b, b
-	m.timers.init(b)
+	m.b = b
+	m.requests.init(batchPool{b})
+	m.repairs.init(batchPool{b})
+	m.timers.init(batchPool{b})
 	m.known, m.incomplete = map[uint64]uint64{}, map[uint64]bool{}
 	m.followers, m.leaders = map[uint64]*follower{}, map[string]*leaderNode{}
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}

@@ -143,15 +143,15 @@ type localQueue struct {
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
 	dying           bool     // guarded by mu: expired and scheduled for deletion
 
-	timer timer // next expiry of a message or of the queue
+	timer timedFunc[*batch] // next expiry of a message or of the queue
 
-	leader          *mirror.Leader // guarded by mu: replicates the queue, or nil without replicas
-	tookOver        chan struct{}  // closed when the takeover ends; nil if there was none
-	handoverTo      uint8          // guarded by mu: see postponeHandover
-	deliveredBefore uint64         // earlier entries may have been delivered by a previous leader
-	inheritedBefore uint64         // earlier entries come from a previous leader or an earlier run
-	leaderArmed     int64          // guarded by mu: when leaderTimer is due in unix ms, or 0
-	leaderTimer     timer          // next deadline of leader
+	leader          *mirror.Leader    // guarded by mu: replicates the queue, or nil without replicas
+	tookOver        chan struct{}     // closed when the takeover ends; nil if there was none
+	handoverTo      uint8             // guarded by mu: see postponeHandover
+	deliveredBefore uint64            // earlier entries may have been delivered by a previous leader
+	inheritedBefore uint64            // earlier entries come from a previous leader or an earlier run
+	leaderArmed     int64             // guarded by mu: when leaderTimer is due in unix ms, or 0
+	leaderTimer     timedFunc[*batch] // next deadline of leader
 
 	receipts *mirror.Receipts // guarded by mu: the forwarded messages that it has accepted, or nil
 
@@ -171,7 +171,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	s, policies := r.settings()
 	q := &localQueue{queueRef: r, b: b, core: core, usage: usage{active: b.clock()}}
 	q.keep(&s, policies)
-	q.timer.run, q.leaderTimer.run = q.tick, q.tickLeader
+	q.timer, q.leaderTimer = newTimer(q.tick), newTimer(q.tickLeader)
 	if r.stream != nil {
 		q.led = newLedStream(b.openLog(r, core.ID()), b.cluster == nil)
 		q.led.log.OnRemoval(q.touch)

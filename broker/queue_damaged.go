@@ -284,7 +284,7 @@ func (m *mirrors) scanSome(id, from uint64, reader *store.Reader) (next uint64, 
 // broker stops, the message is an ordinary entry again for the next leader.
 type repair struct {
 	q      *localQueue
-	timer  timer
+	timer  timedFunc[*batch]
 	pause  int64       // guarded by q.mu: ms until absent is retried
 	open   []damagedAt // guarded by q.mu: to fetch; the first is in progress
 	absent []damagedAt // guarded by q.mu: waiting for a node that is down
@@ -313,7 +313,7 @@ const (
 func (q *localQueue) requestRepair(d *queue.Delivery, err error) {
 	if q.repair == nil {
 		q.repair = &repair{q: q, pause: repairPause}
-		q.repair.timer.run = q.repair.retry
+		q.repair.timer = newTimer(q.repair.retry)
 	}
 	m := q.repair
 	if m.open = append(m.open, damagedAt{d.Seq, d.Pos, err}); len(m.open) == 1 {

@@ -217,7 +217,7 @@ func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
 	for some := range slices.Chunk(queues, commandsPerProposal) {
 		todo, stay, err := b.proposeDeleteAll(some, t, c)
 		if err != nil {
-			again := &timer{run: func(*batch) { b.workers.deletions.add(func(t *batch) { b.deleteAll(stay, t, c) }) }}
+			again := new(newTimer(func(*batch) { b.workers.deletions.add(func(t *batch) { b.deleteAll(stay, t, c) }) }))
 			b.timers.set(again, t.now+deleteRetry)
 			continue
 		}

@@ -96,7 +96,7 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 		}
 		questions = append(questions, a)
 	}
-	t.b.timers.set(&timer{run: func(t *batch) { t.ask(questions) }}, t.now)
+	t.b.timers.set(new(newTimer(func(t *batch) { t.ask(questions) })), t.now)
 }
 
 // ask publishes questions. No lock may be held.

@@ -13,7 +13,7 @@ import (
 // syncWatch tells queues when their entries are on disk. All queues that wait share one goroutine, and so
 // one sync.
 type syncWatch struct {
-	worker worker
+	worker worker[*batch]
 
 	mu     sync.Mutex
 	queues []*localQueue // guarded by mu: those for the next round

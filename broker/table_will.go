@@ -44,7 +44,7 @@ func decodeWill(value []byte) (d delayedWill, ok bool) {
 // wills publishes the table's delayed wills.
 type wills struct {
 	x      *table
-	worker worker
+	worker worker[*batch]
 
 	mu      sync.Mutex
 	watches map[lww.Key]*willWatch // guarded by mu
@@ -54,7 +54,7 @@ type wills struct {
 // willWatch is this node's state of one client ID's will.
 type willWatch struct {
 	key   lww.Key
-	timer timer
+	timer timedFunc[*batch]
 
 	// Guarded by wills.mu.
 	begun   lww.Version // of the will that this node has begun to publish
@@ -74,7 +74,10 @@ type willTurn struct {
 	from, to int      // its messages in the batch
 }
 
-func (s *wills) init(x *table) { s.x, s.worker.b = x, x.b }
+func (s *wills) init(x *table) {
+	s.x = x
+	s.worker.init(batchPool{x.b})
+}
 
 // changed implements lww.Options.Changed.
 func (s *wills) changed(key lww.Key) {
@@ -86,7 +89,7 @@ func (s *wills) changed(key lww.Key) {
 	w := s.watches[key]
 	if w == nil {
 		w = &willWatch{key: key}
-		w.timer.run = func(*batch) { s.wake(w) }
+		w.timer = newTimer(func(*batch) { s.wake(w) })
 		if s.watches == nil {
 			s.watches = map[lww.Key]*willWatch{}
 		}

@@ -11,25 +11,25 @@ import (
 // loop with one batch, and not 50,000 goroutines.
 //
 // No timer runs before start or after stop.
-type timers struct {
-	b *Broker
+type timers[B any] struct {
+	batches batchSource[B]
 
 	mu      sync.Mutex
-	heap    []*timer    // guarded by mu: min-heap by due time
-	wakeup  *time.Timer // guarded by mu; created on first use
-	started bool        // guarded by mu
-	running bool        // guarded by mu: tick is running
-	ended   bool        // guarded by mu
-	idle    sync.Cond   // signalled when running becomes false
+	heap    []*timedFunc[B] // guarded by mu: min-heap by due time
+	wakeup  *time.Timer     // guarded by mu; created on first use
+	started bool            // guarded by mu
+	running bool            // guarded by mu: tick is running
+	ended   bool            // guarded by mu
+	idle    sync.Cond       // signalled when running becomes false
 }
 
-// timer is a function with a due time. The zero value is not scheduled.
-type timer struct {
+// timedFunc is a function with a due time.
+type timedFunc[B any] struct {
 	// run is called without locks when the timer is due. The caller ends the batch.
-	run func(t *batch)
+	run func(t B)
 
-	at    int64 // guarded by timers.mu: unix ms
-	index int   // guarded by timers.mu: heap index + 1, or 0 if not scheduled
+	at    int64 // guarded by its set's mu: unix ms
+	index int   // guarded by its set's mu: heap index + 1, or 0 if not scheduled
 }
 
 const (
@@ -40,13 +40,17 @@ const (
 	longestSleep = 10_000
 )
 
-func (g *timers) init(b *Broker) {
-	g.b = b
+// newTimer returns a timer that is not scheduled. It must not be copied once it is.
+func newTimer[B any](run func(B)) timedFunc[B] { return timedFunc[B]{run: run} }
+
+// init prepares a zero set for use.
+func (g *timers[B]) init(batches batchSource[B]) {
+	g.batches = batches
 	g.idle.L = &g.mu
 }
 
 // start allows timers to run.
-func (g *timers) start() {
+func (g *timers[B]) start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.started = true
@@ -54,7 +58,7 @@ func (g *timers) start() {
 }
 
 // stop disables all timers and waits for a running one. Call it once, without holding a lock.
-func (g *timers) stop() {
+func (g *timers[B]) stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.ended = true
@@ -67,7 +71,7 @@ func (g *timers) stop() {
 }
 
 // set schedules a for the time at, unless it is already scheduled earlier.
-func (g *timers) set(a *timer, at int64) {
+func (g *timers[B]) set(a *timedFunc[B], at int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -88,7 +92,7 @@ func (g *timers) set(a *timer, at int64) {
 }
 
 // cancel unschedules a. It does not wait if a is running.
-func (g *timers) cancel(a *timer) {
+func (g *timers[B]) cancel(a *timedFunc[B]) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if a.index != 0 {
@@ -97,11 +101,11 @@ func (g *timers) cancel(a *timer) {
 }
 
 // arm sets wakeup for the earliest timer. REQUIRES mu.
-func (g *timers) arm() {
+func (g *timers[B]) arm() {
 	if !g.started || g.ended || g.running || len(g.heap) == 0 {
 		return
 	}
-	wait := time.Duration(min(max(g.heap[0].at-g.b.clock(), 0), longestSleep)) * time.Millisecond
+	wait := time.Duration(min(max(g.heap[0].at-time.Now().UnixMilli(), 0), longestSleep)) * time.Millisecond
 	if g.wakeup == nil {
 		g.wakeup = time.AfterFunc(wait, g.tick)
 		return
@@ -110,7 +114,7 @@ func (g *timers) arm() {
 }
 
 // tick runs all timers that are due.
-func (g *timers) tick() {
+func (g *timers[B]) tick() {
 	g.mu.Lock()
 	if g.ended || g.running {
 		g.mu.Unlock()
@@ -119,20 +123,20 @@ func (g *timers) tick() {
 	g.running = true
 	g.mu.Unlock()
 
-	t := g.b.acquire()
+	t := g.batches.Acquire()
 	for turns := 0; ; turns++ {
 		if turns%timersPerBatch == timersPerBatch-1 {
-			t.end()
-			g.b.throttleMoves()
-			t.tick()
+			g.batches.End(t)
+			g.batches.Pace()
+			g.batches.Tick(t)
 		}
-		a := g.due(t.now)
+		a := g.due(g.batches.Now(t))
 		if a == nil {
 			break
 		}
 		a.run(t)
 	}
-	g.b.release(t)
+	g.batches.Release(t)
 
 	g.mu.Lock()
 	g.running = false
@@ -142,7 +146,7 @@ func (g *timers) tick() {
 }
 
 // due removes and returns the earliest timer if it is due, or returns nil.
-func (g *timers) due(now int64) *timer {
+func (g *timers[B]) due(now int64) *timedFunc[B] {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ended || len(g.heap) == 0 || g.heap[0].at > now {
@@ -154,7 +158,7 @@ func (g *timers) due(now int64) *timer {
 }
 
 // remove deletes the timer at heap index i. REQUIRES mu.
-func (g *timers) remove(i int) {
+func (g *timers[B]) remove(i int) {
 	g.heap[i].index = 0
 	last := len(g.heap) - 1
 	moved := g.heap[last]
@@ -172,7 +176,7 @@ func (g *timers) remove(i int) {
 }
 
 // up sifts the timer at heap index i up. REQUIRES mu.
-func (g *timers) up(i int) {
+func (g *timers[B]) up(i int) {
 	a := g.heap[i]
 	for i > 0 {
 		parent := (i - 1) / 2
@@ -188,7 +192,7 @@ func (g *timers) up(i int) {
 }
 
 // down sifts the timer at heap index i down. REQUIRES mu.
-func (g *timers) down(i int) {
+func (g *timers[B]) down(i int) {
 	a := g.heap[i]
 	for {
 		child := 2*i + 1

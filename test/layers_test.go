@@ -163,11 +163,17 @@ func packages(t *testing.T) []goPackage {
 	}
 }
 
+// partLevel is the level of the broker and its parts.
+const partLevel = 5
+
+func isPart(pkg string) bool { return strings.HasPrefix(pkg, "broker/internal/") }
+
 // layerOf finds the layer of one of our packages.
 func layerOf(pkg string) (layer, bool) {
 	i := slices.IndexFunc(layers, func(l layer) bool { return l.pkg == pkg })
 	if i < 0 {
-		return layer{}, false
+		// The broker's parts may import each other, and what the broker does.
+		return layer{pkg, partLevel, nil}, isPart(pkg)
 	}
 	return layers[i], true
 }
@@ -195,7 +201,7 @@ func TestLayers_ArrowsPointDown(t *testing.T) {
 func checkImport(t *testing.T, from layer, imported string, extra []string) {
 	t.Helper()
 	if pkg, ours := strings.CutPrefix(imported, module); ours {
-		if to, ok := layerOf(pkg); ok && to.level >= from.level {
+		if to, ok := layerOf(pkg); ok && to.level >= from.level && (!isPart(pkg) || from.level != partLevel) {
 			t.Errorf("%s (layer %d) imports %s (layer %d); arrows only point down", from.pkg, from.level, pkg, to.level)
 		}
 		return
