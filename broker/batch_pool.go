@@ -14,7 +14,7 @@ func (b *Broker) release(t *batch) {
 	b.batches.Put(t)
 }
 
-// batchPool implements batchSource.
+// batchPool implements timer.Batches.
 type batchPool struct{ b *Broker }
 
 func (p batchPool) Acquire() *batch  { return p.b.acquire() }

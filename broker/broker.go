@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
 )
@@ -40,7 +41,7 @@ type Broker struct {
 	replies      sync.Map // *replyConsumer by reply address
 
 	// Work on queues that no client waits for.
-	timers      timers[*batch]
+	timers      timer.Set[*batch]
 	expired     expired
 	autoDeletes autoDeletes
 	takeovers   takeovers
@@ -103,13 +104,13 @@ type registry struct {
 // workers holds the broker's background workers. They are separate so that slow work of one kind
 // does not delay the others.
 type workers struct {
-	deletions worker[*batch] // deletes expired and orphaned queues
-	emptying  worker[*batch] // finishes changes that other nodes proposed
-	detached  worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
-	abandoned worker[*batch] // deletes auto-delete queues whose consumers have disappeared
-	probes    worker[*batch] // probes nodes that are down; see isSilent
-	consumed  worker[*batch] // tells other nodes which auto-delete queues have had a consumer
-	policies  worker[*batch] // applies policies that other nodes changed
+	deletions timer.Worker[*batch] // deletes expired and orphaned queues
+	emptying  timer.Worker[*batch] // finishes changes that other nodes proposed
+	detached  timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
+	abandoned timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
+	probes    timer.Worker[*batch] // probes nodes that are down; see isSilent
+	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
+	policies  timer.Worker[*batch] // applies policies that other nodes changed
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.
@@ -133,7 +134,7 @@ func Open(o Options) (*Broker, error) {
 	b.life.asking, b.life.endAsking = context.WithCancel(b.life.ending)
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
-	b.timers.init(batchPool{b})
+	b.timers.Init(batchPool{b})
 	b.firstDelayed = make(chan struct{}, 1)
 	b.postponed.init(b)
 	b.tracing.init(b, traceExchange)
@@ -142,8 +143,8 @@ func Open(o Options) (*Broker, error) {
 	b.runner.init(b)
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
-	for _, w := range []*worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &w.probes, &b.syncWatch.worker} {
-		w.init(batchPool{b})
+	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &w.probes, &b.syncWatch.worker} {
+		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b, b.outputBudget.b = b, b
 	b.peers.clients.b = b
@@ -184,7 +185,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.table.start()
 	b.table.work.Go(b.reapSessions)
-	b.timers.start()
+	b.timers.Start()
 	return b, nil
 }
 
@@ -292,15 +293,15 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.life.background.Wait()
 	b.table.stop()
 	b.takeovers.stop()
-	b.workers.detached.stop()
-	b.workers.consumed.stop()
-	b.workers.abandoned.stop()
-	b.workers.probes.stop()
-	b.syncWatch.worker.stop()
-	b.timers.stop()
-	b.workers.deletions.stop()
-	b.workers.emptying.stop()
-	b.workers.policies.stop()
+	b.workers.detached.Stop()
+	b.workers.consumed.Stop()
+	b.workers.abandoned.Stop()
+	b.workers.probes.Stop()
+	b.syncWatch.worker.Stop()
+	b.timers.Stop()
+	b.workers.deletions.Stop()
+	b.workers.emptying.Stop()
+	b.workers.policies.Stop()
 	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
 	b.mirrors.stop()

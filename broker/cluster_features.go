@@ -75,7 +75,7 @@ func (b *Broker) readFeatures() {
 	const read = 1 << 63 // tells the first call from later ones
 	before := b.peers.features.Swap(on | read)
 	if before != 0 && (before^on)&(1<<featureDelivery) != 0 {
-		b.workers.policies.add(b.reconfigureQueues)
+		b.workers.policies.Add(b.reconfigureQueues)
 	}
 	switch {
 	case before == on|read:

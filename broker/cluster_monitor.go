@@ -75,7 +75,7 @@ func (u *clusterMonitor) placeQueues() {
 	defer u.b.registry.mu.Unlock()
 	for _, v := range u.b.registry.vhosts {
 		if v.placementsDue.Load() {
-			u.b.workers.policies.add(func(*batch) { v.placeQueues() })
+			u.b.workers.policies.Add(func(*batch) { v.placeQueues() })
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (b *Broker) isSilent(m cluster.Member) bool {
 	}
 	if !s.probing[m.ID] {
 		s.probing[m.ID] = true
-		b.workers.probes.add(func(*batch) { b.probeSilent(m) })
+		b.workers.probes.Add(func(*batch) { b.probeSilent(m) })
 	}
 	return true
 }

@@ -235,7 +235,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 	// other consumers.
 	b := ch.c.b
 	if l.list = slices.DeleteFunc(l.list, func(part leaving) bool { return part.queue.deposed() }); len(l.list) > 0 {
-		b.workers.detached.add(func(t *batch) {
+		b.workers.detached.Add(func(t *batch) {
 			_ = b.catchUp()
 			for i := range l.list {
 				l.list[i].queue.leave(t, &l.list[i])

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/policy"
 	"amqpd/queue"
 )
@@ -53,7 +54,7 @@ type stranded struct {
 type failover struct {
 	waiting []*stranded          // written by the reader under output.mu
 	byTag   map[string]*stranded // those that have a consumer
-	retry   *timedFunc[*batch]
+	retry   *timer.Timer[*batch]
 	recent  recentSettlements // guarded by output.mu
 }
 
@@ -293,9 +294,9 @@ func (ch *channel) reattach() {
 	ch.release()
 	if len(f.waiting) > 0 {
 		if f.retry == nil {
-			f.retry = new(newTimer(func(*batch) { ch.c.post(ch.reattach) }))
+			f.retry = new(timer.New(func(*batch) { ch.c.post(ch.reattach) }))
 		}
-		b.mirrors.timers.set(f.retry, b.clock()+rejoinPause)
+		b.mirrors.timers.Set(f.retry, b.clock()+rejoinPause)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
 	"amqpd/message"
@@ -468,7 +469,7 @@ func (m *batchMessage) prepareInternal() (p amqp.Properties, cc, bcc exchange.Ke
 // resumes consumers while it writes to a socket.
 type postponed struct {
 	b     *Broker
-	timer timedFunc[*batch]
+	timer timer.Timer[*batch]
 
 	mu          sync.Mutex
 	deadLetters []deadLetter // guarded by mu
@@ -477,7 +478,7 @@ type postponed struct {
 
 func (f *postponed) init(b *Broker) {
 	f.b = b
-	f.timer = newTimer(f.publish)
+	f.timer = timer.New(f.publish)
 }
 
 // take moves the dead letters out of t. No lock may be held.
@@ -493,7 +494,7 @@ func (f *postponed) take(t *batch) {
 	clear(t.deadLetters)
 	t.deadLetters = t.deadLetters[:0]
 	if !arranged {
-		f.b.timers.set(&f.timer, t.now)
+		f.b.timers.Set(&f.timer, t.now)
 	}
 }
 

@@ -28,7 +28,7 @@ func (s *settleSpy) Settle(queue uint64, rs []store.Range) {
 // another goroutine may publish.
 func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	b := open(t, Options{})
-	b.timers.stop()
+	b.timers.Stop()
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
 	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})

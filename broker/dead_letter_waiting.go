@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/timer"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -24,7 +25,7 @@ import (
 type retryList struct {
 	q        *localQueue
 	to       uint64 // ID of the target queue, or 0 for messages that must be routed
-	timer    timedFunc[*batch]
+	timer    timer.Timer[*batch]
 	list     []waitingLetter // oldest first; each holds a store reference
 	pause    int64           // ms until the next attempt
 	unrouted bool            // some wait for current bindings, so all newer ones must wait too
@@ -130,12 +131,12 @@ func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
 		if len(d.flights) > 0 {
 			x.pause = flightPause
 		}
-		x.timer = newTimer(x.tick)
+		x.timer = timer.New(x.tick)
 		if q.waiting == nil {
 			q.waiting = map[uint64]*retryList{}
 		}
 		q.waiting[to] = x
-		q.b.timers.set(&x.timer, t.now+x.pause)
+		q.b.timers.Set(&x.timer, t.now+x.pause)
 	}
 	return x
 }
@@ -161,7 +162,7 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 				q.b.stats.deadLettersWaiting.Add(-1)
 			}
 		}
-		q.b.timers.cancel(&x.timer)
+		q.b.timers.Cancel(&x.timer)
 	}
 	q.waiting = nil
 }
@@ -169,11 +170,11 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 // tick retries windows of messages for as long as some succeed.
 func (x *retryList) tick(t *batch) {
 	if t.b.mustCatchUp() {
-		t.b.timers.set(&x.timer, t.now+retryPause)
+		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
 	}
 	if !t.b.moves.enter() {
-		t.b.timers.set(&x.timer, t.now+gateRetry)
+		t.b.timers.Set(&x.timer, t.now+gateRetry)
 		return
 	}
 	defer t.b.moves.leave(1)
@@ -190,11 +191,11 @@ func (x *retryList) tick(t *batch) {
 	switch {
 	case x.q.waiting[x.to] != x:
 	case len(x.list[0].flights) > 0:
-		t.b.timers.set(&x.timer, t.now+flightPause)
+		t.b.timers.Set(&x.timer, t.now+flightPause)
 	case taken > 0:
-		t.b.timers.set(&x.timer, t.now) // let other timers run, then continue
+		t.b.timers.Set(&x.timer, t.now) // let other timers run, then continue
 	default:
-		t.b.timers.set(&x.timer, t.now+x.pause)
+		t.b.timers.Set(&x.timer, t.now+x.pause)
 	}
 }
 

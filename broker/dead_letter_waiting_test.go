@@ -202,7 +202,7 @@ func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
 	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
 	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: "q", Arguments: amqp.Table{{Key: "x-credit", Value: amqp.TableOf(
 		amqp.Table{{Key: "credit", Value: amqp.Long(0)}, {Key: "drain", Value: amqp.Bool(false)}})}}})
-	b.timers.stop()
+	b.timers.Stop()
 	k.publish(1, "", "q", &amqp.PropertyList{DeliveryMode: 2, Expiration: "1"}, "m")
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
 	q, dead := b.queue("/", "q"), b.queue("/", "dead")

@@ -151,14 +151,14 @@ func (a *raftAgreement) answer(e *raftEntry, todo followUp, err error) *proposal
 // are replayed only by the proposer.
 func (a *raftAgreement) finishInBackground(todo followUp) {
 	for _, v := range todo.policiesOf { // may be slow, so it has its own worker
-		a.b.workers.policies.add(func(t *batch) {
+		a.b.workers.policies.Add(func(t *batch) {
 			v.applyPolicies(t)
 			t.publishDeadLetters()
 		})
 	}
 	todo.bound, todo.policiesOf = nil, nil
 	if len(todo.queues)+len(todo.replicas)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
-		a.b.workers.emptying.add(func(t *batch) {
+		a.b.workers.emptying.Add(func(t *batch) {
 			a.b.finish(t, todo, nil)
 			t.publishDeadLetters()
 		})

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/internal/budget"
 )
 
@@ -13,7 +14,7 @@ import (
 type reports struct {
 	b        *Broker
 	exchange string
-	timer    timedFunc[*batch]
+	timer    timer.Timer[*batch]
 
 	mu     sync.Mutex
 	buffer []report // guarded by mu, like the fields below
@@ -34,7 +35,7 @@ type report struct {
 
 func (x *reports) init(b *Broker, exchange string) {
 	x.b, x.exchange = b, exchange
-	x.timer = newTimer(x.publish)
+	x.timer = timer.New(x.publish)
 }
 
 // add buffers r, which takes about size bytes.
@@ -47,14 +48,14 @@ func (x *reports) add(r *report, size int) {
 	}
 	x.bytes += size
 	if x.buffer = append(x.buffer, *r); len(x.buffer) == 1 {
-		x.b.timers.set(&x.timer, 0)
+		x.b.timers.Set(&x.timer, 0)
 	}
 }
 
 // publish is the timer function.
 func (x *reports) publish(t *batch) {
 	if t.b.mustCatchUp() || t.b.store.Full() { // waiting for space here would stop the timers that free some
-		t.b.timers.set(&x.timer, t.now+retryPause)
+		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
 	}
 	x.mu.Lock()

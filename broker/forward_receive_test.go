@@ -76,9 +76,9 @@ func TestForwarders_EndAfterWhatPublishes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.workers.policies.add(func(t *batch) {
+	b.workers.policies.Add(func(t *batch) {
 		<-b.life.done
-		for b.workers.policies.add(func(*batch) {}) { // until Stop waits for this task
+		for b.workers.policies.Add(func(*batch) {}) { // until Stop waits for this task
 			time.Sleep(time.Millisecond)
 		}
 		t.addInternal(batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{}), body: []byte("m"), ttl: -1}, []*queueRef{r})

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/store"
 )
@@ -217,7 +218,7 @@ func (q *localQueue) hurry() (pause int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, x := range q.waiting {
-		q.b.timers.set(&x.timer, 0)
+		q.b.timers.Set(&x.timer, 0)
 		pause = max(pause, x.pause)
 	}
 	return pause
@@ -344,7 +345,7 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 
 // retryIn retries the unrouted dead letters as if ms milliseconds had passed.
 func (q *localQueue) retryIn(ms int64) {
-	q.b.timers.set(new(newTimer(func(t *batch) {
+	q.b.timers.Set(new(timer.New(func(t *batch) {
 		q.mu.Lock()
 		x := q.waiting[0]
 		q.mu.Unlock()

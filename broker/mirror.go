@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
@@ -36,13 +37,13 @@ type mirrors struct {
 
 	// timers runs the leaders' deadlines. It is separate from Broker.timers, whose functions may wait
 	// for replicas.
-	timers   timers[*batch]
+	timers   timer.Set[*batch]
 	speeds   mirror.Speeds
 	hasLed   atomic.Bool                                    // this node has led a replicated queue, so its syncs are timed
 	senders  [meta.MaxNodes + 1]atomic.Pointer[link.Sender] // by the follower's node number
-	requests worker[*batch]                                 // proposes changes of in-sync sets and leaders, and does other background work
+	requests timer.Worker[*batch]                           // proposes changes of in-sync sets and leaders, and does other background work
 	backoff  [meta.MaxNodes + 1]atomic.Pointer[backoff]     // by node number; see askMessage
-	repairs  worker[*batch]                                 // fetches damaged messages from other nodes
+	repairs  timer.Worker[*batch]                           // fetches damaged messages from other nodes
 
 	mu        sync.Mutex
 	followers map[uint64]*follower             // guarded by mu: by queue ID
@@ -59,9 +60,9 @@ const firstNumber = 1 << 63
 
 func (m *mirrors) init(b *Broker) {
 	m.b = b
-	m.requests.init(batchPool{b})
-	m.repairs.init(batchPool{b})
-	m.timers.init(batchPool{b})
+	m.requests.Init(batchPool{b})
+	m.repairs.Init(batchPool{b})
+	m.timers.Init(batchPool{b})
 	m.known, m.incomplete = map[uint64]uint64{}, map[uint64]bool{}
 	m.followers, m.leaders = map[uint64]*follower{}, map[string]*leaderNode{}
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}
@@ -227,7 +228,7 @@ func (m *mirrors) ask(fx *mirror.Effects) {
 	}
 	m.mu.Unlock()
 	if first {
-		m.requests.add(m.propose)
+		m.requests.Add(m.propose)
 	}
 }
 
@@ -255,7 +256,7 @@ func (m *mirrors) propose(t *batch) {
 // start connects the recovered replicas to their leaders and begins to scan them for damage. REQUIRES
 // Broker.definitions.
 func (m *mirrors) start() {
-	m.timers.start()
+	m.timers.Start()
 	m.mu.Lock()
 	all := maps.Clone(m.followers)
 	m.mu.Unlock()
@@ -276,7 +277,7 @@ func (m *mirrors) stop() {
 	}
 	m.mu.Unlock()
 	m.work.Wait()
-	m.repairs.stop()
-	m.timers.stop()
-	m.requests.stop()
+	m.repairs.Stop()
+	m.timers.Stop()
+	m.requests.Stop()
 }

@@ -59,7 +59,7 @@ func (m *mirrors) Copy(id uint64, f func(*mirror.Copy)) bool {
 
 // Deleted implements link.Follows. It checks the placement again, which may call for a new replica.
 func (m *mirrors) Deleted(id uint64) {
-	m.requests.add(func(t *batch) {
+	m.requests.Add(func(t *batch) {
 		m.b.definitions.Lock()
 		defer m.b.definitions.Unlock()
 		if r := m.b.queueByID(id); r != nil {

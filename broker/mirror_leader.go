@@ -136,7 +136,7 @@ func (q *localQueue) armLeader(now int64) {
 		return
 	}
 	q.leaderArmed = max(at, now)
-	q.b.mirrors.timers.set(&q.leaderTimer, q.leaderArmed)
+	q.b.mirrors.timers.Set(&q.leaderTimer, q.leaderArmed)
 }
 
 // tickLeader is the function of the leader's timer.

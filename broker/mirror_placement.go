@@ -210,8 +210,8 @@ func (q *localQueue) depose(t *batch) {
 	t.fx.Reset()
 	q.reportLocked()
 	q.b.stats.changes.forget(q)
-	q.b.timers.cancel(&q.timer)
-	q.b.mirrors.timers.cancel(&q.leaderTimer)
+	q.b.timers.Cancel(&q.timer)
+	q.b.mirrors.timers.Cancel(&q.leaderTimer)
 	q.vhost.epoch.Add(1)
 	c := &mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon, Receipts: q.receipts}
 	if q.led != nil {
@@ -247,7 +247,7 @@ func (q *localQueue) endLeader(t *batch) {
 		t.acked = append(t.acked, w.(*replicaWait).acks)
 	}
 	q.leader = nil
-	q.b.mirrors.timers.cancel(&q.leaderTimer)
+	q.b.mirrors.timers.Cancel(&q.leaderTimer)
 }
 
 // forwardChain redirects the chain of messages that starts at link first to the queue's new leader. It

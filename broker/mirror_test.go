@@ -474,7 +474,7 @@ func TestCluster_NumbersOfReplicasAreNew(t *testing.T) {
 // Leaders repeat their requests while the cluster cannot commit, and these do not pile up.
 func TestAskedOnceForEachQueue(t *testing.T) {
 	m := mirrors{inSync: map[uint64]meta.InSyncChange{}, moves: map[uint64]meta.LeadMove{}}
-	m.requests.stop()
+	m.requests.Stop()
 	for version := range uint64(3) {
 		m.ask(&mirror.Effects{
 			InSync: []meta.InSyncChange{{Queue: 1, Version: version}}, Moves: []meta.LeadMove{{Queue: 2, Version: version}},

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
@@ -143,15 +144,15 @@ type localQueue struct {
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
 	dying           bool     // guarded by mu: expired and scheduled for deletion
 
-	timer timedFunc[*batch] // next expiry of a message or of the queue
+	timer timer.Timer[*batch] // next expiry of a message or of the queue
 
-	leader          *mirror.Leader    // guarded by mu: replicates the queue, or nil without replicas
-	tookOver        chan struct{}     // closed when the takeover ends; nil if there was none
-	handoverTo      uint8             // guarded by mu: see postponeHandover
-	deliveredBefore uint64            // earlier entries may have been delivered by a previous leader
-	inheritedBefore uint64            // earlier entries come from a previous leader or an earlier run
-	leaderArmed     int64             // guarded by mu: when leaderTimer is due in unix ms, or 0
-	leaderTimer     timedFunc[*batch] // next deadline of leader
+	leader          *mirror.Leader      // guarded by mu: replicates the queue, or nil without replicas
+	tookOver        chan struct{}       // closed when the takeover ends; nil if there was none
+	handoverTo      uint8               // guarded by mu: see postponeHandover
+	deliveredBefore uint64              // earlier entries may have been delivered by a previous leader
+	inheritedBefore uint64              // earlier entries come from a previous leader or an earlier run
+	leaderArmed     int64               // guarded by mu: when leaderTimer is due in unix ms, or 0
+	leaderTimer     timer.Timer[*batch] // next deadline of leader
 
 	receipts *mirror.Receipts // guarded by mu: the forwarded messages that it has accepted, or nil
 
@@ -171,7 +172,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	s, policies := r.settings()
 	q := &localQueue{queueRef: r, b: b, core: core, usage: usage{active: b.clock()}}
 	q.keep(&s, policies)
-	q.timer, q.leaderTimer = newTimer(q.tick), newTimer(q.tickLeader)
+	q.timer, q.leaderTimer = timer.New(q.tick), timer.New(q.tickLeader)
 	if r.stream != nil {
 		q.led = newLedStream(b.openLog(r, core.ID()), b.cluster == nil)
 		q.led.log.OnRemoval(q.touch)
@@ -481,7 +482,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	q.reportLocked()
 	q.b.stats.changes.forget(q)
 	q.gone = true
-	q.b.timers.cancel(&q.timer)
+	q.b.timers.Cancel(&q.timer)
 	return ready, consumers
 }
 
@@ -565,7 +566,7 @@ func (q *localQueue) arm(now int64) {
 		return
 	}
 	q.armed = at
-	q.b.timers.set(&q.timer, at)
+	q.b.timers.Set(&q.timer, at)
 }
 
 // tick is the timer function. It expires messages, or the queue itself.

@@ -50,7 +50,7 @@ func (b *Broker) deleteAbandoned(queues ...*localQueue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.abandoned) == 0 && len(queues) > 0 && b.life.ending.Err() == nil {
-		b.workers.abandoned.add(b.checkAbandoned)
+		b.workers.abandoned.Add(b.checkAbandoned)
 	}
 	s.abandoned = append(s.abandoned, queues...)
 }
@@ -102,7 +102,7 @@ func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 	defer s.mu.Unlock()
 	if s.consumed == nil {
 		s.consumed, s.sent = map[uint64]struct{}{}, make(chan struct{})
-		b.workers.consumed.add(b.sendConsumed)
+		b.workers.consumed.Add(b.sendConsumed)
 	}
 	s.consumed[q.id] = struct{}{}
 	return s.sent

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
@@ -119,7 +120,7 @@ func (r *queueRef) repair(seq uint64, pos store.Pos, err error) ([]byte, error) 
 	if err == nil {
 		b := r.vhost.b
 		b.store.Retain(pos, 1)
-		b.mirrors.requests.add(func(*batch) {
+		b.mirrors.requests.Add(func(*batch) {
 			b.store.Mend(pos, message)
 			b.store.Release(pos)
 		})
@@ -284,7 +285,7 @@ func (m *mirrors) scanSome(id, from uint64, reader *store.Reader) (next uint64, 
 // broker stops, the message is an ordinary entry again for the next leader.
 type repair struct {
 	q      *localQueue
-	timer  timedFunc[*batch]
+	timer  timer.Timer[*batch]
 	pause  int64       // guarded by q.mu: ms until absent is retried
 	open   []damagedAt // guarded by q.mu: to fetch; the first is in progress
 	absent []damagedAt // guarded by q.mu: waiting for a node that is down
@@ -313,11 +314,11 @@ const (
 func (q *localQueue) requestRepair(d *queue.Delivery, err error) {
 	if q.repair == nil {
 		q.repair = &repair{q: q, pause: repairPause}
-		q.repair.timer = newTimer(q.repair.retry)
+		q.repair.timer = timer.New(q.repair.retry)
 	}
 	m := q.repair
 	if m.open = append(m.open, damagedAt{d.Seq, d.Pos, err}); len(m.open) == 1 {
-		q.b.mirrors.repairs.add(m.run)
+		q.b.mirrors.repairs.Add(m.run)
 	}
 }
 
@@ -328,7 +329,7 @@ func (m *repair) retry(*batch) {
 	idle := len(m.open) == 0
 	m.open, m.absent = append(m.open, m.absent...), nil
 	if idle && len(m.open) > 0 {
-		m.q.b.mirrors.repairs.add(m.run)
+		m.q.b.mirrors.repairs.Add(m.run)
 	}
 }
 
@@ -377,7 +378,7 @@ func (q *localQueue) repaired(t *batch, m *repair, d *damagedAt, held []byte, er
 	switch {
 	case errors.Is(err, errRepairUnavailable):
 		m.absent = append(m.absent, *d)
-		t.b.timers.set(&m.timer, t.now+m.pause)
+		t.b.timers.Set(&m.timer, t.now+m.pause)
 		m.pause = min(2*m.pause, repairPauseMax)
 		return
 	case err != nil:
@@ -426,7 +427,7 @@ func (q *localQueue) purgeRepairs(t *batch) (n int) {
 // dropRepairs cancels all repairs when the queue is purged or stopped. REQUIRES mu.
 func (q *localQueue) dropRepairs() {
 	if q.repair != nil {
-		q.b.timers.cancel(&q.repair.timer)
+		q.b.timers.Cancel(&q.repair.timer)
 		q.repair = nil
 	}
 }

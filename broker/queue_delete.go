@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
 )
 
@@ -217,8 +218,8 @@ func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
 	for some := range slices.Chunk(queues, commandsPerProposal) {
 		todo, stay, err := b.proposeDeleteAll(some, t, c)
 		if err != nil {
-			again := new(newTimer(func(*batch) { b.workers.deletions.add(func(t *batch) { b.deleteAll(stay, t, c) }) }))
-			b.timers.set(again, t.now+deleteRetry)
+			again := new(timer.New(func(*batch) { b.workers.deletions.Add(func(t *batch) { b.deleteAll(stay, t, c) }) }))
+			b.timers.Set(again, t.now+deleteRetry)
 			continue
 		}
 		b.finish(t, todo, nil)
@@ -239,7 +240,7 @@ func (e *expired) add(b *Broker, queues []*localQueue) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.list) == 0 {
-		b.workers.deletions.add(b.deleteExpired)
+		b.workers.deletions.Add(b.deleteExpired)
 	}
 	e.list = append(e.list, queues...)
 }
@@ -270,7 +271,7 @@ func (q *localQueue) revive(now int64) {
 	q.dying = false
 	if at := q.core.Deadline(); at != 0 && !q.gone {
 		q.armed = max(at, now+deleteRetry)
-		q.b.timers.set(&q.timer, q.armed)
+		q.b.timers.Set(&q.timer, q.armed)
 	}
 }
 
@@ -293,6 +294,6 @@ func (b *Broker) registerExclusive(q *localQueue) {
 		}
 		c.exclusive.queues[q] = struct{}{}
 	case d.Exclusive && d.Home == b.id:
-		b.workers.deletions.add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{}) })
+		b.workers.deletions.Add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{}) })
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/internal/spent"
 	"amqpd/message"
 	"amqpd/policy"
@@ -96,7 +97,7 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 		}
 		questions = append(questions, a)
 	}
-	t.b.timers.set(new(newTimer(func(t *batch) { t.ask(questions) })), t.now)
+	t.b.timers.Set(new(timer.New(func(t *batch) { t.ask(questions) })), t.now)
 }
 
 // ask publishes questions. No lock may be held.

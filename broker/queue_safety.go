@@ -3,6 +3,7 @@ package broker
 import (
 	"sync"
 
+	"amqpd/broker/internal/timer"
 	"amqpd/mirror"
 )
 
@@ -13,7 +14,7 @@ import (
 // syncWatch tells queues when their entries are on disk. All queues that wait share one goroutine, and so
 // one sync.
 type syncWatch struct {
-	worker worker[*batch]
+	worker timer.Worker[*batch]
 
 	mu     sync.Mutex
 	queues []*localQueue // guarded by mu: those for the next round
@@ -31,7 +32,7 @@ func (q *localQueue) watchSync() {
 	first := len(s.queues) == 1
 	s.mu.Unlock()
 	if first {
-		s.worker.add(s.round)
+		s.worker.Add(s.round)
 	}
 }
 

@@ -241,7 +241,7 @@ func (x *table) stop() {
 	x.mu.Unlock()
 	x.work.Wait()
 	x.catchUp.endAll()
-	x.wills.worker.stop()
+	x.wills.worker.Stop()
 }
 
 // beforeChange prepares the definitions for the deletion of a virtual host that may have entries, so that

@@ -190,7 +190,7 @@ func TestTableCluster_WillIsPublishedOnce(t *testing.T) {
 	d := newDevice(t, nodes[0], "/", "one")
 	d.delayWill(onTopic("will", "by its node"), 10*time.Millisecond)
 	once("by its node")
-	nodes[0].timers.stop()
+	nodes[0].timers.Stop()
 	d.delayWill(onTopic("will", "by another"), 10*time.Millisecond)
 	halt(t, nodes[0])
 	once("by another")

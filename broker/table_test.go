@@ -197,7 +197,7 @@ func TestTable_DelayedWill(t *testing.T) {
 	})
 	d.sees("", "will/due=4")
 
-	b.timers.stop()
+	b.timers.Stop()
 	d.delayWill(onTopic("will/restart", "5"), 0)
 	halt(t, b)
 	b = open(t, o)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/timer"
 	"amqpd/exchange"
 	"amqpd/internal/lww"
 	"amqpd/internal/quota"
@@ -44,7 +45,7 @@ func decodeWill(value []byte) (d delayedWill, ok bool) {
 // wills publishes the table's delayed wills.
 type wills struct {
 	x      *table
-	worker worker[*batch]
+	worker timer.Worker[*batch]
 
 	mu      sync.Mutex
 	watches map[lww.Key]*willWatch // guarded by mu
@@ -54,7 +55,7 @@ type wills struct {
 // willWatch is this node's state of one client ID's will.
 type willWatch struct {
 	key   lww.Key
-	timer timedFunc[*batch]
+	timer timer.Timer[*batch]
 
 	// Guarded by wills.mu.
 	begun   lww.Version // of the will that this node has begun to publish
@@ -76,7 +77,7 @@ type willTurn struct {
 
 func (s *wills) init(x *table) {
 	s.x = x
-	s.worker.init(batchPool{x.b})
+	s.worker.Init(batchPool{x.b})
 }
 
 // changed implements lww.Options.Changed.
@@ -89,14 +90,14 @@ func (s *wills) changed(key lww.Key) {
 	w := s.watches[key]
 	if w == nil {
 		w = &willWatch{key: key}
-		w.timer = newTimer(func(*batch) { s.wake(w) })
+		w.timer = timer.New(func(*batch) { s.wake(w) })
 		if s.watches == nil {
 			s.watches = map[lww.Key]*willWatch{}
 		}
 		s.watches[key] = w
 	}
 	w.changes++
-	s.x.b.timers.set(&w.timer, 1)
+	s.x.b.timers.Set(&w.timer, 1)
 }
 
 // wake hands a watch to the worker, because publishing may wait for the disk and for other nodes.
@@ -104,7 +105,7 @@ func (s *wills) wake(w *willWatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ready = append(s.ready, w); len(s.ready) == 1 {
-		s.worker.add(s.run)
+		s.worker.Add(s.run)
 	}
 }
 
@@ -145,14 +146,14 @@ func (s *wills) look(w *willWatch, now int64, stale bool) (turn willTurn, due bo
 	case w.changes != changes || s.watches[w.key] != w:
 		return turn, false
 	case !found && err == nil:
-		s.x.b.timers.cancel(&w.timer)
+		s.x.b.timers.Cancel(&w.timer)
 		delete(s.watches, w.key)
 		return turn, false
 	case turn.due > now:
-		s.x.b.timers.set(&w.timer, turn.due)
+		s.x.b.timers.Set(&w.timer, turn.due)
 		return turn, false
 	}
-	s.x.b.timers.set(&w.timer, now+willRetry)
+	s.x.b.timers.Set(&w.timer, now+willRetry)
 	if turn.watch, turn.again = w, w.begun == turn.version; turn.again {
 		turn.owed, w.owed = w.owed, nil
 		return turn, turn.owed != nil

@@ -1,11 +1,11 @@
-package broker
+package timer
 
 import "sync"
 
-// worker runs background tasks in order, in a goroutine that exists only while there are tasks. It
+// Worker runs background tasks in order, in a goroutine that exists only while there are tasks. It
 // takes work from goroutines that must not block, such as that of the timers.
-type worker[B any] struct {
-	batches batchSource[B]
+type Worker[B any] struct {
+	batches Batches[B]
 
 	mu      sync.Mutex
 	list    []func(t B) // guarded by mu
@@ -14,11 +14,11 @@ type worker[B any] struct {
 	work    sync.WaitGroup
 }
 
-// init prepares a zero worker for use.
-func (s *worker[B]) init(batches batchSource[B]) { s.batches = batches }
+// Init prepares a zero worker for use.
+func (s *Worker[B]) Init(batches Batches[B]) { s.batches = batches }
 
-// add queues f, and returns false if the worker is stopped. The worker provides the batch and ends it.
-func (s *worker[B]) add(f func(t B)) bool {
+// Add queues f, and returns false if the worker is stopped. The worker provides the batch and ends it.
+func (s *Worker[B]) Add(f func(t B)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended {
@@ -33,7 +33,7 @@ func (s *worker[B]) add(f func(t B)) bool {
 }
 
 // run runs tasks until the queue is empty.
-func (s *worker[B]) run() {
+func (s *Worker[B]) run() {
 	t := s.batches.Acquire()
 	defer s.batches.Release(t)
 	for {
@@ -54,8 +54,8 @@ func (s *worker[B]) run() {
 	}
 }
 
-// stop waits for the tasks in progress and drops the rest.
-func (s *worker[B]) stop() {
+// Stop waits for the tasks in progress and drops the rest.
+func (s *Worker[B]) Stop() {
 	s.mu.Lock()
 	s.ended = true
 	s.mu.Unlock()

@@ -1,4 +1,4 @@
-package broker
+package timer
 
 import (
 	"slices"
@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// timers runs functions when they are due. They share one time.Timer and run sequentially in one
+// Set runs functions when they are due. They share one time.Timer and run sequentially in one
 // goroutine, which exists only while something is due. So 50,000 queues that expire together cost one
 // loop with one batch, and not 50,000 goroutines.
 //
 // No timer runs before start or after stop.
-type timers[B any] struct {
-	batches batchSource[B]
+type Set[B any] struct {
+	batches Batches[B]
 
 	mu      sync.Mutex
-	heap    []*timedFunc[B] // guarded by mu: min-heap by due time
-	wakeup  *time.Timer     // guarded by mu; created on first use
-	started bool            // guarded by mu
-	running bool            // guarded by mu: tick is running
-	ended   bool            // guarded by mu
-	idle    sync.Cond       // signalled when running becomes false
+	heap    []*Timer[B] // guarded by mu: min-heap by due time
+	wakeup  *time.Timer // guarded by mu; created on first use
+	started bool        // guarded by mu
+	running bool        // guarded by mu: tick is running
+	ended   bool        // guarded by mu
+	idle    sync.Cond   // signalled when running becomes false
 }
 
-// timedFunc is a function with a due time.
-type timedFunc[B any] struct {
+// Timer is a function with a due time.
+type Timer[B any] struct {
 	// run is called without locks when the timer is due. The caller ends the batch.
 	run func(t B)
 
@@ -40,25 +40,25 @@ const (
 	longestSleep = 10_000
 )
 
-// newTimer returns a timer that is not scheduled. It must not be copied once it is.
-func newTimer[B any](run func(B)) timedFunc[B] { return timedFunc[B]{run: run} }
+// New returns a timer that is not scheduled. It must not be copied once it is.
+func New[B any](run func(B)) Timer[B] { return Timer[B]{run: run} }
 
-// init prepares a zero set for use.
-func (g *timers[B]) init(batches batchSource[B]) {
+// Init prepares a zero set for use.
+func (g *Set[B]) Init(batches Batches[B]) {
 	g.batches = batches
 	g.idle.L = &g.mu
 }
 
-// start allows timers to run.
-func (g *timers[B]) start() {
+// Start allows timers to run.
+func (g *Set[B]) Start() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.started = true
 	g.arm()
 }
 
-// stop disables all timers and waits for a running one. Call it once, without holding a lock.
-func (g *timers[B]) stop() {
+// Stop disables all timers and waits for a running one. Call it once, without holding a lock.
+func (g *Set[B]) Stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.ended = true
@@ -70,8 +70,8 @@ func (g *timers[B]) stop() {
 	}
 }
 
-// set schedules a for the time at, unless it is already scheduled earlier.
-func (g *timers[B]) set(a *timedFunc[B], at int64) {
+// Set schedules a for the time at, unless it is already scheduled earlier.
+func (g *Set[B]) Set(a *Timer[B], at int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -91,8 +91,8 @@ func (g *timers[B]) set(a *timedFunc[B], at int64) {
 	}
 }
 
-// cancel unschedules a. It does not wait if a is running.
-func (g *timers[B]) cancel(a *timedFunc[B]) {
+// Cancel unschedules a. It does not wait if a is running.
+func (g *Set[B]) Cancel(a *Timer[B]) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if a.index != 0 {
@@ -101,7 +101,7 @@ func (g *timers[B]) cancel(a *timedFunc[B]) {
 }
 
 // arm sets wakeup for the earliest timer. REQUIRES mu.
-func (g *timers[B]) arm() {
+func (g *Set[B]) arm() {
 	if !g.started || g.ended || g.running || len(g.heap) == 0 {
 		return
 	}
@@ -114,7 +114,7 @@ func (g *timers[B]) arm() {
 }
 
 // tick runs all timers that are due.
-func (g *timers[B]) tick() {
+func (g *Set[B]) tick() {
 	g.mu.Lock()
 	if g.ended || g.running {
 		g.mu.Unlock()
@@ -146,7 +146,7 @@ func (g *timers[B]) tick() {
 }
 
 // due removes and returns the earliest timer if it is due, or returns nil.
-func (g *timers[B]) due(now int64) *timedFunc[B] {
+func (g *Set[B]) due(now int64) *Timer[B] {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ended || len(g.heap) == 0 || g.heap[0].at > now {
@@ -158,7 +158,7 @@ func (g *timers[B]) due(now int64) *timedFunc[B] {
 }
 
 // remove deletes the timer at heap index i. REQUIRES mu.
-func (g *timers[B]) remove(i int) {
+func (g *Set[B]) remove(i int) {
 	g.heap[i].index = 0
 	last := len(g.heap) - 1
 	moved := g.heap[last]
@@ -176,7 +176,7 @@ func (g *timers[B]) remove(i int) {
 }
 
 // up sifts the timer at heap index i up. REQUIRES mu.
-func (g *timers[B]) up(i int) {
+func (g *Set[B]) up(i int) {
 	a := g.heap[i]
 	for i > 0 {
 		parent := (i - 1) / 2
@@ -192,7 +192,7 @@ func (g *timers[B]) up(i int) {
 }
 
 // down sifts the timer at heap index i down. REQUIRES mu.
-func (g *timers[B]) down(i int) {
+func (g *Set[B]) down(i int) {
 	a := g.heap[i]
 	for {
 		child := 2*i + 1
